@@ -42,7 +42,7 @@ type Config struct {
 	Nonvoter bool
 
 	// Bootstrap founds a cluster of this node alone. It is refused when Store or
-	// Snapshots hold anything.
+	// Snapshots hold anything: see [HasState].
 	Bootstrap bool
 
 	// Raft's timings and limits; zero means the default. See [Timing].
@@ -171,7 +171,7 @@ func (c Config) Record() JoinRequest {
 }
 
 // HasState says whether store or snapshots hold anything: whether this is a
-// node that ran before.
+// node that ran before. What an interrupted bootstrap left does not count.
 func HasState(store Store, snapshots raft.SnapshotStore) (bool, error) {
-	return raft.HasExistingState(store, store, snapshots)
+	return raftguard.HasState(store, snapshots)
 }

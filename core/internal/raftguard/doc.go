@@ -23,6 +23,7 @@
 //
 // With the rest:
 //
+//   - halfbootstrap.go: a node that is killed while it founds a cluster never starts again
 //   - unsavedterm.go: a term that cannot be saved is a panic
 //   - storepanic.go: an error of the log store at the start is one, too
 //   - shutdown.go: Raft does not stop while another node is paused

@@ -103,11 +103,15 @@ func (l *lab) tryStart(id string, s setup, voters ...string) (*node, error) {
 	if s.wire != nil {
 		wire = s.wire(l.wires[id])
 	}
-	if used, err := raft.HasExistingState(s.store, s.store, s.snapshots); err != nil {
+	var terms raft.StableStore = s.store
+	if !l.plain {
+		terms = withoutFirstTerm{s.store}
+	}
+	if used, err := raft.HasExistingState(s.store, terms, s.snapshots); err != nil {
 		l.Fatal(err)
 	} else if !used {
-		if err := raft.BootstrapCluster(c, s.store, s.store, s.snapshots, wire, members(voters...)); err != nil {
-			l.Fatal(err)
+		if err := raft.BootstrapCluster(c, s.store, terms, s.snapshots, wire, members(voters...)); err != nil {
+			return nil, err
 		}
 	}
 	n := &node{id: id, state: &register{}}

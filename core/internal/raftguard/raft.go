@@ -108,7 +108,7 @@ func (r *Raft) Start(ctx context.Context) error {
 	}
 	if c.Bootstrap {
 		self := raft.Server{ID: c.Raft.LocalID, Address: c.Address}
-		err := raft.BootstrapCluster(c.Raft, c.Store, c.Store, snaps, r.Transport, raft.Configuration{Servers: []raft.Server{self}})
+		err := raft.BootstrapCluster(c.Raft, c.Store, withoutFirstTerm{c.Store}, snaps, r.Transport, raft.Configuration{Servers: []raft.Server{self}})
 		if err != nil {
 			return fmt.Errorf("found the cluster: %w", err)
 		}

@@ -6,6 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// currentTermKey is keyCurrentTerm in raft.go of hashicorp/raft.
+const currentTermKey = "CurrentTerm"
+
 // termStore is the store for Raft's term and vote. Over a term that cannot be saved
 // hashicorp/raft panics (setCurrentTerm in its raft.go), in the middle of what the node
 // still does before it ends. So its main loop, which alone changes the term, ends here
@@ -21,7 +24,7 @@ type termStore struct {
 // SetUint64 implements raft.StableStore.
 func (s termStore) SetUint64(key []byte, value uint64) error {
 	err := s.StableStore.SetUint64(key, value)
-	if err != nil && string(key) == "CurrentTerm" && s.started() { // keyCurrentTerm in its raft.go
+	if err != nil && string(key) == currentTermKey && s.started() {
 		s.fail(err)
 		runtime.Goexit()
 	}

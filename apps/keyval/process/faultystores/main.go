@@ -6,7 +6,9 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -20,6 +22,7 @@ import (
 
 func main() {
 	p := app.Builtin()
+	p.LogStores["dying"] = openDying
 	p.LogStores["hanging"] = openHanging
 	p.LogStores["lying"] = openLying
 	p.LogStores["slow"] = openSlow
@@ -76,4 +79,48 @@ func (h *hanging) StoreLogs(logs []*raft.Log) error {
 		}
 	}
 	return h.Store.StoreLogs(logs)
+}
+
+// openDying opens a bolt store that ends the process, as a kill would, before the write
+// whose number is its argument. With 0 it never does.
+func openDying(dir string, o storage.Options) (storage.Store, error) {
+	fatal, err := strconv.ParseInt(o.Arg, 10, 64)
+	if err != nil {
+		return nil, err
+	}
+	o.Arg = ""
+	store, err := boltstore.Open(dir, o)
+	if err != nil {
+		return nil, err
+	}
+	return &dying{Store: store, fatal: fatal}, nil
+}
+
+type dying struct {
+	storage.Store
+	fatal  int64
+	writes atomic.Int64
+}
+
+func (d *dying) count() {
+	if d.writes.Add(1) == d.fatal {
+		os.Exit(137)
+	}
+}
+
+func (d *dying) StoreLog(log *raft.Log) error { return d.StoreLogs([]*raft.Log{log}) }
+
+func (d *dying) StoreLogs(logs []*raft.Log) error {
+	d.count()
+	return d.Store.StoreLogs(logs)
+}
+
+func (d *dying) Set(key, value []byte) error {
+	d.count()
+	return d.Store.Set(key, value)
+}
+
+func (d *dying) SetUint64(key []byte, value uint64) error {
+	d.count()
+	return d.Store.SetUint64(key, value)
 }
