@@ -17,24 +17,43 @@ import (
 	"github.com/forkbikash/keyval/transport"
 )
 
-// Ports are taken from below those that systems give to outgoing connections and to
-// listeners at port 0, so that no other process comes to one that is free for a moment.
-const firstPort, lastPort = 15000, 32000
-
-var (
-	portsFrom  = rand.Uint32N(lastPort - firstPort) // so that two processes rarely meet
-	portsGiven atomic.Uint32
+// Ports are taken from below those that systems give to outgoing connections. A process
+// reserves a range of them by listening at its first port. The ranges end where those of
+// apps/keyval/fleet begin, whose tests run at the same time.
+const (
+	firstPort  = 12<<10 + 512 // above the default ports of keyval
+	rangeSize  = 512
+	portRanges = 7
 )
 
-// FreeAddr is a loopback address at which nothing listened a moment ago. A process gets
-// each once.
+var portsGiven atomic.Int32
+
+// reservation is kept open until the process ends.
+var reservation = sync.OnceValues(func() (l net.Listener, err error) {
+	for _, i := range rand.Perm(portRanges) {
+		if l, err = listenAt(firstPort + i*rangeSize); err == nil {
+			break
+		}
+	}
+	return l, err
+})
+
+func listenAt(port int) (net.Listener, error) {
+	return net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+}
+
+// FreeAddr is a loopback address at which nothing listens. No other process is given it, and
+// this one only after all others of its range.
 func FreeAddr(t *testing.T) string {
 	t.Helper()
-	var err error
-	for range 100 {
-		port := firstPort + (portsFrom+portsGiven.Add(1))%(lastPort-firstPort)
+	reserved, err := reservation()
+	if err != nil {
+		t.Fatalf("reserve ports: %v", err)
+	}
+	first := reserved.Addr().(*net.TCPAddr).Port
+	for range rangeSize {
 		var l net.Listener
-		if l, err = net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port)); err == nil {
+		if l, err = listenAt(first + int(portsGiven.Add(1))%rangeSize); err == nil {
 			l.Close()
 			return l.Addr().String()
 		}
