@@ -23,7 +23,7 @@ group() { # DIR 'PACKAGES' [FLAG...]
 	done
 	if [ "$level" = quick ]; then
 		find_quick || return 0
-		set -- -timeout=15m "$@"
+		set -- -timeout=60m "$@"
 	else
 		find_long || return 0
 		set -- -timeout=60m -tags=long -run="^($names)\$" "$@"

@@ -135,7 +135,11 @@ func (s *session) install(c command) error {
 
 // once runs a command to its end and compares all that it prints.
 func (s *session) once(c command, mustSucceed bool) error {
-	ctx, cancel := context.WithTimeout(s.t.Context(), buildPatience)
+	within := 5 * patience
+	if strings.HasPrefix(c.text, "go ") {
+		within = buildPatience
+	}
+	ctx, cancel := context.WithTimeout(s.t.Context(), within)
 	defer cancel()
 	out, err := s.shell(ctx, c).CombinedOutput()
 	got := s.leases.shown(strings.Join(c.want, "\n"), strings.TrimSpace(s.net.shown(string(out))))

@@ -29,8 +29,9 @@ const (
 	// patience is for what happens soon: an election, a join, an entry's way to
 	// the other nodes. A machine that is busy with other tests needs it.
 	patience = time.Minute
-	// buildPatience is for what may compile the program first.
-	buildPatience = 5 * time.Minute
+	// buildPatience is for what may compile the program first. With an empty build cache
+	// on a busy machine that takes twenty minutes.
+	buildPatience = 45 * time.Minute
 	pause         = 10 * time.Millisecond
 )
 
