@@ -1,17 +1,43 @@
-# Alerts for a keyval cluster. docs/alerts.md says of each what to do.
+# Alerts for a keyval cluster. docs/alerts.md says of each what to do, and which ways of
+# discovery they work with.
 
 groups:
   - name: keyval
     rules:
+      # One series for each node that answers, however often Prometheus has discovered it. If a
+      # target has the label node or cluster, Prometheus renames that of keyval to exported_*.
+      - record: instance:keyval_node_info:present
+        expr: |
+          topk by (job, instance) (1, group by (job, instance, namespace, pod, cluster, exported_cluster, member) (
+            label_replace(label_replace(keyval_node_info, "member", "$1", "node", "(.+)"), "member", "$1", "exported_node", "(.+)")
+          ))
+
+      # The targets that are known to be nodes, also while they are down.
+      - record: instance:keyval_node_info:seen1d
+        expr: |
+          last_over_time(instance:keyval_node_info:present[1d])
+
+      # No node knows a leader; or no target of a job named keyval answers; or a known cluster has
+      # no target left that answers. A recovered cluster has a new id at a target of the old one.
       - alert: KeyvalNoLeader
         expr: |
-          max by (cluster) (keyval_has_leader * on (job, instance) group_left (cluster) keyval_node_info) == 0
+          max by (cluster, exported_cluster) (keyval_has_leader * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present) == 0
             or max by (job) (up{job=~"keyval.*"}) == 0
+            or group by (cluster, exported_cluster) (
+              (
+                last_over_time(instance:keyval_node_info:present[1h])
+                  or instance:keyval_node_info:seen1d and on (job, instance, namespace, pod) up == 0
+                  or instance:keyval_node_info:seen1d and on (job, namespace, pod) up{pod!=""} == 0
+              ) unless on (job) max by (job) (up{job=~"keyval.*"}) == 0
+            ) unless on (cluster, exported_cluster) (
+              instance:keyval_node_info:seen1d and on (job, instance, namespace, pod) instance:keyval_node_info:present
+                or instance:keyval_node_info:seen1d and on (job, namespace, pod) instance:keyval_node_info:present{pod!=""}
+            )
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: Nobody can write to a keyval cluster
-          description: "{{ if $labels.cluster }}No node of the cluster {{ $labels.cluster }} knows a leader.{{ else }}None of the nodes of {{ $labels.job }} answers.{{ end }}"
+          description: "{{ if $labels.cluster }}No node of the cluster {{ or $labels.exported_cluster $labels.cluster }} {{ if $value }}answers{{ else }}knows a leader{{ end }}.{{ else }}None of the nodes of {{ $labels.job }} answers.{{ end }}"
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalnoleader
 
       - alert: KeyvalStateDiffers
@@ -24,20 +50,27 @@ groups:
           description: "{{ $labels.instance }} found that members differ at the same log entry, which must never be."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalstatediffers
 
+      # The target of a node is down; or it is gone, as that of a deleted pod is, and the node is
+      # still a member.
       - alert: KeyvalNodeDown
         expr: |
           up{job=~"keyval.*"} == 0
+            or up == 0 and on (job, instance, namespace, pod) instance:keyval_node_info:seen1d
+            or group by (job, namespace, pod, cluster, exported_cluster, member) (instance:keyval_node_info:seen1d)
+              and on (cluster, exported_cluster, member) keyval_member * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present
+              unless on (cluster, exported_cluster, member) (instance:keyval_node_info:seen1d and on (job, instance, namespace, pod) up)
+              unless on (job, namespace, pod) up{job=~"keyval.*", pod!=""} == 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: A keyval node does not answer
-          description: "{{ $labels.instance }} cannot be scraped."
+          description: "{{ or $labels.instance $labels.member }} cannot be scraped."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalnodedown
 
       - alert: KeyvalMemberSilent
         expr: |
-          (keyval_member_silence_seconds > 5) * on (job, instance) group_left (cluster) keyval_node_info
-            and on (cluster, member) label_replace(keyval_node_info, "member", "$1", "node", "(.+)")
+          (keyval_member_silence_seconds > 5) * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present
+            and on (cluster, exported_cluster, member) instance:keyval_node_info:present
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -68,11 +101,13 @@ groups:
 
       - alert: KeyvalLeaderChanges
         expr: |
-          max by (cluster) (increase(keyval_leader_changes_total[15m]) * on (job, instance) group_left (cluster) keyval_node_info) > 4
+          max by (cluster, exported_cluster) (
+            increase(keyval_leader_changes_total[15m]) * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present
+          ) > 4
         labels: {severity: warning}
         annotations:
           summary: The leader of a keyval cluster changes often
-          description: "The cluster {{ $labels.cluster }} had {{ $value | humanize }} leaders in 15 minutes."
+          description: "The cluster {{ or $labels.exported_cluster $labels.cluster }} had {{ $value | humanize }} leaders in 15 minutes."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalleaderchanges
 
       - alert: KeyvalWritesSlow
@@ -97,23 +132,30 @@ groups:
 
       - alert: KeyvalRequestsFail
         expr: |
-          sum by (job) (rate(keyval_http_requests_total{status=~"5..",route!~"/readyz|/healthz"}[5m]))
-            / sum by (job) (rate(keyval_http_requests_total{route!~"/readyz|/healthz"}[5m])) > 0.05
+          sum by (job, cluster, exported_cluster) (
+            rate(keyval_http_requests_total{status=~"5..",route!~"/readyz|/healthz"}[5m])
+              * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present
+          ) / sum by (job, cluster, exported_cluster) (
+            rate(keyval_http_requests_total{route!~"/readyz|/healthz"}[5m])
+              * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present
+          ) > 0.05
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: keyval fails requests
-          description: "{{ $value | humanizePercentage }} of the requests to {{ $labels.job }} are answered with 5xx."
+          description: "{{ $value | humanizePercentage }} of the requests to the cluster {{ or $labels.exported_cluster $labels.cluster }} are answered with 5xx."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalrequestsfail
 
       - alert: KeyvalQuotaShort
         expr: |
-          max by (cluster) (keyval_state_bytes / (keyval_quota_bytes > 0) * on (job, instance) group_left (cluster) keyval_node_info) > 0.9
+          max by (cluster, exported_cluster) (
+            keyval_state_bytes / (keyval_quota_bytes > 0) * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present
+          ) > 0.9
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: The quota of a keyval cluster is nearly used
-          description: "{{ $value | humanizePercentage }} of the quota of the cluster {{ $labels.cluster }} are used; then writes are refused."
+          description: "{{ $value | humanizePercentage }} of the quota of the cluster {{ or $labels.exported_cluster $labels.cluster }} are used; then writes are refused."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalquotashort
 
       - alert: KeyvalDiskShort
@@ -128,7 +170,7 @@ groups:
 
       - alert: KeyvalFilesShort
         expr: |
-          process_open_fds{job=~"keyval.*"} / process_max_fds > 0.8
+          process_open_fds / process_max_fds > 0.8 and on (job, instance) instance:keyval_node_info:present
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -148,11 +190,11 @@ groups:
 
       - alert: KeyvalNoBackup
         expr: |
-          group by (cluster) (keyval_node_info)
-            unless on (cluster) max by (cluster) (max_over_time(keyval_last_backup_timestamp_seconds[26h])) > time() - 26 * 3600
+          group by (cluster, exported_cluster) (keyval_node_info)
+            unless max by (cluster, exported_cluster) (max_over_time(keyval_last_backup_timestamp_seconds[26h])) > time() - 26 * 3600
         for: 6h
         labels: {severity: warning}
         annotations:
           summary: A keyval cluster has no backup of today
-          description: "Nobody has made a backup of the cluster {{ $labels.cluster }} for 26 hours."
+          description: "Nobody has made a backup of the cluster {{ or $labels.exported_cluster $labels.cluster }} for 26 hours."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalnobackup

@@ -8,7 +8,7 @@ rule_files:
   - keyval.rules.yml
 
 scrape_configs:
-  # The alerts go by a job whose name begins with keyval.
+  # Any name will do. With one that begins with keyval, a node that has never answered alerts, too.
   - job_name: keyval
     static_configs:
       - targets: ["10.0.0.1:11000", "10.0.0.2:11000", "10.0.0.3:11000"]

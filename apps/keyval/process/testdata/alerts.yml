@@ -23,6 +23,39 @@ tests:
               description: None of the nodes of keyval answers.
               runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalnoleader
 
+  - name: the targets of a cluster are gone, which alerts for an hour
+    interval: 1m
+    input_series:
+      - {series: 'keyval_node_info{job="pods", instance="a:1", cluster="c", node="a"}', values: "1x5 stale"}
+      - {series: 'up{job="pods", instance="a:1"}', values: "1x5 stale"}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: KeyvalNoLeader}
+      - {eval_time: 70m, alertname: KeyvalNoLeader}
+      - eval_time: 60m
+        alertname: KeyvalNoLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: c}
+            exp_annotations:
+              summary: Nobody can write to a keyval cluster
+              description: No node of the cluster c answers.
+              runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalnoleader
+
+  - name: a pod is back at another address and stays down, which alerts for longer
+    interval: 1m
+    input_series:
+      - {series: 'keyval_node_info{job="pods", instance="a:1", pod="a", cluster="c", node="a"}', values: "1x5 stale"}
+      - {series: 'up{job="pods", instance="a:1", pod="a"}', values: "1x5 stale"}
+      - {series: 'up{job="pods", instance="b:1", pod="a"}', values: "_x6 0x120"}
+    alert_rule_test:
+      - eval_time: 120m
+        alertname: KeyvalNoLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: c}
+            exp_annotations:
+              summary: Nobody can write to a keyval cluster
+              description: No node of the cluster c answers.
+              runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalnoleader
+
   - name: a follower that the leader hears falls behind, and one that is dead
     interval: 1m
     input_series:
@@ -97,6 +130,7 @@ tests:
   - name: a node has too many connections
     interval: 1m
     input_series:
+      - {series: 'keyval_node_info{job="keyval", instance="a:1", cluster="c", node="a"}', values: "1x40"}
       - {series: 'process_open_fds{job="keyval", instance="a:1"}', values: "100x10 900x20"}
       - {series: 'process_max_fds{job="keyval", instance="a:1"}', values: "1000x40"}
       - {series: 'process_open_fds{job="other", instance="b:1"}', values: "900x40"}
