@@ -160,7 +160,8 @@ var errNoKey = refuse(http.StatusServiceUnavailable, "no_authority", "this node 
 
 // mayAsk says why a certificate for node is not for who asks. Whoever has one gets another for
 // itself, so that a join can be repeated when its token has ended; if the one that it has has ended
-// too, it must be a member. All others need a token.
+// too, it must be a member, and gets one for the same incarnation only: a certificate for another
+// would stay valid when the member is removed. All others need a token.
 func (s *Server) mayAsk(r *http.Request, node, caller nodecert.Node, valid bool) error {
 	if s.WasRemoved(node.Incarnation) {
 		return refuse(http.StatusGone, "removed", "node "+node.ID+" was removed from the cluster: give it an empty data directory to join again")
@@ -171,7 +172,7 @@ func (s *Server) mayAsk(r *http.Request, node, caller nodecert.Node, valid bool)
 		}
 	}
 	if caller.ID == node.ID {
-		if member, _ := s.IsMember(caller); member || valid {
+		if member, _ := s.IsMember(caller); valid || member && caller.Incarnation == node.Incarnation {
 			return nil
 		}
 	}

@@ -13,7 +13,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -105,6 +107,33 @@ func TestWrongCertificatesAtASecuredNode(t *testing.T) {
 	}
 }
 
+// expireCertificate replaces the certificate of a stopped node by one that has ended.
+func (n *node) expireCertificate(signer *node) {
+	t := n.c.t
+	t.Helper()
+	f := own.Folder(n.security())
+	had, err := f.Certificate()
+	if err != nil {
+		t.Fatal(err)
+	}
+	name, _, err := nodecert.Of(had)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended := signer.forge(nodeFrom(-time.Hour, -time.Minute, name))
+	key, err := x509.MarshalPKCS8PrivateKey(ended.PrivateKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for file, block := range map[string]*pem.Block{
+		f.Cert(): {Type: "CERTIFICATE", Bytes: ended.Certificate[0]}, f.Key(): {Type: "PRIVATE KEY", Bytes: key},
+	} {
+		if err := os.WriteFile(file, pem.EncodeToMemory(block), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 // A cluster that was off for longer than its certificates lasted comes back, and so does a node that
 // cannot make its own.
 func TestEndedCertificatesAreReplaced(t *testing.T) {
@@ -118,41 +147,80 @@ func TestEndedCertificatesAreReplaced(t *testing.T) {
 	}
 	kill9(o.nodes...)
 	for _, n := range o.nodes {
-		f := own.Folder(n.security())
-		had, err := f.Certificate()
-		if err != nil {
-			t.Fatal(err)
-		}
-		name, _, err := nodecert.Of(had)
-		if err != nil {
-			t.Fatal(err)
-		}
-		ended := n.forge(nodeFrom(-time.Hour, -time.Minute, name))
-		key, err := x509.MarshalPKCS8PrivateKey(ended.PrivateKey)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for file, block := range map[string]*pem.Block{
-			f.Cert(): {Type: "CERTIFICATE", Bytes: ended.Certificate[0]}, f.Key(): {Type: "PRIVATE KEY", Bytes: key},
-		} {
-			if err := os.WriteFile(file, pem.EncodeToMemory(block), 0o600); err != nil {
-				t.Fatal(err)
-			}
-		}
+		n.expireCertificate(n)
 	}
 	if err := os.Remove(filepath.Join(without.security(), "ca.key")); err != nil {
 		t.Fatal(err)
 	}
 	rest := others(o.nodes, without)
 	o.startAll(rest...)
-	// Alone it does not know whom to ask, and says so.
-	got := runIn(t, filepath.Dir(without.dir), without.args()...)
-	if got.code != 1 || !strings.Contains(got.stderr, "name nodes of it with -join") {
-		t.Errorf("got %+v", got)
-	}
-	without.start("-join", rest[0].haddr)
+	without.start()
 	o.members(o.nodes...)
 	o.awaitKey("user1", "batman", o.nodes...)
+}
+
+// A non-voter has no key to sign with. It finds the voters in its log or its snapshot, waits for them,
+// and passes over an address that another program has taken. Once it is removed, it gets no certificate.
+func TestNonvoterRenewsEndedCertificate(t *testing.T) {
+	t.Parallel()
+	for name, flags := range map[string][]string{"log": nil, "snapshot": {"-snapshot-threshold=1", "-snapshot-interval=20ms", "-trailing-logs=1"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o := startOwn(t, 1, steady...)
+			voter := o.nodes[0]
+			o.admit(voter, 0)
+			gone, n := o.node("-nonvoter"), o.node(append(flags, "-nonvoter")...)
+			for _, joining := range []*node{gone, n} {
+				joining.start("-join", voter.haddr, "-join-token-file", o.join)
+			}
+			voter.put("user1", "batman")
+			o.awaitKey("user1", "batman", n)
+			if flags != nil {
+				n.awaitSnapshot(int(n.mustStatus().AppliedIndex))
+			}
+			kill9(o.nodes...)
+			n.expireCertificate(voter)
+			servePlainHTTP(t, gone.haddr)
+			if err := n.launch(); err != nil {
+				t.Fatal(err)
+			}
+			await(t, "a request to each member", func() error {
+				if log := n.stderr.String(); !strings.Contains(log, "via="+gone.haddr) || !strings.Contains(log, "via="+voter.haddr) {
+					return errors.Join(n.ended(), errors.New(log))
+				}
+				return nil
+			})
+			voter.start()
+			if err := n.awaitServing(); err != nil {
+				t.Fatal(err)
+			}
+			voter.put("user2", "robin")
+			o.awaitKey("user2", "robin", n)
+
+			kill9(n)
+			n.expireCertificate(voter)
+			before := readFile(t, own.Folder(n.security()).Cert())
+			if a := voter.ask(http.MethodDelete, "/cluster/"+n.id, ""); a.status/100 != 2 {
+				t.Fatal(a)
+			}
+			got := runIn(t, filepath.Dir(n.dir), n.args()...)
+			if !strings.Contains(got.stderr, "was removed") || readFile(t, own.Folder(n.security()).Cert()) != before {
+				t.Errorf("after its removal: got %+v, want that it says so and has no new certificate", got)
+			}
+		})
+	}
+}
+
+// servePlainHTTP has a web server that is no node listen at addr.
+func servePlainHTTP(t *testing.T, addr string) {
+	t.Helper()
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	web := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.NotFoundHandler(), ReadHeaderTimeout: patience}}
+	web.Start()
+	t.Cleanup(web.Close)
 }
 
 // A secured cluster gets another authority while clients write, and also those who know only the old one

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -8,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 
 	"github.com/forkbikash/keyval/apps/keyval/authority"
 	"github.com/forkbikash/keyval/apps/keyval/certs"
@@ -142,49 +144,111 @@ func (c *secured) Refuse(cert *x509.Certificate) error {
 // askForCertificate asks the cluster for one, with the token or, if the node has a certificate of
 // before, with that.
 func (s *server) askForCertificate(ctx context.Context, peers *membership.Client) error {
-	f := s.secured.folder
-	addrs := s.joinAddrs()
+	f, recorded := s.secured.folder, s.recordedAddrs()
+	addrs := append(s.joinAddrs(), recorded...)
 	if len(addrs) == 0 {
 		return fmt.Errorf("the certificate of %s is no longer valid, and only its cluster can make another: name nodes of it with -join", s.id.nodeID)
 	}
 	s.gate.wait("this node is waiting for a certificate from its cluster")
-	var conf *tls.Config
-	token := ""
-	if s.cfg.JoinToken.Secret != "" {
-		conf, token = s.cfg.JoinToken.TLS(), s.cfg.JoinToken.Secret
-		if old, err := f.TLS(); err == nil { // which may do when the token has ended
-			conf.GetClientCertificate = old.GetClientCertificate
-		}
-	} else {
-		var err error
-		if conf, err = f.TLS(); err != nil {
-			return err
-		}
+	asking, err := s.certificateClient(peers)
+	if err != nil {
+		return err
 	}
 	request, err := f.Request(s.id.inCert(), s.secured.hosts)
 	if err != nil {
 		return err
 	}
-	asking := membership.New(s.log)
-	asking.Self = peers.Self
-	asking.HTTP = membership.NewHTTP(dialer(conf))
-	asking.HTTP.Transport = &bearer{token, asking.HTTP.Transport}
 	var final error
+	refused := map[string]bool{} // of the recorded addresses
 	err = asking.Retry(ctx, addrs, func(addr string) error {
 		var answer authority.Answer
 		err := asking.Call(ctx, membership.AskTimeout, http.MethodPost, addr, authority.CertificatePath, request, &answer)
+		if err == nil {
+			return f.Accept(answer)
+		}
+		// A member may be too far behind to know this node, or have left its address to another program.
+		if slices.Contains(recorded, addr) && isRefusal(addr, err) && !membership.WasRemoved(err) {
+			if refused[addr] = true; len(refused) < len(recorded) {
+				return errors.New(err.Error()) // without its type, so that Retry goes on
+			}
+		}
 		if final = hopeless(addr, err); final != nil {
 			return new(membership.Refusal)
 		}
-		if err != nil {
-			return err
-		}
-		return f.Accept(answer)
+		return err
 	})
-	if final != nil {
-		return final
+	return cmp.Or(final, err)
+}
+
+// certificateClient returns a client that shows the join token and the node's old certificate, as
+// far as it has them.
+func (s *server) certificateClient(peers *membership.Client) (*membership.Client, error) {
+	conf, err := s.secured.folder.TLS()
+	token := s.cfg.JoinToken
+	if token.Secret != "" {
+		old := conf
+		if conf = token.TLS(); err == nil { // the certificate may do when the token has ended
+			conf.GetClientCertificate = old.GetClientCertificate
+		}
+	} else if err != nil {
+		return nil, err
 	}
-	return err
+	c := membership.New(s.log)
+	c.Self = peers.Self
+	c.HTTP = membership.NewHTTP(dialer(conf))
+	c.HTTP.Transport = &bearer{token.Secret, c.HTTP.Transport}
+	return c, nil
+}
+
+// recordedAddrs returns the HTTP addresses of the other members as the data directory has them,
+// without those of -join. Raft cannot run without a certificate, so this replays the log, which takes
+// about as long as a start.
+func (s *server) recordedAddrs() (addrs []string) {
+	if !s.id.stateful {
+		return nil
+	}
+	remains, err := s.id.remains()
+	if err != nil {
+		s.log.Warn("the addresses of the other members cannot be read from the data directory", "error", err)
+		return nil
+	}
+	named := s.joinAddrs()
+	for _, m := range remains.Members {
+		if m.ID != s.id.nodeID && m.HTTPAddr != "" && !slices.Contains(named, m.HTTPAddr) {
+			addrs = append(addrs, m.HTTPAddr)
+		}
+	}
+	return addrs
+}
+
+// remains reads the newest snapshot that is intact, and the log after it.
+func (id *identity) remains() (*node.Remains, error) {
+	list, err := id.snapshots.List()
+	if err != nil {
+		return nil, err
+	}
+	if len(list) == 0 {
+		return node.ReadRemains(nil, nil, id.store)
+	}
+	var errs []error
+	for _, listed := range list {
+		meta, state, err := id.snapshots.Open(listed.ID)
+		if err == nil {
+			var remains *node.Remains
+			remains, err = node.ReadRemains(meta, state, id.store)
+			_ = state.Close() // it was only read
+			if err == nil {
+				return remains, nil
+			}
+		}
+		errs = append(errs, err)
+	}
+	return nil, errors.Join(errs...)
+}
+
+// isRefusal reports whether asking addr again would have the same result.
+func isRefusal(addr string, err error) bool {
+	return errors.As(err, new(*membership.Refusal)) || hopeless(addr, err) != nil
 }
 
 // hopeless says what is wrong with a node that no token or certificate of ours will ever suit.
