@@ -20,6 +20,7 @@ require (
 require (
 	filippo.io/age v1.3.2 // indirect
 	filippo.io/hpke v0.4.0 // indirect
+	github.com/coder/websocket v1.8.16 // indirect
 	github.com/forkbikash/keyval/logstore v0.1.0 // indirect
 	github.com/forkbikash/keyval/rafttransport v0.1.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect

@@ -60,6 +60,8 @@ func addJSON(calls map[string]*jsonCall, service, method string, c *jsonCall) {
 	}
 }
 
+var errOtherSite = status.Error(codes.PermissionDenied, "a browser sent this for a web page of another site, which may not use this API")
+
 // serveJSON answers as the gateway of etcd does, which has a client of gRPC behind it: users, limits
 // and metrics are those of such a call.
 func (s *Server) serveJSON(w http.ResponseWriter, r *http.Request) {
@@ -71,10 +73,12 @@ func (s *Server) serveJSON(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case c == nil:
 		answerError(w, status.Error(codes.NotFound, http.StatusText(http.StatusNotFound)))
+	case isWebSocket(r):
+		s.serveWebSocket(w, r, c)
 	case r.Method != http.MethodPost:
 		answerError(w, status.Error(codes.Unimplemented, http.StatusText(http.StatusMethodNotAllowed)))
 	case s.origin.Check(r) != nil: // else a page could have a browser change what the browser can reach
-		answerError(w, status.Error(codes.PermissionDenied, "a browser sent this for a web page of another site, which may not use this API"))
+		answerError(w, errOtherSite)
 	case c.stream != nil:
 		s.serveJSONStream(w, r, c)
 	default:

@@ -27,6 +27,7 @@ const (
 
 // jsonStream is a stream of messages in both directions, as JSON. It implements grpc.ServerStream.
 type jsonStream struct {
+	noMetadata
 	ctx     context.Context
 	cancel  context.CancelFunc
 	request *http.Request
@@ -53,10 +54,15 @@ func (s *Server) serveJSONStream(w http.ResponseWriter, r *http.Request, c *json
 	_ = stream.control.SetReadDeadline(time.Time{})
 	_ = stream.control.SetWriteDeadline(time.Time{})
 	defer stream.end()
-	info := &grpc.StreamServerInfo{FullMethod: c.name, IsClientStream: c.stream.ClientStreams, IsServerStream: c.stream.ServerStreams}
-	if err := s.stream(c.by, stream, info, c.stream.Handler); err != nil {
+	if err := s.callStream(c, stream); err != nil {
 		stream.fail(err)
 	}
+}
+
+// callStream serves a streaming call as gRPC would, with the same users, limits and metrics.
+func (s *Server) callStream(c *jsonCall, on grpc.ServerStream) error {
+	info := &grpc.StreamServerInfo{FullMethod: c.name, IsClientStream: c.stream.ClientStreams, IsServerStream: c.stream.ServerStreams}
+	return s.stream(c.by, on, info, c.stream.Handler)
 }
 
 // end waits until nobody reads the body, which net/http is to have back.
@@ -91,14 +97,29 @@ func (j *jsonStream) RecvMsg(m any) error {
 
 // SendMsg implements grpc.ServerStream.
 func (j *jsonStream) SendMsg(m any) error {
-	answer, is := m.(proto.Message)
-	if !is {
-		answer = j.call.answer.New().Interface()
-		if err := m.(interface{ into(proto.Message) error }).into(answer); err != nil {
-			return err
-		}
+	answer, err := j.call.message(m)
+	if err != nil {
+		return err
 	}
 	return j.send("result", answer)
+}
+
+// message returns an answer of the call, which its handler may have encoded already.
+func (c *jsonCall) message(m any) (proto.Message, error) {
+	if answer, is := m.(proto.Message); is {
+		return answer, nil
+	}
+	answer := c.answer.New().Interface()
+	return answer, m.(interface{ into(proto.Message) error }).into(answer)
+}
+
+// wrapJSON returns an object whose only field has text as its value, with room for a newline after it.
+func wrapJSON(field string, text []byte) []byte {
+	object := bytes.NewBuffer(make([]byte, 0, len(text)+len(field)+8))
+	object.WriteString(`{"` + field + `":`)
+	object.Write(text)
+	object.WriteString("}")
+	return object.Bytes()
 }
 
 func (j *jsonStream) send(as string, m proto.Message) error {
@@ -110,12 +131,8 @@ func (j *jsonStream) send(as string, m proto.Message) error {
 		j.begun = true
 		j.w.Header()["Content-Type"] = typeJSON
 	}
-	line := bytes.NewBuffer(make([]byte, 0, len(text)+len(as)+8))
-	line.WriteString(`{"` + as + `":`)
-	line.Write(text)
-	line.WriteString("}\n")
 	_ = j.control.SetWriteDeadline(time.Now().Add(unreadFor))
-	if _, err := j.w.Write(line.Bytes()); err != nil {
+	if _, err := j.w.Write(append(wrapJSON(as, text), '\n')); err != nil {
 		return err
 	}
 	return j.control.Flush()
@@ -137,11 +154,14 @@ func (j *jsonStream) fail(err error) {
 // Context implements grpc.ServerStream.
 func (j *jsonStream) Context() context.Context { return j.ctx }
 
-// SetHeader implements grpc.ServerStream. Nobody here has any.
-func (*jsonStream) SetHeader(metadata.MD) error { return nil }
+// noMetadata is a stream without headers and trailers: no handler sets any.
+type noMetadata struct{}
+
+// SetHeader implements grpc.ServerStream.
+func (noMetadata) SetHeader(metadata.MD) error { return nil }
 
 // SendHeader implements grpc.ServerStream.
-func (*jsonStream) SendHeader(metadata.MD) error { return nil }
+func (noMetadata) SendHeader(metadata.MD) error { return nil }
 
 // SetTrailer implements grpc.ServerStream.
-func (*jsonStream) SetTrailer(metadata.MD) {}
+func (noMetadata) SetTrailer(metadata.MD) {}

@@ -88,6 +88,7 @@ type Server struct {
 	grpc    *grpc.Server // of connections that were taken over
 	http2   *grpc.Server // of calls on those that net/http keeps
 	conns   *listener
+	sockets *sockets
 	changes watchChanges
 
 	anybody *Caller // while nobody has to be known
@@ -147,7 +148,7 @@ func New(c Config) *Server {
 	s.ending, s.end = context.WithCancel(context.Background())
 	s.methods = s.register()
 	s.json, s.origin = jsonCalls(s.services()), http.NewCrossOriginProtection()
-	s.conns = newListener()
+	s.conns, s.sockets = newListener(), newSockets()
 	go func() { _ = s.grpc.Serve(s.conns) }() // until it is stopped
 	return s
 }
@@ -218,6 +219,7 @@ func (s *Server) Drain(ctx context.Context) {
 	context.AfterFunc(ctx, s.http2.Stop)
 	defer context.AfterFunc(ctx, s.grpc.Stop)()
 	s.grpc.GracefulStop()
+	s.sockets.drain(ctx)
 }
 
 // idOf is the id of a node or a cluster, which etcd numbers. It fits into a signed number, too.
