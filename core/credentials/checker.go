@@ -204,7 +204,8 @@ func (c *Checker) tellUse(id uint64, now time.Time) {
 
 func (c *Checker) mac(name, password string) (sum [sha256.Size]byte) {
 	h := hmac.New(sha256.New, c.key)
-	_, _ = h.Write([]byte(name + ":" + password)) // a name has no colon
+	// The length keeps the user "a" with the password "b:c" from sharing a check with "a:b" and "c".
+	_, _ = fmt.Fprintf(h, "%d:%s%s", len(name), name, password)
 	h.Sum(sum[:0])
 	return sum
 }

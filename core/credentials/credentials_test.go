@@ -238,3 +238,10 @@ func BenchmarkChecker(b *testing.B) {
 		}
 	})
 }
+
+// Checks of the same name and password are shared, and so is their outcome.
+func TestColonsDoNotMixUpUsers(t *testing.T) {
+	if c := NewChecker(Config{}); c.mac("a", "b:c") == c.mac("a:b", "c") {
+		t.Error(`the user "a:b" shares a check with the user "a"`)
+	}
+}
