@@ -39,7 +39,7 @@ func (o Options) authorization() (string, *tls.Config, error) {
 	case o.Username == "" || o.Password == "":
 		return "", nil, errors.New("keyval: Username and Password of Options go together: give both, or none")
 	case strings.Contains(o.Username, ":"):
-		return "", nil, errors.New("keyval: the Username of Options has a colon, which no user's name has")
+		return "", nil, errors.New("keyval: the Username of Options has a colon, which HTTP Basic authentication cannot carry: get a Token with Client.LogIn, and give that")
 	}
 	return "Basic " + base64.StdEncoding.EncodeToString([]byte(o.Username+":"+o.Password)), nil, nil
 }

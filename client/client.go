@@ -36,7 +36,7 @@ type Options struct {
 	// over HTTPS alone, unless a node is on this machine. If it names the cluster's own
 	// authority, it goes to nothing but its nodes, and there need be no TLS.
 	Token string
-	// Username and Password do the same in place of a Token.
+	// Username and Password do the same in place of a Token, for names without a colon.
 	Username, Password string
 
 	// Header adds to the requests of a call what belongs to its context, such as the

@@ -59,7 +59,7 @@ func TestRefusedChanges(t *testing.T) {
 	}{
 		{"a user twice", command.AddUser(&pb.User{Name: "anna"}), ErrUserExists},
 		{"a user without a name", command.AddUser(&pb.User{}), ErrName},
-		{"a name with a colon", command.AddUser(&pb.User{Name: "a:b"}), ErrName},
+		{"a name with a space behind it", command.AddUser(&pb.User{Name: "root "}), ErrName},
 		{"a name with a line break", command.AddRole(&pb.Role{Name: "a\nb"}), ErrName},
 		{"a user of a role that is not there", command.AddUser(&pb.User{Name: "ben", Roles: []string{"boss"}}), ErrNoRole},
 		{"the deletion of nobody", command.DeleteUser("ben"), ErrNoUser},

@@ -11,7 +11,7 @@ import (
 // Refusals of a change. Nothing is changed then.
 var (
 	// ErrName says that a user, role or token cannot have this name.
-	ErrName = errors.New("a name has 1 to 256 bytes of printable text, and no colon")
+	ErrName = errors.New("a name has 1 to 256 bytes of printable text without spaces around it")
 
 	// ErrUserExists says that there is a user of that name.
 	ErrUserExists = errors.New("the user exists already")

@@ -65,3 +65,9 @@ func SetMinVersion(v uint32) *pb.Command {
 func Configure(s *pb.Settings) *pb.Command {
 	return &pb.Command{Op: &pb.Command_Configure{Configure: &pb.Configure{Settings: s}}}
 }
+
+// ConfigureDefaults is [Configure] for the settings that still have their defaults, and were never
+// set explicitly. A cluster below version 5 changes all that are present.
+func ConfigureDefaults(s *pb.Settings) *pb.Command {
+	return &pb.Command{Op: &pb.Command_Configure{Configure: &pb.Configure{Settings: s, AsDefaults: true}}}
+}

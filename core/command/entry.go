@@ -12,7 +12,7 @@ import (
 
 // Version is the newest entry version that this build writes. It reads all from 1
 // on. What they change is said where the state machine asks for them.
-const Version = 4
+const Version = 5
 
 // firstVersion is what every release reads.
 const firstVersion = 1
@@ -34,8 +34,9 @@ var (
 // in the version that every release reads; for another, entry is that version in one
 // byte. On an error, entry is as it was.
 //
-// What the entry's version does not have yet is left out of c, where c does the same
-// without it. For any other command of a newer version the error is [ErrTooNew].
+// What the entry's version does not have yet is left out of c, where c without it is the
+// command that older releases write. For any other command of a newer version the error is
+// [ErrTooNew].
 func Append(entry []byte, c *pb.Command) ([]byte, error) {
 	b := entry
 	if len(b) == 0 {
@@ -44,6 +45,9 @@ func Append(entry []byte, c *pb.Command) ([]byte, error) {
 	if b[0] < 2 && c.GetEarliestAnswer() != 0 {
 		c = proto.CloneOf(c)
 		c.EarliestAnswer = 0
+	}
+	if b[0] < 5 {
+		c = beforeVersion5(c)
 	}
 	if b[0] < since(c) {
 		return entry, ErrTooNew

@@ -266,6 +266,33 @@ func TestNewCommandsWaitForTheCluster(t *testing.T) {
 	}
 }
 
+// Entries before version 5 have the commands that older releases write.
+func TestFieldsOfVersion5AreLeftOut(t *testing.T) {
+	within := func(q *pb.Scan) *pb.Command {
+		return Txn(nil, nil, []*pb.Operation{Nested(&pb.Txn{Success: []*pb.Operation{Scan(q)}})})
+	}
+	settings := &pb.Settings{MaxValueBytes: proto.Uint64(1)}
+	for _, test := range []struct{ since, before *pb.Command }{
+		{ConfigureDefaults(settings), Configure(settings)},
+		{&pb.Command{Op: &pb.Command_Txn{Txn: &pb.Txn{LargeAnswer: true}}}, Txn(nil, nil, nil)},
+		{within(&pb.Scan{Revision: 1, RefusedAfter: &pb.Compact{Revision: 1}}), within(&pb.Scan{Revision: 1})},
+		{within(&pb.Scan{Selection: &pb.Selection{}}), within(&pb.Scan{})},
+	} {
+		for version, want := range []*pb.Command{4: test.before, 5: proto.CloneOf(test.since)} {
+			if want == nil {
+				continue
+			}
+			entry, err := Append([]byte{byte(version)}, test.since)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got, err := Decode(entry); err != nil || !proto.Equal(got[0], want) {
+				t.Errorf("version %d: got %v, %v, want %v", version, got, err, want)
+			}
+		}
+	}
+}
+
 // A field of the future, put into every message of every operation in turn.
 func TestDecodeRefusesUnknownFieldsAnywhere(t *testing.T) {
 	future := protowire.AppendVarint(protowire.AppendTag(nil, 1000, protowire.VarintType), 1)

@@ -3,6 +3,8 @@ package command
 import (
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
@@ -42,4 +44,36 @@ func readsMore(t *pb.Txn) bool {
 // keepsOrTells says whether a mutation needs what is there before.
 func keepsOrTells(m *pb.Mutation) bool {
 	return m.GetKeepValue() || m.GetKeepLease() || m.GetPrevious()
+}
+
+// beforeVersion5 returns c without the fields of version 5. It does not change c.
+func beforeVersion5(c *pb.Command) *pb.Command {
+	switch {
+	case c.GetConfigure().GetAsDefaults():
+		c = proto.CloneOf(c)
+		c.GetConfigure().AsDefaults = false
+	case c.GetTxn() != nil && hasVersion5(c.GetTxn()):
+		c = proto.CloneOf(c)
+		dropVersion5(c.GetTxn())
+	}
+	return c
+}
+
+func hasVersion5(t *pb.Txn) bool {
+	has := func(o *pb.Operation) bool {
+		return o.GetScan().GetRefusedAfter() != nil || o.GetScan().GetSelection() != nil || o.GetTxn() != nil && hasVersion5(o.GetTxn())
+	}
+	return t.GetLargeAnswer() || slices.ContainsFunc(t.GetSuccess(), has) || slices.ContainsFunc(t.GetFailure(), has)
+}
+
+func dropVersion5(t *pb.Txn) {
+	t.LargeAnswer = false
+	for _, o := range slices.Concat(t.GetSuccess(), t.GetFailure()) {
+		if scan := o.GetScan(); scan != nil {
+			scan.RefusedAfter, scan.Selection = nil, nil
+		}
+		if within := o.GetTxn(); within != nil {
+			dropVersion5(within)
+		}
+	}
 }

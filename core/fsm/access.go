@@ -1,7 +1,9 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/forkbikash/keyval/core/access"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
@@ -129,6 +131,10 @@ func (s *State) checkDeleted(u *access.User, at slot) error {
 func (s *State) changeAccess(c *pb.ChangeAccess) (id uint64, err error) {
 	if !s.since(version3) {
 		return 0, fmt.Errorf("%w: it has users from version %d on", ErrMinVersion, version3)
+	}
+	name := cmp.Or(c.GetAddUser().GetName(), c.GetAddRole().GetName(), c.GetAddToken().GetName())
+	if !s.since(version5) && strings.Contains(name, ":") {
+		return 0, fmt.Errorf("%w, and no colon while a member runs an older release: upgrade all nodes first", access.ErrName)
 	}
 	changed, given, err := s.Access().Change(c, s.lastID+1)
 	if err != nil {

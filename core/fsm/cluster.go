@@ -24,6 +24,7 @@ type cluster struct {
 	members    []*pb.Member // ascending by id
 	removed    []uint64     // incarnations, in the order of their removal
 	settings   *pb.Settings // all of version 1 present
+	explicit   uint64       // settings that were set explicitly: see settingBit
 	encryption Encryption
 
 	// Made of the above.
@@ -188,6 +189,9 @@ func (c *cluster) hashed() *cluster {
 		b = appendFrame(b, 'g', uint64(e.Goal))
 		b = appendFrame(b, 'n', e.Changes)
 		b = appendString(b, e.Authority)
+	}
+	if c.explicit != 0 { // since version 5
+		b = appendFrame(b, 'p', c.explicit)
 	}
 	c.hash, c.limits = xxhash.Sum64(b), limitsOf(c.settings)
 	return c

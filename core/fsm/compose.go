@@ -7,7 +7,6 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
 )
@@ -29,7 +28,8 @@ func Compose(w io.Writer, revision uint64, settings *pb.Settings) (*Composer, er
 		return nil, err
 	}
 	s.setCluster(c)
-	s.version, s.revision, s.history.oldest = command.Version, revision, revision
+	// It needs nothing newer, and clusters with older members can restore it.
+	s.version, s.revision, s.history.oldest = version4, revision, revision
 	b, err := newBlockWriter(w)
 	if err != nil {
 		return nil, err

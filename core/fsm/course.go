@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
@@ -20,8 +21,8 @@ func (s *State) choose(t *pb.Txn, compared *int) (c course, err error) {
 	c = course{succeeded: true, branch: t.GetSuccess()}
 	for _, one := range t.GetCompare() {
 		if one.GetAll() != nil {
-			if *compared += s.space.live.count(rangeOf(one)); *compared > maxCompared {
-				return c, ErrAnswerTooLarge
+			if *compared += s.space.live.count(rangeOf(one)); *compared > s.visitLimit() {
+				return c, fmt.Errorf("%w: its comparisons can look at %d keys together: compare fewer or smaller ranges", ErrAnswerTooLarge, s.visitLimit())
 			}
 		}
 		c.succeeded = c.succeeded && s.holds(one)
@@ -45,14 +46,16 @@ func (s *State) choose(t *pb.Txn, compared *int) (c course, err error) {
 // needs is what the operations of a course need of the state.
 type needs struct {
 	mutations []*pb.Mutation
+	limit     answerLimit
 	read      int    // bytes, or more
+	visited   int    // keys that scans look at; since version 5
 	back      uint64 // revisions that scans go back: each counts its keys by all changes since
 }
 
 // admitCourse checks what the operations need of the state, and that their answer
 // can be remembered.
-func (s *State) admitCourse(c *course) error {
-	n := needs{mutations: make([]*pb.Mutation, 0, len(c.branch))}
+func (s *State) admitCourse(c *course, limit answerLimit) error {
+	n := needs{mutations: make([]*pb.Mutation, 0, len(c.branch)), limit: limit}
 	if err := s.foresee(c, &n); err != nil {
 		return err
 	}
@@ -77,7 +80,7 @@ func (s *State) foresee(c *course, n *needs) error {
 				c.branch[i] = &pb.Operation{Step: &pb.Operation_Mutation{Mutation: m}}
 			}
 			if m.GetPrevious() {
-				n.read += s.previousSize(m, n.mutations)
+				err = s.foreseePrevious(m, n)
 			}
 			n.mutations = append(n.mutations, m)
 		case *pb.Operation_Get:
@@ -88,24 +91,12 @@ func (s *State) foresee(c *course, n *needs) error {
 			err = s.foresee(&c.nested[nested], n)
 			nested++
 		}
-		if err == nil && n.read > maxAnswer {
-			err = ErrAnswerTooLarge
+		if err == nil && n.read > n.limit.bytes {
+			err = n.limit.exceeded()
 		}
 		if err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-func (s *State) foreseeScan(q *pb.Scan, n *needs) error {
-	size, err := s.scanSize(q, n.mutations)
-	if n.read += size; err != nil || q.GetRevision() == 0 {
-		return err
-	}
-	back := s.revision - q.GetRevision()
-	if n.back += back; n.back > max(maxLookedBack, back) {
-		return ErrAnswerTooLarge
 	}
 	return nil
 }

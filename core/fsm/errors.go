@@ -19,9 +19,8 @@ var (
 	// limit.
 	ErrTooMany = errors.New("the transaction has too many operations")
 
-	// ErrAnswerTooLarge says that what a transaction would read exceeds 16 MiB, that its
-	// comparisons are about more than 100,000 keys, or that it reads too many ranges as they were
-	// long ago.
+	// ErrAnswerTooLarge says that a transaction would read too many bytes, look at too many keys,
+	// or read too many ranges as they were long ago. The error that wraps it names the limit.
 	ErrAnswerTooLarge = errors.New("the transaction reads too much")
 
 	// ErrNoKey says that a put would keep the value or the lease of a key that does not exist.

@@ -164,6 +164,14 @@ func (s *State) compactTo(c *pb.Compact) error {
 	}
 }
 
+// reached says whether the history was compacted as far as c asks for.
+func (h *history) reached(c *pb.Compact) bool {
+	if c.GetRevision() > 0 {
+		return h.oldest >= c.GetRevision()
+	}
+	return h.oldest > 0 || h.lossless >= c.GetLossless()
+}
+
 // compact forgets the revisions beyond what the settings keep.
 func (s *State) compact() {
 	h, keep := &s.history, &s.cluster.limits

@@ -96,6 +96,7 @@ func (s *restorer) header(raw []byte) error {
 		return err
 	}
 	c.id, c.minVersion, c.removed = h.GetClusterId(), h.GetMinVersion(), h.GetRemovedIncarnations()
+	c.explicit = h.GetExplicitSettings()
 	c.encryption = Encryption{h.GetEncryption(), h.GetEncryptionGoal(), h.GetEncryptionAuthority(), h.GetEncryptionChanges()}
 	for i, m := range h.GetMembers() {
 		if m.GetId() == "" || i > 0 && m.GetId() <= c.members[i-1].GetId() {

@@ -56,7 +56,8 @@ func initialSettings(version uint32) *pb.Settings {
 }
 
 // configure changes the settings that are present.
-func (s *State) configure(changed *pb.Settings) error {
+func (s *State) configure(c *pb.Configure) error {
+	changed := c.GetSettings()
 	var err error
 	eachSetting(changed, func(f protoreflect.FieldDescriptor, present bool, _ uint64) {
 		if since := settings[f.Name()].since; present && !s.since(since) {
@@ -66,7 +67,64 @@ func (s *State) configure(changed *pb.Settings) error {
 	if err != nil {
 		return err
 	}
-	return s.changeCluster(s.cluster.withSettings(changed))
+	switch {
+	case !s.since(version5):
+		return s.changeCluster(s.cluster.withSettings(changed))
+	case c.GetAsDefaults():
+		return s.changeCluster(s.cluster.withDefaults(changed))
+	}
+	return s.changeCluster(s.cluster.withExplicit(changed))
+}
+
+// settingBit stands for a setting in a set of them.
+func settingBit(f protoreflect.FieldDescriptor) uint64 { return 1 << f.Number() }
+
+// value is that of a setting, also of one that is absent.
+func (c *cluster) value(f protoreflect.FieldDescriptor) uint64 {
+	if m := c.settings.ProtoReflect(); m.Has(f) {
+		return m.Get(f).Uint()
+	}
+	return settings[f.Name()].initial
+}
+
+// hasDefault says whether a setting has its default, and was never set explicitly.
+func (c *cluster) hasDefault(f protoreflect.FieldDescriptor) bool {
+	return c.explicit&settingBit(f) == 0 && c.value(f) == settings[f.Name()].initial
+}
+
+// withExplicit changes the settings that are present, and records that they were set explicitly.
+func (c *cluster) withExplicit(changed *pb.Settings) (*cluster, error) {
+	n := *c
+	eachSetting(changed, func(f protoreflect.FieldDescriptor, present bool, _ uint64) {
+		if present {
+			n.explicit |= settingBit(f)
+		}
+	})
+	return n.withSettings(changed)
+}
+
+// withDefaults changes the settings that are present and still have their defaults.
+func (c *cluster) withDefaults(defaults *pb.Settings) (*cluster, error) {
+	changed := &pb.Settings{}
+	eachSetting(defaults, func(f protoreflect.FieldDescriptor, present bool, value uint64) {
+		if present && c.hasDefault(f) {
+			changed.ProtoReflect().Set(f, protoreflect.ValueOfUint64(value))
+		}
+	})
+	return c.withSettings(changed)
+}
+
+// withSettingsOf takes the settings of a backup. One is explicit if it was so in the backup, or is so
+// here and keeps its value: older backups and imports do not tell which were.
+func (c *cluster) withSettingsOf(backup *cluster) (*cluster, error) {
+	n := *c
+	eachSetting(backup.settings, func(f protoreflect.FieldDescriptor, present bool, value uint64) {
+		if present && value != c.value(f) {
+			n.explicit &^= settingBit(f)
+		}
+	})
+	n.explicit |= backup.explicit
+	return n.withSettings(backup.settings)
 }
 
 // eachSetting visits the settings in the schema's order.
@@ -130,4 +188,12 @@ func (s *State) Settings() *pb.Settings {
 	all := initialSettings(newest)
 	proto.Merge(all, s.currentCluster().settings)
 	return all
+}
+
+// HasDefault says whether the setting of a name has its default, and was never set explicitly.
+// Before version 5, a setting that was set to its default counts as one that was never set.
+func (s *State) HasDefault(name string) bool {
+	c := s.currentCluster()
+	f := c.settings.ProtoReflect().Descriptor().Fields().ByName(protoreflect.Name(name))
+	return f != nil && c.hasDefault(f)
 }

@@ -133,6 +133,7 @@ func (sn *Snapshot) header(summary Summary) *snapshotpb.Header {
 		Members:             sn.cluster.members,
 		RemovedIncarnations: sn.cluster.removed,
 		Settings:            sn.cluster.settings,
+		ExplicitSettings:    sn.cluster.explicit,
 		LastId:              sn.others.lastID,
 		Answered:            sn.others.answered,
 		Enforced:            sn.others.access.Enforced(),

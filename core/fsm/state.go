@@ -38,6 +38,7 @@ type State struct {
 	bulkFrom  int     // from how many keys on a range is deleted in bulk, and a lease has a tree
 	sweeps    int     // how much an entry sweeps at least; 0 is nothing at all
 	singly    int     // keys that this entry deleted one by one
+	held      int     // keys in the results of this entry
 	unsettled []*bulk // see settle
 	dropped   []*bulk // whose entries are to be given back
 	unswept   atomic.Bool
@@ -125,7 +126,7 @@ func (s *State) begin(e Entry) {
 // applyAll applies commands one after the other.
 func (s *State) applyAll(commands []*pb.Command, results []Result) {
 	before := s.history.next
-	s.singly = 0
+	s.singly, s.held = 0, 0
 	for i, c := range commands {
 		r := &results[i]
 		if r.Err = s.authorize(c); r.Err != nil {
@@ -172,7 +173,8 @@ func (s *State) apply(c *pb.Command, r *Result) (err error) {
 	case *pb.Command_Write:
 		r.Deleted, err = s.write(op.Write.GetMutations())
 	case *pb.Command_Txn:
-		err = s.transact(op.Txn, r)
+		err = s.transact(op.Txn, s.held, r)
+		s.held += itemsIn(r.Steps)
 	case *pb.Command_Noop:
 	case *pb.Command_InitCluster:
 		err = s.changeCluster(s.cluster.withID(op.InitCluster.GetClusterId()))
@@ -195,7 +197,7 @@ func (s *State) apply(c *pb.Command, r *Result) (err error) {
 	case *pb.Command_CloseSession:
 		err = s.closeSession(op.CloseSession.GetId())
 	case *pb.Command_Configure:
-		err = s.configure(op.Configure.GetSettings())
+		err = s.configure(op.Configure)
 	case *pb.Command_SetEncryption:
 		err = s.setEncryption(op.SetEncryption)
 	case *pb.Command_ChangeAccess:

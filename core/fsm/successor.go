@@ -86,7 +86,7 @@ func (s *State) restoreBackup(c *pb.Command, n *State) (*State, error) {
 	if err != nil {
 		return s, err
 	}
-	cluster, err := s.cluster.withSettings(n.cluster.settings)
+	cluster, err := s.cluster.withSettingsOf(n.cluster)
 	if err != nil {
 		return s, err
 	}

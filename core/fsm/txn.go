@@ -7,13 +7,6 @@ import (
 )
 
 const (
-	// maxAnswer is how many bytes a transaction can read.
-	maxAnswer = 16 << 20
-	// maxCompared is how many keys its comparisons of ranges can look at.
-	maxCompared = 100_000
-	// maxLookedBack is how many revisions its scans of the past can go back together. One alone
-	// can go back as far as the history does.
-	maxLookedBack = 1_000_000
 	// maxNesting is how deep transactions can be within others.
 	maxNesting = 16
 	// maxWithin is how many entries all transactions within one can have together, unless the
@@ -39,8 +32,9 @@ type StepResult struct {
 }
 
 // transact applies one of the transaction's branches at one revision. Both are
-// checked first, so that a malformed one is refused whichever is chosen.
-func (s *State) transact(t *pb.Txn, result *Result) error {
+// checked first, so that a malformed one is refused whichever is chosen. Held is how
+// many keys the results of the same entry have already.
+func (s *State) transact(t *pb.Txn, held int, result *Result) error {
 	within := 0
 	if err := s.checkTxn(t, 1, &within); err != nil {
 		return err
@@ -50,7 +44,7 @@ func (s *State) transact(t *pb.Txn, result *Result) error {
 	if err != nil {
 		return err
 	}
-	if err := s.admitCourse(&c); err != nil {
+	if err := s.admitCourse(&c, s.answerLimit(t, held)); err != nil {
 		return err
 	}
 	revision := s.revision + 1

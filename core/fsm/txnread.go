@@ -1,33 +1,13 @@
 package fsm
 
 import (
-	"bytes"
+	"cmp"
+	"iter"
 	"slices"
 
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
-
-// readSize is the size of the value that a get finds behind mutations, or more.
-func (s *State) readSize(key []byte, mutations []*pb.Mutation) int {
-	for _, m := range slices.Backward(mutations) {
-		if put, ok := m.GetAction().(*pb.Mutation_Put); ok && bytes.Equal(m.GetKey(), key) {
-			return len(key) + len(put.Put)
-		}
-	}
-	rec, _ := s.newest(key)
-	return len(rec)
-}
-
-// previousSize is the size of what a mutation replaces behind others, or more.
-func (s *State) previousSize(m *pb.Mutation, mutations []*pb.Mutation) int {
-	all, isRange := m.GetAction().(*pb.Mutation_DeleteRange)
-	if !isRange {
-		return s.readSize(m.GetKey(), mutations)
-	}
-	size, _ := s.scanSize(&pb.Scan{From: m.GetKey(), To: all.DeleteRange.GetTo()}, mutations) // the newest can be read
-	return size
-}
 
 // previous is what a mutation is about to replace.
 func (s *State) previous(m *pb.Mutation) (was []KeyValue) {
@@ -37,43 +17,6 @@ func (s *State) previous(m *pb.Mutation) (was []KeyValue) {
 		was = []KeyValue{rec.keyValue()}
 	}
 	return was
-}
-
-// scanSize is the size of what a scan reads behind mutations, or more. Keys that they add may be
-// among it, and for those that they delete it reads others.
-func (s *State) scanSize(q *pb.Scan, mutations []*pb.Mutation) (size int, err error) {
-	if q.GetRevision() != 0 {
-		if _, err := s.readable(q.GetRevision()); err != nil {
-			return 0, err
-		}
-	}
-	if q.GetCountOnly() {
-		return 0, nil
-	}
-	most := q.GetLimit()
-	if q.GetRevision() == 0 {
-		for _, m := range mutations {
-			switch action := m.GetAction().(type) {
-			case *pb.Mutation_Put:
-				size += keyBytes + len(m.GetKey()) + len(action.Put)
-			case *pb.Mutation_Delete:
-				most++
-			case *pb.Mutation_DeleteRange:
-				most += uint64(s.space.live.count(Range{string(m.GetKey()), string(action.DeleteRange.GetTo())}))
-			}
-		}
-	}
-	if q.GetLimit() == 0 {
-		most = 0
-	}
-	s.eachIn(q, func(rec record) bool {
-		if size += keyBytes + len(rec); q.GetKeysOnly() {
-			size -= len(rec.fields().value)
-		}
-		most--
-		return most != 0 && size <= maxAnswer
-	})
-	return size, nil
 }
 
 // scan reads keys as the operations before have left them, or at a revision, and counts those of
@@ -89,25 +32,110 @@ func (s *State) scan(q *pb.Scan) (items []KeyValue, count uint64) {
 	if q.GetCountOnly() {
 		return nil, count
 	}
-	s.eachIn(q, func(rec record) bool {
+	for rec := range s.selected(q, s.recordsIn(q)) {
 		kv := rec.keyValue()
 		if q.GetKeysOnly() {
 			kv.Value = nil
 		}
 		items = append(items, kv)
-		return uint64(len(items)) != q.GetLimit()
-	})
+	}
 	return items, count
 }
 
-// eachIn visits the keys that a scan is about, until a visit is false.
-func (s *State) eachIn(q *pb.Scan, visit func(record) bool) {
-	r := Range{string(q.GetFrom()), string(q.GetTo())}
-	if q.GetRevision() == 0 {
-		s.eachLive(r, visit)
-		return
+// recordsIn yields the keys in the range of a scan, in their order.
+func (s *State) recordsIn(q *pb.Scan) iter.Seq[record] {
+	return func(yield func(record) bool) {
+		r := Range{string(q.GetFrom()), string(q.GetTo())}
+		if q.GetRevision() == 0 {
+			s.eachLive(r, yield)
+			return
+		}
+		s.eachVersion(s.listedThen(r, q.GetRevision()), r, func(at slot) (record, bool) { return s.versionAt(at, q.GetRevision()) }, yield)
 	}
-	s.eachVersion(s.listedThen(r, q.GetRevision()), r, func(at slot) (record, bool) { return s.versionAt(at, q.GetRevision()) }, visit)
+}
+
+// selected yields the records of a range that a scan returns.
+func (s *State) selected(q *pb.Scan, all iter.Seq[record]) iter.Seq[record] {
+	if by := q.GetSelection(); by != nil && s.since(version5) {
+		all = withinBounds(all, by)
+		if by.GetLimit() > 0 && (by.GetOrder() != pb.Selection_ORDER_UNSPECIFIED || by.GetDescending()) {
+			all = slices.Values(smallest(all, by.GetLimit(), orderOf(by)))
+		}
+		all = atMost(all, by.GetLimit())
+	}
+	return atMost(all, q.GetLimit())
+}
+
+// withinBounds yields the records whose revisions a selection admits.
+func withinBounds(all iter.Seq[record], by *pb.Selection) iter.Seq[record] {
+	within := func(revision, from, below uint64) bool { return revision >= from && (below == 0 || revision < below) }
+	return func(yield func(record) bool) {
+		for rec := range all {
+			if within(rec.mod(), by.GetModFrom(), by.GetModBelow()) && within(rec.create(), by.GetCreateFrom(), by.GetCreateBelow()) && !yield(rec) {
+				return
+			}
+		}
+	}
+}
+
+// atMost yields the first n records, or all if n is 0.
+func atMost(all iter.Seq[record], n uint64) iter.Seq[record] {
+	if n == 0 {
+		return all
+	}
+	return func(yield func(record) bool) {
+		left := n
+		for rec := range all {
+			if left--; !yield(rec) || left == 0 {
+				return
+			}
+		}
+	}
+}
+
+// smallest returns the first n records of an order, sorted. It holds at most twice as many.
+func smallest(all iter.Seq[record], n uint64, order func(a, b record) int) (first []record) {
+	cut := func() {
+		slices.SortFunc(first, order)
+		first = first[:min(n, uint64(len(first)))]
+	}
+	var last record // of the first n at the latest cut
+	for rec := range all {
+		if last != "" && order(rec, last) > 0 {
+			continue
+		}
+		if first = append(first, rec); uint64(len(first))/2 >= n {
+			cut()
+			last = first[len(first)-1]
+		}
+	}
+	cut()
+	return first
+}
+
+// orderOf is the order of a selection. No two keys are equal in it, so replicas agree however they sort.
+func orderOf(by *pb.Selection) func(a, b record) int {
+	return func(a, b record) (order int) {
+		switch by.GetOrder() {
+		case pb.Selection_ORDER_VERSION:
+			order = cmp.Compare(a.fields().version, b.fields().version)
+		case pb.Selection_ORDER_CREATE_REVISION:
+			order = cmp.Compare(a.create(), b.create())
+		case pb.Selection_ORDER_MOD_REVISION:
+			order = cmp.Compare(a.mod(), b.mod())
+		case pb.Selection_ORDER_VALUE:
+			order = cmp.Compare(a.fields().value, b.fields().value)
+		default:
+			order = cmp.Compare(a.key(), b.key())
+		}
+		if by.GetDescending() {
+			order = -order
+		}
+		if order == 0 {
+			return cmp.Compare(a.key(), b.key())
+		}
+		return order
+	}
 }
 
 // Look carries out a transaction that only reads, without a place in the log. It is refused as it
@@ -119,7 +147,7 @@ func (s *State) Look(c *pb.Command) (r Result) {
 	if t := c.GetTxn(); t == nil || !command.ReadsOnly(t) {
 		r.Err = ErrUnknownCommand
 	} else if r.Err = s.authorize(c); r.Err == nil {
-		r.Err = s.transact(t, &r)
+		r.Err = s.transact(t, 0, &r)
 	}
 	return r
 }

@@ -13,6 +13,9 @@ const (
 	// Members can be kept from voting and from leading, and silent ones be removed. Clients can
 	// choose the ids of leases, and compactions that forget nothing are remembered.
 	version4 = 4
+	// Settings that were set explicitly are known, and names can have colons. Transactions can read
+	// and compare more, select keys, and refuse a revision as etcd does.
+	version5 = 5
 
 	newest = command.Version
 )

@@ -1,8 +1,10 @@
 package fsm
 
 import (
+	"errors"
 	"testing"
 
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
@@ -34,5 +36,23 @@ func TestVersionIsThatOfTheEntries(t *testing.T) {
 			t.Errorf("after %s a snapshot is of version %d, want %d", test.what, got, test.want)
 		}
 		s = restored(t, s)
+	}
+}
+
+func TestNamesWithColons(t *testing.T) {
+	for version, want := range map[uint32]error{version4: access.ErrName, version5: nil} {
+		s := New()
+		results := applyIn(s, version,
+			command.AddRole(&pb.Role{Name: "system:reader"}),
+			command.AddUser(&pb.User{Name: "system:node:1"}),
+			command.AddToken(&pb.Token{Name: "for:join", Kind: pb.Token_KIND_JOIN, SecretHash: []byte{1}}))
+		for i, r := range results {
+			if !errors.Is(r.Err, want) {
+				t.Errorf("version %d, command %d: got %v, want %v", version, i, r.Err, want)
+			}
+		}
+		if _, found := restored(t, s).Access().User("system:node:1"); found != (want == nil) {
+			t.Errorf("version %d: a snapshot has the user: %v", version, found)
+		}
 	}
 }

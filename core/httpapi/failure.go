@@ -295,7 +295,7 @@ func refusedCommand(err error) *failure {
 	case errors.Is(err, fsm.ErrTooMany):
 		return tooLarge(codeTooManyOperations, "%v", err)
 	case errors.Is(err, fsm.ErrAnswerTooLarge):
-		return tooLarge(codeAnswerTooLarge, "%v: at most 16 MiB, and comparisons about 100,000 keys; nothing was changed", err)
+		return tooLarge(codeAnswerTooLarge, "%v; nothing was changed", err)
 	case errors.Is(err, fsm.ErrFull):
 		return &failure{status: http.StatusInsufficientStorage, code: codeQuotaExceeded, detail: err.Error() + " (the setting quota_bytes, which PATCH /settings changes); nothing was changed"}
 	case errors.Is(err, fsm.ErrSetting):

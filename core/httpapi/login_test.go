@@ -242,7 +242,7 @@ func TestRefusedChanges(t *testing.T) {
 		status               int
 		code                 string
 	}{
-		{"POST", "/users", `{"name":"a:b"}`, 400, codeInvalidName},
+		{"POST", "/users", `{"name":"root "}`, 400, codeInvalidName},
 		{"POST", "/users", `{"name":"anna"}`, 409, codeUserExists},
 		{"POST", "/users", `{"name":"carl","roles":["nothing"]}`, 404, codeRoleNotFound},
 		{"POST", "/users", `{"nome":"carl"}`, 400, codeUnknownField},

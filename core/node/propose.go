@@ -20,6 +20,11 @@ import (
 // applied, or may yet be. A command that the state machine refused has its
 // reason in the result's Err. Most renewals of leases need no place in the log.
 func (n *Node) Propose(ctx context.Context, c *pb.Command) (fsm.Result, error) {
+	if c.GetConfigure() != nil {
+		// Only an entry of version 5 records that a setting is explicit, and a new leader raises
+		// the version before it is established.
+		n.leads(ctx)
+	}
 	r, err := n.proposeAtOnce(ctx, c)
 	if errors.Is(err, command.ErrTooNew) && n.leads(ctx) {
 		// Before a leader is established, it has the cluster use what all members know.

@@ -84,6 +84,9 @@ func summaryOf(state *fsm.State) fsm.Summary {
 // Settings returns a copy of what the members share, as this node knows it.
 func (n *Node) Settings() *pb.Settings { return n.state().Settings() }
 
+// HasDefault is [fsm.State.HasDefault].
+func (n *Node) HasDefault(setting string) bool { return n.state().HasDefault(setting) }
+
 // Limits are what a write can hold, as this node knows it.
 func (n *Node) Limits() fsm.Limits { return n.state().Limits() }
 

@@ -3,10 +3,12 @@ package node
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
 // Members that can all read the newest version write it, and then take no older one.
@@ -36,6 +38,28 @@ func TestClusterUsesTheNewestVersionOfAll(t *testing.T) {
 		_, err = leader.Join(t.Context(), JoinRequest{Peer: Peer{ID: "old", RaftAddr: "old"}, Incarnation: 99, CommandVersion: command.Version - 1})
 		if !errors.As(err, &refused) || refused.Code != RefusedTooOld {
 			t.Errorf("an older release may join: %v", err)
+		}
+	})
+}
+
+// A setting that a new cluster is given at once counts as explicit.
+func TestFirstSettingIsExplicit(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		net.cluster(1)
+		leader := net.leader()
+		// The leader is set back to before it raised the version.
+		term := leader.established.Swap(0)
+		leader.replica.version.Store(1)
+		done := make(chan error)
+		go func() {
+			_, err := leader.Propose(t.Context(), command.Configure(&pb.Settings{MaxValueBytes: new(uint64(1 << 20))}))
+			done <- err
+		}()
+		synctest.Wait()
+		leader.replica.version.Store(command.Version)
+		leader.established.Store(term)
+		if err := <-done; err != nil || leader.HasDefault("max_value_bytes") {
+			t.Errorf("got %v, and the setting is explicit: %v", err, !leader.HasDefault("max_value_bytes"))
 		}
 	})
 }

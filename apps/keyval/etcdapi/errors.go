@@ -89,7 +89,7 @@ func asStatus(err error) error {
 		return status.Error(codes.ResourceExhausted, err.Error())
 	case errors.As(err, &refused):
 		return refusedStatus(refused)
-	case errors.Is(err, access.ErrName), errors.Is(err, credentials.ErrPassword), errors.Is(err, credentials.ErrHash):
+	case errors.Is(err, fsm.ErrAnswerTooLarge), errors.Is(err, access.ErrName), errors.Is(err, credentials.ErrPassword), errors.Is(err, credentials.ErrHash):
 		return status.Error(codes.InvalidArgument, err.Error())
 	case errors.Is(err, access.ErrTooMany), errors.Is(err, command.ErrTooNew):
 		return status.Error(codes.FailedPrecondition, err.Error())

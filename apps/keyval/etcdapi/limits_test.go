@@ -35,6 +35,24 @@ func TestLargerValues(t *testing.T) {
 	}
 }
 
+// No client raises a limit that an administrator has set, even if that is the default.
+func TestExplicitValueLimitHolds(t *testing.T) {
+	nodes := startNodes(t, 2)
+	if r, err := nodes[0].Propose(t.Context(), command.Configure(&commandpb.Settings{MaxValueBytes: new(uint64(initialValue))})); err != nil || r.Err != nil {
+		t.Fatal(err, r.Err)
+	}
+	large := &pb.PutRequest{Key: []byte("a"), Value: make([]byte, 1_200_000)}
+	for _, n := range nodes {
+		_, err := n.Put(t.Context(), large)
+		wantError(t, "a put of 1.2 MB", err, rpctypes.ErrGRPCRequestTooLarge)
+	}
+	// This one does not know of the setting, as when it is applied a moment later.
+	late := &Server{Config: nodes[0].server.Config, node: struct{ Node }{nodes[0].Node}}
+	if late.allowLarger(t.Context(), changing(putOf(large))) || nodes[0].Limits().Value != initialValue {
+		t.Errorf("the limit is %d, want %d", nodes[0].Limits().Value, initialValue)
+	}
+}
+
 // forgetful is a node that has always compacted what is read.
 type forgetful struct {
 	Node

@@ -20,19 +20,32 @@ const mostValue = 32 << 20
 // ask for that.
 func (s *Server) maxMessage() int { return max(maxRequest, s.node.Limits().Value) + maxOverhead }
 
+// defaults is what nodes offer since a later release.
+type defaults interface {
+	HasDefault(setting string) bool
+}
+
 // allowLarger raises the cluster's limit of a value to what etcd takes, if c has one that needs it and
-// nobody has changed the limit. It is a setting and no other default, which replicas would not share
-// with those of earlier releases.
+// the limit was never set. It is a setting and no other default, which replicas would not share
+// with those of earlier releases. It says whether the values of c fit now.
 func (s *Server) allowLarger(ctx context.Context, c *commandpb.Command) bool {
+	const setting = "max_value_bytes"
 	n := largestValue(c.GetWrite().GetMutations(), c.GetTxn())
-	if s.node.Limits().Value != initialValue || n <= initialValue || n > maxRequest {
+	if n <= initialValue || n > maxRequest {
 		return false
 	}
-	r, err := s.node.Propose(ctx, command.Configure(&commandpb.Settings{MaxValueBytes: proto.Uint64(maxRequest)}))
-	if err == nil && r.Err == nil {
-		s.Logger.Info("a client of etcd's API wrote a value above 1 MiB: the cluster takes values of up to 1.5 MiB now, as etcd does", "setting", "max_value_bytes")
+	if d, tells := s.node.(defaults); s.node.Limits().Value != initialValue || tells && !d.HasDefault(setting) {
+		return n <= s.node.Limits().Value // another request may have raised it
 	}
-	return err == nil && r.Err == nil
+	// The state decides: an administrator's change may be on its way.
+	r, err := s.node.Propose(ctx, command.ConfigureDefaults(&commandpb.Settings{MaxValueBytes: proto.Uint64(maxRequest)}))
+	if err != nil || r.Err != nil {
+		return false
+	}
+	if s.node.Limits().Value == maxRequest {
+		s.Logger.Info("a client of etcd's API wrote a value above 1 MiB: the cluster takes values of up to 1.5 MiB now, as etcd does", "setting", setting)
+	}
+	return n <= s.node.Limits().Value
 }
 
 // largestValue is the length of the longest value that is put.

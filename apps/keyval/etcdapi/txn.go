@@ -46,7 +46,13 @@ func (s *Server) transacting(t *pb.TxnRequest) (*commandpb.Command, error) {
 			return nil, err
 		}
 	}
-	return &commandpb.Command{Op: &commandpb.Command_Txn{Txn: txnOf(t)}}, nil
+	return withLargeAnswer(txnOf(t)), nil
+}
+
+// withLargeAnswer is the command of a transaction that can read as much as any can. etcd has no limit.
+func withLargeAnswer(t *commandpb.Txn) *commandpb.Command {
+	t.LargeAnswer = true
+	return &commandpb.Command{Op: &commandpb.Command_Txn{Txn: t}}
 }
 
 func (s *Server) answerWhole(t *pb.TxnRequest, result *fsm.Result) *pb.TxnResponse {
@@ -103,7 +109,7 @@ func operationsOf(branch []*pb.RequestOp) []*commandpb.Operation {
 	return all
 }
 
-// scanOf reads what a range needs. What is filtered or sorted afterwards is read whole.
+// scanOf reads what a range needs.
 func scanOf(r *pb.RangeRequest) *commandpb.Scan {
 	keys := rangeOf(r.Key, r.RangeEnd)
 	scan := &commandpb.Scan{
@@ -112,6 +118,11 @@ func scanOf(r *pb.RangeRequest) *commandpb.Scan {
 	}
 	if inOrder(r) && !filters(r) {
 		scan.Limit = uint64(max(0, r.Limit))
+	} else {
+		scan.Selection = selectionOf(r)
+	}
+	if r.Revision > 0 {
+		scan.RefusedAfter = compacting(r.Revision + 1).GetCompact()
 	}
 	switch {
 	case r.Revision == 1: // before the first write, where the node has the newest revision
@@ -120,6 +131,34 @@ func scanOf(r *pb.RangeRequest) *commandpb.Scan {
 		scan.Revision = uint64(r.Revision) - 1
 	}
 	return scan
+}
+
+// selectionOf leaves out keys that answerRange would drop.
+func selectionOf(r *pb.RangeRequest) *commandpb.Selection {
+	// The node's revisions are one less, and no key has one below 1.
+	from := func(least int64) uint64 { return uint64(max(least, 1) - 1) }
+	below := func(most int64) uint64 {
+		if most < 0 {
+			return 1
+		}
+		return uint64(most)
+	}
+	by := &commandpb.Selection{
+		ModFrom: from(r.MinModRevision), ModBelow: below(r.MaxModRevision),
+		CreateFrom: from(r.MinCreateRevision), CreateBelow: below(r.MaxCreateRevision),
+		Order: orders[r.SortTarget], Descending: r.SortOrder == pb.RangeRequest_DESCEND, ValuesDropped: r.KeysOnly,
+	}
+	if r.Limit > 0 {
+		by.Limit = uint64(r.Limit) + 1 // which tells whether there are more
+	}
+	return by
+}
+
+var orders = map[pb.RangeRequest_SortTarget]commandpb.Selection_Order{
+	pb.RangeRequest_VERSION: commandpb.Selection_ORDER_VERSION,
+	pb.RangeRequest_CREATE:  commandpb.Selection_ORDER_CREATE_REVISION,
+	pb.RangeRequest_MOD:     commandpb.Selection_ORDER_MOD_REVISION,
+	pb.RangeRequest_VALUE:   commandpb.Selection_ORDER_VALUE,
 }
 
 // txnRevision has the headers of what a transaction answers. As in etcd, what comes before its first

@@ -24,6 +24,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/core/audit"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/httpapi"
@@ -205,6 +206,25 @@ func TestAuthEnable(t *testing.T) {
 			t.Errorf("another node joins: %s", resp.Status)
 		}
 	}
+}
+
+func TestNamesWithColons(t *testing.T) {
+	n := startNodes(t, 1, withPasswords)[0]
+	const user, role = "system:node:1", "system:reader"
+	addUser(t, n, "root", "secret")
+	must[any](t)(n.UserAdd(t.Context(), &pb.AuthUserAddRequest{Name: user, HashedPassword: hashed(t, "pw")}))
+	must[any](t)(n.RoleAdd(t.Context(), &pb.AuthRoleAddRequest{Name: role}))
+	must[any](t)(n.UserGrantRole(t.Context(), &pb.AuthUserGrantRoleRequest{User: user, Role: role}))
+	must[any](t)(n.AuthEnable(t.Context(), &pb.AuthEnableRequest{}))
+	ctx := as(t, n, user, "pw")
+	must[any](t)(n.RoleGet(ctx, &pb.AuthRoleGetRequest{Role: role}))
+
+	c := must[*client.Client](t)(client.New([]string{"http://" + n.addr}, client.Options{Token: tokenIn(ctx)}))
+	defer c.Close()
+	if u, err := c.User(t.Context(), user); err != nil || len(u.Roles) != 1 || u.Roles[0] != role {
+		t.Errorf("over HTTP the user is %+v, %v, want the role %s", u, err, role)
+	}
+	must[any](t)(c.Role(t.Context(), role))
 }
 
 // Whoever calls is refused all that etcd would refuse, whether it would work or not.

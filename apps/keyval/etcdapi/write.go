@@ -44,7 +44,7 @@ func changing(m *commandpb.Mutation) *commandpb.Command {
 	if !m.Previous && !m.KeepValue && !m.KeepLease {
 		return command.Write(m)
 	}
-	return command.Txn(nil, []*commandpb.Operation{command.Do(m)}, nil)
+	return withLargeAnswer(&commandpb.Txn{Success: []*commandpb.Operation{command.Do(m)}})
 }
 
 // previousOf is what a mutation replaced, if its command asks for that.

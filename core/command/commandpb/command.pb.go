@@ -200,6 +200,62 @@ func (Compare_Relation) EnumDescriptor() ([]byte, []int) {
 	return file_command_commandpb_command_proto_rawDescGZIP(), []int{8, 0}
 }
 
+type Selection_Order int32
+
+const (
+	// By key.
+	Selection_ORDER_UNSPECIFIED     Selection_Order = 0
+	Selection_ORDER_VERSION         Selection_Order = 1
+	Selection_ORDER_CREATE_REVISION Selection_Order = 2
+	Selection_ORDER_MOD_REVISION    Selection_Order = 3
+	Selection_ORDER_VALUE           Selection_Order = 4
+)
+
+// Enum value maps for Selection_Order.
+var (
+	Selection_Order_name = map[int32]string{
+		0: "ORDER_UNSPECIFIED",
+		1: "ORDER_VERSION",
+		2: "ORDER_CREATE_REVISION",
+		3: "ORDER_MOD_REVISION",
+		4: "ORDER_VALUE",
+	}
+	Selection_Order_value = map[string]int32{
+		"ORDER_UNSPECIFIED":     0,
+		"ORDER_VERSION":         1,
+		"ORDER_CREATE_REVISION": 2,
+		"ORDER_MOD_REVISION":    3,
+		"ORDER_VALUE":           4,
+	}
+)
+
+func (x Selection_Order) Enum() *Selection_Order {
+	p := new(Selection_Order)
+	*p = x
+	return p
+}
+
+func (x Selection_Order) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Selection_Order) Descriptor() protoreflect.EnumDescriptor {
+	return file_command_commandpb_command_proto_enumTypes[3].Descriptor()
+}
+
+func (Selection_Order) Type() protoreflect.EnumType {
+	return &file_command_commandpb_command_proto_enumTypes[3]
+}
+
+func (x Selection_Order) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Selection_Order.Descriptor instead.
+func (Selection_Order) EnumDescriptor() ([]byte, []int) {
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{12, 0}
+}
+
 type Token_Kind int32
 
 const (
@@ -239,11 +295,11 @@ func (x Token_Kind) String() string {
 }
 
 func (Token_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_command_commandpb_command_proto_enumTypes[3].Descriptor()
+	return file_command_commandpb_command_proto_enumTypes[4].Descriptor()
 }
 
 func (Token_Kind) Type() protoreflect.EnumType {
-	return &file_command_commandpb_command_proto_enumTypes[3]
+	return &file_command_commandpb_command_proto_enumTypes[4]
 }
 
 func (x Token_Kind) Number() protoreflect.EnumNumber {
@@ -252,7 +308,7 @@ func (x Token_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Token_Kind.Descriptor instead.
 func (Token_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{29, 0}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{30, 0}
 }
 
 // Entry is one Raft log entry: commands that were proposed at about the same
@@ -1018,10 +1074,13 @@ func (x *DeleteRange) GetTo() []byte {
 // Txn applies success if every comparison holds, else failure, atomically, in
 // order and at one revision.
 type Txn struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Compare       []*Compare             `protobuf:"bytes,1,rep,name=compare,proto3" json:"compare,omitempty"`
-	Success       []*Operation           `protobuf:"bytes,2,rep,name=success,proto3" json:"success,omitempty"`
-	Failure       []*Operation           `protobuf:"bytes,3,rep,name=failure,proto3" json:"failure,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Compare []*Compare             `protobuf:"bytes,1,rep,name=compare,proto3" json:"compare,omitempty"`
+	Success []*Operation           `protobuf:"bytes,2,rep,name=success,proto3" json:"success,omitempty"`
+	Failure []*Operation           `protobuf:"bytes,3,rep,name=failure,proto3" json:"failure,omitempty"`
+	// The transaction can read 128 MiB instead of 16 MiB. Only that of the outermost one counts.
+	// Since version 5.
+	LargeAnswer   bool `protobuf:"varint,4,opt,name=large_answer,json=largeAnswer,proto3" json:"large_answer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1075,6 +1134,13 @@ func (x *Txn) GetFailure() []*Operation {
 		return x.Failure
 	}
 	return nil
+}
+
+func (x *Txn) GetLargeAnswer() bool {
+	if x != nil {
+		return x.LargeAnswer
+	}
+	return false
 }
 
 // Compare holds when what the key has stands in this relation to what is given.
@@ -1426,7 +1492,12 @@ type Scan struct {
 	KeysOnly  bool   `protobuf:"varint,4,opt,name=keys_only,json=keysOnly,proto3" json:"keys_only,omitempty"`
 	CountOnly bool   `protobuf:"varint,5,opt,name=count_only,json=countOnly,proto3" json:"count_only,omitempty"`
 	// The revision to read at; 0 is what the steps before left.
-	Revision      uint64 `protobuf:"varint,6,opt,name=revision,proto3" json:"revision,omitempty"`
+	Revision uint64 `protobuf:"varint,6,opt,name=revision,proto3" json:"revision,omitempty"`
+	// The transaction is refused once the history was compacted this far, unless the scan names
+	// the newest revision. etcd refuses a revision one compaction earlier. Since version 5.
+	RefusedAfter *Compact `protobuf:"bytes,7,opt,name=refused_after,json=refusedAfter,proto3" json:"refused_after,omitempty"`
+	// Since version 5.
+	Selection     *Selection `protobuf:"bytes,8,opt,name=selection,proto3" json:"selection,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1503,6 +1574,126 @@ func (x *Scan) GetRevision() uint64 {
 	return 0
 }
 
+func (x *Scan) GetRefusedAfter() *Compact {
+	if x != nil {
+		return x.RefusedAfter
+	}
+	return nil
+}
+
+func (x *Scan) GetSelection() *Selection {
+	if x != nil {
+		return x.Selection
+	}
+	return nil
+}
+
+// Selection leaves out keys of a scan that its caller would drop. An entry of an older version
+// goes without it, so the caller still filters, sorts and cuts what it gets.
+type Selection struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only keys with revisions from one to below another; 0 is no bound.
+	ModFrom     uint64 `protobuf:"varint,1,opt,name=mod_from,json=modFrom,proto3" json:"mod_from,omitempty"`
+	ModBelow    uint64 `protobuf:"varint,2,opt,name=mod_below,json=modBelow,proto3" json:"mod_below,omitempty"`
+	CreateFrom  uint64 `protobuf:"varint,3,opt,name=create_from,json=createFrom,proto3" json:"create_from,omitempty"`
+	CreateBelow uint64 `protobuf:"varint,4,opt,name=create_below,json=createBelow,proto3" json:"create_below,omitempty"`
+	// Only so many of those, the first in an order. Keys that are equal in it ascend. Without a
+	// limit, all come in the order of their keys.
+	Limit      uint64          `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`
+	Order      Selection_Order `protobuf:"varint,6,opt,name=order,proto3,enum=keyval.command.v1.Selection_Order" json:"order,omitempty"`
+	Descending bool            `protobuf:"varint,7,opt,name=descending,proto3" json:"descending,omitempty"`
+	// The caller only sorts by the values, so they do not count toward the size of the answer.
+	ValuesDropped bool `protobuf:"varint,8,opt,name=values_dropped,json=valuesDropped,proto3" json:"values_dropped,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Selection) Reset() {
+	*x = Selection{}
+	mi := &file_command_commandpb_command_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Selection) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Selection) ProtoMessage() {}
+
+func (x *Selection) ProtoReflect() protoreflect.Message {
+	mi := &file_command_commandpb_command_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Selection.ProtoReflect.Descriptor instead.
+func (*Selection) Descriptor() ([]byte, []int) {
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Selection) GetModFrom() uint64 {
+	if x != nil {
+		return x.ModFrom
+	}
+	return 0
+}
+
+func (x *Selection) GetModBelow() uint64 {
+	if x != nil {
+		return x.ModBelow
+	}
+	return 0
+}
+
+func (x *Selection) GetCreateFrom() uint64 {
+	if x != nil {
+		return x.CreateFrom
+	}
+	return 0
+}
+
+func (x *Selection) GetCreateBelow() uint64 {
+	if x != nil {
+		return x.CreateBelow
+	}
+	return 0
+}
+
+func (x *Selection) GetLimit() uint64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *Selection) GetOrder() Selection_Order {
+	if x != nil {
+		return x.Order
+	}
+	return Selection_ORDER_UNSPECIFIED
+}
+
+func (x *Selection) GetDescending() bool {
+	if x != nil {
+		return x.Descending
+	}
+	return false
+}
+
+func (x *Selection) GetValuesDropped() bool {
+	if x != nil {
+		return x.ValuesDropped
+	}
+	return false
+}
+
 // GrantLease makes a lease.
 type GrantLease struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1517,7 +1708,7 @@ type GrantLease struct {
 
 func (x *GrantLease) Reset() {
 	*x = GrantLease{}
-	mi := &file_command_commandpb_command_proto_msgTypes[12]
+	mi := &file_command_commandpb_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1529,7 +1720,7 @@ func (x *GrantLease) String() string {
 func (*GrantLease) ProtoMessage() {}
 
 func (x *GrantLease) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[12]
+	mi := &file_command_commandpb_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1542,7 +1733,7 @@ func (x *GrantLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantLease.ProtoReflect.Descriptor instead.
 func (*GrantLease) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{12}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GrantLease) GetTtlMs() uint64 {
@@ -1569,7 +1760,7 @@ type KeepLease struct {
 
 func (x *KeepLease) Reset() {
 	*x = KeepLease{}
-	mi := &file_command_commandpb_command_proto_msgTypes[13]
+	mi := &file_command_commandpb_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1581,7 +1772,7 @@ func (x *KeepLease) String() string {
 func (*KeepLease) ProtoMessage() {}
 
 func (x *KeepLease) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[13]
+	mi := &file_command_commandpb_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1594,7 +1785,7 @@ func (x *KeepLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepLease.ProtoReflect.Descriptor instead.
 func (*KeepLease) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{13}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *KeepLease) GetId() uint64 {
@@ -1617,7 +1808,7 @@ type RevokeLease struct {
 
 func (x *RevokeLease) Reset() {
 	*x = RevokeLease{}
-	mi := &file_command_commandpb_command_proto_msgTypes[14]
+	mi := &file_command_commandpb_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1629,7 +1820,7 @@ func (x *RevokeLease) String() string {
 func (*RevokeLease) ProtoMessage() {}
 
 func (x *RevokeLease) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[14]
+	mi := &file_command_commandpb_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1642,7 +1833,7 @@ func (x *RevokeLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeLease.ProtoReflect.Descriptor instead.
 func (*RevokeLease) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{14}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RevokeLease) GetId() uint64 {
@@ -1672,7 +1863,7 @@ type Compact struct {
 
 func (x *Compact) Reset() {
 	*x = Compact{}
-	mi := &file_command_commandpb_command_proto_msgTypes[15]
+	mi := &file_command_commandpb_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1684,7 +1875,7 @@ func (x *Compact) String() string {
 func (*Compact) ProtoMessage() {}
 
 func (x *Compact) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[15]
+	mi := &file_command_commandpb_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1697,7 +1888,7 @@ func (x *Compact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compact.ProtoReflect.Descriptor instead.
 func (*Compact) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{15}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Compact) GetRevision() uint64 {
@@ -1723,7 +1914,7 @@ type OpenSession struct {
 
 func (x *OpenSession) Reset() {
 	*x = OpenSession{}
-	mi := &file_command_commandpb_command_proto_msgTypes[16]
+	mi := &file_command_commandpb_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1735,7 +1926,7 @@ func (x *OpenSession) String() string {
 func (*OpenSession) ProtoMessage() {}
 
 func (x *OpenSession) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[16]
+	mi := &file_command_commandpb_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1748,7 +1939,7 @@ func (x *OpenSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSession.ProtoReflect.Descriptor instead.
 func (*OpenSession) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{16}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{17}
 }
 
 // CloseSession forgets a session.
@@ -1761,7 +1952,7 @@ type CloseSession struct {
 
 func (x *CloseSession) Reset() {
 	*x = CloseSession{}
-	mi := &file_command_commandpb_command_proto_msgTypes[17]
+	mi := &file_command_commandpb_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1773,7 +1964,7 @@ func (x *CloseSession) String() string {
 func (*CloseSession) ProtoMessage() {}
 
 func (x *CloseSession) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[17]
+	mi := &file_command_commandpb_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1786,7 +1977,7 @@ func (x *CloseSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSession.ProtoReflect.Descriptor instead.
 func (*CloseSession) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{17}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CloseSession) GetId() uint64 {
@@ -1798,15 +1989,18 @@ func (x *CloseSession) GetId() uint64 {
 
 // Configure changes those of the cluster's settings that are present.
 type Configure struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Settings      *Settings              `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Settings *Settings              `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
+	// These replace only defaults: a setting stays if it was set explicitly, or has another value
+	// than its default. Any other command sets its settings explicitly. Since version 5.
+	AsDefaults    bool `protobuf:"varint,2,opt,name=as_defaults,json=asDefaults,proto3" json:"as_defaults,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Configure) Reset() {
 	*x = Configure{}
-	mi := &file_command_commandpb_command_proto_msgTypes[18]
+	mi := &file_command_commandpb_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1818,7 +2012,7 @@ func (x *Configure) String() string {
 func (*Configure) ProtoMessage() {}
 
 func (x *Configure) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[18]
+	mi := &file_command_commandpb_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1831,7 +2025,7 @@ func (x *Configure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Configure.ProtoReflect.Descriptor instead.
 func (*Configure) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{18}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Configure) GetSettings() *Settings {
@@ -1839,6 +2033,13 @@ func (x *Configure) GetSettings() *Settings {
 		return x.Settings
 	}
 	return nil
+}
+
+func (x *Configure) GetAsDefaults() bool {
+	if x != nil {
+		return x.AsDefaults
+	}
+	return false
 }
 
 // Settings are the same on all nodes.
@@ -1875,7 +2076,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_command_commandpb_command_proto_msgTypes[19]
+	mi := &file_command_commandpb_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1887,7 +2088,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[19]
+	mi := &file_command_commandpb_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1900,7 +2101,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{19}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Settings) GetHistoryRevisions() uint64 {
@@ -1997,7 +2198,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_command_commandpb_command_proto_msgTypes[20]
+	mi := &file_command_commandpb_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2009,7 +2210,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[20]
+	mi := &file_command_commandpb_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2022,7 +2223,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{20}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *InitCluster) GetClusterId() string {
@@ -2060,7 +2261,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_command_commandpb_command_proto_msgTypes[21]
+	mi := &file_command_commandpb_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2072,7 +2273,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[21]
+	mi := &file_command_commandpb_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2085,7 +2286,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{21}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Member) GetId() string {
@@ -2175,7 +2376,7 @@ type SetMember struct {
 
 func (x *SetMember) Reset() {
 	*x = SetMember{}
-	mi := &file_command_commandpb_command_proto_msgTypes[22]
+	mi := &file_command_commandpb_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2187,7 +2388,7 @@ func (x *SetMember) String() string {
 func (*SetMember) ProtoMessage() {}
 
 func (x *SetMember) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[22]
+	mi := &file_command_commandpb_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2200,7 +2401,7 @@ func (x *SetMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMember.ProtoReflect.Descriptor instead.
 func (*SetMember) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{22}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SetMember) GetMember() *Member {
@@ -2224,7 +2425,7 @@ type RemoveMember struct {
 
 func (x *RemoveMember) Reset() {
 	*x = RemoveMember{}
-	mi := &file_command_commandpb_command_proto_msgTypes[23]
+	mi := &file_command_commandpb_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2236,7 +2437,7 @@ func (x *RemoveMember) String() string {
 func (*RemoveMember) ProtoMessage() {}
 
 func (x *RemoveMember) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[23]
+	mi := &file_command_commandpb_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2249,7 +2450,7 @@ func (x *RemoveMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMember.ProtoReflect.Descriptor instead.
 func (*RemoveMember) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{23}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RemoveMember) GetId() string {
@@ -2284,7 +2485,7 @@ type SetMinVersion struct {
 
 func (x *SetMinVersion) Reset() {
 	*x = SetMinVersion{}
-	mi := &file_command_commandpb_command_proto_msgTypes[24]
+	mi := &file_command_commandpb_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2296,7 +2497,7 @@ func (x *SetMinVersion) String() string {
 func (*SetMinVersion) ProtoMessage() {}
 
 func (x *SetMinVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[24]
+	mi := &file_command_commandpb_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2309,7 +2510,7 @@ func (x *SetMinVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMinVersion.ProtoReflect.Descriptor instead.
 func (*SetMinVersion) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{24}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SetMinVersion) GetVersion() uint32 {
@@ -2337,7 +2538,7 @@ type SetEncryption struct {
 
 func (x *SetEncryption) Reset() {
 	*x = SetEncryption{}
-	mi := &file_command_commandpb_command_proto_msgTypes[25]
+	mi := &file_command_commandpb_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2349,7 +2550,7 @@ func (x *SetEncryption) String() string {
 func (*SetEncryption) ProtoMessage() {}
 
 func (x *SetEncryption) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[25]
+	mi := &file_command_commandpb_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2362,7 +2563,7 @@ func (x *SetEncryption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetEncryption.ProtoReflect.Descriptor instead.
 func (*SetEncryption) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{25}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetEncryption) GetChange() isSetEncryption_Change {
@@ -2431,7 +2632,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_command_commandpb_command_proto_msgTypes[26]
+	mi := &file_command_commandpb_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2443,7 +2644,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[26]
+	mi := &file_command_commandpb_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2456,7 +2657,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{26}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *User) GetId() uint64 {
@@ -2501,7 +2702,7 @@ type Role struct {
 
 func (x *Role) Reset() {
 	*x = Role{}
-	mi := &file_command_commandpb_command_proto_msgTypes[27]
+	mi := &file_command_commandpb_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2513,7 +2714,7 @@ func (x *Role) String() string {
 func (*Role) ProtoMessage() {}
 
 func (x *Role) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[27]
+	mi := &file_command_commandpb_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2526,7 +2727,7 @@ func (x *Role) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Role.ProtoReflect.Descriptor instead.
 func (*Role) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{27}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Role) GetName() string {
@@ -2564,7 +2765,7 @@ type Permission struct {
 
 func (x *Permission) Reset() {
 	*x = Permission{}
-	mi := &file_command_commandpb_command_proto_msgTypes[28]
+	mi := &file_command_commandpb_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2576,7 +2777,7 @@ func (x *Permission) String() string {
 func (*Permission) ProtoMessage() {}
 
 func (x *Permission) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[28]
+	mi := &file_command_commandpb_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2589,7 +2790,7 @@ func (x *Permission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Permission.ProtoReflect.Descriptor instead.
 func (*Permission) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{28}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Permission) GetFrom() []byte {
@@ -2640,7 +2841,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_command_commandpb_command_proto_msgTypes[29]
+	mi := &file_command_commandpb_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2652,7 +2853,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[29]
+	mi := &file_command_commandpb_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2665,7 +2866,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{29}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Token) GetId() uint64 {
@@ -2749,7 +2950,7 @@ type ChangeAccess struct {
 
 func (x *ChangeAccess) Reset() {
 	*x = ChangeAccess{}
-	mi := &file_command_commandpb_command_proto_msgTypes[30]
+	mi := &file_command_commandpb_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2761,7 +2962,7 @@ func (x *ChangeAccess) String() string {
 func (*ChangeAccess) ProtoMessage() {}
 
 func (x *ChangeAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[30]
+	mi := &file_command_commandpb_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2774,7 +2975,7 @@ func (x *ChangeAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAccess.ProtoReflect.Descriptor instead.
 func (*ChangeAccess) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{30}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ChangeAccess) GetChange() isChangeAccess_Change {
@@ -2996,7 +3197,7 @@ type SetPassword struct {
 
 func (x *SetPassword) Reset() {
 	*x = SetPassword{}
-	mi := &file_command_commandpb_command_proto_msgTypes[31]
+	mi := &file_command_commandpb_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3008,7 +3209,7 @@ func (x *SetPassword) String() string {
 func (*SetPassword) ProtoMessage() {}
 
 func (x *SetPassword) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[31]
+	mi := &file_command_commandpb_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3021,7 +3222,7 @@ func (x *SetPassword) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPassword.ProtoReflect.Descriptor instead.
 func (*SetPassword) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{31}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetPassword) GetUser() string {
@@ -3048,7 +3249,7 @@ type UserRole struct {
 
 func (x *UserRole) Reset() {
 	*x = UserRole{}
-	mi := &file_command_commandpb_command_proto_msgTypes[32]
+	mi := &file_command_commandpb_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3060,7 +3261,7 @@ func (x *UserRole) String() string {
 func (*UserRole) ProtoMessage() {}
 
 func (x *UserRole) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[32]
+	mi := &file_command_commandpb_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3073,7 +3274,7 @@ func (x *UserRole) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserRole.ProtoReflect.Descriptor instead.
 func (*UserRole) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{32}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *UserRole) GetUser() string {
@@ -3102,7 +3303,7 @@ type RolePermission struct {
 
 func (x *RolePermission) Reset() {
 	*x = RolePermission{}
-	mi := &file_command_commandpb_command_proto_msgTypes[33]
+	mi := &file_command_commandpb_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3114,7 +3315,7 @@ func (x *RolePermission) String() string {
 func (*RolePermission) ProtoMessage() {}
 
 func (x *RolePermission) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[33]
+	mi := &file_command_commandpb_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3127,7 +3328,7 @@ func (x *RolePermission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolePermission.ProtoReflect.Descriptor instead.
 func (*RolePermission) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{33}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RolePermission) GetRole() string {
@@ -3161,7 +3362,7 @@ type RevokeTokens struct {
 
 func (x *RevokeTokens) Reset() {
 	*x = RevokeTokens{}
-	mi := &file_command_commandpb_command_proto_msgTypes[34]
+	mi := &file_command_commandpb_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3173,7 +3374,7 @@ func (x *RevokeTokens) String() string {
 func (*RevokeTokens) ProtoMessage() {}
 
 func (x *RevokeTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[34]
+	mi := &file_command_commandpb_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3186,7 +3387,7 @@ func (x *RevokeTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokens.ProtoReflect.Descriptor instead.
 func (*RevokeTokens) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{34}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RevokeTokens) GetIds() []uint64 {
@@ -3207,7 +3408,7 @@ type UseToken struct {
 
 func (x *UseToken) Reset() {
 	*x = UseToken{}
-	mi := &file_command_commandpb_command_proto_msgTypes[35]
+	mi := &file_command_commandpb_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3219,7 +3420,7 @@ func (x *UseToken) String() string {
 func (*UseToken) ProtoMessage() {}
 
 func (x *UseToken) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[35]
+	mi := &file_command_commandpb_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3232,7 +3433,7 @@ func (x *UseToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseToken.ProtoReflect.Descriptor instead.
 func (*UseToken) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{35}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *UseToken) GetId() uint64 {
@@ -3259,7 +3460,7 @@ type Enforce struct {
 
 func (x *Enforce) Reset() {
 	*x = Enforce{}
-	mi := &file_command_commandpb_command_proto_msgTypes[36]
+	mi := &file_command_commandpb_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3271,7 +3472,7 @@ func (x *Enforce) String() string {
 func (*Enforce) ProtoMessage() {}
 
 func (x *Enforce) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[36]
+	mi := &file_command_commandpb_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3284,7 +3485,7 @@ func (x *Enforce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enforce.ProtoReflect.Descriptor instead.
 func (*Enforce) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{36}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Enforce) GetOn() bool {
@@ -3307,7 +3508,7 @@ type StageBackup struct {
 
 func (x *StageBackup) Reset() {
 	*x = StageBackup{}
-	mi := &file_command_commandpb_command_proto_msgTypes[37]
+	mi := &file_command_commandpb_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3319,7 +3520,7 @@ func (x *StageBackup) String() string {
 func (*StageBackup) ProtoMessage() {}
 
 func (x *StageBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[37]
+	mi := &file_command_commandpb_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3332,7 +3533,7 @@ func (x *StageBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageBackup.ProtoReflect.Descriptor instead.
 func (*StageBackup) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{37}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *StageBackup) GetId() uint64 {
@@ -3370,7 +3571,7 @@ type RestoreBackup struct {
 
 func (x *RestoreBackup) Reset() {
 	*x = RestoreBackup{}
-	mi := &file_command_commandpb_command_proto_msgTypes[38]
+	mi := &file_command_commandpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3382,7 +3583,7 @@ func (x *RestoreBackup) String() string {
 func (*RestoreBackup) ProtoMessage() {}
 
 func (x *RestoreBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[38]
+	mi := &file_command_commandpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3395,7 +3596,7 @@ func (x *RestoreBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreBackup.ProtoReflect.Descriptor instead.
 func (*RestoreBackup) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{38}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RestoreBackup) GetId() uint64 {
@@ -3475,11 +3676,12 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x06action\"\b\n" +
 	"\x06Delete\"\x1d\n" +
 	"\vDeleteRange\x12\x0e\n" +
-	"\x02to\x18\x01 \x01(\fR\x02to\"\xab\x01\n" +
+	"\x02to\x18\x01 \x01(\fR\x02to\"\xce\x01\n" +
 	"\x03Txn\x124\n" +
 	"\acompare\x18\x01 \x03(\v2\x1a.keyval.command.v1.CompareR\acompare\x126\n" +
 	"\asuccess\x18\x02 \x03(\v2\x1c.keyval.command.v1.OperationR\asuccess\x126\n" +
-	"\afailure\x18\x03 \x03(\v2\x1c.keyval.command.v1.OperationR\afailure\"\xc7\x03\n" +
+	"\afailure\x18\x03 \x03(\v2\x1c.keyval.command.v1.OperationR\afailure\x12!\n" +
+	"\flarge_answer\x18\x04 \x01(\bR\vlargeAnswer\"\xc7\x03\n" +
 	"\aCompare\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12?\n" +
 	"\brelation\x18\x02 \x01(\x0e2#.keyval.command.v1.Compare.RelationR\brelation\x12\x16\n" +
@@ -3504,7 +3706,7 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x03get\x18\x02 \x01(\fH\x00R\x03get\x12-\n" +
 	"\x04scan\x18\x03 \x01(\v2\x17.keyval.command.v1.ScanH\x00R\x04scan\x12*\n" +
 	"\x03txn\x18\x04 \x01(\v2\x16.keyval.command.v1.TxnH\x00R\x03txnB\x06\n" +
-	"\x04step\"\x98\x01\n" +
+	"\x04step\"\x95\x02\n" +
 	"\x04Scan\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\fR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\fR\x02to\x12\x14\n" +
@@ -3512,7 +3714,27 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\tkeys_only\x18\x04 \x01(\bR\bkeysOnly\x12\x1d\n" +
 	"\n" +
 	"count_only\x18\x05 \x01(\bR\tcountOnly\x12\x1a\n" +
-	"\brevision\x18\x06 \x01(\x04R\brevision\"3\n" +
+	"\brevision\x18\x06 \x01(\x04R\brevision\x12?\n" +
+	"\rrefused_after\x18\a \x01(\v2\x1a.keyval.command.v1.CompactR\frefusedAfter\x12:\n" +
+	"\tselection\x18\b \x01(\v2\x1c.keyval.command.v1.SelectionR\tselection\"\x95\x03\n" +
+	"\tSelection\x12\x19\n" +
+	"\bmod_from\x18\x01 \x01(\x04R\amodFrom\x12\x1b\n" +
+	"\tmod_below\x18\x02 \x01(\x04R\bmodBelow\x12\x1f\n" +
+	"\vcreate_from\x18\x03 \x01(\x04R\n" +
+	"createFrom\x12!\n" +
+	"\fcreate_below\x18\x04 \x01(\x04R\vcreateBelow\x12\x14\n" +
+	"\x05limit\x18\x05 \x01(\x04R\x05limit\x128\n" +
+	"\x05order\x18\x06 \x01(\x0e2\".keyval.command.v1.Selection.OrderR\x05order\x12\x1e\n" +
+	"\n" +
+	"descending\x18\a \x01(\bR\n" +
+	"descending\x12%\n" +
+	"\x0evalues_dropped\x18\b \x01(\bR\rvaluesDropped\"u\n" +
+	"\x05Order\x12\x15\n" +
+	"\x11ORDER_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rORDER_VERSION\x10\x01\x12\x19\n" +
+	"\x15ORDER_CREATE_REVISION\x10\x02\x12\x16\n" +
+	"\x12ORDER_MOD_REVISION\x10\x03\x12\x0f\n" +
+	"\vORDER_VALUE\x10\x04\"3\n" +
 	"\n" +
 	"GrantLease\x12\x15\n" +
 	"\x06ttl_ms\x18\x01 \x01(\x04R\x05ttlMs\x12\x0e\n" +
@@ -3529,9 +3751,11 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\blossless\x18\x02 \x01(\rR\blossless\"\r\n" +
 	"\vOpenSession\"\x1e\n" +
 	"\fCloseSession\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\"D\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\"e\n" +
 	"\tConfigure\x127\n" +
-	"\bsettings\x18\x01 \x01(\v2\x1b.keyval.command.v1.SettingsR\bsettings\"\xdc\x06\n" +
+	"\bsettings\x18\x01 \x01(\v2\x1b.keyval.command.v1.SettingsR\bsettings\x12\x1f\n" +
+	"\vas_defaults\x18\x02 \x01(\bR\n" +
+	"asDefaults\"\xdc\x06\n" +
 	"\bSettings\x120\n" +
 	"\x11history_revisions\x18\x01 \x01(\x04H\x00R\x10historyRevisions\x88\x01\x01\x12(\n" +
 	"\rhistory_bytes\x18\x02 \x01(\x04H\x01R\fhistoryBytes\x88\x01\x01\x12$\n" +
@@ -3693,109 +3917,114 @@ func file_command_commandpb_command_proto_rawDescGZIP() []byte {
 	return file_command_commandpb_command_proto_rawDescData
 }
 
-var file_command_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_command_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_command_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_command_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_command_commandpb_command_proto_goTypes = []any{
 	(Encryption)(0),        // 0: keyval.command.v1.Encryption
 	(Right)(0),             // 1: keyval.command.v1.Right
 	(Compare_Relation)(0),  // 2: keyval.command.v1.Compare.Relation
-	(Token_Kind)(0),        // 3: keyval.command.v1.Token.Kind
-	(*Entry)(nil),          // 4: keyval.command.v1.Entry
-	(*Command)(nil),        // 5: keyval.command.v1.Command
-	(*Noop)(nil),           // 6: keyval.command.v1.Noop
-	(*Write)(nil),          // 7: keyval.command.v1.Write
-	(*Mutation)(nil),       // 8: keyval.command.v1.Mutation
-	(*Delete)(nil),         // 9: keyval.command.v1.Delete
-	(*DeleteRange)(nil),    // 10: keyval.command.v1.DeleteRange
-	(*Txn)(nil),            // 11: keyval.command.v1.Txn
-	(*Compare)(nil),        // 12: keyval.command.v1.Compare
-	(*KeysBelow)(nil),      // 13: keyval.command.v1.KeysBelow
-	(*Operation)(nil),      // 14: keyval.command.v1.Operation
-	(*Scan)(nil),           // 15: keyval.command.v1.Scan
-	(*GrantLease)(nil),     // 16: keyval.command.v1.GrantLease
-	(*KeepLease)(nil),      // 17: keyval.command.v1.KeepLease
-	(*RevokeLease)(nil),    // 18: keyval.command.v1.RevokeLease
-	(*Compact)(nil),        // 19: keyval.command.v1.Compact
-	(*OpenSession)(nil),    // 20: keyval.command.v1.OpenSession
-	(*CloseSession)(nil),   // 21: keyval.command.v1.CloseSession
-	(*Configure)(nil),      // 22: keyval.command.v1.Configure
-	(*Settings)(nil),       // 23: keyval.command.v1.Settings
-	(*InitCluster)(nil),    // 24: keyval.command.v1.InitCluster
-	(*Member)(nil),         // 25: keyval.command.v1.Member
-	(*SetMember)(nil),      // 26: keyval.command.v1.SetMember
-	(*RemoveMember)(nil),   // 27: keyval.command.v1.RemoveMember
-	(*SetMinVersion)(nil),  // 28: keyval.command.v1.SetMinVersion
-	(*SetEncryption)(nil),  // 29: keyval.command.v1.SetEncryption
-	(*User)(nil),           // 30: keyval.command.v1.User
-	(*Role)(nil),           // 31: keyval.command.v1.Role
-	(*Permission)(nil),     // 32: keyval.command.v1.Permission
-	(*Token)(nil),          // 33: keyval.command.v1.Token
-	(*ChangeAccess)(nil),   // 34: keyval.command.v1.ChangeAccess
-	(*SetPassword)(nil),    // 35: keyval.command.v1.SetPassword
-	(*UserRole)(nil),       // 36: keyval.command.v1.UserRole
-	(*RolePermission)(nil), // 37: keyval.command.v1.RolePermission
-	(*RevokeTokens)(nil),   // 38: keyval.command.v1.RevokeTokens
-	(*UseToken)(nil),       // 39: keyval.command.v1.UseToken
-	(*Enforce)(nil),        // 40: keyval.command.v1.Enforce
-	(*StageBackup)(nil),    // 41: keyval.command.v1.StageBackup
-	(*RestoreBackup)(nil),  // 42: keyval.command.v1.RestoreBackup
+	(Selection_Order)(0),   // 3: keyval.command.v1.Selection.Order
+	(Token_Kind)(0),        // 4: keyval.command.v1.Token.Kind
+	(*Entry)(nil),          // 5: keyval.command.v1.Entry
+	(*Command)(nil),        // 6: keyval.command.v1.Command
+	(*Noop)(nil),           // 7: keyval.command.v1.Noop
+	(*Write)(nil),          // 8: keyval.command.v1.Write
+	(*Mutation)(nil),       // 9: keyval.command.v1.Mutation
+	(*Delete)(nil),         // 10: keyval.command.v1.Delete
+	(*DeleteRange)(nil),    // 11: keyval.command.v1.DeleteRange
+	(*Txn)(nil),            // 12: keyval.command.v1.Txn
+	(*Compare)(nil),        // 13: keyval.command.v1.Compare
+	(*KeysBelow)(nil),      // 14: keyval.command.v1.KeysBelow
+	(*Operation)(nil),      // 15: keyval.command.v1.Operation
+	(*Scan)(nil),           // 16: keyval.command.v1.Scan
+	(*Selection)(nil),      // 17: keyval.command.v1.Selection
+	(*GrantLease)(nil),     // 18: keyval.command.v1.GrantLease
+	(*KeepLease)(nil),      // 19: keyval.command.v1.KeepLease
+	(*RevokeLease)(nil),    // 20: keyval.command.v1.RevokeLease
+	(*Compact)(nil),        // 21: keyval.command.v1.Compact
+	(*OpenSession)(nil),    // 22: keyval.command.v1.OpenSession
+	(*CloseSession)(nil),   // 23: keyval.command.v1.CloseSession
+	(*Configure)(nil),      // 24: keyval.command.v1.Configure
+	(*Settings)(nil),       // 25: keyval.command.v1.Settings
+	(*InitCluster)(nil),    // 26: keyval.command.v1.InitCluster
+	(*Member)(nil),         // 27: keyval.command.v1.Member
+	(*SetMember)(nil),      // 28: keyval.command.v1.SetMember
+	(*RemoveMember)(nil),   // 29: keyval.command.v1.RemoveMember
+	(*SetMinVersion)(nil),  // 30: keyval.command.v1.SetMinVersion
+	(*SetEncryption)(nil),  // 31: keyval.command.v1.SetEncryption
+	(*User)(nil),           // 32: keyval.command.v1.User
+	(*Role)(nil),           // 33: keyval.command.v1.Role
+	(*Permission)(nil),     // 34: keyval.command.v1.Permission
+	(*Token)(nil),          // 35: keyval.command.v1.Token
+	(*ChangeAccess)(nil),   // 36: keyval.command.v1.ChangeAccess
+	(*SetPassword)(nil),    // 37: keyval.command.v1.SetPassword
+	(*UserRole)(nil),       // 38: keyval.command.v1.UserRole
+	(*RolePermission)(nil), // 39: keyval.command.v1.RolePermission
+	(*RevokeTokens)(nil),   // 40: keyval.command.v1.RevokeTokens
+	(*UseToken)(nil),       // 41: keyval.command.v1.UseToken
+	(*Enforce)(nil),        // 42: keyval.command.v1.Enforce
+	(*StageBackup)(nil),    // 43: keyval.command.v1.StageBackup
+	(*RestoreBackup)(nil),  // 44: keyval.command.v1.RestoreBackup
 }
 var file_command_commandpb_command_proto_depIdxs = []int32{
-	5,  // 0: keyval.command.v1.Entry.commands:type_name -> keyval.command.v1.Command
-	6,  // 1: keyval.command.v1.Command.noop:type_name -> keyval.command.v1.Noop
-	7,  // 2: keyval.command.v1.Command.write:type_name -> keyval.command.v1.Write
-	24, // 3: keyval.command.v1.Command.init_cluster:type_name -> keyval.command.v1.InitCluster
-	26, // 4: keyval.command.v1.Command.set_member:type_name -> keyval.command.v1.SetMember
-	27, // 5: keyval.command.v1.Command.remove_member:type_name -> keyval.command.v1.RemoveMember
-	28, // 6: keyval.command.v1.Command.set_min_version:type_name -> keyval.command.v1.SetMinVersion
-	11, // 7: keyval.command.v1.Command.txn:type_name -> keyval.command.v1.Txn
-	16, // 8: keyval.command.v1.Command.grant_lease:type_name -> keyval.command.v1.GrantLease
-	17, // 9: keyval.command.v1.Command.keep_lease:type_name -> keyval.command.v1.KeepLease
-	18, // 10: keyval.command.v1.Command.revoke_lease:type_name -> keyval.command.v1.RevokeLease
-	20, // 11: keyval.command.v1.Command.open_session:type_name -> keyval.command.v1.OpenSession
-	21, // 12: keyval.command.v1.Command.close_session:type_name -> keyval.command.v1.CloseSession
-	22, // 13: keyval.command.v1.Command.configure:type_name -> keyval.command.v1.Configure
-	34, // 14: keyval.command.v1.Command.change_access:type_name -> keyval.command.v1.ChangeAccess
-	29, // 15: keyval.command.v1.Command.set_encryption:type_name -> keyval.command.v1.SetEncryption
-	41, // 16: keyval.command.v1.Command.stage_backup:type_name -> keyval.command.v1.StageBackup
-	42, // 17: keyval.command.v1.Command.restore_backup:type_name -> keyval.command.v1.RestoreBackup
-	19, // 18: keyval.command.v1.Command.compact:type_name -> keyval.command.v1.Compact
-	8,  // 19: keyval.command.v1.Write.mutations:type_name -> keyval.command.v1.Mutation
-	9,  // 20: keyval.command.v1.Mutation.delete:type_name -> keyval.command.v1.Delete
-	10, // 21: keyval.command.v1.Mutation.delete_range:type_name -> keyval.command.v1.DeleteRange
-	12, // 22: keyval.command.v1.Txn.compare:type_name -> keyval.command.v1.Compare
-	14, // 23: keyval.command.v1.Txn.success:type_name -> keyval.command.v1.Operation
-	14, // 24: keyval.command.v1.Txn.failure:type_name -> keyval.command.v1.Operation
+	6,  // 0: keyval.command.v1.Entry.commands:type_name -> keyval.command.v1.Command
+	7,  // 1: keyval.command.v1.Command.noop:type_name -> keyval.command.v1.Noop
+	8,  // 2: keyval.command.v1.Command.write:type_name -> keyval.command.v1.Write
+	26, // 3: keyval.command.v1.Command.init_cluster:type_name -> keyval.command.v1.InitCluster
+	28, // 4: keyval.command.v1.Command.set_member:type_name -> keyval.command.v1.SetMember
+	29, // 5: keyval.command.v1.Command.remove_member:type_name -> keyval.command.v1.RemoveMember
+	30, // 6: keyval.command.v1.Command.set_min_version:type_name -> keyval.command.v1.SetMinVersion
+	12, // 7: keyval.command.v1.Command.txn:type_name -> keyval.command.v1.Txn
+	18, // 8: keyval.command.v1.Command.grant_lease:type_name -> keyval.command.v1.GrantLease
+	19, // 9: keyval.command.v1.Command.keep_lease:type_name -> keyval.command.v1.KeepLease
+	20, // 10: keyval.command.v1.Command.revoke_lease:type_name -> keyval.command.v1.RevokeLease
+	22, // 11: keyval.command.v1.Command.open_session:type_name -> keyval.command.v1.OpenSession
+	23, // 12: keyval.command.v1.Command.close_session:type_name -> keyval.command.v1.CloseSession
+	24, // 13: keyval.command.v1.Command.configure:type_name -> keyval.command.v1.Configure
+	36, // 14: keyval.command.v1.Command.change_access:type_name -> keyval.command.v1.ChangeAccess
+	31, // 15: keyval.command.v1.Command.set_encryption:type_name -> keyval.command.v1.SetEncryption
+	43, // 16: keyval.command.v1.Command.stage_backup:type_name -> keyval.command.v1.StageBackup
+	44, // 17: keyval.command.v1.Command.restore_backup:type_name -> keyval.command.v1.RestoreBackup
+	21, // 18: keyval.command.v1.Command.compact:type_name -> keyval.command.v1.Compact
+	9,  // 19: keyval.command.v1.Write.mutations:type_name -> keyval.command.v1.Mutation
+	10, // 20: keyval.command.v1.Mutation.delete:type_name -> keyval.command.v1.Delete
+	11, // 21: keyval.command.v1.Mutation.delete_range:type_name -> keyval.command.v1.DeleteRange
+	13, // 22: keyval.command.v1.Txn.compare:type_name -> keyval.command.v1.Compare
+	15, // 23: keyval.command.v1.Txn.success:type_name -> keyval.command.v1.Operation
+	15, // 24: keyval.command.v1.Txn.failure:type_name -> keyval.command.v1.Operation
 	2,  // 25: keyval.command.v1.Compare.relation:type_name -> keyval.command.v1.Compare.Relation
-	13, // 26: keyval.command.v1.Compare.all:type_name -> keyval.command.v1.KeysBelow
-	8,  // 27: keyval.command.v1.Operation.mutation:type_name -> keyval.command.v1.Mutation
-	15, // 28: keyval.command.v1.Operation.scan:type_name -> keyval.command.v1.Scan
-	11, // 29: keyval.command.v1.Operation.txn:type_name -> keyval.command.v1.Txn
-	23, // 30: keyval.command.v1.Configure.settings:type_name -> keyval.command.v1.Settings
-	25, // 31: keyval.command.v1.SetMember.member:type_name -> keyval.command.v1.Member
-	0,  // 32: keyval.command.v1.SetEncryption.goal:type_name -> keyval.command.v1.Encryption
-	0,  // 33: keyval.command.v1.SetEncryption.step:type_name -> keyval.command.v1.Encryption
-	32, // 34: keyval.command.v1.Role.permissions:type_name -> keyval.command.v1.Permission
-	1,  // 35: keyval.command.v1.Role.rights:type_name -> keyval.command.v1.Right
-	3,  // 36: keyval.command.v1.Token.kind:type_name -> keyval.command.v1.Token.Kind
-	30, // 37: keyval.command.v1.ChangeAccess.add_user:type_name -> keyval.command.v1.User
-	35, // 38: keyval.command.v1.ChangeAccess.set_password:type_name -> keyval.command.v1.SetPassword
-	36, // 39: keyval.command.v1.ChangeAccess.grant_role:type_name -> keyval.command.v1.UserRole
-	36, // 40: keyval.command.v1.ChangeAccess.revoke_role:type_name -> keyval.command.v1.UserRole
-	31, // 41: keyval.command.v1.ChangeAccess.add_role:type_name -> keyval.command.v1.Role
-	37, // 42: keyval.command.v1.ChangeAccess.grant:type_name -> keyval.command.v1.RolePermission
-	37, // 43: keyval.command.v1.ChangeAccess.revoke:type_name -> keyval.command.v1.RolePermission
-	33, // 44: keyval.command.v1.ChangeAccess.add_token:type_name -> keyval.command.v1.Token
-	38, // 45: keyval.command.v1.ChangeAccess.revoke_tokens:type_name -> keyval.command.v1.RevokeTokens
-	39, // 46: keyval.command.v1.ChangeAccess.use_token:type_name -> keyval.command.v1.UseToken
-	40, // 47: keyval.command.v1.ChangeAccess.enforce:type_name -> keyval.command.v1.Enforce
-	32, // 48: keyval.command.v1.RolePermission.permission:type_name -> keyval.command.v1.Permission
-	1,  // 49: keyval.command.v1.RolePermission.right:type_name -> keyval.command.v1.Right
-	50, // [50:50] is the sub-list for method output_type
-	50, // [50:50] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	14, // 26: keyval.command.v1.Compare.all:type_name -> keyval.command.v1.KeysBelow
+	9,  // 27: keyval.command.v1.Operation.mutation:type_name -> keyval.command.v1.Mutation
+	16, // 28: keyval.command.v1.Operation.scan:type_name -> keyval.command.v1.Scan
+	12, // 29: keyval.command.v1.Operation.txn:type_name -> keyval.command.v1.Txn
+	21, // 30: keyval.command.v1.Scan.refused_after:type_name -> keyval.command.v1.Compact
+	17, // 31: keyval.command.v1.Scan.selection:type_name -> keyval.command.v1.Selection
+	3,  // 32: keyval.command.v1.Selection.order:type_name -> keyval.command.v1.Selection.Order
+	25, // 33: keyval.command.v1.Configure.settings:type_name -> keyval.command.v1.Settings
+	27, // 34: keyval.command.v1.SetMember.member:type_name -> keyval.command.v1.Member
+	0,  // 35: keyval.command.v1.SetEncryption.goal:type_name -> keyval.command.v1.Encryption
+	0,  // 36: keyval.command.v1.SetEncryption.step:type_name -> keyval.command.v1.Encryption
+	34, // 37: keyval.command.v1.Role.permissions:type_name -> keyval.command.v1.Permission
+	1,  // 38: keyval.command.v1.Role.rights:type_name -> keyval.command.v1.Right
+	4,  // 39: keyval.command.v1.Token.kind:type_name -> keyval.command.v1.Token.Kind
+	32, // 40: keyval.command.v1.ChangeAccess.add_user:type_name -> keyval.command.v1.User
+	37, // 41: keyval.command.v1.ChangeAccess.set_password:type_name -> keyval.command.v1.SetPassword
+	38, // 42: keyval.command.v1.ChangeAccess.grant_role:type_name -> keyval.command.v1.UserRole
+	38, // 43: keyval.command.v1.ChangeAccess.revoke_role:type_name -> keyval.command.v1.UserRole
+	33, // 44: keyval.command.v1.ChangeAccess.add_role:type_name -> keyval.command.v1.Role
+	39, // 45: keyval.command.v1.ChangeAccess.grant:type_name -> keyval.command.v1.RolePermission
+	39, // 46: keyval.command.v1.ChangeAccess.revoke:type_name -> keyval.command.v1.RolePermission
+	35, // 47: keyval.command.v1.ChangeAccess.add_token:type_name -> keyval.command.v1.Token
+	40, // 48: keyval.command.v1.ChangeAccess.revoke_tokens:type_name -> keyval.command.v1.RevokeTokens
+	41, // 49: keyval.command.v1.ChangeAccess.use_token:type_name -> keyval.command.v1.UseToken
+	42, // 50: keyval.command.v1.ChangeAccess.enforce:type_name -> keyval.command.v1.Enforce
+	34, // 51: keyval.command.v1.RolePermission.permission:type_name -> keyval.command.v1.Permission
+	1,  // 52: keyval.command.v1.RolePermission.right:type_name -> keyval.command.v1.Right
+	53, // [53:53] is the sub-list for method output_type
+	53, // [53:53] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_command_commandpb_command_proto_init() }
@@ -3842,12 +4071,12 @@ func file_command_commandpb_command_proto_init() {
 		(*Operation_Scan)(nil),
 		(*Operation_Txn)(nil),
 	}
-	file_command_commandpb_command_proto_msgTypes[19].OneofWrappers = []any{}
-	file_command_commandpb_command_proto_msgTypes[25].OneofWrappers = []any{
+	file_command_commandpb_command_proto_msgTypes[20].OneofWrappers = []any{}
+	file_command_commandpb_command_proto_msgTypes[26].OneofWrappers = []any{
 		(*SetEncryption_Goal)(nil),
 		(*SetEncryption_Step)(nil),
 	}
-	file_command_commandpb_command_proto_msgTypes[30].OneofWrappers = []any{
+	file_command_commandpb_command_proto_msgTypes[31].OneofWrappers = []any{
 		(*ChangeAccess_AddUser)(nil),
 		(*ChangeAccess_DeleteUser)(nil),
 		(*ChangeAccess_SetPassword)(nil),
@@ -3867,8 +4096,8 @@ func file_command_commandpb_command_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_commandpb_command_proto_rawDesc), len(file_command_commandpb_command_proto_rawDesc)),
-			NumEnums:      4,
-			NumMessages:   39,
+			NumEnums:      5,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -64,8 +64,10 @@ type Header struct {
 	EncryptionAuthority string `protobuf:"bytes,17,opt,name=encryption_authority,json=encryptionAuthority,proto3" json:"encryption_authority,omitempty"`
 	// The newest compaction that had nothing to forget; 0 for none. Since version 4.
 	LosslessCompaction uint32 `protobuf:"varint,21,opt,name=lossless_compaction,json=losslessCompaction,proto3" json:"lossless_compaction,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// The settings that were set explicitly: bit N is for the field of number N. Since version 5.
+	ExplicitSettings uint64 `protobuf:"varint,22,opt,name=explicit_settings,json=explicitSettings,proto3" json:"explicit_settings,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Header) Reset() {
@@ -227,6 +229,13 @@ func (x *Header) GetEncryptionAuthority() string {
 func (x *Header) GetLosslessCompaction() uint32 {
 	if x != nil {
 		return x.LosslessCompaction
+	}
+	return 0
+}
+
+func (x *Header) GetExplicitSettings() uint64 {
+	if x != nil {
+		return x.ExplicitSettings
 	}
 	return 0
 }
@@ -1076,7 +1085,7 @@ var File_fsm_snapshotpb_snapshot_proto protoreflect.FileDescriptor
 
 const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x1dfsm/snapshotpb/snapshot.proto\x12\x12keyval.snapshot.v1\x1a\x1fcommand/commandpb/command.proto\"\x86\x06\n" +
+	"\x1dfsm/snapshotpb/snapshot.proto\x12\x12keyval.snapshot.v1\x1a\x1fcommand/commandpb/command.proto\"\xb3\x06\n" +
 	"\x06Header\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1a\n" +
@@ -1101,7 +1110,8 @@ const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\x12encryption_changes\x18\x10 \x01(\x04R\x11encryptionChanges\x12\x1a\n" +
 	"\brestored\x18\x14 \x01(\x04R\brestored\x121\n" +
 	"\x14encryption_authority\x18\x11 \x01(\tR\x13encryptionAuthority\x12/\n" +
-	"\x13lossless_compaction\x18\x15 \x01(\rR\x12losslessCompaction\"3\n" +
+	"\x13lossless_compaction\x18\x15 \x01(\rR\x12losslessCompaction\x12+\n" +
+	"\x11explicit_settings\x18\x16 \x01(\x04R\x10explicitSettings\"3\n" +
 	"\x04Keys\x12+\n" +
 	"\x04keys\x18\x01 \x03(\v2\x17.keyval.snapshot.v1.KeyR\x04keys\"N\n" +
 	"\x03Key\x12\x10\n" +

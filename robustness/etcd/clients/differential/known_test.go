@@ -30,13 +30,6 @@ type knownDifference struct {
 
 var knownDifferences = []knownDifference{
 	{
-		what: "transactions can read at the revision before the compacted one: to refuse that needs another version of the replicated state",
-		docs: "Keys and transactions",
-		before: func(r *run, c call, _ client) bool {
-			return c.name() == "KV.Txn" && r.compacted > 0 && anyMessage(c, func(q *pb.RangeRequest) bool { return q.Revision == r.compacted-1 })
-		},
-	},
-	{
 		what: "a request with several mistakes is refused for another one of them",
 		docs: "Keys and transactions",
 		after: func(c call, want, got answer) bool {

@@ -63,6 +63,7 @@ func TestLikeEtcd(t *testing.T) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Run("requests", func(t *testing.T) { compareRequests(t, etcd, seed) })
 			t.Run("rights", func(t *testing.T) { compareRights(t, etcd, seed) })
+			t.Run("large", func(t *testing.T) { compareLarge(t, etcd, seed) })
 			t.Run("lists", func(t *testing.T) { checkLists(t, etcd, seed) })
 		})
 		if !time.Now().Before(end) {

@@ -263,8 +263,8 @@ func (r *random) leasing() call {
 
 // The first names are taken most often.
 var (
-	userNames = []string{"u1", "u2", "u3", "root", "x y", "ä", ""}
-	roleNames = []string{"r1", "r2", "r3", "x y", "ä", ""}
+	userNames = []string{"u1", "u2", "system:u3", "root", "x y", "ä", ""}
+	roleNames = []string{"r1", "r2", "system:r3", "x y", "ä", ""}
 )
 
 func (r *random) name(of []string) string { return of[min(r.IntN(len(of)), r.IntN(len(of)))] }

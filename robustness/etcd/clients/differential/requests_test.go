@@ -3,10 +3,14 @@
 package differential
 
 import (
+	"bytes"
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
 )
 
 // compareRequests sends requests for keys, leases, users and roles to all nodes of a cluster, over gRPC and
@@ -34,6 +38,43 @@ func compareRequests(t *testing.T, etcd string, seed uint64) {
 	r.drain()
 	r.compareState(client{})
 	r.checkExpiry()
+}
+
+// compareLarge sends transactions that read a range of 20 MB, and one that compares more than 100,000 keys.
+func compareLarge(t *testing.T, etcd string, seed uint64) {
+	r := newRun(t, seed, 3, startEtcd(t, etcd), startKeyval(t, false))
+	defer r.report()
+	send := func(method string, q proto.Message) {
+		t.Helper()
+		if a := r.send(oneOf(r.random, r.keyval), callOf(method, q), false, client{}); a.err != nil && method != "KV.Txn" {
+			t.Fatalf("etcd refuses %s: %v", method, a.err)
+		}
+	}
+	putting := func(key string) *pb.RequestOp {
+		return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte(key)}}}
+	}
+	from, to := []byte("large/"), []byte("large0")
+	for _, i := range r.Perm(20) {
+		send("KV.Put", &pb.PutRequest{Key: fmt.Appendf(nil, "large/%02d", i), Value: bytes.Repeat([]byte{byte(r.IntN(256))}, 1_000_000)})
+	}
+	for range 10 {
+		q := r.rangeRequest()
+		q.Key, q.RangeEnd = from, to
+		send("KV.Txn", &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{RequestRange: q}}, putting("a")}})
+	}
+	send("KV.DeleteRange", &pb.DeleteRangeRequest{Key: from, RangeEnd: to, PrevKv: true})
+
+	// Comparisons count together, so that 1,000 keys are enough.
+	for i := range 10 {
+		var puts []*pb.RequestOp
+		for j := range 100 {
+			puts = append(puts, putting(fmt.Sprintf("large/%d/%d", i, j)))
+		}
+		send("KV.Txn", &pb.TxnRequest{Success: puts})
+	}
+	exist := &pb.Compare{Key: from, RangeEnd: to, Target: pb.Compare_VERSION, Result: pb.Compare_GREATER, TargetUnion: &pb.Compare_Version{}}
+	send("KV.Txn", &pb.TxnRequest{Compare: slices.Repeat([]*pb.Compare{exist}, 101), Success: []*pb.RequestOp{putting("b")}})
+	r.compareState(client{})
 }
 
 // next sends any request, or changes what is watched.

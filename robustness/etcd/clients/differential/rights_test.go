@@ -44,14 +44,14 @@ func (r *run) secure() []client {
 	const password = "the password of all"
 	leader := r.keyval[0]
 	do := func(method string, q proto.Message) { r.send(leader, callOf(method, q), false, client{}) }
-	users := []client{nobody, {name: "root"}, {name: "u1"}, {name: "u2"}, {name: "u3"}}
+	users := []client{nobody, {name: "root"}, {name: "u1"}, {name: "u2"}, {name: "system:u3"}}
 	for _, u := range users[1:] {
 		do("Auth.UserAdd", &pb.AuthUserAddRequest{Name: u.name, Password: password})
 	}
-	for _, role := range []string{"root", "r1", "r2", "r3"} {
+	for _, role := range []string{"root", "r1", "r2", "system:r3"} {
 		do("Auth.RoleAdd", &pb.AuthRoleAddRequest{Name: role})
 	}
-	for _, g := range [][2]string{{"root", "root"}, {"u1", "r1"}, {"u2", "r2"}, {"u2", "r3"}, {"u3", "r3"}} {
+	for _, g := range [][2]string{{"root", "root"}, {"u1", "r1"}, {"u2", "r2"}, {"u2", "system:r3"}, {"system:u3", "system:r3"}} {
 		do("Auth.UserGrantRole", &pb.AuthUserGrantRoleRequest{User: g[0], Role: g[1]})
 	}
 	for range 14 {
@@ -79,7 +79,7 @@ func (r *run) token(n *node, logIn call) string {
 func (r *run) changeRights(by client) {
 	r.t.Helper()
 	to := oneOf(r.random, r.keyval)
-	role := oneOf(r.random, []string{"r1", "r2", "r3"})
+	role := oneOf(r.random, []string{"r1", "r2", "system:r3"})
 	g := r.grant(role)
 	if len(g.Perm.Key) == 0 {
 		return

@@ -1,0 +1,213 @@
+package fsm
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
+)
+
+// Every replica carries out a transaction while all other requests wait, and one that is refused
+// must have changed nothing. So what it reads is bounded, and measured before it is applied.
+// Results share the state's records: a key in one costs about keyBytes, whatever its value.
+const (
+	// maxAnswer is how many bytes a transaction can read.
+	maxAnswer = 16 << 20
+	// maxLargeAnswer is the same for one that asks for more. Its answer is encoded as a whole, and
+	// has to fit what a follower takes from the leader, 256 MiB.
+	maxLargeAnswer = 128 << 20
+	// maxHeld is how many keys the results of an entry can have before its further transactions are
+	// held to maxAnswer.
+	maxHeld = 2_000_000
+	// maxCompared is how many keys comparisons of ranges can look at, before version 5.
+	maxCompared = 100_000
+	// minVisits is the least of [State.visitLimit] since then.
+	minVisits = 1_000_000
+	// maxLookedBack is how many revisions its scans of the past can go back together. One alone
+	// can go back as far as the history does.
+	maxLookedBack = 1_000_000
+)
+
+// answerLimit is how much a transaction can read.
+type answerLimit struct {
+	bytes   int
+	crowded bool // it could read more in another entry
+}
+
+// answerLimit is the limit of a transaction in an entry whose results hold so many keys already.
+func (s *State) answerLimit(t *pb.Txn, held int) answerLimit {
+	switch {
+	case !t.GetLargeAnswer() || !s.since(version5):
+		return answerLimit{bytes: maxAnswer}
+	case held > maxHeld:
+		return answerLimit{bytes: maxAnswer, crowded: true}
+	}
+	return answerLimit{bytes: maxLargeAnswer}
+}
+
+func (l answerLimit) exceeded() error {
+	if l.crowded {
+		return fmt.Errorf("%w: the limit is %d MiB while other transactions read millions of keys: try again", ErrAnswerTooLarge, l.bytes>>20)
+	}
+	return fmt.Errorf("%w: the limit is %d MiB of keys and values: read the range outside of a transaction, or delete it in parts or without its previous values",
+		ErrAnswerTooLarge, l.bytes>>20)
+}
+
+// visitLimit is how many keys the comparisons of a transaction can look at together. Since version 5
+// one pass over all keys is always possible, and its scans can look at as many.
+func (s *State) visitLimit() int {
+	if !s.since(version5) {
+		return maxCompared
+	}
+	return max(minVisits, int(s.keys)) //nolint:gosec // they are in memory
+}
+
+// itemsIn is how many keys of ranges an answer has.
+func itemsIn(steps []StepResult) (n int) {
+	for i := range steps {
+		n += len(steps[i].Previous) + len(steps[i].Items) + itemsIn(steps[i].Steps)
+	}
+	return n
+}
+
+// readSize is the size of the value that a get finds behind mutations, or more.
+func (s *State) readSize(key []byte, mutations []*pb.Mutation) int {
+	for _, m := range slices.Backward(mutations) {
+		if put, ok := m.GetAction().(*pb.Mutation_Put); ok && bytes.Equal(m.GetKey(), key) {
+			return len(key) + len(put.Put)
+		}
+	}
+	rec, _ := s.newest(key)
+	return len(rec)
+}
+
+// foreseePrevious counts what a mutation replaces behind others, or more.
+func (s *State) foreseePrevious(m *pb.Mutation, n *needs) error {
+	if all, isRange := m.GetAction().(*pb.Mutation_DeleteRange); isRange {
+		return s.foreseeScan(&pb.Scan{From: m.GetKey(), To: all.DeleteRange.GetTo()}, n)
+	}
+	n.read += s.readSize(m.GetKey(), n.mutations)
+	return nil
+}
+
+// foreseeScan checks the revision of a scan, and counts what it reads.
+func (s *State) foreseeScan(q *pb.Scan, n *needs) error {
+	if _, err := s.readable(q.GetRevision()); err != nil {
+		return err
+	}
+	if c := q.GetRefusedAfter(); c != nil && s.since(version5) && q.GetRevision() != s.revision && s.history.reached(c) {
+		return &CompactedError{Oldest: s.history.oldest}
+	}
+	if q.GetRevision() != 0 {
+		back := s.revision - q.GetRevision()
+		if n.back += back; n.back > max(maxLookedBack, back) {
+			return fmt.Errorf("%w: its reads can go back %d revisions together: read old revisions outside of a transaction", ErrAnswerTooLarge, maxLookedBack)
+		}
+	}
+	switch {
+	case q.GetCountOnly():
+		return nil
+	case s.since(version5):
+		return s.measureScan(q, n)
+	}
+	n.read += s.estimateScan(q, n.mutations)
+	return nil
+}
+
+// measureScan counts what a scan reads behind the mutations, or a little more: all that they put into
+// its range, and what it would read of the keys that they leave alone.
+func (s *State) measureScan(q *pb.Scan, n *needs) error {
+	size := func(record, value int) int {
+		if q.GetKeysOnly() || q.GetSelection().GetValuesDropped() {
+			return keyBytes + record - value
+		}
+		return keyBytes + record
+	}
+	var changed changedKeys
+	if q.GetRevision() == 0 {
+		changed = changedIn(Range{string(q.GetFrom()), string(q.GetTo())}, n.mutations)
+	}
+	for key, m := range changed.keys {
+		n.read += size(len(key)+len(m.GetPut()), len(m.GetPut()))
+	}
+	most := s.visitLimit()
+	unchanged := func(yield func(record) bool) {
+		for rec := range s.recordsIn(q) {
+			if n.visited++; n.visited > most || !changed.has(rec.key()) && !yield(rec) {
+				return
+			}
+		}
+	}
+	for rec := range s.selected(q, unchanged) {
+		if n.read += size(len(rec), len(rec.fields().value)); n.read > n.limit.bytes {
+			break
+		}
+	}
+	if n.visited > most {
+		return fmt.Errorf("%w: its reads can look at %d keys together: sort or filter fewer or smaller ranges", ErrAnswerTooLarge, most)
+	}
+	return nil
+}
+
+// changedKeys are the keys of a range that mutations put or delete.
+type changedKeys struct {
+	keys    map[string]*pb.Mutation // the last of each
+	deleted []Range                 // ascending by their first keys
+}
+
+func changedIn(r Range, mutations []*pb.Mutation) (c changedKeys) {
+	for _, m := range mutations {
+		if all, isRange := m.GetAction().(*pb.Mutation_DeleteRange); isRange {
+			if d := (Range{string(m.GetKey()), string(all.DeleteRange.GetTo())}); d.Contains(r.From) || r.Contains(d.From) {
+				c.deleted = append(c.deleted, d)
+			}
+		} else if key := string(m.GetKey()); r.Contains(key) {
+			if c.keys == nil {
+				c.keys = map[string]*pb.Mutation{}
+			}
+			c.keys[key] = m
+		}
+	}
+	slices.SortFunc(c.deleted, func(a, b Range) int { return cmp.Compare(a.From, b.From) })
+	return c
+}
+
+// has must be asked for keys in their order.
+func (c *changedKeys) has(key string) bool {
+	for len(c.deleted) > 0 && c.deleted[0].To != "" && c.deleted[0].To <= key {
+		c.deleted = c.deleted[1:]
+	}
+	return c.keys[key] != nil || len(c.deleted) > 0 && c.deleted[0].Contains(key)
+}
+
+// estimateScan is the size of what a scan reads behind mutations, or more, before version 5. Keys that
+// they add may be among it, and for those that they delete it reads others.
+func (s *State) estimateScan(q *pb.Scan, mutations []*pb.Mutation) (size int) {
+	most := q.GetLimit()
+	if q.GetRevision() == 0 {
+		for _, m := range mutations {
+			switch action := m.GetAction().(type) {
+			case *pb.Mutation_Put:
+				size += keyBytes + len(m.GetKey()) + len(action.Put)
+			case *pb.Mutation_Delete:
+				most++
+			case *pb.Mutation_DeleteRange:
+				most += uint64(s.space.live.count(Range{string(m.GetKey()), string(action.DeleteRange.GetTo())}))
+			}
+		}
+	}
+	if q.GetLimit() == 0 {
+		most = 0
+	}
+	for rec := range atMost(s.recordsIn(q), most) {
+		if size += keyBytes + len(rec); q.GetKeysOnly() {
+			size -= len(rec.fields().value)
+		}
+		if size > maxAnswer {
+			break
+		}
+	}
+	return size
+}
