@@ -63,7 +63,7 @@ func (f *etcdFlags) check(args []string, ofFiles ...*cmdline.Setting) error {
 		return cmdline.Usagef("give either %s or -from-etcd, not both", args[0])
 	case f.replace && f.merge:
 		return cmdline.Usagef("-replace and -merge contradict each other: give one of them")
-	case strings.Contains(f.user, ":"):
+	case strings.Contains(f.user, ":") && f.passwordFile == "":
 		return cmdline.Usagef("a password does not go behind the name, where others could read it: you are asked for it, or give -from-password-file")
 	case f.passwordFile != "" && f.user == "":
 		return cmdline.Usagef("-from-password-file needs -from-user")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
@@ -147,7 +148,19 @@ func (i *etcdImport) compose(ctx context.Context, to io.Writer, from etcdsource.
 	if show.End(); uint64(longest) > settings.GetMaxValueBytes() {
 		i.note("the longest value has %d bytes, and new ones can have %d: keyval settings max_value_bytes=%d lets it be written again", longest, settings.GetMaxValueBytes(), longest)
 	}
+	if err := i.checkSettings(ctx, settings); err != nil {
+		return nil, err
+	}
 	return leases, i.checkRoom(ctx) // somebody may have begun to write
+}
+
+// checkSettings refuses to undo a change of the settings that the backup has.
+func (i *etcdImport) checkSettings(ctx context.Context, composed *pb.Settings) error {
+	now, err := i.currentSettings(ctx)
+	if err == nil && !proto.Equal(now, composed) {
+		err = errors.New("the cluster's settings were changed during the import, which would undo that: import again; nothing was changed")
+	}
+	return err
 }
 
 // currentSettings are the cluster's, which stay.

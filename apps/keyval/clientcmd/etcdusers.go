@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
+	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
 )
@@ -58,68 +59,106 @@ func (i *etcdImport) present(ctx context.Context) (roles map[string]api.Role, us
 	return roles, users, err
 }
 
+// accessReport is what came of the users and roles of etcd.
+type accessReport struct {
+	roles, users, passwords int      // that were added
+	other, without, invalid []string // that differ here, have no password, or cannot have their names
+	refusal                 string   // why the last of the invalid ones cannot
+}
+
+// refused notes an error that is about a name, and says whether err is one. The cluster decides: one
+// with a member of an older release takes no colons.
+func (r *accessReport) refused(what, name string, err error) bool {
+	var problem *client.Error
+	switch {
+	case errors.Is(err, access.ErrName):
+		r.refusal = access.ErrName.Error()
+	case errors.As(err, &problem) && problem.Code == "invalid_name":
+		r.refusal = strings.TrimSuffix(problem.Detail, "; nothing was changed")
+	default:
+		return false
+	}
+	r.invalid = append(r.invalid, fmt.Sprintf("%s %q", what, name))
+	return true
+}
+
 func (i *etcdImport) addAccess(ctx context.Context, there etcdsource.Access, roles map[string]api.Role, users map[string]api.User) error {
-	var addedRoles, addedUsers, passwords int
-	var other, without, invalid []string
+	var report accessReport
+	left := map[string]bool{} // roles that were not imported
 	for _, r := range there.Roles {
-		if access.CheckName(r.Name) != nil {
-			invalid = append(invalid, "role "+r.Name)
-			continue
-		}
-		slices.SortFunc(r.Permissions, func(a, b api.Permission) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
-		if here, found := roles[r.Name]; found {
-			if !reflect.DeepEqual(here.Permissions, r.Permissions) {
-				other = append(other, "role "+r.Name)
-			}
-			continue
-		}
-		if err := i.AddRole(ctx, r); err != nil {
+		err := i.addRole(ctx, r, roles, &report)
+		if left[r.Name] = report.refused("role", r.Name, err); err != nil && !left[r.Name] {
 			return fmt.Errorf("role %s: %w", r.Name, err)
 		}
-		addedRoles++
 	}
 	for _, u := range there.Users {
-		if access.CheckName(u.Name) != nil {
-			invalid = append(invalid, "user "+u.Name)
-			continue
-		}
-		u.Roles = slices.DeleteFunc(u.Roles, func(name string) bool { return access.CheckName(name) != nil })
-		slices.Sort(u.Roles)
-		if here, found := users[u.Name]; found {
-			if !slices.Equal(here.Roles, u.Roles) {
-				other = append(other, "user "+u.Name)
-			}
-			if !here.HasPassword && u.Hash != "" { // it came from a server
-				if err := i.SetPassword(ctx, u.Name, api.Password{PasswordHash: u.Hash}); err != nil {
-					return fmt.Errorf("the password of %s: %w", u.Name, err)
-				}
-				passwords++
-			}
-			continue
-		}
-		if err := i.AddUser(ctx, api.NewUser{Name: u.Name, Roles: u.Roles, PasswordHash: u.Hash}); err != nil {
+		u.Roles = slices.DeleteFunc(u.Roles, func(name string) bool { return left[name] })
+		if err := i.addUser(ctx, u, users, &report); err != nil && !report.refused("user", u.Name, err) {
 			return fmt.Errorf("user %s: %w", u.Name, err)
 		}
-		addedUsers++
-		if u.Hash == "" && !u.NoPassword {
-			without = append(without, u.Name)
+	}
+	return i.tellAccess(&report)
+}
+
+func (i *etcdImport) addRole(ctx context.Context, r api.Role, present map[string]api.Role, report *accessReport) error {
+	slices.SortFunc(r.Permissions, func(a, b api.Permission) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
+	if here, found := present[r.Name]; found {
+		if !reflect.DeepEqual(here.Permissions, r.Permissions) {
+			report.other = append(report.other, "role "+r.Name)
 		}
-	}
-	if len(other) > 0 {
-		i.note("these have other rights here than in etcd, and stay as they are: %s", strings.Join(other, ", "))
-	}
-	if len(without) > 0 {
-		i.note("these have no password here, since only a snapshot file tells: %s. Give them one with keyval user passwd NAME", strings.Join(without, ", "))
-	}
-	if len(invalid) > 0 {
-		i.note("these were not imported, since %v: %s. Rename them in etcd, or create them here under other names", access.ErrName, strings.Join(invalid, ", "))
-	}
-	if addedUsers+addedRoles+passwords == 0 {
 		return nil
 	}
-	text := fmt.Sprintf("imported %s and %s", counted(addedUsers, "user"), counted(addedRoles, "role"))
-	if passwords > 0 {
-		text += fmt.Sprintf(", and %s for users who had none", counted(passwords, "password"))
+	if err := access.CheckName(r.Name); err != nil {
+		return err
+	}
+	if err := i.AddRole(ctx, r); err != nil {
+		return err
+	}
+	report.roles++
+	return nil
+}
+
+func (i *etcdImport) addUser(ctx context.Context, u etcdsource.User, present map[string]api.User, report *accessReport) error {
+	slices.Sort(u.Roles)
+	if here, found := present[u.Name]; found {
+		if !slices.Equal(here.Roles, u.Roles) {
+			report.other = append(report.other, "user "+u.Name)
+		}
+		if here.HasPassword || u.Hash == "" {
+			return nil
+		}
+		report.passwords++ // the user came from a server
+		return i.SetPassword(ctx, u.Name, api.Password{PasswordHash: u.Hash})
+	}
+	if err := access.CheckName(u.Name); err != nil {
+		return err
+	}
+	if err := i.AddUser(ctx, api.NewUser{Name: u.Name, Roles: u.Roles, PasswordHash: u.Hash}); err != nil {
+		return err
+	}
+	report.users++
+	if u.Hash == "" && !u.NoPassword {
+		report.without = append(report.without, u.Name)
+	}
+	return nil
+}
+
+func (i *etcdImport) tellAccess(r *accessReport) error {
+	if len(r.other) > 0 {
+		i.note("these have other rights here than in etcd, and stay as they are: %s", strings.Join(r.other, ", "))
+	}
+	if len(r.without) > 0 {
+		i.note("these have no password here, since only a snapshot file tells: %s. Give them one with keyval user passwd NAME", strings.Join(r.without, ", "))
+	}
+	if len(r.invalid) > 0 {
+		i.note("these were not imported: %s. Rename them in etcd, or create them here under other names (%s)", strings.Join(r.invalid, ", "), r.refusal)
+	}
+	if r.users+r.roles+r.passwords == 0 {
+		return nil
+	}
+	text := fmt.Sprintf("imported %s and %s", counted(r.users, "user"), counted(r.roles, "role"))
+	if r.passwords > 0 {
+		text += fmt.Sprintf(", and %s for users who had none", counted(r.passwords, "password"))
 	}
 	return i.line(text)
 }

@@ -91,8 +91,8 @@ func addUserCommand() *command {
 		run: func(ctx context.Context, s *session) (err error) {
 			u := api.NewUser{Name: s.args[0], Roles: roles}
 			switch {
-			case strings.Contains(u.Name, ":"):
-				return cmdline.Usagef("a name has no colon, and a password does not go behind one: others could read it there")
+			case strings.Contains(u.Name, ":") && !without && file == "": // etcdctl takes NAME:PASSWORD
+				return cmdline.Usagef("a password does not go behind the name, where others could read it: if the colon is part of the name, give -password-file or -no-password")
 			case without && file != "":
 				return cmdline.Usagef("-no-password and -password-file contradict each other: give one of them")
 			case !without:
