@@ -289,7 +289,7 @@ func TestWebSocketEndsAtShutdown(t *testing.T) {
 func TestWebSocketThatStallsIsCutOff(t *testing.T) {
 	n := startNodes(t, 1)[0]
 	conn := must[net.Conn](t)(new(net.Dialer).DialContext(t.Context(), "tcp", n.addr))
-	defer conn.Close() //nolint:errcheck // the node has closed it
+	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(time.Minute))
 	const partOfAFrame = "\x81\xe4\x00\x00\x00\x00{"
 	must[int](t)(io.WriteString(conn, "GET /v3/watch HTTP/1.1\r\nHost: "+n.addr+"\r\nConnection: keep-alive, Upgrade\r\nUpgrade: WebSocket\r\n"+
