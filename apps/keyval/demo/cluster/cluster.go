@@ -139,10 +139,12 @@ func (c *Cluster) startAll(s Setup, machines []*machine, members raft.Configurat
 	for _, m := range machines {
 		told.Nodes = append(told.Nodes, m.id)
 	}
+	c.looking.Lock() // or a node of the old cluster could be recorded after the new setup
 	c.mu.Lock()
 	c.setup, c.machines, c.links = s, machines, l
 	c.mu.Unlock()
 	c.record.Add(told)
+	c.looking.Unlock()
 	for _, m := range machines {
 		if len(members.Servers) > 0 {
 			if err := m.found(members); err != nil {

@@ -41,7 +41,8 @@ func (c lab) until(what string, shows func(p *recording.Picture) bool) {
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
-	c.t.Fatalf("it never came that %s", what)
+	c.record.See(func(p *recording.Picture) { c.t.Errorf("waited in vain until %s; the nodes are %+v", what, p.Nodes) })
+	c.t.FailNow()
 }
 
 // leader waits for one that all running nodes follow, and returns it.
