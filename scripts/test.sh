@@ -11,6 +11,8 @@ set -u
 level=$1 folders=$2
 shift 2
 failed=
+# By default each program with the race detector sleeps for a second before it exits.
+export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
 
 # group tests PACKAGES, which share a module or the workspace, as seen from DIR. A failed
 # group does not keep the others from being tested.

@@ -103,6 +103,9 @@ func launchAs(attr *syscall.SysProcAttr, dir string, env []string, args ...strin
 func launchProgram(program string, attr *syscall.SysProcAttr, dir string, env []string, args ...string) (*process, error) {
 	cmd := exec.Command(program, args...)
 	cmd.Dir, cmd.Env, cmd.SysProcAttr = dir, env, attr
+	if raceDetector && env != nil { // which sleeps for a second before the program exits
+		cmd.Env = append(slices.Clip(env), "GORACE=atexit_sleep_ms=0")
+	}
 	return startProcess(cmd)
 }
 
