@@ -13,6 +13,9 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"k8s.io/apiserver/pkg/apis/example"
+	"k8s.io/apiserver/pkg/features"
+	"k8s.io/apiserver/pkg/util/feature"
+	featuregatetesting "k8s.io/component-base/featuregate/testing"
 )
 
 // patience bounds every wait. Nothing comes near it unless it hangs.
@@ -20,11 +23,15 @@ const patience = 2 * time.Minute
 
 // TestLeaderKilled has two API servers store objects in three nodes while one leader after the other is
 // killed. KEYVAL_TEST_MATRIX=full does so over each log store, else it is one, and a short while.
+//
+// Lists use RangeStream and run during the writes. The test is not parallel, since it reads the
+// metrics of the process.
 func TestLeaderKilled(t *testing.T) {
 	stores, err := fleet.DurableLogStores(t.Context(), program)
 	if err != nil {
 		t.Fatal(err)
 	}
+	featuregatetesting.SetFeatureGateDuringTest(t, feature.DefaultFeatureGate, features.EtcdRangeStream, true)
 	kills := 3
 	if os.Getenv("KEYVAL_TEST_MATRIX") != "full" {
 		stores, kills = stores[:1], 1
@@ -40,6 +47,7 @@ func storeWhileLeadersAreKilled(t *testing.T, store string, kills int) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
+	defer checkStreamed(t, storeRequests(t))
 	servers := []*apiServer{startAPIServer(t, c.Endpoints()), startAPIServer(t, c.Endpoints())}
 	direct := servers[0].direct
 
@@ -79,6 +87,7 @@ func storeWhileLeadersAreKilled(t *testing.T, store string, kills int) {
 	there, _ := w.listAll(direct, 100)
 	w.judge(first, there, watched)
 	w.judgeCounters(there)
+	w.judgeLists(watched[0][0].changes)
 	t.Logf("%d changes were acknowledged", len(w.acknowledged))
 }
 
@@ -87,7 +96,7 @@ func storeWhileLeadersAreKilled(t *testing.T, store string, kills int) {
 func (w *workload) start(servers []*apiServer) (goOn, finish func()) {
 	var working sync.WaitGroup
 	successes := map[string]*atomic.Int64{}
-	for name, do := range map[string]part{"create": create, "remove": remove, "count": count, "list": list} {
+	for name, do := range map[string]part{"create": create, "remove": remove, "count": count, "list": list, "watch a list": watchList} {
 		done := new(atomic.Int64)
 		successes[name] = done
 		for i, s := range servers {

@@ -27,6 +27,7 @@ type workload struct {
 	newest       uint64           // resourceVersion that anybody has seen
 	created      map[string]bool  // paths of pods that stay
 	counted      map[string]int64 // additions to each counter
+	lists        []snapshot
 }
 
 // A change is one of a pod, as a watch tells it.
