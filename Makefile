@@ -131,10 +131,10 @@ controls: ## break one rule after the other, and see that the simulation notices
 	cd robustness && $(GO) test -tags keyval_unsafe -count=1 -timeout 30m -v -run '^TestBrokenRule$$' ./sim
 
 # The last line says how many tests of others passed. What does not, and why, is in the README there.
-etcd-suites: build tools-etcd ## compare keyval with etcd through etcdctl, and run the tests that etcd and Kubernetes have
+etcd-suites: build tools-etcd tools-kubernetes ## compare keyval with etcd through etcdctl, and run the tests that etcd and Kubernetes have
 	@failed=; for module in clients kubernetes; do \
 		(cd robustness/etcd/$$module && KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval KEYVAL_TEST_ETCD=$(ETCD_TOOLS)/server \
-			KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 .) || failed=1; done; \
+			KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h .) || failed=1; done; \
 		robustness/etcd/suites/run.sh bin/keyval && [ -z "$$failed" ]
 
 etcd-diff: build tools-etcd ## send the same random requests to etcd and keyval, and compare: HOURS=1 SEED=1
@@ -297,6 +297,12 @@ GENERATE_TOOLS := $(call tools,generate,.)
 .PHONY: tools-prometheus
 tools-prometheus: ## unpack Debian's prometheus and promtool, which tests of the alerts call
 	@sh scripts/unpack.sh prometheus $(CURDIR)/bin/tools/prometheus
+
+KUBERNETES := 1.34.3
+
+.PHONY: tools-kubernetes
+tools-kubernetes: ## install the control plane of Kubernetes from conda-forge, which a test runs: needs micromamba
+	@sh robustness/etcd/kubernetes/install.sh $(KUBERNETES) $(CURDIR)/bin/tools/kubernetes
 
 .PHONY: tools-lint tools-buf tools-test tools-etcd tools-promises tools-vuln tools-generate
 tools-lint:     $(LINT_TOOLS)

@@ -1,0 +1,173 @@
+//go:build long && linux
+
+package kubernetes
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/fleet"
+)
+
+const (
+	nodes  = 3
+	noNode = -1
+)
+
+// A network relays all connections between the nodes of a cluster, so that it can cut one off.
+// Clients connect directly, and so still reach a node that is cut off.
+type network struct {
+	dir     string
+	cut     atomic.Int64 // the node that is cut off, or noNode
+	running sync.WaitGroup
+}
+
+// startRelayed starts a cluster whose nodes advertise the addresses of a network. Fleet runs them
+// through a script, which adds these addresses and records the process ID and the arguments.
+func startRelayed(t *testing.T) (*fleet.Cluster, *network) {
+	t.Helper()
+	n := &network{dir: t.TempDir()}
+	n.heal()
+	t.Cleanup(n.running.Wait)
+	script := "#!/bin/sh\n"
+	for i := range nodes {
+		script += fmt.Sprintf(`case " $* " in *" -id node%d "*) echo $$ "$@" >'%s'; exec '%s' -haddr-adv %s -raddr-adv %s "$@" ;; esac`+"\n",
+			i, n.record(i), program, n.listen(t, i, "-haddr"), n.listen(t, i, "-raddr"))
+	}
+	wrapper := filepath.Join(n.dir, "keyval")
+	if err := os.WriteFile(wrapper, []byte(script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	c, err := fleet.StartCluster(t.Context(), fleet.Options{Program: wrapper, Nodes: nodes, Dir: n.dir})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	for i := range nodes {
+		logOnFailure(t, filepath.Join(n.dir, fmt.Sprintf("node%d.log", i)))
+	}
+	return c, n
+}
+
+// cutOff holds back all data between a node and the others. As in a network that drops packets, no
+// connection is reset, and the data arrives late after heal.
+func (n *network) cutOff(node int) { n.cut.Store(int64(node)) }
+
+func (n *network) heal() { n.cut.Store(noNode) }
+
+func (n *network) record(node int) string {
+	return filepath.Join(n.dir, fmt.Sprintf("node%d.args", node))
+}
+
+// process returns the process ID of a node and the value of one of its flags. Both are empty while
+// the node starts.
+func (n *network) process(node int, flag string) (pid, value string) {
+	record, _ := os.ReadFile(n.record(node))
+	words := strings.Fields(string(record))
+	i := slices.Index(words, flag)
+	if i < 0 {
+		return "", ""
+	}
+	return words[0], words[i+1]
+}
+
+// listen returns an address that leads to the one in a flag of a node.
+func (n *network) listen(t *testing.T, node int, flag string) string {
+	t.Helper()
+	l, err := net.Listen("tcp", freeAddr(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	n.running.Go(func() {
+		for {
+			conn, err := l.Accept()
+			if err != nil {
+				return
+			}
+			n.running.Go(func() { n.relay(t.Context(), conn, node, flag) })
+		}
+	})
+	return l.Addr().String()
+}
+
+func (n *network) relay(ctx context.Context, in net.Conn, to int, flag string) {
+	defer in.Close()
+	from := n.dialer(in)
+	_, addr := n.process(to, flag)
+	if from == noNode || addr == "" {
+		return
+	}
+	out, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return
+	}
+	defer out.Close()
+	passable := func() bool {
+		for slices.Contains([]int{from, to}, int(n.cut.Load())) && ctx.Err() == nil {
+			time.Sleep(10 * time.Millisecond)
+		}
+		return ctx.Err() == nil
+	}
+	n.running.Go(func() { forward(in, out, passable) })
+	forward(out, in, passable)
+}
+
+// forward copies src to dst and then closes dst. It calls passable, which may block, before it passes
+// on data or the end of src.
+func forward(dst io.WriteCloser, src io.Reader, passable func() bool) {
+	defer dst.Close() //nolint:errcheck // the other direction may have closed it
+	buf := make([]byte, 32<<10)
+	for {
+		size, err := src.Read(buf)
+		if !passable() || err != nil {
+			return
+		}
+		if _, err := dst.Write(buf[:size]); err != nil {
+			return
+		}
+	}
+}
+
+// dialer returns the node that has the other end of conn, or noNode. All connections come from the
+// same IP address, so it looks for the socket among the open files of each node.
+func (n *network) dialer(conn net.Conn) int {
+	socket := remoteSocket(conn)
+	for node := range nodes {
+		pid, _ := n.process(node, "-id")
+		files, _ := filepath.Glob(filepath.Join("/proc", pid, "fd", "*")) // the pattern is valid
+		for _, file := range files {
+			if target, err := os.Readlink(file); err == nil && target == socket {
+				return node
+			}
+		}
+	}
+	return noNode
+}
+
+// remoteSocket names the other end of a loopback connection as /proc/PID/fd does. It returns "" if
+// that end is closed.
+func remoteSocket(conn net.Conn) string {
+	const local, remote, inode = 1, 2, 9 // columns in proc_net(5)
+	hasPort := func(column string, addr net.Addr) bool {
+		return strings.HasSuffix(column, fmt.Sprintf(":%04X", addr.(*net.TCPAddr).Port))
+	}
+	table, _ := os.ReadFile("/proc/net/tcp") // without it the cluster does not form
+	for line := range strings.Lines(string(table)) {
+		row := strings.Fields(line)
+		if len(row) > inode && hasPort(row[local], conn.RemoteAddr()) && hasPort(row[remote], conn.LocalAddr()) {
+			return "socket:[" + row[inode] + "]"
+		}
+	}
+	return ""
+}
