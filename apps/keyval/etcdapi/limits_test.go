@@ -69,7 +69,7 @@ func TestRangeEnds(t *testing.T) {
 	n := startNodes(t, 1)[0]
 	ctx, leave := context.WithCancel(withCaller(t.Context(), n.server.anybody))
 	times := 0
-	s := &Server{node: forgetful{n.Node, func() {
+	s := &Server{Config: n.server.Config, node: forgetful{n.Node, func() {
 		if times++; times == 3 {
 			leave()
 		}

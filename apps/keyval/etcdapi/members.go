@@ -44,8 +44,10 @@ func urlsOf(ctx context.Context, addr string) []string {
 
 // MemberList implements pb.ClusterServer.
 func (s *Server) MemberList(ctx context.Context, r *pb.MemberListRequest) (*pb.MemberListResponse, error) {
-	if err := s.barrier(ctx, !r.Linearizable); err != nil {
-		return nil, err
+	if r.Linearizable { // otherwise it must work without a quorum, also after a restart
+		if err := s.barrier(ctx, false); err != nil {
+			return nil, err
+		}
 	}
 	return &pb.MemberListResponse{Header: s.membersHeader(), Members: s.members(ctx)}, nil
 }

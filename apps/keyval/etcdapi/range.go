@@ -64,12 +64,23 @@ func (s *Server) readAgain(ctx context.Context, r *pb.RangeRequest, keys fsm.Ran
 	}
 }
 
-// barrier returns once this node's state can be read.
+// barrier returns once this node's state can be read. After a restart the state is that of the last
+// snapshot, and may lack keys that the node has served before. So a serializable read is linearizable
+// until the node has caught up.
 func (s *Server) barrier(ctx context.Context, serializable bool) error {
-	if serializable {
+	if serializable && s.hasCaughtUp() {
 		return nil
 	}
 	return s.HTTP.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable})
+}
+
+// hasCaughtUp reports whether the node has applied all that was committed when it started. That stays
+// true, so reads do not pay for the node's status.
+func (s *Server) hasCaughtUp() bool {
+	if !s.caughtUp.Load() && s.node.Status().CaughtUp {
+		s.caughtUp.Store(true)
+	}
+	return s.caughtUp.Load()
 }
 
 // readable says at which revision of the node a request reads; 0 is the newest.

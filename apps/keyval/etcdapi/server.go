@@ -5,6 +5,7 @@ import (
 	"hash/fnv"
 	"log/slog"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -97,6 +98,8 @@ type Server struct {
 	health  *health.Server
 	ending  context.Context
 	end     context.CancelFunc // of the calls that last
+
+	caughtUp atomic.Bool // see hasCaughtUp
 
 	pb.UnimplementedKVServer
 	pb.UnimplementedWatchServer

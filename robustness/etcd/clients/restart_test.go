@@ -1,0 +1,82 @@
+//go:build long
+
+package clients
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+// serializableReads count the keys of a name, each with another call.
+var serializableReads = map[string]func(ctx context.Context, kv clientv3.KV, key string) (int, error){
+	"Range": func(ctx context.Context, kv clientv3.KV, key string) (int, error) {
+		answer, err := kv.Get(ctx, key, clientv3.WithSerializable())
+		if err != nil {
+			return 0, err
+		}
+		return len(answer.Kvs), nil
+	},
+	"Txn": func(ctx context.Context, kv clientv3.KV, key string) (int, error) {
+		answer, err := kv.Txn(ctx).Then(clientv3.OpGet(key, clientv3.WithSerializable())).Commit()
+		if err != nil {
+			return 0, err
+		}
+		return len(answer.Responses[0].GetResponseRange().Kvs), nil
+	},
+	"RangeStream": func(ctx context.Context, kv clientv3.KV, key string) (keys int, err error) {
+		parts, err := kv.GetStream(ctx, key, clientv3.WithSerializable())
+		if err != nil {
+			return 0, err
+		}
+		for part := range parts {
+			if err := part.Err(); err != nil {
+				return 0, err
+			}
+			keys += len(part.Kvs)
+		}
+		return keys, ctx.Err()
+	},
+}
+
+// A restarted node must not answer from a state that is older than one it has served. Patroni reads
+// serializably, and demotes its primary if the leader lock is missing.
+func TestSerializableReadAfterRestart(t *testing.T) {
+	t.Parallel()
+	c := start(t, 3)
+	c.put(t, "key", "value")
+	node := c.leader(t) // it has applied the write
+	for _, m := range c.nodes {
+		m.Kill()
+	}
+	node.run(t)
+	client := (&cluster{nodes: []*member{node}}).newClient(t)
+	await(t, "the node lists the members without a quorum", func(ctx context.Context) error {
+		_, err := client.MemberList(ctx, clientv3.WithSerializable())
+		return err
+	})
+	for name, read := range serializableReads {
+		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+		if keys, err := read(ctx, client, "key"); err == nil && keys != 1 {
+			t.Errorf("%s after a restart: want the key or an error, got %d keys", name, keys)
+		}
+		cancel()
+	}
+
+	for _, m := range c.nodes {
+		if m != node {
+			m.run(t)
+		}
+	}
+	for name, read := range serializableReads {
+		await(t, name+" is answered with a quorum", func(ctx context.Context) error {
+			keys, err := read(ctx, client, "key")
+			if err == nil && keys != 1 {
+				t.Errorf("%s with a quorum: want the key, got %d keys", name, keys)
+			}
+			return err
+		})
+	}
+}
