@@ -55,6 +55,14 @@ func startOn(t *testing.T, store string, nodes int) *cluster {
 // The last arguments stand before etcd's flags.
 func startProgram(t *testing.T, program string, nodes int, with *certificates, before ...string) *cluster {
 	t.Helper()
+	c := configure(t, program, nodes, with, before...)
+	c.start(t, "--election-timeout", "3000") // a busy machine loses no leader
+	return c
+}
+
+// configure returns the cluster that startProgram starts.
+func configure(t *testing.T, program string, nodes int, with *certificates, before ...string) *cluster {
+	t.Helper()
 	dir := t.TempDir()
 	addrs, err := fleet.FreeAddrs(2 * nodes)
 	if err != nil {
@@ -79,13 +87,20 @@ func startProgram(t *testing.T, program string, nodes int, with *certificates, b
 			"--listen-client-urls", client, "--advertise-client-urls", client,
 			"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
 			"--initial-cluster", strings.Join(all, ","), "--strict-reconfig-check=false",
-			"--election-timeout", "3000", // a busy machine loses no leader
 		)
+	}
+	return c
+}
+
+// start starts all nodes with more of etcd's flags, and returns when they answer.
+func (c *cluster) start(t *testing.T, flags ...string) {
+	t.Helper()
+	for _, m := range c.nodes {
+		m.args = append(m.args, flags...)
 		m.run(t)
 	}
 	c.Client = c.newClient(t)
 	c.awaitAll(t)
-	return c
 }
 
 func (m *member) run(t *testing.T) {
