@@ -104,7 +104,7 @@ type dying struct {
 
 func (d *dying) count() {
 	if d.writes.Add(1) == d.fatal {
-		os.Exit(137)
+		os.Exit(137) //nolint:revive // nothing may be closed, as after a kill
 	}
 }
 
