@@ -73,8 +73,8 @@ TESTS = GO='$(GO)' GOTESTSUM='$(TEST_TOOLS)/gotestsum' RACE='$(RACE)' RACELESS='
 test: tools-test ## run the quick tests of all modules: PKG=./core/node RACE=1 TESTFLAGS='-run NAME'
 	@$(TESTS) quick '$(PKG)' $(TESTFLAGS)
 
-test-long: tools-test build ## run only the tests that make test leaves out
-	@BINARY='$(CURDIR)/bin/keyval' $(TESTS) long '$(PKG)' $(TESTFLAGS)
+test-long: tools-test tools-etcd build ## run only the tests that make test leaves out
+	@KEYVAL_TEST_ETCD="$${KEYVAL_TEST_ETCD:-$(ETCD_TOOLS)/server}" BINARY='$(CURDIR)/bin/keyval' $(TESTS) long '$(PKG)' $(TESTFLAGS)
 
 test-all: ## run all tests, also those that need root, Chromium, FUSE and other programs
 	@$(MAKE) -k test test-long
