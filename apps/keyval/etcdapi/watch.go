@@ -50,6 +50,9 @@ type watcher struct {
 
 // Watch implements pb.WatchServer.
 func (s *Server) Watch(to pb.Watch_WatchServer) error {
+	if err := s.awaitCaughtUp(to.Context()); err != nil {
+		return err
+	}
 	ws := &watchStream{
 		s: s, ctx: to.Context(), to: to, group: s.HTTP.Watches().NewGroup(),
 		all: map[int64]*watcher{}, of: map[*watch.Watch]*watcher{},
@@ -60,6 +63,21 @@ func (s *Server) Watch(to pb.Watch_WatchServer) error {
 		failed <- receive(to, requests)
 	}()
 	return ws.serve(requests, failed)
+}
+
+// awaitCaughtUp holds back watches at a node that has just started, which would report the replay
+// of its log as new changes. After a timeout, clients try another node.
+func (s *Server) awaitCaughtUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	for !s.hasCaughtUp() {
+		select {
+		case <-time.After(electionPause):
+		case <-ctx.Done():
+			return outOfTime(ctx)
+		}
+	}
+	return nil
 }
 
 // receive hands on what the client asks for. One that asks for nothing more still watches.

@@ -41,10 +41,10 @@ var serializableReads = map[string]func(ctx context.Context, kv clientv3.KV, key
 	},
 }
 
-// A restarted node must not answer from a state that is older than one it has served. Patroni reads
-// serializably, and demotes its primary if the leader lock is missing.
-func TestSerializableReadAfterRestart(t *testing.T) {
-	t.Parallel()
+// restartAlone puts a key, kills all nodes, and starts the one that led. It returns a client of that
+// node, and a function that starts the others.
+func restartAlone(t *testing.T) (client *clientv3.Client, startOthers func()) {
+	t.Helper()
 	c := start(t, 3)
 	c.put(t, "key", "value")
 	node := c.leader(t) // it has applied the write
@@ -52,11 +52,25 @@ func TestSerializableReadAfterRestart(t *testing.T) {
 		m.Kill()
 	}
 	node.run(t)
-	client := (&cluster{nodes: []*member{node}}).newClient(t)
+	client = (&cluster{nodes: []*member{node}}).newClient(t)
 	await(t, "the node lists the members without a quorum", func(ctx context.Context) error {
 		_, err := client.MemberList(ctx, clientv3.WithSerializable())
 		return err
 	})
+	return client, func() {
+		for _, m := range c.nodes {
+			if m != node {
+				m.run(t)
+			}
+		}
+	}
+}
+
+// A restarted node must not answer from a state that is older than one it has served. Patroni reads
+// serializably, and demotes its primary if the leader lock is missing.
+func TestSerializableReadAfterRestart(t *testing.T) {
+	t.Parallel()
+	client, startOthers := restartAlone(t)
 	for name, read := range serializableReads {
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		if keys, err := read(ctx, client, "key"); err == nil && keys != 1 {
@@ -65,11 +79,7 @@ func TestSerializableReadAfterRestart(t *testing.T) {
 		cancel()
 	}
 
-	for _, m := range c.nodes {
-		if m != node {
-			m.run(t)
-		}
-	}
+	startOthers()
 	for name, read := range serializableReads {
 		await(t, name+" is answered with a quorum", func(ctx context.Context) error {
 			keys, err := read(ctx, client, "key")
@@ -78,5 +88,23 @@ func TestSerializableReadAfterRestart(t *testing.T) {
 			}
 			return err
 		})
+	}
+}
+
+// A watch from now on must not report what a restarted node replays from its log.
+func TestWatchAfterRestart(t *testing.T) {
+	t.Parallel()
+	client, startOthers := restartAlone(t)
+	created := make(chan clientv3.WatchChan, 1)
+	go func() { created <- client.Watch(t.Context(), "key") }()
+	time.Sleep(500 * time.Millisecond) // for a node that would create it at once
+	startOthers()
+	changes := <-created
+	await(t, "a write with a quorum", func(ctx context.Context) error {
+		_, err := client.Put(ctx, "key", "new")
+		return err
+	})
+	if first := <-changes; len(first.Events) == 0 || string(first.Events[0].Kv.Value) != "new" {
+		t.Errorf("the watch begins with %v, %v, want the value new", first.Events, first.Err())
 	}
 }
