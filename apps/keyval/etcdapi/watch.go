@@ -70,7 +70,7 @@ func (s *Server) Watch(to pb.Watch_WatchServer) error {
 func (s *Server) awaitCaughtUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
-	for !s.hasCaughtUp() {
+	for s.barrier(ctx, true) != nil {
 		select {
 		case <-time.After(electionPause):
 		case <-ctx.Done():
