@@ -78,7 +78,7 @@ var knownDifferences = []knownDifference{
 		what: "a transaction without operations needs a login, too",
 		docs: "Users and roles",
 		after: func(c call, want, got answer) bool {
-			return want.err == nil && isNotLoggedIn(got.err) && !anyMessage(c, func(*pb.RequestOp) bool { return true })
+			return want.err == nil && isNotLoggedIn(got.err) && !anyMessage(c, func(o *pb.RequestOp) bool { return o.GetRequestTxn() == nil })
 		},
 	},
 	{
