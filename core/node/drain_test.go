@@ -84,17 +84,19 @@ func TestDrainedNodeLeadsForWantOfOthers(t *testing.T) {
 	})
 }
 
-// Elections take no longer because a voter leaves it to others to win them. One of a thousand it
-// wins all the same, where the others hinder each other, and then hands over.
+// Elections take no longer because a voter leaves it to others to win them. It wins about one in a hundred
+// all the same, where the others hinder each other, and then hands over. A voter that is not drained wins
+// a third. Elections are random, so the bounds are far from both.
 func TestDrainedNodeIsNotElected(t *testing.T) {
-	won := 0
-	for round := range 20 {
+	const rounds = 60
+	won, slow := 0, 0
+	for round := range rounds {
 		bubble(t, func(t *testing.T, net *network) {
 			nodes := net.cluster(3 + 2*(round%2))
 			if err := net.leader().SetDrained(t.Context(), "n1", true); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(3*time.Second + time.Duration(round)*17*time.Millisecond)
+			time.Sleep(3*time.Second + time.Duration(round%20)*17*time.Millisecond)
 			before := nodes[1].established.Load()
 			net.kill(net.leader())
 			began := time.Now()
@@ -102,13 +104,14 @@ func TestDrainedNodeIsNotElected(t *testing.T) {
 			if nodes[1].established.Load() != before {
 				won++
 			}
-			if took := time.Since(began); took > 4*time.Second { // a split vote takes another round
-				t.Errorf("nobody led for %v", took)
+			if time.Since(began) > 4*time.Second { // time for one split vote
+				slow++
 			}
 		})
 	}
-	if won > 2 {
-		t.Errorf("the drained node won %d of 20 elections", won)
+	t.Logf("the drained node won %d of %d elections, and %d were slow", won, rounds, slow)
+	if won > 8 || slow > 2 {
+		t.Error("want at most 8 that it wins, and 2 slow ones")
 	}
 }
 

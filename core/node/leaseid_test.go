@@ -10,6 +10,7 @@ import (
 // A new cluster gives out other ids than the one before it, whose clients may still have leases.
 func TestLeaseIDsAreNotRepeated(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
+		time.Sleep(time.Second) // virtual time begins at leaseEpoch, where ids are small
 		net.cluster(1)
 		known := map[uint64]bool{}
 		for range 100 {
