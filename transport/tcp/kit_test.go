@@ -1,0 +1,13 @@
+//go:build long
+
+package tcp
+
+import (
+	"testing"
+
+	"github.com/forkbikash/keyval/transport/transporttest"
+)
+
+// TestKit runs the kit as other modules do, and so waits for the default timeouts, which
+// TestRules shortens.
+func TestKit(t *testing.T) { transporttest.Run(t, Open) }
