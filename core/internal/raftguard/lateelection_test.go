@@ -16,9 +16,9 @@ func TestLateElection(t *testing.T) {
 			nodes = append(nodes, l.start(id, setup{}, "a", "b", "c"))
 		}
 		var without []time.Duration
-		for range 15 {
+		for range 101 {
 			old := l.leader(nodes...)
-			time.Sleep(10 * time.Second)
+			time.Sleep(2 * time.Second)
 			l.isolate(old.id)
 			began := time.Now()
 			l.leader(slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return n == old })...)
@@ -27,10 +27,11 @@ func TestLateElection(t *testing.T) {
 			for old.State() == raft.Leader {
 				time.Sleep(time.Millisecond)
 			}
-			time.Sleep(5 * time.Second)
+			time.Sleep(time.Second)
 		}
 		slices.Sort(without)
-		l.Log(without)
-		return without[len(without)/2] > 1800*time.Millisecond
+		median := without[len(without)/2]
+		l.Log("the median is", median)
+		return median > 1600*time.Millisecond
 	})
 }
