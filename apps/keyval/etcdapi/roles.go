@@ -2,6 +2,7 @@ package etcdapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 
@@ -130,6 +131,10 @@ func (s *Server) RoleGrantPermission(ctx context.Context, r *pb.AuthRoleGrantPer
 func (s *Server) RoleRevokePermission(ctx context.Context, r *pb.AuthRoleRevokePermissionRequest) (*pb.AuthRoleRevokePermissionResponse, error) {
 	if r.Role == access.Root {
 		return nil, rpctypes.ErrGRPCPermissionNotGranted
+	}
+	if len(r.Key) == 0 { // which cannot be granted, and must not pass for the key "\x00"
+		_, err := s.RoleGet(ctx, &pb.AuthRoleGetRequest{Role: r.Role})
+		return nil, cmp.Or(err, rpctypes.ErrGRPCPermissionNotGranted)
 	}
 	header, err := s.changeAccess(ctx, command.Revoke(&commandpb.RolePermission{
 		Role: r.Role, Permission: permissionOf(r.Key, r.RangeEnd, authpb.Permission_READWRITE),

@@ -440,3 +440,15 @@ func TestCertificates(t *testing.T) {
 	_, err := n.Put(t.Context(), &pb.PutRequest{Key: []byte("k")})
 	wantError(t, "carl", err, rpctypes.ErrGRPCPermissionDenied)
 }
+
+// A range from the empty key on is not the one from "\x00" on.
+func TestRevokeFromEmptyKey(t *testing.T) {
+	n, ctx := startNodes(t, 1)[0], t.Context()
+	must[any](t)(n.RoleAdd(ctx, &pb.AuthRoleAddRequest{Name: "r"}))
+	must[any](t)(n.RoleGrantPermission(ctx, &pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: &authpb.Permission{Key: []byte{0}, RangeEnd: []byte("b")}}))
+	for role, want := range map[string]error{"r": rpctypes.ErrGRPCPermissionNotGranted, "missing": rpctypes.ErrGRPCRoleNotFound} {
+		if _, err := n.RoleRevokePermission(ctx, &pb.AuthRoleRevokePermissionRequest{Role: role, RangeEnd: []byte("b")}); !errors.Is(err, want) {
+			t.Errorf("role %s: got %v, want %v", role, err, want)
+		}
+	}
+}
