@@ -57,7 +57,7 @@ func TestRulesOfWrappedStores(t *testing.T) {
 		open      storage.Opener
 		candidate storage.Opener // in its shadow
 	}{
-		{"bolt", boltstore.Open, walstore.Open}, // it leaves gaps below
+		{"bolt", boltstore.Open, set(walstore.Open, "segment=4MiB")}, // it leaves gaps below
 		{"wal", set(walstore.Open, "segment=4MiB"), pebblestore.Open},
 		{"pebble", pebblestore.Open, boltstore.Open},
 	} {

@@ -1,6 +1,8 @@
 package storage_test
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -33,10 +35,18 @@ func withoutFaults(open storage.Opener) storage.Opener {
 // behind.
 func inAll(t *testing.T, open, candidate storage.Opener) storage.Opener {
 	return func(dir string, o storage.Options) (storage.Store, error) {
-		beside := t.TempDir()
+		openCandidate := func() (storage.Store, error) {
+			// Not t.TempDir: the kit's child processes end without cleaning up, and the kit
+			// removes only its own directories.
+			beside, err := os.MkdirTemp(filepath.Dir(dir), "candidate")
+			if err != nil {
+				return nil, err
+			}
+			return candidate(beside, storage.Options{})
+		}
 		s, m, err := wrapped.Open(open, dir, o, wrapped.Options{
 			StallTimeout: time.Hour,
-			Shadow:       &shadow.Options{Open: func() (storage.Store, error) { return candidate(beside, storage.Options{}) }},
+			Shadow:       &shadow.Options{Open: openCandidate},
 		})
 		if err != nil {
 			return nil, err
