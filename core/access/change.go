@@ -59,7 +59,7 @@ func (r *Rules) Change(c *pb.ChangeAccess, next uint64) (changed *Rules, given b
 }
 
 // CheckName refuses what no user, role or token can be called: names are shown in logs and on
-// terminals, where one must not pass for another. The state refuses colons before version 5.
+// terminals, where they must be unambiguous. The state refuses colons before version 5.
 func CheckName(name string) error {
 	if name == "" || len(name) > 256 || !utf8.ValidString(name) || strings.TrimSpace(name) != name ||
 		strings.ContainsFunc(name, func(c rune) bool { return !unicode.IsPrint(c) }) {

@@ -16,7 +16,7 @@ import (
 )
 
 // bringAccess adds the users and roles that etcd has and the cluster has not. Those that are
-// there stay as they are: somebody may have given them other rights here.
+// there are not changed: an administrator may have given them other permissions here.
 func (i *etcdImport) bringAccess(ctx context.Context) error {
 	there, err := i.source.Access(ctx)
 	if errors.Is(err, etcdsource.ErrDenied) {
@@ -145,7 +145,7 @@ func (i *etcdImport) addUser(ctx context.Context, u etcdsource.User, present map
 
 func (i *etcdImport) tellAccess(r *accessReport) error {
 	if len(r.other) > 0 {
-		i.note("these have other rights here than in etcd, and stay as they are: %s", strings.Join(r.other, ", "))
+		i.note("these already exist with other permissions than in etcd, and were not changed: %s", strings.Join(r.other, ", "))
 	}
 	if len(r.without) > 0 {
 		i.note("these have no password here, since only a snapshot file tells: %s. Give them one with keyval user passwd NAME", strings.Join(r.without, ", "))
