@@ -11,6 +11,10 @@ import (
 // the cluster can send it.
 const HeaderUser = "Keyval-User"
 
+// HeaderLoginKey is the key that decrypts a login cookie. POST /login returns it with the cookie,
+// and the cookie authenticates only requests that send it back.
+const HeaderLoginKey = "Keyval-Login-Key"
+
 // Access answers GET /access. The body of PATCH /access has Enforced alone.
 type Access struct {
 	// Enforced says whether whoever asks must log in, and have the right to it.
@@ -211,7 +215,7 @@ type NewToken struct {
 }
 
 // Login is the body of POST /login. The answer is a [Token], and a browser keeps it as a
-// cookie. DELETE /login ends it.
+// cookie, which needs [HeaderLoginKey]. DELETE /login ends it.
 type Login struct {
 	Name     string `json:"name"`
 	Password string `json:"password"`

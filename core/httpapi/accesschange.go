@@ -25,11 +25,13 @@ type accessChange struct {
 	make func(ctx context.Context) (*commandpb.Command, error)
 	// reply answers it by the rules that it has left.
 	reply func(w *answer, rules *access.Rules, result fsm.Result) error
+	// relayed is that of [leaderCall].
+	relayed func(body []byte)
 }
 
 func (h *Handler) changeAccess(w *answer, r *http.Request, c accessChange) error {
 	return h.onLeader(w, r, leaderCall{
-		body: c.body, timeout: h.opts.RequestTimeout, forward: Proxy, learn: true,
+		body: c.body, timeout: h.opts.RequestTimeout, forward: Proxy, learn: true, relayed: c.relayed,
 		do: func(ctx context.Context) error {
 			u := c.as
 			if u == nil {

@@ -21,7 +21,7 @@ type evidence struct {
 	passedOn      bool   // by a node, or so it says
 	asks          string // whom it is passed on for: a user by id, or 0 for a node; empty for a stranger
 	authorization string
-	cookie        string // of a login
+	cookie        string // the token in a login cookie, decrypted
 	certificate   string // the name in the certificate of a client
 	from          string // its address
 }
@@ -34,11 +34,8 @@ func (h *Handler) evidenceOf(r *http.Request) evidence {
 	if e.authorization = r.Header.Get("Authorization"); e.authorization != "" {
 		return e
 	}
-	if r.Header["Cookie"] != nil {
-		if c, err := r.Cookie(h.cookieName()); err == nil && c.Value != "" {
-			e.cookie = c.Value
-			return e
-		}
+	if _, e.cookie = loginCookie(r); e.cookie != "" {
+		return e
 	}
 	if h.opts.CertificateUser != nil {
 		e.certificate, _ = h.opts.CertificateUser(r)

@@ -183,8 +183,11 @@ func (h *Handler) fail(w *answer, r *http.Request, err error) {
 	}
 	if f.status == http.StatusUnauthorized {
 		header["Www-Authenticate"] = challengesTo(r)
-		if r.Header["Cookie"] != nil && r.Header["Authorization"] == nil { // a login that has ended
-			h.setCookie(w, r, "", -1)
+		if r.Header["Authorization"] == nil {
+			clearLoginCookie(w, r) // of a login that has ended
+			if lacksLoginKey(r) {
+				problem.Detail += ". A login cookie is valid only with the header " + api.HeaderLoginKey + " that POST /login returned"
+			}
 		}
 	}
 	if f.closing {

@@ -59,6 +59,7 @@ type leaderCall struct {
 	forward Forward
 	do      func(ctx context.Context) error // serves and answers it here
 	learn   bool                            // this node knows what the leader has changed before the client does
+	relayed func(body []byte)               // is called with the leader's answer of 200 before it is passed back; may be nil
 }
 
 // onLeader serves c here when this node leads, and has it reach the leader

@@ -21,19 +21,6 @@ const loginTTL = 30 * 24 * 3600
 // maxLogin is what strangers can send, in bytes: the longest password, each byte escaped.
 const maxLogin = 32 << 10
 
-// cookieName has the cluster's id: browsers do not tell the ports of a machine apart, and it may
-// have nodes of several clusters.
-func (h *Handler) cookieName() string { return "keyval-" + h.clusterID }
-
-// setCookie has a browser keep a login, or forget it if maxAge is negative. No script can read
-// it, and no page of another site has it sent.
-func (h *Handler) setCookie(w http.ResponseWriter, r *http.Request, secret string, maxAge int) {
-	http.SetCookie(w, &http.Cookie{
-		Name: h.cookieName(), Value: secret, Path: "/", MaxAge: maxAge,
-		HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: r.TLS != nil,
-	})
-}
-
 // getLogin tells who asks.
 func (h *Handler) getLogin(w *answer, r *http.Request, _ string) error {
 	self := api.Self{Enforced: h.rules().Enforced()}
@@ -83,7 +70,7 @@ func (h *Handler) postLogin(w *answer, r *http.Request, _ string) error {
 		token: func() (*commandpb.Token, error) {
 			return &commandpb.Token{User: u.ID(), Kind: commandpb.Token_KIND_LOGIN}, nil
 		},
-		told: func(w *answer, t api.Token) { h.setCookie(w, r, t.Secret, int(asked.TTL)) }, //nolint:gosec // it is checked
+		told: func(w *answer, t api.Token) { h.setLoginCookie(w, r, t.Secret, asked.TTL) },
 	})
 }
 
@@ -98,7 +85,7 @@ func (h *Handler) keepToken(w *answer, r *http.Request, asked api.Login) error {
 		return err
 	}
 	w.sender = s
-	h.setCookie(w, r, asked.Token, int(asked.TTL)) //nolint:gosec // it is checked
+	h.setLoginCookie(w, r, asked.Token, asked.TTL)
 	return h.sendJSON(w, http.StatusOK, typeJSON, wireToken(s.rules, s.token))
 }
 
@@ -147,12 +134,12 @@ func (h *Handler) deleteLogin(w *answer, r *http.Request, _ string) error {
 	}
 	switch isLogin := s.token.GetKind() == commandpb.Token_KIND_LOGIN; {
 	case !isLogin && h.evidenceOf(r).cookie != "": // keepToken has set it, and its token is used elsewhere, too
-		h.setCookie(w, r, "", -1)
+		clearLoginCookie(w, r)
 		return h.answerWritten(w, fsm.Result{Revision: h.node.Status().Revision})
 	case !isLogin:
 		return badRequest(codeNoLogin, "there is no login to end: the request shows no token that POST /login made. DELETE /tokens/ID revokes others")
 	}
-	h.setCookie(w, r, "", -1)
+	clearLoginCookie(w, r)
 	id := strconv.FormatUint(s.token.GetId(), 10)
 	revoke := r.Clone(r.Context()) // the leader does not know by what its sender was found
 	revoke.URL = &url.URL{Path: "/tokens/" + id}

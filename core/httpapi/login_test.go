@@ -30,11 +30,7 @@ func TestLogin(t *testing.T) {
 			if err := json.Unmarshal([]byte(body), &login); err != nil || resp.StatusCode != http.StatusOK || login.User != "anna" || login.Ends.Sub(login.Created) != time.Minute {
 				t.Fatalf("got %d %s", resp.StatusCode, body)
 			}
-			cookie := resp.Header.Get("Set-Cookie")
-			if cookie != "keyval-c1="+login.Secret+"; Path=/; Max-Age=60; HttpOnly; SameSite=Strict" {
-				t.Errorf("a browser keeps %q", cookie)
-			}
-			sent := "Cookie: " + strings.Split(cookie, ";")[0]
+			sent := loginOf(t, resp)
 			for _, headers := range []string{sent, "Authorization: Bearer " + login.Secret} {
 				if _, body := askAs(t, s.elsewhere, "GET", "/login", headers, ""); body != `{"name":"anna","enforced":true,"roles":["a"],"rights":["members","settings"]}`+"\n" {
 					t.Errorf("whoever logged in is %s", body)
@@ -59,11 +55,10 @@ func TestLoginWithToken(t *testing.T) {
 	s := newSecured(t)
 	secret := strings.TrimPrefix(s.bearer["anna"], "Authorization: Bearer ")
 	resp, body := askAs(t, s.elsewhere, "POST", "/login", "", `{"token":"`+secret+`","ttl":60}`)
-	cookie := resp.Header.Get("Set-Cookie")
-	if resp.StatusCode != http.StatusOK || cookie != "keyval-c1="+secret+"; Path=/; Max-Age=60; HttpOnly; SameSite=Strict" || strings.Contains(body, secret) {
-		t.Fatalf("got %d %s, and a browser keeps %q", resp.StatusCode, body, cookie)
+	if resp.StatusCode != http.StatusOK || strings.Contains(body, secret) {
+		t.Fatalf("got %d %s", resp.StatusCode, body)
 	}
-	sent := "Cookie: " + strings.Split(cookie, ";")[0]
+	sent := loginOf(t, resp)
 	if resp, body := askAs(t, s.atLeader, "GET", "/key/a", sent, ""); resp.StatusCode != http.StatusOK {
 		t.Errorf("with the cookie: got %d %s", resp.StatusCode, body)
 	}

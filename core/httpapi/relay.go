@@ -35,6 +35,9 @@ func (h *Handler) relay(ctx context.Context, w *answer, r *http.Request, leader 
 	if c.learn && result.Status < http.StatusBadRequest {
 		h.newRights.await(ctx)
 	}
+	if c.relayed != nil && result.Status == http.StatusOK {
+		c.relayed(result.Body)
+	}
 	h.passBack(w, leader, result)
 	return nil
 }
@@ -87,7 +90,9 @@ func (h *Handler) passBack(w *answer, leader node.Peer, result *mux.Result) {
 	header := w.Header()
 	header[headerNode] = []string{leader.ID}
 	for name, values := range result.Fields.Header() {
-		header[name] = values
+		if name != "Set-Cookie" { // an older leader puts a token there unencrypted
+			header[name] = values
+		}
 	}
 	h.setCommon(header)
 	if result.Status >= http.StatusBadRequest {

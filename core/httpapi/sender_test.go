@@ -38,7 +38,6 @@ func TestWhoAsks(t *testing.T) {
 	s := newSecured(t)
 	s.setPassword(t, "pass:wörd")
 	token := strings.TrimPrefix(s.bearer["anna"], "Authorization: Bearer ")
-	cookie := "Cookie: other=1; keyval-c1="
 	for name, c := range map[string]struct {
 		headers string
 		status  int
@@ -47,18 +46,18 @@ func TestWhoAsks(t *testing.T) {
 		"a token":                {s.bearer["anna"], 200, ""},
 		"in lower case":          {"Authorization: bearer " + token, 200, ""},
 		"a password":             {basic("anna", "pass:wörd"), 200, ""},
-		"a cookie":               {cookie + token, 200, ""},
+		"a cookie":               {sealedCookie(token), 200, ""},
 		"nothing":                {"", 401, "keyval login"},
 		"the script of a page":   {"Sec-Fetch-Dest: empty", 401, "keyval login"},
 		"another cookie":         {"Cookie: a=" + token, 401, "keyval login"},
 		"a wrong token":          {s.bearer["anna"] + "x", 401, "is wrong"},
-		"a wrong cookie":         {cookie + "x", 401, "is wrong"},
+		"a wrong cookie":         {sealedCookie("x"), 401, "is wrong"},
 		"a wrong password":       {basic("anna", "password"), 401, "is wrong"},
 		"nobody's name":          {basic("carl", "pass:wörd"), 401, "is wrong"},
 		"no colon":               {"Authorization: Basic YW5uYQ==", 401, "colon"},
 		"no base64":              {"Authorization: Basic anna:password", 401, "base64"},
 		"another scheme":         {"Authorization: Digest a=1", 401, "neither Bearer nor Basic"},
-		"a wrong token first":    {"Authorization: Bearer x\n" + cookie + token, 401, "is wrong"},
+		"a wrong token first":    {"Authorization: Bearer x\n" + sealedCookie(token), 401, "is wrong"},
 		"somebody else's name":   {s.bearer["ben"] + "\nKeyval-User: 2", 403, "are for the nodes"},
 		"nobody's, as a node":    {"Keyval-User: 0", 403, "are for the nodes"},
 		"what nodes send":        {s.bearer["anna"] + "\nKeyval-Forwarded-By: n2", 403, "are for the nodes"},

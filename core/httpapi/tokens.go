@@ -3,6 +3,7 @@ package httpapi
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"net/http"
 	"strconv"
 	"time"
@@ -128,7 +129,7 @@ type newToken struct {
 	as    *access.User // who asks; nil is the sender
 	ttl   uint64
 	token func() (*commandpb.Token, error)
-	// told is called with what is answered, before it is. Nil is nobody.
+	// told is called with the token before it is sent, at the leader and at a node that forwards. It may be nil.
 	told func(w *answer, t api.Token)
 }
 
@@ -160,6 +161,12 @@ func (h *Handler) makeToken(w *answer, r *http.Request, n newToken) error {
 				n.told(w, made)
 			}
 			return h.sendJSON(w, http.StatusOK, typeJSON, made)
+		},
+		relayed: func(body []byte) {
+			var made api.Token
+			if n.told != nil && json.Unmarshal(body, &made) == nil {
+				n.told(w, made)
+			}
 		},
 	})
 }

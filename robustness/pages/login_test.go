@@ -48,7 +48,7 @@ func startSecured(t *testing.T) (address, rootToken string, asRoot func(args ...
 	}
 }
 
-// Somebody logs in, sees what is allowed, and logs out. No script can read the login.
+// Somebody logs in, sees what is allowed, and logs out. No script can read the cookie.
 func TestLogin(t *testing.T) {
 	address, rootToken, asRoot := startSecured(t)
 	password := filepath.Join(t.TempDir(), "password")
@@ -72,8 +72,9 @@ func TestLogin(t *testing.T) {
 	p.click("Log in")
 	p.sees("1 key in all")
 	p.sees("anna")
-	if got := p.eval("document.cookie + JSON.stringify(localStorage) + JSON.stringify(sessionStorage)"); got != "{}{}" {
-		t.Errorf("a script can read %v", got)
+	const stored = "[document.cookie, ...Object.keys(localStorage), ...Object.keys(sessionStorage)].join('')"
+	if got := p.eval(stored); got != "keyval-login-key:/" {
+		t.Errorf("a script can read %v, want only the key of the cookie", got)
 	}
 	p.eval("location.hash = '#/keys/'")
 	p.until("keys of others are refused", "document.querySelector('.browse .notice')")
@@ -83,6 +84,9 @@ func TestLogin(t *testing.T) {
 	p.until("what needs a right is not offered", "!"+maintenance)
 	p.click("Log out")
 	p.until("one has to log in again", "document.querySelector('input[type=password]')")
+	if got := p.eval(stored); got != "" {
+		t.Errorf("after the logout, a script can read %v", got)
+	}
 
 	token, err := os.ReadFile(rootToken)
 	if err != nil {

@@ -119,7 +119,7 @@ func (o *ownCluster) everyCall(all secrets, token, password, wrong, next string)
 	for _, path := range []string{"/certificate", "/certificate/key"} {
 		described.Paths[path] = map[string]json.RawMessage{"post": nil}
 	}
-	cookie := "keyval-" + o.nodes[0].ask(http.MethodGet, "/healthz", "").header.Get(api.HeaderCluster) + "="
+	const cookie = "keyval-login="
 	basic := func(p string) string { return "Basic " + base64.StdEncoding.EncodeToString([]byte("anna:"+p)) }
 	shown := []http.Header{
 		{"Authorization": {"Bearer " + o.root.Secret}},
@@ -131,7 +131,7 @@ func (o *ownCluster) everyCall(all secrets, token, password, wrong, next string)
 		{"Authorization": {"Basic " + wrong}},
 		{"Authorization": {"Bearer " + random(strings.TrimSpace(readFile(t, o.join)))}},
 		{"Cookie": {cookie + token}},
-		{"Cookie": {cookie + token + "x"}},
+		{"Cookie": {cookie + token + "x"}, api.HeaderLoginKey: {token}},
 	}
 	bodies := []string{
 		`{"name":"anna","password":"` + wrong + `"}`,

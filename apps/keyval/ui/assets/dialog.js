@@ -7,7 +7,7 @@ import { sentence } from './text.js'
  * Opens a dialog with a form, and closes it once it is done.
  * @param {string} title
  * @param {(form: {close: () => void, fail: (...why: import('./dom.js').Children[]) => void}) => {body: import('./dom.js').Children[], action: string, danger?: boolean,
- *   submit: () => Promise<boolean | void>, wide?: boolean, typed?: () => string}} build submit returns false where the dialog is to stay;
+ *   submit: (closed: AbortSignal) => Promise<boolean | void>, wide?: boolean, typed?: () => string}} build submit returns false where the dialog is to stay;
  *   typed returns what would be lost by closing it
  */
 export function openDialog(title, build) {
@@ -17,12 +17,13 @@ export function openDialog(title, build) {
   const fail = (/** @type {import('./dom.js').Children[]} */ ...why) => show(problem, el('div.notice.bad', null, ...why))
   const { body, action, danger, submit, wide, typed } = build({ close, fail })
   const button = /** @type {HTMLButtonElement} */ (el('button.primary', { type: 'submit', class: danger ? 'primary danger' : 'primary' }, action))
+  const closed = new AbortController()
   const onsubmit = async (/** @type {Event} */ event) => {
     event.preventDefault()
     button.disabled = true
     show(problem)
     try {
-      if ((await submit()) !== false) close()
+      if ((await submit(closed.signal)) !== false) close()
     } catch (err) {
       fail(sentence(words(err)))
     } finally {
@@ -33,7 +34,10 @@ export function openDialog(title, build) {
   dialog.setAttribute('aria-labelledby', 'asked')
   dialog.append(el('form', { onsubmit }, el('h2', { id: 'asked' }, title), problem, ...body,
     el('div.actions', null, el('button', { type: 'button', onclick: close }, 'Cancel'), button)))
-  dialog.addEventListener('close', () => dialog.remove())
+  dialog.addEventListener('close', () => {
+    closed.abort()
+    dialog.remove()
+  })
   let known = typed?.()
   dialog.addEventListener('cancel', (event) => { // of the key Escape
     if (typed?.() === known) return

@@ -1,6 +1,6 @@
 // @ts-check
-// Who uses the page. A login is a cookie that no script can read.
-import { call, Problem, words } from './api.js'
+// Who uses the page. A login is a cookie that no script can read, and its key, which api.js keeps.
+import { call, Problem, storeLoginKey, words } from './api.js'
 import { el, show } from './dom.js'
 import { sentence } from './text.js'
 
@@ -53,6 +53,7 @@ export async function showSelf(place) {
   if (!self?.name) return show(place)
   const leave = async () => {
     await call('/login', { method: 'DELETE' }).catch(() => undefined) // it may have ended by itself, or be a certificate
+    storeLoginKey('')
     location.reload()
   }
   show(place, el('span.muted', null, self.name), el('button.plain', { type: 'button', onclick: leave }, 'Log out'))

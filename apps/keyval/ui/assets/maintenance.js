@@ -1,6 +1,6 @@
 // @ts-check
 // What changes the cluster, each with a question before it.
-import { call, urlOf } from './api.js'
+import { call, loginKey, send, urlOf } from './api.js'
 import { escape, fromText } from './bytes.js'
 import { openDialog } from './dialog.js'
 import { el, say } from './dom.js'
@@ -39,7 +39,18 @@ export const askForBackup = () => openDialog('Make a backup?', () => ({
     el('p', null, 'Your browser saves a file with all keys, values and users. Keep it as safe as the cluster itself.'),
     el('p', null, el('code', null, 'keyval restore FILE'), ' brings it back.'),
   ],
-  submit: async () => {
-    el('a', { href: urlOf('/backup').href, download: '' }).click()
-  },
+  submit: saveBackup,
 }))
+
+/**
+ * A link streams the backup to disk, but cannot send the key of a login. With a login, the page fetches it first.
+ * @param {AbortSignal} signal
+ */
+async function saveBackup(signal) {
+  if (!loginKey()) return el('a', { href: urlOf('/backup').href, download: '' }).click()
+  const response = await send('/backup', { signal })
+  const download = /filename="(.+)"/.exec(response.headers.get('Content-Disposition') ?? '')?.[1] ?? 'keyval.backup'
+  const href = URL.createObjectURL(await response.blob())
+  el('a', { href, download }).click()
+  setTimeout(() => URL.revokeObjectURL(href), 60_000) // the download has started by then
+}

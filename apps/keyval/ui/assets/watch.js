@@ -1,9 +1,10 @@
 // @ts-check
 // The stream of changes under a prefix.
-import { call, urlOf } from './api.js'
+import { words } from './api.js'
 import { addressOf } from './browse.js'
 import { beginning, escape, fromText, name, oneLine, toText, unescape } from './bytes.js'
 import { el, show } from './dom.js'
+import { follow } from './events.js'
 import { itemOf } from './store.js'
 import { count, number, time } from './text.js'
 
@@ -19,7 +20,7 @@ export function open(main) {
   let state = 'Connecting…'
   /** @type {Change[]} the newest first */
   let changes = []
-  /** @type {EventSource | undefined} */
+  /** @type {AbortController | undefined} */
   let source
   let timer = 0
 
@@ -50,35 +51,32 @@ export function open(main) {
 
   /** @param {string} why */
   const stop = (why) => {
-    source?.close()
+    source?.abort()
     source = undefined
     state = why
     soon()
   }
+  /** @param {import('./events.js').Message} e */
+  const note = (e) => {
+    const { key, value, revision, version } = itemOf(JSON.parse(e.data))
+    const does = e.type === 'delete' ? 'deleted' : version === 1 ? 'created' : 'changed'
+    changes.unshift({ id: e.id, at: Date.now(), revision, does, key, value: does === 'deleted' ? '' : preview(value) })
+    changes.length = Math.min(changes.length, most)
+    seen++
+  }
+  /** @param {import('./events.js').Message} e */
+  const receive = (e) => {
+    if (e.type === 'put' || e.type === 'delete') note(e)
+    else if (e.type === 'progress') state = 'Live'
+    else if (e.type === 'reset') state = `Changes were lost: ${JSON.parse(e.data).detail}`
+    else if (e.type === 'error') state = JSON.parse(e.data).detail
+    else if (e.type === 'disconnect') state = 'The node does not answer. Trying again…'
+    soon()
+  }
   const start = () => {
-    const opened = new EventSource(urlOf(`/watch?prefix=${escape(prefix)}`))
-    source = opened
+    source = new AbortController()
     state = 'Connecting…'
-    const note = (/** @type {MessageEvent} */ e) => {
-      const { key, value, revision, version } = itemOf(JSON.parse(e.data))
-      const does = e.type === 'delete' ? 'deleted' : version === 1 ? 'created' : 'changed'
-      changes.unshift({ id: e.lastEventId, at: Date.now(), revision, does, key, value: does === 'deleted' ? '' : preview(value) })
-      changes.length = Math.min(changes.length, most)
-      seen++
-      soon()
-    }
-    opened.addEventListener('put', note)
-    opened.addEventListener('delete', note)
-    opened.addEventListener('progress', () => { state = 'Live'; soon() })
-    opened.addEventListener('reset', (e) => { state = `Changes were lost: ${JSON.parse(e.data).detail}`; soon() })
-    opened.addEventListener('error', (e) => {
-      if (e instanceof MessageEvent) state = JSON.parse(e.data).detail
-      else if (opened.readyState === EventSource.CLOSED) {
-        stop('The node refuses this watch.')
-        call(`/keys?prefix=${escape(prefix)}&count_only=true`).catch((err) => { state = err.message; soon() }) // which tells why
-      } else state = 'The node does not answer. Trying again…'
-      soon()
-    })
+    follow(`/watch?prefix=${escape(prefix)}`, source.signal, receive).catch((err) => stop(words(err)))
     soon()
   }
 
