@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"golang.org/x/crypto/bcrypt"
@@ -46,14 +45,14 @@ func (r *rules) change(t testing.TB, c *pb.Command) (id uint64) {
 func TestPasswords(t *testing.T) {
 	for _, password := range []string{"a", " with spaces ", "пароль", "pass:word", strings.Repeat("x", 4096)} {
 		hash := hashOf(t, password)
-		if right, err := matches(t.Context(), hash, password); !right || err != nil || CheckHash(hash) != nil {
+		if err := CheckHash(hash); !matches(hash, password) || err != nil {
 			t.Errorf("%.20q does not match its hash %s: %v", password, hash, err)
 		}
-		if right, _ := matches(t.Context(), hash, password+"x"); right {
+		if matches(hash, password+"x") {
 			t.Errorf("another password matches the hash of %.20q", password)
 		}
 	}
-	if right, _ := matches(t.Context(), hashOf(t, "caf\u00e9"), "cafe\u0301"); !right {
+	if !matches(hashOf(t, "caf\u00e9"), "cafe\u0301") {
 		t.Error("the same word from another keyboard is another password")
 	}
 	for _, password := range []string{"", strings.Repeat("x", 4097)} {
@@ -65,7 +64,7 @@ func TestPasswords(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if right, _ := matches(t.Context(), string(old), "from etcd"); !right || CheckHash(string(old)) != nil {
+	if !matches(string(old), "from etcd") || CheckHash(string(old)) != nil {
 		t.Error("a password from etcd does not match")
 	}
 }
@@ -114,43 +113,6 @@ func TestCheckedPasswordsAreRemembered(t *testing.T) {
 	r.change(t, command.SetPassword("anna", hashOf(t, "second")))
 	log("anna", "first", ErrWrong)
 	log("anna", "second", nil)
-}
-
-// Who guesses is slowed down, and nobody else is: not the user elsewhere, nor others at the
-// same place.
-func TestGuessing(t *testing.T) {
-	cheap, err := bcrypt.GenerateFromPassword([]byte("right"), bcrypt.MinCost)
-	if err != nil {
-		t.Fatal(err)
-	}
-	hash := string(cheap)
-	synctest.Test(t, func(t *testing.T) {
-		r := &rules{Rules: &access.Rules{}}
-		r.change(t, command.AddUser(&pb.User{Name: "anna", Password: hash}))
-		r.change(t, command.AddUser(&pb.User{Name: "ben", Password: hash}))
-		c := NewChecker(Config{Rules: func() *access.Rules { return r.Rules }})
-		here, elsewhere := netip.MustParseAddr("2001:db8::1"), netip.MustParseAddr("2001:db8:1::1")
-		guesses, slowed := 0, (*SlowDownError)(nil)
-		for begun := time.Now(); time.Since(begun) < time.Hour; guesses++ {
-			_, err := c.Password(t.Context(), "anna", strings.Repeat("x", guesses%100+1), netip.MustParseAddr("2001:db8::2"))
-			if errors.As(err, &slowed) {
-				time.Sleep(slowed.After)
-			}
-		}
-		if guesses > 500 {
-			t.Errorf("%d passwords were tried in an hour", guesses)
-		}
-		if _, err := c.Password(t.Context(), "anna", "right", elsewhere); err != nil {
-			t.Errorf("anna herself, who is elsewhere, gets %v", err)
-		}
-		time.Sleep(longestDelay)
-		if _, err := c.Password(t.Context(), "ben", "right", here); err != nil {
-			t.Errorf("ben, who is at the same place, gets %v", err)
-		}
-		if _, err := c.Password(t.Context(), "anna", "right", here); err != nil {
-			t.Errorf("after a while anna gets in there too: %v", err)
-		}
-	})
 }
 
 // A program that starts sends many requests at once. They are one attempt.
@@ -241,7 +203,7 @@ func BenchmarkChecker(b *testing.B) {
 
 // Checks of the same name and password are shared, and so is their outcome.
 func TestColonsDoNotMixUpUsers(t *testing.T) {
-	if c := NewChecker(Config{}); c.mac("a", "b:c") == c.mac("a:b", "c") {
+	if c := NewChecker(Config{}); c.mac(&attempt{name: "a", password: "b:c"}) == c.mac(&attempt{name: "a:b", password: "c"}) {
 		t.Error(`the user "a:b" shares a check with the user "a"`)
 	}
 }

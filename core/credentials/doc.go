@@ -1,6 +1,7 @@
-// Package credentials finds out who somebody is who shows a password or a token.
+// Package credentials authenticates passwords and tokens.
 //
-// Passwords are kept as argon2id hashes. Those are slow to make on purpose, so only a few are
-// made at a time, and what was checked is remembered: from then on it takes microseconds.
-// Tokens are drawn at random and too long to guess, so that a plain hash is enough.
+// Passwords are stored as argon2id hashes, which are slow on purpose. Only a few are computed at a
+// time, and results are cached. Wrong passwords are rate limited by name, by address and by both,
+// and take the same work whether or not the user exists. Tokens are random and too long to guess,
+// so a plain hash is enough.
 package credentials

@@ -7,12 +7,17 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
+	"sync"
 
 	"golang.org/x/crypto/argon2"
 	"golang.org/x/crypto/bcrypt"
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/text/unicode/norm"
+
+	"github.com/forkbikash/keyval/core/access"
 )
 
 // What a hash takes: 19 MiB and some 30 ms of a processor, as OWASP advises at least.
@@ -42,7 +47,7 @@ var (
 	ErrHash = errors.New("the hash is neither argon2id nor bcrypt")
 )
 
-// atOnce bounds the memory that strangers can have hashed with.
+// atOnce bounds the memory that [Hash] uses.
 var atOnce = semaphore.NewWeighted(2)
 
 // Hash makes the hash that is kept of a password, with all that is needed to check one
@@ -58,8 +63,7 @@ func Hash(ctx context.Context, password string) (string, error) {
 	salt := make([]byte, saltBytes)
 	_, _ = rand.Read(salt) // which never fails
 	hash := argon2.IDKey(normal(password), salt, passes, memoryKiB, lanes, hashBytes)
-	text := base64.RawStdEncoding.EncodeToString
-	return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$%s$%s", argon2.Version, memoryKiB, passes, lanes, text(salt), text(hash)), nil
+	return argon{memory: memoryKiB, passes: passes, lanes: lanes, salt: salt, hash: hash}.String(), nil
 }
 
 // normal has the same characters be the same bytes, whichever keyboard they come from.
@@ -77,27 +81,83 @@ func CheckHash(hash string) error {
 	return nil
 }
 
-// matches checks a password against a hash. It waits while others are checked.
-func matches(ctx context.Context, hash, password string) (bool, error) {
+// matches checks a password against a hash.
+func matches(hash, password string) bool {
 	if len(password) > maxPassword {
-		return false, nil
+		return false
 	}
-	if err := atOnce.Acquire(ctx, 1); err != nil {
-		return false, err
+	if h, err := parse(hash); err == nil {
+		got := argon2.IDKey(normal(password), h.salt, h.passes, h.memory, h.lanes, uint32(len(h.hash))) //nolint:gosec // parse bounds it
+		return subtle.ConstantTimeCompare(got, h.hash) == 1
 	}
-	defer atOnce.Release(1)
-	h, err := parse(hash)
-	if err != nil {
-		return bcrypt.CompareHashAndPassword([]byte(hash), []byte(password)) == nil, nil
+	return bcrypt.CompareHashAndPassword([]byte(hash), []byte(password)) == nil
+}
+
+// bcryptSalt matches a bcrypt hash up to the end of its salt. With any other salt, bcrypt fails
+// before it does the work.
+var bcryptSalt = regexp.MustCompile(`^\$2[a-z]?\$\d\d\$[./A-Za-z0-9]{22}`)
+
+// decoyOf returns a hash of no known password that takes as long to check as hash does. It is
+// empty if checking hash takes no work.
+func decoyOf(hash string) string {
+	if h, err := parse(hash); err == nil {
+		return h.decoy()
 	}
-	got := argon2.IDKey(normal(password), h.salt, h.passes, h.memory, h.lanes, uint32(len(h.hash))) //nolint:gosec // parse bounds it
-	return subtle.ConstantTimeCompare(got, h.hash) == 1, nil
+	if cost, err := bcrypt.Cost([]byte(hash)); err == nil && bcryptSalt.MatchString(hash) {
+		return fmt.Sprintf("$2a$%02d$%s", cost, strings.Repeat(".", 53))
+	}
+	return ""
+}
+
+// maxArgonDecoys bounds the work for a wrong password where imported argon2id hashes have many
+// different parameters. bcrypt needs no bound: all costs together take less than twice the highest.
+const maxArgonDecoys = 4
+
+// decoys caches a decoy for each set of hash parameters in the rules.
+type decoys struct {
+	mu    sync.Mutex
+	rules *access.Rules
+	all   []string
+}
+
+func (d *decoys) of(rules *access.Rules) []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.rules == rules {
+		return d.all
+	}
+	d.rules, d.all = rules, []string{argon{memory: memoryKiB, passes: passes, lanes: lanes}.decoy()}
+	argons := 1
+	for _, u := range rules.Users() {
+		decoy := decoyOf(u.Password())
+		if decoy == "" || slices.Contains(d.all, decoy) {
+			continue
+		}
+		if strings.HasPrefix(decoy, "$argon2id$") {
+			if argons++; argons > maxArgonDecoys {
+				continue
+			}
+		}
+		d.all = append(d.all, decoy)
+	}
+	return d.all
 }
 
 type argon struct {
 	memory, passes uint32
 	lanes          uint8
 	salt, hash     []byte
+}
+
+// String returns the usual form, which parse reads.
+func (a argon) String() string {
+	text := base64.RawStdEncoding.EncodeToString
+	return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$%s$%s", argon2.Version, a.memory, a.passes, a.lanes, text(a.salt), text(a.hash))
+}
+
+func (a argon) decoy() string {
+	a.salt, a.hash = make([]byte, saltBytes), make([]byte, hashBytes)
+	return a.String()
 }
 
 // parse reads an argon2id hash in the usual form.

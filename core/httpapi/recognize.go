@@ -16,10 +16,10 @@ const (
 	maxRecognized = 10_000
 )
 
-// recognized are senders who were found by the rules of the moment. To check a password or a
+// recognized are senders who were found by the rules of the moment. To check a
 // token takes microseconds, and most requests show what others did a moment before.
 type recognized struct {
-	key [sha256.Size]byte // so that what is remembered tells nobody a password
+	key [sha256.Size]byte // so that what is remembered reveals no token
 
 	mu sync.RWMutex
 	by map[[sha256.Size]byte]*sender // nil while nobody is remembered
@@ -82,6 +82,8 @@ func (h *Handler) recognize(ctx context.Context, e *evidence) (*sender, error) {
 	if err != nil {
 		return nil, err
 	}
-	h.recognized.add(sum, s)
+	if s.token != nil { // a cached password would let guesses bypass the rate limit
+		h.recognized.add(sum, s)
+	}
 	return s, nil
 }

@@ -133,13 +133,26 @@ func (l *lasting) sender() (*sender, error) {
 	if last := l.last.Load(); last != nil && last.rules == l.h.rules() {
 		return last, nil
 	}
-	s, err := l.h.identify(context.Background(), l.shows)
+	s, err := l.identify()
 	if err != nil {
 		return nil, err
 	}
 	l.last.Store(s)
 	if s.token != nil { // which may end, and is to be noted as used
 		time.AfterFunc(recognizedFor, func() { l.last.Store(nil) })
+	}
+	return s, nil
+}
+
+// identify does not check a password a second time: that could wait behind wrong ones.
+func (l *lasting) identify() (*sender, error) {
+	last := l.last.Load()
+	if last == nil || last.token != nil || l.shows.authorization == "" {
+		return l.h.identify(context.Background(), l.shows)
+	}
+	s, err := l.h.stillUser(last.user)
+	if err != nil {
+		return nil, credentials.ErrWrong
 	}
 	return s, nil
 }

@@ -4,9 +4,13 @@ import (
 	"bufio"
 	"context"
 	"encoding/base64"
+	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/crypto/bcrypt"
@@ -96,22 +100,39 @@ func TestRefusalsTellNothing(t *testing.T) {
 }
 
 func TestGuessesAreSlowedDown(t *testing.T) {
-	s, now := newSecured(t), time.Now()
-	h := New(s.stateNode, Options{Credentials: credentials.NewChecker(credentials.Config{
-		Rules: s.Access, Now: func() time.Time { return now }, // a busy machine may take longer than the delay
-	})})
-	defer h.Close()
-	for range 5 {
-		w := send(h, "GET", "/key/a", basic("anna", "guess"), "")
-		if w.Code == http.StatusTooManyRequests {
-			wantProblem(t, w.Code, w.Header(), w.Body.String(), 429, codeTooManyAttempts)
-			if w.Header().Get("Retry-After") == "" {
-				t.Error("it does not say when to come back")
-			}
-			return
+	s := newSecured(t)
+	s.setPassword(t, "right")
+	synctest.Test(t, func(t *testing.T) {
+		h := New(s.stateNode, Options{Credentials: credentials.NewChecker(credentials.Config{Rules: s.Access})})
+		defer h.Close()
+		try := func(password string) *httptest.ResponseRecorder {
+			return send(h, "GET", "/login", basic("anna", password), "")
 		}
-	}
-	t.Error("five wrong passwords were checked, want 429 before")
+		watch := httptest.NewRequest("GET", "/watch", nil)
+		watch.SetBasicAuth("anna", "right")
+		open := h.lastingOf(watch)
+		if _, err := open.sender(); err != nil || try("right").Code != http.StatusOK {
+			t.Fatalf("the correct password is refused: %v", err)
+		}
+		var guessing sync.WaitGroup
+		defer guessing.Wait()
+		for i := range 9 { // five are checked, and four fill the queue
+			guessing.Go(func() { try(fmt.Sprint("guess", i)) })
+			synctest.Wait()
+		}
+		w := try("right") // no cache may tell it from a guess
+		wantProblem(t, w.Code, w.Header(), w.Body.String(), 429, codeTooManyAttempts)
+		if w.Header().Get("Retry-After") == "" {
+			t.Error("it does not say when to come back")
+		}
+		if _, err := open.identify(); err != nil {
+			t.Errorf("an open watch ends with %v", err)
+		}
+		time.Sleep(6 * time.Second)
+		if w := try("right"); w.Code != http.StatusOK {
+			t.Errorf("after Retry-After the correct password gets %d %s", w.Code, w.Body)
+		}
+	})
 }
 
 // The certificate of a client names a user, if nothing else does.
