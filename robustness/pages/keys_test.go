@@ -173,3 +173,22 @@ func TestLeaseKeys(t *testing.T) {
 	ask(t, "PUT", node+"/key/worker?lease="+lease, "at work")
 	p.sees("worker")
 }
+
+// A watch resumes after its node restarts, and misses no change.
+func TestWatchResumes(t *testing.T) {
+	c := start(t, 1)
+	node := c.Endpoints()[0]
+	p := open(t, page(c, 0, "watch/job"))
+	p.sees("Live")
+	ask(t, "PUT", node+"/key/job1", "before")
+	p.sees("Live · 1 change")
+	p.eval("window.online = fetch; window.fetch = () => Promise.reject(new TypeError('offline')); 0")
+	c.Kill(0)
+	p.sees("Trying again")
+	if err := c.Restart(t.Context(), 0); err != nil {
+		t.Fatal(err)
+	}
+	ask(t, "PUT", node+"/key/job2", "meanwhile")
+	p.eval("window.fetch = window.online; 0")
+	p.sees("Live · 2 changes")
+}

@@ -3,18 +3,25 @@
 package pages
 
 import (
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
+
+	cdpbrowser "github.com/chromedp/cdproto/browser"
+	"github.com/chromedp/chromedp"
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
 // startSecured starts a node that serves nobody who has not logged in, and returns its address and the file with
-// the token of root. As root calls a command of keyval that talks to it.
-func startSecured(t *testing.T) (address, rootToken string, asRoot func(args ...string)) {
+// the token of root. As root calls a command of keyval that talks to it, and returns its output.
+func startSecured(t *testing.T) (address, rootToken string, asRoot func(args ...string) string) {
 	t.Helper()
 	needBrowser(t)
 	dir := t.TempDir()
@@ -38,13 +45,17 @@ func startSecured(t *testing.T) (address, rootToken string, asRoot func(args ...
 			t.Fatalf("%v: %s", err, out)
 		}
 	}
-	return address, rootToken, func(args ...string) {
+	return address, rootToken, func(args ...string) string {
 		t.Helper()
 		cmd := exec.Command(keyval, args...)
 		cmd.Env = append(os.Environ(), "KEYVAL_LOGIN="+login)
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %v: %s", args, err, out)
+		var stderr strings.Builder
+		cmd.Stderr = &stderr
+		out, err := cmd.Output()
+		if err != nil {
+			t.Fatalf("%v: %v: %s", args, err, &stderr)
 		}
+		return string(out)
 	}
 }
 
@@ -99,4 +110,123 @@ func TestLogin(t *testing.T) {
 	p.click("Log out")
 	p.until("the token is forgotten", "document.querySelector('input[type=password]')")
 	asRoot("get", "secret") // with the same token
+}
+
+// joinSecured adds a follower to the cluster at leader, and returns its address once it serves.
+func joinSecured(t *testing.T, leader, joinToken string) string {
+	t.Helper()
+	dir := t.TempDir()
+	file, log := filepath.Join(dir, "token"), filepath.Join(dir, "log")
+	if err := os.WriteFile(file, []byte(joinToken), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	addrs, err := fleet.FreeAddrs(2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	node, err := fleet.Start(log, keyval, "-id", "node1", "-nonvoter", "-haddr", addrs[0], "-raddr", addrs[1],
+		"-join", leader, "-join-token-file", file, filepath.Join(dir, "node"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(node.Kill)
+	eventually(t, "the follower serves", func() bool {
+		text, _ := os.ReadFile(log) // it may not exist yet
+		return strings.Contains(string(text), "keyval node node1 serves")
+	})
+	return "https://" + addrs[0]
+}
+
+func eventually(t *testing.T, what string, condition func() bool) {
+	t.Helper()
+	for end := time.Now().Add(patience); !condition(); time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("not within %s: %s", patience, what)
+		}
+	}
+}
+
+func (p *tab) logIn(name, password string) {
+	p.Helper()
+	p.enter("input[autocomplete=username]", name)
+	p.enter("input[type=password]", password)
+	p.click("Log in")
+	p.sees("Log out")
+}
+
+// A login at a follower serves reloads, other tabs, writes, watches and downloads. Other ports of the host
+// neither disturb it nor can use it.
+func TestLoginAtFollower(t *testing.T) {
+	leader, _, asRoot := startSecured(t)
+	follower := joinSecured(t, leader, asRoot("token", "join"))
+	password := filepath.Join(t.TempDir(), "password")
+	if err := os.WriteFile(password, []byte("correct horse"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	asRoot("user", "add", "-roles", "root", "-password-file", password, "anna")
+
+	p := open(t, follower+"/ui/#/cluster")
+	p.logIn("anna", "correct horse")
+	open(t, leader+"/ui/#/cluster").logIn("anna", "correct horse")
+	checkOtherPort(t, follower)
+	do(p, chromedp.Reload())
+	p.sees("Log out")
+
+	second := open(t, follower+"/ui/#/watch/job")
+	second.sees("Live")
+	p.eval("import('./store.js').then((store) => store.replace('job1', 0, 'forwarded'))")
+	second.sees("forwarded")
+
+	checkBackup(p)
+	p.click("Log out")
+	p.until("the login form is shown", "document.querySelector('input[type=password]')")
+	asRoot("put", "job2", "after the logout")
+	second.until("the other tab is logged out", "document.querySelector('input[type=password]')")
+}
+
+// checkOtherPort visits another server on the host of node, and replays the cookies that it receives.
+func checkOtherPort(t *testing.T, node string) {
+	t.Helper()
+	other := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.WriteString(w, r.Header.Get("Cookie")) //nolint:gosec // only this test reads it
+	}))
+	t.Cleanup(other.Close)
+	p := open(t, other.URL)
+	p.sees("keyval-")
+	if got := p.eval("JSON.stringify(localStorage)"); got != "{}" {
+		t.Errorf("the other port can read %v", got)
+	}
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, node+"/status", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Header.Set("Cookie", p.eval("document.body.innerText").(string))
+	client := other.Client()
+	client.Transport.(*http.Transport).TLSClientConfig.InsecureSkipVerify = true // the test started the node
+	resp, err := client.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _ = resp.Body.Close(); resp.StatusCode != http.StatusUnauthorized {
+		t.Errorf("with the cookies: got %d, want 401", resp.StatusCode)
+	}
+	// The browser adds the cookies here. The 401 must not delete them.
+	p.eval("fetch(" + quote(node+"/status") + ", {mode: 'no-cors', credentials: 'include'}).then(() => 0, () => 0)")
+}
+
+// checkBackup downloads a backup from the cluster view, and has keyval verify it.
+func checkBackup(p *tab) {
+	p.Helper()
+	dir := p.TempDir()
+	call(p, cdpbrowser.SetDownloadBehavior, cdpbrowser.SetDownloadBehaviorParams{Behavior: "allow", DownloadPath: dir})
+	p.click("Make a backup")
+	p.click("Download")
+	var saved []string
+	eventually(p.T, "the backup is saved", func() bool {
+		saved, _ = filepath.Glob(filepath.Join(dir, "keyval-*.backup")) // the pattern is valid
+		return len(saved) == 1
+	})
+	if err := command(dir, keyval, "backup", "verify", saved[0]); err != nil {
+		p.Error(err)
+	}
 }

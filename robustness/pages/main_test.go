@@ -74,7 +74,8 @@ func run(m *testing.M) (code int, err error) {
 
 func startBrowser(program, profile string) (_ context.Context, closed func(), err error) {
 	options := append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.ExecPath(program), chromedp.NoSandbox, chromedp.UserDataDir(profile), chromedp.IgnoreCertErrors, chromedp.Flag("lang", "en"))
+		chromedp.ExecPath(program), chromedp.NoSandbox, chromedp.UserDataDir(profile), chromedp.IgnoreCertErrors, chromedp.Flag("lang", "en"),
+		chromedp.Flag("host-resolver-rules", "MAP *.test 127.0.0.1"))
 	allocator, end := chromedp.NewExecAllocator(context.Background(), options...)
 	first, _ := chromedp.NewContext(allocator)
 	if err := chromedp.Do(first); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/demo/cluster"
 	"github.com/forkbikash/keyval/apps/keyval/demo/recording"
 	"github.com/forkbikash/keyval/apps/keyval/demo/scenes"
+	"github.com/forkbikash/keyval/apps/keyval/hostcheck"
 	"github.com/forkbikash/keyval/apps/keyval/ui"
 )
 
@@ -35,7 +36,7 @@ type handler struct {
 	cluster *cluster.Cluster
 	record  *recording.Recorder
 	player  *scenes.Player
-	host    string // that the demo was told to serve
+	hosts   hostcheck.Names // that the demo was told to serve
 	routes  *http.ServeMux
 
 	requests   chan struct{} // one for each client's request that waits
@@ -46,7 +47,7 @@ type handler struct {
 
 func newHandler(c *cluster.Cluster, record *recording.Recorder, host string) *handler {
 	h := &handler{
-		cluster: c, record: record, player: scenes.NewPlayer(c, record), host: host, routes: http.NewServeMux(),
+		cluster: c, record: record, player: scenes.NewPlayer(c, record), hosts: hostcheck.Names{host}, routes: http.NewServeMux(),
 		requests: make(chan struct{}, mostRequests), streams: make(chan struct{}, mostStreams),
 	}
 	h.ending, h.endStreams = context.WithCancel(context.Background())
@@ -81,7 +82,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header.Set("Cache-Control", "no-cache")
 	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
 	switch {
-	case !h.knownHost(r):
+	case !h.hosts.Allow(r.Host): // DNS rebinding; only browsers use the demo
 		refuse(w, http.StatusMisdirectedRequest, fmt.Errorf("the demo is not at %q: open the address that it has printed", r.Host))
 	case !reads && !fromPage(r):
 		refuse(w, http.StatusForbidden, errors.New("only the page of the demo may change something"))

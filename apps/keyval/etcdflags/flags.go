@@ -22,6 +22,7 @@ var groups = []group{
 		{"listen-client-urls", "URL,...", "where to serve clients, and the other nodes (default: http://localhost:2379)"},
 		{"listen-client-http-urls", "URL,...", "where to serve them as well"},
 		{"advertise-client-urls", "URL,...", "where others reach that: the first that is not this machine's alone is told"},
+		{"host-whitelist", "HOST,...", "more names by which browsers may reach it in plain HTTP, or * for any"},
 		{"listen-peer-urls", "URL,...", "where to listen for Raft (default: http://localhost:2380)"},
 		{"initial-advertise-peer-urls", "URL,...", "where the other nodes reach that"},
 	}},

@@ -97,6 +97,11 @@ func (n *Node) Config(flags *server.Flags, getenv func(string) string) (server.C
 	for _, p := range n.clients[1:] {
 		cfg.AlsoHTTP = append(cfg.AlsoHTTP, p.addr)
 	}
+	for _, p := range n.told {
+		if p.host() != n.client.host() && !address.IsWildcard(p.addr) && !address.IsLoopback(p.addr) {
+			cfg.AllowedHosts = append(cfg.AllowedHosts, p.host())
+		}
+	}
 	if len(n.metrics) > 1 {
 		for _, p := range n.metrics[1:] {
 			cfg.AlsoMetrics = append(cfg.AlsoMetrics, p.addr)
@@ -132,6 +137,9 @@ func (n *Node) settings() []preset {
 		if n.given.on("enable-pprof") {
 			all = append(all, preset{"pprof", "enable-pprof", "true"})
 		}
+	}
+	if hosts := n.given.text["host-whitelist"]; hosts != "" {
+		all = append(all, preset{"allowed-hosts", "host-whitelist", hosts})
 	}
 	for _, f := range certificateFlags {
 		if text := n.given.text[f.from]; text != "" && !n.ignores(f.from) {

@@ -192,7 +192,8 @@ func TestRefuses(t *testing.T) {
 		{"--force-new-cluster", "keyval recover"},
 		{"--client-crl-file x", "keyval reads no revocation lists"},
 		{"--peer-cert-allowed-cn x", "keyval lets in whoever has a certificate"},
-		{"ETCD_HOST_WHITELIST=h", `ETCD_HOST_WHITELIST: keyval does not have this`},
+		{"ETCD_WAL_DIR=d", `ETCD_WAL_DIR: keyval does not have this`},
+		{"ETCD_HOST_WHITELIST=h:1", `ETCD_HOST_WHITELIST`},
 		{"--auth-token jwt,pub-key=a,sign-method=RS256", "keyval takes no tokens but its own"},
 		{"--config-file nowhere.yaml", "no such file"},
 	} {
@@ -225,6 +226,20 @@ func TestHarmlessValues(t *testing.T) {
 	line := "--host-whitelist=* --proxy off --force-new-cluster=false --enable-v2=false --tls-max-version= --discovery= --auth-token=jwt,pub-key=a,priv-key=b"
 	if _, _, err := start(strings.Fields(line)...); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestAllowedHosts(t *testing.T) {
+	for line, want := range map[string]string{
+		"--host-whitelist=":    "",
+		"--host-whitelist=*":   "*",
+		"--host-whitelist=a,b": "a,b",
+		"--host-whitelist=a --advertise-client-urls=http://h1:1,http://h2:1": "a,h2",
+	} {
+		_, cfg, err := start(strings.Fields(line)...)
+		if got := strings.Join(cfg.AllowedHosts, ","); err != nil || got != want {
+			t.Errorf("%s: got %q, %v, want %q", line, got, err, want)
+		}
 	}
 }
 

@@ -9,7 +9,7 @@ var etcdNames = map[string]string{
 	"raddr": "--listen-peer-urls", "raddr-adv": "--initial-advertise-peer-urls",
 	"raft-ca": "--peer-trusted-ca-file", "raft-cert": "--peer-cert-file", "raft-key": "--peer-key-file",
 	"http-ca": "--trusted-ca-file", "http-cert": "--cert-file", "http-key": "--key-file",
-	"metrics-addr": "--listen-metrics-urls", "pprof": "--enable-pprof",
+	"metrics-addr": "--listen-metrics-urls", "pprof": "--enable-pprof", "allowed-hosts": "--host-whitelist",
 	"raft-verify": "keyval -raft-verify", "plain": "keyval -plain etcd",
 }
 

@@ -62,7 +62,6 @@ var refused = map[string]refusal{
 	"client-cert-allowed-hostname": {instead: noList},
 	"peer-cert-allowed-hostname":   {instead: noList},
 	"peer-cert-allowed-cn":         {instead: noList},
-	"host-whitelist":               {harmless: "*", instead: "keyval answers by whatever name it is asked: have a firewall keep others away"},
 	"tls-max-version":              {harmless: "TLS1.3", instead: "the nodes need TLS 1.3 among themselves"},
 	"force-new-cluster":            {isSwitch: true, instead: "go on with one node of a cluster with keyval recover"},
 	"enable-distributed-tracing":   {isSwitch: true, instead: "name a collector that takes OTLP over HTTP, as in keyval -trace-endpoint http://localhost:4318 etcd"},

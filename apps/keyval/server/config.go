@@ -83,6 +83,10 @@ type Config struct {
 	// CertHosts are in the certificate that the node has from such a cluster, beside its own hosts.
 	CertHosts []string
 
+	// AllowedHosts are the names by which browsers may reach the node in plain HTTP, in addition to
+	// its own hosts and CertHosts.
+	AllowedHosts []string
+
 	// LogGuard is how the log store is to be guarded. Empty takes the marker's, or
 	// guard.On where there is none. It says nothing of a store in memory.
 	LogGuard guard.Mode

@@ -38,7 +38,7 @@ func TestHostsInTheCertificate(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	for _, wrong := range []string{"", "keyval,", "keyval:11000", "https://keyval", "a b"} {
-		if err := certHosts(new([]string))(wrong); err == nil {
+		if err := hostList(new([]string))(wrong); err == nil {
 			t.Errorf("-cert-hosts %q is taken", wrong)
 		}
 	}

@@ -85,6 +85,12 @@ func (f *Flags) nodeSettings(p plugs.Table) []*cmdline.Setting {
 			Usage: "where to listen for the other nodes", Default: "localhost:12000",
 			Parse: cmdline.Text(&f.cfg.RaftAddr, address.CheckRaft),
 		},
+		{
+			Name: "allowed-hosts", Arg: "HOST,...",
+			Usage: "more names by which browsers may reach the node in plain HTTP, such as a proxy's; *.example.com and * are wildcards; " +
+				"other clients may use any name",
+			Parse: hostList(&f.cfg.AllowedHosts),
+		},
 		f.logStore,
 		f.inMem,
 		shadow,

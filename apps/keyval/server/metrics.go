@@ -67,7 +67,7 @@ func (s *server) serveMetrics(ctx context.Context, h http.Handler) error {
 	mux.Handle("/debug/pprof/", s.cfg.profiles())
 	s.addHealth(mux)
 	web := &http.Server{
-		Handler: mux, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second,
+		Handler: s.cfg.checkHost(mux), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second,
 		WriteTimeout: 30 * time.Second, IdleTimeout: 3 * time.Minute, MaxHeaderBytes: 16 << 10,
 	}
 	var serving sync.WaitGroup

@@ -33,12 +33,12 @@ func (f *Flags) securedSettings() []*cmdline.Setting {
 		{
 			Name: "cert-hosts", Arg: "HOST,...",
 			Usage: "more names that clients reach the node by, such as a load balancer's, for the certificate that it has in such a cluster",
-			Parse: certHosts(&f.cfg.CertHosts),
+			Parse: hostList(&f.cfg.CertHosts),
 		},
 	}
 }
 
-func certHosts(to *[]string) func(string) error {
+func hostList(to *[]string) func(string) error {
 	return func(s string) error {
 		var hosts []string
 		for host := range strings.SplitSeq(s, ",") {

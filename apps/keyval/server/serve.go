@@ -287,7 +287,7 @@ func (s *server) serveHTTP(l net.Listener) *http.Server {
 	if s.cfg.HTTPS.Clients != "" {
 		h = demandCertificate(h)
 	}
-	web := httpapi.NewServer(h, httpapi.Options{Logger: s.log, MaxConns: s.may.conns})
+	web := httpapi.NewServer(s.cfg.checkHost(h), httpapi.Options{Logger: s.log, MaxConns: s.may.conns})
 	web.ErrorLog = slog.NewLogLogger(handshakeLog{s.log.Handler()}, slog.LevelWarn)
 	var all []net.Listener
 	switch {

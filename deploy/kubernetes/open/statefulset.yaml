@@ -88,7 +88,8 @@ spec:
                 keyval-0.keyval-peers.$(POD_NAMESPACE).svc:11000,\
                 keyval-1.keyval-peers.$(POD_NAMESPACE).svc:11000,\
                 keyval-2.keyval-peers.$(POD_NAMESPACE).svc:11000"
-            # By these, clients reach the nodes of a secured cluster through the service.
+            # By these, clients reach the nodes of a secured cluster through the service, and
+            # browsers those of an open one. For an ingress, add its host as KEYVAL_ALLOWED_HOSTS.
             - name: KEYVAL_CERT_HOSTS
               value: keyval,keyval.$(POD_NAMESPACE),keyval.$(POD_NAMESPACE).svc,keyval.$(POD_NAMESPACE).svc.cluster.local
             # A directory in the volume, so that it is the node's own, and closed to others.
