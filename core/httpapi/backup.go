@@ -50,8 +50,9 @@ func (h *Handler) getBackup(w *answer, r *http.Request, _ string) error {
 	if r.Method == http.MethodHead {
 		return nil
 	}
-	to := sinkWriter{answerSink{w, http.NewResponseController(w.ResponseWriter)}}
-	if _, err := snapshot.WriteTo(throttle.NewWriter(to)); err != nil {
+	to := answerSink{w, http.NewResponseController(w.ResponseWriter)}
+	defer to.armDeadline()
+	if _, err := snapshot.WriteTo(throttle.NewWriter(sinkWriter{to})); err != nil {
 		panic(http.ErrAbortHandler) // half a backup must not end as a whole one does
 	}
 	now := h.opts.Now()

@@ -31,9 +31,9 @@ func (h *Handler) postStream(w *answer, r *http.Request, _ string) error {
 	common := header.Clone()
 	// Else net/http reads an HTTP/1.1 request to its end before it sends an answer.
 	_ = conn.control.EnableFullDuplex() // others need none of it
-	_ = conn.control.SetWriteDeadline(time.Now().Add(writeTimeout))
 	w.WriteHeader(http.StatusOK)
-	_ = conn.control.Flush() // the first result fails too
+	_ = conn.write(nil) // sends the header; if that fails, the first result fails too
+	defer conn.armDeadline()
 	// net/http ends a request's context with any failed read, also with one that is
 	// ended here by its deadline.
 	ctx := withoutConn(context.WithoutCancel(r.Context()))

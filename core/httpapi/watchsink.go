@@ -16,13 +16,25 @@ type answerSink struct {
 	control *http.ResponseController
 }
 
+// write leaves no deadline behind: HTTP/2 resets a stream whose write deadline passes, even
+// while nothing is being written.
 func (s answerSink) write(text []byte) error {
-	// A writer without deadlines, as in tests, needs none moved.
-	_ = s.control.SetWriteDeadline(time.Now().Add(writeTimeout))
+	s.armDeadline()
 	if _, err := s.w.Write(text); err != nil {
 		return err
 	}
-	return s.control.Flush()
+	if err := s.control.Flush(); err != nil {
+		return err
+	}
+	_ = s.control.SetWriteDeadline(time.Time{})
+	return nil
+}
+
+// armDeadline bounds the next write. A handler also calls it when it returns, for the end of
+// the response that net/http then writes.
+func (s answerSink) armDeadline() {
+	// A writer without deadlines, as in tests, needs none moved.
+	_ = s.control.SetWriteDeadline(time.Now().Add(writeTimeout))
 }
 
 // connSink is a connection of its own, whose end is that of the answer (RFC 9112,

@@ -73,7 +73,9 @@ func (h *Handler) streamWatch(w *answer, r *http.Request, watched *watch.Watch, 
 	defer watched.Leave()
 	w.WriteHeader(http.StatusOK)
 	if r.Method != http.MethodHead {
-		s.to = answerSink{w, http.NewResponseController(w.ResponseWriter)}
+		to := answerSink{w, http.NewResponseController(w.ResponseWriter)}
+		defer to.armDeadline()
+		s.to = to
 		s.serveAnswer(r)
 	}
 	return nil

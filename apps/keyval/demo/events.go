@@ -29,6 +29,7 @@ func (h *handler) events(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("Cache-Control", "no-store")
 	to := http.NewResponseController(w)
+	defer func() { _ = to.SetWriteDeadline(time.Now().Add(writeTimeout)) }() // for the end of the response
 	last := h.lastSeen(r.Header.Get("Last-Event-ID"))
 	alive := time.NewTicker(sayAlive)
 	defer alive.Stop()
@@ -49,6 +50,7 @@ func (h *handler) events(w http.ResponseWriter, r *http.Request) {
 		if to.Flush() != nil {
 			return
 		}
+		_ = to.SetWriteDeadline(time.Time{}) // HTTP/2 would reset the idle stream when it passes
 		select {
 		case <-more:
 		case <-alive.C:

@@ -102,6 +102,9 @@ func (s *Server) serveJSONCall(w http.ResponseWriter, r *http.Request, c *jsonCa
 	answer, err := c.unary(c.by, ctx, func(into any) error {
 		return decodeJSON(json.NewDecoder(bytes.NewReader(body)), into)
 	}, s.unary)
+	if lasting[c.name] {
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(unreadFor))
+	}
 	if err != nil {
 		answerError(w, err)
 		return

@@ -67,6 +67,7 @@ func (s *Server) callStream(c *jsonCall, on grpc.ServerStream) error {
 
 // end waits until nobody reads the body, which net/http is to have back.
 func (j *jsonStream) end() {
+	_ = j.control.SetWriteDeadline(time.Now().Add(unreadFor)) // for the end of the response
 	if !j.reading.TryLock() {
 		_ = j.control.SetReadDeadline(time.Now())
 		j.reading.Lock()
@@ -135,7 +136,11 @@ func (j *jsonStream) send(as string, m proto.Message) error {
 	if _, err := j.w.Write(append(wrapJSON(as, text), '\n')); err != nil {
 		return err
 	}
-	return j.control.Flush()
+	if err := j.control.Flush(); err != nil {
+		return err
+	}
+	_ = j.control.SetWriteDeadline(time.Time{}) // HTTP/2 would reset the idle stream when it passes
+	return nil
 }
 
 // fail ends the stream with an error, of which the status tells if nothing else was sent.
