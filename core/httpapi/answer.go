@@ -19,6 +19,7 @@ type answer struct {
 	code     string    // of the problem that it is
 	body     []byte    // of the request, if it is written down what that is for
 	route    string    // of the request; empty if there is none
+	rule     rule      // of the route, once the request is admitted
 	question *question // to a client that may have left; nil for none
 	held     int64     // of the handler's memory
 	sender   *sender   // who is answered; nil until somebody needs to know

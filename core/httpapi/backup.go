@@ -1,14 +1,17 @@
 package httpapi
 
 import (
+	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/throttle"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/watch"
 )
 
 const pathBackup = "/backup"
@@ -52,7 +55,10 @@ func (h *Handler) getBackup(w *answer, r *http.Request, _ string) error {
 	}
 	to := answerSink{w, http.NewResponseController(w.ResponseWriter)}
 	defer to.armDeadline()
-	if _, err := snapshot.WriteTo(throttle.NewWriter(sinkWriter{to})); err != nil {
+	ctx, revoke := context.WithCancelCause(context.Background())
+	defer revoke(nil)
+	defer h.admitted(w, r).guard(backups.check, revoke)()
+	if _, err := snapshot.WriteTo(throttle.NewWriter(sinkWriter{ctx, to})); err != nil {
 		panic(http.ErrAbortHandler) // half a backup must not end as a whole one does
 	}
 	now := h.opts.Now()
@@ -60,14 +66,23 @@ func (h *Handler) getBackup(w *answer, r *http.Request, _ string) error {
 	return nil
 }
 
-// sinkWriter writes each piece within the time that a client has for one.
-type sinkWriter struct{ sink }
+// sinkWriter writes in pieces, each within the time that a client has for one, until ctx ends.
+type sinkWriter struct {
+	ctx context.Context
+	to  sink
+}
 
-func (s sinkWriter) Write(b []byte) (int, error) {
-	if err := s.write(b); err != nil {
-		return 0, err
+func (s sinkWriter) Write(b []byte) (n int, err error) {
+	for piece := range slices.Chunk(b, watch.ChunkBytes) {
+		if err := context.Cause(s.ctx); err != nil {
+			return n, err
+		}
+		if err := s.to.write(piece); err != nil {
+			return n, err
+		}
+		n += len(piece)
 	}
-	return len(b), nil
+	return n, nil
 }
 
 // restoreID is the number that a client draws for a restoration.

@@ -27,6 +27,7 @@ const pathCall = "/call"
 type Caller struct {
 	h         *Handler
 	r         *http.Request // shows who it is
+	from      *lasting      // nil if the call is forwarded
 	forwarded bool
 	who       func() (*sender, error)
 }
@@ -34,8 +35,28 @@ type Caller struct {
 // CallerOf returns who sends r, or what another protocol says in its place: the header
 // Authorization, TLS, and RemoteAddr.
 func (h *Handler) CallerOf(r *http.Request) *Caller {
-	return &Caller{h: h, r: r, who: (&outlasting{lasting: h.lastingOf(r)}).sender}
+	from := h.lastingOf(r)
+	from.outlastsLogin = true
+	return &Caller{h: h, r: r, from: from, who: from.sender}
 }
+
+// Guard calls end within a second once the caller of a long-lived call has lost access: its token
+// was revoked, its user deleted, its password changed, may refuses it, or this node is too stale to
+// know ([node.ErrTooStale]). A login that only expires, or is evicted by newer ones, does not end
+// the call. May is asked whenever the rules change. End is called at most once, and never after stop
+// has returned. Neither may block. The caller must be one of [Handler.CallerOf].
+func (c *Caller) Guard(may func(*access.User) error, end func(why error)) (stop func()) {
+	return c.from.guard(func(s *sender) error {
+		if s.user == nil {
+			return ErrStranger
+		}
+		return may(s.user)
+	}, end)
+}
+
+// AwaitRules returns once this node's rules are recent enough to admit a call, which they may not be
+// after a restart or a partition. The error is [node.ErrNotCaughtUp] or wraps [node.ErrTooStale].
+func (c *Caller) AwaitRules(ctx context.Context) error { return c.h.awaitRules(ctx) }
 
 // Forwarded says whether another node has passed on the call. It is not to be passed on again.
 func (c *Caller) Forwarded() bool { return c.forwarded }
@@ -50,14 +71,16 @@ func (c *Caller) Addr() string { return c.r.RemoteAddr }
 // and may is not asked. A node that is behind makes sure before it refuses anybody.
 func (c *Caller) Allow(ctx context.Context, may func(*access.User) error) error {
 	judged := c.h.rules().Changes()
-	err := c.ask(may)
+	err := c.Check(may)
 	if mayBeNew(err) && c.h.learnRights(ctx, judged) {
-		return c.ask(may)
+		return c.Check(may)
 	}
 	return err
 }
 
-func (c *Caller) ask(may func(*access.User) error) error {
+// Check is [Caller.Allow] by the rules that this node has now. It is for calls that were admitted
+// before.
+func (c *Caller) Check(may func(*access.User) error) error {
 	if !c.h.rules().Enforced() {
 		return nil
 	}
@@ -157,7 +180,7 @@ func (h *Handler) postCall(w *answer, r *http.Request, _ string) error {
 // Command implements [opstream.Commander].
 func (s operations) Command(o *mux.Operation) *opstream.Command {
 	name, is := strings.CutPrefix(o.Target, pathCall+"?")
-	if !is || o.Method != http.MethodPost || s.h.opts.Command == nil || s.h.rules().Enforced() && !s.from.shows.peer {
+	if !is || o.Method != http.MethodPost || s.h.opts.Command == nil || s.h.rules().Enforced() && !s.from.isPeer() {
 		return nil
 	}
 	c, answer := s.h.opts.Command(name, o.Body)

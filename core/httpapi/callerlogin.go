@@ -4,11 +4,9 @@ import (
 	"context"
 	"net/http"
 	"net/url"
-	"sync/atomic"
 
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/audit"
-	"github.com/forkbikash/keyval/core/command/commandpb"
 )
 
 // LogIn checks a name and a password, and returns the caller as that user. A node that has passed on
@@ -38,22 +36,22 @@ func (h *Handler) stillUser(u *access.User) (*sender, error) {
 	return &sender{rules: rules, user: now}, nil
 }
 
-// outlasting is who calls. What is open when a login ends goes on for its user: clients of etcd do not
-// log in again while they watch.
-type outlasting struct {
-	*lasting
-	by atomic.Pointer[access.User] // who has logged in; nil for who is known by something else
-}
-
-func (o *outlasting) sender() (*sender, error) {
-	s, err := o.lasting.sender()
-	switch by := o.by.Load(); {
-	case err == nil && s.token.GetKind() == commandpb.Token_KIND_LOGIN:
-		o.by.Store(s.user)
-	case err != nil && by != nil:
-		return o.h.stillUser(by)
+// Detached returns the caller as its user alone, whatever has become of its token or password. It
+// is for undoing what an ended call has left behind. The user's permissions still apply.
+func (c *Caller) Detached() *Caller {
+	if c.from == nil || c.from.proved.Load() == nil {
+		return c
 	}
-	return s, err
+	was, as := c.from.proved.Load(), *c
+	as.who = func() (*sender, error) {
+		rules := c.h.rules()
+		u, found := rules.UserByID(was.user.ID())
+		if !found {
+			return nil, access.ErrUserGone
+		}
+		return &sender{rules: rules, user: u}, nil
+	}
+	return &as
 }
 
 // Audit writes down what became of the call, at the node that the client talks to.

@@ -1,38 +1,77 @@
 package httpapi
 
 import (
+	"context"
+	"errors"
 	"net/http"
 	"testing"
+	"time"
 
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// A call that lasts goes on when the login ends by which it was opened, until the user has another
-// password. What a program has a token for ends with the token.
+// A call of another API goes on when its login expires or is evicted, and not when it is revoked. It
+// ends with a program's token in any case.
 func TestCallerOutlastsLogin(t *testing.T) {
-	for kind, outlasts := range map[commandpb.Token_Kind]bool{commandpb.Token_KIND_LOGIN: true, commandpb.Token_KIND_PROGRAM: false} {
-		s := newSecured(t)
-		s.setPassword(t, "one")
-		h := New(s.stateNode, s.options(s.stateNode))
-		defer h.Close()
-		anna, _ := s.Access().User("anna")
-		secret, hash := credentials.NewSecret()
-		token := s.change(t, command.AddToken(&commandpb.Token{User: anna.ID(), Kind: kind, SecretHash: hash})).ID
-		c := h.CallerOf(&http.Request{Header: http.Header{"Authorization": {"Bearer " + credentials.FormatToken(token, secret)}}})
-		if u, err := c.User(t.Context()); err != nil || u.Name() != "anna" {
-			t.Fatalf("at first, %v calls: %v", u, err)
+	const login, program = commandpb.Token_KIND_LOGIN, commandpb.Token_KIND_PROGRAM
+	type step func(*testing.T, *guarded)
+	expire := func(*testing.T, *guarded) { time.Sleep(2 * time.Minute) }
+	revoke := func(t *testing.T, g *guarded) { g.change(t, command.RevokeTokens(g.token)) }
+	password := func(t *testing.T, g *guarded) { g.setPassword(t, "another") }
+	logIn := func(times int) step {
+		return func(t *testing.T, g *guarded) {
+			for range times {
+				g.addToken(t, login)
+			}
 		}
-		s.change(t, command.RevokeTokens(token))
-		if u, err := c.User(t.Context()); (err == nil) != outlasts || err == nil && u.Name() != "anna" {
-			t.Errorf("without a token of the %v, %v calls: %v", kind, u, err)
+	}
+	logOut := func(t *testing.T, g *guarded) {
+		id, _ := g.addToken(t, login)
+		g.change(t, command.RevokeTokens(id))
+	}
+	evict := func(t *testing.T, g *guarded) {
+		logIn(maxLogins)(t, g)
+		if _, found := g.Access().Token(g.token); found {
+			t.Fatalf("%d newer logins have not evicted it", maxLogins)
 		}
-		s.setPassword(t, "two")
-		if u, err := c.User(t.Context()); err == nil {
-			t.Errorf("with another password, %v calls", u.Name())
-		}
+	}
+	for name, c := range map[string]struct {
+		kind  commandpb.Token_Kind
+		steps []step
+		want  error
+	}{
+		"a login expires":                    {login, []step{expire}, nil},
+		"a login is evicted":                 {login, []step{evict}, nil},
+		"evicted, then another logs out":     {login, []step{evict, logOut}, nil},
+		"a login is revoked":                 {login, []step{revoke}, errTokenRevoked},
+		"the oldest of the most is revoked":  {login, []step{logIn(maxLogins - 1), revoke}, errTokenRevoked},
+		"expired, then revoked":              {login, []step{expire, revoke}, errTokenRevoked},
+		"evicted, then the password changes": {login, []step{evict, password}, errPasswordChanged},
+		"a program's token expires":          {program, []step{expire}, credentials.ErrEnded},
+		"a program's token is revoked":       {program, []step{logIn(maxLogins), revoke}, errTokenRevoked},
+		"a program's user changes password":  {program, []step{password}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			guardedBubble(t, false, func(t *testing.T, g *guarded) {
+				caller := g.handler.CallerOf(&http.Request{Header: headerOf(g.useToken(t, c.kind))})
+				ctx, end := context.WithCancelCause(t.Context())
+				defer caller.Guard(func(*access.User) error { return nil }, end)()
+				for _, step := range c.steps {
+					step(t, g)
+					time.Sleep(time.Second)
+				}
+				if got := context.Cause(ctx); !errors.Is(got, c.want) {
+					t.Errorf("the call ended with %v, want %v", got, c.want)
+				}
+				if _, got := caller.User(t.Context()); !errors.Is(got, c.want) {
+					t.Errorf("its user: got %v, want %v", got, c.want)
+				}
+			})
+		})
 	}
 }
 

@@ -48,7 +48,10 @@ func (h *Handler) beforeRead(w *answer, r *http.Request, atLeast uint64) (how se
 	o.MinRevision = max(o.MinRevision, atLeast)
 	if o.Consistency == node.ReadStale && o.MaxStale == 0 && o.MinRevision == 0 { // never waits
 		age, err := h.node.ReadBarrier(r.Context(), o)
-		return served{level: o.Consistency, age: age}, false, readFailure(err)
+		if err != nil {
+			return served{}, false, readFailure(err)
+		}
+		return served{level: o.Consistency, age: age}, false, h.recheck(w, r)
 	}
 	return h.awaitRead(w, r, o)
 }
@@ -56,8 +59,10 @@ func (h *Handler) beforeRead(w *answer, r *http.Request, atLeast uint64) (how se
 func (h *Handler) awaitRead(w *answer, r *http.Request, o node.ReadOptions) (how served, elsewhere bool, err error) {
 	how.level = o.Consistency
 	barrier := func(ctx context.Context) (err error) {
-		how, err = h.untilReadable(ctx, o)
-		return readFailure(err)
+		if how, err = h.untilReadable(ctx, o); err != nil {
+			return readFailure(err)
+		}
+		return h.recheck(w, r)
 	}
 	if o.Consistency != node.ReadLeader && o.Consistency != node.ReadStrong {
 		ctx, cancel := w.within(r, h.opts.RequestTimeout)

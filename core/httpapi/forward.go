@@ -71,6 +71,12 @@ func (h *Handler) onLeader(w *answer, r *http.Request, c leaderCall) error {
 	if err != nil {
 		return err
 	}
+	if err := h.awaitRules(ctx); err != nil {
+		return readFailure(err)
+	}
+	if err := h.recheck(w, r); err != nil {
+		return err
+	}
 	if leader.ID == h.node.ID() {
 		err := c.do(ctx)
 		// Leadership may have moved since; then nothing was proposed here.

@@ -68,6 +68,7 @@ var _ interface {
 	Node
 	newestKeys
 	hasRules
+	knowsCurrent
 	keepsRevisions
 	indexForFollowers
 	encrypts
@@ -134,7 +135,8 @@ type Options struct {
 
 	// PeerNode says which node of the cluster sent a request, as its certificate proves. Nil
 	// where nodes have none: then access cannot be enforced, for a node must be able to say
-	// for whom it passes on a request.
+	// for whom it passes on a request. It is asked for each request, and several times a second
+	// for each open stream of a node, which ends when it refuses. It must not block.
 	PeerNode func(r *http.Request) (id string, ok bool)
 
 	// CertificateUser is the user whom the certificate of a client names. Nil where clients
@@ -215,7 +217,10 @@ type Handler struct {
 
 	rules      func() *access.Rules // of the moment
 	joining    sync.RWMutex         // read by nodes that join: see MayEnforce
+	current    knowsCurrent         // whether the rules are
 	recognized *recognized
+	guards     *guards
+	logins     atomic.Pointer[logins] // see wasEvicted
 	newRights  *newRights
 	behind     *background
 
@@ -236,7 +241,11 @@ func New(n Node, o Options) *Handler {
 	if n, ok := n.(hasRules); ok {
 		h.rules = n.Access
 	}
-	h.recognized = newRecognized()
+	h.current = alwaysCurrent{}
+	if n, ok := n.(knowsCurrent); ok {
+		h.current = n
+	}
+	h.recognized, h.guards = newRecognized(), newGuards(h)
 	h.behind = newBackground()
 	h.newRights = &newRights{behind: h.behind, look: h.leader.ReadBarrier}
 	if h.opts.Credentials != nil {

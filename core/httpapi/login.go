@@ -101,7 +101,7 @@ func (h *Handler) logIn(w *answer, r *http.Request, asked api.Login) (*access.Us
 	}
 	u, err := h.knownBy(r.Context(), asked.Name, asked.Password, r.RemoteAddr)
 	if err != nil {
-		return nil, err
+		return nil, readFailure(err)
 	}
 	w.sender = &sender{rules: h.rules(), user: u}
 	return u, nil
@@ -109,6 +109,11 @@ func (h *Handler) logIn(w *answer, r *http.Request, asked api.Login) (*access.Us
 
 // knownBy is checkPassword at a node that may be behind.
 func (h *Handler) knownBy(ctx context.Context, name, password, from string) (u *access.User, err error) {
+	patient, cancel := context.WithTimeout(ctx, h.opts.RequestTimeout)
+	defer cancel()
+	if err := h.awaitRules(patient); err != nil {
+		return nil, err
+	}
 	err = h.checkTwice(ctx, func() error {
 		u, err = h.checkPassword(ctx, name, password, from)
 		return err

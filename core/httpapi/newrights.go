@@ -63,3 +63,33 @@ func (h *Handler) learnRights(ctx context.Context, judged uint64) bool {
 	h.newRights.await(ctx)
 	return h.rules().Changes() != judged
 }
+
+// knowsCurrent is a node that can tell whether its rules may be outdated.
+type knowsCurrent interface {
+	CaughtUp() bool
+	CheckAccessCurrent() error
+}
+
+// alwaysCurrent stands in for a node that cannot.
+type alwaysCurrent struct{}
+
+func (alwaysCurrent) CaughtUp() bool            { return true }
+func (alwaysCurrent) CheckAccessCurrent() error { return nil }
+
+// awaitRules returns once this node's rules are recent enough to act on. After a restart or a
+// partition they may still have a revoked token, or not yet say that access is enforced. The
+// leader cannot make up for that: it is told a user, not a token. The error is
+// [node.ErrNotCaughtUp] or wraps [node.ErrTooStale].
+func (h *Handler) awaitRules(ctx context.Context) error {
+	outdated := h.current.CheckAccessCurrent()
+	if outdated == nil {
+		return nil
+	}
+	if leader, known := h.node.Leader(); known && leader.ID != h.node.ID() && !h.rules().Enforced() {
+		return nil // this node vouches for no user, so the leader decides
+	}
+	if _, err := h.leader.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}); err != nil {
+		return outdated
+	}
+	return nil
+}

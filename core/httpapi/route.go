@@ -63,6 +63,7 @@ func (h *Handler) dispatch(w *answer, r *http.Request) error {
 			return err
 		}
 	}
+	w.rule = asked.rule
 	if w.place, err = h.begin(w, r, asked.rule); err != nil {
 		return err
 	}

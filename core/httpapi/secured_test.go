@@ -91,6 +91,17 @@ func (s *secured) options(n Node) Options {
 
 func newSecured(t testing.TB) *secured {
 	t.Helper()
+	s := newSecuredState(t)
+	leader := New(s.stateNode, s.options(s.stateNode))
+	s.atLeader = serveHandler(t, leader)
+	s.follower.follow(at("n1", s.atLeader))
+	s.elsewhere = serveHandler(t, New(followingNode{s.follower}, s.options(s.follower)))
+	return s
+}
+
+// newSecuredState is newSecured without servers.
+func newSecuredState(t testing.TB) *secured {
+	t.Helper()
 	s := &secured{stateNode: newStateNode(), follower: stateNode{newFake("n2")}, nodes: &certified{}, bearer: map[string]string{"nobody": ""}}
 	s.follower.state = s.state
 	s.change(t, command.AddRole(&commandpb.Role{
@@ -102,11 +113,6 @@ func newSecured(t testing.TB) *secured {
 	s.addUser(t, "ben")
 	s.change(t, command.Enforce(true))
 	s.change(t, command.Write(command.Put([]byte("a"), []byte("1")), command.Put([]byte("b"), []byte("2"))))
-
-	leader := New(s.stateNode, s.options(s.stateNode))
-	s.atLeader = serveHandler(t, leader)
-	s.follower.follow(at("n1", s.atLeader))
-	s.elsewhere = serveHandler(t, New(followingNode{s.follower}, s.options(s.follower)))
 	return s
 }
 

@@ -1,13 +1,9 @@
 package httpapi
 
 import (
-	"context"
 	"errors"
 	"net/http"
-	"sync/atomic"
-	"time"
 
-	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
@@ -91,6 +87,18 @@ func (h *Handler) ask(w *answer, r *http.Request, may func(*sender) error) error
 	return may(s)
 }
 
+// recheck applies the rule of the route again, after the request has waited: for its body, or
+// for this node to catch up.
+func (h *Handler) recheck(w *answer, r *http.Request) error {
+	if w.rule == anybody {
+		return nil
+	}
+	if w.sender != nil && w.sender.peer && !w.isResult() {
+		w.sender = nil // the rules do not tell whether its certificate is still accepted
+	}
+	return h.allow(w, r, w.rule.check)
+}
+
 // mayRead refuses who may not read a key. Behind a barrier, it goes by rules that are as new as
 // what is read.
 func (h *Handler) mayRead(w *answer, r *http.Request, key string) error {
@@ -117,58 +125,4 @@ func (s *sender) checkReadAll(from, to string) error {
 		return u.CheckRead([]byte(from))
 	}
 	return u.CheckReadAll([]byte(from), []byte(to))
-}
-
-// lasting is who sends on a stream, or watches. Rights, users and tokens may go meanwhile.
-type lasting struct {
-	h     *Handler
-	shows evidence
-	last  atomic.Pointer[sender]
-}
-
-func (h *Handler) lastingOf(r *http.Request) *lasting { return &lasting{h: h, shows: h.evidenceOf(r)} }
-
-// sender is who it is now.
-func (l *lasting) sender() (*sender, error) {
-	if last := l.last.Load(); last != nil && last.rules == l.h.rules() {
-		return last, nil
-	}
-	s, err := l.identify()
-	if err != nil {
-		return nil, err
-	}
-	l.last.Store(s)
-	if s.token != nil { // which may end, and is to be noted as used
-		time.AfterFunc(recognizedFor, func() { l.last.Store(nil) })
-	}
-	return s, nil
-}
-
-// identify does not check a password a second time: that could wait behind wrong ones.
-func (l *lasting) identify() (*sender, error) {
-	last := l.last.Load()
-	if last == nil || last.token != nil || l.shows.authorization == "" {
-		return l.h.identify(context.Background(), l.shows)
-	}
-	s, err := l.h.stillUser(last.user)
-	if err != nil {
-		return nil, credentials.ErrWrong
-	}
-	return s, nil
-}
-
-// senderOf is who sends an operation of the stream. A node has its own for each.
-func (l *lasting) senderOf(r *http.Request) (*sender, error) {
-	if l.shows.peer {
-		e := l.shows
-		e.passedOn, e.asks = forwarded(r), r.Header.Get(api.HeaderUser)
-		return l.h.identify(r.Context(), e)
-	}
-	if r.Header["Authorization"] != nil {
-		return nil, badRequest(codeUnsupportedHeader, "a stream belongs to one user: send Authorization with POST %s, and not with its operations", pathStream)
-	}
-	if forwarded(r) || r.Header[api.HeaderUser] != nil {
-		return l.h.identify(r.Context(), l.h.evidenceOf(r)) // which refuses it
-	}
-	return l.sender()
 }

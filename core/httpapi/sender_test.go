@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -125,7 +126,7 @@ func TestGuessesAreSlowedDown(t *testing.T) {
 		if w.Header().Get("Retry-After") == "" {
 			t.Error("it does not say when to come back")
 		}
-		if _, err := open.identify(); err != nil {
+		if _, err := open.verify(); err != nil {
 			t.Errorf("an open watch ends with %v", err)
 		}
 		time.Sleep(6 * time.Second)
@@ -170,7 +171,11 @@ func TestStreamLosesRights(t *testing.T) {
 			read := mux.Operation{Method: "GET", Target: "/key/a", Fields: mux.Fields(nil).With("Accept", api.TypeBytes)}
 			for _, want := range []bool{true, false} {
 				for _, o := range []mux.Operation{put, read} {
-					if r, err := c.Do(t.Context(), &o, time.Time{}); err != nil || (r.Status == 200) != want {
+					r, err := c.Do(t.Context(), &o, time.Time{})
+					if !want && errors.Is(err, mux.ErrNotBegun) { // the stream has ended already
+						continue
+					}
+					if err != nil || (r.Status == 200) != want {
 						t.Errorf("%s: got %d %s, %v, want it served: %v", o.Method, r.Status, r.Body, err, want)
 					}
 				}

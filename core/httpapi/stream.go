@@ -37,7 +37,7 @@ func (h *Handler) postStream(w *answer, r *http.Request, _ string) error {
 	// net/http ends a request's context with any failed read, also with one that is
 	// ended here by its deadline.
 	ctx := withoutConn(context.WithoutCancel(r.Context()))
-	from := h.lastingOf(r)
+	from := h.admitted(w, r)
 	quota := h.quotaOf(r, from)
 	defer quota.End(math.MaxInt) // of operations that panicked
 	all := operations{quota, h, r, common, from}
@@ -84,10 +84,13 @@ type operations struct {
 
 // User implements [opstream.Users].
 func (s operations) User(fields mux.Fields) (id uint64, rest mux.Fields, ok bool) {
+	if !s.h.current.CaughtUp() { // see awaitRules
+		return 0, fields, false
+	}
 	if !s.h.rules().Enforced() {
 		return 0, fields, true
 	}
-	if s.from.shows.peer {
+	if s.from.isPeer() {
 		asks, found := bytes.CutPrefix(fields, forUser)
 		if end := bytes.IndexByte(asks, '\n'); end >= 0 {
 			asks, rest = asks[:end], asks[end:]
@@ -103,6 +106,11 @@ func (s operations) User(fields mux.Fields) (id uint64, rest mux.Fields, ok bool
 }
 
 var forUser = []byte("\n" + api.HeaderUser + ": ")
+
+// AfterRevoked implements [opstream.Revocable]. Permissions are checked for each operation.
+func (s operations) AfterRevoked(end func(why error)) (stop func()) {
+	return s.from.guard(streams.check, func(why error) { end(readFailure(why)) })
+}
 
 // MayRead implements [opstream.Users].
 func (s operations) MayRead(id uint64, key string) bool {

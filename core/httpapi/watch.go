@@ -68,6 +68,11 @@ func (h *Handler) getWatch(w *answer, r *http.Request, _ string) error {
 	return h.streamWatch(w, r, watched, q.keys, lost)
 }
 
+// mayWatch is the condition under which a watch of keys stays open.
+func mayWatch(keys fsm.Range) func(*sender) error {
+	return func(s *sender) error { return s.checkReadAll(keys.From, keys.To) }
+}
+
 func parseWatch(r *http.Request) (q watchRequest, err error) {
 	p := parseParameters(r.URL.RawQuery)
 	q.keys = p.keys()

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"errors"
 	"net/http"
 
@@ -24,7 +25,13 @@ func (h *Handler) poll(w *answer, r *http.Request, watched *watch.Watch, q watch
 	p.reach(watched.At())
 	ctx, cancel := w.within(r, q.wait+answerMargin)
 	defer cancel()
+	ctx, revoke := context.WithCancelCause(ctx)
+	defer revoke(nil)
+	defer h.admitted(w, r).guard(mayWatch(q.keys), revoke)()
 	err := watched.Follow(ctx, p, q.wait)
+	if lost := lostAccess(ctx); lost != nil {
+		return h.watchFailure(lost)
+	}
 	if err != nil && !errors.Is(err, watch.ErrClosed) { // then it goes on elsewhere
 		return h.watchFailure(err)
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/ratelimit"
 	"github.com/forkbikash/keyval/core/watch"
 )
@@ -61,7 +60,7 @@ func (h *Handler) streamWatch(w *answer, r *http.Request, watched *watch.Watch, 
 	header[contentType] = typeEvents
 	header["X-Accel-Buffering"] = []string{"no"} // or nginx holds events back
 	h.setCommon(header)
-	s := &watchStream{h: h, watch: watched, first: first, lost: lost, resets: resets, keys: keys, from: h.lastingOf(r)}
+	s := &watchStream{h: h, watch: watched, first: first, lost: lost, resets: resets, keys: keys, from: h.admitted(w, r)}
 	if r.Method != http.MethodHead {
 		if conn := takeOver(w, r); conn != nil {
 			s.to = conn
@@ -83,19 +82,19 @@ func (h *Handler) streamWatch(w *answer, r *http.Request, watched *watch.Watch, 
 
 // serveAnswer is run on an answer that net/http sends.
 func (s *watchStream) serveAnswer(r *http.Request) {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(r.Context()))
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(r.Context()))
 	asked := make(chan struct{})
 	stop := onLeave(r, func() {
 		defer close(asked)
-		s.untilGone(ctx, connIn(r), cancel)
+		s.untilGone(ctx, connIn(r), func() { cancel(nil) })
 	})
 	defer func() { // nobody may write to the answer later
-		cancel()
+		cancel(nil)
 		if !stop() {
 			<-asked
 		}
 	}()
-	s.run(ctx)
+	s.run(ctx, cancel)
 }
 
 // serveConn is run on a connection that net/http has given up.
@@ -103,26 +102,27 @@ func (s *watchStream) serveConn(conn *connSink) {
 	defer s.place.End()
 	defer s.watch.Leave()
 	s.watch.Own(conn)
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancelCause(context.Background())
 	left := make(chan struct{})
 	go func() {
 		defer close(left)
 		conn.awaitEnd()
-		s.untilGone(ctx, conn.connection, cancel)
+		s.untilGone(ctx, conn.connection, func() { cancel(nil) })
 	}()
 	defer func() {
 		if cause := recover(); cause != nil {
 			s.h.opts.Logger.Error("panic while serving a watch", "panic", cause, "stack", string(debug.Stack()))
 		}
 		_ = conn.Close() // nothing that was sent depends on it
-		cancel()
+		cancel(nil)
 		<-left
 	}()
-	s.run(ctx)
+	s.run(ctx, cancel)
 }
 
 // run sends what happens until the watch ends, and why it does.
-func (s *watchStream) run(ctx context.Context) {
+func (s *watchStream) run(ctx context.Context, cancel context.CancelCauseFunc) {
+	defer s.from.guard(mayWatch(s.keys), cancel)()
 	err := s.begin()
 	for err == nil {
 		err = s.watch.Follow(ctx, s, progressEvery)
@@ -133,14 +133,20 @@ func (s *watchStream) run(ctx context.Context) {
 			err = s.reset(why)
 		}
 	}
-	switch {
+	switch lost := lostAccess(ctx); {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		s.h.opts.Logger.Info("a watch was cut: its client does not read", "client", s.from.shows.from)
-	case ctx.Err() != nil: // the client has left
-	default:
-		data, _ := json.Marshal(s.h.watchFailure(err).problem()) // strings always marshal
-		_ = s.send(appendMessage(nil, "", api.EventError, data))
+	case lost != nil:
+		s.fail(lost)
+	case ctx.Err() == nil: // else the client has left
+		s.fail(err)
 	}
+}
+
+// fail tells the client why its watch ends.
+func (s *watchStream) fail(why error) {
+	data, _ := json.Marshal(s.h.watchFailure(why).problem()) // strings always marshal
+	_ = s.send(appendMessage(nil, "", api.EventError, data))
 }
 
 // begin tells where the stream is, and sends what was read already: the history may
@@ -186,20 +192,17 @@ func (s *watchStream) Quiet(revision uint64) (bool, error) {
 	return true, s.progress(fsm.Position{Revision: revision})
 }
 
-// mayGoOn ends a watch whose user has lost the right to it. It is asked behind each look at the
-// changes, so that none is told that came after. A node that hears from no leader would not know.
+// mayGoOn is asked after each read of the changes, so that none is sent that followed a revocation.
+// The guard of the watch would end it a moment too late for that.
 func (s *watchStream) mayGoOn() error {
 	if !s.h.rules().Enforced() {
 		return nil
 	}
 	from, err := s.from.sender()
-	if err == nil {
-		err = from.checkReadAll(s.keys.From, s.keys.To)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		_, err = s.h.node.ReadBarrier(context.Background(), node.ReadOptions{}) // which does not wait
-	}
-	return err
+	return from.checkReadAll(s.keys.From, s.keys.To)
 }
 
 // progress tells where the stream is.

@@ -17,6 +17,21 @@ func (n *Node) Access() *access.Rules { return n.state().Access() }
 // is enforced: the rights of whoever reads may have gone meanwhile.
 const maxUnled = 30 * time.Second
 
+// CheckAccessCurrent reports whether [Node.Access] may be outdated. The error wraps [ErrTooStale]
+// if access is enforced and the node has heard from no leader for 30 seconds. Otherwise it is
+// [ErrNotCaughtUp] until the node has caught up after its start. It does not block.
+func (n *Node) CheckAccessCurrent() error {
+	if n.Access().Enforced() {
+		if err := n.checkLed(n.age()); err != nil {
+			return err
+		}
+	}
+	if !n.CaughtUp() {
+		return ErrNotCaughtUp
+	}
+	return nil
+}
+
 // checkLed refuses a read of a state that is so old, as far as is known.
 func (n *Node) checkLed(age time.Duration, known bool) error {
 	if !n.Access().Enforced() {

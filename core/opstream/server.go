@@ -58,7 +58,8 @@ type API interface {
 	Serve(ctx context.Context, o *mux.Operation) (r *mux.Result, held int64)
 	// Fail is the answer to an operation on one key that failed, or tells why the stream
 	// ends. Beside errors of package node, and of a context, the cause is a
-	// [*RefusedError], a [*NoKeyError], [ErrEnded], [ErrIdle] or [mux.ErrMalformed].
+	// [*RefusedError], a [*NoKeyError], [ErrEnded], [ErrIdle], [mux.ErrMalformed], or
+	// wraps the reason that [Revocable] gave.
 	Fail(err error, with mux.Fields) *mux.Result
 }
 
@@ -70,6 +71,18 @@ type Users interface {
 	// MayRead says whether a user may read a key now. If not, the API is to answer.
 	MayRead(user uint64, key string) bool
 }
+
+// Revocable is what an [API] implements whose clients can lose access while a stream is open.
+type Revocable interface {
+	// AfterRevoked calls end once the client has lost access, and never after stop has returned.
+	// The stream then ends, and why is for Fail.
+	AfterRevoked(end func(why error)) (stop func())
+}
+
+// revokedError ends the stream of a client that has lost access.
+type revokedError struct{ error }
+
+func (e revokedError) Unwrap() error { return e.error }
 
 // Quota is what an [API] implements that bounds how many operations each client sends.
 type Quota interface {

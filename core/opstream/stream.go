@@ -56,8 +56,11 @@ func (s *Server) Serve(ctx context.Context, conn Conn, api API) {
 	defer st.cancel()
 	defer context.AfterFunc(st.ctx, st.wake)()
 	defer context.AfterFunc(s.ctx, func() { st.stop(ErrEnded) })()
+	if revocable, has := api.(Revocable); has {
+		defer revocable.AfterRevoked(func(why error) { st.stop(revokedError{why}) })()
+	}
 	err := st.read()
-	told := errors.Is(err, ErrEnded) || errors.Is(err, ErrIdle) || errors.Is(err, mux.ErrMalformed)
+	told := errors.Is(err, ErrEnded) || errors.Is(err, ErrIdle) || errors.Is(err, mux.ErrMalformed) || errors.As(err, new(revokedError))
 	if errors.Is(err, io.EOF) { // the client waits for results
 		defer conn.AfterGone(st.ctx, st.cancel)()
 	} else if st.stop(err); !told { // it is gone

@@ -25,7 +25,6 @@ type method struct {
 	by      any    // who implements its service
 	handler grpc.MethodHandler
 	answer  protoreflect.MessageType
-	rule    rule
 }
 
 // unary serves a call of a client.
@@ -50,7 +49,7 @@ func (s *Server) unary(ctx context.Context, request any, info *grpc.UnaryServerI
 	if !lasting[info.FullMethod] {
 		return s.serve(ctx, info.FullMethod, request, handler)
 	}
-	ctx, end, errorOf := s.last(ctx)
+	ctx, end, errorOf := s.last(ctx, info.FullMethod)
 	defer end()
 	answer, err = handler(ctx, request)
 	return answer, errorOf(err)
@@ -73,14 +72,14 @@ const electionPause = 10 * time.Millisecond
 // serve has a request carried out here, or by the leader if only that can. As etcd does, it waits
 // while there is none. What may have had an effect is never sent again.
 func (s *Server) serve(ctx context.Context, name string, request any, handler grpc.UnaryHandler) (any, error) {
-	m := s.methods[name]
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
-	if err := m.rule.check(ctx, callerIn(ctx)); err != nil {
-		return nil, asStatus(err)
-	}
 	for {
-		answer, err := handler(ctx, request)
+		var answer any
+		err := admit(ctx, name)
+		if err == nil {
+			answer, err = handler(ctx, request)
+		}
 		var moved *node.NotLeaderError
 		if errors.As(err, &moved) && !errors.Is(err, node.ErrUnknownOutcome) && !callerIn(ctx).Forwarded() {
 			answer, err = s.atLeader(ctx, moved.Leader, name, request.(proto.Message))
@@ -104,7 +103,8 @@ func noLeader(err error) bool {
 	if errors.Is(err, node.ErrUnknownOutcome) {
 		return false
 	}
-	return errors.Is(err, node.ErrNoLeader) || errors.As(err, new(*node.NotLeaderError)) || errors.As(err, new(*leaderlink.NotServedError))
+	return errors.Is(err, node.ErrNoLeader) || errors.Is(err, node.ErrNotCaughtUp) ||
+		errors.As(err, new(*node.NotLeaderError)) || errors.As(err, new(*leaderlink.NotServedError))
 }
 
 // outOfTime is the error of a call that had to wait for too long. A client whose own time is over

@@ -83,19 +83,40 @@ type rule struct {
 	right         commandpb.Right
 }
 
+// diagnoses are the calls that operators need during an outage. They show no keys, and a node
+// checks them by the rules that it has, however old.
+var diagnoses = map[string]bool{
+	"/etcdserverpb.Cluster/MemberList": true,
+	"/etcdserverpb.Maintenance/Status": true,
+	"/etcdserverpb.Maintenance/HashKV": true,
+}
+
+// admit checks the rule of a call that begins. It first makes sure that the node's rules are current.
+func admit(ctx context.Context, method string) error {
+	r, c := rules[method], callerIn(ctx)
+	if !r.anybody && !diagnoses[method] {
+		if err := c.AwaitRules(ctx); err != nil {
+			return err
+		}
+	}
+	return r.check(ctx, c)
+}
+
 func (r rule) check(ctx context.Context, c *Caller) error {
 	if r.anybody {
 		return nil
 	}
-	return c.Allow(ctx, func(u *access.User) error {
-		switch {
-		case r.root:
-			return u.CheckRoot()
-		case r.right != 0:
-			return u.CheckRight(r.right)
-		}
-		return nil
-	})
+	return c.Allow(ctx, r.allows)
+}
+
+func (r rule) allows(u *access.User) error {
+	switch {
+	case r.root:
+		return u.CheckRoot()
+	case r.right != 0:
+		return u.CheckRight(r.right)
+	}
+	return nil
 }
 
 var (
@@ -148,10 +169,15 @@ var rules = map[string]rule{
 // mayRead refuses who may not read all keys of a range. Behind a barrier, it goes by rules that are
 // as new as what is read.
 func mayRead(ctx context.Context, keys fsm.Range) error {
-	return callerIn(ctx).Allow(ctx, func(u *access.User) error {
+	return callerIn(ctx).Allow(ctx, toRead(keys))
+}
+
+// toRead is the condition that a user may read all keys of a range.
+func toRead(keys fsm.Range) func(*access.User) error {
+	return func(u *access.User) error {
 		if keys == fsm.Single(keys.From) {
 			return u.CheckRead([]byte(keys.From))
 		}
 		return u.CheckReadAll([]byte(keys.From), []byte(keys.To))
-	})
+	}
 }

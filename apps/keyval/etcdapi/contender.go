@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
@@ -79,6 +80,8 @@ func (c *contender) wait(ctx context.Context) (now *pb.ResponseHeader, first boo
 	if c.first {
 		return c.header, true, nil
 	}
+	ctx, end := while(ctx, c.mayWait)
+	defer end()
 	defer func() {
 		if err != nil {
 			c.leave(ctx)
@@ -110,6 +113,14 @@ func (c *contender) wait(ctx context.Context) (now *pb.ResponseHeader, first boo
 	return own.Header, len(own.Kvs) == 1 && own.Kvs[0].CreateRevision == c.place.CreateRevision, nil
 }
 
+// mayWait requires the permissions that it took to enter the queue.
+func (c *contender) mayWait(u *access.User) error {
+	if err := u.CheckWrite(c.key); err != nil {
+		return err
+	}
+	return toRead(fsm.Prefix(string(c.queue)))(u)
+}
+
 // leave gives up the place of a client that waits no longer. If it has come back with the same lease
 // meanwhile, perhaps to another node, the key was written since and stays.
 func (c *contender) leave(ctx context.Context) {
@@ -119,7 +130,8 @@ func (c *contender) leave(ctx context.Context) {
 		}},
 		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: c.key}}}},
 	}
-	_, err := within(context.WithoutCancel(ctx), c.s, pb.KV_Txn_FullMethodName, t, c.s.Txn)
+	ctx = withCaller(context.WithoutCancel(ctx), callerIn(ctx).Detached()) // its token may be revoked
+	_, err := within(ctx, c.s, pb.KV_Txn_FullMethodName, t, c.s.Txn)
 	if err != nil {
 		c.s.Logger.Info("a client that waits no longer keeps its place until its lease ends", "key", string(c.key), "error", err)
 	}

@@ -93,7 +93,9 @@ func (e electionServer) Leader(ctx context.Context, r *v3electionpb.LeaderReques
 
 // Observe implements v3electionpb.ElectionServer: whoever is elected, and all that they proclaim.
 func (e electionServer) Observe(r *v3electionpb.LeaderRequest, stream v3electionpb.Election_ObserveServer) error {
-	ctx, queue := stream.Context(), queueOf(r.Name)
+	queue := queueOf(r.Name)
+	ctx, end := while(stream.Context(), toRead(fsm.Prefix(string(queue))))
+	defer end()
 	for {
 		answer, err := within(ctx, e.s, pb.KV_Range_FullMethodName, oldestIn(queue), e.s.Range)
 		if err != nil {
@@ -107,7 +109,7 @@ func (e electionServer) Observe(r *v3electionpb.LeaderRequest, stream v3election
 			}
 			keys = fsm.Single(string(elected.Key))
 		}
-		if err := e.follow(stream, keys, answer.Header.Revision); err != nil {
+		if err := e.follow(ctx, stream, keys, answer.Header.Revision); err != nil {
 			return textOnly(err)
 		}
 	}
@@ -115,9 +117,9 @@ func (e electionServer) Observe(r *v3electionpb.LeaderRequest, stream v3election
 
 // follow sends what is proclaimed by whoever was elected at a revision, until that key is gone. In an
 // empty queue it waits for the first key.
-func (e electionServer) follow(stream v3electionpb.Election_ObserveServer, keys fsm.Range, revision int64) error {
-	return e.s.follow(stream.Context(), keys, revision, func(changes []fsm.Event) (more bool, err error) {
-		if err := mayRead(stream.Context(), keys); err != nil {
+func (e electionServer) follow(ctx context.Context, stream v3electionpb.Election_ObserveServer, keys fsm.Range, revision int64) error {
+	return e.s.follow(ctx, keys, revision, func(changes []fsm.Event) (more bool, err error) {
+		if err := callerIn(ctx).Check(toRead(keys)); err != nil {
 			return false, err
 		}
 		for _, c := range changes {

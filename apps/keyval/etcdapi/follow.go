@@ -27,6 +27,9 @@ func (s *Server) follow(ctx context.Context, keys fsm.Range, revision int64, tak
 	if errors.As(err, new(*fsm.CompactedError)) || errors.Is(err, fsm.ErrFutureRevision) {
 		return nil
 	}
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
 	return err
 }
 

@@ -1,6 +1,7 @@
 package etcdapi
 
 import (
+	"cmp"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -28,11 +29,12 @@ func (s *Server) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServer)
 	if err := s.barrier(ctx, r.Serializable); err != nil {
 		return err
 	}
-	if err := mayRead(ctx, rangeOf(r.Key, r.RangeEnd)); err != nil {
+	keys := rangeOf(r.Key, r.RangeEnd)
+	if err := mayRead(ctx, keys); err != nil {
 		return err
 	}
 	if !inOrder(r) { // there is nothing to send before all was read
-		answer, err := s.readAgain(ctx, r, rangeOf(r.Key, r.RangeEnd))
+		answer, err := s.readAgain(ctx, r, keys)
 		if err != nil {
 			return err
 		}
@@ -41,6 +43,9 @@ func (s *Server) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServer)
 	part := proto.CloneOf(r)
 	var header *pb.ResponseHeader
 	for sent, most := int64(0), int64(firstPart); ; {
+		if err := cmp.Or(ctx.Err(), callerIn(ctx).Check(toRead(keys))); err != nil { // access may have ended
+			return err
+		}
 		if part.Limit = most; r.Limit > 0 {
 			part.Limit = min(most, r.Limit-sent)
 		}

@@ -104,6 +104,9 @@ func (s *Server) RoleList(ctx context.Context, _ *pb.AuthRoleListRequest) (*pb.A
 	if err != nil {
 		return nil, err
 	}
+	if err := root.check(ctx, callerIn(ctx)); err != nil { // by rules as new as the list
+		return nil, err
+	}
 	answer := &pb.AuthRoleListResponse{Header: header}
 	for _, role := range rules.Roles() {
 		answer.Roles = append(answer.Roles, role.GetName())

@@ -189,7 +189,7 @@ func (s *Server) register() map[string]*method {
 		s.http2.RegisterService(d.ServiceDesc, d.by)
 		for _, m := range d.Methods {
 			name := "/" + d.ServiceName + "/" + m.MethodName
-			all[name] = &method{name: name, by: d.by, handler: m.Handler, answer: answerOf(describe(d.ServiceName, m.MethodName)), rule: rules[name]}
+			all[name] = &method{name: name, by: d.by, handler: m.Handler, answer: answerOf(describe(d.ServiceName, m.MethodName))}
 		}
 	}
 	all[renewCall] = &method{name: renewCall, by: s, handler: renewHandler, answer: answerOf(describe(pb.Lease_ServiceDesc.ServiceName, "LeaseKeepAlive"))}

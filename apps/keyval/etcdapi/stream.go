@@ -2,9 +2,12 @@ package etcdapi
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"google.golang.org/grpc"
+
+	"github.com/forkbikash/keyval/core/node"
 )
 
 // stream serves a call that has many answers, or many requests.
@@ -23,15 +26,30 @@ func (s *Server) stream(by any, on grpc.ServerStream, info *grpc.StreamServerInf
 		return err
 	}
 	ctx := withCaller(on.Context(), c)
-	if err := rules[info.FullMethod].check(ctx, c); err != nil {
+	if err := s.admitStream(ctx, info.FullMethod); err != nil {
 		return asStatus(err)
 	}
-	if !lasting[info.FullMethod] {
-		return asStatus(handler(by, calledStream{on, ctx}))
-	}
-	ctx, end, errorOf := s.last(ctx)
+	ctx, end, errorOf := s.last(ctx, info.FullMethod)
 	defer end()
 	return errorOf(handler(by, calledStream{on, ctx}))
+}
+
+// admitStream checks who opens a stream. It waits while this node's rules are outdated. After a timeout,
+// clients try again, perhaps at another node.
+func (s *Server) admitStream(ctx context.Context, method string) error {
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	for {
+		err := admit(ctx, method)
+		if !errors.Is(err, node.ErrNotCaughtUp) && !errors.Is(err, node.ErrTooStale) {
+			return err
+		}
+		select {
+		case <-time.After(electionPause):
+		case <-ctx.Done():
+			return outOfTime(ctx)
+		}
+	}
 }
 
 // calledStream is a stream that knows who called.

@@ -96,6 +96,9 @@ func (s *Server) UserList(ctx context.Context, _ *pb.AuthUserListRequest) (*pb.A
 	if err != nil {
 		return nil, err
 	}
+	if err := root.check(ctx, callerIn(ctx)); err != nil { // by rules as new as the list
+		return nil, err
+	}
 	answer := &pb.AuthUserListResponse{Header: header}
 	for _, u := range rules.Users() {
 		answer.Users = append(answer.Users, u.Name())

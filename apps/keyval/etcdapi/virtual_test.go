@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/http"
 	"strconv"
 	"sync"
 	"testing"
@@ -27,6 +28,9 @@ import (
 type world struct {
 	t     *testing.T
 	nodes []*virtualNode
+
+	secured bool // nodes know each other, and users can log in
+	http2   bool // net/http serves HTTP/2, as it does with TLS
 }
 
 type virtualNode struct {
@@ -54,12 +58,25 @@ func virtual(t *testing.T, count int, f func(t *testing.T, w *world)) {
 	})
 }
 
+// fromNode is the server's end of a connection that a node has made.
+type fromNode struct{ net.Conn }
+
+func (fromNode) RemoteAddr() net.Addr { return address("node") }
+
+// dial connects a client.
 func (w *world) dial(ctx context.Context, addr string) (net.Conn, error) {
+	return w.connect(ctx, addr, false)
+}
+
+func (w *world) connect(ctx context.Context, addr string, isNode bool) (net.Conn, error) {
 	for _, n := range w.nodes {
 		if n.ID()+":80" != addr {
 			continue
 		}
 		here, there := net.Pipe()
+		if isNode {
+			there = fromNode{there}
+		}
 		select {
 		case n.ports <- there:
 			return here, nil
@@ -114,11 +131,18 @@ func (w *world) start(id string, founds bool) {
 		Command: func(name string, request []byte) (*commandpb.Command, func(*fsm.Result) []byte) {
 			return n.server.Command(name, request)
 		},
-		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return w.dial(ctx, addr) },
+		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return w.connect(ctx, addr, true) },
+	}
+	if w.secured {
+		withPasswords(n.Node, &o)
+		o.PeerNode = func(r *http.Request) (string, bool) { return "a node", r.RemoteAddr == "node" }
 	}
 	h := httpapi.New(n.Node, o)
 	n.server = New(Config{Node: n.Node, HTTP: h})
 	web := httpapi.NewServer(n.server.Handler(h), o)
+	web.Protocols = new(http.Protocols)
+	web.Protocols.SetHTTP1(true)
+	web.Protocols.SetUnencryptedHTTP2(w.http2)
 	ended := make(chan struct{})
 	go web.Serve(&pipes{n.ports, ended, sync.OnceFunc(func() { close(ended) })}) //nolint:errcheck // it is closed
 	n.conn, err = grpc.NewClient("passthrough:"+id+":80", grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(w.dial))

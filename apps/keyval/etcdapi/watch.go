@@ -6,10 +6,12 @@ import (
 	"io"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/watch"
 )
@@ -28,6 +30,9 @@ type watchStream struct {
 
 	behind   []*watcher // have something to read; the one that had its turn last comes last
 	starting int        // how many of them have not caught up yet since they began
+
+	user        atomic.Pointer[access.User] // as of the last change of the rules
+	userChanged chan struct{}               // has one when the watches are to be checked again
 
 	asked bool   // for the progress of all
 	upTo  uint64 // the revision that they are brought to before it is told; 0 while it is not
@@ -55,9 +60,10 @@ func (s *Server) Watch(to pb.Watch_WatchServer) error {
 	}
 	ws := &watchStream{
 		s: s, ctx: to.Context(), to: to, group: s.HTTP.Watches().NewGroup(),
-		all: map[int64]*watcher{}, of: map[*watch.Watch]*watcher{},
+		all: map[int64]*watcher{}, of: map[*watch.Watch]*watcher{}, userChanged: make(chan struct{}, 1),
 	}
 	defer ws.leave()
+	defer callerIn(ws.ctx).Guard(ws.noteUser, func(error) {})() // the guard of the call ends the stream
 	requests, failed := make(chan *pb.WatchRequest), make(chan error, 1)
 	go func() { // until the stream ends, which it does when this method returns
 		failed <- receive(to, requests)
@@ -132,6 +138,8 @@ func (ws *watchStream) serve(requests <-chan *pb.WatchRequest, failed <-chan err
 			err = ws.deliver()
 		case <-tick.C:
 			err = ws.tellQuiet()
+		case <-ws.userChanged:
+			err = ws.cancelDenied()
 		case err = <-failed:
 		case <-ws.ctx.Done():
 			err = context.Cause(ws.ctx)
@@ -142,6 +150,32 @@ func (ws *watchStream) serve(requests <-chan *pb.WatchRequest, failed <-chan err
 			return err
 		}
 	}
+}
+
+// noteUser wakes the stream if its user has changed, and not for changes to others. It is called by
+// another goroutine.
+func (ws *watchStream) noteUser(u *access.User) error {
+	if ws.user.Swap(u) != u {
+		select {
+		case ws.userChanged <- struct{}{}:
+		default:
+		}
+	}
+	return nil
+}
+
+// cancelDenied cancels the watches of keys that the user may no longer read. The others go on.
+func (ws *watchStream) cancelDenied() error {
+	for _, w := range ws.all {
+		why, err := ws.mayGoOn(w)
+		if why != nil {
+			err = ws.cancel(w, why)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (ws *watchStream) leave() {

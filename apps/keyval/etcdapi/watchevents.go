@@ -1,13 +1,15 @@
 package etcdapi
 
 import (
+	"errors"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/watch"
 )
 
@@ -152,17 +154,17 @@ func (ws *watchStream) read(w *watcher, after fsm.Position) *watch.Chunk {
 	return c
 }
 
-// mayGoOn is asked behind each look at the changes, so that none is told that came after the right
-// had gone. Why is the end of the watch, and err that of the stream: a node that hears from no leader
-// would not know.
+// mayGoOn is asked after each read of the changes, so that none is sent that followed a revocation.
+// Why ends the watch, for lack of a permission. Err ends the stream, whose credential is no longer
+// valid: clients log in again for a new stream, but not for a new watch.
 func (ws *watchStream) mayGoOn(w *watcher) (why, err error) {
 	if !ws.s.node.Access().Enforced() {
 		return nil, nil
 	}
-	if why := mayRead(ws.ctx, w.keys); why != nil {
-		return why, nil
+	if err = callerIn(ws.ctx).Check(toRead(w.keys)); err != nil && errors.As(err, new(*access.DeniedError)) {
+		return err, nil
 	}
-	return nil, ws.s.HTTP.ReadBarrier(ws.ctx, node.ReadOptions{})
+	return nil, err
 }
 
 // changesResponse is a response with changes.

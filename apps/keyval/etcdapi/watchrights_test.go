@@ -3,6 +3,7 @@ package etcdapi
 import (
 	"context"
 	"slices"
+	"strings"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -26,6 +27,8 @@ func TestRightsOfWatches(t *testing.T) {
 	addUser(t, n, "root", "secret")
 	addUser(t, n, "anna", "pw")
 	must[any](t)(n.AuthEnable(t.Context(), &pb.AuthEnableRequest{}))
+	_, err := open.Recv()
+	wantError(t, "a stranger's stream", err, rpctypes.ErrGRPCUserEmpty)
 	root, anna := as(t, n, "root", "secret"), must[pb.Watch_WatchClient](t)(n.Watch(as(t, n, "anna", "pw")))
 	got = append(got, create(anna, "anna"), create(anna, "b"))
 	write := func(ctx context.Context) {
@@ -33,14 +36,13 @@ func TestRightsOfWatches(t *testing.T) {
 		must[any](t)(n.Put(ctx, &pb.PutRequest{Key: []byte("anna")}))
 	}
 	write(root)
-	got = append(got, next(open), next(anna))
+	got = append(got, next(anna))
 	must[any](t)(n.RoleRevokePermission(root, &pb.AuthRoleRevokePermissionRequest{Role: "anna", Key: []byte("anna"), RangeEnd: []byte("anna\xff")}))
 	write(root)
-	got = append(got, next(anna))
+	got = append(got, strings.Replace(next(anna), "at 2", "at 3", 1)) // before or after that write
 	want := []string{
 		"0 at 1 created", "0 at 1 created",
 		"-1 at 1 created canceled " + rpctypes.ErrGRPCPermissionDenied.Error(),
-		"0 at 2 canceled " + rpctypes.ErrGRPCUserEmpty.Error(),
 		"0 at 2, anna= 2/2 v1",
 		"0 at 3 canceled " + rpctypes.ErrGRPCPermissionDenied.Error(),
 	}
