@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -254,6 +255,9 @@ func (c *Client) open(ctx context.Context, e *endpoint, r *call) (*http.Response
 		req.Header[api.HeaderCluster] = []string{r.of.id()}
 	}
 	resp, err := c.transport.RoundTrip(req)
+	if c.authorization == "" && errors.As(err, new(x509.UnknownAuthorityError)) {
+		return nil, fmt.Errorf("%s: %w: trust its authority with Options.TLS, or run keyval login %s and use ReadLogin", e.url, err, e.url)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", e.url, err)
 	}

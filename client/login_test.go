@@ -1,10 +1,13 @@
 package client_test
 
 import (
+	"context"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io"
+	"log"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -121,4 +124,31 @@ func writeLogins(t *testing.T, file string, mode os.FileMode, all ...client.Logi
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+func TestUnknownAuthorityNamesLogin(t *testing.T) {
+	node := httptest.NewUnstartedServer(http.NotFoundHandler())
+	node.Config.ErrorLog = log.New(io.Discard, "", 0)
+	node.StartTLS()
+	defer node.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	c, err := client.New([]string{node.URL}, client.Options{Transport: cancelAfter{cancel}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.Access(ctx); err == nil || !strings.Contains(err.Error(), "keyval login "+node.URL) {
+		t.Errorf("got %v, want advice to log in to %s", err, node.URL)
+	}
+}
+
+// cancelAfter ends a call after its first request, so that the client does not retry.
+type cancelAfter struct{ cancel func() }
+
+func (c cancelAfter) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Path == "/access" {
+		defer c.cancel()
+	}
+	return http.DefaultTransport.RoundTrip(r)
 }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
+	"strings"
 
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
@@ -40,7 +42,20 @@ const (
 )
 
 // howToLogIn ends the detail of each 401.
-const howToLogIn = `log in with "keyval login", or send the header Authorization with Bearer and a token, or with Basic, a name and a password`
+const howToLogIn = "log in with " + loginCommand + ", or send the header Authorization with Bearer and a token, or with Basic, a name and a password"
+
+const loginCommand = "keyval login URL"
+
+// plainHost matches a Host header that is safe to paste into a shell.
+var plainHost = regexp.MustCompile(`^[\w.:\[\]-]{1,260}$`)
+
+// withLoginURL names the address of the request in the advice to log in.
+func withLoginURL(detail string, r *http.Request) string {
+	if r.TLS == nil || !plainHost.MatchString(r.Host) {
+		return detail
+	}
+	return strings.Replace(detail, loginCommand, "keyval login https://"+r.Host, 1)
+}
 
 // challenges is the header WWW-Authenticate of each 401.
 var challenges = []string{`Bearer realm="keyval"`, `Basic realm="keyval", charset="UTF-8"`}

@@ -95,7 +95,7 @@ func (c *Caller) Check(may func(*access.User) error) error {
 }
 
 // ErrStranger says that whoever calls must be known, and shows nothing of who it is.
-var ErrStranger = errors.New("whoever asks here must be known")
+var ErrStranger = errors.New("authentication required")
 
 // User is who calls: [access.Everybody] while nothing is enforced.
 func (c *Caller) User(ctx context.Context) (u *access.User, err error) {

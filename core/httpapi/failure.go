@@ -183,6 +183,7 @@ func (h *Handler) fail(w *answer, r *http.Request, err error) {
 	}
 	if f.status == http.StatusUnauthorized {
 		header["Www-Authenticate"] = challengesTo(r)
+		problem.Detail = withLoginURL(problem.Detail, r)
 		if r.Header["Authorization"] == nil {
 			clearLoginCookie(w, r) // of a login that has ended
 			if lacksLoginKey(r) {

@@ -21,7 +21,7 @@ type sender struct {
 // who is the user, if there is one.
 func (s *sender) who() (*access.User, error) {
 	if s.user == nil {
-		return nil, unauthorized("whoever asks here must be known")
+		return nil, unauthorized("authentication required")
 	}
 	return s.user, nil
 }

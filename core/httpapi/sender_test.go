@@ -100,6 +100,23 @@ func TestRefusalsTellNothing(t *testing.T) {
 	}
 }
 
+func TestUnauthorizedNamesLogin(t *testing.T) {
+	s := newSecured(t)
+	h := New(s.stateNode, Options{})
+	defer h.Close()
+	for _, tt := range []struct{ scheme, host, want string }{
+		{"https", "node0:11000", "keyval login https://node0:11000,"},
+		{"https", "$(reboot)", "keyval login URL,"},
+		{"http", "node0:11000", "keyval login URL,"},
+	} {
+		w, r := httptest.NewRecorder(), httptest.NewRequest("GET", tt.scheme+"://node/key/a", nil)
+		r.Host = tt.host
+		if h.ServeHTTP(w, r); w.Code != http.StatusUnauthorized || !strings.Contains(w.Body.String(), tt.want) {
+			t.Errorf("%+v: got %d %s", tt, w.Code, w.Body)
+		}
+	}
+}
+
 func TestGuessesAreSlowedDown(t *testing.T) {
 	s := newSecured(t)
 	s.setPassword(t, "right")

@@ -158,7 +158,7 @@ func (r *reach) unreachable() error {
 	var silent []string
 	insecure := &insecureError{code: cmdline.ExitFailure}
 	for addr, err := range r.failed {
-		if words, commandLine := r.whyNot(err); words != "" {
+		if words, commandLine := r.whyNot(addr, err); words != "" {
 			insecure.why = append(insecure.why, addr+": "+words)
 			if commandLine {
 				insecure.code = cmdline.ExitUsage
@@ -176,7 +176,7 @@ func (r *reach) unreachable() error {
 }
 
 // whyNot says what is wrong with a node's certificate, if anything is.
-func (r *reach) whyNot(err error) (words string, commandLine bool) {
+func (r *reach) whyNot(addr string, err error) (words string, commandLine bool) {
 	other := errors.Is(err, pinned.ErrOtherAuthority)
 	var plain tls.RecordHeaderError
 	switch {
@@ -189,7 +189,7 @@ func (r *reach) whyNot(err error) (words string, commandLine bool) {
 	}
 	words, commandLine = certs.WhyNot(err)
 	if errors.As(err, new(x509.UnknownAuthorityError)) {
-		words += ", or log in with keyval login"
+		words += ", or log in with keyval login https://" + addr
 	}
 	return words, commandLine
 }

@@ -22,6 +22,9 @@ call each other with TLS, and then refuse plain text and demand a login. Each st
 nodes have taken the one before. They go on serving, and need no restart. You are logged in as
 root in the end. If it is interrupted, call it again.
 
+At a terminal it asks before it changes how clients must connect. In a script it prints a warning
+on standard error and continues.
+
   # Have nodes take both, move the clients to https://, then refuse plain text.
   keyval secure -prepare
   keyval secure
@@ -29,26 +32,68 @@ root in the end. If it is interrupted, call it again.
 
 // secureCommand is keyval secure.
 func secureCommand() *command {
-	var off, prepare bool
+	var off, prepare, yes bool
 	return &command{
 		name: "secure", does: "have an open cluster encrypt everything and demand a login, while it serves", about: secureAbout,
 		formats: []format{formatTable},
 		settings: []*cmdline.Setting{
 			{Name: "off", NoEnv: true, Usage: "make it an open cluster again", Parse: cmdline.Bool(&off)},
 			{Name: "prepare", NoEnv: true, Usage: "stop where plain text and TLS are both taken, so that clients can be moved", Parse: cmdline.Bool(&prepare)},
+			yesSetting(&yes),
 		},
 		run: func(ctx context.Context, s *session) error {
 			if off {
-				return s.unsecure(ctx, prepare)
+				return s.unsecure(ctx, prepare, yes)
 			}
-			return s.secure(ctx, prepare)
+			return s.secure(ctx, prepare, yes)
 		},
 	}
 }
 
-func (s *session) secure(ctx context.Context, prepare bool) error {
+// secureWarning says how the command changes what clients need. It is empty if they need no change.
+func secureWarning(step string, off, prepare bool) string {
+	switch {
+	case off && step == api.EncryptionOff:
+		return ""
+	case off && !prepare:
+		return "this turns off TLS and authentication: clients that use https:// will fail, and any client can read and write everything"
+	case prepare && step == api.EncryptionRequire:
+		return "this allows plain text and turns off authentication: any client can read and write everything"
+	case !prepare && step != api.EncryptionRequire:
+		return "this requires TLS and a login: clients that use http:// or have no credentials will be refused (keyval secure -prepare lets you move them first)"
+	}
+	return ""
+}
+
+// withScheme returns the endpoints as URLs of one scheme.
+func (s *session) withScheme(scheme string) (urls []string) {
+	for _, e := range s.endpoints {
+		urls = append(urls, scheme+"://"+strings.TrimPrefix(strings.TrimPrefix(e, "http://"), "https://"))
+	}
+	return urls
+}
+
+// printSecuredNeeds tells how to connect to a cluster with its own authority.
+func (s *session) printSecuredNeeds(e api.Encryption) {
+	urls := s.withScheme("https")
+	login := "keyval login " + urls[0]
+	if fingerprint, err := authorityIn(e.Authorities); err == nil {
+		login = "keyval login -fingerprint " + fingerprint + " " + urls[0]
+	}
+	_, _ = fmt.Fprintf(s.stderr, `Clients of the secured cluster need:
+  the address    %s
+  the authority  security/ca.crt from the data directory of a node, as in curl --cacert
+  a user         keyval user add NAME, and for a program keyval token add -user NAME
+Users log in with: %s
+`, strings.Join(urls, ","), login)
+}
+
+func (s *session) secure(ctx context.Context, prepare, yes bool) error {
 	e, err := s.Encryption(ctx)
 	if err != nil {
+		return err
+	}
+	if err := s.confirm(ctx, secureWarning(e.Step, false, prepare), yes); err != nil {
 		return err
 	}
 	if e.Step != api.EncryptionRequire || prepare {
@@ -57,6 +102,7 @@ func (s *session) secure(ctx context.Context, prepare bool) error {
 		}
 	}
 	if prepare {
+		s.printSecuredNeeds(e)
 		return s.line("all nodes take plain text and TLS: move the clients to https://, and call keyval secure to refuse plain text")
 	}
 	as := s.Client
@@ -73,13 +119,17 @@ func (s *session) secure(ctx context.Context, prepare bool) error {
 	if _, err := s.goTo(ctx, as, api.EncryptionRequire); err != nil {
 		return err
 	}
+	if err := awaitEnforced(ctx, as); err != nil {
+		return err
+	}
+	s.printSecuredNeeds(e)
+	return s.line("the cluster is secured, and you are logged in as root")
+}
+
+func awaitEnforced(ctx context.Context, c *client.Client) error {
 	for {
-		access, err := as.Access(ctx)
-		if err != nil {
+		if access, err := c.Access(ctx); err != nil || access.Enforced {
 			return err
-		}
-		if access.Enforced {
-			return s.line("the cluster is secured, and you are logged in as root")
 		}
 		if err := pause(ctx); err != nil {
 			return err
@@ -92,9 +142,7 @@ func (s *session) becomeRoot(ctx context.Context, e api.Encryption) (l client.Lo
 	if l.Authority, err = authorityIn(e.Authorities); err != nil {
 		return l, err
 	}
-	for _, endpoint := range s.endpoints {
-		l.Endpoints = append(l.Endpoints, "https://"+strings.TrimPrefix(strings.TrimPrefix(endpoint, "http://"), "https://"))
-	}
+	l.Endpoints = s.withScheme("https")
 	c, err := s.enter(l)
 	if err != nil {
 		return l, err
@@ -141,9 +189,12 @@ func authorityIn(text string) (fingerprint string, err error) {
 }
 
 // unsecure has the cluster take plain text, and then nothing else.
-func (s *session) unsecure(ctx context.Context, prepare bool) error {
+func (s *session) unsecure(ctx context.Context, prepare, yes bool) error {
 	e, err := s.Encryption(ctx)
 	if err != nil {
+		return err
+	}
+	if err := s.confirm(ctx, secureWarning(e.Step, true, prepare), yes); err != nil {
 		return err
 	}
 	if e.Step != api.EncryptionOff {
@@ -151,14 +202,12 @@ func (s *session) unsecure(ctx context.Context, prepare bool) error {
 			return err
 		}
 	}
+	plain := s.withScheme("http")
+	_, _ = fmt.Fprintf(s.stderr, "Clients of the open cluster need the address %s, and no certificate, password or token.\n", strings.Join(plain, ","))
 	if prepare {
 		return s.line("all nodes take plain text and TLS: move the clients to http://, and call keyval secure -off to end TLS")
 	}
 	// TLS ends with the last step.
-	var plain []string
-	for _, e := range s.endpoints {
-		plain = append(plain, "http://"+strings.TrimPrefix(strings.TrimPrefix(e, "http://"), "https://"))
-	}
 	c, err := s.connect(way{endpoints: plain})
 	if err != nil {
 		return err
@@ -172,7 +221,7 @@ func (s *session) unsecure(ctx context.Context, prepare bool) error {
 			return err
 		}
 	}
-	return s.line("the cluster is open: whoever reaches it can read and write everything")
+	return s.line("the cluster is open: any client can read and write everything")
 }
 
 const (

@@ -1,6 +1,8 @@
 package doctor
 
 import (
+	"crypto/x509"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -55,6 +57,9 @@ func (x *Examination) judgeSilence(r *Report, m *Member) {
 		r.add("no-answer", m.ID, "it does not answer at %s: %s", m.URL, why(m.Err))
 		if x.Cluster.ClusterID == "" {
 			r.Findings[len(r.Findings)-1].Remedy = "start it, or name nodes that answer with -endpoints"
+		}
+		if errors.As(m.Err, new(x509.UnknownAuthorityError)) {
+			r.Findings[len(r.Findings)-1].Remedy = "log in with keyval login " + m.URL
 		}
 	case m.LastContactMS != nil && !heard(m):
 		r.add("unheard", m.ID, "the leader has not heard it by Raft for %v", (time.Duration(*m.LastContactMS) * time.Millisecond).Round(time.Second))

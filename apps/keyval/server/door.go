@@ -159,7 +159,7 @@ func (w *steps) insistOnTLS(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		if r.TLS == nil && w.now() == pb.Encryption_ENCRYPTION_REQUIRED {
 			rw.Header().Set("Connection", "close")
-			refuseWith(rw, w.s.id.nodeID, httpsRequired)
+			refuseWith(rw, w.s.id.nodeID, httpsRequired(r.Host))
 			return
 		}
 		next.ServeHTTP(rw, r)

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"regexp"
 	"strings"
 	"time"
 
@@ -55,20 +56,37 @@ func (c *beginning) Read(p []byte) (int, error) {
 	if p[0] < 'A' || p[0] > 'Z' {
 		return n, err
 	}
-	c.explain()
+	host := c.LocalAddr().String()
+	if m := hostHeader.FindSubmatch(p[:n]); m != nil {
+		host = string(m[1])
+	}
+	c.explain(host)
 	return 0, errPlainHTTP
 }
 
-// httpsRequired is the answer to whoever asks in plain HTTP.
-var httpsRequired = api.Problem{
-	Type: "about:blank", Title: http.StatusText(http.StatusBadRequest), Status: http.StatusBadRequest, Code: "https_required",
-	Detail: "this node serves HTTPS alone: write https:// before its address, and name the authority of its certificate, with -ca for keyval's commands; a node that is to join needs -join-token-file, or -http-cert and -http-key where the cluster has certificates from elsewhere",
+// plainHost matches a host that is safe to paste into a shell, and hostHeader finds one in a request.
+var (
+	plainHost  = regexp.MustCompile(`^[\w.:\[\]-]{1,260}$`)
+	hostHeader = regexp.MustCompile(`(?i)\nHost: *(\S+)\r\n`)
+)
+
+// httpsRequired is the answer to a request in plain HTTP for a host.
+func httpsRequired(host string) api.Problem {
+	url := "URL"
+	if plainHost.MatchString(host) {
+		url = "https://" + host
+	}
+	return api.Problem{
+		Type: "about:blank", Title: http.StatusText(http.StatusBadRequest), Status: http.StatusBadRequest, Code: "https_required",
+		Detail: "this node requires HTTPS: log in with keyval login " + url + ", or write https:// before its address and trust its authority (-ca, curl --cacert); " +
+			"a joining node needs -join-token-file, or -http-cert and -http-key if the cluster has certificates from elsewhere",
+	}
 }
 
 // explain answers in plain HTTP, and waits a moment until the client has read it: a
 // connection that is closed with something unread takes the answer with it.
-func (c *beginning) explain() {
-	body, err := json.Marshal(httpsRequired)
+func (c *beginning) explain(host string) {
+	body, err := json.Marshal(httpsRequired(host))
 	if err != nil {
 		return
 	}
