@@ -17,5 +17,9 @@ purge)
 		rm -rf /var/lib/keyval
 		echo "keyval: deleted the data in /var/lib/keyval"
 	fi
+	# An audit log may have to outlive the data.
+	if [ -d /var/log/keyval ] && ! rmdir /var/log/keyval 2>/dev/null; then
+		echo "keyval: the logs are still in /var/log/keyval"
+	fi
 	;;
 esac

@@ -43,12 +43,13 @@ func (r root) startUnit(t *testing.T) {
 	if u.uid == 0 {
 		t.Fatalf("there is no user %s, or it is root", value("User"))
 	}
-	data := r.path("/var/lib/" + value("StateDirectory"))
-	if err := os.MkdirAll(data, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Chown(data, int(u.uid), int(u.gid)); err != nil {
-		t.Fatal(err)
+	for _, dir := range []string{"/var/lib/" + value("StateDirectory"), "/var/log/" + value("LogsDirectory")} {
+		if err := os.MkdirAll(r.path(dir), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Chown(r.path(dir), int(u.uid), int(u.gid)); err != nil {
+			t.Fatal(err)
+		}
 	}
 	u.serves(t, strings.Fields(value("ExecStart"))...)
 }
@@ -82,6 +83,7 @@ func documented(t *testing.T, line string) {
 const (
 	config = "/etc/keyval.env"
 	data   = "/var/lib/keyval"
+	audit  = "/var/log/keyval/audit.log"
 )
 
 // An older and a newer package are made once for all.
@@ -98,7 +100,7 @@ func tryDeb(t *testing.T, olderDir, newerDir string) {
 	const install = "apt install ./keyval_*_amd64.deb"
 	older := r.put(t, olderDir, "*.deb")
 	r.take(t, step{install, "systemctl enable --now keyval", "daemon-reload"})
-	mine := "\n" + strings.Join(addresses(t), "\n") + "\n"
+	mine := "\n" + strings.Join(addresses(t), "\n") + "\nKEYVAL_AUDIT_LOG=" + audit + "\n"
 	r.write(t, config, r.read(t, config)+mine, 0o600)
 	r.startUnit(t)
 
@@ -122,8 +124,8 @@ func tryDeb(t *testing.T, olderDir, newerDir string) {
 		t.Error("removed, it has left its program, or taken settings or data")
 	}
 	r.take(t, step{"apt purge keyval", "deleted the data in " + data, ""})
-	if r.has(config) || r.has(data) {
-		t.Error("purged, it has left settings or data")
+	if r.has(config) || r.has(data) || !r.has(audit) {
+		t.Error("purged, it has left settings or data, or deleted the audit log")
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"sync"
+	"syscall"
 
 	"github.com/gofrs/flock"
 )
@@ -189,6 +190,9 @@ func (d *Dir) explain(what string, err error) error {
 	fix := ""
 	if errors.Is(err, fs.ErrPermission) {
 		fix = ": give it to the user that runs keyval, or use another directory"
+	}
+	if errors.Is(err, syscall.EROFS) {
+		fix = ": use a writable directory; with the systemd unit add this one to ReadWritePaths, and in a container mount a volume"
 	}
 	return fmt.Errorf("%s %s: %w%s", what, d.path, err, fix)
 }

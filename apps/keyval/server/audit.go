@@ -2,13 +2,16 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"net/http"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
@@ -45,7 +48,7 @@ func (s *server) openAudit() error {
 	}
 	f, err := audit.OpenFile(path, s.log)
 	if err != nil {
-		return cmdline.Usagef("-audit-log=%s: %w: name a file that this node may write, or %s", path, err, auditToStderr)
+		return auditOpenError(path, err)
 	}
 	s.audit.file = f
 	ctx, cancel := context.WithCancel(context.Background())
@@ -69,6 +72,14 @@ func (s *server) openAudit() error {
 		return nil
 	})
 	return nil
+}
+
+func auditOpenError(path string, err error) error {
+	fix := "name a file that this node may write, or " + auditToStderr
+	if errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrPermission) {
+		fix += "; with the systemd unit use /var/log/keyval/audit.log, or add a directory of the user keyval to ReadWritePaths; in a container use a volume"
+	}
+	return cmdline.Usagef("-audit-log=%s: %w: %s", path, err, fix)
 }
 
 // openTrail begins the audit log of a node that is open. Without -audit-log, it is a part of the

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
@@ -64,5 +66,24 @@ func TestWhereTheAuditLogIs(t *testing.T) {
 	var exit cmdline.ExitError
 	if !errors.As(err, &exit) || exit.Code != cmdline.ExitUsage || !strings.Contains(err.Error(), "-audit-log=") {
 		t.Errorf("a directory gives %v", err)
+	}
+}
+
+// The error and the example in keyval.env name a directory that the unit makes writable.
+func TestAuditLogUnderSystemd(t *testing.T) {
+	const file = "/var/log/keyval/audit.log"
+	for _, cause := range []error{syscall.EROFS, fs.ErrPermission} {
+		err := auditOpenError("/var/log/audit.log", &fs.PathError{Op: "open", Path: "/var/log/audit.log", Err: cause})
+		if !strings.Contains(err.Error(), file) || !strings.Contains(err.Error(), "ReadWritePaths") {
+			t.Errorf("got %v, want %s and ReadWritePaths", err, file)
+		}
+	}
+	for name, line := range map[string]string{
+		"scripts/keyval.service":    "LogsDirectory=keyval",
+		"deploy/package/keyval.env": "#KEYVAL_AUDIT_LOG=" + file,
+	} {
+		if text, err := os.ReadFile("../../../" + name); err != nil || !strings.Contains(string(text), "\n"+line+"\n") {
+			t.Errorf("%s lacks %q: %v", name, line, err)
+		}
 	}
 }
