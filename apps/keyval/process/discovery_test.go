@@ -95,39 +95,44 @@ var incidents = map[string]struct {
 // The same alerts fire however Prometheus finds the nodes, and whatever else it finds in the same job.
 func TestAlertsWithEachDiscovery(t *testing.T) {
 	t.Parallel()
-	promtool := debianTool(t, "promtool")
 	rules, err := filepath.Abs(rulesFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	type object = map[string]any
 	for name, targets := range discoveries {
 		t.Run(name, func(t *testing.T) {
-			var tests []object
+			var tests []yamlMap
 			for name, incident := range incidents {
 				s := &scrapes{targets: targets}
 				s.neighbors()
 				incident.happen(s)
-				var fired []object
+				var fired []yamlMap
 				for _, alert := range incident.want {
-					fired = append(fired, object{"labels": fmt.Sprintf("{alertname=%q}", alert), "value": 1})
+					fired = append(fired, yamlMap{"labels": fmt.Sprintf("{alertname=%q}", alert), "value": 1})
 				}
-				tests = append(tests, object{"name": name, "interval": "1m", "input_series": s.series, "promql_expr_test": []object{{
+				tests = append(tests, yamlMap{"name": name, "interval": "1m", "input_series": s.series, "promql_expr_test": []yamlMap{{
 					"expr": `group by (alertname) (last_over_time(ALERTS{alertstate="firing"}[1h]))`, "eval_time": "20m", "exp_samples": fired,
 				}}})
 			}
-			text, err := json.Marshal(object{"rule_files": []string{rules}, "evaluation_interval": "1m", "tests": tests}) // which is YAML, too
-			if err != nil {
-				t.Fatal(err)
-			}
-			file := filepath.Join(t.TempDir(), "tests.yml")
-			if err := os.WriteFile(file, text, 0o600); err != nil {
-				t.Fatal(err)
-			}
-			if out, err := exec.CommandContext(t.Context(), promtool, "test", "rules", file).CombinedOutput(); err != nil {
-				t.Errorf("%v\n%s", err, out)
-			}
+			runPromtoolTests(t, yamlMap{"rule_files": []string{rules}, "evaluation_interval": "1m", "tests": tests})
 		})
+	}
+}
+
+type yamlMap = map[string]any
+
+func runPromtoolTests(t *testing.T, tests yamlMap) {
+	t.Helper()
+	text, err := json.Marshal(tests) // which is YAML, too
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(t.TempDir(), "tests.yml")
+	if err := os.WriteFile(file, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.CommandContext(t.Context(), debianTool(t, "promtool"), "test", "rules", file).CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
 	}
 }
 

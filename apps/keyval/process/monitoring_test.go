@@ -133,17 +133,8 @@ func (c *cluster) keepBusy() (stop func()) {
 func (p *prometheus) expectPanels() {
 	t := p.cluster.t
 	t.Helper()
-	var dashboard struct {
-		Panels []struct {
-			Title   string
-			Targets []struct{ Expr string }
-		}
-	}
-	if err := json.Unmarshal([]byte(readText(t, dashboardFile)), &dashboard); err != nil {
-		t.Fatal(err)
-	}
 	asked := 0
-	for _, panel := range dashboard.Panels {
+	for _, panel := range readDashboard(t).Panels {
 		for _, target := range panel.Targets {
 			asked++
 			expr := strings.NewReplacer("$__rate_interval", "1m", "$instance", ".+").Replace(target.Expr)
