@@ -73,7 +73,7 @@ func guardedBubble(t *testing.T, http2 bool, test func(*testing.T, *guarded)) {
 func (g *guarded) addToken(t testing.TB, kind commandpb.Token_Kind) (id uint64, header string) {
 	anna, _ := g.Access().User("anna")
 	secret, hash := credentials.NewSecret()
-	ends := time.Now().Add(time.Minute).UnixMilli() //nolint:forbidigo // as tokens have it
+	ends := time.Now().Add(time.Minute).UnixMilli()
 	id = g.change(t, command.AddToken(&commandpb.Token{User: anna.ID(), Kind: kind, SecretHash: hash, EndsMs: ends})).ID
 	return id, "Authorization: Bearer " + credentials.FormatToken(id, secret)
 }

@@ -122,7 +122,7 @@ var idleCalls = map[string]func(s *session) string{
 		})
 	},
 	"JSON": func(s *session) string {
-		r := must[*http.Request](s.t)(http.NewRequestWithContext(s.ctx, "POST", "http://"+s.at.ID()+"/v3/watch", strings.NewReader(watchAnna)))
+		r := must[*http.Request](s.t)(http.NewRequestWithContext(s.ctx, http.MethodPost, "http://"+s.at.ID()+"/v3/watch", strings.NewReader(watchAnna)))
 		r.Header.Set("Authorization", s.token)
 		resp, err := s.transport().RoundTrip(r)
 		if err != nil {
@@ -306,7 +306,7 @@ func TestIdleJSONWatchOverHTTP2(t *testing.T) {
 		transport.Protocols.SetUnencryptedHTTP2(true)
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
-		resp, err := transport.RoundTrip(must[*http.Request](t)(http.NewRequestWithContext(ctx, "POST", "http://n0/v3/watch", strings.NewReader(watchAnna))))
+		resp, err := transport.RoundTrip(must[*http.Request](t)(http.NewRequestWithContext(ctx, http.MethodPost, "http://n0/v3/watch", strings.NewReader(watchAnna))))
 		if err != nil {
 			t.Fatal(err)
 		}
