@@ -42,6 +42,28 @@ func (r *Rules) addToken(t *pb.Token, id uint64) error {
 	return nil
 }
 
+// MayJoin reports whether t is a join token whose owner still has the right to admit nodes. A token
+// without an owner was created while every client had that right, and ends when access is enforced.
+func (r *Rules) MayJoin(t *pb.Token) bool {
+	if t.GetKind() != pb.Token_KIND_JOIN {
+		return false
+	}
+	owner, found := r.UserByID(t.GetUser())
+	return t.GetUser() == 0 && !r.enforced || found && owner.Has(pb.Right_RIGHT_MEMBERS)
+}
+
+// WithoutUnauthorizedJoins returns r without the join tokens that [Rules.MayJoin] refuses, so that
+// granting the right again does not revive them.
+func (r *Rules) WithoutUnauthorizedJoins() *Rules {
+	ended := func(t *pb.Token) bool { return t.GetKind() == pb.Token_KIND_JOIN && !r.MayJoin(t) }
+	if !slices.ContainsFunc(r.tokens, ended) {
+		return r
+	}
+	n := *r
+	n.dropTokens(ended)
+	return &n
+}
+
 func (r *Rules) dropOldestLogin(user uint64) {
 	oldest, logins := uint64(0), 0
 	for _, t := range r.tokens {

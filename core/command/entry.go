@@ -12,7 +12,7 @@ import (
 
 // Version is the newest entry version that this build writes. It reads all from 1
 // on. What they change is said where the state machine asks for them.
-const Version = 5
+const Version = 6
 
 // firstVersion is what every release reads.
 const firstVersion = 1

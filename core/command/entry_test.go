@@ -253,6 +253,7 @@ func TestNewCommandsWaitForTheCluster(t *testing.T) {
 			Txn(nil, []*pb.Operation{Scan(&pb.Scan{})}, nil), Txn(nil, nil, []*pb.Operation{Nested(&pb.Txn{})}),
 			Txn(nil, []*pb.Operation{Do(&pb.Mutation{Previous: true})}, nil), Write(&pb.Mutation{KeepValue: true}),
 		},
+		6: {SetMember(&pb.Member{Id: "node0", Nonvoting: true, Key: &pb.MemberKey{Authority: "a"}})},
 	} {
 		for _, c := range all {
 			for version := byte(firstVersion); version <= Version; version++ {

@@ -13,6 +13,8 @@ import (
 func since(c *pb.Command) byte {
 	m, s := c.GetSetMember().GetMember(), c.GetConfigure().GetSettings()
 	switch {
+	case m.GetKey() != nil:
+		return 6
 	case m.GetNonvoting(), m.GetDrained(), s != nil && s.RemoveSilentAfterSeconds != nil,
 		c.GetCompact() != nil, c.GetGrantLease().GetId() != 0, c.GetTxn() != nil && readsMore(c.GetTxn()),
 		slices.ContainsFunc(c.GetWrite().GetMutations(), keepsOrTells): // refused by all, where all know it

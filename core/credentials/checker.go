@@ -104,8 +104,9 @@ func (c *Checker) Token(text string) (*access.User, *pb.Token, error) {
 
 // JoinToken returns a token that lets machines join. The error is [ErrWrong] or [ErrEnded].
 func (c *Checker) JoinToken(text string) (*pb.Token, error) {
-	t, err := c.find(c.Rules(), text)
-	if err == nil && t.GetKind() != pb.Token_KIND_JOIN {
+	rules := c.Rules()
+	t, err := c.find(rules, text)
+	if err == nil && !rules.MayJoin(t) {
 		return nil, ErrWrong
 	}
 	return t, err

@@ -134,7 +134,8 @@ func TestManyAtOnce(t *testing.T) {
 func TestTokens(t *testing.T) {
 	now := time.Now()
 	r := &rules{Rules: &access.Rules{}}
-	anna := r.change(t, command.AddUser(&pb.User{Name: "anna"}))
+	r.change(t, command.AddRole(&pb.Role{Name: "ops", Rights: []pb.Right{pb.Right_RIGHT_MEMBERS}}))
+	anna := r.change(t, command.AddUser(&pb.User{Name: "anna", Roles: []string{"ops"}}))
 	used := 0
 	c := NewChecker(Config{
 		Rules: func() *access.Rules { return r.Rules }, Now: func() time.Time { return now },
@@ -158,6 +159,10 @@ func TestTokens(t *testing.T) {
 	}
 	if _, err := c.JoinToken(join); err != nil {
 		t.Error(err)
+	}
+	r.change(t, command.RevokeRole("anna", "ops"))
+	if _, err := c.JoinToken(join); !errors.Is(err, ErrWrong) {
+		t.Errorf("a join token whose owner lost the right: got %v, want ErrWrong", err)
 	}
 	if _, err := c.JoinToken(program); !errors.Is(err, ErrWrong) {
 		t.Errorf("a program's token lets a machine join: %v", err)

@@ -13,6 +13,14 @@ import (
 // request asks, so nobody waits for it.
 func (s *State) Access() *access.Rules { return s.access.Load() }
 
+// LastID returns the highest id that a user, token, lease or session was given. A token with an id up
+// to it that the rules do not have was revoked.
+func (s *State) LastID() uint64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.lastID
+}
+
 // Authorize says why a command would be refused to its user now: a [*access.DeniedError],
 // [access.ErrUserGone], or [ErrNotYours]. When the command is applied it is asked again.
 func (s *State) Authorize(c *pb.Command) error {
@@ -139,6 +147,9 @@ func (s *State) changeAccess(c *pb.ChangeAccess) (id uint64, err error) {
 	changed, given, err := s.Access().Change(c, s.lastID+1)
 	if err != nil {
 		return 0, err
+	}
+	if s.since(version6) {
+		changed = changed.WithoutUnauthorizedJoins()
 	}
 	s.access.Store(changed)
 	if given {

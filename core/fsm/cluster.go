@@ -173,6 +173,9 @@ func (c *cluster) hashed() *cluster {
 		if m.GetDrained() {
 			b = appendFrame(b, 'd', 1)
 		}
+		if key := m.GetKey(); key != nil { // since version 6
+			b = appendString(appendString(appendFrame(b, 'k', 1), key.GetAuthority()), string(key.GetHash()))
+		}
 	}
 	b = appendFrame(b, 'x', uint64(len(c.removed)))
 	for _, incarnation := range c.removed {

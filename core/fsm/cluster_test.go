@@ -227,6 +227,8 @@ func TestChecksumCoversEveryMemberField(t *testing.T) {
 			m.ProtoReflect().Set(f, protoreflect.ValueOfUint32(9))
 		case protoreflect.Uint64Kind:
 			m.ProtoReflect().Set(f, protoreflect.ValueOfUint64(9))
+		case protoreflect.MessageKind:
+			m.ProtoReflect().Mutable(f)
 		default:
 			t.Fatalf("the field %s has a kind that no test makes", f.Name())
 		}
@@ -235,5 +237,12 @@ func TestChecksumCoversEveryMemberField(t *testing.T) {
 			t.Errorf("a change of %s has the checksum of %s", f.Name(), other)
 		}
 		seen[sum] = f.Name()
+	}
+	for name, key := range map[protoreflect.Name]*pb.MemberKey{"authority": {Authority: "y"}, "hash": {Hash: []byte("y")}} {
+		sum := applied(t, command.SetMember(&pb.Member{Id: "x", Key: key})).Summary().Checksum
+		if other, taken := seen[sum]; taken {
+			t.Errorf("a change of the key's %s has the checksum of %s", name, other)
+		}
+		seen[sum] = name
 	}
 }

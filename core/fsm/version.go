@@ -16,6 +16,8 @@ const (
 	// Settings that were set explicitly are known, and names can have colons. Transactions can read
 	// and compare more, select keys, and refuse a revision as etcd does.
 	version5 = 5
+	// Members are bound to a key pair, and join tokens end with the permission of their owner.
+	version6 = 6
 
 	newest = command.Version
 )

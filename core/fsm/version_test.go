@@ -56,3 +56,46 @@ func TestNamesWithColons(t *testing.T) {
 		}
 	}
 }
+
+// A join token is refused once its owner has lost the right to admit nodes. From version 6 on it is
+// dropped, so granting the right again does not revive it.
+func TestJoinTokensEndWithThePermission(t *testing.T) {
+	const owner, token = 2, 3
+	for name, lose := range map[string]*pb.Command{
+		"role revoked":  command.RevokeRole("olga", "ops"),
+		"role deleted":  command.DeleteRole("ops"),
+		"right revoked": command.Revoke(&pb.RolePermission{Role: "ops", Right: pb.Right_RIGHT_MEMBERS}),
+	} {
+		for version, wantKept := range map[uint32]bool{version5: true, version6: false} {
+			s := New()
+			applyIn(s, version,
+				command.AddRole(&pb.Role{Name: "ops", Rights: []pb.Right{pb.Right_RIGHT_MEMBERS}}),
+				command.AddUser(&pb.User{Name: "root", Roles: []string{access.Root}}),
+				command.AddUser(&pb.User{Name: "olga", Roles: []string{"ops"}}),
+				command.AddToken(&pb.Token{User: owner, Kind: pb.Token_KIND_JOIN, SecretHash: []byte{1}}))
+			record, _ := s.Access().Token(token)
+			if !s.Access().MayJoin(record) {
+				t.Fatalf("%s, version %d: the new token is refused", name, version)
+			}
+			applyIn(s, version, lose)
+			if _, kept := restored(t, s).Access().Token(token); kept != wantKept || s.Access().MayJoin(record) {
+				t.Errorf("%s, version %d: got kept %t and valid %t, want %t and false", name, version, kept, s.Access().MayJoin(record), wantKept)
+			}
+		}
+	}
+}
+
+// Any client can create a join token while access is not enforced.
+func TestJoinTokensOfAnOpenClusterEnd(t *testing.T) {
+	s := New()
+	applyIn(s, version6,
+		command.AddToken(&pb.Token{Kind: pb.Token_KIND_JOIN, SecretHash: []byte{1}}),
+		command.AddUser(&pb.User{Name: "root", Roles: []string{access.Root}}))
+	if got := len(s.Access().Tokens()); got != 1 {
+		t.Fatalf("got %d tokens in the open cluster, want 1", got)
+	}
+	applyIn(s, version6, command.Enforce(true))
+	if got := s.Access().Tokens(); len(got) != 0 {
+		t.Errorf("got %v after access was enforced, want no token", got)
+	}
+}

@@ -85,7 +85,8 @@ func TestWhoAsks(t *testing.T) {
 
 func (s *secured) joinToken(t testing.TB) string {
 	secret, hash := credentials.NewSecret()
-	return credentials.FormatToken(s.change(t, command.AddToken(&commandpb.Token{Kind: commandpb.Token_KIND_JOIN, SecretHash: hash})).ID, secret)
+	root, _ := s.Access().User("root")
+	return credentials.FormatToken(s.change(t, command.AddToken(&commandpb.Token{User: root.ID(), Kind: commandpb.Token_KIND_JOIN, SecretHash: hash})).ID, secret)
 }
 
 // Whether there is a key is no one's business who may not read it.

@@ -120,6 +120,9 @@ func (h *Handler) ownerOf(w *answer, r *http.Request, name string, kind commandp
 	if !found {
 		return 0, access.ErrNoUser
 	}
+	if kind == commandpb.Token_KIND_JOIN { // it is valid only while its owner has this right
+		return owner.ID(), owner.CheckRight(commandpb.Right_RIGHT_MEMBERS)
+	}
 	return owner.ID(), nil
 }
 

@@ -28,7 +28,7 @@ func (n *Node) record(id string) *pb.Member {
 
 // withRole is m with what the cluster decides about a member, and not the member itself.
 func withRole(m, of *pb.Member) *pb.Member {
-	m.Nonvoting, m.Drained = of.GetNonvoting(), of.GetDrained()
+	m.Nonvoting, m.Drained, m.Key = of.GetNonvoting(), of.GetDrained(), of.GetKey()
 	return m
 }
 
@@ -64,6 +64,7 @@ func (r JoinRequest) merged(old *pb.Member) *pb.Member {
 // directory stays what before says that it was.
 func (r JoinRequest) first(before *pb.Member) *pb.Member {
 	m := withRole(r.record(true), before)
+	m.Key = nil // it belongs to the old directory
 	if before == nil || before.GetJoining() {
 		m.Nonvoting = r.Nonvoter
 	}

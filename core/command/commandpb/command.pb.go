@@ -308,7 +308,7 @@ func (x Token_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Token_Kind.Descriptor instead.
 func (Token_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{30, 0}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{31, 0}
 }
 
 // Entry is one Raft log entry: commands that were proposed at about the same
@@ -2253,8 +2253,10 @@ type Member struct {
 	EncryptionChange uint64 `protobuf:"varint,9,opt,name=encryption_change,json=encryptionChange,proto3" json:"encryption_change,omitempty"`
 	// Since version 4. A nonvoting member is never promoted by itself. A drained one does not
 	// lead as long as another can.
-	Nonvoting     bool `protobuf:"varint,10,opt,name=nonvoting,proto3" json:"nonvoting,omitempty"`
-	Drained       bool `protobuf:"varint,11,opt,name=drained,proto3" json:"drained,omitempty"`
+	Nonvoting bool `protobuf:"varint,10,opt,name=nonvoting,proto3" json:"nonvoting,omitempty"`
+	Drained   bool `protobuf:"varint,11,opt,name=drained,proto3" json:"drained,omitempty"`
+	// Since version 6. Absent until the leader has seen the member's certificate.
+	Key           *MemberKey `protobuf:"bytes,12,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2366,6 +2368,69 @@ func (x *Member) GetDrained() bool {
 	return false
 }
 
+func (x *Member) GetKey() *MemberKey {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+// MemberKey binds a member to one key pair. It applies to the certificates of one authority,
+// since a new authority comes with new key pairs.
+type MemberKey struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Fingerprint of the authority.
+	Authority string `protobuf:"bytes,1,opt,name=authority,proto3" json:"authority,omitempty"`
+	// SHA-256 of the public key, as a DER-encoded SubjectPublicKeyInfo.
+	Hash          []byte `protobuf:"bytes,2,opt,name=hash,proto3" json:"hash,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MemberKey) Reset() {
+	*x = MemberKey{}
+	mi := &file_command_commandpb_command_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MemberKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MemberKey) ProtoMessage() {}
+
+func (x *MemberKey) ProtoReflect() protoreflect.Message {
+	mi := &file_command_commandpb_command_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MemberKey.ProtoReflect.Descriptor instead.
+func (*MemberKey) Descriptor() ([]byte, []int) {
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *MemberKey) GetAuthority() string {
+	if x != nil {
+		return x.Authority
+	}
+	return ""
+}
+
+func (x *MemberKey) GetHash() []byte {
+	if x != nil {
+		return x.Hash
+	}
+	return nil
+}
+
 // SetMember records a member, replacing what was recorded under its id.
 type SetMember struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2376,7 +2441,7 @@ type SetMember struct {
 
 func (x *SetMember) Reset() {
 	*x = SetMember{}
-	mi := &file_command_commandpb_command_proto_msgTypes[23]
+	mi := &file_command_commandpb_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2388,7 +2453,7 @@ func (x *SetMember) String() string {
 func (*SetMember) ProtoMessage() {}
 
 func (x *SetMember) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[23]
+	mi := &file_command_commandpb_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2401,7 +2466,7 @@ func (x *SetMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMember.ProtoReflect.Descriptor instead.
 func (*SetMember) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{23}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SetMember) GetMember() *Member {
@@ -2425,7 +2490,7 @@ type RemoveMember struct {
 
 func (x *RemoveMember) Reset() {
 	*x = RemoveMember{}
-	mi := &file_command_commandpb_command_proto_msgTypes[24]
+	mi := &file_command_commandpb_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2437,7 +2502,7 @@ func (x *RemoveMember) String() string {
 func (*RemoveMember) ProtoMessage() {}
 
 func (x *RemoveMember) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[24]
+	mi := &file_command_commandpb_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2450,7 +2515,7 @@ func (x *RemoveMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMember.ProtoReflect.Descriptor instead.
 func (*RemoveMember) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{24}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RemoveMember) GetId() string {
@@ -2485,7 +2550,7 @@ type SetMinVersion struct {
 
 func (x *SetMinVersion) Reset() {
 	*x = SetMinVersion{}
-	mi := &file_command_commandpb_command_proto_msgTypes[25]
+	mi := &file_command_commandpb_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2497,7 +2562,7 @@ func (x *SetMinVersion) String() string {
 func (*SetMinVersion) ProtoMessage() {}
 
 func (x *SetMinVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[25]
+	mi := &file_command_commandpb_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2510,7 +2575,7 @@ func (x *SetMinVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMinVersion.ProtoReflect.Descriptor instead.
 func (*SetMinVersion) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{25}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetMinVersion) GetVersion() uint32 {
@@ -2538,7 +2603,7 @@ type SetEncryption struct {
 
 func (x *SetEncryption) Reset() {
 	*x = SetEncryption{}
-	mi := &file_command_commandpb_command_proto_msgTypes[26]
+	mi := &file_command_commandpb_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2550,7 +2615,7 @@ func (x *SetEncryption) String() string {
 func (*SetEncryption) ProtoMessage() {}
 
 func (x *SetEncryption) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[26]
+	mi := &file_command_commandpb_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2563,7 +2628,7 @@ func (x *SetEncryption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetEncryption.ProtoReflect.Descriptor instead.
 func (*SetEncryption) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{26}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SetEncryption) GetChange() isSetEncryption_Change {
@@ -2632,7 +2697,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_command_commandpb_command_proto_msgTypes[27]
+	mi := &file_command_commandpb_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2644,7 +2709,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[27]
+	mi := &file_command_commandpb_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2657,7 +2722,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{27}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *User) GetId() uint64 {
@@ -2702,7 +2767,7 @@ type Role struct {
 
 func (x *Role) Reset() {
 	*x = Role{}
-	mi := &file_command_commandpb_command_proto_msgTypes[28]
+	mi := &file_command_commandpb_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2714,7 +2779,7 @@ func (x *Role) String() string {
 func (*Role) ProtoMessage() {}
 
 func (x *Role) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[28]
+	mi := &file_command_commandpb_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2727,7 +2792,7 @@ func (x *Role) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Role.ProtoReflect.Descriptor instead.
 func (*Role) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{28}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Role) GetName() string {
@@ -2765,7 +2830,7 @@ type Permission struct {
 
 func (x *Permission) Reset() {
 	*x = Permission{}
-	mi := &file_command_commandpb_command_proto_msgTypes[29]
+	mi := &file_command_commandpb_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2777,7 +2842,7 @@ func (x *Permission) String() string {
 func (*Permission) ProtoMessage() {}
 
 func (x *Permission) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[29]
+	mi := &file_command_commandpb_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2790,7 +2855,7 @@ func (x *Permission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Permission.ProtoReflect.Descriptor instead.
 func (*Permission) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{29}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Permission) GetFrom() []byte {
@@ -2841,7 +2906,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_command_commandpb_command_proto_msgTypes[30]
+	mi := &file_command_commandpb_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2853,7 +2918,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[30]
+	mi := &file_command_commandpb_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2866,7 +2931,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{30}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Token) GetId() uint64 {
@@ -2950,7 +3015,7 @@ type ChangeAccess struct {
 
 func (x *ChangeAccess) Reset() {
 	*x = ChangeAccess{}
-	mi := &file_command_commandpb_command_proto_msgTypes[31]
+	mi := &file_command_commandpb_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2962,7 +3027,7 @@ func (x *ChangeAccess) String() string {
 func (*ChangeAccess) ProtoMessage() {}
 
 func (x *ChangeAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[31]
+	mi := &file_command_commandpb_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2975,7 +3040,7 @@ func (x *ChangeAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAccess.ProtoReflect.Descriptor instead.
 func (*ChangeAccess) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{31}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ChangeAccess) GetChange() isChangeAccess_Change {
@@ -3197,7 +3262,7 @@ type SetPassword struct {
 
 func (x *SetPassword) Reset() {
 	*x = SetPassword{}
-	mi := &file_command_commandpb_command_proto_msgTypes[32]
+	mi := &file_command_commandpb_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3209,7 +3274,7 @@ func (x *SetPassword) String() string {
 func (*SetPassword) ProtoMessage() {}
 
 func (x *SetPassword) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[32]
+	mi := &file_command_commandpb_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3222,7 +3287,7 @@ func (x *SetPassword) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPassword.ProtoReflect.Descriptor instead.
 func (*SetPassword) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{32}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SetPassword) GetUser() string {
@@ -3249,7 +3314,7 @@ type UserRole struct {
 
 func (x *UserRole) Reset() {
 	*x = UserRole{}
-	mi := &file_command_commandpb_command_proto_msgTypes[33]
+	mi := &file_command_commandpb_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3261,7 +3326,7 @@ func (x *UserRole) String() string {
 func (*UserRole) ProtoMessage() {}
 
 func (x *UserRole) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[33]
+	mi := &file_command_commandpb_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3274,7 +3339,7 @@ func (x *UserRole) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserRole.ProtoReflect.Descriptor instead.
 func (*UserRole) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{33}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *UserRole) GetUser() string {
@@ -3303,7 +3368,7 @@ type RolePermission struct {
 
 func (x *RolePermission) Reset() {
 	*x = RolePermission{}
-	mi := &file_command_commandpb_command_proto_msgTypes[34]
+	mi := &file_command_commandpb_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3315,7 +3380,7 @@ func (x *RolePermission) String() string {
 func (*RolePermission) ProtoMessage() {}
 
 func (x *RolePermission) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[34]
+	mi := &file_command_commandpb_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3328,7 +3393,7 @@ func (x *RolePermission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolePermission.ProtoReflect.Descriptor instead.
 func (*RolePermission) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{34}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RolePermission) GetRole() string {
@@ -3362,7 +3427,7 @@ type RevokeTokens struct {
 
 func (x *RevokeTokens) Reset() {
 	*x = RevokeTokens{}
-	mi := &file_command_commandpb_command_proto_msgTypes[35]
+	mi := &file_command_commandpb_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3374,7 +3439,7 @@ func (x *RevokeTokens) String() string {
 func (*RevokeTokens) ProtoMessage() {}
 
 func (x *RevokeTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[35]
+	mi := &file_command_commandpb_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3387,7 +3452,7 @@ func (x *RevokeTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokens.ProtoReflect.Descriptor instead.
 func (*RevokeTokens) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{35}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RevokeTokens) GetIds() []uint64 {
@@ -3408,7 +3473,7 @@ type UseToken struct {
 
 func (x *UseToken) Reset() {
 	*x = UseToken{}
-	mi := &file_command_commandpb_command_proto_msgTypes[36]
+	mi := &file_command_commandpb_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3420,7 +3485,7 @@ func (x *UseToken) String() string {
 func (*UseToken) ProtoMessage() {}
 
 func (x *UseToken) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[36]
+	mi := &file_command_commandpb_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3433,7 +3498,7 @@ func (x *UseToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseToken.ProtoReflect.Descriptor instead.
 func (*UseToken) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{36}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *UseToken) GetId() uint64 {
@@ -3460,7 +3525,7 @@ type Enforce struct {
 
 func (x *Enforce) Reset() {
 	*x = Enforce{}
-	mi := &file_command_commandpb_command_proto_msgTypes[37]
+	mi := &file_command_commandpb_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3472,7 +3537,7 @@ func (x *Enforce) String() string {
 func (*Enforce) ProtoMessage() {}
 
 func (x *Enforce) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[37]
+	mi := &file_command_commandpb_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3485,7 +3550,7 @@ func (x *Enforce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enforce.ProtoReflect.Descriptor instead.
 func (*Enforce) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{37}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Enforce) GetOn() bool {
@@ -3508,7 +3573,7 @@ type StageBackup struct {
 
 func (x *StageBackup) Reset() {
 	*x = StageBackup{}
-	mi := &file_command_commandpb_command_proto_msgTypes[38]
+	mi := &file_command_commandpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3520,7 +3585,7 @@ func (x *StageBackup) String() string {
 func (*StageBackup) ProtoMessage() {}
 
 func (x *StageBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[38]
+	mi := &file_command_commandpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3533,7 +3598,7 @@ func (x *StageBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageBackup.ProtoReflect.Descriptor instead.
 func (*StageBackup) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{38}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *StageBackup) GetId() uint64 {
@@ -3571,7 +3636,7 @@ type RestoreBackup struct {
 
 func (x *RestoreBackup) Reset() {
 	*x = RestoreBackup{}
-	mi := &file_command_commandpb_command_proto_msgTypes[39]
+	mi := &file_command_commandpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3583,7 +3648,7 @@ func (x *RestoreBackup) String() string {
 func (*RestoreBackup) ProtoMessage() {}
 
 func (x *RestoreBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[39]
+	mi := &file_command_commandpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3596,7 +3661,7 @@ func (x *RestoreBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreBackup.ProtoReflect.Descriptor instead.
 func (*RestoreBackup) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{39}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RestoreBackup) GetId() uint64 {
@@ -3786,7 +3851,7 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x1c_remove_silent_after_seconds\",\n" +
 	"\vInitCluster\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xd7\x02\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\x87\x03\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1b\n" +
 	"\traft_addr\x18\x02 \x01(\tR\braftAddr\x12\x1b\n" +
@@ -3799,7 +3864,11 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x11encryption_change\x18\t \x01(\x04R\x10encryptionChange\x12\x1c\n" +
 	"\tnonvoting\x18\n" +
 	" \x01(\bR\tnonvoting\x12\x18\n" +
-	"\adrained\x18\v \x01(\bR\adrained\">\n" +
+	"\adrained\x18\v \x01(\bR\adrained\x12.\n" +
+	"\x03key\x18\f \x01(\v2\x1c.keyval.command.v1.MemberKeyR\x03key\"=\n" +
+	"\tMemberKey\x12\x1c\n" +
+	"\tauthority\x18\x01 \x01(\tR\tauthority\x12\x12\n" +
+	"\x04hash\x18\x02 \x01(\fR\x04hash\">\n" +
 	"\tSetMember\x121\n" +
 	"\x06member\x18\x01 \x01(\v2\x19.keyval.command.v1.MemberR\x06member\"^\n" +
 	"\fRemoveMember\x12\x0e\n" +
@@ -3918,7 +3987,7 @@ func file_command_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_command_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_command_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_command_commandpb_command_proto_goTypes = []any{
 	(Encryption)(0),        // 0: keyval.command.v1.Encryption
 	(Right)(0),             // 1: keyval.command.v1.Right
@@ -3948,32 +4017,33 @@ var file_command_commandpb_command_proto_goTypes = []any{
 	(*Settings)(nil),       // 25: keyval.command.v1.Settings
 	(*InitCluster)(nil),    // 26: keyval.command.v1.InitCluster
 	(*Member)(nil),         // 27: keyval.command.v1.Member
-	(*SetMember)(nil),      // 28: keyval.command.v1.SetMember
-	(*RemoveMember)(nil),   // 29: keyval.command.v1.RemoveMember
-	(*SetMinVersion)(nil),  // 30: keyval.command.v1.SetMinVersion
-	(*SetEncryption)(nil),  // 31: keyval.command.v1.SetEncryption
-	(*User)(nil),           // 32: keyval.command.v1.User
-	(*Role)(nil),           // 33: keyval.command.v1.Role
-	(*Permission)(nil),     // 34: keyval.command.v1.Permission
-	(*Token)(nil),          // 35: keyval.command.v1.Token
-	(*ChangeAccess)(nil),   // 36: keyval.command.v1.ChangeAccess
-	(*SetPassword)(nil),    // 37: keyval.command.v1.SetPassword
-	(*UserRole)(nil),       // 38: keyval.command.v1.UserRole
-	(*RolePermission)(nil), // 39: keyval.command.v1.RolePermission
-	(*RevokeTokens)(nil),   // 40: keyval.command.v1.RevokeTokens
-	(*UseToken)(nil),       // 41: keyval.command.v1.UseToken
-	(*Enforce)(nil),        // 42: keyval.command.v1.Enforce
-	(*StageBackup)(nil),    // 43: keyval.command.v1.StageBackup
-	(*RestoreBackup)(nil),  // 44: keyval.command.v1.RestoreBackup
+	(*MemberKey)(nil),      // 28: keyval.command.v1.MemberKey
+	(*SetMember)(nil),      // 29: keyval.command.v1.SetMember
+	(*RemoveMember)(nil),   // 30: keyval.command.v1.RemoveMember
+	(*SetMinVersion)(nil),  // 31: keyval.command.v1.SetMinVersion
+	(*SetEncryption)(nil),  // 32: keyval.command.v1.SetEncryption
+	(*User)(nil),           // 33: keyval.command.v1.User
+	(*Role)(nil),           // 34: keyval.command.v1.Role
+	(*Permission)(nil),     // 35: keyval.command.v1.Permission
+	(*Token)(nil),          // 36: keyval.command.v1.Token
+	(*ChangeAccess)(nil),   // 37: keyval.command.v1.ChangeAccess
+	(*SetPassword)(nil),    // 38: keyval.command.v1.SetPassword
+	(*UserRole)(nil),       // 39: keyval.command.v1.UserRole
+	(*RolePermission)(nil), // 40: keyval.command.v1.RolePermission
+	(*RevokeTokens)(nil),   // 41: keyval.command.v1.RevokeTokens
+	(*UseToken)(nil),       // 42: keyval.command.v1.UseToken
+	(*Enforce)(nil),        // 43: keyval.command.v1.Enforce
+	(*StageBackup)(nil),    // 44: keyval.command.v1.StageBackup
+	(*RestoreBackup)(nil),  // 45: keyval.command.v1.RestoreBackup
 }
 var file_command_commandpb_command_proto_depIdxs = []int32{
 	6,  // 0: keyval.command.v1.Entry.commands:type_name -> keyval.command.v1.Command
 	7,  // 1: keyval.command.v1.Command.noop:type_name -> keyval.command.v1.Noop
 	8,  // 2: keyval.command.v1.Command.write:type_name -> keyval.command.v1.Write
 	26, // 3: keyval.command.v1.Command.init_cluster:type_name -> keyval.command.v1.InitCluster
-	28, // 4: keyval.command.v1.Command.set_member:type_name -> keyval.command.v1.SetMember
-	29, // 5: keyval.command.v1.Command.remove_member:type_name -> keyval.command.v1.RemoveMember
-	30, // 6: keyval.command.v1.Command.set_min_version:type_name -> keyval.command.v1.SetMinVersion
+	29, // 4: keyval.command.v1.Command.set_member:type_name -> keyval.command.v1.SetMember
+	30, // 5: keyval.command.v1.Command.remove_member:type_name -> keyval.command.v1.RemoveMember
+	31, // 6: keyval.command.v1.Command.set_min_version:type_name -> keyval.command.v1.SetMinVersion
 	12, // 7: keyval.command.v1.Command.txn:type_name -> keyval.command.v1.Txn
 	18, // 8: keyval.command.v1.Command.grant_lease:type_name -> keyval.command.v1.GrantLease
 	19, // 9: keyval.command.v1.Command.keep_lease:type_name -> keyval.command.v1.KeepLease
@@ -3981,10 +4051,10 @@ var file_command_commandpb_command_proto_depIdxs = []int32{
 	22, // 11: keyval.command.v1.Command.open_session:type_name -> keyval.command.v1.OpenSession
 	23, // 12: keyval.command.v1.Command.close_session:type_name -> keyval.command.v1.CloseSession
 	24, // 13: keyval.command.v1.Command.configure:type_name -> keyval.command.v1.Configure
-	36, // 14: keyval.command.v1.Command.change_access:type_name -> keyval.command.v1.ChangeAccess
-	31, // 15: keyval.command.v1.Command.set_encryption:type_name -> keyval.command.v1.SetEncryption
-	43, // 16: keyval.command.v1.Command.stage_backup:type_name -> keyval.command.v1.StageBackup
-	44, // 17: keyval.command.v1.Command.restore_backup:type_name -> keyval.command.v1.RestoreBackup
+	37, // 14: keyval.command.v1.Command.change_access:type_name -> keyval.command.v1.ChangeAccess
+	32, // 15: keyval.command.v1.Command.set_encryption:type_name -> keyval.command.v1.SetEncryption
+	44, // 16: keyval.command.v1.Command.stage_backup:type_name -> keyval.command.v1.StageBackup
+	45, // 17: keyval.command.v1.Command.restore_backup:type_name -> keyval.command.v1.RestoreBackup
 	21, // 18: keyval.command.v1.Command.compact:type_name -> keyval.command.v1.Compact
 	9,  // 19: keyval.command.v1.Write.mutations:type_name -> keyval.command.v1.Mutation
 	10, // 20: keyval.command.v1.Mutation.delete:type_name -> keyval.command.v1.Delete
@@ -4001,30 +4071,31 @@ var file_command_commandpb_command_proto_depIdxs = []int32{
 	17, // 31: keyval.command.v1.Scan.selection:type_name -> keyval.command.v1.Selection
 	3,  // 32: keyval.command.v1.Selection.order:type_name -> keyval.command.v1.Selection.Order
 	25, // 33: keyval.command.v1.Configure.settings:type_name -> keyval.command.v1.Settings
-	27, // 34: keyval.command.v1.SetMember.member:type_name -> keyval.command.v1.Member
-	0,  // 35: keyval.command.v1.SetEncryption.goal:type_name -> keyval.command.v1.Encryption
-	0,  // 36: keyval.command.v1.SetEncryption.step:type_name -> keyval.command.v1.Encryption
-	34, // 37: keyval.command.v1.Role.permissions:type_name -> keyval.command.v1.Permission
-	1,  // 38: keyval.command.v1.Role.rights:type_name -> keyval.command.v1.Right
-	4,  // 39: keyval.command.v1.Token.kind:type_name -> keyval.command.v1.Token.Kind
-	32, // 40: keyval.command.v1.ChangeAccess.add_user:type_name -> keyval.command.v1.User
-	37, // 41: keyval.command.v1.ChangeAccess.set_password:type_name -> keyval.command.v1.SetPassword
-	38, // 42: keyval.command.v1.ChangeAccess.grant_role:type_name -> keyval.command.v1.UserRole
-	38, // 43: keyval.command.v1.ChangeAccess.revoke_role:type_name -> keyval.command.v1.UserRole
-	33, // 44: keyval.command.v1.ChangeAccess.add_role:type_name -> keyval.command.v1.Role
-	39, // 45: keyval.command.v1.ChangeAccess.grant:type_name -> keyval.command.v1.RolePermission
-	39, // 46: keyval.command.v1.ChangeAccess.revoke:type_name -> keyval.command.v1.RolePermission
-	35, // 47: keyval.command.v1.ChangeAccess.add_token:type_name -> keyval.command.v1.Token
-	40, // 48: keyval.command.v1.ChangeAccess.revoke_tokens:type_name -> keyval.command.v1.RevokeTokens
-	41, // 49: keyval.command.v1.ChangeAccess.use_token:type_name -> keyval.command.v1.UseToken
-	42, // 50: keyval.command.v1.ChangeAccess.enforce:type_name -> keyval.command.v1.Enforce
-	34, // 51: keyval.command.v1.RolePermission.permission:type_name -> keyval.command.v1.Permission
-	1,  // 52: keyval.command.v1.RolePermission.right:type_name -> keyval.command.v1.Right
-	53, // [53:53] is the sub-list for method output_type
-	53, // [53:53] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	28, // 34: keyval.command.v1.Member.key:type_name -> keyval.command.v1.MemberKey
+	27, // 35: keyval.command.v1.SetMember.member:type_name -> keyval.command.v1.Member
+	0,  // 36: keyval.command.v1.SetEncryption.goal:type_name -> keyval.command.v1.Encryption
+	0,  // 37: keyval.command.v1.SetEncryption.step:type_name -> keyval.command.v1.Encryption
+	35, // 38: keyval.command.v1.Role.permissions:type_name -> keyval.command.v1.Permission
+	1,  // 39: keyval.command.v1.Role.rights:type_name -> keyval.command.v1.Right
+	4,  // 40: keyval.command.v1.Token.kind:type_name -> keyval.command.v1.Token.Kind
+	33, // 41: keyval.command.v1.ChangeAccess.add_user:type_name -> keyval.command.v1.User
+	38, // 42: keyval.command.v1.ChangeAccess.set_password:type_name -> keyval.command.v1.SetPassword
+	39, // 43: keyval.command.v1.ChangeAccess.grant_role:type_name -> keyval.command.v1.UserRole
+	39, // 44: keyval.command.v1.ChangeAccess.revoke_role:type_name -> keyval.command.v1.UserRole
+	34, // 45: keyval.command.v1.ChangeAccess.add_role:type_name -> keyval.command.v1.Role
+	40, // 46: keyval.command.v1.ChangeAccess.grant:type_name -> keyval.command.v1.RolePermission
+	40, // 47: keyval.command.v1.ChangeAccess.revoke:type_name -> keyval.command.v1.RolePermission
+	36, // 48: keyval.command.v1.ChangeAccess.add_token:type_name -> keyval.command.v1.Token
+	41, // 49: keyval.command.v1.ChangeAccess.revoke_tokens:type_name -> keyval.command.v1.RevokeTokens
+	42, // 50: keyval.command.v1.ChangeAccess.use_token:type_name -> keyval.command.v1.UseToken
+	43, // 51: keyval.command.v1.ChangeAccess.enforce:type_name -> keyval.command.v1.Enforce
+	35, // 52: keyval.command.v1.RolePermission.permission:type_name -> keyval.command.v1.Permission
+	1,  // 53: keyval.command.v1.RolePermission.right:type_name -> keyval.command.v1.Right
+	54, // [54:54] is the sub-list for method output_type
+	54, // [54:54] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_command_commandpb_command_proto_init() }
@@ -4072,11 +4143,11 @@ func file_command_commandpb_command_proto_init() {
 		(*Operation_Txn)(nil),
 	}
 	file_command_commandpb_command_proto_msgTypes[20].OneofWrappers = []any{}
-	file_command_commandpb_command_proto_msgTypes[26].OneofWrappers = []any{
+	file_command_commandpb_command_proto_msgTypes[27].OneofWrappers = []any{
 		(*SetEncryption_Goal)(nil),
 		(*SetEncryption_Step)(nil),
 	}
-	file_command_commandpb_command_proto_msgTypes[31].OneofWrappers = []any{
+	file_command_commandpb_command_proto_msgTypes[32].OneofWrappers = []any{
 		(*ChangeAccess_AddUser)(nil),
 		(*ChangeAccess_DeleteUser)(nil),
 		(*ChangeAccess_SetPassword)(nil),
@@ -4097,7 +4168,7 @@ func file_command_commandpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_commandpb_command_proto_rawDesc), len(file_command_commandpb_command_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
