@@ -2,6 +2,7 @@ package rafttransport
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"io"
 	"log/slog"
 
@@ -68,11 +69,22 @@ type Config struct {
 	// the authorities of the start.
 	TLS *tls.Config
 
+	// Peers says when the certificate of a peer is no longer accepted. TLS checks a certificate
+	// only during the handshake, so a transport asks Peers several times a second for each open
+	// connection, and stops using those that it refuses. Nil checks nothing.
+	Peers PeerChecker
+
 	// Arg is what follows the colon in -transport=name:arg.
 	Arg string
 
 	// Logger receives what the transport has to say. Nil discards it.
 	Logger *slog.Logger
+}
+
+// A PeerChecker checks the certificates of open connections. It is safe for concurrent use.
+type PeerChecker interface {
+	// CheckPeer returns an error if the peer that showed leaf must be disconnected.
+	CheckPeer(leaf *x509.Certificate) error
 }
 
 // Opener opens a transport and starts to listen.

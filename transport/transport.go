@@ -15,6 +15,9 @@ type (
 	// Encryption is how a transport encrypts that is [Switchable].
 	Encryption = rafttransport.Encryption
 
+	// A PeerChecker checks the certificates of open connections.
+	PeerChecker = rafttransport.PeerChecker
+
 	// Switchable is a [Transport] whose encryption can change while it is in use.
 	Switchable = rafttransport.Switchable
 

@@ -55,7 +55,7 @@ func Open(c transport.Config) (transport.Transport, error) {
 		settings: s,
 		addr:     raft.ServerAddress(addr),
 		self:     identity.Node{Cluster: c.ClusterID, ID: c.ID},
-		wire:     newWire(conf),
+		wire:     newWire(conf, c.Peers),
 		warnings: throttle.New(log),
 		requests: make(chan raft.RPC),
 		peers:    map[raft.ServerID]*remote{},

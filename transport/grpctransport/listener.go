@@ -100,6 +100,10 @@ func (l *listener) handshake(in *inbound) (net.Conn, error) {
 		return nil, err
 	}
 	in.shown = shownIn(info)
+	in.recheck.Start(l.checker, in.shown, func(err error) {
+		l.refused(in.RemoteAddr(), identity.Node{}, err)
+		_ = in.Conn.Close()
+	})
 	return opening(c)
 }
 
@@ -158,6 +162,7 @@ type inbound struct {
 	listener *listener
 	shown    *x509.Certificate // by the peer; nil for none
 	evicted  bool              // guarded by listener.mu
+	recheck  secure.Recheck
 }
 
 // AuthType implements credentials.AuthInfo.
@@ -175,5 +180,6 @@ func (in *inbound) settle() {
 // Close implements net.Conn.
 func (in *inbound) Close() error {
 	in.settle()
+	in.recheck.Stop()
 	return in.Conn.Close()
 }

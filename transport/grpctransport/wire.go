@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/forkbikash/keyval/transport"
 	"github.com/forkbikash/keyval/transport/internal/identity"
 	"github.com/forkbikash/keyval/transport/internal/secure"
 )
@@ -20,6 +21,8 @@ type wire struct {
 	credentials.TransportCredentials
 	conf *tls.Config   // nil means plain text
 	peer identity.Node // who is to answer; empty for anybody
+
+	checker transport.PeerChecker // of open connections; may be nil
 }
 
 // to is w for calling a node: another one, as its certificate says, is not called.
@@ -28,11 +31,11 @@ func (w wire) to(peer identity.Node) wire {
 	return w
 }
 
-func newWire(conf *tls.Config) wire {
+func newWire(conf *tls.Config, checker transport.PeerChecker) wire {
 	if conf == nil {
 		return wire{TransportCredentials: insecure.NewCredentials()}
 	}
-	return wire{TransportCredentials: credentials.NewTLS(conf), conf: conf}
+	return wire{TransportCredentials: credentials.NewTLS(conf), conf: conf, checker: checker}
 }
 
 // ClientHandshake implements credentials.TransportCredentials.
@@ -49,7 +52,21 @@ func (w wire) ClientHandshake(ctx context.Context, address string, raw net.Conn)
 		_ = c.Close()
 		return nil, nil, fmt.Errorf("is to be node %s: %w", w.peer.ID, other)
 	}
-	return c, info, nil
+	out := &outbound{Conn: c}
+	out.recheck.Start(w.checker, shownIn(info), func(error) { _ = raw.Close() })
+	return out, info, nil
+}
+
+// outbound is an encrypted connection to a peer.
+type outbound struct {
+	net.Conn
+	recheck secure.Recheck
+}
+
+// Close implements net.Conn.
+func (o *outbound) Close() error {
+	o.recheck.Stop()
+	return o.Conn.Close()
 }
 
 // shownIn is the certificate that the peer has shown; nil for none.

@@ -7,3 +7,5 @@ import (
 )
 
 func TestImpostors(t *testing.T) { testbed.Impostors(t, Open) }
+
+func TestRevocation(t *testing.T) { testbed.Revocation(t, Open) }

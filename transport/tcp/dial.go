@@ -70,6 +70,8 @@ func (l *layer) greet(c *conn, want, address string, deadline time.Time) error {
 		return err
 	}
 	c.out = &outgoing{Conn: c.Conn}
+	// The peer sends only answers here. The next request dials again, and the handshake decides.
+	c.recheck.Start(l.checker, certificate(c), func(error) { c.out.retired.Store(true) })
 	c.Conn = c.out
 	if err := l.introduced(c); err != nil {
 		return err

@@ -49,6 +49,8 @@ type layer struct {
 	dialer   net.Dialer
 	warnings *throttle.Warnings
 
+	checker transport.PeerChecker // of open connections; may be nil
+
 	ready chan *conn      // introduced, for Accept
 	ctx   context.Context // done once Close has begun
 	stop  context.CancelFunc
@@ -64,17 +66,17 @@ type layer struct {
 	encryption transport.Encryption
 }
 
-func listen(bind string, addr advertised, self identity.Node, http string, s settings, encryption transport.Encryption, log *slog.Logger) (*layer, error) {
+func listen(c transport.Config, addr advertised, s settings, encryption transport.Encryption, log *slog.Logger) (*layer, error) {
 	config := net.ListenConfig{KeepAliveConfig: keepAlive}
-	listener, err := config.Listen(context.Background(), "tcp", bind)
+	listener, err := config.Listen(context.Background(), "tcp", c.Bind)
 	if err != nil {
-		return nil, hostport.ListenError(bind, err)
+		return nil, hostport.ListenError(c.Bind, err)
 	}
 	l := &layer{
 		listener: listener,
 		addr:     addr,
-		self:     self,
-		http:     http,
+		self:     identity.Node{Cluster: c.ClusterID, ID: c.ID},
+		http:     c.HTTPAddr,
 		settings: s,
 		limit:    min(s.timeout, introductionLimit),
 		dialer:   net.Dialer{KeepAliveConfig: keepAlive},
@@ -83,6 +85,7 @@ func listen(bind string, addr advertised, self identity.Node, http string, s set
 		conns:    map[*conn]struct{}{},
 		idle:     make(chan struct{}),
 
+		checker:    c.Peers,
 		encryption: encryption,
 	}
 	l.ctx, l.stop = context.WithCancel(context.Background())
@@ -168,6 +171,10 @@ func (l *layer) answer(c *conn) (identity.Node, error) {
 	if err != nil {
 		return peer, err
 	}
+	c.recheck.Start(l.checker, certificate(c), func(err error) {
+		l.warnings.Refused(c.raw.RemoteAddr(), peer.ID, err)
+		c.raw.Close()
+	})
 	c.Conn = &incoming{Conn: c.Conn, requests: requests{limit: l.settings.message}, patience: l.settings.timeout}
 	if err := l.introduced(c); err != nil {
 		return peer, err

@@ -49,7 +49,7 @@ func Open(c transport.Config) (transport.Transport, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	l, err := listen(c.Bind, advertised(addr), identity.Node{Cluster: c.ClusterID, ID: c.ID}, c.HTTPAddr, o, transport.Encryption{TLS: conf}, log)
+	l, err := listen(c, advertised(addr), o, transport.Encryption{TLS: conf}, log)
 	if err != nil {
 		return nil, err
 	}

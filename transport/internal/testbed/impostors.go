@@ -1,8 +1,13 @@
 package testbed
 
 import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -40,6 +45,49 @@ func Impostors(t *testing.T, open transport.Opener) {
 			}
 			if tt.logged != "" {
 				book.Wait(t, "level=WARN", "refused a connection", tt.logged)
+			}
+		})
+	}
+}
+
+// revocable accepts all certificates until it is set.
+type revocable struct{ atomic.Bool }
+
+// CheckPeer implements transport.PeerChecker.
+func (r *revocable) CheckPeer(*x509.Certificate) error {
+	if r.Load() {
+		return errors.New("its certificate was revoked")
+	}
+	return nil
+}
+
+// Revocation checks that an open connection is not used any more once the certificate of the peer is
+// revoked, at either end.
+func Revocation(t *testing.T, open transport.Opener) {
+	ca := NewAuthority(t)
+	for _, at := range []string{"a", "b"} {
+		t.Run("at "+at, func(t *testing.T) {
+			t.Parallel()
+			var revoked revocable
+			nodes := map[string]transport.Transport{}
+			for _, id := range []string{"a", "b"} {
+				c := transport.Config{ID: id, TLS: ca.Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))}
+				if id == at {
+					c.Peers = &revoked
+					c.TLS.VerifyConnection = func(tls.ConnectionState) error { return revoked.CheckPeer(nil) }
+				}
+				nodes[id] = Open(t, open, c)
+			}
+			Serve(t, nodes["b"], GrantVotes)
+			vote := func() error { return VoteOf("b", nodes["a"], nodes["b"].LocalAddr()) }
+			if err := vote(); err != nil {
+				t.Fatal(err)
+			}
+			revoked.Store(true)
+			for deadline := time.Now().Add(time.Minute); vote() == nil; time.Sleep(10 * time.Millisecond) {
+				if time.Now().After(deadline) {
+					t.Fatal("got answers for a minute after the revocation, want an error")
+				}
 			}
 		})
 	}
