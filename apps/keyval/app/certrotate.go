@@ -47,7 +47,8 @@ func (p program) certRotate(c *cli.Context) error {
 		addr := strings.TrimPrefix(url, "http://")
 		err = peers.Call(c.Context, rotatePatience, http.MethodPost, addr, authority.RotatePath, struct{}{}, &struct{}{})
 		if err == nil {
-			_, err = fmt.Fprintln(p.Stdout, "the cluster has another certificate authority: log in again with keyval login, and write new join tokens")
+			_, err = fmt.Fprintln(p.Stdout, "the cluster has another certificate authority: log in again with keyval login, and write new join tokens\n"+
+				"passwords and other tokens stay valid: if a copy of the founder's directory was lost, revoke the token root.token, too")
 			return err
 		}
 		if refused := (*membership.Refusal)(nil); errors.As(err, &refused) {

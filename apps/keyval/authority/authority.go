@@ -148,20 +148,20 @@ func (a *Authority) Fingerprint() string { return pinned.Fingerprint(a.cert) }
 
 // sign makes the certificate that a node asks for, and returns it in PEM with the authority's own
 // behind it: those who know no more than the fingerprint find it there.
-func (a *Authority) sign(r *x509.CertificateRequest, node nodecert.Node) ([]byte, error) {
-	return a.signUntil(r, node, time.Now().Add(validity))
+func (a *Authority) sign(r *x509.CertificateRequest, node nodecert.Node, origin Origin) ([]byte, error) {
+	return a.signUntil(r, node, origin, time.Now().Add(origin.validity()))
 }
 
-func (a *Authority) signUntil(r *x509.CertificateRequest, node nodecert.Node, end time.Time) ([]byte, error) {
+func (a *Authority) signUntil(r *x509.CertificateRequest, node nodecert.Node, origin Origin, end time.Time) ([]byte, error) {
 	if err := r.CheckSignature(); err != nil {
 		return nil, err
 	}
 	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{
-		Subject:     pkix.Name{CommonName: "keyval node"},
+		Subject:     pkix.Name{CommonName: "keyval node", OrganizationalUnit: origin.units()},
 		URIs:        []*url.URL{node.URI()},
 		DNSNames:    r.DNSNames,
 		IPAddresses: r.IPAddresses,
-		NotBefore:   end.Add(-validity - clockSkew), NotAfter: end,
+		NotBefore:   end.Add(-origin.validity() - clockSkew), NotAfter: end,
 		KeyUsage: x509.KeyUsageDigitalSignature,
 		// A node both calls its peers and is called by them.
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},

@@ -103,7 +103,7 @@ func TestEnds(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			chain, err := a.signUntil(asked, self, time.Now().Add(tt.left))
+			chain, err := a.signUntil(asked, self, Origin{}, time.Now().Add(tt.left))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -2,6 +2,7 @@
 // signs, the files that a node keeps of it, and what nodes ask each other to get certificates. Its
 // key lies with the voters, each of whom can sign.
 //
-// Who has no certificate yet shows a token for machines that join. Whoever gets a certificate for
-// it becomes a member, and so may do everything: the token is as good as the key.
+// A signature alone proves nothing. A certificate is valid only while its origin is in the replicated
+// state: a member with that incarnation and key pair or, until the node is admitted, the join token
+// that it was issued for. [Credential.Standing] decides.
 package authority

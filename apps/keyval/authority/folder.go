@@ -19,7 +19,8 @@ import (
 //	ca.crt      the authorities that nodes have their certificates from; one, but while another takes over
 //	ca.key      the key of one of them; only at voters
 //	node.crt    this node's certificate, with that of its authority behind it
-//	node.key    its key, which it keeps
+//	node.key    its key, which it keeps until the authority is replaced
+//	next.key    the key that replaces it then
 //	root.token  what the administrator of a new cluster logs in with
 //	progress    how far the node is on its way from or to an open cluster
 //	unfinished  there until a cluster that is being secured demands credentials
@@ -32,6 +33,7 @@ const (
 	caKey      = "ca.key"
 	nodeCert   = "node.crt"
 	nodeKey    = "node.key"
+	nextKey    = "next.key"
 	rootToken  = "root.token"
 	unfinished = "unfinished"
 )
@@ -191,12 +193,17 @@ func (f Folder) nodeKey() (*ecdsa.PrivateKey, error) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+	return f.newKey(nodeKey)
+}
+
+func (f Folder) newKey(name string) (*ecdsa.PrivateKey, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err
 	}
-	if text, err = encodeKey(key); err != nil {
+	text, err := encodeKey(key)
+	if err != nil {
 		return nil, err
 	}
-	return key, f.write(nodeKey, text)
+	return key, f.write(name, text)
 }

@@ -92,11 +92,16 @@ func (r Request) parse() (*x509.CertificateRequest, nodecert.Node, error) {
 
 // Issue makes this node's certificate where the authority's key is.
 func (f Folder) Issue(a *Authority, node nodecert.Node, hosts []string) error {
+	return f.IssueFor(a, node, Origin{}, hosts)
+}
+
+// IssueFor is [Folder.Issue] for a node that may not be a member yet.
+func (f Folder) IssueFor(a *Authority, node nodecert.Node, origin Origin, hosts []string) error {
 	asked, err := f.request(node, hosts)
 	if err != nil {
 		return err
 	}
-	chain, err := a.sign(asked, node)
+	chain, err := a.sign(asked, node, origin)
 	if err != nil {
 		return err
 	}
@@ -157,7 +162,7 @@ func (f Folder) Need(node nodecert.Node, hosts []string) (Need, error) {
 	case err != nil || !known || now.After(cert.NotAfter) || now.Before(cert.NotBefore) || has.ID != node.ID || has.Incarnation != node.Incarnation,
 		node.Cluster != "" && has.Cluster != "" && has.Cluster != node.Cluster:
 		return NeedsNow, nil
-	case cert.NotAfter.Sub(now) < validity/3, node.Cluster != "" && has.Cluster == "",
+	case cert.NotAfter.Sub(now) < OriginOf(cert).validity()/3, node.Cluster != "" && has.Cluster == "",
 		cert.CheckSignatureFrom(authorities[0]) != nil: // which takes over from the others
 		return NeedsSoon, nil
 	}

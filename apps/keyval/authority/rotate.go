@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/forkbikash/keyval/client/api/pinned"
+	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
 // Successor makes the authority that is to replace a.
@@ -30,6 +31,9 @@ func (a *Authority) Successor() (*Authority, error) {
 // that signs now: each step only when all have taken the one before. First they trust both, then next
 // signs, and then only next is trusted. Whatever an earlier rotation that was cut short has left is
 // trusted until then.
+//
+// Members take the authorities of the first step with [Folder.Prepare], and the other steps with
+// [Folder.KeepKey], the second with the certificate of [Authority.Certify].
 func (f Folder) Rotation(next *Authority) ([]Key, error) {
 	now, err := f.Authority()
 	if err != nil {
@@ -54,9 +58,150 @@ func (f Folder) Rotation(next *Authority) ([]Key, error) {
 		if err != nil {
 			return nil, err
 		}
-		steps = append(steps, Key{string(key), string(encodeAll(step.trust))})
+		steps = append(steps, Key{Key: string(key), Authorities: string(encodeAll(step.trust))})
 	}
 	return steps, nil
+}
+
+// Prepare begins a rotation at a member. The member trusts the given authorities, too, and asks for a
+// certificate with a new key: a copy of its folder must not fit the certificate that it will show.
+// It goes on with the certificate and the authority that it has.
+func (f Folder) Prepare(authorities string, node nodecert.Node, hosts []string) (Request, error) {
+	more, err := certificates([]byte(authorities))
+	if err != nil {
+		return Request{}, err
+	}
+	all, err := f.authorities()
+	if err != nil {
+		return Request{}, err
+	}
+	for _, a := range more {
+		if !slices.ContainsFunc(all, a.Equal) {
+			all = append(all, a)
+		}
+	}
+	if err := errors.Join(f.Repair(), f.write(caCert, encodeAll(all))); err != nil {
+		return Request{}, err
+	}
+	key, err := f.newKey(nextKey)
+	if err != nil {
+		return Request{}, err
+	}
+	r, err := requestFor(key, node, hosts)
+	if err != nil {
+		return Request{}, err
+	}
+	return Request{string(encodePEM(blockRequest, r.Raw))}, nil
+}
+
+// Certify returns the certificate that a member has asked for with [Folder.Prepare], in PEM.
+func (a *Authority) Certify(r Request, member nodecert.Node) (string, error) {
+	request, _, err := r.parse()
+	if err != nil {
+		return "", err
+	}
+	chain, err := a.sign(request, member, Origin{})
+	return string(chain), err
+}
+
+// KeepKey makes the node one that signs, with what another has sent: the key is that of the first
+// authority. Without a key it signs no more, and only trusts the authorities.
+func (f Folder) KeepKey(k Key) error {
+	all, err := certificates([]byte(k.Authorities))
+	if err != nil {
+		return err
+	}
+	if k.Key == "" {
+		err = f.remove(caKey) // which it has if it used to vote
+	} else {
+		err = f.writeKey(k.Key, all[0])
+	}
+	if err != nil {
+		return err
+	}
+	if err := f.write(caCert, encodeAll(all)); err != nil {
+		return err
+	}
+	if k.Certificate != "" {
+		if err := f.useNextKey(k.Certificate); err != nil {
+			return err
+		}
+	}
+	return f.repinRoot(all[0])
+}
+
+// writeKey comes before the authority's certificate is written. A rotation has the node trust an
+// authority before it brings the key, so the two always match.
+func (f Folder) writeKey(text string, of *x509.Certificate) error {
+	key, err := decodeKey([]byte(text))
+	if err != nil {
+		return err
+	}
+	if !key.PublicKey.Equal(of.PublicKey) {
+		return errors.New("the key is not that of the first authority")
+	}
+	return f.write(caKey, []byte(text))
+}
+
+// isSignedBy reports whether the first of the authorities has signed the node's certificate.
+func (f Folder) isSignedBy(authorities string) bool {
+	all, err := certificates([]byte(authorities))
+	if err != nil {
+		return false
+	}
+	cert, err := f.Certificate()
+	return err == nil && cert != nil && cert.CheckSignatureFrom(all[0]) == nil
+}
+
+// useNextKey replaces the node's certificate and then its key.
+func (f Folder) useNextKey(certificate string) error {
+	chain, err := certificates([]byte(certificate))
+	if err != nil {
+		return err
+	}
+	switch key, err := f.nextKeyOf(chain[0]); {
+	case err != nil:
+		return err
+	case key == nil:
+		return errors.New("the certificate is not for the key that this node has prepared")
+	}
+	if err := f.write(nodeCert, []byte(certificate)); err != nil {
+		return err
+	}
+	return f.Repair()
+}
+
+// Repair installs the node's new key if its certificate is in place already. A node that stopped between
+// the two files cannot start without it.
+func (f Folder) Repair() error {
+	cert, err := f.Certificate()
+	if err != nil || cert == nil {
+		return err
+	}
+	key, err := f.nextKeyOf(cert)
+	if err != nil || key == nil {
+		return err
+	}
+	if err := f.write(nodeKey, key); err != nil {
+		return err
+	}
+	return f.remove(nextKey)
+}
+
+// nextKeyOf returns the prepared key in PEM if cert is for it, and nil otherwise.
+func (f Folder) nextKeyOf(cert *x509.Certificate) ([]byte, error) {
+	text, err := os.ReadFile(f.file(nextKey))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	key, err := decodeKey(text)
+	if err != nil || !key.PublicKey.Equal(cert.PublicKey) {
+		return nil, err
+	}
+	return text, nil
 }
 
 // repinRoot has the file that the administrator logs in with name the authority that signs now.

@@ -2,7 +2,9 @@ package authority
 
 import (
 	"crypto/x509"
+	"errors"
 	"fmt"
+	"os"
 	"testing"
 
 	"github.com/forkbikash/keyval/transport/nodecert"
@@ -29,6 +31,31 @@ func TestRotationCanBeCutShort(t *testing.T) {
 	}
 }
 
+// The certificate of a node is public, so its old key must not fit the new one. A node that stops between
+// the two files finds its key again.
+func TestRotationReplacesKeys(t *testing.T) {
+	nodes := twoNodes(t)
+	f := nodes[1]
+	before, err := os.ReadFile(f.Key())
+	if err != nil {
+		t.Fatal(err)
+	}
+	rotate(t, nodes, 0, 3, 0)
+	after, err := os.ReadFile(f.Key())
+	if err := errors.Join(err, f.write(nodeKey, before)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := f.TLS(); err == nil {
+		t.Fatal("the key from before the rotation fits the new certificate")
+	}
+	if err := errors.Join(f.write(nextKey, after), f.Repair()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := f.TLS(); err != nil {
+		t.Errorf("after the repair: %v", err)
+	}
+}
+
 func twoNodes(t *testing.T) (nodes []Folder) {
 	t.Helper()
 	a, err := New()
@@ -40,28 +67,15 @@ func twoNodes(t *testing.T) (nodes []Folder) {
 		if err := f.Keep(a); err != nil {
 			t.Fatal(err)
 		}
+		if err := f.Issue(a, anyNode, nil); err != nil {
+			t.Fatal(err)
+		}
 		nodes = append(nodes, f)
-		f.reissue(t)
 	}
 	return nodes
 }
 
-func (f Folder) reissue(t *testing.T) {
-	t.Helper()
-	self := nodecert.Node{ID: "node", Incarnation: 1}
-	a, err := f.Authority()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if need, err := f.Need(self, nil); err != nil {
-		t.Fatal(err)
-	} else if need == NeedsNone {
-		return
-	}
-	if err := f.Issue(a, self, nil); err != nil {
-		t.Fatal(err)
-	}
-}
+var anyNode = nodecert.Node{ID: "node", Incarnation: 1}
 
 // rotate has the node at begins rotate: all take the first steps, and some the one that follows.
 func rotate(t *testing.T, nodes []Folder, begins, steps, more int) {
@@ -78,16 +92,33 @@ func rotate(t *testing.T, nodes []Folder, begins, steps, more int) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	requests := make([]Request, len(nodes))
 	for i, step := range all {
 		for at, f := range nodes {
 			if i > steps || i == steps && at >= more {
 				return
 			}
 			talk(t, nodes[begins], f)
-			if err := f.KeepKey(step); err != nil {
+			switch i {
+			case 0:
+				requests[at], err = f.Prepare(step.Authorities, anyNode, nil)
+			case 1:
+				if step.Certificate, err = next.Certify(requests[at], anyNode); err != nil {
+					t.Fatal(err)
+				}
+				fallthrough
+			default:
+				err = f.KeepKey(step)
+			}
+			if err != nil {
 				t.Fatal(err)
 			}
-			f.reissue(t)
+			if need, err := f.Need(anyNode, nil); err != nil || need != NeedsNone {
+				t.Fatalf("%s after step %d: got need %d and %v, want that its certificate will do", f, i, need, err)
+			}
+			if _, err := f.TLS(); err != nil {
+				t.Fatalf("%s after step %d: %v", f, i, err)
+			}
 			for _, other := range nodes {
 				talk(t, f, other)
 			}

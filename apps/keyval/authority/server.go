@@ -1,6 +1,7 @@
 package authority
 
 import (
+	"bytes"
 	"context"
 	"crypto/x509"
 	"encoding/json"
@@ -9,6 +10,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/strictjson"
@@ -23,6 +25,8 @@ const (
 	CertificatePath = "/certificate"
 	// KeyPath has the authority's key, for voters.
 	KeyPath = "/certificate/key"
+	// PreparePath has a member trust another authority, and ask it for a certificate with a new key.
+	PreparePath = "/certificate/prepare"
 	// TakePath gives a member another authority, and a voter its key.
 	TakePath = "/certificate/take"
 	// RotatePath replaces the authority of the cluster.
@@ -36,6 +40,9 @@ const maxBody = 64 << 10
 type Key struct {
 	Key         string `json:"key"`         // in PEM; empty for who does not vote
 	Authorities string `json:"authorities"` // as in [Answer]
+
+	// Certificate answers the request of [Folder.Prepare]. It is set only in a rotation.
+	Certificate string `json:"certificate,omitempty"`
 }
 
 // Server answers the nodes that ask for certificates.
@@ -43,22 +50,30 @@ type Server struct {
 	Folder    Folder
 	ClusterID string
 
-	// Caller is the node whose certificate a request came with, and whether that has ended.
+	// Caller is the node whose certificate a request came with, and whether that has expired.
 	Caller func(r *http.Request) (n nodecert.Node, ended, ok bool)
 	// IsMember says whether a node is one of the cluster as it is now, and whether it votes.
 	IsMember func(n nodecert.Node) (member, voter bool)
+	// IsJoining says whether a member is still catching up. Nil for never.
+	IsJoining func(n nodecert.Node) bool
 	// WasRemoved says whether an incarnation was removed from the cluster.
 	WasRemoved func(incarnation uint64) bool
 	// Open says whether the cluster takes plain text still. Its members need no token then. Nil
 	// for never.
 	Open func() bool
-	// JoinToken checks a token for machines that join.
+	// JoinToken checks a token for machines that join. It returns [ErrNotLeading] to leave that to
+	// the leader.
 	JoinToken func(text string) error
 	// PassOn has the leader answer instead, unless a node has passed on the request before.
 	PassOn func(w http.ResponseWriter, r *http.Request, body []byte) bool
 
+	// Prepare is [Folder.Prepare] for this node.
+	Prepare func(authorities string) (Request, error)
 	// Take has this node use what it is given.
 	Take func(k Key) error
+	// Taking is held from the check of the caller until Prepare or Take has returned. Otherwise a
+	// request that was checked before the last step of a rotation could undo it. It may be nil.
+	Taking sync.Locker
 	// Rotate replaces the authority, if this node leads.
 	Rotate func(ctx context.Context) error
 
@@ -90,7 +105,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	answer, err := s.answer(r, body)
 	var refused *problem
-	// A node that follows may not know of a token yet, and one that does not vote has no key.
+	// The leader decides about tokens, and has the key.
 	if errors.As(err, &refused) && (refused.status == http.StatusUnauthorized || refused.status == http.StatusServiceUnavailable) && s.PassOn(w, r, body) {
 		return
 	}
@@ -106,22 +121,29 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Server) answer(r *http.Request, body []byte) (any, error) {
+	if s.Taking != nil && (r.URL.Path == PreparePath || r.URL.Path == TakePath) {
+		s.Taking.Lock()
+		defer s.Taking.Unlock()
+	}
 	authority, err := s.Folder.Authority()
 	if err != nil {
 		return nil, err
 	}
-	caller, ended, isNode := s.Caller(r)
+	caller, expired, isNode := s.Caller(r)
 	if isNode && s.WasRemoved(caller.Incarnation) {
 		return nil, refuse(http.StatusGone, "removed", "this node was removed from the cluster: give it an empty data directory to join again")
 	}
-	if r.URL.Path != CertificatePath {
-		if _, voter := s.IsMember(caller); !voter || !isNode || ended {
-			return nil, refuse(http.StatusForbidden, "forbidden", "the key of the cluster's authority is for its voters alone")
-		}
+	if r.URL.Path == CertificatePath {
+		return s.certify(r, body, authority)
+	}
+	if _, voter := s.IsMember(caller); !voter || !isNode || expired {
+		return nil, refuse(http.StatusForbidden, "forbidden", "the key of the cluster's authority is for its voters alone")
 	}
 	switch r.URL.Path {
 	case KeyPath:
-		return s.key(authority)
+		return s.key(r, authority)
+	case PreparePath:
+		return s.prepare(body)
 	case TakePath:
 		return s.take(body)
 	case RotatePath:
@@ -130,6 +152,11 @@ func (s *Server) answer(r *http.Request, body []byte) (any, error) {
 		}
 		return struct{}{}, nil
 	}
+	return nil, refuse(http.StatusNotFound, "not_found", "there is nothing at this path")
+}
+
+// certify answers a request for a certificate. The authority is nil at a node that cannot sign.
+func (s *Server) certify(r *http.Request, body []byte, authority *Authority) (any, error) {
 	var asked Request
 	if err := strictjson.Decode(body, &asked); err != nil {
 		return nil, refuse(http.StatusBadRequest, "malformed_json", "the body is not a node's request for a certificate")
@@ -141,14 +168,15 @@ func (s *Server) answer(r *http.Request, body []byte) (any, error) {
 	if err != nil {
 		return nil, refuse(http.StatusBadRequest, "invalid_request", err.Error())
 	}
-	if err := s.mayAsk(r, node, caller, isNode && !ended); err != nil {
+	origin, err := s.authorize(r, request, node, authority)
+	if err != nil {
 		return nil, err
 	}
 	if authority == nil {
 		return nil, errNoKey
 	}
 	node.Cluster = s.ClusterID
-	chain, err := authority.sign(request, node)
+	chain, err := authority.sign(request, node, origin)
 	if err != nil {
 		return nil, refuse(http.StatusBadRequest, "invalid_request", err.Error())
 	}
@@ -156,37 +184,81 @@ func (s *Server) answer(r *http.Request, body []byte) (any, error) {
 	return s.withAuthorities(func(all string) any { return Answer{s.ClusterID, string(chain), all} })
 }
 
-var errNoKey = refuse(http.StatusServiceUnavailable, "no_authority", "this node does not have the key of the cluster's authority: ask a voter")
+// ErrNotLeading says that only the leader knows whether a join token is still valid.
+var ErrNotLeading = errors.New("only the leader checks join tokens, and it cannot be reached")
 
-// mayAsk says why a certificate for node is not for who asks. Whoever has one gets another for
-// itself, so that a join can be repeated when its token has ended; if the one that it has has ended
-// too, it must be a member, and gets one for the same incarnation only: a certificate for another
-// would stay valid when the member is removed. All others need a token.
-func (s *Server) mayAsk(r *http.Request, node, caller nodecert.Node, valid bool) error {
+var (
+	errNoKey = refuse(http.StatusServiceUnavailable, "no_authority", "this node does not have the key of the cluster's authority: ask a voter")
+
+	// During a rotation both authorities are trusted. A certificate of one must not be traded for a
+	// certificate or the key of the other, or it would outlive the rotation.
+	errOtherAuthority = refuse(http.StatusForbidden, "forbidden",
+		"the certificate is not from the authority that this node signs with: if keyval cert rotate was interrupted, run it again")
+)
+
+// authorize returns the origin of the certificate that node may get. A member renews its own
+// certificate, also one that has expired, and for the same key only. All others need a join token.
+func (s *Server) authorize(r *http.Request, request *x509.CertificateRequest, node nodecert.Node, authority *Authority) (Origin, error) {
 	if s.WasRemoved(node.Incarnation) {
-		return refuse(http.StatusGone, "removed", "node "+node.ID+" was removed from the cluster: give it an empty data directory to join again")
+		return Origin{}, refuse(http.StatusGone, "removed", "node "+node.ID+" was removed from the cluster: give it an empty data directory to join again")
+	}
+	if member, _ := s.IsMember(node); !member {
+		return s.checkToken(r)
 	}
 	if s.Open != nil && s.Open() {
-		if member, _ := s.IsMember(node); member {
-			return nil
-		}
+		return Origin{}, nil
 	}
-	if caller.ID == node.ID {
-		if member, _ := s.IsMember(caller); valid || member && caller.Incarnation == node.Incarnation {
-			return nil
-		}
+	caller, _, isNode := s.Caller(r)
+	leaf := leafOf(r)
+	switch {
+	case !isNode || caller.ID != node.ID || caller.Incarnation != node.Incarnation,
+		leaf != nil && !bytes.Equal(leaf.RawSubjectPublicKeyInfo, request.RawSubjectPublicKeyInfo):
+		return Origin{}, refuse(http.StatusUnauthorized, "unauthorized",
+			"node "+node.ID+" is a member, and renews its certificate only with the certificate and the key that it has: if they are lost, join again with an empty data directory")
+	case isOfOther(leaf, authority):
+		return Origin{}, errOtherAuthority
+	case leaf != nil && s.IsJoining != nil && s.IsJoining(node): // the join may still fail
+		return OriginOf(leaf), nil
 	}
+	return Origin{}, nil
+}
+
+func (s *Server) checkToken(r *http.Request) (Origin, error) {
 	token, sent := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	if !sent {
-		return refuse(http.StatusUnauthorized, "unauthorized", "a machine that joins this cluster needs a token, which keyval token join writes: give it with -join-token-file")
+		return Origin{}, refuse(http.StatusUnauthorized, "unauthorized", "a machine that joins this cluster needs a token, which keyval token join writes: give it with -join-token-file")
 	}
 	switch err := s.JoinToken(token); {
+	case errors.Is(err, ErrNotLeading):
+		return Origin{}, refuse(http.StatusServiceUnavailable, "no_leader", err.Error())
 	case errors.Is(err, credentials.ErrEnded):
-		return refuse(http.StatusUnauthorized, "token_ended", "the token for machines that join has ended: write another with keyval token join")
+		return Origin{}, refuse(http.StatusUnauthorized, "token_ended", "the token for machines that join has ended: write another with keyval token join")
 	case err != nil:
-		return refuse(http.StatusUnauthorized, "unauthorized", "the token is none for machines that join this cluster, or was revoked: write another with keyval token join")
+		return Origin{}, refuse(http.StatusUnauthorized, "unauthorized", "the token is none for machines that join this cluster, or was revoked: write another with keyval token join")
 	}
-	return nil
+	id, _, _ := credentials.ParseToken(token)
+	return Origin{Token: id}, nil
+}
+
+// leafOf returns the certificate that came with r, or nil.
+func leafOf(r *http.Request) *x509.Certificate {
+	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
+		return nil
+	}
+	return r.TLS.PeerCertificates[0]
+}
+
+// isOfOther reports whether leaf was signed by another authority than a.
+func isOfOther(leaf *x509.Certificate, a *Authority) bool {
+	return leaf != nil && a != nil && leaf.CheckSignatureFrom(a.cert) != nil
+}
+
+func (s *Server) prepare(body []byte) (any, error) {
+	var k Key
+	if err := strictjson.Decode(body, &k); err != nil || s.Prepare == nil {
+		return nil, refuse(http.StatusBadRequest, "malformed_json", "the body has no authorities to trust")
+	}
+	return s.Prepare(k.Authorities)
 }
 
 func (s *Server) take(body []byte) (any, error) {
@@ -194,18 +266,24 @@ func (s *Server) take(body []byte) (any, error) {
 	if err := strictjson.Decode(body, &k); err != nil {
 		return nil, refuse(http.StatusBadRequest, "malformed_json", "the body has no key of an authority")
 	}
+	if k.Certificate == "" && !s.Folder.isSignedBy(k.Authorities) {
+		return nil, refuse(http.StatusConflict, "not_rotated", "the new authority comes without a certificate for this node, as from an older release: upgrade all nodes first")
+	}
 	return struct{}{}, s.Take(k)
 }
 
-func (s *Server) key(authority *Authority) (any, error) {
+func (s *Server) key(r *http.Request, authority *Authority) (any, error) {
 	if authority == nil {
 		return nil, errNoKey
+	}
+	if isOfOther(leafOf(r), authority) {
+		return nil, errOtherAuthority
 	}
 	key, err := encodeKey(authority.key)
 	if err != nil {
 		return nil, err
 	}
-	return s.withAuthorities(func(all string) any { return Key{string(key), all} })
+	return s.withAuthorities(func(all string) any { return Key{Key: string(key), Authorities: all} })
 }
 
 func (s *Server) withAuthorities(answer func(all string) any) (any, error) {
@@ -224,38 +302,4 @@ func answerProblem(w http.ResponseWriter, err error) {
 	_ = json.NewEncoder(w).Encode(api.Problem{
 		Type: "about:blank", Title: http.StatusText(p.status), Status: p.status, Code: p.code, Detail: p.detail,
 	})
-}
-
-// KeepKey makes the node one that signs, with what another has sent: the key is that of the first
-// authority. Without a key it signs no more, and only trusts the authorities.
-func (f Folder) KeepKey(k Key) error {
-	all, err := certificates([]byte(k.Authorities))
-	if err != nil {
-		return err
-	}
-	if k.Key == "" {
-		err = f.remove(caKey) // which it has if it used to vote
-	} else {
-		err = f.writeKey(k.Key, all[0])
-	}
-	if err != nil {
-		return err
-	}
-	if err := f.write(caCert, encodeAll(all)); err != nil {
-		return err
-	}
-	return f.repinRoot(all[0])
-}
-
-// writeKey comes before the authority's certificate is written. A rotation has the node trust an
-// authority before it brings the key, so the two always match.
-func (f Folder) writeKey(text string, of *x509.Certificate) error {
-	key, err := decodeKey([]byte(text))
-	if err != nil {
-		return err
-	}
-	if !key.PublicKey.Equal(of.PublicKey) {
-		return errors.New("the key is not that of the first authority")
-	}
-	return f.write(caKey, []byte(text))
 }

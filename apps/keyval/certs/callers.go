@@ -14,6 +14,8 @@ import (
 type verdicts struct {
 	mu    sync.Mutex
 	right map[[sha256.Size]byte]struct{}
+
+	issuers map[[sha256.Size]byte]*x509.Certificate
 }
 
 // maxVerdicts bounds how many are remembered: more than there are nodes.
@@ -49,6 +51,32 @@ func (h *HTTPS) Node(state *tls.ConnectionState) *x509.Certificate {
 	}
 	s.nodes.right[sum] = struct{}{}
 	return cert
+}
+
+// Issuer returns the authority of nodes that has signed leaf itself, or nil. It checks nothing else, not
+// even whether leaf has expired.
+func (h *HTTPS) Issuer(leaf *x509.Certificate) *x509.Certificate {
+	s, sum := h.current.Load(), sha256.Sum256(leaf.Raw)
+	s.nodes.mu.Lock()
+	issuer := s.nodes.issuers[sum]
+	s.nodes.mu.Unlock()
+	if issuer != nil {
+		return issuer
+	}
+	// A cross-signed certificate has the key of an authority, and another fingerprint.
+	at := slices.IndexFunc(s.trust.nodes, func(a *x509.Certificate) bool {
+		return leaf.CheckSignatureFrom(a) == nil && a.CheckSignatureFrom(a) == nil
+	})
+	if at < 0 {
+		return nil
+	}
+	s.nodes.mu.Lock()
+	defer s.nodes.mu.Unlock()
+	if s.nodes.issuers == nil || len(s.nodes.issuers) >= maxVerdicts {
+		s.nodes.issuers = map[[sha256.Size]byte]*x509.Certificate{}
+	}
+	s.nodes.issuers[sum] = s.trust.nodes[at]
+	return s.trust.nodes[at]
 }
 
 // EndedNode is [HTTPS.Node] for a certificate that was right until it ended.

@@ -3,6 +3,7 @@
 package process_test
 
 import (
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -30,11 +31,17 @@ import (
 // forge signs a certificate as no node does, with the authority's key that lies at n.
 func (n *node) forge(template x509.Certificate) tls.Certificate {
 	n.c.t.Helper()
-	ca, err := tls.LoadX509KeyPair(filepath.Join(n.security(), "ca.crt"), filepath.Join(n.security(), "ca.key"))
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		n.c.t.Fatal(err)
 	}
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	return n.forgeFor(key, template)
+}
+
+// forgeFor is forge for a given key.
+func (n *node) forgeFor(key crypto.Signer, template x509.Certificate) tls.Certificate {
+	n.c.t.Helper()
+	ca, err := tls.LoadX509KeyPair(filepath.Join(n.security(), "ca.crt"), filepath.Join(n.security(), "ca.key"))
 	if err != nil {
 		n.c.t.Fatal(err)
 	}
@@ -43,6 +50,21 @@ func (n *node) forge(template x509.Certificate) tls.Certificate {
 		n.c.t.Fatal(err)
 	}
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
+}
+
+// nameAndKey returns the name and the key of the certificate of n.
+func (n *node) nameAndKey() (nodecert.Node, crypto.Signer) {
+	n.c.t.Helper()
+	f := own.Folder(n.security())
+	pair, err := tls.LoadX509KeyPair(f.Cert(), f.Key())
+	if err != nil {
+		n.c.t.Fatal(err)
+	}
+	name, _, err := nodecert.Of(pair.Leaf)
+	if err != nil {
+		n.c.t.Fatal(err)
+	}
+	return name, pair.PrivateKey.(crypto.Signer)
 }
 
 // nodeFrom is what the certificate of a node has, that is valid for a time.
@@ -59,18 +81,21 @@ func TestWrongCertificatesAtASecuredNode(t *testing.T) {
 	t.Parallel()
 	o, other := startOwn(t, 1, steady...), startOwn(t, 1, steady...)
 	n := o.nodes[0]
-	name := nodecert.Node{ID: "node1", Incarnation: 1}
+	name, key := n.nameAndKey()
 	client := nodeFrom(-time.Hour, time.Hour, name)
 	client.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+	unnamed := nodeFrom(-time.Hour, time.Hour, name)
+	unnamed.URIs = nil
 	for what, c := range map[string]struct {
 		shown tls.Certificate
 		in    bool
 	}{
-		"a node's":             {n.forge(nodeFrom(-time.Hour, time.Hour, name)), true},
-		"a client's":           {n.forge(client), false},
-		"ended":                {n.forge(nodeFrom(-time.Hour, -time.Minute, name)), false},
-		"not valid yet":        {n.forge(nodeFrom(time.Hour, 2*time.Hour, name)), false},
+		"a node's":             {n.forgeFor(key, nodeFrom(-time.Hour, time.Hour, name)), true},
+		"a client's":           {n.forgeFor(key, client), false},
+		"ended":                {n.forgeFor(key, nodeFrom(-time.Hour, -time.Minute, name)), false},
+		"not valid yet":        {n.forgeFor(key, nodeFrom(time.Hour, 2*time.Hour, name)), false},
 		"of another cluster's": {other.nodes[0].forge(nodeFrom(-time.Hour, time.Hour, name)), false},
+		"without a name":       {n.forgeFor(key, unnamed), false},
 		"none":                 {tls.Certificate{}, false},
 	} {
 		t.Run(what, func(t *testing.T) {
@@ -109,29 +134,32 @@ func TestWrongCertificatesAtASecuredNode(t *testing.T) {
 
 // expireCertificate replaces the certificate of a stopped node by one that has ended.
 func (n *node) expireCertificate(signer *node) {
-	t := n.c.t
-	t.Helper()
-	f := own.Folder(n.security())
-	had, err := f.Certificate()
-	if err != nil {
+	n.c.t.Helper()
+	name, key := n.nameAndKey()
+	ended := signer.forgeFor(key, nodeFrom(-time.Hour, -time.Minute, name))
+	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ended.Certificate[0]})
+	if err := os.WriteFile(own.Folder(n.security()).Cert(), text, 0o600); err != nil {
+		n.c.t.Fatal(err)
+	}
+}
+
+// Of two voters only one can sign, and neither can lead without the other. Without a leader the signer
+// applies nothing, and knows the other only from its log.
+func TestRenewalNeedsNoQuorum(t *testing.T) {
+	t.Parallel()
+	o := startOwn(t, 2, fast...)
+	signer, other := o.nodes[0], o.nodes[1]
+	signer.put("user1", "batman")
+	other.awaitAuthorityKey()
+	kill9(o.nodes...)
+	for _, n := range o.nodes {
+		n.expireCertificate(signer)
+	}
+	if err := os.Remove(filepath.Join(other.security(), "ca.key")); err != nil {
 		t.Fatal(err)
 	}
-	name, _, err := nodecert.Of(had)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ended := signer.forge(nodeFrom(-time.Hour, -time.Minute, name))
-	key, err := x509.MarshalPKCS8PrivateKey(ended.PrivateKey)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for file, block := range map[string]*pem.Block{
-		f.Cert(): {Type: "CERTIFICATE", Bytes: ended.Certificate[0]}, f.Key(): {Type: "PRIVATE KEY", Bytes: key},
-	} {
-		if err := os.WriteFile(file, pem.EncodeToMemory(block), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	o.startAll(o.nodes...)
+	o.awaitKey("user1", "batman", o.nodes...)
 }
 
 // A cluster that was off for longer than its certificates lasted comes back, and so does a node that
@@ -232,7 +260,8 @@ func TestAuthorityIsReplacedWhileItServes(t *testing.T) {
 		n.awaitAuthorityKey()
 	}
 	before := readFile(t, filepath.Join(o.nodes[0].security(), "ca.crt"))
-	former := o.nodes[0].forge(nodeFrom(-time.Hour, time.Hour, nodecert.Node{ID: "nobody", Incarnation: 1}))
+	name, key := o.nodes[0].nameAndKey()
+	former := o.nodes[0].forgeFor(key, nodeFrom(-time.Hour, time.Hour, name))
 	w := startWriting("key", o.nodes...)
 	w.awaitMore(t, 20)
 

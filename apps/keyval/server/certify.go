@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -35,6 +34,9 @@ func (s *server) certify(ctx context.Context, peers *membership.Client) error {
 	}
 	if err := s.haveCertificate(ctx, peers); err != nil {
 		return err
+	}
+	if s.https != nil { // the node is another incarnation than when it greeted the others, or their founder
+		return s.useFiles(ctx)
 	}
 	return s.useCertificate(peers)
 }
@@ -88,7 +90,7 @@ func (s *server) haveCertificate(ctx context.Context, peers *membership.Client) 
 		return err
 	}
 	if own != nil {
-		return f.Issue(own, self, s.secured.hosts)
+		return f.IssueFor(own, self, s.originAtStart(), s.secured.hosts)
 	}
 	if need == authority.NeedsSoon {
 		return nil // others are asked while it runs
@@ -96,11 +98,14 @@ func (s *server) haveCertificate(ctx context.Context, peers *membership.Client) 
 	return s.askForCertificate(ctx, peers)
 }
 
-// useCertificate has both ports use the files, once. What changes there later is taken over.
+// originAtStart is the origin of a certificate that this node signs for itself before Raft runs.
+func (s *server) originAtStart() authority.Origin {
+	member := s.id.founding || s.id.stateful && !s.secured.hasJoinCertificate()
+	return authority.Origin{Key: !member}
+}
+
+// useCertificate has both ports use the files. What changes there later is taken over.
 func (s *server) useCertificate(peers *membership.Client) error {
-	if s.https != nil {
-		return nil
-	}
 	source, web, err := s.openCertificates()
 	if err != nil {
 		return err
@@ -127,18 +132,6 @@ func (s *server) openCertificates() (*certs.Source, *certs.HTTPS, error) {
 	}
 	s.secured.using.Store(&using{source, web})
 	return source, web, nil
-}
-
-// Refuse keeps out nodes that were removed, whose certificates have not ended yet.
-func (c *secured) Refuse(cert *x509.Certificate) error {
-	peer, _, err := nodecert.Of(cert)
-	if err != nil {
-		return err
-	}
-	if n := c.node.Load(); n != nil && n.WasRemoved(peer.Incarnation) {
-		return fmt.Errorf("node %s was removed from the cluster", peer.ID)
-	}
-	return nil
 }
 
 // askForCertificate asks the cluster for one, with the token or, if the node has a certificate of
@@ -185,9 +178,10 @@ func (s *server) askForCertificate(ctx context.Context, peers *membership.Client
 func (s *server) certificateClient(peers *membership.Client) (*membership.Client, error) {
 	conf, err := s.secured.folder.TLS()
 	token := s.cfg.JoinToken
-	if token.Secret != "" {
+	// A member goes by the authorities that it has: that of its token may have been replaced.
+	if token.Secret != "" && (err != nil || !s.id.stateful) {
 		old := conf
-		if conf = token.TLS(); err == nil { // the certificate may do when the token has ended
+		if conf = token.TLS(); err == nil { // the certificate will do once the node is admitted
 			conf.GetClientCertificate = old.GetClientCertificate
 		}
 	} else if err != nil {

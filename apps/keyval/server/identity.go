@@ -255,6 +255,7 @@ func (s *server) settle(ctx context.Context, peers *membership.Client) error {
 	defer cancel()
 	if s.await(ctx, func() bool { return s.node.CaughtUp() && s.node.Recorded() }) {
 		s.compareSettings()
+		s.replaceJoinCertificate(ctx, peers)
 	}
 	if _, voter := s.isMember(s.id.inCert()); voter && s.cfg.Nonvoter {
 		s.log.Warn("this node votes, and goes on to: -nonvoter counts when a node joins for the first time; keyval members demote takes its vote", "node", s.id.nodeID)
@@ -291,11 +292,15 @@ func (id *identity) markMember(encrypted []string) error {
 }
 
 func (s *server) transportConfig() transport.Config {
-	return transport.Config{
+	c := transport.Config{
 		ID: s.id.nodeID, Bind: s.cfg.RaftAddr, Advertise: s.cfg.RaftAdvertise, ClusterID: s.id.clusterID,
 		HTTPAddr: s.cfg.peerHTTPAddr(),
 		TLS:      s.tls, Arg: s.cfg.Transport.Arg, Logger: s.log.With("transport", s.cfg.Transport.Name),
 	}
+	if s.steps != nil {
+		c.Peers = s.steps
+	}
+	return c
 }
 
 func (s *server) nodeConfig() node.Config {

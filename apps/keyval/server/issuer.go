@@ -23,52 +23,12 @@ func (s *server) web() *https {
 	return s.https
 }
 
-// peerNode says which node sent r, as its certificate proves. One that names no node, from an
-// authority that is not the cluster's own, vouches for any.
-func (s *server) peerNode(r *http.Request) (id string, ok bool) {
-	cert := s.web().Node(r.TLS)
-	if cert == nil {
-		return "", false
-	}
-	peer, named, err := nodecert.Of(cert)
-	if err != nil || named && (peer.Cluster != "" && peer.Cluster != s.id.clusterID || s.node.WasRemoved(peer.Incarnation)) {
-		return "", false
-	}
-	return peer.ID, true
-}
-
 // certificateUser is the user whom the certificate of a client names.
 func (s *server) certificateUser(r *http.Request) (name string, ok bool) { return s.https.User(r.TLS) }
 
-// caller is the node whose certificate came with r, and whether that has ended. It may have been
-// removed, or be of the cluster that this one was recovered from.
-func (s *server) caller(r *http.Request) (n nodecert.Node, ended, ok bool) {
-	cert := s.web().Node(r.TLS)
-	if cert == nil {
-		if cert = s.web().EndedNode(r.TLS); cert == nil {
-			return n, false, false
-		}
-		ended = true
-	}
-	n, named, err := nodecert.Of(cert)
-	return n, ended, named && err == nil
-}
-
-// securedHandler is next in a secured cluster: it makes certificates, and tells nodes that were removed.
+// securedHandler is next in a secured cluster: it issues certificates, and checks those of nodes.
 func (s *server) securedHandler(next http.Handler, checker *credentials.Checker) http.Handler {
-	issuer := &authority.Server{
-		Folder: s.secured.folder, ClusterID: s.id.clusterID,
-		Caller: s.caller, IsMember: s.isMember, WasRemoved: s.node.WasRemoved,
-		Open: func() bool { return s.steps.now() != required },
-		JoinToken: func(text string) error {
-			_, err := checker.JoinToken(text)
-			return err
-		},
-		PassOn: s.passOn, Logger: s.log,
-		Take:   func(k authority.Key) error { return s.takeAuthority(context.Background(), k) },
-		Rotate: s.rotateAuthority,
-	}
-	certificates := s.audited(issuer)
+	certificates := s.audited(s.issuer(checker))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == authority.CertificatePath || strings.HasPrefix(r.URL.Path, authority.CertificatePath+"/") {
 			w.Header().Set(api.HeaderNode, s.id.nodeID)
@@ -76,11 +36,8 @@ func (s *server) securedHandler(next http.Handler, checker *credentials.Checker)
 			return
 		}
 		if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
-			if n, _, ok := s.caller(r); ok && s.node.WasRemoved(n.Incarnation) {
-				refuseWith(w, s.id.nodeID, api.Problem{
-					Type: "about:blank", Title: http.StatusText(http.StatusGone), Status: http.StatusGone, Code: "removed",
-					Detail: "node " + n.ID + " was removed from the cluster: give it an empty data directory to join again",
-				})
+			if refusal := s.checkNode(r); refusal != nil {
+				refuseWith(w, s.id.nodeID, *refusal)
 				return
 			}
 		}
@@ -90,6 +47,39 @@ func (s *server) securedHandler(next http.Handler, checker *credentials.Checker)
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// issuer serves the paths below /certificate.
+func (s *server) issuer(checker *credentials.Checker) http.Handler {
+	issuer := &authority.Server{
+		Folder: s.secured.folder, ClusterID: s.id.clusterID,
+		Caller: s.caller, IsMember: s.isMember, WasRemoved: s.node.WasRemoved,
+		IsJoining: func(n nodecert.Node) bool { return !s.hasJoined(n) },
+		Open:      func() bool { return !s.steps.Required() },
+		JoinToken: func(text string) error { return s.checkJoinToken(checker, text) },
+		PassOn:    s.passOn, Logger: s.log,
+		Prepare: s.prepareAuthority,
+		Take:    func(k authority.Key) error { return s.takeAuthority(context.Background(), k) },
+		Taking:  &s.secured.taking,
+		Rotate:  s.rotateAuthority,
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// Renewal needs no quorum. The key is handed over only by the current membership.
+		if leaf, _ := s.nodeCertificate(r); leaf != nil && !s.catchUp(r.Context()) && r.URL.Path != authority.CertificatePath {
+			refuseWith(w, s.id.nodeID, *noLeader())
+			return
+		}
+		issuer.ServeHTTP(w, r)
+	})
+}
+
+// checkJoinToken checks a token at the leader: a follower may not know yet that it was revoked.
+func (s *server) checkJoinToken(checker *credentials.Checker, text string) error {
+	if leader, _ := s.node.Leader(); leader.ID != s.id.nodeID || s.readBarrier(context.Background()) != nil {
+		return authority.ErrNotLeading
+	}
+	_, err := checker.JoinToken(text)
+	return err
 }
 
 // mayServe says whether r can be served by a node that has just started. It does not know yet what the

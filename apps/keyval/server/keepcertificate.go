@@ -5,18 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/authority"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
-	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
 const (
 	// renewEvery is how often a node looks whether it needs another certificate.
 	renewEvery = 10 * time.Second
-	// fetchEvery is how often one looks that does not have the authority's key yet, whether it votes.
+	// fetchEvery is the same for one that has joined lately, or does not have the authority's key.
 	fetchEvery = time.Second
 )
 
@@ -29,7 +29,7 @@ func (s *server) keepCertificate(ctx context.Context, peers *membership.Client) 
 	failed := "" // what was said last, so that it is said once
 	for {
 		wait := renewEvery
-		if own, err := s.secured.folder.Authority(); own == nil && err == nil {
+		if own, err := s.secured.folder.Authority(); own == nil && err == nil || s.secured.hasJoinCertificate() {
 			wait = fetchEvery
 		}
 		select {
@@ -69,39 +69,135 @@ func (s *server) fetchKey(ctx context.Context, peers *membership.Client) error {
 	return s.secured.folder.KeepKey(key)
 }
 
-// renew replaces a certificate that will not do for long.
+// hasJoinCertificate reports whether the node's certificate was issued before it was a member.
+func (c *secured) hasJoinCertificate() bool {
+	cert, err := c.folder.Certificate()
+	return err == nil && cert != nil && authority.OriginOf(cert) != authority.Origin{}
+}
+
+// replaceJoinCertificate gives a node that has just joined the certificate of a member.
+func (s *server) replaceJoinCertificate(ctx context.Context, peers *membership.Client) {
+	if s.secured == nil || !s.secured.hasJoinCertificate() {
+		return
+	}
+	if err := s.renew(ctx, peers); err != nil {
+		s.log.Debug("the certificate of the join was not replaced yet", "error", err) // keepCertificate does
+	}
+}
+
+// renew replaces a certificate that will not do for long, and has both ports use the new one.
 func (s *server) renew(ctx context.Context, peers *membership.Client) error {
+	s.secured.renewing.Lock()
+	defer s.secured.renewing.Unlock()
 	f, self := s.secured.folder, s.id.inCert()
-	if done, err := s.signOwn(self); done || err != nil {
+	needed, signed, err := s.signOwn(self)
+	if !needed || err != nil {
+		return err
+	}
+	if !signed {
+		request, err := f.Request(self, s.secured.hosts)
+		if err != nil {
+			return err
+		}
+		var answer authority.Answer
+		if err := s.askMembers(ctx, peers, authority.CertificatePath, request, &answer); err != nil {
+			return fmt.Errorf("renew the certificate: %w", err)
+		}
+		s.secured.changing.Lock()
+		err = f.Accept(answer)
+		s.secured.changing.Unlock()
+		if err != nil {
+			return err
+		}
+	}
+	return s.useFiles(ctx)
+}
+
+// signOwn reports whether this node needs another certificate, and whether it has signed one itself.
+func (s *server) signOwn(self nodecert.Node) (needed, signed bool, err error) {
+	s.secured.changing.Lock()
+	defer s.secured.changing.Unlock()
+	f := s.secured.folder
+	need, err := f.Need(self, s.secured.hosts)
+	forJoin, joined := s.secured.hasJoinCertificate(), s.hasJoined(self)
+	if err != nil || need == authority.NeedsNone && (!forJoin || !joined) {
+		return false, false, err
+	}
+	own, err := f.Authority()
+	if err != nil || own == nil {
+		return true, false, err
+	}
+	return true, true, f.IssueFor(own, self, authority.Origin{Key: forJoin && !joined}, s.secured.hosts)
+}
+
+// useFiles returns when both ports use the files of the folder. The stream to the leader is replaced,
+// since it would end with the certificate that opened it.
+func (s *server) useFiles(ctx context.Context) error {
+	now := s.secured.using.Load()
+	err := errors.Join(now.raft.Refresh(ctx), now.web.Refresh(ctx))
+	if h := s.api.Load(); h != nil {
+		h.Reconnect()
+	}
+	return err
+}
+
+// renewUntilAdmitted keeps the certificate of a join valid while the node waits for its cluster, which
+// may take longer than the certificate lasts. Stop waits for the end, and may be called again.
+func (s *server) renewUntilAdmitted(ctx context.Context, peers *membership.Client) (stop func()) {
+	if !s.secured.isInvited(s.cfg) || s.id.stateful {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() {
+		for {
+			select {
+			case <-time.After(renewEvery):
+			case <-ctx.Done():
+				return
+			}
+			if err := s.renewWithToken(ctx, peers); err != nil && ctx.Err() == nil {
+				s.log.Warn("the certificate of the join was not renewed, trying again", "error", err)
+			}
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+func (s *server) renewWithToken(ctx context.Context, peers *membership.Client) error {
+	if s.secured.https.Load() == nil {
+		return nil // it still waits for the first
+	}
+	f := s.secured.folder
+	cert, err := f.Certificate()
+	if err != nil {
+		return err
+	}
+	self, _, err := nodecert.Of(cert)
+	if err != nil {
+		return err
+	}
+	if need, err := f.Need(self, s.secured.hosts); err != nil || need == authority.NeedsNone {
+		return err
+	}
+	asking, err := s.certificateClient(peers)
+	if err != nil {
 		return err
 	}
 	request, err := f.Request(self, s.secured.hosts)
 	if err != nil {
 		return err
 	}
-	var answer authority.Answer
-	if err := s.askMembers(ctx, peers, authority.CertificatePath, request, &answer); err != nil {
-		return fmt.Errorf("renew the certificate: %w", err)
-	}
-	s.secured.changing.Lock()
-	defer s.secured.changing.Unlock()
-	return f.Accept(answer)
-}
-
-// signOwn says whether this node needs no other certificate, or has made itself one.
-func (s *server) signOwn(self nodecert.Node) (done bool, err error) {
-	s.secured.changing.Lock()
-	defer s.secured.changing.Unlock()
-	f := s.secured.folder
-	need, err := f.Need(self, s.secured.hosts)
-	if err != nil || need == authority.NeedsNone {
-		return true, err
-	}
-	own, err := f.Authority()
-	if err != nil || own == nil {
-		return false, err
-	}
-	return true, f.Issue(own, self, s.secured.hosts)
+	return asking.Retry(ctx, s.joinAddrs(), func(addr string) error {
+		var answer authority.Answer
+		if err := asking.Call(ctx, membership.AskTimeout, http.MethodPost, addr, authority.CertificatePath, request, &answer); err != nil {
+			return err
+		}
+		return errors.Join(f.Accept(answer), s.useFiles(ctx))
+	})
 }
 
 var errNobodyToAsk = errors.New("there is no other member to ask")
@@ -109,20 +205,10 @@ var errNobodyToAsk = errors.New("there is no other member to ask")
 // askMembers asks one member after the other until one answers.
 func (s *server) askMembers(ctx context.Context, peers *membership.Client, path string, in, out any) error {
 	err := errNobodyToAsk
-	for _, addr := range peers.Resolve(ctx, s.node.PeerHTTPAddrs()) {
+	for _, addr := range peers.Resolve(ctx, append(s.node.PeerHTTPAddrs(), s.joinAddrs()...)) {
 		if err = peers.Call(ctx, membership.AskTimeout, http.MethodPost, addr, path, in, out); err == nil {
 			return nil
 		}
 	}
 	return err
-}
-
-// isMember says whether a node is one of the cluster as it is now, and whether it votes.
-func (s *server) isMember(n nodecert.Node) (member, voter bool) {
-	for _, m := range s.node.Cluster().Members {
-		if m.ID == n.ID && m.Incarnation == n.Incarnation {
-			return true, m.Role == node.RoleVoter || m.Role == node.RoleLeader
-		}
-	}
-	return false, false
 }

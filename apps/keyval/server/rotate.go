@@ -1,20 +1,112 @@
 package server
 
+// This file binds members to their key pairs, and replaces the authority together with those pairs.
+
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
+	"slices"
+	"sync"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/apps/keyval/authority"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/core/command"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
-// rotateTimeout is enough for each member to take each step.
-const rotateTimeout = time.Minute
+const (
+	// keysVersion is the format version from which on members have a recorded key.
+	keysVersion = 6
+
+	// bindEvery is how often the leader looks for members without a recorded key.
+	bindEvery = 500 * time.Millisecond
+
+	// rotateTimeout is enough for each member to take each step.
+	rotateTimeout = time.Minute
+
+	// rotateGrace is how long requests may take that members have sent with their old certificates.
+	rotateGrace = time.Second
+)
+
+// bindKeys records the key that each member shows at its address, while this node leads and until ctx
+// ends. From then on not even the holder of the authority's key can pass for that member.
+func (s *server) bindKeys(ctx context.Context) {
+	tick := time.NewTicker(bindEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		if leader, _ := s.node.Leader(); leader.ID != s.id.nodeID || !s.steps.Required() || s.node.Registry().MinVersion() < keysVersion {
+			continue
+		}
+		var binding sync.WaitGroup
+		for _, m := range s.node.Cluster().Members {
+			binding.Go(func() {
+				if err := s.bindKey(ctx, m); err != nil {
+					s.log.Debug("the key of a member was not recorded", "id", m.ID, "error", err)
+				}
+			})
+		}
+		binding.Wait()
+	}
+}
+
+func (s *server) bindKey(ctx context.Context, m node.Member) error {
+	ctx, cancel := context.WithTimeout(ctx, membership.AskTimeout)
+	defer cancel()
+	record, _ := s.node.Registry().Member(m.ID)
+	current := s.node.Encryption().Authority
+	var leaf *x509.Certificate
+	switch {
+	case m.ID == s.id.nodeID: // a node that is alone may have lost its key, and made another
+		leaf = s.secured.https.Load().Server().Certificates[0].Leaf
+	case record.GetKey().GetAuthority() == current:
+		return nil
+	default:
+		conn, shown, err := s.dialMember(ctx, m)
+		if err != nil {
+			return err
+		}
+		leaf = shown
+		_ = conn.Close() // the handshake was all
+	}
+	peer, err := s.secured.credential(leaf)
+	// The key that a rotation has brought is recorded once that is complete.
+	if err != nil || peer.Key.GetAuthority() != current || proto.Equal(peer.Key, record.GetKey()) {
+		return err
+	}
+	return s.node.BindKey(ctx, m.ID, m.Incarnation, peer.Key)
+}
+
+// dialMember connects to m, and to no other node that answers at its address.
+func (s *server) dialMember(ctx context.Context, m node.Member) (net.Conn, *x509.Certificate, error) {
+	conn, err := s.secured.https.Load().dial(ctx, "tcp", m.HTTPAddr)
+	if err != nil {
+		return nil, nil, err
+	}
+	leaf := conn.(*tls.Conn).ConnectionState().PeerCertificates[0]
+	peer, standing, err := s.standing(leaf)
+	if err == nil && (standing != authority.Member || peer.ID != m.ID) {
+		err = fmt.Errorf("%s does not have the certificate of member %s", m.HTTPAddr, m.ID)
+	}
+	if err != nil {
+		return nil, nil, errors.Join(err, conn.Close())
+	}
+	return conn, leaf, nil
+}
 
 // plainly is what another node said, for who did not ask to join.
 func plainly(err error) error {
@@ -34,83 +126,191 @@ func (s *server) rotateAuthority(ctx context.Context) error {
 	if leader.ID != s.id.nodeID {
 		return plainly(s.steps.peers.Call(ctx, rotateTimeout, http.MethodPost, leader.HTTPAddr, authority.RotatePath, struct{}{}, &struct{}{}))
 	}
-	if s.steps.now() != required {
-		return errors.New("the cluster is on its way between plain text and TLS: wait until it is there")
-	}
 	if !s.secured.rotating.TryLock() {
 		return errors.New("the authority is being replaced already")
 	}
 	defer s.secured.rotating.Unlock()
+	r, err := s.newRotation()
+	if err != nil {
+		return err
+	}
+	steps := []func(context.Context) error{r.prepare, r.replace, r.distrust, r.finish}
+	for i, step := range steps {
+		if err := step(ctx); err != nil {
+			return fmt.Errorf("%w; of %d steps %d are done, and the cluster keeps working: fix this, or remove that member, and begin again", err, len(steps), i)
+		}
+	}
+	s.log.Info("the cluster has another certificate authority", "fingerprint", r.next.Fingerprint())
+	return nil
+}
+
+// A rotation replaces the authority. The leader takes all that is new to the members at their recorded
+// addresses, and no node hands any of it out in exchange for an old certificate.
+type rotation struct {
+	s        *server
+	next     *authority.Authority
+	steps    []authority.Key
+	members  []node.Member
+	requests map[string]authority.Request // by member
+}
+
+func (s *server) newRotation() (*rotation, error) {
+	if !s.steps.Required() {
+		return nil, errors.New("the cluster is on its way between plain text and TLS: wait until it is there")
+	}
+	if s.node.Registry().MinVersion() < keysVersion {
+		return nil, errors.New("a member runs an older release, which would keep its key: upgrade all nodes first")
+	}
 	old, err := s.secured.folder.Authority()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if old == nil {
-		return errors.New("the leader does not have the authority's key yet: ask again")
+		return nil, errors.New("the leader does not have the authority's key yet: ask again")
 	}
-	next, err := old.Successor()
+	r := &rotation{s: s, members: s.node.Cluster().Members, requests: map[string]authority.Request{}}
+	if r.next, err = old.Successor(); err != nil {
+		return nil, err
+	}
+	r.steps, err = s.secured.folder.Rotation(r.next)
+	return r, err
+}
+
+// prepare has the members trust the next authority, and collects their requests for certificates.
+func (r *rotation) prepare(ctx context.Context) error {
+	step := authority.Key{Authorities: r.steps[0].Authorities}
+	return r.each(func(m node.Member) (err error) {
+		var request authority.Request
+		if m.ID == r.s.id.nodeID {
+			request, err = r.s.prepareAuthority(step.Authorities)
+		} else {
+			err = r.call(ctx, m, authority.PreparePath, step, &request)
+		}
+		r.requests[m.ID] = request
+		return err
+	})
+}
+
+// replace gives the members their new certificates, and the voters the key.
+func (r *rotation) replace(ctx context.Context) error {
+	err := r.each(func(m node.Member) (err error) {
+		step, member := r.steps[1], nodecert.Node{Cluster: r.s.id.clusterID, ID: m.ID, Incarnation: m.Incarnation}
+		if step.Certificate, err = r.next.Certify(r.requests[m.ID], member); err != nil {
+			return err
+		}
+		return r.give(ctx, m, step)
+	})
 	if err != nil {
 		return err
 	}
-	steps, err := s.secured.folder.Rotation(next)
-	if err != nil {
+	select {
+	case <-time.After(rotateGrace):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// distrust has the members trust the next authority alone.
+func (r *rotation) distrust(ctx context.Context) error {
+	return r.each(func(m node.Member) error { return r.give(ctx, m, r.steps[2]) })
+}
+
+// finish revokes all join tokens, also those that an old certificate has created meanwhile, and records
+// the authority.
+func (r *rotation) finish(ctx context.Context) error {
+	if err := r.s.readBarrier(ctx); err != nil {
 		return err
 	}
-	for i, step := range steps {
-		if err := s.haveAllTake(ctx, step); err != nil {
-			return fmt.Errorf("%w; of %d steps %d are done, and the cluster works as it is: mend this, or remove that member, and begin again", err, len(steps), i)
+	var ids []uint64
+	for _, t := range r.s.node.Access().Tokens() {
+		if t.GetKind() == pb.Token_KIND_JOIN {
+			ids = append(ids, t.GetId())
 		}
 	}
-	if err := s.steps.propose(ctx, command.EncryptionStep(required, next.Fingerprint())); err != nil {
+	if len(ids) > 0 {
+		if err := r.s.steps.propose(ctx, command.RevokeTokens(ids...)); err != nil {
+			return err
+		}
+	}
+	if err := r.checkMembers(); err != nil {
 		return err
 	}
-	s.log.Info("the cluster has another certificate authority", "fingerprint", next.Fingerprint())
+	return r.s.steps.propose(ctx, command.EncryptionStep(required, r.next.Fingerprint()))
+}
+
+// each calls take for one member after the other.
+func (r *rotation) each(take func(node.Member) error) error {
+	for _, m := range r.members {
+		if err := r.checkMembers(); err != nil {
+			return err
+		}
+		if err := take(m); err != nil {
+			return fmt.Errorf("%s does not take the new authority: %w", m.ID, err)
+		}
+	}
 	return nil
 }
 
-func (s *server) haveAllTake(ctx context.Context, step authority.Key) error {
-	members := s.node.Cluster().Members
-	for _, m := range members {
-		if m.Joining {
-			return fmt.Errorf("%s is still joining", m.ID)
-		}
+// checkMembers fails unless the members and their votes are those with which the rotation began.
+func (r *rotation) checkMembers() error {
+	now := r.s.node.Cluster().Members
+	if at := slices.IndexFunc(now, func(m node.Member) bool { return m.Joining }); at >= 0 {
+		return fmt.Errorf("%s is still joining", now[at].ID)
 	}
-	for _, voters := range []bool{true, false} {
-		if !voters { // they get no key, and have one of the others sign
-			step.Key = ""
-		}
-		for _, m := range members {
-			if (m.Role != node.RoleNonvoter) != voters {
-				continue
-			}
-			if err := s.haveTake(ctx, m, step); err != nil {
-				return fmt.Errorf("%s does not take the new authority: %w", m.ID, err)
-			}
-		}
+	same := slices.EqualFunc(now, r.members, func(a, b node.Member) bool {
+		return a.Peer == b.Peer && a.Incarnation == b.Incarnation && (a.Role == node.RoleNonvoter) == (b.Role == node.RoleNonvoter)
+	})
+	if !same {
+		return errors.New("the members have changed meanwhile: check them with keyval members")
 	}
 	return nil
 }
 
-func (s *server) haveTake(ctx context.Context, m node.Member, step authority.Key) error {
-	if m.ID == s.id.nodeID {
-		return s.takeAuthority(ctx, step)
+func (r *rotation) give(ctx context.Context, m node.Member, step authority.Key) error {
+	if m.Role == node.RoleNonvoter {
+		step.Key = ""
 	}
-	return plainly(s.steps.peers.Call(ctx, membership.AskTimeout, http.MethodPost, m.HTTPAddr, authority.TakePath, step, &struct{}{}))
+	if m.ID == r.s.id.nodeID {
+		r.s.secured.taking.Lock()
+		defer r.s.secured.taking.Unlock()
+		return r.s.takeAuthority(ctx, step)
+	}
+	return r.call(ctx, m, authority.TakePath, step, &struct{}{})
+}
+
+// call sends a step to another member.
+func (r *rotation) call(ctx context.Context, m node.Member, path string, step authority.Key, answer any) error {
+	c := membership.New(r.s.log)
+	c.HTTP = membership.NewHTTP(func(ctx context.Context, _, _ string) (net.Conn, error) {
+		conn, _, err := r.s.dialMember(ctx, m)
+		return conn, err
+	})
+	return plainly(c.Call(ctx, 2*membership.AskTimeout, http.MethodPost, m.HTTPAddr, path, step, answer))
+}
+
+// prepareAuthority returns when both ports trust the authorities.
+func (s *server) prepareAuthority(authorities string) (request authority.Request, err error) {
+	err = s.changeFolder(context.Background(), func(f authority.Folder) error {
+		request, err = f.Prepare(authorities, s.id.inCert(), s.secured.hosts)
+		return err
+	})
+	return request, err
 }
 
 // takeAuthority returns when both ports use what the node was given.
 func (s *server) takeAuthority(ctx context.Context, k authority.Key) error {
+	return s.changeFolder(ctx, func(f authority.Folder) error { return f.KeepKey(k) })
+}
+
+func (s *server) changeFolder(ctx context.Context, change func(authority.Folder) error) error {
 	ctx, cancel := context.WithTimeout(ctx, membership.AskTimeout)
 	defer cancel()
 	s.secured.changing.Lock()
-	err := s.secured.folder.KeepKey(k)
+	err := change(s.secured.folder)
 	s.secured.changing.Unlock()
 	if err != nil {
 		return err
 	}
-	if err := s.renew(ctx, s.steps.peers); err != nil {
-		return err
-	}
-	now := s.secured.using.Load()
-	return errors.Join(now.raft.Refresh(ctx), now.web.Refresh(ctx))
+	return s.useFiles(ctx)
 }

@@ -33,8 +33,12 @@ type secured struct {
 	founded  bool         // in this run
 	asking   *http.Client // of other nodes
 	using    atomic.Pointer[using]
-	rotating sync.Mutex // held while the authority is replaced
-	changing sync.Mutex // held while files in folder are written, once the node runs
+	logged   atomic.Pointer[node.Remains] // the end of the log, until the node has caught up; see readLog
+	reading  sync.Mutex                   // held while logged is read
+	renewing sync.Mutex                   // held while the node's certificate is replaced
+	taking   sync.Mutex                   // held while a step of a rotation is checked and taken
+	rotating sync.Mutex                   // held while the authority is replaced
+	changing sync.Mutex                   // held while files in folder are written, once the node runs
 }
 
 // using is what follows the files for both ports.
@@ -153,7 +157,11 @@ func (s *server) certifyFounder(ctx context.Context, peers *membership.Client) e
 // isNode says whether a node sent r, which this one may not have a cluster with yet.
 func (c *secured) isNode(r *http.Request) bool {
 	h := c.https.Load()
-	return h != nil && h.Node(r.TLS) != nil
+	if h == nil {
+		return false
+	}
+	leaf := h.Node(r.TLS)
+	return leaf != nil && authority.OriginOf(leaf).Token == 0
 }
 
 // sayCredentials tells who has founded a secured cluster how it goes on.

@@ -225,6 +225,8 @@ func (s *server) open(ctx context.Context) error {
 	s.reach.http = peers.HTTP.Transport
 	peers.Self = append([]string{s.cfg.HTTPAddr, s.cfg.peerHTTPAddr(), listener.Addr().String()}, s.cfg.AlsoHTTP...)
 	peers.Locate = s.locate
+	stopRenewing := s.renewUntilAdmitted(ctx, peers)
+	defer stopRenewing()
 	err = errors.Join(s.identify(ctx, peers), s.closeForPeers())
 	if err != nil {
 		return err
@@ -255,6 +257,7 @@ func (s *server) open(ctx context.Context) error {
 		return err
 	}
 	s.publish(web, told)
+	stopRenewing()
 	s.keep(peers)
 	return s.settle(ctx, peers)
 }

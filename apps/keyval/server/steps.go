@@ -67,6 +67,9 @@ func (w *steps) begin() error {
 	if w.progress, err = w.s.secured.folder.Progress(); err != nil {
 		return err
 	}
+	if err := w.s.secured.folder.Repair(); err != nil {
+		return err
+	}
 	if w.progress.Step != required {
 		w.s.secured.ready.Store(true) // nobody is kept out yet
 	}
@@ -182,7 +185,7 @@ func (w *steps) close() error {
 	return errors.Join(errs...)
 }
 
-// keep renews the certificates, and fetches the authority's key, from now on.
+// keep renews the certificates, fetches the authority's key and records those of members, from now on.
 func (w *steps) keep() {
 	if w.keeping != nil {
 		return
@@ -190,6 +193,7 @@ func (w *steps) keep() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { w.s.keepCertificate(ctx, w.peers) })
+	running.Go(func() { w.s.bindKeys(ctx) })
 	w.keeping = func() {
 		cancel()
 		running.Wait()

@@ -1,0 +1,269 @@
+package server
+
+// This file decides what the certificate of a node allows, on both ports. The rule itself is
+// [authority.Credential.Standing].
+
+import (
+	"bytes"
+	"context"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/authority"
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/transport/nodecert"
+)
+
+const (
+	statusPath = "/status"
+	joinPath   = "/join"
+
+	// catchUpTimeout is how long a request of a node waits for this one to apply what is committed.
+	catchUpTimeout = 4 * time.Second
+
+	// maxJoin bounds the body of a join, in bytes.
+	maxJoin = 64 << 10
+)
+
+var errOtherIssuer = errors.New("its certificate is not from the cluster's current authority")
+
+// credential reads a certificate that the cluster's authority has signed. It may have expired.
+func (c *secured) credential(leaf *x509.Certificate) (authority.Credential, error) {
+	issuer := c.https.Load().Issuer(leaf)
+	if issuer == nil {
+		return authority.Credential{}, errOtherIssuer
+	}
+	return authority.CredentialOf(leaf, issuer)
+}
+
+// Refuse decides for Raft's port. It refuses only what is known to have ended: a follower that comes
+// back does not know newer members, and must still accept the leader.
+func (c *secured) Refuse(leaf *x509.Certificate) error {
+	if c.https.Load() == nil {
+		return errors.New("this node has no certificate yet")
+	}
+	peer, err := c.credential(leaf)
+	n := c.node.Load()
+	if err != nil || n == nil {
+		return err
+	}
+	standing, err := peer.Standing(n.Registry(), time.Now())
+	if err != nil || standing == authority.Member || peer.Origin.Token == 0 {
+		return err
+	}
+	// The certificate is for a join. A node with a leader would know of the admission, unless the leader
+	// has added the peer to Raft's configuration and is about to record it.
+	_, led := n.Leader()
+	_, recorded := n.Registry().Member(peer.ID)
+	if !led || !recorded && slices.ContainsFunc(n.Cluster().Members, func(m node.Member) bool { return m.ID == peer.ID }) {
+		return nil
+	}
+	return fmt.Errorf("node %s has not been admitted to the cluster", peer.ID)
+}
+
+// CheckPeer implements transport.PeerChecker. A connection is encrypted only once the node is secured.
+func (w *steps) CheckPeer(leaf *x509.Certificate) error { return w.s.secured.Refuse(leaf) }
+
+// standing checks a certificate for the HTTP port.
+func (s *server) standing(leaf *x509.Certificate) (authority.Credential, authority.Standing, error) {
+	peer, err := s.secured.credential(leaf)
+	if err != nil {
+		return peer, authority.Ended, err
+	}
+	standing, err := peer.Standing(s.registry(), time.Now())
+	if err == nil && peer.Cluster != "" && peer.Cluster != s.id.clusterID {
+		return peer, authority.Ended, fmt.Errorf("node %s belongs to cluster %s", peer.ID, peer.Cluster)
+	}
+	return peer, standing, err
+}
+
+// peerNode returns the node that sent r, if its certificate allows the request.
+func (s *server) peerNode(r *http.Request) (id string, ok bool) {
+	leaf := s.web().Node(r.TLS)
+	if leaf == nil {
+		return "", false
+	}
+	if s.secured == nil {
+		return s.operatorNode(leaf)
+	}
+	peer, standing, _ := s.standing(leaf)
+	switch {
+	case standing == authority.Member:
+		return peer.ID, true
+	case standing == authority.Ended || r.URL == nil:
+		return "", false
+	}
+	// Members that have all moved find each other by their status before any has applied its log.
+	return peer.ID, r.URL.Path == statusPath || r.URL.Path == joinPath && standing == authority.Invited
+}
+
+// operatorNode is peerNode for a certificate that the operator has provided. One that names no node
+// vouches for any.
+func (s *server) operatorNode(leaf *x509.Certificate) (id string, ok bool) {
+	peer, named, err := nodecert.Of(leaf)
+	if err != nil || named && (peer.Cluster != "" && peer.Cluster != s.id.clusterID || s.node.WasRemoved(peer.Incarnation)) {
+		return "", false
+	}
+	return peer.ID, true
+}
+
+// nodeCertificate returns the certificate of a node that came with r, or nil.
+func (s *server) nodeCertificate(r *http.Request) (leaf *x509.Certificate, expired bool) {
+	if leaf = s.web().Node(r.TLS); leaf != nil {
+		return leaf, false
+	}
+	return s.web().EndedNode(r.TLS), true
+}
+
+// caller returns the member or the removed node whose certificate came with r, and whether that has
+// expired.
+func (s *server) caller(r *http.Request) (n nodecert.Node, expired, ok bool) {
+	leaf, expired := s.nodeCertificate(r)
+	if leaf == nil {
+		return n, false, false
+	}
+	peer, standing, err := s.standing(leaf)
+	return peer.Node, expired, standing == authority.Member || errors.Is(err, authority.ErrRemoved)
+}
+
+// checkNode returns the refusal of a request that came with the certificate of a node, or nil. It first
+// brings the state up to date where the answer depends on that. A certificate that allows nothing is
+// not always refused here: the request then counts as a client's.
+func (s *server) checkNode(r *http.Request) *api.Problem {
+	leaf, expired := s.nodeCertificate(r)
+	if leaf == nil {
+		return nil
+	}
+	peer, standing, err := s.standing(leaf)
+	if s.steps.Required() && !expired && standing != authority.Ended && !s.mayAnswerStale(r, standing) {
+		if !s.catchUp(r.Context()) && !isDiagnostic(r) {
+			return noLeader()
+		}
+		peer, standing, err = s.standing(leaf)
+	}
+	switch {
+	case errors.Is(err, authority.ErrRemoved):
+		return newProblem(http.StatusGone, "removed", "node "+peer.ID+" was removed from the cluster: give it an empty data directory to join again")
+	case !s.steps.Required() || expired || standing == authority.Member || r.URL.Path != statusPath && r.URL.Path != joinPath:
+		return nil
+	case err != nil:
+		return newProblem(http.StatusUnauthorized, "certificate_refused", err.Error())
+	case r.URL.Path == joinPath && (standing != authority.Invited || !asksFor(r, peer.Node)):
+		return newProblem(http.StatusUnauthorized, "certificate_refused",
+			"the certificate of node "+peer.ID+" does not allow this join: start the node with an empty data directory and -join-token-file")
+	}
+	return nil
+}
+
+// mayAnswerStale reports whether r can be answered from the state that this node has.
+func (s *server) mayAnswerStale(r *http.Request, standing authority.Standing) bool {
+	return isDiagnostic(r) && (standing == authority.Member || r.URL.Path == statusPath)
+}
+
+// isDiagnostic reports whether a node only asks how this one is. Keys are read in the name of a user.
+func isDiagnostic(r *http.Request) bool {
+	return (r.Method == http.MethodGet || r.Method == http.MethodHead) && r.Header.Get(api.HeaderUser) == ""
+}
+
+// asksFor reports whether r is the join of n itself. The body can be read again.
+func asksFor(r *http.Request, n nodecert.Node) bool {
+	body, err := io.ReadAll(io.LimitReader(r.Body, maxJoin))
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	var join api.JoinRequest
+	if err != nil || json.Unmarshal(body, &join) != nil {
+		return false
+	}
+	incarnation, err := strconv.ParseUint(join.Incarnation, 16, 64)
+	return err == nil && join.ID == n.ID && incarnation == n.Incarnation
+}
+
+func newProblem(status int, code, detail string) *api.Problem {
+	return &api.Problem{Type: "about:blank", Title: http.StatusText(status), Status: status, Code: code, Detail: detail}
+}
+
+func noLeader() *api.Problem {
+	return newProblem(http.StatusServiceUnavailable, "no_leader",
+		"this node cannot reach a leader, and so cannot tell whether the certificate is still valid: try again soon")
+}
+
+// catchUp reports whether this node has applied all that was committed before the call. If there is no
+// leader to tell, it falls back to what the log holds.
+func (s *server) catchUp(ctx context.Context) bool {
+	leader, known := s.node.Leader()
+	switch {
+	case !known:
+		s.readLog()
+		return false
+	case leader.ID == s.id.nodeID && s.node.CaughtUp():
+		return true
+	}
+	return s.readBarrier(ctx) == nil
+}
+
+func (s *server) readBarrier(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	err := s.api.Load().ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable})
+	if err == nil {
+		s.secured.logged.Store(nil)
+	}
+	return err
+}
+
+// readLog replays the log of a node that has restarted and has no leader. Raft applies nothing without
+// one, and the members that could elect one may need their certificates renewed first.
+func (s *server) readLog() {
+	s.secured.reading.Lock()
+	defer s.secured.reading.Unlock()
+	if !s.id.stateful || s.node.CaughtUp() || s.secured.logged.Load() != nil {
+		return
+	}
+	remains, err := s.id.remains()
+	if err != nil {
+		s.log.Warn("the members cannot be read from the log", "error", err)
+		return
+	}
+	s.secured.logged.Store(remains)
+}
+
+// registry returns the newest state that this node has.
+func (s *server) registry() node.Registry {
+	if remains := s.secured.logged.Load(); remains != nil {
+		if !s.node.CaughtUp() {
+			return remains.Registry()
+		}
+		s.secured.logged.Store(nil)
+	}
+	return s.node.Registry()
+}
+
+// isMember reports whether n is a member, and whether it votes.
+func (s *server) isMember(n nodecert.Node) (member, voter bool) {
+	registry := s.node.Registry()
+	if s.secured != nil {
+		registry = s.registry()
+	}
+	if record, found := registry.Member(n.ID); !found || record.GetIncarnation() != n.Incarnation {
+		return false, false
+	}
+	for _, m := range s.node.Cluster().Members {
+		if m.ID == n.ID {
+			return true, m.Role != node.RoleNonvoter
+		}
+	}
+	return false, false
+}
+
+// hasJoined reports whether n is a member that has caught up.
+func (s *server) hasJoined(n nodecert.Node) bool {
+	record, found := s.registry().Member(n.ID)
+	return found && record.GetIncarnation() == n.Incarnation && !record.GetJoining()
+}
