@@ -6,8 +6,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
-	"log"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -128,7 +126,7 @@ func writeLogins(t *testing.T, file string, mode os.FileMode, all ...client.Logi
 
 func TestUnknownAuthorityNamesLogin(t *testing.T) {
 	node := httptest.NewUnstartedServer(http.NotFoundHandler())
-	node.Config.ErrorLog = log.New(io.Discard, "", 0)
+	node.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
 	node.StartTLS()
 	defer node.Close()
 	ctx, cancel := context.WithCancel(t.Context())

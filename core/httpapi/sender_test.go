@@ -110,7 +110,7 @@ func TestUnauthorizedNamesLogin(t *testing.T) {
 		{"https", "$(reboot)", "keyval login URL,"},
 		{"http", "node0:11000", "keyval login URL,"},
 	} {
-		w, r := httptest.NewRecorder(), httptest.NewRequest("GET", tt.scheme+"://node/key/a", nil)
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, tt.scheme+"://node/key/a", nil)
 		r.Host = tt.host
 		if h.ServeHTTP(w, r); w.Code != http.StatusUnauthorized || !strings.Contains(w.Body.String(), tt.want) {
 			t.Errorf("%+v: got %d %s", tt, w.Code, w.Body)
@@ -127,7 +127,7 @@ func TestGuessesAreSlowedDown(t *testing.T) {
 		try := func(password string) *httptest.ResponseRecorder {
 			return send(h, "GET", "/login", basic("anna", password), "")
 		}
-		watch := httptest.NewRequest("GET", "/watch", nil)
+		watch := httptest.NewRequest(http.MethodGet, "/watch", nil)
 		watch.SetBasicAuth("anna", "right")
 		open := h.lastingOf(watch)
 		if _, err := open.sender(); err != nil || try("right").Code != http.StatusOK {
