@@ -100,8 +100,8 @@ func TestCorrectPasswordGetsThrough(t *testing.T) {
 		before  bool // Anna has logged in from her address before
 		within  time.Duration
 	}{
-		{"one client guesses her name at her address", 1, oneName, false, 10 * time.Second},
-		{"the same after a login", 1, oneName, true, 10 * time.Second},
+		{"one client guesses her name at her address", 1, oneName, false, 6 * time.Second},
+		{"the same after a login", 1, oneName, true, 6 * time.Second},
 		{"one client guesses new names at her address", 1, newNames, false, 4 * time.Second},
 		{"eight clients do", 8, newNames, false, 18 * time.Second},
 		{"many clients do, after a login", 50, newNames, true, 0},
@@ -134,10 +134,10 @@ func TestGuessingIsSlow(t *testing.T) {
 		target target
 		most   int64
 	}{
-		{"one name from one address", oneName, 5 + 24},
+		{"one name from one address", oneName, 5 + 40},
 		{"one name from one IPv6 network", func(n int) (string, netip.Addr) {
 			return "anna", netip.MustParseAddr(fmt.Sprintf("2001:db8::%x", n&0xffff))
-		}, 5 + 24},
+		}, 5 + 40},
 		{"many names from one address", newNames, 30 + 60},
 		{"one name from many addresses", newAddresses, 30 + 60},
 		{"many names from many addresses use one processor", allNew, int64(period/hashTime) + hashingSlots},

@@ -15,9 +15,11 @@ type limit struct {
 	every time.Duration
 }
 
-// The limits on wrong passwords. docs/api.md states them.
+// The limits on wrong passwords. docs/api.md states them. Behind one guessing client a password
+// waits two turns of perPair, which must fit into the 7 s of a call of etcd's API and the 6 s of
+// the Go client's second try.
 var (
-	perPair    = limit{burst: 5, every: 5 * time.Second}  // one name from one address
+	perPair    = limit{burst: 5, every: 3 * time.Second}  // one name from one address
 	perAddress = limit{burst: 30, every: 2 * time.Second} // all names from one address
 	perName    = limit{burst: 30, every: 2 * time.Second} // one name from all addresses
 )

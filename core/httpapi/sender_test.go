@@ -135,7 +135,7 @@ func TestGuessesAreSlowedDown(t *testing.T) {
 		}
 		var guessing sync.WaitGroup
 		defer guessing.Wait()
-		for i := range 9 { // five are checked, and four fill the queue
+		for i := range 11 { // five are checked, and six fill the queue
 			guessing.Go(func() { try(fmt.Sprint("guess", i)) })
 			synctest.Wait()
 		}
@@ -147,7 +147,7 @@ func TestGuessesAreSlowedDown(t *testing.T) {
 		if _, err := open.verify(); err != nil {
 			t.Errorf("an open watch ends with %v", err)
 		}
-		time.Sleep(6 * time.Second)
+		time.Sleep(4 * time.Second)
 		if w := try("right"); w.Code != http.StatusOK {
 			t.Errorf("after Retry-After the correct password gets %d %s", w.Code, w.Body)
 		}
