@@ -31,6 +31,9 @@ type Client struct {
 	// [RaftScheme] alone.
 	Locate func(ctx context.Context, raftAddr string) (httpAddr string, err error)
 
+	// BeforeTry is called before each round of [Client.Retry], which ends with its error. It may be nil.
+	BeforeTry func(ctx context.Context) error
+
 	Heartbeat time.Duration // this node's heartbeat timeout
 
 	nodes sync.Map // addresses at which a node has answered

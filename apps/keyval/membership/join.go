@@ -134,6 +134,11 @@ const dropsOfAnotherService = 3
 func (c *Client) Retry(ctx context.Context, addrs []string, try func(addr string) error) error {
 	drops := make(map[string]int)
 	for pause := firstPause; ; pause = min(2*pause, longestWait) {
+		if c.BeforeTry != nil {
+			if err := c.BeforeTry(ctx); err != nil {
+				return err
+			}
+		}
 		others, found := 0, c.Resolve(ctx, addrs)
 		if len(found) == 0 {
 			c.Log.Warn("could not join yet, trying again", "via", addrs, "error", "they lead to this node alone")

@@ -239,6 +239,74 @@ func TestNonvoterRenewsEndedCertificate(t *testing.T) {
 	}
 }
 
+// relay passes up to limit connections from addr to target, and then stops listening.
+func relay(t *testing.T, addr, target string, limit int) {
+	t.Helper()
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+	go func() {
+		defer l.Close() //nolint:errcheck // the cleanup may have closed it
+		for range limit {
+			from, err := l.Accept()
+			if err != nil {
+				return
+			}
+			to, err := net.Dial("tcp", target)
+			if err != nil {
+				_ = from.Close()
+				return
+			}
+			for _, way := range [][2]net.Conn{{from, to}, {to, from}} {
+				go func() {
+					_, _ = io.Copy(way[0], way[1])
+					_ = way[0].Close()
+				}()
+			}
+		}
+	}()
+}
+
+// The cluster goes out of reach after it has issued the certificate for a join, and is back when that has
+// expired.
+func TestJoinOutlastsItsCertificate(t *testing.T) {
+	t.Parallel()
+	o := startOwn(t, 1, steady...)
+	leader, via := o.nodes[0], freeAddr(t)
+	relay(t, via, leader.haddr, 1)
+	n := o.node()
+	if err := n.launch("-join", via, "-join-token-file", o.join); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "a failed attempt to join", func() error {
+		if log := n.stderr.String(); !strings.Contains(log, "could not join yet") {
+			return errors.Join(n.ended(), errors.New(log))
+		}
+		return nil
+	})
+	n.expireCertificate(leader)
+	await(t, "a request for another certificate", func() error {
+		a, err := n.do(http.MethodGet, "/readyz", "")
+		if err == nil && !strings.Contains(a.body, "waiting for a certificate") {
+			return fmt.Errorf("answered %v", a)
+		}
+		return err
+	})
+	relay(t, via, leader.haddr, 1000)
+	if err := n.awaitServing(); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "the certificate of a member", func() error {
+		cert, err := own.Folder(n.security()).Certificate()
+		if err == nil && (own.OriginOf(cert) != own.Origin{} || time.Until(cert.NotAfter) < time.Hour) {
+			return fmt.Errorf("got one for %+v until %v", own.OriginOf(cert), cert.NotAfter)
+		}
+		return err
+	})
+}
+
 // servePlainHTTP has a web server that is no node listen at addr.
 func servePlainHTTP(t *testing.T, addr string) {
 	t.Helper()

@@ -134,6 +134,20 @@ func (s *server) openCertificates() (*certs.Source, *certs.HTTPS, error) {
 	return source, web, nil
 }
 
+// renewJoinCertificate replaces the certificate of a join that is about to expire. A node may wait for
+// its cluster for longer than that lasts.
+func (s *server) renewJoinCertificate(ctx context.Context, peers *membership.Client) error {
+	s.secured.renewing.Lock()
+	defer s.secured.renewing.Unlock()
+	if need, err := s.secured.folder.Need(s.id.inCert(), s.secured.hosts); err != nil || need == authority.NeedsNone {
+		return err
+	}
+	if err := s.askForCertificate(ctx, peers); err != nil {
+		return err
+	}
+	return s.useFiles(ctx)
+}
+
 // askForCertificate asks the cluster for one, with the token or, if the node has a certificate of
 // before, with that.
 func (s *server) askForCertificate(ctx context.Context, peers *membership.Client) error {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"sync"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/authority"
@@ -139,65 +138,6 @@ func (s *server) useFiles(ctx context.Context) error {
 		h.Reconnect()
 	}
 	return err
-}
-
-// renewUntilAdmitted keeps the certificate of a join valid while the node waits for its cluster, which
-// may take longer than the certificate lasts. Stop waits for the end, and may be called again.
-func (s *server) renewUntilAdmitted(ctx context.Context, peers *membership.Client) (stop func()) {
-	if !s.secured.isInvited(s.cfg) || s.id.stateful {
-		return func() {}
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	running.Go(func() {
-		for {
-			select {
-			case <-time.After(renewEvery):
-			case <-ctx.Done():
-				return
-			}
-			if err := s.renewWithToken(ctx, peers); err != nil && ctx.Err() == nil {
-				s.log.Warn("the certificate of the join was not renewed, trying again", "error", err)
-			}
-		}
-	})
-	return func() {
-		cancel()
-		running.Wait()
-	}
-}
-
-func (s *server) renewWithToken(ctx context.Context, peers *membership.Client) error {
-	if s.secured.https.Load() == nil {
-		return nil // it still waits for the first
-	}
-	f := s.secured.folder
-	cert, err := f.Certificate()
-	if err != nil {
-		return err
-	}
-	self, _, err := nodecert.Of(cert)
-	if err != nil {
-		return err
-	}
-	if need, err := f.Need(self, s.secured.hosts); err != nil || need == authority.NeedsNone {
-		return err
-	}
-	asking, err := s.certificateClient(peers)
-	if err != nil {
-		return err
-	}
-	request, err := f.Request(self, s.secured.hosts)
-	if err != nil {
-		return err
-	}
-	return asking.Retry(ctx, s.joinAddrs(), func(addr string) error {
-		var answer authority.Answer
-		if err := asking.Call(ctx, membership.AskTimeout, http.MethodPost, addr, authority.CertificatePath, request, &answer); err != nil {
-			return err
-		}
-		return errors.Join(f.Accept(answer), s.useFiles(ctx))
-	})
 }
 
 var errNobodyToAsk = errors.New("there is no other member to ask")

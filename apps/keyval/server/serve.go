@@ -225,8 +225,9 @@ func (s *server) open(ctx context.Context) error {
 	s.reach.http = peers.HTTP.Transport
 	peers.Self = append([]string{s.cfg.HTTPAddr, s.cfg.peerHTTPAddr(), listener.Addr().String()}, s.cfg.AlsoHTTP...)
 	peers.Locate = s.locate
-	stopRenewing := s.renewUntilAdmitted(ctx, peers)
-	defer stopRenewing()
+	if s.secured.isInvited(s.cfg) && !s.id.stateful {
+		peers.BeforeTry = func(ctx context.Context) error { return s.renewJoinCertificate(ctx, peers) }
+	}
 	err = errors.Join(s.identify(ctx, peers), s.closeForPeers())
 	if err != nil {
 		return err
@@ -257,7 +258,6 @@ func (s *server) open(ctx context.Context) error {
 		return err
 	}
 	s.publish(web, told)
-	stopRenewing()
 	s.keep(peers)
 	return s.settle(ctx, peers)
 }
