@@ -47,8 +47,9 @@ type Node struct {
 	handedOver  atomic.Uint64             // the last term in which this node asked another to lead
 
 	atOpening openedLog
-	catchUpTo atomic.Uint64 // what MarkCatchUp was told, plus one
-	caughtUp  atomic.Bool   // never false again
+	catchUpTo atomic.Uint64           // what MarkCatchUp was told, plus one
+	caughtUp  atomic.Bool             // never false again
+	tail      atomic.Pointer[logTail] // see ReadAhead
 	removed   chan struct{}
 	encrypted atomic.Pointer[encrypted]
 	removedBy sync.Once

@@ -143,10 +143,15 @@ func (f Folder) writeKey(text string, of *x509.Certificate) error {
 	return f.write(caKey, []byte(text))
 }
 
-// isSignedBy reports whether the first of the authorities has signed the node's certificate.
-func (f Folder) isSignedBy(authorities string) bool {
+// onlyDistrusts reports whether the node trusts all the authorities already, and has its certificate from
+// the first.
+func (f Folder) onlyDistrusts(authorities string) bool {
 	all, err := certificates([]byte(authorities))
 	if err != nil {
+		return false
+	}
+	trusted, err := f.authorities()
+	if err != nil || slices.ContainsFunc(all, func(a *x509.Certificate) bool { return !slices.ContainsFunc(trusted, a.Equal) }) {
 		return false
 	}
 	cert, err := f.Certificate()

@@ -266,7 +266,7 @@ func (s *Server) take(body []byte) (any, error) {
 	if err := strictjson.Decode(body, &k); err != nil {
 		return nil, refuse(http.StatusBadRequest, "malformed_json", "the body has no key of an authority")
 	}
-	if k.Certificate == "" && !s.Folder.isSignedBy(k.Authorities) {
+	if k.Certificate == "" && !s.Folder.onlyDistrusts(k.Authorities) {
 		return nil, refuse(http.StatusConflict, "not_rotated", "the new authority comes without a certificate for this node, as from an older release: upgrade all nodes first")
 	}
 	return struct{}{}, s.Take(k)

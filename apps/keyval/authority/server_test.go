@@ -198,7 +198,9 @@ func TestRotationOfAnOlderReleaseIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if w := s.post(t, TakePath, s.Folder, steps[1]); w.Code != http.StatusConflict {
-		t.Errorf("got %d %s, want 409", w.Code, w.Body)
+	for i, step := range steps {
+		if w := s.post(t, TakePath, s.Folder, step); w.Code != http.StatusConflict {
+			t.Errorf("step %d: got %d %s, want 409", i+1, w.Code, w.Body)
+		}
 	}
 }

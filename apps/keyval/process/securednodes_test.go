@@ -19,7 +19,8 @@ import (
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
-// A removed node ends, and what it had opens nothing any more.
+// A removed node ends, and what it had opens nothing any more. That also holds at a node that has
+// restarted alone, and so has not applied its log.
 func TestRemovedNodeIsKeptOut(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 3, fast...)
@@ -30,13 +31,21 @@ func TestRemovedNodeIsKeptOut(t *testing.T) {
 	o.members(rest...)
 	o.begin(gone)
 	gone.expectRemoved(t)
+	expectKeptOut(t, gone, rest[0])
+	kill9(rest...)
+	rest[0].start()
+	expectKeptOut(t, gone, rest[0])
+}
+
+func expectKeptOut(t *testing.T, gone, at *node) {
+	t.Helper()
 	conf, err := own.Folder(gone.security()).TLS()
 	if err != nil {
 		t.Fatal(err)
 	}
 	with := &http.Client{Transport: &http.Transport{TLSClientConfig: conf}, Timeout: patience}
 	defer with.CloseIdleConnections()
-	resp, err := with.Get("https://" + rest[0].haddr + "/key/user1")
+	resp, err := with.Get("https://" + at.haddr + "/status")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +53,7 @@ func TestRemovedNodeIsKeptOut(t *testing.T) {
 	if resp.StatusCode != http.StatusGone {
 		t.Errorf("with the certificate of a removed node: got %d, want 410", resp.StatusCode)
 	}
-	conn, err := tls.Dial("tcp", rest[0].raddr, conf)
+	conn, err := tls.Dial("tcp", at.raddr, conf)
 	if err != nil {
 		t.Fatal(err)
 	}

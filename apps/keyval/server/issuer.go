@@ -53,11 +53,12 @@ func (s *server) securedHandler(next http.Handler, checker *credentials.Checker)
 func (s *server) issuer(checker *credentials.Checker) http.Handler {
 	issuer := &authority.Server{
 		Folder: s.secured.folder, ClusterID: s.id.clusterID,
-		Caller: s.caller, IsMember: s.isMember, WasRemoved: s.node.WasRemoved,
-		IsJoining: func(n nodecert.Node) bool { return !s.hasJoined(n) },
-		Open:      func() bool { return !s.steps.Required() },
-		JoinToken: func(text string) error { return s.checkJoinToken(checker, text) },
-		PassOn:    s.passOn, Logger: s.log,
+		Caller: s.caller, IsMember: s.isMember,
+		WasRemoved: func(incarnation uint64) bool { return s.node.Registry().Removed(incarnation) },
+		IsJoining:  func(n nodecert.Node) bool { return !s.hasJoined(n) },
+		Open:       func() bool { return !s.steps.Required() },
+		JoinToken:  func(text string) error { return s.checkJoinToken(checker, text) },
+		PassOn:     s.passOn, Logger: s.log,
 		Prepare: s.prepareAuthority,
 		Take:    func(k authority.Key) error { return s.takeAuthority(context.Background(), k) },
 		Taking:  &s.secured.taking,

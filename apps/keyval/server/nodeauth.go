@@ -51,8 +51,11 @@ func (c *secured) Refuse(leaf *x509.Certificate) error {
 		return errors.New("this node has no certificate yet")
 	}
 	peer, err := c.credential(leaf)
-	n := c.node.Load()
-	if err != nil || n == nil {
+	if err != nil {
+		return err
+	}
+	n, err := c.awaitNode()
+	if n == nil {
 		return err
 	}
 	standing, err := peer.Standing(n.Registry(), time.Now())
@@ -69,6 +72,32 @@ func (c *secured) Refuse(leaf *x509.Certificate) error {
 	return fmt.Errorf("node %s has not been admitted to the cluster", peer.ID)
 }
 
+// awaitNode returns the node once it has read its state. It is nil, without an error, for a node that has
+// no state yet.
+func (c *secured) awaitNode() (*node.Node, error) {
+	if n := c.node.Load(); n != nil || c.opened == nil {
+		return n, nil
+	}
+	select {
+	case <-c.opened:
+		return c.node.Load(), nil
+	case <-time.After(catchUpTimeout):
+		return nil, errors.New("this node is still reading its data directory")
+	}
+}
+
+// useNode has certificates checked against n from now on.
+func (c *secured) useNode(n *node.Node) error {
+	if err := n.ReadAhead(); err != nil {
+		return err
+	}
+	c.node.Store(n)
+	if c.opened != nil {
+		close(c.opened)
+	}
+	return nil
+}
+
 // CheckPeer implements transport.PeerChecker. A connection is encrypted only once the node is secured.
 func (w *steps) CheckPeer(leaf *x509.Certificate) error { return w.s.secured.Refuse(leaf) }
 
@@ -78,7 +107,7 @@ func (s *server) standing(leaf *x509.Certificate) (authority.Credential, authori
 	if err != nil {
 		return peer, authority.Ended, err
 	}
-	standing, err := peer.Standing(s.registry(), time.Now())
+	standing, err := peer.Standing(s.node.Registry(), time.Now())
 	if err == nil && peer.Cluster != "" && peer.Cluster != s.id.clusterID {
 		return peer, authority.Ended, fmt.Errorf("node %s belongs to cluster %s", peer.ID, peer.Cluster)
 	}
@@ -194,64 +223,21 @@ func noLeader() *api.Problem {
 		"this node cannot reach a leader, and so cannot tell whether the certificate is still valid: try again soon")
 }
 
-// catchUp reports whether this node has applied all that was committed before the call. If there is no
-// leader to tell, it falls back to what the log holds.
+// catchUp reports whether this node has applied all that was committed before the call.
 func (s *server) catchUp(ctx context.Context) bool {
 	leader, known := s.node.Leader()
-	switch {
-	case !known:
-		s.readLog()
-		return false
-	case leader.ID == s.id.nodeID && s.node.CaughtUp():
-		return true
-	}
-	return s.readBarrier(ctx) == nil
+	return known && (leader.ID == s.id.nodeID && s.node.CaughtUp() || s.readBarrier(ctx) == nil)
 }
 
 func (s *server) readBarrier(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	err := s.api.Load().ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable})
-	if err == nil {
-		s.secured.logged.Store(nil)
-	}
-	return err
-}
-
-// readLog replays the log of a node that has restarted and has no leader. Raft applies nothing without
-// one, and the members that could elect one may need their certificates renewed first.
-func (s *server) readLog() {
-	s.secured.reading.Lock()
-	defer s.secured.reading.Unlock()
-	if !s.id.stateful || s.node.CaughtUp() || s.secured.logged.Load() != nil {
-		return
-	}
-	remains, err := s.id.remains()
-	if err != nil {
-		s.log.Warn("the members cannot be read from the log", "error", err)
-		return
-	}
-	s.secured.logged.Store(remains)
-}
-
-// registry returns the newest state that this node has.
-func (s *server) registry() node.Registry {
-	if remains := s.secured.logged.Load(); remains != nil {
-		if !s.node.CaughtUp() {
-			return remains.Registry()
-		}
-		s.secured.logged.Store(nil)
-	}
-	return s.node.Registry()
+	return s.api.Load().ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable})
 }
 
 // isMember reports whether n is a member, and whether it votes.
 func (s *server) isMember(n nodecert.Node) (member, voter bool) {
-	registry := s.node.Registry()
-	if s.secured != nil {
-		registry = s.registry()
-	}
-	if record, found := registry.Member(n.ID); !found || record.GetIncarnation() != n.Incarnation {
+	if record, found := s.node.Registry().Member(n.ID); !found || record.GetIncarnation() != n.Incarnation {
 		return false, false
 	}
 	for _, m := range s.node.Cluster().Members {
@@ -264,6 +250,6 @@ func (s *server) isMember(n nodecert.Node) (member, voter bool) {
 
 // hasJoined reports whether n is a member that has caught up.
 func (s *server) hasJoined(n nodecert.Node) bool {
-	record, found := s.registry().Member(n.ID)
+	record, found := s.node.Registry().Member(n.ID)
 	return found && record.GetIncarnation() == n.Incarnation && !record.GetJoining()
 }

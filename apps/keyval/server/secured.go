@@ -33,12 +33,11 @@ type secured struct {
 	founded  bool         // in this run
 	asking   *http.Client // of other nodes
 	using    atomic.Pointer[using]
-	logged   atomic.Pointer[node.Remains] // the end of the log, until the node has caught up; see readLog
-	reading  sync.Mutex                   // held while logged is read
-	renewing sync.Mutex                   // held while the node's certificate is replaced
-	taking   sync.Mutex                   // held while a step of a rotation is checked and taken
-	rotating sync.Mutex                   // held while the authority is replaced
-	changing sync.Mutex                   // held while files in folder are written, once the node runs
+	opened   chan struct{} // closed once node is set; nil for a node that starts without state
+	renewing sync.Mutex    // held while the node's certificate is replaced
+	taking   sync.Mutex    // held while a step of a rotation is checked and taken
+	rotating sync.Mutex    // held while the authority is replaced
+	changing sync.Mutex    // held while files in folder are written, once the node runs
 }
 
 // using is what follows the files for both ports.

@@ -343,7 +343,9 @@ func (s *server) openNode() error {
 	s.node = n
 	s.onClose(n.Close)
 	if s.secured != nil {
-		s.secured.node.Store(n)
+		if err := s.secured.useNode(n); err != nil {
+			return err
+		}
 	}
 	return s.id.markMember(s.cfg.encrypted())
 }

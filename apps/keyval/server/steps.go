@@ -67,6 +67,9 @@ func (w *steps) begin() error {
 	if w.progress, err = w.s.secured.folder.Progress(); err != nil {
 		return err
 	}
+	if w.s.id.stateful {
+		w.s.secured.opened = make(chan struct{})
+	}
 	if err := w.s.secured.folder.Repair(); err != nil {
 		return err
 	}
