@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 )
@@ -110,6 +111,9 @@ func noLeader(err error) bool {
 // outOfTime is the error of a call that had to wait for too long. A client whose own time is over
 // finds out by itself.
 func outOfTime(ctx context.Context) error {
+	if why := context.Cause(ctx); errors.As(why, new(*access.DeniedError)) { // see while
+		return why
+	}
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return rpctypes.ErrGRPCCanceled
 	}

@@ -210,6 +210,18 @@ func TestIdleCallsEndWithAccess(t *testing.T) {
 	}
 }
 
+func TestNewWaitsWithoutPermissionAreDenied(t *testing.T) {
+	inSession(t, func(t *testing.T, s *session) {
+		s.change(command.RevokeRole("anna", "anna"))
+		time.Sleep(time.Second)
+		for _, name := range []string{"Observe", "Lock", "Campaign"} {
+			if got := idleCalls[name](s); !strings.Contains(got, "etcdserver: permission denied") {
+				t.Errorf("%s: got %q, want permission denied", name, got)
+			}
+		}
+	})
+}
+
 // A revoked token leaves no place in the queue of a lock, which would block all behind it.
 func TestRevokedWaiterLeavesQueue(t *testing.T) {
 	inSession(t, func(t *testing.T, s *session) {
