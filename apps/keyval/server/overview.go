@@ -20,7 +20,8 @@ type overview struct {
 	http http.RoundTripper
 
 	asking sync.Mutex // held while they are asked
-	at     time.Time
+	at     time.Time  // when the last examination began
+	ended  time.Time
 	last   *doctor.Examination
 }
 
@@ -65,7 +66,7 @@ func (o *overview) look(ctx context.Context, all bool) api.Overview {
 func (o *overview) examine(ctx context.Context) (*doctor.Examination, time.Time) {
 	o.asking.Lock()
 	defer o.asking.Unlock()
-	if time.Since(o.at) < overviewEvery {
+	if time.Since(o.ended) < overviewEvery {
 		return o.last, o.at
 	}
 	began := time.Now()
@@ -73,6 +74,6 @@ func (o *overview) examine(ctx context.Context) (*doctor.Examination, time.Time)
 	if err != nil { // this node does not even answer itself
 		x = new(doctor.Examination)
 	}
-	o.last, o.at = x, began
+	o.last, o.at, o.ended = x, began, time.Now()
 	return x, began
 }
