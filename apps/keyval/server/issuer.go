@@ -37,6 +37,7 @@ func (s *server) securedHandler(next http.Handler, checker *credentials.Checker)
 		}
 		if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 			if refusal := s.checkNode(r); refusal != nil {
+				w.Header().Set("Connection", "close") // or the answer would wait for the body of a stream
 				refuseWith(w, s.id.nodeID, *refusal)
 				return
 			}
