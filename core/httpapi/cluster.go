@@ -1,16 +1,25 @@
 package httpapi
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/client/api/strictjson"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -217,4 +226,182 @@ func parseForce(query string) (force bool, err error) {
 		force = parsed
 	}
 	return force, nil
+}
+
+// decodeJoin reads the body of POST /join. A field that it does not know is
+// refused: it would be something that the node asks for and does not get.
+func decodeJoin(body []byte) (node.JoinRequest, error) {
+	var j api.JoinRequest
+	if len(bytes.TrimSpace(body)) > 0 { // else joinSyntax has an example
+		if err := checkJSON(body); err != nil {
+			return node.JoinRequest{}, err
+		}
+	}
+	if err := strictjson.Decode(body, &j); err != nil {
+		return node.JoinRequest{}, joinSyntax(err)
+	}
+	if err := checkJoin(j); err != nil {
+		return node.JoinRequest{}, err
+	}
+	r := node.JoinRequest{
+		Peer:      node.Peer{ID: j.ID, RaftAddr: j.Addr, HTTPAddr: j.HTTPAddr},
+		ClusterID: j.ClusterID, LogStore: j.LogStore, Transport: j.Transport,
+		CommandVersion: j.CommandVersion, Announce: j.Announce, EncryptionChange: j.EncryptionChange, Nonvoter: j.Nonvoter,
+	}
+	if j.Incarnation != "" {
+		incarnation, err := strconv.ParseUint(j.Incarnation, 16, 64)
+		if err != nil {
+			return node.JoinRequest{}, invalidJoin("incarnation is not a hexadecimal number of 64 bits")
+		}
+		r.Incarnation = incarnation
+	}
+	return r, nil
+}
+
+func joinSyntax(err error) error {
+	const example = `send a JSON object such as {"id":"node1","addr":"localhost:12001"}`
+	var wrongType *json.UnmarshalTypeError
+	switch {
+	case errors.Is(err, io.EOF):
+		return badRequest(codeMalformedJSON, "the body is empty: %s", example)
+	case errors.As(err, &wrongType):
+		return badRequest(codeInvalidType, "%s cannot be a %s: %s", cmp.Or(wrongType.Field, "the body"), wrongType.Value, example)
+	case strings.Contains(err.Error(), "unknown field"):
+		return badRequest(codeUnknownField, "%s: this version does not know it; is this node older than the one that joins?", strings.TrimPrefix(err.Error(), "json: "))
+	}
+	return badRequest(codeMalformedJSON, "the body is not JSON (%v): %s", err, example)
+}
+
+func checkJoin(j api.JoinRequest) error {
+	for _, f := range []struct {
+		name, value string
+		required    bool
+	}{
+		{"id", j.ID, true},
+		{"addr", j.Addr, true},
+		{"http_addr", j.HTTPAddr, false},
+		{"cluster_id", j.ClusterID, false},
+		{"incarnation", j.Incarnation, false},
+		{"log_store", j.LogStore, false},
+		{"transport", j.Transport, false},
+	} {
+		switch {
+		case f.value == "" && f.required:
+			return invalidJoin("%s is missing: a join needs id and addr, the node's Raft address", f.name)
+		case len(f.value) > node.MaxName:
+			return invalidJoin("%s has %d bytes: it has at most %d", f.name, len(f.value), node.MaxName)
+		case strings.ContainsFunc(f.value, unicode.IsControl) || strings.TrimSpace(f.value) != f.value:
+			// Ids and addresses go into headers, logs and command lines.
+			return invalidJoin("%s has control characters, or space around it", f.name)
+		}
+	}
+	if err := CheckID(j.ID); err != nil {
+		return invalidJoin("the id %s: %v", quote(j.ID), err)
+	}
+	if j.HTTPAddr == "" {
+		return nil
+	}
+	host, port, err := net.SplitHostPort(j.HTTPAddr)
+	if n, perr := strconv.ParseUint(port, 10, 16); err != nil || host == "" || perr != nil || n == 0 || strings.ContainsAny(host, "/?#@ ") {
+		return invalidJoin("http_addr %s is not an address that others can reach: give HOST:PORT", quote(j.HTTPAddr))
+	}
+	return nil
+}
+
+func invalidJoin(format string, a ...any) error {
+	return badRequest(string(node.RefusedInvalid), "%s", fmt.Sprintf(format, a...))
+}
+
+// CheckID keeps the ids of nodes to what fits into a URL, a shell word and a
+// file name. A node is started with no other, and a join asks for no other.
+func CheckID(id string) error {
+	allowed := func(r rune) bool {
+		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._:-", r)
+	}
+	switch {
+	case id == "" || len(id) > 128:
+		return errors.New("an id has 1 to 128 characters")
+	case strings.ContainsFunc(id, func(r rune) bool { return !allowed(r) }):
+		return errors.New("an id has only letters, digits and . _ : -")
+	case id[0] == '-':
+		return errors.New("an id does not begin with a dash")
+	case strings.Trim(id, ".") == "":
+		return errors.New("an id is more than dots")
+	}
+	return nil
+}
+
+// changesMembers is what nodes offer since a later release.
+type changesMembers interface {
+	SetDrained(ctx context.Context, id string, drained bool) error
+	SetVoting(ctx context.Context, id string, votes bool) error
+}
+
+// patchMember changes what a member does in the cluster, at the leader like a join.
+func (h *Handler) patchMember(w *answer, r *http.Request, id string) error {
+	n, can := h.node.(changesMembers)
+	if !can {
+		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node cannot change what members do"}
+	}
+	var asked api.MemberChange
+	body, err := h.readObject(w, r, &asked, `{"drained":true} or {"votes":false}`)
+	if err != nil {
+		return err
+	}
+	if (asked.Drained == nil) == (asked.Votes == nil) {
+		return badRequest(codeMissingField, `one of drained and votes is needed: send a JSON object such as {"drained":true} or {"votes":false}`)
+	}
+	return h.onLeader(w, r, leaderCall{
+		body: body, timeout: h.opts.RequestTimeout, forward: Proxy,
+		do: func(ctx context.Context) error {
+			var err error
+			if asked.Drained != nil {
+				err = n.SetDrained(ctx, id, *asked.Drained)
+			} else {
+				err = n.SetVoting(ctx, id, *asked.Votes)
+			}
+			if err != nil {
+				return err
+			}
+			return h.sendJSON(w, http.StatusOK, typeJSON, h.member(r, id))
+		},
+	})
+}
+
+// member is as GET /cluster has it.
+func (h *Handler) member(r *http.Request, id string) api.Member {
+	for _, m := range h.cluster(r).Members {
+		if m.ID == id {
+			return m
+		}
+	}
+	return api.Member{ID: id} // removed meanwhile
+}
+
+// movesLeadership is what nodes offer since a later release.
+type movesLeadership interface {
+	MoveLeadership(ctx context.Context, id string) (leader string, err error)
+}
+
+// postLeader has another member lead. It reaches the leader whatever Forward says, like a join.
+func (h *Handler) postLeader(w *answer, r *http.Request, _ string) error {
+	n, can := h.node.(movesLeadership)
+	if !can {
+		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node cannot hand over leadership on request"}
+	}
+	var asked api.LeadRequest
+	body, err := h.readObject(w, r, &asked, `{"id":"node1"}, or {} for any other`)
+	if err != nil {
+		return err
+	}
+	return h.onLeader(w, r, leaderCall{
+		body: body, timeout: h.opts.RequestTimeout, forward: Proxy,
+		do: func(ctx context.Context) error {
+			leader, err := n.MoveLeadership(ctx, asked.ID)
+			if err != nil {
+				return err
+			}
+			return h.sendJSON(w, http.StatusOK, typeJSON, api.LeadRequest{ID: leader})
+		},
+	})
 }

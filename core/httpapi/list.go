@@ -1,10 +1,17 @@
 package httpapi
 
 import (
+	"cmp"
+	"encoding/base64"
+	"encoding/binary"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
+	"sync"
+	"time"
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
@@ -199,4 +206,253 @@ func (h *Handler) deleteKeys(w *answer, r *http.Request, _ string) error {
 	m := command.DeleteRange([]byte(keys.From), []byte(keys.To))
 	m.Previous = previous
 	return h.write(w, r, nil, change(m), h.answerDeleted)
+}
+
+// cursor is where a listing goes on, and at which revision. Clients get it as
+// text that only this file understands, and that any node takes.
+type cursor struct {
+	revision uint64
+	rest     fsm.Range
+}
+
+const cursorVersion = 1
+
+func (c cursor) String() string {
+	b := binary.AppendUvarint([]byte{cursorVersion}, c.revision)
+	b = binary.AppendUvarint(b, uint64(len(c.rest.From)))
+	b = append(b, c.rest.From...)
+	b = append(b, c.rest.To...)
+	return base64.RawURLEncoding.EncodeToString(b)
+}
+
+func parseCursor(s string) (cursor, error) {
+	invalid := badRequest(codeInvalidCursor, "the cursor %s is not one that this version gave: begin the listing anew, without it", quote(s))
+	b, err := base64.RawURLEncoding.Strict().DecodeString(s)
+	if err != nil || len(b) == 0 || b[0] != cursorVersion {
+		return cursor{}, invalid
+	}
+	revision, n := binary.Uvarint(b[1:])
+	b = b[1+max(n, 0):]
+	from, m := binary.Uvarint(b)
+	b = b[max(m, 0):]
+	if n <= 0 || m <= 0 || from == 0 || from > uint64(len(b)) {
+		return cursor{}, invalid
+	}
+	return cursor{revision, fsm.Range{From: string(b[:from]), To: string(b[from:])}}, nil
+}
+
+// folders is what a listing goes by that has folders in the place of the keys in them.
+type folders struct {
+	prefix    string // all that is listed begins with it
+	delimiter string // up to which a folder's name goes; empty for a listing without folders
+}
+
+const defaultFolderPage = 1000
+
+// parseFolders reads what asks for folders. A cursor does not know the prefix, so each page names it.
+func (l *listing) parseFolders(p *parameters) {
+	l.folders = folders{p.text("prefix"), p.text("delimiter")}
+	switch {
+	case l.delimiter == "":
+		p.fail("delimiter is empty: it is what folders end with, such as a slash")
+	case !p.has("prefix"):
+		p.fail("delimiter tells what is in a folder: name that with prefix, which may be empty")
+	case !l.KeysOnly || l.countOnly || l.newestBefore != 0:
+		p.fail("delimiter tells names alone: give keys_only with it, and neither count_only nor newest_before")
+	}
+	l.Limit = cmp.Or(l.Limit, defaultFolderPage)
+}
+
+// folderOf is the folder that a key is in, below the prefix; empty for none.
+func (f folders) folderOf(key string) string {
+	if at := strings.Index(key[len(f.prefix):], f.delimiter); at >= 0 {
+		return key[:len(f.prefix)+at+len(f.delimiter)]
+	}
+	return ""
+}
+
+// list reads a page of a listing. A folder is an item of version 0, and costs no more for what is in it:
+// behind each, a single key is read at first, and twice as many as long as none is in a folder.
+func (h *Handler) list(l listing) (page fsm.Page, err error) {
+	if l.delimiter == "" {
+		return h.node.List(l.Query)
+	}
+	q := l.Query
+	for q.Limit = 1; ; q.Limit = min(max(2*q.Limit, 1), l.Limit) {
+		found, err := h.node.List(q)
+		if err != nil {
+			return fsm.Page{}, err
+		}
+		page.Revision, q.Revision, q.From = found.Revision, found.Revision, found.Next
+		for _, kv := range found.Items {
+			if len(page.Items) == l.Limit {
+				page.Next = kv.Key
+				return page, nil
+			}
+			if folder := l.folderOf(kv.Key); folder != "" {
+				page.Items = append(page.Items, fsm.KeyValue{Key: folder})
+				q.From, q.Limit = fsm.Prefix(folder).To, 0
+				break
+			}
+			page.Items = append(page.Items, kv)
+		}
+		if q.From == "" || !l.Contains(q.From) {
+			return page, nil
+		}
+	}
+}
+
+const (
+	// listingPause is how long the revision of a listing is kept after a page, and
+	// listingEnd after its last one: another listing may read the same.
+	listingPause = 5 * time.Minute
+	listingEnd   = 10 * time.Second
+)
+
+// keepsRevisions is what nodes offer since a later release.
+type keepsRevisions interface {
+	KeepRevision(revision uint64) (uint64, error)
+	ReleaseRevision(revision uint64)
+}
+
+// keptRevisions keeps the revisions of listings that go on, and lets go of those of which
+// nobody has asked for a page in a while.
+type keptRevisions struct {
+	node keepsRevisions // nil if it cannot
+
+	mu   sync.Mutex
+	ends map[uint64]*time.Timer
+}
+
+func newKeptRevisions(n Node) *keptRevisions {
+	keeps, _ := n.(keepsRevisions)
+	return &keptRevisions{node: keeps, ends: map[uint64]*time.Timer{}}
+}
+
+// goesOn is told of a page that is followed by others. Revision 0 is the newest, and it
+// returns which that is. It fails if the history has lost the revision.
+func (k *keptRevisions) goesOn(revision uint64) (uint64, error) {
+	if k.node == nil {
+		return revision, nil
+	}
+	revision, err := k.node.KeepRevision(revision)
+	if err == nil {
+		k.endIn(revision, listingPause)
+	}
+	return revision, err
+}
+
+// ended is told of the last page of a listing.
+func (k *keptRevisions) ended(revision uint64) { k.endIn(revision, listingEnd) }
+
+func (k *keptRevisions) endIn(revision uint64, d time.Duration) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if end := k.ends[revision]; end != nil && end.Stop() {
+		end.Reset(d)
+		return
+	} else if d == listingEnd {
+		return // nothing is kept
+	}
+	var end *time.Timer
+	end = time.AfterFunc(d, func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		if k.ends[revision] == end {
+			delete(k.ends, revision)
+			k.node.ReleaseRevision(revision)
+		}
+	})
+	k.ends[revision] = end
+}
+
+func (k *keptRevisions) close() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for revision, end := range k.ends {
+		end.Stop()
+		delete(k.ends, revision)
+		k.node.ReleaseRevision(revision)
+	}
+}
+
+// pageOf reads and writes a page of a listing, whose revision is kept if there are more.
+func (h *Handler) pageOf(w *answer, r *http.Request, l listing, body []byte) (fsm.Page, []byte, error) {
+	for {
+		page, err := h.list(l)
+		if l.Revision == 0 && errors.As(err, new(*fsm.CompactedError)) { // while it was read
+			if l.Revision, err = h.revisions.goesOn(0); err == nil {
+				continue
+			}
+		}
+		if err != nil {
+			return page, body, err
+		}
+		h.memory.letGo(w, 0) // what a first try held
+		if err := h.memory.hold(w, r, sizeOf(page, l.Query)); err != nil {
+			return page, body, err
+		}
+		text, more := appendPage(body, page, l.Query)
+		switch {
+		case !more && l.atLeast != 0:
+			h.revisions.ended(page.Revision)
+			return page, text, nil
+		case !more:
+			return page, text, nil
+		}
+		if _, err = h.revisions.goesOn(page.Revision); err == nil || l.Revision != 0 {
+			return page, text, nil
+		}
+		// The history is so short that the revision is gone already.
+		if l.Revision, err = h.revisions.goesOn(0); err != nil {
+			return page, text, err
+		}
+	}
+}
+
+// listingFailure is the answer to a page that no node can give any more.
+func listingFailure(l listing, err error) error {
+	var compacted *fsm.CompactedError
+	if l.atLeast == 0 || !errors.As(err, &compacted) {
+		return pastFailure(err)
+	}
+	return &failure{
+		status: http.StatusGone, code: codeCompacted, oldest: compacted.Oldest,
+		detail: fmt.Sprintf("revision %d of this listing is gone: it is kept for %v after each page, unless what has changed since takes more than %d MiB, or too many listings are under way. Begin it anew, and read the pages sooner",
+			l.Revision, listingPause, fsm.KeptBytes>>20),
+	}
+}
+
+// pageElsewhere has another member answer, when this one has lost the revision of a
+// listing: the listing may have begun there, and its revision is kept where it was read. It is
+// false if none can.
+func (h *Handler) pageElsewhere(w *answer, r *http.Request, how served, l listing) bool {
+	if forwarded(r) {
+		return false
+	}
+	ctx, cancel := w.within(r, h.opts.RequestTimeout)
+	defer cancel()
+	query := r.URL.Query()
+	for _, name := range readParams { // this node's state is what they ask for
+		query.Del(name)
+	}
+	asks, err := h.asks(w, r)
+	if err != nil {
+		return false
+	}
+	for _, m := range h.node.Cluster().Members {
+		if m.ID == h.node.ID() || m.HTTPAddr == "" {
+			continue
+		}
+		body, err := h.leader.GetFor(ctx, asks, m.Peer, r.URL.EscapedPath()+"?"+query.Encode(), func(size int) error { return h.memory.hold(w, r, size) })
+		if err != nil {
+			h.opts.Logger.Debug("another node does not have the revision of a listing either", "node", m.ID, "revision", l.Revision, "error", err)
+			continue
+		}
+		w.Header()[headerNode] = []string{m.ID}
+		setReadHeaders(w.Header(), how, node.Read{Revision: l.Revision, Term: h.node.Term()})
+		h.send(w, http.StatusOK, typeJSON, body)
+		return true
+	}
+	return false
 }

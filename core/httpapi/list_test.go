@@ -4,13 +4,19 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"net/url"
 	"reflect"
+	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/node"
 )
 
 func TestListKeys(t *testing.T) {
@@ -182,4 +188,197 @@ func FuzzListing(f *testing.F) {
 			t.Fatalf("%q: its cursor does not come back: %+v, %v", query, again, err)
 		}
 	})
+}
+
+// listFolder lists what is in a folder, page by page. Folders stand in brackets.
+func listFolder(t *testing.T, h *Handler, query string) (names []string) {
+	t.Helper()
+	for cursor := ""; ; {
+		w := call(h, "GET", "/keys?keys_only&"+query+cursor, "")
+		var page api.Keys
+		if err := json.Unmarshal(w.Body.Bytes(), &page); err != nil || w.Code != 200 {
+			t.Fatalf("%s: %d %s, %v", query, w.Code, w.Body, err)
+		}
+		for _, kv := range page.Items {
+			if kv.Version == 0 {
+				kv.Key = "[" + kv.Key + "]"
+			}
+			names = append(names, kv.Key)
+		}
+		if page.Cursor == "" {
+			return names
+		}
+		if len(page.Items) == 0 {
+			t.Fatalf("%s: an empty page, and others after it", query)
+		}
+		cursor = "&cursor=" + page.Cursor
+	}
+}
+
+func TestFolders(t *testing.T) {
+	h := New(newStateNode(), Options{})
+	for _, key := range []string{"a", "a/1", "a/2/x", "a/2/y", "a/3", "a/4", "a/5", "a/6/", "a0", "b//c", "b/d", "gone/1", "\xff/1", "\xff/2"} {
+		send(h, "PUT", "/key/"+url.PathEscape(key), "", "v")
+	}
+	send(h, "DELETE", "/key/gone/1", "", "")
+	for query, want := range map[string]string{
+		"prefix=&delimiter=/":            "a [a/] a0 [b/] [\xff/]",
+		"prefix=a/&delimiter=/":          "a/1 [a/2/] a/3 a/4 a/5 [a/6/]",
+		"prefix=a&delimiter=/":           "a [a/] a0",
+		"prefix=a/6/&delimiter=/":        "a/6/",
+		"prefix=b/&delimiter=/":          "[b//] b/d",
+		"prefix=%FF&delimiter=/":         "[\xff/]",
+		"prefix=&delimiter=/2/":          "a a/1 [a/2/] a/3 a/4 a/5 a/6/ a0 b//c b/d \xff/1 \xff/2",
+		"prefix=none/&delimiter=/":       "",
+		"prefix=gone&delimiter=/&rev=14": "[gone/]",
+	} {
+		for _, limit := range []string{"", "&limit=1", "&limit=2", "&limit=3"} {
+			if got := listFolder(t, h, query+limit); strings.Join(got, " ") != want {
+				t.Errorf("%s: got %q, want %q", query+limit, got, want)
+			}
+		}
+	}
+	for _, query := range []string{"prefix=&delimiter=&keys_only", "delimiter=/&keys_only", "prefix=&delimiter=/", "prefix=&delimiter=/&keys_only&count_only", "prefix=&delimiter=/&keys_only&newest_before=2"} {
+		run(t, h, []step{{"GET", "/keys?" + query, "", "", 400, codeInvalidParameter, ""}})
+	}
+}
+
+// busyNode has keys written while a listing is read, and a history of one revision.
+type busyNode struct {
+	keepingNode
+	writes *int
+}
+
+func (n busyNode) List(q fsm.Query) (fsm.Page, error) {
+	if *n.writes > 0 {
+		*n.writes--
+		defer n.write("new")
+	}
+	return n.keepingNode.List(q)
+}
+
+func TestFoldersWhileKeysAreWritten(t *testing.T) {
+	writes := 3
+	n := busyNode{newKeepingNode("n1"), &writes}
+	h := New(n, Options{})
+	defer h.Close()
+	send(h, "PUT", "/key/a/1", "", "")
+	n.write("old")
+	want := strings.Fields("0 1 2 3 4 5 6 7 8 9 [a/]")
+	if got := listFolder(t, h, "prefix=&delimiter=/"); !slices.Equal(got, want) || writes != 0 {
+		t.Errorf("got %q, want %q; %d writes are left", got, want, writes)
+	}
+}
+
+// keepingNode keeps revisions, as nodes do since a later release. Its history has one.
+type keepingNode struct{ stateNode }
+
+func (n keepingNode) KeepRevision(revision uint64) (uint64, error) { return n.state.Keep(revision) }
+func (n keepingNode) ReleaseRevision(revision uint64)              { n.state.Release(revision) }
+
+func newKeepingNode(id string) keepingNode {
+	n, one := keepingNode{stateNode{newFake(id)}}, uint64(1)
+	n.state.Apply(1, 7, []*pbCommand{command.Configure(&pbSettings{HistoryRevisions: &one})})
+	return n
+}
+
+// write changes every key.
+func (n keepingNode) write(value string) {
+	for i := range 10 {
+		n.state.Apply(1, 7, []*pbCommand{command.Write(command.Put(fmt.Append(nil, i), []byte(value)))})
+	}
+}
+
+// A listing keeps its revision, however short the history is, as long as its reader asks for
+// a page now and then.
+func TestListingUnderWayKeepsItsRevision(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newKeepingNode("n1")
+		h := New(n, Options{})
+		defer h.Close()
+		n.write("old")
+		page := func(cursor string) (next string, values string) {
+			t.Helper()
+			w := call(h, "GET", "/keys?limit=3"+cursor, "")
+			var page api.Keys
+			if err := json.Unmarshal(w.Body.Bytes(), &page); err != nil || w.Code != 200 || page.Revision != 10 {
+				t.Fatalf("got %d %s, %v", w.Code, w.Body, err)
+			}
+			for _, kv := range page.Items {
+				values += kv.Key + string(kv.Value)
+			}
+			return "&cursor=" + page.Cursor, values
+		}
+		first, _ := page("")
+		next, want := first, "3old4old5old"
+		for range 3 {
+			n.write("new")
+			time.Sleep(listingPause - time.Second)
+			if _, got := page(first); got != want {
+				t.Fatalf("the second page has %s, want %s", got, want)
+			}
+		}
+		for range 3 {
+			next, _ = page(next)
+		}
+		if next != "&cursor=" {
+			t.Fatalf("the last page has the cursor %s", next)
+		}
+		if _, got := page(first); got != want { // another listing
+			t.Fatalf("the second page has %s, want %s", got, want)
+		}
+		time.Sleep(listingPause + time.Second)
+		w := call(h, "GET", "/keys?limit=3"+first, "")
+		wantProblem(t, w.Code, w.Header(), w.Body.String(), 410, codeCompacted)
+	})
+}
+
+// The revision of a listing that has ended is let go soon.
+func TestListingThatEndedIsLetGo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newKeepingNode("n1")
+		h := New(n, Options{})
+		defer h.Close()
+		n.write("old")
+		w := call(h, "GET", "/keys?limit=9", "")
+		var page api.Keys
+		if err := json.Unmarshal(w.Body.Bytes(), &page); err != nil {
+			t.Fatal(err)
+		}
+		n.write("new")
+		read := func() int { return call(h, "GET", "/keys?cursor="+page.Cursor, "").Code }
+		if got := read(); got != 200 {
+			t.Fatalf("the last page gave %d", got)
+		}
+		time.Sleep(listingEnd + time.Second)
+		if got := read(); got != 410 {
+			t.Errorf("after the listing has ended, its last page gave %d, want 410", got)
+		}
+	})
+}
+
+// Another node than the one that gave the first page asks it for the others.
+func TestListingGoesOnAtAnotherNode(t *testing.T) {
+	one, other := newKeepingNode("n1"), newKeepingNode("n2")
+	began, goesOn := serve(t, one, Options{}), serve(t, other, Options{})
+	one.write("old")
+	other.write("old")
+	_, body := callServer(t, "GET", began.URL+"/keys?limit=3", "")
+	var page api.Keys
+	if err := json.Unmarshal([]byte(body), &page); err != nil || page.Cursor == "" {
+		t.Fatalf("got %s, %v", body, err)
+	}
+	one.write("new")
+	other.write("new")
+	target := goesOn.URL + "/keys?consistency=linearizable&min_revision=5&limit=1&cursor=" + page.Cursor
+	resp, body := callServer(t, "GET", target, "")
+	wantProblem(t, resp.StatusCode, resp.Header, body, 410, codeCompacted) // it knows nobody
+	dead := node.Member{Peer: node.Peer{ID: "n0", HTTPAddr: "127.0.0.1:1"}}
+	other.members = []node.Member{dead, {Peer: node.Peer{ID: "n2", HTTPAddr: addr(goesOn)}}, {Peer: *at("n1", began)}}
+	resp, body = callServer(t, "GET", target, "")
+	want := fmt.Sprintf(`{"revision":10,"items":[{"key":"3","value":"old","create_revision":4,"mod_revision":4,"version":1,"lease":""}],"cursor":%q}`+"\n",
+		cursor{10, fsm.Range{From: "4"}}.String())
+	if resp.StatusCode != http.StatusOK || body != want || resp.Header.Get(api.HeaderNode) != "n1" || resp.Header.Get(api.HeaderRevision) != "10" {
+		t.Errorf("got %d %s %v, want %s", resp.StatusCode, body, resp.Header, want)
+	}
 }

@@ -1,14 +1,22 @@
 package httpapi
 
 import (
+	"bytes"
+	"context"
 	"encoding/base64"
+	"errors"
+	"fmt"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/buffer"
+	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -154,4 +162,255 @@ func validUTF8[T string | []byte](s T) bool {
 		return utf8.Valid(s)
 	}
 	return false
+}
+
+// appendKeyValue appends the JSON of an api.KeyValue.
+func appendKeyValue(b []byte, kv fsm.KeyValue, withValue bool) []byte {
+	asText := validUTF8(kv.Key) && (!withValue || validUTF8(kv.Value))
+	b = append(b, `{"key":`...)
+	b = appendAs(b, kv.Key, asText)
+	if withValue {
+		b = append(b, `,"value":`...)
+		b = appendAs(b, kv.Value, asText)
+	}
+	b = append(b, `,"create_revision":`...)
+	b = strconv.AppendUint(b, kv.CreateRevision, 10)
+	b = append(b, `,"mod_revision":`...)
+	b = strconv.AppendUint(b, kv.ModRevision, 10)
+	b = append(b, `,"version":`...)
+	b = strconv.AppendUint(b, kv.Version, 10)
+	b = append(b, `,"lease":"`...)
+	b = append(b, formatLease(kv.Lease)...)
+	b = append(b, '"')
+	if !asText {
+		b = append(b, `,"encoding":"base64"`...)
+	}
+	return append(b, '}')
+}
+
+func appendAs[T string | []byte](b []byte, s T, asText bool) []byte {
+	if asText {
+		b, _ = appendString(b, s)
+		return b
+	}
+	b = append(b, '"')
+	return append(base64.StdEncoding.AppendEncode(b, []byte(s)), '"')
+}
+
+const (
+	headerRange   = "Range"
+	headerIfRange = "If-Range"
+)
+
+// wantsPart says whether r asks for a part of a bare value. Units other than bytes are
+// ignored (RFC 9110, 14.2).
+func wantsPart(r *http.Request) bool {
+	asked := r.Header[headerRange]
+	return asked != nil && r.Method == http.MethodGet && strings.HasPrefix(asked[0], "bytes=")
+}
+
+// sendPart answers the part of a value that r asks for, or several, or all of it where
+// If-Range has another ETag.
+func (h *Handler) sendPart(w *answer, r *http.Request, value []byte) error {
+	w.Header()[contentType] = typeBytes
+	h.setCommon(w.Header())
+	part := &partWriter{ResponseWriter: w}
+	// Conditions were looked at before, and understand more ETags.
+	asked := &http.Request{Method: r.Method, Header: http.Header{headerRange: r.Header[headerRange], headerIfRange: r.Header[headerIfRange]}}
+	http.ServeContent(part, asked, "", time.Time{}, bytes.NewReader(value))
+	if part.none {
+		return &failure{
+			status: http.StatusRequestedRangeNotSatisfiable, code: codeRangeNotSatisfiable,
+			detail: fmt.Sprintf("the value has %d bytes, and none of them lie in the Range %s: ask for others, such as bytes=0-99, or leave the header out", len(value), quote(r.Header[headerRange][0])),
+		}
+	}
+	return nil
+}
+
+// partWriter holds back the text that net/http answers where there is no such part.
+type partWriter struct {
+	http.ResponseWriter
+	none bool
+}
+
+func (w *partWriter) WriteHeader(status int) {
+	if w.none = status == http.StatusRequestedRangeNotSatisfiable; !w.none {
+		w.ResponseWriter.WriteHeader(status)
+	}
+}
+
+func (w *partWriter) Write(b []byte) (int, error) {
+	if w.none {
+		return len(b), nil
+	}
+	return w.ResponseWriter.Write(b)
+}
+
+// readParams are the query parameters of every read.
+var readParams = []string{"consistency", "max_stale", "min_revision"}
+
+// onlyLevel has the queries of reads that ask for a level and nothing else.
+var onlyLevel = map[string]node.Consistency{
+	"consistency=stale":        node.ReadStale,
+	"consistency=leader":       node.ReadLeader,
+	"consistency=linearizable": node.ReadLinearizable,
+	"consistency=strong":       node.ReadStrong,
+}
+
+// served says how a read is served here, for its headers.
+type served struct {
+	level  node.Consistency
+	age    time.Duration // of the state; node.UnknownAge when nobody told
+	asJSON bool          // a value that has another form, too
+}
+
+// beforeRead waits until this node's state may be read as the request asks, and
+// has at least that revision. The
+// handler then reads it and sets its headers with setReadHeaders. Or the request
+// was answered from elsewhere, and there is nothing left to do.
+func (h *Handler) beforeRead(w *answer, r *http.Request, atLeast uint64) (how served, elsewhere bool, err error) {
+	o := node.ReadOptions{Consistency: h.opts.Consistency}
+	if level, only := onlyLevel[r.URL.RawQuery]; only {
+		o.Consistency = level
+	} else if r.URL.RawQuery != "" {
+		if o, err = parseRead(r.URL.RawQuery, o); err != nil {
+			return served{}, false, err
+		}
+	}
+	o.MinRevision = max(o.MinRevision, atLeast)
+	if o.Consistency == node.ReadStale && o.MaxStale == 0 && o.MinRevision == 0 { // never waits
+		age, err := h.node.ReadBarrier(r.Context(), o)
+		if err != nil {
+			return served{}, false, readFailure(err)
+		}
+		return served{level: o.Consistency, age: age}, false, h.recheck(w, r)
+	}
+	return h.awaitRead(w, r, o)
+}
+
+func (h *Handler) awaitRead(w *answer, r *http.Request, o node.ReadOptions) (how served, elsewhere bool, err error) {
+	how.level = o.Consistency
+	barrier := func(ctx context.Context) (err error) {
+		if how, err = h.untilReadable(ctx, o); err != nil {
+			return readFailure(err)
+		}
+		return h.recheck(w, r)
+	}
+	if o.Consistency != node.ReadLeader && o.Consistency != node.ReadStrong {
+		ctx, cancel := w.within(r, h.opts.RequestTimeout)
+		defer cancel()
+		return how, false, barrier(ctx)
+	}
+	elsewhere = true
+	err = h.onLeader(w, atLevel(r, o.Consistency), leaderCall{
+		timeout: h.opts.RequestTimeout, forward: h.forward(),
+		do: func(ctx context.Context) error {
+			err := barrier(ctx)
+			elsewhere = err != nil
+			return err
+		},
+	})
+	return how, elsewhere, err
+}
+
+// atLevel is r with its level spelled out: the leader may have another default.
+func atLevel(r *http.Request, level node.Consistency) *http.Request {
+	if strings.Contains(r.URL.RawQuery, "consistency=") {
+		return r
+	}
+	spelled := *r.URL
+	spelled.RawQuery = "consistency=" + level.String()
+	if r.URL.RawQuery != "" {
+		spelled.RawQuery += "&" + r.URL.RawQuery
+	}
+	same := *r
+	same.URL = &spelled
+	return &same
+}
+
+// parseRead takes from a query, which is known to parse, what a read must see.
+func parseRead(query string, o node.ReadOptions) (node.ReadOptions, error) {
+	values, _ := url.ParseQuery(query)
+	for _, name := range readParams {
+		for _, v := range values[name] {
+			if v != values[name][0] {
+				return o, badRequest(codeInvalidParameter, "%s stands twice in the query, with different values: give one", name)
+			}
+		}
+	}
+	var err error
+	if v, ok := values["consistency"]; ok {
+		if o.Consistency, err = node.ParseConsistency(v[0]); err != nil {
+			return o, badRequest(codeUnsupportedConsistency, "consistency=%s is unknown: it is stale, leader, linearizable or strong", url.QueryEscape(v[0]))
+		}
+	}
+	if v, ok := values["max_stale"]; ok {
+		if o.MaxStale, err = time.ParseDuration(v[0]); err != nil || o.MaxStale <= 0 {
+			return o, badRequest(codeInvalidParameter, "max_stale=%s is not a time above 0: give one with its unit, such as 2s or 500ms", url.QueryEscape(v[0]))
+		}
+	}
+	if v, ok := values["min_revision"]; ok {
+		if o.MinRevision, err = strconv.ParseUint(v[0], 10, 64); err != nil {
+			return o, badRequest(codeInvalidParameter, "min_revision=%s is not a revision: give a whole number, such as the Keyval-Revision of a write", url.QueryEscape(v[0]))
+		}
+	}
+	return o, nil
+}
+
+// readFailure is the answer to a read that this node cannot serve now. It has
+// changed nothing, so its outcome is never unknown.
+func readFailure(err error) error {
+	if err == nil {
+		return nil
+	}
+	var code string
+	var restored *leaderlink.RestoredError
+	switch {
+	case errors.As(err, &restored):
+		// Go clients of earlier releases forget what they have seen at this code alone.
+		return &failure{
+			status: http.StatusServiceUnavailable, code: codeRevisionNotReached, newest: &restored.Newest,
+			detail: err.Error() + ". Read without min_revision",
+		}
+	case errors.Is(err, node.ErrNotCaughtUp):
+		code = codeNotCaughtUp
+	case errors.Is(err, node.ErrTooStale):
+		code = codeTooStale
+	case errors.Is(err, node.ErrRevisionNotReached):
+		code = codeRevisionNotReached
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.Is(err, node.ErrUnknownOutcome):
+		code = codeReadTimeout
+		err = fmt.Errorf("the read could not be made sure of in time: %w", err)
+	default:
+		return err
+	}
+	return &failure{
+		status: http.StatusServiceUnavailable, code: code, retry: true,
+		detail: err.Error() + ": try again soon, or ask another node",
+	}
+}
+
+// indexForFollowers is what nodes offer since a later release: to find the read index
+// without a round of heartbeats where a follower that asks tells its term.
+type indexForFollowers interface {
+	ReadIndexFor(ctx context.Context, follower string, term uint64) (uint64, error)
+}
+
+// getReadIndex tells other nodes what their state must show to serve a
+// linearizable read.
+func (h *Handler) getReadIndex(w *answer, r *http.Request, _ string) error {
+	ctx, cancel := w.within(r, h.opts.RequestTimeout)
+	defer cancel()
+	find := h.node.ReadIndex
+	term, err := strconv.ParseUint(r.Header.Get(api.HeaderTerm), 10, 64)
+	if n, ok := h.node.(indexForFollowers); ok && err == nil && forwarded(r) {
+		find = func(ctx context.Context) (uint64, error) {
+			return n.ReadIndexFor(ctx, r.Header.Get(api.HeaderForwardedBy), term)
+		}
+	}
+	index, err := find(ctx)
+	if err != nil {
+		return readFailure(err)
+	}
+	return h.sendJSON(w, http.StatusOK, typeJSON, api.ReadIndex{Index: index})
 }

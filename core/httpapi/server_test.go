@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
 )
@@ -158,5 +160,202 @@ func TestClientLeaves(t *testing.T) {
 	case <-left:
 	case <-time.After(time.Minute):
 		t.Fatal("the proposal still waits")
+	}
+}
+
+// limited is a server that takes few connections.
+func limited(t *testing.T, most int) (h *Handler, address string) {
+	h = New(newStateNode(), Options{MaxConns: most})
+	return h, addr(serveHandler(t, h))
+}
+
+func dial(t *testing.T, address string) (net.Conn, responses) {
+	t.Helper()
+	conn, err := net.Dial("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = conn.Close() })
+	_ = conn.SetDeadline(time.Now().Add(time.Minute))
+	return conn, newResponses(conn)
+}
+
+func ask(t *testing.T, conn net.Conn, in responses, request string) *http.Response {
+	t.Helper()
+	if _, err := io.WriteString(conn, request+"\r\n\r\n"); err != nil {
+		t.Fatal(err)
+	}
+	return in.next(t)
+}
+
+const health = "GET /healthz HTTP/1.1\r\nHost: x"
+
+// Idle connections make room for others, the one that is idle for longest first.
+func TestIdleConnectionsMakeRoom(t *testing.T) {
+	_, address := limited(t, 8)
+	first, in := dial(t, address)
+	for range 100 {
+		conn, in := dial(t, address)
+		if resp := ask(t, conn, in, health); resp.StatusCode != http.StatusOK {
+			t.Fatalf("got %s", resp.Status)
+		}
+	}
+	if _, err := in.ReadByte(); !errors.Is(err, io.EOF) {
+		t.Errorf("the first connection has %v, want its end", err)
+	}
+	_ = first.Close()
+}
+
+// Where all are in use, clients are told so, and other nodes are served.
+func TestConnectionsInUseStay(t *testing.T) {
+	const most = 24 // and three more for whom there is an answer
+	_, address := limited(t, most)
+	const watch = "GET /watch?prefix= HTTP/1.1\r\nHost: x"
+	for range most {
+		conn, in := dial(t, address)
+		if resp := ask(t, conn, in, watch); resp.StatusCode != http.StatusOK {
+			t.Fatalf("got %s", resp.Status)
+		}
+	}
+	conn, in := dial(t, address)
+	resp := ask(t, conn, in, "DELETE /key/a HTTP/1.1\r\nHost: x")
+	body, _ := io.ReadAll(resp.Body)
+	wantProblem(t, resp.StatusCode, resp.Header, string(body), http.StatusServiceUnavailable, codeBusy)
+	if !resp.Close {
+		t.Error("the connection stays open")
+	}
+	for _, request := range []string{health, "DELETE /key/a HTTP/1.1\r\nHost: x\r\n" + api.HeaderForwardedBy + ": n2"} {
+		conn, in := dial(t, address)
+		if resp := ask(t, conn, in, request); resp.StatusCode != http.StatusOK {
+			t.Errorf("%s: got %s", strings.ReplaceAll(request, "\r\n", " "), resp.Status)
+		}
+	}
+}
+
+// A watch gives its place back.
+func TestWatchesLeaveTheirConnections(t *testing.T) {
+	h, address := limited(t, 8)
+	for range 30 {
+		conn, in := dial(t, address)
+		if resp := ask(t, conn, in, "GET /watch?prefix= HTTP/1.1\r\nHost: x"); resp.StatusCode != http.StatusOK {
+			t.Fatalf("got %s", resp.Status)
+		}
+		_ = conn.(*net.TCPConn).SetLinger(0) // it is gone at once
+		_ = conn.Close()
+		waitUntil(t, "the watch has ended", func() bool { return h.watches.Count() == 0 })
+	}
+}
+
+// What another handler takes over and closes holds no place.
+func TestConnectionsTakenOverByOthers(t *testing.T) {
+	h := New(newStateNode(), Options{MaxConns: 8})
+	s := serveBehind(t, h, Listener, func(h http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path != "/other" {
+				h.ServeHTTP(w, r)
+			} else if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
+				_ = conn.Close()
+			}
+		})
+	})
+	for range 16 {
+		conn, in := dial(t, addr(s))
+		_, _ = io.WriteString(conn, "GET /other HTTP/1.1\r\nHost: x\r\n\r\n")
+		if _, err := in.ReadByte(); err == nil {
+			t.Fatal("got an answer, want the end")
+		}
+	}
+	conn, in := dial(t, addr(s))
+	if resp := ask(t, conn, in, "GET /keys HTTP/1.1\r\nHost: x"); resp.StatusCode != http.StatusOK {
+		t.Errorf("got %s", resp.Status)
+	}
+}
+
+// pipeListener hands out connections that need no network, which a bubble of
+// virtual time could not wait for.
+type pipeListener struct {
+	conns chan net.Conn
+	done  chan struct{}
+	once  sync.Once
+}
+
+func newPipeListener() *pipeListener {
+	return &pipeListener{conns: make(chan net.Conn), done: make(chan struct{})}
+}
+
+func (l *pipeListener) dial() net.Conn {
+	ours, theirs := net.Pipe()
+	l.conns <- theirs
+	return ours
+}
+
+func (l *pipeListener) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.conns:
+		return c, nil
+	case <-l.done:
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *pipeListener) Close() error {
+	l.once.Do(func() { close(l.done) })
+	return nil
+}
+
+func (l *pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
+
+// A server that shuts down cuts connections that were never used, before the
+// request under way is done, and lets that one finish.
+func TestShutdownCutsSilentConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		begun, finish := make(chan struct{}), make(chan struct{})
+		s := NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			close(begun)
+			<-finish
+			w.WriteHeader(http.StatusNoContent)
+		}), Options{})
+		l := newPipeListener()
+		served := make(chan error, 1)
+		go func() { served <- s.Serve(l) }()
+
+		unused, busy := l.dial(), l.dial()
+		defer unused.Close()
+		defer busy.Close()
+		if _, err := io.WriteString(busy, "GET / HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		<-begun
+
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // virtual, and less than net/http's own patience
+		defer cancel()
+		stopped := make(chan error, 1)
+		go func() { stopped <- s.Shutdown(ctx) }()
+		if _, err := unused.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+			t.Errorf("the unused connection: got %v, want its end", err)
+		}
+		close(finish)
+		resp, err := http.ReadResponse(bufio.NewReader(busy), nil)
+		if err != nil || resp.StatusCode != http.StatusNoContent {
+			t.Errorf("the request under way: got %v, %v", resp, err)
+		}
+		if err := <-stopped; err != nil {
+			t.Errorf("Shutdown: %v", err)
+		}
+		if err := <-served; !errors.Is(err, http.ErrServerClosed) {
+			t.Errorf("Serve: %v", err)
+		}
+	})
+}
+
+// One that is accepted while the server shuts down is cut too.
+func TestSilentConnectionDuringShutdown(t *testing.T) {
+	s := &silent{conns: make(map[net.Conn]struct{})}
+	s.close()
+	ours, theirs := net.Pipe()
+	defer ours.Close()
+	s.note(theirs, http.StateNew)
+	if _, err := ours.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+		t.Errorf("got %v, want its end", err)
 	}
 }

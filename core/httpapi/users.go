@@ -2,15 +2,21 @@ package httpapi
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
+	"slices"
+	"strings"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/api/strictjson"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/node"
 )
 
 func wireUser(u *access.User) api.User {
@@ -189,4 +195,318 @@ func (h *Handler) changeUserRole(w *answer, r *http.Request, name string, change
 		make:  made(change(name, lastSegment(r.URL))),
 		reply: func(w *answer, rules *access.Rules, _ fsm.Result) error { return h.sendUser(w, rules, name) },
 	})
+}
+
+func wireRole(r *commandpb.Role) api.Role {
+	role := api.Role{Name: r.GetName(), Permissions: []api.Permission{}, Rights: []string{}}
+	for _, p := range r.GetPermissions() {
+		may := api.AccessReadWrite
+		switch {
+		case !p.GetWrite():
+			may = api.AccessRead
+		case !p.GetRead():
+			may = api.AccessWrite
+		}
+		role.Permissions = append(role.Permissions, api.Permission{Access: may, From: string(p.GetFrom()), To: string(p.GetTo())})
+	}
+	for _, right := range r.GetRights() {
+		role.Rights = append(role.Rights, access.NameOf(right))
+	}
+	return role
+}
+
+func permissionOf(p api.Permission) *commandpb.Permission {
+	return &commandpb.Permission{
+		From: []byte(p.From), To: []byte(p.To), Read: p.Access != api.AccessWrite, Write: p.Access != api.AccessRead,
+	}
+}
+
+func rightOf(name string) (commandpb.Right, error) {
+	right, known := access.ParseRight(name)
+	if !known {
+		return 0, badRequest(codeInvalidPermission, "there is no right %s: there are %s", quote(name), strings.Join(access.RightNames(), ", "))
+	}
+	return right, nil
+}
+
+func (h *Handler) getRoles(w *answer, r *http.Request, _ string) error {
+	rules, elsewhere, err := h.beforeRules(w, r)
+	if elsewhere || err != nil {
+		return err
+	}
+	all := api.Roles{Roles: []api.Role{{Name: access.Root, Permissions: []api.Permission{}, Rights: []string{}}}}
+	for _, role := range rules.Roles() {
+		all.Roles = append(all.Roles, wireRole(role))
+	}
+	slices.SortFunc(all.Roles, func(a, b api.Role) int { return strings.Compare(a.Name, b.Name) })
+	return h.sendJSON(w, http.StatusOK, typeJSON, all)
+}
+
+// getRole tells users what their own roles allow, and root of all.
+func (h *Handler) getRole(w *answer, r *http.Request, name string) error {
+	rules, elsewhere, err := h.beforeRules(w, r)
+	if elsewhere || err != nil {
+		return err
+	}
+	err = h.allow(w, r, func(s *sender) error {
+		if s.user != nil && slices.Contains(s.user.Roles(), name) {
+			return nil
+		}
+		return root.check(s)
+	})
+	if err != nil {
+		return err
+	}
+	return h.sendRole(w, rules, name)
+}
+
+func (h *Handler) sendRole(w *answer, rules *access.Rules, name string) error {
+	role, found := rules.Role(name)
+	if !found {
+		return access.ErrNoRole
+	}
+	return h.sendJSON(w, http.StatusOK, typeJSON, wireRole(role))
+}
+
+func (h *Handler) postRole(w *answer, r *http.Request, _ string) error {
+	var asked api.Role
+	body, err := h.readObject(w, r, &asked, `{"name":"app","permissions":[{"access":"readwrite","prefix":"app/"}]}`)
+	if err != nil {
+		return err
+	}
+	if err := access.CheckName(asked.Name); err != nil {
+		return err
+	}
+	role := &commandpb.Role{Name: asked.Name}
+	for _, p := range asked.Permissions {
+		role.Permissions = append(role.Permissions, permissionOf(p))
+	}
+	for _, name := range asked.Rights {
+		right, err := rightOf(name)
+		if err != nil {
+			return err
+		}
+		role.Rights = append(role.Rights, right)
+	}
+	return h.changeRole(w, r, body, asked.Name, command.AddRole(role))
+}
+
+func (h *Handler) changeRole(w *answer, r *http.Request, body []byte, name string, c *commandpb.Command) error {
+	return h.changeAccess(w, r, accessChange{
+		body: body, make: made(c),
+		reply: func(w *answer, rules *access.Rules, _ fsm.Result) error { return h.sendRole(w, rules, name) },
+	})
+}
+
+func (h *Handler) deleteRole(w *answer, r *http.Request, name string) error {
+	return h.changeAccess(w, r, accessChange{make: made(command.DeleteRole(name)), reply: h.answerChanged})
+}
+
+func (h *Handler) postGrant(w *answer, r *http.Request, name string) error {
+	return h.changeGrant(w, r, name, command.Grant)
+}
+
+func (h *Handler) postRevoke(w *answer, r *http.Request, name string) error {
+	return h.changeGrant(w, r, name, command.Revoke)
+}
+
+func (h *Handler) changeGrant(w *answer, r *http.Request, name string, change func(*commandpb.RolePermission) *commandpb.Command) error {
+	const example = `{"permission":{"access":"read","prefix":"app/"}} or {"right":"backup"}`
+	var asked api.Grant
+	body, err := h.readObject(w, r, &asked, example)
+	if err != nil {
+		return err
+	}
+	if asked.Permission == nil && asked.Right == "" {
+		return badRequest(codeMissingField, "the body has neither a permission nor a right: send a JSON object such as %s", example)
+	}
+	of := &commandpb.RolePermission{Role: name}
+	if asked.Permission != nil {
+		of.Permission = permissionOf(*asked.Permission)
+	}
+	if asked.Right != "" {
+		if of.Right, err = rightOf(asked.Right); err != nil {
+			return err
+		}
+	}
+	return h.changeRole(w, r, body, name, change(of))
+}
+
+// accessChange is a request to change who may do what. It reaches the leader whatever Forward
+// says: to redirect it would have a password sent twice. There it is made, since passwords are
+// hashed and secrets drawn where they are proposed.
+type accessChange struct {
+	body []byte       // as it was received, to send on
+	as   *access.User // who asks; nil is the sender
+	make func(ctx context.Context) (*commandpb.Command, error)
+	// reply answers it by the rules that it has left.
+	reply func(w *answer, rules *access.Rules, result fsm.Result) error
+	// relayed is that of [leaderCall].
+	relayed func(body []byte)
+}
+
+func (h *Handler) changeAccess(w *answer, r *http.Request, c accessChange) error {
+	return h.onLeader(w, r, leaderCall{
+		body: c.body, timeout: h.opts.RequestTimeout, forward: Proxy, learn: true, relayed: c.relayed,
+		do: func(ctx context.Context) error {
+			u := c.as
+			if u == nil {
+				var err error
+				if u, err = h.userOf(w, r); err != nil {
+					return err
+				}
+			}
+			made, err := c.make(ctx)
+			if err != nil {
+				return err
+			}
+			return h.propose(ctx, w, command.As(made, u.ID()), func(w *answer, result fsm.Result) error {
+				return c.reply(w, h.rules(), result)
+			})
+		},
+	})
+}
+
+// made is for changes whose command needs no time.
+func made(c *commandpb.Command) func(context.Context) (*commandpb.Command, error) {
+	return func(context.Context) (*commandpb.Command, error) { return c, nil }
+}
+
+func (h *Handler) answerChanged(w *answer, _ *access.Rules, result fsm.Result) error {
+	return h.answerWritten(w, result)
+}
+
+// readObject reads the body of r into v, as [decodeObject] does, and returns it to send on.
+func (h *Handler) readObject(w *answer, r *http.Request, v any, example string) ([]byte, error) {
+	body, err := h.readJSON(w, r)
+	if err != nil {
+		return nil, err
+	}
+	return body, decodeObject(body, v, example)
+}
+
+// decodeObject reads a body into v, a pointer to what has its fields. The errors repeat none of
+// the values: they may be passwords.
+func decodeObject(body []byte, v any, example string) error {
+	var known *failure
+	if err := checkJSON(body); errors.As(err, &known) {
+		plain, _, _ := strings.Cut(known.detail, ", not ")
+		return badRequest(known.code, "%s; send a JSON object such as %s", plain, example)
+	}
+	err := strictjson.Decode(body, v)
+	var wrongType *json.UnmarshalTypeError
+	switch {
+	case err == nil:
+		return nil
+	case errors.As(err, &wrongType):
+		kind, _, _ := strings.Cut(wrongType.Value, " ")
+		return badRequest(codeInvalidType, "%s cannot be a %s: send a JSON object such as %s", wrongType.Field, kind, example)
+	case strings.Contains(err.Error(), "unknown field"):
+		return badRequest(codeUnknownField, "%s, which this version does not know: send a JSON object such as %s", strings.TrimPrefix(err.Error(), "json: "), example)
+	}
+	return badRequest(codeInvalidPermission, "%v: send a JSON object such as %s", err, example) // only permissions have rules of their own
+}
+
+// beforeRules is beforeRead for what the rules tell.
+func (h *Handler) beforeRules(w *answer, r *http.Request) (rules *access.Rules, elsewhere bool, err error) {
+	how, elsewhere, err := h.beforeRead(w, r, 0)
+	if elsewhere || err != nil {
+		return nil, elsewhere, err
+	}
+	setReadHeaders(w.Header(), how, node.Read{Revision: h.node.Revision(), Term: h.node.Term()})
+	return h.rules(), false, nil
+}
+
+func (h *Handler) getAccess(w *answer, r *http.Request, _ string) error {
+	rules, elsewhere, err := h.beforeRules(w, r)
+	if elsewhere || err != nil {
+		return err
+	}
+	return h.sendJSON(w, http.StatusOK, typeJSON, api.Access{Enforced: rules.Enforced()})
+}
+
+// patchAccess switches on that whoever asks must be a user who may, or off.
+func (h *Handler) patchAccess(w *answer, r *http.Request, _ string) error {
+	var asked struct{ Enforced *bool }
+	body, err := h.readObject(w, r, &asked, `{"enforced":true}`)
+	if err != nil {
+		return err
+	}
+	if asked.Enforced == nil {
+		return badRequest(codeMissingField, `the body does not say what is wanted: send {"enforced":true} or {"enforced":false}`)
+	}
+	return h.changeAccess(w, r, accessChange{
+		body: body,
+		make: func(context.Context) (*commandpb.Command, error) {
+			if *asked.Enforced {
+				if err := h.checkEnforceable(h.proven()); err != nil {
+					return nil, err
+				}
+			}
+			return command.Enforce(*asked.Enforced), nil
+		},
+		reply: func(w *answer, rules *access.Rules, _ fsm.Result) error {
+			return h.sendJSON(w, http.StatusOK, typeJSON, api.Access{Enforced: rules.Enforced()})
+		},
+	})
+}
+
+// proven says whether nodes prove to each other who they are, and nobody reads passwords on the
+// way.
+func (h *Handler) proven() bool {
+	return h.opts.PeerNode != nil && (h.opts.Encryption == nil || h.opts.Encryption.Required())
+}
+
+// MayEnforce is for another API whose clients send passwords in plain text, too: it lets a node have
+// everybody log in that is alone, and so has nobody who passes on what others ask for. No node joins
+// until done is called.
+func (h *Handler) MayEnforce() (done func(), err error) {
+	if h.proven() {
+		return func() {}, h.checkEnforceable(true)
+	}
+	if !h.joining.TryLock() {
+		return nil, fmt.Errorf("%w: a node joins at the moment", node.ErrBusy)
+	}
+	members := h.node.Cluster().Members
+	if err := h.checkEnforceable(len(members) == 1 && members[0].ID == h.node.ID()); err != nil {
+		h.joining.Unlock()
+		return nil, err
+	}
+	return h.joining.Unlock, nil
+}
+
+// checkEnforceable refuses what would lock everybody out, nodes or people.
+func (h *Handler) checkEnforceable(toldApart bool) error {
+	if h.opts.Credentials == nil || !toldApart {
+		return &failure{
+			status: http.StatusConflict, code: codeNotSecured,
+			detail: "users can be told apart only where the nodes prove to each other who they are, and nobody reads passwords on the way: have the cluster do so with keyval secure, or start each node with -raft-ca and -http-cert; nothing was changed",
+		}
+	}
+	rules := h.rules()
+	tokens := rules.Tokens()
+	enters := func(u *access.User) bool {
+		return u.IsRoot() && (u.Password() != "" || h.opts.CertificateUser != nil || slices.ContainsFunc(tokens, func(t *commandpb.Token) bool {
+			return t.GetUser() == u.ID() && t.GetKind() != commandpb.Token_KIND_JOIN
+		}))
+	}
+	if slices.ContainsFunc(rules.Users(), enters) {
+		return nil
+	}
+	return &failure{
+		status: http.StatusConflict, code: codeNoRoot,
+		detail: "nobody could manage users any more: first add a user with the role root and a password, as POST /users does; nothing was changed",
+	}
+}
+
+// checkJoinable refuses a second node where the first has everybody log in, and could not know for
+// whom the other asks.
+func (h *Handler) checkJoinable() error {
+	if h.proven() || !h.rules().Enforced() {
+		return nil
+	}
+	return &failure{
+		status: http.StatusConflict, code: codeNotSecured,
+		detail: "this node has everybody log in, and another could not prove for whom it asks: switch that off, as etcdctl auth disable does, have the cluster make certificates with keyval secure, and join then; nothing was changed",
+	}
 }

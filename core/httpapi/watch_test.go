@@ -25,6 +25,7 @@ import (
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/feedtest"
+	"github.com/forkbikash/keyval/core/node"
 )
 
 func (f *fakeNode) News() <-chan struct{} { return nil }
@@ -436,4 +437,142 @@ func FuzzPosition(f *testing.F) {
 			t.Errorf("%q is %+v, which is written as %s", s, p, formatPosition(p))
 		}
 	})
+}
+
+// The deletion of many keys is one revision, of which a watch sees each key in order, also
+// if it begins in the middle. A watch of other keys has nothing to read.
+func TestWatchSeesEachOfManyDeletedKeys(t *testing.T) {
+	const n = 5000
+	watchBubble(t, Options{}, func(t *testing.T, s *watched) {
+		keys := make([]string, n)
+		for i := range keys {
+			keys[i] = fmt.Sprintf("many/%04d", i)
+		}
+		s.Put(t, append(keys, "other")...)
+		all, quiet := s.watch(t, "prefix=many/", ""), s.watch(t, "key=many/", "")
+		single := s.watch(t, "key=many/4321", "")
+		for _, e := range []events{all, quiet, single} {
+			defer e.body.Close() //nolint:errcheck // it was only read
+			e.want(progress("1", 1))
+		}
+		synctest.Wait()
+		s.Apply(t, command.Write(command.DeleteRange([]byte("many/"), []byte("many0"))))
+		wantDeleted := func(e events, first int) {
+			t.Helper()
+			for i := first; i <= n; i++ {
+				id := fmt.Sprintf("2.%d", i)
+				if i == n {
+					id = "2"
+				}
+				e.want(deletion(id, keys[i-1], 2))
+			}
+		}
+		wantDeleted(all, 1)
+		within := s.watch(t, "prefix=many/", "2.1234")
+		defer within.body.Close() //nolint:errcheck // it was only read
+		within.want(progress("2.1234", 1))
+		wantDeleted(within, 1235)
+		single.want(deletion("2", "many/4321", 2))
+		s.Put(t, "many/")
+		if m, err := quiet.next(); err != nil || m.id != "3" || m.event != "put" {
+			t.Errorf("of a key that was not deleted comes %+v, %v", m, err)
+		}
+	})
+}
+
+func deletion(id, key string, revision uint64) message {
+	return message{id, "delete", fmt.Sprintf(`{"type":"delete","id":%q,"key":%q,"create_revision":0,"mod_revision":%d,"version":0,"lease":""}`, id, key, revision)}
+}
+
+const acceptEvents = "Accept: text/event-stream\nCache-Control: no-cache\nLast-Event-ID: 7"
+
+// An EventSource never comes back after a status other than 200, and forgets where
+// it was when the first event has no id.
+func TestEventSourceComesBack(t *testing.T) {
+	closed := New(newFed(), Options{})
+	closed.Close()
+	full := New(newFed(), Options{MaxWatches: 1})
+	defer full.Close()
+	only, err := full.watches.Join(fsm.Range{}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer only.Leave() // or full waits for it
+	handlers := map[string]*Handler{codeShuttingDown: closed, codeTooManyWatches: full}
+	for code, err := range map[string]error{
+		codeNotCaughtUp: node.ErrNotCaughtUp, codeRevisionNotReached: node.ErrRevisionNotReached, codeNoLeader: node.ErrNoLeader,
+	} {
+		n := newFed()
+		n.barrier = func(context.Context, node.ReadOptions) (time.Duration, error) { return 0, err }
+		handlers[code] = New(n, Options{})
+	}
+	for code, h := range handlers {
+		w := send(h, http.MethodGet, "/watch?key=a", acceptEvents, "")
+		text, found := strings.CutPrefix(w.Body.String(), "retry: 1000\nid: 7\nevent: error\ndata: ")
+		var p api.Problem
+		if err := json.Unmarshal([]byte(text), &p); !found || err != nil || p.Code != code || !strings.HasSuffix(text, "}\n\n") {
+			t.Errorf("%s: got %q", code, w.Body)
+		}
+		if got := w.Header().Get("Content-Type"); w.Code != http.StatusOK || got != "text/event-stream" {
+			t.Errorf("%s: got %d %s", code, w.Code, got)
+		}
+		for _, other := range []string{"", "Accept: */*"} {
+			w := send(h, http.MethodGet, "/watch?key=a", other, "")
+			wantProblem(t, w.Code, w.Header(), w.Body.String(), http.StatusServiceUnavailable, code)
+		}
+		w = send(h, http.MethodGet, "/watch?key=a&wait=1s", acceptEvents, "")
+		wantProblem(t, w.Code, w.Header(), w.Body.String(), http.StatusServiceUnavailable, code)
+	}
+	w := send(full, http.MethodGet, "/watch?key=", acceptEvents, "")
+	wantProblem(t, w.Code, w.Header(), w.Body.String(), http.StatusBadRequest, codeEmptyKey)
+}
+
+// An EventSource whose changes are lost is told, and goes on: it would ask for the
+// same ones for ever.
+func TestEventSourceOfLostHistory(t *testing.T) {
+	watchBubble(t, Options{}, func(t *testing.T, s *watched) {
+		s.Keep(t, 10)
+		s.barrier = func(ctx context.Context, o node.ReadOptions) (time.Duration, error) {
+			if o.MinRevision > s.Revision() {
+				<-ctx.Done()
+			}
+			return 0, ctx.Err()
+		}
+		for range 50 {
+			s.Put(t, "a")
+		}
+		for _, lastID := range []string{"7", "9999"} { // before the history, and of another cluster
+			at := formatPosition(fsm.Position{Revision: s.Revision()})
+			stream := s.watchAs(t, "prefix=a", "Accept: text/event-stream\nLast-Event-ID: "+lastID)
+			stream.wantReset(at)
+			s.Put(t, "a")
+			if m, err := stream.next(); err != nil || m.event != api.EventPut {
+				t.Errorf("after it: got %+v, %v", m, err)
+			}
+			ahead := newFed()
+			ahead.Keep(t, 10)
+			for range 100 + s.Revision() {
+				ahead.Put(t, "a")
+			}
+			s.Become(ahead.State()) // a leader's snapshot
+			stream.wantReset(formatPosition(fsm.Position{Revision: s.Revision()}))
+			s.Put(t, "a")
+			if m, err := stream.next(); err != nil || m.event != api.EventPut {
+				t.Errorf("after a snapshot: got %+v, %v", m, err)
+			}
+			_ = stream.body.Close()
+		}
+	})
+}
+
+func (e events) wantReset(id string) {
+	e.t.Helper()
+	m, err := e.next()
+	var p api.Problem
+	if json.Unmarshal([]byte(m.data), &p) != nil || err != nil || m.event != api.EventReset || m.id != id || p.Code != codeCompacted {
+		e.t.Fatalf("got %+v, %v, want a reset at %s", m, err, id)
+	}
+	if m, err := e.next(); err != nil || m.event != api.EventProgress || m.id != id {
+		e.t.Fatalf("got %+v, %v, want the progress to %s", m, err, id)
+	}
 }

@@ -111,7 +111,7 @@ func TestRefusals(t *testing.T) {
 // So is every other code that a client may meet.
 func TestProblems(t *testing.T) {
 	got := explained(t, "docs/api.md", "## Problems")
-	for _, source := range []string{"core/httpapi/failure.go", "core/httpapi/accessfailure.go"} {
+	for _, source := range []string{"core/httpapi/errors.go"} {
 		for _, code := range codes(t, source, func(spec *ast.ValueSpec) bool {
 			return strings.HasPrefix(spec.Names[0].Name, "code")
 		}) {

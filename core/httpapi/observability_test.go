@@ -2,18 +2,198 @@ package httpapi
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"log/slog"
+	"net/http"
 	"net/http/httptest"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/audit"
+	"github.com/forkbikash/keyval/core/leaderlink"
+	"github.com/forkbikash/keyval/core/node"
 )
+
+// A route is what the path names nothing in: clients choose keys, and no label.
+func TestRequestsAreObserved(t *testing.T) {
+	var got []string
+	h := New(newStateNode(), Options{Observe: func(route string, status int, _ time.Duration) {
+		got = append(got, fmt.Sprintf("%d %s", status, route))
+	}})
+	defer h.Close()
+	var want []string
+	for _, c := range []struct{ method, target, want string }{
+		{"GET", "/key/a", "404 /key/{key}"},
+		{"PUT", "/key/b", "200 /key/{key}"},
+		{"GET", "/keys?prefix=a", "200 /keys"},
+		{"DELETE", "/key", "400 /key"},
+		{"GET", "/users/anna", "404 /users/{name}"},
+		{"GET", "/metrics", "404 /metrics"},
+		{"GET", "/nothing", "404 "},
+	} {
+		send(h, c.method, c.target, "", "")
+		want = append(want, c.want)
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("it told of\n%q, want\n%q", got, want)
+	}
+}
+
+func TestActivity(t *testing.T) {
+	at1 := New(newStateNode(), Options{Now: func() time.Time { return time.Unix(1000, 0) }})
+	leader := serveHandler(t, at1)
+	at2 := New(newFake("n2").follow(at("n1", leader)), Options{})
+	follower := serveHandler(t, at2)
+
+	streamed := openStream(t, leader)
+	for _, o := range []mux.Operation{
+		{Method: http.MethodPut, Target: "/key/a", Body: []byte("1")},
+		{Method: http.MethodPut, Target: "/key/b", Body: []byte("1")},
+		{Method: http.MethodGet, Target: "/key/a", Fields: mux.Fields(nil).With("Accept", api.TypeBytes)},
+		{Method: http.MethodGet, Target: "/keys"}, // counts as a request
+	} {
+		if r, err := streamed.Do(t.Context(), &o, time.Time{}); err != nil || r.Status != http.StatusOK {
+			t.Fatalf("%s %s: %v, %v", o.Method, o.Target, r, err)
+		}
+	}
+	if resp, body := callServer(t, "GET", leader.URL+"/backup", ""); resp.StatusCode != http.StatusOK {
+		t.Fatal(body)
+	}
+	if got, want := at1.Activity(), (Activity{StreamWrites: 2, StreamReads: 1, BackedUp: time.Unix(1000, 0)}); got != want {
+		t.Errorf("the leader has %+v, want %+v", got, want)
+	}
+
+	for range 3 {
+		callServer(t, "DELETE", follower.URL+"/key/a", "")
+	}
+	leader.CloseClientConnections()
+	leader.Close()
+	callServer(t, "DELETE", follower.URL+"/key/a", "")
+	if got := at2.Activity(); got.Forwarded != 3 || got.Unforwarded != 1 {
+		t.Errorf("the follower has %+v, want 3 requests that the leader answered and one that it did not", got)
+	}
+}
+
+// traced writes down what a [Trace] is told.
+type traced struct {
+	mu  sync.Mutex
+	all []any
+}
+
+func (d *traced) add(what any) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.all = append(d.all, what)
+}
+
+func (d *traced) expect(t *testing.T, want ...any) {
+	t.Helper()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !reflect.DeepEqual(d.all, want) {
+		t.Errorf("it was told\n%v, want\n%v", d.all, want)
+	}
+	d.all = nil
+}
+
+// trace follows all that has a traceparent.
+func (d *traced) trace() *Trace {
+	type key struct{}
+	return &Trace{
+		Choose: func(_, parent string) bool { return parent != "" },
+		Begin: func(r *http.Request, route string, _ bool) (context.Context, func(TraceEnd)) {
+			parent := r.Header.Get("traceparent")
+			if parent == "" {
+				return nil, nil
+			}
+			d.add(parent + " " + r.Method + " " + route)
+			return context.WithValue(r.Context(), key{}, parent), func(e TraceEnd) { d.add(e) }
+		},
+		PassOn: func(ctx context.Context, leader node.Peer) (http.Header, func(int, error)) {
+			parent, has := ctx.Value(key{}).(string)
+			if !has {
+				return nil, nil
+			}
+			return http.Header{"Traceparent": {parent + ">" + leader.ID}}, func(status int, err error) {
+				d.add(status)
+				if err != nil {
+					d.add(errors.As(err, new(*leaderlink.NotServedError)))
+				}
+			}
+		},
+		Wait: func(ctx context.Context, o node.ReadOptions) func(error) {
+			if ctx.Value(key{}) == nil {
+				return nil
+			}
+			return func(error) { d.add(o.Consistency) }
+		},
+	}
+}
+
+// A request that is followed takes its trace to the leader, and others take none.
+func TestTrace(t *testing.T) {
+	var atLeader, atFollower traced
+	leader := serve(t, newStateNode(), Options{Trace: atLeader.trace()})
+	follower := newFake("n2").follow(at("n1", leader))
+	s := serve(t, follower, Options{Trace: atFollower.trace()})
+	ask := func(method, target, parent string) {
+		t.Helper()
+		r, err := http.NewRequest(method, s.URL+target, strings.NewReader("1"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if parent != "" {
+			r.Header.Set("traceparent", parent)
+		}
+		resp, err := http.DefaultClient.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = resp.Body.Close()
+	}
+	written := TraceEnd{Status: http.StatusOK, Revision: 1}
+	ask(http.MethodPut, "/key/a", "p")
+	atFollower.expect(t, "p PUT /key/{key}", http.StatusOK, written)
+	atLeader.expect(t, "p>n1 PUT /key/{key}", written)
+
+	ask(http.MethodPut, "/key/a", "")
+	atFollower.expect(t)
+	atLeader.expect(t)
+
+	ask(http.MethodPut, "/key/a?x=1", "p")
+	atFollower.expect(t, "p PUT /key/{key}", TraceEnd{Status: http.StatusBadRequest, Code: codeUnsupportedParameter})
+
+	ask(http.MethodGet, "/key/a?consistency=linearizable", "p")
+	atFollower.expect(t, "p GET /key/{key}", node.ReadLinearizable, TraceEnd{Status: http.StatusNotFound, Code: codeKeyNotFound})
+	atLeader.expect(t)
+
+	leader.CloseClientConnections()
+	leader.Close()
+	ask(http.MethodPut, "/key/a", "p")
+	atFollower.expect(t, "p PUT /key/{key}", 0, true, TraceEnd{Status: http.StatusServiceUnavailable, Code: codeLeaderUnreachable})
+}
+
+// On a stream, only what was chosen is served where it can be followed.
+func TestTraceOnStream(t *testing.T) {
+	var told traced
+	c := openStream(t, serve(t, newStateNode(), Options{Trace: told.trace()}))
+	for _, fields := range []mux.Fields{nil, mux.Fields(nil).With("Traceparent", "p")} {
+		o := &mux.Operation{Method: http.MethodPut, Target: "/key/a", Fields: fields}
+		if r, err := c.Do(t.Context(), o, time.Time{}); err != nil || r.Status != http.StatusOK {
+			t.Fatal(r, err)
+		}
+	}
+	told.expect(t, "p PUT /key/{key}", TraceEnd{Status: http.StatusOK, Revision: 2})
+}
 
 // lines are those of an audit log.
 type lines struct {

@@ -1,0 +1,332 @@
+package httpapi
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/forkbikash/keyval/client/api/strictjson"
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
+)
+
+// parameters are those of a query. Reading one that is wrong gives a zero value,
+// and err is what was wrong first.
+type parameters struct {
+	values url.Values
+	err    error
+}
+
+// parseParameters reads a query that is known to parse.
+func parseParameters(query string) *parameters {
+	p := &parameters{}
+	p.values, _ = url.ParseQuery(query)
+	return p
+}
+
+func (p *parameters) has(name string) bool { return p.values.Has(name) }
+
+func (p *parameters) fail(format string, a ...any) {
+	if p.err == nil {
+		p.err = badRequest(codeInvalidParameter, format, a...)
+	}
+}
+
+func (p *parameters) text(name string) string {
+	values := p.values[name]
+	if len(values) == 0 {
+		return ""
+	}
+	for _, v := range values[1:] {
+		if v != values[0] {
+			p.fail("%s stands twice in the query, with different values: give one", name)
+		}
+	}
+	return values[0]
+}
+
+// flag is true for a parameter without a value, too.
+func (p *parameters) flag(name string) bool {
+	v := p.text(name)
+	if v == "" {
+		return p.has(name)
+	}
+	set, err := strconv.ParseBool(v)
+	if err != nil {
+		p.fail("%s=%s is neither true nor false", name, url.QueryEscape(v))
+	}
+	return set
+}
+
+// number is 0 for a parameter that is not there, and from least to most else.
+func (p *parameters) number(name, what string, least, most uint64) uint64 {
+	if !p.has(name) {
+		return 0
+	}
+	v := p.text(name)
+	n, err := strconv.ParseUint(v, 10, 64)
+	if err != nil || n < least || n > most {
+		p.fail("%s=%s is not %s", name, url.QueryEscape(v), what)
+		return 0
+	}
+	return n
+}
+
+// revision is 0 for the newest.
+func (p *parameters) revision() uint64 {
+	return p.number("rev", "a revision: give a whole number, such as the Keyval-Revision of an answer, or leave it out for the newest", 1, 1<<63)
+}
+
+var rangeParams = []string{"prefix", "from", "to"}
+
+// keys is the range that prefix, or from and to, name: all keys without any.
+func (p *parameters) keys() fsm.Range {
+	if !p.has("prefix") {
+		return fsm.Range{From: p.text("from"), To: p.text("to")}
+	}
+	if p.has("from") || p.has("to") {
+		p.fail("the query has prefix and from or to: give either the one or the others")
+	}
+	return fsm.Prefix(p.text("prefix"))
+}
+
+// wantsBytes says whether the client asked for the bare value, by name, and likes no JSON
+// better.
+func wantsBytes(accept []string) bool {
+	if accept == nil {
+		return false
+	}
+	bare := quality(accept, typeBytes[0])
+	return bare > 0 && bare >= quality(accept, typeJSON[0])
+}
+
+// accepts says whether a media type is among those that a client named and takes.
+func accepts(accept []string, wanted string) bool { return quality(accept, wanted) > 0 }
+
+// quality is how much a client likes a media type, from 0 for not at all to 1 (RFC 9110,
+// 12.4.2). One that it does not name has 0.
+func quality(accept []string, wanted string) (best float64) {
+	for _, line := range accept {
+		for line != "" {
+			var one string
+			one, line, _ = strings.Cut(line, ",")
+			media, parameters, _ := strings.Cut(one, ";")
+			if strings.EqualFold(strings.TrimSpace(media), wanted) {
+				best = max(best, weight(parameters))
+			}
+		}
+	}
+	return best
+}
+
+// weight is the q among the parameters of a media type: 1 if there is none that can be
+// read.
+func weight(parameters string) float64 {
+	for parameters != "" {
+		var one string
+		one, parameters, _ = strings.Cut(parameters, ";")
+		name, value, _ := strings.Cut(strings.TrimSpace(one), "=")
+		if strings.EqualFold(name, "q") {
+			if q, err := strconv.ParseFloat(value, 64); err == nil && q >= 0 && q <= 1 {
+				return q
+			}
+		}
+	}
+	return 1
+}
+
+// decodeWrite reads the body of POST /key: one JSON object of strings. It is
+// stricter than encoding/json, which lets the last of two equal keys win and
+// replaces what is not valid Unicode, so that other bytes would be stored than
+// were sent. The mutations may share memory with body.
+func decodeWrite(body []byte, l fsm.Limits) ([]*commandpb.Mutation, error) {
+	p := parser{strictjson.NewParser(body)}
+	end := p.AtEnd()
+	switch c := p.Peek(); {
+	case end:
+		return nil, badRequest(codeMalformedJSON, `the body is empty: send a JSON object such as {"key":"value"}`)
+	case c != '{' && strictjson.Kind(c) != "" && json.Valid(body):
+		return nil, badRequest(codeInvalidType, `the body is %s: send a JSON object such as {"key":"value"}`, strictjson.Kind(c))
+	}
+	mutations, err := p.object(l)
+	if err == nil && !p.AtEnd() {
+		err = p.Malformed("there is more after the object: send one object")
+	}
+	if err != nil {
+		return nil, refusedText(err)
+	}
+	if len(mutations) == 0 {
+		return nil, badRequest(codeEmptyObject, `the object has no keys: send at least one, such as {"key":"value"}`)
+	}
+	return mutations, nil
+}
+
+// parser reads objects of strings.
+type parser struct{ strictjson.Parser }
+
+// object reads what p stands before as an object of strings.
+func (p *parser) object(l fsm.Limits) (mutations []*commandpb.Mutation, err error) {
+	if !p.Take('{') {
+		return nil, p.Malformed("an object was expected")
+	}
+	if p.Space(); p.Take('}') {
+		return nil, nil
+	}
+	var seen map[string]struct{} // once there are many
+	for {
+		p.Space()
+		key, err := p.String("a key in double quotes was expected")
+		if err != nil {
+			return nil, err
+		}
+		if err := checkKey(key, l); err != nil {
+			return nil, err
+		}
+		if seen, err = noteKey(seen, mutations, key); err != nil {
+			return nil, err
+		}
+		value, err := p.value(key)
+		if err != nil {
+			return nil, err
+		}
+		if err := checkValue(key, value, l); err != nil {
+			return nil, err
+		}
+		mutations = append(mutations, command.Put(key, value))
+		p.Space()
+		if p.Take('}') {
+			return mutations, nil
+		}
+		if !p.Take(',') {
+			return nil, p.Malformed("a comma or a closing brace was expected")
+		}
+	}
+}
+
+func checkKey(key []byte, l fsm.Limits) error {
+	switch {
+	case len(key) == 0:
+		return badRequest(codeEmptyKey, "a key is empty: a key has at least one byte")
+	case len(key) > l.Key:
+		return tooLarge(codeKeyTooLong, "the key %s has %d bytes: a key has at most %d (the setting max_key_bytes, which PATCH /settings changes)", quote(string(key)), len(key), l.Key)
+	}
+	return nil
+}
+
+func checkValue(key, value []byte, l fsm.Limits) error {
+	if len(value) > l.Value {
+		return tooLarge(codeValueTooLarge, "the value of %s has %d bytes: a value has at most %d (the setting max_value_bytes, which PATCH /settings changes)", quote(string(key)), len(value), l.Value)
+	}
+	return nil
+}
+
+// noteKey refuses a key that came before. A few keys are compared one by one.
+func noteKey(seen map[string]struct{}, before []*commandpb.Mutation, key []byte) (map[string]struct{}, error) {
+	const few = 8
+	again := false
+	if len(before) < few {
+		for _, m := range before {
+			again = again || bytes.Equal(m.GetKey(), key)
+		}
+	} else {
+		if seen == nil {
+			seen = make(map[string]struct{}, 4*few)
+			for _, m := range before {
+				seen[string(m.GetKey())] = struct{}{}
+			}
+		}
+		_, again = seen[string(key)]
+		seen[string(key)] = struct{}{}
+	}
+	if again {
+		return seen, badRequest(codeDuplicateKey, "the key %s stands twice in the object: send each key once", quote(string(key)))
+	}
+	return seen, nil
+}
+
+// value reads the colon and the string that belong to key.
+func (p *parser) value(key []byte) ([]byte, error) {
+	if p.Space(); !p.Take(':') {
+		return nil, p.Malformed("a colon was expected")
+	}
+	p.Space()
+	if kind := strictjson.Kind(p.Peek()); kind != "" && kind != "a string" {
+		return nil, badRequest(codeInvalidType, "the value of %s is %s: values are strings, in double quotes", quote(string(key)), kind)
+	}
+	return p.String("a value in double quotes was expected")
+}
+
+// checkJSON refuses what encoding/json would take for something else: text that
+// is not valid Unicode, and fields that stand twice.
+func checkJSON(body []byte) error {
+	p := strictjson.NewParser(body)
+	if p.AtEnd() {
+		return badRequest(codeMalformedJSON, "the body is empty: send a JSON object")
+	}
+	err := p.Skip()
+	if err == nil && !p.AtEnd() {
+		err = p.Malformed("there is more after the object: send one object")
+	}
+	return refusedText(err)
+}
+
+// refusedText is the answer to a body that strictjson did not take. Other errors stay.
+func refusedText(err error) error {
+	var syntax *strictjson.SyntaxError
+	var duplicate *strictjson.DuplicateError
+	switch {
+	case errors.As(err, &syntax):
+		return badRequest(codeMalformedJSON, "the body is not as it should be at byte %d: %s", syntax.Offset, syntax.Reason)
+	case errors.As(err, &duplicate):
+		return badRequest(codeDuplicateField, "the field %s stands twice in one object: send it once", quote(duplicate.Name))
+	case errors.Is(err, strictjson.ErrTooManyFields):
+		return badRequest(codeUnknownField, "an object has more fields than any that this call takes")
+	}
+	return err
+}
+
+// stepFailure is the answer to a part of a request that strictjson, or the part's
+// own type, did not take.
+func stepFailure(name string, err error) error {
+	var wrongType *json.UnmarshalTypeError
+	reason := strings.TrimPrefix(err.Error(), "json: ")
+	switch {
+	case errors.As(err, &wrongType):
+		return badRequest(codeInvalidType, "%s: %s cannot be a %s: %s", name, cmp.Or(wrongType.Field, "it"), wrongType.Value, txnExample)
+	case strings.HasPrefix(reason, "unknown field"):
+		return badRequest(codeUnknownField, "%s has the %s, which this version does not know: leave it out", name, reason)
+	}
+	return badRequest(codeInvalidOperation, "%s: %s", name, reason)
+}
+
+const (
+	// leftToServer is what net/http itself reads of a body that was not wanted.
+	leftToServer = 256 << 10
+	// mostUnread is how much of one is taken before the connection is cut.
+	mostUnread = 64 << 20
+)
+
+// answerEarly has an answer go out before the body of r is read, and returns what is to be
+// called once it is written. Many clients read no answer before they have sent all, and
+// would see a broken connection instead of what is wrong. What comes is thrown away.
+func answerEarly(w *answer, r *http.Request) (finish func()) {
+	if r.ProtoMajor != 1 || r.ContentLength >= 0 && r.ContentLength < leftToServer || r.Header["Expect"] != nil {
+		return func() {} // who expects to be told to go on sends no body
+	}
+	control := http.NewResponseController(w.ResponseWriter)
+	if control.EnableFullDuplex() != nil {
+		return func() {}
+	}
+	return func() {
+		if control.Flush() == nil {
+			_, _ = io.CopyN(io.Discard, r.Body, mostUnread) // it is over, or the client has left
+		}
+	}
+}
