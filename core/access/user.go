@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"slices"
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
@@ -91,4 +92,80 @@ func userWith(record *pb.User, roles []*pb.Role) *User {
 	}
 	u.read, u.write = union(read), union(write)
 	return u
+}
+
+// span is the keys from one, which may be empty, to below another; an empty one means all
+// that follow.
+type span struct{ from, to string }
+
+// spans are ascending, and apart from each other.
+type spans []span
+
+// union makes spans of what is in any order, and may overlap.
+func union(all []span) spans {
+	slices.SortFunc(all, func(a, b span) int { return cmp.Compare(a.from, b.from) })
+	joined := all[:0]
+	for _, s := range all {
+		last := len(joined) - 1
+		if last < 0 || joined[last].to != "" && joined[last].to < s.from {
+			joined = append(joined, s)
+		} else if s.to == "" || joined[last].to != "" && joined[last].to < s.to {
+			joined[last].to = s.to
+		}
+	}
+	return joined
+}
+
+// at returns the one that has a key; false if none does.
+func (s spans) at(key []byte) (span, bool) {
+	low, high := 0, len(s)
+	for low < high {
+		if middle := (low + high) / 2; string(key) < s[middle].from {
+			high = middle
+		} else {
+			low = middle + 1
+		}
+	}
+	if low == 0 {
+		return span{}, false
+	}
+	found := s[low-1]
+	return found, found.to == "" || string(key) < found.to
+}
+
+// cover says whether all keys from one to below another are there.
+func (s spans) cover(from, to []byte) bool {
+	found, ok := s.at(from)
+	return ok && (found.to == "" || len(to) > 0 && string(to) <= found.to)
+}
+
+// rightNames are how people write the rights.
+var rightNames = map[pb.Right]string{
+	pb.Right_RIGHT_MEMBERS:  "members",
+	pb.Right_RIGHT_SETTINGS: "settings",
+	pb.Right_RIGHT_BACKUP:   "backup",
+	pb.Right_RIGHT_METRICS:  "metrics",
+}
+
+// NameOf is how people write a right.
+func NameOf(r pb.Right) string { return rightNames[r] }
+
+// ParseRight reads what [NameOf] writes.
+func ParseRight(name string) (r pb.Right, ok bool) {
+	for r, n := range rightNames {
+		if n == name {
+			return r, true
+		}
+	}
+	return 0, false
+}
+
+// RightNames are those of all rights.
+func RightNames() []string {
+	names := make([]string, 0, len(rightNames))
+	for _, n := range rightNames {
+		names = append(names, n)
+	}
+	slices.Sort(names)
+	return names
 }
