@@ -1,0 +1,414 @@
+package opstream
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/buffer"
+	"github.com/forkbikash/keyval/core/node"
+)
+
+// gathered are plain operations that came together.
+type gathered struct {
+	writes              plainWrites
+	stale, linearizable plainReads
+}
+
+func newGathered() *gathered {
+	return &gathered{linearizable: plainReads{must: node.ReadOptions{Consistency: node.ReadLinearizable}}}
+}
+
+// asked is an operation of a user, with the fields that do not tell whose it is.
+type asked struct {
+	*mux.Operation
+	fields mux.Fields
+	user   uint64
+}
+
+// take adds o if it is plain. Else it is for the handler of requests.
+func (g *gathered) take(o asked, l fsm.Limits, usual node.Consistency) bool {
+	if o.Method == http.MethodGet {
+		return g.stale.take(o, l, usual) || g.linearizable.take(o, l, usual)
+	}
+	return g.writes.take(o, l)
+}
+
+// serveTogether serves what g has taken of each kind, if there is enough of it or no
+// more to come.
+func (s *stream) serveTogether(g *gathered, all bool) bool {
+	return (!all && !g.writes.full() || s.propose(&g.writes)) &&
+		(!all && !g.linearizable.full() || s.look(&g.linearizable)) &&
+		(!all && !g.stale.full() || s.look(&g.stale))
+}
+
+const etag = "Etag" // as net/http writes it
+
+const (
+	// Plain operations that are served together.
+	maxPlain      = 128
+	maxPlainBytes = 256 << 10
+)
+
+// plain are operations of one kind that name one key and ask for nothing unusual. They
+// are most of what a busy stream carries, so those that come together are served
+// together, without a request, an answer and a goroutine for each.
+type plain struct {
+	operations []mux.Operation
+	bytes      int
+}
+
+func (p *plain) add(o *mux.Operation) {
+	p.operations = append(p.operations, *o)
+	p.bytes += len(o.Body)
+}
+
+func (p *plain) full() bool { return len(p.operations) >= maxPlain || p.bytes >= maxPlainBytes }
+
+// plainKey returns the key that a target names. Whatever is unusual about it is for the
+// handler of requests, also to refuse.
+func plainKey(target string, l fsm.Limits) (key string, ok bool) {
+	path, ok := strings.CutPrefix(target, "/key/")
+	escaped := false
+	for i := range len(path) {
+		switch c := path[i]; {
+		case c <= ' ' || c == '#' || c == '?' || c == 0x7f:
+			return "", false
+		case c == '%':
+			escaped = true
+		}
+	}
+	if key = path; escaped {
+		var err error
+		key, err = url.PathUnescape(path)
+		ok = ok && err == nil
+	}
+	return key, ok && key != "" && len(key) <= l.Key
+}
+
+// Tracer is what an [API] implements that traces some operations.
+type Tracer interface {
+	// Alone says whether to serve an operation by itself, so that it can be traced, and in
+	// which context.
+	Alone(ctx context.Context, o *mux.Operation) (context.Context, bool)
+}
+
+// gather has o served together with others if it is plain.
+func (s *stream) gather(together *gathered, o *mux.Operation, l fsm.Limits) bool {
+	user, fields, known := s.users.User(o.Fields)
+	if !known {
+		return false
+	}
+	if s.takeOne(together, asked{o, fields, user}, l) {
+		return true
+	}
+	// That a client has a trace changes nothing for who does not record it.
+	rest := untraced(fields)
+	return len(rest) < len(fields) && s.takeOne(together, asked{o, rest, user}, l)
+}
+
+func (s *stream) takeOne(together *gathered, o asked, l fsm.Limits) bool {
+	return together.take(o, l, s.Consistency) || together.writes.takeCall(o, s.commander)
+}
+
+var ofTraces = [][]byte{[]byte("\nTraceparent: "), []byte("\nTracestate: ")}
+
+// untraced is f without the fields of a trace.
+func untraced(f mux.Fields) mux.Fields {
+	for _, name := range ofTraces {
+		for {
+			at := bytes.Index(f, name)
+			if at < 0 {
+				break
+			}
+			rest := f[at+len(name):]
+			if end := bytes.IndexByte(rest, '\n'); end >= 0 {
+				rest = rest[end:]
+			} else {
+				rest = nil
+			}
+			f = append(f[:at:at], rest...)
+		}
+	}
+	return f
+}
+
+// plainReads ask for bare values at one level, which any node serves.
+type plainReads struct {
+	plain
+	keys  []string
+	users []uint64         // who asks for each
+	must  node.ReadOptions // what the state must show for all of them
+}
+
+const forBytes = "\nAccept: " + api.TypeBytes
+
+// take adds o if it is one.
+func (p *plainReads) take(o asked, l fsm.Limits, usual node.Consistency) bool {
+	if o.Method != http.MethodGet || string(o.fields) != forBytes || len(o.Body) > 0 {
+		return false
+	}
+	path, query, _ := strings.Cut(o.Target, "?")
+	key, ok := plainKey(path, l)
+	level, revision := usual, uint64(0)
+	if query == "consistency=linearizable" {
+		level = node.ReadLinearizable
+	} else if query != "" {
+		text, only := strings.CutPrefix(query, "min_revision=")
+		var err error
+		revision, err = strconv.ParseUint(text, 10, 64)
+		ok = ok && only && err == nil
+	}
+	if !ok || level != p.must.Consistency {
+		return false
+	}
+	p.add(o.Operation)
+	p.keys, p.users = append(p.keys, key), append(p.users, o.user)
+	p.must.MinRevision = max(p.must.MinRevision, revision)
+	return true
+}
+
+// Nobody waits in this context.
+var atOnce = func() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return ctx
+}()
+
+// look serves what p has taken, and empties it. Only reads that must wait are left to
+// another goroutine.
+func (s *stream) look(p *plainReads) bool {
+	if len(p.keys) == 0 {
+		return true
+	}
+	if !s.begin(len(p.keys), 0) {
+		return false
+	}
+	if p.must.Consistency == node.ReadStale {
+		if age, err := s.Node.ReadBarrier(atOnce, p.must); err == nil {
+			s.answerReads(p, age)
+			p.operations, p.keys, p.users, p.must.MinRevision = p.operations[:0], p.keys[:0], p.users[:0], 0
+			return true
+		}
+	}
+	taken := *p
+	*p = plainReads{must: node.ReadOptions{Consistency: p.must.Consistency}}
+	s.serving.Go(func() { s.awaitReads(&taken) })
+	return true
+}
+
+// waitTogether is how long reads wait for what one of them must see, before each waits
+// for itself.
+const waitTogether = time.Second
+
+func (s *stream) awaitReads(p *plainReads) {
+	ctx, cancel := context.WithTimeout(s.ctx, waitTogether)
+	defer cancel()
+	age, err := s.ReadBarrier(ctx, p.must)
+	if err != nil {
+		s.serveEach(&p.plain)
+		return
+	}
+	s.answerReads(p, age)
+}
+
+// answerReads answers as the handler of requests does.
+func (s *stream) answerReads(p *plainReads, age time.Duration) {
+	common := mux.Fields(nil).With("Content-Type", api.TypeBytes).With(api.HeaderConsistency, p.must.Consistency.String())
+	if p.must.Consistency == node.ReadStale && age != node.UnknownAge {
+		common = common.With(api.HeaderStale, strconv.FormatInt(age.Milliseconds(), 10))
+	}
+	answers, count, refused := buffer.Get(), 0, 0
+	add := func(results []byte) []byte { return append(results, *answers...) }
+	for i := range p.keys {
+		if !s.users.MayRead(p.users[i], p.keys[i]) {
+			refused++
+			o := p.operations[i]
+			s.serving.Go(func() { s.serve(s.ctx, &o) })
+			continue
+		}
+		*answers = s.appendRead(*answers, p.operations[i].Number, p.keys[i], common)
+		count++
+		if len(*answers) >= buffer.MostKept {
+			s.finish(count, 0, add)
+			*answers, count = (*answers)[:0], 0
+		}
+	}
+	s.finish(count, 0, add)
+	s.reads.Add(uint64(len(p.keys) - refused))
+	buffer.Put(answers)
+}
+
+func (s *stream) appendRead(b []byte, number uint64, key string, common mux.Fields) []byte {
+	read := s.Node.Get([]byte(key))
+	var space [256]byte
+	fields := append(mux.Fields(space[:0]), common...)
+	fields = strconv.AppendUint(append(fields, "\n"+api.HeaderRevision+": "...), read.Revision, 10)
+	fields = strconv.AppendUint(append(fields, "\n"+api.HeaderTerm+": "...), read.Term, 10)
+	if !read.Found {
+		return s.fail(number, &NoKeyError{key}, slices.Clone(fields)).Append(b)
+	}
+	fields = append(strconv.AppendUint(append(fields, "\n"+etag+`: "`...), read.ModRevision, 10), '"')
+	answer := mux.Result{Number: number, Status: http.StatusOK, Fields: fields, Body: read.Value}
+	return answer.Append(b)
+}
+
+// plainWrites put or delete a key, perhaps in a session, or are calls of another API.
+type plainWrites struct {
+	plain
+	commands []*commandpb.Command
+	answers  []func(*fsm.Result) *mux.Result // of calls; nil for the others
+}
+
+var inASession = []byte("\n" + api.HeaderSession + ": ")
+
+// take adds o if it is one.
+func (p *plainWrites) take(o asked, l fsm.Limits) bool {
+	key, ok := plainKey(o.Target, l)
+	if !ok || len(o.Body) > l.Value {
+		return false
+	}
+	var c *commandpb.Command
+	switch {
+	case o.Method == http.MethodPut:
+		c = command.Write(command.Put([]byte(key), o.Body))
+	case o.Method == http.MethodDelete && len(o.Body) == 0:
+		c = command.Write(command.Delete([]byte(key)))
+	default:
+		return false
+	}
+	if len(o.fields) > 0 {
+		session, only := bytes.CutPrefix(o.fields, inASession)
+		id, request, acknowledged, ok := api.ParseSession(string(session))
+		if !only || !ok {
+			return false
+		}
+		command.InSession(c, id, request, acknowledged)
+	}
+	p.append(o, c, nil)
+	return true
+}
+
+func (p *plainWrites) append(o asked, c *commandpb.Command, answer func(*fsm.Result) *mux.Result) {
+	p.add(o.Operation)
+	p.commands = append(p.commands, command.As(c, o.user))
+	p.answers = append(p.answers, answer)
+}
+
+// propose proposes what p has taken, and empties it.
+func (s *stream) propose(p *plainWrites) bool {
+	if len(p.commands) == 0 {
+		return true
+	}
+	taken := *p
+	*p = plainWrites{}
+	if !s.begin(len(taken.commands), taken.bytes) {
+		return false
+	}
+	s.serving.Go(func() { s.servePlain(&taken) })
+	return true
+}
+
+func (s *stream) servePlain(p *plainWrites) {
+	ctx, cancel := context.WithTimeout(s.ctx, s.Timeout)
+	defer cancel()
+	results, err := s.Node.ProposeAll(ctx, p.commands)
+	if err != nil && !errors.Is(err, node.ErrUnknownOutcome) && ctx.Err() == nil {
+		// Nothing was proposed. The API knows what to do.
+		s.serveEach(&p.plain)
+		return
+	}
+	s.writes.Add(uint64(len(p.operations)))
+	common := mux.Fields(nil).With("Content-Type", "application/json").With(api.HeaderTerm, strconv.FormatUint(s.Node.Term(), 10))
+	answers, count, bytes := buffer.Get(), len(p.operations), p.bytes
+	for i := range p.operations {
+		o := &p.operations[i]
+		switch {
+		case err != nil:
+			*answers = s.fail(o.Number, err, nil).Append(*answers)
+		case p.answers[i] != nil && results[i].Err != nil:
+			count, bytes = count-1, bytes-len(o.Body)
+			s.serving.Go(func() { s.serve(s.ctx, o) })
+		case p.answers[i] != nil:
+			r := p.answers[i](&results[i])
+			r.Number = o.Number
+			*answers = r.Append(*answers)
+		case results[i].Err != nil:
+			*answers = s.fail(o.Number, &RefusedError{results[i].Err, results[i].Revision}, nil).Append(*answers)
+		default:
+			*answers = appendWritten(*answers, o, &results[i], common)
+		}
+	}
+	s.finish(count, bytes, func(results []byte) []byte { return append(results, *answers...) })
+	buffer.Put(answers)
+}
+
+// serveEach serves plain operations that were begun one by one.
+func (s *stream) serveEach(p *plain) {
+	for i := range p.operations {
+		s.serving.Go(func() { s.serve(s.ctx, &p.operations[i]) })
+	}
+}
+
+func (s *stream) fail(number uint64, err error, with mux.Fields) *mux.Result {
+	r := s.api.Fail(err, with)
+	r.Number = number
+	return r
+}
+
+// appendWritten appends what the handler of requests answers to a plain write.
+func appendWritten(b []byte, o *mux.Operation, r *fsm.Result, common mux.Fields) []byte {
+	var space [256]byte
+	fields := append(mux.Fields(space[:0]), common...)
+	fields = strconv.AppendUint(append(fields, "\n"+api.HeaderRevision+": "...), r.Revision, 10)
+	body := strconv.AppendUint(append(make([]byte, 0, 64), `{"revision":`...), r.Revision, 10)
+	if o.Method == http.MethodDelete {
+		body = strconv.AppendUint(append(body, `,"deleted":`...), r.Deleted, 10)
+	} else {
+		fields = append(strconv.AppendUint(append(fields, "\n"+etag+`: "`...), r.Revision, 10), '"')
+	}
+	if r.Repeated {
+		fields = fields.With(api.HeaderRepeated, "true")
+	}
+	answer := mux.Result{Number: o.Number, Status: http.StatusOK, Fields: fields, Body: append(body, "}\n"...)}
+	return answer.Append(b)
+}
+
+// Commander is what an [API] implements that carries calls of other APIs. Those that are one
+// command are proposed together with plain writes, without a request and a goroutine for each.
+type Commander interface {
+	// Command is what an operation stands for. It is nil where the API is to serve the operation.
+	Command(o *mux.Operation) *Command
+}
+
+// Command is a command that another API makes of a call.
+type Command struct {
+	*commandpb.Command
+	// Answer is the result of the call. It is not asked about a command that was refused: that has
+	// changed nothing, and the API serves the operation once more, so as to say why.
+	Answer func(r *fsm.Result) *mux.Result
+}
+
+// takeCall adds o if it is a call that is one command.
+func (p *plainWrites) takeCall(o asked, by Commander) bool {
+	if by == nil || len(o.fields) > 0 {
+		return false
+	}
+	c := by.Command(o.Operation)
+	if c == nil {
+		return false
+	}
+	p.append(o, c.Command, c.Answer)
+	return true
+}
