@@ -1,11 +1,17 @@
 package node
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/proto"
+
 	"github.com/forkbikash/keyval/core/access"
+	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 )
@@ -85,3 +91,118 @@ func (n *Node) proposeAllowed(ctx context.Context, commands []*pb.Command) ([]fs
 // WasRemoved says whether an incarnation was removed from the cluster for good, as far as the last
 // 1,024 removals tell.
 func (n *Node) WasRemoved(incarnation uint64) bool { return n.state().Removed(incarnation) }
+
+// A Registry is the part of the replicated state that the certificates of nodes are checked against.
+// Its methods are those of [fsm.State].
+type Registry interface {
+	Member(id string) (*pb.Member, bool)
+	Removed(incarnation uint64) bool
+	Access() *access.Rules
+	LastID() uint64
+	MinVersion() uint32
+}
+
+// Registry returns what this node knows. Call it again for each check: a snapshot replaces it.
+func (n *Node) Registry() Registry {
+	state := n.state()
+	if tail := n.tail.Load(); tail != nil {
+		if applied, _ := state.Index(); applied < tail.last && !n.CaughtUp() {
+			return overlay{state, tail}
+		}
+		n.tail.Store(nil)
+	}
+	return state
+}
+
+// ReadAhead adds the changes of members in the log to [Node.Registry], until they are applied. After a
+// restart Raft applies nothing without a leader. The node would accept members that it knows to be
+// removed, and refuse those that it needs to elect one.
+//
+// The entries may not be committed, which does no harm: the leader proposes a removal only after Raft
+// has committed it, and records only the keys that it has seen.
+func (n *Node) ReadAhead() error {
+	applied, _ := n.state().Index()
+	tail := &logTail{last: n.raft.LastIndex(), members: map[string]*pb.Member{}, removed: map[uint64]bool{}}
+	var decoder command.Decoder
+	for i := applied + 1; i <= tail.last; i++ {
+		var l raft.Log
+		err := n.raft.Log.GetLog(i, &l)
+		if errors.Is(err, raft.ErrLogNotFound) || err == nil && l.Type != raft.LogCommand {
+			continue // a snapshot has replaced it, or the leader
+		}
+		var commands []*pb.Command
+		if err == nil {
+			commands, err = decoder.Decode(l.Data)
+		}
+		if err != nil {
+			return fmt.Errorf("log entry %d: %w", i, err)
+		}
+		for _, c := range commands {
+			tail.add(c, n.state())
+		}
+	}
+	n.tail.Store(tail)
+	return nil
+}
+
+// logTail is what the entries up to last say about members. It does not change once it is shared.
+type logTail struct {
+	last    uint64
+	members map[string]*pb.Member // nil for one that was removed
+	removed map[uint64]bool       // incarnations
+}
+
+func (t *logTail) add(c *pb.Command, applied Registry) {
+	if m := c.GetSetMember().GetMember(); m != nil {
+		t.members[m.GetId()] = proto.CloneOf(m)
+	}
+	r := c.GetRemoveMember()
+	if r == nil {
+		return
+	}
+	m, _ := overlay{applied, t}.Member(r.GetId())
+	incarnation := cmp.Or(r.GetIncarnation(), m.GetIncarnation())
+	if m.GetIncarnation() == incarnation {
+		t.members[r.GetId()] = nil
+	}
+	if r.GetTombstone() && incarnation != 0 {
+		t.removed[incarnation] = true
+	}
+}
+
+// overlay is the applied state with the members of a log tail.
+type overlay struct {
+	Registry
+	tail *logTail
+}
+
+func (o overlay) Member(id string) (*pb.Member, bool) {
+	m, changed := o.tail.members[id]
+	if !changed {
+		return o.Registry.Member(id)
+	}
+	return proto.CloneOf(m), m != nil
+}
+
+func (o overlay) Removed(incarnation uint64) bool {
+	return o.tail.removed[incarnation] || o.Registry.Removed(incarnation)
+}
+
+// BindKey records the key pair of a member. The error wraps [command.ErrTooNew] while a member runs an
+// older release. It is a *[Refusal] if the incarnation is not a member, or else an error of
+// [Node.Propose].
+func (n *Node) BindKey(ctx context.Context, id string, incarnation uint64, key *pb.MemberKey) error {
+	if err := n.lockAsLeader(ctx); err != nil {
+		return err
+	}
+	defer n.unlockMembership()
+	m := n.record(id)
+	if m == nil || m.GetIncarnation() != incarnation {
+		return &Refusal{RefusedNotMember, fmt.Sprintf("incarnation %x of node %s is not a member", incarnation, id)}
+	}
+	if proto.Equal(m.GetKey(), key) {
+		return nil
+	}
+	m.Key = key
+	return n.propose(ctx, command.SetMember(m))
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -313,4 +314,189 @@ func (n *Node) change(f raft.IndexFuture) error {
 		return nil
 	}
 	return n.proposalError(n.ctx, err)
+}
+
+// admission is a nonvoter as it was admitted: a node is not the one it was when
+// it has another data directory, and not where it was at another address.
+type admission struct {
+	id          raft.ServerID
+	addr        raft.ServerAddress
+	incarnation uint64
+}
+
+// interrupted is the error of an attempt that ended early, with the leadership
+// or because the membership of its node was changed meanwhile.
+func (a admission) interrupted() error {
+	return fmt.Errorf("%w: node %s was admitted and has not been made a voter yet: ask again", ErrUnknownOutcome, a.id)
+}
+
+// attempt is one node's way from nonvoter to voter.
+type attempt struct {
+	admission
+	cancel context.CancelFunc
+	done   chan struct{}
+	err    error // valid once done is closed
+}
+
+// joins holds the attempts under way, by node id. They live as long as the
+// leadership they began in; the next leader takes them up again.
+type joins struct {
+	mu  sync.Mutex
+	ctx context.Context // nil while this node does not lead
+	m   map[raft.ServerID]*attempt
+	wg  sync.WaitGroup
+}
+
+func (j *joins) start(ctx context.Context) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.ctx, j.m = ctx, make(map[raft.ServerID]*attempt)
+}
+
+func (j *joins) end() {
+	j.mu.Lock()
+	j.ctx = nil
+	j.mu.Unlock()
+	j.wg.Wait()
+}
+
+// cancel ends the attempt to promote id, if there is one.
+func (j *joins) cancel(id raft.ServerID) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if a, ok := j.m[id]; ok {
+		a.cancel()
+		delete(j.m, id)
+	}
+}
+
+func (j *joins) forget(a *attempt) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.m[a.id] == a {
+		delete(j.m, a.id)
+	}
+}
+
+// promoteInBackground starts to promote the nonvoter, unless that is under way
+// already, and returns the attempt. One that was made for the same id, admitted
+// otherwise, ends. Membership is locked.
+func (n *Node) promoteInBackground(who admission) *attempt {
+	j := &n.joins
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if old, ok := j.m[who.id]; ok {
+		if old.admission == who {
+			return old
+		}
+		old.cancel()
+	}
+	a := &attempt{admission: who, done: make(chan struct{})}
+	if j.ctx == nil {
+		a.err = who.interrupted()
+		close(a.done)
+		return a
+	}
+	var ctx context.Context
+	ctx, a.cancel = context.WithCancel(j.ctx)
+	j.m[who.id] = a
+	j.wg.Go(func() {
+		defer a.cancel()
+		a.err = n.promote(ctx, who)
+		j.forget(a)
+		close(a.done)
+	})
+	return a
+}
+
+// reachTimeout is how long an admitted node may stay silent, at first or while
+// it catches up, before it is removed again.
+const reachTimeout = 10 * time.Second
+
+// promote makes the nonvoter a voter once it has caught up, unless it is to stay one, or removes
+// it when it stays silent.
+func (n *Node) promote(ctx context.Context, a admission) error {
+	silent, err := n.awaitCatchUp(ctx, a)
+	if err != nil {
+		return err
+	}
+	if !n.lockMembership(ctx) {
+		return a.interrupted()
+	}
+	defer n.unlockMembership()
+	// It may have been removed, or have moved, while this waited for its turn.
+	recorded := n.record(string(a.id))
+	if !n.holds(a, recorded.GetIncarnation()) {
+		return a.interrupted()
+	}
+	if silent {
+		return n.evict(ctx, a)
+	}
+	if recorded == nil {
+		return a.interrupted() // nobody knows whose directory votes there
+	}
+	if recorded.GetNonvoting() {
+		n.log.Info("a node has caught up, and does not vote", "id", a.id, "address", a.addr)
+		return n.propose(ctx, command.SetMember(settled(recorded)))
+	}
+	if err := n.change(n.raft.AddVoter(a.id, a.addr, 0, n.changeTimeout())); err != nil {
+		return unknownOnceBegun(err)
+	}
+	n.log.Info("a node has caught up and votes", "id", a.id, "address", a.addr)
+	return unknownOnceBegun(n.propose(ctx, command.SetMember(settled(recorded))))
+}
+
+// holds says whether a's node is still the nonvoter that was admitted.
+// Membership is locked.
+func (n *Node) holds(a admission, incarnation uint64) bool {
+	for _, s := range n.servers() {
+		if s.ID == a.id {
+			return s.Suffrage != raft.Voter && s.Address == a.addr && incarnation == a.incarnation
+		}
+	}
+	return false
+}
+
+// awaitCatchUp follows the rounds of the Raft thesis, section 4.2.1: each round
+// is what was in the log when it began, and the node has caught up when a round
+// takes less than an election timeout. It also ends with a node that is silent.
+func (n *Node) awaitCatchUp(ctx context.Context, a admission) (silent bool, err error) {
+	heard := time.Now()
+	first := n.contacts.last(a.id).sent
+	round, target := time.Now(), n.raft.LastIndex()
+	for {
+		c := n.contacts.last(a.id)
+		if c.sent.After(first) {
+			heard = later(heard, c.sent)
+			if c.matched && c.lastIndex >= target {
+				if time.Since(round) < n.cfg.Timing.ElectionTimeout {
+					return false, nil
+				}
+				round, target = time.Now(), n.raft.LastIndex()
+			}
+		}
+		if time.Since(heard) > reachTimeout {
+			return true, nil
+		}
+		if !await.Sleep(ctx, n.cfg.Timing.HeartbeatTimeout/20) {
+			return false, a.interrupted()
+		}
+	}
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+// evict removes a node that was admitted and cannot be reached. Membership is
+// locked.
+func (n *Node) evict(ctx context.Context, a admission) error {
+	n.log.Warn("removing an admitted node that cannot be reached", "id", a.id, "address", a.addr)
+	if err := n.drop(ctx, string(a.id), a.incarnation, false); err != nil {
+		return unknownOnceBegun(err)
+	}
+	return &Refusal{RefusedUnreachable, fmt.Sprintf("node %s does not answer at its Raft address %s: is it running there, and is the address right (-raddr, -raddr-adv)?", a.id, a.addr)}
 }

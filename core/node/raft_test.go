@@ -1,7 +1,10 @@
 package node
 
 import (
+	"errors"
 	"fmt"
+	"io"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -146,5 +149,166 @@ func TestMemberOfALaterTermReturns(t *testing.T) {
 		net.await("a leader of that term or a later one", func() bool { return net.leader().Term() >= later })
 		net.put(net.leader(), "k", "v")
 		net.awaitKey(n, "k", "v")
+	})
+}
+
+// slowly is a snapshot that takes a second to arrive.
+type slowly struct{ io.Reader }
+
+func (s slowly) Read(b []byte) (int, error) {
+	time.Sleep(time.Second)
+	return s.Reader.Read(b)
+}
+
+// Entries that were long on their way arrive while the snapshot is installed that was
+// sent in their place.
+func TestEntriesOvertakenBySnapshot(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		cfg := net.config("n0")
+		cfg.Bootstrap, cfg.Timing.TrailingLogs = true, 1
+		leader := net.start(cfg)
+		net.leader()
+		cfg = net.config("n1")
+		cfg.Store = contiguous{cfg.Store} // which refuses what comes behind a gap
+		n := net.join(cfg)
+		net.join(net.config("n2"))
+		time.Sleep(5 * time.Second)
+		net.isolate(n)
+		late := &raft.AppendEntriesRequest{
+			RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte(leader.ID()), Addr: []byte(leader.cfg.RaftAddr)},
+			Term:      leader.Term(), PrevLogEntry: n.raft.LastIndex() - 1, PrevLogTerm: leader.Term(),
+		}
+		for i := range 10 {
+			net.put(leader, fmt.Sprint(i), "v")
+		}
+		for i := late.PrevLogEntry + 1; i <= late.PrevLogEntry+5; i++ {
+			l := new(raft.Log)
+			if err := leader.raft.Log.GetLog(i, l); err != nil {
+				t.Fatal(err)
+			}
+			late.Entries = append(late.Entries, l)
+		}
+		if err := leader.raft.Snapshot().Error(); err != nil {
+			t.Fatal(err)
+		}
+		metas, err := leader.cfg.Snapshots.List()
+		if err != nil {
+			t.Fatal(err)
+		}
+		meta, data, err := leader.cfg.Snapshots.Open(metas[0].ID)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, trans := raft.NewInmemTransportWithTimeout("raft-n0", time.Minute)
+		trans.Connect(n.trans.LocalAddr(), n.trans)
+		installed := make(chan error, 1)
+		go func() {
+			installed <- trans.InstallSnapshot("n1", n.trans.LocalAddr(), &raft.InstallSnapshotRequest{
+				RPCHeader: late.RPCHeader, SnapshotVersion: meta.Version, Term: leader.Term(),
+				LastLogIndex: meta.Index, LastLogTerm: meta.Term, Size: meta.Size,
+				Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex,
+			}, new(raft.InstallSnapshotResponse), slowly{data})
+		}()
+		time.Sleep(100 * time.Millisecond)
+		var resp raft.AppendEntriesResponse
+		if err := trans.AppendEntries("n1", n.trans.LocalAddr(), late, &resp); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-installed; err != nil {
+			t.Fatal(err)
+		}
+		net.put(leader, "last", "v")
+		net.heal(n)
+		net.awaitKey(n, "last", "v")
+	})
+}
+
+// heldStore takes no writes while somebody else has its only turn.
+type heldStore struct {
+	Store
+	turn chan struct{}
+}
+
+func (s heldStore) StoreLogs(logs []*raft.Log) error {
+	s.turn <- struct{}{}
+	defer func() { <-s.turn }()
+	return s.Store.StoreLogs(logs)
+}
+
+// A write is acknowledged once the leader's disk has it, though the follower had it
+// long before, and neither of them shows it sooner.
+func TestLeaderStoresMeanwhile(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		cfg := net.config("n0")
+		disk := heldStore{cfg.Store, make(chan struct{}, 1)}
+		cfg.Store, cfg.Bootstrap = disk, true
+		leader := net.start(cfg)
+		follower := net.join(net.config("n1"))
+		net.put(leader, "k", "old")
+		net.awaitKey(follower, "k", "old")
+
+		disk.turn <- struct{}{}
+		last := follower.raft.LastIndex()
+		put := make(chan struct{})
+		go func() {
+			defer close(put)
+			net.put(leader, "k", "new")
+		}()
+		net.await("the entry at the follower", func() bool { return follower.raft.LastIndex() > last })
+		time.Sleep(time.Second)
+		select {
+		case <-put:
+			t.Error("the write is acknowledged, and not on the leader's disk")
+		default:
+		}
+		for _, n := range []*testNode{leader, follower} {
+			if got := n.Get([]byte("k")).Value; string(got) != "old" {
+				t.Errorf("%s shows %q, which is not on the leader's disk", n.ID(), got)
+			}
+		}
+		<-disk.turn
+		<-put
+		net.awaitKey(follower, "k", "new")
+	})
+}
+
+// fullDisk is a store that cannot save a term any more once it is full.
+type fullDisk struct {
+	Store
+	full *atomic.Bool
+}
+
+var errFull = errors.New("no space left")
+
+func (s fullDisk) SetUint64(key []byte, value uint64) error {
+	if s.full.Load() {
+		return errFull
+	}
+	return s.Store.SetUint64(key, value)
+}
+
+// hashicorp/raft panics over a term that cannot be saved: a node says why it must end,
+// and can still be closed.
+func TestTermThatCannotBeSaved(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		cfg, full := net.config("n0"), new(atomic.Bool)
+		cfg.Store, cfg.Bootstrap = fullDisk{cfg.Store, full}, true
+		n := net.start(cfg)
+		net.leader()
+		for _, id := range []string{"n1", "n2"} {
+			net.join(net.config(id))
+		}
+		full.Store(true)
+		n.HandOver()
+		net.await("the node to fail", func() bool { return len(n.failures()) > 0 })
+		if got := n.failures(); !errors.Is(got[0], errFull) {
+			t.Errorf("it failed with %v", got)
+		}
+		net.kill(n)
+
+		cfg.Bootstrap = false
+		if _, err := net.tryStart(cfg); err == nil || !strings.Contains(err.Error(), errFull.Error()) {
+			t.Errorf("started again it says %v", err)
+		}
 	})
 }

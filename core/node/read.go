@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/command"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
@@ -284,3 +287,204 @@ func (n *Node) awaitState(ctx context.Context, ready func(*fsm.State) bool) erro
 	}
 	return nil
 }
+
+// rounds shares one answer among all who ask for something that must be newer
+// than their question: who asks while a round is under way waits for the next.
+type rounds struct {
+	mu    sync.Mutex
+	next  *round        // gathers those who ask now; nil while nobody does
+	begin chan struct{} // holds a value when next is there
+	ended <-chan struct{}
+}
+
+type round struct {
+	ask   askIndex // of who came first
+	done  chan struct{}
+	index uint64
+	err   error
+}
+
+// askIndex finds the index that a linearizable read must see.
+type askIndex func(context.Context) (uint64, error)
+
+// newRounds returns rounds that are held until ctx ends. Its run must be called.
+func newRounds(ctx context.Context) *rounds {
+	return &rounds{begin: make(chan struct{}, 1), ended: ctx.Done()}
+}
+
+// join returns what ask answers, in a round that begins after the call.
+func (r *rounds) join(ctx context.Context, ask askIndex) (uint64, error) {
+	r.mu.Lock()
+	mine := r.next
+	if mine == nil {
+		mine = &round{ask: ask, done: make(chan struct{})}
+		r.next = mine
+		r.begin <- struct{}{}
+	}
+	r.mu.Unlock()
+	select {
+	case <-mine.done:
+		return mine.index, mine.err
+	case <-r.ended:
+		return 0, ErrClosed
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	}
+}
+
+// run holds the rounds, one after the other, until ctx ends.
+func (r *rounds) run(ctx context.Context) {
+	for {
+		select {
+		case <-r.begin:
+		case <-ctx.Done():
+			return
+		}
+		r.mu.Lock()
+		current := r.next
+		r.next = nil
+		r.mu.Unlock()
+		current.index, current.err = current.ask(ctx)
+		close(current.done)
+	}
+}
+
+// report is a commit index that a leader told this node, and when it came.
+type report struct {
+	at     time.Time
+	term   uint64
+	commit uint64
+}
+
+// reports tells how fresh a follower's state is: as fresh as the newest report
+// whose commit index it shows. While one is waited for, only the newest of those
+// behind it is kept. All but asOf belongs to noteCommit.
+type reports struct {
+	awaited, newest report
+	last            time.Time // when one came
+	doubted         time.Time // until when they do not count
+	asOf            atomic.Pointer[time.Time]
+}
+
+// noteCommit takes in what a leader told. Heartbeats tell nothing. What a new
+// leader says counts once a command of its own is applied here: before, it does
+// not know itself what was committed. After a silence nothing counts for a while:
+// when it was this process that stood still, or the leader's, what comes first may
+// have been sent long ago.
+func (n *Node) noteCommit(told report) {
+	if told.commit == 0 {
+		return
+	}
+	r, patience := &n.reports, n.cfg.Timing.HeartbeatTimeout
+	if told.at.Sub(r.last) > patience {
+		r.doubted = told.at.Add(patience)
+	}
+	r.last = told.at
+	if told.at.Before(r.doubted) {
+		return
+	}
+	r.newest = told
+	for range 2 {
+		if r.awaited.commit != 0 {
+			switch current := n.Term(); {
+			case r.awaited.term < current: // from a leader that is none any more
+			case r.awaited.term > current || !n.shows(r.awaited):
+				return
+			default:
+				at := r.awaited.at
+				r.asOf.Store(&at)
+			}
+		}
+		r.awaited, r.newest = r.newest, report{}
+	}
+}
+
+// shows says whether the state has all that r's leader had committed.
+func (n *Node) shows(r report) bool {
+	applied, term := n.state().Index()
+	return term == r.term && applied >= n.visible(r.commit, applied)
+}
+
+// visible is the highest index up to index whose entry the state machine is
+// given, if it is above applied: Raft's own no-ops and barriers never get there,
+// and waiting for one would not end.
+func (n *Node) visible(index, applied uint64) uint64 {
+	for ; index > applied; index-- {
+		var l raft.Log
+		if err := n.raft.Log.GetLog(index, &l); err != nil || l.Type != raft.LogNoop && l.Type != raft.LogBarrier {
+			break
+		}
+	}
+	return index
+}
+
+// age is how long ago this node's state was complete, as far as is known: it had
+// all that was acknowledged until then. It is false when nothing is known.
+func (n *Node) age() (age time.Duration, known bool) {
+	asOf := n.contacts.led().at
+	if told := n.reports.asOf.Load(); told != nil {
+		asOf = later(asOf, *told)
+	}
+	age = time.Since(asOf)
+	if age > n.cfg.Timing.lease() && n.leadsAlone() {
+		return 0, true
+	}
+	return age, !asOf.IsZero()
+}
+
+// GetAt reads key as it was at a revision that this node's history has. The
+// error is [fsm.ErrFutureRevision] or a *[fsm.CompactedError].
+func (n *Node) GetAt(key []byte, revision uint64) (Read, error) {
+	kv, found, err := n.state().GetAt(key, revision)
+	return n.read(kv, revision, found), err
+}
+
+// List reads a page of keys from this node's state, as [fsm.State.List] does.
+func (n *Node) List(q fsm.Query) (fsm.Page, error) { return n.state().List(q) }
+
+// KeepRevision lets List read at a revision until it is released, as [fsm.State.Keep]
+// does. It does not outlive a snapshot that this node is sent.
+func (n *Node) KeepRevision(revision uint64) (uint64, error) { return n.state().Keep(revision) }
+
+// ReleaseRevision undoes KeepRevision.
+func (n *Node) ReleaseRevision(revision uint64) { n.state().Release(revision) }
+
+// Count counts keys in this node's state, as [fsm.State.Count] does.
+func (n *Node) Count(r fsm.Range, revision uint64) (keys, at uint64, err error) {
+	return n.state().Count(r, revision)
+}
+
+// Newest finds the newest keys in this node's state, as [fsm.State.Newest] does.
+func (n *Node) Newest(q fsm.Query, before uint64) (fsm.Page, error) {
+	return n.state().Newest(q, before)
+}
+
+// Snapshot pins this node's state as it is. It must be released.
+func (n *Node) Snapshot() *fsm.Snapshot { return n.state().Snapshot() }
+
+// Oldest is the oldest revision that this node's history has.
+func (n *Node) Oldest() uint64 { return n.state().Oldest() }
+
+// Compacted tells the same, and of compactions that forgot nothing, as [fsm.State.Compacted] does.
+func (n *Node) Compacted() (oldest uint64, lossless uint32) { return n.state().Compacted() }
+
+// Look carries out a transaction that only reads in this node's state, as [fsm.State.Look] does.
+func (n *Node) Look(c *pb.Command) fsm.Result { return n.state().Look(c) }
+
+// News returns a channel that is closed when this node's state changes next.
+// Whoever waits takes it first, then looks whether there is anything to wait for.
+func (n *Node) News() <-chan struct{} { return n.replica.news.Next() }
+
+// Revision is that of the newest change that this node has applied.
+func (n *Node) Revision() uint64 { return n.state().Revision() }
+
+// Events returns changes that this node has applied, as [fsm.State.Events] does.
+// Positions are the same on all nodes.
+func (n *Node) Events(r fsm.Range, after fsm.Position, limit int) ([]fsm.Event, fsm.Position, error) {
+	return n.state().Events(r, after, limit)
+}
+
+// Scan begins to tell which keys change, as [fsm.State.Scan] does. It stands still
+// when this node is sent a snapshot: then [Node.Revision] is ahead of it, and a new
+// one has to take its place.
+func (n *Node) Scan(after uint64) (scan *fsm.Scan, from uint64) { return n.state().Scan(after) }

@@ -406,3 +406,109 @@ func TestLeadershipIsProvenByVotersAtTheTimeOfSending(t *testing.T) {
 		}
 	}
 }
+
+// A follower's question makes a quorum of three voters with the leader, if that follower
+// is in the leader's term.
+func TestReadIndexForAFollower(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		nodes := net.cluster(3)
+		leader := net.leader()
+		var others []*testNode
+		for _, n := range nodes {
+			if n != leader {
+				others = append(others, n)
+			}
+		}
+		net.put(leader, "k", "v")
+		index, _ := leader.state().Index()
+		term := leader.Term()
+		net.isolate(leader) // which cannot ask anybody now
+		for _, tt := range []struct {
+			name, follower string
+			term           uint64
+			want           error
+		}{
+			{"of the leader's term", others[0].ID(), term, nil},
+			{"that has voted since", others[0].ID(), term + 1, context.DeadlineExceeded},
+			{"that is the leader", leader.ID(), term, context.DeadlineExceeded},
+			{"that is no member", "n9", term, context.DeadlineExceeded},
+		} {
+			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+			got, err := leader.ReadIndexFor(ctx, tt.follower, tt.term)
+			cancel()
+			if !errors.Is(err, tt.want) || err == nil && got != index {
+				t.Errorf("a follower %s: got index %d and error %v, want %d and %v", tt.name, got, err, index, tt.want)
+			}
+		}
+	})
+}
+
+// Of five voters the leader and one follower are no quorum.
+func TestReadIndexNeedsAQuorum(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		nodes := net.cluster(5)
+		leader, follower := net.leader(), nodes[4]
+		if follower == leader {
+			follower = nodes[3]
+		}
+		net.isolate(leader)
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		if index, err := leader.ReadIndexFor(ctx, follower.ID(), leader.Term()); err == nil {
+			t.Errorf("got index %d from two of five", index)
+		}
+	})
+}
+
+// slowLink takes its time over each request that has entries.
+type slowLink struct{ raft.LoopbackTransport }
+
+func (s slowLink) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if len(args.Entries) > 1 {
+		time.Sleep(100 * time.Millisecond)
+	}
+	return s.LoopbackTransport.AppendEntries(id, target, args, resp)
+}
+
+func (slowLink) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+	return nil, raft.ErrPipelineReplicationNotSupported
+}
+
+// A follower that catches up is told of commits step by step, which does not make its
+// state a fresh one.
+func TestMaxStaleWhileCatchingUp(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		net.wrap = func(l raft.LoopbackTransport) raft.Transport { return slowLink{l} }
+		nodes := net.cluster(3)
+		leader, behind := net.leader(), nodes[1]
+		if behind == leader {
+			behind = nodes[2]
+		}
+		behind.MarkCatchUp(0)
+		net.await("it to have begun", behind.CaughtUp)
+		net.isolate(behind)
+		const writes = 2000 // some thirty requests
+		var last uint64
+		for i := range writes {
+			net.put(leader, "k", fmt.Sprint(i))
+		}
+		last = leader.Get([]byte("k")).Revision
+		net.heal(behind)
+		refused := 0
+		for behind.Get([]byte("k")).Revision < last {
+			age, err := behind.ReadBarrier(t.Context(), ReadOptions{MaxStale: time.Second})
+			if seen := behind.Get([]byte("k")).Revision; err == nil && seen < last {
+				t.Fatalf("a state of %v ago, it says, lacks %d revisions that are older", age, last-seen)
+			}
+			refused++
+			time.Sleep(20 * time.Millisecond)
+		}
+		if refused < 20 {
+			t.Errorf("it caught up within %d looks, which shows nothing", refused)
+		}
+		net.await("a fresh state", func() bool {
+			_, err := behind.ReadBarrier(t.Context(), ReadOptions{MaxStale: time.Second})
+			return err == nil
+		})
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -200,4 +201,47 @@ func persist(s *fsm.Snapshot, to io.Writer, sink raft.SnapshotSink) error {
 		return errors.Join(fmt.Errorf("write snapshot: %w", err), sink.Cancel())
 	}
 	return sink.Close()
+}
+
+// sweep does what deletions of many keys leave to be done, until the node closes. It
+// rests for as long as it works, so that others have their share of the processor.
+func (n *Node) sweep() {
+	for {
+		select {
+		case <-n.replica.unswept:
+		case <-n.ctx.Done():
+			return
+		}
+		for more := true; more; {
+			began := time.Now()
+			more = n.state().Sweep()
+			if !await.Sleep(n.ctx, time.Since(began)) {
+				return
+			}
+		}
+	}
+}
+
+// versionIn is that of the newest commands in a log, committed or not: whoever wrote them
+// had applied that the cluster uses it. So a node that has just started, and leads before
+// it has applied its log, does not write older entries than before.
+func versionIn(log raft.LogStore) uint32 {
+	first, err := log.FirstIndex()
+	if err != nil || first == 0 {
+		return 1
+	}
+	last, err := log.LastIndex()
+	if err != nil {
+		return 1
+	}
+	for i := last; i >= first; i-- {
+		var l raft.Log
+		if log.GetLog(i, &l) != nil { // raft will say so, or there is a gap
+			return 1
+		}
+		if l.Type == raft.LogCommand && len(l.Data) > 0 {
+			return min(command.Version, command.VersionOf(l.Data))
+		}
+	}
+	return 1
 }

@@ -22,3 +22,36 @@ func TestMemberTransportHasWhatItWraps(t *testing.T) {
 		t.Error("Close is lost")
 	}
 }
+
+// Who asks whether another member is there changes nothing at either.
+func TestReach(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		all := net.cluster(3)
+		leader := net.leader()
+		term := leader.Term()
+		for _, n := range all {
+			for _, other := range all {
+				if n == other {
+					continue
+				}
+				if err := n.Reach(other.ID()); err != nil {
+					t.Errorf("%s does not reach %s: %v", n.ID(), other.ID(), err)
+				}
+			}
+		}
+		if now := net.leader(); now != leader || now.Term() != term {
+			t.Errorf("%s led in term %d, and now %s leads in %d", leader.ID(), term, now.ID(), now.Term())
+		}
+		if err := leader.Reach("nobody"); err == nil {
+			t.Error("it reaches who is no member")
+		}
+		lost := all[0]
+		if lost == leader {
+			lost = all[1]
+		}
+		net.isolate(lost)
+		if leader.Reach(lost.ID()) == nil || lost.Reach(leader.ID()) == nil {
+			t.Error("a member is reached that is cut off")
+		}
+	})
+}
