@@ -1,5 +1,11 @@
 package fsm
 
+import (
+	"encoding/binary"
+	"hash/maphash"
+	"unsafe"
+)
+
 // keyspace is the set of entries, found by hash and listed in order. The keys
 // that exist and those that only history remembers are listed apart, so that
 // nobody who reads the newest revision has to step over what was deleted.
@@ -31,4 +37,302 @@ func (k *keyspace) remove(s slot) {
 	k.table.remove(s)
 	k.dead.remove(s)
 	k.entries.vacate(s)
+}
+
+// entry is a key's newest version, which may be a tombstone, and the number of
+// the change that wrote it; 0 if the key has not changed since the state was
+// restored.
+type entry struct {
+	rec  record
+	last uint64
+}
+
+// slot numbers a key's entry for as long as the entry exists. Numbers are half
+// as large as pointers, and the garbage collector need not follow them.
+type slot uint32
+
+const chunkSlots = 1024
+
+// entries holds the keys' entries. It grows by a chunk at a time, so that growing
+// never copies what is there.
+type entries struct {
+	chunks []*[chunkSlots]entry
+	used   slot // slots below it were handed out
+	// Of those, the ones that are vacant again. Each has the next as its last, so that a
+	// million of them need no room.
+	vacant int
+	first  slot
+}
+
+func (e *entries) at(s slot) *entry {
+	return &e.chunks[s/chunkSlots][s%chunkSlots]
+}
+
+func (e *entries) key(s slot) string { return e.at(s).rec.key() }
+
+func (e *entries) add(rec record) slot {
+	var s slot
+	if e.vacant > 0 {
+		s, e.first = e.first, slot(e.at(e.first).last)
+		e.vacant--
+	} else {
+		if s = e.used; int(s/chunkSlots) == len(e.chunks) {
+			e.chunks = append(e.chunks, new([chunkSlots]entry))
+		}
+		e.used++
+	}
+	*e.at(s) = entry{rec: rec}
+	return s
+}
+
+func (e *entries) vacate(s slot) {
+	*e.at(s) = entry{last: uint64(e.first)}
+	e.first = s
+	e.vacant++
+}
+
+// record is one version of a key, or its tombstone, as one immutable string:
+//
+//	uvarint key length | key | uvarint create revision | uvarint mod revision |
+//	uvarint version | uvarint lease | value
+//
+// One allocation without pointers costs the least memory and nothing to scan.
+// A record of a live key is also what the state checksum hashes, so its layout
+// is a promise between replicas of different releases. A tombstone has only its
+// key and mod revision; the other numbers are 0.
+type record string
+
+func newRecord(key []byte, create, mod, version, lease uint64, value []byte) record {
+	n := uvarintLen(uint64(len(key))) + len(key) + uvarintLen(create) + uvarintLen(mod) +
+		uvarintLen(version) + uvarintLen(lease) + len(value)
+	b := appendRecord(make([]byte, 0, n), key, create, mod, version, lease, value)
+	// b is never written again, so it may be seen as a string.
+	return record(unsafe.String(unsafe.SliceData(b), len(b)))
+}
+
+func appendRecord(b, key []byte, create, mod, version, lease uint64, value []byte) []byte {
+	b = binary.AppendUvarint(b, uint64(len(key)))
+	b = append(b, key...)
+	b = binary.AppendUvarint(b, create)
+	b = binary.AppendUvarint(b, mod)
+	b = binary.AppendUvarint(b, version)
+	b = binary.AppendUvarint(b, lease)
+	return append(b, value...)
+}
+
+// newTombstone is the record of a deletion.
+func newTombstone(key string, revision uint64) record {
+	return newRecord(bytesOf(key), 0, revision, 0, 0, nil)
+}
+
+// fields is a record taken apart. Key and value share the record's memory.
+type fields struct {
+	create, mod, version, lease uint64
+	value                       string
+}
+
+func (r record) key() string {
+	n, at := r.uvarint(0)
+	return string(r[at : at+int(n)])
+}
+
+func (r record) fields() fields {
+	var f fields
+	n, at := r.uvarint(0)
+	f.create, at = r.uvarint(at + int(n))
+	f.mod, at = r.uvarint(at)
+	f.version, at = r.uvarint(at)
+	f.lease, at = r.uvarint(at)
+	f.value = string(r[at:])
+	return f
+}
+
+// create is the revision that created the key, and 0 for a tombstone.
+func (r record) create() uint64 {
+	n, at := r.uvarint(0)
+	create, _ := r.uvarint(at + int(n))
+	return create
+}
+
+// mod is the revision that wrote the record.
+func (r record) mod() uint64 {
+	n, at := r.uvarint(0)
+	_, at = r.uvarint(at + int(n))
+	mod, _ := r.uvarint(at)
+	return mod
+}
+
+// live is false for a tombstone.
+func (r record) live() bool {
+	n, at := r.uvarint(0)
+	return r[at+int(n)] != 0 // the create revision's first byte; 0 is only 0
+}
+
+// uvarint reads the number at position at and returns the position behind it.
+// Records come from newRecord alone, so it need not expect a malformed one.
+func (r record) uvarint(at int) (uint64, int) {
+	b := r[at]
+	at++
+	if b < 0x80 {
+		return uint64(b), at
+	}
+	v := uint64(b & 0x7f)
+	for shift := 7; ; shift += 7 {
+		b = r[at]
+		at++
+		v |= uint64(b&0x7f) << shift
+		if b < 0x80 {
+			return v, at
+		}
+	}
+}
+
+func uvarintLen(v uint64) int {
+	n := 1
+	for ; v >= 0x80; v >>= 7 {
+		n++
+	}
+	return n
+}
+
+// bytesOf is s without a copy. Nobody may write to it.
+func bytesOf(s string) []byte {
+	return unsafe.Slice(unsafe.StringData(s), len(s))
+}
+
+const (
+	segmentBits  = 9
+	segmentCells = 1 << segmentBits
+	segmentFull  = segmentCells * 4 / 5
+)
+
+// table finds slots by their keys' hashes. It is an extendible hash table: the
+// directory leads from a hash's first bits to a small segment, and a full
+// segment is split in two, so that no insertion pays for the whole table's
+// growth. A key costs eight bytes, free cells aside, and the garbage collector
+// follows none of them. The seed is random: nobody can choose keys that clash.
+type table struct {
+	entries   *entries
+	seed      maphash.Seed
+	depth     uint // the directory has 1<<depth places
+	directory []*segment
+}
+
+// segment is a table with linear probing. Its keys' hashes share their first
+// depth bits. It is never full, so that every probe ends.
+type segment struct {
+	depth uint
+	n     int
+	cells [segmentCells]cell
+}
+
+// cell is a key's hash in the upper half and, in the lower, its slot plus one;
+// zero is an empty cell.
+type cell uint64
+
+func newCell(hash uint32, s slot) cell { return cell(hash)<<32 | cell(s+1) }
+
+func (c cell) hash() uint32 { return uint32(c >> 32) }
+func (c cell) slot() slot   { return slot(c) - 1 }
+func (c cell) home() int    { return int(c.hash()) % segmentCells }
+
+func newTable(e *entries) *table {
+	return &table{entries: e, seed: maphash.MakeSeed(), directory: []*segment{{}}}
+}
+
+func (t *table) hash(key []byte) uint32 { return uint32(maphash.Bytes(t.seed, key)) }
+
+// segment returns the one for a hash, whose first bits lead to it and whose last
+// ones to a cell in it.
+func (t *table) segment(hash uint32) *segment {
+	return t.directory[uint64(hash)>>(32-t.depth)]
+}
+
+// find returns the slot of key, whose hash is given.
+func (t *table) find(hash uint32, key []byte) (slot, bool) {
+	seg := t.segment(hash)
+	for i := int(hash); ; i++ {
+		c := seg.cells[i%segmentCells]
+		if c == 0 {
+			return 0, false
+		}
+		if c.hash() == hash && t.entries.key(c.slot()) == string(key) {
+			return c.slot(), true
+		}
+	}
+}
+
+// guess returns a slot whose key has the hash, which is nearly always the only one.
+func (t *table) guess(hash uint32) (slot, bool) {
+	seg := t.segment(hash)
+	for i := int(hash); ; i++ {
+		if c := seg.cells[i%segmentCells]; c == 0 || c.hash() == hash {
+			return c.slot(), c != 0
+		}
+	}
+}
+
+// insert adds a slot whose key is not in the table.
+func (t *table) insert(hash uint32, s slot) {
+	seg := t.segment(hash)
+	for seg.n >= segmentFull {
+		t.split(seg, hash)
+		seg = t.segment(hash)
+	}
+	seg.insert(newCell(hash, s))
+}
+
+func (g *segment) insert(c cell) {
+	i := c.home()
+	for g.cells[i] != 0 {
+		i = (i + 1) % segmentCells
+	}
+	g.cells[i] = c
+	g.n++
+}
+
+// split replaces the segment that hash leads to by two.
+func (t *table) split(seg *segment, hash uint32) {
+	if seg.depth == t.depth {
+		doubled := make([]*segment, 2*len(t.directory))
+		for i, g := range t.directory {
+			doubled[2*i], doubled[2*i+1] = g, g
+		}
+		t.directory = doubled
+		t.depth++
+	}
+	depth := seg.depth + 1
+	halves := [2]*segment{{depth: depth}, {depth: depth}}
+	for _, c := range seg.cells {
+		if c != 0 {
+			halves[c.hash()>>(32-depth)&1].insert(c)
+		}
+	}
+	// The places that led to seg are adjacent; the first half leads to its left.
+	places := 1 << (t.depth - seg.depth)
+	first := int(uint64(hash)>>(32-t.depth)) &^ (places - 1)
+	for i := range places {
+		t.directory[first+i] = halves[2*i/places]
+	}
+}
+
+// remove takes out a slot, if it is there, while its entry still tells the key.
+func (t *table) remove(s slot) {
+	hash := uint32(maphash.String(t.seed, t.entries.key(s)))
+	seg := t.segment(hash)
+	hole := int(hash) % segmentCells
+	for ; seg.cells[hole] != newCell(hash, s); hole = (hole + 1) % segmentCells {
+		if seg.cells[hole] == 0 {
+			return
+		}
+	}
+	// Move up what the hole would hide from a probe.
+	for i := (hole + 1) % segmentCells; seg.cells[i] != 0; i = (i + 1) % segmentCells {
+		if home := seg.cells[i].home(); (i-home)&(segmentCells-1) >= (i-hole)&(segmentCells-1) {
+			seg.cells[hole] = seg.cells[i]
+			hole = i
+		}
+	}
+	seg.cells[hole] = 0
+	seg.n--
 }

@@ -1,5 +1,53 @@
 package fsm
 
+import (
+	"slices"
+)
+
+// Range is the keys from From, which may be empty, to below To; an empty To
+// means all that follow. The zero value is all keys.
+type Range struct{ From, To string }
+
+// Prefix is the range of the keys that begin with p.
+func Prefix(p string) Range {
+	for n := len(p); n > 0; n-- {
+		if last := p[n-1]; last < 0xff {
+			return Range{From: p, To: p[:n-1] + string([]byte{last + 1})}
+		}
+	}
+	return Range{From: p}
+}
+
+// Single is the range of one key.
+func Single(key string) Range { return Range{From: key, To: key + "\x00"} }
+
+// Contains reports whether key lies in the range.
+func (r Range) Contains(key string) bool {
+	return key >= r.From && (r.To == "" || key < r.To)
+}
+
+// Query asks for a page of keys.
+type Query struct {
+	Range
+	// Revision at which to read; 0 is the newest.
+	Revision uint64
+	// Limit is the most keys that the page has; 0 is 1,000.
+	Limit int
+	// KeysOnly leaves out the values.
+	KeysOnly bool
+}
+
+// Page is a part of a range, in key order.
+type Page struct {
+	// Revision that the page shows. The next page shows the same if the query
+	// asks for it.
+	Revision uint64
+	Items    []KeyValue
+	// Next is the first key of the next page, where a query for it begins. It is
+	// empty on the last page.
+	Next string
+}
+
 const (
 	defaultLimit = 1000
 	// pageChunk is how many keys are looked at under one hold of the lock.
@@ -163,4 +211,64 @@ func (s *State) versionAt(at slot, revision uint64) (rec record, live bool) {
 		n -= uint64(c.back)
 	}
 	return rec, rec != "" && rec.live()
+}
+
+// Newest returns the keys of a range that were created last before a revision, newest
+// first and without their values: as many as the query's limit. It looks at every key
+// of the range, and writes go on meanwhile. The error is [ErrFutureRevision] or a
+// *[CompactedError].
+func (s *State) Newest(q Query, before uint64) (Page, error) {
+	n := newestKeys{Page: Page{Revision: q.Revision, Next: q.From}, before: before}
+	for first := true; first || n.Next != ""; first = false {
+		if err := s.lookOn(&n, q); err != nil {
+			return Page{}, err
+		}
+	}
+	return n.Page, nil
+}
+
+// newestKeys are the answer so far, whose Next is where to look on.
+type newestKeys struct {
+	Page
+	before uint64
+}
+
+// lookOn goes through the next keys.
+func (s *State) lookOn(n *newestKeys, q Query) (err error) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if n.Revision, err = s.readable(n.Revision); err != nil {
+		return err
+	}
+	found, next := s.listed(Range{n.Next, q.To}, n.Revision).take(n.Next, pageChunk)
+	if next != "" && !q.Contains(next) {
+		next = ""
+	}
+	for _, at := range found {
+		if !q.Contains(s.space.entries.key(at)) {
+			break
+		}
+		if rec, live := s.versionAt(at, n.Revision); live && rec.create() < n.before {
+			n.add(rec, q.Limit)
+		}
+	}
+	n.Next = next
+	return nil
+}
+
+// add takes a key that is among the newest so far.
+func (n *newestKeys) add(rec record, limit int) {
+	at, create := len(n.Items), rec.create()
+	for at > 0 && n.Items[at-1].CreateRevision < create {
+		at--
+	}
+	if at == limit {
+		return
+	}
+	if len(n.Items) == limit {
+		n.Items = n.Items[:limit-1]
+	}
+	kv := rec.keyValue()
+	kv.Value = nil
+	n.Items = slices.Insert(n.Items, at, kv)
 }

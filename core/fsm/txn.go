@@ -1,7 +1,10 @@
 package fsm
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
+	"slices"
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
@@ -105,3 +108,259 @@ func (s *State) checkOperation(o *pb.Operation, depth int, within *int) error {
 
 // keeps says whether a put takes over something of what is there.
 func keeps(m *pb.Mutation) bool { return m.GetKeepValue() || m.GetKeepLease() }
+
+// course is the way that a transaction takes: a branch, and the courses of the transactions in
+// that, in their order.
+type course struct {
+	succeeded bool
+	branch    []*pb.Operation
+	nested    []course
+}
+
+// choose finds the course. All comparisons are about the state before the transaction.
+func (s *State) choose(t *pb.Txn, compared *int) (c course, err error) {
+	c = course{succeeded: true, branch: t.GetSuccess()}
+	for _, one := range t.GetCompare() {
+		if one.GetAll() != nil {
+			if *compared += s.space.live.count(rangeOf(one)); *compared > s.visitLimit() {
+				return c, fmt.Errorf("%w: its comparisons can look at %d keys together: compare fewer or smaller ranges", ErrAnswerTooLarge, s.visitLimit())
+			}
+		}
+		c.succeeded = c.succeeded && s.holds(one)
+	}
+	if !c.succeeded {
+		c.branch = t.GetFailure()
+	}
+	for _, o := range c.branch {
+		if o.GetTxn() == nil {
+			continue
+		}
+		nested, err := s.choose(o.GetTxn(), compared)
+		if err != nil {
+			return c, err
+		}
+		c.nested = append(c.nested, nested)
+	}
+	return c, nil
+}
+
+// needs is what the operations of a course need of the state.
+type needs struct {
+	mutations []*pb.Mutation
+	limit     answerLimit
+	read      int    // bytes, or more
+	visited   int    // keys that scans look at; since version 5
+	back      uint64 // revisions that scans go back: each counts its keys by all changes since
+}
+
+// admitCourse checks what the operations need of the state, and that their answer
+// can be remembered.
+func (s *State) admitCourse(c *course, limit answerLimit) error {
+	n := needs{mutations: make([]*pb.Mutation, 0, len(c.branch)), limit: limit}
+	if err := s.foresee(c, &n); err != nil {
+		return err
+	}
+	return s.admit(n.mutations)
+}
+
+// foresee goes over the operations in their order, and completes those that keep something.
+func (s *State) foresee(c *course, n *needs) error {
+	nested, own := 0, false
+	for i, o := range c.branch {
+		var err error
+		switch step := o.GetStep().(type) {
+		case *pb.Operation_Mutation:
+			m := step.Mutation
+			if keeps(m) {
+				if m, err = s.complete(m, n.mutations); err != nil {
+					return err
+				}
+				if !own { // the command stays what it is
+					c.branch, own = slices.Clone(c.branch), true
+				}
+				c.branch[i] = &pb.Operation{Step: &pb.Operation_Mutation{Mutation: m}}
+			}
+			if m.GetPrevious() {
+				err = s.foreseePrevious(m, n)
+			}
+			n.mutations = append(n.mutations, m)
+		case *pb.Operation_Get:
+			n.read += s.readSize(step.Get, n.mutations)
+		case *pb.Operation_Scan:
+			err = s.foreseeScan(step.Scan, n)
+		case *pb.Operation_Txn:
+			err = s.foresee(&c.nested[nested], n)
+			nested++
+		}
+		if err == nil && n.read > n.limit.bytes {
+			err = n.limit.exceeded()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// complete gives a put the value or the lease that its key has behind the mutations before it.
+func (s *State) complete(m *pb.Mutation, before []*pb.Mutation) (*pb.Mutation, error) {
+	value, lease, found := s.behind(m.GetKey(), before)
+	if !found {
+		return nil, ErrNoKey
+	}
+	whole := &pb.Mutation{Key: m.Key, Action: m.Action, Lease: m.Lease, Previous: m.Previous}
+	if m.GetKeepValue() {
+		whole.Action = &pb.Mutation_Put{Put: value}
+	}
+	if m.GetKeepLease() {
+		whole.Lease = lease
+	}
+	return whole, nil
+}
+
+func (s *State) behind(key []byte, before []*pb.Mutation) (value []byte, lease uint64, found bool) {
+	for _, m := range slices.Backward(before) {
+		same := bytes.Equal(m.GetKey(), key)
+		switch action := m.GetAction().(type) {
+		case *pb.Mutation_Put:
+			if same {
+				return action.Put, m.GetLease(), true
+			}
+		case *pb.Mutation_Delete:
+			if same {
+				return nil, 0, false
+			}
+		case *pb.Mutation_DeleteRange:
+			if (Range{string(m.GetKey()), string(action.DeleteRange.GetTo())}).Contains(string(key)) {
+				return nil, 0, false
+			}
+		}
+	}
+	rec, found := s.newest(key)
+	if !found {
+		return nil, 0, false
+	}
+	f := rec.fields()
+	return bytesOf(f.value), f.lease, true
+}
+
+// follow carries out the operations of a course that was admitted.
+func (s *State) follow(c *course, revision uint64, result *Result) (steps []StepResult, changed bool) {
+	steps = make([]StepResult, len(c.branch))
+	nested := 0
+	for i, o := range c.branch {
+		step, did := &steps[i], false
+		switch op := o.GetStep().(type) {
+		case *pb.Operation_Mutation:
+			if op.Mutation.GetPrevious() {
+				step.Previous = s.previous(op.Mutation)
+			}
+			step.Deleted, did = s.mutate(op.Mutation, revision)
+			result.Deleted += step.Deleted
+		case *pb.Operation_Get:
+			if rec, found := s.newest(op.Get); found {
+				step.KeyValue, step.Found = rec.keyValue(), true
+			}
+		case *pb.Operation_Scan:
+			step.Items, step.Count = s.scan(op.Scan)
+		case *pb.Operation_Txn:
+			step.Steps, did = s.follow(&c.nested[nested], revision, result)
+			step.Succeeded = c.nested[nested].succeeded
+			nested++
+		}
+		changed = changed || did
+	}
+	return steps, changed
+}
+
+func checkCompare(c *pb.Compare) error {
+	if c.GetTarget() == nil || c.GetRelation() < pb.Compare_RELATION_EQUAL || c.GetRelation() > pb.Compare_RELATION_GREATER {
+		return ErrUnknownCommand
+	}
+	if c.GetAll() != nil {
+		return nil
+	}
+	return checkKey(c.GetKey())
+}
+
+// holds says whether a comparison does, now.
+func (s *State) holds(c *pb.Compare) bool {
+	if c.GetAll() == nil {
+		rec, found := s.newest(c.GetKey())
+		return holdsFor(c, rec, found)
+	}
+	r := rangeOf(c)
+	if s.space.live.count(r) == 0 {
+		return holdsFor(c, "", false)
+	}
+	return s.eachLive(r, func(rec record) bool { return holdsFor(c, rec, true) })
+}
+
+// rangeOf is the range that a comparison is about.
+func rangeOf(c *pb.Compare) Range { return Range{string(c.GetKey()), string(c.GetAll().GetTo())} }
+
+// eachLive visits the keys of a range that exist, in their order, and is false if one of the
+// visits is.
+func (s *State) eachLive(r Range, visit func(record) bool) bool {
+	return s.eachVersion(s.space.live, r, func(at slot) (record, bool) { return s.space.entry(at).rec, true }, visit)
+}
+
+// eachVersion is the same for what the keys in some trees were, of which it passes by those that did
+// not exist.
+func (s *State) eachVersion(trees forest, r Range, version func(slot) (rec record, live bool), visit func(record) bool) bool {
+	for from, more := r.From, true; more; more = from != "" {
+		found, next := trees.take(from, scanChunk)
+		for _, at := range found {
+			if !r.Contains(s.space.entries.key(at)) {
+				return true
+			}
+			if rec, live := version(at); live && !visit(rec) {
+				return false
+			}
+		}
+		from = next
+	}
+	return true
+}
+
+func holdsFor(c *pb.Compare, rec record, found bool) bool {
+	var f fields
+	if found {
+		f = rec.fields()
+	}
+	order := 0
+	switch target := c.GetTarget().(type) {
+	case *pb.Compare_Value:
+		if !found {
+			return false
+		}
+		order = bytes.Compare(bytesOf(f.value), target.Value)
+	case *pb.Compare_Version:
+		order = cmp.Compare(f.version, target.Version)
+	case *pb.Compare_CreateRevision:
+		order = cmp.Compare(f.create, target.CreateRevision)
+	case *pb.Compare_ModRevision:
+		order = cmp.Compare(f.mod, target.ModRevision)
+	case *pb.Compare_Exists:
+		order = cmp.Compare(number(found), number(target.Exists))
+	case *pb.Compare_Lease:
+		order = cmp.Compare(f.lease, target.Lease)
+	}
+	switch c.GetRelation() {
+	case pb.Compare_RELATION_NOT_EQUAL:
+		return order != 0
+	case pb.Compare_RELATION_LESS:
+		return order < 0
+	case pb.Compare_RELATION_GREATER:
+		return order > 0
+	default:
+		return order == 0
+	}
+}
+
+func number(b bool) uint64 {
+	if b {
+		return 1
+	}
+	return 0
+}

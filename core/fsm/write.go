@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"fmt"
+
 	"github.com/cespare/xxhash/v2"
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
@@ -175,5 +177,96 @@ func (r record) keyValue() KeyValue {
 	return KeyValue{
 		Key: r.key(), Value: bytesOf(f.value),
 		CreateRevision: f.create, ModRevision: f.mod, Version: f.version, Lease: f.lease,
+	}
+}
+
+// keyBytes is what a key counts toward the quota beside itself and its value:
+// about what the state needs to find it.
+const keyBytes = 64
+
+// admit checks what mutations need of the state: their leases, and room for what
+// they add.
+func (s *State) admit(mutations []*pb.Mutation) error {
+	added := uint64(0)
+	for _, m := range mutations {
+		if m.GetLease() != 0 && !s.leases.exists(m.GetLease()) {
+			return ErrNoLease
+		}
+		if put, ok := m.GetAction().(*pb.Mutation_Put); ok {
+			added += keyBytes + uint64(len(m.GetKey())+len(put.Put))
+		}
+	}
+	if quota := s.cluster.limits.quota; quota == 0 || s.size+added <= quota {
+		return nil
+	}
+	return s.room(s.growth(mutations))
+}
+
+// room refuses to grow the state beyond its quota.
+func (s *State) room(growth int64) error {
+	if quota := s.cluster.limits.quota; quota != 0 && growth > 0 && s.size+uint64(growth) > quota {
+		return fmt.Errorf("%w: it has %d bytes, and can have %d", ErrFull, s.size, quota)
+	}
+	return nil
+}
+
+// growth is how many bytes mutations add to keys and values, less what they free.
+// The deletion of a range counts as nothing.
+func (s *State) growth(mutations []*pb.Mutation) (bytes int64) {
+	sizes := map[string]int64{} // of the keys that were looked at
+	for _, m := range mutations {
+		if _, isRange := m.GetAction().(*pb.Mutation_DeleteRange); isRange {
+			continue
+		}
+		before, known := sizes[string(m.GetKey())]
+		if rec, found := s.newest(m.GetKey()); found && !known {
+			before = keyBytes + int64(len(m.GetKey())+len(rec.fields().value))
+		}
+		after := int64(0)
+		if put, ok := m.GetAction().(*pb.Mutation_Put); ok {
+			after = keyBytes + int64(len(m.GetKey())+len(put.Put))
+		}
+		sizes[string(m.GetKey())] = after
+		bytes += after - before
+	}
+	return bytes
+}
+
+// HistorySize returns how many bytes the versions take that are no longer the newest and
+// can still be read.
+func (s *State) HistorySize() uint64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.history.held()
+}
+
+// Size returns how many bytes of its quota the state uses: keys, values, leases,
+// and 64 bytes for each.
+func (s *State) Size() uint64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.size
+}
+
+// prefetch brings what commands are about to change closer to the processor. Each key
+// leads to three places in memory, one after the other, and a large state is in no cache.
+// Here the processor waits for those of many keys at once.
+type prefetch struct {
+	slots []slot
+	read  byte // what was, so that no compiler leaves it out
+}
+
+// keys looks at those that commands write or delete.
+func (p *prefetch) keys(of *keyspace, commands []*pb.Command) {
+	p.slots = p.slots[:0]
+	for _, c := range commands {
+		for _, m := range c.GetWrite().GetMutations() {
+			if s, ok := of.table.guess(of.table.hash(m.Key)); ok {
+				p.slots = append(p.slots, s)
+			}
+		}
+	}
+	for _, s := range p.slots {
+		p.read += of.entry(s).rec[0]
 	}
 }

@@ -1,11 +1,86 @@
 package fsm
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"io"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/forkbikash/keyval/core/access"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
 )
+
+// staged are the parts of a backup that is to be restored. They are snapshots' bytes. Parts are
+// never changed, so that who has the list may keep it.
+type staged struct {
+	id    uint64
+	parts []stagedPart
+	size  uint64
+	sum   uint64
+}
+
+type stagedPart struct {
+	offset uint64
+	data   []byte
+}
+
+// stage keeps a part, unless it is there already: a client sends again what was not answered.
+func (s *State) stage(c *pb.StageBackup) error {
+	if !s.since(version3) {
+		return ErrMinVersion
+	}
+	st := &s.staged
+	if c.GetId() == st.id && c.GetOffset() < st.size {
+		at, found := slices.BinarySearchFunc(st.parts, c.GetOffset(), func(p stagedPart, offset uint64) int {
+			return int(p.offset) - int(offset) //nolint:gosec // they fit in memory
+		})
+		if found && bytes.Equal(st.parts[at].data, c.GetPart()) {
+			return nil
+		}
+	}
+	if c.GetOffset() == 0 {
+		*st = staged{id: c.GetId()}
+	}
+	if c.GetId() != st.id || c.GetOffset() != st.size {
+		return ErrStaged
+	}
+	if quota := s.cluster.limits.quota; quota != 0 && st.size+uint64(len(c.GetPart())) > quota {
+		return ErrFull
+	}
+	st.add(bytes.Clone(c.GetPart()))
+	return nil
+}
+
+func (st *staged) add(data []byte) {
+	if len(data) == 0 {
+		return
+	}
+	st.parts = append(st.parts, stagedPart{st.size, data})
+	st.size += uint64(len(data))
+	b := appendFrame(nil, 'b', st.sum)
+	st.sum = xxhash.Sum64(appendFrame(b, 'p', xxhash.Sum64(data)))
+}
+
+func (st *staged) reader() io.Reader {
+	all := make([]io.Reader, len(st.parts))
+	for i, p := range st.parts {
+		all[i] = bytes.NewReader(p.data)
+	}
+	return io.MultiReader(all...)
+}
+
+// version is that of the snapshot; 0 where there is none.
+func (st *staged) version() uint32 {
+	head := make([]byte, len(snapshotMagic)+1)
+	if _, err := io.ReadFull(st.reader(), head); err != nil {
+		return 0
+	}
+	return uint32(head[len(snapshotMagic)])
+}
 
 // Successor is the state that has taken the place of this one, nil if none has. That happens when
 // an entry is applied that restores a backup. Who still reads this one sees what was before.
@@ -163,3 +238,72 @@ func (s *State) giveLeases(then *access.Rules, before *State) {
 
 // nobody is an id that no user gets: what belongs to it is for root alone.
 const nobody = 1<<64 - 1
+
+// A Composer writes a backup that no cluster has made: of keys that another store had, with the
+// revisions, versions and leases that they had there. They pass through and are not kept.
+type Composer struct {
+	state    *State // all but the keys
+	keys     recordWriter
+	last     string
+	attached map[uint64]struct{} // leases that keys go with
+}
+
+// Compose begins a backup at a revision. Whoever restores it gets these settings, too.
+func Compose(w io.Writer, revision uint64, settings *pb.Settings) (*Composer, error) {
+	s := New()
+	c, err := s.cluster.withSettings(settings)
+	if err != nil {
+		return nil, err
+	}
+	s.setCluster(c)
+	// It needs nothing newer, and clusters with older members can restore it.
+	s.version, s.revision, s.history.oldest = version4, revision, revision
+	b, err := newBlockWriter(w)
+	if err != nil {
+		return nil, err
+	}
+	if err := b.start(s.version); err != nil {
+		return nil, err
+	}
+	top := s.Snapshot()
+	defer top.Release()
+	return &Composer{state: s, keys: recordWriter{b: b, kind: blockKeys}, attached: map[uint64]struct{}{}},
+		b.message(blockTop, top.header(top.Summary()))
+}
+
+// Add adds a key. Keys ascend, and each was written at the backup's revision or before.
+func (c *Composer) Add(kv KeyValue) error {
+	switch {
+	case kv.Key <= c.last:
+		return fmt.Errorf("key %q is out of order", kv.Key)
+	case len(kv.Key) > maxKey || len(kv.Value) > maxValue:
+		return fmt.Errorf("%w: key %.64q has %d bytes and a value of %d, and there can be %d and %d", ErrTooLarge, kv.Key, len(kv.Key), len(kv.Value), maxKey, maxValue)
+	case kv.CreateRevision == 0 || kv.CreateRevision > kv.ModRevision || kv.ModRevision > c.state.revision || kv.Version == 0:
+		return fmt.Errorf("key %q has impossible revisions", kv.Key)
+	}
+	if kv.Lease != 0 {
+		c.attached[kv.Lease] = struct{}{}
+	}
+	rec := newRecord(bytesOf(kv.Key), kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease, kv.Value)
+	c.state.appears(rec, xxhash.Sum64String(string(rec)))
+	c.last = rec.key()
+	return c.keys.write(rec)
+}
+
+// End completes the backup. Leases are all that there are, by id and with their TTL.
+func (c *Composer) End(leases []Lease) error {
+	for _, l := range leases {
+		if ms := l.TTL.Milliseconds(); l.ID == 0 || ms <= 0 || ms > maxTTL || c.state.leases.exists(l.ID) {
+			return fmt.Errorf("lease %d of %v is not possible", l.ID, l.TTL)
+		}
+		c.state.addLease(lease{id: l.ID, ttl: uint64(l.TTL.Milliseconds()), generation: 1}) //nolint:gosec // it is positive
+	}
+	for id := range c.attached {
+		if !c.state.leases.exists(id) {
+			return fmt.Errorf("%w: %d, which keys go with", ErrNoLease, id)
+		}
+	}
+	others, all := c.state.copyOthers(), c.state.Summary()
+	return errors.Join(c.keys.flush(), (&othersWriter{b: c.keys.b}).write(&others),
+		c.keys.b.message(blockTrailer, &snapshotpb.Trailer{Keys: all.Keys, Checksum: all.Checksum}))
+}

@@ -1,0 +1,630 @@
+package fsm
+
+import (
+	"container/heap"
+	"slices"
+	"sort"
+	"strings"
+)
+
+const (
+	leafSlots     = 125 // with its sums, a leaf is 512 bytes
+	defaultFanout = 128
+)
+
+// ordered is a B+ tree of slots in the order of their keys. The leaves hold only
+// slot numbers, and compare by the entries' own records: a key costs four bytes
+// here, and a leaf nothing to the garbage collector. It knows how many keys lie in a
+// range, and cuts out a range with the size of its records, without a look at each.
+type ordered struct {
+	entries *entries
+	fanout  int // the most children that a branch has
+	root    *branch
+}
+
+// leaf holds slots in ascending order of their keys.
+type leaf struct {
+	bytes uint64 // of their records
+	n     uint32
+	slots [leafSlots]slot
+}
+
+// branch has either branches or leaves below it, at least one unless it is the
+// root. low[i] is above every key under child i-1 and not above any under child
+// i; low[0] means nothing.
+type branch struct {
+	keys     int    // under it
+	bytes    uint64 // of their records
+	low      []string
+	branches []*branch
+	leaves   []*leaf
+}
+
+func newOrdered(e *entries) *ordered {
+	return &ordered{entries: e, fanout: defaultFanout, root: &branch{}}
+}
+
+// size is what a slot adds to the sums. Its record must not change its length while it
+// is in a tree, unless that is told (see resize).
+func (o *ordered) size(s slot) uint64 { return uint64(len(o.entries.at(s).rec)) }
+
+// insert adds a slot whose key is not yet in the tree.
+func (o *ordered) insert(s slot) {
+	right, low := o.insertUnder(o.root, s, o.entries.key(s), true)
+	if right != nil {
+		o.root = newRoot(o.root, low, right)
+	}
+}
+
+func newRoot(left *branch, low string, right *branch) *branch {
+	return &branch{
+		keys: left.keys + right.keys, bytes: left.bytes + right.bytes,
+		low: []string{"", low}, branches: []*branch{left, right},
+	}
+}
+
+// insertUnder returns a new right sibling of b and its lower bound, if b had to
+// be split. last says that nothing is to the right of b.
+func (o *ordered) insertUnder(b *branch, s slot, key string, last bool) (right *branch, low string) {
+	b.keys++
+	b.bytes += o.size(s)
+	if len(b.low) == 0 {
+		b.low, b.leaves = []string{""}, []*leaf{{bytes: o.size(s), n: 1, slots: [leafSlots]slot{s}}}
+		return nil, ""
+	}
+	i := b.child(key)
+	last = last && i == len(b.low)-1
+	if b.branches != nil {
+		below, low := o.insertUnder(b.branches[i], s, key, last)
+		if below == nil {
+			return nil, ""
+		}
+		b.low = slices.Insert(b.low, i+1, low)
+		b.branches = slices.Insert(b.branches, i+1, below)
+	} else {
+		l := b.leaves[i]
+		at := o.search(l, key)
+		if l.n < leafSlots {
+			o.insertAt(l, at, s)
+			return nil, ""
+		}
+		next, low := o.makeRoom(l, at, s, last)
+		b.low = slices.Insert(b.low, i+1, low)
+		b.leaves = slices.Insert(b.leaves, i+1, next)
+	}
+	if len(b.low) <= o.fanout {
+		return nil, ""
+	}
+	return b.split(last)
+}
+
+// child is the index of the child that key belongs under.
+func (b *branch) child(key string) int {
+	low, high := 1, len(b.low)
+	for low < high {
+		if mid := (low + high) / 2; b.low[mid] <= key {
+			low = mid + 1
+		} else {
+			high = mid
+		}
+	}
+	return low - 1
+}
+
+// search is the position of the first slot in l whose key is not below key.
+func (o *ordered) search(l *leaf, key string) int {
+	low, high := 0, int(l.n)
+	for low < high {
+		if mid := (low + high) / 2; o.entries.key(l.slots[mid]) < key {
+			low = mid + 1
+		} else {
+			high = mid
+		}
+	}
+	return low
+}
+
+func (o *ordered) insertAt(l *leaf, at int, s slot) {
+	copy(l.slots[at+1:l.n+1], l.slots[at:l.n])
+	l.slots[at] = s
+	l.n++
+	l.bytes += o.size(s)
+}
+
+// makeRoom splits a full leaf and inserts s at the position at. It returns
+// the new right sibling and its lower bound.
+func (o *ordered) makeRoom(l *leaf, at int, s slot, last bool) (*leaf, string) {
+	var right *leaf
+	if last && at == leafSlots {
+		// Keys that arrive in order leave full leaves behind.
+		right = &leaf{}
+		o.insertAt(right, 0, s)
+	} else {
+		const half = leafSlots / 2
+		if right = o.splitLeaf(l, half); at <= half {
+			o.insertAt(l, at, s)
+		} else {
+			o.insertAt(right, at-half, s)
+		}
+	}
+	return right, between(o.entries.key(l.slots[l.n-1]), o.entries.key(right.slots[0]))
+}
+
+// splitLeaf leaves the first slots in l, and moves the rest to a new leaf.
+func (o *ordered) splitLeaf(l *leaf, first int) *leaf {
+	right := &leaf{}
+	right.n = uint32(copy(right.slots[:], l.slots[first:l.n]))
+	for _, s := range right.slots[:right.n] {
+		right.bytes += o.size(s)
+	}
+	l.n -= right.n
+	l.bytes -= right.bytes
+	return right
+}
+
+// between is a short string above left and not above right, in memory of its
+// own so that it keeps no record alive.
+func between(left, right string) string {
+	n := 0
+	for n < len(left) && left[n] == right[n] {
+		n++
+	}
+	return strings.Clone(right[:n+1])
+}
+
+func (b *branch) split(last bool) (right *branch, low string) {
+	half := len(b.low) / 2
+	if last {
+		half = len(b.low) - 1
+	}
+	right = &branch{low: slices.Clone(b.low[half:])}
+	b.low = slices.Delete(b.low, half, len(b.low))
+	if b.branches != nil {
+		right.branches = slices.Clone(b.branches[half:])
+		b.branches = slices.Delete(b.branches, half, len(b.branches))
+	} else {
+		right.leaves = slices.Clone(b.leaves[half:])
+		b.leaves = slices.Delete(b.leaves, half, len(b.leaves))
+	}
+	right.count()
+	b.keys -= right.keys
+	b.bytes -= right.bytes
+	return right, right.low[0]
+}
+
+// count makes the sums of b from those of its children.
+func (b *branch) count() {
+	b.keys, b.bytes = 0, 0
+	for _, under := range b.branches {
+		b.keys += under.keys
+		b.bytes += under.bytes
+	}
+	for _, l := range b.leaves {
+		b.keys += int(l.n)
+		b.bytes += l.bytes
+	}
+}
+
+// remove takes out a slot that is in the tree.
+func (o *ordered) remove(s slot) {
+	o.removeUnder(o.root, o.entries.key(s), o.size(s))
+	o.root = o.root.lowest()
+}
+
+// lowest is the root without levels that have one branch.
+func (b *branch) lowest() *branch {
+	for len(b.branches) == 1 {
+		b = b.branches[0]
+	}
+	if len(b.low) == 0 {
+		return &branch{} // which may have either kind of child again
+	}
+	return b
+}
+
+func (o *ordered) removeUnder(b *branch, key string, size uint64) {
+	b.keys--
+	b.bytes -= size
+	i := b.child(key)
+	if b.branches != nil {
+		o.removeUnder(b.branches[i], key, size)
+	} else {
+		l := b.leaves[i]
+		at := o.search(l, key)
+		copy(l.slots[at:], l.slots[at+1:l.n])
+		l.n--
+		l.bytes -= size
+	}
+	switch {
+	case b.size(i) == 0:
+		b.drop(i)
+	case i > 0 && o.fits(b, i-1):
+		b.merge(i - 1)
+	case i+1 < len(b.low) && o.fits(b, i):
+		b.merge(i)
+	}
+}
+
+// resize is told that the record of a key in the tree has another length than before.
+func (o *ordered) resize(key string, from, to int) {
+	change := uint64(to) - uint64(from) // added, it wraps around to the right sum
+	b := o.root
+	for ; b.branches != nil; b = b.branches[b.child(key)] {
+		b.bytes += change
+	}
+	b.bytes += change
+	b.leaves[b.child(key)].bytes += change
+}
+
+func (b *branch) size(i int) int {
+	if b.branches != nil {
+		return len(b.branches[i].low)
+	}
+	return int(b.leaves[i].n)
+}
+
+// fits says whether child i of b and the next are small enough to be one, with
+// room to grow.
+func (o *ordered) fits(b *branch, i int) bool {
+	limit := leafSlots
+	if b.branches != nil {
+		limit = o.fanout
+	}
+	return b.size(i)+b.size(i+1) <= limit*3/4
+}
+
+// merge moves all of child i+1 into child i.
+func (b *branch) merge(i int) {
+	if b.branches != nil {
+		left, right := b.branches[i], b.branches[i+1]
+		right.low[0] = b.low[i+1]
+		left.keys += right.keys
+		left.bytes += right.bytes
+		left.low = append(left.low, right.low...)
+		left.branches = append(left.branches, right.branches...)
+		left.leaves = append(left.leaves, right.leaves...)
+	} else {
+		left, right := b.leaves[i], b.leaves[i+1]
+		left.n += uint32(copy(left.slots[left.n:], right.slots[:right.n]))
+		left.bytes += right.bytes
+	}
+	b.drop(i + 1)
+}
+
+func (b *branch) drop(i int) {
+	b.low = slices.Delete(b.low, i, i+1)
+	if b.branches != nil {
+		b.branches = slices.Delete(b.branches, i, i+1)
+	} else {
+		b.leaves = slices.Delete(b.leaves, i, i+1)
+	}
+}
+
+// below is how many keys the first i children of b have.
+func (b *branch) below(i int) (keys int) {
+	if b.branches != nil {
+		for _, under := range b.branches[:i] {
+			keys += under.keys
+		}
+		return keys
+	}
+	for _, l := range b.leaves[:i] {
+		keys += int(l.n)
+	}
+	return keys
+}
+
+// below is how many keys are below one.
+func (o *ordered) below(key string) (keys int) {
+	b := o.root
+	if len(b.low) == 0 {
+		return 0
+	}
+	for ; b.branches != nil; b = b.branches[b.child(key)] {
+		keys += b.below(b.child(key))
+	}
+	i := b.child(key)
+	return keys + b.below(i) + o.search(b.leaves[i], key)
+}
+
+// count is how many keys lie in a range.
+func (o *ordered) count(r Range) int {
+	end := o.root.keys
+	if r.To != "" {
+		end = o.below(r.To)
+	}
+	return max(0, end-o.below(r.From))
+}
+
+// find returns the slot of key, if it is in the tree.
+func (o *ordered) find(key string) (s slot, found bool) {
+	b := o.root
+	if len(b.low) == 0 {
+		return 0, false
+	}
+	for ; b.branches != nil; b = b.branches[b.child(key)] {
+	}
+	l := b.leaves[b.child(key)]
+	at := o.search(l, key)
+	if at == int(l.n) || o.entries.key(l.slots[at]) != key {
+		return 0, false
+	}
+	return l.slots[at], true
+}
+
+// nth returns the slot that has n others before it.
+func (o *ordered) nth(n int) slot {
+	b := o.root
+	for b.branches != nil {
+		i := 0
+		for ; n >= b.branches[i].keys; i++ {
+			n -= b.branches[i].keys
+		}
+		b = b.branches[i]
+	}
+	i := 0
+	for ; n >= int(b.leaves[i].n); i++ {
+		n -= int(b.leaves[i].n)
+	}
+	return b.leaves[i].slots[n]
+}
+
+// take lists up to n slots in order, from a key on, and the key that follows them.
+func (o *ordered) take(from string, n int) (taken []slot, next string) {
+	o.ascend(from, func(s slot) bool {
+		if len(taken) == n {
+			next = o.entries.key(s)
+			return false
+		}
+		taken = append(taken, s)
+		return true
+	})
+	return taken, next
+}
+
+// ascend calls visit with the slots whose keys are not below from, in order,
+// until it returns false.
+func (o *ordered) ascend(from string, visit func(slot) bool) {
+	if len(o.root.low) > 0 {
+		o.ascendUnder(o.root, from, true, visit)
+	}
+}
+
+// ascendUnder heeds from only while it may lie under b.
+func (o *ordered) ascendUnder(b *branch, from string, within bool, visit func(slot) bool) bool {
+	i := 0
+	if within {
+		i = b.child(from)
+	}
+	for ; i < len(b.low); i, within = i+1, false {
+		if b.branches != nil {
+			if !o.ascendUnder(b.branches[i], from, within, visit) {
+				return false
+			}
+			continue
+		}
+		l, at := b.leaves[i], 0
+		if within {
+			at = o.search(l, from)
+		}
+		for _, s := range l.slots[at:l.n] {
+			if !visit(s) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// cut takes the keys of a range out of the tree, and returns them as one. It costs
+// what the height of the tree does, however many keys they are.
+func (o *ordered) cut(r Range) *ordered {
+	middle, rest := o.split(o.root, r.From), &branch{}
+	if r.To != "" {
+		rest = o.split(middle, max(r.From, r.To))
+	}
+	o.root = o.join(o.root, rest).lowest()
+	return &ordered{entries: o.entries, fanout: o.fanout, root: middle.lowest()}
+}
+
+// split leaves under b the keys below one, and returns the others, on as many levels.
+func (o *ordered) split(b *branch, key string) (right *branch) {
+	if len(b.low) == 0 {
+		return &branch{}
+	}
+	i := b.child(key)
+	right = &branch{low: slices.Clone(b.low[i:])}
+	if b.branches != nil {
+		right.branches = slices.Clone(b.branches[i:])
+		right.branches[0] = o.split(b.branches[i], key)
+		b.branches = slices.Delete(b.branches, i+1, len(b.branches))
+	} else {
+		right.leaves = slices.Clone(b.leaves[i:])
+		right.leaves[0] = o.splitLeaf(b.leaves[i], o.search(b.leaves[i], key))
+		b.leaves = slices.Delete(b.leaves, i+1, len(b.leaves))
+	}
+	b.low = slices.Delete(b.low, i+1, len(b.low))
+	if b.size(i) == 0 {
+		b.drop(i)
+	}
+	if right.size(0) == 0 {
+		right.drop(0)
+	}
+	b.count()
+	right.count()
+	return right
+}
+
+// join makes one of two that have as many levels, the keys of right being behind those
+// of left.
+func (o *ordered) join(left, right *branch) *branch {
+	if len(left.low) == 0 {
+		return right
+	} else if len(right.low) == 0 {
+		return left
+	}
+	low := between(o.entries.key(left.last()), o.entries.key(right.first()))
+	if len(left.low)+len(right.low) > o.fanout {
+		return newRoot(left, low, right)
+	}
+	right.low[0] = low
+	left.low = append(left.low, right.low...)
+	left.branches = append(left.branches, right.branches...)
+	left.leaves = append(left.leaves, right.leaves...)
+	left.count()
+	return left
+}
+
+func (b *branch) first() slot {
+	for b.branches != nil {
+		b = b.branches[0]
+	}
+	return b.leaves[0].slots[0]
+}
+
+func (b *branch) last() slot {
+	for b.branches != nil {
+		b = b.branches[len(b.branches)-1]
+	}
+	l := b.leaves[len(b.leaves)-1]
+	return l.slots[l.n-1]
+}
+
+// shift takes out the slots of the first leaf, of which there are none in an empty tree.
+func (o *ordered) shift() []slot {
+	if o.root.keys == 0 {
+		return nil
+	}
+	l := o.root.shift()
+	o.root = o.root.lowest()
+	return l.slots[:l.n]
+}
+
+func (b *branch) shift() (l *leaf) {
+	if b.branches != nil {
+		l = b.branches[0].shift()
+	} else {
+		l = b.leaves[0]
+	}
+	if b.branches == nil || b.size(0) == 0 {
+		b.drop(0)
+	}
+	b.keys -= int(l.n)
+	b.bytes -= l.bytes
+	return l
+}
+
+// forest is several trees that no slot is in twice, read as one list in the order of
+// their keys.
+type forest []*ordered
+
+// count is how many keys lie in a range.
+func (f forest) count(r Range) (keys int) {
+	for _, o := range f {
+		keys += o.count(r)
+	}
+	return keys
+}
+
+// below is how many keys are below one.
+func (f forest) below(key string) (keys int) {
+	for _, o := range f {
+		keys += o.below(key)
+	}
+	return keys
+}
+
+// find returns the first slot of key, if there is one.
+func (f forest) find(key string) (s slot, found bool) {
+	for _, o := range f {
+		if s, found = o.find(key); found {
+			break
+		}
+	}
+	return s, found
+}
+
+// nth returns the key that has n others before it. No key may be there twice.
+func (f forest) nth(n int) string {
+	for _, o := range f {
+		key := func(i int) string { return o.entries.key(o.nth(i)) }
+		if i := sort.Search(o.root.keys, func(i int) bool { return f.below(key(i)) >= n }); i < o.root.keys && f.below(key(i)) == n {
+			return key(i)
+		}
+	}
+	return ""
+}
+
+// cut takes out the keys of a range, as [ordered.cut] does.
+func (f forest) cut(r Range) (middle forest) {
+	for _, o := range f {
+		if o.count(r) > 0 {
+			middle = append(middle, o.cut(r))
+		}
+	}
+	return middle
+}
+
+// take lists up to n slots from a key on, and where to go on: nowhere, if that is
+// empty. A key that was deleted more than once is there for each time, and all of them
+// are listed together.
+func (f forest) take(from string, n int) (found []slot, next string) {
+	if len(f) == 1 {
+		return f[0].take(from, n)
+	}
+	m := merge{}
+	for _, o := range f {
+		if r := (&run{tree: o, next: from, size: mergeFirst}); r.read() {
+			m = append(m, r)
+		}
+	}
+	heap.Init(&m)
+	for last := ""; len(m) > 0; {
+		r := m[0]
+		key := r.key()
+		if len(found) >= n && (n == 0 || key != last) {
+			return found, key
+		}
+		last, found = key, append(found, r.slots[0])
+		if r.slots = r.slots[1:]; len(r.slots) > 0 || r.next != "" && r.read() {
+			heap.Fix(&m, 0)
+		} else {
+			heap.Pop(&m)
+		}
+	}
+	return found, ""
+}
+
+// mergeFirst is how many slots are read of each tree at first: there may be many trees.
+const mergeFirst = 8
+
+// run is the slots of a tree from a key on, of which more are read each time.
+type run struct {
+	tree  *ordered
+	slots []slot
+	next  string
+	size  int
+}
+
+func (r *run) read() bool {
+	r.slots, r.next = r.tree.take(r.next, r.size)
+	r.size *= 2
+	return len(r.slots) > 0
+}
+
+func (r *run) key() string { return r.tree.entries.key(r.slots[0]) }
+
+// merge is a heap of runs, by their next key.
+type merge []*run
+
+func (m merge) Len() int           { return len(m) }
+func (m merge) Less(i, j int) bool { return m[i].key() < m[j].key() }
+func (m merge) Swap(i, j int)      { m[i], m[j] = m[j], m[i] }
+func (m *merge) Push(r any)        { *m = append(*m, r.(*run)) }
+
+func (m *merge) Pop() any {
+	last := len(*m) - 1
+	r := (*m)[last]
+	*m = (*m)[:last]
+	return r
+}
