@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/transport/guard"
 )
 
@@ -136,4 +137,107 @@ func (r *Raft) Start(ctx context.Context) error {
 func (r *Raft) Header() raft.RPCHeader {
 	id := r.config.Raft.LocalID
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: r.config.Transport.EncodePeer(id, r.config.Address)}
+}
+
+// sending is called with each request for entries before transport/guard bounds it.
+func (r *Raft) sending(request *raft.AppendEntriesRequest) {
+	r.stored.hideCommit(request)
+	tellCommit(request)
+}
+
+// received makes a request such that Raft can take it, and says whether it may now. One
+// that it may not is answered, or waits for its time.
+func (r *Raft) received(rpc *raft.RPC) bool {
+	switch request := rpc.Command.(type) {
+	case *raft.AppendEntriesRequest:
+		if request.Term == 0 { // no leader has that term: somebody asks whether this node is there
+			rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: r.Header(), LastLog: r.LastIndex()}, nil)
+			return false
+		}
+		if !IsHeartbeat(request) && r.stored.flush(r.stopped) != nil {
+			rpc.Respond(new(raft.AppendEntriesResponse), raft.ErrRaftShutdown)
+			return false
+		}
+		if r.lacks(request) {
+			rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: r.Header(), Term: request.Term, LastLog: r.LastIndex(), NoRetryBackoff: true}, nil)
+			return false
+		}
+		r.config.Told(request.Term, toldCommit(request))
+	case *raft.InstallSnapshotRequest:
+		if applied := r.AppliedIndex(); request.LastLogIndex <= applied { // transport/guard does so
+			r.config.Logger.Info("skipping a snapshot of what is applied already", "index", request.LastLogIndex, "applied", applied)
+			return true
+		}
+		rpc.Reader = &receivedSnapshot{Reader: rpc.Reader, verify: r.config.Verify}
+	case *raft.RequestVoteRequest:
+		return r.inTime(*rpc, r.untilVote(request), func() {})
+	case *raft.RequestPreVoteRequest:
+		r.noteCandidate(request)
+		wait, look := r.untilVote(request), func() {}
+		if r.doubts() {
+			wait, look = max(wait, 1), r.look
+		}
+		return r.inTime(*rpc, wait, look)
+	}
+	return true
+}
+
+// inTime says whether Raft may have a request now. If it is to wait, Raft gets it after that time and
+// whatever comes first then.
+func (r *Raft) inTime(later raft.RPC, wait time.Duration, first func()) (now bool) {
+	if wait <= 0 {
+		return true
+	}
+	go func() { // ends with the transport
+		await.Sleep(r.ctx, wait)
+		first()
+		r.guard.Enqueue(later)
+	}()
+	return false
+}
+
+// IsHeartbeat tells a heartbeat as hashicorp/raft does (decodeRPC in its
+// net_transport.go).
+func IsHeartbeat(r *raft.AppendEntriesRequest) bool {
+	return r.PrevLogEntry == 0 && r.PrevLogTerm == 0 && len(r.Entries) == 0 && r.LeaderCommitIndex == 0
+}
+
+// stateMachine is a node's, as Raft has it.
+type stateMachine struct {
+	raft.BatchingFSM
+	raft *Raft
+}
+
+// ApplyBatch waits until this node has on its disk what it applies: see leaderLog.
+func (m stateMachine) ApplyBatch(logs []*raft.Log) []any {
+	if m.raft.config.Committed != nil {
+		m.raft.config.Committed()
+	}
+	if err := m.raft.stored.await(logs[len(logs)-1].Index, nil); err != nil {
+		m.raft.config.Fail(err)
+	}
+	m.raft.size.add(logs)
+	return m.BatchingFSM.ApplyBatch(logs)
+}
+
+// Snapshot implements raft.FSM.
+func (m stateMachine) Snapshot() (raft.FSMSnapshot, error) {
+	m.raft.size.pin()
+	return m.BatchingFSM.Snapshot()
+}
+
+// Restore has the first failure be final while Raft starts. hashicorp/raft tries older
+// snapshots then (restoreSnapshot in its api.go), and what lies between would be lost.
+func (m stateMachine) Restore(rc io.ReadCloser) error {
+	if refused := m.raft.refused.Load(); refused != nil {
+		_ = rc.Close() // nothing was read
+		return *refused
+	}
+	err := m.BatchingFSM.Restore(rc)
+	if err == nil {
+		m.raft.size.restored()
+	} else if !m.raft.started.Load() {
+		m.raft.refused.Store(&err)
+	}
+	return err
 }

@@ -1,7 +1,11 @@
 // Package await has what goroutines wait with.
 package await
 
-import "sync"
+import (
+	"context"
+	"sync"
+	"time"
+)
 
 // Signal wakes all who wait for something to change. The zero value is ready.
 type Signal struct {
@@ -27,5 +31,17 @@ func (s *Signal) Send() {
 	if s.ch != nil {
 		close(s.ch)
 		s.ch = nil
+	}
+}
+
+// Sleep waits for d and says whether ctx still holds.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return true
+	case <-ctx.Done():
+		return false
 	}
 }
