@@ -2,8 +2,12 @@ package client_test
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
+	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +16,7 @@ import (
 
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/internal/fake"
 )
 
 // What each call about users, roles, tokens and members sends.
@@ -254,4 +259,39 @@ func TestTooManyRequestsForTooLong(t *testing.T) {
 func tellsOfOne(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	_, _ = w.Write([]byte("event: put\nid: 2\ndata: {\"type\":\"put\",\"key\":\"k\",\"value\":\"\"}\n\n"))
+}
+
+// A write to a node that is not trusted was never sent.
+func TestHTTPS(t *testing.T) {
+	s := httptest.NewUnstartedServer(fake.New())
+	s.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelInfo)
+	s.StartTLS()
+	defer s.Close()
+	roots := x509.NewCertPool()
+	roots.AddCert(s.Certificate())
+	for _, tt := range []struct {
+		name    string
+		secure  *tls.Config
+		timeout time.Duration
+		want    error
+	}{
+		{"trusted", &tls.Config{RootCAs: roots}, time.Minute, nil},
+		{"unknown", nil, 300 * time.Millisecond, client.ErrUnavailable},
+		{"of another authority", &tls.Config{RootCAs: x509.NewCertPool()}, 300 * time.Millisecond, client.ErrUnavailable},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			c, err := client.New([]string{s.URL}, client.Options{TLS: tt.secure, Timeout: tt.timeout})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			// The last try of a write may end within the handshake, which leaves its outcome open.
+			if _, err := c.Put(t.Context(), "user1", []byte("batman")); (err == nil) != (tt.want == nil) {
+				t.Errorf("write: got %v, want %v", err, tt.want)
+			}
+			if _, err := c.Get(t.Context(), "user1"); !errors.Is(err, tt.want) {
+				t.Errorf("read: got %v, want %v", err, tt.want)
+			}
+		})
+	}
 }
