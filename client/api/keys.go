@@ -1,6 +1,11 @@
 package api
 
-import "encoding/json"
+import (
+	"encoding/json"
+	"slices"
+	"strconv"
+	"strings"
+)
 
 // TypeBytes is the media type of a bare value: GET /key/{k} answers one to
 // whoever accepts it. The body of PUT /key/{k} is one, whatever its type is
@@ -106,4 +111,35 @@ type Keys struct {
 	Cursor string `json:"cursor,omitempty"`
 	// Count is how many keys there are, where only that was asked for.
 	Count *uint64 `json:"count,omitempty"`
+}
+
+// codings are those that proxies compress answers with, as they stand in ETags.
+var codings = []string{"gzip", "br", "zstd", "deflate"}
+
+// ParseETag returns the revision in the ETag of a key: as keyval writes it, and as a proxy
+// leaves it that compresses answers, such as W/"12" or "12-gzip".
+func ParseETag(tag string) (revision uint64, ok bool) {
+	text, opened := strings.CutPrefix(strings.TrimPrefix(tag, "W/"), `"`)
+	text, closed := strings.CutSuffix(text, `"`)
+	digits, coding, coded := strings.Cut(text, "-")
+	if !opened || !closed || coded && !slices.Contains(codings, strings.TrimPrefix(coding, "-")) {
+		return 0, false
+	}
+	revision, err := strconv.ParseUint(digits, 10, 64)
+	return revision, err == nil && revision > 0
+}
+
+// ParseSession reads a [HeaderSession]: the session, the number of the request in it, and
+// up to which number the client has all answers.
+func ParseSession(text string) (session, request, acknowledged uint64, ok bool) {
+	id, rest, _ := strings.Cut(text, "/")
+	number, answered, _ := strings.Cut(rest, "/")
+	var numbers [3]uint64
+	for i, text := range []string{id, number, answered} {
+		var err error
+		if numbers[i], err = strconv.ParseUint(text, 10, 64); err != nil {
+			return 0, 0, 0, false
+		}
+	}
+	return numbers[0], numbers[1], numbers[2], numbers[0] > 0 && numbers[1] > numbers[2]
 }
