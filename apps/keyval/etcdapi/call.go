@@ -7,10 +7,15 @@ import (
 	"strings"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	spb "google.golang.org/genproto/googleapis/rpc/status"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -18,6 +23,7 @@ import (
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/ratelimit"
 )
 
 // method is a call that has one answer.
@@ -202,4 +208,180 @@ func httpStatus(err error) int {
 		return 499 // the client has left, in nginx's words
 	}
 	return http.StatusInternalServerError
+}
+
+// stream serves a call that has many answers, or many requests.
+func (s *Server) stream(by any, on grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
+	if s.Observe != nil {
+		defer func(began time.Time) { s.Observe(info.FullMethod, httpStatus(err), time.Since(began)) }(time.Now())
+	}
+	c := s.HTTP.CallerOf(shownBy(on.Context())) // rights may be enforced before it ends
+	defer func() { s.audit(on.Context(), c, info.FullMethod, nil, err) }()
+	place, err := c.Begin(kindOf(info.FullMethod))
+	if err != nil {
+		return asStatus(err)
+	}
+	defer place.End()
+	if err := s.needsLeader(on.Context()); err != nil {
+		return err
+	}
+	ctx := withCaller(on.Context(), c)
+	if err := s.admitStream(ctx, info.FullMethod); err != nil {
+		return asStatus(err)
+	}
+	ctx, end, errorOf := s.last(ctx, info.FullMethod)
+	defer end()
+	return errorOf(handler(by, calledStream{on, ctx}))
+}
+
+// admitStream checks who opens a stream. It waits while this node's rules are outdated. After a timeout,
+// clients try again, perhaps at another node.
+func (s *Server) admitStream(ctx context.Context, method string) error {
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	for {
+		err := admit(ctx, method)
+		if !errors.Is(err, node.ErrNotCaughtUp) && !errors.Is(err, node.ErrTooStale) {
+			return err
+		}
+		select {
+		case <-time.After(electionPause):
+		case <-ctx.Done():
+			return outOfTime(ctx)
+		}
+	}
+}
+
+// calledStream is a stream that knows who called.
+type calledStream struct {
+	grpc.ServerStream
+	ctx context.Context
+}
+
+// Context implements grpc.ServerStream.
+func (s calledStream) Context() context.Context { return s.ctx }
+
+// lasting are the calls that go on for as long as their clients like. Among the limits they have the
+// places of watches, and nothing bounds their time.
+var lasting = map[string]bool{
+	pb.Watch_Watch_FullMethodName: true,
+	renewCall:                     true,
+
+	healthpb.Health_Watch_FullMethodName: true,
+
+	v3lockpb.Lock_Lock_FullMethodName:             true,
+	v3electionpb.Election_Campaign_FullMethodName: true,
+	v3electionpb.Election_Observe_FullMethodName:  true,
+}
+
+// Lasts says whether a call goes on for as long as its client likes.
+func Lasts(method string) bool { return lasting[method] }
+
+func kindOf(call string) ratelimit.Kind {
+	if lasting[call] {
+		return ratelimit.Watch
+	}
+	return ratelimit.Request
+}
+
+const (
+	// A client that wants a leader is sent away once this node has known none at so many looks in a
+	// row: to come back costs it more than to wait for an election.
+	leaderLook  = time.Second
+	leaderLooks = 3
+)
+
+// requiresLeader reports whether the client accepts answers only while the node knows a leader.
+func requiresLeader(ctx context.Context) bool {
+	values := metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataRequireLeaderKey)
+	return len(values) > 0 && values[0] == rpctypes.MetadataHasLeader
+}
+
+// last returns the context of a stream or a lasting call, and what maps its error. It ends when the
+// caller loses access. That of a lasting call also ends when this node stops, or has no leader for too
+// long and the client wants one: then clients go on at another node.
+func (s *Server) last(ctx context.Context, method string) (lasts context.Context, end func(), errorOf func(error) error) {
+	lasts, cancel := context.WithCancelCause(ctx)
+	stop, unguard := func() bool { return false }, func() {}
+	if lasting[method] {
+		stop = context.AfterFunc(s.ending, func() { cancel(rpctypes.ErrGRPCStopped) })
+		if requiresLeader(ctx) {
+			time.AfterFunc(leaderLook, func() { s.lookForLeader(lasts, cancel, 0) })
+		}
+	}
+	if r := rules[method]; !r.anybody {
+		unguard = callerIn(ctx).Guard(r.allows, func(why error) { cancel(lostAccess(why)) })
+	}
+	end = func() {
+		stop()
+		unguard()
+		cancel(nil)
+	}
+	return lasts, end, func(err error) error {
+		if err != nil && lasts.Err() != nil {
+			return asStatus(context.Cause(lasts))
+		}
+		return asStatus(err)
+	}
+}
+
+// while returns a context that ends when the caller's permissions no longer meet a condition. Its
+// cause says why. All other losses of access are left to the guard of the call.
+func while(ctx context.Context, may func(*access.User) error) (_ context.Context, end func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	unguard := callerIn(ctx).Guard(may, func(why error) {
+		if errors.As(why, new(*access.DeniedError)) {
+			cancel(why)
+		}
+	})
+	return ctx, func() {
+		unguard()
+		cancel(nil)
+	}
+}
+
+// lostAccess is the error of a call that a guard has ended. A stale node does not say "no leader":
+// etcd's Go client gives up its watches at that, and resumes them at any other Unavailable.
+func lostAccess(why error) error {
+	if errors.Is(why, node.ErrTooStale) {
+		return status.Error(codes.Unavailable, why.Error())
+	}
+	return why
+}
+
+// lookForLeader ends a call that has seen no leader too often.
+func (s *Server) lookForLeader(ctx context.Context, end context.CancelCauseFunc, missed int) {
+	if _, known := s.node.Leader(); known {
+		missed = 0
+	} else if missed++; missed == leaderLooks {
+		end(rpctypes.ErrGRPCNoLeader)
+	}
+	if ctx.Err() == nil {
+		time.AfterFunc(leaderLook, func() { s.lookForLeader(ctx, end, missed) })
+	}
+}
+
+// within makes a call as a part of another, for the same client.
+func within[Q proto.Message, A any](ctx context.Context, s *Server, name string, request Q, call func(context.Context, Q) (A, error)) (answer A, err error) {
+	got, err := s.serve(ctx, name, request, func(ctx context.Context, r any) (any, error) { return call(ctx, r.(Q)) })
+	if err != nil {
+		return answer, err
+	}
+	return got.(A), nil
+}
+
+// repeat makes a call again if the leader failed before it answered. It is for what does no harm when
+// it is done twice.
+func repeat[A any](ctx context.Context, call func() (A, error)) (A, error) {
+	for {
+		answer, err := call()
+		if !errors.Is(err, rpctypes.ErrGRPCTimeoutDueToLeaderFail) {
+			return answer, err
+		}
+		select {
+		case <-time.After(electionPause):
+		case <-ctx.Done():
+			return answer, err
+		}
+	}
 }

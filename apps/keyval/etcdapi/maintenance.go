@@ -2,13 +2,18 @@ package etcdapi
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
+	"hash/crc32"
+	"slices"
+	"sync/atomic"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -70,4 +75,125 @@ func (s *Server) Downgrade(_ context.Context, r *pb.DowngradeRequest) (*pb.Downg
 		return nil, rpctypes.ErrGRPCNoInflightDowngrade
 	}
 	return nil, status.Error(codes.Unimplemented, "a cluster keeps what its oldest member can read, and is never told to: to go back to an older release, restore a backup of that one with keyval restore FILE")
+}
+
+// usedUp is the part of the quota from which there is an alarm in any case.
+const usedUp = 0.999
+
+// refusedWrite is the size that the state had when it last refused a write for lack of room; 0 if
+// there was none since somebody has taken note.
+type refusedWrite struct{ atomic.Uint64 }
+
+// note is told how a command has fared at the leader.
+func (w *refusedWrite) note(n Node, err error) {
+	if errors.Is(err, fsm.ErrFull) {
+		w.Store(max(1, n.Status().StateBytes))
+	}
+}
+
+// alarms are what etcd would have alarms for. Here they only tell, and what fits is written all the
+// while: one for space ends when there is more than at the refused write.
+func (s *Server) alarms(now node.Status) (all []*pb.AlarmMember) {
+	refused := s.refused.Load()
+	if refused > now.StateBytes {
+		s.refused.CompareAndSwap(refused, 0)
+		refused = 0
+	}
+	if refused > 0 || now.QuotaBytes > 0 && float64(now.StateBytes) >= usedUp*float64(now.QuotaBytes) {
+		all = append(all, &pb.AlarmMember{MemberID: s.member, Alarm: pb.AlarmType_NOSPACE})
+	}
+	for _, id := range now.DivergedFrom {
+		all = append(all, &pb.AlarmMember{MemberID: idOf(id), Alarm: pb.AlarmType_CORRUPT})
+	}
+	return all
+}
+
+// Alarm implements pb.MaintenanceServer. The leader answers, which sees the writes of all nodes.
+func (s *Server) Alarm(ctx context.Context, r *pb.AlarmRequest) (*pb.AlarmResponse, error) {
+	if r.Action != pb.AlarmRequest_GET {
+		if err := settings.check(ctx, callerIn(ctx)); err != nil {
+			return nil, err
+		}
+	}
+	if err := s.leads(); err != nil {
+		return nil, err
+	}
+	now := s.node.Status()
+	answer := &pb.AlarmResponse{Header: s.header(now.Revision)}
+	if r.Action == pb.AlarmRequest_ACTIVATE {
+		return answer, nil // none is made up
+	}
+	answer.Alarms = slices.DeleteFunc(s.alarms(now), func(a *pb.AlarmMember) bool {
+		return r.Alarm != pb.AlarmType_NONE && a.Alarm != r.Alarm || r.MemberID != 0 && a.MemberID != r.MemberID
+	})
+	if r.Action == pb.AlarmRequest_DEACTIVATE && len(answer.Alarms) > 0 && r.Alarm != pb.AlarmType_CORRUPT {
+		s.refused.Store(0)
+	}
+	return answer, nil
+}
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// HashKV implements pb.MaintenanceServer. The hash is of the keys that there are at a revision, and not
+// of the versions before: members may have compacted them at other times.
+func (s *Server) HashKV(ctx context.Context, r *pb.HashKVRequest) (*pb.HashKVResponse, error) {
+	for {
+		at, err := s.readable(r.Revision)
+		if err != nil {
+			return nil, err
+		}
+		hash, at, err := s.hashAt(ctx, at, r.Revision == 1)
+		if r.Revision == 0 && errors.As(err, new(*fsm.CompactedError)) {
+			continue // the newest revision was compacted while it was read
+		}
+		if err != nil {
+			return nil, err
+		}
+		answer := &pb.HashKVResponse{Header: s.header(s.node.Revision()), Hash: hash, CompactRevision: s.compacted(), HashRevision: r.Revision}
+		if r.Revision == 0 {
+			answer.HashRevision = shown(at)
+		}
+		return answer, nil
+	}
+}
+
+// hashAt goes through the state in pages, which share its memory. Before the first write there is
+// nothing.
+func (s *Server) hashAt(ctx context.Context, revision uint64, empty bool) (hash uint32, at uint64, err error) {
+	if empty {
+		return 0, 0, nil
+	}
+	for q := (fsm.Query{Revision: revision, Limit: pageKeys}); ; {
+		page, err := s.node.List(q)
+		if err != nil {
+			return 0, 0, err
+		}
+		for i := range page.Items {
+			hash = hashOn(hash, &page.Items[i])
+		}
+		if page.Next == "" {
+			return hash, page.Revision, nil
+		}
+		if ctx.Err() != nil {
+			return 0, 0, ctx.Err()
+		}
+		q.From, q.Revision = page.Next, page.Revision
+	}
+}
+
+// hashOn adds a key to the hash of those before it.
+func hashOn(hash uint32, kv *fsm.KeyValue) uint32 {
+	var space [64]byte
+	b := space[:0]
+	for _, n := range []uint64{kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease, uint64(len(kv.Key)), uint64(len(kv.Value))} {
+		b = binary.AppendUvarint(b, n)
+	}
+	hash = crc32.Update(hash, castagnoli, b)
+	hash = crc32.Update(hash, castagnoli, []byte(kv.Key))
+	return crc32.Update(hash, castagnoli, kv.Value)
+}
+
+// Hash implements pb.MaintenanceServer.
+func (s *Server) Hash(context.Context, *pb.HashRequest) (*pb.HashResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "the hash is of etcd's database file, and there is none here: compare members with HashKV, as etcdctl endpoint hashkv does")
 }

@@ -1,7 +1,9 @@
 package etcdapi
 
 import (
+	"bytes"
 	"context"
+	"math"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -206,4 +208,161 @@ func answerTxn(t *pb.TxnRequest, succeeded bool, steps []fsm.StepResult, at *txn
 		answer.Responses[i] = one
 	}
 	return answer
+}
+
+// checkTxn refuses what etcd does: too many operations, where those of a transaction within another
+// share its limit, and what is malformed, in whichever branch.
+func checkTxn(t *pb.TxnRequest, most int) error {
+	n := max(len(t.Compare), len(t.Success), len(t.Failure))
+	if n > most {
+		return rpctypes.ErrGRPCTooManyOps
+	}
+	for _, c := range t.Compare {
+		if len(c.Key) == 0 {
+			return rpctypes.ErrGRPCEmptyKey
+		}
+	}
+	for _, o := range slices.Concat(t.Success, t.Failure) {
+		if err := checkOperation(o, most-n); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func checkOperation(o *pb.RequestOp, most int) error {
+	switch o := o.Request.(type) {
+	case *pb.RequestOp_RequestRange:
+		return checkRange(o.RequestRange)
+	case *pb.RequestOp_RequestPut:
+		return checkPut(o.RequestPut)
+	case *pb.RequestOp_RequestDeleteRange:
+		if len(o.RequestDeleteRange.Key) == 0 {
+			return rpctypes.ErrGRPCEmptyKey
+		}
+		return nil
+	case *pb.RequestOp_RequestTxn:
+		return checkTxn(o.RequestTxn, most)
+	}
+	return rpctypes.ErrGRPCKeyNotFound // as etcd answers an operation without a request
+}
+
+// changes are the keys that operations put, and the ranges that they delete.
+type changes struct {
+	puts      map[string]bool
+	deletions []fsm.Range
+}
+
+func (c *changes) deletes(key string) bool {
+	return slices.ContainsFunc(c.deletions, func(r fsm.Range) bool { return r.Contains(key) })
+}
+
+// put is false if the key is written by another operation, too.
+func (c *changes) put(key string) bool {
+	if c.puts[key] || c.deletes(key) {
+		return false
+	}
+	c.puts[key] = true
+	return true
+}
+
+// changesOf refuses a branch that puts a key twice, or puts one that it deletes. Only one branch of a
+// transaction within it is taken, so both may put the same key. As in etcd, a deletion of all keys from
+// one on does not count: so a transaction can replace everything.
+func changesOf(branch []*pb.RequestOp) (*changes, error) {
+	all := &changes{puts: map[string]bool{}}
+	for _, o := range branch {
+		if d := o.GetRequestDeleteRange(); d != nil && !bytes.Equal(d.RangeEnd, allFrom) {
+			all.deletions = append(all.deletions, rangeOf(d.Key, d.RangeEnd))
+		}
+	}
+	for _, o := range branch {
+		if t := o.GetRequestTxn(); t != nil {
+			if err := all.add(t); err != nil {
+				return nil, err
+			}
+		}
+	}
+	for _, o := range branch {
+		if p := o.GetRequestPut(); p != nil && !all.put(string(p.Key)) {
+			return nil, rpctypes.ErrGRPCDuplicateKey
+		}
+	}
+	return all, nil
+}
+
+// add adds what a transaction within the branch may do.
+func (c *changes) add(t *pb.TxnRequest) error {
+	success, err := changesOf(t.Success)
+	if err != nil {
+		return err
+	}
+	failure, err := changesOf(t.Failure)
+	if err != nil {
+		return err
+	}
+	for key := range success.puts {
+		if !c.put(key) {
+			return rpctypes.ErrGRPCDuplicateKey
+		}
+	}
+	for key := range failure.puts {
+		if !success.puts[key] && !c.put(key) {
+			return rpctypes.ErrGRPCDuplicateKey
+		}
+	}
+	c.deletions = slices.Concat(c.deletions, success.deletions, failure.deletions)
+	return nil
+}
+
+var relations = map[pb.Compare_CompareResult]commandpb.Compare_Relation{
+	pb.Compare_EQUAL: command.Equal, pb.Compare_NOT_EQUAL: command.NotEqual,
+	pb.Compare_GREATER: command.Greater, pb.Compare_LESS: command.Less,
+}
+
+func comparisonOf(c *pb.Compare) *commandpb.Compare {
+	var m *commandpb.Compare
+	switch relation := relations[c.Result]; c.Target {
+	case pb.Compare_VERSION:
+		m = compareNumber(command.CompareVersion, c.Key, relation, c.GetVersion(), 0)
+	case pb.Compare_CREATE:
+		m = compareNumber(command.CompareCreateRevision, c.Key, relation, c.GetCreateRevision(), 1)
+	case pb.Compare_MOD:
+		m = compareNumber(command.CompareModRevision, c.Key, relation, c.GetModRevision(), 1)
+	case pb.Compare_LEASE:
+		m = compareNumber(command.CompareLease, c.Key, relation, c.GetLease(), 0)
+	default:
+		m = command.CompareValue(c.Key, relation, c.GetValue())
+	}
+	if len(c.RangeEnd) > 0 {
+		keys := rangeOf(c.Key, c.RangeEnd)
+		m = command.ForAll(m, []byte(keys.To))
+	}
+	return m
+}
+
+// compareNumber compares with a number of etcd's, which is more than that of the node by ahead
+// wherever it is not 0. No key has a negative one, nor those from 1 to ahead.
+func compareNumber(with func([]byte, commandpb.Compare_Relation, uint64) *commandpb.Compare, key []byte, relation commandpb.Compare_Relation, number, ahead int64) *commandpb.Compare {
+	switch {
+	case number == 0:
+		return with(key, relation, 0)
+	case number > ahead:
+		return with(key, relation, uint64(number-ahead))
+	}
+	switch relation {
+	case command.NotEqual:
+		return with(key, relation, math.MaxUint64)
+	case command.Equal:
+		return with(key, command.Less, 0)
+	case command.Greater:
+		if number < 0 {
+			return with(key, command.Less, math.MaxUint64)
+		}
+		return with(key, relation, 0)
+	}
+	if number < 0 {
+		return with(key, command.Less, 0)
+	}
+	return with(key, command.Equal, 0)
 }

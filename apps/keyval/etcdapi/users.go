@@ -1,10 +1,14 @@
 package etcdapi
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
+	"slices"
 
+	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
@@ -119,4 +123,134 @@ func (s *Server) UserRevokeRole(ctx context.Context, r *pb.AuthUserRevokeRoleReq
 		return nil, rpctypes.ErrGRPCRoleNotGranted
 	}
 	return &pb.AuthUserRevokeRoleResponse{Header: header}, err
+}
+
+// allFrom is the first key of etcd's, and as an end the one behind all.
+var allFrom = []byte{0}
+
+// permissionOf is for the keys that etcd names so. All keys are the same ones as over HTTP.
+func permissionOf(key, end []byte, may authpb.Permission_Type) *commandpb.Permission {
+	keys := rangeOf(key, end)
+	if len(end) > 0 && bytes.Equal(key, allFrom) {
+		keys.From = ""
+	}
+	return &commandpb.Permission{
+		From: []byte(keys.From), To: []byte(keys.To),
+		Read: may != authpb.Permission_WRITE, Write: may != authpb.Permission_READ,
+	}
+}
+
+// shownPermission is one as etcd's clients see it.
+func shownPermission(p *commandpb.Permission) *authpb.Permission {
+	shown := &authpb.Permission{Key: p.GetFrom(), RangeEnd: p.GetTo(), PermType: authpb.Permission_READWRITE}
+	switch {
+	case !p.GetWrite():
+		shown.PermType = authpb.Permission_READ
+	case !p.GetRead():
+		shown.PermType = authpb.Permission_WRITE
+	}
+	switch {
+	case len(p.GetTo()) == 0:
+		shown.RangeEnd = allFrom
+	case len(p.GetFrom()) > 0 && bytes.Equal(p.GetTo(), append(slices.Clone(p.GetFrom()), 0)):
+		shown.RangeEnd = nil // it is one key
+	}
+	if len(p.GetFrom()) == 0 {
+		shown.Key = allFrom
+	}
+	return shown
+}
+
+// RoleAdd implements pb.AuthServer. The role root is always there, and etcd's clients add it first.
+func (s *Server) RoleAdd(ctx context.Context, r *pb.AuthRoleAddRequest) (*pb.AuthRoleAddResponse, error) {
+	switch r.Name {
+	case "":
+		return nil, rpctypes.ErrGRPCRoleEmpty
+	case access.Root:
+		return &pb.AuthRoleAddResponse{Header: s.header(s.node.Revision())}, nil
+	}
+	header, err := s.changeAccess(ctx, command.AddRole(&commandpb.Role{Name: r.Name}))
+	return &pb.AuthRoleAddResponse{Header: header}, err
+}
+
+// RoleDelete implements pb.AuthServer.
+func (s *Server) RoleDelete(ctx context.Context, r *pb.AuthRoleDeleteRequest) (*pb.AuthRoleDeleteResponse, error) {
+	header, err := s.changeAccess(ctx, command.DeleteRole(r.Role))
+	return &pb.AuthRoleDeleteResponse{Header: header}, err
+}
+
+// RoleGet implements pb.AuthServer. It tells users what their own roles allow, and root of all.
+func (s *Server) RoleGet(ctx context.Context, r *pb.AuthRoleGetRequest) (*pb.AuthRoleGetResponse, error) {
+	rules, header, err := s.currentRules(ctx)
+	if err != nil {
+		return nil, err
+	}
+	err = callerIn(ctx).Allow(ctx, func(u *access.User) error {
+		if slices.Contains(u.Roles(), r.Role) {
+			return nil
+		}
+		return u.CheckRoot()
+	})
+	if err != nil {
+		return nil, err
+	}
+	role, found := rules.Role(r.Role)
+	if !found {
+		return nil, access.ErrNoRole
+	}
+	answer := &pb.AuthRoleGetResponse{Header: header}
+	if r.Role == access.Root {
+		answer.Perm = []*authpb.Permission{{PermType: authpb.Permission_READWRITE, RangeEnd: allFrom}}
+	}
+	for _, p := range role.GetPermissions() {
+		answer.Perm = append(answer.Perm, shownPermission(p))
+	}
+	return answer, nil
+}
+
+// RoleList implements pb.AuthServer. As in an etcd where nobody has added it, root is not among them.
+func (s *Server) RoleList(ctx context.Context, _ *pb.AuthRoleListRequest) (*pb.AuthRoleListResponse, error) {
+	rules, header, err := s.currentRules(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := root.check(ctx, callerIn(ctx)); err != nil { // by rules as new as the list
+		return nil, err
+	}
+	answer := &pb.AuthRoleListResponse{Header: header}
+	for _, role := range rules.Roles() {
+		answer.Roles = append(answer.Roles, role.GetName())
+	}
+	return answer, nil
+}
+
+// RoleGrantPermission implements pb.AuthServer. What is granted to root changes nothing.
+func (s *Server) RoleGrantPermission(ctx context.Context, r *pb.AuthRoleGrantPermissionRequest) (*pb.AuthRoleGrantPermissionResponse, error) {
+	switch {
+	case r.Perm == nil:
+		return nil, rpctypes.ErrGRPCPermissionNotGiven
+	case len(r.Perm.Key) == 0:
+		return nil, rpctypes.ErrGRPCInvalidAuthMgmt
+	case r.Name == access.Root:
+		return &pb.AuthRoleGrantPermissionResponse{Header: s.header(s.node.Revision())}, nil
+	}
+	header, err := s.changeAccess(ctx, command.Grant(&commandpb.RolePermission{
+		Role: r.Name, Permission: permissionOf(r.Perm.Key, r.Perm.RangeEnd, r.Perm.PermType),
+	}))
+	return &pb.AuthRoleGrantPermissionResponse{Header: header}, err
+}
+
+// RoleRevokePermission implements pb.AuthServer.
+func (s *Server) RoleRevokePermission(ctx context.Context, r *pb.AuthRoleRevokePermissionRequest) (*pb.AuthRoleRevokePermissionResponse, error) {
+	if r.Role == access.Root {
+		return nil, rpctypes.ErrGRPCPermissionNotGranted
+	}
+	if len(r.Key) == 0 { // which cannot be granted, and must not pass for the key "\x00"
+		_, err := s.RoleGet(ctx, &pb.AuthRoleGetRequest{Role: r.Role})
+		return nil, cmp.Or(err, rpctypes.ErrGRPCPermissionNotGranted)
+	}
+	header, err := s.changeAccess(ctx, command.Revoke(&commandpb.RolePermission{
+		Role: r.Role, Permission: permissionOf(r.Key, r.RangeEnd, authpb.Permission_READWRITE),
+	}))
+	return &pb.AuthRoleRevokePermissionResponse{Header: header}, err
 }

@@ -1,15 +1,18 @@
 package etcdapi
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
@@ -319,4 +322,252 @@ func TestWatchOfNodeThatStops(t *testing.T) {
 			t.Error("the client takes it for an orderly end")
 		}
 	})
+}
+
+// watching is a client's stream of watches.
+type watching struct {
+	pb.Watch_WatchClient
+	t   *testing.T
+	got chan *pb.WatchResponse // until it ends
+	err error
+}
+
+func (n *virtualNode) watch(t *testing.T, ctx context.Context) *watching { //nolint:revive // a test has the lead
+	t.Helper()
+	stream, err := pb.NewWatchClient(n.conn).Watch(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := &watching{Watch_WatchClient: stream, t: t, got: make(chan *pb.WatchResponse, 1000)}
+	go func() {
+		defer close(w.got)
+		for {
+			r, err := stream.Recv()
+			if err != nil {
+				w.err = err
+				return
+			}
+			w.got <- r
+		}
+	}()
+	return w
+}
+
+func (w *watching) ask(r *pb.WatchRequest) {
+	w.t.Helper()
+	if err := w.Send(r); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *watching) create(r *pb.WatchCreateRequest) {
+	w.t.Helper()
+	w.ask(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}})
+}
+
+func (w *watching) cancel(id int64) {
+	w.t.Helper()
+	w.ask(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: id}}})
+}
+
+func (w *watching) askProgress() {
+	w.t.Helper()
+	w.ask(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}})
+}
+
+// want compares all that has come since the last call, in the order of the watches: that of several
+// is left to chance.
+func (w *watching) want(what string, want ...string) {
+	w.t.Helper()
+	synctest.Wait()
+	time.Sleep(2 * time.Second) // for watches that wait for their turn
+	synctest.Wait()
+	var got []string
+	for more := true; more; {
+		select {
+		case r, goesOn := <-w.got:
+			if !goesOn {
+				got, more = append(got, "end: "+w.err.Error()), false
+				break
+			}
+			got = append(got, toldWatch(r))
+		default:
+			more = false
+		}
+	}
+	slices.SortStableFunc(got, func(a, b string) int { return strings.Compare(strings.Fields(a)[0], strings.Fields(b)[0]) })
+	if !slices.Equal(got, want) {
+		w.t.Errorf("%s:\n got %s\nwant %s", what, strings.Join(got, "\n     "), strings.Join(want, "\n     "))
+	}
+}
+
+// toldWatch is a response in a few words.
+func toldWatch(r *pb.WatchResponse) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%d at %d", r.WatchId, r.Header.Revision)
+	for _, is := range []struct {
+		so   bool
+		text string
+	}{{r.Created, " created"}, {r.Canceled, " canceled"}, {r.Fragment, " fragment"}, {r.CompactRevision != 0, fmt.Sprint(" compacted ", r.CompactRevision)}, {r.CancelReason != "", " " + r.CancelReason}} {
+		if is.so {
+			b.WriteString(is.text)
+		}
+	}
+	for _, e := range r.Events {
+		fmt.Fprintf(&b, ", %s", version(e.Kv))
+		if e.Type == mvccpb.Event_DELETE {
+			b.WriteString(" deleted")
+		}
+		if e.PrevKv != nil {
+			fmt.Fprintf(&b, " was %s", version(e.PrevKv))
+		}
+	}
+	return b.String()
+}
+
+func version(kv *mvccpb.KeyValue) string {
+	return fmt.Sprintf("%s=%s %d/%d v%d", kv.Key, kv.Value, kv.CreateRevision, kv.ModRevision, kv.Version)
+}
+
+func (n *virtualNode) put(t *testing.T, keys ...string) {
+	t.Helper()
+	txn := &pb.TxnRequest{}
+	for _, key := range keys {
+		key, value, _ := strings.Cut(key, "=")
+		txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte(key), Value: []byte(value)}}})
+	}
+	if _, err := n.Txn(t.Context(), txn); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (n *virtualNode) drop(t *testing.T, key, end string) {
+	t.Helper()
+	if _, err := n.DeleteRange(t.Context(), &pb.DeleteRangeRequest{Key: []byte(key), RangeEnd: []byte(end)}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (n *virtualNode) compact(t *testing.T, revision int64) {
+	t.Helper()
+	if _, err := n.Compact(t.Context(), &pb.CompactionRequest{Revision: revision}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func key(k string) *pb.WatchCreateRequest { return &pb.WatchCreateRequest{Key: []byte(k)} }
+
+// since watches a.
+func since(revision int64) *pb.WatchCreateRequest {
+	return &pb.WatchCreateRequest{Key: []byte("a"), StartRevision: revision}
+}
+
+// A request for progress is answered once all watches of the stream have what came before.
+func TestProgressRequests(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, w *world) {
+		n := w.leader()
+		s := n.watch(t, t.Context())
+		s.askProgress()
+		s.want("without watches")
+		s.create(key("a"))
+		s.create(key("b"))
+		s.want("created", "0 at 1 created", "1 at 1 created")
+		n.put(t, "c=1") // 2
+		s.askProgress()
+		s.want("of quiet watches", "-1 at 2")
+		for i := range 50 {
+			n.put(t, fmt.Sprint("a=", i))
+			n.put(t, fmt.Sprint("b=", i))
+			s.askProgress()
+		}
+		synctest.Wait()
+		time.Sleep(2 * time.Second)
+		synctest.Wait()
+		told, newest := map[int64]int64{0: 2, 1: 2}, int64(2)
+		for len(s.got) > 0 {
+			r := <-s.got
+			if r.WatchId != noWatch {
+				for _, e := range r.Events {
+					if e.Kv.ModRevision != told[r.WatchId]+2 && told[r.WatchId] > 2 {
+						t.Errorf("watch %d goes from revision %d to %d", r.WatchId, told[r.WatchId], e.Kv.ModRevision)
+					}
+					told[r.WatchId] = e.Kv.ModRevision
+				}
+				newest = max(newest, r.Header.Revision)
+				continue
+			}
+			if at := r.Header.Revision; at < newest || told[0] < at-1 || told[1] < at-1 {
+				t.Errorf("the progress is %d, where the watches were told %v", at, told)
+			}
+			newest = r.Header.Revision
+		}
+		if newest != 102 || told[0] != 101 || told[1] != 102 {
+			t.Errorf("in the end, the progress is %d and the watches are at %v", newest, told)
+		}
+		s.create(since(200))
+		s.askProgress()
+		s.want("of a watch from a later revision on", "2 at 102 created")
+	})
+}
+
+// A watch that wants it is told how far it is when nothing has happened for a while.
+func TestProgressOfQuietWatches(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, w *world) {
+		n := w.leader()
+		s := n.watch(t, t.Context())
+		one := key("a")
+		one.ProgressNotify = true
+		s.create(one)
+		s.create(key("a"))
+		s.want("created", "0 at 1 created", "1 at 1 created")
+		n.put(t, "b=1") // 2
+		time.Sleep(11 * time.Minute)
+		s.want("quiet", "0 at 2")
+		n.put(t, "a=1") // 3
+		time.Sleep(11 * time.Minute)
+		s.want("not quiet", "0 at 3, a=1 3/3 v1", "1 at 3, a=1 3/3 v1")
+		time.Sleep(11 * time.Minute)
+		s.want("quiet again", "0 at 3")
+	})
+}
+
+// While access is enforced, a watch needs the right to its range, and ends without a word of what
+// came after the right had gone.
+func TestRightsOfWatches(t *testing.T) {
+	n := startNodes(t, 1, withPasswords, withCertificates())[0]
+	open := must[pb.Watch_WatchClient](t)(n.Watch(t.Context()))
+	next := func(s pb.Watch_WatchClient) string { return toldWatch(must[*pb.WatchResponse](t)(s.Recv())) }
+	create := func(s pb.Watch_WatchClient, key string) string {
+		t.Helper()
+		if err := s.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte(key)}}}); err != nil {
+			t.Fatal(err)
+		}
+		return next(s)
+	}
+	got := []string{create(open, "anna")}
+	addUser(t, n, "root", "secret")
+	addUser(t, n, "anna", "pw")
+	must[any](t)(n.AuthEnable(t.Context(), &pb.AuthEnableRequest{}))
+	_, err := open.Recv()
+	wantError(t, "a stranger's stream", err, rpctypes.ErrGRPCUserEmpty)
+	root, anna := as(t, n, "root", "secret"), must[pb.Watch_WatchClient](t)(n.Watch(as(t, n, "anna", "pw")))
+	got = append(got, create(anna, "anna"), create(anna, "b"))
+	write := func(ctx context.Context) {
+		t.Helper()
+		must[any](t)(n.Put(ctx, &pb.PutRequest{Key: []byte("anna")}))
+	}
+	write(root)
+	got = append(got, next(anna))
+	must[any](t)(n.RoleRevokePermission(root, &pb.AuthRoleRevokePermissionRequest{Role: "anna", Key: []byte("anna"), RangeEnd: []byte("anna\xff")}))
+	write(root)
+	got = append(got, strings.Replace(next(anna), "at 2", "at 3", 1)) // before or after that write
+	want := []string{
+		"0 at 1 created", "0 at 1 created",
+		"-1 at 1 created canceled " + rpctypes.ErrGRPCPermissionDenied.Error(),
+		"0 at 2, anna= 2/2 v1",
+		"0 at 3 canceled " + rpctypes.ErrGRPCPermissionDenied.Error(),
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got  %q\nwant %q", got, want)
+	}
 }

@@ -2,9 +2,11 @@ package etcdapi
 
 import (
 	"context"
+	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
@@ -111,4 +113,85 @@ func (s *Server) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.Comp
 		return nil, err
 	}
 	return &pb.CompactionResponse{Header: s.header(result.Revision)}, nil
+}
+
+// Command is the command that a call of a follower stands for, and makes its answer: see
+// [httpapi.Options]. It is nil for calls that are more than that, and for those that are refused.
+func (s *Server) Command(name string, request []byte) (*commandpb.Command, func(*fsm.Result) []byte) {
+	switch name {
+	case "/etcdserverpb.KV/Put":
+		r := new(pb.PutRequest)
+		if proto.Unmarshal(request, r) == nil && checkPut(r) == nil {
+			return changing(putOf(r)), func(result *fsm.Result) []byte { return encodedAnswer(s.answerPut(result)) }
+		}
+	case "/etcdserverpb.KV/DeleteRange":
+		r := new(pb.DeleteRangeRequest)
+		if proto.Unmarshal(request, r) == nil && len(r.Key) > 0 {
+			return changing(deletionOf(r)), func(result *fsm.Result) []byte { return encodedAnswer(s.answerDeletion(result)) }
+		}
+	case "/etcdserverpb.KV/Txn":
+		t := new(pb.TxnRequest)
+		if proto.Unmarshal(request, t) != nil {
+			return nil, nil
+		}
+		if c, err := s.transacting(t); err == nil && !command.ReadsOnly(c.GetTxn()) {
+			return c, func(result *fsm.Result) []byte { return encodedAnswer(s.answerWhole(t, result)) }
+		}
+	}
+	return nil, nil
+}
+
+// encodedAnswer encodes what was made here, which cannot fail.
+func encodedAnswer(m proto.Message) []byte {
+	b, _ := proto.Marshal(m)
+	return b
+}
+
+// initialValue is how large a value can be until somebody changes the setting max_value_bytes.
+const initialValue = 1 << 20
+
+// mostValue is how large somebody can let it be.
+const mostValue = 32 << 20
+
+// maxMessage is how long a request may get, and a response before it is sent in fragments, to those who
+// ask for that.
+func (s *Server) maxMessage() int { return max(maxRequest, s.node.Limits().Value) + maxOverhead }
+
+// defaults is what nodes offer since a later release.
+type defaults interface {
+	HasDefault(setting string) bool
+}
+
+// allowLarger raises the cluster's limit of a value to what etcd takes, if c has one that needs it and
+// the limit was never set. It is a setting and no other default, which replicas would not share
+// with those of earlier releases. It says whether the values of c fit now.
+func (s *Server) allowLarger(ctx context.Context, c *commandpb.Command) bool {
+	const setting = "max_value_bytes"
+	n := largestValue(c.GetWrite().GetMutations(), c.GetTxn())
+	if n <= initialValue || n > maxRequest {
+		return false
+	}
+	if d, tells := s.node.(defaults); s.node.Limits().Value != initialValue || tells && !d.HasDefault(setting) {
+		return n <= s.node.Limits().Value // another request may have raised it
+	}
+	// The state decides: an administrator's change may be on its way.
+	r, err := s.node.Propose(ctx, command.ConfigureDefaults(&commandpb.Settings{MaxValueBytes: proto.Uint64(maxRequest)}))
+	if err != nil || r.Err != nil {
+		return false
+	}
+	if s.node.Limits().Value == maxRequest {
+		s.Logger.Info("a client of etcd's API wrote a value above 1 MiB: the cluster takes values of up to 1.5 MiB now, as etcd does", "setting", setting)
+	}
+	return n <= s.node.Limits().Value
+}
+
+// largestValue is the length of the longest value that is put.
+func largestValue(mutations []*commandpb.Mutation, t *commandpb.Txn) (n int) {
+	for _, m := range mutations {
+		n = max(n, len(m.GetPut()))
+	}
+	for _, o := range slices.Concat(t.GetSuccess(), t.GetFailure()) {
+		n = max(n, len(o.GetMutation().GetPut()), largestValue(nil, o.GetTxn()))
+	}
+	return n
 }
