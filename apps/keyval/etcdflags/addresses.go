@@ -2,7 +2,11 @@ package etcdflags
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
+	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
 )
@@ -110,4 +114,128 @@ func (g *given) clientAddress(a addresses, alone, remote bool) (place, error) {
 		return a.clients[0].at("localhost"), nil
 	}
 	return place{}, g.wrong("advertise-client-urls", "the other nodes reach this one at a client URL, too: listen at an address of this host with --listen-client-urls, and name it")
+}
+
+// A place is a URL of etcd's: HOST:PORT, and whether it is encrypted there.
+type place struct {
+	addr  string
+	https bool
+}
+
+func (p place) host() string { return p.addr[:strings.LastIndexByte(p.addr, ':')] }
+func (p place) port() string { return p.addr[strings.LastIndexByte(p.addr, ':')+1:] }
+
+// at is the same port of another host.
+func (p place) at(host string) place { return place{host + ":" + p.port(), p.https} }
+
+// reachable says whether others could connect there, who are on this machine or, if remote, on another.
+func (p place) reachable(remote bool) bool {
+	return !address.IsWildcard(p.addr) && !(remote && address.IsLoopback(p.addr))
+}
+
+func parsePlace(text string) (place, error) {
+	text = strings.TrimSpace(text)
+	u, err := url.Parse(text)
+	switch {
+	case err != nil:
+		return place{}, fmt.Errorf("%s is no URL", text)
+	case u.Scheme == "unix" || u.Scheme == "unixs":
+		return place{}, fmt.Errorf("%s: keyval serves no sockets of files: write http://HOST:PORT", text)
+	case u.Scheme != "http" && u.Scheme != "https" || u.User != nil || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "":
+		return place{}, fmt.Errorf("%s: write http://HOST:PORT or https://HOST:PORT, and nothing after it", text)
+	}
+	return place{u.Host, u.Scheme == "https"}, address.Check(u.Host)
+}
+
+// places are those that a flag names, each once.
+func (g *given) places(name, otherwise string) (all []place, err error) {
+	text := g.get(name, otherwise)
+	if text == "" {
+		return nil, nil
+	}
+	for part := range strings.SplitSeq(text, ",") {
+		p, err := parsePlace(part)
+		if err != nil {
+			return nil, g.wrong(name, "%w", err)
+		}
+		if !slices.Contains(all, p) {
+			all = append(all, p)
+		}
+	}
+	return all, nil
+}
+
+// encrypted says whether all places are, or none. keyval has both ways at no port.
+func encrypted(all []place) (bool, error) {
+	if len(all) == 0 {
+		return false, nil
+	}
+	if slices.ContainsFunc(all, func(p place) bool { return p.https != all[0].https }) {
+		return false, errors.New("some begin with http:// and some with https://: keyval encrypts at all of them or at none")
+	}
+	return all[0].https, nil
+}
+
+// members are the nodes that --initial-cluster names, each with its Raft address. Of several it is
+// the first: a node has one.
+type members map[string]string
+
+func (g *given) members() (members, error) {
+	const name = "initial-cluster"
+	all := members{}
+	for part := range strings.SplitSeq(g.text[name], ",") {
+		part = strings.TrimSpace(part)
+		if part == "" {
+			continue
+		}
+		member, at, ok := strings.Cut(part, "=")
+		if !ok || member == "" {
+			return nil, g.wrong(name, "%s: write NAME=URL for each node, with commas between", part)
+		}
+		p, err := parsePlace(at)
+		if err != nil {
+			return nil, g.wrong(name, "%w", err)
+		}
+		if all[member] == "" {
+			all[member] = p.addr
+		}
+	}
+	return all, nil
+}
+
+// others are the addresses of all nodes but one.
+func (m members) others(self string) (addrs []string) {
+	for name, at := range m {
+		if name != self {
+			addrs = append(addrs, at)
+		}
+	}
+	slices.Sort(addrs)
+	return addrs
+}
+
+// A company is whom a node finds its cluster with.
+type company struct {
+	peers  []string // Raft addresses
+	expect int      // how many nodes form a new cluster, this one counted; 0 for this one alone
+	token  string
+	nobody error // there are to be others, and none is named
+}
+
+// company finds it. A node that returns may have formed its cluster long ago, or died while it did:
+// what only a new one needs is not asked of it.
+func (g *given) company(self string, all members, returns bool) (c company, err error) {
+	c = company{peers: all.others(self), token: g.get("initial-cluster-token", "etcd-cluster")}
+	state := g.get("initial-cluster-state", "new")
+	switch {
+	case state != "new" && state != "existing":
+		return c, g.wrong("initial-cluster-state", "take new or existing")
+	case !returns && len(all) > 0 && all[self] == "":
+		return c, g.wrong("initial-cluster", "this node is called %s, and is not in it: --name has to be one of its names", self)
+	case !returns && state == "existing" && len(c.peers) == 0:
+		c.nobody = g.wrong("initial-cluster-state", "no other node is named: list those of the cluster with --initial-cluster")
+	case state == "new" && len(all) > 1:
+		c.expect = len(all)
+	}
+	return c, nil
 }
