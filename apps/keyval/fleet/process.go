@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -131,4 +132,21 @@ func (p *Process) Memory() (bytes int64) {
 	_, most, _ := strings.Cut(string(status), "VmHWM:")
 	_, _ = fmt.Sscan(most, &bytes) // 0 if it is not there
 	return bytes << 10
+}
+
+// Launch starts cmd and tells when it has ended, with what cmd.Wait returned. Where
+// Linux is to end a child with its parent (SysProcAttr.Pdeathsig), it does so as soon
+// as the thread that started it is gone, which therefore waits for the child.
+func Launch(cmd *exec.Cmd) (ended <-chan error, err error) {
+	started, done := make(chan error), make(chan error, 1)
+	go func() {
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		err := cmd.Start()
+		started <- err
+		if err == nil {
+			done <- cmd.Wait()
+		}
+	}()
+	return done, <-started
 }
