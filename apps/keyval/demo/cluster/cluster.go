@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -11,6 +12,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/demo/recording"
+	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/transport/memtransport"
 )
 
 // Setup is what a cluster runs with.
@@ -231,3 +235,120 @@ func (c *Cluster) Mend() error {
 }
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
+
+// Scales are how many times slower than in production a cluster can run.
+var scales = [...]float64{1, 2, 4, 8}
+
+// DefaultScale lets eyes follow: an election takes some seconds.
+const DefaultScale = 4
+
+// The times of a cluster at scale 1. The timeout is keyval's default, and the latency that of a
+// long way between two data centres, so that messages can be seen.
+const (
+	patience = time.Second
+	latency  = 60 * time.Millisecond
+)
+
+const (
+	snapshotEvery = 24 // entries
+	keptBehind    = 8  // entries behind a snapshot
+)
+
+// pace is the timing of a cluster: all of it is scaled together.
+type pace float64
+
+func (p pace) of(d time.Duration) time.Duration { return time.Duration(float64(d) * float64(p)) }
+
+func (p pace) patience() time.Duration { return p.of(patience) }
+
+// slowWrite is what a write takes on a slow disk.
+func (p pace) slowWrite() time.Duration { return p.patience() / 2 }
+
+func (p pace) link() memtransport.Link {
+	return memtransport.Link{Latency: p.of(latency), Jitter: p.of(latency / 6)}
+}
+
+// answerWithin is the option of the transport: requests wait for slow disks, too.
+func (p pace) answerWithin() string { return fmt.Sprintf("timeout=%v", p.patience()) }
+
+func (p pace) timing() node.Timing {
+	return node.Timing{
+		HeartbeatTimeout: p.patience(), ElectionTimeout: p.patience(), CommitTimeout: p.patience() / 4,
+		SnapshotInterval: p.patience(), SnapshotThreshold: snapshotEvery, TrailingLogs: keptBehind,
+		EntryCommands: 1, // so that each write has an entry of its own
+	}
+}
+
+const (
+	lookEvery = 20 * time.Millisecond
+	keysShown = 6
+)
+
+// lookSoon has the nodes looked at: something has happened.
+func (c *Cluster) lookSoon() {
+	select {
+	case c.news <- struct{}{}:
+	default:
+	}
+}
+
+// watch looks at the nodes until ctx ends.
+func (c *Cluster) watch(ctx context.Context) {
+	tick := time.NewTicker(lookEvery)
+	defer tick.Stop()
+	for {
+		c.look()
+		select {
+		case <-c.news:
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// look tells of each node what has changed.
+func (c *Cluster) look() {
+	c.looking.Lock()
+	defer c.looking.Unlock()
+	for _, m := range c.all() {
+		if now := m.see(); !reflect.DeepEqual(now, m.shown) {
+			m.shown = now
+			c.record.Add(now)
+		}
+	}
+}
+
+// heardLeader notes that a node has acknowledged a leader's request, or voted.
+func (c *Cluster) heardLeader(id string) {
+	if m, err := c.machine(id); err == nil {
+		m.hear()
+	}
+}
+
+// see is the node as it is now.
+func (m *machine) see() recording.Node {
+	m.mu.Lock()
+	p, disk := m.running, m.disk
+	n := recording.Node{ID: m.id, Up: p != nil, SlowDisk: m.slow, Heard: m.heard}
+	m.mu.Unlock()
+	if p == nil {
+		n.Term = disk.term()
+		return n
+	}
+	s := p.node.Status()
+	n.Role, n.Term, n.Commit, n.Applied, n.Snapshot = s.State, s.Term, s.CommitIndex, s.AppliedIndex, p.snapshots.newest()
+	if s.Leader != nil {
+		n.Leader = s.Leader.ID
+	}
+	if term, candidate := disk.vote(); term == s.Term {
+		n.Vote = candidate
+	}
+	page, err := p.node.List(fsm.Query{Limit: keysShown})
+	if err == nil {
+		for _, kv := range page.Items {
+			n.Keys = append(n.Keys, recording.KeyValue{Key: shorten(kv.Key, mostKeyShown), Value: shorten(string(kv.Value), mostValueShown)})
+		}
+	}
+	return n
+}

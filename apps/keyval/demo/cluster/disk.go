@@ -1,12 +1,19 @@
 package cluster
 
 import (
+	"fmt"
 	"maps"
+	"strings"
 	"sync"
+	"sync/atomic"
+	"unicode"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/demo/recording"
+	"github.com/forkbikash/keyval/core/command"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/storage"
 	"github.com/forkbikash/keyval/storage/memstore"
 )
@@ -165,4 +172,111 @@ func (d *disk) term() uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.numbers[currentTerm]
+}
+
+// snapshots are those of a machine as one process has them. What it still writes after it was
+// killed is not seen.
+type snapshots struct {
+	*node.MemorySnapshots
+	killed atomic.Bool
+}
+
+// Create implements raft.SnapshotStore.
+func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, c raft.Configuration, at uint64, t raft.Transport) (raft.SnapshotSink, error) {
+	sink, err := s.MemorySnapshots.Create(version, index, term, c, at, t)
+	if err != nil {
+		return nil, err
+	}
+	return &snapshotSink{sink, s}, nil
+}
+
+// newest is the last entry that the newest snapshot covers, or 0.
+func (s *snapshots) newest() uint64 {
+	metas, err := s.List()
+	if err != nil || len(metas) == 0 {
+		return 0
+	}
+	return metas[0].Index
+}
+
+type snapshotSink struct {
+	raft.SnapshotSink
+	of *snapshots
+}
+
+// Close publishes the snapshot, unless its process was killed.
+func (s *snapshotSink) Close() error {
+	if s.of.killed.Load() {
+		return s.Cancel()
+	}
+	return s.SnapshotSink.Close()
+}
+
+// The kinds of entries.
+const (
+	kindWrite    = "write"
+	kindDelete   = "delete"
+	kindNoop     = "noop"
+	kindMembers  = "members"
+	kindInternal = "internal"
+)
+
+// describe says what an entry is, in few words.
+func describe(l *raft.Log) recording.Entry {
+	e := recording.Entry{Index: l.Index, Term: l.Term, Kind: kindInternal}
+	switch l.Type {
+	case raft.LogConfiguration:
+		e.Kind, e.Text = kindMembers, "members"
+	case raft.LogNoop, raft.LogBarrier:
+		e.Kind, e.Text = kindNoop, "new leader"
+	case raft.LogCommand:
+		commands, err := command.Decode(l.Data)
+		if err != nil || len(commands) == 0 {
+			e.Text = "not understood"
+			break
+		}
+		e.Kind, e.Text = describeCommand(commands[0])
+	}
+	return e
+}
+
+func describeCommand(c *pb.Command) (kind, text string) {
+	switch op := c.GetOp().(type) {
+	case *pb.Command_Write:
+		mutations := op.Write.GetMutations()
+		if len(mutations) == 0 {
+			break
+		}
+		key := shorten(string(mutations[0].GetKey()), mostKeyShown)
+		if _, deletes := mutations[0].GetAction().(*pb.Mutation_Delete); deletes {
+			return kindDelete, key
+		}
+		return kindWrite, key + " = " + shorten(string(mutations[0].GetPut()), mostValueShown)
+	case *pb.Command_Noop:
+		return kindNoop, "leader is ready"
+	case *pb.Command_InitCluster:
+		return kindInternal, "cluster name"
+	case *pb.Command_SetMember:
+		return kindInternal, fmt.Sprintf("address of %s", op.SetMember.GetMember().GetId())
+	}
+	return kindInternal, "housekeeping"
+}
+
+const (
+	mostKeyShown   = 40 // letters
+	mostValueShown = 60
+)
+
+// shorten keeps the beginning of a text, without what would not be seen.
+func shorten(s string, most int) string {
+	s = strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return '·'
+	}, s)
+	if letters := []rune(s); len(letters) > most {
+		return string(letters[:most-1]) + "…"
+	}
+	return s
 }
