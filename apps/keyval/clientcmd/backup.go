@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"time"
 
@@ -136,3 +137,134 @@ func (s *session) printBackup(d fsm.Description) error {
 		[]string{"users", fmt.Sprint(d.Users)}, []string{"size", bytesize.Format(d.Bytes)},
 	)
 }
+
+const restoreAbout = `The cluster then has exactly the keys, leases and settings of the backup, all at once; until then it
+serves what it has. It keeps its nodes, and its own users unless -access is given. A new cluster is
+a node with an empty directory, into which the backup is restored.
+
+Revisions go on above all that there were. Watches are told that they have missed something, and
+sessions end.
+`
+
+// restoreCommand is keyval restore.
+func restoreCommand() *command {
+	var from seal
+	var dryRun, access bool
+	return &command{
+		name: "restore", args: "FILE", does: "bring back a backup",
+		about: restoreAbout,
+		settings: append([]*cmdline.Setting{
+			{Name: "dry-run", NoEnv: true, Usage: "say what would come, change and go, and change nothing", Parse: cmdline.Bool(&dryRun)},
+			{Name: "access", NoEnv: true, Usage: "take the users, roles and tokens of the backup, too", Parse: cmdline.Bool(&access)},
+		}, from.decryptSettings()...),
+		run: func(ctx context.Context, s *session) error {
+			f, err := s.openTwice(s.args[0])
+			if err != nil {
+				return err
+			}
+			defer f.Close() //nolint:errcheck // it is only read
+			// A damaged one is refused before anything is sent.
+			d, err := s.describe(ctx, f, &from)
+			if err != nil {
+				return fmt.Errorf("%s: %w; nothing was changed", s.args[0], err)
+			}
+			if _, err := f.Seek(0, io.SeekStart); err != nil {
+				return err
+			}
+			backup, err := from.decrypt(ctx, s, f)
+			if err != nil {
+				return err
+			}
+			if dryRun {
+				return s.compareBackup(ctx, backup)
+			}
+			return s.restore(ctx, backup, d, client.RestoreOptions{Access: access})
+		},
+	}
+}
+
+func (s *session) restore(ctx context.Context, backup io.Reader, d fsm.Description, o client.RestoreOptions) error {
+	show := cmdline.NewProgress(s.stderr, "restoring", uint64(d.Bytes), "bytes") //nolint:gosec // a size
+	defer show.End()
+	o.Sent = show.Update
+	revision, err := s.Restore(ctx, backup, o)
+	show.End()
+	if err != nil {
+		return unsure(err, "restore it again")
+	}
+	whose := "the users are those of before"
+	if o.Access {
+		whose = "the users are those of the backup"
+	}
+	if err := s.line(fmt.Sprintf("restored %s of revision %d, at revision %d; %s", keyCount(d.Keys), d.Revision, revision, whose)); err != nil || !o.Access || d.Users == 0 {
+		return err
+	}
+	s.note("earlier logins and tokens have ended, and token files of another cluster do not work here: log in with a password from the backup. " +
+		"If root has none, set one on the machine of a node: keyval user passwd -endpoints HOST:PORT -ca DIR/security/ca.crt -cert DIR/security/node.crt -key DIR/security/node.key root")
+	return nil
+}
+
+// unsure says what to do if nobody knows whether the cluster has taken over what it was sent.
+func unsure(err error, remedy string) error {
+	if !errors.Is(err, client.ErrUnknownOutcome) {
+		return err
+	}
+	return cmdline.ExitError{Code: exitUnknown, Err: fmt.Errorf(
+		"the cluster has received everything, and did not say whether that took the place of what it had: %s; when it serves, %s", cause(err), remedy)}
+}
+
+// compareBackup says how the cluster would change.
+func (s *session) compareBackup(ctx context.Context, backup io.Reader) error {
+	then, err := fsm.Restore(backup)
+	if err != nil {
+		return err
+	}
+	var come, change, same uint64
+	total := then.Keys()
+	gone := uint64(0)
+	for page, err := range s.List(ctx, client.Prefix(""), client.PageSize(pageSize)) {
+		if err != nil {
+			return err
+		}
+		for _, kv := range page.Items {
+			switch old, _, found := then.Get([]byte(kv.Key)); {
+			case !found:
+				gone++
+			case string(old.Value) == string(kv.Value):
+				same++
+			default:
+				change++
+			}
+		}
+	}
+	come = total - same - change
+	return s.line(fmt.Sprintf("%s would come, %d change, %d go and %d stay; nothing was changed", keyCount(come), change, gone, same))
+}
+
+// openTwice opens a file that is read twice. Standard input is kept in one that nobody else can
+// read, and that is gone when it is closed.
+func (s *session) openTwice(name string) (io.ReadSeekCloser, error) {
+	if name != stdinName {
+		f, err := os.Open(name)
+		if err != nil {
+			return nil, cmdline.Usagef("%w", err)
+		}
+		return f, nil
+	}
+	f, err := os.CreateTemp("", "keyval-*.backup")
+	if err != nil {
+		return nil, err
+	}
+	kept := keptInput{f}
+	if _, err = io.Copy(f, s.stdin); err == nil {
+		_, err = f.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		return nil, errors.Join(err, kept.Close())
+	}
+	return kept, nil
+}
+
+type keptInput struct{ *os.File }
+
+func (k keptInput) Close() error { return errors.Join(k.File.Close(), os.Remove(k.Name())) }

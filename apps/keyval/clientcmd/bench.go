@@ -1,16 +1,25 @@
 package clientcmd
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/apps/keyval/load"
+	"github.com/forkbikash/keyval/apps/keyval/plugs"
+	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -174,4 +183,325 @@ func (s *session) bench(ctx context.Context, f *benchFlags) error {
 		return context.Cause(ctx)
 	}
 	return s.printBench(f, all)
+}
+
+// contestant is a cluster that is measured.
+type contestant struct {
+	name    string
+	start   func(ctx context.Context) (endpoints []string, end func() error, err error)
+	results []load.Result
+}
+
+// result is that of the turn in the middle.
+func (c *contestant) result() load.Result {
+	byRate := slices.SortedFunc(slices.Values(c.results), func(a, b load.Result) int {
+		return cmp.Compare(a.Reads.PerSecond+a.Writes.PerSecond, b.Reads.PerSecond+b.Writes.PerSecond)
+	})
+	return byRate[(len(byRate)-1)/2]
+}
+
+func (s *session) contestants(f *benchFlags) ([]*contestant, error) {
+	if f.stores == nil {
+		all := []*contestant{s.running(f, s.endpoints)}
+		if f.other != nil {
+			all = append(all, s.running(f, f.other))
+		}
+		return all, nil
+	}
+	if f.other != nil {
+		return nil, cmdline.Usagef("-compare and -log-stores contradict each other: give one of them")
+	}
+	program, err := os.Executable()
+	if err != nil {
+		return nil, err
+	}
+	var all []*contestant
+	for _, store := range f.stores {
+		if err := s.plugs.ParseLogStore(new(plugs.Choice))(store); err != nil {
+			return nil, cmdline.Usagef("-log-stores: %w", err)
+		}
+		all = append(all, temporary(f, program, store))
+	}
+	return all, nil
+}
+
+// running is a cluster that is there already, and is left as it was.
+func (s *session) running(f *benchFlags, endpoints []string) *contestant {
+	return &contestant{
+		name: strings.TrimPrefix(endpoints[0], "http://"),
+		start: func(ctx context.Context) ([]string, func() error, error) {
+			cli := s.Client
+			if !slices.Equal(endpoints, s.endpoints) {
+				to, err := s.way(ctx, endpoints)
+				if err != nil {
+					return nil, nil, err
+				}
+				if cli, err = to.client(client.Options{Timeout: s.timeout}); err != nil {
+					return nil, nil, err
+				}
+			}
+			if _, err := cli.Members(ctx); err != nil {
+				return nil, nil, err
+			}
+			return endpoints, func() error {
+				ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.timeout)
+				defer cancel()
+				if _, err := cli.DeleteRange(ctx, client.Prefix(f.Prefix)); err != nil {
+					return fmt.Errorf("the keys that begin with %s are left: %w", f.Prefix, err)
+				}
+				return nil
+			}, nil
+		},
+	}
+}
+
+// temporary is a cluster that lives for a turn.
+func temporary(f *benchFlags, program string, store string) *contestant {
+	return &contestant{name: store, start: func(ctx context.Context) ([]string, func() error, error) {
+		dir, err := os.MkdirTemp(f.dir, "keyval-bench-")
+		if err != nil {
+			return nil, nil, cmdline.Usagef("-dir %q: %w", f.dir, err)
+		}
+		remove := func() error { return os.RemoveAll(dir) }
+		if dir, err = filepath.Abs(dir); err != nil {
+			return nil, nil, errors.Join(err, remove())
+		}
+		c, err := fleet.StartCluster(ctx, fleet.Options{
+			Program: program, Nodes: f.nodes, Dir: dir, Flags: []string{"-log-store=" + store, "-log-level=warn"},
+		})
+		if err != nil {
+			return nil, nil, errors.Join(err, remove())
+		}
+		return c.Endpoints(), func() error { return errors.Join(c.Close(), remove()) }, nil
+	}}
+}
+
+// benchTurn measures c once, after a while to warm up.
+func (s *session) benchTurn(ctx context.Context, f *benchFlags, c *contestant, line *benchLine) (r load.Result, err error) {
+	endpoints, end, err := c.start(ctx)
+	if err != nil {
+		return r, err
+	}
+	defer func() { err = errors.Join(err, end()) }()
+	to, err := s.way(ctx, endpoints)
+	if err != nil {
+		return r, err
+	}
+	conns, err := f.connect(to)
+	if err != nil {
+		return r, err
+	}
+	defer func() {
+		for _, conn := range conns {
+			err = errors.Join(err, conn.Close())
+		}
+	}()
+	if f.ReadRatio > 0 {
+		if err := load.Fill(ctx, conns, f.Work, line.filled); err != nil {
+			return r, err
+		}
+	}
+	warm := f.Work
+	warm.Duration = min(f.Duration/5, 2*time.Second)
+	if _, err := load.Run(ctx, conns, warm, nil); err != nil {
+		return r, err
+	}
+	r, err = load.Run(ctx, conns, f.Work, line.second)
+	if err != nil || r.Reads.Count+r.Writes.Count > 0 {
+		return r, err
+	}
+	if ctx.Err() != nil {
+		return r, ctx.Err()
+	}
+	return r, fmt.Errorf("nothing was answered: %s", failureWords(r))
+}
+
+func (f *benchFlags) connect(to way) ([]load.Conn, error) {
+	if f.via == viaGo {
+		conns := make([]load.Conn, f.clients)
+		shared, err := to.client(client.Options{})
+		if err != nil {
+			return nil, err
+		}
+		for i := range conns {
+			conns[i] = load.Client(shared, levelOption(f.level))
+		}
+		return conns, nil
+	}
+	h, err := load.NewHTTP(to.endpoints, load.HTTPOptions{Consistency: f.level.String(), TLS: to.secure, Header: to.header()})
+	if err != nil {
+		return nil, err
+	}
+	return h.Connect(f.clients), nil
+}
+
+func levelOption(level node.Consistency) client.ReadOption {
+	switch level {
+	case node.ReadStale:
+		return client.Stale(0)
+	case node.ReadLeader:
+		return client.FromLeader()
+	case node.ReadStrong:
+		return client.Strong()
+	}
+	return client.Linearizable()
+}
+
+// benchReport is what -o json prints of a cluster.
+type benchReport struct {
+	Name           string         `json:"name"` // its first address, or its log store
+	Turns          int            `json:"turns"`
+	Clients        int            `json:"clients"`
+	Seconds        float64        `json:"seconds"`
+	Writes         *latencyReport `json:"writes,omitempty"`
+	Reads          *latencyReport `json:"reads,omitempty"`
+	LongestWithout float64        `json:"longest_without_writes_ms,omitempty"`
+	Failures       map[string]int `json:"failures"`
+}
+
+type latencyReport struct {
+	Count     int64   `json:"count"`
+	PerSecond float64 `json:"per_second"`
+	Mean      float64 `json:"mean_ms"`
+	P50       float64 `json:"p50_ms"`
+	P90       float64 `json:"p90_ms"`
+	P99       float64 `json:"p99_ms"`
+	P999      float64 `json:"p999_ms"`
+	Max       float64 `json:"max_ms"`
+}
+
+func newLatencyReport(l load.Latency) *latencyReport {
+	if l.Count == 0 {
+		return nil
+	}
+	return &latencyReport{l.Count, l.PerSecond, ms(l.Mean), ms(l.P50), ms(l.P90), ms(l.P99), ms(l.P999), ms(l.Max)}
+}
+
+func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
+
+func (s *session) printBench(f *benchFlags, all []*contestant) error {
+	if s.format == formatJSON {
+		for _, c := range all {
+			r := c.result()
+			err := s.json(benchReport{
+				Name: c.name, Turns: len(c.results), Clients: f.clients, Seconds: r.Took.Seconds(),
+				Writes: newLatencyReport(r.Writes), Reads: newLatencyReport(r.Reads),
+				LongestWithout: ms(r.Silence), Failures: r.Failures,
+			})
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	rows := [][]string{{"", "PER SECOND", "P50", "P90", "P99", "P99.9", "LONGEST"}}
+	if len(all) > 1 {
+		rows[0] = append(rows[0], "RATIO")
+	}
+	for _, c := range all {
+		r, first := c.result(), all[0].result()
+		rows = append(rows, benchRow(c.name, "writes", r.Writes, first.Writes), benchRow(c.name, "reads", r.Reads, first.Reads))
+	}
+	rows = slices.DeleteFunc(rows, func(row []string) bool { return row == nil })
+	for i := range rows {
+		rows[i] = rows[i][:len(rows[0])]
+	}
+	if err := s.table(rows...); err != nil {
+		return err
+	}
+	for _, c := range all {
+		if r := c.result(); r.Failed() > 0 {
+			if err := s.line(fmt.Sprintf("%s: %d operations failed: %s; no write was acknowledged for %s", c.name, r.Failed(), failureWords(r), short(r.Silence))); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// benchRow is nil for what was not done.
+func benchRow(name, what string, l, first load.Latency) []string {
+	if l.Count == 0 {
+		return nil
+	}
+	return []string{
+		name + " " + what, fmt.Sprintf("%.0f", l.PerSecond), short(l.P50), short(l.P90), short(l.P99), short(l.P999), short(l.Max),
+		fmt.Sprintf("%.2f", l.PerSecond/first.PerSecond),
+	}
+}
+
+// short is d with three digits.
+func short(d time.Duration) string {
+	unit := time.Duration(1)
+	for d/unit >= 1000 {
+		unit *= 10
+	}
+	return d.Round(unit).String()
+}
+
+// failureWords are the kinds of failures, the most frequent first.
+func failureWords(r load.Result) string {
+	kinds := slices.SortedFunc(maps.Keys(r.Failures), func(a, b string) int { return r.Failures[b] - r.Failures[a] })
+	if len(kinds) == 0 {
+		return "nothing was sent"
+	}
+	for i, kind := range kinds {
+		kinds[i] = fmt.Sprintf("%s (%d)", kind, r.Failures[kind])
+	}
+	return strings.Join(kinds, ", ")
+}
+
+// benchLine shows on a terminal what goes on, in a line that is written over.
+type benchLine struct {
+	to    io.Writer // nil where nobody looks
+	f     *benchFlags
+	label string
+}
+
+func newBenchLine(s *session, f *benchFlags) *benchLine {
+	l := &benchLine{f: f}
+	if cmdline.IsTerminal(s.stderr) {
+		l.to = s.stderr
+	}
+	return l
+}
+
+func (l *benchLine) begin(name string, turn int) {
+	l.label = name
+	if l.f.turns > 1 {
+		l.label = fmt.Sprintf("%s, turn %d of %d", name, turn+1, l.f.turns)
+	}
+	l.show("warming up")
+}
+
+func (l *benchLine) filled(done int) { l.show(fmt.Sprintf("%d of %d keys written", done, l.f.Keys)) }
+
+func (l *benchLine) second(n load.Second) {
+	words := fmt.Sprintf("%.0f of %.0f s", n.At.Seconds(), l.f.Duration.Seconds())
+	for _, of := range []struct {
+		what string
+		load.Latency
+	}{{"writes", n.Writes}, {"reads", n.Reads}} {
+		if of.Count > 0 {
+			words += fmt.Sprintf(", %.0f %s/s (p50 %s, p99 %s)", of.PerSecond, of.what, short(of.P50), short(of.P99))
+		}
+	}
+	if n.Failures > 0 {
+		words += fmt.Sprintf(", %d failed", n.Failures)
+	}
+	l.show(words)
+}
+
+func (l *benchLine) show(words string) {
+	if l.to != nil {
+		_, _ = fmt.Fprintf(l.to, "\r\x1b[K%s: %s", l.label, words)
+	}
+}
+
+// end wipes the line.
+func (l *benchLine) end() {
+	if l.to != nil && l.label != "" {
+		_, _ = fmt.Fprint(l.to, "\r\x1b[K")
+		l.label = ""
+	}
 }

@@ -1,21 +1,30 @@
 package clientcmd
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"iter"
+	"reflect"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/access"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 )
@@ -260,4 +269,248 @@ func counted(n int, noun string) string {
 		return "1 " + noun
 	}
 	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// digest is what the keys of two stores are compared by: how many there are, and a checksum of
+// all that there is to each, in their order.
+type digest struct {
+	keys uint64
+	sum  *xxhash.Digest
+	buf  []byte
+}
+
+func newDigest() *digest { return &digest{sum: xxhash.New()} }
+
+func (d *digest) add(kv fsm.KeyValue) {
+	d.keys++
+	d.buf = binary.AppendUvarint(d.buf[:0], uint64(len(kv.Key)))
+	for _, n := range []uint64{uint64(len(kv.Value)), kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease} {
+		d.buf = binary.AppendUvarint(d.buf, n)
+	}
+	d.buf = append(d.buf, kv.Key...)
+	_, _ = d.sum.Write(d.buf) // which never fails
+	_, _ = d.sum.Write(kv.Value)
+}
+
+func (d *digest) equals(other *digest) bool {
+	return d.keys == other.keys && d.sum.Sum64() == other.sum.Sum64()
+}
+
+// stored is a key as the cluster tells it, in the form of the state.
+func stored(kv api.KeyValue) fsm.KeyValue {
+	lease, _ := strconv.ParseUint(kv.Lease, 10, 64) // 0 for none
+	return fsm.KeyValue{
+		Key: kv.Key, Value: kv.Value, CreateRevision: kv.CreateRevision, ModRevision: kv.ModRevision, Version: kv.Version, Lease: lease,
+	}
+}
+
+// preview says how the cluster would change. Both list their keys in the same order, so nothing
+// need be kept.
+func (i *etcdImport) preview(ctx context.Context, from etcdsource.Contents) error {
+	show := cmdline.NewProgress(i.stderr, "comparing", from.Keys(), "keys")
+	defer show.End()
+	next, stop := iter.Pull2(i.listed(ctx))
+	defer stop()
+	here, err, more := next()
+	var read, come, change, stay, others uint64
+	for kv, failed := range from.All(ctx) {
+		if failed != nil {
+			return failed
+		}
+		for more && err == nil && here.Key < kv.Key {
+			others++
+			here, err, more = next()
+		}
+		if err != nil {
+			return err
+		}
+		switch {
+		case !more || here.Key != kv.Key:
+			come++
+		default:
+			if bytes.Equal(here.Value, kv.Value) {
+				stay++
+			} else {
+				change++
+			}
+			here, err, more = next()
+		}
+		read++
+		show.Update(read)
+	}
+	for ; more && err == nil; here, err, more = next() {
+		others++
+	}
+	if err != nil {
+		return err
+	}
+	if show.End(); i.merge {
+		return i.line(fmt.Sprintf("%s would come, %d change and %d stay; nothing was changed", keyCount(come), change, stay+others))
+	}
+	return i.line(fmt.Sprintf("%s would come, %d change, %d go and %d stay; nothing was changed", keyCount(come), change, others, stay))
+}
+
+// listed are the keys of the cluster.
+func (i *etcdImport) listed(ctx context.Context) iter.Seq2[api.KeyValue, error] {
+	return func(yield func(api.KeyValue, error) bool) {
+		for page, err := range i.List(ctx, client.Prefix(""), client.Linearizable(), client.PageSize(pageSize)) {
+			if err != nil {
+				yield(api.KeyValue{}, err)
+				return
+			}
+			for _, kv := range page.Items {
+				if !yield(kv, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// bringAccess adds the users and roles that etcd has and the cluster has not. Those that are
+// there are not changed: an administrator may have given them other permissions here.
+func (i *etcdImport) bringAccess(ctx context.Context) error {
+	there, err := i.source.Access(ctx)
+	if errors.Is(err, etcdsource.ErrDenied) {
+		i.note("the users and roles of etcd were left out: only its root may read them")
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("the keys were imported, and the users of etcd could not be read: %w", err)
+	}
+	if len(there.Users)+len(there.Roles) == 0 {
+		return nil
+	}
+	roles, users, err := i.present(ctx)
+	if err == nil {
+		err = i.addAccess(ctx, there, roles, users)
+	}
+	if err != nil {
+		return fmt.Errorf("the keys were imported, and not all users of etcd: %w", err)
+	}
+	if here, err := i.Access(ctx); there.Enforced && err == nil && !here.Enforced {
+		i.note("etcd demands a login, and this cluster does not: whoever reaches it may do everything until keyval access enable")
+	}
+	return nil
+}
+
+// present are the roles and users that the cluster has, by name.
+func (i *etcdImport) present(ctx context.Context) (roles map[string]api.Role, users map[string]api.User, err error) {
+	roles, users = map[string]api.Role{}, map[string]api.User{}
+	allRoles, err := i.Roles(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, r := range allRoles {
+		roles[r.Name] = r
+	}
+	allUsers, err := i.Users(ctx)
+	for _, u := range allUsers {
+		users[u.Name] = u
+	}
+	return roles, users, err
+}
+
+// accessReport is what came of the users and roles of etcd.
+type accessReport struct {
+	roles, users, passwords int      // that were added
+	other, without, invalid []string // that differ here, have no password, or cannot have their names
+	refusal                 string   // why the last of the invalid ones cannot
+}
+
+// refused notes an error that is about a name, and says whether err is one. The cluster decides: one
+// with a member of an older release takes no colons.
+func (r *accessReport) refused(what, name string, err error) bool {
+	var problem *client.Error
+	switch {
+	case errors.Is(err, access.ErrName):
+		r.refusal = access.ErrName.Error()
+	case errors.As(err, &problem) && problem.Code == "invalid_name":
+		r.refusal = strings.TrimSuffix(problem.Detail, "; nothing was changed")
+	default:
+		return false
+	}
+	r.invalid = append(r.invalid, fmt.Sprintf("%s %q", what, name))
+	return true
+}
+
+func (i *etcdImport) addAccess(ctx context.Context, there etcdsource.Access, roles map[string]api.Role, users map[string]api.User) error {
+	var report accessReport
+	left := map[string]bool{} // roles that were not imported
+	for _, r := range there.Roles {
+		err := i.addRole(ctx, r, roles, &report)
+		if left[r.Name] = report.refused("role", r.Name, err); err != nil && !left[r.Name] {
+			return fmt.Errorf("role %s: %w", r.Name, err)
+		}
+	}
+	for _, u := range there.Users {
+		u.Roles = slices.DeleteFunc(u.Roles, func(name string) bool { return left[name] })
+		if err := i.addUser(ctx, u, users, &report); err != nil && !report.refused("user", u.Name, err) {
+			return fmt.Errorf("user %s: %w", u.Name, err)
+		}
+	}
+	return i.tellAccess(&report)
+}
+
+func (i *etcdImport) addRole(ctx context.Context, r api.Role, present map[string]api.Role, report *accessReport) error {
+	slices.SortFunc(r.Permissions, func(a, b api.Permission) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
+	if here, found := present[r.Name]; found {
+		if !reflect.DeepEqual(here.Permissions, r.Permissions) {
+			report.other = append(report.other, "role "+r.Name)
+		}
+		return nil
+	}
+	if err := access.CheckName(r.Name); err != nil {
+		return err
+	}
+	if err := i.AddRole(ctx, r); err != nil {
+		return err
+	}
+	report.roles++
+	return nil
+}
+
+func (i *etcdImport) addUser(ctx context.Context, u etcdsource.User, present map[string]api.User, report *accessReport) error {
+	slices.Sort(u.Roles)
+	if here, found := present[u.Name]; found {
+		if !slices.Equal(here.Roles, u.Roles) {
+			report.other = append(report.other, "user "+u.Name)
+		}
+		if here.HasPassword || u.Hash == "" {
+			return nil
+		}
+		report.passwords++ // the user came from a server
+		return i.SetPassword(ctx, u.Name, api.Password{PasswordHash: u.Hash})
+	}
+	if err := access.CheckName(u.Name); err != nil {
+		return err
+	}
+	if err := i.AddUser(ctx, api.NewUser{Name: u.Name, Roles: u.Roles, PasswordHash: u.Hash}); err != nil {
+		return err
+	}
+	report.users++
+	if u.Hash == "" && !u.NoPassword {
+		report.without = append(report.without, u.Name)
+	}
+	return nil
+}
+
+func (i *etcdImport) tellAccess(r *accessReport) error {
+	if len(r.other) > 0 {
+		i.note("these already exist with other permissions than in etcd, and were not changed: %s", strings.Join(r.other, ", "))
+	}
+	if len(r.without) > 0 {
+		i.note("these have no password here, since only a snapshot file tells: %s. Give them one with keyval user passwd NAME", strings.Join(r.without, ", "))
+	}
+	if len(r.invalid) > 0 {
+		i.note("these were not imported: %s. Rename them in etcd, or create them here under other names (%s)", strings.Join(r.invalid, ", "), r.refusal)
+	}
+	if r.users+r.roles+r.passwords == 0 {
+		return nil
+	}
+	text := fmt.Sprintf("imported %s and %s", counted(r.users, "user"), counted(r.roles, "role"))
+	if r.passwords > 0 {
+		text += fmt.Sprintf(", and %s for users who had none", counted(r.passwords, "password"))
+	}
+	return i.line(text)
 }

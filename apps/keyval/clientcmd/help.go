@@ -2,10 +2,68 @@ package clientcmd
 
 import (
 	"fmt"
+	"slices"
 	"strings"
+
+	"github.com/urfave/cli/v2"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 )
+
+// groups are the commands in the order of the help.
+func groups() []group {
+	return []group{
+		{name: "Keys", commands: []*command{
+			getCommand(), putCommand(), delCommand(), listCommand(), txnCommand(), watchCommand(), exportCommand(), importCommand(),
+		}},
+		{name: "Coordination", commands: append(leaseCommands(), lockCommand(), electCommand())},
+		{name: "Cluster", brief: map[string]string{"members": "have a member lead, not lead, vote, not vote, or leave"}, commands: slices.Concat(
+			[]*command{statusCommand(), membersCommand()}, memberCommands(), []*command{settingsCommand(), secureCommand(), benchCommand(), doctorCommand(), debugCommand()}, backupCommands(), []*command{restoreCommand()})},
+		{name: "Access", brief: map[string]string{
+			"user": "add, list and delete users, change passwords, grant roles", "role": "say what users with a role may do",
+			"token": "make tokens for programs, and for machines that join", "access": "say whether one must log in",
+		}, commands: slices.Concat([]*command{loginCommand(), logoutCommand(), whoamiCommand()}, userCommands(), roleCommands(), tokenCommands(), accessCommands())},
+	}
+}
+
+type group struct {
+	name     string
+	commands []*command
+	// brief has what the groups of commands do of which the program's help lists none.
+	brief map[string]string
+}
+
+func (p program) commands() (all []*cli.Command) {
+	grouped := map[string]*cli.Command{}
+	for _, g := range groups() {
+		for _, cmd := range g.commands {
+			one := p.command(cmd)
+			group, name, isGrouped := strings.Cut(cmd.name, " ")
+			if !isGrouped {
+				all = append(all, one)
+				grouped[cmd.name] = one // which may have others below it
+				continue
+			}
+			if grouped[group] == nil {
+				grouped[group] = p.group(group)
+				all = append(all, grouped[group])
+			}
+			one.Name = name
+			grouped[group].Subcommands = append(grouped[group].Subcommands, one)
+		}
+	}
+	auth := *grouped["access"] // as etcdctl calls it
+	auth.Name, auth.Hidden = "auth", true
+	return append(all, &auth)
+}
+
+// group is keyval NAME, for the commands whose names begin with it.
+func (p program) group(name string) *cli.Command {
+	group := &cli.Command{Name: name, HideHelp: true}
+	group.Action = func(c *cli.Context) error { return cmdline.NoCommandOf(name, c.Args().First(), group.Subcommands) }
+	group.OnUsageError = p.ExplainUsage("keyval "+name+" COMMAND -h", groupHelp(name))
+	return group
+}
 
 // Summary lists the commands by groups, for the help of the program.
 func Summary() string {

@@ -102,3 +102,124 @@ func roleOf(m api.Member) string {
 	}
 	return role
 }
+
+// memberCommands are keyval members COMMAND NODE, which change a member.
+func memberCommands() []*command {
+	var force bool
+	formats := []format{formatTable, formatJSON}
+	return []*command{
+		{
+			name: "members lead", args: "[NODE]", does: "have a member lead, or any but the present leader", formats: formats,
+			about: "No write is lost, and those of a client that tries again do not fail. A drained\nmember is refused.\n",
+			run: func(ctx context.Context, s *session) error {
+				if len(s.args) == 0 {
+					return s.moveLeadership(ctx, anyOther)
+				}
+				if err := checkHeir(s.args[0]); err != nil {
+					return badNode(s.args[0], err)
+				}
+				return s.moveLeadership(ctx, s.args[0])
+			},
+		},
+		changeCommand("drain", "have a member leave it to others to lead", drainAbout, api.MemberChange{Drained: new(true)}),
+		changeCommand("undrain", "let a drained member lead again", "It does so when it is elected next, or with keyval members lead NODE.\n",
+			api.MemberChange{Drained: new(false)}),
+		changeCommand("promote", "have a member vote that did not", "It must run and keep up with the leader.\n", api.MemberChange{Votes: new(true)}),
+		changeCommand("demote", "have a member vote no more", demoteAbout, api.MemberChange{Votes: new(false)}),
+		{
+			name: "members remove", args: "NODE", does: "take a member out of the cluster", formats: formats,
+			about:    "It ends by itself, and may join again with an empty directory.\n",
+			settings: []*cmdline.Setting{{Name: "force", NoEnv: true, Usage: "do it even if too few of the others answer", Parse: cmdline.Bool(&force)}},
+			run: func(ctx context.Context, s *session) error {
+				if err := cmdline.CheckID(s.args[0]); err != nil {
+					return badNode(s.args[0], err)
+				}
+				return s.removeMember(ctx, s.args[0], force)
+			},
+		},
+	}
+}
+
+const (
+	drainAbout = `The member votes and serves as before. If it leads, another takes over first. It
+leads again only while nobody else can, also after restarts, until
+keyval members undrain NODE.
+`
+	demoteAbout = `It still receives all that is written, and serves reads. No write waits for it,
+and it does not count toward a majority. That is refused where too few of the
+other voters answer.
+`
+)
+
+// changeCommand is keyval members NAME NODE, which changes what a member does.
+func changeCommand(name, does, about string, to api.MemberChange) *command {
+	return &command{
+		name: "members " + name, args: "NODE", does: does, about: about, formats: []format{formatTable, formatJSON},
+		run: func(ctx context.Context, s *session) error {
+			if err := cmdline.CheckID(s.args[0]); err != nil {
+				return badNode(s.args[0], err)
+			}
+			m, err := s.ChangeMember(ctx, s.args[0], to)
+			if err != nil {
+				return err
+			}
+			if s.format == formatJSON {
+				return s.json(m)
+			}
+			return s.line(m.ID, changed(m, to))
+		},
+	}
+}
+
+// changed says what a member does now that was asked to do something else.
+func changed(m api.Member, to api.MemberChange) string {
+	switch {
+	case to.Drained != nil && !*to.Drained:
+		return "may lead"
+	case to.Drained != nil && m.Role == "leader":
+		return "is drained, and leads until another can"
+	case to.Drained != nil:
+		return "is drained, and leaves it to others to lead"
+	case *to.Votes && m.Joining:
+		return "votes as soon as it has caught up"
+	case *to.Votes:
+		return "votes"
+	}
+	return "does not vote"
+}
+
+func badNode(id string, err error) error { return cmdline.Usagef("NODE %q: %w", id, err) }
+
+// anyOther stands for a member where one can be named. None has that id.
+const anyOther = "-"
+
+func checkHeir(id string) error {
+	if id == anyOther {
+		return nil
+	}
+	return cmdline.CheckID(id)
+}
+
+func (s *session) moveLeadership(ctx context.Context, id string) error {
+	if id == anyOther {
+		id = ""
+	}
+	leader, err := s.MoveLeadership(ctx, id)
+	if err != nil {
+		return err
+	}
+	if s.format == formatJSON {
+		return s.json(api.LeadRequest{ID: leader})
+	}
+	return s.line(leader, "leads")
+}
+
+func (s *session) removeMember(ctx context.Context, id string, force bool) error {
+	if err := s.RemoveMember(ctx, id, force); err != nil {
+		return err
+	}
+	if s.format == formatJSON {
+		return s.json(api.RemoveResponse{ID: id})
+	}
+	return s.line("removed", id)
+}

@@ -1,0 +1,502 @@
+package clientcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/logins"
+	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
+)
+
+// accessCommands are keyval access enable, disable and status.
+func accessCommands() []*command {
+	var yes bool
+	formats := []format{formatTable, formatJSON}
+	return []*command{
+		{
+			name: "access enable", does: "have everybody log in, and do only what they have a right to", formats: formats,
+			settings: []*cmdline.Setting{yesSetting(&yes)},
+			run:      func(ctx context.Context, s *session) error { return s.enforce(ctx, true, yes) },
+			about:    "It takes a user with the role root, and nodes that prove to each other who they are: a cluster\nthat was started with -secure, or has certificates of its own.\n",
+		},
+		{
+			name: "access disable", does: "have nobody log in, and let everybody do everything", formats: formats,
+			settings: []*cmdline.Setting{yesSetting(&yes)},
+			run:      func(ctx context.Context, s *session) error { return s.enforce(ctx, false, yes) },
+		},
+		{
+			name: "access status", does: "tell whether one has to log in", formats: formats,
+			run: func(ctx context.Context, s *session) error {
+				a, err := s.Access(ctx)
+				if err != nil {
+					return err
+				}
+				return s.access(a)
+			},
+		},
+	}
+}
+
+func (s *session) enforce(ctx context.Context, enforced, yes bool) error {
+	now, err := s.Access(ctx)
+	if err != nil {
+		return err
+	}
+	var warning string
+	switch {
+	case enforced && !now.Enforced:
+		warning = "this requires a login: clients without a password, a token or a user's certificate will be refused"
+	case !enforced && now.Enforced:
+		warning = "this turns off authentication: any client can read and write everything"
+	}
+	if err := s.confirm(ctx, warning, yes); err != nil {
+		return err
+	}
+	if err := s.EnforceAccess(ctx, enforced); err != nil {
+		return err
+	}
+	if enforced && !now.Enforced {
+		_, _ = fmt.Fprintf(s.stderr, "Users log in with keyval login %s. Programs need a token: keyval token add -user NAME.\n", s.withScheme("https")[0])
+	}
+	return s.access(api.Access{Enforced: enforced})
+}
+
+func yesSetting(to *bool) *cmdline.Setting {
+	return &cmdline.Setting{Name: "yes", NoEnv: true, Usage: "do not ask for confirmation at a terminal", Parse: cmdline.Bool(to)}
+}
+
+// confirm prints a warning, unless it is empty, and at a terminal asks whether to continue. It never
+// reads the standard input of a script.
+func (s *session) confirm(ctx context.Context, warning string, yes bool) error {
+	if warning == "" {
+		return nil
+	}
+	_, _ = fmt.Fprintln(s.stderr, "keyval: warning:", warning)
+	if yes || !s.questions.OnTerminal() {
+		return nil
+	}
+	answer, err := s.questions.Text(ctx, "Continue with "+strings.Join(s.endpoints, ", ")+" (yes/no)")
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if answer = strings.ToLower(strings.TrimSpace(answer)); err != nil || answer != "yes" && answer != "y" {
+		return cmdline.Usagef("not confirmed, so nothing was changed: answer yes, or use -yes")
+	}
+	return nil
+}
+
+func (s *session) access(a api.Access) error {
+	switch {
+	case s.format == formatJSON:
+		return s.json(a)
+	case a.Enforced:
+		return s.line("everybody must log in, and do what they have a right to")
+	}
+	return s.line("nobody has to log in, and everybody may do everything")
+}
+
+const passwordAbout = `You are asked for the password, or it is a line of standard input. It is never an argument, which
+others could read.
+`
+
+// roleRoot is the role that may do everything.
+const roleRoot = "root"
+
+// userCommands are keyval user add, delete, list, get, passwd, grant-role and revoke-role.
+func userCommands() []*command {
+	views := []format{formatTable, formatJSON, formatRaw}
+	return []*command{
+		addUserCommand(),
+		{
+			name: "user delete", args: "NAME", does: "delete a user, with all tokens",
+			run: func(ctx context.Context, s *session) error {
+				return s.done(s.DeleteUser(ctx, s.args[0]), "deleted user", s.args[0])
+			},
+		},
+		{
+			name: "user list", does: "list the users", formats: views,
+			run: func(ctx context.Context, s *session) error {
+				all, err := s.Users(ctx)
+				if err != nil {
+					return err
+				}
+				return s.users(all, func(u api.User) string { return u.Name })
+			},
+		},
+		{
+			name: "user get", args: "NAME", does: "tell which roles a user has", formats: views,
+			run: func(ctx context.Context, s *session) error {
+				u, err := s.User(ctx, s.args[0])
+				if err != nil {
+					return err
+				}
+				return s.users([]api.User{u}, func(u api.User) string { return strings.Join(u.Roles, "\n") })
+			},
+		},
+		passwdCommand(),
+		{
+			name: "user grant-role", args: "NAME ROLE", does: "give a user a role",
+			run: func(ctx context.Context, s *session) error {
+				return s.done(s.GrantRole(ctx, s.args[0], s.args[1]), "user", s.args[0], "has the role", s.args[1])
+			},
+		},
+		{
+			name: "user revoke-role", args: "NAME ROLE", does: "take a role from a user",
+			run: func(ctx context.Context, s *session) error {
+				return s.done(s.RevokeRole(ctx, s.args[0], s.args[1]), "user", s.args[0], "no longer has the role", s.args[1])
+			},
+		},
+	}
+}
+
+func passwordFileSetting(to *string) *cmdline.Setting {
+	return &cmdline.Setting{
+		Name: "password-file", Arg: "FILE", NoEnv: true, Usage: "a file with nothing but the password", Shown: "you are asked",
+		Parse: cmdline.Text(to, cmdline.CheckFile),
+	}
+}
+
+func addUserCommand() *command {
+	var file string
+	var without bool
+	var roles []string
+	return &command{
+		name: "user add", args: "NAME", does: "add a user", about: passwordAbout,
+		settings: []*cmdline.Setting{
+			passwordFileSetting(&file),
+			{Name: "no-password", NoEnv: true, Usage: "the user has tokens or a certificate alone", Parse: cmdline.Bool(&without)},
+			{
+				Name: "roles", Arg: "ROLE,...", NoEnv: true, Usage: "what the user may do from the start", Shown: "none",
+				Parse: func(text string) error { roles = strings.Split(text, ","); return nil },
+			},
+		},
+		run: func(ctx context.Context, s *session) (err error) {
+			u := api.NewUser{Name: s.args[0], Roles: roles}
+			switch {
+			case strings.Contains(u.Name, ":") && !without && file == "": // etcdctl takes NAME:PASSWORD
+				return cmdline.Usagef("a password does not go behind the name, where others could read it: if the colon is part of the name, give -password-file or -no-password")
+			case without && file != "":
+				return cmdline.Usagef("-no-password and -password-file contradict each other: give one of them")
+			case !without:
+				if u.Password, err = s.newPassword(ctx, file); err != nil {
+					return err
+				}
+			}
+			return s.done(s.AddUser(ctx, u), "added user", u.Name)
+		},
+	}
+}
+
+func (s *session) newPassword(ctx context.Context, file string) (string, error) {
+	if file != "" {
+		return cmdline.SecretFile(file)
+	}
+	return s.questions.NewSecret(ctx, "new password")
+}
+
+func passwdCommand() *command {
+	var file string
+	return &command{
+		name: "user passwd", args: "[NAME]", does: "change a password, one's own without a NAME",
+		about: passwordAbout + "Whoever changes their own gives the present one first.\n", settings: []*cmdline.Setting{passwordFileSetting(&file)},
+		run: func(ctx context.Context, s *session) error {
+			self, err := s.Self(ctx)
+			if err != nil {
+				return err
+			}
+			name, p := self.Name, api.Password{}
+			if len(s.args) > 0 {
+				name = s.args[0]
+			}
+			if name == "" {
+				return cmdline.Usagef("access is not enforced, so you are nobody in particular: write keyval user passwd NAME")
+			}
+			if self.Name == name && !slices.Contains(self.Roles, roleRoot) {
+				if p.Current, err = s.questions.Secret(ctx, "present password"); err != nil {
+					return err
+				}
+			}
+			if p.Password, err = s.newPassword(ctx, file); err != nil {
+				return err
+			}
+			err = s.SetPassword(ctx, name, p)
+			if p.Current != "" && errors.Is(err, client.ErrForbidden) {
+				return cmdline.Usagef("that is not your present password: nothing was changed")
+			}
+			if err == nil && name == self.Name {
+				err = s.logInAgain(ctx, name, p.Password)
+			}
+			return s.done(err, "changed the password of", name)
+		},
+	}
+}
+
+// logInAgain keeps a new token where a new password has ended the one before.
+func (s *session) logInAgain(ctx context.Context, name, password string) error {
+	l := logins.Of(s.logins, s.endpoints)
+	if l == nil {
+		return nil
+	}
+	if _, err := s.Self(ctx); !errors.Is(err, client.ErrUnauthorized) {
+		return nil
+	}
+	again := *l
+	again.Token = ""
+	c, err := s.enter(again)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	made, err := c.LogIn(ctx, api.Login{Name: name, Password: password})
+	if err == nil {
+		again.Token, again.Ends = made.Secret, made.Ends
+		_, err = logins.Keep(s.loginFile, again)
+	}
+	if err != nil {
+		return fmt.Errorf("the password was changed, and you are logged out: %w", err)
+	}
+	return nil
+}
+
+// users prints users; bare is what is printed of each for shells.
+func (s *session) users(all []api.User, bare func(api.User) string) error {
+	rows := [][]string{{"USER", "ROLES", "PASSWORD"}}
+	for _, u := range all {
+		password := "no"
+		if u.HasPassword {
+			password = "yes"
+		}
+		rows = append(rows, []string{cell(u.Name, len(u.Name)), names(u.Roles), password})
+	}
+	return show(s, all, bare, rows)
+}
+
+// show prints what a list has, in the format that is wanted.
+func show[T any](s *session, all []T, bare func(T) string, rows [][]string) error {
+	if s.format == formatTable {
+		return s.table(rows...)
+	}
+	for _, one := range all {
+		if s.format == formatJSON {
+			if err := s.json(one); err != nil {
+				return err
+			}
+		} else if text := bare(one); text != "" {
+			if err := s.line(text); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// names is a list in a table.
+func names(all []string) string {
+	if len(all) == 0 {
+		return "-"
+	}
+	shown := make([]string, len(all))
+	for i, name := range all {
+		shown[i] = cell(name, len(name))
+	}
+	return strings.Join(shown, ",")
+}
+
+// done says what was done, unless it was not.
+func (s *session) done(err error, words ...any) error {
+	if err != nil {
+		return err
+	}
+	return s.line(words...)
+}
+
+const grantAbout = `ACCESS is read, write or readwrite. Without END, KEY is a single key; with it, the permission is for
+all keys from KEY to below END.
+
+  keyval role grant-permission -prefix app readwrite app/
+  keyval role grant-permission -right backup night
+`
+
+// roleCommands are keyval role add, delete, list, get, grant-permission and revoke-permission.
+func roleCommands() []*command {
+	views := []format{formatTable, formatJSON, formatRaw}
+	grant, revoke := new(grantFlags), new(grantFlags)
+	return []*command{
+		{
+			name: "role add", args: "NAME", does: "add a role, which may do nothing yet",
+			run: func(ctx context.Context, s *session) error {
+				return s.done(s.AddRole(ctx, api.Role{Name: s.args[0], Permissions: []api.Permission{}, Rights: []string{}}), "added role", s.args[0])
+			},
+		},
+		{
+			name: "role delete", args: "NAME", does: "delete a role, and take it from those who have it",
+			run: func(ctx context.Context, s *session) error {
+				return s.done(s.DeleteRole(ctx, s.args[0]), "deleted role", s.args[0])
+			},
+		},
+		{
+			name: "role list", does: "list the roles, and what they allow", formats: views,
+			run: func(ctx context.Context, s *session) error {
+				all, err := s.Roles(ctx)
+				if err != nil {
+					return err
+				}
+				return s.roles(all)
+			},
+		},
+		{
+			name: "role get", args: "NAME", does: "tell what a role allows", formats: views,
+			run: func(ctx context.Context, s *session) error {
+				r, err := s.Role(ctx, s.args[0])
+				if err != nil {
+					return err
+				}
+				return s.roles([]api.Role{r})
+			},
+		},
+		{
+			name: "role grant-permission", args: "ROLE [ACCESS] [KEY] [END]", does: "let a role do more", about: grantAbout, settings: grant.settings(),
+			run: func(ctx context.Context, s *session) error {
+				g, err := grant.parse(s.args[1:], true)
+				if err != nil {
+					return err
+				}
+				return s.done(s.GrantPermission(ctx, s.args[0], g), "role", s.args[0], "may", grantWords(g, true))
+			},
+		},
+		{
+			name: "role revoke-permission", args: "ROLE [KEY] [END]", does: "let a role do less",
+			about: "The keys are those of a permission that the role has: keyval role get lists them.\n", settings: revoke.settings(),
+			run: func(ctx context.Context, s *session) error {
+				g, err := revoke.parse(s.args[1:], false)
+				if err != nil {
+					return err
+				}
+				return s.done(s.RevokePermission(ctx, s.args[0], g), "role", s.args[0], "no longer has the permission for", grantWords(g, false))
+			},
+		},
+	}
+}
+
+// grantFlags say what a permission is for.
+type grantFlags struct {
+	prefix, fromKey bool
+	right           string
+}
+
+func (f *grantFlags) settings() []*cmdline.Setting {
+	rights := []string{api.RightMembers, api.RightSettings, api.RightBackup, api.RightMetrics}
+	return []*cmdline.Setting{
+		{Name: "prefix", NoEnv: true, Usage: "for all keys that begin with KEY, which may be empty", Parse: cmdline.Bool(&f.prefix)},
+		{Name: "from-key", NoEnv: true, Usage: "for KEY and all keys after it", Parse: cmdline.Bool(&f.fromKey)},
+		{
+			Name: "right", Arg: "RIGHT", NoEnv: true, Usage: "for what is no key: " + strings.Join(rights, ", "), Words: rights,
+			Parse: cmdline.OneOf(&f.right, rights...),
+		},
+	}
+}
+
+// parse makes a grant of what stands behind the role.
+func (f *grantFlags) parse(args []string, withAccess bool) (g api.Grant, err error) {
+	if g.Right = f.right; f.right != "" {
+		if len(args) > 0 || f.prefix || f.fromKey {
+			return g, cmdline.Usagef("-right is for what is no key: write -right %s ROLE and nothing else", f.right)
+		}
+		return g, nil
+	}
+	access := api.AccessReadWrite // which does not matter to revoke
+	if withAccess {
+		if len(args) == 0 {
+			return g, cmdline.Usagef("which permission? write keyval role grant-permission ROLE read|write|readwrite KEY [END], or -right RIGHT ROLE")
+		}
+		if err := cmdline.OneOf(&access, api.AccessRead, api.AccessWrite, api.AccessReadWrite)(args[0]); err != nil {
+			return g, cmdline.Usagef("ACCESS %q: %w", args[0], err)
+		}
+		args = args[1:]
+	}
+	p, err := f.permission(access, args)
+	g.Permission = &p
+	return g, err
+}
+
+func (f *grantFlags) permission(access string, args []string) (p api.Permission, err error) {
+	alone := f.prefix || f.fromKey
+	switch {
+	case len(args) == 0:
+		return p, cmdline.Usagef("for which keys? write a KEY, or -prefix before the role and '' behind for all")
+	case f.prefix && f.fromKey, alone && len(args) > 1:
+		return p, cmdline.Usagef("give one of -prefix, -from-key and END")
+	case f.prefix:
+		return api.WithPrefix(access, args[0]), nil
+	case f.fromKey:
+		return api.Permission{Access: access, From: args[0]}, nil
+	case len(args) > 1:
+		if args[1] <= args[0] {
+			return p, cmdline.Usagef("there are no keys from %s to below %s: END comes after KEY", cell(args[0], cmdline.MaxShown), cell(args[1], cmdline.MaxShown))
+		}
+		return api.Permission{Access: access, From: args[0], To: args[1]}, nil
+	case args[0] == "":
+		return p, cmdline.Usagef("KEY is an empty string: a key has at least one byte; -prefix with it means all keys")
+	}
+	return api.OneKey(access, args[0]), nil
+}
+
+func grantWords(g api.Grant, withAccess bool) string {
+	switch {
+	case g.Permission == nil && withAccess:
+		return "use the right " + g.Right
+	case g.Permission == nil:
+		return g.Right
+	case withAccess:
+		return g.Permission.Access + " " + keysOf(*g.Permission)
+	}
+	return keysOf(*g.Permission)
+}
+
+// keysOf says which keys a permission is for.
+func keysOf(p api.Permission) string {
+	shown := func(key string) string {
+		if strings.ContainsAny(key, " *") { // which mean more here
+			return strconv.Quote(key)
+		}
+		return cell(key, len(key))
+	}
+	switch {
+	case p.From == "" && p.To == "":
+		return "all keys"
+	case p == api.OneKey(p.Access, p.From):
+		return shown(p.From)
+	case p == api.WithPrefix(p.Access, p.From):
+		return shown(p.From) + "*"
+	case p.To == "":
+		return shown(p.From) + " and after"
+	}
+	return shown(p.From) + " to below " + shown(p.To)
+}
+
+// roles prints roles, with a row for each permission.
+func (s *session) roles(all []api.Role) error {
+	rows := [][]string{{"ROLE", "MAY", "KEYS"}}
+	for _, r := range all {
+		name, before := cell(r.Name, len(r.Name)), len(rows)
+		for _, p := range r.Permissions {
+			rows = append(rows, []string{name, p.Access, keysOf(p)})
+		}
+		for _, right := range r.Rights {
+			rows = append(rows, []string{name, right, "-"})
+		}
+		switch {
+		case r.Name == roleRoot:
+			rows = append(rows, []string{name, "everything", "all keys"})
+		case len(rows) == before:
+			rows = append(rows, []string{name, "nothing", "-"})
+		}
+	}
+	return show(s, all, func(r api.Role) string { return r.Name }, rows)
+}

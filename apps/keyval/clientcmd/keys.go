@@ -1,0 +1,376 @@
+package clientcmd
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/recipes"
+)
+
+// getCommand is keyval get.
+func getCommand() *command {
+	var read readFlags
+	return &command{
+		name: "get", args: "KEY", does: "print the value of a key",
+		about:   "The value is printed as it is, byte by byte; a line end follows only on a terminal.\n",
+		formats: []format{formatRaw, formatTable, formatJSON}, settings: read.settings(),
+		run: func(ctx context.Context, s *session) error {
+			options, err := read.options()
+			if err != nil {
+				return err
+			}
+			if s.format == formatRaw {
+				return s.getRaw(ctx, s.args[0], options)
+			}
+			kv, err := s.getItem(ctx, s.args[0], options)
+			if err != nil {
+				return err
+			}
+			return s.printKeys([]api.KeyValue{kv}, keyHeading(true))
+		},
+	}
+}
+
+func (s *session) getRaw(ctx context.Context, key string, options []client.ReadOption) error {
+	got, err := s.Get(ctx, key, options...)
+	if err != nil {
+		return err
+	}
+	if s.onTerminal {
+		got.Value = append(got.Value, '\n')
+	}
+	_, err = s.stdout.Write(got.Value)
+	return err
+}
+
+// getItem reads a key with its revisions.
+func (s *session) getItem(ctx context.Context, key string, options []client.ReadOption) (api.KeyValue, error) {
+	for page, err := range s.List(ctx, client.Key(key), options...) {
+		if err != nil {
+			return api.KeyValue{}, err
+		}
+		if len(page.Items) == 1 {
+			return page.Items[0], nil
+		}
+	}
+	return api.KeyValue{}, cmdline.ExitError{Code: exitRefuted, Err: fmt.Errorf("there is no key %s", cmdline.Shortened(key))}
+}
+
+const putAbout = `VALUE may be any text. "-" reads it from standard input and -file from a file, byte by byte.
+Text that looks like a flag goes behind --, as in keyval put KEY -- -5.
+`
+
+// putCommand is keyval put.
+func putCommand() *command {
+	var demand conditionFlags
+	var file, lease string
+	return &command{
+		name: "put", args: "KEY [VALUE]", does: "store a value under a key",
+		about:   putAbout,
+		formats: []format{formatTable, formatJSON, formatRaw},
+		settings: append([]*cmdline.Setting{
+			{
+				Name: "file", Arg: "FILE", NoEnv: true,
+				Usage: "take the value from a file",
+				Parse: cmdline.Text(&file, cmdline.CheckFile),
+			},
+			{
+				Name: "lease", Arg: "ID", NoEnv: true,
+				Usage: "have the key go when this lease ends",
+				Parse: cmdline.Text(&lease, cmdline.AnyText),
+			},
+		}, demand.settings()...),
+		run: func(ctx context.Context, s *session) error {
+			conditions, err := demand.conditions()
+			if err != nil {
+				return err
+			}
+			value, err := s.value(file)
+			if err != nil {
+				return err
+			}
+			var options []client.PutOption
+			for _, c := range conditions {
+				options = append(options, c)
+			}
+			if lease != "" {
+				options = append(options, client.WithLease(lease))
+			}
+			return s.written(s.Put(ctx, s.args[0], value, options...))
+		},
+	}
+}
+
+// value is what to store: the second argument, or what it or the file stands for.
+func (s *session) value(file string) ([]byte, error) {
+	switch {
+	case file != "" && len(s.args) > 1:
+		return nil, cmdline.Usagef("give either a value or -file, not both")
+	case file != "":
+		return s.readAll(file)
+	case len(s.args) < 2:
+		return nil, cmdline.Usagef(`no value: write it after the key, "-" to read it from standard input, or -file FILE before the key`)
+	case s.args[1] == stdinName:
+		return s.readAll(stdinName)
+	}
+	return []byte(s.args[1]), nil
+}
+
+// written answers a write of a value: raw is the revision alone.
+func (s *session) written(done client.Written, err error) error {
+	switch {
+	case err != nil:
+		return err
+	case s.format == formatJSON:
+		return s.json(api.WriteResponse{Revision: done.Revision})
+	case s.format == formatRaw:
+		return s.line(done.Revision)
+	}
+	return s.line("revision", done.Revision)
+}
+
+// conditionFlags say how a key must be to be changed.
+type conditionFlags struct {
+	absent, present bool
+	revision        uint64
+}
+
+func (f *conditionFlags) settings() []*cmdline.Setting {
+	return []*cmdline.Setting{
+		{
+			Name: "if-absent", NoEnv: true,
+			Usage: "only if there is no such key", Parse: cmdline.Bool(&f.absent),
+		},
+		{
+			Name: "if-present", NoEnv: true,
+			Usage: "only if there is such a key", Parse: cmdline.Bool(&f.present),
+		},
+		{
+			Name: "if-revision", Arg: "N", NoEnv: true,
+			Usage: "only if the key was last written at this revision",
+			Parse: cmdline.Count(&f.revision, 1, math.MaxInt64),
+		},
+	}
+}
+
+func (f *conditionFlags) conditions() ([]client.Condition, error) {
+	var all []client.Condition
+	if f.absent {
+		all = append(all, client.IfAbsent())
+	}
+	if f.present {
+		all = append(all, client.IfPresent())
+	}
+	if f.revision > 0 {
+		all = append(all, client.IfUnchanged(f.revision))
+	}
+	if len(all) > 1 {
+		return nil, cmdline.Usagef("give one of -if-absent, -if-present and -if-revision")
+	}
+	return all, nil
+}
+
+const delAbout = `A key that does not exist is no error, unless -if-present demands it. With -prefix, or -from
+and -to, all keys of the range go, at one revision; -from '' -to '' are all there are.
+
+The keys of locks begin with _locks/, and those of elections with _elections/. Whoever holds one
+that is deleted loses it at once, and standard error says who that was.
+`
+
+// delCommand is keyval del.
+func delCommand() *command {
+	var several rangeFlags
+	var demand conditionFlags
+	flags := demand.settings()[1:] // without -if-absent
+	return &command{
+		name: "del", args: "[KEY]", does: "delete a key, or a range of them",
+		about:   delAbout,
+		formats: []format{formatTable, formatJSON, formatRaw}, settings: append(several.settings(), flags...),
+		run: func(ctx context.Context, s *session) error {
+			keys, named, err := several.keysOr(s, client.Key)
+			if err != nil {
+				return err
+			}
+			conditions, err := demand.conditions()
+			if err != nil {
+				return err
+			}
+			single := len(s.args) == 1
+			switch {
+			case single:
+			case !named:
+				return cmdline.Usagef("del needs a KEY, -prefix PREFIX, or -from KEY -to KEY")
+			case len(conditions) > 0:
+				return cmdline.Usagef("-if-present and -if-revision are for a single key")
+			case several.byFrom.Given() != several.byTo.Given():
+				return cmdline.Usagef("give both -from and -to: '' stands for the first key, and for the end")
+			case several.byPrefix.Given() && several.prefix == "":
+				return cmdline.Usagef("an empty prefix would delete all keys: if that is meant, write -from '' -to ''")
+			}
+			holders := s.holders(ctx, keys)
+			var done client.Written
+			if single {
+				done, err = s.Delete(ctx, s.args[0], conditions...)
+			} else {
+				done, err = s.DeleteRange(ctx, keys)
+			}
+			if err == nil {
+				s.tellTaken(holders)
+			}
+			return s.deleted(done, err)
+		},
+	}
+}
+
+// holders are those who would lose a lock, or the lead, with the keys. They are looked up
+// before the deletion, after which the history may be gone too, and never hold it up.
+func (s *session) holders(ctx context.Context, keys client.Range) []recipes.Holder {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	all, err := recipes.Holders(ctx, s.Client, keys)
+	if err != nil {
+		return nil // a cluster that does not answer will not delete anything either
+	}
+	return all
+}
+
+// tellTaken warns of what a deletion took from others.
+func (s *session) tellTaken(holders []recipes.Holder) {
+	const most = 10
+	for i, h := range holders {
+		if i == most {
+			_, _ = fmt.Fprintf(s.stderr, "keyval: and %d more lost a lock or the lead\n", len(holders)-most)
+			return
+		}
+		what := "the lock"
+		if h.Leads {
+			what = "the lead of"
+		}
+		_, _ = fmt.Fprintf(s.stderr, "keyval: this took %s %q from %s, who is told to stop\n", what, h.Name, cell(string(h.Value), cmdline.MaxShown))
+	}
+}
+
+// deleted answers a deletion: raw is the number of keys that it found.
+func (s *session) deleted(done client.Written, err error) error {
+	switch {
+	case err != nil:
+		return err
+	case s.format == formatJSON:
+		return s.json(api.WriteResponse{Revision: done.Revision, Deleted: &done.Deleted})
+	case s.format == formatRaw:
+		return s.line(done.Deleted)
+	}
+	return s.line("deleted", keyCount(done.Deleted)+", revision", done.Revision)
+}
+
+const listAbout = `Without PREFIX, all keys. The table cuts long values; -o json has all there is to a key, one on
+a line, and -o raw only the keys, one on a line. All that is listed is of one revision.
+`
+
+// listFlags say what to list, and how much of it.
+type listFlags struct {
+	rangeFlags
+	readFlags
+	limit           uint64
+	keysOnly, count bool
+}
+
+// listCommand is keyval list.
+func listCommand() *command {
+	f := &listFlags{}
+	settings := append(f.rangeFlags.settings(), []*cmdline.Setting{
+		{Name: "limit", Arg: "N", NoEnv: true, Usage: "list at most so many keys", Parse: cmdline.Count(&f.limit, 1, math.MaxInt64)},
+		{Name: "keys-only", NoEnv: true, Usage: "leave the values out", Parse: cmdline.Bool(&f.keysOnly)},
+		{Name: "count", NoEnv: true, Usage: "print only how many keys there are", Parse: cmdline.Bool(&f.count)},
+	}...)
+	return &command{
+		name: "list", args: "[PREFIX]", does: "list the keys that begin with PREFIX",
+		about:    listAbout,
+		formats:  []format{formatTable, formatJSON, formatRaw},
+		settings: append(settings, f.readFlags.settings()...),
+		run:      func(ctx context.Context, s *session) error { return s.list(ctx, f) },
+	}
+}
+
+func (s *session) list(ctx context.Context, f *listFlags) error {
+	keys, err := f.keysOrAll(s, client.Prefix)
+	if err != nil {
+		return err
+	}
+	options, err := f.options()
+	if err != nil {
+		return err
+	}
+	if f.count {
+		return s.countKeys(ctx, keys, f, options)
+	}
+	f.keysOnly = f.keysOnly || s.format == formatRaw
+	if f.keysOnly {
+		options = append(options, client.KeysOnly())
+	}
+	left := f.limit
+	if left == 0 {
+		left = math.MaxInt64
+	}
+	options = append(options, client.PageSize(int(min(left, pageSize))))
+	heading := keyHeading(!f.keysOnly)
+	for page, err := range s.List(ctx, keys, options...) {
+		if err != nil {
+			return err
+		}
+		items := page.Items[:min(uint64(len(page.Items)), left)]
+		if err := s.printKeys(items, heading); err != nil {
+			return err
+		}
+		if left -= uint64(len(items)); left == 0 {
+			break
+		}
+		heading = nil
+	}
+	return nil
+}
+
+// printKeys prints a page. Only the first has a heading, if anything at all.
+func (s *session) printKeys(items []api.KeyValue, heading []string) error {
+	if s.format == formatTable && len(items) > 0 {
+		rows := keyRows(items)
+		if heading != nil {
+			rows = slices.Insert(rows, 0, heading)
+		}
+		return s.table(rows...)
+	}
+	for _, kv := range items {
+		var err error
+		if s.format == formatJSON {
+			err = s.json(kv)
+		} else {
+			err = s.line(kv.Key)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+const pageSize = 1000
+
+func (s *session) countKeys(ctx context.Context, keys client.Range, f *listFlags, options []client.ReadOption) error {
+	if f.limit > 0 || f.keysOnly {
+		return cmdline.Usagef("-count counts all keys: leave out -limit and -keys-only")
+	}
+	n, revision, err := s.Count(ctx, keys, options...)
+	if err != nil {
+		return err
+	}
+	if s.format == formatJSON {
+		return s.json(api.Keys{Revision: revision, Items: []api.KeyValue{}, Count: &n})
+	}
+	return s.line(n)
+}
