@@ -2,9 +2,12 @@ package app
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"os"
 	"os/signal"
+	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -115,4 +118,64 @@ func (p program) explainRootUsage() cli.OnUsageErrorFunc {
 		}
 		return explain(c, err, isSubcommand)
 	}
+}
+
+// plainCommand is a command with flags of its own, and without arguments.
+type plainCommand struct {
+	name, does string
+	head       string // of its help, up to the flags
+	settings   []*cmdline.Setting
+	instead    func(arg string) string // what whoever gives an argument should do
+	run        func(context.Context) error
+}
+
+func (p program) plain(c plainCommand) *cli.Command {
+	cmd := &cli.Command{Name: c.name, Usage: c.does, HideHelp: true}
+	help := c.head
+	for _, s := range c.settings {
+		help += s.Help()
+		cmd.Flags = append(cmd.Flags, s.Flag())
+	}
+	help += "  -h, -help                print this text\n"
+	cmd.OnUsageError = p.ExplainUsage("keyval "+c.name+" -h", help)
+	cmd.Action = func(given *cli.Context) error {
+		if given.Args().Present() {
+			arg := given.Args().First()
+			return cmdline.Usagef("%s takes no arguments, and there is %q: %s", c.name, arg, c.instead(arg))
+		}
+		for _, s := range c.settings {
+			if err := s.Resolve(p.Getenv); err != nil {
+				return err
+			}
+		}
+		return c.run(given.Context)
+	}
+	return cmd
+}
+
+// version is set by the linker in a release; `go install` needs no such help.
+var version string
+
+const modulePath = "github.com/forkbikash/keyval/apps/keyval"
+
+// buildVersion is the version of keyval in this program, which may be another's
+// main module.
+func buildVersion() string {
+	if version != "" {
+		return version
+	}
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return "(unknown)"
+	}
+	for _, m := range append(info.Deps, &info.Main) {
+		if m.Path == modulePath && m.Version != "" {
+			return m.Version
+		}
+	}
+	return "(devel)"
+}
+
+func versionLine() string {
+	return fmt.Sprintf("keyval %s %s %s/%s", buildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }

@@ -1,15 +1,21 @@
 package app
 
 import (
+	"bytes"
+	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
 	"slices"
 	"strings"
+	"time"
+	"unicode"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/client/api"
 )
 
 const completionHelp = `keyval completion prints a script that has a shell complete commands, flags, and the keys of the
@@ -106,4 +112,190 @@ func (p program) completeCommand() *cli.Command {
 			return nil
 		},
 	}
+}
+
+// completion is a command line that ends in the middle of a word.
+type completion struct {
+	commands  []*cli.Command   // that can come next
+	flags     []cli.Flag       // that can
+	command   string           // the name of the last, or ""
+	takes     string           // what arguments that takes
+	arguments int              // that came after it
+	value     *cmdline.Setting // what the word is the value of, or nil
+	reach     []string         // flags that say how to ask the cluster, as given
+}
+
+// complete returns what the last word can be. Where it returns nothing, it may be
+// a file.
+func (p program) complete(ctx context.Context, app *cli.App, words []string) []string {
+	if len(words) == 0 {
+		return nil
+	}
+	at := &completion{commands: app.Commands, flags: app.Flags}
+	for _, w := range words[:len(words)-1] {
+		at.pass(w)
+	}
+	word := words[len(words)-1]
+	switch {
+	case at.value != nil:
+		return p.valuesOf(ctx, at.value, at.reach, word)
+	case strings.HasPrefix(word, "-") && at.arguments == 0:
+		return p.completeFlag(ctx, at, word)
+	case at.arguments > 0:
+		return nil
+	case at.command == "completion":
+		return startingWith(word, slices.Sorted(maps.Keys(completionScripts)))
+	case p.asks(at.next()) != nil:
+		return p.asks(at.next())(ctx, at.reach, word)
+	}
+	var names []string
+	for _, c := range at.commands {
+		if !c.Hidden {
+			names = append(names, c.Name)
+		}
+	}
+	return startingWith(word, names)
+}
+
+// completeFlag completes a flag's name, or what stands after the = behind it.
+func (p program) completeFlag(ctx context.Context, at *completion, word string) (all []string) {
+	name, value, valued := strings.Cut(word, "=")
+	if !valued {
+		for _, f := range at.flags {
+			all = append(all, "-"+f.Names()[0])
+		}
+		return startingWith("-"+strings.TrimLeft(word, "-"), all)
+	}
+	if f := at.flag(name); f != nil {
+		for _, v := range p.valuesOf(ctx, f, at.reach, value) {
+			all = append(all, name+"="+v)
+		}
+	}
+	return all
+}
+
+// pass takes a whole word.
+func (at *completion) pass(word string) {
+	if at.value != nil {
+		at.note(at.value, word)
+		at.value = nil
+		return
+	}
+	if strings.HasPrefix(word, "-") && at.arguments == 0 {
+		name, value, valued := strings.Cut(word, "=")
+		f := at.flag(name)
+		switch {
+		case f == nil || f.Arg == "":
+		case !valued:
+			at.value = f
+		default:
+			at.note(f, value)
+		}
+		return
+	}
+	i := slices.IndexFunc(at.commands, func(c *cli.Command) bool { return c.Name == word })
+	if i < 0 || at.arguments > 0 {
+		at.arguments++
+		return
+	}
+	if c := at.commands[i]; c.Name != "help" { // after which a command comes
+		at.commands, at.flags, at.command, at.takes = c.Subcommands, c.Flags, c.Name, c.ArgsUsage
+	}
+}
+
+// note keeps a flag that says how to ask the cluster.
+func (at *completion) note(f *cmdline.Setting, value string) {
+	switch f.Name {
+	case "endpoints", "ca", "cert", "key", "login":
+		at.reach = append(at.reach, "-"+f.Name+"="+value)
+	}
+}
+
+// flag is the flag of this name. One that no setting stands for has only a name
+// and perhaps a value.
+func (at *completion) flag(word string) *cmdline.Setting {
+	name := strings.TrimLeft(word, "-")
+	for _, f := range at.flags {
+		if f.Names()[0] != name {
+			continue
+		}
+		if g, ok := f.(*cli.GenericFlag); ok {
+			if s, ok := g.Value.(*cmdline.Setting); ok {
+				return s
+			}
+		}
+		s := &cmdline.Setting{Name: name}
+		if _, isSwitch := f.(*cli.BoolFlag); !isSwitch {
+			s.Arg = "VALUE"
+		}
+		return s
+	}
+	return nil
+}
+
+// next is what the next argument is, such as KEY.
+func (at *completion) next() string {
+	first, _, _ := strings.Cut(at.takes, " ")
+	return strings.Trim(first, "[]")
+}
+
+// asks returns how to ask the cluster for what an argument can be; nil where it does not know.
+func (p program) asks(arg string) func(ctx context.Context, reach []string, prefix string) []string {
+	switch arg {
+	case "KEY", "PREFIX":
+		return p.keysWith
+	case "NODE":
+		return p.membersWith
+	}
+	return nil
+}
+
+func (p program) valuesOf(ctx context.Context, s *cmdline.Setting, reach []string, word string) []string {
+	if ask := p.asks(s.Arg); ask != nil {
+		return ask(ctx, reach, word)
+	}
+	return startingWith(word, s.Words)
+}
+
+// membersWith asks the cluster for its members, the dead ones too: those are what one removes.
+func (p program) membersWith(ctx context.Context, reach []string, prefix string) (ids []string) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // each is asked how it is
+	defer cancel()
+	var c api.Cluster
+	if text := p.printed(ctx, []string{"members", "-o=json", "-timeout=500ms"}, reach); json.Unmarshal([]byte(text), &c) != nil {
+		return nil
+	}
+	for _, m := range c.Members {
+		ids = append(ids, m.ID)
+	}
+	return startingWith(prefix, ids)
+}
+
+// printed is what a command prints; nothing if it fails.
+func (p program) printed(ctx context.Context, command, reach []string) string {
+	var text, ignored bytes.Buffer
+	p.Stdout, p.Stderr = &text, &ignored
+	if p.run(ctx, slices.Concat([]string{"keyval"}, command, reach)) != 0 {
+		return ""
+	}
+	return text.String()
+}
+
+// keysWith asks the cluster, for a moment, for keys that need no quotes in a shell.
+func (p program) keysWith(ctx context.Context, reach []string, prefix string) []string {
+	keys := p.printed(ctx, []string{"list", "-o=raw", "-limit=100", "-timeout=500ms", "-consistency=stale", "-prefix=" + prefix}, reach)
+	return slices.DeleteFunc(strings.Split(strings.TrimSpace(keys), "\n"), func(key string) bool {
+		return key == "" || strings.ContainsFunc(key, func(r rune) bool {
+			return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("/._-:=,+@%", r)
+		})
+	})
+}
+
+func startingWith(prefix string, words []string) (all []string) {
+	for _, w := range words {
+		if strings.HasPrefix(w, prefix) {
+			all = append(all, w)
+		}
+	}
+	return all
 }
