@@ -1,6 +1,8 @@
 package cmdline
 
-import "testing"
+import (
+	"testing"
+)
 
 func TestWrap(t *testing.T) {
 	const wide = "a paragraph that goes on for so long that it has to be on two lines of a usual terminal"
