@@ -1,0 +1,312 @@
+package migrate
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/storage"
+)
+
+// Span is the entries of a log from First to Last, both included. The zero Span
+// has none.
+type Span struct{ First, Last uint64 }
+
+// Len is the number of entries.
+func (s Span) Len() uint64 {
+	if s.Last == 0 {
+		return 0
+	}
+	return s.Last - s.First + 1
+}
+
+// ErrOrder says that a log is not one that Raft wrote: an entry has another
+// index than its place, or a lower term than one before it.
+var ErrOrder = errors.New("log is out of order")
+
+// Newest returns the newest entries of log that follow each other without a
+// gap. It reads them all, and its error wraps [ErrOrder] where they cannot be
+// Raft's.
+func Newest(ctx context.Context, log raft.LogStore) (Span, error) {
+	first, last, err := bounds(log)
+	if err != nil || last == 0 {
+		return Span{}, err
+	}
+	span := Span{First: last + 1, Last: last}
+	var above raft.Log
+	for index := last; index >= first && index > 0; index-- {
+		if err := ctx.Err(); err != nil {
+			return Span{}, err
+		}
+		var e raft.Log
+		err := log.GetLog(index, &e)
+		switch {
+		case errors.Is(err, raft.ErrLogNotFound) && index < last:
+			return span, nil
+		case err != nil:
+			return Span{}, fmt.Errorf("read log entry %d: %w", index, err)
+		case e.Index != index:
+			return Span{}, fmt.Errorf("%w: entry %d says that it is %d", ErrOrder, index, e.Index)
+		case index < last && e.Term > above.Term:
+			return Span{}, fmt.Errorf("%w: entry %d has term %d and the one after it %d", ErrOrder, index, e.Term, above.Term)
+		}
+		span.First, above = index, e
+	}
+	return span, nil
+}
+
+func bounds(log raft.LogStore) (first, last uint64, err error) {
+	if first, err = log.FirstIndex(); err != nil {
+		return 0, 0, fmt.Errorf("read the first index: %w", err)
+	}
+	if last, err = log.LastIndex(); err != nil {
+		return 0, 0, fmt.Errorf("read the last index: %w", err)
+	}
+	return first, last, nil
+}
+
+// A batch is what one write to the target holds: large enough that the syncs do
+// not count, small enough for every store.
+const (
+	batchEntries = 512
+	batchBytes   = 1 << 20
+)
+
+// Progress is told after each step how many entries of the span are done. It
+// may be nil.
+type Progress func(done uint64)
+
+func (p Progress) tell(done uint64) {
+	if p != nil {
+		p(done)
+	}
+}
+
+// Copy makes to hold the entries of span, which from has without a gap, and the
+// values that Raft keeps. What to has of an earlier Copy stays where it is the
+// same; everything else in its log is deleted. When Copy returns nil, all of it
+// is as durable as to makes its writes. It ends early, with ctx's error, when
+// ctx does.
+func Copy(ctx context.Context, from, to storage.Store, span Span, progress Progress) error {
+	next, err := resume(ctx, from, to, span)
+	if err != nil {
+		return err
+	}
+	for next <= span.Last && span.Len() > 0 {
+		progress.tell(next - span.First)
+		batch, err := read(ctx, from, next, span.Last)
+		if err != nil {
+			return err
+		}
+		if err := to.StoreLogs(batch); err != nil {
+			return fmt.Errorf("write entries %d to %d: %w", next, next+uint64(len(batch))-1, err)
+		}
+		next += uint64(len(batch))
+	}
+	progress.tell(span.Len())
+	return copyValues(from, to)
+}
+
+// resume returns the first entry of span that to lacks, after cutting off what
+// is not as from has it.
+func resume(ctx context.Context, from, to storage.Store, span Span) (uint64, error) {
+	first, last, err := bounds(to)
+	if err != nil {
+		return 0, fmt.Errorf("target: %w", err)
+	}
+	if last == 0 {
+		return span.First, nil
+	}
+	if first != span.First {
+		if err := to.DeleteRange(first, last); err != nil {
+			return 0, fmt.Errorf("empty the target: %w", err)
+		}
+		return span.First, nil
+	}
+	next := span.First
+	for ; next <= min(last, span.Last); next++ {
+		if err := ctx.Err(); err != nil {
+			return 0, err
+		}
+		if err := same(from, to, next); errors.Is(err, ErrDiffers) {
+			break
+		} else if err != nil {
+			return 0, err
+		}
+	}
+	if next <= last {
+		if err := to.DeleteRange(next, last); err != nil {
+			return 0, fmt.Errorf("cut the target at entry %d: %w", next, err)
+		}
+	}
+	return next, nil
+}
+
+// read reads the entries of a batch that begins with low.
+func read(ctx context.Context, from raft.LogStore, low, high uint64) (batch []*raft.Log, err error) {
+	size := 0
+	for index := low; index <= high && len(batch) < batchEntries && size < batchBytes; index++ {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		e := new(raft.Log)
+		if err := from.GetLog(index, e); err != nil {
+			return nil, fmt.Errorf("read log entry %d: %w", index, err)
+		}
+		if e.Index != index {
+			return nil, fmt.Errorf("%w: entry %d says that it is %d", ErrOrder, index, e.Index)
+		}
+		size += len(e.Data) + len(e.Extensions)
+		batch = append(batch, e)
+	}
+	return batch, nil
+}
+
+// same compares one entry. Its error wraps ErrDiffers when it is another.
+func same(from, to raft.LogStore, index uint64) error {
+	var want, got raft.Log
+	if err := from.GetLog(index, &want); err != nil {
+		return fmt.Errorf("read log entry %d: %w", index, err)
+	}
+	err := to.GetLog(index, &got)
+	if errors.Is(err, raft.ErrLogNotFound) {
+		return fmt.Errorf("%w: it lacks entry %d", ErrDiffers, index)
+	}
+	if err != nil {
+		return fmt.Errorf("read log entry %d of the target: %w", index, err)
+	}
+	if got.Index != want.Index || got.Term != want.Term || got.Type != want.Type ||
+		!bytes.Equal(got.Data, want.Data) || !bytes.Equal(got.Extensions, want.Extensions) ||
+		!got.AppendedAt.Equal(want.AppendedAt) {
+		return fmt.Errorf("%w: entry %d is another one", ErrDiffers, index)
+	}
+	return nil
+}
+
+// ErrDiffers says that a copy is not the same as what it was made of.
+var ErrDiffers = errors.New("copy differs")
+
+// Verify makes sure that copied holds the entries of span exactly as from has
+// them, no others, and the same term and vote. It reads all of it. Its error
+// wraps [ErrDiffers] when something is not the same.
+func Verify(ctx context.Context, from, copied storage.Store, span Span, progress Progress) error {
+	first, last, err := bounds(copied)
+	if err != nil {
+		return fmt.Errorf("copy: %w", err)
+	}
+	if first != span.First || last != span.Last {
+		return fmt.Errorf("%w: it has entries %d to %d, not %d to %d", ErrDiffers, first, last, span.First, span.Last)
+	}
+	for index := span.First; index <= span.Last && span.Len() > 0; index++ {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := same(from, copied, index); err != nil {
+			return err
+		}
+		progress.tell(index - span.First + 1)
+	}
+	want, err := ReadState(from)
+	if err != nil {
+		return err
+	}
+	got, err := ReadState(copied)
+	if err != nil {
+		return fmt.Errorf("copy: %w", err)
+	}
+	if got != want {
+		return fmt.Errorf("%w: it has %v, not %v", ErrDiffers, got, want)
+	}
+	return nil
+}
+
+// String says it in words.
+func (st State) String() string {
+	if !st.Voted {
+		return fmt.Sprintf("term %d and no vote", st.Term)
+	}
+	return fmt.Sprintf("term %d and a vote for %q in term %d", st.Term, st.Candidate, st.VoteTerm)
+}
+
+// The names of the values that hashicorp/raft keeps; it does not export them.
+const (
+	keyCurrentTerm = "CurrentTerm"
+	keyVoteTerm    = "LastVoteTerm"
+	keyVoteCand    = "LastVoteCand"
+)
+
+// State is what a node remembers of its own beside the log.
+type State struct {
+	Term  uint64 // the newest term that it has seen; 0 when it has seen none
+	Voted bool   // it has voted, for Candidate in VoteTerm
+
+	VoteTerm  uint64
+	Candidate string
+}
+
+// ReadState reads the values that Raft keeps in s. A vote counts when it is
+// whole: of one whose candidate never came nobody was told.
+func ReadState(s raft.StableStore) (st State, err error) {
+	if st.Term, _, err = number(s, keyCurrentTerm); err != nil {
+		return State{}, err
+	}
+	term, hasTerm, err := number(s, keyVoteTerm)
+	if err != nil {
+		return State{}, err
+	}
+	candidate, err := s.Get([]byte(keyVoteCand))
+	if err != nil && !isMiss(err) {
+		return State{}, fmt.Errorf("read %s: %w", keyVoteCand, err)
+	}
+	if hasTerm && err == nil {
+		st.Voted, st.VoteTerm, st.Candidate = true, term, string(candidate)
+	}
+	return st, nil
+}
+
+func number(s raft.StableStore, key string) (n uint64, found bool, err error) {
+	n, err = s.GetUint64([]byte(key))
+	if isMiss(err) {
+		return 0, false, nil
+	}
+	if err != nil {
+		return 0, false, fmt.Errorf("read %s: %w", key, err)
+	}
+	return n, true, nil
+}
+
+// isMiss compares as hashicorp/raft does.
+func isMiss(err error) bool { return err != nil && err.Error() == "not found" }
+
+func copyValues(from, to storage.Store) error {
+	want, err := ReadState(from)
+	if err != nil {
+		return err
+	}
+	got, err := ReadState(to)
+	if err != nil {
+		return fmt.Errorf("target: %w", err)
+	}
+	if got == want {
+		return nil
+	}
+	if want.Term > 0 {
+		if err := to.SetUint64([]byte(keyCurrentTerm), want.Term); err != nil {
+			return fmt.Errorf("write %s: %w", keyCurrentTerm, err)
+		}
+	}
+	if !want.Voted {
+		return nil // a vote that the target has too many cannot be deleted; Verify finds it
+	}
+	err = to.SetUint64([]byte(keyVoteTerm), want.VoteTerm)
+	if err == nil {
+		err = to.Set([]byte(keyVoteCand), []byte(want.Candidate))
+	}
+	if err != nil {
+		return fmt.Errorf("write the last vote: %w", err)
+	}
+	return nil
+}
