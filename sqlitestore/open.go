@@ -4,15 +4,19 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net/url"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/gofrs/flock"
 	"modernc.org/sqlite"
+	"modernc.org/sqlite/vfs"
 
 	"github.com/forkbikash/keyval/logstore"
 )
@@ -189,4 +193,111 @@ func parseArg(arg string) (int64, error) {
 		why = "is out of range, or no whole number of MiB"
 	}
 	return 0, &logstore.ArgError{Reason: fmt.Sprintf("sqlite setting %q %s; it takes checkpoint=SIZE (1MiB to %dMiB)", arg, why, maxCheckpoint)}
+}
+
+// openForReading has SQLite read the database together with its write-ahead log, through a
+// file system that cannot write.
+func (s *Store) openForReading(dir string) error {
+	if _, err := os.Stat(filepath.Join(dir, fileName)); err != nil {
+		return err
+	}
+	name, files, err := vfs.New(readOnlyFS(dir))
+	if err != nil {
+		return err
+	}
+	lock := s.release
+	s.release = func() error { return errors.Join(files.Close(), lock()) }
+	// Without a writer beside it, the index of the write-ahead log can be in memory.
+	s.db = open(fileName, url.Values{"vfs": {name}, "mode": {"ro"}, "_pragma": {"locking_mode(EXCLUSIVE)", "cell_size_check(1)"}})
+	return nil
+}
+
+// readOnlyFS is a directory in which each database has a write-ahead log: SQLite makes one
+// where there is none.
+type readOnlyFS string
+
+func (dir readOnlyFS) Open(name string) (fs.File, error) {
+	f, err := os.Open(filepath.Join(string(dir), name))
+	if errors.Is(err, fs.ErrNotExist) && name == fileName+"-wal" {
+		return emptyFile{}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+// emptyFile is its own fs.FileInfo.
+type emptyFile struct{}
+
+func (f emptyFile) Stat() (fs.FileInfo, error)            { return f, nil }
+func (emptyFile) Read([]byte) (int, error)                { return 0, io.EOF }
+func (emptyFile) Seek(offset int64, _ int) (int64, error) { return offset, nil }
+func (emptyFile) Close() error                            { return nil }
+
+func (emptyFile) Name() string       { return fileName + "-wal" }
+func (emptyFile) Size() int64        { return 0 }
+func (emptyFile) Mode() fs.FileMode  { return 0o400 }
+func (emptyFile) ModTime() time.Time { return time.Time{} }
+func (emptyFile) IsDir() bool        { return false }
+func (emptyFile) Sys() any           { return nil }
+
+// lockName is the file that carries the lock. It is never removed: a removed lock file is
+// one that two can hold.
+const lockName = "store.lock"
+
+// acquire takes dir for one writer or for readers, and never waits. SQLite's own locks let
+// other programs read beside a writer. The lock goes with the process.
+func acquire(dir string, readOnly bool) (*flock.Flock, error) {
+	info, err := os.Stat(dir)
+	if err != nil {
+		return nil, fmt.Errorf("log store directory: %w", err)
+	}
+	if !info.IsDir() {
+		return nil, fmt.Errorf("log store directory %s is a file", dir)
+	}
+	flag := os.O_CREATE | os.O_RDWR
+	if readOnly {
+		flag = os.O_RDONLY
+	}
+	lock := flock.New(filepath.Join(dir, lockName), flock.SetFlag(flag))
+	try := lock.TryLock
+	if readOnly {
+		try = lock.TryRLock
+	}
+	ok, err := try()
+	if readOnly && errors.Is(err, fs.ErrNotExist) {
+		return lock, nil // nobody writes, or there is no store
+	}
+	if err == nil && !ok {
+		err = fmt.Errorf("log store in %s is already open, here or in another process", dir)
+	}
+	if err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return lock, nil
+}
+
+// syncFiles makes those files that are there durable, then the names in dir.
+func syncFiles(dir string, paths ...string) error {
+	for _, path := range paths {
+		f, err := os.OpenFile(path, os.O_RDWR, 0)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(f.Sync(), f.Close()); err != nil {
+			return err
+		}
+	}
+	if runtime.GOOS == "windows" {
+		return nil // a directory cannot be synced there
+	}
+	d, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.Sync(), d.Close())
 }
