@@ -4,9 +4,14 @@ package secure
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
+	"sync"
+	"time"
+
+	"github.com/forkbikash/keyval/transport"
 )
 
 // Config is c made fit for both ends of Raft's connections: TLS 1.3 only. Whether
@@ -54,4 +59,41 @@ func CheckVersion(s tls.ConnectionState) error {
 		return fmt.Errorf("settled on %s, this node requires TLS 1.3", tls.VersionName(s.Version))
 	}
 	return nil
+}
+
+// recheckEvery bounds how long a connection outlives the certificate of its peer.
+const recheckEvery = 250 * time.Millisecond
+
+// A Recheck checks the certificate of an open connection periodically. The zero value is ready to use.
+type Recheck struct {
+	mu      sync.Mutex
+	timer   *time.Timer
+	stopped bool
+}
+
+// Start checks leaf until Stop is called or peers refuses it, and then calls end with the error. It does
+// nothing if peers or leaf is nil.
+func (r *Recheck) Start(peers transport.PeerChecker, leaf *x509.Certificate, end func(error)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if peers == nil || leaf == nil || r.stopped {
+		return
+	}
+	r.timer = time.AfterFunc(recheckEvery, func() {
+		if err := peers.CheckPeer(leaf); err != nil {
+			end(err)
+			return
+		}
+		r.Start(peers, leaf, end)
+	})
+}
+
+// Stop ends the checks. It may be called before Start.
+func (r *Recheck) Stop() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.stopped = true
+	if r.timer != nil {
+		r.timer.Stop()
+	}
 }
