@@ -3,9 +3,14 @@
 package testbed
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
+	"log/slog"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -157,4 +162,105 @@ func Dial(t *testing.T, n transport.Transport) *net.TCPConn {
 	}
 	t.Cleanup(func() { c.Close() })
 	return c.(*net.TCPConn)
+}
+
+// Book keeps what a transport logs.
+type Book struct {
+	mu    sync.Mutex
+	lines []string
+}
+
+// Write implements io.Writer.
+func (b *Book) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.lines = append(b.lines, strings.TrimSpace(string(p)))
+	return len(p), nil
+}
+
+// Logger is what a transport is to log with.
+func (b *Book) Logger() *slog.Logger { return b.LoggerFrom(slog.LevelDebug) }
+
+// LoggerFrom drops what is below level.
+func (b *Book) LoggerFrom(level slog.Level) *slog.Logger {
+	return slog.New(slog.NewTextHandler(b, &slog.HandlerOptions{Level: level}))
+}
+
+// Having returns the lines that contain all parts.
+func (b *Book) Having(parts ...string) []string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var found []string
+	for _, line := range b.lines {
+		all := true
+		for _, part := range parts {
+			all = all && strings.Contains(line, part)
+		}
+		if all {
+			found = append(found, line)
+		}
+	}
+	return found
+}
+
+// Wait waits for a line that contains all parts.
+func (b *Book) Wait(t *testing.T, parts ...string) {
+	t.Helper()
+	Until(t, "a log line with "+strings.Join(parts, ", "), func() bool { return len(b.Having(parts...)) > 0 })
+}
+
+// Register is a state machine that remembers what was applied.
+type Register struct {
+	mu       sync.Mutex
+	entries  []string
+	wentBack int
+}
+
+// Apply implements raft.FSM.
+func (s *Register) Apply(l *raft.Log) any {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.entries = append(s.entries, string(l.Data))
+	return nil
+}
+
+// Snapshot implements raft.FSM.
+func (s *Register) Snapshot() (raft.FSMSnapshot, error) { return snapshot(s.All()), nil }
+
+// Restore implements raft.FSM. A snapshot is what [Register.All] returns, as JSON.
+func (s *Register) Restore(r io.ReadCloser) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	had := len(s.entries)
+	s.entries = nil
+	err := json.NewDecoder(r).Decode(&s.entries)
+	if len(s.entries) < had {
+		s.wentBack++
+	}
+	return err
+}
+
+// All returns the data of all entries.
+func (s *Register) All() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.entries)
+}
+
+// WentBack counts the snapshots with which entries were lost.
+func (s *Register) WentBack() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.wentBack
+}
+
+type snapshot []string
+
+func (snapshot) Release() {}
+
+func (s snapshot) Persist(to raft.SnapshotSink) error {
+	if err := json.NewEncoder(to).Encode(s); err != nil {
+		return errors.Join(err, to.Cancel())
+	}
+	return to.Close()
 }
