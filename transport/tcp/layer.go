@@ -2,6 +2,7 @@ package tcp
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -15,6 +16,7 @@ import (
 	"github.com/forkbikash/keyval/transport"
 	"github.com/forkbikash/keyval/transport/internal/hostport"
 	"github.com/forkbikash/keyval/transport/internal/identity"
+	"github.com/forkbikash/keyval/transport/internal/secure"
 	"github.com/forkbikash/keyval/transport/internal/throttle"
 )
 
@@ -265,4 +267,108 @@ func (l *layer) drain(limit time.Duration) error {
 		defer l.mu.Unlock()
 		return fmt.Errorf("%d requests of peers are still being handled after %v", l.inbound, limit)
 	}
+}
+
+// conn is a connection that its layer knows of until it is closed, so that
+// closing the layer cuts it whoever holds it: raft keeps accepted and pooled
+// connections open when it closes.
+type conn struct {
+	net.Conn // raw; later with TLS over it, and then with bounds
+
+	// raw is what the layer closes: closing TLS waits to say goodbye.
+	raw     net.Conn
+	owner   *layer
+	inbound bool
+	out     *outgoing // nil for an inbound one
+	forget  sync.Once
+	recheck secure.Recheck
+
+	encrypted  bool
+	introduced bool // guarded by the layer's mu; what is above changes no more then
+}
+
+// Close may be called more than once. For an inbound connection it is the last
+// thing that raft's handler does, which is how the layer knows that it ended.
+func (c *conn) Close() error {
+	c.recheck.Stop()
+	err := c.Conn.Close()
+	c.forget.Do(func() { c.owner.forget(c) })
+	return err
+}
+
+// Dial connects to the node that target names, as withID does, and introduces this
+// node, within timeout.
+func (l *layer) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	want, address := splitID(target)
+	if err := identity.Check("node", want); err != nil {
+		return nil, fmt.Errorf("%s: %w", address, err)
+	}
+	limit := l.limit
+	if timeout > 0 {
+		limit = min(limit, timeout)
+	}
+	deadline := time.Now().Add(limit)
+	ctx, cancel := context.WithDeadline(l.ctx, deadline)
+	defer cancel()
+	c, err := l.connect(ctx, want, address, deadline)
+	for errors.Is(err, errSwitched) {
+		c, err = l.connect(ctx, want, address, deadline)
+	}
+	if err == nil {
+		return c, nil
+	}
+	if l.ctx.Err() != nil {
+		return nil, raft.ErrTransportShutdown
+	}
+	return nil, err
+}
+
+func (l *layer) connect(ctx context.Context, want, address string, deadline time.Time) (*conn, error) {
+	raw, err := l.dialer.DialContext(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	c, err := l.track(raw, false)
+	if err != nil {
+		return nil, err
+	}
+	if err := l.greet(c, want, address, deadline); err != nil {
+		_ = c.Close()
+		if refused := (*untrustedError)(nil); errors.As(err, &refused) {
+			l.warnings.Warn(address+" "+err.Error(), "cannot talk to a peer", "peer", address, "reason", err.Error())
+			return nil, fmt.Errorf("%s %w", address, err)
+		}
+		return nil, fmt.Errorf("%s: %w", address, err)
+	}
+	return c, nil
+}
+
+// greet is the dialing side of TLS and handshake, under one deadline.
+func (l *layer) greet(c *conn, want, address string, deadline time.Time) error {
+	if err := l.call(c, address, deadline); err != nil {
+		return err
+	}
+	if err := introduce(c, l.self, want); err != nil {
+		return err
+	}
+	c.out = &outgoing{Conn: c.Conn}
+	// The peer sends only answers here. The next request dials again, and the handshake decides.
+	c.recheck.Start(l.checker, certificate(c), func(error) { c.out.retired.Store(true) })
+	c.Conn = c.out
+	if err := l.introduced(c); err != nil {
+		return err
+	}
+	return c.raw.SetDeadline(time.Time{})
+}
+
+// call sets up TLS on a connection to address, if that is wanted.
+func (l *layer) call(c *conn, address string, deadline time.Time) error {
+	if err := c.raw.SetDeadline(deadline); err != nil {
+		return err
+	}
+	e := l.encryptsNow()
+	if e.TLS == nil || e.DialPlain {
+		return nil
+	}
+	return encrypt(c, tls.Client(c.raw, secure.ForPeer(e.TLS, address)))
 }

@@ -2,13 +2,46 @@ package tcp
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 
 	"github.com/forkbikash/keyval/transport"
 	"github.com/forkbikash/keyval/transport/internal/secure"
+	"github.com/forkbikash/keyval/transport/internal/untrusted"
 )
+
+// encrypt sets up TLS and puts c on top of it.
+func encrypt(c *conn, over *tls.Conn) error {
+	if err := over.Handshake(); err != nil {
+		if reason := untrusted.Unencrypted(err, magic); reason != "" {
+			return &untrustedError{reason: reason}
+		}
+		return fmt.Errorf("set up TLS: %w", err)
+	}
+	if err := secure.CheckVersion(over.ConnectionState()); err != nil {
+		return untrustedf("%v", err)
+	}
+	c.Conn, c.encrypted = over, true
+	return nil
+}
+
+// certificate is what the peer at the other end of c has shown; nil if c is not encrypted.
+func certificate(c io.ReadWriter) *x509.Certificate {
+	if ours, ok := c.(*conn); ok {
+		c = ours.Conn
+	}
+	over, ok := c.(*tls.Conn)
+	if !ok {
+		return nil
+	}
+	if chain := over.ConnectionState().PeerCertificates; len(chain) > 0 {
+		return chain[0]
+	}
+	return nil
+}
 
 var _ transport.Switchable = (*network)(nil)
 

@@ -1,0 +1,332 @@
+package tcp
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"go.uber.org/goleak"
+
+	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/transport/internal/identity"
+	"github.com/forkbikash/keyval/transport/internal/testbed"
+)
+
+func TestLocalAddrIsWhatWasGiven(t *testing.T) {
+	bind := testbed.FreeAddr(t)
+	_, port, _ := strings.Cut(bind, ":")
+	n := open(t, transport.Config{ID: "a", Bind: bind, Advertise: "some-host.example:" + port})
+	if got, want := string(n.LocalAddr()), "some-host.example:"+port; got != want {
+		t.Errorf("LocalAddr: got %s, want %s", got, want)
+	}
+	byName := open(t, transport.Config{ID: "b", Bind: "localhost:" + freePort(t)})
+	if got := string(byName.LocalAddr()); !strings.HasPrefix(got, "localhost:") {
+		t.Errorf("LocalAddr: got %s, want the name and not its IP address", got)
+	}
+	testbed.Serve(t, byName, testbed.GrantVotes)
+	if err := testbed.Vote(n, byName.LocalAddr()); err != nil {
+		t.Errorf("a peer known by name: %v", err)
+	}
+}
+
+func freePort(t *testing.T) string {
+	t.Helper()
+	_, port, _ := strings.Cut(testbed.FreeAddr(t), ":")
+	return port
+}
+
+func TestTakenPort(t *testing.T) {
+	first := open(t, transport.Config{ID: "a"})
+	bind := string(first.LocalAddr())
+	_, err := Open(transport.Config{ID: "b", Bind: bind})
+	if err == nil {
+		t.Fatal("two transports listen at one address")
+	}
+	for _, part := range []string{bind, "address already in use"} {
+		if !strings.Contains(err.Error(), part) {
+			t.Errorf("error %q does not say %q", err, part)
+		}
+	}
+}
+
+func TestOpenRefuses(t *testing.T) {
+	tests := []struct {
+		name string
+		c    transport.Config
+		want string
+	}{
+		{"unknown option", transport.Config{Arg: "x=1"}, `unknown option "x"`},
+		{"node id too long", transport.Config{ID: strings.Repeat("n", identity.MaxLen+1)}, "the node id has 513 bytes, the limit is 512"},
+		{"cluster id not text", transport.Config{ClusterID: "a\nb"}, `the cluster id "a\nb" is not printable text`},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			tt.c.Bind = testbed.FreeAddr(t)
+			if _, err := Open(tt.c); err == nil || !strings.Contains(err.Error(), tt.want) {
+				t.Errorf("got %v, want an error with %q", err, tt.want)
+			}
+		})
+	}
+}
+
+func TestOptions(t *testing.T) {
+	tests := []struct {
+		arg     string
+		want    settings
+		wantErr string
+	}{
+		{arg: "", want: settings{3, 10 * time.Second, 2, 1 << 30}},
+		{arg: "pool=7", want: settings{7, 10 * time.Second, 2, 1 << 30}},
+		{arg: "timeout=250ms,inflight=1", want: settings{3, 250 * time.Millisecond, 1, 1 << 30}},
+		{arg: "inflight=130,pool=1,timeout=1m", want: settings{1, time.Minute, 130, 1 << 30}},
+		{arg: "message=64MiB", want: settings{3, 10 * time.Second, 2, 64 << 20}},
+		{arg: "message=2GiB", want: settings{3, 10 * time.Second, 2, 2 << 30}},
+		{arg: "message=1MiB", wantErr: `option message: "1MiB" is not a size in that range; want pool=N`},
+		{arg: "message=2147483647GiB", wantErr: "is not a size in that range"},
+		{arg: "message=100000000", wantErr: "is not a size in that range"},
+		{arg: "pol=7", wantErr: `unknown option "pol": understood are pool=N`},
+		{arg: "pool=7,", wantErr: `unknown option ""`},
+		{arg: "pool=7,pool=8", wantErr: `option "pool" is given twice`},
+		{arg: "pool=0", wantErr: "option pool: 0 is not between 1 and 256"},
+		{arg: "pool=many", wantErr: `option pool: "many" is not a number`},
+		{arg: "inflight", wantErr: `option inflight: "" is not a number`},
+		{arg: "inflight=-1", wantErr: "option inflight: -1 is not between"},
+		{arg: "timeout=0", wantErr: `option timeout: "0" is not above zero`},
+		{arg: "timeout=10", wantErr: "option timeout: time: missing unit"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.arg, func(t *testing.T) {
+			got, err := parse(tt.arg)
+			if tt.wantErr != "" {
+				if err == nil || !strings.Contains(err.Error(), tt.wantErr) {
+					t.Errorf("error: got %v, want one with %q", err, tt.wantErr)
+				}
+				return
+			}
+			if err != nil || got != tt.want {
+				t.Errorf("got %+v, %v, want %+v", got, err, tt.want)
+			}
+		})
+	}
+}
+
+func TestSplitID(t *testing.T) {
+	for _, tt := range []struct {
+		id     raft.ServerID
+		target raft.ServerAddress
+	}{
+		{"node1", "localhost:12000"},
+		{"[::1]:12000", "[::1]:12000"},
+		{"", "localhost:12000"},
+		{"a\x00b", "localhost:12000"},
+	} {
+		if id, target := splitID(withID(tt.id, tt.target)); id != string(tt.id) || target != string(tt.target) {
+			t.Errorf("%q at %q came back as %q at %q", tt.id, tt.target, id, target)
+		}
+	}
+}
+
+// TestPeerUnderAnotherID: a pooled connection to b is none to c at that address.
+func TestPeerUnderAnotherID(t *testing.T) {
+	var logA, logB testbed.Book
+	a := open(t, transport.Config{ID: "a", Logger: logA.Logger()})
+	b := open(t, transport.Config{ID: "b", Logger: logB.Logger()})
+	testbed.Serve(t, b, testbed.GrantVotes)
+	want := fmt.Sprintf("%s is node b, not c", b.LocalAddr())
+	for range 3 {
+		if err := testbed.VoteOf("b", a, b.LocalAddr()); err != nil {
+			t.Fatal(err)
+		}
+		if err := testbed.VoteOf("c", a, b.LocalAddr()); err == nil || err.Error() != want {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+	logA.Wait(t, "level=WARN", "cannot talk to a peer", "peer="+string(b.LocalAddr()), "is node b, not c")
+	logB.Wait(t, "level=WARN", "refused a connection", "node=a", "looks for node c, this is node b")
+	if lines := logA.Having("cannot talk to a peer"); len(lines) != 1 {
+		t.Errorf("three tries made %d lines: %q", len(lines), lines)
+	}
+}
+
+// TestAliasOfThisNode: another spelling of its own address leads a node to itself.
+func TestAliasOfThisNode(t *testing.T) {
+	var book testbed.Book
+	n := open(t, transport.Config{ID: "n", Bind: "localhost:0", Advertise: testbed.FreeAddr(t), Logger: book.Logger()})
+	testbed.Serve(t, n, func(rpc raft.RPC) { t.Errorf("the node sent itself %T", rpc.Command) })
+	_, port, err := net.SplitHostPort(n.layer.listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	alias := "localhost:" + port
+	for want, says := range map[string]string{
+		"x": alias + " is node n, not x: the address leads to this node itself",
+		"":  alias + " is node n: the address leads to this node itself",
+		"n": alias + " is node n: the address leads to this node itself",
+	} {
+		if err := testbed.VoteOf(raft.ServerID(want), n, raft.ServerAddress(alias)); err == nil || !strings.HasPrefix(err.Error(), says) {
+			t.Errorf("looking for %q: got %v, want %s", want, err, says)
+		}
+	}
+	book.Wait(t, "level=WARN", "refused a connection", "says that it is node n, which this node is")
+}
+
+// TestNoIDsToCompare is how a program without ids in its transports goes on.
+func TestNoIDsToCompare(t *testing.T) {
+	for _, tt := range []struct{ dialer, wanted, acceptor string }{
+		{"a", "b", ""}, {"a", "", "b"}, {"", "b", "b"}, {"", "", ""}, {"", "", "b"}, {"", "b", ""},
+	} {
+		t.Run(fmt.Sprintf("%q wants %q and finds %q", tt.dialer, tt.wanted, tt.acceptor), func(t *testing.T) {
+			a, b := open(t, transport.Config{ID: tt.dialer}), open(t, transport.Config{ID: tt.acceptor})
+			testbed.Serve(t, b, testbed.GrantVotes)
+			if err := testbed.VoteOf(raft.ServerID(tt.wanted), a, b.LocalAddr()); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+func TestIDThatNoNodeHas(t *testing.T) {
+	a := open(t, transport.Config{ID: "a"})
+	for id, want := range map[string]string{
+		"x\x00y":                               `the node id "x\x00y" is not printable text`,
+		strings.Repeat("x", identity.MaxLen+1): "the node id has 513 bytes, the limit is 512",
+	} {
+		if err := testbed.VoteOf(raft.ServerID(id), a, a.LocalAddr()); err == nil || !strings.HasSuffix(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}
+
+func TestBridge(t *testing.T) {
+	var book testbed.Book
+	b := &bridge{log: book.Logger()}
+	log := b.logger()
+	log.With("local", "a:1").Error("failed", "error", errors.New("why"))
+	log.Warn("hm")
+	log.Info("so")
+	log.Debug("detail")
+	log.Trace("more detail")
+	for _, want := range [][]string{
+		{"level=ERROR", "msg=failed", "local=a:1", "error=why"},
+		{"level=WARN", "msg=hm"},
+		{"level=INFO", "msg=so"},
+		{"level=DEBUG", "msg=detail"},
+		{"level=DEBUG", `msg="more detail"`},
+	} {
+		if len(book.Having(want...)) != 1 {
+			t.Errorf("no line with %q in %q", want, book.Having())
+		}
+	}
+
+	b.closing.Store(true)
+	log.Error("cut by Close")
+	if len(book.Having("level=DEBUG", "cut by Close")) != 1 {
+		t.Error("what raft logs while it closes is still an error")
+	}
+}
+
+// TestCloseUnblocksEverything closes the transport at both ends of what the rules
+// do not have: a connection that does not introduce itself, and a dial that is not
+// answered.
+func TestCloseUnblocksEverything(t *testing.T) {
+	for _, closeFirst := range []string{"the caller", "the called"} {
+		t.Run(closeFirst, func(t *testing.T) {
+			noLeak(t)
+			a, b := open(t, transport.Config{ID: "a"}), open(t, transport.Config{ID: "b"})
+			silent, err := net.Listen("tcp", "127.0.0.1:0") // never accepts
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer silent.Close()
+			testbed.Dial(t, b)
+
+			var calls sync.WaitGroup
+			calls.Go(func() { // never answered: nobody consumes
+				if err := testbed.Vote(a, b.LocalAddr()); err == nil {
+					t.Error("a vote came from a closed transport")
+				}
+			})
+			calls.Go(func() {
+				if err := testbed.Vote(a, raft.ServerAddress(silent.Addr().String())); err == nil {
+					t.Error("a vote came from a silent peer")
+				}
+			})
+			testbed.Until(t, "two connections to b, one not introduced", func() bool {
+				b.layer.mu.Lock()
+				defer b.layer.mu.Unlock()
+				return b.layer.inbound == 2 && len(b.layer.waiting) == 1
+			})
+
+			order := []*network{a, b}
+			if closeFirst == "the called" {
+				order = []*network{b, a}
+			}
+			for _, n := range order {
+				if err := n.Close(); err != nil {
+					t.Errorf("Close: %v", err)
+				}
+			}
+			calls.Wait()
+			checkClosed(t, a, b.LocalAddr())
+			checkClosed(t, b, a.LocalAddr())
+		})
+	}
+}
+
+// noLeak checks, after all cleanups that the test registers later, that no
+// goroutine of the test is left.
+func noLeak(t *testing.T) {
+	t.Helper()
+	before := goleak.IgnoreCurrent()
+	t.Cleanup(func() { goleak.VerifyNone(t, before) })
+}
+
+func checkClosed(t *testing.T, n *network, peer raft.ServerAddress) {
+	t.Helper()
+	if err := n.Close(); err != nil {
+		t.Errorf("second Close: %v", err)
+	}
+	n.layer.mu.Lock()
+	if len(n.layer.conns) != 0 || n.layer.inbound != 0 {
+		t.Errorf("%d connections are left, %d of them inbound", len(n.layer.conns), n.layer.inbound)
+	}
+	n.layer.mu.Unlock()
+	if err := testbed.Vote(n, peer); !errors.Is(err, raft.ErrTransportShutdown) {
+		t.Errorf("a request after Close: got %v, want %v", err, raft.ErrTransportShutdown)
+	}
+	if _, err := n.AppendEntriesPipeline("peer", peer); !errors.Is(err, raft.ErrTransportShutdown) {
+		t.Errorf("a pipeline after Close: got %v, want %v", err, raft.ErrTransportShutdown)
+	}
+	if _, err := n.layer.Accept(); !errors.Is(err, net.ErrClosed) {
+		t.Errorf("Accept after Close: got %v, want %v", err, net.ErrClosed)
+	}
+}
+
+// TestCloseCutsPooledConnections: raft keeps both ends of an idle connection
+// open when it closes.
+func TestCloseCutsPooledConnections(t *testing.T) {
+	noLeak(t)
+	var book testbed.Book
+	a := open(t, transport.Config{ID: "a", Logger: book.Logger()})
+	b := open(t, transport.Config{ID: "b", Logger: book.Logger()})
+	testbed.Serve(t, b, testbed.GrantVotes)
+	if err := testbed.Vote(a, b.LocalAddr()); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(a.Close(), b.Close()); err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range []*network{a, b} {
+		if len(n.layer.conns) != 0 {
+			t.Errorf("%s has %d connections left", n.LocalAddr(), len(n.layer.conns))
+		}
+	}
+	if lines := append(book.Having("level=ERROR"), book.Having("level=WARN")...); len(lines) != 0 {
+		t.Errorf("an orderly Close complains: %q", lines)
+	}
+}
