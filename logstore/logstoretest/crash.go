@@ -1,7 +1,10 @@
 package logstoretest
 
 import (
+	"encoding/json"
+	"errors"
 	"os"
+	"path"
 	"runtime"
 	"strconv"
 	"strings"
@@ -180,4 +183,67 @@ func (k *crashKit) run(t *testing.T, name string, part func() []error) {
 		}
 		t.Logf("%d of %d failed", len(failures), k.made)
 	})
+}
+
+// CrashPart is what one part of [Crash], or [CrashDamage], found wrong.
+type CrashPart struct {
+	Name     string // as in the names of Crash's subtests
+	Checks   int
+	Failures []error
+}
+
+// CrashSurvey does to a store all that [Crash] and [CrashDamage] do, and returns
+// what they find instead of failing the test: for stores that are known to fail.
+// What holds for a call of Crash holds for one of CrashSurvey, and the test must
+// not call anything else of the kind.
+func CrashSurvey(t *testing.T, open logstore.Opener, promises ...CrashPromise) []CrashPart {
+	t.Helper()
+	k := startCrash(t, open, promises...)
+	if k == nil {
+		return nil
+	}
+	return k.survey()
+}
+
+func (k *crashKit) survey() (found []CrashPart) {
+	for _, part := range append(k.crashParts(), k.damageParts()...) {
+		k.made, k.hangs, k.causes = 0, 0, 0
+		failures := part.run()
+		found = append(found, CrashPart{Name: part.name, Checks: k.made, Failures: failures})
+	}
+	return found
+}
+
+// crashFigure is a line of the file that CrashFiguresEnv names.
+type crashFigure struct {
+	What    string `json:"what"`
+	On      string `json:"on"`
+	Outcome string `json:"outcome"`
+	N       int    `json:"n"`
+}
+
+// figure notes crashes that were made, and how many of them went wrong.
+func (k *crashKit) figure(made, failed int) error {
+	file := os.Getenv(CrashFiguresEnv)
+	if file == "" {
+		return nil
+	}
+	test, part := path.Split(k.titled)
+	var lines []byte
+	for outcome, n := range map[string]int{"good": made - failed, "wrong": failed} {
+		if n == 0 {
+			continue
+		}
+		line, err := json.Marshal(crashFigure{strings.ReplaceAll(part, "_", " "), strings.TrimSuffix(test, "/"), outcome, n})
+		if err != nil {
+			return err
+		}
+		lines = append(append(lines, line...), '\n')
+	}
+	f, err := os.OpenFile(file, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644) //nolint:gosec // it is to be read by all
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(lines) // at once, for others may write too
+	return errors.Join(err, f.Close())
 }

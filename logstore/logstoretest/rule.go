@@ -3,10 +3,14 @@ package logstoretest
 import (
 	"errors"
 	"fmt"
+	"os"
 	"runtime/debug"
 	"slices"
 	"strings"
+	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/logstore"
 )
@@ -133,6 +137,150 @@ func (l *lab) steps(steps ...func(logstore.Store) error) error {
 		if err := l.with(logstore.Options{}, do); err != nil {
 			return fmt.Errorf("opening %d: %w", i+1, err)
 		}
+	}
+	return nil
+}
+
+// Run holds a durable store to every rule, each in a subtest of the rule's name
+// with an empty directory of its own. Subtests run in parallel: most of the time
+// goes to waiting for the disk.
+//
+// The store runs in child processes, which are this test binary started again with
+// -test.run for one subtest. So one that crashes, loops or waits for ever breaks the rule
+// at which it does so, and the others are still checked. What the test does before Run
+// happens in each child as well. With -cover, and on Windows, all stays in one process.
+func Run(t *testing.T, open logstore.Opener) {
+	t.Helper()
+	runAll(t, open, false)
+}
+
+// RunVolatile is Run for a store that forgets everything when it is closed, such
+// as one in memory. It skips the rules that are about what lasts. It is a
+// function of its own so that no store that loses data passes for volatile.
+func RunVolatile(t *testing.T, open logstore.Opener) {
+	t.Helper()
+	runAll(t, open, true)
+}
+
+// RuleLimitEnv is how long a store may take for one rule, as 30s, two minutes if it is
+// not set. None takes more than some seconds where nothing else is going on.
+const RuleLimitEnv = "KEYVAL_RULE_LIMIT"
+
+func ruleLimit(t *testing.T) time.Duration {
+	t.Helper()
+	text := os.Getenv(RuleLimitEnv)
+	if text == "" {
+		return patience
+	}
+	limit, err := time.ParseDuration(text)
+	if err != nil || limit <= 0 {
+		t.Fatalf("%s: got %q, want a time such as 30s", RuleLimitEnv, text)
+	}
+	return limit
+}
+
+func runAll(t *testing.T, open logstore.Opener, volatile bool) {
+	t.Helper()
+	child, limit := os.Getenv(crashChildEnv), ruleLimit(t)
+	children := &childPool{}
+	t.Cleanup(func() {
+		if err := children.close(); err != nil {
+			t.Error(err)
+		}
+	})
+	for _, r := range Rules() {
+		if r.Durable && volatile {
+			continue
+		}
+		t.Run(r.Name, func(t *testing.T) {
+			if child != "" {
+				if child == t.Name() {
+					crashChild(open)
+				}
+				return // another call is meant, or another test
+			}
+			t.Parallel()
+			o := crashOrder{Rule: r.Name, Dir: t.TempDir(), Volatile: volatile, Limit: limit}
+			if err := children.check(launchTest(t.Name()), open, o); err != nil {
+				t.Errorf("%s (%s relies on it): %v", r.Says, r.Relies, err)
+			}
+		})
+	}
+}
+
+// RunWrapper checks that a wrapper forwards the optional interfaces of
+// hashicorp/raft: what it returns has each that the wrapped store has, gives its
+// answers, and has no other. Raft asks for them with a type assertion, so that a
+// method which is there and answers false is not the same as no method.
+//
+// It says nothing about the rest: give Run an opener that wraps.
+func RunWrapper(t *testing.T, wrap func(logstore.Store) logstore.Store) {
+	t.Helper()
+	if err := checkWrapper(wrap); err != nil {
+		t.Error(err)
+	}
+}
+
+// blank is a store that is never asked for anything but what it embeds it for.
+type blank struct{ logstore.Store }
+
+func (blank) Close() error { return nil }
+
+type monotonicBlank struct {
+	blank
+	answer bool
+}
+
+func (m monotonicBlank) IsMonotonic() bool { return m.answer }
+
+type trackingBlank struct {
+	blank
+	staged *uint64
+}
+
+var errTracking = errors.New("the error of the wrapped store")
+
+func (t trackingBlank) StageCommitIndex(index uint64) error {
+	*t.staged = index
+	return errTracking
+}
+
+func (t trackingBlank) GetCommitIndex() (uint64, error) { return *t.staged + 1, errTracking }
+
+func checkWrapper(wrap func(logstore.Store) logstore.Store) error {
+	return errors.Join(forwardsMonotonic(wrap), forwardsTracking(wrap))
+}
+
+func forwardsMonotonic(wrap func(logstore.Store) logstore.Store) error {
+	if _, ok := wrap(blank{}).(raft.MonotonicLogStore); ok {
+		return errors.New("the wrapper has IsMonotonic, which the wrapped store has not")
+	}
+	for _, want := range []bool{true, false} {
+		m, ok := wrap(monotonicBlank{answer: want}).(raft.MonotonicLogStore)
+		if !ok {
+			return errors.New("the wrapper hides IsMonotonic")
+		}
+		if got := m.IsMonotonic(); got != want {
+			return fmt.Errorf("IsMonotonic of the wrapper is %v, that of the wrapped store %v", got, want)
+		}
+	}
+	return nil
+}
+
+func forwardsTracking(wrap func(logstore.Store) logstore.Store) error {
+	if _, ok := wrap(blank{}).(commitTracker); ok {
+		return errors.New("the wrapper has GetCommitIndex, which the wrapped store has not")
+	}
+	staged := new(uint64)
+	c, ok := wrap(trackingBlank{staged: staged}).(commitTracker)
+	if !ok {
+		return nil // hashicorp/raft v1.7.3, with which this kit is built, does not ask
+	}
+	if err := c.StageCommitIndex(7); !errors.Is(err, errTracking) || *staged != 7 {
+		return fmt.Errorf("StageCommitIndex(7): the wrapped store got %d, error %v", *staged, err)
+	}
+	if got, err := c.GetCommitIndex(); got != 8 || !errors.Is(err, errTracking) {
+		return fmt.Errorf("GetCommitIndex: got %d, error %v; want those of the wrapped store", got, err)
 	}
 	return nil
 }

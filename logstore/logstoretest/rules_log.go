@@ -1,7 +1,11 @@
 package logstoretest
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
+	"math"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -116,4 +120,257 @@ func reopenOften(l *lab) error {
 		})
 	}
 	return l.steps(steps...)
+}
+
+func fieldRules() []Rule {
+	d, at := []byte("data"), time.Unix(1700000000, 0)
+	return []Rule{
+		{Name: "appended-at-zero", Says: "an AppendedAt that is zero stays so", Relies: "log.go:emitLogStoreMetrics", check: zeroTime},
+		{Name: "term", Says: "the term is kept, to the largest there is", Relies: "raft.go:appendEntries", check: keeps(
+			&raft.Log{Term: 1, Data: d}, &raft.Log{Term: 1 << 40, Data: d}, &raft.Log{Term: math.MaxUint64, Data: d})},
+		{Name: "type", Says: "the type is kept, whichever it is", Relies: "raft.go:processConfigurationLogEntry", check: keepsTypes},
+		{Name: "data-empty", Says: "an entry may have no data", Relies: "raft.go:runLeader", check: keeps(
+			&raft.Log{Term: 1, Type: raft.LogNoop}, &raft.Log{Term: 1, Data: []byte{}})},
+		{Name: "data-bytes", Says: "data may be any bytes", Relies: "api.go:ApplyLog", check: keeps(
+			&raft.Log{Term: 1, Data: []byte{0}}, &raft.Log{Term: 1, Data: allBytes()}, &raft.Log{Term: 1, Data: []byte("end\n\r\x00\x00")})},
+		{Name: "data-large", Says: "an entry of 1 MiB is kept", Relies: "api.go:ApplyLog", check: keepsLarge},
+		{Name: "batch-large", Says: "a batch of 8 MiB is kept", Relies: "raft.go:dispatchLogs", check: keepsLargeBatch},
+		{Name: "extensions", Says: "Extensions are kept, and may be any bytes", Relies: "api.go:ApplyLog", check: keeps(
+			&raft.Log{Term: 1, Data: d}, &raft.Log{Term: 1, Extensions: []byte{}}, &raft.Log{Term: 1, Extensions: allBytes()})},
+		{Name: "appended-at", Says: "AppendedAt is kept", Relies: "log.go:emitLogStoreMetrics", check: keeps(
+			&raft.Log{Term: 1, AppendedAt: at}, &raft.Log{Term: 1, AppendedAt: at.In(time.FixedZone("east", 5*3600+1800))})},
+		{Name: "appended-at-nano", Says: "AppendedAt is kept to the nanosecond", Relies: "log.go:Log", check: keeps(
+			&raft.Log{Term: 1, AppendedAt: at.Add(1)}, &raft.Log{Term: 1, AppendedAt: at.Add(987654321)})},
+		{Name: "get-reused", Says: "GetLog leaves nothing of what its argument held", Relies: "log_cache.go:GetLog", check: getReused},
+	}
+}
+
+func allBytes() []byte {
+	b := make([]byte, 256)
+	for i := range b {
+		b[i] = byte(i)
+	}
+	return b
+}
+
+func keepsLarge(l *lab) error {
+	return keeps(&raft.Log{Term: 1, Data: bytes.Repeat([]byte{0, 0xff, 7, 3}, 1<<18)})(l)
+}
+
+func keepsLargeBatch(l *lab) error {
+	var logs []*raft.Log
+	for i := range 64 {
+		logs = append(logs, &raft.Log{Term: 1, Data: bytes.Repeat([]byte{byte(i)}, 128<<10)})
+	}
+	return keeps(logs...)(l)
+}
+
+// keeps stores the entries together, at 1 and up, and wants every field back.
+func keeps(logs ...*raft.Log) func(*lab) error {
+	return func(l *lab) error {
+		var numbered []*raft.Log
+		for i, e := range logs {
+			e = cloneEntry(e) // checks run in parallel
+			e.Index = uint64(i) + 1
+			numbered = append(numbered, e)
+		}
+		return l.lasting(storing(numbered...), having(numbered...))
+	}
+}
+
+func keepsTypes(l *lab) error {
+	var logs []*raft.Log
+	for kind := raft.LogCommand; kind <= raft.LogConfiguration; kind++ {
+		logs = append(logs, &raft.Log{Term: 1, Type: kind, Data: []byte("d")})
+	}
+	return keeps(logs...)(l)
+}
+
+func zeroTime(l *lab) error {
+	return l.lasting(
+		storing(&raft.Log{Index: 1, Term: 1, Data: []byte("data")}),
+		func(s logstore.Store) error {
+			var got raft.Log
+			if err := s.GetLog(1, &got); err != nil {
+				return err
+			}
+			if !got.AppendedAt.IsZero() {
+				return fmt.Errorf("got AppendedAt %v, want the zero time", got.AppendedAt)
+			}
+			return nil
+		})
+}
+
+func getReused(l *lab) error {
+	bare := &raft.Log{Index: 1, Term: 1}
+	return l.lasting(storing(bare), func(s logstore.Store) error {
+		used := raft.Log{Index: 99, Term: 99, Type: 99, Data: []byte("used"), Extensions: []byte("used"), AppendedAt: time.Unix(1, 1)}
+		return errors.Join(s.GetLog(1, &used), sameEntry(&used, bare))
+	})
+}
+
+func gapRules() []Rule {
+	return []Rule{
+		{Name: "gap", Says: "a store that does not say it is monotonic takes a gap, as a snapshot of the user leaves", Relies: "raft.go:restoreUserSnapshot", check: gapTaken},
+		{Name: "gap-miss", Says: "GetLog within a gap returns raft.ErrLogNotFound itself", Relies: "replication.go:setPreviousLog", check: gapMiss},
+		{Name: "gap-refused", Says: "a store that says it is monotonic refuses a gap", Relies: "log.go:MonotonicLogStore", check: gapRefused},
+		{Name: "gap-refused-whole", Says: "of a batch that is refused for a gap within it, nothing is stored", Relies: "raft.go:appendEntries", check: gapRefusedWhole},
+		{Name: "monotonic-steady", Says: "IsMonotonic always answers the same", Relies: "raft.go:installSnapshot", check: monotonicSteady},
+	}
+}
+
+// isMonotonic asks as Raft does.
+func isMonotonic(s logstore.Store) bool {
+	m, ok := s.(raft.MonotonicLogStore)
+	return ok && m.IsMonotonic()
+}
+
+func gapTaken(l *lab) error {
+	return l.lasting(
+		func(s logstore.Store) error {
+			if isMonotonic(s) {
+				return nil
+			}
+			if err := s.StoreLogs(entries(1, 3, 1)); err != nil {
+				return err
+			}
+			if err := s.StoreLogs(entries(7, 9, 1)); err != nil {
+				return fmt.Errorf("storing 7 to 9 after 3, though IsMonotonic is false: %w", err)
+			}
+			return nil
+		},
+		func(s logstore.Store) error {
+			if isMonotonic(s) {
+				return nil
+			}
+			for _, i := range []uint64{1, 3, 7, 9} {
+				if err := s.GetLog(i, new(raft.Log)); err != nil {
+					return fmt.Errorf("GetLog(%d): %w", i, err)
+				}
+			}
+			return bounded(s, 1, 9)
+		})
+}
+
+func gapMiss(l *lab) error {
+	return l.lasting(
+		func(s logstore.Store) error {
+			if isMonotonic(s) {
+				return nil
+			}
+			return errors.Join(s.StoreLogs(entries(1, 3, 1)), s.StoreLogs(entries(7, 9, 1)))
+		},
+		func(s logstore.Store) error {
+			if isMonotonic(s) {
+				return nil
+			}
+			return errors.Join(lacks(s, 4, 5, 6), has(s, append(entries(1, 3, 1), entries(7, 9, 1)...)...))
+		})
+}
+
+func gapRefused(l *lab) error {
+	return l.lasting(
+		func(s logstore.Store) error {
+			if err := s.StoreLogs(entries(1, 3, 1)); err != nil || !isMonotonic(s) {
+				return err
+			}
+			for _, from := range []uint64{5, 7, 1 << 40} {
+				if err := s.StoreLogs(entries(from, from+2, 1)); err == nil {
+					return fmt.Errorf("storing %d after 3: got no error, though IsMonotonic is true", from)
+				}
+			}
+			return nil
+		},
+		having(entries(1, 3, 1)...))
+}
+
+func gapRefusedWhole(l *lab) error {
+	return l.lasting(
+		func(s logstore.Store) error {
+			if err := s.StoreLogs(entries(1, 3, 1)); err != nil || !isMonotonic(s) {
+				return err
+			}
+			if err := s.StoreLogs(append(entries(4, 5, 1), entries(7, 8, 1)...)); err == nil {
+				return errors.New("storing 4, 5, 7 and 8: got no error, though IsMonotonic is true")
+			}
+			return nil
+		},
+		having(entries(1, 3, 1)...))
+}
+
+func monotonicSteady(l *lab) error {
+	var answers []bool
+	ask := func(do func(logstore.Store) error) func(logstore.Store) error {
+		return func(s logstore.Store) error {
+			answers = append(answers, isMonotonic(s))
+			err := do(s)
+			answers = append(answers, isMonotonic(s))
+			return err
+		}
+	}
+	err := l.steps(
+		ask(storing(entries(1, 10, 1)...)),
+		ask(func(s logstore.Store) error { return s.DeleteRange(1, 10) }),
+		ask(func(logstore.Store) error { return nil }))
+	if err != nil {
+		return err
+	}
+	for _, a := range answers {
+		if a != answers[0] {
+			return fmt.Errorf("when opened, after storing, reopened, after deleting all and reopened again, IsMonotonic is %v", answers)
+		}
+	}
+	return nil
+}
+
+// commitTracker is raft.CommitTrackingLogStore of hashicorp/raft v1.8.0. A store
+// may have it already: what is built with v1.8.0 finds it by its methods.
+type commitTracker interface {
+	StageCommitIndex(uint64) error
+	GetCommitIndex() (uint64, error)
+}
+
+const (
+	stagesCommit = "log.go:CommitTrackingLogStore of v1.8.0"
+	readsCommit  = "api.go:restoreFromCommittedLogs of v1.8.0"
+)
+
+func optionalRules() []Rule {
+	return []Rule{
+		{Name: "commit-index-empty", Says: "a store that tracks commits has commit index 0 when it is empty", Relies: readsCommit, check: tracking(
+			func(logstore.Store, commitTracker) error { return nil }, exactly(0))},
+		{Name: "commit-index", Says: "a staged commit index is kept with the entries stored next", Relies: stagesCommit, check: tracking(
+			func(s logstore.Store, c commitTracker) error {
+				return errors.Join(s.StoreLogs(entries(1, 5, 1)), c.StageCommitIndex(5), s.StoreLogs(entries(6, 8, 1)))
+			}, exactly(5))},
+		{Name: "commit-index-bounded", Says: "the commit index is never above LastIndex", Relies: stagesCommit, check: tracking(
+			func(s logstore.Store, c commitTracker) error {
+				return errors.Join(s.StoreLogs(entries(1, 5, 1)), c.StageCommitIndex(100), s.StoreLogs(entries(6, 8, 1)))
+			}, func(got uint64) bool { return got <= 8 })},
+	}
+}
+
+func exactly(want uint64) func(uint64) bool { return func(got uint64) bool { return got == want } }
+
+// tracking judges the commit index after do, of a store that has one.
+func tracking(do func(logstore.Store, commitTracker) error, right func(uint64) bool) func(*lab) error {
+	return func(l *lab) error {
+		return l.lasting(
+			func(s logstore.Store) error {
+				if c, ok := s.(commitTracker); ok {
+					return do(s, c)
+				}
+				return nil
+			},
+			func(s logstore.Store) error {
+				c, ok := s.(commitTracker)
+				if !ok {
+					return nil
+				}
+				if got, err := c.GetCommitIndex(); err != nil || !right(got) {
+					return fmt.Errorf("GetCommitIndex: got %d, error %v", got, err)
+				}
+				return nil
+			})
+	}
 }

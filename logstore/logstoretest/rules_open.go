@@ -1,12 +1,16 @@
 package logstoretest
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/logstore"
 )
@@ -95,4 +99,223 @@ func refusedOpenIsHarmless(l *lab) error {
 			return errors.Join(l.refuses(logstore.Options{}), fill(s), l.refuses(logstore.Options{}), filled(s))
 		},
 		filled)
+}
+
+const promised = "logstore/logstore.go:Store"
+
+func closeRules() []Rule {
+	return []Rule{
+		{Name: "close-twice", Says: "Close is safe twice", Relies: promised, check: closeTwice},
+		{Name: "read-after-close", Says: "reads return an error after Close, one that is no miss", Relies: promised, check: readAfterClose},
+		{Name: "write-after-close", Says: "writes return an error after Close, and change nothing", Relies: promised, check: writeAfterClose},
+	}
+}
+
+func closeTwice(l *lab) error {
+	s, err := l.open(l.dir, logstore.Options{})
+	if err != nil {
+		return err
+	}
+	return errors.Join(s.Close(), s.Close())
+}
+
+// reads and writes are all calls of a Store but Close.
+func reads(s logstore.Store) map[string]error {
+	_, first := s.FirstIndex()
+	_, last := s.LastIndex()
+	_, get := s.Get([]byte("key"))
+	_, getUint64 := s.GetUint64([]byte("number"))
+	return map[string]error{
+		"FirstIndex": first, "LastIndex": last, "Get": get, "GetUint64": getUint64,
+		"GetLog": s.GetLog(1, new(raft.Log)),
+	}
+}
+
+func writes(s logstore.Store) map[string]error {
+	return map[string]error{
+		"StoreLog":    s.StoreLog(entry(11, 1)),
+		"StoreLogs":   s.StoreLogs(entries(11, 12, 1)),
+		"DeleteRange": s.DeleteRange(1, 1),
+		"Set":         s.Set([]byte("key"), []byte("other")),
+		"SetUint64":   s.SetUint64([]byte("number"), 9),
+	}
+}
+
+func wantErrors(calls map[string]error) error {
+	for name, err := range calls {
+		if err == nil {
+			return fmt.Errorf("%s: got no error", name)
+		}
+	}
+	return nil
+}
+
+func fill(s logstore.Store) error {
+	return errors.Join(
+		s.StoreLogs(entries(1, 10, 1)), s.Set([]byte("key"), []byte("value")), s.SetUint64([]byte("number"), 5), vote(s, 5, "node1"))
+}
+
+func filled(s logstore.Store) error {
+	return errors.Join(
+		has(s, entries(1, 10, 1)...), wantValue(s, "key", "value"), wantNumber(s, "number", 5), wantVote(s, 5, "node1"))
+}
+
+// closed returns a store that was filled and closed.
+func (l *lab) closed() (logstore.Store, error) {
+	s, err := l.open(l.dir, logstore.Options{})
+	if err != nil {
+		return nil, err
+	}
+	return s, errors.Join(fill(s), s.Close())
+}
+
+func readAfterClose(l *lab) error {
+	s, err := l.closed()
+	if err != nil {
+		return err
+	}
+	for name, err := range reads(s) {
+		if err == nil || err == raft.ErrLogNotFound || err.Error() == "not found" { //nolint:errorlint // the rule
+			return fmt.Errorf("%s: got %v, want an error that is not a miss", name, err)
+		}
+	}
+	return nil
+}
+
+func writeAfterClose(l *lab) error {
+	s, err := l.closed()
+	if err != nil {
+		return err
+	}
+	if err := wantErrors(writes(s)); err != nil || l.volatile {
+		return err
+	}
+	return l.with(logstore.Options{}, filled)
+}
+
+func readOnlyRules() []Rule {
+	const options = "logstore/logstore.go:Options"
+	return []Rule{
+		{Name: "read-only-missing", Says: "opening for reading what is not there is an error", Relies: options, check: readOnlyMissing},
+		{Name: "read-only-makes-nothing", Says: "opening for reading what is not there makes nothing", Relies: options, check: readOnlyMakesNothing},
+		{Name: "read-only", Says: "opened for reading, all is there", Relies: options, Durable: true, check: reading(filled)},
+		{Name: "read-only-writes", Says: "opened for reading, every write is an error and does nothing", Relies: options, Durable: true, check: reading(func(s logstore.Store) error {
+			return errors.Join(wantErrors(writes(s)), filled(s))
+		})},
+		{Name: "read-only-changes-nothing", Says: "opened for reading, no file changes", Relies: options, Durable: true, check: readOnlyChangesNothing},
+		{Name: "write-after-read-only", Says: "a store that was opened for reading can be written afterwards", Relies: options, Durable: true, check: writeAfterReadOnly},
+		{Name: "read-only-after-crash", Says: "opened for reading after the process was killed, all is there: what a write-ahead log has, too", Relies: options, Durable: true, check: readOnlyAfterCrash},
+	}
+}
+
+func readOnlyMissing(l *lab) error {
+	s, err := l.open(l.dir, logstore.Options{ReadOnly: true})
+	if err == nil {
+		return errors.Join(errors.New("got no error"), s.Close())
+	}
+	return nil
+}
+
+func readOnlyMakesNothing(l *lab) error {
+	return errors.Join(readOnlyMissing(l), wantNothing(l.dir))
+}
+
+func reading(do func(logstore.Store) error) func(*lab) error {
+	return func(l *lab) error {
+		if err := l.with(logstore.Options{}, fill); err != nil {
+			return err
+		}
+		return l.with(logstore.Options{ReadOnly: true}, do)
+	}
+}
+
+func readOnlyChangesNothing(l *lab) error {
+	if err := l.with(logstore.Options{}, fill); err != nil {
+		return err
+	}
+	before, err := picture(l.dir)
+	if err != nil {
+		return err
+	}
+	err = l.with(logstore.Options{ReadOnly: true}, func(s logstore.Store) error {
+		_ = writes(s)
+		return filled(s)
+	})
+	if err != nil {
+		return err
+	}
+	after, err := picture(l.dir)
+	if err != nil {
+		return err
+	}
+	if !maps.Equal(before, after) {
+		return fmt.Errorf("the directory changed:\nfrom %v\nto   %v", before, after)
+	}
+	return nil
+}
+
+func writeAfterReadOnly(l *lab) error {
+	if err := reading(filled)(l); err != nil {
+		return err
+	}
+	return l.steps(
+		func(s logstore.Store) error { return errors.Join(filled(s), s.StoreLog(entry(11, 1))) },
+		having(entries(1, 11, 1)...))
+}
+
+// readOnlyAfterCrash copies the files of a store that is open: that is what a process
+// leaves that is killed.
+func readOnlyAfterCrash(l *lab) error {
+	live, left := filepath.Join(l.dir, "live"), filepath.Join(l.dir, "left")
+	if err := os.Mkdir(live, 0o700); err != nil {
+		return err
+	}
+	running := &lab{open: l.open, dir: live, patience: l.patience}
+	err := running.with(logstore.Options{}, func(s logstore.Store) error {
+		return errors.Join(fill(s), copyFiles(left, live))
+	})
+	if err != nil {
+		return err
+	}
+	killed := &lab{open: l.open, dir: left, patience: l.patience}
+	return killed.with(logstore.Options{ReadOnly: true}, filled)
+}
+
+// copyFiles begins again when the store removes a file meanwhile, as some do behind the
+// back of who uses them.
+func copyFiles(to, from string) (err error) {
+	for range 10 {
+		if err = os.CopyFS(to, os.DirFS(from)); !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+		if err := os.RemoveAll(to); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+// picture is what a directory holds, to tell whether anything changed.
+func picture(dir string) (map[string]string, error) {
+	files := make(map[string]string)
+	err := filepath.WalkDir(dir, func(path string, entry os.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		info, err := entry.Info()
+		if err != nil {
+			return err
+		}
+		what := fmt.Sprintf("%v, modified %v", info.Mode(), info.ModTime())
+		if info.Mode().IsRegular() {
+			content, err := os.ReadFile(path)
+			if err != nil {
+				return err
+			}
+			what = fmt.Sprintf("%s, %d bytes, sum %x", what, len(content), sha256.Sum256(content))
+		}
+		files[path] = what
+		return nil
+	})
+	return files, err
 }

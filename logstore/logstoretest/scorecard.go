@@ -1,13 +1,20 @@
 package logstoretest
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"os/signal"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync"
+	"syscall"
 	"time"
+
+	"github.com/forkbikash/keyval/logstore/logstoretest/internal/crashfs"
 )
 
 // ScorecardOptions say how thoroughly [Scorecard] looks. The zero value works.
@@ -147,4 +154,220 @@ func versionOf(module string) string {
 		}
 	}
 	return ""
+}
+
+// judge looks at all stores, several things at a time: the rules wait for the disk, and a
+// store that hangs keeps nobody from looking at the next.
+func (o ScorecardOptions) judge(stores []Contestant, crashes bool) ([]Verdict, error) {
+	var mu sync.Mutex
+	told := o.Progress
+	o.Progress = func(doing string) {
+		mu.Lock()
+		defer mu.Unlock()
+		told(doing)
+	}
+	all := make([]*judgement, len(stores))
+	var todo []func()
+	for i, s := range stores {
+		all[i] = o.begin(s)
+		todo = append(todo, all[i].parts(crashes)...)
+	}
+	workOff(todo, atOnce())
+	verdicts := make([]Verdict, len(stores))
+	for i, j := range all {
+		if j.err != nil {
+			return nil, fmt.Errorf("%s: %w", j.store.Name, j.err)
+		}
+		verdicts[i] = j.verdict
+	}
+	return verdicts, nil
+}
+
+// atOnce is how much is done at a time. Most of the time goes to waiting, for the disk and
+// for the child or its file system.
+func atOnce() int { return max(4, 3*runtime.NumCPU()) }
+
+// workOff does all of todo, in its order, several at once.
+func workOff(todo []func(), atOnce int) {
+	next := make(chan func())
+	var working sync.WaitGroup
+	for range atOnce {
+		working.Go(func() {
+			for do := range next {
+				do()
+			}
+		})
+	}
+	for _, do := range todo {
+		next <- do
+	}
+	close(next)
+	working.Wait()
+}
+
+// judgement is that of one store, while it is made.
+type judgement struct {
+	ScorecardOptions
+	store    Contestant
+	children childPool
+
+	mu      sync.Mutex
+	began   time.Time // zero until the first part begins
+	left    int       // parts
+	seeds   [][]CrashPart
+	verdict Verdict
+	err     error // of the kit, not of the store
+}
+
+func (o ScorecardOptions) begin(s Contestant) *judgement {
+	return &judgement{ScorecardOptions: o, store: s, verdict: Verdict{Name: s.Name, Version: versionOf(s.Module), Volatile: s.Volatile}}
+}
+
+// parts are what there is to do, the longest first.
+func (j *judgement) parts(crashes bool) (all []func()) {
+	if crashes && !j.store.Volatile {
+		j.seeds = make([][]CrashPart, j.Seeds)
+		for i := range j.seeds {
+			all = append(all, func() { j.crash(i) })
+		}
+	}
+	rules := Rules()
+	j.verdict.Rules = make([]RuleResult, len(rules))
+	for i, r := range rules {
+		j.verdict.Rules[i] = RuleResult{Rule: r.Name, Outcome: Lacks}
+		if r.Durable && j.store.Volatile || slices.ContainsFunc(j.store.Lacks, func(p string) bool { return strings.HasPrefix(r.Name, p) }) {
+			continue
+		}
+		all = append(all, func() { j.rule(i, r) })
+	}
+	j.left = len(all)
+	for i, do := range all {
+		all[i] = func() {
+			j.start()
+			do()
+			j.done()
+		}
+	}
+	return all
+}
+
+func (j *judgement) start() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.began.IsZero() {
+		j.began = time.Now()
+	}
+}
+
+// done puts the verdict together once nothing is left.
+func (j *judgement) done() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.left--; j.left > 0 {
+		return
+	}
+	_ = j.children.close() // how a store ends its process that broke nothing is its own affair
+	for i, found := range j.seeds {
+		j.verdict.add(j.First+uint64(i), found) //nolint:gosec // it is an index
+	}
+	j.verdict.Seconds = int(time.Since(j.began).Seconds())
+	j.Progress(j.store.Name + ": " + j.verdict.Summary())
+}
+
+func (j *judgement) crash(i int) {
+	k := &crashKit{
+		child: launchAgain(scorecardChild(j.store)), logf: func(string, ...any) {}, titled: j.store.Name + "/scorecard", tmp: j.tmp,
+		cutCount: j.Cuts, seed: j.First + uint64(i), limit: j.Limit, //nolint:gosec // it is an index
+	}
+	j.seeds[i] = k.survey()
+}
+
+func (j *judgement) rule(i int, r Rule) {
+	dir, err := os.MkdirTemp(j.tmp, "rule")
+	if err != nil {
+		j.fail(err)
+		return
+	}
+	result := &j.verdict.Rules[i]
+	result.Outcome = Kept
+	err = j.children.check(launchAgain(scorecardChild(j.store)), j.store.Open, crashOrder{Rule: r.Name, Dir: dir, Volatile: j.store.Volatile, Limit: j.Limit})
+	if err != nil {
+		result.Outcome, result.Why = Broken, strings.ReplaceAll(firstLine(err.Error()), dir, "DIR")
+		j.Progress(j.store.Name + " breaks " + r.Name)
+	}
+	j.fail(os.RemoveAll(dir))
+}
+
+func (j *judgement) fail(err error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.err = errors.Join(j.err, err)
+}
+
+// add takes in what the crashes of one seed found.
+func (v *Verdict) add(seed uint64, parts []CrashPart) {
+	for _, p := range parts {
+		i := slices.IndexFunc(v.Crashes, func(c CrashResult) bool { return c.Part == p.Name })
+		if i < 0 {
+			i = len(v.Crashes)
+			v.Crashes = append(v.Crashes, CrashResult{Part: p.Name})
+		}
+		c := &v.Crashes[i]
+		c.Checks += max(p.Checks, len(p.Failures))
+		c.Failures += len(p.Failures)
+		if len(p.Failures) == 0 {
+			continue
+		}
+		c.Seeds = append(c.Seeds, seed)
+		if c.First == "" {
+			c.First = told(p.Failures)
+		}
+	}
+}
+
+// servedBelow is where the disk of a crash is mounted, which says nothing to anybody.
+var servedBelow = regexp.MustCompile(`[^\s"]*/crash\d+/disk\d+/`)
+
+// told is the most telling failure, in a line: one that lost an entry, and whose cause is
+// known, before others whose cause is known.
+func told(failures []error) string {
+	best, most := "", -1
+	for _, err := range failures {
+		text := servedBelow.ReplaceAllString(err.Error(), "")
+		line, worth := firstLine(text), 0
+		if _, cause, ok := strings.Cut(text, "\ncause: "); ok {
+			line += "; cause: " + firstLine(cause)
+			worth += 2
+		}
+		if strings.Contains(line, "is lost") {
+			worth++
+		}
+		if worth > most {
+			best, most = line, worth
+		}
+	}
+	return best
+}
+
+// interruptedCode is how a shell names a program that Ctrl-C ended.
+const interruptedCode = 130
+
+// cleanWhenInterrupted leaves no file system mounted below dir, and no file, when the
+// process is told to end before stop is called.
+func cleanWhenInterrupted(dir string) (stop func()) {
+	told := make(chan os.Signal, 1)
+	signal.Notify(told, os.Interrupt, syscall.SIGTERM)
+	go func() {
+		if _, ok := <-told; !ok {
+			return
+		}
+		if crashfs.Detach(dir) == nil {
+			_ = os.RemoveAll(dir) // a child may still write there
+		}
+		os.Exit(interruptedCode) //nolint:revive // as it would have ended without this
+	}()
+	return func() {
+		signal.Stop(told)
+		close(told)
+	}
 }

@@ -3,6 +3,7 @@
 package logstoretest
 
 import (
+	"io/fs"
 	"syscall"
 	"time"
 )
@@ -14,4 +15,12 @@ func effortSoFar() effort {
 		return effort{}
 	}
 	return effort{time.Duration(used.Utime.Nano() + used.Stime.Nano()), int64(used.Oublock)} //nolint:unconvert // it is shorter on some systems
+}
+
+// takes is the space that a file takes on its disk.
+func takes(file fs.FileInfo) int64 {
+	if stat, ok := file.Sys().(*syscall.Stat_t); ok {
+		return stat.Blocks * 512
+	}
+	return file.Size()
 }
