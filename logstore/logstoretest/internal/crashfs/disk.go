@@ -1,6 +1,10 @@
 package crashfs
 
 import (
+	"fmt"
+	"math/rand/v2"
+	"path"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -177,4 +181,165 @@ func (d *Disk) sync(n *node) syscall.Errno {
 	}
 	n.sync()
 	return 0
+}
+
+func (d *Disk) create(dir *node, name string, isDir bool, perm uint32) (*node, syscall.Errno) {
+	if dir.names[name] != nil {
+		return nil, syscall.EEXIST
+	}
+	if errno := d.about(OpName); errno != 0 {
+		return nil, errno
+	}
+	n := d.newNode(isDir, perm)
+	n.links = 1
+	d.name(dir, binding{name, n})
+	return n, 0
+}
+
+func (d *Disk) link(n, dir *node, name string) syscall.Errno {
+	if n.dir || n.disk != d {
+		return syscall.EPERM
+	}
+	if dir.names[name] != nil {
+		return syscall.EEXIST
+	}
+	if errno := d.about(OpName); errno != 0 {
+		return errno
+	}
+	n.links++
+	d.name(dir, binding{name, n})
+	return 0
+}
+
+func (d *Disk) remove(dir *node, name string, wantDir bool) syscall.Errno {
+	n := dir.names[name]
+	switch {
+	case n == nil:
+		return syscall.ENOENT
+	case n.dir && !wantDir:
+		return syscall.EISDIR
+	case !n.dir && wantDir:
+		return syscall.ENOTDIR
+	case len(n.names) > 0:
+		return syscall.ENOTEMPTY
+	}
+	if errno := d.about(OpName); errno != 0 {
+		return errno
+	}
+	n.links--
+	d.name(dir, binding{name, nil})
+	return 0
+}
+
+func (d *Disk) rename(from *node, oldName string, to *node, newName string, noReplace bool) syscall.Errno {
+	n, replaced := from.names[oldName], to.names[newName]
+	switch {
+	case n == nil:
+		return syscall.ENOENT
+	case to.disk != d:
+		return syscall.EXDEV
+	case n == replaced:
+		return 0
+	case replaced != nil && noReplace:
+		return syscall.EEXIST
+	case replaced != nil && replaced.dir != n.dir:
+		return syscall.EEXIST
+	case replaced != nil && len(replaced.names) > 0:
+		return syscall.ENOTEMPTY
+	}
+	if errno := d.about(OpName); errno != 0 {
+		return errno
+	}
+	if replaced != nil {
+		replaced.links--
+	}
+	if from == to {
+		d.name(from, binding{oldName, nil}, binding{newName, n})
+		return 0
+	}
+	// One change in two directories, which no cut comes between.
+	seq := d.nextSeq()
+	d.nameAt(seq, to, binding{newName, n})
+	d.nameAt(seq, from, binding{oldName, nil})
+	from.tie(to)
+	to.tie(from)
+	return 0
+}
+
+func (n *node) tie(other *node) {
+	if n.tied == nil {
+		n.tied = make(map[*node]bool)
+	}
+	n.tied[other] = true
+}
+
+// flipTries is how often Flip looks for a byte that is not zero. Most of a file
+// that was allocated beforehand is, and damage there says little.
+const flipTries = 20
+
+// Flip changes one bit somewhere in the files, durably, and says where. On a
+// disk without files it changes nothing.
+func (d *Disk) Flip(rng *rand.Rand) (where string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	files, total := d.files()
+	if total == 0 {
+		return "nowhere"
+	}
+	var b [1]byte
+	var at located
+	for range flipTries {
+		at = locate(files, rng.Int64N(total))
+		at.node.now.read(b[:], at.off)
+		if b[0] != 0 {
+			break
+		}
+	}
+	bit := rng.IntN(8)
+	b[0] ^= 1 << bit
+	at.node.now.write(b[:], at.off)
+	at.node.kept.write(b[:], at.off)
+	return fmt.Sprintf("bit %d of byte %d of %s", bit, at.off, at.path)
+}
+
+// located is a file, or a place in it.
+type located struct {
+	path string
+	node *node
+	off  int64
+}
+
+// files returns those of the disk in the order of their names, and how many
+// bytes they have together.
+func (d *Disk) files() (all []located, total int64) {
+	var visit func(dir *node, at string)
+	visit = func(dir *node, at string) {
+		for name, n := range dir.names {
+			if n.dir {
+				visit(n, path.Join(at, name))
+			} else {
+				all = append(all, located{path: path.Join(at, name), node: n})
+				total += n.now.size
+			}
+		}
+	}
+	visit(d.root, "")
+	slices.SortFunc(all, func(a, b located) int {
+		if a.path < b.path {
+			return -1
+		}
+		return 1
+	})
+	return all, total
+}
+
+func locate(files []located, off int64) located {
+	for _, f := range files {
+		if off < f.node.now.size {
+			f.off = off
+			return f
+		}
+		off -= f.node.now.size
+	}
+	return located{} // off is beyond all of them
 }

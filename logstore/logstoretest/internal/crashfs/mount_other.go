@@ -2,7 +2,9 @@
 
 package crashfs
 
-import "errors"
+import (
+	"errors"
+)
 
 // Mounted is what Mount returns on Linux.
 type Mounted struct{}
@@ -17,3 +19,6 @@ func (*Mounted) Attach(string, *Disk) {}
 
 // Unmount is never called, for nothing is mounted.
 func (*Mounted) Unmount() error { return nil }
+
+// Detach has nothing to do where nothing can be mounted.
+func Detach(string) error { return nil }
