@@ -1,6 +1,7 @@
 package rafttransport
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"io"
@@ -89,3 +90,38 @@ type PeerChecker interface {
 
 // Opener opens a transport and starts to listen.
 type Opener func(c Config) (Transport, error)
+
+// Encryption is how a transport encrypts that is [Switchable]. The zero value is plain
+// text; with TLS alone it is what Config.TLS asks for.
+type Encryption struct {
+	// TLS is as in [Config]. Nil means plain text, both ways.
+	TLS *tls.Config
+
+	// AcceptPlain lets in peers that speak plain text, beside those that encrypt.
+	AcceptPlain bool
+
+	// DialPlain calls peers in plain text, while they may call with TLS.
+	DialPlain bool
+}
+
+// Switchable is a [Transport] whose encryption can change while it is in use. Not every
+// transport is: ask for it by type assertion.
+type Switchable interface {
+	Transport
+
+	// SetEncryption has all connections from now on made as e says. Those that this
+	// node made otherwise are replaced once what is under way on them is answered, so
+	// that no request fails. Those that peers made otherwise are closed before it
+	// returns: have the peers switch first.
+	SetEncryption(e Encryption) error
+}
+
+// Locator is a [Transport] over which nodes find each other that know no more than each other's
+// Raft addresses. Not every transport is: ask for it by type assertion.
+type Locator interface {
+	Transport
+
+	// Locate returns the [Config.HTTPAddr] of the node at target. Neither has to belong to a
+	// cluster, and it is no request of Raft's: nobody has to take those from Consumer.
+	Locate(ctx context.Context, target raft.ServerAddress) (httpAddr string, err error)
+}
