@@ -1,0 +1,157 @@
+package certify
+
+import (
+	_ "embed"
+	"fmt"
+	"html"
+	"html/template"
+	"os"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/forkbikash/keyval/rafttransport/transporttest"
+)
+
+//go:embed page.html
+var pageHTML string
+
+var pageTemplate = template.Must(template.New("page").Parse(pageHTML))
+
+// page is index.html, which needs no other file.
+func (c Card) page() (string, error) {
+	type row struct {
+		Rule  transporttest.Rule
+		Cells []cell
+	}
+	var rows []row
+	for _, rule := range transporttest.Rules() {
+		r := row{Rule: rule}
+		for _, t := range c.Transports {
+			r.Cells = append(r.Cells, cellOf(t.of(rule)))
+		}
+		rows = append(rows, r)
+	}
+	type score struct{ Name, Raft, Keyval string }
+	var scores []score
+	for _, r := range c.Transports {
+		scores = append(scores, score{r.title(), r.score(true), r.score(false)})
+	}
+	var b strings.Builder
+	err := pageTemplate.Execute(&b, map[string]any{
+		"Card": c, "Scores": scores, "Rows": rows,
+		"Raft": c.findings(true), "Keyval": c.findings(false),
+	})
+	return b.String(), err
+}
+
+// cell is a verdict in the table of all rules.
+type cell struct{ Mark, Class, Title string }
+
+func cellOf(r RuleResult) cell {
+	switch r.Outcome {
+	case Kept:
+		return cell{"✓", "kept", "kept"}
+	case Broken:
+		return cell{"✗", "broken", r.Why}
+	}
+	return cell{"–", "lacks", "the transport does not have what this is about"}
+}
+
+const badgeSVG = `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="20" role="img" aria-label="%[5]s: %[6]s">
+<title>%[5]s: %[6]s</title>
+<rect width="%[1]d" height="20" rx="3" fill="#444"/>
+<path d="M%[2]d 0h%[3]da3 3 0 0 1 3 3v14a3 3 0 0 1-3 3h-%[3]dz" fill="%[4]s"/>
+<g fill="#fff" font-family="Verdana,DejaVu Sans,sans-serif" font-size="11">
+<text x="6" y="14">%[5]s</text>
+<text x="%[7]d" y="14">%[6]s</text>
+</g>
+</svg>
+`
+
+// badge is a picture for a README: how many of the rules that hashicorp/raft relies on
+// are kept.
+func (r Result) badge() string {
+	const good, bad = "#2a7d2e", "#b3372b"
+	colour := good
+	if !r.keeps() {
+		colour = bad
+	}
+	label, says := "raft transport", r.score(true)+" rules"
+	left, right := textWidth(label), textWidth(says)
+	const corner = 3
+	return fmt.Sprintf(badgeSVG, left+right, left, right-corner, colour, html.EscapeString(label), html.EscapeString(says), left+corner+corner)
+}
+
+// textWidth is about how wide text is at 11 pixels, with a margin on both sides.
+func textWidth(text string) int {
+	const letter, margins = 7, 12
+	return letter*utf8.RuneCountInString(text) + margins
+}
+
+// The lines of a Markdown file between which the tables are.
+const (
+	docsBegin = "<!-- scorecard -->"
+	docsEnd   = "<!-- /scorecard -->"
+)
+
+// readDocs returns what file has, and an error unless it has a place for the tables.
+func readDocs(file string) (string, error) {
+	text, err := os.ReadFile(file) //nolint:gosec // it is the user's
+	if err != nil {
+		return "", err
+	}
+	begin, end := strings.Index(string(text), docsBegin), strings.Index(string(text), docsEnd)
+	if begin < 0 || end < begin {
+		return "", fmt.Errorf("-docs %s: it needs the lines %s and %s, between which the tables go", file, docsBegin, docsEnd)
+	}
+	return string(text), nil
+}
+
+// writeDocs puts the tables into file, which has text.
+func writeDocs(file, text string, c Card) error {
+	before, rest, _ := strings.Cut(text, docsBegin)
+	_, after, _ := strings.Cut(rest, docsEnd)
+	return os.WriteFile(file, []byte(before+docsBegin+"\n"+c.markdown()+docsEnd+after), 0o644) //nolint:gosec // docs are public
+}
+
+// markdown has a table of all transports, and one of what they break.
+func (c Card) markdown() string {
+	var b strings.Builder
+	row(&b, "transport", "what Raft needs", "keyval's own contract")
+	b.WriteString("|---|---|---|\n")
+	for _, r := range c.Transports {
+		row(&b, code(r.title()), r.score(true), r.score(false))
+	}
+	for _, part := range []struct {
+		ofRaft bool
+		title  string
+	}{{true, "Where Raft breaks"}, {false, "Where keyval asks for more than Raft"}} {
+		broken := c.findings(part.ofRaft)
+		if len(broken) == 0 {
+			continue
+		}
+		fmt.Fprintf(&b, "\n**%s:**\n\n", part.title)
+		row(&b, "what must hold", "broken by")
+		b.WriteString("|---|---|\n")
+		for _, rule := range transporttest.Rules() {
+			var by []string
+			for _, f := range broken {
+				if f.Rule.Name == rule.Name {
+					by = append(by, code(f.Transport))
+				}
+			}
+			if len(by) > 0 {
+				row(&b, code(rule.Name)+": "+escape(rule.Says), strings.Join(by, ", "))
+			}
+		}
+	}
+	return b.String()
+}
+
+func row(b *strings.Builder, cells ...string) {
+	fmt.Fprintf(b, "| %s |\n", strings.Join(cells, " | "))
+}
+
+func code(text string) string { return "`" + escape(strings.ReplaceAll(text, "`", "'")) + "`" }
+
+func escape(text string) string { return strings.ReplaceAll(text, "|", `\|`) }
