@@ -4,11 +4,144 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
+
+// Message is a request or an answer on its way.
+type Message struct {
+	// Call numbers the requests of a network. An answer and a second copy have the
+	// number of their request.
+	Call uint64
+
+	// From and To are the names of the nodes.
+	From, To string
+
+	// Request is a pointer to one of hashicorp/raft's requests, in an answer too.
+	// It is nil where a pipeline connects.
+	Request any
+
+	// Answer is true on the way back.
+	Answer bool
+
+	// Response is a pointer to Raft's answer, on the way back. It is nil where Raft gave
+	// none. Like the request it must not be changed.
+	Response any
+}
+
+// Kind names what the request is: Heartbeat, AppendEntries, RequestVote,
+// RequestPreVote, InstallSnapshot, TimeoutNow or Connect.
+func (m Message) Kind() string {
+	switch {
+	case m.Request == nil:
+		return "Connect"
+	case isHeartbeat(m.Request):
+		return "Heartbeat"
+	}
+	return strings.TrimSuffix(reflect.TypeOf(m.Request).Elem().Name(), "Request")
+}
+
+// Fate is what happens to a message.
+type Fate string
+
+// What can happen to a message. After Sent, Held and Copied one more follows.
+const (
+	Sent    Fate = "sent"    // it arrives after the event's Delay
+	Held    Fate = "held"    // likewise, and others may pass it
+	Copied  Fate = "copied"  // a second copy of a request was sent
+	Dropped Fate = "dropped" // lost, by the Link's Drop
+	Cut     Fate = "cut"     // lost, since the link is cut
+	Arrived Fate = "arrived" // the other end has it
+	Refused Fate = "refused" // nobody is there, or not the node that is meant
+)
+
+// Event is something that happens to a message.
+type Event struct {
+	Message
+	At    time.Time
+	Fate  Fate
+	Delay time.Duration
+}
+
+// String is a line for a trace.
+func (e Event) String() string {
+	arrow := "->"
+	if e.Answer {
+		arrow = "=>"
+	}
+	s := fmt.Sprintf("%s #%d %s %s %s %s %s", e.At.Format("15:04:05.000000"), e.Call, e.From, arrow, e.To, e.Kind(), e.Fate)
+	if e.Delay > 0 {
+		s += " " + e.Delay.String()
+	}
+	return s
+}
+
+// isHeartbeat is the test of hashicorp/raft's network transport (handleCommand in
+// net_transport.go).
+func isHeartbeat(request any) bool {
+	a, ok := request.(*raft.AppendEntriesRequest)
+	if !ok {
+		return false
+	}
+	leader := a.Addr
+	if len(leader) == 0 {
+		leader = a.Leader //nolint:staticcheck // deprecated, and still sent
+	}
+	return a.Term != 0 && leader != nil && a.PrevLogEntry == 0 && a.PrevLogTerm == 0 &&
+		len(a.Entries) == 0 && a.LeaderCommitIndex == 0
+}
+
+// deepCopy returns a copy of a request or an answer that shares no memory with it.
+// It finds the fields by itself, also those that a later hashicorp/raft adds.
+func deepCopy(message any) any {
+	if message == nil {
+		return nil
+	}
+	v := reflect.New(reflect.TypeOf(message)).Elem()
+	v.Set(reflect.ValueOf(message))
+	detach(v)
+	return v.Interface()
+}
+
+// detach puts copies in the place of all that v refers to.
+func detach(v reflect.Value) {
+	switch v.Kind() {
+	case reflect.Pointer:
+		if v.IsNil() {
+			return
+		}
+		c := reflect.New(v.Type().Elem())
+		c.Elem().Set(v.Elem())
+		detach(c.Elem())
+		v.Set(c)
+	case reflect.Slice:
+		if v.IsNil() {
+			return
+		}
+		c := reflect.MakeSlice(v.Type(), v.Len(), v.Len())
+		reflect.Copy(c, v)
+		v.Set(c)
+		if v.Type().Elem().Kind() != reflect.Uint8 {
+			for i := range v.Len() {
+				detach(v.Index(i))
+			}
+		}
+	case reflect.Struct:
+		if t, ok := v.Addr().Interface().(*time.Time); ok {
+			*t = t.Round(0) // no wire carries the reading of the monotonic clock
+			return
+		}
+		for i := range v.NumField() {
+			detach(v.Field(i))
+		}
+	case reflect.Map, reflect.Interface, reflect.Func, reflect.Chan, reflect.UnsafePointer:
+		panic(fmt.Sprintf("memtransport: cannot copy a %s", v.Type()))
+	}
+}
 
 // request is a request on its way, with all that it needs to arrive and be
 // answered, whatever becomes of its sender.
