@@ -4,7 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
+	"math/rand/v2"
 	"net"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -292,4 +296,73 @@ func (l *lab) end() error {
 // snapshot. Both are pointers to a pair of structs in [exchanges].
 func (n *node) ask(to *node, req, resp any, data io.Reader) error {
 	return ask(n.Transport, to.id, to.LocalAddr(), req, resp, data)
+}
+
+// logbook keeps the warnings and errors that a transport logs.
+type logbook struct {
+	mu    sync.Mutex
+	lines []string
+}
+
+func (b *logbook) logger() *slog.Logger {
+	return slog.New(slog.NewTextHandler(b, &slog.HandlerOptions{Level: slog.LevelWarn}))
+}
+
+// Write implements io.Writer.
+func (b *logbook) Write(line []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.lines = append(b.lines, strings.TrimSpace(string(line)))
+	return len(line), nil
+}
+
+// having returns the lines with word in them.
+func (b *logbook) having(word string) (found []string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, line := range b.lines {
+		if strings.Contains(line, word) {
+			found = append(found, line)
+		}
+	}
+	return found
+}
+
+// Ports are taken from below those that systems give to outgoing connections
+// (32768 and up on Linux, 49152 elsewhere): the port of a node that is down must
+// still be free when it comes back.
+const (
+	firstPort = 15000
+	lastPort  = 32000
+)
+
+// ports gives each address once.
+type ports struct {
+	mu    sync.Mutex
+	given map[int]bool
+}
+
+// next is a loopback address that nobody listened at a moment ago.
+func (p *ports) next() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.given == nil {
+		p.given = make(map[int]bool)
+	}
+	for {
+		port := firstPort + rand.IntN(lastPort-firstPort)
+		if p.given[port] {
+			continue
+		}
+		p.given[port] = true
+		addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
+		l, err := net.Listen("tcp", addr)
+		if err == nil {
+			l.Close()
+		}
+		// When most are taken, whoever listens there will say what is wrong.
+		if err == nil || len(p.given) > (lastPort-firstPort)/2 {
+			return addr
+		}
+	}
 }

@@ -3,9 +3,158 @@ package transporttest
 import (
 	"errors"
 	"fmt"
+	"io"
+	"net"
+	"os"
+	"strings"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/rafttransport"
 )
+
+func contains(err error, text string) bool { return strings.Contains(err.Error(), text) }
+
+// identityRules are about whom a request reaches: Raft names a node and says where
+// it was last. One that reaches another does harm: one disk may be counted as two.
+func identityRules() []Rule {
+	return []Rule{
+		{Name: "other-node", Says: "a request reaches the node that it names, not another at its address", Relies: promised, check: otherNode},
+		{Name: "other-node-connected", Says: "so it does when there is a connection to that address already", Relies: promised, check: otherNodeConnected},
+		{Name: "new-owner", Says: "an address may go over to another node", Relies: promised, check: newOwner},
+	}
+}
+
+// wantNobody sends each kind of request, and pipelines one, to a node that is not
+// at to's address.
+func wantNobody(from, to *node, id raft.ServerID) error {
+	before := len(to.requests())
+	for _, e := range exchangesOf(from.Transport) {
+		if err := ask(from.Transport, id, to.LocalAddr(), filled(e.req), e.resp, nil); err == nil {
+			return fmt.Errorf("%s: node %s answered for node %s", e.name, to.id, id)
+		}
+	}
+	if err := pipelineTo(from, id, to.LocalAddr()); err == nil {
+		return fmt.Errorf("a pipeline: node %s answered for node %s", to.id, id)
+	}
+	if got := to.requests()[before:]; len(got) > 0 {
+		return fmt.Errorf("node %s was given %T, which was for node %s", to.id, got[0], id)
+	}
+	return nil
+}
+
+func otherNode(l *lab) error {
+	a, b, err := l.pair(answer)
+	if err != nil {
+		return err
+	}
+	return wantNobody(a, b, "c")
+}
+
+func otherNodeConnected(l *lab) error {
+	a, b, err := l.pair(answer)
+	if err != nil {
+		return err
+	}
+	for range 3 {
+		for _, e := range exchangesOf(a.Transport) {
+			if err := a.ask(b, filled(e.req), e.resp, nil); err != nil {
+				return fmt.Errorf("%s: %w", e.name, err)
+			}
+		}
+		if err := wantNobody(a, b, "c"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func newOwner(l *lab) error {
+	a, b, err := l.pair(echoTerm)
+	if err != nil {
+		return err
+	}
+	for i, id := range []string{"c", "b", "c"} {
+		if err := errors.Join(wantEcho(a, b, uint64(i)), b.stop()); err != nil {
+			return err
+		}
+		config := b.config
+		old := b.id
+		config.ID = id
+		if b, err = l.start(config, echoTerm); err != nil {
+			return err
+		}
+		if err := l.reaches(a, b); err != nil {
+			return err
+		}
+		if err := ask(a.Transport, old, b.LocalAddr(), &raft.RequestVoteRequest{}, new(raft.RequestVoteResponse), nil); err == nil {
+			return fmt.Errorf("node %s answered for node %s, which was there before", b.id, old)
+		}
+	}
+	return nil
+}
+
+func clusterRules() []Rule {
+	const connects = "rafttransport/transport.go:Config"
+	return []Rule{
+		{Name: "other-cluster", Says: "a node of another cluster is refused, whoever connects", Relies: connects, check: otherCluster},
+		{Name: "other-cluster-logged", Says: "it is logged on both sides in one line that names the other cluster, however often it tries", Relies: connects, check: otherClusterLogged},
+		{Name: "no-cluster", Says: "a node that has no cluster yet may talk to any", Relies: connects, check: noCluster},
+	}
+}
+
+func (l *lab) ofTwoClusters(handle func(raft.RPC)) (home, away *node, err error) {
+	if home, err = l.start(rafttransport.Config{ID: "a", ClusterID: homeCluster}, handle); err != nil {
+		return nil, nil, err
+	}
+	away, err = l.start(rafttransport.Config{ID: "b", ClusterID: awayCluster}, handle)
+	return home, away, err
+}
+
+func otherCluster(l *lab) error {
+	home, away, err := l.ofTwoClusters(answer)
+	if err != nil {
+		return err
+	}
+	return errors.Join(wantNobody(home, away, away.id), wantNobody(away, home, home.id))
+}
+
+func otherClusterLogged(l *lab) error {
+	home, away, err := l.ofTwoClusters(answer)
+	if err != nil {
+		return err
+	}
+	for range 3 {
+		if err := away.ask(home, &raft.RequestVoteRequest{}, new(raft.RequestVoteResponse), nil); err == nil {
+			return errors.New("the node was not refused")
+		}
+	}
+	l.poll(func() bool {
+		return len(home.log.having(awayCluster)) > 0 && len(away.log.having(homeCluster)) > 0
+	})
+	// Once both are closed, all is logged that ever will be.
+	if err := errors.Join(away.stop(), home.stop()); err != nil {
+		return err
+	}
+	for n, other := range map[*node]string{home: awayCluster, away: homeCluster} {
+		if lines := n.log.having(other); len(lines) != 1 {
+			return fmt.Errorf("the node of cluster %s logged %d lines with the word %s, want 1: %q", n.config.ClusterID, len(lines), other, n.log.having(""))
+		}
+	}
+	return nil
+}
+
+func noCluster(l *lab) error {
+	home, err := l.node("a", echoTerm)
+	if err != nil {
+		return err
+	}
+	fresh, err := l.start(rafttransport.Config{ID: "b"}, echoTerm)
+	if err != nil {
+		return err
+	}
+	return errors.Join(wantEcho(home, fresh, 1), wantEcho(fresh, home, 2))
+}
 
 // peerRules are about nodes that go and come.
 func peerRules() []Rule {
@@ -99,4 +248,115 @@ func deadline(l *lab) error {
 		err = errors.Join(err, <-results)
 	}
 	return err
+}
+
+// untrustedPeerRules are for transports whose addresses anybody can connect to: those
+// that are HOST:PORT, or the path of a Unix socket.
+func untrustedPeerRules() []Rule {
+	return []Rule{
+		{Name: "strangers", Says: "who does not speak the protocol is hung up on, and disturbs nobody", Relies: promised, optional: true, check: untrustedPeers},
+		{Name: "stranger-silent", Says: "who says nothing is hung up on within a minute, and disturbs nobody", Relies: promised, waits: true, optional: true, check: silentPeer},
+		{Name: "listener-silent", Says: "a request to an address where something listens and says nothing fails within a minute", Relies: "replication.go:replicateTo", waits: true, optional: true, check: listenerSilent},
+	}
+}
+
+// network is how addr may be connected to; empty if only the transport knows.
+func network(addr string) string {
+	if _, _, err := net.SplitHostPort(addr); err == nil {
+		return "tcp"
+	}
+	if info, err := os.Stat(addr); err == nil && info.Mode()&os.ModeSocket != 0 {
+		return "unix"
+	}
+	return ""
+}
+
+// reachable reports whether anybody can connect to n.
+func (n *node) reachable() bool {
+	yes := network(string(n.LocalAddr())) != ""
+	if !yes {
+		n.lab.lacks.Store(true)
+	}
+	return yes
+}
+
+// disturb connects to b as many times, sends something on each connection and
+// waits until b has closed them all. In the meantime b must answer another node.
+func disturb(a, b *node, times int, sends string) error {
+	addr := string(b.LocalAddr())
+	var open []net.Conn
+	defer func() {
+		for _, c := range open {
+			c.Close()
+		}
+	}()
+	for range times {
+		c, err := net.Dial(network(addr), addr)
+		if err != nil {
+			return err
+		}
+		open = append(open, c)
+		_, _ = io.WriteString(c, sends) // b may hang up at the first byte
+	}
+	if err := wantEcho(a, b, 1); err != nil {
+		return fmt.Errorf("another node beside it: %w", err)
+	}
+	for _, c := range open {
+		_, _ = io.Copy(io.Discard, c) // to the end, or a reset
+	}
+	return nil
+}
+
+func untrustedPeers(l *lab) error {
+	a, b, err := l.pair(echoTerm)
+	if err != nil || !b.reachable() {
+		return err
+	}
+	for what, sends := range map[string]string{
+		"HTTP":             "GET / HTTP/1.1\r\nHost: x\r\n\r\n",
+		"TLS":              "\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03" + strings.Repeat("r", 600),
+		"a frame of 4 GiB": "\xff\xff\xff\xff" + strings.Repeat("\x00", 60),
+		"bare Raft":        "\x01\x83\xa4Term\x05\xa9Candidate\xa1c\xacLastLogIndex\x01",
+		"garbage":          strings.Repeat("\xde\xad\xbe\xef", 5000),
+	} {
+		if err := disturb(a, b, 1, sends); err != nil {
+			return fmt.Errorf("%s: %w", what, err)
+		}
+	}
+	if got, want := len(b.requests()), 5; got != want {
+		return fmt.Errorf("%d requests reached Raft, want %d", got, want)
+	}
+	return nil
+}
+
+func silentPeer(l *lab) error {
+	a, b, err := l.pair(echoTerm)
+	if err != nil || !b.reachable() {
+		return err
+	}
+	const many = 100
+	return disturb(a, b, many, "")
+}
+
+func listenerSilent(l *lab) error {
+	a, b, err := l.pair(nil)
+	if err != nil {
+		return err
+	}
+	if !b.reachable() {
+		return nil
+	}
+	kind := network(string(b.LocalAddr()))
+	if err := b.stop(); err != nil {
+		return err
+	}
+	silent, err := net.Listen(kind, string(b.LocalAddr()))
+	if err != nil {
+		return fmt.Errorf("the address %s stays taken after Close: %w", b.LocalAddr(), err)
+	}
+	defer silent.Close()
+	if err := a.ask(b, new(raft.RequestVoteRequest), new(raft.RequestVoteResponse), nil); err == nil {
+		return errors.New("there is no error")
+	}
+	return nil
 }
