@@ -1,8 +1,12 @@
 package server
 
 import (
+	"bytes"
+	"encoding/json"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 )
@@ -40,6 +44,24 @@ func TestHostsInTheCertificate(t *testing.T) {
 	for _, wrong := range []string{"", "keyval,", "keyval:11000", "https://keyval", "a b"} {
 		if err := hostList(new([]string))(wrong); err == nil {
 			t.Errorf("-cert-hosts %q is taken", wrong)
+		}
+	}
+}
+
+// hashicorp/raft logs how long it has not heard of a peer as "time".
+func TestLogKeepsTheTime(t *testing.T) {
+	for _, format := range []string{"text", "json"} {
+		var out bytes.Buffer
+		Config{LogFormat: format}.Logger(&out).Warn("failed to contact", "time", 150*time.Millisecond)
+		line := out.String()
+		if strings.Count(line, "time") != 1 || strings.Count(line, "duration") != 1 {
+			t.Errorf("got %s, want one time, and a duration", line)
+		}
+		var event struct{ Time time.Time }
+		if format == "json" {
+			if err := json.Unmarshal(out.Bytes(), &event); err != nil || event.Time.IsZero() {
+				t.Errorf("got %s, %v", line, err)
+			}
 		}
 	}
 }

@@ -13,12 +13,14 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/snapshots"
+	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/storage"
 	"github.com/forkbikash/keyval/storage/wrapped"
@@ -327,4 +329,38 @@ func (s *server) nodeConfig() node.Config {
 		c.OnProposal, c.OnStored = s.traces.Proposal, s.traces.Stored
 	}
 	return c
+}
+
+// configure gives the cluster that this node founds the settings that the node was told. Nobody is
+// served before.
+func (s *server) configure(ctx context.Context) error {
+	if s.cfg.Settings == nil || !s.id.founding {
+		return nil
+	}
+	if !s.await(ctx, s.node.CaughtUp) {
+		return ctx.Err()
+	}
+	r, err := s.node.Propose(ctx, command.Configure(s.cfg.Settings))
+	if err == nil {
+		err = r.Err
+	}
+	if err != nil {
+		return fmt.Errorf("give the new cluster its settings: %w", err)
+	}
+	return nil
+}
+
+// compareSettings tells of what the node was told and its cluster has otherwise.
+func (s *server) compareSettings() {
+	if s.cfg.Settings == nil {
+		return
+	}
+	has := s.node.Settings().ProtoReflect()
+	s.cfg.Settings.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, told protoreflect.Value) bool {
+		if got := has.Get(f); !got.Equal(told) {
+			s.log.Warn("the cluster has another setting than this node was told, which counts only where a node founds a cluster: change it with keyval settings",
+				"setting", f.Name(), "cluster", got.Uint(), "told", told.Uint())
+		}
+		return true
+	})
 }

@@ -1,11 +1,105 @@
 package server
 
-import "testing"
+import (
+	"runtime"
+	"runtime/metrics"
+	"strings"
+	"testing"
+
+	"github.com/forkbikash/keyval/client/api"
+)
 
 func TestConnsWithin(t *testing.T) {
 	for files, want := range map[uint64]int{64: 8, 256: 128, 1024: 704, 1 << 20: 3<<18 - 64, 1<<64 - 1: 1610612669} {
 		if got := connsWithin(files); got != want {
 			t.Errorf("of %d files %d are for clients, want %d", files, got, want)
 		}
+	}
+}
+
+func TestGarbagePercent(t *testing.T) {
+	for _, c := range []struct {
+		live float64 // in MiB
+		want int
+	}{
+		{0, 100}, {64, 100}, {256, 50}, {1 << 10, 25}, {16 << 10, 6},
+	} {
+		if got := garbagePercent(c.live*(1<<20), smallHeap); got != c.want {
+			t.Errorf("%v MiB live: got %d %%, want %d", c.live, got, c.want)
+		}
+	}
+}
+
+func gcPercent() uint64 {
+	s := []metrics.Sample{{Name: "/gc/gogc:percent"}}
+	metrics.Read(s)
+	return s[0].Value.Uint64()
+}
+
+// The percentage follows what lives, up and down, until it is the usual one again.
+func TestPaceGarbage(t *testing.T) {
+	t.Setenv("GOGC", "")
+	stop := paceGarbage(16 << 20)
+	for _, c := range []struct {
+		live int
+		want func(percent uint64) bool
+	}{
+		{1 << 10, func(p uint64) bool { return p == 100 }},
+		{256 << 20, func(p uint64) bool { return p <= 25 }},
+		{1 << 10, func(p uint64) bool { return p == 100 }},
+	} {
+		state := make([]byte, c.live)
+		for !c.want(gcPercent()) {
+			runtime.GC()
+		}
+		runtime.KeepAlive(state)
+	}
+	state := make([]byte, 256<<20)
+	runtime.GC()
+	stop()
+	runtime.GC()
+	if got := gcPercent(); got != 100 {
+		t.Errorf("stopped: got %d %%, want 100", got)
+	}
+	runtime.KeepAlive(state)
+}
+
+// Who sets GOGC has it.
+func TestPaceGarbageWithGOGC(t *testing.T) {
+	t.Setenv("GOGC", "100")
+	state := make([]byte, 256<<20)
+	runtime.GC()
+	defer paceGarbage(1 << 20)()
+	if got := gcPercent(); got != 100 {
+		t.Errorf("got %d %%, want 100", got)
+	}
+	runtime.KeepAlive(state)
+}
+
+func TestShortages(t *testing.T) {
+	little, much := uint64(100<<20), uint64(100<<30)
+	for _, c := range []struct {
+		name  string
+		usage api.Usage
+		want  string // the start of the only one; empty for none
+	}{
+		{"nothing known", api.Usage{StateBytes: 1 << 40, OpenFiles: 9}, ""},
+		{"plenty", api.Usage{StateBytes: 89, QuotaBytes: 100, FreeBytes: &much, OpenFiles: 89, OpenFilesLimit: 100}, ""},
+		{"quota nearly used", api.Usage{StateBytes: 95, QuotaBytes: 100}, "95 % of the quota of 100B are used"},
+		{"quota used", api.Usage{StateBytes: 4<<30 - 100, QuotaBytes: 4 << 30}, "the quota of 4GiB is used up"},
+		{"disk", api.Usage{FreeBytes: &little, SnapshotBytes: 2 << 30}, "the disk of the data directory has 100MiB left, and the log and the next snapshot may need 1.2GiB"},
+		{"files", api.Usage{OpenFiles: 930, OpenFilesLimit: 1024}, "930 of 1024 files are open"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			got := shortages(&c.usage)
+			if (c.want == "") != (len(got) == 0) || len(got) > 1 {
+				t.Fatalf("got %q, want %q", got, c.want)
+			}
+			for _, why := range got {
+				if !strings.HasPrefix(why, c.want) {
+					t.Errorf("got %q, want %q", why, c.want)
+				}
+			}
+		})
 	}
 }

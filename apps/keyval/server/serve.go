@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +19,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
+	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/etcdapi"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/metrics"
@@ -29,6 +32,7 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/storage"
 	"github.com/forkbikash/keyval/transport"
 )
 
@@ -461,4 +465,106 @@ func (s *server) joinAddrs() []string {
 		}
 	}
 	return append(addrs, s.peerAddrs()...)
+}
+
+// preflight finds out, before anything is made or anyone asked, whether the
+// plugs take what the flags have for them: only they know. Each is opened where
+// that leaves nothing.
+func (s *server) preflight() error {
+	if !s.cfg.InMemory() { // that opens before anything else and leaves nothing
+		if err := s.tryLogStore("-log-store", s.cfg.LogStore); err != nil {
+			return err
+		}
+	}
+	if err := s.tryLogStore("-shadow-log-store", s.cfg.Shadow); err != nil {
+		return err
+	}
+	return s.tryTransport()
+}
+
+func (s *server) tryLogStore(flag string, p plugs.Choice) error {
+	if err := s.plugs.TrySettings(p); err != nil {
+		return logStoreError(flag, p.Name, err)
+	}
+	return nil
+}
+
+// tryTransport listens for a moment. Peers that call just then are not answered,
+// as if the node had not started yet.
+func (s *server) tryTransport() error {
+	c := s.transportConfig()
+	c.ID, c.Logger = cmp.Or(s.cfg.ID, s.cfg.defaultID()), nil
+	t, err := s.startTransport(c)
+	if err != nil {
+		return err
+	}
+	return t.Close()
+}
+
+func (s *server) startTransport(c transport.Config) (transport.Transport, error) {
+	t, err := s.plugs.Transports[s.cfg.Transport.Name](c)
+	if err == nil {
+		return t, nil
+	}
+	err = fmt.Errorf("transport %s: %w", s.cfg.Transport.Name, err)
+	if !ofSystem(err) {
+		return nil, cmdline.Usagef("%w", err)
+	}
+	return nil, err
+}
+
+// ofSystem says whether err is the operating system's or the network's. What
+// else a transport finds wrong with its configuration is the user's to mend.
+func ofSystem(err error) bool {
+	return errors.As(err, new(*net.OpError)) || errors.As(err, new(syscall.Errno))
+}
+
+func logStoreError(flag, name string, err error) error {
+	err = fmt.Errorf("%s=%s: %w", flag, name, err)
+	if errors.As(err, new(*storage.ArgError)) {
+		return cmdline.Usagef("%w", err)
+	}
+	return err
+}
+
+// notify tells systemd how the service is, as sd_notify(3) has it: READY=1,
+// STOPPING=1, or STATUS= and a line for people. Elsewhere it does nothing.
+func notify(state string) {
+	socket := os.Getenv("NOTIFY_SOCKET")
+	if socket == "" {
+		return
+	}
+	conn, err := net.Dial("unixgram", socket)
+	if err != nil {
+		return // systemd notices by itself what it is not told
+	}
+	defer conn.Close()
+	if err := conn.SetWriteDeadline(time.Now().Add(time.Second)); err != nil { // its queue may be full
+		return
+	}
+	state = strings.ReplaceAll(state, "\n", " ") // what others said may be in it
+	_, _ = conn.Write([]byte(state))             // as above
+}
+
+// startExtension is how long systemd waits for the next word of a node that starts. It
+// gives one that is silent 90 seconds, and a long log on a slow disk may take more.
+const startExtension = time.Minute
+
+// extendStart keeps systemd from ending a node that is still reading what it has, until
+// stop is called. That may be done twice.
+func extendStart() (stop func()) {
+	quit := make(chan struct{})
+	go func() {
+		tick := time.NewTicker(startExtension / 4)
+		defer tick.Stop()
+		for {
+			notify(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", startExtension.Microseconds()))
+			select {
+			case <-tick.C:
+			case <-quit:
+				return
+			}
+		}
+	}()
+	return sync.OnceFunc(func() { close(quit) })
 }

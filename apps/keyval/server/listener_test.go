@@ -1,18 +1,82 @@
 package server
 
 import (
+	"bufio"
 	"crypto/tls"
 	"errors"
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"testing"
 
 	"github.com/forkbikash/keyval/apps/keyval/authority"
+	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/httpapi"
 )
+
+func TestListenAtSeveral(t *testing.T) {
+	addrs, err := fleet.FreeAddrs(2) // which nobody else takes after Close
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := listenAt(t.Context(), addrs...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	both := l.(*several).all
+	for _, one := range both {
+		there, err := net.Dial("tcp", one.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		here, err := l.Accept()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if here.RemoteAddr().String() != there.LocalAddr().String() {
+			t.Errorf("accepted %s, want %s", here.RemoteAddr(), there.LocalAddr())
+		}
+		here.Close()
+		there.Close()
+	}
+
+	waits, err := net.Dial("tcp", both[1].Addr().String()) // which nobody accepts
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer waits.Close()
+	if err := l.Close(); err != nil {
+		t.Error(err)
+	}
+	if _, err := waits.Read(make([]byte, 1)); err == nil {
+		t.Error("a connection that nobody accepted is open after Close")
+	}
+	if _, err := l.Accept(); !errors.Is(err, net.ErrClosed) {
+		t.Errorf("Accept after Close: got %v", err)
+	}
+	if err := l.Close(); !errors.Is(err, net.ErrClosed) {
+		t.Errorf("Close again: got %v", err)
+	}
+	if c, err := net.Dial("tcp", both[0].Addr().String()); err == nil {
+		_, err = io.WriteString(c, "x")
+		t.Errorf("somebody listens still: %v", err)
+	}
+}
+
+func TestListenAtNamesWhatFails(t *testing.T) {
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	_, err = listenAt(t.Context(), "127.0.0.1:0", taken.Addr().String())
+	if failed := (*listenError)(nil); !errors.As(err, &failed) || failed.addr != taken.Addr().String() || !strings.Contains(err.Error(), "in use") {
+		t.Errorf("got %v, want one about %s", err, taken.Addr())
+	}
+}
 
 // At each step the port takes what it should. A client that says nothing keeps nobody waiting.
 func TestDoor(t *testing.T) {
@@ -113,5 +177,32 @@ func TestDoorClosesPlain(t *testing.T) {
 	d.closePlain()
 	if n, err := all[1].Read(make([]byte, 1)); n != 0 || err == nil {
 		t.Errorf("a connection that was cut read %d bytes, %v", n, err)
+	}
+}
+
+func TestPlainHTTPNamesLogin(t *testing.T) {
+	for header, want := range map[string]string{
+		"Host: node0:11000\r\n": "keyval login https://node0:11000,",
+		"host:[::1]:11000\r\n":  "keyval login https://[::1]:11000,",
+		"Host: $(reboot)\r\n":   "keyval login URL,",
+		"":                      "keyval login https://pipe,", // the local address
+	} {
+		client, server := net.Pipe()
+		go func() {
+			_, _ = (&beginning{Conn: server}).Read(make([]byte, 512))
+			_ = server.Close()
+		}()
+		if _, err := io.WriteString(client, "GET /key/a HTTP/1.1\r\n"+header+"\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		resp, err := http.ReadResponse(bufio.NewReader(client), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, err := io.ReadAll(resp.Body)
+		_ = resp.Body.Close()
+		if err != nil || !strings.Contains(string(body), want) {
+			t.Errorf("with %q: got %s, %v, want %q", header, body, err, want)
+		}
 	}
 }

@@ -1,0 +1,189 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/snapshots"
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/storage/guard"
+	"github.com/forkbikash/keyval/storage/shadow"
+	"github.com/forkbikash/keyval/storage/stall"
+	"github.com/forkbikash/keyval/storage/wrapped"
+)
+
+// unguarded is an opener as it is.
+func unguarded(open storage.Opener) storage.Opener { return open }
+
+// openGuarded opens the log store of dir with all its wrappers. The guard may
+// be changed whenever a node starts. The marker says what the store has: that
+// it is guarded before that begins, and that it is not once it has ended, since
+// a guarded store that is opened unguarded would forget its last vote.
+func (s *server) openGuarded(dir *datadir.Dir) (storage.Store, error) {
+	m := dir.Marker()
+	mode := cmp.Or(s.cfg.LogGuard, guard.Mode(m.Guard))
+	if was := guard.Mode(m.Guard); was != mode {
+		s.log.Info("the guard of the log store is changed", "from", was, "to", mode)
+	}
+	if mode != guard.Off {
+		if err := dir.SetGuard(string(mode)); err != nil {
+			return nil, err
+		}
+	}
+	snapshot, err := snapshots.Newest(dir.SnapshotBase())
+	if err != nil {
+		return nil, err
+	}
+	store, err := s.openStore(m.LogStore, dir.LogDir(), s.wrappedBy(wrapped.Options{
+		Guard: guard.Options{
+			Mode: mode, OnFail: s.fail,
+			AlsoSync: []string{dir.Path(), dir.SnapshotsDir()}, // the latter may be a link
+			Snapshot: snapshot,
+		},
+		StallTimeout: s.cfg.StallTimeout, OnStall: s.failHung,
+		Shadow: s.shadowOptions(dir.ShadowDir()), Observe: s.metrics.LogCalls(m.LogStore),
+	}))
+	if err != nil || mode != guard.Off {
+		return store, err
+	}
+	if err := dir.SetGuard(string(mode)); err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
+	return store, nil
+}
+
+// wrappedBy opens a store with its wrappers, and keeps what tells how it does.
+func (s *server) wrappedBy(wrappers wrapped.Options) func(storage.Opener) storage.Opener {
+	return func(open storage.Opener) storage.Opener {
+		return func(dir string, o storage.Options) (store storage.Store, err error) {
+			store, s.id.monitors, err = wrapped.Open(open, dir, o, wrappers)
+			return store, err
+		}
+	}
+}
+
+// shadowOptions have the log store that is to be tried follow the node's, from dir. They
+// are nil where none is.
+func (s *server) shadowOptions(dir string) *shadow.Options {
+	c := s.cfg.Shadow
+	if c.Name == "" {
+		return nil
+	}
+	log := s.log.With("shadow_log_store", c.Name)
+	return &shadow.Options{
+		Logger: log,
+		Open: func() (storage.Store, error) {
+			if err := datadir.Empty(dir); err != nil {
+				return nil, err
+			}
+			return s.plugs.LogStores[c.Name](dir, storage.Options{Arg: c.Arg, Logger: log})
+		},
+	}
+}
+
+// shadowStatus is nil when no log store is tried.
+func (s *server) shadowStatus() *api.Shadow {
+	if s.id.monitors.Shadow == nil {
+		return nil
+	}
+	r := s.id.monitors.Shadow.Report()
+	status := &api.Shadow{
+		LogStore: s.cfg.Shadow.Name,
+		On:       r.Off == "", Reason: r.Off,
+		Writes: r.Writes, Reads: r.Reads, Skipped: r.Skipped,
+		Differences: r.Differences, Examples: r.Examples,
+		Waiting: r.Waiting,
+		Latency: make(map[string]api.ShadowLatency),
+	}
+	for name, p := range map[string]shadow.Pair{
+		"append": r.Appends, "truncate": r.Truncations, "vote": r.Votes, "read": r.ReadTimes,
+	} {
+		status.Latency[name] = api.ShadowLatency{Primary: wireLatency(p.Primary), Shadow: wireLatency(p.Candidate)}
+	}
+	return status
+}
+
+func wireLatency(l shadow.Latency) api.Latency {
+	ms := func(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
+	return api.Latency{Count: l.Count, P50: ms(l.P50), P99: ms(l.P99)}
+}
+
+// failHung ends the process whatever waits for the log store, Raft above all.
+func (s *server) failHung(err error) {
+	err = fmt.Errorf("%w: this node ends, so that another leads", err)
+	s.hung <- err // it is called once
+	s.fail(err)
+}
+
+func isStall(err error) bool { return errors.As(err, new(*stall.Error)) }
+
+// openUnlessHung is open, which writes to the log and may hang with it. What it
+// then holds is left to the end of the process.
+func (s *server) openUnlessHung(ctx context.Context) error {
+	opened := make(chan error, 1)
+	go func() { opened <- s.open(ctx) }()
+	select {
+	case err := <-opened:
+		return err
+	case err := <-s.hung:
+		return err
+	}
+}
+
+// checks are the conditions of GET /readyz that the node itself does not know.
+func (s *server) checks() []node.Check {
+	checks := s.formed()
+	detector := s.id.monitors.Stall
+	if detector == nil {
+		return checks
+	}
+	if err := detector.Err(); err != nil {
+		return append(checks, node.Check{Name: "log_store", Reason: err.Error()})
+	}
+	return append(checks, node.Check{Name: "log_store", OK: true})
+}
+
+// listenersGrace bounds how long a node whose log store hangs still talks to others.
+const listenersGrace = time.Second
+
+// listeners are the servers through which others reach the node. A node whose log store
+// hangs closes these and nothing else, since everything else waits for Raft, and Raft for
+// the log store. It does not leave them to the end of the process, which itself may have
+// to wait in the kernel for the disk: the sockets would stay open, and clients
+// and peers hang on them.
+type listeners struct {
+	mu  sync.Mutex
+	all []func() error
+}
+
+func (l *listeners) add(closeOne func() error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.all = append(l.all, closeOne)
+}
+
+// close returns when all are closed, or after a while.
+func (l *listeners) close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var closing sync.WaitGroup
+	for _, closeOne := range l.all {
+		closing.Go(func() { _ = closeOne() }) // the node fails for a better reason
+	}
+	done := make(chan struct{})
+	go func() {
+		closing.Wait()
+		close(done)
+	}()
+	select {
+	case <-done:
+	case <-time.After(listenersGrace):
+	}
+}
