@@ -11,10 +11,12 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
 )
@@ -156,4 +158,110 @@ func problem(addr string, resp *http.Response, body []byte) error {
 // behind it.
 func nobodyBehind(status int) bool {
 	return status == http.StatusBadGateway || status == http.StatusServiceUnavailable || status == http.StatusGatewayTimeout
+}
+
+// RaftScheme begins an address at which a node listens for Raft. Where it serves HTTP, it is asked
+// there each time.
+const RaftScheme = "raft://"
+
+// httpAddr is where the node at addr serves HTTP. An error is not of the network, even if that is the
+// reason: what is wrong at a Raft address says nothing about HTTP.
+func (c *Client) httpAddr(ctx context.Context, addr string) (string, error) {
+	peer, isRaft := strings.CutPrefix(addr, RaftScheme)
+	if !isRaft {
+		return addr, nil
+	}
+	if c.Locate == nil {
+		return "", errors.New("nodes cannot be asked for their HTTP addresses yet")
+	}
+	at, err := c.Locate(ctx, peer)
+	if err != nil {
+		return "", errors.New(address.PlainError(err).Error())
+	}
+	if err := address.CheckReachable(at); err != nil {
+		return "", fmt.Errorf("the node at %s says that it serves HTTP at %q: %w", peer, at, err)
+	}
+	return at, nil
+}
+
+// Resolve has for each name in addrs, which are HOST:PORT, all addresses that it
+// leads to just now, without this node's own. Whoever asks again, resolves again.
+func (c *Client) Resolve(ctx context.Context, addrs []string) []string {
+	var all []string
+	for _, addr := range addrs {
+		for _, a := range c.expand(ctx, addr) {
+			if !slices.Contains(all, a) && !slices.Contains(c.Self, a) {
+				all = append(all, a)
+			}
+		}
+	}
+	return all
+}
+
+// expand is what one address leads to. A name of a single machine, which may have
+// an address of each family, is left to the dialer, which tries both; and so is
+// one that is not found, for a better error.
+func (c *Client) expand(ctx context.Context, addr string) []string {
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return []string{addr}
+	}
+	if _, err := netip.ParseAddr(host); err == nil {
+		return []string{addr}
+	}
+	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+	defer cancel()
+	ips, err := c.Lookup(ctx, "ip", host)
+	if err != nil {
+		return []string{addr}
+	}
+	var v4, v6 []string
+	for _, ip := range ips {
+		a := net.JoinHostPort(ip.Unmap().String(), port)
+		if ip.Unmap().Is4() {
+			v4 = append(v4, a)
+		} else {
+			v6 = append(v6, a)
+		}
+	}
+	for _, several := range [][]string{v4, v6} {
+		if len(several) > 1 {
+			slices.Sort(several) // resolvers shuffle them
+			return several
+		}
+	}
+	return []string{addr}
+}
+
+// A Report is how the node at an address says that it is.
+type Report struct {
+	At string
+	// Removed says that it told no more than that this node was removed from its cluster.
+	Removed bool
+	api.Status
+}
+
+// Peek asks all addresses at once, and returns what answers within that time.
+func (c *Client) Peek(ctx context.Context, addrs []string, within time.Duration) (all []Report) {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	addrs = c.Resolve(ctx, addrs)
+	answers := make([]*Report, len(addrs))
+	var asking sync.WaitGroup
+	for i, addr := range addrs {
+		asking.Go(func() {
+			var s api.Status
+			err := c.Call(ctx, within, http.MethodGet, addr, "/status", nil, &s)
+			if err == nil && s.ClusterID != "" || WasRemoved(err) {
+				answers[i] = &Report{At: addr, Removed: err != nil, Status: s}
+			}
+		})
+	}
+	asking.Wait()
+	for _, a := range answers {
+		if a != nil {
+			all = append(all, *a)
+		}
+	}
+	return all
 }
