@@ -1,13 +1,17 @@
 package snapshots
 
 import (
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
@@ -114,4 +118,204 @@ func makePrivate(dir string) error {
 		}
 		return nil // a volume is for its owner to protect
 	})
+}
+
+const (
+	// shareFrom is the size from which on a snapshot may share files with the one before
+	// it. Releases that know no shared files refuse the data directory then.
+	shareFrom = 64 << 20
+
+	// mostFiles bounds what a snapshot consists of.
+	mostFiles = 16
+
+	// A file of which less than four fifths are needed is not kept for it: so the files of
+	// a snapshot have at most a quarter more than its state.
+	neededOf, needed = 5, 4
+)
+
+// pieceKey finds a piece again, whose bytes are compared then.
+type pieceKey struct {
+	hash uint64
+	size uint32
+}
+
+// sharing is how a snapshot is written that shares pieces with the one before it. In its
+// pieces the files of that one count from 1 on, since the first is its own.
+type sharing struct {
+	parts
+	own    int64  // bytes in its own file
+	baseID string // the snapshot before
+	base   *state // nil if there is none to share with
+	known  map[pieceKey]piece
+}
+
+// shareWithNewest prepares to share with the newest snapshot, if that has a list of parts.
+func (s store) shareWithNewest() *sharing {
+	sh := &sharing{}
+	all, err := s.List()
+	if err != nil || len(all) == 0 || s.note == nil {
+		return sh
+	}
+	dir := filepath.Join(s.dir, all[0].ID)
+	p, err := readParts(dir)
+	if err == nil && p == nil {
+		p, err = readList(filepath.Join(dir, indexFile))
+	}
+	if err != nil || p == nil || p.size < s.shareFrom {
+		return sh // its state is written anew
+	}
+	if sh.base, err = openState(dir, p); err != nil {
+		sh.base = nil
+		return sh
+	}
+	sh.baseID, sh.known = all[0].ID, make(map[pieceKey]piece, len(p.pieces))
+	for _, at := range p.pieces {
+		sh.known[pieceKey{at.hash, at.size}] = at
+	}
+	return sh
+}
+
+// has says whether the snapshot before has b, and notes where. What is there is read, so
+// that a damaged file is not relied upon again.
+func (sh *sharing) has(b []byte, hash uint64) bool {
+	at, ok := sh.known[pieceKey{hash, uint32(len(b))}]
+	if !ok {
+		return false
+	}
+	if there, err := sh.base.read(at); err != nil || !bytes.Equal(there, b) {
+		return false
+	}
+	at.file++
+	sh.pieces = append(sh.pieces, at)
+	return true
+}
+
+// Write implements [raft.SnapshotSink]. It writes p, or notes where that is already. The
+// state machine hands over a block at a time, and equal ones as long as nothing in them
+// changes. What comes over the network is cut anywhere, and so written anew.
+func (s *sink) Write(p []byte) (int, error) {
+	if len(p) == 0 {
+		return 0, nil
+	}
+	if len(p) > mostPiece {
+		return 0, fmt.Errorf("%d bytes of a snapshot came at once", len(p))
+	}
+	hash := xxhash.Sum64(p)
+	s.size += int64(len(p))
+	if s.has(p, hash) {
+		return len(p), nil
+	}
+	s.pieces = append(s.pieces, piece{0, s.own, uint32(len(p)), hash})
+	return s.writeOwn(p)
+}
+
+func (s *sink) writeOwn(p []byte) (int, error) {
+	before := s.own
+	s.own += int64(len(p))
+	if before < s.store.roomFrom && s.own >= s.store.roomFrom {
+		s.store.tried(s.store.makeRoom())
+	}
+	n, err := s.SnapshotSink.Write(p)
+	if err != nil {
+		return n, err
+	}
+	return n, s.state.Wrote(n)
+}
+
+// finish links the files that the snapshot shares, and writes the list of its parts.
+func (s *sink) finish() error {
+	s.files = []string{stateFile}
+	if s.base != nil {
+		if err := s.linkFiles(); err != nil {
+			return err
+		}
+	}
+	if !s.scattered() {
+		if s.size < s.store.shareFrom {
+			return nil
+		}
+		return writeSynced(filepath.Join(s.dir, indexFile), s.encode())
+	}
+	if err := writeSynced(filepath.Join(s.dir, listFile), s.encode()); err != nil {
+		return err
+	}
+	if err := datadir.SyncDir(s.dir); err != nil {
+		return err
+	}
+	return s.store.note(true)
+}
+
+// linkFiles links those files of the snapshot before of which enough is needed, and
+// copies what is needed of the others.
+func (s *sink) linkFiles() error {
+	used := make([]int64, len(s.base.files))
+	for _, at := range s.pieces {
+		if at.file > 0 {
+			used[at.file-1] += int64(at.size)
+		}
+	}
+	largest := make([]int, len(used))
+	for i := range largest {
+		largest[i] = i
+	}
+	slices.SortStableFunc(largest, func(a, b int) int { return cmp.Compare(used[b], used[a]) })
+	number := make([]uint8, len(used)) // of each here, 0 for those to copy
+	for _, i := range largest {
+		if used[i] == 0 || s.size < s.store.shareFrom || len(s.files) == mostFiles {
+			break
+		}
+		info, err := s.base.open[i].Stat()
+		if err != nil || used[i]*neededOf < info.Size()*needed {
+			continue
+		}
+		name := linkName(s.baseID, s.base.files[i])
+		if os.Link(s.base.open[i].Name(), filepath.Join(s.dir, name)) != nil {
+			continue // not every file system can
+		}
+		number[i] = uint8(len(s.files))
+		s.files = append(s.files, name)
+	}
+	return s.copyPieces(number)
+}
+
+// copyPieces copies what is in files without a number.
+func (s *sink) copyPieces(number []uint8) error {
+	for i, at := range s.pieces {
+		if at.file == 0 {
+			continue
+		}
+		at.file--
+		if s.pieces[i].file = number[at.file]; number[at.file] > 0 {
+			continue
+		}
+		b, err := s.base.read(at)
+		if err != nil {
+			return err
+		}
+		s.pieces[i].offset = s.own
+		if _, err := s.writeOwn(b); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// release closes what was shared with.
+func (sh *sharing) release() error {
+	if sh.base == nil {
+		return nil
+	}
+	base := sh.base
+	sh.base = nil
+	return base.Close()
+}
+
+// writeSynced makes a file.
+func writeSynced(name string, b []byte) error {
+	f, err := os.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(b)
+	return errors.Join(err, f.Sync(), f.Close())
 }

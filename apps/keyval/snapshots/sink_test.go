@@ -1,8 +1,12 @@
 package snapshots
 
 import (
+	"bytes"
+	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -89,4 +93,170 @@ func TestSnapshotsArePrivate(t *testing.T) {
 	}
 	mustOpenSnapshots(t, base)
 	check("of an older release")
+}
+
+// mustOpenSharing opens snapshots that share files from so many bytes on.
+func mustOpenSharing(t *testing.T, base string, from int64, note func(bool) error) store {
+	t.Helper()
+	opened, err := OpenShared(base, slog.New(slog.DiscardHandler), note)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := opened.(store)
+	s.shareFrom, s.roomFrom = from, from
+	return s
+}
+
+// aState is made of blocks, as the state machine writes them.
+type aState [][]byte
+
+func (s aState) bytes() []byte { return bytes.Join(s, nil) }
+
+// newBlock is one that no other equals.
+func newBlock(r *rand.Rand) []byte {
+	b := make([]byte, 100+r.IntN(900))
+	for i := range b {
+		b[i] = byte(r.Uint32())
+	}
+	return b
+}
+
+func writeState(s raft.SnapshotStore, index uint64, state aState) (string, error) {
+	_, trans := raft.NewInmemTransport("")
+	sink, err := s.Create(1, index, 2, raft.Configuration{Servers: []raft.Server{{ID: "node0", Address: "host:1"}}}, 1, trans)
+	if err != nil {
+		return "", err
+	}
+	for _, b := range state {
+		if _, err := sink.Write(b); err != nil {
+			return "", fmt.Errorf("%w, %v", err, sink.Cancel())
+		}
+	}
+	return sink.ID(), sink.Close()
+}
+
+// expectState reads a snapshot as a node that runs, and as one that is stopped.
+func expectState(t *testing.T, s store, base, id string, want []byte) {
+	t.Helper()
+	meta, rc, err := s.Open(id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := io.ReadAll(rc)
+	if err != nil || !bytes.Equal(got, want) || meta.Size != int64(len(want)) {
+		t.Fatalf("%s has %d bytes, says %d, %v; want %d", id, len(got), meta.Size, err, len(want))
+	}
+	if err := rc.Close(); err != nil {
+		t.Error(err)
+	}
+	all, err := Read(base)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range all {
+		if f.ID != id {
+			continue
+		}
+		file, err := f.Open()
+		if f.Err != nil || err != nil || f.Size != int64(len(want)) {
+			t.Fatalf("%s has %d bytes, %v, %v", id, f.Size, f.Err, err)
+		}
+		if got, err := io.ReadAll(file); err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("%s is another state in its file: %v", id, err)
+		}
+		if err := file.Close(); err != nil {
+			t.Error(err)
+		}
+		return
+	}
+	t.Fatalf("%s is not there", id)
+}
+
+// sizes are what the files below dir have, each counted once, and how many there are.
+func sizes(t *testing.T, dir string) (total int64, files int) {
+	t.Helper()
+	var seen []os.FileInfo
+	found, err := filepath.Glob(filepath.Join(dir, "*", "*"))
+	if err != nil {
+		t.Fatal(err)
+	}
+next:
+	for _, name := range found {
+		info, err := os.Stat(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, other := range seen {
+			if os.SameFile(info, other) {
+				continue next
+			}
+		}
+		seen = append(seen, info)
+		total += info.Size()
+	}
+	return total, len(seen)
+}
+
+// States that change a little or much, grow and shrink, are read as they were written, and
+// their files have a bounded part of what nobody needs.
+func TestSharedSnapshots(t *testing.T) {
+	for seed := range uint64(4) {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			r := rand.New(rand.NewPCG(seed, 0))
+			base, marked := t.TempDir(), false
+			s := mustOpenSharing(t, base, 20_000, func(shared bool) error { marked = shared; return nil })
+			var state aState
+			for range 200 {
+				state = append(state, newBlock(r))
+			}
+			before := []byte(nil)
+			last := ""
+			for i := range uint64(20) {
+				id, err := writeState(s, i+1, state)
+				if err != nil {
+					t.Fatal(err)
+				}
+				expectState(t, s, base, id, state.bytes())
+				if last != "" {
+					expectState(t, s, base, last, before)
+				}
+				p, err := readParts(filepath.Join(base, "snapshots", id))
+				if err != nil || p != nil && !marked {
+					t.Fatalf("parts %v, %v, and the directory is marked: %v", p != nil, err, marked)
+				}
+				size := int64(len(state.bytes()))
+				all, files := sizes(t, filepath.Join(base, "snapshots"))
+				if most := (size+int64(len(before)))*neededOf/needed + 40_000; all > most || files > 2*mostFiles+8 {
+					t.Errorf("a state of %d bytes takes %d in %d files, want at most %d", size, all, files, most)
+				}
+				last, before = id, state.bytes()
+				for range 1 + r.IntN(2) {
+					state = changed(r, state)
+				}
+			}
+		})
+	}
+}
+
+// changed is a state of which a part is another.
+func changed(r *rand.Rand, s aState) aState {
+	next := append(aState(nil), s...)
+	switch r.IntN(8) {
+	case 0: // all
+		for i := range next {
+			next[i] = newBlock(r)
+		}
+	case 1: // much goes
+		next = next[:max(10, len(next)/2)]
+	case 2: // much comes
+		for range 100 {
+			next = append(next, newBlock(r))
+		}
+	case 3: // nothing
+	default:
+		for range 1 + r.IntN(8) {
+			next[r.IntN(len(next))] = newBlock(r)
+		}
+	}
+	return next
 }

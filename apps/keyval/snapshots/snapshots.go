@@ -2,11 +2,13 @@ package snapshots
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"log/slog"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -150,4 +152,156 @@ func parseName(name string) (term, index uint64, ok bool) {
 	var at uint64
 	n, err := fmt.Sscanf(name, "%d-%d-%d", &term, &index, &at)
 	return term, index, n == 3 && err == nil && !strings.HasSuffix(name, partial)
+}
+
+// sumFile has the checksum of what a snapshot says about itself. hashicorp/raft has
+// one for the state alone, and takes the members of the cluster from meta.json as
+// they stand there.
+const sumFile = "meta.sum"
+
+// sumMeta is the checksum of what Raft goes by when it starts from a snapshot. It is
+// of the values and not of the file, which raft writes anew when the state is whole.
+func sumMeta(m *raft.SnapshotMeta) string {
+	text := fmt.Appendf(nil, "%d %d %d %d\n", m.Version, m.Index, m.Term, m.ConfigurationIndex)
+	for _, s := range m.Configuration.Servers {
+		text = fmt.Appendf(text, "%d %q %q\n", s.Suffrage, s.ID, s.Address)
+	}
+	return fmt.Sprintf("%x\n", sha256.Sum256(text))
+}
+
+// Create begins a snapshot, whose directory gets its name when it is whole: the
+// checksum is there from the beginning.
+func (s store) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration,
+	membersIndex uint64, trans raft.Transport,
+) (raft.SnapshotSink, error) {
+	begun, err := s.FileSnapshotStore.Create(version, index, term, members, membersIndex, trans)
+	if err != nil {
+		return nil, errors.Join(err, s.removeUnbegun())
+	}
+	dir := filepath.Join(s.dir, begun.ID()+partial)
+	sink, err := newSink(begun, s, dir)
+	if err != nil {
+		return nil, err
+	}
+	meta := raft.SnapshotMeta{Version: version, Index: index, Term: term, Configuration: members, ConfigurationIndex: membersIndex}
+	if err := errors.Join(writeSynced(filepath.Join(dir, sumFile), []byte(sumMeta(&meta))), makePrivate(dir)); err != nil {
+		return nil, errors.Join(err, sink.Cancel())
+	}
+	return sink, nil
+}
+
+// checkSum compares a snapshot's metadata with its checksum. One that was made before
+// there were any has none.
+func checkSum(dir string, m *raft.SnapshotMeta) error {
+	b, err := os.ReadFile(filepath.Join(dir, sumFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil && string(b) != sumMeta(m) {
+		err = fmt.Errorf("%s is damaged: its checksum in %s does not fit", filepath.Join(dir, "meta.json"), sumFile)
+	}
+	return err
+}
+
+const (
+	// retained is how many snapshots a node keeps: the newest, and one
+	// before it in case that one is damaged.
+	retained = 2
+
+	// keepAll leaves it to this package to remove snapshots. hashicorp/raft removes the
+	// files of one by one, and a crash in between leaves a snapshot that looks damaged.
+	keepAll = math.MaxInt
+
+	// roomFrom is how much of a snapshot is written beside two others. Three copies of a
+	// large state would need too much of the disk.
+	roomFrom = 64 << 20
+)
+
+// remove removes a snapshot in one step, after which [tidy] does the rest if need be.
+func (s store) remove(id string) error {
+	dir := filepath.Join(s.dir, id)
+	if err := os.Rename(dir, dir+partial); err != nil {
+		return fmt.Errorf("remove an old snapshot: %w", err)
+	}
+	if err := os.RemoveAll(dir + partial); err != nil {
+		return fmt.Errorf("remove an old snapshot: %w", err)
+	}
+	return nil
+}
+
+// removeUnbegun removes what hashicorp/raft leaves of a snapshot that the disk had no room
+// to begin.
+func (s store) removeUnbegun() error {
+	entries, err := os.ReadDir(s.dir)
+	for _, e := range entries {
+		dir := filepath.Join(s.dir, e.Name())
+		if !strings.HasSuffix(dir, partial) {
+			continue
+		}
+		if _, there := os.Stat(filepath.Join(dir, stateFile)); errors.Is(there, fs.ErrNotExist) {
+			err = errors.Join(err, os.RemoveAll(dir))
+		}
+	}
+	return err
+}
+
+// reap removes the snapshots that newer ones have replaced. One whose metadata cannot be
+// read replaces none.
+func (s store) reap(keep int) error {
+	good, err := s.FileSnapshotStore.List()
+	if err != nil || len(good) == 0 {
+		return err
+	}
+	kept := make(map[string]bool)
+	for _, m := range good[:min(keep, len(good))] {
+		kept[m.ID] = true
+	}
+	entries, err := os.ReadDir(s.dir)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if _, index, ok := parseName(e.Name()); ok && e.IsDir() && !kept[e.Name()] && index <= good[0].Index {
+			err = errors.Join(err, s.remove(e.Name()))
+		}
+	}
+	return err
+}
+
+// makeRoom removes the older snapshots while another is written, if the newest is whole.
+func (s store) makeRoom() error {
+	all, err := s.List()
+	if err != nil || len(all) < retained {
+		return err
+	}
+	_, state, err := s.Open(all[0].ID) // which reads it to its end
+	if err != nil {
+		return nil //nolint:nilerr // the older ones are needed
+	}
+	return errors.Join(state.Close(), s.reap(1))
+}
+
+// tried logs that old snapshots are still there. The next snapshot tries it
+// again, so the one that is being written does not fail by it.
+func (s store) tried(err error) {
+	if err != nil {
+		s.log.Warn("old snapshots take room", "error", err)
+	}
+}
+
+// noteShared notes when no snapshot shares files any longer.
+func (s store) noteShared() error {
+	if s.note == nil {
+		return nil
+	}
+	entries, err := os.ReadDir(s.dir)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if p, err := readParts(filepath.Join(s.dir, e.Name())); err != nil || p != nil {
+			return err
+		}
+	}
+	return s.note(false)
 }
