@@ -1,15 +1,19 @@
 package offline
 
 import (
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"math"
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/storage"
@@ -160,4 +164,225 @@ func (r entryRange) each(store storage.Store, in *inspection, do func(entryView)
 		}
 	}
 	return nil
+}
+
+type commandView struct {
+	Op     string      `json:"op"`
+	Writes []writeView `json:"writes,omitempty"`
+	Detail string      `json:"detail,omitempty"`
+}
+
+type writeView struct {
+	Op       string `json:"op"` // put, delete or delete_range
+	Key      string `json:"key"`
+	To       string `json:"to,omitempty"` // of a range, which it ends below
+	Value    string `json:"value,omitempty"`
+	Encoding string `json:"encoding,omitempty"` // base64, when key or value is not UTF-8
+	Lease    uint64 `json:"lease,omitempty"`
+}
+
+func viewCommand(c *pb.Command) commandView {
+	switch op := c.GetOp().(type) {
+	case *pb.Command_Write:
+		v := commandView{Op: "write"}
+		for _, m := range op.Write.GetMutations() {
+			v.Writes = append(v.Writes, viewWrite(m))
+		}
+		return v
+	case *pb.Command_Noop:
+		return commandView{Op: "noop"}
+	case *pb.Command_InitCluster:
+		return commandView{Op: "init_cluster", Detail: op.InitCluster.GetClusterId()}
+	case *pb.Command_SetMember:
+		m := op.SetMember.GetMember()
+		detail := fmt.Sprintf("%s raft_addr=%s http_addr=%s incarnation=%016x log_store=%s joining=%v",
+			m.GetId(), m.GetRaftAddr(), m.GetHttpAddr(), m.GetIncarnation(), m.GetLogStore(), m.GetJoining())
+		if m.GetNonvoting() {
+			detail += " nonvoting=true"
+		}
+		if m.GetDrained() {
+			detail += " drained=true"
+		}
+		return commandView{Op: "set_member", Detail: detail}
+	case *pb.Command_RemoveMember:
+		r := op.RemoveMember
+		return commandView{Op: "remove_member", Detail: fmt.Sprintf("%s incarnation=%016x tombstone=%v", r.GetId(), r.GetIncarnation(), r.GetTombstone())}
+	case *pb.Command_Txn:
+		return commandView{Op: "txn", Detail: txnWords(op.Txn)}
+	case *pb.Command_GrantLease:
+		detail := fmt.Sprintf("ttl=%v", time.Duration(op.GrantLease.GetTtlMs())*time.Millisecond)
+		if id := op.GrantLease.GetId(); id != 0 {
+			detail += fmt.Sprintf(" id=%d", id)
+		}
+		return commandView{Op: "grant_lease", Detail: detail}
+	case *pb.Command_KeepLease:
+		return commandView{Op: "keep_lease", Detail: fmt.Sprint(op.KeepLease.GetId())}
+	case *pb.Command_RevokeLease:
+		return commandView{Op: "revoke_lease", Detail: fmt.Sprintf("%d generation=%d", op.RevokeLease.GetId(), op.RevokeLease.GetGeneration())}
+	case *pb.Command_OpenSession:
+		return commandView{Op: "open_session"}
+	case *pb.Command_CloseSession:
+		return commandView{Op: "close_session", Detail: fmt.Sprint(op.CloseSession.GetId())}
+	case *pb.Command_Configure:
+		return commandView{Op: "configure", Detail: settingsWords(op.Configure.GetSettings())}
+	case *pb.Command_ChangeAccess:
+		return commandView{Op: "change_access", Detail: accessWords(op.ChangeAccess)}
+	case *pb.Command_SetEncryption:
+		return commandView{Op: "set_encryption", Detail: op.SetEncryption.String()}
+	case *pb.Command_Compact:
+		return commandView{Op: "compact", Detail: fmt.Sprint(op.Compact.GetRevision())}
+	case *pb.Command_StageBackup:
+		return commandView{Op: "stage_backup", Detail: fmt.Sprintf("%d offset=%d bytes=%d", op.StageBackup.GetId(), op.StageBackup.GetOffset(), len(op.StageBackup.GetPart()))}
+	case *pb.Command_RestoreBackup:
+		return commandView{Op: "restore_backup", Detail: fmt.Sprintf("%d bytes=%d access=%v", op.RestoreBackup.GetId(), op.RestoreBackup.GetSize(), op.RestoreBackup.GetAccess())}
+	case *pb.Command_SetMinVersion:
+		return commandView{Op: "set_min_version", Detail: strconv.Itoa(int(op.SetMinVersion.GetVersion()))}
+	}
+	return commandView{Op: "unknown"}
+}
+
+// accessWords say what was changed of whom, and no secret.
+func accessWords(c *pb.ChangeAccess) string {
+	m := c.ProtoReflect()
+	f := m.WhichOneof(m.Descriptor().Oneofs().ByName("change"))
+	if f == nil {
+		return "nothing"
+	}
+	if f.Kind() == protoreflect.StringKind {
+		return fmt.Sprintf("%s %q", f.Name(), m.Get(f).String())
+	}
+	words, of := string(f.Name()), m.Get(f).Message()
+	for _, name := range []protoreflect.Name{"id", "name", "user", "role", "on"} {
+		if named := of.Descriptor().Fields().ByName(name); named != nil && of.Has(named) {
+			words += fmt.Sprintf(" %s=%v", name, of.Get(named))
+		}
+	}
+	return words
+}
+
+func viewWrite(m *pb.Mutation) writeView {
+	v := writeView{Op: "delete", Lease: m.GetLease()}
+	var value, to []byte
+	switch action := m.GetAction().(type) {
+	case *pb.Mutation_Put:
+		v.Op, value = "put", action.Put
+	case *pb.Mutation_DeleteRange:
+		v.Op, to = "delete_range", action.DeleteRange.GetTo()
+	}
+	text := func(b []byte) string { return string(b) }
+	if !utf8.Valid(m.GetKey()) || !utf8.Valid(value) || !utf8.Valid(to) {
+		v.Encoding, text = "base64", base64.StdEncoding.EncodeToString
+	}
+	v.Key, v.Value, v.To = text(m.GetKey()), text(value), text(to)
+	return v
+}
+
+func (c commandView) words() string {
+	if c.Op != "write" {
+		return strings.TrimSpace(c.Op + " " + c.Detail)
+	}
+	writes := make([]string, len(c.Writes))
+	for i, w := range c.Writes {
+		writes[i] = w.words()
+	}
+	return strings.Join(writes, ", ")
+}
+
+func (w writeView) words() string {
+	words := w.Op + " " + cmdline.Shortened(w.Key)
+	switch w.Op {
+	case "put":
+		words += " = " + cmdline.Shortened(w.Value)
+	case "delete_range":
+		words += " to " + cmdline.Shortened(w.To)
+	}
+	if w.Encoding != "" {
+		words += " (" + w.Encoding + ")"
+	}
+	if w.Lease != 0 {
+		words += fmt.Sprintf(" lease=%d", w.Lease)
+	}
+	return words
+}
+
+func settingsWords(s *pb.Settings) string {
+	var words []string
+	m := s.ProtoReflect()
+	for i := range m.Descriptor().Fields().Len() {
+		if f := m.Descriptor().Fields().Get(i); m.Has(f) {
+			words = append(words, fmt.Sprintf("%s=%v", f.Name(), m.Get(f)))
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+func txnWords(t *pb.Txn) string {
+	words := "then " + stepsWords(t.GetSuccess())
+	if len(t.GetCompare()) > 0 {
+		compare := make([]string, len(t.GetCompare()))
+		for i, c := range t.GetCompare() {
+			compare[i] = compareWords(c)
+		}
+		words = "if " + strings.Join(compare, " and ") + " " + words
+	}
+	if len(t.GetFailure()) > 0 {
+		words += " else " + stepsWords(t.GetFailure())
+	}
+	return words
+}
+
+func compareWords(c *pb.Compare) string {
+	relation := map[pb.Compare_Relation]string{command.Equal: "=", command.NotEqual: "!=", command.Less: "<", command.Greater: ">"}[c.GetRelation()]
+	name, value := "", ""
+	switch target := c.GetTarget().(type) {
+	case *pb.Compare_Value:
+		name, value = "value", cmdline.Shortened(string(target.Value))
+	case *pb.Compare_Version:
+		name, value = "version", fmt.Sprint(target.Version)
+	case *pb.Compare_CreateRevision:
+		name, value = "create_revision", fmt.Sprint(target.CreateRevision)
+	case *pb.Compare_ModRevision:
+		name, value = "mod_revision", fmt.Sprint(target.ModRevision)
+	case *pb.Compare_Exists:
+		name, value = "exists", fmt.Sprint(target.Exists)
+	case *pb.Compare_Lease:
+		name, value = "lease", fmt.Sprint(target.Lease)
+	}
+	keys := cmdline.Shortened(string(c.GetKey()))
+	if c.GetAll() != nil {
+		keys = "all from " + keys + " to " + cmdline.Shortened(string(c.GetAll().GetTo()))
+	}
+	return fmt.Sprintf("%s of %s %s %s", name, keys, relation, value)
+}
+
+func stepsWords(steps []*pb.Operation) string {
+	words := make([]string, len(steps))
+	for i, o := range steps {
+		words[i] = stepWords(o)
+	}
+	if len(words) == 0 {
+		return "nothing"
+	}
+	return strings.Join(words, ", ")
+}
+
+func stepWords(o *pb.Operation) string {
+	switch step := o.GetStep().(type) {
+	case *pb.Operation_Mutation:
+		words := viewWrite(step.Mutation).words()
+		for _, asked := range []struct {
+			is   bool
+			name string
+		}{{step.Mutation.GetKeepValue(), "keep_value"}, {step.Mutation.GetKeepLease(), "keep_lease"}, {step.Mutation.GetPrevious(), "previous"}} {
+			if asked.is {
+				words += " " + asked.name
+			}
+		}
+		return words
+	case *pb.Operation_Scan:
+		return "get_range " + cmdline.Shortened(string(step.Scan.GetFrom())) + " to " + cmdline.Shortened(string(step.Scan.GetTo()))
+	case *pb.Operation_Txn:
+		return "(" + txnWords(step.Txn) + ")"
+	}
+	return "get " + cmdline.Shortened(string(o.GetGet()))
 }
