@@ -1,11 +1,27 @@
 package tracing
 
 import (
+	"bytes"
+	"cmp"
+	"compress/gzip"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
 	"log/slog"
+	"net/http"
+	"net/url"
+	"os"
+	"strconv"
+	"strings"
 	"sync/atomic"
+	"time"
 
 	sdk "go.opentelemetry.io/otel/sdk/trace"
+	spans "go.opentelemetry.io/proto/otlp/trace/v1"
+	"google.golang.org/protobuf/proto"
 )
 
 // exporter says once that the collector does not take spans, and once that it does again.
@@ -31,6 +47,135 @@ func (e *exporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) er
 	case e.stopped.Err() != nil: // the node does not wait for it
 	case e.lost.Add(int64(len(spans))) == int64(len(spans)):
 		e.log.Warn("the collector does not take traces: they are dropped until it does", "error", err)
+	}
+	return nil
+}
+
+// collector sends spans with OTLP over HTTP, for the exporter of OpenTelemetry's package
+// otlptrace. Its package otlptracehttp would do so, too. But that needs grpc-gateway, whose
+// requirements contradict those of pebble: programs that have keyval as a library could not
+// be built until they knew how to settle that.
+type collector struct {
+	url    string
+	header http.Header
+	gzip   bool
+	client *http.Client
+}
+
+const (
+	sendTimeout = 10 * time.Second
+	// longestComplaint is how much of an answer is read, in bytes.
+	longestComplaint = 64 << 10
+)
+
+// newCollector returns the collector at a URL. How to talk to it the standard variables say.
+func newCollector(endpoint string, getenv func(string) string) (*collector, error) {
+	lookup := func(name string) string {
+		return cmp.Or(getenv("OTEL_EXPORTER_OTLP_TRACES_"+name), getenv("OTEL_EXPORTER_OTLP_"+name))
+	}
+	c := &collector{url: endpoint, gzip: lookup("COMPRESSION") == "gzip", client: &http.Client{
+		Timeout: sendTimeout,
+		// A header with a password is for the collector alone.
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}}
+	var err error
+	if c.header, err = headerIn(lookup("HEADERS")); err != nil {
+		return nil, err
+	}
+	if ms := lookup("TIMEOUT"); ms != "" {
+		n, err := strconv.ParseUint(ms, 10, 31)
+		if err != nil || n == 0 {
+			return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_TIMEOUT=%q is no number of milliseconds", ms)
+		}
+		c.client.Timeout = time.Duration(n) * time.Millisecond
+	}
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	if transport.TLSClientConfig, err = tlsIn(lookup); err != nil {
+		return nil, err
+	}
+	c.client.Transport = transport
+	return c, nil
+}
+
+// headerIn reads a list such as api-key=a,tenant=b%20c. An error does not tell the values.
+func headerIn(list string) (http.Header, error) {
+	header := http.Header{}
+	for one := range strings.SplitSeq(list, ",") {
+		if strings.TrimSpace(one) == "" {
+			continue
+		}
+		name, value, ok := strings.Cut(one, "=")
+		value, err := url.PathUnescape(strings.TrimSpace(value))
+		if name = strings.TrimSpace(name); !ok || name == "" || err != nil {
+			return nil, errors.New("OTEL_EXPORTER_OTLP_HEADERS is no list such as api-key=secret,tenant=a")
+		}
+		header.Set(name, value)
+	}
+	return header, nil
+}
+
+func tlsIn(lookup func(string) string) (*tls.Config, error) {
+	conf := &tls.Config{}
+	if file := lookup("CERTIFICATE"); file != "" {
+		authorities, err := os.ReadFile(file)
+		if err != nil {
+			return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_CERTIFICATE: %w", err)
+		}
+		conf.RootCAs = x509.NewCertPool()
+		if !conf.RootCAs.AppendCertsFromPEM(authorities) {
+			return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_CERTIFICATE: %s has no certificate", file)
+		}
+	}
+	if file := lookup("CLIENT_CERTIFICATE"); file != "" {
+		own, err := tls.LoadX509KeyPair(file, lookup("CLIENT_KEY"))
+		if err != nil {
+			return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE: %w", err)
+		}
+		conf.Certificates = []tls.Certificate{own}
+	}
+	return conf, nil
+}
+
+// Start implements otlptrace.Client.
+func (c *collector) Start(context.Context) error { return nil }
+
+// Stop implements otlptrace.Client.
+func (c *collector) Stop(context.Context) error {
+	c.client.CloseIdleConnections()
+	return nil
+}
+
+// UploadTraces implements otlptrace.Client.
+func (c *collector) UploadTraces(ctx context.Context, all []*spans.ResourceSpans) error {
+	body, err := proto.Marshal(&spans.TracesData{ResourceSpans: all}) // the same as a request for them
+	if err != nil {
+		return err
+	}
+	if c.gzip {
+		var smaller bytes.Buffer
+		z := gzip.NewWriter(&smaller)
+		_, _ = z.Write(body) // into memory
+		_ = z.Close()
+		body = smaller.Bytes()
+	}
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	r.Header = c.header.Clone()
+	r.Header.Set("Content-Type", "application/x-protobuf")
+	if c.gzip {
+		r.Header.Set("Content-Encoding", "gzip")
+	}
+	r.Header["Idempotency-Key"] = nil // net/http may send it again, and sends no such header
+	resp, err := c.client.Do(r)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close() //nolint:errcheck // it was only read
+	answer, _ := io.ReadAll(io.LimitReader(resp.Body, longestComplaint))
+	if resp.StatusCode/100 != 2 {
+		return fmt.Errorf("%s answered %s %.200q", c.url, resp.Status, answer)
 	}
 	return nil
 }
