@@ -156,7 +156,7 @@ func hasUnknown(m proto.Message) bool {
 }
 
 func holdsUnknown(m protoreflect.Message) bool {
-	found := len(m.GetUnknown()) > 0 || lacksChoice(m)
+	found := len(m.GetUnknown()) > 0 || missingOneof(m)
 	m.Range(func(field protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {
 		case found || field.IsMap():
@@ -179,8 +179,8 @@ func holdsUnknown(m protoreflect.Message) bool {
 	return found
 }
 
-// lacksChoice is true when one of several fields should be there, and is not.
-func lacksChoice(m protoreflect.Message) bool {
+// missingOneof is true when one of several fields should be there, and is not.
+func missingOneof(m protoreflect.Message) bool {
 	oneofs := m.Descriptor().Oneofs()
 	for i := range oneofs.Len() {
 		if o := oneofs.Get(i); !o.IsSynthetic() && m.WhichOneof(o) == nil {

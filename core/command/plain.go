@@ -54,7 +54,7 @@ func (p *plain) read(b []byte) bool {
 	default:
 		return false
 	}
-	return c.over() && write.over() && mutation.over()
+	return c.done() && write.done() && mutation.done()
 }
 
 // fields reads a message's fields. One that does not come next is 0 or nil.
@@ -63,7 +63,7 @@ type fields struct {
 	bad  bool
 }
 
-func (f *fields) over() bool { return !f.bad && len(f.rest) == 0 }
+func (f *fields) done() bool { return !f.bad && len(f.rest) == 0 }
 
 func (f *fields) next(n protowire.Number, t protowire.Type) bool {
 	tag := protowire.EncodeTag(n, t)
@@ -132,7 +132,7 @@ func plainSizes(c *pb.Command) (s sizes, ok bool) {
 	default:
 		return s, false
 	}
-	if keepsOrTells(m) {
+	if needsPrevious(m) {
 		return s, false
 	}
 	s.mutation += sizeBytes(m.Key) + sizeNumber(m.Lease)

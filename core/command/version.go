@@ -16,8 +16,8 @@ func since(c *pb.Command) byte {
 	case m.GetKey() != nil:
 		return 6
 	case m.GetNonvoting(), m.GetDrained(), s != nil && s.RemoveSilentAfterSeconds != nil,
-		c.GetCompact() != nil, c.GetGrantLease().GetId() != 0, c.GetTxn() != nil && readsMore(c.GetTxn()),
-		slices.ContainsFunc(c.GetWrite().GetMutations(), keepsOrTells): // refused by all, where all know it
+		c.GetCompact() != nil, c.GetGrantLease().GetId() != 0, c.GetTxn() != nil && needsVersion4(c.GetTxn()),
+		slices.ContainsFunc(c.GetWrite().GetMutations(), needsPrevious): // refused by all, where all know it
 		return 4
 	case c.GetUser() != 0, c.GetChangeAccess() != nil, c.GetSetEncryption() != nil, c.GetStageBackup() != nil, c.GetRestoreBackup() != nil,
 		m.GetEncryptionChange() != 0, s != nil && (s.MaxRequestsPerSecond != nil || s.MaxRequestsAtOnce != nil):
@@ -26,8 +26,8 @@ func since(c *pb.Command) byte {
 	return firstVersion
 }
 
-// readsMore says whether a transaction does what only those of version 4 can.
-func readsMore(t *pb.Txn) bool {
+// needsVersion4 says whether a transaction does what only those of version 4 can.
+func needsVersion4(t *pb.Txn) bool {
 	for _, c := range t.GetCompare() {
 		if _, isLease := c.GetTarget().(*pb.Compare_Lease); isLease || c.GetAll() != nil {
 			return true
@@ -35,7 +35,7 @@ func readsMore(t *pb.Txn) bool {
 	}
 	for _, branch := range [][]*pb.Operation{t.GetSuccess(), t.GetFailure()} {
 		for _, o := range branch {
-			if m := o.GetMutation(); o.GetScan() != nil || o.GetTxn() != nil || m != nil && keepsOrTells(m) {
+			if m := o.GetMutation(); o.GetScan() != nil || o.GetTxn() != nil || m != nil && needsPrevious(m) {
 				return true
 			}
 		}
@@ -43,8 +43,8 @@ func readsMore(t *pb.Txn) bool {
 	return false
 }
 
-// keepsOrTells says whether a mutation needs what is there before.
-func keepsOrTells(m *pb.Mutation) bool {
+// needsPrevious says whether a mutation needs what is there before.
+func needsPrevious(m *pb.Mutation) bool {
 	return m.GetKeepValue() || m.GetKeepLease() || m.GetPrevious()
 }
 

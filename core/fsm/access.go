@@ -43,7 +43,7 @@ func (s *State) authorize(c *pb.Command) error {
 	if u.IsRoot() {
 		return nil
 	}
-	if at, found := s.once.find(c.GetSessionId()); found && !sameOwner(s.once.sessions[at].owner, u.ID()) {
+	if at, found := s.dedup.find(c.GetSessionId()); found && !sameOwner(s.dedup.sessions[at].owner, u.ID()) {
 		return ErrNotYours
 	}
 	if err := s.Access().Check(u, c); err != nil {
@@ -72,7 +72,7 @@ func (s *State) checkOwner(u *access.User, c *pb.Command) error {
 		}
 		return s.checkLeased(u, op.RevokeLease.GetId())
 	case *pb.Command_CloseSession:
-		if at, found := s.once.find(op.CloseSession.GetId()); found && !sameOwner(s.once.sessions[at].owner, u.ID()) {
+		if at, found := s.dedup.find(op.CloseSession.GetId()); found && !sameOwner(s.dedup.sessions[at].owner, u.ID()) {
 			return ErrNotYours
 		}
 	}
@@ -112,12 +112,12 @@ func (s *State) checkLeased(u *access.User, id uint64) error {
 			return err
 		}
 	}
-	crowd := s.leases.crowds[id]
-	if crowd == nil {
+	tree := s.leases.trees[id]
+	if tree == nil {
 		return nil
 	}
 	for from, more := "", true; more; more = from != "" {
-		slots, next := crowd.take(from, scanChunk)
+		slots, next := tree.take(from, scanChunk)
 		for _, at := range slots {
 			if err := s.checkDeleted(u, at); err != nil {
 				return err
@@ -130,7 +130,7 @@ func (s *State) checkLeased(u *access.User, id uint64) error {
 
 // checkDeleted names no key, since the user may not know of it.
 func (s *State) checkDeleted(u *access.User, at slot) error {
-	if s.gone(at) || u.MayWrite(bytesOf(s.space.entries.key(at))) {
+	if s.bulkDeleted(at) || u.MayWrite(bytesOf(s.space.entries.key(at))) {
 		return nil
 	}
 	return &access.DeniedError{User: u.Name(), Other: "delete all keys of the lease"}

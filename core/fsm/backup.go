@@ -168,11 +168,11 @@ func (s *State) restoreBackup(c *pb.Command, n *State) (*State, error) {
 	then := n.Access()
 	n.setCluster(cluster)
 	n.access.Store(rules)
-	n.index, n.term, n.version, n.sweeps, n.kept.most = s.index, s.term, s.version, s.sweeps, s.kept.most
+	n.index, n.term, n.version, n.sweeps, n.kept.maxBytes = s.index, s.term, s.version, s.sweeps, s.kept.maxBytes
 	n.restored = c.GetRestoreBackup().GetId()
-	n.forgetRequests(s.once.answered)
+	n.forgetRequests(s.dedup.answered)
 	n.beginAfter(s)
-	n.giveLeases(then, s)
+	n.reassignLeases(then, s)
 	return n, nil
 }
 
@@ -196,13 +196,13 @@ func (s *State) rulesAfter(n *State, c *pb.Command) (*access.Rules, error) {
 // forgetRequests lets no request be taken for one that the backup remembers. What was sent
 // before is refused where the client says when that was.
 func (s *State) forgetRequests(answered uint64) {
-	for len(s.once.sessions) > 0 {
-		s.removeSession(len(s.once.sessions) - 1)
+	for len(s.dedup.sessions) > 0 {
+		s.removeSession(len(s.dedup.sessions) - 1)
 	}
-	for len(s.once.keyed.list()) > 0 {
+	for len(s.dedup.keyed.list()) > 0 {
 		s.forgetKeyed()
 	}
-	s.once.answered = max(s.once.answered, answered)
+	s.dedup.answered = max(s.dedup.answered, answered)
 }
 
 // beginAfter has revisions and ids go on above those of both, and history begin here: who
@@ -214,9 +214,9 @@ func (s *State) beginAfter(before *State) {
 	s.lastID = max(s.lastID, before.lastID)
 }
 
-// giveLeases gives the leases of a backup to the users of the same names, and has nobody renew
+// reassignLeases gives the leases of a backup to the users of the same names, and has nobody renew
 // or end them who means another.
-func (s *State) giveLeases(then *access.Rules, before *State) {
+func (s *State) reassignLeases(then *access.Rules, before *State) {
 	for i := range s.leases.all {
 		l := &s.leases.all[i]
 		s.otherSum -= l.hash()
@@ -225,7 +225,7 @@ func (s *State) giveLeases(then *access.Rules, before *State) {
 		}
 		if l.owner != 0 {
 			owner, _ := then.UserByID(l.owner)
-			l.owner = nobody
+			l.owner = noUser
 			if owner != nil {
 				if now, found := s.Access().User(owner.Name()); found {
 					l.owner = now.ID()
@@ -236,8 +236,8 @@ func (s *State) giveLeases(then *access.Rules, before *State) {
 	}
 }
 
-// nobody is an id that no user gets: what belongs to it is for root alone.
-const nobody = 1<<64 - 1
+// noUser is an id that no user gets: what belongs to it is for root alone.
+const noUser = 1<<64 - 1
 
 // A Composer writes a backup that no cluster has made: of keys that another store had, with the
 // revisions, versions and leases that they had there. They pass through and are not kept.
@@ -268,7 +268,7 @@ func Compose(w io.Writer, revision uint64, settings *pb.Settings) (*Composer, er
 	top := s.Snapshot()
 	defer top.Release()
 	return &Composer{state: s, keys: recordWriter{b: b, kind: blockKeys}, attached: map[uint64]struct{}{}},
-		b.message(blockTop, top.header(top.Summary()))
+		b.message(blockSnapshotHeader, top.header(top.Summary()))
 }
 
 // Add adds a key. Keys ascend, and each was written at the backup's revision or before.
@@ -285,7 +285,7 @@ func (c *Composer) Add(kv KeyValue) error {
 		c.attached[kv.Lease] = struct{}{}
 	}
 	rec := newRecord(bytesOf(kv.Key), kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease, kv.Value)
-	c.state.appears(rec, xxhash.Sum64String(string(rec)))
+	c.state.countLive(rec, xxhash.Sum64String(string(rec)))
 	c.last = rec.key()
 	return c.keys.write(rec)
 }

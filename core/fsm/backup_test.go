@@ -163,7 +163,7 @@ func TestRestoreUsers(t *testing.T) {
 	}
 	annas, _ := s.FindLease(3)
 	bens, _ := s.FindLease(5)
-	if annas.Owner != 1 || bens.Owner != nobody {
+	if annas.Owner != 1 || bens.Owner != noUser {
 		t.Errorf("anna's lease belongs to %d, and that of ben, who is not here, to %d", annas.Owner, bens.Owner)
 	}
 	all := restoration(1, backup, 1<<20, true)

@@ -34,18 +34,18 @@ import (
 const (
 	snapshotMagic = "keyvalSN"
 
-	blockHeader  = 1 + 4 + 4 + 4
-	blockKeys    = 'K'
-	blockSteps   = 'C'
-	blockOthers  = 'O'
-	blockStaged  = 'B'
-	blockTop     = 'H'
-	blockTrailer = 'T'
+	blockHeader         = 1 + 4 + 4 + 4
+	blockKeys           = 'K'
+	blockChangeLog      = 'C'
+	blockOthers         = 'O'
+	blockStaged         = 'B'
+	blockSnapshotHeader = 'H'
+	blockTrailer        = 'T'
 
 	// A block of keys is closed when it reaches this size, and before that, from the
 	// least on, where a key says so: on average after as much again.
 	blockTarget = 256 << 10
-	blockLeast  = 8 << 10
+	blockMin    = 8 << 10
 	blockMean   = 8 << 10
 	// No block is larger, since it is closed after the first key past the target.
 	maxRaw = blockTarget + maxKey + maxValue + 1<<10

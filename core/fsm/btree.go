@@ -12,11 +12,11 @@ const (
 	defaultFanout = 128
 )
 
-// ordered is a B+ tree of slots in the order of their keys. The leaves hold only
+// btree is a B+ tree of slots in the order of their keys. The leaves hold only
 // slot numbers, and compare by the entries' own records: a key costs four bytes
 // here, and a leaf nothing to the garbage collector. It knows how many keys lie in a
 // range, and cuts out a range with the size of its records, without a look at each.
-type ordered struct {
+type btree struct {
 	entries *entries
 	fanout  int // the most children that a branch has
 	root    *branch
@@ -40,16 +40,16 @@ type branch struct {
 	leaves   []*leaf
 }
 
-func newOrdered(e *entries) *ordered {
-	return &ordered{entries: e, fanout: defaultFanout, root: &branch{}}
+func newBTree(e *entries) *btree {
+	return &btree{entries: e, fanout: defaultFanout, root: &branch{}}
 }
 
 // size is what a slot adds to the sums. Its record must not change its length while it
 // is in a tree, unless that is told (see resize).
-func (o *ordered) size(s slot) uint64 { return uint64(len(o.entries.at(s).rec)) }
+func (o *btree) size(s slot) uint64 { return uint64(len(o.entries.at(s).rec)) }
 
 // insert adds a slot whose key is not yet in the tree.
-func (o *ordered) insert(s slot) {
+func (o *btree) insert(s slot) {
 	right, low := o.insertUnder(o.root, s, o.entries.key(s), true)
 	if right != nil {
 		o.root = newRoot(o.root, low, right)
@@ -65,7 +65,7 @@ func newRoot(left *branch, low string, right *branch) *branch {
 
 // insertUnder returns a new right sibling of b and its lower bound, if b had to
 // be split. last says that nothing is to the right of b.
-func (o *ordered) insertUnder(b *branch, s slot, key string, last bool) (right *branch, low string) {
+func (o *btree) insertUnder(b *branch, s slot, key string, last bool) (right *branch, low string) {
 	b.keys++
 	b.bytes += o.size(s)
 	if len(b.low) == 0 {
@@ -88,7 +88,7 @@ func (o *ordered) insertUnder(b *branch, s slot, key string, last bool) (right *
 			o.insertAt(l, at, s)
 			return nil, ""
 		}
-		next, low := o.makeRoom(l, at, s, last)
+		next, low := o.splitAndInsert(l, at, s, last)
 		b.low = slices.Insert(b.low, i+1, low)
 		b.leaves = slices.Insert(b.leaves, i+1, next)
 	}
@@ -112,7 +112,7 @@ func (b *branch) child(key string) int {
 }
 
 // search is the position of the first slot in l whose key is not below key.
-func (o *ordered) search(l *leaf, key string) int {
+func (o *btree) search(l *leaf, key string) int {
 	low, high := 0, int(l.n)
 	for low < high {
 		if mid := (low + high) / 2; o.entries.key(l.slots[mid]) < key {
@@ -124,16 +124,16 @@ func (o *ordered) search(l *leaf, key string) int {
 	return low
 }
 
-func (o *ordered) insertAt(l *leaf, at int, s slot) {
+func (o *btree) insertAt(l *leaf, at int, s slot) {
 	copy(l.slots[at+1:l.n+1], l.slots[at:l.n])
 	l.slots[at] = s
 	l.n++
 	l.bytes += o.size(s)
 }
 
-// makeRoom splits a full leaf and inserts s at the position at. It returns
+// splitAndInsert splits a full leaf and inserts s at the position at. It returns
 // the new right sibling and its lower bound.
-func (o *ordered) makeRoom(l *leaf, at int, s slot, last bool) (*leaf, string) {
+func (o *btree) splitAndInsert(l *leaf, at int, s slot, last bool) (*leaf, string) {
 	var right *leaf
 	if last && at == leafSlots {
 		// Keys that arrive in order leave full leaves behind.
@@ -151,7 +151,7 @@ func (o *ordered) makeRoom(l *leaf, at int, s slot, last bool) (*leaf, string) {
 }
 
 // splitLeaf leaves the first slots in l, and moves the rest to a new leaf.
-func (o *ordered) splitLeaf(l *leaf, first int) *leaf {
+func (o *btree) splitLeaf(l *leaf, first int) *leaf {
 	right := &leaf{}
 	right.n = uint32(copy(right.slots[:], l.slots[first:l.n]))
 	for _, s := range right.slots[:right.n] {
@@ -195,9 +195,9 @@ func (b *branch) split(last bool) (right *branch, low string) {
 // count makes the sums of b from those of its children.
 func (b *branch) count() {
 	b.keys, b.bytes = 0, 0
-	for _, under := range b.branches {
-		b.keys += under.keys
-		b.bytes += under.bytes
+	for _, child := range b.branches {
+		b.keys += child.keys
+		b.bytes += child.bytes
 	}
 	for _, l := range b.leaves {
 		b.keys += int(l.n)
@@ -206,7 +206,7 @@ func (b *branch) count() {
 }
 
 // remove takes out a slot that is in the tree.
-func (o *ordered) remove(s slot) {
+func (o *btree) remove(s slot) {
 	o.removeUnder(o.root, o.entries.key(s), o.size(s))
 	o.root = o.root.lowest()
 }
@@ -222,7 +222,7 @@ func (b *branch) lowest() *branch {
 	return b
 }
 
-func (o *ordered) removeUnder(b *branch, key string, size uint64) {
+func (o *btree) removeUnder(b *branch, key string, size uint64) {
 	b.keys--
 	b.bytes -= size
 	i := b.child(key)
@@ -246,7 +246,7 @@ func (o *ordered) removeUnder(b *branch, key string, size uint64) {
 }
 
 // resize is told that the record of a key in the tree has another length than before.
-func (o *ordered) resize(key string, from, to int) {
+func (o *btree) resize(key string, from, to int) {
 	change := uint64(to) - uint64(from) // added, it wraps around to the right sum
 	b := o.root
 	for ; b.branches != nil; b = b.branches[b.child(key)] {
@@ -265,7 +265,7 @@ func (b *branch) size(i int) int {
 
 // fits says whether child i of b and the next are small enough to be one, with
 // room to grow.
-func (o *ordered) fits(b *branch, i int) bool {
+func (o *btree) fits(b *branch, i int) bool {
 	limit := leafSlots
 	if b.branches != nil {
 		limit = o.fanout
@@ -303,8 +303,8 @@ func (b *branch) drop(i int) {
 // below is how many keys the first i children of b have.
 func (b *branch) below(i int) (keys int) {
 	if b.branches != nil {
-		for _, under := range b.branches[:i] {
-			keys += under.keys
+		for _, child := range b.branches[:i] {
+			keys += child.keys
 		}
 		return keys
 	}
@@ -315,7 +315,7 @@ func (b *branch) below(i int) (keys int) {
 }
 
 // below is how many keys are below one.
-func (o *ordered) below(key string) (keys int) {
+func (o *btree) below(key string) (keys int) {
 	b := o.root
 	if len(b.low) == 0 {
 		return 0
@@ -328,7 +328,7 @@ func (o *ordered) below(key string) (keys int) {
 }
 
 // count is how many keys lie in a range.
-func (o *ordered) count(r Range) int {
+func (o *btree) count(r Range) int {
 	end := o.root.keys
 	if r.To != "" {
 		end = o.below(r.To)
@@ -337,7 +337,7 @@ func (o *ordered) count(r Range) int {
 }
 
 // find returns the slot of key, if it is in the tree.
-func (o *ordered) find(key string) (s slot, found bool) {
+func (o *btree) find(key string) (s slot, found bool) {
 	b := o.root
 	if len(b.low) == 0 {
 		return 0, false
@@ -353,7 +353,7 @@ func (o *ordered) find(key string) (s slot, found bool) {
 }
 
 // nth returns the slot that has n others before it.
-func (o *ordered) nth(n int) slot {
+func (o *btree) nth(n int) slot {
 	b := o.root
 	for b.branches != nil {
 		i := 0
@@ -370,7 +370,7 @@ func (o *ordered) nth(n int) slot {
 }
 
 // take lists up to n slots in order, from a key on, and the key that follows them.
-func (o *ordered) take(from string, n int) (taken []slot, next string) {
+func (o *btree) take(from string, n int) (taken []slot, next string) {
 	o.ascend(from, func(s slot) bool {
 		if len(taken) == n {
 			next = o.entries.key(s)
@@ -384,14 +384,14 @@ func (o *ordered) take(from string, n int) (taken []slot, next string) {
 
 // ascend calls visit with the slots whose keys are not below from, in order,
 // until it returns false.
-func (o *ordered) ascend(from string, visit func(slot) bool) {
+func (o *btree) ascend(from string, visit func(slot) bool) {
 	if len(o.root.low) > 0 {
 		o.ascendUnder(o.root, from, true, visit)
 	}
 }
 
 // ascendUnder heeds from only while it may lie under b.
-func (o *ordered) ascendUnder(b *branch, from string, within bool, visit func(slot) bool) bool {
+func (o *btree) ascendUnder(b *branch, from string, within bool, visit func(slot) bool) bool {
 	i := 0
 	if within {
 		i = b.child(from)
@@ -418,17 +418,17 @@ func (o *ordered) ascendUnder(b *branch, from string, within bool, visit func(sl
 
 // cut takes the keys of a range out of the tree, and returns them as one. It costs
 // what the height of the tree does, however many keys they are.
-func (o *ordered) cut(r Range) *ordered {
+func (o *btree) cut(r Range) *btree {
 	middle, rest := o.split(o.root, r.From), &branch{}
 	if r.To != "" {
 		rest = o.split(middle, max(r.From, r.To))
 	}
 	o.root = o.join(o.root, rest).lowest()
-	return &ordered{entries: o.entries, fanout: o.fanout, root: middle.lowest()}
+	return &btree{entries: o.entries, fanout: o.fanout, root: middle.lowest()}
 }
 
 // split leaves under b the keys below one, and returns the others, on as many levels.
-func (o *ordered) split(b *branch, key string) (right *branch) {
+func (o *btree) split(b *branch, key string) (right *branch) {
 	if len(b.low) == 0 {
 		return &branch{}
 	}
@@ -457,7 +457,7 @@ func (o *ordered) split(b *branch, key string) (right *branch) {
 
 // join makes one of two that have as many levels, the keys of right being behind those
 // of left.
-func (o *ordered) join(left, right *branch) *branch {
+func (o *btree) join(left, right *branch) *branch {
 	if len(left.low) == 0 {
 		return right
 	} else if len(right.low) == 0 {
@@ -491,7 +491,7 @@ func (b *branch) last() slot {
 }
 
 // shift takes out the slots of the first leaf, of which there are none in an empty tree.
-func (o *ordered) shift() []slot {
+func (o *btree) shift() []slot {
 	if o.root.keys == 0 {
 		return nil
 	}
@@ -516,7 +516,7 @@ func (b *branch) shift() (l *leaf) {
 
 // forest is several trees that no slot is in twice, read as one list in the order of
 // their keys.
-type forest []*ordered
+type forest []*btree
 
 // count is how many keys lie in a range.
 func (f forest) count(r Range) (keys int) {
@@ -600,7 +600,7 @@ const mergeFirst = 8
 
 // run is the slots of a tree from a key on, of which more are read each time.
 type run struct {
-	tree  *ordered
+	tree  *btree
 	slots []slot
 	next  string
 	size  int

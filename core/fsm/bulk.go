@@ -12,8 +12,8 @@ const (
 	// bulkKeys is from how many keys on a range is deleted in bulk.
 	bulkKeys = 1024
 	// An entry that has deleted as many keys one by one deletes fewer in bulk, too.
-	singlyDeleted = 4096
-	bulkKeysThen  = 32
+	maxSingleDeletes = 4096
+	lateBulkKeys     = 32
 )
 
 // bulk is a deletion of many keys, which holds up nobody, however many there are. In
@@ -49,14 +49,14 @@ func (s *State) deleteRange(r Range, revision uint64) (deleted uint64) {
 	switch {
 	case n == 0:
 		return 0
-	case n >= s.bulkFrom || s.singly >= singlyDeleted && n >= bulkKeysThen:
+	case n >= s.bulkFrom || s.singleDeletes >= maxSingleDeletes && n >= lateBulkKeys:
 		s.deleteBulk(&bulk{Range: r, revision: revision, trees: s.space.live.cut(r)})
 	default:
 		found, _ := s.space.live.take(r.From, n)
 		for _, at := range found {
-			s.bury(at, revision)
+			s.deleteSlot(at, revision)
 		}
-		s.singly += n
+		s.singleDeletes += n
 	}
 	return uint64(n)
 }
@@ -80,11 +80,11 @@ func (s *State) deleteBulk(b *bulk) {
 // may still have those that were deleted in bulk.
 func (s *State) find(key []byte) (slot, bool) {
 	at, found := s.space.table.find(s.space.table.hash(key), key)
-	return at, found && !s.gone(at)
+	return at, found && !s.bulkDeleted(at)
 }
 
-// gone says whether an entry that the hash table has was deleted in bulk.
-func (s *State) gone(at slot) bool {
+// bulkDeleted says whether an entry that the hash table has was deleted in bulk.
+func (s *State) bulkDeleted(at slot) bool {
 	if len(s.unsettled) == 0 {
 		return false
 	}
@@ -153,7 +153,7 @@ func (s *State) settle(b *bulk, budget int) (left int) {
 				return false
 			}
 			budget -= 1 + len(rec)/1024 // which takes about as long
-			is, was := xxhash.Sum64(b.bury(rec)), xxhash.Sum64String(string(rec))
+			is, was := xxhash.Sum64(b.tombstoneFor(rec)), xxhash.Sum64String(string(rec))
 			b.records += was
 			b.changes += changeSum(is, was)
 			s.space.table.remove(at)
@@ -170,8 +170,8 @@ func (s *State) settle(b *bulk, budget int) (left int) {
 	return budget
 }
 
-// bury is the tombstone of a key that b deleted. The next call overwrites it.
-func (b *bulk) bury(rec record) []byte {
+// tombstoneFor is the tombstone of a key that b deleted. The next call overwrites it.
+func (b *bulk) tombstoneFor(rec record) []byte {
 	b.tombstone = appendRecord(b.tombstone[:0], bytesOf(rec.key()), 0, b.revision, 0, 0, nil)
 	return b.tombstone
 }
@@ -235,7 +235,7 @@ func (s *State) freeDropped(budget int) (left int) {
 func (s *State) needed(b *bulk) bool {
 	return !b.done || len(s.kept.all) > 0 && s.kept.all[0].history.floor <= b.number ||
 		slices.ContainsFunc(s.pins, func(p *pin) bool { return p.history.floor <= b.number }) ||
-		slices.ContainsFunc(s.history.scans, func(c *Scan) bool { return c.told <= b.number })
+		slices.ContainsFunc(s.history.scans, func(c *Scan) bool { return c.lastBatch <= b.number })
 }
 
 // free gives back the entries of b.

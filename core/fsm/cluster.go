@@ -84,15 +84,15 @@ func (c *cluster) withoutMember(r *pb.RemoveMember) *cluster {
 		incarnation = c.members[at].GetIncarnation()
 	}
 	remove := found && c.members[at].GetIncarnation() == incarnation
-	bury := r.GetTombstone() && incarnation != 0 && !c.isRemoved(incarnation)
-	if !remove && !bury {
+	tombstone := r.GetTombstone() && incarnation != 0 && !c.isRemoved(incarnation)
+	if !remove && !tombstone {
 		return c
 	}
 	return c.changed(func(n *cluster) {
 		if remove {
 			n.members = slices.Delete(slices.Clone(c.members), at, at+1)
 		}
-		if bury {
+		if tombstone {
 			oldest := max(0, len(c.removed)+1-maxRemoved)
 			n.removed = append(slices.Clone(c.removed[oldest:]), incarnation)
 		}

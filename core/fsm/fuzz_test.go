@@ -21,17 +21,17 @@ func FuzzRestore(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(w.start(version1), w.payload(blockTop, b)); err != nil {
+		if err := errors.Join(w.start(version1), w.payload(blockSnapshotHeader, b)); err != nil {
 			t.Fatal(err)
 		}
 		restoreAny(t, framed.Bytes())
 		sn := New().Snapshot()
 		defer sn.Release()
 		header := sn.header(sn.summary())
-		for kind, oldest := range map[byte]uint64{blockKeys: 1 << 20, blockSteps: 0, blockOthers: 1 << 20} {
+		for kind, oldest := range map[byte]uint64{blockKeys: 1 << 20, blockChangeLog: 0, blockOthers: 1 << 20} {
 			framed.Reset()
 			header.Revision, header.OldestRevision, header.LastId = 1<<20, oldest, 100
-			if err := errors.Join(w.start(version1), w.message(blockTop, header), w.payload(kind, b)); err != nil {
+			if err := errors.Join(w.start(version1), w.message(blockSnapshotHeader, header), w.payload(kind, b)); err != nil {
 				t.Fatal(err)
 			}
 			restoreAny(t, framed.Bytes())

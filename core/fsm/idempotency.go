@@ -78,8 +78,8 @@ func (s *session) hash() uint64 {
 	return xxhash.Sum64(appendOwner(appendFrame(b, 'a', s.acknowledged), s.owner))
 }
 
-// once remembers what was answered.
-type once struct {
+// dedupTable remembers what was answered.
+type dedupTable struct {
 	sessions     []session // ascending by id
 	sessionBytes uint64    // of their answers
 
@@ -93,7 +93,7 @@ type once struct {
 }
 
 // countAnswers begins to count. Those that were forgotten before count as one.
-func (o *once) countAnswers() {
+func (o *dedupTable) countAnswers() {
 	// The newest is always remembered, so that without any none was given.
 	if o.answered = uint64(len(o.keyed.list())); o.answered > 0 {
 		o.answered++
@@ -102,12 +102,12 @@ func (o *once) countAnswers() {
 
 // mayHaveForgotten says whether the answer to c, which is not remembered, can have been
 // given.
-func (o *once) mayHaveForgotten(c *pb.Command) bool {
+func (o *dedupTable) mayHaveForgotten(c *pb.Command) bool {
 	forgotten := o.answered - uint64(len(o.keyed.list()))
 	return c.GetEarliestAnswer() != 0 && c.GetEarliestAnswer() <= forgotten
 }
 
-func (o *once) find(id uint64) (at int, found bool) {
+func (o *dedupTable) find(id uint64) (at int, found bool) {
 	return slices.BinarySearchFunc(o.sessions, id, func(s session, id uint64) int { return cmp.Compare(s.id, id) })
 }
 
@@ -116,10 +116,10 @@ func (o *once) find(id uint64) (at int, found bool) {
 func (s *State) Forgot(c *pb.Command) (r Result, refused bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if _, known := s.once.numbers[string(c.GetIdempotencyKey())]; known || !s.since(version2) || !s.once.mayHaveForgotten(c) {
+	if _, known := s.dedup.numbers[string(c.GetIdempotencyKey())]; known || !s.since(version2) || !s.dedup.mayHaveForgotten(c) {
 		return Result{}, false
 	}
-	return Result{Revision: s.revision, Answered: s.once.answered, Err: ErrForgotten}, true
+	return Result{Revision: s.revision, Answered: s.dedup.answered, Err: ErrForgotten}, true
 }
 
 // applyOnce applies a command that has an identity, unless it was applied before.
@@ -128,7 +128,7 @@ func (s *State) applyOnce(c *pb.Command, r *Result) error {
 		return s.applyInSession(c, r)
 	}
 	err := s.applyByKey(c, r)
-	r.Answered = s.once.answered
+	r.Answered = s.dedup.answered
 	return err
 }
 
@@ -136,10 +136,10 @@ func (s *State) applyByKey(c *pb.Command, r *Result) error {
 	if len(c.GetIdempotencyKey()) > maxIdempotencyKey {
 		return ErrTooLarge
 	}
-	if n, known := s.once.numbers[string(c.GetIdempotencyKey())]; known {
-		return s.repeat(&s.once.keyed.list()[n-s.once.firstKeyed], c, r)
+	if n, known := s.dedup.numbers[string(c.GetIdempotencyKey())]; known {
+		return s.repeat(&s.dedup.keyed.list()[n-s.dedup.firstKeyed], c, r)
 	}
-	if s.since(version2) && s.once.mayHaveForgotten(c) {
+	if s.since(version2) && s.dedup.mayHaveForgotten(c) {
 		return ErrForgotten
 	}
 	if err := s.apply(c, r); err != nil {
@@ -150,10 +150,10 @@ func (s *State) applyByKey(c *pb.Command, r *Result) error {
 		key: string(c.GetIdempotencyKey()), fingerprint: c.GetFingerprint(), result: s.encodeResult(r), user: c.GetUser(),
 	})
 	if s.since(version2) {
-		s.once.answered++
+		s.dedup.answered++
 	}
 	keep := &s.cluster.limits
-	for n := len(s.once.keyed.list()); n > 1 && (uint64(n) > keep.requests || s.once.keyedBytes > keep.requestBytes); n-- {
+	for n := len(s.dedup.keyed.list()); n > 1 && (uint64(n) > keep.requests || s.dedup.keyedBytes > keep.requestBytes); n-- {
 		s.forgetKeyed()
 	}
 	return nil
@@ -173,7 +173,7 @@ func (s *State) repeat(a *answer, c *pb.Command, r *Result) error {
 }
 
 func (s *State) rememberKeyed(a answer) {
-	o := &s.once
+	o := &s.dedup
 	n := len(o.keyed.list())
 	o.numbers[a.key] = o.firstKeyed + n
 	o.keyed.insert(n, a)
@@ -182,7 +182,7 @@ func (s *State) rememberKeyed(a answer) {
 }
 
 func (s *State) forgetKeyed() {
-	o := &s.once
+	o := &s.dedup
 	a := &o.keyed.list()[0]
 	delete(o.numbers, a.key)
 	o.keyedBytes -= a.bytes()
@@ -192,12 +192,12 @@ func (s *State) forgetKeyed() {
 }
 
 func (s *State) applyInSession(c *pb.Command, r *Result) error {
-	at, found := s.once.find(c.GetSessionId())
+	at, found := s.dedup.find(c.GetSessionId())
 	if !found {
 		return ErrNoSession
 	}
-	s.use(at, c.GetAcknowledged())
-	own := &s.once.sessions[at]
+	s.touchSession(at, c.GetAcknowledged())
+	own := &s.dedup.sessions[at]
 	request := c.GetRequestId()
 	remembered := own.answers.list()
 	i, known := slices.BinarySearchFunc(remembered, request, func(a answer, id uint64) int { return cmp.Compare(a.request, id) })
@@ -214,18 +214,18 @@ func (s *State) applyInSession(c *pb.Command, r *Result) error {
 	}
 	r.Revision = s.revision
 	// The command may have opened or closed a session.
-	if at, found = s.once.find(c.GetSessionId()); found {
+	if at, found = s.dedup.find(c.GetSessionId()); found {
 		s.remember(at, i, answer{session: c.GetSessionId(), request: request, fingerprint: c.GetFingerprint(), result: s.encodeResult(r)})
-		if s.once.sessionBytes > s.cluster.limits.requestBytes {
+		if s.dedup.sessionBytes > s.cluster.limits.requestBytes {
 			s.closeLargest()
 		}
 	}
 	return nil
 }
 
-// use notes that a session is in use, and forgets what was acknowledged.
-func (s *State) use(at int, acknowledged uint64) {
-	own := &s.once.sessions[at]
+// touchSession notes that a session is in use, and forgets what was acknowledged.
+func (s *State) touchSession(at int, acknowledged uint64) {
+	own := &s.dedup.sessions[at]
 	s.otherSum -= own.hash()
 	own.used, own.acknowledged = s.index, max(own.acknowledged, acknowledged)
 	s.otherSum += own.hash()
@@ -237,26 +237,26 @@ func (s *State) use(at int, acknowledged uint64) {
 
 // remember puts an answer in its place among the session's.
 func (s *State) remember(at, i int, a answer) {
-	own := &s.once.sessions[at]
+	own := &s.dedup.sessions[at]
 	own.answers.insert(i, a)
 	s.noteAnswer(own, &a)
 }
 
 func (s *State) noteAnswer(own *session, a *answer) {
 	own.bytes += a.bytes()
-	s.once.sessionBytes += a.bytes()
+	s.dedup.sessionBytes += a.bytes()
 	s.otherSum += a.hash()
 }
 
 func (s *State) forgetAnswer(own *session, a *answer) {
 	own.bytes -= a.bytes()
-	s.once.sessionBytes -= a.bytes()
+	s.dedup.sessionBytes -= a.bytes()
 	s.otherSum -= a.hash()
 }
 
 // openSession makes a session. The one that was not used for longest makes room.
 func (s *State) openSession(owner uint64) (id uint64) {
-	for len(s.once.sessions) >= s.cluster.limits.sessions {
+	for len(s.dedup.sessions) >= s.cluster.limits.sessions {
 		s.closeIdlest()
 	}
 	s.lastID++
@@ -266,12 +266,12 @@ func (s *State) openSession(owner uint64) (id uint64) {
 
 // addSession adds one whose id is above all others.
 func (s *State) addSession(own session) {
-	s.once.sessions = append(s.once.sessions, own)
+	s.dedup.sessions = append(s.dedup.sessions, own)
 	s.otherSum += own.hash()
 }
 
 func (s *State) closeSession(id uint64) error {
-	at, found := s.once.find(id)
+	at, found := s.dedup.find(id)
 	if !found {
 		return ErrNoSession
 	}
@@ -281,8 +281,8 @@ func (s *State) closeSession(id uint64) error {
 
 func (s *State) closeIdlest() {
 	idlest := 0
-	for i := range s.once.sessions {
-		if s.once.sessions[i].used < s.once.sessions[idlest].used {
+	for i := range s.dedup.sessions {
+		if s.dedup.sessions[i].used < s.dedup.sessions[idlest].used {
 			idlest = i
 		}
 	}
@@ -293,8 +293,8 @@ func (s *State) closeIdlest() {
 // client which acknowledges nothing does not cost others theirs.
 func (s *State) closeLargest() {
 	largest := 0
-	for i := range s.once.sessions {
-		if s.once.sessions[i].bytes > s.once.sessions[largest].bytes {
+	for i := range s.dedup.sessions {
+		if s.dedup.sessions[i].bytes > s.dedup.sessions[largest].bytes {
 			largest = i
 		}
 	}
@@ -302,12 +302,12 @@ func (s *State) closeLargest() {
 }
 
 func (s *State) removeSession(at int) {
-	own := &s.once.sessions[at]
+	own := &s.dedup.sessions[at]
 	for _, a := range own.answers.list() {
 		s.forgetAnswer(own, &a)
 	}
 	s.otherSum -= own.hash()
-	s.once.sessions = slices.Delete(s.once.sessions, at, at+1)
+	s.dedup.sessions = slices.Delete(s.dedup.sessions, at, at+1)
 }
 
 const (
@@ -475,12 +475,12 @@ func (s *State) decodeRead(k *snapshotpb.Key, hash uint64) (kv KeyValue, found b
 		Key: string(k.GetKey()), Value: v.GetValue(), Lease: v.GetLease(),
 		CreateRevision: v.GetCreateRevision(), ModRevision: v.GetModRevision(), Version: v.GetVersion(),
 	}
-	return kv, hash == 0 || s.recall(&kv, hash)
+	return kv, hash == 0 || s.lookUpValue(&kv, hash)
 }
 
-// recall looks up a value that was read before, if the state or its history still has
+// lookUpValue looks up a value that was read before, if the state or its history still has
 // it. A transaction may write a key several times at one revision, hence the hash.
-func (s *State) recall(kv *KeyValue, hash uint64) bool {
+func (s *State) lookUpValue(kv *KeyValue, hash uint64) bool {
 	at, found := s.findAt(bytesOf(kv.Key), kv.ModRevision)
 	if !found {
 		return false

@@ -104,8 +104,8 @@ func TestSessionRefuses(t *testing.T) {
 	if r := applyOne(s, put(maxUnacknowledged+1, 5)); !errors.Is(r.Err, ErrNoSession) || s.Revision() != before+1 {
 		t.Errorf("after the session ended, its last request gave %+v", r)
 	}
-	if s.once.sessionBytes != 0 {
-		t.Errorf("%d bytes of answers are left of a closed session", s.once.sessionBytes)
+	if s.dedup.sessionBytes != 0 {
+		t.Errorf("%d bytes of answers are left of a closed session", s.dedup.sessionBytes)
 	}
 }
 

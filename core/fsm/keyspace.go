@@ -13,13 +13,13 @@ type keyspace struct {
 	entries entries
 	table   *table
 	live    forest
-	dead    *ordered
+	dead    *btree
 }
 
 func newKeyspace() *keyspace {
 	k := &keyspace{}
 	k.table = newTable(&k.entries)
-	k.live, k.dead = forest{newOrdered(&k.entries)}, newOrdered(&k.entries)
+	k.live, k.dead = forest{newBTree(&k.entries)}, newBTree(&k.entries)
 	return k
 }
 

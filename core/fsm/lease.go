@@ -44,10 +44,10 @@ const (
 
 // leases are all leases, ascending by id, and the keys that go with each.
 type leases struct {
-	all    []lease // those of generation 0 have ended
-	ended  int     // how many have
-	keys   map[uint64]map[slot]struct{}
-	crowds map[uint64]*ordered // instead, the keys of a lease that has many
+	all   []lease // those of generation 0 have ended
+	ended int     // how many have
+	keys  map[uint64]map[slot]struct{}
+	trees map[uint64]*btree // instead, the keys of a lease that has many
 }
 
 func (l *leases) find(id uint64) (at int, found bool) {
@@ -105,7 +105,7 @@ func (l *leases) detach(at slot, lease uint64) {
 func (s *State) leased(id uint64) []slot {
 	slots := make([]slot, 0, len(s.leases.keys[id]))
 	for at := range s.leases.keys[id] {
-		if !s.gone(at) {
+		if !s.bulkDeleted(at) {
 			slots = append(slots, at)
 		}
 	}
@@ -120,7 +120,7 @@ func (s *State) grantLease(g *pb.GrantLease, owner uint64) (id uint64, err error
 	if g.GetId() != 0 && !s.since(version4) {
 		return 0, fmt.Errorf("%w: clients can choose the ids of leases from version %d on", ErrMinVersion, version4)
 	}
-	if err := s.room(leaseBytes); err != nil {
+	if err := s.checkQuota(leaseBytes); err != nil {
 		return 0, err
 	}
 	if id = g.GetId(); id == 0 {
@@ -179,12 +179,12 @@ func (s *State) revokeLease(id, generation uint64) (deleted uint64, err error) {
 	if generation != 0 && generation != l.generation {
 		return 0, fmt.Errorf("%w: its generation is %d, not %d", ErrRenewed, l.generation, generation)
 	}
-	if crowd := s.leases.crowds[id]; crowd != nil {
-		deleted = s.revokeCrowd(id, crowd)
+	if tree := s.leases.trees[id]; tree != nil {
+		deleted = s.revokeTree(id, tree)
 	} else {
 		slots := s.leased(id)
 		for _, at := range slots {
-			s.bury(at, s.revision+1)
+			s.deleteSlot(at, s.revision+1)
 		}
 		deleted = uint64(len(slots))
 	}
@@ -197,23 +197,23 @@ func (s *State) revokeLease(id, generation uint64) (deleted uint64, err error) {
 	return deleted, nil
 }
 
-// revokeCrowd deletes the keys of a lease that has a tree of its own.
-func (s *State) revokeCrowd(id uint64, crowd *ordered) (deleted uint64) {
-	s.disband(id, crowd)
-	if crowd.root.keys > 0 {
-		s.deleteBulk(&bulk{lease: id, revision: s.revision + 1, trees: forest{crowd}})
+// revokeTree deletes the keys of a lease that has a tree of its own.
+func (s *State) revokeTree(id uint64, tree *btree) (deleted uint64) {
+	s.dropLeaseTree(id, tree)
+	if tree.root.keys > 0 {
+		s.deleteBulk(&bulk{lease: id, revision: s.revision + 1, trees: forest{tree}})
 	}
-	return uint64(crowd.root.keys)
+	return uint64(tree.root.keys)
 }
 
 func (s *State) lease(l lease) Lease {
 	keys := len(s.leases.keys[l.id])
-	if crowd := s.leases.crowds[l.id]; crowd != nil {
-		keys = crowd.root.keys
+	if tree := s.leases.trees[l.id]; tree != nil {
+		keys = tree.root.keys
 	}
 	if len(s.unsettled) > 0 {
 		for at := range s.leases.keys[l.id] {
-			if s.gone(at) {
+			if s.bulkDeleted(at) {
 				keys--
 			}
 		}
@@ -265,8 +265,8 @@ func (s *State) leaseFrom(id uint64, before []string, from string) (l Lease, key
 		return Lease{}, nil, "", ErrNoLease
 	}
 	var slots []slot
-	if crowd := s.leases.crowds[id]; crowd != nil {
-		slots, next = crowd.take(from, pageChunk)
+	if tree := s.leases.trees[id]; tree != nil {
+		slots, next = tree.take(from, pageChunk)
 	} else {
 		slots = s.leased(id)
 	}
@@ -282,23 +282,23 @@ func (s *State) leaseFrom(id uint64, before []string, from string) (l Lease, key
 // in a tree of their own, which readers merge with the others. So such a lease ends as a
 // range does that is deleted, without a look at each key.
 
-// list puts a key that exists in its place. Its record has the lease.
-func (s *State) list(at slot, lease uint64) {
-	if crowd := s.leases.crowds[lease]; crowd != nil {
-		crowd.insert(at)
+// addToIndex puts a key that exists in its place. Its record has the lease.
+func (s *State) addToIndex(at slot, lease uint64) {
+	if tree := s.leases.trees[lease]; tree != nil {
+		tree.insert(at)
 		return
 	}
 	s.space.live[0].insert(at)
 	if s.leases.attach(at, lease); len(s.leases.keys[lease]) >= s.bulkFrom {
-		s.gather(lease)
+		s.buildLeaseTree(lease)
 	}
 }
 
-// unlist takes a key out that exists, while its record still has the lease.
-func (s *State) unlist(at slot, lease uint64) {
-	if crowd := s.leases.crowds[lease]; crowd != nil {
-		if crowd.remove(at); crowd.root.keys == 0 {
-			s.disband(lease, crowd) // the lease may have ended by what a snapshot has
+// removeFromIndex takes a key out that exists, while its record still has the lease.
+func (s *State) removeFromIndex(at slot, lease uint64) {
+	if tree := s.leases.trees[lease]; tree != nil {
+		if tree.remove(at); tree.root.keys == 0 {
+			s.dropLeaseTree(lease, tree) // the lease may have ended by what a snapshot has
 		}
 		return
 	}
@@ -306,30 +306,30 @@ func (s *State) unlist(at slot, lease uint64) {
 	s.leases.detach(at, lease)
 }
 
-// shelf is the tree that lists the keys of a lease.
-func (s *State) shelf(lease uint64) *ordered {
-	if crowd := s.leases.crowds[lease]; crowd != nil {
-		return crowd
+// indexFor is the tree that lists the keys of a lease.
+func (s *State) indexFor(lease uint64) *btree {
+	if tree := s.leases.trees[lease]; tree != nil {
+		return tree
 	}
 	return s.space.live[0]
 }
 
-// disband takes the tree of a lease out.
-func (s *State) disband(lease uint64, crowd *ordered) {
-	delete(s.leases.crowds, lease)
-	s.space.live = slices.DeleteFunc(s.space.live, func(o *ordered) bool { return o == crowd })
+// dropLeaseTree takes the tree of a lease out.
+func (s *State) dropLeaseTree(lease uint64, tree *btree) {
+	delete(s.leases.trees, lease)
+	s.space.live = slices.DeleteFunc(s.space.live, func(o *btree) bool { return o == tree })
 }
 
-// gather gives a lease a tree of its own, for as long as it has keys.
-func (s *State) gather(lease uint64) {
-	crowd := newOrdered(&s.space.entries)
+// buildLeaseTree gives a lease a tree of its own, for as long as it has keys.
+func (s *State) buildLeaseTree(lease uint64) {
+	tree := newBTree(&s.space.entries)
 	for at := range s.leases.keys[lease] {
-		if !s.gone(at) {
+		if !s.bulkDeleted(at) {
 			s.space.live[0].remove(at)
-			crowd.insert(at)
+			tree.insert(at)
 		}
 	}
 	delete(s.leases.keys, lease)
-	s.leases.crowds[lease] = crowd
-	s.space.live = append(s.space.live, crowd)
+	s.leases.trees[lease] = tree
+	s.space.live = append(s.space.live, tree)
 }

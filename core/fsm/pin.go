@@ -142,11 +142,11 @@ func (s *State) unpin(p *pin) {
 const (
 	// KeptBytes bounds what revisions are kept with for listings, beside the history.
 	KeptBytes = 256 << 20
-	// keptBehind bounds those that the history has lost: a page is looked up in what each
+	// maxKeptCompacted bounds those that the history has lost: a page is looked up in what each
 	// later one has.
-	keptBehind = 64
-	// keptMost bounds all.
-	keptMost = 1024
+	maxKeptCompacted = 64
+	// maxKept bounds all.
+	maxKept = 1024
 	// keptKeyBytes is what a key counts beside its record.
 	keptKeyBytes = 64
 )
@@ -165,11 +165,11 @@ type keptRevision struct {
 
 // kept are those revisions, ascending. The first is never released.
 type kept struct {
-	all   []*keptRevision
-	bytes uint64
-	most  uint64
-	pages uint64   // that were ever read
-	ended [][]slot // whose entries may be needed no longer
+	all      []*keptRevision
+	bytes    uint64
+	maxBytes uint64
+	pages    uint64   // that were ever read
+	ended    [][]slot // whose entries may be needed no longer
 }
 
 // find returns where a revision is, or would be.
@@ -202,7 +202,7 @@ func (s *State) Keep(revision uint64) (uint64, error) {
 	k.pages++
 	r.pages++
 	r.used, r.released = k.pages, false
-	k.limit(len(k.all), keptMost)
+	k.limit(len(k.all), maxKept)
 	return revision, nil
 }
 
@@ -225,8 +225,8 @@ func (k *kept) release(at int) {
 }
 
 // limit releases the least missed of the first n revisions, if more than most are kept.
-func (k *kept) limit(n, most int) {
-	if n <= most {
+func (k *kept) limit(n, upper int) {
+	if n <= upper {
 		return
 	}
 	least, count := -1, 0
@@ -243,7 +243,7 @@ func (k *kept) limit(n, most int) {
 			least = i
 		}
 	}
-	if count > most {
+	if count > upper {
 		k.release(least)
 	}
 }
@@ -265,10 +265,10 @@ func (k *kept) drop(n uint64, c *change, b *bulk) {
 	}
 	r.bytes += size
 	k.bytes += size
-	for len(k.all) > 0 && k.bytes > k.most {
+	for len(k.all) > 0 && k.bytes > k.maxBytes {
 		k.release(0)
 	}
-	k.limit(min(behind, len(k.all)), keptBehind)
+	k.limit(min(behind, len(k.all)), maxKeptCompacted)
 }
 
 // merge moves what released revisions have to those before them, as far as a budget goes.

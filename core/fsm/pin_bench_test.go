@@ -16,10 +16,10 @@ import (
 // BenchmarkKeep updates a million keys while revisions are kept that the history has lost,
 // as listings under way need them.
 func BenchmarkKeep(b *testing.B) {
-	for _, listings := range []int{0, 1, keptBehind} {
+	for _, listings := range []int{0, 1, maxKeptCompacted} {
 		b.Run(fmt.Sprintf("listings=%d", listings), func(b *testing.B) {
 			s := &stateStore{state: benchState()}
-			s.state.kept.most = 1 << 40
+			s.state.kept.maxBytes = 1 << 40
 			s.state.Apply(s.index, 1, []*pb.Command{command.Configure(&pb.Settings{HistoryRevisions: proto.Uint64(1000)})})
 			keys, value := benchBatchOf(), make([]byte, benchValue)
 			random := rand.New(rand.NewPCG(1, 2))

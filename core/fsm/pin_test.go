@@ -35,7 +35,7 @@ func TestKeptRevisionsAreBounded(t *testing.T) {
 			applyAll(t, s, command.Write(command.Put([]byte("a"), next), command.Put([]byte("b"), make([]byte, 1000))))
 		}
 	}
-	s.kept.most = 5000 // four, since each takes more than 1000
+	s.kept.maxBytes = 5000 // four, since each takes more than 1000
 	var revisions []uint64
 	keep := func() {
 		write(1)
@@ -49,7 +49,7 @@ func TestKeptRevisionsAreBounded(t *testing.T) {
 	for range 6 {
 		keep()
 		for i, revision := range revisions {
-			if want := i >= len(revisions)-4; s.listedWhole(t, revision) != want || s.kept.bytes > s.kept.most {
+			if want := i >= len(revisions)-4; s.listedWhole(t, revision) != want || s.kept.bytes > s.kept.maxBytes {
 				t.Fatalf("of %d revisions with %d bytes, number %d is kept: %v", len(revisions), s.kept.bytes, i, !want)
 			}
 		}
@@ -87,13 +87,13 @@ func TestListingsThatGoOnAreKept(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for range 10 * keptBehind {
+	for range 10 * maxKeptCompacted {
 		write()
 		if _, err := s.Keep(0); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if !s.listedWhole(t, 1) || s.listedWhole(t, 2) || len(s.kept.all) > keptBehind+5 {
+	if !s.listedWhole(t, 1) || s.listedWhole(t, 2) || len(s.kept.all) > maxKeptCompacted+5 {
 		t.Errorf("%d revisions are kept, from %d on", len(s.kept.all), s.kept.all[0].revision)
 	}
 }
@@ -101,7 +101,7 @@ func TestListingsThatGoOnAreKept(t *testing.T) {
 // What a deletion in bulk leaves in memory counts.
 func TestKeptRevisionsGoWithALargeDeletion(t *testing.T) {
 	s := applied(t, command.Configure(&pb.Settings{HistoryRevisions: proto.Uint64(1)}))
-	s.bulkFrom, s.kept.most = 1, 5000
+	s.bulkFrom, s.kept.maxBytes = 1, 5000
 	for i := range 100 {
 		applyAll(t, s, command.Write(command.Put(fmt.Append(nil, i), make([]byte, 100))))
 	}
@@ -124,17 +124,17 @@ func TestKeptRevisionsGoWithALargeDeletion(t *testing.T) {
 
 func TestTooManyKeptRevisions(t *testing.T) {
 	s := New()
-	for range keptMost + 10 {
+	for range maxKept + 10 {
 		applyAll(t, s, command.Write(command.Put([]byte("a"), nil)))
 		if _, err := s.Keep(0); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got := len(s.kept.all); got != keptMost || s.kept.all[0].revision != 11 {
+	if got := len(s.kept.all); got != maxKept || s.kept.all[0].revision != 11 {
 		t.Errorf("%d revisions are kept, from %d on", got, s.kept.all[0].revision)
 	}
 	shortHistory(t, s)
-	if got := len(s.kept.all); got != keptBehind+2 { // two are in it
+	if got := len(s.kept.all); got != maxKeptCompacted+2 { // two are in it
 		t.Errorf("%d revisions are kept behind the history", got)
 	}
 }

@@ -114,14 +114,14 @@ func (s *State) extend(page *Page, q Query) (err error) {
 		return err
 	}
 	var trees forest
-	version, most := func(at slot) (record, bool) { return s.versionAt(at, page.Revision) }, pageChunk
+	version, upper := func(at slot) (record, bool) { return s.versionAt(at, page.Revision) }, pageChunk
 	if kept == nil {
 		trees = s.listed(Range{page.Next, q.To}, page.Revision)
 	} else {
 		trees = s.listedBefore(kept[0].history.floor)
-		version, most = func(at slot) (record, bool) { return s.keptVersion(kept, at) }, scanChunk
+		version, upper = func(at slot) (record, bool) { return s.keptVersion(kept, at) }, scanChunk
 	}
-	found, next := trees.take(page.Next, min(most, q.Limit-len(page.Items)))
+	found, next := trees.take(page.Next, min(upper, q.Limit-len(page.Items)))
 	if next != "" && !q.Contains(next) {
 		next = ""
 	}
@@ -220,7 +220,7 @@ func (s *State) versionAt(at slot, revision uint64) (rec record, live bool) {
 func (s *State) Newest(q Query, before uint64) (Page, error) {
 	n := newestKeys{Page: Page{Revision: q.Revision, Next: q.From}, before: before}
 	for first := true; first || n.Next != ""; first = false {
-		if err := s.lookOn(&n, q); err != nil {
+		if err := s.scanNewest(&n, q); err != nil {
 			return Page{}, err
 		}
 	}
@@ -233,8 +233,8 @@ type newestKeys struct {
 	before uint64
 }
 
-// lookOn goes through the next keys.
-func (s *State) lookOn(n *newestKeys, q Query) (err error) {
+// scanNewest goes through the next keys.
+func (s *State) scanNewest(n *newestKeys, q Query) (err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if n.Revision, err = s.readable(n.Revision); err != nil {

@@ -32,7 +32,7 @@ func restore(r io.Reader, bulkFrom int) (*State, error) {
 	if err != nil {
 		return nil, err
 	}
-	if kind != blockTop {
+	if kind != blockSnapshotHeader {
 		return nil, b.damaged("it is of kind %q, not the header", kind)
 	}
 	s := &restorer{State: New(), b: b}
@@ -48,7 +48,7 @@ func restore(r io.Reader, bulkFrom int) (*State, error) {
 		switch kind {
 		case blockKeys:
 			err = eachKey(raw, s.key)
-		case blockSteps:
+		case blockChangeLog:
 			err = eachKey(raw, s.change)
 		case blockOthers:
 			err = s.others(raw)
@@ -88,7 +88,7 @@ func (s *restorer) header(raw []byte) error {
 		return err
 	}
 	s.index, s.term, s.revision, s.lastID = h.GetIndex(), h.GetTerm(), h.GetRevision(), h.GetLastId()
-	s.once.answered, s.restored = h.GetAnswered(), h.GetRestored()
+	s.dedup.answered, s.restored = h.GetAnswered(), h.GetRestored()
 	s.rules.Enforced, s.rules.Changes = h.GetEnforced(), h.GetAccessChanges()
 	s.State.revision, s.history.oldest, s.history.lossless = h.GetOldestRevision(), h.GetOldestRevision(), h.GetLosslessCompaction()
 	c, err := newCluster().withSettings(h.GetSettings())
@@ -122,8 +122,8 @@ func (s *restorer) key(k keyMessage) error {
 		return fmt.Errorf("key %q has impossible revisions", k.key)
 	}
 	rec := newRecord(k.key, k.create, k.mod, k.version, k.lease, k.value)
-	s.appears(rec, xxhash.Sum64String(string(rec)))
-	s.list(s.space.insert(s.space.table.hash(k.key), rec), k.lease)
+	s.countLive(rec, xxhash.Sum64String(string(rec)))
+	s.addToIndex(s.space.insert(s.space.table.hash(k.key), rec), k.lease)
 	s.last = rec.key()
 	return nil
 }
@@ -139,7 +139,7 @@ func (s *restorer) change(k keyMessage) error {
 	}
 	isDeletion := k.version == 0 && k.create == 0 && k.lease == 0 && len(k.value) == 0
 	if n := len(s.deleted); n > 0 && (!isDeletion || k.mod != s.State.revision || string(k.key) <= s.space.entries.key(s.deleted[n-1])) {
-		s.bury()
+		s.flushDeletions()
 	}
 	s.State.revision = k.mod
 	if k.version > 0 {
@@ -158,17 +158,17 @@ func (s *restorer) change(k keyMessage) error {
 // changed says whether any change was repeated.
 func (s *restorer) changed() bool { return s.history.next > 1 || len(s.deleted) > 0 }
 
-// bury deletes the keys of the newest changes: in bulk, if they are many, as it was done
+// flushDeletions deletes the keys of the newest changes: in bulk, if they are many, as it was done
 // before. Then they need no more memory than they did.
-func (s *restorer) bury() {
+func (s *restorer) flushDeletions() {
 	if len(s.deleted) < s.bulkFrom {
 		for _, at := range s.deleted {
-			s.State.bury(at, s.State.revision)
+			s.State.deleteSlot(at, s.State.revision)
 		}
 	} else {
-		all := newOrdered(&s.space.entries)
+		all := newBTree(&s.space.entries)
 		for _, at := range s.deleted {
-			s.unlist(at, s.space.entry(at).rec.fields().lease)
+			s.removeFromIndex(at, s.space.entry(at).rec.fields().lease)
 			all.insert(at)
 		}
 		b := &bulk{revision: s.State.revision, trees: forest{all}}
@@ -183,11 +183,11 @@ func (s *restorer) trailer(raw []byte) (err error) {
 	if err := unmarshalKnown(raw, &t); err != nil {
 		return err
 	}
-	s.bury()
+	s.flushDeletions()
 	if s.State.revision != s.revision {
 		return fmt.Errorf("the changes end at revision %d, not %d", s.State.revision, s.revision)
 	}
-	if s.since(version2) && s.once.answered < uint64(len(s.once.numbers)) {
+	if s.since(version2) && s.dedup.answered < uint64(len(s.dedup.numbers)) {
 		return errors.New("it has more answers than were given")
 	}
 	for id := range s.leases.keys {
@@ -195,7 +195,7 @@ func (s *restorer) trailer(raw []byte) (err error) {
 			return ErrNoLease
 		}
 	}
-	for id := range s.leases.crowds {
+	for id := range s.leases.trees {
 		if !s.leases.exists(id) {
 			return ErrNoLease
 		}
@@ -290,7 +290,7 @@ func (d *Description) take(b *blockReader, kind byte, raw []byte) error {
 	var h snapshotpb.Header
 	var o snapshotpb.Others
 	var t snapshotpb.Trailer
-	m, known := map[byte]proto.Message{blockTop: &h, blockOthers: &o, blockTrailer: &t}[kind]
+	m, known := map[byte]proto.Message{blockSnapshotHeader: &h, blockOthers: &o, blockTrailer: &t}[kind]
 	if !known {
 		return nil
 	}
@@ -298,7 +298,7 @@ func (d *Description) take(b *blockReader, kind byte, raw []byte) error {
 		return b.damaged("%w", err)
 	}
 	switch kind {
-	case blockTop:
+	case blockSnapshotHeader:
 		d.ClusterID, d.Index, d.Revision = h.GetClusterId(), h.GetIndex(), h.GetRevision()
 		for _, m := range h.GetMembers() {
 			d.Members = append(d.Members, m.GetId())

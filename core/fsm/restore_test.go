@@ -72,7 +72,7 @@ func craft(t testing.TB, header *snapshotpb.Header, keys, changes *snapshotpb.Ke
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(w.start(version1), w.message(blockTop, header), w.message(blockKeys, keys), w.message(blockSteps, changes),
+	if err := errors.Join(w.start(version1), w.message(blockSnapshotHeader, header), w.message(blockKeys, keys), w.message(blockChangeLog, changes),
 		w.message(blockOthers, others), w.message(blockTrailer, trailer)); err != nil {
 		t.Fatal(err)
 	}
@@ -159,8 +159,8 @@ func TestRestoreRefusesImpossibleStates(t *testing.T) {
 // A length that lies is not believed with memory.
 func TestRestoreAllocatesWhatArrives(t *testing.T) {
 	for name, b := range map[string][]byte{
-		"payload": {blockTop, 0, 0, 0, 4, 0, 0, 0, 4},
-		"raw":     {blockTop, 4, 0, 0, 0, 0, 0, 0, 4},
+		"payload": {blockSnapshotHeader, 0, 0, 0, 4, 0, 0, 0, 4},
+		"raw":     {blockSnapshotHeader, 4, 0, 0, 0, 0, 0, 0, 4},
 	} {
 		b = append([]byte(snapshotMagic+"\x01"), append(b, make([]byte, 100)...)...)
 		var before, after runtime.MemStats

@@ -65,7 +65,7 @@ func (sn *Snapshot) write(b *blockWriter) error {
 		return err
 	}
 	summary := sn.summary()
-	if err := b.message(blockTop, sn.header(summary)); err != nil {
+	if err := b.message(blockSnapshotHeader, sn.header(summary)); err != nil {
 		return err
 	}
 	keys := recordWriter{b: b, kind: blockKeys}
@@ -79,7 +79,7 @@ func (sn *Snapshot) write(b *blockWriter) error {
 	if err := keys.flush(); err != nil {
 		return err
 	}
-	changes := recordWriter{b: b, kind: blockSteps, raw: keys.raw}
+	changes := recordWriter{b: b, kind: blockChangeLog, raw: keys.raw}
 	log := &sn.pin.history
 	for n := log.floor; n < log.next; n++ {
 		var err error
@@ -168,11 +168,11 @@ func (w *recordWriter) write(rec record) error {
 // ends says whether a block may end behind a record. That goes by the record alone, so
 // the same records come in the same blocks, whatever changed before them.
 func (w *recordWriter) ends(rec record) bool {
-	if len(w.raw) < blockLeast {
+	if len(w.raw) < blockMin {
 		return false
 	}
 	hash := xxhash.Sum64String(rec.key())
-	if w.kind == blockSteps {
+	if w.kind == blockChangeLog {
 		hash = (hash ^ rec.mod()) * 0x9e3779b97f4a7c15
 	}
 	return hash>>32 < uint64(len(rec))*(1<<32/blockMean)
@@ -234,8 +234,8 @@ type others struct {
 
 func (s *State) copyOthers() others {
 	o := others{
-		lastID: s.lastID, answered: s.once.answered, leases: s.leases.list(),
-		sessions: slices.Clone(s.once.sessions), keyed: s.once.keyed.clone(), access: s.Access(),
+		lastID: s.lastID, answered: s.dedup.answered, leases: s.leases.list(),
+		sessions: slices.Clone(s.dedup.sessions), keyed: s.dedup.keyed.clone(), access: s.Access(),
 		staged: s.staged, restored: s.restored,
 	}
 	for i := range o.sessions {
@@ -339,7 +339,7 @@ func (s *restorer) others(raw []byte) error {
 		s.addLease(lease{l.GetId(), l.GetTtlMs(), l.GetGeneration(), l.GetOwner()})
 	}
 	for _, own := range m.GetSessions() {
-		if n := len(s.once.sessions); own.GetId() > s.lastID || own.GetId() == 0 || n > 0 && own.GetId() <= s.once.sessions[n-1].id {
+		if n := len(s.dedup.sessions); own.GetId() > s.lastID || own.GetId() == 0 || n > 0 && own.GetId() <= s.dedup.sessions[n-1].id {
 			return errors.New("its sessions are not possible")
 		}
 		s.addSession(session{id: own.GetId(), used: own.GetUsed(), acknowledged: own.GetAcknowledged(), owner: own.GetOwner()})
@@ -360,17 +360,17 @@ func (s *restorer) answer(a answer) error {
 		return err
 	}
 	if a.session == 0 {
-		if _, known := s.once.numbers[a.key]; known || a.key == "" {
+		if _, known := s.dedup.numbers[a.key]; known || a.key == "" {
 			return errors.New("its answers are not possible")
 		}
 		s.rememberKeyed(a)
 		return nil
 	}
-	at, found := s.once.find(a.session)
+	at, found := s.dedup.find(a.session)
 	if !found {
 		return ErrNoSession
 	}
-	own := &s.once.sessions[at]
+	own := &s.dedup.sessions[at]
 	before := own.answers.list()
 	n := len(before)
 	if a.request <= own.acknowledged || n > 0 && a.request <= before[n-1].request || n == maxUnacknowledged {

@@ -30,27 +30,27 @@ type State struct {
 	staged   staged
 	restored uint64 // id of the restoration that made this state; 0 for none
 	leases   leases
-	once     once
+	dedup    dedupTable
 	pins     []*pin
 	kept     kept
 	prefetch prefetch
 
-	bulkFrom  int     // from how many keys on a range is deleted in bulk, and a lease has a tree
-	sweeps    int     // how much an entry sweeps at least; 0 is nothing at all
-	singly    int     // keys that this entry deleted one by one
-	held      int     // keys in the results of this entry
-	unsettled []*bulk // see settle
-	dropped   []*bulk // whose entries are to be given back
-	unswept   atomic.Bool
-	successor *State // see Successor
+	bulkFrom      int     // from how many keys on a range is deleted in bulk, and a lease has a tree
+	sweeps        int     // how much an entry sweeps at least; 0 is nothing at all
+	singleDeletes int     // keys that this entry deleted one by one
+	held          int     // keys in the results of this entry
+	unsettled     []*bulk // see settle
+	dropped       []*bulk // whose entries are to be given back
+	unswept       atomic.Bool
+	successor     *State // see Successor
 }
 
 // New is the state before the first entry.
 func New() *State {
 	s := &State{
-		version: version1, kept: kept{most: KeptBytes}, bulkFrom: bulkKeys, sweeps: sweepAtLeast,
+		version: version1, kept: kept{maxBytes: KeptBytes}, bulkFrom: bulkKeys, sweeps: sweepAtLeast,
 		space: newKeyspace(), history: newHistory(),
-		leases: leases{keys: map[uint64]map[slot]struct{}{}, crowds: map[uint64]*ordered{}}, once: once{numbers: map[string]int{}},
+		leases: leases{keys: map[uint64]map[slot]struct{}{}, trees: map[uint64]*btree{}}, dedup: dedupTable{numbers: map[string]int{}},
 	}
 	s.setCluster(newCluster())
 	s.access.Store(&access.Rules{})
@@ -120,13 +120,13 @@ func (s *State) ApplyEntry(e Entry, results []Result) []Result {
 
 func (s *State) begin(e Entry) {
 	s.index, s.term = e.Index, e.Term
-	s.reach(e.Version)
+	s.upgradeTo(e.Version)
 }
 
 // applyAll applies commands one after the other.
 func (s *State) applyAll(commands []*pb.Command, results []Result) {
 	before := s.history.next
-	s.singly, s.held = 0, 0
+	s.singleDeletes, s.held = 0, 0
 	for i, c := range commands {
 		r := &results[i]
 		if r.Err = s.authorize(c); r.Err != nil {
@@ -225,7 +225,7 @@ func (s *State) Get(key []byte) (kv KeyValue, revision uint64, found bool) {
 	s.mu.RLock()
 	revision = s.revision
 	var rec record
-	if at, ok := s.space.table.find(h, key); ok && !s.gone(at) {
+	if at, ok := s.space.table.find(h, key); ok && !s.bulkDeleted(at) {
 		rec = s.space.entry(at).rec
 		found = rec.live()
 	}

@@ -67,7 +67,7 @@ type sums struct {
 }
 
 func (s *State) sums() sums {
-	return sums{s.revision, s.sum, s.otherSum, s.lastID, s.version, s.once.answered, s.cluster.hash, s.Access().Hash(), s.staged.sum, s.restored}
+	return sums{s.revision, s.sum, s.otherSum, s.lastID, s.version, s.dedup.answered, s.cluster.hash, s.Access().Hash(), s.staged.sum, s.restored}
 }
 
 // checksum is over everything replicated: equal states have equal ones. What

@@ -12,9 +12,9 @@ import (
 const (
 	// maxNesting is how deep transactions can be within others.
 	maxNesting = 16
-	// maxWithin is how many entries all transactions within one can have together, unless the
+	// maxNestedOps is how many entries all transactions within one can have together, unless the
 	// cluster's limit for each is higher: what a step reads depends on all before it.
-	maxWithin = 1024
+	maxNestedOps = 1024
 )
 
 // StepResult is the outcome of one operation of a transaction.
@@ -43,15 +43,15 @@ func (s *State) transact(t *pb.Txn, held int, result *Result) error {
 		return err
 	}
 	compared := 0
-	c, err := s.choose(t, &compared)
+	c, err := s.planTxn(t, &compared)
 	if err != nil {
 		return err
 	}
-	if err := s.admitCourse(&c, s.answerLimit(t, held)); err != nil {
+	if err := s.admitPlan(&c, s.answerLimit(t, held)); err != nil {
 		return err
 	}
 	revision := s.revision + 1
-	steps, changed := s.follow(&c, revision, result)
+	steps, changed := s.execute(&c, revision, result)
 	if changed {
 		s.revision = revision
 	}
@@ -65,13 +65,13 @@ func (s *State) checkTxn(t *pb.Txn, depth int, within *int) error {
 	if depth > 1 {
 		*within += compare + success + failure
 	}
-	switch most := s.cluster.limits.operations; {
-	case max(compare, success, failure) > most:
-		return fmt.Errorf("%w: %d is the limit", ErrTooMany, most)
+	switch upper := s.cluster.limits.operations; {
+	case max(compare, success, failure) > upper:
+		return fmt.Errorf("%w: %d is the limit", ErrTooMany, upper)
 	case depth > maxNesting:
 		return fmt.Errorf("%w: transactions can be within each other %d deep", ErrTooMany, maxNesting)
-	case *within > max(maxWithin, most):
-		return fmt.Errorf("%w: %d is the limit of all transactions within one together", ErrTooMany, max(maxWithin, most))
+	case *within > max(maxNestedOps, upper):
+		return fmt.Errorf("%w: %d is the limit of all transactions within one together", ErrTooMany, max(maxNestedOps, upper))
 	}
 	for _, c := range t.GetCompare() {
 		if err := checkCompare(c); err != nil {
@@ -109,17 +109,17 @@ func (s *State) checkOperation(o *pb.Operation, depth int, within *int) error {
 // keeps says whether a put takes over something of what is there.
 func keeps(m *pb.Mutation) bool { return m.GetKeepValue() || m.GetKeepLease() }
 
-// course is the way that a transaction takes: a branch, and the courses of the transactions in
+// txnPlan is the way that a transaction takes: a branch, and the courses of the transactions in
 // that, in their order.
-type course struct {
+type txnPlan struct {
 	succeeded bool
 	branch    []*pb.Operation
-	nested    []course
+	nested    []txnPlan
 }
 
-// choose finds the course. All comparisons are about the state before the transaction.
-func (s *State) choose(t *pb.Txn, compared *int) (c course, err error) {
-	c = course{succeeded: true, branch: t.GetSuccess()}
+// planTxn finds the course. All comparisons are about the state before the transaction.
+func (s *State) planTxn(t *pb.Txn, compared *int) (c txnPlan, err error) {
+	c = txnPlan{succeeded: true, branch: t.GetSuccess()}
 	for _, one := range t.GetCompare() {
 		if one.GetAll() != nil {
 			if *compared += s.space.live.count(rangeOf(one)); *compared > s.visitLimit() {
@@ -135,7 +135,7 @@ func (s *State) choose(t *pb.Txn, compared *int) (c course, err error) {
 		if o.GetTxn() == nil {
 			continue
 		}
-		nested, err := s.choose(o.GetTxn(), compared)
+		nested, err := s.planTxn(o.GetTxn(), compared)
 		if err != nil {
 			return c, err
 		}
@@ -144,8 +144,8 @@ func (s *State) choose(t *pb.Txn, compared *int) (c course, err error) {
 	return c, nil
 }
 
-// needs is what the operations of a course need of the state.
-type needs struct {
+// txnNeeds is what the operations of a course need of the state.
+type txnNeeds struct {
 	mutations []*pb.Mutation
 	limit     answerLimit
 	read      int    // bytes, or more
@@ -153,18 +153,18 @@ type needs struct {
 	back      uint64 // revisions that scans go back: each counts its keys by all changes since
 }
 
-// admitCourse checks what the operations need of the state, and that their answer
+// admitPlan checks what the operations need of the state, and that their answer
 // can be remembered.
-func (s *State) admitCourse(c *course, limit answerLimit) error {
-	n := needs{mutations: make([]*pb.Mutation, 0, len(c.branch)), limit: limit}
-	if err := s.foresee(c, &n); err != nil {
+func (s *State) admitPlan(c *txnPlan, limit answerLimit) error {
+	n := txnNeeds{mutations: make([]*pb.Mutation, 0, len(c.branch)), limit: limit}
+	if err := s.measure(c, &n); err != nil {
 		return err
 	}
 	return s.admit(n.mutations)
 }
 
-// foresee goes over the operations in their order, and completes those that keep something.
-func (s *State) foresee(c *course, n *needs) error {
+// measure goes over the operations in their order, and completes those that keep something.
+func (s *State) measure(c *txnPlan, n *txnNeeds) error {
 	nested, own := 0, false
 	for i, o := range c.branch {
 		var err error
@@ -181,15 +181,15 @@ func (s *State) foresee(c *course, n *needs) error {
 				c.branch[i] = &pb.Operation{Step: &pb.Operation_Mutation{Mutation: m}}
 			}
 			if m.GetPrevious() {
-				err = s.foreseePrevious(m, n)
+				err = s.measurePrevious(m, n)
 			}
 			n.mutations = append(n.mutations, m)
 		case *pb.Operation_Get:
 			n.read += s.readSize(step.Get, n.mutations)
 		case *pb.Operation_Scan:
-			err = s.foreseeScan(step.Scan, n)
+			err = s.checkScan(step.Scan, n)
 		case *pb.Operation_Txn:
-			err = s.foresee(&c.nested[nested], n)
+			err = s.measure(&c.nested[nested], n)
 			nested++
 		}
 		if err == nil && n.read > n.limit.bytes {
@@ -204,7 +204,7 @@ func (s *State) foresee(c *course, n *needs) error {
 
 // complete gives a put the value or the lease that its key has behind the mutations before it.
 func (s *State) complete(m *pb.Mutation, before []*pb.Mutation) (*pb.Mutation, error) {
-	value, lease, found := s.behind(m.GetKey(), before)
+	value, lease, found := s.valueAfter(m.GetKey(), before)
 	if !found {
 		return nil, ErrNoKey
 	}
@@ -218,7 +218,7 @@ func (s *State) complete(m *pb.Mutation, before []*pb.Mutation) (*pb.Mutation, e
 	return whole, nil
 }
 
-func (s *State) behind(key []byte, before []*pb.Mutation) (value []byte, lease uint64, found bool) {
+func (s *State) valueAfter(key []byte, before []*pb.Mutation) (value []byte, lease uint64, found bool) {
 	for _, m := range slices.Backward(before) {
 		same := bytes.Equal(m.GetKey(), key)
 		switch action := m.GetAction().(type) {
@@ -244,8 +244,8 @@ func (s *State) behind(key []byte, before []*pb.Mutation) (value []byte, lease u
 	return bytesOf(f.value), f.lease, true
 }
 
-// follow carries out the operations of a course that was admitted.
-func (s *State) follow(c *course, revision uint64, result *Result) (steps []StepResult, changed bool) {
+// execute carries out the operations of a course that was admitted.
+func (s *State) execute(c *txnPlan, revision uint64, result *Result) (steps []StepResult, changed bool) {
 	steps = make([]StepResult, len(c.branch))
 	nested := 0
 	for i, o := range c.branch {
@@ -264,7 +264,7 @@ func (s *State) follow(c *course, revision uint64, result *Result) (steps []Step
 		case *pb.Operation_Scan:
 			step.Items, step.Count = s.scan(op.Scan)
 		case *pb.Operation_Txn:
-			step.Steps, did = s.follow(&c.nested[nested], revision, result)
+			step.Steps, did = s.execute(&c.nested[nested], revision, result)
 			step.Succeeded = c.nested[nested].succeeded
 			nested++
 		}

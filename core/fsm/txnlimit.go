@@ -33,7 +33,7 @@ const (
 // answerLimit is how much a transaction can read.
 type answerLimit struct {
 	bytes   int
-	crowded bool // it could read more in another entry
+	reduced bool // it could read more in another entry
 }
 
 // answerLimit is the limit of a transaction in an entry whose results hold so many keys already.
@@ -42,13 +42,13 @@ func (s *State) answerLimit(t *pb.Txn, held int) answerLimit {
 	case !t.GetLargeAnswer() || !s.since(version5):
 		return answerLimit{bytes: maxAnswer}
 	case held > maxHeld:
-		return answerLimit{bytes: maxAnswer, crowded: true}
+		return answerLimit{bytes: maxAnswer, reduced: true}
 	}
 	return answerLimit{bytes: maxLargeAnswer}
 }
 
 func (l answerLimit) exceeded() error {
-	if l.crowded {
+	if l.reduced {
 		return fmt.Errorf("%w: the limit is %d MiB while other transactions read millions of keys: try again", ErrAnswerTooLarge, l.bytes>>20)
 	}
 	return fmt.Errorf("%w: the limit is %d MiB of keys and values: read the range outside of a transaction, or delete it in parts or without its previous values",
@@ -83,17 +83,17 @@ func (s *State) readSize(key []byte, mutations []*pb.Mutation) int {
 	return len(rec)
 }
 
-// foreseePrevious counts what a mutation replaces behind others, or more.
-func (s *State) foreseePrevious(m *pb.Mutation, n *needs) error {
+// measurePrevious counts what a mutation replaces behind others, or more.
+func (s *State) measurePrevious(m *pb.Mutation, n *txnNeeds) error {
 	if all, isRange := m.GetAction().(*pb.Mutation_DeleteRange); isRange {
-		return s.foreseeScan(&pb.Scan{From: m.GetKey(), To: all.DeleteRange.GetTo()}, n)
+		return s.checkScan(&pb.Scan{From: m.GetKey(), To: all.DeleteRange.GetTo()}, n)
 	}
 	n.read += s.readSize(m.GetKey(), n.mutations)
 	return nil
 }
 
-// foreseeScan checks the revision of a scan, and counts what it reads.
-func (s *State) foreseeScan(q *pb.Scan, n *needs) error {
+// checkScan checks the revision of a scan, and counts what it reads.
+func (s *State) checkScan(q *pb.Scan, n *txnNeeds) error {
 	if _, err := s.readable(q.GetRevision()); err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (s *State) foreseeScan(q *pb.Scan, n *needs) error {
 
 // measureScan counts what a scan reads behind the mutations, or a little more: all that they put into
 // its range, and what it would read of the keys that they leave alone.
-func (s *State) measureScan(q *pb.Scan, n *needs) error {
+func (s *State) measureScan(q *pb.Scan, n *txnNeeds) error {
 	size := func(record, value int) int {
 		if q.GetKeysOnly() || q.GetSelection().GetValuesDropped() {
 			return keyBytes + record - value
@@ -132,10 +132,10 @@ func (s *State) measureScan(q *pb.Scan, n *needs) error {
 	for key, m := range changed.keys {
 		n.read += size(len(key)+len(m.GetPut()), len(m.GetPut()))
 	}
-	most := s.visitLimit()
+	upper := s.visitLimit()
 	unchanged := func(yield func(record) bool) {
 		for rec := range s.recordsIn(q) {
-			if n.visited++; n.visited > most || !changed.has(rec.key()) && !yield(rec) {
+			if n.visited++; n.visited > upper || !changed.has(rec.key()) && !yield(rec) {
 				return
 			}
 		}
@@ -145,8 +145,8 @@ func (s *State) measureScan(q *pb.Scan, n *needs) error {
 			break
 		}
 	}
-	if n.visited > most {
-		return fmt.Errorf("%w: its reads can look at %d keys together: sort or filter fewer or smaller ranges", ErrAnswerTooLarge, most)
+	if n.visited > upper {
+		return fmt.Errorf("%w: its reads can look at %d keys together: sort or filter fewer or smaller ranges", ErrAnswerTooLarge, upper)
 	}
 	return nil
 }
@@ -185,23 +185,23 @@ func (c *changedKeys) has(key string) bool {
 // estimateScan is the size of what a scan reads behind mutations, or more, before version 5. Keys that
 // they add may be among it, and for those that they delete it reads others.
 func (s *State) estimateScan(q *pb.Scan, mutations []*pb.Mutation) (size int) {
-	most := q.GetLimit()
+	upper := q.GetLimit()
 	if q.GetRevision() == 0 {
 		for _, m := range mutations {
 			switch action := m.GetAction().(type) {
 			case *pb.Mutation_Put:
 				size += keyBytes + len(m.GetKey()) + len(action.Put)
 			case *pb.Mutation_Delete:
-				most++
+				upper++
 			case *pb.Mutation_DeleteRange:
-				most += uint64(s.space.live.count(Range{string(m.GetKey()), string(action.DeleteRange.GetTo())}))
+				upper += uint64(s.space.live.count(Range{string(m.GetKey()), string(action.DeleteRange.GetTo())}))
 			}
 		}
 	}
 	if q.GetLimit() == 0 {
-		most = 0
+		upper = 0
 	}
-	for rec := range atMost(s.recordsIn(q), most) {
+	for rec := range atMost(s.recordsIn(q), upper) {
 		if size += keyBytes + len(rec); q.GetKeysOnly() {
 			size -= len(rec.fields().value)
 		}

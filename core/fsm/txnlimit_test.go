@@ -150,9 +150,9 @@ func TestSelection(t *testing.T) {
 		by := &pb.Selection{
 			ModFrom: bound(), CreateBelow: bound(), Limit: random.Uint64N(8), Order: pb.Selection_Order(random.IntN(5)), Descending: random.IntN(2) == 0,
 		}
-		n := needs{mutations: []*pb.Mutation{mutation(), mutation(), mutation()}, limit: answerLimit{bytes: maxAnswer}}
+		n := txnNeeds{mutations: []*pb.Mutation{mutation(), mutation(), mutation()}, limit: answerLimit{bytes: maxAnswer}}
 		applyIn(s, version5)
-		if err := s.foreseeScan(&pb.Scan{Selection: by}, &n); err != nil {
+		if err := s.checkScan(&pb.Scan{Selection: by}, &n); err != nil {
 			t.Fatal(err)
 		}
 		r := applyIn(s, version5, large(command.Do(n.mutations[0]), command.Do(n.mutations[1]), command.Do(n.mutations[2]),

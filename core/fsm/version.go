@@ -33,13 +33,13 @@ const (
 // yet that newer ones are allowed; what began stays.
 func (s *State) since(version uint32) bool { return s.version >= version }
 
-// reach begins what the versions up to one bring.
-func (s *State) reach(version uint32) {
+// upgradeTo begins what the versions up to one bring.
+func (s *State) upgradeTo(version uint32) {
 	if s.since(version) {
 		return
 	}
 	if !s.since(version2) {
-		s.once.countAnswers()
+		s.dedup.countAnswers()
 	}
 	s.version = version
 }

@@ -55,7 +55,7 @@ func (s *State) Events(r Range, after Position, limit int) (events []Event, next
 	if err != nil {
 		return nil, Position{}, err
 	}
-	f := reading{Range: r, limit: limit, at: after}
+	f := eventReader{Range: r, limit: limit, at: after}
 	for i := log.first; i < log.next; i, skip = i+1, 0 {
 		c := log.change(i)
 		f.reach(c.revision)
@@ -79,9 +79,9 @@ func (s *State) Events(r Range, after Position, limit int) (events []Event, next
 	return f.events, Position{Revision: revision}, nil
 }
 
-// reading is the events that were found so far, and the position behind the change that
+// eventReader is the events that were found so far, and the position behind the change that
 // was looked at last.
-type reading struct {
+type eventReader struct {
 	Range
 	limit  int
 	events []Event
@@ -89,7 +89,7 @@ type reading struct {
 }
 
 // reach is told of the revision of the next change.
-func (f *reading) reach(revision uint64) {
+func (f *eventReader) reach(revision uint64) {
 	if f.at.Revision == revision {
 		return
 	}
@@ -101,7 +101,7 @@ func (f *reading) reach(revision uint64) {
 
 // add looks at a change. It is false if there is no room for it: then at is behind it
 // all the same.
-func (f *reading) add(c *change) bool {
+func (f *eventReader) add(c *change) bool {
 	f.at.N++
 	if !f.Contains(c.rec.key()) {
 		return true
@@ -115,7 +115,7 @@ func (f *reading) add(c *change) bool {
 
 // addBulk looks at the deletions of b, of which some at the front may have been skipped. All is
 // false as with add, and known is false if the history has lost b since it was looked at.
-func (s *State) addBulk(f *reading, b *bulk, skip int) (all, known bool) {
+func (s *State) addBulk(f *eventReader, b *bulk, skip int) (all, known bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if b.number < s.history.first {
@@ -126,8 +126,8 @@ func (s *State) addBulk(f *reading, b *bulk, skip int) (all, known bool) {
 	if f.To != "" {
 		end = b.trees.below(f.To)
 	}
-	if room := f.limit - len(f.events); first < end && room > 0 {
-		found, _ := b.trees.take(b.trees.nth(first), min(room, end-first))
+	if free := f.limit - len(f.events); first < end && free > 0 {
+		found, _ := b.trees.take(b.trees.nth(first), min(free, end-first))
 		for _, at := range found {
 			first++
 			f.at.N = before + first
@@ -202,10 +202,10 @@ func (s *State) unchanged(r Range, p Position) bool {
 // not told yet is kept for it, however short the history is. It is for one
 // goroutine, which must not fall far behind, and ends it.
 type Scan struct {
-	state  *State
-	next   uint64 // number of the first change that was not told
-	told   uint64 // of the first that was told last, whose bulks may still be looked at
-	missed []*[blockChanges]change
+	state     *State
+	next      uint64 // number of the first change that was not told
+	lastBatch uint64 // of the first that was told last, whose bulks may still be looked at
+	missed    []*[blockChanges]change
 }
 
 // Changed is a key that has changed, or the deletion of many keys.
@@ -257,7 +257,7 @@ func (s *State) Scan(after uint64) (c *Scan, from uint64) {
 	h := &s.history
 	from = min(max(after, h.oldest), s.revision)
 	c = &Scan{state: s, next: h.after(from)}
-	c.told = c.next
+	c.lastBatch = c.next
 	h.scans = append(h.scans, c)
 	return c, from
 }
@@ -298,7 +298,7 @@ func (c *Scan) Changes() (changed iter.Seq[Changed], revision uint64) {
 			bulks = append(bulks, b)
 		}
 	}
-	c.next, c.told, c.missed = end, first, nil
+	c.next, c.lastBatch, c.missed = end, first, nil
 	return func(yield func(Changed) bool) {
 		bulks := bulks
 		for n := first; n < end; n++ {

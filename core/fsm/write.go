@@ -81,7 +81,7 @@ func (s *State) mutate(m *pb.Mutation, revision uint64) (deleted uint64, changed
 func (s *State) put(key, value []byte, lease, revision uint64) {
 	h := s.space.table.hash(key)
 	at, ok := s.space.table.find(h, key)
-	if ok && s.gone(at) {
+	if ok && s.bulkDeleted(at) {
 		s.space.table.remove(at)
 		ok = false
 	}
@@ -89,27 +89,27 @@ func (s *State) put(key, value []byte, lease, revision uint64) {
 		rec := newRecord(key, revision, revision, 1, lease, value)
 		at = s.space.insert(h, rec)
 		s.advance(at, "", rec, revision)
-		s.list(at, lease)
+		s.addToIndex(at, lease)
 		return
 	}
 	old := s.space.entry(at).rec
 	if !old.live() {
 		s.space.dead.remove(at)
 		s.advance(at, "", newRecord(key, revision, revision, 1, lease, value), revision)
-		s.list(at, lease)
+		s.addToIndex(at, lease)
 		return
 	}
 	f := old.fields()
 	rec := newRecord(key, f.create, revision, f.version+1, lease, value)
 	if lease != f.lease {
-		s.unlist(at, f.lease)
+		s.removeFromIndex(at, f.lease)
 		s.advance(at, old, rec, revision)
-		s.list(at, lease)
+		s.addToIndex(at, lease)
 		return
 	}
 	s.advance(at, old, rec, revision)
 	if len(rec) != len(old) {
-		s.shelf(lease).resize(rec.key(), len(old), len(rec))
+		s.indexFor(lease).resize(rec.key(), len(old), len(rec))
 	}
 }
 
@@ -119,14 +119,14 @@ func (s *State) delete(key []byte, revision uint64) bool {
 	if !ok || !s.space.entry(at).rec.live() {
 		return false
 	}
-	s.bury(at, revision)
+	s.deleteSlot(at, revision)
 	return true
 }
 
-// bury deletes a key that exists.
-func (s *State) bury(at slot, revision uint64) {
+// deleteSlot deletes a key that exists.
+func (s *State) deleteSlot(at slot, revision uint64) {
 	old := s.space.entry(at).rec
-	s.unlist(at, old.fields().lease)
+	s.removeFromIndex(at, old.fields().lease)
 	s.advance(at, old, newTombstone(old.key(), revision), revision)
 	s.space.dead.insert(at)
 }
@@ -137,7 +137,7 @@ func (s *State) bury(at slot, revision uint64) {
 func (s *State) advance(at slot, old, rec record, revision uint64) {
 	is, was, live := xxhash.Sum64String(string(rec)), uint64(0), rec.live()
 	if live {
-		s.appears(rec, is)
+		s.countLive(rec, is)
 	}
 	if old != "" {
 		was = xxhash.Sum64String(string(old))
@@ -154,8 +154,8 @@ func (s *State) advance(at slot, old, rec record, revision uint64) {
 	s.history.add(c, changeBytes+uint64(len(old)), changeSum(is, was))
 }
 
-// appears counts a version that is live from now on.
-func (s *State) appears(rec record, hash uint64) {
+// countLive counts a version that is live from now on.
+func (s *State) countLive(rec record, hash uint64) {
 	s.keys++
 	s.size += keyBytes + uint64(len(rec))
 	s.sum += hash
@@ -199,11 +199,11 @@ func (s *State) admit(mutations []*pb.Mutation) error {
 	if quota := s.cluster.limits.quota; quota == 0 || s.size+added <= quota {
 		return nil
 	}
-	return s.room(s.growth(mutations))
+	return s.checkQuota(s.growth(mutations))
 }
 
-// room refuses to grow the state beyond its quota.
-func (s *State) room(growth int64) error {
+// checkQuota refuses to grow the state beyond its quota.
+func (s *State) checkQuota(growth int64) error {
 	if quota := s.cluster.limits.quota; quota != 0 && growth > 0 && s.size+uint64(growth) > quota {
 		return fmt.Errorf("%w: it has %d bytes, and can have %d", ErrFull, s.size, quota)
 	}

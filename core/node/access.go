@@ -16,19 +16,19 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-// Access returns who may do what, as this node knows it.
+// Access returns this node's view of the access rules.
 func (n *Node) Access() *access.Rules { return n.state().Access() }
 
-// maxUnled is how long a node that hears from no leader goes on showing what it has while access
-// is enforced: the rights of whoever reads may have gone meanwhile.
-const maxUnled = 30 * time.Second
+// maxLeaderless is how long a node keeps serving reads without hearing from a leader while access
+// is enforced. A reader's permissions may have been revoked in the meantime.
+const maxLeaderless = 30 * time.Second
 
 // CheckAccessCurrent reports whether [Node.Access] may be outdated. The error wraps [ErrTooStale]
 // if access is enforced and the node has heard from no leader for 30 seconds. Otherwise it is
 // [ErrNotCaughtUp] until the node has caught up after its start. It does not block.
 func (n *Node) CheckAccessCurrent() error {
 	if n.Access().Enforced() {
-		if err := n.checkLed(n.age()); err != nil {
+		if err := n.checkLeaderContact(n.age()); err != nil {
 			return err
 		}
 	}
@@ -38,36 +38,37 @@ func (n *Node) CheckAccessCurrent() error {
 	return nil
 }
 
-// checkLed refuses a read of a state that is so old, as far as is known.
-func (n *Node) checkLed(age time.Duration, known bool) error {
+// checkLeaderContact rejects a read if access is enforced and the state is older than
+// maxLeaderless.
+func (n *Node) checkLeaderContact(age time.Duration, known bool) error {
 	if !n.Access().Enforced() {
 		return nil
 	}
-	if !known { // it has caught up since it was opened, with what a leader told
+	if !known { // a leader has brought it up to date at some point since it was opened
 		age = time.Since(n.opened)
 	}
-	if age <= maxUnled {
+	if age <= maxLeaderless {
 		return nil
 	}
 	return fmt.Errorf("%w: it has heard from no leader for %v, and rights may have gone since", ErrTooStale, age.Round(time.Second))
 }
 
-// Lacks says what a command's user has no right to, so that it takes no place in the log. A
-// leader that may not have applied yet what gives the right says nothing.
-func (n *Node) lacks(c *pb.Command) error {
+// preauthorize returns an error if c's user lacks permission, which keeps c out of the log. It
+// returns nil on a new leader, which may not have applied the grant yet.
+func (n *Node) preauthorize(c *pb.Command) error {
 	if c.GetUser() == 0 || n.established.Load() != n.Term() {
 		return nil
 	}
 	return n.state().Authorize(c)
 }
 
-// proposeAllowed proposes those commands that their users may ask for. The others have why not
-// as their results.
+// proposeAllowed proposes only the authorized commands. The result of every other command holds its
+// authorization error.
 func (n *Node) proposeAllowed(ctx context.Context, commands []*pb.Command) ([]fsm.Result, error) {
 	results := make([]fsm.Result, len(commands))
 	allowed := make([]*pb.Command, 0, len(commands))
 	for i, c := range commands {
-		if results[i].Err = n.lacks(c); results[i].Err == nil {
+		if results[i].Err = n.preauthorize(c); results[i].Err == nil {
 			allowed = append(allowed, c)
 		}
 	}
@@ -88,12 +89,12 @@ func (n *Node) proposeAllowed(ctx context.Context, commands []*pb.Command) ([]fs
 	return results, nil
 }
 
-// WasRemoved says whether an incarnation was removed from the cluster for good, as far as the last
-// 1,024 removals tell.
+// WasRemoved reports whether an incarnation was permanently removed from the cluster. Only the last
+// 1,024 removals are remembered.
 func (n *Node) WasRemoved(incarnation uint64) bool { return n.state().Removed(incarnation) }
 
-// A Registry is the part of the replicated state that the certificates of nodes are checked against.
-// Its methods are those of [fsm.State].
+// A Registry is the part of the replicated state that node certificates are checked against. Its
+// methods are those of [fsm.State].
 type Registry interface {
 	Member(id string) (*pb.Member, bool)
 	Removed(incarnation uint64) bool
@@ -102,7 +103,8 @@ type Registry interface {
 	MinVersion() uint32
 }
 
-// Registry returns what this node knows. Call it again for each check: a snapshot replaces it.
+// Registry returns this node's current registry. Call it again for each check, because a snapshot
+// replaces it.
 func (n *Node) Registry() Registry {
 	state := n.state()
 	if tail := n.tail.Load(); tail != nil {
@@ -114,12 +116,12 @@ func (n *Node) Registry() Registry {
 	return state
 }
 
-// ReadAhead adds the changes of members in the log to [Node.Registry], until they are applied. After a
-// restart Raft applies nothing without a leader. The node would accept members that it knows to be
-// removed, and refuse those that it needs to elect one.
+// ReadAhead overlays [Node.Registry] with the membership changes in the log until they are applied.
+// After a restart, Raft applies nothing without a leader. Without the overlay, the node would
+// accept members it knows were removed, and reject those it needs to elect a leader.
 //
-// The entries may not be committed, which does no harm: the leader proposes a removal only after Raft
-// has committed it, and records only the keys that it has seen.
+// The entries may be uncommitted, which is harmless: the leader proposes a removal only after Raft
+// has committed it, and records only keys it has seen.
 func (n *Node) ReadAhead() error {
 	applied, _ := n.state().Index()
 	tail := &logTail{last: n.raft.LastIndex(), members: map[string]*pb.Member{}, removed: map[uint64]bool{}}
@@ -128,7 +130,7 @@ func (n *Node) ReadAhead() error {
 		var l raft.Log
 		err := n.raft.Log.GetLog(i, &l)
 		if errors.Is(err, raft.ErrLogNotFound) || err == nil && l.Type != raft.LogCommand {
-			continue // a snapshot has replaced it, or the leader
+			continue // replaced by a snapshot or by the leader
 		}
 		var commands []*pb.Command
 		if err == nil {
@@ -145,10 +147,10 @@ func (n *Node) ReadAhead() error {
 	return nil
 }
 
-// logTail is what the entries up to last say about members. It does not change once it is shared.
+// logTail holds the membership changes in the entries up to last. It is immutable once shared.
 type logTail struct {
 	last    uint64
-	members map[string]*pb.Member // nil for one that was removed
+	members map[string]*pb.Member // nil for a removed member
 	removed map[uint64]bool       // incarnations
 }
 

@@ -31,7 +31,7 @@ func TestStaleReadsWithoutALeader(t *testing.T) {
 			}
 			net.await("the follower to know", func() bool { return cut.Access().Changes() == leader.Access().Changes() })
 			net.isolate(cut)
-			time.Sleep(maxUnled - 10*time.Second)
+			time.Sleep(maxLeaderless - 10*time.Second)
 			if _, err := cut.ReadBarrier(t.Context(), ReadOptions{}); err != nil {
 				t.Errorf("soon after, a read gives %v", err)
 			}

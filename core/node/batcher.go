@@ -18,95 +18,94 @@ import (
 )
 
 const (
-	// An entry is closed at these limits. They bound what one sync carries and
-	// how long the state is locked for one entry; beyond a few hundred commands a
-	// larger entry saves nothing more. The first is Timing.EntryCommands' default.
+	// An entry is closed when it reaches one of these limits. They bound the size of one sync and
+	// how long one entry locks the state; beyond a few hundred commands, a larger entry gains
+	// nothing. maxEntryCommands is the default of Timing.EntryCommands.
 	maxEntryCommands = 512
 	maxEntryBytes    = 1 << 20
 
-	// Commands in entries that wait for their turn, at about which others wait outside.
+	// Proposers block once about this many commands are queued.
 	maxCommandsWaiting = 8 * maxEntryCommands
 
-	// Entries handed to Raft whose answers have not come yet.
+	// The maximum number of entries handed to Raft and not yet answered.
 	maxEntriesInFlight = 128
 
-	// longestGather is how long proposals may wait for the entry before theirs. It
-	// bounds what a distant quorum, whose answers take longer, adds to a write.
-	longestGather = 2 * time.Millisecond
+	// maxBatchDelay is how long proposals may wait for the previous entry. It bounds the latency
+	// that batching adds to a write when the quorum is far away.
+	maxBatchDelay = 2 * time.Millisecond
 )
 
-// entry is what becomes one entry of the log: commands that were proposed at about
-// the same time. All who proposed them wait for the same answer.
+// entry is a batch of commands, proposed at about the same time, that becomes one log entry. All
+// its proposers wait for the same answer.
 type entry struct {
-	data      []byte // as command.Append made it
+	data      []byte // built by command.Append
 	commands  int
-	part      float64 // of a full entry
+	fraction  float64 // of a full entry
 	begun     time.Time
 	sent      time.Time
-	index     uint64           // in the log, once it is applied
-	committed time.Time        // the same
-	future    raft.ApplyFuture // nil until Raft has taken it
-	late      bool             // somebody waits for the future
+	index     uint64           // log index; set when it is applied
+	committed time.Time        // set when it is applied
+	future    raft.ApplyFuture // nil until Raft has accepted it
+	late      bool             // a goroutine is waiting for the future
 
-	answered chan struct{} // closed when the answer is there:
-	results  []fsm.Result  // of the commands
-	err      error         // raft's, or why the replica failed
+	answered chan struct{} // closed once results and err are set
+	results  []fsm.Result  // one per command
+	err      error         // from Raft, or why the replica failed
 }
 
-// batcher does group commit: proposals that come at about the same time share one log
-// entry, and so one sync on every node. An entry is sent at once when no other is on its
-// way, else when the previous one is answered, or after longestGather. So a burst costs
-// few entries, and a lone write waits for nothing.
+// batcher implements group commit: proposals that arrive at about the same time share one log
+// entry, and therefore one sync on every node. An entry is sent immediately if none is in flight,
+// and otherwise when the previous one is answered or after maxBatchDelay. A burst thus takes few
+// entries, and a lone write does not wait.
 type batcher struct {
-	apply   func(data []byte, timeout time.Duration) raft.ApplyFuture
-	most    int            // commands of an entry
-	version *atomic.Uint32 // of the entries
-	under   *atomic.Int32  // entries that are on their way
-	commits commits        // as the state machine sees them
-	done    chan struct{}  // has room for one: an entry was answered, or the batcher closed
-	ended   chan struct{}  // closed when every answer was given
+	apply       func(data []byte, timeout time.Duration) raft.ApplyFuture
+	maxCommands int            // per entry
+	version     *atomic.Uint32 // version of new entries
+	pending     *atomic.Int32  // number of entries in flight
+	commits     commits        // commit times, as the state machine sees them
+	done        chan struct{}  // capacity 1: an entry was answered, or the batcher closed
+	ended       chan struct{}  // closed when all entries are answered after close
 
-	answered atomic.Pointer[time.Time] // when the last answer came
-	paused   atomic.Int64              // how long no entry was on its way before the last one went
+	answered atomic.Pointer[time.Time] // when the last answer arrived
+	paused   atomic.Int64              // idle time before the last entry was sent
 
-	mu       sync.Mutex
-	closed   bool
-	stopped  bool          // nothing more is sent
-	held     bool          // nothing is sent for now
-	waiting  []*entry      // the last one takes proposals
-	some     chan struct{} // has room for one: an entry waits, or the batcher closed
-	room     await.Signal  // an entry waits no more
-	inFlight []*entry      // not answered yet
-	look     *time.Timer   // for late answers; stopped while nothing is in flight
-	looking  bool
-	size     int     // of the entry that went last
-	backlog  float64 // full entries' worth of proposals that were not answered
-	pace     pace
+	mu           sync.Mutex
+	closed       bool
+	stopped      bool          // the sender has exited
+	held         bool          // sending is suspended
+	waiting      []*entry      // the last one accepts proposals
+	entriesReady chan struct{} // capacity 1: an entry is waiting, or the batcher closed
+	spaceFreed   await.Signal  // an entry has left waiting
+	inFlight     []*entry      // not answered yet
+	lateTimer    *time.Timer   // runs awaitLate; stopped while nothing is in flight
+	lateTimerSet bool
+	size         int     // size of the last entry sent
+	backlog      float64 // unanswered proposals, measured in full entries
+	pace         pace
 }
 
-// newBatcher writes entries of the version that it finds there, and counts in under
-// those whose answers it waits for.
-func newBatcher(apply func([]byte, time.Duration) raft.ApplyFuture, most int, version *atomic.Uint32, under *atomic.Int32) *batcher {
+// newBatcher returns a batcher that writes entries of the current value of version, and counts the
+// entries in flight in pending.
+func newBatcher(apply func([]byte, time.Duration) raft.ApplyFuture, maxCommands int, version *atomic.Uint32, pending *atomic.Int32) *batcher {
 	b := &batcher{
-		apply:   apply,
-		most:    most,
-		version: version,
-		under:   under,
-		done:    make(chan struct{}, 1),
-		ended:   make(chan struct{}),
-		some:    make(chan struct{}, 1),
+		apply:        apply,
+		maxCommands:  maxCommands,
+		version:      version,
+		pending:      pending,
+		done:         make(chan struct{}, 1),
+		ended:        make(chan struct{}),
+		entriesReady: make(chan struct{}, 1),
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.look, b.looking = time.AfterFunc(lateAnswer, b.awaitLate), true
+	b.lateTimer, b.lateTimerSet = time.AfterFunc(lateAfter, b.awaitLate), true
 	go b.send()
 	return b
 }
 
-// propose returns the results of commands that go into one entry, or raft's error.
-// ErrBusy and ErrClosed mean that they were certainly not proposed; a context that
-// ends later leaves the outcome unknown. The commands are the caller's again when it
-// returns.
+// propose adds commands to one entry and returns their results, or Raft's error. ErrBusy and
+// ErrClosed mean that they were definitely not proposed; if ctx ends later, the outcome is unknown.
+// The caller may reuse the commands once propose returns.
 func (b *batcher) propose(ctx context.Context, commands ...*pb.Command) ([]fsm.Result, error) {
 	began := b.commits.beginProposal()
 	e, first, err := b.add(ctx, commands)
@@ -115,27 +114,27 @@ func (b *batcher) propose(ctx context.Context, commands ...*pb.Command) ([]fsm.R
 	}
 	select {
 	case <-e.answered:
-		b.tellProposal(ctx, began, e, nil)
+		b.reportProposal(ctx, began, e, nil)
 		if e.err != nil {
 			return nil, e.err
 		}
 		return e.results[first : first+len(commands)], nil
 	case <-ctx.Done():
 		err := fmt.Errorf("%w: %w before it was applied", ErrUnknownOutcome, ctx.Err())
-		b.tellProposal(ctx, began, e, err)
+		b.reportProposal(ctx, began, e, err)
 		return nil, err
 	}
 }
 
-// add puts commands into the entry that waits last, and says how many others that
-// had. It is the backpressure on writes: while too many entries wait, it blocks until one
-// is sent, or returns ErrBusy when ctx ends.
+// add appends commands to the last waiting entry, and returns the entry and the position of the
+// first command in it. It applies backpressure to writes: while too many entries are waiting, it
+// blocks until one is sent, or returns ErrBusy when ctx ends.
 func (b *batcher) add(ctx context.Context, commands []*pb.Command) (e *entry, first int, err error) {
 	size := 0
 	for _, c := range commands {
 		size += command.Size(c)
 	}
-	part := b.part(len(commands), size)
+	part := b.fraction(len(commands), size)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.backlog += part
@@ -144,14 +143,14 @@ func (b *batcher) add(ctx context.Context, commands []*pb.Command) (e *entry, fi
 			b.backlog -= part
 		}
 	}()
-	for e = b.open(size); e == nil; e = b.open(size) {
+	for e = b.openEntry(size); e == nil; e = b.openEntry(size) {
 		if b.closed {
 			return nil, 0, ErrClosed
 		}
-		room := b.room.Next()
+		freed := b.spaceFreed.Next()
 		b.mu.Unlock()
 		select {
-		case <-room:
+		case <-freed:
 			b.mu.Lock()
 		case <-ctx.Done():
 			b.mu.Lock()
@@ -165,33 +164,33 @@ func (b *batcher) add(ctx context.Context, commands []*pb.Command) (e *entry, fi
 		}
 	}
 	first = e.commands
-	e.data, e.commands, e.part = data, first+len(commands), e.part+part
+	e.data, e.commands, e.fraction = data, first+len(commands), e.fraction+part
 	return e, first, nil
 }
 
-// open is the entry that takes so many bytes more, nil if there is none. Who found
-// that the cluster uses a version gets an entry of it, or a newer one.
-func (b *batcher) open(size int) *entry {
+// openEntry returns an entry with space for size more bytes, or nil if there is none. A caller that
+// has seen the cluster use a version gets an entry of that version or a newer one.
+func (b *batcher) openEntry(size int) *entry {
 	n, version := len(b.waiting), byte(b.version.Load())
 	if n > 0 {
-		if e := b.waiting[n-1]; e.data[0] == version && e.commands < b.most && len(e.data)+size <= maxEntryBytes {
+		if e := b.waiting[n-1]; e.data[0] == version && e.commands < b.maxCommands && len(e.data)+size <= maxEntryBytes {
 			return e
 		}
 	}
-	if b.closed || n > maxCommandsWaiting/b.most {
+	if b.closed || n > maxCommandsWaiting/b.maxCommands {
 		return nil
 	}
-	// It will be about as large as the one before.
+	// Expect about the size of the previous entry.
 	e := &entry{data: make([]byte, 1, max(1+size, b.size*5/4)), begun: time.Now(), answered: make(chan struct{})}
 	e.data[0] = version
 	if b.waiting = append(b.waiting, e); n == 0 {
-		b.some <- struct{}{}
+		b.entriesReady <- struct{}{}
 	}
 	return e
 }
 
-// close takes no more proposals, refuses those that wait, and says whether all
-// others are answered within timeout. It can be called again.
+// close stops accepting proposals, rejects the waiting ones, and reports whether those in flight
+// were answered within timeout. It can be called more than once.
 func (b *batcher) close(timeout time.Duration) bool {
 	b.mu.Lock()
 	if !b.closed {
@@ -201,11 +200,11 @@ func (b *batcher) close(timeout time.Duration) bool {
 			close(e.answered)
 		}
 		if len(b.waiting) == 0 {
-			b.some <- struct{}{}
+			b.entriesReady <- struct{}{}
 		}
 		b.waiting = nil
-		b.room.Send()
-		b.tellSender()
+		b.spaceFreed.Send()
+		b.wakeSender()
 	}
 	b.mu.Unlock()
 	b.awaitLate()
@@ -221,17 +220,17 @@ func (b *batcher) close(timeout time.Duration) bool {
 
 func (b *batcher) send() {
 	defer b.stop()
-	turn := time.NewTimer(longestGather)
+	turn := time.NewTimer(maxBatchDelay)
 	defer turn.Stop()
-	for range b.some {
+	for range b.entriesReady {
 		b.awaitTurn(turn)
-		runtime.Gosched() // who is about to propose does so first
+		runtime.Gosched() // let runnable proposers join this entry
 		e := b.take()
 		if e == nil {
 			return
 		}
 		b.notePause()
-		b.under.Add(1)
+		b.pending.Add(1)
 		future := b.apply(e.data, 0)
 		b.mu.Lock()
 		e.future = future
@@ -243,36 +242,36 @@ func (b *batcher) stop() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.stopped = true
-	b.endIfOver()
+	b.finishIfIdle()
 }
 
-// endIfOver is called with mu held.
-func (b *batcher) endIfOver() {
+// finishIfIdle is called with mu held.
+func (b *batcher) finishIfIdle() {
 	if b.stopped && len(b.inFlight) == 0 {
-		b.look.Stop()
+		b.lateTimer.Stop()
 		close(b.ended)
 	}
 }
 
 func (b *batcher) notePause() {
 	pause := time.Duration(0)
-	if last := b.answered.Load(); b.under.Load() == 0 && last != nil {
+	if last := b.answered.Load(); b.pending.Load() == 0 && last != nil {
 		pause = time.Since(*last)
 	}
 	b.paused.Store(int64(pause))
 }
 
-// pause is how long no entry was on its way before the last one went.
+// pause returns how long the batcher was idle before it sent the last entry.
 func (b *batcher) pause() time.Duration { return time.Duration(b.paused.Load()) }
 
-// awaitTurn returns when no entry is on its way, or longestGather later. Where no two
-// commands share an entry, waiting would gather nothing.
+// awaitTurn waits until no entry is in flight, for at most maxBatchDelay. It does not wait if
+// entries hold only one command each.
 func (b *batcher) awaitTurn(longest *time.Timer) {
-	if b.most == 1 || b.under.Load() == 0 {
+	if b.maxCommands == 1 || b.pending.Load() == 0 {
 		return
 	}
-	longest.Reset(longestGather)
-	for b.under.Load() > 0 {
+	longest.Reset(maxBatchDelay)
+	for b.pending.Load() > 0 {
 		select {
 		case <-b.done:
 		case <-longest.C:
@@ -281,28 +280,28 @@ func (b *batcher) awaitTurn(longest *time.Timer) {
 	}
 }
 
-// hold has proposals wait until release, and returns once those before them are answered, or after
-// longest.
+// hold suspends sending until release is called. It returns once the entries in flight are
+// answered, or after longest.
 func (b *batcher) hold(longest time.Duration) (release func()) {
-	const look = time.Millisecond
+	const poll = time.Millisecond
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.held = true
 	for began := time.Now(); len(b.inFlight) > 0 && time.Since(began) < longest; {
 		b.mu.Unlock()
-		time.Sleep(look)
+		time.Sleep(poll)
 		b.mu.Lock()
 	}
 	return func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		b.held = false
-		b.tellSender()
+		b.wakeSender()
 	}
 }
 
-// take returns the entry that waited for longest, nil if the batcher is closed. While as
-// many are in flight as may be, or they are held, it waits.
+// take returns the oldest waiting entry, or nil if the batcher is closed. It blocks while
+// maxEntriesInFlight are in flight or sending is suspended.
 func (b *batcher) take() *entry {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -319,38 +318,37 @@ func (b *batcher) take() *entry {
 	e.sent = time.Now()
 	b.inFlight = append(b.inFlight, e)
 	b.size = len(e.data)
-	if !b.looking {
-		b.looking = true
-		b.look.Reset(lateAnswer)
+	if !b.lateTimerSet {
+		b.lateTimerSet = true
+		b.lateTimer.Reset(lateAfter)
 	}
 	if len(b.waiting) > 0 {
-		b.some <- struct{}{}
+		b.entriesReady <- struct{}{}
 	}
-	b.room.Send()
+	b.spaceFreed.Send()
 	return e
 }
 
-// lateAnswer is when somebody waits for what Raft says of an entry. Most are applied
-// before.
-const lateAnswer = 20 * time.Millisecond
+// lateAfter is how long an entry may be in flight before a goroutine waits for its Raft future.
+// Most entries are applied sooner.
+const lateAfter = 20 * time.Millisecond
 
-// applied hands out the results of an entry that this node has applied, if it was
-// proposed here. Raft would answer its future next, and two more goroutines would have to
-// be woken on the way to who waits.
+// applied delivers the results of an applied entry, if it was proposed on this node. Waiting for
+// Raft to resolve the future instead would cost two more goroutine wakeups.
 func (b *batcher) applied(index uint64, data []byte, results []fsm.Result, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, e := range b.inFlight { // it is the first one
+	for _, e := range b.inFlight { // normally the first one
 		if &e.data[0] == &data[0] {
 			e.index, e.committed = index, b.commits.at
-			b.answer(e, results, notApplied(err))
-			b.tellCommit(e)
+			b.complete(e, results, notApplied(err))
+			b.reportCommit(e)
 			return
 		}
 	}
 }
 
-// notApplied is the error of proposals in an entry that the state machine failed on.
+// notApplied returns the error for proposals whose entry the state machine failed to apply.
 func notApplied(err error) error {
 	if err == nil {
 		return nil
@@ -358,19 +356,19 @@ func notApplied(err error) error {
 	return fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
 }
 
-// awaitLate has somebody wait for what Raft says of each entry that is not applied soon: it
-// may have refused it, or lead no more.
+// awaitLate starts a goroutine that waits for the Raft future of each late entry. Raft may have
+// rejected the entry, or lost leadership.
 func (b *batcher) awaitLate() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, e := range b.inFlight {
-		if e.future != nil && !e.late && (b.closed || time.Since(e.sent) >= lateAnswer) {
+		if e.future != nil && !e.late && (b.closed || time.Since(e.sent) >= lateAfter) {
 			e.late = true
 			go b.await(e, e.future)
 		}
 	}
-	if b.looking = len(b.inFlight) > 0; b.looking {
-		b.look.Reset(lateAnswer)
+	if b.lateTimerSet = len(b.inFlight) > 0; b.lateTimerSet {
+		b.lateTimer.Reset(lateAfter)
 	}
 }
 
@@ -387,12 +385,12 @@ func (b *batcher) await(e *entry, future raft.ApplyFuture) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.answer(e, results, err)
+	b.complete(e, results, err)
 }
 
-// answer wakes those who wait for e, unless it was answered or abandoned. It is called
-// with mu held.
-func (b *batcher) answer(e *entry, results []fsm.Result, err error) {
+// complete wakes the proposers of e, unless e was already answered or abandoned. The caller must
+// hold mu.
+func (b *batcher) complete(e *entry, results []fsm.Result, err error) {
 	i := slices.Index(b.inFlight, e)
 	if i < 0 {
 		return
@@ -402,27 +400,26 @@ func (b *batcher) answer(e *entry, results []fsm.Result, err error) {
 	close(e.answered)
 	now := time.Now()
 	b.answered.Store(&now)
-	b.under.Add(-1)
-	b.backlog -= e.part
-	b.pace.answered(e.part, now.Sub(e.begun), now)
+	b.pending.Add(-1)
+	b.backlog -= e.fraction
+	b.pace.answered(e.fraction, now.Sub(e.begun), now)
 	if b.backlog < 1 {
 		b.pace.forget()
 	}
-	b.tellSender()
-	b.endIfOver()
+	b.wakeSender()
+	b.finishIfIdle()
 }
 
-func (b *batcher) tellSender() {
+func (b *batcher) wakeSender() {
 	select {
 	case b.done <- struct{}{}:
-	default: // it has not seen the one before yet
+	default: // a wakeup is already pending
 	}
 }
 
-// abandon tells those who still wait for an answer that none will come.
-// hashicorp/raft drops entries that are queued for the state machine when it
-// shuts down (runFSM in its fsm.go), and whoever waits for one waits for ever:
-// the goroutine that does is left behind.
+// abandon fails all proposals that are still in flight. On shutdown, hashicorp/raft drops the
+// entries queued for the state machine (runFSM in its fsm.go) and never resolves their futures, so
+// a goroutine that waits for one is leaked.
 func (b *batcher) abandon() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -431,6 +428,6 @@ func (b *batcher) abandon() {
 		close(e.answered)
 	}
 	b.inFlight = nil
-	b.looking = false
-	b.look.Stop()
+	b.lateTimerSet = false
+	b.lateTimer.Stop()
 }

@@ -150,7 +150,7 @@ func TestBatcherGathersWhileAnEntryIsOnItsWay(t *testing.T) {
 	}{
 		{"an answer at once", 0, every},
 		{"an answer soon", time.Millisecond, time.Millisecond},
-		{"a distant quorum", 50 * time.Millisecond, longestGather},
+		{"a distant quorum", 50 * time.Millisecond, maxBatchDelay},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			log := &fakeLog{state: fsm.New(), round: test.round}
@@ -163,7 +163,7 @@ func TestBatcherGathersWhileAnEntryIsOnItsWay(t *testing.T) {
 					time.Sleep(time.Duration(i) * every)
 					start := time.Now()
 					_, err := b.propose(t.Context(), put("k", 1))
-					if took := time.Since(start); err != nil || took > test.round+longestGather {
+					if took := time.Since(start); err != nil || took > test.round+maxBatchDelay {
 						t.Errorf("%s: a proposal took %v: %v", test.name, took, err)
 					}
 				})
@@ -426,7 +426,7 @@ func TestAnswersOfLeadersThatGo(t *testing.T) {
 				b := n.batcher
 				b.mu.Lock()
 				defer b.mu.Unlock()
-				return len(b.inFlight) == 0 && len(b.waiting) == 0 && b.under.Load() == 0 && !b.looking && math.Abs(b.backlog) < 1e-6
+				return len(b.inFlight) == 0 && len(b.waiting) == 0 && b.pending.Load() == 0 && !b.lateTimerSet && math.Abs(b.backlog) < 1e-6
 			})
 		}
 	})

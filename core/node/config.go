@@ -14,15 +14,15 @@ import (
 	"github.com/forkbikash/keyval/core/internal/raftguard"
 )
 
-// Store is what a node keeps its log and its vote in.
+// Store holds a node's log and vote.
 type Store interface {
 	raft.LogStore
 	raft.StableStore
 }
 
-// Config is what a node is opened with. The first group is required.
+// Config configures a node. The first group of fields is required.
 type Config struct {
-	ID        string // unique in the cluster, and the same for the directory's life
+	ID        string // unique in the cluster; fixed for the life of the data directory
 	RaftAddr  string // where peers reach Transport
 	ClusterID string // of the cluster it founds or joins
 	Store     Store
@@ -34,15 +34,15 @@ type Config struct {
 	LogStoreName  string // shown to others
 	TransportName string // shown to others
 
-	// EncryptionChange is the last change of the cluster's encryption that the node has
-	// carried out; see [Node.Encryption].
+	// EncryptionChange is the last cluster encryption change that the node has carried out; see
+	// [Node.Encryption].
 	EncryptionChange uint64
 
-	// Nonvoter has the node join as one that does not vote. A member stays what it is.
+	// Nonvoter makes the node join as a nonvoter. An existing member keeps its role.
 	Nonvoter bool
 
-	// Bootstrap founds a cluster of this node alone. It is refused when Store or
-	// Snapshots hold anything: see [HasState].
+	// Bootstrap creates a new cluster with this node as its only member. It fails if Store or
+	// Snapshots hold any state; see [HasState].
 	Bootstrap bool
 
 	// Raft's timings and limits; zero means the default. See [Timing].
@@ -51,40 +51,40 @@ type Config struct {
 	// Logger receives the node's and Raft's events. Nil discards them.
 	Logger *slog.Logger
 
-	// OnFail is told, once, why the node cannot go on: an entry it cannot read, a
-	// snapshot of another cluster. From then on nothing is applied, and the
-	// process should end. Nil ignores it.
+	// OnFail is called once if the node cannot continue, for example after an unreadable entry or a
+	// snapshot of another cluster. Nothing is applied afterwards, and the process should exit. It
+	// may be nil.
 	OnFail func(error)
 
-	// OnCommit is told of each log entry that was proposed here and answered. It must
-	// return at once. Nil ignores them.
+	// OnCommit is called for each log entry that was proposed on this node and answered. It must
+	// not block. It may be nil.
 	OnCommit func(Commit)
 
-	// OnProposal is told what became of commands that were proposed here together, with the
-	// context in which they were. It must return at once. Nil ignores them.
+	// OnProposal is called with the outcome of commands that were proposed together on this node,
+	// and with the context of the proposal. It must not block. It may be nil.
 	OnProposal func(context.Context, Proposal)
 
-	// OnRemoveSilent is told of a member that this node, as the leader, has removed by itself,
-	// since it was silent for longer than the cluster's settings allow. Nil ignores it.
+	// OnRemoveSilent is called when this node, as leader, has removed a member that was silent for
+	// longer than the cluster's settings allow. It may be nil.
 	OnRemoveSilent func(member string, silent time.Duration)
 
-	// OnStored is told, while this node leads, of each member whose disk has the log up to an
-	// index: this node by itself, and others as soon as they say so. It must return at once.
-	// Nil ignores them.
+	// OnStored is called on the leader when a member has stored the log up to index: for the leader
+	// when its own write completes, and for the others when they acknowledge it. It must not block.
+	// It may be nil.
 	OnStored func(member string, index uint64)
 }
 
-// RaftLogger gives parts of hashicorp/raft a logger that writes to l, at l's level.
+// RaftLogger returns a logger for hashicorp/raft components that writes to l, at l's level.
 func RaftLogger(l *slog.Logger) hclog.Logger { return raftguard.Logger(l) }
 
 // Timing holds Raft's tunables. Zero fields take the defaults.
 type Timing struct {
 	HeartbeatTimeout  time.Duration // silence before a follower stands for election; default 1 s
 	ElectionTimeout   time.Duration // a candidate's wait for votes, at least HeartbeatTimeout; default 1 s
-	CommitTimeout     time.Duration // how late a follower learns of the newest commit that could not be told at once; default 50 ms, at most half of HeartbeatTimeout
+	CommitTimeout     time.Duration // how late a follower learns of a commit that could not be broadcast at once; default 50 ms, at most half of HeartbeatTimeout
 	SnapshotInterval  time.Duration // how often to consider a snapshot; default 120 s
-	SnapshotThreshold uint64        // entries since the last one that make a snapshot worthwhile; default 8192
-	SnapshotBytes     int64         // bytes of them that do, and bound what is kept behind it; default 64 MiB and a quarter of the state, negative for any number
+	SnapshotThreshold uint64        // new entries that trigger a snapshot; default 8192
+	SnapshotBytes     int64         // bytes of new entries that trigger a snapshot; also bounds the trailing log; default 64 MiB plus a quarter of the state, negative for no limit
 	TrailingLogs      uint64        // entries kept behind a snapshot; default 10240
 	LogCache          int           // newest entries held in memory, 8 MiB of them at most; default 512, negative for none
 	EntryCommands     int           // commands that may share a log entry, and so a sync; default 512
@@ -116,12 +116,11 @@ func (t Timing) withDefaults() Timing {
 	return t
 }
 
-// lease is how long a leader takes itself for one without hearing from a quorum. It
-// ends well before a follower stands for election, so that an old leader steps down
-// before a new one can be chosen.
+// lease returns how long a leader may act without hearing from a quorum. The lease ends well before
+// a follower starts an election, so the old leader steps down before a new one can be elected.
 func (t Timing) lease() time.Duration { return t.HeartbeatTimeout / 2 }
 
-// raftConfig is c as hashicorp/raft wants it.
+// raftConfig converts c to a hashicorp/raft configuration.
 func (c *Config) raftConfig(notify chan<- bool) *raft.Config {
 	r := raft.DefaultConfig()
 	r.LocalID = raft.ServerID(c.ID)
@@ -154,8 +153,7 @@ func (c *Config) check() error {
 	return nil
 }
 
-// Record is what a node opened with c would have the cluster know of it. Before
-// it is opened, it joins with that.
+// Record returns the join request of a node configured with c, for use before the node is opened.
 func (c Config) Record() JoinRequest {
 	return JoinRequest{
 		Peer:           Peer{c.ID, c.RaftAddr, c.HTTPAddr},
@@ -170,8 +168,8 @@ func (c Config) Record() JoinRequest {
 	}
 }
 
-// HasState says whether store or snapshots hold anything: whether this is a
-// node that ran before. What an interrupted bootstrap left does not count.
+// HasState reports whether store or snapshots hold any state, that is, whether the node has run
+// before. Leftovers of an interrupted bootstrap do not count.
 func HasState(store Store, snapshots raft.SnapshotStore) (bool, error) {
 	return raftguard.HasState(store, snapshots)
 }

@@ -6,35 +6,34 @@ import (
 )
 
 var (
-	// ErrNoLeader says that the request was certainly not proposed, and that no
-	// leader is known: try again soon, or at another node.
+	// ErrNoLeader means that no leader is known and the request was definitely not proposed. Retry
+	// soon, or on another node.
 	ErrNoLeader = errors.New("the cluster has no leader")
 
-	// ErrUnknownOutcome says that the request was proposed and its fate is not
-	// known: it may have been applied, may be applied later, or never.
+	// ErrUnknownOutcome means that the request was proposed and its outcome is unknown: it may have
+	// been applied, may be applied later, or may never be.
 	ErrUnknownOutcome = errors.New("the outcome of the request is unknown")
 
-	// ErrBusy says that the node is overloaded: the request would have been answered
-	// late, or its time ran out. It was certainly not proposed.
+	// ErrBusy means that the node is overloaded: the request would have been answered too late, or
+	// it timed out. It was definitely not proposed.
 	ErrBusy = errors.New("the node is overloaded")
 
 	// ErrClosed says that the node is shutting down; nothing was proposed.
 	ErrClosed = errors.New("the node is shutting down")
 
-	// ErrNotCaughtUp refuses a read of a node that has just started: it does not
-	// know yet what was committed.
+	// ErrNotCaughtUp is returned for reads on a node that has just started and does not know yet
+	// what is committed.
 	ErrNotCaughtUp = errors.New("this node has just started and no leader has told it yet what is committed")
 
 	// ErrTooStale says that this node's state is older than the read allows.
 	ErrTooStale = errors.New("this node's state is too old")
 
-	// ErrRevisionNotReached says that the read's time ran out before this node had
-	// the revision that was asked for.
+	// ErrRevisionNotReached means that the read timed out before this node reached the requested
+	// revision.
 	ErrRevisionNotReached = errors.New("this node has not reached the revision")
 )
 
-// NotLeaderError says that the request was certainly not proposed because
-// another node leads.
+// NotLeaderError means that another node is the leader. The request was definitely not proposed.
 type NotLeaderError struct {
 	Leader Peer
 }
@@ -43,8 +42,7 @@ func (e *NotLeaderError) Error() string {
 	return fmt.Sprintf("this node is not the leader: %s at %s is", e.Leader.ID, e.Leader.HTTPAddr)
 }
 
-// A Refusal says why the leader did not change the membership as asked.
-// Nothing was changed.
+// A Refusal explains why the leader rejected a membership change. Nothing was changed.
 type Refusal struct {
 	Code   RefusalCode
 	Detail string
@@ -59,7 +57,7 @@ type RefusalCode string
 const (
 	// RefusedInvalid is a request that no cluster could accept.
 	RefusedInvalid RefusalCode = "invalid_join"
-	// RefusedIDClash is a join under the id of a living member.
+	// RefusedIDClash is a join with the id of a live member.
 	RefusedIDClash RefusalCode = "id_clash"
 	// RefusedAddressClash is a join with another member's address.
 	RefusedAddressClash RefusalCode = "address_clash"
@@ -71,13 +69,13 @@ const (
 	RefusedRemoved RefusalCode = "removed"
 	// RefusedTooOld is a join by a node that cannot apply the cluster's commands.
 	RefusedTooOld RefusalCode = "too_old"
-	// RefusedNotMember is the removal of an id that is not a member, or another change of it.
+	// RefusedNotMember is a removal or other change of an id that is not a member.
 	RefusedNotMember RefusalCode = "not_a_member"
 	// RefusedQuorum is a removal or demotion that would cost the quorum.
 	RefusedQuorum RefusalCode = "would_lose_quorum"
 	// RefusedLastVoter is the removal or demotion of the only voter, forced or not.
 	RefusedLastVoter RefusalCode = "last_voter"
-	// RefusedDrained is the request that a drained member lead.
+	// RefusedDrained is a leadership transfer to a drained member.
 	RefusedDrained RefusalCode = "drained"
 	// RefusedBehind is the promotion of a member that does not keep up with the leader.
 	RefusedBehind RefusalCode = "behind"

@@ -18,13 +18,12 @@ import (
 // MaxName bounds each id, address and name in a [JoinRequest], in bytes.
 const MaxName = 256
 
-// Join admits a node to the cluster, or notes what changed about a member. It
-// is idempotent. The node receives the log as a nonvoter first and is promoted
-// once it has caught up; one that cannot be reached is removed again, so a wrong
-// address never costs the quorum. A refusal is a *[Refusal]; other errors are
-// those of [Node.Propose].
+// Join admits a node to the cluster, or updates the record of an existing member. It is idempotent.
+// The node first receives the log as a nonvoter and is promoted once it has caught up. An
+// unreachable node is removed again, so a wrong address never costs the quorum. A refusal is a
+// *[Refusal]; other errors are those of [Node.Propose].
 func (n *Node) Join(ctx context.Context, r JoinRequest) (JoinResult, error) {
-	if !n.leads(ctx) {
+	if !n.awaitEstablished(ctx) {
 		return JoinResult{}, n.notLeader(ctx)
 	}
 	if r.CommandVersion == 0 {
@@ -58,16 +57,16 @@ func (n *Node) Join(ctx context.Context, r JoinRequest) (JoinResult, error) {
 	return n.joined(r.ID), nil
 }
 
-// joined is the answer to a member that has caught up.
+// joined returns the result for a member that has caught up.
 func (n *Node) joined(id string) JoinResult {
 	role := RoleVoter
-	if stays(n.record(id)) {
+	if isPermanentNonvoter(n.record(id)) {
 		role = RoleNonvoter
 	}
 	return JoinResult{ClusterID: n.cfg.ClusterID, Role: role}
 }
 
-// checkJoin refuses what no state of the membership could allow.
+// checkJoin rejects requests that are invalid regardless of the current membership.
 func (n *Node) checkJoin(r JoinRequest) error {
 	refuse := func(code RefusalCode, format string, a ...any) error {
 		return &Refusal{code, fmt.Sprintf(format, a...)}
@@ -92,8 +91,8 @@ func (n *Node) checkJoin(r JoinRequest) error {
 	return nil
 }
 
-// admit makes r a member, at least a nonvoter, and returns the attempt that
-// will promote it; nil when it votes already, or is not to. Membership is locked.
+// admit makes r a member, at least a nonvoter, and returns the attempt that will promote it, or nil
+// if it already votes or is a permanent nonvoter. The caller must hold the membership lock.
 func (n *Node) admit(ctx context.Context, r JoinRequest) (*attempt, error) {
 	if err := n.checkJoin(r); err != nil {
 		return nil, err // it was removed while this request waited for its turn
@@ -107,13 +106,13 @@ func (n *Node) admit(ctx context.Context, r JoinRequest) (*attempt, error) {
 	}
 	recorded := n.record(r.ID)
 	incarnation := recorded.GetIncarnation()
-	// Of a voter it must be known whose directory it is; it is not when somebody
-	// else made the join, who could not tell.
+	// A voter's incarnation must be known. It is unknown if a third party requested the join
+	// without it.
 	unknown := incarnation == 0 && (recorded != nil || server.Suffrage != raft.Voter)
 	if r.Incarnation == incarnation || unknown || r.Incarnation == 0 && string(server.Address) == r.RaftAddr {
 		return n.update(ctx, r, *server, recorded)
 	}
-	gone, err := n.gone(ctx, server.ID)
+	gone, err := n.presumedDead(ctx, server.ID)
 	switch {
 	case err != nil:
 		return nil, err
@@ -122,9 +121,9 @@ func (n *Node) admit(ctx context.Context, r JoinRequest) (*attempt, error) {
 	case r.Incarnation == 0:
 		return nil, &Refusal{RefusedIDClash, fmt.Sprintf("id %s belongs to a member at %s: remove it first (DELETE /cluster/%s)", r.ID, server.Address, r.ID)}
 	}
-	// Another data directory under a member's id: it may have forgotten votes and
-	// entries that the member had promised to keep, so it is not that member.
-	if err := n.known(command.SetMember(r.first(recorded))); err != nil {
+	// A different data directory under a member's id is not that member: it may have lost votes and
+	// entries that the member promised to keep.
+	if err := n.checkSupported(command.SetMember(r.initialRecord(recorded))); err != nil {
 		return nil, err
 	}
 	n.log.Warn("replacing a member that lost its data directory", "id", r.ID, "address", r.RaftAddr)
@@ -136,8 +135,8 @@ func (n *Node) admit(ctx context.Context, r JoinRequest) (*attempt, error) {
 	return attempt, unknownOnceBegun(err)
 }
 
-// findServer is the server that has r's id; nil when there is none. It refuses
-// a join whose addresses are another member's.
+// findServer returns the server with r's id, or nil. It rejects a join whose addresses belong to
+// another member.
 func (n *Node) findServer(r JoinRequest) (*raft.Server, error) {
 	var found *raft.Server
 	for _, s := range n.servers() {
@@ -158,10 +157,10 @@ func (n *Node) findServer(r JoinRequest) (*raft.Server, error) {
 	return found, nil
 }
 
-// add makes r a nonvoter and starts to promote it. Before is the member that it replaces, if any.
+// add makes r a nonvoter and starts promoting it. before is the member it replaces, if any.
 func (n *Node) add(ctx context.Context, r JoinRequest, before *pb.Member) (*attempt, error) {
-	record := command.SetMember(r.first(before))
-	if err := n.known(record); err != nil {
+	record := command.SetMember(r.initialRecord(before))
+	if err := n.checkSupported(record); err != nil {
 		return nil, err
 	}
 	if old := n.record(r.ID); old != nil && old.GetIncarnation() != r.Incarnation {
@@ -171,7 +170,7 @@ func (n *Node) add(ctx context.Context, r JoinRequest, before *pb.Member) (*atte
 	}
 	a := admission{raft.ServerID(r.ID), raft.ServerAddress(r.RaftAddr), r.Incarnation}
 	n.contacts.forget(a.id)
-	if err := n.change(n.raft.AddNonvoter(a.id, a.addr, 0, n.changeTimeout())); err != nil {
+	if err := n.awaitConfigChange(n.raft.AddNonvoter(a.id, a.addr, 0, n.changeTimeout())); err != nil {
 		return nil, err
 	}
 	if err := n.propose(ctx, record); err != nil {
@@ -181,12 +180,11 @@ func (n *Node) add(ctx context.Context, r JoinRequest, before *pb.Member) (*atte
 	return n.promoteInBackground(a), nil
 }
 
-// update notes what changed about a member that asks again: its addresses, its
-// log store, its release.
+// update records what has changed about a rejoining member: its addresses, log store or release.
 func (n *Node) update(ctx context.Context, r JoinRequest, server raft.Server, recorded *pb.Member) (*attempt, error) {
 	moved := string(server.Address) != r.RaftAddr
 	if moved {
-		located := n.at(server.ID, server.Address) == raft.ServerAddress(r.RaftAddr)
+		located := n.addressOf(server.ID, server.Address) == raft.ServerAddress(r.RaftAddr)
 		alive := !located && n.alive(ctx, server.ID)
 		if ctx.Err() != nil {
 			return nil, errEndedEarly
@@ -199,13 +197,13 @@ func (n *Node) update(ctx context.Context, r JoinRequest, server raft.Server, re
 		if server.Suffrage == raft.Voter {
 			move = n.raft.AddVoter // the same call changes a voter's address
 		}
-		if err := n.change(move(server.ID, raft.ServerAddress(r.RaftAddr), 0, n.changeTimeout())); err != nil {
+		if err := n.awaitConfigChange(move(server.ID, raft.ServerAddress(r.RaftAddr), 0, n.changeTimeout())); err != nil {
 			return nil, err
 		}
 	}
 	want := r.merged(recorded)
-	want.Joining = server.Suffrage != raft.Voter && !stays(recorded)
-	if recorded == nil { // the leader failed that admitted it
+	want.Joining = server.Suffrage != raft.Voter && !isPermanentNonvoter(recorded)
+	if recorded == nil { // the leader that admitted it failed midway
 		want.Nonvoting = want.GetJoining() && r.Nonvoter
 	}
 	if !sameRecord(recorded, want) {
@@ -222,10 +220,10 @@ func (n *Node) update(ctx context.Context, r JoinRequest, server raft.Server, re
 	return n.promoteInBackground(admission{server.ID, raft.ServerAddress(r.RaftAddr), want.GetIncarnation()}), nil
 }
 
-// drop takes a member out of Raft's configuration and then forgets its record.
-// A leader that fails in between leaves the record to the next one's reconcile.
+// drop removes a member from Raft's configuration and then deletes its record. If the leader fails
+// in between, the next leader's reconcile deletes the record.
 func (n *Node) drop(ctx context.Context, id string, incarnation uint64, tombstone bool) error {
-	if err := n.change(n.raft.RemoveServer(raft.ServerID(id), 0, n.changeTimeout())); err != nil {
+	if err := n.awaitConfigChange(n.raft.RemoveServer(raft.ServerID(id), 0, n.changeTimeout())); err != nil {
 		return err
 	}
 	if id == n.cfg.ID {
@@ -234,9 +232,9 @@ func (n *Node) drop(ctx context.Context, id string, incarnation uint64, tombston
 	return unknownOnceBegun(n.propose(ctx, command.RemoveMember(id, incarnation, tombstone)))
 }
 
-// unknownOnceBegun is the error of a change whose first step is committed. What
-// stopped the second may say that nothing was proposed, and something was: the
-// next reconciliation goes on from there.
+// unknownOnceBegun converts the error of a change whose first step is already committed. The error
+// of the second step may claim that nothing was proposed, which is false for the change as a whole:
+// the next reconcile continues it.
 func unknownOnceBegun(err error) error {
 	var refused *Refusal
 	if err == nil || errors.Is(err, ErrUnknownOutcome) || errors.As(err, &refused) {
@@ -245,22 +243,22 @@ func unknownOnceBegun(err error) error {
 	return fmt.Errorf("%w: the change was begun: %s", ErrUnknownOutcome, err)
 }
 
-// errEndedEarly is for a request that ended before its change was begun.
+// errEndedEarly is returned for a request that ended before its change started.
 var errEndedEarly = fmt.Errorf("%w: the request ended before the change was begun", ErrBusy)
 
-// gone says whether the member has been silent for so long that another
-// directory may take its id: a stall of a moment must not cost a member its
-// place. It waits for whichever comes first, a sign of life from now on or the
-// end of that time. Silence before the request counts too, so asking again helps.
-func (n *Node) gone(ctx context.Context, id raft.ServerID) (bool, error) {
-	patience := max(3*time.Second, 3*n.cfg.Timing.HeartbeatTimeout)
+// presumedDead reports whether the member has been silent long enough for another data directory to
+// take its id. A brief stall must not cost a member its place, so it waits until the member
+// responds or the timeout has passed. Silence before the request also counts, so retries make
+// progress.
+func (n *Node) presumedDead(ctx context.Context, id raft.ServerID) (bool, error) {
+	timeout := max(3*time.Second, 3*n.cfg.Timing.HeartbeatTimeout)
 	asked := time.Now()
 	for id != n.raftID() {
 		heard := n.contacts.last(id).sent
 		if heard.After(asked) {
 			break
 		}
-		if time.Since(later(heard, *n.ledSince.Load())) >= patience {
+		if time.Since(later(heard, *n.ledSince.Load())) >= timeout {
 			return true, nil
 		}
 		if !await.Sleep(ctx, n.cfg.Timing.HeartbeatTimeout/50) {
@@ -270,9 +268,9 @@ func (n *Node) gone(ctx context.Context, id raft.ServerID) (bool, error) {
 	return false, nil
 }
 
-// alive says whether the member acknowledges a request sent from now on.
-// Heartbeats leave several times in each heartbeat timeout, so one timeout
-// decides. Once ctx has ended it says yes, for nothing is known.
+// alive reports whether the member acknowledges a request sent from now on. Several heartbeats are
+// sent per heartbeat timeout, so one timeout is enough to decide. If ctx ends first, it returns
+// true.
 func (n *Node) alive(ctx context.Context, id raft.ServerID) bool {
 	if id == n.raftID() {
 		return true
@@ -289,26 +287,26 @@ func (n *Node) alive(ctx context.Context, id raft.ServerID) bool {
 	return false
 }
 
-// known is why the cluster does not take c yet, if a member runs a release that does not know it.
-func (n *Node) known(c *pb.Command) error {
+// checkSupported returns an error if a member runs a release that does not support c.
+func (n *Node) checkSupported(c *pb.Command) error {
 	_, err := command.Append([]byte{byte(n.replica.version.Load())}, c)
 	return err
 }
 
-// propose is Propose for a command that has no result but its error.
+// propose is Propose for a command whose only result is its error.
 func (n *Node) propose(ctx context.Context, c *pb.Command) error {
-	result, err := n.proposeAtOnce(ctx, c)
+	result, err := n.proposeNow(ctx, c)
 	if err != nil {
 		return err
 	}
 	return result.Err
 }
 
-// changeTimeout bounds the wait for a configuration change to be taken up.
+// changeTimeout bounds the wait for Raft to accept a configuration change.
 func (n *Node) changeTimeout() time.Duration { return 5 * n.cfg.Timing.ElectionTimeout }
 
-// change waits for a configuration change to commit.
-func (n *Node) change(f raft.IndexFuture) error {
+// awaitConfigChange waits for a configuration change to commit.
+func (n *Node) awaitConfigChange(f raft.IndexFuture) error {
 	err := raftguard.Wait(f.Error, 2*n.changeTimeout())
 	if err == nil {
 		return nil
@@ -316,21 +314,21 @@ func (n *Node) change(f raft.IndexFuture) error {
 	return n.proposalError(n.ctx, err)
 }
 
-// admission is a nonvoter as it was admitted: a node is not the one it was when
-// it has another data directory, and not where it was at another address.
+// admission identifies a nonvoter as it was admitted. A new data directory or address makes it a
+// different admission.
 type admission struct {
 	id          raft.ServerID
 	addr        raft.ServerAddress
 	incarnation uint64
 }
 
-// interrupted is the error of an attempt that ended early, with the leadership
-// or because the membership of its node was changed meanwhile.
+// interrupted returns the error for an attempt that ended early, because leadership was lost or the
+// node's membership changed.
 func (a admission) interrupted() error {
 	return fmt.Errorf("%w: node %s was admitted and has not been made a voter yet: ask again", ErrUnknownOutcome, a.id)
 }
 
-// attempt is one node's way from nonvoter to voter.
+// attempt is an attempt to promote one nonvoter to a voter.
 type attempt struct {
 	admission
 	cancel context.CancelFunc
@@ -338,8 +336,8 @@ type attempt struct {
 	err    error // valid once done is closed
 }
 
-// joins holds the attempts under way, by node id. They live as long as the
-// leadership they began in; the next leader takes them up again.
+// joins holds the attempts in progress, by node id. They end with the leadership in which they
+// started, and the next leader restarts them.
 type joins struct {
 	mu  sync.Mutex
 	ctx context.Context // nil while this node does not lead
@@ -378,9 +376,9 @@ func (j *joins) forget(a *attempt) {
 	}
 }
 
-// promoteInBackground starts to promote the nonvoter, unless that is under way
-// already, and returns the attempt. One that was made for the same id, admitted
-// otherwise, ends. Membership is locked.
+// promoteInBackground starts promoting the nonvoter, unless that is already in progress, and
+// returns the attempt. It cancels an attempt for a different admission of the same id. The caller
+// must hold the membership lock.
 func (n *Node) promoteInBackground(who admission) *attempt {
 	j := &n.joins
 	j.mu.Lock()
@@ -413,8 +411,8 @@ func (n *Node) promoteInBackground(who admission) *attempt {
 // it catches up, before it is removed again.
 const reachTimeout = 10 * time.Second
 
-// promote makes the nonvoter a voter once it has caught up, unless it is to stay one, or removes
-// it when it stays silent.
+// promote makes the nonvoter a voter once it has caught up, unless it is a permanent nonvoter. It
+// removes a nonvoter that stays silent.
 func (n *Node) promote(ctx context.Context, a admission) error {
 	silent, err := n.awaitCatchUp(ctx, a)
 	if err != nil {
@@ -424,31 +422,31 @@ func (n *Node) promote(ctx context.Context, a admission) error {
 		return a.interrupted()
 	}
 	defer n.unlockMembership()
-	// It may have been removed, or have moved, while this waited for its turn.
+	// The node may have been removed or have moved while we waited for the lock.
 	recorded := n.record(string(a.id))
-	if !n.holds(a, recorded.GetIncarnation()) {
+	if !n.stillAdmitted(a, recorded.GetIncarnation()) {
 		return a.interrupted()
 	}
 	if silent {
 		return n.evict(ctx, a)
 	}
 	if recorded == nil {
-		return a.interrupted() // nobody knows whose directory votes there
+		return a.interrupted() // the incarnation that would vote is unknown
 	}
 	if recorded.GetNonvoting() {
 		n.log.Info("a node has caught up, and does not vote", "id", a.id, "address", a.addr)
-		return n.propose(ctx, command.SetMember(settled(recorded)))
+		return n.propose(ctx, command.SetMember(asJoined(recorded)))
 	}
-	if err := n.change(n.raft.AddVoter(a.id, a.addr, 0, n.changeTimeout())); err != nil {
+	if err := n.awaitConfigChange(n.raft.AddVoter(a.id, a.addr, 0, n.changeTimeout())); err != nil {
 		return unknownOnceBegun(err)
 	}
 	n.log.Info("a node has caught up and votes", "id", a.id, "address", a.addr)
-	return unknownOnceBegun(n.propose(ctx, command.SetMember(settled(recorded))))
+	return unknownOnceBegun(n.propose(ctx, command.SetMember(asJoined(recorded))))
 }
 
-// holds says whether a's node is still the nonvoter that was admitted.
+// stillAdmitted says whether a's node is still the nonvoter that was admitted.
 // Membership is locked.
-func (n *Node) holds(a admission, incarnation uint64) bool {
+func (n *Node) stillAdmitted(a admission, incarnation uint64) bool {
 	for _, s := range n.servers() {
 		if s.ID == a.id {
 			return s.Suffrage != raft.Voter && s.Address == a.addr && incarnation == a.incarnation
@@ -457,9 +455,9 @@ func (n *Node) holds(a admission, incarnation uint64) bool {
 	return false
 }
 
-// awaitCatchUp follows the rounds of the Raft thesis, section 4.2.1: each round
-// is what was in the log when it began, and the node has caught up when a round
-// takes less than an election timeout. It also ends with a node that is silent.
+// awaitCatchUp waits for the node to catch up in rounds (Raft thesis, section 4.2.1). Each round
+// replicates what the log held at its start, and the node has caught up when a round takes less
+// than an election timeout. It also returns if the node stays silent.
 func (n *Node) awaitCatchUp(ctx context.Context, a admission) (silent bool, err error) {
 	heard := time.Now()
 	first := n.contacts.last(a.id).sent

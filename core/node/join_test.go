@@ -199,7 +199,7 @@ func TestTurnThatComesTooLate(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		net.cluster(3)
 		leader := net.leader()
-		net.await("the leader to know the membership", func() bool { return leader.leads(t.Context()) })
+		net.await("the leader to know the membership", func() bool { return leader.awaitEstablished(t.Context()) })
 
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
@@ -247,7 +247,7 @@ func TestServerWithoutARecord(t *testing.T) {
 		leader := net.found()
 		add := func(id string) {
 			t.Helper()
-			if err := leader.change(leader.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress("raft-"+id), 0, 0)); err != nil {
+			if err := leader.awaitConfigChange(leader.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress("raft-"+id), 0, 0)); err != nil {
 				t.Fatal(err)
 			}
 		}

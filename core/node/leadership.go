@@ -13,10 +13,10 @@ import (
 	"github.com/forkbikash/keyval/core/internal/await"
 )
 
-// runLeadership runs lead for as long as this node leads, each time it does.
+// runLeadership runs lead whenever this node is the leader.
 func (n *Node) runLeadership(changes <-chan bool) {
 	newest := make(chan bool, 1)
-	n.wg.Go(func() { passNewest(n.ctx, changes, newest) })
+	n.wg.Go(func() { forwardLatest(n.ctx, changes, newest) })
 	stop := func() {}
 	defer func() { stop() }()
 	for {
@@ -36,10 +36,10 @@ func (n *Node) runLeadership(changes <-chan bool) {
 	}
 }
 
-// passNewest passes on what comes in, and of what is not taken in time only the
-// newest: raft blocks on a full channel. Leadership that was lost and regained
-// meanwhile is another one.
-func passNewest(ctx context.Context, in <-chan bool, out chan bool) {
+// forwardLatest forwards values from in to out, and keeps only the latest if the receiver is slow,
+// because Raft blocks on a full channel. Leadership that was lost and regained in the meantime
+// counts as new.
+func forwardLatest(ctx context.Context, in <-chan bool, out chan bool) {
 	for {
 		select {
 		case v := <-in:
@@ -54,12 +54,11 @@ func passNewest(ctx context.Context, in <-chan bool, out chan bool) {
 	}
 }
 
-// reconcileInterval is how often a leader looks whether the records of members
-// match Raft's configuration.
+// reconcileInterval is how often the leader checks that the member records match Raft's
+// configuration.
 const reconcileInterval = time.Second
 
-// lead does what a leader owes the cluster besides replication, until ctx ends
-// with its leadership.
+// lead performs the leader's duties other than replication. ctx ends when leadership is lost.
 func (n *Node) lead(ctx context.Context) {
 	// Everything committed in earlier terms becomes visible with the first command
 	// of this one (Raft thesis section 6.4); raft's own no-op never reaches the
@@ -73,8 +72,8 @@ func (n *Node) lead(ctx context.Context) {
 	}
 	var duties sync.WaitGroup
 	duties.Go(func() { n.expireLeases(ctx) })
-	duties.Go(func() { n.tellCommits(ctx, term) })
-	duties.Go(func() { n.leaveToOthers(ctx) })
+	duties.Go(func() { n.broadcastCommits(ctx, term) })
+	duties.Go(func() { n.yieldLeadership(ctx) })
 	duties.Go(func() { n.watchSilence(ctx) })
 	defer duties.Wait()
 	n.joins.start(ctx)
@@ -101,16 +100,16 @@ func (n *Node) establish(ctx context.Context) (term uint64, ok bool) {
 		return term, false
 	}
 	if n.Term() != term {
-		return term, false // in whose term it was committed is not known
+		return term, false // the term in which it was committed is unknown
 	}
 	n.log.Info("leading the cluster", "term", term)
 	return term, true
 }
 
-// leads waits until this node, if it leads, knows the membership: a new leader
-// has not applied all that its log holds, and would take a directory that was
-// wiped or removed for a member it never heard of.
-func (n *Node) leads(ctx context.Context) bool {
+// awaitEstablished reports whether this node is the leader, after waiting until it knows the
+// membership. A new leader has not yet applied its whole log, and would mistake a wiped or removed
+// data directory for an unknown member.
+func (n *Node) awaitEstablished(ctx context.Context) bool {
 	for n.raft.State() == raft.Leader {
 		if n.established.Load() == n.Term() {
 			return true
@@ -122,9 +121,8 @@ func (n *Node) leads(ctx context.Context) bool {
 	return false
 }
 
-// reconcile repairs what a leader that crashed midway left behind, keeps this
-// node's own record true, and raises the cluster's command version when every
-// member can follow.
+// reconcile finishes changes that a crashed leader left incomplete, keeps this node's own record up
+// to date, and raises the cluster's command version once every member supports it.
 func (n *Node) reconcile(ctx context.Context) {
 	if !n.lockMembership(ctx) {
 		return
@@ -136,7 +134,7 @@ func (n *Node) reconcile(ctx context.Context) {
 	}
 	n.reconcileSelf(ctx, servers[n.cfg.ID])
 	for id, s := range servers {
-		// A leader that failed between the two steps of admitting it left no record.
+		// A leader that failed between the two steps of an admission left no record.
 		if s.Suffrage != raft.Voter && n.record(id) == nil {
 			n.promoteInBackground(admission{s.ID, s.Address, 0})
 		}
@@ -147,11 +145,11 @@ func (n *Node) reconcile(ctx context.Context) {
 		case !ok:
 			n.tryPropose(ctx, command.RemoveMember(m.GetId(), m.GetIncarnation(), !m.GetJoining()))
 		case s.Suffrage == raft.Voter && m.GetJoining():
-			n.tryPropose(ctx, command.SetMember(settled(m)))
+			n.tryPropose(ctx, command.SetMember(asJoined(m)))
 		case s.Suffrage != raft.Voter && m.GetJoining():
 			n.promoteInBackground(admission{s.ID, s.Address, m.GetIncarnation()})
 		case s.Suffrage == raft.Voter && m.GetNonvoting():
-			n.takeVote(ctx, s)
+			n.finishDemotion(ctx, s)
 		}
 	}
 	n.raiseMinVersion(ctx, servers)
@@ -162,7 +160,7 @@ func (n *Node) reconcileSelf(ctx context.Context, self raft.Server) {
 		return // being removed
 	}
 	if string(self.Address) != n.cfg.RaftAddr {
-		if err := n.change(n.raft.AddVoter(self.ID, raft.ServerAddress(n.cfg.RaftAddr), 0, n.changeTimeout())); err != nil {
+		if err := n.awaitConfigChange(n.raft.AddVoter(self.ID, raft.ServerAddress(n.cfg.RaftAddr), 0, n.changeTimeout())); err != nil {
 			n.log.Warn("own new address was not recorded", "address", n.cfg.RaftAddr, "error", err)
 			return
 		}
@@ -187,15 +185,15 @@ func (n *Node) raiseMinVersion(ctx context.Context, servers map[string]raft.Serv
 	}
 }
 
-// tryPropose proposes what the next round would propose again.
+// tryPropose proposes c and only logs a failure, since the next reconcile retries it.
 func (n *Node) tryPropose(ctx context.Context, c *pb.Command) {
 	if err := n.propose(ctx, c); err != nil && ctx.Err() == nil {
 		n.log.Warn("a membership record was not updated", "error", err)
 	}
 }
 
-// lockAsLeader is lockMembership for a request, whose node may have lost its
-// leadership, or regained it, while it waited for its turn.
+// lockAsLeader is lockMembership for a request. It fails if the node lost leadership, or lost and
+// regained it, while it waited for the lock.
 func (n *Node) lockAsLeader(ctx context.Context) error {
 	if !n.lockMembership(ctx) {
 		return fmt.Errorf("%w: another membership change is under way", ErrBusy)
@@ -226,61 +224,61 @@ func (n *Node) lockMembership(ctx context.Context) bool {
 
 func (n *Node) unlockMembership() { <-n.membership }
 
-// hashicorp/raft tells followers that an entry is committed with the next entry, or up
-// to two CommitTimeouts later (replicate in its replication.go). So a lone write shows
-// late at a follower, and a shorter timeout would keep an idle leader busy. Here the
-// leader tells them at once when nothing follows, with a request without entries.
+// hashicorp/raft sends followers the commit index with the next entry, or up to two CommitTimeouts
+// later (replicate in its replication.go). A lone write therefore becomes visible late on
+// followers, and a shorter timeout would keep an idle leader busy. So when no entry follows, the
+// leader broadcasts the commit index at once, in a request without entries.
 
-// soonFollowed is within what time an entry follows another while somebody writes without
-// a break. Such entries tell of each other, and the leader looks only that often whether
-// the last one needs to be told: that must cost the writers nothing.
-const soonFollowed = time.Millisecond
+// broadcastInterval is the maximum gap between entries under a continuous write load. Such entries
+// carry the commit index of their predecessors, so the leader checks only this often whether the
+// last one needs a broadcast. Writers must not pay for it.
+const broadcastInterval = time.Millisecond
 
-// tellCommits has the followers know what is committed, until ctx ends with this node's
-// leadership of term.
-func (n *Node) tellCommits(ctx context.Context, term uint64) {
-	t := &teller{node: n, term: term, peers: map[raft.ServerID]*told{}}
-	n.replica.teller.Store(t)
-	defer n.replica.teller.Store(nil)
+// broadcastCommits sends the commit index to the followers. ctx ends when this node stops leading
+// in term.
+func (n *Node) broadcastCommits(ctx context.Context, term uint64) {
+	t := &commitBroadcaster{node: n, term: term, peers: map[raft.ServerID]*followerCommit{}}
+	n.replica.broadcaster.Store(t)
+	defer n.replica.broadcaster.Store(nil)
 	for {
-		news := t.news.Next()
+		changed := t.wake.Next()
 		if at := n.replica.committed.Load(); at != nil {
-			t.tell(at)
+			t.broadcast(at)
 		}
 		select {
-		case <-news:
+		case <-changed:
 		case <-ctx.Done():
 			return
 		}
-		await.Sleep(ctx, soonFollowed)
+		await.Sleep(ctx, broadcastInterval)
 	}
 }
 
-// teller sends one request at a time to each follower.
-type teller struct {
+// commitBroadcaster sends one request at a time to each follower.
+type commitBroadcaster struct {
 	node *Node
 	term uint64
-	news await.Signal // when there is a commit that may soon be followed
+	wake await.Signal // signals a commit that another entry may soon follow
 
 	mu    sync.Mutex
-	last  uint64 // commit that followers were told of
-	peers map[raft.ServerID]*told
+	last  uint64 // last commit index broadcast
+	peers map[raft.ServerID]*followerCommit
 }
 
-// committed is called with each commit before it is applied. A lone write is told at once.
-func (t *teller) committed(at *position) {
-	if t.node.batcher.pause() < soonFollowed {
-		t.news.Send()
+// committed is called for each commit before it is applied. A lone write is broadcast immediately.
+func (t *commitBroadcaster) committed(at *position) {
+	if t.node.batcher.pause() < broadcastInterval {
+		t.wake.Send()
 	} else {
-		t.tell(at)
+		t.broadcast(at)
 	}
 }
 
-// tell has each follower that answers know of a commit, unless an entry follows it that
-// the state machine will be given: that tells them.
-func (t *teller) tell(at *position) {
+// broadcast sends a commit index to every responsive follower, unless a later entry for the state
+// machine will carry it anyway.
+func (t *commitBroadcaster) broadcast(at *position) {
 	n := t.node
-	if at.term != t.term || n.visible(n.raft.LastIndex(), at.index) > at.index {
+	if at.term != t.term || n.lastVisibleIndex(n.raft.LastIndex(), at.index) > at.index {
 		return
 	}
 	t.mu.Lock()
@@ -295,26 +293,25 @@ func (t *teller) tell(at *position) {
 		}
 		p := t.peers[s.ID]
 		if p == nil {
-			p = new(told)
+			p = new(followerCommit)
 			t.peers[s.ID] = p
 		}
 		if p.begin(at.index) {
-			n.wg.Go(func() { t.keepTelling(s, p) })
+			n.wg.Go(func() { t.notifyFollower(s, p) })
 		}
 	}
 }
 
-// told is what a follower is to know.
-type told struct {
+// followerCommit is the commit index to send to one follower.
+type followerCommit struct {
 	mu     sync.Mutex
 	commit uint64
-	busy   bool // somebody is telling it
+	busy   bool // a goroutine is sending it
 }
 
-// keepTelling tells s of the newest commit until it knows. One that does not have the
-// entry yet is asked again; if that goes on, or it does not answer, Raft tells it in its
-// time.
-func (t *teller) keepTelling(s raft.Server, p *told) {
+// notifyFollower sends s the latest commit index until s acknowledges it. It retries if s does not
+// have the entry yet. If that persists, or s does not respond, it leaves the job to Raft.
+func (t *commitBroadcaster) notifyFollower(s raft.Server, p *followerCommit) {
 	for wait := time.Millisecond; ; wait *= 2 {
 		commit := p.newest()
 		known, err := t.send(s, commit)
@@ -328,8 +325,8 @@ func (t *teller) keepTelling(s raft.Server, p *told) {
 	}
 }
 
-// begin notes index, and says whether the caller has to tell it.
-func (p *told) begin(index uint64) bool {
+// begin records index, and reports whether the caller must send it.
+func (p *followerCommit) begin(index uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	began := !p.busy
@@ -337,22 +334,22 @@ func (p *told) begin(index uint64) bool {
 	return began
 }
 
-func (p *told) newest() uint64 {
+func (p *followerCommit) newest() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.commit
 }
 
-// end says whether there is nothing more to tell after commit.
-func (p *told) end(commit uint64, known, gaveUp bool) bool {
+// end reports whether nothing is left to send after commit.
+func (p *followerCommit) end(commit uint64, known, gaveUp bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.busy = !gaveUp && (!known || p.commit != commit)
 	return !p.busy
 }
 
-// send says whether s knows now that index is committed.
-func (t *teller) send(s raft.Server, index uint64) (known bool, err error) {
+// send reports whether s now knows that index is committed.
+func (t *commitBroadcaster) send(s raft.Server, index uint64) (known bool, err error) {
 	var resp raft.AppendEntriesResponse
 	header := t.node.raft.Header()
 	err = t.node.raft.Transport.AppendEntries(s.ID, s.Address, &raft.AppendEntriesRequest{

@@ -20,12 +20,12 @@ import (
 // Lease is a lease as a node sees it.
 type Lease struct {
 	fsm.Lease
-	// Remaining is what is left at least. Only the leader knows it.
+	// Remaining is a lower bound on the time left. Only the leader knows it.
 	Remaining time.Duration
 	Known     bool
 }
 
-// IsFor says whether a user may know of a lease: it is their own, or anybody's.
+// IsFor reports whether u may see the lease: u owns it or is root, or it has no owner.
 func (l Lease) IsFor(u *access.User) bool {
 	return l.Owner == 0 || l.Owner == u.ID() || u.IsRoot()
 }
@@ -35,42 +35,42 @@ func (n *Node) Leases() []Lease {
 	all := n.state().Leases()
 	leases := make([]Lease, len(all))
 	for i, l := range all {
-		leases[i] = n.replica.countdowns.look(l)
+		leases[i] = n.replica.countdowns.withRemaining(l)
 	}
 	return leases
 }
 
-// Lease returns a lease and the keys that go with it, or [fsm.ErrNoLease].
+// Lease returns a lease and its attached keys, or [fsm.ErrNoLease].
 func (n *Node) Lease(id uint64) (l Lease, keys []string, err error) {
 	lease, keys, err := n.state().Lease(id)
 	if err != nil {
 		return Lease{}, nil, err
 	}
-	return n.replica.countdowns.look(lease), keys, nil
+	return n.replica.countdowns.withRemaining(lease), keys, nil
 }
 
-// FindLease returns a lease, if it exists, without the keys that go with it, which may be many.
+// FindLease returns a lease, if it exists, without its attached keys, which may be many.
 func (n *Node) FindLease(id uint64) (l Lease, found bool) {
 	lease, found := n.state().FindLease(id)
 	if !found {
 		return Lease{}, false
 	}
-	return n.replica.countdowns.look(lease), true
+	return n.replica.countdowns.withRemaining(lease), true
 }
 
 const (
-	// expiryInterval is how often a leader looks for leases that ran out.
+	// expiryInterval is how often the leader checks for expired leases.
 	expiryInterval = 200 * time.Millisecond
-	// expireAtOnce is how many revocations share an entry at most, with room for what
-	// others write.
-	expireAtOnce = maxEntryCommands / 2
-	// expireKeysAtOnce is from how many keys on that leases which ran out take with them the
-	// next ones have another entry: nobody reads while one is applied.
-	expireKeysAtOnce = 4096
+	// maxExpiriesPerEntry is the maximum number of revocations in one entry. It leaves space for
+	// other writes.
+	maxExpiriesPerEntry = maxEntryCommands / 2
+	// maxExpiredKeysPerEntry is the number of deleted keys after which further revocations go into
+	// another entry, because reads block while an entry is applied.
+	maxExpiredKeysPerEntry = 4096
 )
 
-// expireLeases revokes what ran out, until ctx ends with this node's leadership.
-// A renewal that is in the log before the revocation wins.
+// expireLeases revokes expired leases. ctx ends when leadership is lost. A renewal that precedes
+// the revocation in the log wins.
 func (n *Node) expireLeases(ctx context.Context) {
 	c := &n.replica.countdowns
 	c.start()
@@ -84,19 +84,19 @@ func (n *Node) expireLeases(ctx context.Context) {
 	})
 	c.add(n.state().Leases())
 	for ctx.Err() == nil {
-		due := c.due(expireAtOnce)
+		due := c.due(maxExpiriesPerEntry)
 		if len(due) == 0 || !n.revoke(ctx, due) {
 			await.Sleep(ctx, expiryInterval)
 		}
 	}
 }
 
-// revoke ends leases that ran out, and says whether that was possible.
+// revoke revokes expired leases, and reports whether it succeeded.
 func (n *Node) revoke(ctx context.Context, due []countdown) bool {
 	var err error
 	for err == nil && len(due) > 0 {
 		var commands []*pb.Command
-		for keys := 0; len(commands) < len(due) && keys < expireKeysAtOnce; {
+		for keys := 0; len(commands) < len(due) && keys < maxExpiredKeysPerEntry; {
 			d := due[len(commands)]
 			l, _ := n.state().FindLease(d.id)
 			keys += l.Keys
@@ -119,37 +119,37 @@ func (n *Node) revoke(ctx context.Context, due []countdown) bool {
 	return false
 }
 
-// countdowns are a leader's clocks. Each starts when a grant or renewal of the lease
-// is applied here, after it was committed, or a renewal needs no log, and anew with each
-// leader. So no lease ends early.
+// countdowns are the leader's lease timers. A timer starts when the committed grant or renewal is
+// applied here, or when a renewal bypasses the log, and restarts with each new leader. A lease
+// therefore never expires early.
 type countdowns struct {
 	mu     sync.Mutex
 	leases map[uint64]*countdown // by id; nil while this node does not lead
 	next   deadlines             // of the leases that are not being revoked
 
-	began time.Time
-	read  time.Time     // when the clock was last read
-	stood time.Duration // how long the process stood still
+	began   time.Time
+	read    time.Time     // when the clock was last read
+	stalled time.Duration // how long the process was paused
 }
 
 type countdown struct {
 	id, generation uint64
 	ttl            time.Duration
 	deadline       time.Duration // on the clock of the countdowns
-	at             int           // in the heap, or below 0
+	heapIndex      int           // negative if it is not in the heap
 
-	// settled says that no revocation can be on its way that was decided before the lease was last
-	// granted or renewed: the log has that since this node leads, and nobody has tried to revoke this
-	// generation. An earlier one is refused.
+	// settled means that no revocation decided before the last grant or renewal can still succeed:
+	// that grant or renewal was logged under this leader, and no revocation of this generation has
+	// been attempted. The state machine rejects revocations of earlier generations.
 	settled bool
 }
 
-// start counts from now on. What is applied meanwhile is told, and the rest to be
-// added.
+// start starts the clock. Leases applied from now on are tracked; the caller must add the existing
+// ones.
 func (c *countdowns) start() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.leases, c.stood = map[uint64]*countdown{}, 0
+	c.leases, c.stalled = map[uint64]*countdown{}, 0
 	c.began = time.Now()
 	c.read = c.began
 }
@@ -160,16 +160,15 @@ func (c *countdowns) stop() {
 	c.leases, c.next = nil, nil
 }
 
-// clock is the time since the start, without that for which the process stood still,
-// when nobody could renew anything. It is read at least every expiryInterval, by a
-// goroutine that does nothing else.
+// clock returns the time since start, excluding pauses of the process, during which no client could
+// renew. A dedicated goroutine reads it at least every expiryInterval.
 func (c *countdowns) clock() time.Duration {
 	now := time.Now()
 	if late := now.Sub(c.read) - expiryInterval; late > expiryInterval {
-		c.stood += late
+		c.stalled += late
 	}
 	c.read = now
-	return now.Sub(c.began) - c.stood
+	return now.Sub(c.began) - c.stalled
 }
 
 // tick reads the clock.
@@ -179,14 +178,14 @@ func (c *countdowns) tick() {
 	c.clock()
 }
 
-// add starts the clocks of leases from before this node led.
+// add starts the timers of leases that predate this leadership.
 func (c *countdowns) add(leases []fsm.Lease) {
 	for _, l := range leases {
-		c.note(l.ID, afresh(l), true, false)
+		c.note(l.ID, withFullTTL(l), true, false)
 	}
 }
 
-// restart is for a state that takes the place of another: the clocks of its leases start anew.
+// restart restarts all timers, with the leases of a state that replaces the current one.
 func (c *countdowns) restart(leases []fsm.Lease) {
 	c.mu.Lock()
 	if c.leases != nil {
@@ -196,14 +195,14 @@ func (c *countdowns) restart(leases []fsm.Lease) {
 	c.add(leases)
 }
 
-// applied notes what commands have done to leases.
+// applied updates the timers after commands were applied.
 func (c *countdowns) applied(commands []*pb.Command, results []fsm.Result, state *fsm.State) {
 	for i, cmd := range commands {
 		var id uint64
 		begins := results[i].Err == nil
 		switch op := cmd.GetOp().(type) {
 		case *pb.Command_GrantLease:
-			if id = results[i].ID; begins { // one that had this id may have ended in the same entry
+			if id = results[i].ID; begins { // a lease with this id may have ended in the same entry
 				c.note(id, fsm.Lease{}, false, false)
 			}
 		case *pb.Command_KeepLease:
@@ -218,9 +217,9 @@ func (c *countdowns) applied(commands []*pb.Command, results []fsm.Result, state
 	}
 }
 
-// note starts the clock of a lease that is new or was renewed. One that has ended is
-// forgotten, and one that is to be revoked still, as at first, has run out. Begins says
-// that the log has just granted or renewed it.
+// note starts the timer of a new or renewed lease, and drops that of a lease that has ended. A
+// lease whose revocation failed stays expired. begins means that the log has just granted or
+// renewed the lease.
 func (c *countdowns) note(id uint64, l fsm.Lease, found, begins bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -231,32 +230,32 @@ func (c *countdowns) note(id uint64, l fsm.Lease, found, begins bool) {
 	switch {
 	case !found && d != nil:
 		delete(c.leases, id)
-		if d.at >= 0 {
-			heap.Remove(&c.next, d.at)
+		if d.heapIndex >= 0 {
+			heap.Remove(&c.next, d.heapIndex)
 		}
 		return
 	case !found:
 		return
 	case d == nil:
-		d = &countdown{id: id, ttl: l.TTL, deadline: c.clock() + l.TTL, at: -1, settled: begins}
+		d = &countdown{id: id, ttl: l.TTL, deadline: c.clock() + l.TTL, heapIndex: -1, settled: begins}
 		c.leases[id] = d
 	case renewed(l, d.generation):
 		d.deadline, d.settled = c.clock()+l.TTL, begins
 	}
 	d.generation = max(d.generation, l.Generation)
-	if d.at < 0 {
+	if d.heapIndex < 0 {
 		heap.Push(&c.next, d)
 	} else {
-		heap.Fix(&c.next, d.at)
+		heap.Fix(&c.next, d.heapIndex)
 	}
 }
 
-// due takes out up to so many leases that have run out.
-func (c *countdowns) due(most int) (due []countdown) {
+// due removes and returns up to limit expired leases.
+func (c *countdowns) due(limit int) (due []countdown) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.clock()
-	for len(due) < most && len(c.next) > 0 && c.next[0].deadline < now {
+	for len(due) < limit && len(c.next) > 0 && c.next[0].deadline < now {
 		d := heap.Pop(&c.next).(*countdown)
 		d.settled = false
 		due = append(due, *d)
@@ -272,7 +271,7 @@ func (c *countdowns) settled(id uint64) bool {
 	return d != nil && d.settled
 }
 
-// renew starts the clock of a lease anew, if it is settled.
+// renew restarts the timer of a lease, if it is settled.
 func (c *countdowns) renew(id uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -281,25 +280,25 @@ func (c *countdowns) renew(id uint64) bool {
 		return false
 	}
 	d.deadline = renewedUntil(c.clock()+d.ttl, d)
-	heap.Fix(&c.next, d.at)
+	heap.Fix(&c.next, d.heapIndex)
 	return true
 }
 
-// look adds what is known of the time that a lease has left.
-func (c *countdowns) look(l fsm.Lease) Lease {
+// withRemaining returns l with its remaining time, if that is known.
+func (c *countdowns) withRemaining(l fsm.Lease) Lease {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch d := c.leases[l.ID]; {
 	case c.leases == nil:
 		return Lease{Lease: l}
-	case d == nil || d.generation != l.Generation: // its clock is about to start
+	case d == nil || d.generation != l.Generation: // its timer is about to start
 		return Lease{l, l.TTL, true}
 	default:
 		return Lease{l, max(0, d.deadline-c.clock()), true}
 	}
 }
 
-// deadlines is a heap: the first is over first.
+// deadlines is a min-heap ordered by deadline.
 type deadlines []*countdown
 
 func (d deadlines) Len() int           { return len(d) }
@@ -307,13 +306,13 @@ func (d deadlines) Less(i, j int) bool { return d[i].deadline < d[j].deadline }
 
 func (d deadlines) Swap(i, j int) {
 	d[i], d[j] = d[j], d[i]
-	d[i].at, d[j].at = i, j
+	d[i].heapIndex, d[j].heapIndex = i, j
 }
 
 // Push implements [heap.Interface].
 func (d *deadlines) Push(x any) {
 	added := x.(*countdown)
-	added.at = len(*d)
+	added.heapIndex = len(*d)
 	*d = append(*d, added)
 }
 
@@ -322,21 +321,21 @@ func (d *deadlines) Pop() any {
 	last := len(*d) - 1
 	removed := (*d)[last]
 	(*d)[last], *d = nil, (*d)[:last]
-	removed.at = -1
+	removed.heapIndex = -1
 	return removed
 }
 
-// onlyRenews says whether c does no more than renew a lease: that it was carried out need not be
-// remembered.
+// onlyRenews reports whether c only renews a lease, with no answer to remember for idempotency.
 func onlyRenews(c *pb.Command) bool {
 	return c.GetKeepLease() != nil && c.GetSessionId() == 0 && len(c.GetIdempotencyKey()) == 0
 }
 
-// renew starts the clock of a lease anew, without a place in the log. A quorum confirms since the
-// renewal came that this node leads, so a later leader begins to count after that, and with all of
-// the time. Behind what earlier leaders have committed, no revocation of theirs is left.
+// renew restarts the timer of a lease without a log entry. A quorum confirms, after the renewal
+// arrived, that this node is the leader, so any later leader starts its timer after that and with
+// the full TTL. Once the commits of earlier leaders are applied, none of their revocations is still
+// pending.
 //
-// It is false where the log has to have the renewal. Then nothing was done.
+// done is false if the renewal must go through the log. In that case nothing was changed.
 func (n *Node) renew(ctx context.Context, c *pb.Command) (result fsm.Result, done bool, err error) {
 	id, clocks := c.GetKeepLease().GetId(), &n.replica.countdowns
 	if !clocks.settled(id) {
@@ -355,10 +354,10 @@ func (n *Node) renew(ctx context.Context, c *pb.Command) (result fsm.Result, don
 	return fsm.Result{Revision: state.Revision()}, true, nil
 }
 
-// leaseIDs chooses the ids of leases. A cluster that was restored from a backup, or lost its data, must
-// not repeat an id: a client with a lease of before could revoke another client's. So an id is made of
-// the time in milliseconds, and of random bits. It has 53 bits, which JavaScript represents exactly,
-// until the year 2139.
+// leaseIDs generates lease ids. A cluster that was restored from a backup or lost its data must not
+// reuse an id, or a client with an old lease could revoke another client's. An id therefore
+// consists of the time in milliseconds and random bits. Until the year 2139 it fits in 53 bits,
+// which JavaScript represents exactly.
 type leaseIDs struct {
 	mu   sync.Mutex
 	last uint64
@@ -377,7 +376,8 @@ func (l *leaseIDs) next(now time.Time) uint64 {
 	return l.last
 }
 
-// withLeaseIDs chooses an id for each lease that is granted without one. Older members count them.
+// withLeaseIDs assigns an id to each lease that is granted without one. Before version 4, the state
+// machine numbers leases sequentially instead.
 func (n *Node) withLeaseIDs(commands []*pb.Command) []*pb.Command {
 	lacksID := func(c *pb.Command) bool { return c.GetGrantLease() != nil && c.GetGrantLease().GetId() == 0 }
 	if !slices.ContainsFunc(commands, lacksID) || n.state().MinVersion() < 4 {

@@ -247,12 +247,12 @@ func TestGrantedAgain(t *testing.T) {
 		time.Sleep(expiryInterval)
 		apply(command.RevokeLease(id, 0), command.GrantLeaseCalled(id, time.Hour))
 		l, _ := state.FindLease(id)
-		if left := c.look(l).Remaining; left != time.Hour {
+		if left := c.withRemaining(l).Remaining; left != time.Hour {
 			t.Errorf("it has %v, want %v", left, time.Hour)
 		}
 		time.Sleep(expiryInterval)
-		if left := c.look(l).Remaining; !c.renew(id) || c.look(l).Remaining != time.Hour {
-			t.Errorf("once renewed it has %v, and before %v, want %v", c.look(l).Remaining, left, time.Hour)
+		if left := c.withRemaining(l).Remaining; !c.renew(id) || c.withRemaining(l).Remaining != time.Hour {
+			t.Errorf("once renewed it has %v, and before %v, want %v", c.withRemaining(l).Remaining, left, time.Hour)
 		}
 	})
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/forkbikash/keyval/core/internal/await"
 )
 
-// record is r as the cluster records it.
+// record converts r to a member record.
 func (r JoinRequest) record(joining bool) *pb.Member {
 	return &pb.Member{
 		Id: r.ID, RaftAddr: r.RaftAddr, HttpAddr: r.HTTPAddr, Incarnation: r.Incarnation,
@@ -28,7 +28,7 @@ func (r JoinRequest) record(joining bool) *pb.Member {
 	}
 }
 
-// record is what the cluster knows of the member id; nil when it knows nothing.
+// record returns the cluster's record of member id, or nil.
 func (n *Node) record(id string) *pb.Member {
 	if m, ok := n.state().Member(id); ok {
 		return m
@@ -36,24 +36,23 @@ func (n *Node) record(id string) *pb.Member {
 	return nil
 }
 
-// withRole is m with what the cluster decides about a member, and not the member itself.
+// withRole copies to m the fields that the cluster decides, rather than the member itself.
 func withRole(m, of *pb.Member) *pb.Member {
 	m.Nonvoting, m.Drained, m.Key = of.GetNonvoting(), of.GetDrained(), of.GetKey()
 	return m
 }
 
-// settled is m once it has caught up.
-func settled(m *pb.Member) *pb.Member {
+// asJoined returns a copy of m marked as caught up.
+func asJoined(m *pb.Member) *pb.Member {
 	c := proto.CloneOf(m)
 	c.Joining = false
 	return c
 }
 
-// sameRecord says whether a and b tell the same of a member.
+// sameRecord reports whether a and b are equal and not nil.
 func sameRecord(a, b *pb.Member) bool { return a != nil && b != nil && proto.Equal(a, b) }
 
-// merged is what the cluster should record when the member recorded as old asks
-// as r: what r does not tell stays as it was.
+// merged returns the record old updated with r. Fields that r omits keep their values.
 func (r JoinRequest) merged(old *pb.Member) *pb.Member {
 	m := withRole(r.record(old.GetJoining()), old)
 	keep := func(field *string, was string) {
@@ -64,15 +63,15 @@ func (r JoinRequest) merged(old *pb.Member) *pb.Member {
 	keep(&m.HttpAddr, old.GetHttpAddr())
 	keep(&m.LogStore, old.GetLogStore())
 	keep(&m.Transport, old.GetTransport())
-	if m.GetIncarnation() == 0 { // somebody else asks
+	if m.GetIncarnation() == 0 { // a third party sent the request
 		m.Incarnation, m.EncryptionChange = old.GetIncarnation(), old.GetEncryptionChange()
 	}
 	return m
 }
 
-// first is what the cluster should record of a node that joins as r. One that lost its
-// directory stays what before says that it was.
-func (r JoinRequest) first(before *pb.Member) *pb.Member {
+// initialRecord returns the record for a node that joins with r. A member that lost its data
+// directory keeps the role it has in before.
+func (r JoinRequest) initialRecord(before *pb.Member) *pb.Member {
 	m := withRole(r.record(true), before)
 	m.Key = nil // it belongs to the old directory
 	if before == nil || before.GetJoining() {
@@ -81,11 +80,11 @@ func (r JoinRequest) first(before *pb.Member) *pb.Member {
 	return m
 }
 
-// stays says whether m is a nonvoter that has caught up, and that nobody promotes.
-func stays(m *pb.Member) bool { return m.GetNonvoting() && !m.GetJoining() }
+// isPermanentNonvoter reports whether m is a nonvoter that has caught up and will not be promoted.
+func isPermanentNonvoter(m *pb.Member) bool { return m.GetNonvoting() && !m.GetJoining() }
 
-// loopback says whether addr is host:port with a host that only this machine
-// reaches. Addresses in another form belong to other transports: unknown.
+// loopback reports whether addr is a host:port with a loopback host. known is false for other forms
+// of address, which belong to other transports.
 func loopback(addr string) (is, known bool) {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -98,24 +97,23 @@ func loopback(addr string) (is, known bool) {
 	return ip != nil && ip.IsLoopback(), ip != nil
 }
 
-// Remove takes a member out of the cluster for good: its data directory cannot
-// come back. It refuses, with a *[Refusal], what would leave too few living
-// voters to commit anything, unless forced; the only voter is never removed.
-// Other errors are those of [Node.Propose].
+// Remove permanently removes a member from the cluster; its data directory cannot rejoin. Unless
+// force is set, it returns a *[Refusal] if too few live voters would remain to commit. The only
+// voter is never removed. Other errors are those of [Node.Propose].
 func (n *Node) Remove(ctx context.Context, id string, force bool) error {
 	return n.remove(ctx, id, force, func() error { return nil })
 }
 
-// remove is Remove, unless there is a reason against it once no other change is under way.
-func (n *Node) remove(ctx context.Context, id string, force bool, against func() error) error {
-	if !n.leads(ctx) {
+// remove is Remove with a precondition, which it checks under the membership lock.
+func (n *Node) remove(ctx context.Context, id string, force bool, precondition func() error) error {
+	if !n.awaitEstablished(ctx) {
 		return n.notLeader(ctx)
 	}
 	if err := n.lockAsLeader(ctx); err != nil {
 		return err
 	}
 	defer n.unlockMembership()
-	if err := against(); err != nil {
+	if err := precondition(); err != nil {
 		return err
 	}
 	found, voters, err := n.member(id)
@@ -127,12 +125,12 @@ func (n *Node) remove(ctx context.Context, id string, force bool, against func()
 			return &Refusal{RefusedLastVoter, fmt.Sprintf("%s is the only voter: without it there is no cluster", id)}
 		}
 		if !force {
-			if err := n.keepsQuorum(ctx, id, voters, "remove or restart the dead ones first, or force it"); err != nil {
+			if err := n.checkQuorum(ctx, id, voters, "remove or restart the dead ones first, or force it"); err != nil {
 				return err
 			}
 		}
 	}
-	if ctx.Err() != nil { // and so nobody was waited for who might be dead
+	if ctx.Err() != nil { // the liveness checks may have been cut short
 		return errEndedEarly
 	}
 	n.joins.cancel(found.ID)
@@ -147,7 +145,7 @@ func (n *Node) remove(ctx context.Context, id string, force bool, against func()
 	return nil
 }
 
-// member is the server that has an id, and the voters beside it.
+// member returns the server with the given id, and the other voters.
 func (n *Node) member(id string) (found raft.Server, others []raft.ServerID, err error) {
 	for _, s := range n.servers() {
 		if string(s.ID) == id {
@@ -162,9 +160,8 @@ func (n *Node) member(id string) (found raft.Server, others []raft.ServerID, err
 	return found, others, nil
 }
 
-// keepsQuorum refuses what would leave these voters if too few of them answer now, and says what
-// helps.
-func (n *Node) keepsQuorum(ctx context.Context, id string, voters []raft.ServerID, help string) error {
+// checkQuorum returns a refusal, ending with help, if too few of voters respond to form a quorum.
+func (n *Node) checkQuorum(ctx context.Context, id string, voters []raft.ServerID, help string) error {
 	var mu sync.Mutex
 	var alive []raft.ServerID
 	var asking sync.WaitGroup
@@ -194,22 +191,23 @@ func names(ids []raft.ServerID) string {
 	return strings.Join(all, ", ")
 }
 
-// Whether a member votes is in its record and in Raft's configuration. If a leader fails between the
-// two changes, the next one does as the record says.
+// Both a member's record and Raft's configuration state whether it votes. If a leader fails between
+// the two changes, the next leader follows the record.
 
-// SetVoting makes a member a voter, or has it vote no more: it then receives the log and serves
-// reads as before. It refuses, with a *[Refusal], to leave too few living voters to commit anything,
-// and to promote a member that does not keep up. A leader that is to lose its vote first has another
-// lead, and returns a *[NotLeaderError] that says who. Other errors are those of [Node.Propose].
+// SetVoting promotes a member to a voter, or demotes it to a nonvoter, which still receives the log
+// and serves reads. It returns a *[Refusal] if too few live voters would remain to commit, or if
+// the member to promote does not keep up. A leader that is asked to demote itself first transfers
+// leadership, and returns a *[NotLeaderError] that names the new leader. Other errors are those of
+// [Node.Propose].
 func (n *Node) SetVoting(ctx context.Context, id string, votes bool) error {
-	if !n.leads(ctx) {
+	if !n.awaitEstablished(ctx) {
 		return n.notLeader(ctx)
 	}
 	if votes {
-		return n.giveVote(ctx, id)
+		return n.promoteToVoter(ctx, id)
 	}
-	if err := n.known(command.SetMember(&pb.Member{Id: id, Nonvoting: true})); err != nil {
-		return err // without asking first who answers
+	if err := n.checkSupported(command.SetMember(&pb.Member{Id: id, Nonvoting: true})); err != nil {
+		return err // skip the liveness checks
 	}
 	if id == n.cfg.ID {
 		return n.resign(ctx)
@@ -218,7 +216,7 @@ func (n *Node) SetVoting(ctx context.Context, id string, votes bool) error {
 		return err
 	}
 	defer n.unlockMembership()
-	s, err := n.mayLoseVote(ctx, id)
+	s, err := n.checkDemotion(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -226,24 +224,24 @@ func (n *Node) SetVoting(ctx context.Context, id string, votes bool) error {
 		return err
 	}
 	n.log.Info("a member does not vote any more", "id", id)
-	return unknownOnceBegun(n.change(n.raft.DemoteVoter(s.ID, 0, n.changeTimeout())))
+	return unknownOnceBegun(n.awaitConfigChange(n.raft.DemoteVoter(s.ID, 0, n.changeTimeout())))
 }
 
-// resign has another voter lead, who takes this node's vote.
+// resign transfers leadership so that the new leader can demote this node.
 func (n *Node) resign(ctx context.Context) error {
-	if _, err := n.mayLoseVote(ctx, n.cfg.ID); err != nil {
+	if _, err := n.checkDemotion(ctx, n.cfg.ID); err != nil {
 		return err
 	}
 	n.HandOver()
 	if n.raft.State() == raft.Leader {
 		return fmt.Errorf("%w: no other member has taken over in time", ErrBusy)
 	}
-	n.awaitOther(ctx)
+	n.awaitOtherLeader(ctx)
 	return n.notLeader(ctx)
 }
 
-// mayLoseVote returns the member, or why the others cannot do without its vote.
-func (n *Node) mayLoseVote(ctx context.Context, id string) (raft.Server, error) {
+// checkDemotion returns the member, or an error if the cluster needs its vote.
+func (n *Node) checkDemotion(ctx context.Context, id string) (raft.Server, error) {
 	s, others, err := n.member(id)
 	switch {
 	case err != nil:
@@ -253,37 +251,38 @@ func (n *Node) mayLoseVote(ctx context.Context, id string) (raft.Server, error) 
 	case len(others) == 0:
 		return s, &Refusal{RefusedLastVoter, fmt.Sprintf("%s is the only voter: without its vote nothing could be written", id)}
 	}
-	if err := n.keepsQuorum(ctx, id, others, "restart or remove the dead ones first"); err != nil {
+	if err := n.checkQuorum(ctx, id, others, "restart or remove the dead ones first"); err != nil {
 		return s, err
 	}
-	if ctx.Err() != nil { // and so nobody was waited for who might be dead
+	if ctx.Err() != nil { // the liveness checks may have been cut short
 		return s, errEndedEarly
 	}
 	return s, nil
 }
 
-// takeVote goes on where a leader had failed. Membership is locked.
-func (n *Node) takeVote(ctx context.Context, s raft.Server) {
+// finishDemotion completes a demotion that a failed leader started. The caller must hold the
+// membership lock.
+func (n *Node) finishDemotion(ctx context.Context, s raft.Server) {
 	if s.ID == n.raftID() {
-		return // leaveToOthers comes first
+		return // yieldLeadership must transfer leadership first
 	}
-	_, err := n.mayLoseVote(ctx, string(s.ID))
+	_, err := n.checkDemotion(ctx, string(s.ID))
 	if err == nil {
-		err = n.change(n.raft.DemoteVoter(s.ID, 0, n.changeTimeout()))
+		err = n.awaitConfigChange(n.raft.DemoteVoter(s.ID, 0, n.changeTimeout()))
 	}
 	if err != nil && ctx.Err() == nil {
 		n.log.Debug("a member that is not to vote does so still", "id", s.ID, "error", err)
 	}
 }
 
-// giveVote promotes a nonvoter that keeps up.
-func (n *Node) giveVote(ctx context.Context, id string) error {
+// promoteToVoter promotes a nonvoter that keeps up.
+func (n *Node) promoteToVoter(ctx context.Context, id string) error {
 	a, err := n.admitted(id)
 	if err != nil {
 		return err
 	}
 	if a != nil {
-		if err := n.keepsUp(ctx, *a); err != nil {
+		if err := n.checkKeepsUp(ctx, *a); err != nil {
 			return err
 		}
 	}
@@ -291,32 +290,33 @@ func (n *Node) giveVote(ctx context.Context, id string) error {
 		return err
 	}
 	defer n.unlockMembership()
-	if a != nil && !n.holds(*a, n.record(id).GetIncarnation()) {
+	if a != nil && !n.stillAdmitted(*a, n.record(id).GetIncarnation()) {
 		return fmt.Errorf("%w: %s has changed meanwhile", ErrBusy, id)
 	}
 	votes := func(m *pb.Member) { m.Nonvoting = false }
-	if a == nil { // one that still joins votes in the end
+	if a == nil { // a member that is still joining is promoted once it has caught up
 		return n.setRole(ctx, id, votes)
 	}
-	if err := n.change(n.raft.AddVoter(a.id, a.addr, 0, n.changeTimeout())); err != nil {
+	if err := n.awaitConfigChange(n.raft.AddVoter(a.id, a.addr, 0, n.changeTimeout())); err != nil {
 		return err
 	}
 	n.log.Info("a member votes now", "id", id)
 	return unknownOnceBegun(n.setRole(ctx, id, votes))
 }
 
-// admitted is a nonvoter as it is now; nil for a member that votes, or still joins.
+// admitted returns the current admission of a nonvoter, or nil for a member that votes or is still
+// joining.
 func (n *Node) admitted(id string) (*admission, error) {
 	s, _, err := n.member(id)
 	m := n.record(id)
-	if err != nil || s.Suffrage == raft.Voter || !stays(m) {
+	if err != nil || s.Suffrage == raft.Voter || !isPermanentNonvoter(m) {
 		return nil, err
 	}
 	return &admission{s.ID, s.Address, m.GetIncarnation()}, nil
 }
 
-// keepsUp refuses a member that is silent, or too slow to be waited for.
-func (n *Node) keepsUp(ctx context.Context, a admission) error {
+// checkKeepsUp returns a refusal if the member is silent or too slow to catch up.
+func (n *Node) checkKeepsUp(ctx context.Context, a admission) error {
 	if !n.alive(ctx, a.id) {
 		return &Refusal{RefusedUnreachable, fmt.Sprintf("%s does not answer: start it before it is to vote", a.id)}
 	}
@@ -332,7 +332,7 @@ func (n *Node) keepsUp(ctx context.Context, a admission) error {
 	return nil
 }
 
-// setRole records what the cluster decides about a member. Membership is locked.
+// setRole applies change to a member's record. The caller must hold the membership lock.
 func (n *Node) setRole(ctx context.Context, id string, change func(*pb.Member)) error {
 	known := n.record(id)
 	if known == nil {
@@ -345,21 +345,22 @@ func (n *Node) setRole(ctx context.Context, id string, change func(*pb.Member)) 
 	return n.propose(ctx, command.SetMember(want))
 }
 
-// longSilence is how long a member may be silent before somebody should look after it. A node
-// that is restarted takes less.
+// longSilence is how long a member may be silent before it needs an operator's attention. A restart
+// takes less time.
 const longSilence = time.Minute
 
-// Silent is a member that the leader has not heard from for long.
+// Silent is a member that the leader has not heard from for a long time.
 type Silent struct {
 	ID string
-	// Since is when the leader last heard from it, or when it began to lead or the member came,
-	// if that was later.
+	// Since is when the leader last heard from the member, or, if later, when the leader took over
+	// or the member joined.
 	Since time.Time
-	// RemovedAfter is after how much silence the leader removes it; 0 if it does not.
+	// RemovedAfter is the silence after which the leader removes the member; 0 means never.
 	RemovedAfter time.Duration
 }
 
-// Silent are the members that nobody has heard from for a minute or more. Only the leader knows.
+// Silent returns the members that have been silent for at least a minute. Only the leader knows
+// them.
 func (n *Node) Silent() (all []Silent) {
 	if now := n.silent.Load(); now != nil {
 		for _, m := range *now {
@@ -371,14 +372,14 @@ func (n *Node) Silent() (all []Silent) {
 	return all
 }
 
-// watchSilence names members that are silent for long, and removes them where the cluster's
-// settings say so, until ctx ends with this node's leadership.
+// watchSilence logs members that stay silent, and removes them if the cluster's settings ask for
+// it. ctx ends when leadership is lost.
 func (n *Node) watchSilence(ctx context.Context) {
 	defer n.silent.Store(nil)
-	w := silenceWatch{node: n, met: map[member]time.Time{}, told: map[member]bool{}}
+	w := silenceWatch{node: n, firstSeen: map[member]time.Time{}, logged: map[member]bool{}}
 	for {
 		after := time.Duration(n.state().Settings().GetRemoveSilentAfterSeconds()) * time.Second //nolint:gosec // at most 2^30
-		all := w.look(after)
+		all := w.check(after)
 		n.silent.Store(&all)
 		for _, m := range all {
 			if after > 0 && time.Since(m.Since) >= after {
@@ -391,42 +392,41 @@ func (n *Node) watchSilence(ctx context.Context) {
 	}
 }
 
-// member is one data directory of an id.
+// member identifies one incarnation of a member.
 type member struct {
 	id          raft.ServerID
 	incarnation uint64
 }
 
-// silenceWatch is what one leadership knows of the others' silence.
+// silenceWatch tracks the silence of the other members during one leadership.
 type silenceWatch struct {
-	node *Node
-	met  map[member]time.Time // first seen as a member
-	told map[member]bool      // somebody was, of its silence
+	node      *Node
+	firstSeen map[member]time.Time // when it was first seen as a member
+	logged    map[member]bool      // its silence has been logged
 }
 
-// look returns since when each of the other members is silent, and logs once of each that has been
-// so for long.
-func (w silenceWatch) look(removedAfter time.Duration) (all []Silent) {
+// check returns when each other member was last heard from, and logs each long silence once.
+func (w silenceWatch) check(removedAfter time.Duration) (all []Silent) {
 	n := w.node
 	for _, s := range n.servers() {
 		if s.ID == n.raftID() {
 			continue
 		}
 		recorded := n.record(string(s.ID))
-		if recorded.GetJoining() { // promote looks after it
+		if recorded.GetJoining() { // promote handles it
 			continue
 		}
 		m := member{s.ID, recorded.GetIncarnation()}
-		if w.met[m].IsZero() {
-			w.met[m] = time.Now()
+		if w.firstSeen[m].IsZero() {
+			w.firstSeen[m] = time.Now()
 		}
-		silent := Silent{string(s.ID), later(w.met[m], n.contacts.last(s.ID).sent), removedAfter}
+		silent := Silent{string(s.ID), later(w.firstSeen[m], n.contacts.last(s.ID).sent), removedAfter}
 		all = append(all, silent)
 		switch quiet := time.Since(silent.Since); {
 		case quiet < longSilence:
-			w.told[m] = false
-		case !w.told[m]:
-			w.told[m] = true
+			w.logged[m] = false
+		case !w.logged[m]:
+			w.logged[m] = true
 			n.log.Warn("a member has been silent for long: start it again, or remove it if it is gone for good",
 				"member", silent.ID, "raft_addr", string(s.Address), "silent", quiet.Round(time.Second))
 		}
@@ -434,12 +434,12 @@ func (w silenceWatch) look(removedAfter time.Duration) (all []Silent) {
 	return all
 }
 
-// errReturned is of a member that is not silent any more.
+// errReturned means that a silent member has responded.
 var errReturned = errors.New("the member answers again")
 
-// removeSilent removes a member that has been silent for as long as the settings allow, if enough of
-// the others answer. This process may have been stopped meanwhile, and have heard from nobody: so the
-// member is waited for once more.
+// removeSilent removes a member that has been silent for as long as the settings allow, if enough
+// other members respond. It first waits for the member once more, because this process may have
+// been paused and have heard from no member at all.
 func (n *Node) removeSilent(ctx context.Context, m Silent) {
 	const heartbeats = 3
 	for range heartbeats {
@@ -464,13 +464,12 @@ func (n *Node) removeSilent(ctx context.Context, m Silent) {
 	}
 }
 
-// PeerHTTPAddrs lists where the other members may answer HTTP. A node that just
-// started has applied nothing after its snapshot, since only a leader tells what
-// is committed; what it does not know yet it looks up in its log, committed or
-// not. So it can find a cluster that sends it nothing, because it was removed or
-// has moved.
+// PeerHTTPAddrs returns the likely HTTP addresses of the other members. A node that has just
+// started has applied nothing since its snapshot, because only a leader can tell it what is
+// committed, so it looks up missing addresses in its log, committed or not. This lets a node that
+// was removed or has moved find a cluster that sends it nothing.
 func (n *Node) PeerHTTPAddrs() []string {
-	members := n.lookUp()
+	members := n.memberRecords()
 	var addrs []string
 	for _, s := range n.servers() {
 		if addr := members[string(s.ID)].GetHttpAddr(); s.ID != n.raftID() && addr != "" {
@@ -480,16 +479,16 @@ func (n *Node) PeerHTTPAddrs() []string {
 	return addrs
 }
 
-// looked is what the log tells of the members, up to its entry last.
-type looked struct {
+// loggedMembers caches the member records found in the log up to the index last.
+type loggedMembers struct {
 	mu      sync.Mutex
 	last    uint64
 	members map[string]*pb.Member
 }
 
-// lookUp returns what is recorded of the members, and where the state does not know them
-// all, also what the log has.
-func (n *Node) lookUp() map[string]*pb.Member {
+// memberRecords returns the member records of the state, supplemented from the log if any are
+// missing.
+func (n *Node) memberRecords() map[string]*pb.Member {
 	known, complete := make(map[string]*pb.Member), true
 	for _, s := range n.servers() {
 		m := n.record(string(s.ID))
@@ -499,7 +498,7 @@ func (n *Node) lookUp() map[string]*pb.Member {
 	if complete {
 		return known
 	}
-	l := &n.looked
+	l := &n.logged
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if last, err := n.cfg.Store.LastIndex(); err == nil && last != l.last {
@@ -509,7 +508,7 @@ func (n *Node) lookUp() map[string]*pb.Member {
 	return known
 }
 
-// readMembers returns for each member in a part of the log the newest record there.
+// readMembers returns the newest record of each member in a range of the log.
 func (n *Node) readMembers(from, last uint64) map[string]*pb.Member {
 	known := make(map[string]*pb.Member)
 	first, err := n.cfg.Store.FirstIndex()
@@ -529,7 +528,7 @@ func (n *Node) readMembers(from, last uint64) map[string]*pb.Member {
 		}
 		commands, err := command.Decode(l.Data)
 		if err != nil {
-			break // the state machine says so when it comes to it
+			break // the state machine reports the error when it gets there
 		}
 		for _, c := range commands {
 			if m := c.GetSetMember().GetMember(); m.GetHttpAddr() != "" {

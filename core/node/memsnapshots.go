@@ -10,10 +10,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// MemorySnapshots keeps the newest snapshot in memory, for nodes that leave no
-// trace. A snapshot is there once it is whole, that is, once its sink was closed;
-// raft.InmemSnapshotStore shows one that is still being written. The zero value
-// is empty and ready. It is safe for concurrent use.
+// MemorySnapshots keeps the newest snapshot in memory, for nodes that write nothing to disk. A
+// snapshot becomes visible only when its sink is closed, whereas raft.InmemSnapshotStore exposes
+// one that is still being written. The zero value is ready to use. It is safe for concurrent use.
 type MemorySnapshots struct {
 	mu     sync.Mutex
 	newest *memorySnapshot
@@ -74,16 +73,16 @@ func (s *MemorySnapshots) publish(m *memorySnapshot) {
 
 // memorySink is a snapshot that is being written, by one goroutine.
 type memorySink struct {
-	store *MemorySnapshots
-	meta  raft.SnapshotMeta
-	buf   bytes.Buffer
-	over  bool
+	store  *MemorySnapshots
+	meta   raft.SnapshotMeta
+	buf    bytes.Buffer
+	closed bool
 }
 
 func (s *memorySink) ID() string { return s.meta.ID }
 
 func (s *memorySink) Write(p []byte) (int, error) {
-	if s.over {
+	if s.closed {
 		return 0, fmt.Errorf("snapshot %s is closed", s.meta.ID)
 	}
 	return s.buf.Write(p)
@@ -91,10 +90,10 @@ func (s *memorySink) Write(p []byte) (int, error) {
 
 // Close publishes the snapshot, unless it was cancelled.
 func (s *memorySink) Close() error {
-	if s.over {
+	if s.closed {
 		return nil
 	}
-	s.over = true
+	s.closed = true
 	s.meta.Size = int64(s.buf.Len())
 	s.store.publish(&memorySnapshot{s.meta, s.buf.Bytes()})
 	return nil
@@ -102,6 +101,6 @@ func (s *memorySink) Close() error {
 
 // Cancel drops the snapshot, unless it was published.
 func (s *memorySink) Cancel() error {
-	s.over = true
+	s.closed = true
 	return nil
 }

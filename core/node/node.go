@@ -25,34 +25,34 @@ type Node struct {
 	leaseIDs leaseIDs
 	contacts contacts
 	silences silences
-	silent   atomic.Pointer[[]Silent] // the others, while this node leads; see Node.Silent
-	looked   looked
+	silent   atomic.Pointer[[]Silent] // the other members, while this node leads; see Node.Silent
+	logged   loggedMembers
 	moved    moved
-	reports  reports
+	reports  commitReports
 	compared comparisons
 	requests requests
 
 	elections elections
 
-	confirmed *rounds // of confirm, at the leader
-	asked     *rounds // of asking the leader, elsewhere
+	confirmRounds *rounds // leadership confirmations, on the leader
+	askRounds     *rounds // read index requests to the leader, on a follower
 
-	// membership is held by whoever changes it: one change at a time.
+	// membership is the membership lock: one change at a time.
 	membership chan struct{}
 	joins      joins
 
-	established atomic.Uint64             // the last term that this node led and applied a command of
-	ledSince    atomic.Pointer[time.Time] // when it was; set before established
-	handingOver chan struct{}             // held by whoever hands over
+	established atomic.Uint64             // last term in which this node led and applied its own command
+	ledSince    atomic.Pointer[time.Time] // when that happened; set before established
+	handingOver chan struct{}             // held during a leadership transfer
 	handedOver  atomic.Uint64             // the last term in which this node asked another to lead
 
-	atOpening openedLog
-	catchUpTo atomic.Uint64           // what MarkCatchUp was told, plus one
-	caughtUp  atomic.Bool             // never false again
-	tail      atomic.Pointer[logTail] // see ReadAhead
-	removed   chan struct{}
-	encrypted atomic.Pointer[encrypted]
-	removedBy sync.Once
+	startupLog startupLog
+	catchUpTo  atomic.Uint64           // the index passed to MarkCatchUp, plus one
+	caughtUp   atomic.Bool             // never reverts to false
+	tail       atomic.Pointer[logTail] // see ReadAhead
+	removed    chan struct{}
+	encrypted  atomic.Pointer[encrypted]
+	removedBy  sync.Once
 
 	ctx    context.Context // ends when the node closes
 	cancel context.CancelFunc
@@ -60,9 +60,9 @@ type Node struct {
 	close  func() error
 }
 
-// Open starts a node on what its store and snapshots hold. It returns before a
-// leader is known. Neither Store nor Snapshots is closed by the node; Transport
-// is, as hashicorp/raft does, when it has a Close.
+// Open starts a node from the contents of its store and snapshots. It returns before a leader is
+// known. The node does not close Store or Snapshots. Like hashicorp/raft, it closes Transport if
+// that has a Close method.
 func Open(cfg Config) (*Node, error) {
 	cfg.Timing = cfg.Timing.withDefaults()
 	if cfg.Logger == nil {
@@ -85,12 +85,12 @@ func Open(cfg Config) (*Node, error) {
 		compared:    comparisons{with: map[string]comparison{}},
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.confirmed, n.asked = newRounds(n.ctx), newRounds(n.ctx)
+	n.confirmRounds, n.askRounds = newRounds(n.ctx), newRounds(n.ctx)
 	n.close = sync.OnceValue(n.shutdown)
 
 	n.replica.closing = n.ctx
 	n.replica.version.Store(versionIn(cfg.Store))
-	n.atOpening.last, _ = cfg.Store.LastIndex() // Raft says why, if there is none
+	n.startupLog.last, _ = cfg.Store.LastIndex() // Raft reports the error when it starts
 	leadership := make(chan bool, 16)
 	n.raft = n.newRaft(leadership)
 	if err := n.raft.Start(n.ctx); err != nil {
@@ -101,8 +101,8 @@ func Open(cfg Config) (*Node, error) {
 	n.batcher = newBatcher(n.raft.Apply, cfg.Timing.EntryCommands, &n.replica.version, &n.replica.awaited)
 	n.batcher.commits.observe, n.batcher.commits.proposed = cfg.OnCommit, cfg.OnProposal
 	n.replica.batcher.Store(n.batcher)
-	n.wg.Go(func() { n.confirmed.run(n.ctx) })
-	n.wg.Go(func() { n.asked.run(n.ctx) })
+	n.wg.Go(func() { n.confirmRounds.run(n.ctx) })
+	n.wg.Go(func() { n.askRounds.run(n.ctx) })
 	n.wg.Go(func() { n.runLeadership(leadership) })
 	if n.votes() && !n.hasOtherVoters() {
 		n.raft.StandAtOnce()
@@ -123,9 +123,9 @@ func (n *Node) newRaft(leadership chan<- bool) *raftguard.Raft {
 		Logger:    cfg.Logger,
 
 		Verify: fsm.Verify,
-		Told:   func(term, commit uint64) { n.noteCommit(report{time.Now(), term, commit}) },
+		Told:   func(term, commit uint64) { n.noteCommit(commitReport{time.Now(), term, commit}) },
 		Fail:   func(err error) { _ = n.replica.fail(err) },
-		Stored: n.storedHere(),
+		Stored: n.localStoredHook(),
 		Committed: func() {
 			if b := n.replica.batcher.Load(); b != nil && n.replica.awaited.Load() > 0 {
 				b.noteQuorum()
@@ -143,17 +143,17 @@ func (n *Node) newRaft(leadership chan<- bool) *raftguard.Raft {
 	})
 }
 
-// drainTimeout is how long a node that closes waits for what it proposed.
+// drainTimeout is how long a closing node waits for its proposals.
 const drainTimeout = 2 * time.Second
 
-// Close hands leadership to another node, if there is one, and stops. What is
-// in flight is answered, if need be with [ErrUnknownOutcome].
+// Close transfers leadership to another node, if there is one, and stops the node. Proposals in
+// flight are answered, with [ErrUnknownOutcome] if necessary.
 func (n *Node) Close() error { return n.close() }
 
 func (n *Node) shutdown() error {
 	n.cancel()
-	// While Raft still runs: when it stops, it leaves entries unanswered that it
-	// has handed to the state machine.
+	// Drain while Raft is still running: once it stops, it no longer answers the entries it has
+	// handed to the state machine.
 	drained := n.batcher.close(drainTimeout)
 	n.HandOver()
 	if !drained { // the state machine may wait for a slow disk
@@ -182,7 +182,7 @@ func (n *Node) hasOtherVoters() bool {
 
 func (n *Node) raftID() raft.ServerID { return raft.ServerID(n.cfg.ID) }
 
-// self is this node in Raft's latest configuration; false when it is not there.
+// self returns this node's entry in Raft's latest configuration, if it has one.
 func (n *Node) self() (raft.Server, bool) {
 	for _, s := range n.servers() {
 		if s.ID == n.raftID() {
@@ -192,55 +192,55 @@ func (n *Node) self() (raft.Server, bool) {
 	return raft.Server{}, false
 }
 
-// servers is Raft's latest configuration, which may not be committed yet.
+// servers returns Raft's latest configuration, which may not be committed yet.
 func (n *Node) servers() []raft.Server {
 	return n.raft.GetConfiguration().Configuration().Servers
 }
 
 func (n *Node) state() *fsm.State { return n.replica.state.Load() }
 
-// ID is the node's own id.
+// ID returns the node's id.
 func (n *Node) ID() string { return n.cfg.ID }
 
-// Term is the current Raft term.
+// Term returns the current Raft term.
 func (n *Node) Term() uint64 { return n.raft.CurrentTerm() }
 
-// Removed is closed when the node learns that it was removed from the cluster.
-// It cannot come back with the same data directory.
+// Removed returns a channel that is closed when the node learns that it was removed from the
+// cluster. It cannot rejoin with the same data directory.
 func (n *Node) Removed() <-chan struct{} { return n.removed }
 
-// MarkRemoved notes what the cluster told about this node: it was removed.
+// MarkRemoved records that the cluster reported this node as removed.
 func (n *Node) MarkRemoved() { n.removedBy.Do(func() { close(n.removed) }) }
 
-// Record is what this node would have the cluster know of it.
+// Record returns the join request that describes this node as it is now.
 func (n *Node) Record() JoinRequest {
 	r := n.cfg.Record()
 	if now := n.encrypted.Load(); now != nil {
 		r.EncryptionChange, r.Transport = now.change, now.transport
 	} else if r.EncryptionChange == 0 {
-		r.EncryptionChange = n.record(r.ID).GetEncryptionChange() // it carries out the next by itself
+		r.EncryptionChange = n.record(r.ID).GetEncryptionChange() // it carries out the next change on its own
 	}
 	return r
 }
 
-// encrypted is how this node has its connections, once that has changed.
+// encrypted is the last encryption change that this node has carried out since it was opened.
 type encrypted struct {
 	change    uint64
 	transport string
 }
 
-// Encryption is where the cluster is on its way between plain text and TLS, as this node
-// knows it. Whoever runs the node carries out each change, and calls [Node.NoteEncryption].
+// Encryption returns this node's view of the cluster's progress between plain text and TLS. The
+// node's owner carries out each change and then calls [Node.NoteEncryption].
 func (n *Node) Encryption() fsm.Encryption { return n.state().Encryption() }
 
-// NoteEncryption notes that this node has carried out a change of the cluster's encryption,
-// and what its transport is called since. The leader learns it with the node's record.
+// NoteEncryption records that this node has carried out an encryption change, and the new name of
+// its transport. The leader learns of it through the node's record.
 func (n *Node) NoteEncryption(change uint64, transportName string) {
 	n.encrypted.Store(&encrypted{change, transportName})
 }
 
-// EncryptionChanges are the last changes that the members have carried out, as this node knows
-// them, by their ids. It has all members of Raft's configuration.
+// EncryptionChanges returns the last encryption change that each member in Raft's configuration is
+// known to have carried out, by member id.
 func (n *Node) EncryptionChanges() map[string]uint64 {
 	changes := make(map[string]uint64)
 	for _, s := range n.servers() {

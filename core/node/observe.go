@@ -8,43 +8,44 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Commit is one log entry that was proposed here, applied and answered. All its commands took
-// as long.
+// Commit describes a log entry that was proposed on this node, applied and answered. The timings
+// apply to all its commands.
 type Commit struct {
 	Commands int
-	// Gathered is how long the first command waited until the entry was given to Raft;
-	// Replicated is until a quorum had it on disk; Applied is until it was applied, the
-	// entries before it included.
+	// Gathered is how long the first command waited before the entry was handed to Raft. Replicated
+	// is the time from then until a quorum had it on disk. Applied is the time from then until it
+	// was applied, including the entries before it.
 	Gathered, Replicated, Applied time.Duration
-	// Followers is the part of Replicated until enough other members had it, and Disk how much
-	// longer this node's own disk took, to which it is written meanwhile.
+	// Followers is the part of Replicated until enough other members had the entry. Disk is how
+	// much longer this node's own, concurrent disk write took.
 	Followers, Disk time.Duration
 }
 
-// commits tells how long entries took. It belongs to the goroutine of the state machine.
+// commits measures the latency of entries. The state machine's goroutine owns it.
 type commits struct {
-	observe  func(Commit)                    // nil for nobody
-	proposed func(context.Context, Proposal) // nil for nobody; called by who proposes
+	observe  func(Commit)                    // may be nil
+	proposed func(context.Context, Proposal) // may be nil; called on the proposer's goroutine
 	quorum   time.Time                       // when enough members had the entries that are being applied
 	at       time.Time                       // when this node's disk had them, too: they were committed
 }
 
-// noteQuorum is called before it is waited for that this node has on its disk what others have.
+// noteQuorum is called when enough other members have the entries, before the wait for this node's
+// own disk.
 func (b *batcher) noteQuorum() {
 	if b.commits.observe != nil {
 		b.commits.quorum = time.Now()
 	}
 }
 
-// noteCommitted is called before entries are applied that were committed together.
+// noteCommitted is called before a batch of committed entries is applied.
 func (b *batcher) noteCommitted() {
 	if b.commits.observe != nil || b.commits.proposed != nil {
 		b.commits.at = time.Now()
 	}
 }
 
-// tellCommit is called once an entry is applied and answered.
-func (b *batcher) tellCommit(e *entry) {
+// reportCommit is called once an entry is applied and answered.
+func (b *batcher) reportCommit(e *entry) {
 	if c := &b.commits; c.observe != nil {
 		c.observe(Commit{
 			Commands: e.commands, Gathered: e.sent.Sub(e.begun),
@@ -54,15 +55,16 @@ func (b *batcher) tellCommit(e *entry) {
 	}
 }
 
-// Proposal is what became of commands that were proposed here together. What others proposed
-// at about the same time has the same log entry, and so the same times but for Began.
+// Proposal describes the outcome of commands that were proposed together on this node. Proposals
+// that share a log entry have the same times, except for Began.
 type Proposal struct {
 	Began     time.Time // when they were proposed
 	Sent      time.Time // when their entry was given to Raft
 	Committed time.Time // when a quorum had it on disk
-	Ended     time.Time // when it was applied, or nobody waited any longer
+	Ended     time.Time // when it was applied, or the proposer gave up
 
-	// Of the entry. An index of 0 is not known, as where Raft refused the entry.
+	// These describe the entry. Index is 0 if it is unknown, for example if Raft rejected the
+	// entry.
 	Index    uint64
 	Commands int
 	Bytes    int
@@ -70,7 +72,7 @@ type Proposal struct {
 	Err error // why they were not applied, as far as is known; nil if they were
 }
 
-// beginProposal is when commands are proposed, if somebody wants to know.
+// beginProposal returns the current time if proposals are observed, and otherwise the zero time.
 func (c *commits) beginProposal() (began time.Time) {
 	if c.proposed != nil {
 		began = time.Now()
@@ -78,8 +80,9 @@ func (c *commits) beginProposal() (began time.Time) {
 	return began
 }
 
-// tellProposal is called once commands are answered that are in e, or given up for a reason.
-func (b *batcher) tellProposal(ctx context.Context, began time.Time, e *entry, givenUp error) {
+// reportProposal is called when commands in e are answered, or when their proposer gives up with
+// the error givenUp.
+func (b *batcher) reportProposal(ctx context.Context, began time.Time, e *entry, givenUp error) {
 	if b.commits.proposed == nil {
 		return
 	}
@@ -95,27 +98,27 @@ func (b *batcher) tellProposal(ctx context.Context, began time.Time, e *entry, g
 	b.commits.proposed(ctx, p)
 }
 
-// tellStored tells of what a member has acknowledged to this leader.
-func (n *Node) tellStored(id raft.ServerID, args *raft.AppendEntriesRequest) {
-	if told := n.cfg.OnStored; told != nil && len(args.Entries) > 0 {
-		told(string(id), args.Entries[len(args.Entries)-1].Index)
+// reportStored passes a member's acknowledgement to Config.OnStored.
+func (n *Node) reportStored(id raft.ServerID, args *raft.AppendEntriesRequest) {
+	if onStored := n.cfg.OnStored; onStored != nil && len(args.Entries) > 0 {
+		onStored(string(id), args.Entries[len(args.Entries)-1].Index)
 	}
 }
 
-// toldPipeline has the node hear of answers before Raft does.
-type toldPipeline struct {
+// observedPipeline lets the node see responses before Raft does.
+type observedPipeline struct {
 	raft.AppendPipeline
 	answers chan raft.AppendFuture
 	close   func() error
 }
 
-// tellStoredOf tells of what a member acknowledges on p, if somebody wants to know.
-func (n *Node) tellStoredOf(id raft.ServerID, p raft.AppendPipeline) raft.AppendPipeline {
+// observePipeline wraps p to report a member's acknowledgements, if Config.OnStored is set.
+func (n *Node) observePipeline(id raft.ServerID, p raft.AppendPipeline) raft.AppendPipeline {
 	if n.cfg.OnStored == nil {
 		return p
 	}
 	closed := make(chan struct{})
-	t := &toldPipeline{AppendPipeline: p, answers: make(chan raft.AppendFuture)}
+	t := &observedPipeline{AppendPipeline: p, answers: make(chan raft.AppendFuture)}
 	t.close = sync.OnceValue(func() error {
 		close(closed)
 		return p.Close()
@@ -124,11 +127,11 @@ func (n *Node) tellStoredOf(id raft.ServerID, p raft.AppendPipeline) raft.Append
 		for {
 			select {
 			case f, open := <-p.Consumer():
-				if !open { // as some transports have it once they are closed
+				if !open { // some transports close the channel on Close
 					return
 				}
 				if f.Error() == nil && f.Response().Success {
-					n.tellStored(id, f.Request())
+					n.reportStored(id, f.Request())
 				}
 				select {
 				case t.answers <- f:
@@ -144,13 +147,14 @@ func (n *Node) tellStoredOf(id raft.ServerID, p raft.AppendPipeline) raft.Append
 }
 
 // Consumer implements raft.AppendPipeline.
-func (t *toldPipeline) Consumer() <-chan raft.AppendFuture { return t.answers }
+func (t *observedPipeline) Consumer() <-chan raft.AppendFuture { return t.answers }
 
 // Close implements raft.AppendPipeline.
-func (t *toldPipeline) Close() error { return t.close() }
+func (t *observedPipeline) Close() error { return t.close() }
 
-// storedHere tells of what this node's own disk has. Nil tells nobody.
-func (n *Node) storedHere() func(index uint64) {
+// localStoredHook returns a function that reports this node's own disk writes to Config.OnStored,
+// or nil if that is not set.
+func (n *Node) localStoredHook() func(index uint64) {
 	if n.cfg.OnStored == nil {
 		return nil
 	}

@@ -14,30 +14,28 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-// Propose puts c into the log and returns its result once it is committed by a
-// quorum, durably, and applied here. Only the leader can: elsewhere the error is
-// a *[NotLeaderError] or [ErrNoLeader]. These, [ErrBusy] and [ErrClosed] mean
-// that c was certainly not proposed; [ErrUnknownOutcome] that it may have been
-// applied, or may yet be. A command that the state machine refused has its
-// reason in the result's Err. Most renewals of leases need no place in the log.
+// Propose appends c to the log and returns its result once a quorum has durably committed it and
+// this node has applied it. Only the leader can propose; other nodes return a *[NotLeaderError] or
+// [ErrNoLeader]. These errors, [ErrBusy] and [ErrClosed] mean that c was definitely not proposed.
+// [ErrUnknownOutcome] means that it may have been applied, or may still be. If the state machine
+// rejects c, the reason is in the result's Err. Most lease renewals bypass the log.
 func (n *Node) Propose(ctx context.Context, c *pb.Command) (fsm.Result, error) {
 	if c.GetConfigure() != nil {
 		// Only an entry of version 5 records that a setting is explicit, and a new leader raises
 		// the version before it is established.
-		n.leads(ctx)
+		n.awaitEstablished(ctx)
 	}
-	r, err := n.proposeAtOnce(ctx, c)
-	if errors.Is(err, command.ErrTooNew) && n.leads(ctx) {
-		// Before a leader is established, it has the cluster use what all members know.
-		return n.proposeAtOnce(ctx, c)
+	r, err := n.proposeNow(ctx, c)
+	if errors.Is(err, command.ErrTooNew) && n.awaitEstablished(ctx) {
+		// A new leader raises the version to what all members support before it is established.
+		return n.proposeNow(ctx, c)
 	}
 	return r, err
 }
 
-func (n *Node) proposeAtOnce(ctx context.Context, c *pb.Command) (fsm.Result, error) {
-	// A client that has written nothing yet does not know how many requests were
-	// answered. It is told without a place in the log, by a leader that has applied what
-	// others answered before.
+func (n *Node) proposeNow(ctx context.Context, c *pb.Command) (fsm.Result, error) {
+	// A client that has not written yet does not know how many requests have been answered. A
+	// leader that has applied its predecessors' entries can tell it without a log entry.
 	if c.GetEarliestAnswer() == 1 && n.raft.State() == raft.Leader && n.established.Load() == n.Term() {
 		if r, refused := n.state().Forgot(c); refused {
 			return r, nil
@@ -55,34 +53,34 @@ func (n *Node) proposeAtOnce(ctx context.Context, c *pb.Command) (fsm.Result, er
 	return results[0], nil
 }
 
-// ProposeAll is [Node.Propose] for commands that came together: a hundred or so,
-// since they share a log entry. Each succeeds or fails by itself, and has its
-// result; an error is that of all.
+// ProposeAll is [Node.Propose] for several commands, up to about a hundred, that share a log entry.
+// Each succeeds or fails independently and has its own result. A returned error applies to all of
+// them.
 func (n *Node) ProposeAll(ctx context.Context, commands []*pb.Command) ([]fsm.Result, error) {
 	if n.raft.State() != raft.Leader {
 		return nil, n.notLeader(ctx)
 	}
-	if slices.ContainsFunc(commands, canWait) && n.batcher.overloaded() {
+	if slices.ContainsFunc(commands, sheddable) && n.batcher.overloaded() {
 		return nil, ErrBusy
 	}
 	commands = n.withLeaseIDs(commands)
 	propose := n.batcher.propose
-	if slices.ContainsFunc(commands, func(c *pb.Command) bool { return n.lacks(c) != nil }) {
+	if slices.ContainsFunc(commands, func(c *pb.Command) bool { return n.preauthorize(c) != nil }) {
 		propose = func(ctx context.Context, c ...*pb.Command) ([]fsm.Result, error) { return n.proposeAllowed(ctx, c) }
 	}
 	results, err := propose(ctx, commands...)
 	if err != nil {
 		return nil, n.proposalError(ctx, err)
 	}
-	// What is committed in this term was applied after everything before it.
+	// An entry committed in this term is applied after all earlier entries.
 	if !n.caughtUp.Load() {
 		n.caughtUp.Store(true)
 	}
 	return results, nil
 }
 
-// proposalError says of raft's errors whether the command may be in the log.
-// What is not known to have been refused counts as unknown.
+// proposalError translates a Raft error into one that tells whether the command may be in the log.
+// Unless the command was definitely rejected, the outcome is unknown.
 func (n *Node) proposalError(ctx context.Context, err error) error {
 	switch {
 	case errors.Is(err, ErrUnknownOutcome), errors.Is(err, ErrBusy), errors.Is(err, ErrClosed), errors.Is(err, command.ErrTooNew):
@@ -98,8 +96,8 @@ func (n *Node) proposalError(ctx context.Context, err error) error {
 	}
 }
 
-// notLeader is the error of a request that only the leader can serve. While this node hands over, it
-// waits to say who that is.
+// notLeader returns the error for a request that only the leader can serve. During a leadership
+// transfer, it waits so that it can name the new leader.
 func (n *Node) notLeader(ctx context.Context) error {
 	for len(n.handingOver) > 0 && n.pause(ctx) {
 	}
@@ -129,48 +127,48 @@ func (n *Node) read(kv fsm.KeyValue, revision uint64, found bool) Read {
 }
 
 const (
-	// longestBacklog is how long a write may be expected to wait for those before it.
-	// One that would wait longer is refused at once: its client knows sooner, and what is
-	// accepted is answered in time however many come.
-	longestBacklog = 750 * time.Millisecond
+	// maxBacklogWait is the longest expected queueing delay for a write. A write that would wait
+	// longer is rejected immediately, so its client finds out sooner and accepted writes are
+	// answered in time under any load.
+	maxBacklogWait = 750 * time.Millisecond
 
-	// leastBacklog is how many full entries a node takes whatever the pace seems to be: a
-	// moment without processor time looks like a slow disk.
-	leastBacklog = 2
+	// minBacklog is how many full entries a node accepts regardless of the measured pace, because a
+	// moment without CPU time looks like a slow disk.
+	minBacklog = 2
 
-	// An entry is late when it took so much longer than others did of late, but for
-	// those of a quorum farther away than any.
-	late          = 50 * time.Millisecond
-	farthest      = 250 * time.Millisecond
-	latencyWindow = 5 * time.Second
+	// An entry is late if it took lateMargin longer than the fastest recent entry. That baseline is
+	// capped at maxBaseLatency, which exceeds the latency of any distant quorum.
+	lateMargin     = 50 * time.Millisecond
+	maxBaseLatency = 250 * time.Millisecond
+	latencyWindow  = 5 * time.Second
 
-	// paceWindow is over about how long the pace is measured.
+	// paceWindow is roughly the period over which the pace is measured.
 	paceWindow = time.Second
 )
 
-// pace is how fast entries are answered while they are late. Only then it shows what
-// the cluster can do, and not how much it is asked to.
+// pace measures throughput while entries are late. Only then does it reflect the cluster's capacity
+// rather than the offered load.
 type pace struct {
-	last    time.Time // when an entry was answered
-	late    bool      // it was
+	last    time.Time // when the last entry was answered
+	late    bool      // whether that entry was late
 	busy    time.Duration
-	entries float64 // full ones, answered in that time
+	entries float64 // full entries answered during busy
 
-	longest time.Duration // between two answers in that time
-	after   float64       // what was answered then
+	longest time.Duration // longest gap between two answers during busy
+	after   float64       // fraction answered after that gap
 
-	since            time.Time     // of the present window
-	shortest, before time.Duration // latency in it, and in the one before
+	since            time.Time     // start of the current window
+	shortest, before time.Duration // lowest latency in the current and the previous window
 }
 
-// answered notes the answer to what is part of a full entry.
+// answered records the answer to an entry that was the given fraction of a full one.
 func (p *pace) answered(part float64, took time.Duration, now time.Time) {
 	if now.Sub(p.since) > latencyWindow {
 		p.since, p.before, p.shortest = now, p.shortest, took
 	}
 	p.shortest = min(p.shortest, took)
 	wasLate := p.late
-	p.late = took > late+min(p.shortest, p.before, farthest)
+	p.late = took > lateMargin+min(p.shortest, p.before, maxBaseLatency)
 	pause := now.Sub(p.last)
 	p.last = now
 	if !p.late || !wasLate {
@@ -190,11 +188,11 @@ func (p *pace) answered(part float64, took time.Duration, now time.Time) {
 	}
 }
 
-// forget drops what was measured: those who ask were too few to show what can be done.
+// forget discards the measurements, when the load is too low to show the capacity.
 func (p *pace) forget() { p.busy, p.entries, p.longest, p.after = 0, 0, 0, 0 }
 
-// expected is how long it takes to answer so many full entries, 0 if nothing is late. The
-// longest pause does not count: a disk that hangs once is not slow.
+// expected estimates the time to answer the given number of full entries, or returns 0 if nothing
+// is late. It ignores the longest gap: a disk that stalls once is not slow.
 func (p *pace) expected(entries float64) time.Duration {
 	if p.entries <= p.after {
 		return 0
@@ -202,20 +200,20 @@ func (p *pace) expected(entries float64) time.Duration {
 	return time.Duration(float64(p.busy-p.longest) * entries / (p.entries - p.after))
 }
 
-// canWait says whether an overloaded node may refuse c: what clients write is most of the
-// load, and can be sent again. Leases that are not kept would take locks away, and the
-// node's own commands keep the cluster going.
-func canWait(c *pb.Command) bool { return c.GetWrite() != nil || c.GetTxn() != nil }
+// sheddable reports whether an overloaded node may reject c. Client writes are most of the load and
+// can be retried. Dropping lease renewals would release locks, and the node's own commands keep the
+// cluster running.
+func sheddable(c *pb.Command) bool { return c.GetWrite() != nil || c.GetTxn() != nil }
 
-// overloaded says whether what is proposed now would be answered too late. This is load
-// shedding: ProposeAll refuses it with ErrBusy.
+// overloaded reports whether a new proposal would be answered too late. This is load shedding:
+// ProposeAll rejects it with ErrBusy.
 func (b *batcher) overloaded() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.backlog > leastBacklog && b.pace.expected(b.backlog) > longestBacklog
+	return b.backlog > minBacklog && b.pace.expected(b.backlog) > maxBacklogWait
 }
 
-// part is how much of a full entry commands of that size are.
-func (b *batcher) part(commands, size int) float64 {
-	return max(float64(commands)/float64(b.most), float64(size)/maxEntryBytes)
+// fraction returns how much of a full entry the commands fill.
+func (b *batcher) fraction(commands, size int) float64 {
+	return max(float64(commands)/float64(b.maxCommands), float64(size)/maxEntryBytes)
 }

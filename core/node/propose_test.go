@@ -91,7 +91,7 @@ func TestOverload(t *testing.T) {
 					b := newBatcher(log.apply, tt.most, oldest(), new(atomic.Int32))
 					defer closeBatcher(t, b)
 					const lasting = 3 * time.Second
-					each := time.Duration(b.part(1, tt.size) * float64(tt.perEntry))
+					each := time.Duration(b.fraction(1, tt.size) * float64(tt.perEntry))
 					took := offer(t, b, int(lasting/each)*times, each/time.Duration(times), tt.size)
 					if longest := slices.Max(took) - tt.distance; longest > time.Second {
 						t.Errorf("a write took %v", longest)
@@ -154,7 +154,7 @@ func TestWhatCanWait(t *testing.T) {
 		command.Noop():                     false,
 		command.RemoveMember("a", 0, true): false,
 	} {
-		if canWait(c) != want {
+		if sheddable(c) != want {
 			t.Errorf("%v can wait: %v, want %v", c, !want, want)
 		}
 	}

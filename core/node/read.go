@@ -16,21 +16,21 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-// Consistency is what a read promises.
+// Consistency is the guarantee that a read gives.
 type Consistency int
 
 const (
-	// ReadStale shows a past state of the node that is asked, at once.
+	// ReadStale reads the local state, which may be outdated, without waiting.
 	ReadStale Consistency = iota
-	// ReadLeader shows the leader's state, as long as its lease holds: no other can
-	// have been elected, if the nodes' clocks run alike and their heartbeat timeouts
-	// are the same. It costs no message.
+	// ReadLeader reads the leader's state while its leader lease holds. No other leader can have
+	// been elected, provided that the nodes' clocks run at the same rate and their heartbeat
+	// timeouts are equal. It sends no messages.
 	ReadLeader
-	// ReadLinearizable shows every write that was acknowledged before the read
-	// began, and all that an earlier linearizable read has shown. Any node serves
-	// it, for a round trip between the leader and a quorum that waiting reads share.
+	// ReadLinearizable sees every write acknowledged before the read began, and everything an
+	// earlier linearizable read has seen. Any node can serve it. It costs one round trip between
+	// the leader and a quorum, which concurrent reads share.
 	ReadLinearizable
-	// ReadStrong is linearizable by taking a place in the log, as a write does.
+	// ReadStrong is linearizable because it goes through the log, like a write.
 	ReadStrong
 )
 
@@ -43,7 +43,7 @@ func (c Consistency) String() string {
 	return consistencyNames[c]
 }
 
-// ParseConsistency reads what [Consistency.String] writes.
+// ParseConsistency is the inverse of [Consistency.String].
 func ParseConsistency(s string) (Consistency, error) {
 	for c, name := range consistencyNames {
 		if s == name {
@@ -53,33 +53,32 @@ func ParseConsistency(s string) (Consistency, error) {
 	return 0, fmt.Errorf("consistency %q is unknown: stale, leader, linearizable and strong are known", s)
 }
 
-// ReadOptions say what a read must see. The zero value takes the state as it is.
+// ReadOptions specify what a read must see. The zero value reads the local state.
 type ReadOptions struct {
 	Consistency Consistency
 
-	// MaxStale bounds the age of what [ReadStale] shows; 0 for any age. Other levels
-	// show nothing old.
+	// MaxStale bounds the age of a [ReadStale] read; 0 means no limit. The other levels never
+	// return stale data.
 	MaxStale time.Duration
 
-	// MinRevision is waited for.
+	// MinRevision is a revision that the read waits for.
 	MinRevision uint64
 
-	// AskLeader returns what [Node.ReadIndex] returns at leader. A follower needs it
-	// for [ReadLinearizable]; without it the error is a *[NotLeaderError].
+	// AskLeader returns the result of [Node.ReadIndex] on leader. A follower needs it for
+	// [ReadLinearizable]; without it the error is a *[NotLeaderError].
 	AskLeader func(ctx context.Context, leader Peer) (index uint64, err error)
 }
 
-// UnknownAge is the age of a state of which nobody has told how old it is.
+// UnknownAge is the age of a state whose staleness is unknown.
 const UnknownAge time.Duration = -1
 
-// ReadBarrier returns once this node's state may be read as o asks; whatever is
-// read from it afterwards keeps the promise. For [ReadStale] it returns how long
-// ago the state was complete, or [UnknownAge], and 0 for the others.
+// ReadBarrier waits until this node's state satisfies o. Any read of the state afterwards has the
+// requested guarantee. For [ReadStale] it returns how long ago the state was last known to be
+// current, or [UnknownAge]; for the other levels it returns 0.
 //
-// Only the leader serves [ReadLeader] and [ReadStrong]: elsewhere the error is a
-// *[NotLeaderError] or [ErrNoLeader]. [ErrNotCaughtUp], [ErrTooStale] and
-// [ErrRevisionNotReached] say that this node cannot serve the read now. When ctx
-// ends first the error wraps its own.
+// Only the leader serves [ReadLeader] and [ReadStrong]; other nodes return a *[NotLeaderError] or
+// [ErrNoLeader]. [ErrNotCaughtUp], [ErrTooStale] and [ErrRevisionNotReached] mean that this node
+// cannot serve the read now. If ctx ends first, the error wraps the context's error.
 func (n *Node) ReadBarrier(ctx context.Context, o ReadOptions) (age time.Duration, err error) {
 	if o.MinRevision > 0 {
 		if err := n.awaitRevision(ctx, o.MinRevision); err != nil {
@@ -90,7 +89,7 @@ func (n *Node) ReadBarrier(ctx context.Context, o ReadOptions) (age time.Duratio
 	case ReadStale:
 		return n.readStale(ctx, o.MaxStale)
 	case ReadLeader:
-		if n.leased() {
+		if n.hasLeaderLease() {
 			return 0, nil
 		}
 		err = n.readLinearizable(ctx, nil)
@@ -104,12 +103,12 @@ func (n *Node) ReadBarrier(ctx context.Context, o ReadOptions) (age time.Duratio
 	return 0, err
 }
 
-func (n *Node) readStale(ctx context.Context, most time.Duration) (time.Duration, error) {
+func (n *Node) readStale(ctx context.Context, maxStale time.Duration) (time.Duration, error) {
 	if !n.CaughtUp() {
 		return 0, ErrNotCaughtUp
 	}
 	age, known := n.age()
-	if most > 0 && (!known || age > most) {
+	if maxStale > 0 && (!known || age > maxStale) {
 		// A leader can find out at once.
 		if _, err := n.ReadIndex(ctx); err == nil {
 			age, known = n.age()
@@ -117,11 +116,11 @@ func (n *Node) readStale(ctx context.Context, most time.Duration) (time.Duration
 		switch {
 		case !known:
 			return 0, fmt.Errorf("%w: it has not heard from a leader yet", ErrTooStale)
-		case age > most:
+		case age > maxStale:
 			return 0, fmt.Errorf("%w: it is %v old", ErrTooStale, age.Round(time.Millisecond))
 		}
 	}
-	if err := n.checkLed(age, known); err != nil {
+	if err := n.checkLeaderContact(age, known); err != nil {
 		return 0, err
 	}
 	if !known {
@@ -134,7 +133,7 @@ func (n *Node) readLinearizable(ctx context.Context, ask func(context.Context, P
 	index, err := n.ReadIndex(ctx)
 	var elsewhere *NotLeaderError
 	if errors.As(err, &elsewhere) && ask != nil {
-		index, err = n.asked.join(ctx, func(ctx context.Context) (uint64, error) {
+		index, err = n.askRounds.join(ctx, func(ctx context.Context) (uint64, error) {
 			leader, ok := n.Leader()
 			if !ok {
 				return 0, ErrNoLeader
@@ -151,26 +150,26 @@ func (n *Node) readLinearizable(ctx context.Context, ask func(context.Context, P
 	})
 }
 
-// ReadIndex returns a read index (Raft thesis, section 6.4): an index that was committed
-// when it was called, or later, once a quorum of voters has confirmed since then that this
-// node leads. A state that has applied it shows every write that was acknowledged before
-// the call. Elsewhere than at the leader the error is a *[NotLeaderError] or [ErrNoLeader].
+// ReadIndex returns a read index (Raft thesis, section 6.4): the commit index at or after the time
+// of the call, once a quorum of voters has confirmed that this node is still the leader. A state
+// that has applied this index reflects every write acknowledged before the call. Other nodes than
+// the leader return a *[NotLeaderError] or [ErrNoLeader].
 func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
 	if n.raft.State() != raft.Leader {
 		return 0, n.notLeader(ctx)
 	}
-	return n.confirmed.join(ctx, n.confirm)
+	return n.confirmRounds.join(ctx, n.confirm)
 }
 
-// ReadIndexFor is [Node.ReadIndex] for a follower that was in term after its read had
-// begun. Where the two are a quorum they need nobody else: neither of them has voted in a
-// later term, so none has had a leader.
+// ReadIndexFor is [Node.ReadIndex] for a follower that was in term after its read began. If the
+// leader and that follower form a quorum, no confirmation is needed: neither has voted in a later
+// term, so no later term has had a leader.
 func (n *Node) ReadIndexFor(ctx context.Context, follower string, term uint64) (uint64, error) {
 	if _, err := n.awaitOwnCommand(ctx); err != nil {
 		return 0, err
 	}
 	applied, _ := n.state().Index()
-	index, servers := n.visible(n.raft.CommitIndex(), applied), n.servers()
+	index, servers := n.lastVisibleIndex(n.raft.CommitIndex(), applied), n.servers()
 	voter := slices.ContainsFunc(servers, func(s raft.Server) bool {
 		return string(s.ID) == follower && s.Suffrage == raft.Voter && s.ID != n.raftID()
 	})
@@ -180,10 +179,10 @@ func (n *Node) ReadIndexFor(ctx context.Context, follower string, term uint64) (
 	return n.ReadIndex(ctx)
 }
 
-// confirm is a round of ReadIndex. hashicorp/raft's VerifyLeader serves only to
-// have heartbeats sent: it counts the answers to requests that left before it was
-// called, which may be old after a pause of the process, and those of nonvoters
-// (heartbeat in its replication.go).
+// confirm runs one round of ReadIndex. It uses hashicorp/raft's VerifyLeader only to trigger
+// heartbeats and ignores its verdict, which counts responses from nonvoters and responses to
+// requests sent before the call, which may be old after a process pause (heartbeat in its
+// replication.go).
 func (n *Node) confirm(ctx context.Context) (uint64, error) {
 	term, err := n.awaitOwnCommand(ctx)
 	if err != nil {
@@ -191,31 +190,30 @@ func (n *Node) confirm(ctx context.Context) (uint64, error) {
 	}
 	began := time.Now()
 	applied, _ := n.state().Index()
-	index := n.visible(n.raft.CommitIndex(), applied)
+	index := n.lastVisibleIndex(n.raft.CommitIndex(), applied)
 	if n.leadsAlone() {
 		return index, nil
 	}
 	n.raft.VerifyLeader()
 	for {
-		news := n.contacts.news.Next()
-		if f := n.contacts.led(); f.term == term && f.at.After(began) {
+		changed := n.contacts.changed.Next()
+		if f := n.contacts.lastQuorum(); f.term == term && f.at.After(began) {
 			return index, nil
 		}
 		if n.raft.State() != raft.Leader || n.Term() != term {
 			return 0, n.notLeader(ctx)
 		}
-		if err := n.look(ctx, news); err != nil {
+		if err := n.awaitSignal(ctx, changed); err != nil {
 			return 0, err
 		}
 	}
 }
 
-// awaitOwnCommand waits until a command of the term that this node leads is
-// applied here, and with it all that earlier leaders had committed (Raft thesis,
-// section 6.4). It returns the term.
+// awaitOwnCommand waits until this leader has applied a command of its own term, and therefore
+// everything earlier leaders committed (Raft thesis, section 6.4). It returns the term.
 func (n *Node) awaitOwnCommand(ctx context.Context) (uint64, error) {
 	for {
-		news := n.replica.news.Next()
+		changed := n.replica.changed.Next()
 		term := n.Term()
 		if n.raft.State() != raft.Leader {
 			return 0, n.notLeader(ctx)
@@ -223,18 +221,18 @@ func (n *Node) awaitOwnCommand(ctx context.Context) (uint64, error) {
 		if hasOwnCommand(n.state(), term) {
 			return term, nil
 		}
-		if err := n.look(ctx, news); err != nil {
+		if err := n.awaitSignal(ctx, changed); err != nil {
 			return 0, err
 		}
 	}
 }
 
-// look waits for news, and not for long: leadership ends without any.
-func (n *Node) look(ctx context.Context, news <-chan struct{}) error {
+// awaitSignal waits for changed, but only briefly, because a loss of leadership does not signal it.
+func (n *Node) awaitSignal(ctx context.Context, changed <-chan struct{}) error {
 	t := time.NewTimer(n.cfg.Timing.HeartbeatTimeout / 10)
 	defer t.Stop()
 	select {
-	case <-news:
+	case <-changed:
 	case <-t.C:
 	case <-ctx.Done():
 		return ctx.Err()
@@ -242,10 +240,10 @@ func (n *Node) look(ctx context.Context, news <-chan struct{}) error {
 	return nil
 }
 
-// leased says whether this node has a leader lease, and so leads for sure: a quorum
-// followed it so lately that none of them can have helped to elect another.
-func (n *Node) leased() bool {
-	term, f := n.Term(), n.contacts.led()
+// hasLeaderLease reports whether this node holds the leader lease: a quorum acknowledged it so
+// recently that none of those voters can have helped elect another leader.
+func (n *Node) hasLeaderLease() bool {
+	term, f := n.Term(), n.contacts.lastQuorum()
 	return f.term == term && n.raft.State() == raft.Leader && time.Since(f.at) < n.cfg.Timing.lease() &&
 		n.handedOver.Load() != term
 }
@@ -254,8 +252,9 @@ func (n *Node) leadsAlone() bool {
 	return n.raft.State() == raft.Leader && othersNeeded(n.raftID(), n.servers()) == 0
 }
 
-// proveLeadership is told that a request of term was acknowledged. What a leader
-// shows before it has applied a command of its own may lack what others committed.
+// proveLeadership is called when a request of term is acknowledged. That counts only once the
+// leader has applied a command of its own, because until then its state may lack the commits of
+// earlier leaders.
 func (n *Node) proveLeadership(term uint64) {
 	if hasOwnCommand(n.state(), term) {
 		n.contacts.prove(term, n.raftID(), n.servers())
@@ -270,15 +269,15 @@ func (n *Node) awaitRevision(ctx context.Context, revision uint64) error {
 	return err
 }
 
-// awaitState waits until ready holds of the state.
+// awaitState waits until ready returns true for the state.
 func (n *Node) awaitState(ctx context.Context, ready func(*fsm.State) bool) error {
 	for !ready(n.state()) {
-		news := n.replica.news.Next()
+		changed := n.replica.changed.Next()
 		if ready(n.state()) {
 			break
 		}
 		select {
-		case <-news:
+		case <-changed:
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-n.ctx.Done():
@@ -288,17 +287,17 @@ func (n *Node) awaitState(ctx context.Context, ready func(*fsm.State) bool) erro
 	return nil
 }
 
-// rounds shares one answer among all who ask for something that must be newer
-// than their question: who asks while a round is under way waits for the next.
+// rounds shares one result among concurrent callers that each need a result newer than their call.
+// A caller that arrives during a round waits for the next one.
 type rounds struct {
 	mu    sync.Mutex
-	next  *round        // gathers those who ask now; nil while nobody does
-	begin chan struct{} // holds a value when next is there
+	next  *round        // collects new callers; nil while there are none
+	begin chan struct{} // holds a value while next is set
 	ended <-chan struct{}
 }
 
 type round struct {
-	ask   askIndex // of who came first
+	ask   askIndex // supplied by the first caller
 	done  chan struct{}
 	index uint64
 	err   error
@@ -307,12 +306,12 @@ type round struct {
 // askIndex finds the index that a linearizable read must see.
 type askIndex func(context.Context) (uint64, error)
 
-// newRounds returns rounds that are held until ctx ends. Its run must be called.
+// newRounds returns rounds that work until ctx ends. The caller must call run.
 func newRounds(ctx context.Context) *rounds {
 	return &rounds{begin: make(chan struct{}, 1), ended: ctx.Done()}
 }
 
-// join returns what ask answers, in a round that begins after the call.
+// join returns the result of ask from a round that begins after the call.
 func (r *rounds) join(ctx context.Context, ask askIndex) (uint64, error) {
 	r.mu.Lock()
 	mine := r.next
@@ -332,7 +331,7 @@ func (r *rounds) join(ctx context.Context, ask askIndex) (uint64, error) {
 	}
 }
 
-// run holds the rounds, one after the other, until ctx ends.
+// run executes rounds one at a time until ctx ends.
 func (r *rounds) run(ctx context.Context) {
 	for {
 		select {
@@ -349,66 +348,65 @@ func (r *rounds) run(ctx context.Context) {
 	}
 }
 
-// report is a commit index that a leader told this node, and when it came.
-type report struct {
+// commitReport is a commit index received from a leader, with its time of arrival.
+type commitReport struct {
 	at     time.Time
 	term   uint64
 	commit uint64
 }
 
-// reports tells how fresh a follower's state is: as fresh as the newest report
-// whose commit index it shows. While one is waited for, only the newest of those
-// behind it is kept. All but asOf belongs to noteCommit.
-type reports struct {
-	awaited, newest report
-	last            time.Time // when one came
-	doubted         time.Time // until when they do not count
+// commitReports tracks the freshness of a follower's state, which is as fresh as the newest report
+// whose commit index it has applied. While one report is awaited, only the newest later one is
+// kept. noteCommit owns all fields except asOf.
+type commitReports struct {
+	awaited, newest commitReport
+	last            time.Time // when the last report arrived
+	ignoreUntil     time.Time // reports are ignored until then
 	asOf            atomic.Pointer[time.Time]
 }
 
-// noteCommit takes in what a leader told. Heartbeats tell nothing. What a new
-// leader says counts once a command of its own is applied here: before, it does
-// not know itself what was committed. After a silence nothing counts for a while:
-// when it was this process that stood still, or the leader's, what comes first may
-// have been sent long ago.
-func (n *Node) noteCommit(told report) {
-	if told.commit == 0 {
+// noteCommit records a commit index received from a leader. Heartbeats carry none. A new leader's
+// reports count only once a command of its term is applied here, because until then the leader
+// itself does not know what is committed. After a silence, reports are ignored for a while: if this
+// process or the leader's was paused, the first to arrive may have been sent long ago.
+func (n *Node) noteCommit(report commitReport) {
+	if report.commit == 0 {
 		return
 	}
-	r, patience := &n.reports, n.cfg.Timing.HeartbeatTimeout
-	if told.at.Sub(r.last) > patience {
-		r.doubted = told.at.Add(patience)
+	r, timeout := &n.reports, n.cfg.Timing.HeartbeatTimeout
+	if report.at.Sub(r.last) > timeout {
+		r.ignoreUntil = report.at.Add(timeout)
 	}
-	r.last = told.at
-	if told.at.Before(r.doubted) {
+	r.last = report.at
+	if report.at.Before(r.ignoreUntil) {
 		return
 	}
-	r.newest = told
+	r.newest = report
 	for range 2 {
 		if r.awaited.commit != 0 {
 			switch current := n.Term(); {
-			case r.awaited.term < current: // from a leader that is none any more
-			case r.awaited.term > current || !n.shows(r.awaited):
+			case r.awaited.term < current: // from a former leader
+			case r.awaited.term > current || !n.hasApplied(r.awaited):
 				return
 			default:
 				at := r.awaited.at
 				r.asOf.Store(&at)
 			}
 		}
-		r.awaited, r.newest = r.newest, report{}
+		r.awaited, r.newest = r.newest, commitReport{}
 	}
 }
 
-// shows says whether the state has all that r's leader had committed.
-func (n *Node) shows(r report) bool {
+// hasApplied reports whether the state includes everything that r's leader had committed.
+func (n *Node) hasApplied(r commitReport) bool {
 	applied, term := n.state().Index()
-	return term == r.term && applied >= n.visible(r.commit, applied)
+	return term == r.term && applied >= n.lastVisibleIndex(r.commit, applied)
 }
 
-// visible is the highest index up to index whose entry the state machine is
-// given, if it is above applied: Raft's own no-ops and barriers never get there,
-// and waiting for one would not end.
-func (n *Node) visible(index, applied uint64) uint64 {
+// lastVisibleIndex returns the highest index in (applied, index] whose entry reaches the state
+// machine, or at most applied if there is none. Raft's own no-ops and barriers never reach it, so
+// waiting for one would block forever.
+func (n *Node) lastVisibleIndex(index, applied uint64) uint64 {
 	for ; index > applied; index-- {
 		var l raft.Log
 		if err := n.raft.Log.GetLog(index, &l); err != nil || l.Type != raft.LogNoop && l.Type != raft.LogBarrier {
@@ -418,12 +416,12 @@ func (n *Node) visible(index, applied uint64) uint64 {
 	return index
 }
 
-// age is how long ago this node's state was complete, as far as is known: it had
-// all that was acknowledged until then. It is false when nothing is known.
+// age returns how long ago this node's state was last known to include every acknowledged write.
+// known is false if there is no such time.
 func (n *Node) age() (age time.Duration, known bool) {
-	asOf := n.contacts.led().at
-	if told := n.reports.asOf.Load(); told != nil {
-		asOf = later(asOf, *told)
+	asOf := n.contacts.lastQuorum().at
+	if reported := n.reports.asOf.Load(); reported != nil {
+		asOf = later(asOf, *reported)
 	}
 	age = time.Since(asOf)
 	if age > n.cfg.Timing.lease() && n.leadsAlone() {
@@ -432,8 +430,8 @@ func (n *Node) age() (age time.Duration, known bool) {
 	return age, !asOf.IsZero()
 }
 
-// GetAt reads key as it was at a revision that this node's history has. The
-// error is [fsm.ErrFutureRevision] or a *[fsm.CompactedError].
+// GetAt reads key at a revision in this node's history. The error is [fsm.ErrFutureRevision] or a
+// *[fsm.CompactedError].
 func (n *Node) GetAt(key []byte, revision uint64) (Read, error) {
 	kv, found, err := n.state().GetAt(key, revision)
 	return n.read(kv, revision, found), err
@@ -442,8 +440,8 @@ func (n *Node) GetAt(key []byte, revision uint64) (Read, error) {
 // List reads a page of keys from this node's state, as [fsm.State.List] does.
 func (n *Node) List(q fsm.Query) (fsm.Page, error) { return n.state().List(q) }
 
-// KeepRevision lets List read at a revision until it is released, as [fsm.State.Keep]
-// does. It does not outlive a snapshot that this node is sent.
+// KeepRevision keeps a revision readable by List until it is released, as [fsm.State.Keep] does.
+// Installing a snapshot releases it.
 func (n *Node) KeepRevision(revision uint64) (uint64, error) { return n.state().Keep(revision) }
 
 // ReleaseRevision undoes KeepRevision.
@@ -459,23 +457,24 @@ func (n *Node) Newest(q fsm.Query, before uint64) (fsm.Page, error) {
 	return n.state().Newest(q, before)
 }
 
-// Snapshot pins this node's state as it is. It must be released.
+// Snapshot pins this node's current state. The caller must release it.
 func (n *Node) Snapshot() *fsm.Snapshot { return n.state().Snapshot() }
 
-// Oldest is the oldest revision that this node's history has.
+// Oldest returns the oldest revision in this node's history.
 func (n *Node) Oldest() uint64 { return n.state().Oldest() }
 
-// Compacted tells the same, and of compactions that forgot nothing, as [fsm.State.Compacted] does.
+// Compacted returns the oldest revision and the newest lossless compaction, as
+// [fsm.State.Compacted] does.
 func (n *Node) Compacted() (oldest uint64, lossless uint32) { return n.state().Compacted() }
 
-// Look carries out a transaction that only reads in this node's state, as [fsm.State.Look] does.
+// Look runs a read-only transaction on this node's state, as [fsm.State.Look] does.
 func (n *Node) Look(c *pb.Command) fsm.Result { return n.state().Look(c) }
 
-// News returns a channel that is closed when this node's state changes next.
-// Whoever waits takes it first, then looks whether there is anything to wait for.
-func (n *Node) News() <-chan struct{} { return n.replica.news.Next() }
+// News returns a channel that is closed on the next change of this node's state. To avoid missing a
+// change, get the channel first and then check the state.
+func (n *Node) News() <-chan struct{} { return n.replica.changed.Next() }
 
-// Revision is that of the newest change that this node has applied.
+// Revision returns the revision of the newest change that this node has applied.
 func (n *Node) Revision() uint64 { return n.state().Revision() }
 
 // Events returns changes that this node has applied, as [fsm.State.Events] does.
@@ -484,7 +483,7 @@ func (n *Node) Events(r fsm.Range, after fsm.Position, limit int) ([]fsm.Event, 
 	return n.state().Events(r, after, limit)
 }
 
-// Scan begins to tell which keys change, as [fsm.State.Scan] does. It stands still
-// when this node is sent a snapshot: then [Node.Revision] is ahead of it, and a new
-// one has to take its place.
+// Scan starts reporting which keys change, as [fsm.State.Scan] does. The scan stops advancing when
+// this node installs a snapshot. [Node.Revision] is then ahead of it, and the caller must start a
+// new scan.
 func (n *Node) Scan(after uint64) (scan *fsm.Scan, from uint64) { return n.state().Scan(after) }

@@ -320,13 +320,13 @@ func TestReportsOfLeaders(t *testing.T) {
 		n := net.found()
 		net.put(n, "k", "v")
 		applied, term := n.state().Index()
-		counts := func(last time.Time, told report) bool {
-			n.reports.awaited, n.reports.newest, n.reports.last = report{}, report{}, last
+		counts := func(last time.Time, told commitReport) bool {
+			n.reports.awaited, n.reports.newest, n.reports.last = commitReport{}, commitReport{}, last
 			n.noteCommit(told)
 			return n.reports.asOf.Load() != nil
 		}
 		now := time.Now()
-		for _, told := range []report{
+		for _, told := range []commitReport{
 			{now, term + 1, 1},       // newer than what is applied here
 			{now, term - 1, applied}, // deposed
 			{now, term, applied + 1}, // not applied yet
@@ -336,10 +336,10 @@ func TestReportsOfLeaders(t *testing.T) {
 				t.Errorf("%+v counts while %d of term %d is applied", told, applied, term)
 			}
 		}
-		if counts(now.Add(-time.Minute), report{now, term, applied}) {
+		if counts(now.Add(-time.Minute), commitReport{now, term, applied}) {
 			t.Error("the first report after a silence counts")
 		}
-		if later := now.Add(time.Second); !counts(now, report{later, term, applied}) {
+		if later := now.Add(time.Second); !counts(now, commitReport{later, term, applied}) {
 			t.Error("a commit index that is applied does not count")
 		}
 	})
@@ -385,23 +385,23 @@ func TestLeadershipIsProvenByVotersAtTheTimeOfSending(t *testing.T) {
 		id   raft.ServerID
 		sent int
 		term uint64
-		want following
+		want quorumAck
 	}{
-		{"x1", 9, 3, following{}},
-		{"x2", 9, 3, following{}},
-		{"n1", 1, 3, following{}},
-		{"n2", 2, 3, following{3, at(1)}},
-		{"n2", 8, 3, following{3, at(1)}},
-		{"n3", 5, 3, following{3, at(5)}},
-		{"n1", 4, 3, following{3, at(5)}},
-		{"n0", 9, 3, following{3, at(5)}}, // itself counts once
-		{"n4", 20, 4, following{3, at(5)}},
-		{"n4", 30, 3, following{3, at(5)}}, // the other term has begun
-		{"n3", 21, 4, following{4, at(20)}},
+		{"x1", 9, 3, quorumAck{}},
+		{"x2", 9, 3, quorumAck{}},
+		{"n1", 1, 3, quorumAck{}},
+		{"n2", 2, 3, quorumAck{3, at(1)}},
+		{"n2", 8, 3, quorumAck{3, at(1)}},
+		{"n3", 5, 3, quorumAck{3, at(5)}},
+		{"n1", 4, 3, quorumAck{3, at(5)}},
+		{"n0", 9, 3, quorumAck{3, at(5)}}, // itself counts once
+		{"n4", 20, 4, quorumAck{3, at(5)}},
+		{"n4", 30, 3, quorumAck{3, at(5)}}, // the other term has begun
+		{"n3", 21, 4, quorumAck{4, at(20)}},
 	} {
 		c.note(step.id, at(step.sent), &raft.AppendEntriesRequest{Term: step.term}, 1)
 		c.prove(step.term, "n0", servers)
-		if got := c.led(); got != step.want {
+		if got := c.lastQuorum(); got != step.want {
 			t.Errorf("after %s acknowledged what was sent at %d in term %d: got %v, want %v", step.id, step.sent, step.term, got, step.want)
 		}
 	}

@@ -11,11 +11,11 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-// Remains are what a stopped node has of its cluster: its newest snapshot, and
-// what its log adds, whether that was committed or not.
+// Remains is the state left on a stopped node: its newest snapshot plus the log after it, committed
+// or not.
 type Remains struct {
 	Index, Term uint64 // of the newest entry
-	ClusterID   string // empty when nothing says it
+	ClusterID   string // empty if unknown
 	Revision    uint64
 	Keys        uint64
 	Members     []Member // as of the newest configuration
@@ -23,8 +23,8 @@ type Remains struct {
 	state *fsm.State
 }
 
-// ReadRemains reads logs from the entry after meta's on, whose snapshot is state;
-// a nil meta is none. It changes nothing.
+// ReadRemains reads the snapshot state, which meta describes, and applies the later entries of
+// logs. A nil meta means no snapshot. It does not modify the stores.
 func ReadRemains(meta *raft.SnapshotMeta, state io.Reader, logs raft.LogStore) (*Remains, error) {
 	r := &Remains{state: fsm.New()}
 	var members raft.Configuration
@@ -70,7 +70,7 @@ func (r *Remains) add(l *raft.Log, members *raft.Configuration) (err error) {
 		}
 		return nil
 	case raft.LogConfiguration:
-		defer func() { // raft panics over one that it cannot read
+		defer func() { // Raft panics on a configuration it cannot decode
 			if p := recover(); p != nil {
 				err = fmt.Errorf("%v", p)
 			}
@@ -96,20 +96,18 @@ func (r *Remains) describe(members raft.Configuration) {
 	}
 }
 
-// Refound writes the remains to snapshots as the newest one, as those of a new
-// cluster whose only member is survivor. A node that starts on it drops the log
-// behind it. The other members' directories cannot come back: the new cluster
-// remembers them as removed.
+// Refound writes the remains to snapshots as the newest snapshot of a new cluster whose only member
+// is survivor. A node that starts from it drops the log it covers. The other members' data
+// directories cannot rejoin, because the new cluster records them as removed.
 //
-// It needs an id that no cluster has had: members of the old one that still live
-// may be a majority of it, and must neither be followed nor counted. The
-// transports keep clusters apart by their ids.
+// clusterID must never have been used. The live members of the old cluster may still be a majority
+// of it, and must be neither followed nor counted. Transports keep clusters apart by id.
 func (r *Remains) Refound(clusterID string, survivor Peer, snapshots raft.SnapshotStore) error {
-	// An entry of its own, so that no other snapshot can be taken for as new.
+	// Use a new index, so that this snapshot is strictly the newest.
 	index := r.Index + 1
 	r.state.Refound(index, r.Term, clusterID, survivor.ID)
 	alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(survivor.ID), Address: raft.ServerAddress(survivor.RaftAddr)}}}
-	_, trans := raft.NewInmemTransport("") // which encodes addresses in a field for old releases of raft
+	_, trans := raft.NewInmemTransport("") // only encodes addresses for a legacy field of Raft
 	sink, err := snapshots.Create(raft.SnapshotVersionMax, index, r.Term, alone, index, trans)
 	if err != nil {
 		return fmt.Errorf("write snapshot: %w", err)

@@ -16,32 +16,31 @@ import (
 	"github.com/forkbikash/keyval/core/internal/throttle"
 )
 
-// replica is the state machine as hashicorp/raft drives it. Its index is the
-// one that readers see: raft's own AppliedIndex counts what was handed over,
-// not what was applied.
+// replica adapts the state machine to hashicorp/raft. Its index is the one that readers see; Raft's
+// own AppliedIndex counts entries handed over, not entries applied.
 type replica struct {
 	state     atomic.Pointer[fsm.State]
-	version   atomic.Uint32 // newest that the cluster lets this node write
-	news      await.Signal  // when state has changed
+	version   atomic.Uint32 // newest version that the cluster lets this node write
+	changed   await.Signal  // when state has changed
 	clusterID string
 	onFail    func(error)
 	closing   context.Context // ends when the node closes
 	failed    atomic.Pointer[error]
 
 	entries command.Decoder
-	awaited atomic.Int32 // entries that somebody waits for
+	awaited atomic.Int32 // entries that proposers are waiting for
 	batcher atomic.Pointer[batcher]
-	unread  []fsm.Result // room for what nobody waits for, as on every follower
+	scratch []fsm.Result // reused for results that no proposer waits for, as on followers
 
-	committed atomic.Pointer[position] // the last entry that was given to the state machine
-	teller    atomic.Pointer[teller]   // of commits, while this node leads
+	committed   atomic.Pointer[position]          // the last entry that was given to the state machine
+	broadcaster atomic.Pointer[commitBroadcaster] // set while this node leads
 
-	unswept     chan struct{} // has one when the state should be swept
+	unswept     chan struct{} // holds a value when the state needs sweeping
 	checkpoints checkpoints
 	countdowns  countdowns // of leases, while this node leads
 }
 
-// position is that of an entry in the log.
+// position identifies a log entry.
 type position struct{ index, term uint64 }
 
 var _ raft.BatchingFSM = (*replica)(nil)
@@ -55,15 +54,15 @@ func newReplica(clusterID string, onFail func(error)) *replica {
 // Apply is never used: hashicorp/raft calls ApplyBatch where there is one.
 func (r *replica) Apply(l *raft.Log) any { return r.ApplyBatch([]*raft.Log{l})[0] }
 
-// ApplyBatch applies committed entries. The answer to a command entry is a
-// []fsm.Result, or an error after the replica has failed: it then applies
-// nothing more, because to skip an entry would make it differ from the others.
+// ApplyBatch applies committed entries. The response to a command entry is a []fsm.Result, or an
+// error once the replica has failed. A failed replica applies nothing more, because skipping an
+// entry would make it diverge.
 func (r *replica) ApplyBatch(logs []*raft.Log) []any {
-	defer r.news.Send()
+	defer r.changed.Send()
 	answers, last := make([]any, len(logs)), logs[len(logs)-1]
 	at := &position{last.Index, last.Term}
 	r.committed.Store(at)
-	if t := r.teller.Load(); t != nil {
+	if t := r.broadcaster.Load(); t != nil {
 		t.committed(at)
 	}
 	if b := r.batcher.Load(); b != nil && r.awaited.Load() > 0 {
@@ -100,8 +99,8 @@ func (r *replica) applyOne(l *raft.Log) ([]fsm.Result, error) {
 	var results []fsm.Result
 	entry := fsm.Entry{Index: l.Index, Term: l.Term, Version: command.VersionOf(l.Data), Commands: commands}
 	if r.awaited.Load() == 0 {
-		r.unread = state.ApplyEntry(entry, r.unread)
-		r.countdowns.applied(commands, r.unread, state)
+		r.scratch = state.ApplyEntry(entry, r.scratch)
+		r.countdowns.applied(commands, r.scratch, state)
 	} else {
 		results = state.ApplyEntry(entry, nil)
 		r.countdowns.applied(commands, results, state)
@@ -123,8 +122,8 @@ func (r *replica) applyOne(l *raft.Log) ([]fsm.Result, error) {
 	return results, r.checkCluster(state)
 }
 
-// checkCluster fails the replica when its state is another cluster's: a
-// directory that was copied or mixed up.
+// checkCluster fails the replica if its state belongs to another cluster, as happens when data
+// directories are copied or mixed up.
 func (r *replica) checkCluster(state *fsm.State) error {
 	if id := state.ClusterID(); id != "" && id != r.clusterID {
 		return r.fail(fmt.Errorf("the replicated state belongs to cluster %s, this node to %s: its data directory holds files of another cluster, or a recovery was interrupted: then run keyval recover again", id, r.clusterID))
@@ -139,7 +138,7 @@ func (r *replica) fail(err error) error {
 	return *r.failed.Load()
 }
 
-// Snapshot pins the state as it is. Applies go on while it is written.
+// Snapshot pins the current state. Entries can be applied while it is written.
 func (r *replica) Snapshot() (raft.FSMSnapshot, error) {
 	if failed := r.failed.Load(); failed != nil {
 		return nil, *failed
@@ -147,7 +146,7 @@ func (r *replica) Snapshot() (raft.FSMSnapshot, error) {
 	return pinned{r.state.Load().Snapshot(), r.closing}, nil
 }
 
-// Restore replaces the state by the one in rc, once that is read whole.
+// Restore replaces the state with the one in rc, once that has been read completely.
 func (r *replica) Restore(rc io.ReadCloser) error {
 	defer rc.Close() //nolint:errcheck // it was only read
 	state, err := fsm.Restore(rc)
@@ -159,7 +158,7 @@ func (r *replica) Restore(rc io.ReadCloser) error {
 	}
 	r.checkpoints.forget()
 	r.replace(state)
-	r.news.Send()
+	r.changed.Send()
 	return nil
 }
 
@@ -178,24 +177,24 @@ type pinned struct {
 }
 
 func (p pinned) Persist(sink raft.SnapshotSink) error {
-	return persist(p.Snapshot, throttle.NewWriter(untilClosing{p.closing, sink}), sink)
+	return persist(p.Snapshot, throttle.NewWriter(cancelableWriter{p.closing, sink}), sink)
 }
 
-// untilClosing gives up a snapshot when the node closes: hashicorp/raft waits for it, and the log has
-// all that would be in it.
-type untilClosing struct {
+// cancelableWriter aborts a snapshot when the node closes. hashicorp/raft would wait for it, and
+// the log holds everything it would contain.
+type cancelableWriter struct {
 	ctx context.Context
 	to  io.Writer
 }
 
-func (w untilClosing) Write(b []byte) (int, error) {
+func (w cancelableWriter) Write(b []byte) (int, error) {
 	if w.ctx.Err() != nil {
 		return 0, ErrClosed
 	}
 	return w.to.Write(b)
 }
 
-// persist writes a snapshot to what leads to the sink.
+// persist writes s to the writer to, which feeds sink, and then closes or cancels sink.
 func persist(s *fsm.Snapshot, to io.Writer, sink raft.SnapshotSink) error {
 	if _, err := s.WriteTo(to); err != nil {
 		return errors.Join(fmt.Errorf("write snapshot: %w", err), sink.Cancel())
@@ -203,8 +202,8 @@ func persist(s *fsm.Snapshot, to io.Writer, sink raft.SnapshotSink) error {
 	return sink.Close()
 }
 
-// sweep does what deletions of many keys leave to be done, until the node closes. It
-// rests for as long as it works, so that others have their share of the processor.
+// sweep does the deferred cleanup after bulk deletions until the node closes. It sleeps for as long
+// as it works, to leave CPU time for requests.
 func (n *Node) sweep() {
 	for {
 		select {
@@ -222,9 +221,9 @@ func (n *Node) sweep() {
 	}
 }
 
-// versionIn is that of the newest commands in a log, committed or not: whoever wrote them
-// had applied that the cluster uses it. So a node that has just started, and leads before
-// it has applied its log, does not write older entries than before.
+// versionIn returns the version of the newest commands in log, committed or not. Their writer had
+// already applied the cluster's switch to that version. This keeps a node that becomes leader
+// before it has replayed its log from writing entries of an older version.
 func versionIn(log raft.LogStore) uint32 {
 	first, err := log.FirstIndex()
 	if err != nil || first == 0 {
@@ -236,7 +235,7 @@ func versionIn(log raft.LogStore) uint32 {
 	}
 	for i := last; i >= first; i-- {
 		var l raft.Log
-		if log.GetLog(i, &l) != nil { // raft will say so, or there is a gap
+		if log.GetLog(i, &l) != nil { // a gap, or an error that Raft will report
 			return 1
 		}
 		if l.Type == raft.LogCommand && len(l.Data) > 0 {

@@ -20,7 +20,7 @@ import (
 type Peer struct {
 	ID       string
 	RaftAddr string
-	HTTPAddr string // empty when the node never told
+	HTTPAddr string // empty if the node never reported one
 }
 
 // Status describes a node at one moment.
@@ -34,27 +34,27 @@ type Status struct {
 	AppliedIndex uint64 // highest index whose effects readers see
 	Revision     uint64
 	Keys         uint64
-	Checksum     uint64 // of the state at AppliedIndex; 0 while it is being made
-	StateBytes   uint64 // that count toward QuotaBytes
-	QuotaBytes   uint64 // 0 for any
-	HistoryBytes uint64 // of versions that are no longer the newest
+	Checksum     uint64 // of the state at AppliedIndex; 0 while it is being computed
+	StateBytes   uint64 // bytes that count toward QuotaBytes
+	QuotaBytes   uint64 // 0 means no limit
+	HistoryBytes uint64 // bytes of superseded versions
 	ClusterID    string
 
 	LogStore       string
 	Transport      string
-	CommandVersion uint32 // newest that this node applies
-	MinVersion     uint32 // newest that the cluster may use
+	CommandVersion uint32 // newest version that this node can apply
+	MinVersion     uint32 // newest version that the cluster may use
 
 	CaughtUp bool // see Node.CaughtUp
 
-	HeartbeatTimeout time.Duration // which should be the same on all nodes; see ReadLeader
+	HeartbeatTimeout time.Duration // should be the same on all nodes; see ReadLeader
 
-	Elections     uint64 // in which this node stood since its start; one that needs several rounds is one
-	LeaderChanges uint64 // how often somebody came to lead, as far as it learned
+	Elections     uint64 // candidacies since the node started; one with several rounds counts once
+	LeaderChanges uint64 // leader changes that this node has seen
 
-	Leaderships []Leadership // the newest, which come first, as far as it learned
+	Leaderships []Leadership // recent leaderships that this node has seen, newest first
 
-	DivergedFrom []string // members whose state was another at the same index; see Node.CompareStates
+	DivergedFrom []string // members whose state differed at the same index; see Node.CompareStates
 }
 
 // Role is what a member may do.
@@ -71,8 +71,8 @@ const (
 type Member struct {
 	Peer
 	Role        Role
-	Joining     bool // it still catches up; then it votes, unless it joins as a nonvoter
-	Drained     bool // it does not lead as long as another can
+	Joining     bool // still catching up; becomes a voter afterwards, unless it joins as a nonvoter
+	Drained     bool // leads only if no other member can
 	LogStore    string
 	Transport   string
 	Incarnation uint64 // 0 when unknown
@@ -100,19 +100,19 @@ type Cluster struct {
 // one. ID and RaftAddr are required.
 type JoinRequest struct {
 	Peer
-	ClusterID      string // refused when it is another's; empty when the node has none
+	ClusterID      string // must match the cluster's; empty if the node has none
 	Incarnation    uint64 // of the node's data directory; 0 when unknown
 	LogStore       string
 	Transport      string
-	CommandVersion uint32 // newest that the node applies; 0 if it is not known: one that is too old stops, and never votes
+	CommandVersion uint32 // newest version the node can apply; 0 if unknown, in which case a node that is too old stops and never votes
 
-	EncryptionChange uint64 // of the cluster, and the last that the node has carried out
+	EncryptionChange uint64 // last cluster encryption change that the node has carried out
 
-	// Announce asks for an answer as soon as the node is admitted as a nonvoter.
-	// Otherwise Join returns when it has caught up, and votes if it is to.
+	// Announce makes Join return as soon as the node is admitted as a nonvoter. Otherwise Join
+	// returns once the node has caught up and, if it is to vote, been promoted.
 	Announce bool
-	// Nonvoter has a node that joins never vote, until [Node.SetVoting]. A member stays what
-	// it is.
+	// Nonvoter keeps a joining node from voting until [Node.SetVoting] promotes it. An existing
+	// member keeps its role.
 	Nonvoter bool
 }
 
@@ -126,22 +126,22 @@ type JoinResult struct {
 type Check struct {
 	Name   string
 	OK     bool
-	Reason string // why not, when not OK
+	Reason string // why the check failed; empty if OK
 }
 
 // Read is the answer to a read of one key.
 type Read struct {
-	Value          []byte // never to be changed
+	Value          []byte // must not be modified
 	Found          bool
 	CreateRevision uint64
 	ModRevision    uint64
 	Version        uint64 // writes since creation
-	Lease          uint64 // that the key goes with; 0 for none
+	Lease          uint64 // lease the key is attached to; 0 for none
 	Revision       uint64 // of the store when it was read
 	Term           uint64
 }
 
-// Leader is who leads, as far as this node knows; false when it knows none.
+// Leader returns the leader, or false if this node knows of none.
 func (n *Node) Leader() (Peer, bool) {
 	addr, id := n.raft.LeaderWithID()
 	if id == "" {
@@ -150,7 +150,7 @@ func (n *Node) Leader() (Peer, bool) {
 	return n.peer(string(id), string(addr)), true
 }
 
-// peer completes what Raft knows of a server by what the cluster recorded.
+// peer combines Raft's view of a server with the cluster's record of it.
 func (n *Node) peer(id, raftAddr string) Peer {
 	p := Peer{ID: id, RaftAddr: raftAddr}
 	if id == n.cfg.ID {
@@ -184,8 +184,8 @@ func (n *Node) Status() Status {
 		MinVersion:     state.MinVersion(),
 		CaughtUp:       n.CaughtUp(),
 
-		Elections:     n.elections.stood.Load(),
-		LeaderChanges: n.elections.led.Load(),
+		Elections:     n.elections.candidacies.Load(),
+		LeaderChanges: n.elections.leaderChanges.Load(),
 		Leaderships:   n.elections.leaderships(),
 
 		HeartbeatTimeout: n.cfg.Timing.HeartbeatTimeout,
@@ -197,38 +197,39 @@ func (n *Node) Status() Status {
 	return s
 }
 
-// checksumPatience is how long a status waits for the checksum of what was just deleted.
-const checksumPatience = 200 * time.Millisecond
+// checksumWait is how long Status waits for the checksum after a bulk deletion.
+const checksumWait = 200 * time.Millisecond
 
-// summaryOf has no checksum if the deletion of very many keys is still to be summed.
+// summaryOf returns the state's summary, without a checksum if a very large deletion is still being
+// summed.
 func summaryOf(state *fsm.State) fsm.Summary {
 	for began := time.Now(); ; state.Sweep() {
-		if sum, complete := state.SummaryNow(); complete || time.Since(began) > checksumPatience {
+		if sum, complete := state.SummaryNow(); complete || time.Since(began) > checksumWait {
 			return sum
 		}
 	}
 }
 
-// Settings returns a copy of what the members share, as this node knows it.
+// Settings returns a copy of this node's view of the cluster settings.
 func (n *Node) Settings() *pb.Settings { return n.state().Settings() }
 
 // HasDefault is [fsm.State.HasDefault].
 func (n *Node) HasDefault(setting string) bool { return n.state().HasDefault(setting) }
 
-// Limits are what a write can hold, as this node knows it.
+// Limits returns this node's view of the limits on writes.
 func (n *Node) Limits() fsm.Limits { return n.state().Limits() }
 
-// Cluster is the membership as this node knows it. Only the leader knows when
-// it last heard from the others.
+// Cluster returns this node's view of the membership. Only the leader knows when it last heard from
+// the other members.
 func (n *Node) Cluster() Cluster {
 	leader, _ := n.Leader()
 	leads := n.raft.State() == raft.Leader
 	c := Cluster{ClusterID: n.cfg.ClusterID, Term: n.Term(), Leader: leader.ID}
-	records := n.lookUp()
+	records := n.memberRecords()
 	for _, s := range n.servers() {
 		m := Member{Peer: n.peer(string(s.ID), string(s.Address)), Role: RoleVoter}
-		fared := n.requests.of(s.ID)
-		m.Unanswered = fared.failed
+		stats := n.requests.of(s.ID)
+		m.Unanswered = stats.failed
 		switch {
 		case string(s.ID) == leader.ID:
 			m.Role = RoleLeader
@@ -240,10 +241,10 @@ func (n *Node) Cluster() Cluster {
 			m.LogStore, m.Transport, m.Incarnation = rec.GetLogStore(), rec.GetTransport(), rec.GetIncarnation()
 			m.Drained = rec.GetDrained()
 		}
-		m.Joining = m.Role == RoleNonvoter && !stays(records[m.ID])
+		m.Joining = m.Role == RoleNonvoter && !isPermanentNonvoter(records[m.ID])
 		if leads {
 			last := n.contacts.last(s.ID)
-			m.LastContact, m.LastIndex, m.RoundTrip = last.sent, last.lastIndex, fared.roundTrip
+			m.LastContact, m.LastIndex, m.RoundTrip = last.sent, last.lastIndex, stats.roundTrip
 			if m.ID == n.cfg.ID {
 				m.LastContact, m.LastIndex = time.Now(), n.raft.LastIndex()
 			}
@@ -253,13 +254,13 @@ func (n *Node) Cluster() Cluster {
 	return c
 }
 
-// MarkCatchUp tells the node what the leader had committed after this node
-// started. Until that is applied the node has not caught up.
+// MarkCatchUp gives the node a commit index that the leader reported after this node started. The
+// node has caught up once it has applied that index.
 func (n *Node) MarkCatchUp(commitIndex uint64) { n.catchUpTo.CompareAndSwap(0, commitIndex+1) }
 
-// CaughtUp says whether this node has once applied all that was committed when
-// it started. Before, it does not know which of the entries in its own log are
-// committed, and its state may lack keys that it served before it stopped.
+// CaughtUp reports whether this node has applied everything that was committed when it started.
+// Until then it does not know which entries in its own log are committed, and its state may lack
+// keys that it served before it stopped.
 func (n *Node) CaughtUp() bool {
 	if n.caughtUp.Load() {
 		return true
@@ -308,53 +309,51 @@ func (n *Node) votes() bool {
 	return ok && self.Suffrage == raft.Voter
 }
 
-// belongs says whether this node is a member that has caught up once: a voter, or one that is not
-// to vote.
+// belongs reports whether this node has finished joining: it is a voter or a permanent nonvoter.
 func (n *Node) belongs() bool {
 	self, ok := n.self()
-	return ok && (self.Suffrage == raft.Voter || stays(n.record(n.cfg.ID)))
+	return ok && (self.Suffrage == raft.Voter || isPermanentNonvoter(n.record(n.cfg.ID)))
 }
 
-// Recorded says whether the cluster knows this node as it is now: as a member,
-// with its addresses, its log store and its release. If not, it should ask the
-// leader with [Node.Record].
+// Recorded reports whether this node is a member and the cluster has its current addresses, log
+// store and release on record. If not, the node should send [Node.Record] to the leader.
 func (n *Node) Recorded() bool {
 	m := n.record(n.cfg.ID)
 	self, _ := n.self()
 	return m != nil && n.belongs() && string(self.Address) == n.cfg.RaftAddr &&
-		sameRecord(settled(m), withRole(n.Record().record(false), m))
+		sameRecord(asJoined(m), withRole(n.Record().record(false), m))
 }
 
-// keptLeaderships is how many a node remembers.
-const keptLeaderships = 20
+// maxLeaderships is how many leaderships a node remembers.
+const maxLeaderships = 20
 
-// Leadership is a time for which a node knew who led, or that nobody did.
+// Leadership is a period during which a node knew of one leader, or of none.
 type Leadership struct {
-	Leader string // empty for nobody
+	Leader string // empty if there was none
 	Term   uint64
-	Since  time.Time // until the next began
+	Since  time.Time // it lasts until the next one begins
 }
 
-// elections counts what Raft goes through. Most of it is over before anybody looks.
+// elections counts Raft's state changes, most of which are too brief to see by polling.
 type elections struct {
-	stood, led atomic.Uint64
+	candidacies, leaderChanges atomic.Uint64
 
 	mu   sync.Mutex
-	last []Leadership // the oldest first
+	last []Leadership // oldest first
 }
 
-// observe counts in a filter, which hashicorp/raft calls in passing, so that none is lost to a
-// full channel.
+// observe counts events in an observer filter, which hashicorp/raft calls synchronously, so that
+// none is lost to a full channel.
 func (e *elections) observe(r *raft.Raft) {
 	r.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		switch seen := o.Data.(type) {
 		case raft.RaftState:
 			if seen == raft.Candidate {
-				e.stood.Add(1)
+				e.candidacies.Add(1)
 			}
 		case raft.LeaderObservation:
 			if seen.LeaderID != "" {
-				e.led.Add(1)
+				e.leaderChanges.Add(1)
 			}
 			e.note(Leadership{string(seen.LeaderID), r.CurrentTerm(), time.Now()})
 		}
@@ -365,13 +364,13 @@ func (e *elections) observe(r *raft.Raft) {
 func (e *elections) note(l Leadership) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if len(e.last) == keptLeaderships {
+	if len(e.last) == maxLeaderships {
 		e.last = slices.Delete(e.last, 0, 1)
 	}
 	e.last = append(e.last, l)
 }
 
-// leaderships are the newest, which come first.
+// leaderships returns the recent leaderships, newest first.
 func (e *elections) leaderships() []Leadership {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -380,8 +379,8 @@ func (e *elections) leaderships() []Leadership {
 	return all
 }
 
-// Nodes are rarely at the same index when they are asked, so each remembers the
-// checksums of its state at the same past ones.
+// Nodes are rarely at the same index when asked, so each remembers its state's checksums at the
+// same past indexes.
 const (
 	checkpointEvery = 64  // entries
 	checkpointsKept = 256 // so that a node may be 16,384 entries behind another
@@ -393,14 +392,14 @@ type checkpoints struct {
 	sums [checkpointsKept]struct{ index, checksum uint64 }
 }
 
-// note is told of each entry that state has applied.
+// note is called for each entry that state has applied.
 func (c *checkpoints) note(index uint64, state *fsm.State) {
 	if index%checkpointEvery != 0 {
 		return
 	}
 	sum, complete := state.SummaryNow()
 	if !complete {
-		return // many keys were just deleted, and writes do not wait until their checksum is made
+		return // a bulk deletion is still being summed, and writes must not wait for it
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -408,15 +407,15 @@ func (c *checkpoints) note(index uint64, state *fsm.State) {
 	at.index, at.checksum = index, sum.Checksum
 }
 
-// forget is for a state that is replaced: what was wrong with it is mended.
+// forget clears the checkpoints when the state is replaced, which fixes any divergence.
 func (c *checkpoints) forget() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	clear(c.sums[:])
 }
 
-// Checksums returns what the checksum of this node's state was, by applied index:
-// at the newest, and at some before it that are the same on all nodes.
+// Checksums returns checksums of this node's state by applied index: the current one, and those at
+// some earlier indexes that are the same on all nodes.
 func (n *Node) Checksums() map[uint64]uint64 {
 	c := &n.replica.checkpoints
 	sums := make(map[uint64]uint64, checkpointsKept+1)
@@ -432,20 +431,18 @@ func (n *Node) Checksums() map[uint64]uint64 {
 	return sums
 }
 
-// comparison is of this node's state with another's at the same index.
+// comparison holds the checksums of this node and another at the same index.
 type comparison struct{ index, ours, theirs uint64 }
 
-// comparisons has the newest one with each node, by its id.
+// comparisons holds the newest comparison with each node, by id.
 type comparisons struct {
 	mu   sync.Mutex
 	with map[string]comparison
 }
 
-// CompareStates takes what [Node.Checksums] returned at other members, by their
-// ids, and compares it with this node's at the newest index that both have.
-// States that differ are logged, and reported by [Node.Status] and [Node.Ready]
-// until a later comparison finds them equal. Members that are left out keep their
-// last result.
+// CompareStates compares the results of [Node.Checksums] on other members, by id, with this node's
+// at the newest common index. A difference is logged, and [Node.Status] and [Node.Ready] report it
+// until a later comparison finds the states equal. Omitted members keep their last result.
 func (n *Node) CompareStates(others map[string]map[uint64]uint64) {
 	ours := n.Checksums()
 	n.compared.mu.Lock()
@@ -469,9 +466,8 @@ func (n *Node) CompareStates(others map[string]map[uint64]uint64) {
 	}
 }
 
-// divergence lists the members whose state differs from this node's. The reason
-// says why this node's may be the wrong one; it is empty when a majority of the
-// voters has the same.
+// divergence lists the members whose state differs from this node's. reason explains why this
+// node's state may be the wrong one; it is empty if a majority of the voters agrees with this node.
 func (n *Node) divergence() (from []string, reason string) {
 	n.compared.mu.Lock()
 	defer n.compared.mu.Unlock()

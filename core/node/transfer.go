@@ -14,29 +14,30 @@ import (
 	"github.com/forkbikash/keyval/core/internal/raftguard"
 )
 
-// transferTimeout bounds the hand-over of leadership when a leader closes: a
-// transfer can wedge (hashicorp/raft#696), and the others elect one anyway.
+// transferTimeout bounds the leadership transfer of a closing leader. A transfer can hang
+// (hashicorp/raft#696), and the other nodes elect a leader anyway.
 const transferTimeout = 2 * time.Second
 
-// HandOver has another voter lead, if this node leads and there is one, and waits within a bound
-// until that one does. Meanwhile proposals wait, and then are told who leads.
+// HandOver transfers leadership to another voter, if this node is the leader and there is one, and
+// waits a bounded time for it to take over. Proposals wait in the meantime, and then fail with an
+// error that names the new leader.
 func (n *Node) HandOver() {
 	n.handingOver <- struct{}{}
 	defer func() { <-n.handingOver }()
-	heir, found := n.heir()
+	target, found := n.successor()
 	if n.raft.State() != raft.Leader || !found {
 		return
 	}
-	if err := n.handOverTo(heir); err != nil {
+	if err := n.handOverTo(target); err != nil {
 		n.log.Warn("leadership was not handed over", "error", err)
 	}
 }
 
-// MoveLeadership has another voter lead, by its id; empty is the one with the newest log. It
-// returns who does, once that one has been elected. It refuses, with a [*Refusal], whoever cannot
-// lead now, or is drained. Other errors are those of [Node.Propose].
+// MoveLeadership transfers leadership to the voter id, or to the most up-to-date voter if id is
+// empty. It returns the new leader once it is elected. It returns a [*Refusal] if the target cannot
+// lead now or is drained. Other errors are those of [Node.Propose].
 func (n *Node) MoveLeadership(ctx context.Context, id string) (leader string, err error) {
-	if !n.leads(ctx) {
+	if !n.awaitEstablished(ctx) {
 		return "", n.notLeader(ctx)
 	}
 	if id == n.cfg.ID && n.mayLead(n.raftID()) {
@@ -48,24 +49,25 @@ func (n *Node) MoveLeadership(ctx context.Context, id string) (leader string, er
 	case <-ctx.Done():
 		return "", ErrBusy
 	}
-	if n.raft.State() != raft.Leader { // whoever had it before has handed over
+	if n.raft.State() != raft.Leader { // a concurrent transfer has completed
 		return n.movedTo(id)
 	}
-	heir, err := n.heirCalled(id)
+	target, err := n.successorByID(id)
 	if err != nil {
 		return "", err
 	}
-	if err := n.handOverTo(heir); err != nil {
-		return "", fmt.Errorf("%w: %s did not take over in time: %w", ErrNoLeader, heir.ID, err)
+	if err := n.handOverTo(target); err != nil {
+		return "", fmt.Errorf("%w: %s did not take over in time: %w", ErrNoLeader, target.ID, err)
 	}
-	if !n.awaitOther(ctx) {
+	if !n.awaitOtherLeader(ctx) {
 		return "", ErrNoLeader
 	}
 	now, _ := n.Leader()
 	return now.ID, nil
 }
 
-// movedTo says who leads now, if that is what was asked for, or who can do it.
+// movedTo returns the current leader if it satisfies a request for id. Otherwise the error names
+// the leader to ask, if there is one.
 func (n *Node) movedTo(id string) (leader string, err error) {
 	now, known := n.Leader()
 	switch {
@@ -77,8 +79,8 @@ func (n *Node) movedTo(id string) (leader string, err error) {
 	return now.ID, nil
 }
 
-// awaitOther waits until another node leads.
-func (n *Node) awaitOther(ctx context.Context) bool {
+// awaitOtherLeader waits until another node leads.
+func (n *Node) awaitOtherLeader(ctx context.Context) bool {
 	for now, known := n.Leader(); !known || now.ID == n.cfg.ID; now, known = n.Leader() {
 		if !n.pause(ctx) {
 			return false
@@ -87,22 +89,23 @@ func (n *Node) awaitOther(ctx context.Context) bool {
 	return true
 }
 
-// pause is between two looks at who leads. It is false when ctx has ended.
+// pause sleeps between two checks of who leads. It returns false if ctx has ended.
 func (n *Node) pause(ctx context.Context) bool {
 	return await.Sleep(ctx, min(n.cfg.Timing.HeartbeatTimeout/50, 2*time.Millisecond))
 }
 
-// heirCalled is the voter of that id, if it answers, or the one with the newest log. None is drained.
-func (n *Node) heirCalled(id string) (raft.Server, error) {
+// successorByID returns the voter id if it responds, or the most up-to-date voter if id is empty.
+// It never returns a drained voter.
+func (n *Node) successorByID(id string) (raft.Server, error) {
 	if id == "" {
-		heir, found := n.newest(n.mayLead)
-		if _, drained := n.heir(); !found && drained {
-			return heir, &Refusal{RefusedDrained, "all other voters that answer are drained: have one lead again with keyval members undrain"}
+		target, found := n.mostUpToDate(n.mayLead)
+		if _, drained := n.successor(); !found && drained {
+			return target, &Refusal{RefusedDrained, "all other voters that answer are drained: have one lead again with keyval members undrain"}
 		}
 		if !found {
-			return heir, &Refusal{RefusedUnreachable, "no other voter answers"}
+			return target, &Refusal{RefusedUnreachable, "no other voter answers"}
 		}
-		return heir, nil
+		return target, nil
 	}
 	for _, s := range n.servers() {
 		if string(s.ID) != id {
@@ -121,34 +124,34 @@ func (n *Node) heirCalled(id string) (raft.Server, error) {
 	return raft.Server{}, &Refusal{RefusedNotMember, fmt.Sprintf("no member has the id %s: GET /cluster lists them", id)}
 }
 
-// handOverTo has heir stand for election, and returns once somebody else leads. What was proposed
-// before is answered first, for a leader that steps down no longer learns what became of it.
-func (n *Node) handOverTo(heir raft.Server) error {
+// handOverTo makes target start an election, and returns once another node leads. It first waits
+// for the proposals in flight, because a leader that steps down does not learn their outcome.
+func (n *Node) handOverTo(target raft.Server) error {
 	defer n.batcher.hold(n.cfg.Timing.HeartbeatTimeout / 2)()
-	if err := raftguard.Wait(n.raft.LeadershipTransferToServer(heir.ID, heir.Address).Error, transferTimeout); err != nil {
+	if err := raftguard.Wait(n.raft.LeadershipTransferToServer(target.ID, target.Address).Error, transferTimeout); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout) // also of a node that closes
+	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout) // must also work while the node closes
 	defer cancel()
-	if !n.awaitOther(ctx) {
+	if !n.awaitOtherLeader(ctx) {
 		return fmt.Errorf("nobody was elected within %v", transferTimeout)
 	}
 	return nil
 }
 
-// heir is the best voter to lead after this node, if there is one: a drained one only where there is
-// no other.
-func (n *Node) heir() (best raft.Server, found bool) {
-	if best, found = n.newest(n.mayLead); found {
+// successor returns the best voter to lead after this node, if any. It picks a drained voter only
+// if there is no other.
+func (n *Node) successor() (best raft.Server, found bool) {
+	if best, found = n.mostUpToDate(n.mayLead); found {
 		return best, true
 	}
-	return n.newest(func(raft.ServerID) bool { return true })
+	return n.mostUpToDate(func(raft.ServerID) bool { return true })
 }
 
-// newest is the other voter with the newest log among those that answer and that may, if there is one.
-// hashicorp/raft would take the first that had all entries when it last answered
-// (pickServer in its raft.go), and it may be dead since.
-func (n *Node) newest(may func(raft.ServerID) bool) (best raft.Server, found bool) {
+// mostUpToDate returns the other voter with the newest log among those that respond and that may
+// accepts. hashicorp/raft would pick the first that had all entries when it last responded
+// (pickServer in its raft.go), which may have died since.
+func (n *Node) mostUpToDate(may func(raft.ServerID) bool) (best raft.Server, found bool) {
 	newest := uint64(0)
 	for _, s := range n.servers() {
 		last := n.contacts.last(s.ID)
@@ -159,19 +162,18 @@ func (n *Node) newest(may func(raft.ServerID) bool) (best raft.Server, found boo
 	return best, newest > 0
 }
 
-// SetDrained keeps a member from leading, or lets it again. A drained member votes as before, and
-// leads only while nobody else can. If it leads now, another has taken over when SetDrained returns,
-// if there is one. An id that is no member's is refused with a *[Refusal]; other errors are those of
-// [Node.Propose].
+// SetDrained sets whether a member is drained. A drained member still votes, but leads only while
+// no other member can. If it is the leader, another member has taken over when SetDrained returns,
+// if one is available. An unknown id yields a *[Refusal]; other errors are those of [Node.Propose].
 func (n *Node) SetDrained(ctx context.Context, id string, drained bool) error {
-	if !n.leads(ctx) {
+	if !n.awaitEstablished(ctx) {
 		return n.notLeader(ctx)
 	}
 	if err := n.recordDrained(ctx, id, drained); err != nil {
 		return err
 	}
 	if drained && id == n.cfg.ID {
-		_, _ = n.MoveLeadership(ctx, "") // leaveToOthers goes on trying
+		_, _ = n.MoveLeadership(ctx, "") // yieldLeadership keeps trying
 	}
 	return nil
 }
@@ -187,27 +189,28 @@ func (n *Node) recordDrained(ctx context.Context, id string, drained bool) error
 	return n.setRole(ctx, id, func(m *pb.Member) { m.Drained = drained })
 }
 
-// mayLead says whether a member is one that is to lead.
-func (n *Node) mayLead(id raft.ServerID) bool { return !standsBack(n.record(string(id))) }
+// mayLead reports whether a member is eligible to lead.
+func (n *Node) mayLead(id raft.ServerID) bool { return !avoidsLeadership(n.record(string(id))) }
 
-// standsBack says whether others are to lead rather than m.
-func standsBack(m *pb.Member) bool { return m.GetDrained() || m.GetNonvoting() }
+// avoidsLeadership reports whether m should leave leadership to other members.
+func avoidsLeadership(m *pb.Member) bool { return m.GetDrained() || m.GetNonvoting() }
 
-// openedLog is what a node's log had when it was opened.
-type openedLog struct {
+// startupLog describes a node's log at the time it was opened.
+type startupLog struct {
 	last    uint64
 	once    sync.Once
-	members map[string]*pb.Member // the newest records that were not applied at first
+	members map[string]*pb.Member // the newest records among the entries not yet applied
 }
 
-// yields says whether this node is to leave it to others to lead, and there are such. Until it has
-// applied what it had when it was opened, which takes a leader, its log knows better than its state.
+// yields reports whether this node should leave leadership to another voter and such a voter
+// exists. Until the node has replayed its log, which requires a leader, the log is more current
+// than the state.
 func (n *Node) yields() bool {
-	log := &n.atOpening
+	log := &n.startupLog
 	if applied, _ := n.state().Index(); applied < log.last {
 		log.once.Do(func() { log.members = n.readMembers(applied+1, log.last) })
 	} else {
-		log = &openedLog{}
+		log = &startupLog{}
 	}
 	back, others := false, false
 	for _, s := range n.servers() {
@@ -219,21 +222,21 @@ func (n *Node) yields() bool {
 			m = n.record(string(s.ID))
 		}
 		if s.ID == n.raftID() {
-			back = standsBack(m)
+			back = avoidsLeadership(m)
 		} else {
-			others = others || !standsBack(m)
+			others = others || !avoidsLeadership(m)
 		}
 	}
 	return back && others
 }
 
-// longestPause is how long a leader that is not to lead waits at most, until it tries again to hand
-// over: writes wait meanwhile.
-const longestPause = 10 * time.Second
+// maxYieldBackoff is the longest that a leader which should not lead waits between transfer
+// attempts. It backs off because each attempt blocks writes.
+const maxYieldBackoff = 10 * time.Second
 
-// leaveToOthers hands over leadership where others are to lead, as soon as one can, until ctx ends
-// with this node's leadership.
-func (n *Node) leaveToOthers(ctx context.Context) {
+// yieldLeadership transfers leadership as soon as possible whenever this node should not lead. ctx
+// ends when leadership is lost.
+func (n *Node) yieldLeadership(ctx context.Context) {
 	soon := n.cfg.Timing.HeartbeatTimeout / 10
 	pause, failed := time.Duration(0), soon
 	for await.Sleep(ctx, pause) {
@@ -246,8 +249,8 @@ func (n *Node) leaveToOthers(ctx context.Context) {
 		switch {
 		case err == nil:
 			n.log.Info("handed over leadership, since this node is not to lead", "to", to)
-		case !errors.As(err, new(*Refusal)): // else nobody can lead yet
-			failed = min(2*failed, longestPause)
+		case !errors.As(err, new(*Refusal)): // a refusal means that no other member can lead yet
+			failed = min(2*failed, maxYieldBackoff)
 			pause = failed
 		}
 	}

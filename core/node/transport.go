@@ -14,9 +14,9 @@ import (
 	"github.com/forkbikash/keyval/core/internal/raftguard"
 )
 
-// memberTransport is a node's transport, with what the node knows of the members: it finds
-// those that have moved, and notes who answers and when each request left that was
-// acknowledged. It has the optional interfaces that the transport has.
+// memberTransport wraps a node's transport. It redirects requests to members that have moved, and
+// records who responds and when each acknowledged request was sent. It preserves the transport's
+// optional interfaces.
 type memberTransport struct {
 	raft.Transport
 	node *Node
@@ -35,13 +35,13 @@ func (n *Node) memberTransport(t raft.Transport) raft.Transport {
 	return m
 }
 
-// AppendEntries notes acknowledgements. Heartbeats go through it too, several in
-// each heartbeat timeout, so the pipeline need not note any.
+// AppendEntries records acknowledgements. Several heartbeats per heartbeat timeout also go through
+// it, so the pipeline need not record any.
 func (t memberTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	sent := time.Now()
-	target = t.node.at(id, target)
+	target = t.node.addressOf(id, target)
 	err := t.Transport.AppendEntries(id, target, args, resp)
-	t.node.heard(id, target, err)
+	t.node.noteReachability(id, target, err)
 	t.node.requests.noteAnswer(id, err)
 	if err == nil && resp.Success {
 		t.node.contacts.note(id, sent, args, resp.LastLog)
@@ -49,42 +49,42 @@ func (t memberTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 			t.node.requests.noteHeartbeat(id, sent)
 		}
 		t.node.proveLeadership(args.Term)
-		t.node.tellStored(id, args)
+		t.node.reportStored(id, args)
 	}
 	return err
 }
 
 // AppendEntriesPipeline implements raft.Transport.
 func (t memberTransport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	p, err := t.Transport.AppendEntriesPipeline(id, t.node.at(id, target))
+	p, err := t.Transport.AppendEntriesPipeline(id, t.node.addressOf(id, target))
 	if err != nil {
 		return nil, err
 	}
-	return t.node.tellStoredOf(id, p), nil
+	return t.node.observePipeline(id, p), nil
 }
 
 // InstallSnapshot implements raft.Transport.
 func (t memberTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	err := t.Transport.InstallSnapshot(id, t.node.at(id, target), args, resp, data)
+	err := t.Transport.InstallSnapshot(id, t.node.addressOf(id, target), args, resp, data)
 	t.node.requests.noteAnswer(id, err)
 	return err
 }
 
 // RequestVote implements raft.Transport.
 func (t memberTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	target = t.node.at(id, target)
+	target = t.node.addressOf(id, target)
 	err := t.Transport.RequestVote(id, target, args, resp)
-	t.node.heard(id, target, err)
+	t.node.noteReachability(id, target, err)
 	t.node.requests.noteAnswer(id, err)
 	return err
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t preVoteTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	target = t.node.at(id, target)
+	target = t.node.addressOf(id, target)
 	return t.node.raft.AskPreVote(id, resp, func() error {
 		err := t.votes.RequestPreVote(id, target, args, resp)
-		t.node.heard(id, target, err)
+		t.node.noteReachability(id, target, err)
 		t.node.requests.noteAnswer(id, err)
 		return err
 	})
@@ -93,7 +93,7 @@ func (t preVoteTransport) RequestPreVote(id raft.ServerID, target raft.ServerAdd
 // TimeoutNow gives up the leader lease: from now on another may be elected at any time.
 func (t memberTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	t.node.handedOver.Store(t.node.Term())
-	return t.Transport.TimeoutNow(id, t.node.at(id, target), args, resp)
+	return t.Transport.TimeoutNow(id, t.node.addressOf(id, target), args, resp)
 }
 
 // Close implements raft.WithClose.
@@ -104,35 +104,34 @@ func (t memberTransport) Close() error {
 	return nil
 }
 
-// contact is what the last acknowledged AppendEntries tells of a peer.
+// contact describes a peer's last acknowledged AppendEntries.
 type contact struct {
-	sent      time.Time // when the request that was acknowledged left
+	sent      time.Time // when the acknowledged request was sent
 	lastIndex uint64    // the peer's last log index when it answered
 	matched   bool      // its log was once compared with the leader's, and agreed
 }
 
-// contacts remembers, for each peer, the newest request that it acknowledged in
-// the newest term: those of an earlier term say nothing of this one. The time is
-// that of sending: an acknowledgement proves nothing later than that.
+// contacts remembers the newest request that each peer acknowledged in the newest term;
+// acknowledgements from earlier terms prove nothing about it. It records the time of sending,
+// because an acknowledgement proves nothing about any later time.
 type contacts struct {
 	mu   sync.Mutex
 	term uint64
 	m    map[raft.ServerID]contact
 
-	followed atomic.Pointer[following]
-	news     await.Signal // when followed has changed
+	confirmed atomic.Pointer[quorumAck]
+	changed   await.Signal // signals a change of confirmed
 }
 
-// following is the proof that a node led: a quorum of voters, itself among them,
-// acknowledged requests of term that it sent no earlier than at. So at that time
-// no later term had a leader.
-type following struct {
+// quorumAck proves that a node was the leader: a quorum of voters, including the node, acknowledged
+// requests of term that it sent no earlier than at. No later term had a leader at that time.
+type quorumAck struct {
 	term uint64
 	at   time.Time
 }
 
-// note remembers that id acknowledged args. A heartbeat compares no logs: only a
-// request that replicates does.
+// note records that id acknowledged args. Only a replication request compares logs; a heartbeat
+// does not.
 func (c *contacts) note(id raft.ServerID, sent time.Time, args *raft.AppendEntriesRequest, lastIndex uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -150,8 +149,8 @@ func (c *contacts) note(id raft.ServerID, sent time.Time, args *raft.AppendEntri
 	c.m[id] = last
 }
 
-// prove looks whether what was noted proves that self led in term more lately
-// than is known.
+// prove updates confirmed if the recorded acknowledgements give more recent proof that self leads
+// in term.
 func (c *contacts) prove(term uint64, self raft.ServerID, servers []raft.Server) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -166,22 +165,22 @@ func (c *contacts) prove(term uint64, self raft.ServerID, servers []raft.Server)
 	}
 	slices.SortFunc(sent, func(a, b time.Time) int { return b.Compare(a) })
 	at := sent[needed-1]
-	if known := c.led(); term < known.term || !at.After(known.at) {
+	if known := c.lastQuorum(); term < known.term || !at.After(known.at) {
 		return
 	}
-	c.followed.Store(&following{term, at})
-	c.news.Send()
+	c.confirmed.Store(&quorumAck{term, at})
+	c.changed.Send()
 }
 
-// led is when a quorum last followed this node, as far as is known.
-func (c *contacts) led() following {
-	if f := c.followed.Load(); f != nil {
+// lastQuorum returns the latest proof that a quorum followed this node.
+func (c *contacts) lastQuorum() quorumAck {
+	if f := c.confirmed.Load(); f != nil {
 		return *f
 	}
-	return following{}
+	return quorumAck{}
 }
 
-// othersNeeded is how many voters beside self make a quorum with it.
+// othersNeeded returns how many other voters self needs for a quorum.
 func othersNeeded(self raft.ServerID, servers []raft.Server) int {
 	voters, own := 0, 0
 	for _, s := range servers {
@@ -202,67 +201,67 @@ func (c *contacts) last(id raft.ServerID) contact {
 	return c.m[id]
 }
 
-// forget drops what is known of a peer: another is about to have its id.
+// forget drops the contact of a peer whose id another node is about to take.
 func (c *contacts) forget(id raft.ServerID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.m, id)
 }
 
-// requests tells how those of Raft fare that this node sends, by the member that they are for.
+// requests holds statistics on the Raft requests that this node sends, by recipient.
 type requests struct {
 	mu sync.Mutex
-	m  map[raft.ServerID]fared
+	m  map[raft.ServerID]requestStats
 }
 
-type fared struct {
+type requestStats struct {
 	failed    uint64        // since the node started
-	roundTrip time.Duration // of the last heartbeat, for which nobody waits for a disk
+	roundTrip time.Duration // of the last heartbeat, which involves no disk write
 }
 
-func (r *requests) note(id raft.ServerID, change func(*fared)) {
+func (r *requests) note(id raft.ServerID, change func(*requestStats)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.m == nil {
-		r.m = make(map[raft.ServerID]fared)
+		r.m = make(map[raft.ServerID]requestStats)
 	}
 	f := r.m[id]
 	change(&f)
 	r.m[id] = f
 }
 
-func (r *requests) of(id raft.ServerID) fared {
+func (r *requests) of(id raft.ServerID) requestStats {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.m[id]
 }
 
-// noteAnswer is called when a request to id is over.
+// noteAnswer is called when a request to id completes.
 func (r *requests) noteAnswer(id raft.ServerID, err error) {
 	if err != nil {
-		r.note(id, func(f *fared) { f.failed++ })
+		r.note(id, func(f *requestStats) { f.failed++ })
 	}
 }
 
-// noteHeartbeat is called when id has answered one that was sent at that time.
+// noteHeartbeat is called when id answers a heartbeat that was sent at the given time.
 func (r *requests) noteHeartbeat(id raft.ServerID, sent time.Time) {
 	took := time.Since(sent)
-	r.note(id, func(f *fared) { f.roundTrip = took })
+	r.note(id, func(f *requestStats) { f.roundTrip = took })
 }
 
-// silenceReminder is how often a member is spoken of that goes on to be silent.
+// silenceReminder is how often a member that stays silent is logged again.
 const silenceReminder = 10 * time.Minute
 
-// silences are the members that do not answer this node. hashicorp/raft logs each
-// attempt; here one line says that a member is gone, and one that it is back.
+// silences tracks the members that do not respond to this node. hashicorp/raft logs every attempt;
+// the node logs one line when a member stops responding and one when it is back.
 type silences struct {
 	mu sync.Mutex
 	m  map[raft.ServerID]silence
 }
 
 type silence struct {
-	since time.Time
-	told  time.Time // zero until somebody was
+	since  time.Time
+	logged time.Time // zero until the silence is logged
 }
 
 func (s *silences) has(id raft.ServerID) bool {
@@ -272,8 +271,8 @@ func (s *silences) has(id raft.ServerID) bool {
 	return silent
 }
 
-// heard notes that id answered, or why it did not.
-func (n *Node) heard(id raft.ServerID, target raft.ServerAddress, err error) {
+// noteReachability records that id responded, or why it did not.
+func (n *Node) noteReachability(id raft.ServerID, target raft.ServerAddress, err error) {
 	if n.ctx.Err() != nil {
 		return
 	}
@@ -283,7 +282,7 @@ func (n *Node) heard(id raft.ServerID, target raft.ServerAddress, err error) {
 	last, silent := s.m[id]
 	log := n.log.With("member", string(id), "raft_addr", string(target))
 	if err == nil {
-		if delete(s.m, id); !last.told.IsZero() {
+		if delete(s.m, id); !last.logged.IsZero() {
 			log.Info("a member answers again", "after", now.Sub(last.since).Round(time.Second))
 		}
 		return
@@ -292,12 +291,12 @@ func (n *Node) heard(id raft.ServerID, target raft.ServerAddress, err error) {
 		last.since = now
 	}
 	switch {
-	case last.told.IsZero() && now.Sub(last.since) >= n.cfg.Timing.HeartbeatTimeout:
+	case last.logged.IsZero() && now.Sub(last.since) >= n.cfg.Timing.HeartbeatTimeout:
 		log.Warn("a member does not answer", "error", err)
-		last.told = now
-	case !last.told.IsZero() && now.Sub(last.told) >= silenceReminder:
+		last.logged = now
+	case !last.logged.IsZero() && now.Sub(last.logged) >= silenceReminder:
 		log.Warn("a member still does not answer", "after", now.Sub(last.since).Round(time.Second), "error", err)
-		last.told = now
+		last.logged = now
 	}
 	if s.m == nil {
 		s.m = make(map[raft.ServerID]silence)
@@ -305,9 +304,9 @@ func (n *Node) heard(id raft.ServerID, target raft.ServerAddress, err error) {
 	s.m[id] = last
 }
 
-// moved are members that are elsewhere than the cluster has recorded. Where all of them
-// have new addresses at once, nobody could be elected to record these. A connection is
-// for one node by its id, so that a wrong address reaches nobody.
+// moved tracks members whose address differs from the recorded one. If all members change address
+// at once, no leader could otherwise be elected to record the new ones. Connections are bound to a
+// node id, so a wrong address cannot reach the wrong node.
 type moved struct {
 	mu sync.Mutex
 	to map[raft.ServerID]relocation
@@ -315,9 +314,9 @@ type moved struct {
 
 type relocation struct{ from, to raft.ServerAddress }
 
-// Locate tells the node where a member is now, as that says itself. It counts while the
-// member does not answer where it was, since it could be a copy, and until the cluster
-// records another address for it.
+// Locate gives the node the address that a member reports for itself. The node accepts it only if
+// the member does not respond at its old address, since the reporter could be a copy, and uses it
+// until the cluster records another address.
 func (n *Node) Locate(id, raftAddr string) {
 	for _, s := range n.servers() {
 		if string(s.ID) != id || s.ID == n.raftID() || string(s.Address) == raftAddr || !n.silences.has(s.ID) {
@@ -337,8 +336,8 @@ func (n *Node) Locate(id, raftAddr string) {
 	}
 }
 
-// at is where a member is that Raft looks for at target.
-func (n *Node) at(id raft.ServerID, target raft.ServerAddress) raft.ServerAddress {
+// addressOf returns the current address of a member that Raft expects at target.
+func (n *Node) addressOf(id raft.ServerID, target raft.ServerAddress) raft.ServerAddress {
 	n.moved.mu.Lock()
 	defer n.moved.mu.Unlock()
 	if m := n.moved.to[id]; m.from == target && m.to != "" {
@@ -347,16 +346,15 @@ func (n *Node) at(id raft.ServerID, target raft.ServerAddress) raft.ServerAddres
 	return target
 }
 
-// Reach asks another member, at the Raft address that this node knows it by, whether it is there.
-// The question is of no term, so nothing but the answer comes of it. It takes as long as the
-// transport allows.
+// Reach probes another member at its known Raft address. The probe has no term, so it has no side
+// effects. It takes as long as the transport allows.
 func (n *Node) Reach(id string) error {
 	for _, s := range n.servers() {
 		if string(s.ID) != id {
 			continue
 		}
 		header := n.raft.Header()
-		return n.cfg.Transport.AppendEntries(s.ID, n.at(s.ID, s.Address), &raft.AppendEntriesRequest{
+		return n.cfg.Transport.AppendEntries(s.ID, n.addressOf(s.ID, s.Address), &raft.AppendEntriesRequest{
 			RPCHeader: header, Leader: header.Addr, //nolint:staticcheck // deprecated, and still sent
 		}, new(raft.AppendEntriesResponse))
 	}

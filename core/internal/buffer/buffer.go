@@ -7,15 +7,15 @@ import "sync"
 // not pin much memory.
 const MostKept = 64 << 10
 
-var kept = sync.Pool{New: func() any { return new([]byte) }}
+var pool = sync.Pool{New: func() any { return new([]byte) }}
 
 // Get returns an empty buffer.
-func Get() *[]byte { return kept.Get().(*[]byte) }
+func Get() *[]byte { return pool.Get().(*[]byte) }
 
 // Put gives a buffer back. Nobody may use it any more.
 func Put(b *[]byte) {
 	if cap(*b) <= MostKept {
 		*b = (*b)[:0]
-		kept.Put(b)
+		pool.Put(b)
 	}
 }

@@ -5,9 +5,9 @@ import "github.com/hashicorp/raft"
 // A leader of keyval tells of a commit at once, with a request without entries, which may
 // overtake the entry that it builds on.
 
-// lacks says whether a request is such a one. Raft would answer the same, with a warning in
+// isEarlyCommit says whether a request is such a one. Raft would answer the same, with a warning in
 // the log each time.
-func (r *Raft) lacks(request *raft.AppendEntriesRequest) bool {
+func (r *Raft) isEarlyCommit(request *raft.AppendEntriesRequest) bool {
 	if len(request.Entries) > 0 || request.PrevLogEntry <= r.LastIndex() || !r.guard.Settle() {
 		return false
 	}

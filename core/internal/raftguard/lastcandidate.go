@@ -77,9 +77,9 @@ func (r *Raft) noteCandidate(request *raft.RequestPreVoteRequest) {
 	}
 }
 
-// doubts says whether this node is asked for a pre-vote that it would refuse only because it has not
+// leaderInDoubt says whether this node is asked for a pre-vote that it would refuse only because it has not
 // looked yet whether its own leader is gone. Any other would soon stand itself, and win.
-func (r *Raft) doubts() bool {
+func (r *Raft) leaderInDoubt() bool {
 	return r.follows() && time.Since(r.LastContact()) > r.config.Raft.HeartbeatTimeout/2 && r.config.Yields()
 }
 
@@ -88,8 +88,8 @@ func (r *Raft) follows() bool {
 	return leader != "" && r.State() == raft.Follower
 }
 
-// look returns when the leader is known to be gone, or was heard again.
-func (r *Raft) look() {
+// awaitLeaderVerdict returns when the leader is known to be gone, or was heard again.
+func (r *Raft) awaitLeaderVerdict() {
 	timeout := r.config.Raft.HeartbeatTimeout
 	for r.follows() {
 		silence := time.Since(r.LastContact())

@@ -35,8 +35,8 @@ func (r *Raft) noticeSilence() {
 // for the heartbeat timeout, as the only voter never does: hashicorp/raft looks at its
 // heartbeat timer when the timeout gets shorter (ReloadConfig in its api.go).
 func (r *Raft) StandAtOnce() {
-	r.hurry.Lock()
-	defer r.hurry.Unlock()
+	r.reloadMu.Lock()
+	defer r.reloadMu.Unlock()
 	shorter := r.ReloadableConfig()
 	shorter.HeartbeatTimeout--
 	for _, c := range []raft.ReloadableConfig{shorter, r.ReloadableConfig()} {

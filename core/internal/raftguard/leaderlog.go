@@ -24,9 +24,9 @@ import (
 // This file may go when dispatchLogs sends entries while it stores them.
 type leaderLog struct {
 	Store
-	leads func() bool // asked by Raft's own goroutine
-	fail  func(error)
-	told  func(index uint64) // of what is stored; nil for nobody
+	leads    func() bool // asked by Raft's own goroutine
+	fail     func(error)
+	onStored func(index uint64) // of what is stored; nil for nobody
 
 	mu      sync.Mutex
 	writing bool
@@ -74,8 +74,8 @@ func (l *leaderLog) write() {
 		l.mu.Lock()
 		if l.err = err; err == nil {
 			l.queue = slices.Clone(l.queue[len(logs):])
-			if l.told != nil {
-				l.told(logs[len(logs)-1].Index)
+			if l.onStored != nil {
+				l.onStored(logs[len(logs)-1].Index)
 			}
 		}
 		l.mu.Unlock()

@@ -100,7 +100,7 @@ func TestHeartbeatsAreShared(t *testing.T) {
 		}
 	})
 	l.hideCommit(heartbeat)
-	tellCommit(heartbeat)
+	attachCommit(heartbeat)
 	receiver.Wait()
 }
 

@@ -13,10 +13,10 @@ import (
 // be set beside SnapshotThreshold and TrailingLogs.
 
 const (
-	// leastSnapshotBytes of entries since the last snapshot make one due, and beside them
+	// minSnapshotBytes of entries since the last snapshot make one due, and beside them
 	// a part of what the state has: a large one costs much to write.
-	leastSnapshotBytes = 64 << 20
-	statePart          = 4
+	minSnapshotBytes = 64 << 20
+	stateDivisor     = 4
 
 	// snapshotPause is how long a snapshot that failed is not tried again.
 	snapshotPause = 10 * time.Second
@@ -73,14 +73,14 @@ func (s *logSize) restored() {
 // cover notes that there is a snapshot of all up to index, and returns the entry behind
 // which no more than so many bytes lead there; false if all that this node has applied
 // are less.
-func (s *logSize) cover(index, most uint64) (behind uint64, large bool) {
+func (s *logSize) cover(index, maxBytes uint64) (behind uint64, large bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.pinned.index != index {
 		return 0, false // it was sent by the leader
 	}
 	s.covered = s.pinned.bytes
-	for len(s.marks) > 0 && s.covered-min(s.covered, s.marks[0].bytes) > most {
+	for len(s.marks) > 0 && s.covered-min(s.covered, s.marks[0].bytes) > maxBytes {
 		behind, large = s.marks[0].index+1, true
 		s.marks = s.marks[1:]
 	}
@@ -103,7 +103,7 @@ func (r *Raft) snapshotBytes() uint64 {
 	if set := r.config.SnapshotBytes; set != 0 {
 		return uint64(max(set, 0))
 	}
-	return leastSnapshotBytes + r.config.StateBytes()/statePart
+	return minSnapshotBytes + r.config.StateBytes()/stateDivisor
 }
 
 // boundLog makes a snapshot whenever one is due by the size of the log.
@@ -147,26 +147,26 @@ func (s sizedSnapshots) Create(version raft.SnapshotVersion, index, term uint64,
 
 type sizedSink struct {
 	raft.SnapshotSink
-	raft  *Raft
-	index uint64
-	whole bool
+	raft   *Raft
+	index  uint64
+	closed bool
 }
 
 // Close implements io.Closer. Raft cuts the log right after it (takeSnapshot in its
 // snapshot.go), and closes what the state machine has closed.
 func (s *sizedSink) Close() error {
 	err := s.SnapshotSink.Close()
-	if err == nil && !s.whole {
-		s.whole = true
-		s.raft.keepBehind(s.index)
+	if err == nil && !s.closed {
+		s.closed = true
+		s.raft.limitTrailingLogs(s.index)
 	}
 	return err
 }
 
-// keepBehind has Raft keep as many entries behind a snapshot as it was told to, or fewer
+// limitTrailingLogs has Raft keep as many entries behind a snapshot as it was told to, or fewer
 // if they are large. What is left reaches back to the snapshot before, which is there in
 // case that the new one is damaged.
-func (r *Raft) keepBehind(index uint64) {
+func (r *Raft) limitTrailingLogs(index uint64) {
 	due, keep := r.snapshotBytes(), r.config.Raft.TrailingLogs
 	if behind, large := r.size.cover(index, due+due/4); large && due > 0 {
 		keep = min(keep, r.LastIndex()-behind)

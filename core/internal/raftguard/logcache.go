@@ -16,7 +16,7 @@ const logCacheBytes = 8 << 20
 // when raft.LogCache does the same.
 type logCache struct {
 	raft.LogStore
-	most int // entries
+	maxEntries int // entries
 
 	mu      sync.RWMutex
 	entries []raft.Log // without a gap
@@ -54,7 +54,7 @@ func (c *logCache) StoreLogs(logs []*raft.Log) error {
 		}
 		c.entries = append(c.entries, *l)
 		c.bytes += len(l.Data)
-		for len(c.entries) > c.most || c.bytes > logCacheBytes && len(c.entries) > 1 {
+		for len(c.entries) > c.maxEntries || c.bytes > logCacheBytes && len(c.entries) > 1 {
 			c.bytes -= len(c.entries[0].Data)
 			c.entries[0] = raft.Log{} // which the slice would keep
 			c.entries = c.entries[1:]

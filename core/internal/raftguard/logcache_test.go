@@ -41,7 +41,7 @@ func cached(t *testing.T, c *logCache, index, term uint64) bool {
 
 func TestLogCache(t *testing.T) {
 	store := &countedLog{InmemStore: raft.NewInmemStore()}
-	c := &logCache{LogStore: store, most: 4}
+	c := &logCache{LogStore: store, maxEntries: 4}
 	write := func(term, first uint64, sizes ...int) {
 		t.Helper()
 		var logs []*raft.Log
@@ -93,7 +93,7 @@ func TestLogCache(t *testing.T) {
 // Raft reads entries and deletes old ones while it stores new ones.
 func TestLogCacheIsShared(t *testing.T) {
 	const last = 2000
-	c := &logCache{LogStore: raft.NewInmemStore(), most: 8}
+	c := &logCache{LogStore: raft.NewInmemStore(), maxEntries: 8}
 	stored := make(chan uint64, last)
 	var reading sync.WaitGroup
 	reading.Go(func() {

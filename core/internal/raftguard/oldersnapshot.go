@@ -18,12 +18,12 @@ type history struct {
 	first, last uint64               // of the log; 0 when it is empty
 }
 
-// mendHistory makes sure that snaps and logs together hold everything, and
+// repairHistory makes sure that snaps and logs together hold everything, and
 // leaves them as hashicorp/raft can start on them: without the snapshots that
 // cannot be read, which it would otherwise try again.
 //
 // This file may go when NewRaft returns an error where entries are missing.
-func mendHistory(snaps raft.SnapshotStore, logs raft.LogStore, log *slog.Logger) (raft.SnapshotStore, error) {
+func repairHistory(snaps raft.SnapshotStore, logs raft.LogStore, log *slog.Logger) (raft.SnapshotStore, error) {
 	h, err := readHistory(snaps, logs)
 	if err != nil {
 		return nil, err

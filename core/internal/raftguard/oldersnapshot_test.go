@@ -70,7 +70,7 @@ func TestCheckSnapshots(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			_, err := mendHistory(fakeSnapshots{indexes: tt.snapshots, damaged: tt.damaged}, store, slog.New(slog.DiscardHandler))
+			_, err := repairHistory(fakeSnapshots{indexes: tt.snapshots, damaged: tt.damaged}, store, slog.New(slog.DiscardHandler))
 			if (err != nil) != tt.refused {
 				t.Errorf("got %v, want refused: %t", err, tt.refused)
 			}

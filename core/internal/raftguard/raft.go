@@ -62,13 +62,13 @@ type Raft struct {
 	// Transport is what Raft sends its requests by. Others may, too.
 	Transport raft.Transport
 
-	config  Config
-	guard   *guard.Guard
-	stored  leaderLog
-	size    logSize
-	last    lastCandidate
-	hurry   sync.Mutex            // held while an election is hurried
-	refused atomic.Pointer[error] // why the newest snapshot was not restored at the start
+	config   Config
+	guard    *guard.Guard
+	stored   leaderLog
+	size     logSize
+	last     lastCandidate
+	reloadMu sync.Mutex            // held while an election is hurried
+	refused  atomic.Pointer[error] // why the newest snapshot was not restored at the start
 
 	ctx     context.Context // of what this package does by itself
 	cancel  context.CancelFunc
@@ -82,7 +82,7 @@ type Raft struct {
 func New(c Config) *Raft {
 	r := &Raft{config: c, stopped: make(chan struct{})}
 	r.size.overdue = make(chan struct{}, 1)
-	r.stored.Store, r.stored.fail, r.stored.told = c.Store, c.Fail, c.Stored
+	r.stored.Store, r.stored.fail, r.stored.onStored = c.Store, c.Fail, c.Stored
 	r.stored.leads = func() bool { return r.started.Load() && r.State() == raft.Leader }
 	r.Log = &replacedLog{LogStore: &r.stored, end: func() uint64 {
 		if !r.started.Load() {
@@ -91,7 +91,7 @@ func New(c Config) *Raft {
 		return r.LastIndex()
 	}}
 	if c.LogCache > 0 {
-		r.Log = &logCache{LogStore: r.Log, most: c.LogCache}
+		r.Log = &logCache{LogStore: r.Log, maxEntries: c.LogCache}
 	}
 	r.Transport, r.guard = guard.WrapWith(c.Transport, guard.Hooks{Sending: r.sending, Received: r.received})
 	return r
@@ -103,7 +103,7 @@ func (r *Raft) Start(ctx context.Context) error {
 	r.ctx, r.cancel = context.WithCancel(ctx)
 	r.began = time.Now()
 	c := &r.config
-	snaps, err := mendHistory(c.Snapshots, c.Store, c.Logger)
+	snaps, err := repairHistory(c.Snapshots, c.Store, c.Logger)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (r *Raft) Start(ctx context.Context) error {
 	r.guard.Attach(r.Raft)
 	r.work.Go(r.boundLog)
 	r.work.Go(r.noticeSilence)
-	r.work.Go(r.standOutside)
+	r.work.Go(r.campaignIfRemoved)
 	return nil
 }
 
@@ -142,7 +142,7 @@ func (r *Raft) Header() raft.RPCHeader {
 // sending is called with each request for entries before transport/guard bounds it.
 func (r *Raft) sending(request *raft.AppendEntriesRequest) {
 	r.stored.hideCommit(request)
-	tellCommit(request)
+	attachCommit(request)
 }
 
 // received makes a request such that Raft can take it, and says whether it may now. One
@@ -158,11 +158,11 @@ func (r *Raft) received(rpc *raft.RPC) bool {
 			rpc.Respond(new(raft.AppendEntriesResponse), raft.ErrRaftShutdown)
 			return false
 		}
-		if r.lacks(request) {
+		if r.isEarlyCommit(request) {
 			rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: r.Header(), Term: request.Term, LastLog: r.LastIndex(), NoRetryBackoff: true}, nil)
 			return false
 		}
-		r.config.Told(request.Term, toldCommit(request))
+		r.config.Told(request.Term, attachedCommit(request))
 	case *raft.InstallSnapshotRequest:
 		if applied := r.AppliedIndex(); request.LastLogIndex <= applied { // transport/guard does so
 			r.config.Logger.Info("skipping a snapshot of what is applied already", "index", request.LastLogIndex, "applied", applied)
@@ -170,21 +170,21 @@ func (r *Raft) received(rpc *raft.RPC) bool {
 		}
 		rpc.Reader = &receivedSnapshot{Reader: rpc.Reader, verify: r.config.Verify}
 	case *raft.RequestVoteRequest:
-		return r.inTime(*rpc, r.untilVote(request), func() {})
+		return r.deliverAfter(*rpc, r.untilVote(request), func() {})
 	case *raft.RequestPreVoteRequest:
 		r.noteCandidate(request)
-		wait, look := r.untilVote(request), func() {}
-		if r.doubts() {
-			wait, look = max(wait, 1), r.look
+		wait, before := r.untilVote(request), func() {}
+		if r.leaderInDoubt() {
+			wait, before = max(wait, 1), r.awaitLeaderVerdict
 		}
-		return r.inTime(*rpc, wait, look)
+		return r.deliverAfter(*rpc, wait, before)
 	}
 	return true
 }
 
-// inTime says whether Raft may have a request now. If it is to wait, Raft gets it after that time and
+// deliverAfter says whether Raft may have a request now. If it is to wait, Raft gets it after that time and
 // whatever comes first then.
-func (r *Raft) inTime(later raft.RPC, wait time.Duration, first func()) (now bool) {
+func (r *Raft) deliverAfter(later raft.RPC, wait time.Duration, first func()) (now bool) {
 	if wait <= 0 {
 		return true
 	}

@@ -19,19 +19,19 @@ import (
 //
 // This file may go when runFollower has such a node stand.
 
-// standOutside has this node stand when it would win. Then it leads until the removal is
+// campaignIfRemoved has this node stand when it would win. Then it leads until the removal is
 // committed. A node that was removed and never told disturbs nobody: those who have a
 // leader refuse the pre-vote.
-func (r *Raft) standOutside() {
+func (r *Raft) campaignIfRemoved() {
 	for await.Sleep(r.ctx, 2*r.config.Raft.ElectionTimeout) {
-		if r.outside() && r.wouldWin() {
+		if r.removalUncommitted() && r.wouldWin() {
 			r.config.Logger.Info("standing for election, for a change of the membership without this node is not committed")
 			r.guard.Enqueue(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: r.Header()}, RespChan: make(chan raft.RPCResponse, 1)})
 		}
 	}
 }
 
-func (r *Raft) outside() bool {
+func (r *Raft) removalUncommitted() bool {
 	servers, self := r.servers(), r.config.Raft.LocalID
 	_, leader := r.LeaderWithID()
 	return len(servers) > 0 && !slices.ContainsFunc(servers, func(s raft.Server) bool { return s.ID == self }) &&

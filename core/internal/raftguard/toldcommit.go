@@ -14,15 +14,15 @@ import (
 // the index that is cut, behind a byte with which no address begins. Nodes that do not
 // know of it pass over it.
 
-// tellCommit adds the index that is about to be cut to a request.
-func tellCommit(request *raft.AppendEntriesRequest) {
+// attachCommit adds the index that is about to be cut to a request.
+func attachCommit(request *raft.AppendEntriesRequest) {
 	if told := request.LeaderCommitIndex; told > guard.ProvenCommit(request) {
 		request.Leader = binary.BigEndian.AppendUint64([]byte{0}, told) //nolint:staticcheck // deprecated, and still sent
 	}
 }
 
-// toldCommit is the leader's commit index when it sent request.
-func toldCommit(request *raft.AppendEntriesRequest) uint64 {
+// attachedCommit is the leader's commit index when it sent request.
+func attachedCommit(request *raft.AppendEntriesRequest) uint64 {
 	if told := request.Leader; len(told) == 9 && told[0] == 0 { //nolint:staticcheck // deprecated, and still sent
 		return binary.BigEndian.Uint64(told[1:])
 	}

@@ -21,9 +21,9 @@ func TestToldCommit(t *testing.T) {
 	} {
 		request.Leader = []byte("10.0.0.1:12000") //nolint:staticcheck // as raft sends it
 		want := request.LeaderCommitIndex
-		tellCommit(&request)
+		attachCommit(&request)
 		request.LeaderCommitIndex = guard.ProvenCommit(&request)
-		if got := toldCommit(&request); got != want {
+		if got := attachedCommit(&request); got != want {
 			t.Errorf("%+v tells that %d is committed, want %d", request, got, want)
 		}
 	}

@@ -16,11 +16,11 @@ type Writer struct {
 }
 
 const (
-	restEach = 2 // for each unit of time with work
-	// leastRest is worth a timer.
-	leastRest = 2 * time.Millisecond
-	// mostRest is after a write that had to wait for a reader, which is no work.
-	mostRest = 50 * time.Millisecond
+	sleepFactor = 2 // for each unit of time with work
+	// minSleep is worth a timer.
+	minSleep = 2 * time.Millisecond
+	// maxSleep is after a write that had to wait for a reader, which is no work.
+	maxSleep = 50 * time.Millisecond
 )
 
 // NewWriter begins to count.
@@ -30,8 +30,8 @@ func NewWriter(to io.Writer) *Writer { return &Writer{to: to, last: time.Now()} 
 func (w *Writer) Write(b []byte) (int, error) {
 	n, err := w.to.Write(b)
 	now := time.Now()
-	if w.owed += restEach * now.Sub(w.last); w.owed >= leastRest && err == nil {
-		time.Sleep(min(w.owed, mostRest))
+	if w.owed += sleepFactor * now.Sub(w.last); w.owed >= minSleep && err == nil {
+		time.Sleep(min(w.owed, maxSleep))
 		w.owed, now = 0, time.Now()
 	}
 	w.last = now

@@ -55,7 +55,7 @@ func TestWriterDoesNotRestForASlowReader(t *testing.T) {
 		if _, err := w.Write([]byte("piece")); err != nil {
 			t.Fatal(err)
 		}
-		if took, want := time.Since(began), time.Minute+mostRest; took != want {
+		if took, want := time.Since(began), time.Minute+maxSleep; took != want {
 			t.Errorf("took %v, want %v", took, want)
 		}
 	})
