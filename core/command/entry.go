@@ -11,33 +11,32 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// Version is the newest entry version that this build writes. It reads all from 1
-// on. What they change is said where the state machine asks for them.
+// Version is the newest entry version that this build writes. It reads every version from 1 on.
+// Package fsm documents what each version changes.
 const Version = 6
 
 // firstVersion is what every release reads.
 const firstVersion = 1
 
 var (
-	// ErrUnknownVersion says that an entry, or a command in it, was written by a
-	// newer release. The node must stop: to skip it would make replicas differ.
+	// ErrUnknownVersion means that an entry, or a command in it, was written by a newer release.
+	// The node must stop, because skipping the entry would make replicas diverge.
 	ErrUnknownVersion = errors.New("log entry was written by a newer version of keyval: upgrade this node")
 
-	// ErrTooNew says that a command is of a version that the cluster does not use yet:
+	// ErrTooNew means that a command needs a version that the cluster does not use yet, because
 	// some member could not apply it.
-	ErrTooNew = errors.New("a member of the cluster runs an older release, which does not know this: upgrade all nodes first")
+	ErrTooNew = errors.New("a member of the cluster runs an older release that does not support this: upgrade all nodes first")
 
-	// ErrCorrupt says that an entry is not one that keyval wrote.
+	// ErrCorrupt means that an entry is not one that keyval wrote.
 	ErrCorrupt = errors.New("log entry is not a keyval command")
 )
 
-// Append adds c to an entry and returns the extended buffer. An empty one it begins,
-// in the version that every release reads; for another, entry is that version in one
-// byte. On an error, entry is as it was.
+// Append adds c to an entry and returns the extended buffer. An empty entry is started in the
+// version that every release reads; to use another version, pass it as a one-byte entry. On error,
+// entry is unchanged.
 //
-// What the entry's version does not have yet is left out of c, where c without it is the
-// command that older releases write. For any other command of a newer version the error is
-// [ErrTooNew].
+// Fields that are newer than the entry's version are omitted if c without them is the command that
+// older releases write. For any other newer command, the error is [ErrTooNew].
 func Append(entry []byte, c *pb.Command) ([]byte, error) {
 	b := entry
 	if len(b) == 0 {
@@ -65,7 +64,7 @@ func Append(entry []byte, c *pb.Command) ([]byte, error) {
 	return b, nil
 }
 
-// Size is the number of bytes that c adds to an entry.
+// Size returns the number of bytes that c adds to an entry.
 func Size(c *pb.Command) int {
 	s, ok := plainSizes(c)
 	if !ok {
@@ -81,14 +80,13 @@ func VersionOf(entry []byte) uint32 { return uint32(entry[0]) }
 // The commands share memory with b.
 func Decode(b []byte) ([]*pb.Command, error) { return new(Decoder).Decode(b) }
 
-// Decoder reads one entry after the other. The zero value is ready.
+// Decoder decodes a sequence of entries, reusing its memory. The zero value is ready to use.
 type Decoder struct {
 	commands []*pb.Command
 	plain    []*plain
 }
 
-// Decode is the function Decode, but for what it returns: that is valid until the
-// next call.
+// Decode is like the function [Decode], but its result is valid only until the next call.
 func (d *Decoder) Decode(b []byte) ([]*pb.Command, error) {
 	if len(b) == 0 {
 		return nil, fmt.Errorf("%w: it is empty", ErrCorrupt)
@@ -123,8 +121,7 @@ func (d *Decoder) Decode(b []byte) ([]*pb.Command, error) {
 	return d.commands, nil
 }
 
-// unknownField is the error of an entry that goes on with something else than a
-// command.
+// unknownField returns the error for an entry that holds something other than a command.
 func unknownField(b []byte) error {
 	if _, _, n := protowire.ConsumeField(b); n < 0 {
 		return fmt.Errorf("%w: %v", ErrCorrupt, protowire.ParseError(n))
@@ -138,15 +135,15 @@ func decode(b []byte) (*pb.Command, error) {
 	if err := proto.Unmarshal(b, c); err != nil {
 		return nil, fmt.Errorf("%w: %v", ErrCorrupt, err)
 	}
-	// What this release never writes: a newer one did.
+	// This release never writes unknown fields, so a newer one did.
 	if HasUnknown(c) {
 		return nil, ErrUnknownVersion
 	}
 	return c, nil
 }
 
-// HasUnknown reports whether m holds, at any depth, something that this build
-// does not know: a field, the chosen one of several, or an enumeration's value.
+// HasUnknown reports whether m holds, at any depth, a field, oneof case or enum value that this
+// build does not know.
 func HasUnknown(m proto.Message) bool {
 	return holdsUnknown(m.ProtoReflect())
 }
@@ -179,7 +176,7 @@ func holdsUnknown(m protoreflect.Message) bool {
 	return found
 }
 
-// missingOneof is true when one of several fields should be there, and is not.
+// missingOneof reports whether m has a oneof with no case set.
 func missingOneof(m protoreflect.Message) bool {
 	oneofs := m.Descriptor().Oneofs()
 	for i := range oneofs.Len() {

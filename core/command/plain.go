@@ -6,9 +6,9 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// plain is a command that puts or deletes one key, as most do, in one piece of
-// memory. Such commands are encoded as protobuf would, but by hand: that takes a
-// fifth of the time, and a [Decoder] allocates nothing for them.
+// plain returns a command that puts or deletes one key, as most do, in a single allocation. Such
+// commands are encoded by hand, to the same bytes as protobuf: that takes a fifth of the time, and
+// a [Decoder] allocates nothing for them.
 type plain struct {
 	command   pb.Command
 	op        pb.Command_Write
@@ -30,8 +30,8 @@ func newPlain() *plain {
 	return p
 }
 
-// read decodes b, with which p then shares memory. It returns false where b is
-// anything else than a plain command, with its fields in their order.
+// read decodes b into p, which then shares memory with b. It returns false unless b is a plain
+// command with its fields in the usual order.
 func (p *plain) read(b []byte) bool {
 	c, m := fields{rest: b}, &p.mutation
 	p.command.SessionId = c.number(1)
@@ -44,7 +44,7 @@ func (p *plain) read(b []byte) bool {
 	write := fields{rest: c.bytes(17)}
 	mutation := fields{rest: write.bytes(1)}
 	m.Key = mutation.bytes(1)
-	m.Lease = mutation.number(5) // protobuf writes the chosen one of several last
+	m.Lease = mutation.number(5) // protobuf writes a oneof last
 	switch {
 	case mutation.next(2, protowire.BytesType):
 		p.put.Put = mutation.bytes(2)
@@ -57,7 +57,7 @@ func (p *plain) read(b []byte) bool {
 	return c.done() && write.done() && mutation.done()
 }
 
-// fields reads a message's fields. One that does not come next is 0 or nil.
+// fields reads a message's fields in order. A field that is not next reads as 0 or nil.
 type fields struct {
 	rest []byte
 	bad  bool
@@ -73,7 +73,7 @@ func (f *fields) next(n protowire.Number, t protowire.Type) bool {
 	return len(f.rest) > 1 && f.rest[0] == byte(tag)|0x80 && f.rest[1] == byte(tag>>7)
 }
 
-// skip passes by what was read; a negative length says that it was malformed.
+// skip advances by length bytes. A negative length marks the input as malformed.
 func (f *fields) skip(length int) {
 	if length < 0 {
 		f.bad, length = true, len(f.rest)
@@ -111,7 +111,7 @@ func (f *fields) bytes(n protowire.Number) []byte {
 	return v
 }
 
-// sizes of the parts of a plain command, without the tag and length before them.
+// sizes holds the sizes of the parts of a plain command, without their tag and length prefixes.
 type sizes struct{ command, write, mutation int }
 
 // plainSizes returns false for a command that is not plain.

@@ -2,23 +2,23 @@ package command
 
 import pb "github.com/forkbikash/keyval/core/command/commandpb"
 
-// Txn is a command that applies success if every comparison holds, else failure,
-// atomically and at one revision.
+// Txn returns a command that applies success if every comparison holds, else failure, atomically
+// and at one revision.
 func Txn(compare []*pb.Compare, success, failure []*pb.Operation) *pb.Command {
 	return &pb.Command{Op: &pb.Command_Txn{Txn: &pb.Txn{Compare: compare, Success: success, Failure: failure}}}
 }
 
-// Do is a transaction's operation that changes keys.
+// Do returns a transaction operation that applies a mutation.
 func Do(m *pb.Mutation) *pb.Operation {
 	return &pb.Operation{Step: &pb.Operation_Mutation{Mutation: m}}
 }
 
-// Get is a transaction's operation that reads key, as those before it left it.
+// Get returns a transaction operation that reads key, as the earlier operations left it.
 func Get(key []byte) *pb.Operation {
 	return &pb.Operation{Step: &pb.Operation_Get{Get: key}}
 }
 
-// Relations, in which a key's fields may have to stand to what is given.
+// The relations that a comparison can test.
 const (
 	Equal    = pb.Compare_RELATION_EQUAL
 	NotEqual = pb.Compare_RELATION_NOT_EQUAL
@@ -58,36 +58,36 @@ func CompareExists(key []byte, r pb.Compare_Relation, exists bool) *pb.Compare {
 	return &pb.Compare{Key: key, Relation: r, Target: &pb.Compare_Exists{Exists: exists}}
 }
 
-// CompareLease compares the lease that key goes with, 0 for none.
+// CompareLease compares the lease that key is attached to, 0 for none.
 func CompareLease(key []byte, r pb.Compare_Relation, lease uint64) *pb.Compare {
 	return &pb.Compare{Key: key, Relation: r, Target: &pb.Compare_Lease{Lease: lease}}
 }
 
-// ForAll has a comparison hold for all keys from its own, which may be empty, to below another;
-// an empty one means all that follow.
+// ForAll extends a comparison to all keys from its own key, which may be empty, up to but excluding
+// to. An empty to means no upper bound.
 func ForAll(c *pb.Compare, to []byte) *pb.Compare {
 	c.All = &pb.KeysBelow{To: to}
 	return c
 }
 
-// Scan is a transaction's operation that reads several keys.
+// Scan returns a transaction operation that reads a range of keys.
 func Scan(of *pb.Scan) *pb.Operation { return &pb.Operation{Step: &pb.Operation_Scan{Scan: of}} }
 
-// Nested is a transaction within another.
+// Nested returns an operation that runs t inside another transaction.
 func Nested(t *pb.Txn) *pb.Operation { return &pb.Operation{Step: &pb.Operation_Txn{Txn: t}} }
 
-// Compact is a command that gives up the history before a revision.
+// Compact returns a command that discards the history before a revision.
 func Compact(revision uint64) *pb.Command {
 	return &pb.Command{Op: &pb.Command_Compact{Compact: &pb.Compact{Revision: revision}}}
 }
 
-// CompactLossless is a command that remembers a compaction which has nothing to forget. They are
-// numbered from 1 on, and only later ones may follow.
+// CompactLossless returns a command that records a compaction with nothing to discard. Such
+// compactions are numbered from 1, and the numbers must increase.
 func CompactLossless(number uint32) *pb.Command {
 	return &pb.Command{Op: &pb.Command_Compact{Compact: &pb.Compact{Lossless: number}}}
 }
 
-// ReadsOnly says whether t changes nothing, whichever branch is taken.
+// ReadsOnly reports whether t changes nothing, whichever branch is taken.
 func ReadsOnly(t *pb.Txn) bool {
 	for _, branch := range [][]*pb.Operation{t.GetSuccess(), t.GetFailure()} {
 		for _, o := range branch {

@@ -8,7 +8,7 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// since is the version that first has all that c asks for. An older release would pass over a part
+// since returns the first version that supports everything in c. An older release would ignore part
 // of it, or stop.
 func since(c *pb.Command) byte {
 	m, s := c.GetSetMember().GetMember(), c.GetConfigure().GetSettings()
@@ -17,7 +17,7 @@ func since(c *pb.Command) byte {
 		return 6
 	case m.GetNonvoting(), m.GetDrained(), s != nil && s.RemoveSilentAfterSeconds != nil,
 		c.GetCompact() != nil, c.GetGrantLease().GetId() != 0, c.GetTxn() != nil && needsVersion4(c.GetTxn()),
-		slices.ContainsFunc(c.GetWrite().GetMutations(), needsPrevious): // refused by all, where all know it
+		slices.ContainsFunc(c.GetWrite().GetMutations(), needsPrevious): // always rejected, but only if all members know the fields
 		return 4
 	case c.GetUser() != 0, c.GetChangeAccess() != nil, c.GetSetEncryption() != nil, c.GetStageBackup() != nil, c.GetRestoreBackup() != nil,
 		m.GetEncryptionChange() != 0, s != nil && (s.MaxRequestsPerSecond != nil || s.MaxRequestsAtOnce != nil):
@@ -26,7 +26,7 @@ func since(c *pb.Command) byte {
 	return firstVersion
 }
 
-// needsVersion4 says whether a transaction does what only those of version 4 can.
+// needsVersion4 reports whether a transaction uses a feature of version 4.
 func needsVersion4(t *pb.Txn) bool {
 	for _, c := range t.GetCompare() {
 		if _, isLease := c.GetTarget().(*pb.Compare_Lease); isLease || c.GetAll() != nil {
@@ -43,7 +43,7 @@ func needsVersion4(t *pb.Txn) bool {
 	return false
 }
 
-// needsPrevious says whether a mutation needs what is there before.
+// needsPrevious reports whether a mutation depends on the key's previous version.
 func needsPrevious(m *pb.Mutation) bool {
 	return m.GetKeepValue() || m.GetKeepLease() || m.GetPrevious()
 }

@@ -9,20 +9,20 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// Access returns who may do what. It never changes: ask again for the rules of later. Every
-// request asks, so nobody waits for it.
+// Access returns the current access rules. They are immutable, so call it again to see later
+// changes. It takes no lock, because every request calls it.
 func (s *State) Access() *access.Rules { return s.access.Load() }
 
-// LastID returns the highest id that a user, token, lease or session was given. A token with an id up
-// to it that the rules do not have was revoked.
+// LastID returns the highest id assigned to a user, token, lease or session. A token whose id is at
+// most LastID and that is missing from the rules has been revoked.
 func (s *State) LastID() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.lastID
 }
 
-// Authorize says why a command would be refused to its user now: a [*access.DeniedError],
-// [access.ErrUserGone], or [ErrNotYours]. When the command is applied it is asked again.
+// Authorize checks whether a command's user may run it now. The error is a [*access.DeniedError],
+// [access.ErrUserGone] or [ErrNotYours]. The check is repeated when the command is applied.
 func (s *State) Authorize(c *pb.Command) error {
 	if c.GetUser() == 0 {
 		return nil
@@ -52,8 +52,7 @@ func (s *State) authorize(c *pb.Command) error {
 	return s.checkOwner(u, c)
 }
 
-// checkOwner refuses what a command would do to another's lease or session. Ids can be
-// guessed.
+// checkOwner rejects a command that touches another user's lease or session. Ids can be guessed.
 func (s *State) checkOwner(u *access.User, c *pb.Command) error {
 	switch op := c.GetOp().(type) {
 	case *pb.Command_Write:
@@ -79,7 +78,7 @@ func (s *State) checkOwner(u *access.User, c *pb.Command) error {
 	return nil
 }
 
-// checkLeases is for all that a transaction names, those within it included.
+// checkLeases checks every lease that a transaction names, including in nested transactions.
 func (s *State) checkLeases(u *access.User, t *pb.Txn) error {
 	for _, branch := range [][]*pb.Operation{t.GetSuccess(), t.GetFailure()} {
 		for _, o := range branch {
@@ -105,7 +104,7 @@ func (s *State) checkLease(u *access.User, id uint64) error {
 	return nil
 }
 
-// checkLeased sees that the user may delete all keys of a lease, which end with it.
+// checkLeased checks that the user may delete all keys of a lease, since revoking it deletes them.
 func (s *State) checkLeased(u *access.User, id uint64) error {
 	for at := range s.leases.keys[id] {
 		if err := s.checkDeleted(u, at); err != nil {
@@ -128,7 +127,7 @@ func (s *State) checkLeased(u *access.User, id uint64) error {
 	return nil
 }
 
-// checkDeleted names no key, since the user may not know of it.
+// checkDeleted omits the key from its error, because the user may not be allowed to know of it.
 func (s *State) checkDeleted(u *access.User, at slot) error {
 	if s.bulkDeleted(at) || u.MayWrite(bytesOf(s.space.entries.key(at))) {
 		return nil
@@ -138,7 +137,7 @@ func (s *State) checkDeleted(u *access.User, at slot) error {
 
 func (s *State) changeAccess(c *pb.ChangeAccess) (id uint64, err error) {
 	if !s.since(version3) {
-		return 0, fmt.Errorf("%w: it has users from version %d on", ErrMinVersion, version3)
+		return 0, fmt.Errorf("%w: users require version %d", ErrMinVersion, version3)
 	}
 	name := cmp.Or(c.GetAddUser().GetName(), c.GetAddRole().GetName(), c.GetAddToken().GetName())
 	if !s.since(version5) && strings.Contains(name, ":") {
@@ -159,11 +158,12 @@ func (s *State) changeAccess(c *pb.ChangeAccess) (id uint64, err error) {
 	return id, nil
 }
 
-// sameOwner says whether what belongs to one is for another who asks. What was made while
-// everybody might do everything is anybody's.
+// sameOwner reports whether user may use something that belongs to owner. Anything created while
+// access was not enforced has no owner and is open to all users.
 func sameOwner(owner, user uint64) bool { return owner == 0 || user == 0 || owner == user }
 
-// appendOwner is for hashes, which were made without an owner before there were any.
+// appendOwner appends owner to a hash input unless it is 0, so that hashes from before owners
+// existed stay the same.
 func appendOwner(b []byte, owner uint64) []byte {
 	if owner == 0 {
 		return b

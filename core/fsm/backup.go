@@ -14,8 +14,8 @@ import (
 	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
 )
 
-// staged are the parts of a backup that is to be restored. They are snapshots' bytes. Parts are
-// never changed, so that who has the list may keep it.
+// staged holds the uploaded parts of a backup to restore, which together form a snapshot. Parts are
+// immutable, so a reader may keep the list.
 type staged struct {
 	id    uint64
 	parts []stagedPart
@@ -28,7 +28,7 @@ type stagedPart struct {
 	data   []byte
 }
 
-// stage keeps a part, unless it is there already: a client sends again what was not answered.
+// stage stores a part unless it is already there, since clients retry unanswered requests.
 func (s *State) stage(c *pb.StageBackup) error {
 	if !s.since(version3) {
 		return ErrMinVersion
@@ -73,7 +73,7 @@ func (st *staged) reader() io.Reader {
 	return io.MultiReader(all...)
 }
 
-// version is that of the snapshot; 0 where there is none.
+// version returns the version of the staged snapshot, or 0 if there is none.
 func (st *staged) version() uint32 {
 	head := make([]byte, len(snapshotMagic)+1)
 	if _, err := io.ReadFull(st.reader(), head); err != nil {
@@ -82,8 +82,8 @@ func (st *staged) version() uint32 {
 	return uint32(head[len(snapshotMagic)])
 }
 
-// Successor is the state that has taken the place of this one, nil if none has. That happens when
-// an entry is applied that restores a backup. Who still reads this one sees what was before.
+// Successor returns the state that has replaced this one, or nil. Applying an entry that restores a
+// backup replaces the state. Readers of the old state keep seeing its old contents.
 func (s *State) Successor() *State {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -92,23 +92,23 @@ func (s *State) Successor() *State {
 
 func restoresBackup(c *pb.Command) bool { return c.GetRestoreBackup() != nil }
 
-// applyAround applies an entry of which one command restores a backup: those before it to this
-// state, and those behind it to the one that follows.
+// applyAround applies an entry in which the command at restores a backup. Earlier commands go to
+// this state, and later ones to its successor.
 func (s *State) applyAround(at int, e Entry, results []Result) {
 	read := s.readBackup(e.Commands[at])
 	next := s.restoreWith(read, at, e, results)
 	next.ApplyEntry(Entry{e.Index, e.Term, e.Version, e.Commands[at+1:]}, results[at+1:])
 }
 
-// readBackup reads what a command restores, without holding up who uses the state. It is nil if
-// that cannot be, or not yet.
+// readBackup decodes the backup that c restores, without blocking users of the state. It returns
+// nil if the backup cannot be read, or not yet.
 func (s *State) readBackup(c *pb.Command) *State {
 	if s.checkRestore(c) != nil {
 		return nil
 	}
 	state, err := restore(s.staged.reader(), s.bulkFrom)
 	if err != nil {
-		return nil // restoreBackup finds out why
+		return nil // restoreBackup reports the error
 	}
 	return state
 }
@@ -126,8 +126,8 @@ func (s *State) restoreWith(read *State, at int, e Entry, results []Result) (nex
 	return next
 }
 
-// checkRestore refuses what cannot be restored. All replicas must agree, whichever release they
-// are of, so a backup may not be newer than what the cluster uses.
+// checkRestore rejects a backup that cannot be restored. Replicas of all releases must agree, so
+// the backup must not be newer than the cluster's version.
 func (s *State) checkRestore(c *pb.Command) error {
 	r := c.GetRestoreBackup()
 	switch version := s.staged.version(); {
@@ -136,14 +136,14 @@ func (s *State) checkRestore(c *pb.Command) error {
 	case r.GetId() != s.staged.id || r.GetSize() != s.staged.size:
 		return ErrStaged
 	case version > s.version:
-		return fmt.Errorf("%w: it is of version %d, and the cluster uses %d", ErrBackup, version, s.version)
+		return fmt.Errorf("%w: it has version %d, but the cluster uses version %d", ErrBackup, version, s.version)
 	}
 	return s.authorize(c)
 }
 
-// restoreBackup makes the state that follows this one, which is this one if it is refused, or was
-// done before. What belongs to the running cluster stays: its id, its members, who was removed,
-// its encryption, and whether access is enforced.
+// restoreBackup returns the successor state, or s itself if the restore is rejected or was already
+// done. The running cluster keeps its id, members, removed incarnations, encryption, and whether
+// access is enforced.
 func (s *State) restoreBackup(c *pb.Command, n *State) (*State, error) {
 	if id := c.GetRestoreBackup().GetId(); id != 0 && id == s.restored {
 		return s, s.authorize(c)
@@ -176,8 +176,8 @@ func (s *State) restoreBackup(c *pb.Command, n *State) (*State, error) {
 	return n, nil
 }
 
-// rulesAfter are those that hold from now on. Whoever replaces them must be somebody who can
-// change them afterwards, too.
+// rulesAfter returns the access rules that apply after the restore. A user who replaces the rules
+// must still be able to change them afterwards.
 func (s *State) rulesAfter(n *State, c *pb.Command) (*access.Rules, error) {
 	if !c.GetRestoreBackup().GetAccess() {
 		return s.Access(), nil
@@ -186,15 +186,15 @@ func (s *State) rulesAfter(n *State, c *pb.Command) (*access.Rules, error) {
 		asked, _ := s.Access().UserByID(c.GetUser())
 		if asked != nil {
 			if then, found := n.Access().User(asked.Name()); !found || !then.IsRoot() {
-				return nil, fmt.Errorf("%w: %s, who asks, is no root in the backup", access.ErrNoRoot, asked.Name())
+				return nil, fmt.Errorf("%w: the requesting user %s is not root in the backup", access.ErrNoRoot, asked.Name())
 			}
 		}
 	}
 	return n.Access().After(s.Access())
 }
 
-// forgetRequests lets no request be taken for one that the backup remembers. What was sent
-// before is refused where the client says when that was.
+// forgetRequests drops the backup's sessions and answers, so that no new request is mistaken for a
+// retry. A request sent before the restore is rejected if the client says when it was sent.
 func (s *State) forgetRequests(answered uint64) {
 	for len(s.dedup.sessions) > 0 {
 		s.removeSession(len(s.dedup.sessions) - 1)
@@ -205,8 +205,8 @@ func (s *State) forgetRequests(answered uint64) {
 	s.dedup.answered = max(s.dedup.answered, answered)
 }
 
-// beginAfter has revisions and ids go on above those of both, and history begin here: who
-// watches is told that there is a gap.
+// beginAfter continues revisions and ids above those of both states, and restarts the history
+// there, so that watchers are told of the gap.
 func (s *State) beginAfter(before *State) {
 	s.history.forget(s.revision)
 	s.revision = max(s.revision, before.revision) + 1
@@ -214,8 +214,8 @@ func (s *State) beginAfter(before *State) {
 	s.lastID = max(s.lastID, before.lastID)
 }
 
-// reassignLeases gives the leases of a backup to the users of the same names, and has nobody renew
-// or end them who means another.
+// reassignLeases gives the backup's leases to the current users of the same names. It also advances
+// generations, so that a pending revocation of another lease with the same id is rejected.
 func (s *State) reassignLeases(then *access.Rules, before *State) {
 	for i := range s.leases.all {
 		l := &s.leases.all[i]
@@ -236,19 +236,19 @@ func (s *State) reassignLeases(then *access.Rules, before *State) {
 	}
 }
 
-// noUser is an id that no user gets: what belongs to it is for root alone.
+// noUser is an id that is never assigned to a user. Only root can use what it owns.
 const noUser = 1<<64 - 1
 
-// A Composer writes a backup that no cluster has made: of keys that another store had, with the
-// revisions, versions and leases that they had there. They pass through and are not kept.
+// A Composer writes a backup from the keys of another store, preserving their revisions, versions
+// and leases. It streams the keys and does not keep them in memory.
 type Composer struct {
-	state    *State // all but the keys
+	state    *State // everything except the keys
 	keys     recordWriter
 	last     string
-	attached map[uint64]struct{} // leases that keys go with
+	attached map[uint64]struct{} // leases that have keys attached
 }
 
-// Compose begins a backup at a revision. Whoever restores it gets these settings, too.
+// Compose starts a backup at a revision. Restoring the backup also applies the given settings.
 func Compose(w io.Writer, revision uint64, settings *pb.Settings) (*Composer, error) {
 	s := New()
 	c, err := s.cluster.withSettings(settings)
@@ -256,7 +256,7 @@ func Compose(w io.Writer, revision uint64, settings *pb.Settings) (*Composer, er
 		return nil, err
 	}
 	s.setCluster(c)
-	// It needs nothing newer, and clusters with older members can restore it.
+	// Version 4 is sufficient, and lets clusters with older members restore the backup.
 	s.version, s.revision, s.history.oldest = version4, revision, revision
 	b, err := newBlockWriter(w)
 	if err != nil {
@@ -271,13 +271,14 @@ func Compose(w io.Writer, revision uint64, settings *pb.Settings) (*Composer, er
 		b.message(blockSnapshotHeader, top.header(top.Summary()))
 }
 
-// Add adds a key. Keys ascend, and each was written at the backup's revision or before.
+// Add adds a key. Keys must be added in ascending order, and must not have been written after the
+// backup's revision.
 func (c *Composer) Add(kv KeyValue) error {
 	switch {
 	case kv.Key <= c.last:
 		return fmt.Errorf("key %q is out of order", kv.Key)
 	case len(kv.Key) > maxKey || len(kv.Value) > maxValue:
-		return fmt.Errorf("%w: key %.64q has %d bytes and a value of %d, and there can be %d and %d", ErrTooLarge, kv.Key, len(kv.Key), len(kv.Value), maxKey, maxValue)
+		return fmt.Errorf("%w: key %.64q is %d bytes with a value of %d bytes; the limits are %d and %d", ErrTooLarge, kv.Key, len(kv.Key), len(kv.Value), maxKey, maxValue)
 	case kv.CreateRevision == 0 || kv.CreateRevision > kv.ModRevision || kv.ModRevision > c.state.revision || kv.Version == 0:
 		return fmt.Errorf("key %q has impossible revisions", kv.Key)
 	}
@@ -290,17 +291,17 @@ func (c *Composer) Add(kv KeyValue) error {
 	return c.keys.write(rec)
 }
 
-// End completes the backup. Leases are all that there are, by id and with their TTL.
+// End completes the backup. leases must list every lease, with its id and TTL.
 func (c *Composer) End(leases []Lease) error {
 	for _, l := range leases {
 		if ms := l.TTL.Milliseconds(); l.ID == 0 || ms <= 0 || ms > maxTTL || c.state.leases.exists(l.ID) {
-			return fmt.Errorf("lease %d of %v is not possible", l.ID, l.TTL)
+			return fmt.Errorf("invalid lease %d with TTL %v", l.ID, l.TTL)
 		}
 		c.state.addLease(lease{id: l.ID, ttl: uint64(l.TTL.Milliseconds()), generation: 1}) //nolint:gosec // it is positive
 	}
 	for id := range c.attached {
 		if !c.state.leases.exists(id) {
-			return fmt.Errorf("%w: %d, which keys go with", ErrNoLease, id)
+			return fmt.Errorf("%w: %d, which has keys attached", ErrNoLease, id)
 		}
 	}
 	others, all := c.state.copyOthers(), c.state.Summary()

@@ -23,14 +23,14 @@ import (
 //
 //	kind, 1 byte | payload length, 4 | raw length, 4 | CRC32C, 4 | payload
 //
-// The payload is compressed with zstd; raw is what it was before, a message of
-// snapshotpb. The CRC covers the block's other bytes. There is one header block,
-// then blocks of keys, of changes, of others and of a backup that is to be restored, then one trailer, then nothing. Every byte is covered by
-// a check, and nothing depends on who writes: equal states at the same index
-// give equal snapshots.
+// The payload is a snapshotpb message compressed with zstd; the raw length is its uncompressed
+// size. The CRC covers the block's other bytes. A snapshot has one header block, then blocks of
+// keys, changes, others and staged backup parts, and ends with one trailer. Every byte is checked,
+// and the encoding does not depend on the writer: equal states at the same index give equal
+// snapshots.
 //
-// The version is that of the state, and so of the newest log entry in it: who can
-// apply the entries can read the snapshot.
+// The version is that of the state, and so of the newest log entry in it. A node that can apply the
+// entries can read the snapshot.
 const (
 	snapshotMagic = "keyvalSN"
 
@@ -42,17 +42,17 @@ const (
 	blockSnapshotHeader = 'H'
 	blockTrailer        = 'T'
 
-	// A block of keys is closed when it reaches this size, and before that, from the
-	// least on, where a key says so: on average after as much again.
+	// A block of keys is closed at blockTarget at the latest. From blockMin on, it is closed at a
+	// content-defined boundary, on average after blockMean more bytes.
 	blockTarget = 256 << 10
 	blockMin    = 8 << 10
 	blockMean   = 8 << 10
 	// No block is larger, since it is closed after the first key past the target.
 	maxRaw = blockTarget + maxKey + maxValue + 1<<10
-	// What zstd makes of input that it cannot compress.
+	// The worst case of zstd for incompressible input.
 	maxPayload = maxRaw + maxRaw/128 + 1<<10
-	// zstd expands one 4-byte block to 128 KiB at most. A raw length beyond that
-	// is a lie, and not believed with an allocation.
+	// zstd expands one 4-byte block to at most 128 KiB. A larger raw length is invalid, and is
+	// rejected before allocating.
 	maxExpansion = 32 << 10
 )
 
@@ -115,11 +115,11 @@ func blockSum(header, payload []byte) uint32 {
 	return crc32.Update(crc32.Checksum(header[:9], castagnoli), castagnoli, payload)
 }
 
-// blockReader reads blocks and knows where it is.
+// blockReader reads blocks and tracks its offset.
 type blockReader struct {
 	r       io.Reader
-	start   int64 // of the block in hand
-	next    int64 // behind it
+	start   int64 // offset of the current block
+	next    int64 // offset after it
 	decoder *zstd.Decoder
 	payload bytes.Buffer
 	raw     []byte
@@ -136,7 +136,7 @@ func newBlockReader(r io.Reader) (*blockReader, error) {
 
 func (b *blockReader) close() { b.decoder.Close() }
 
-// damaged is an error about the block in hand.
+// damaged returns an error about the current block.
 func (b *blockReader) damaged(format string, args ...any) error {
 	return fmt.Errorf("%w: in the block at byte %d: %w", ErrSnapshot, b.start, fmt.Errorf(format, args...))
 }
@@ -152,7 +152,7 @@ func (b *blockReader) full(p []byte) error {
 	return nil
 }
 
-// magic reads what comes before the blocks.
+// magic reads the magic string and the version.
 func (b *blockReader) magic() (version uint32, err error) {
 	h := make([]byte, len(snapshotMagic)+1)
 	if err := b.full(h); err != nil {
@@ -181,7 +181,7 @@ func (b *blockReader) block() (kind byte, raw []byte, err error) {
 	}
 	size, rawSize := int64(binary.LittleEndian.Uint32(h[1:])), int64(binary.LittleEndian.Uint32(h[5:]))
 	if size > maxPayload || rawSize > maxRaw || rawSize > size*maxExpansion {
-		return 0, nil, b.damaged("its length of %d for %d bytes is not possible", size, rawSize)
+		return 0, nil, b.damaged("its length of %d for %d bytes is impossible", size, rawSize)
 	}
 	// The buffer grows with what arrives, not with what the length claims.
 	b.payload.Reset()
@@ -213,16 +213,16 @@ func (b *blockReader) end() error {
 	b.start = b.next
 	var one [1]byte
 	if n, err := io.ReadFull(b.r, one[:]); n > 0 {
-		return b.damaged("there should be none, behind the last")
+		return b.damaged("unexpected data after the last block")
 	} else if !errors.Is(err, io.EOF) {
 		return b.damaged("%w", err)
 	}
 	return nil
 }
 
-// A block of keys is a snapshotpb.Keys message. It is written from records and
-// read into them without the generated types: a million keys would cost a few
-// million short-lived messages. A test holds the two encodings together.
+// A block of keys is a snapshotpb.Keys message. It is encoded from records and decoded into them by
+// hand, because the generated types would allocate a few million short-lived messages for a million
+// keys. A test checks that the two encodings match.
 const (
 	fieldKeys = 1 // of snapshotpb.Keys
 
@@ -259,8 +259,7 @@ func appendKey(b []byte, r record) []byte {
 	return appendNumber(b, fieldLease, f.lease)
 }
 
-// numberSize is the size of a field, whose tag takes a byte. A number that is 0
-// is left out.
+// numberSize returns the size of a varint field with a one-byte tag. Zero is omitted.
 func numberSize(v uint64) int {
 	if v == 0 {
 		return 0
@@ -281,9 +280,9 @@ type keyMessage struct {
 	create, mod, version, lease uint64
 }
 
-var errField = errors.New("it has a field that this release does not know")
+var errField = errors.New("it has a field unknown to this release")
 
-// eachKey takes a block apart.
+// eachKey calls visit for each key in a block.
 func eachKey(raw []byte, visit func(keyMessage) error) error {
 	return eachField(raw, func(field protowire.Number, _ uint64, message []byte) error {
 		if field != fieldKeys || message == nil {
@@ -331,8 +330,8 @@ func (k *keyMessage) parseVersion(b []byte) error {
 	})
 }
 
-// eachField takes a message apart. A field is a number, or bytes that are not
-// nil.
+// eachField calls visit for each field of a message. bytes is nil for a varint field, and otherwise
+// not nil.
 func eachField(b []byte, visit func(field protowire.Number, number uint64, bytes []byte) error) error {
 	for len(b) > 0 {
 		field, kind, n := protowire.ConsumeTag(b)

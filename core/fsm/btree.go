@@ -12,13 +12,13 @@ const (
 	defaultFanout = 128
 )
 
-// btree is a B+ tree of slots in the order of their keys. The leaves hold only
-// slot numbers, and compare by the entries' own records: a key costs four bytes
-// here, and a leaf nothing to the garbage collector. It knows how many keys lie in a
-// range, and cuts out a range with the size of its records, without a look at each.
-type btree struct {
+// indexTree is a B+ tree of slots, ordered by key. Leaves hold only slot numbers and compare through
+// the entries' records, so a key costs four bytes here and the garbage collector need not scan
+// leaves. Per-node sums let it count a range, and cut one out together with the size of its
+// records, without visiting each key.
+type indexTree struct {
 	entries *entries
-	fanout  int // the most children that a branch has
+	fanout  int // maximum number of children of a branch
 	root    *branch
 }
 
@@ -29,27 +29,26 @@ type leaf struct {
 	slots [leafSlots]slot
 }
 
-// branch has either branches or leaves below it, at least one unless it is the
-// root. low[i] is above every key under child i-1 and not above any under child
-// i; low[0] means nothing.
+// branch has either branches or leaves as children, at least one unless it is the root. low[i] is
+// greater than every key under child i-1 and at most any key under child i; low[0] is unused.
 type branch struct {
-	keys     int    // under it
+	keys     int    // number of keys under it
 	bytes    uint64 // of their records
 	low      []string
 	branches []*branch
 	leaves   []*leaf
 }
 
-func newBTree(e *entries) *btree {
-	return &btree{entries: e, fanout: defaultFanout, root: &branch{}}
+func newIndexTree(e *entries) *indexTree {
+	return &indexTree{entries: e, fanout: defaultFanout, root: &branch{}}
 }
 
-// size is what a slot adds to the sums. Its record must not change its length while it
-// is in a tree, unless that is told (see resize).
-func (o *btree) size(s slot) uint64 { return uint64(len(o.entries.at(s).rec)) }
+// size returns what a slot adds to the sums. If its record changes length while it is in a tree,
+// the caller must call resize.
+func (o *indexTree) size(s slot) uint64 { return uint64(len(o.entries.at(s).rec)) }
 
 // insert adds a slot whose key is not yet in the tree.
-func (o *btree) insert(s slot) {
+func (o *indexTree) insert(s slot) {
 	right, low := o.insertUnder(o.root, s, o.entries.key(s), true)
 	if right != nil {
 		o.root = newRoot(o.root, low, right)
@@ -63,9 +62,9 @@ func newRoot(left *branch, low string, right *branch) *branch {
 	}
 }
 
-// insertUnder returns a new right sibling of b and its lower bound, if b had to
-// be split. last says that nothing is to the right of b.
-func (o *btree) insertUnder(b *branch, s slot, key string, last bool) (right *branch, low string) {
+// insertUnder returns a new right sibling of b and its lower bound, if b had to be split. last
+// means that b is the rightmost branch.
+func (o *indexTree) insertUnder(b *branch, s slot, key string, last bool) (right *branch, low string) {
 	b.keys++
 	b.bytes += o.size(s)
 	if len(b.low) == 0 {
@@ -98,7 +97,7 @@ func (o *btree) insertUnder(b *branch, s slot, key string, last bool) (right *br
 	return b.split(last)
 }
 
-// child is the index of the child that key belongs under.
+// child returns the index of the child that key belongs under.
 func (b *branch) child(key string) int {
 	low, high := 1, len(b.low)
 	for low < high {
@@ -111,8 +110,8 @@ func (b *branch) child(key string) int {
 	return low - 1
 }
 
-// search is the position of the first slot in l whose key is not below key.
-func (o *btree) search(l *leaf, key string) int {
+// search returns the position of the first slot in l whose key is not less than key.
+func (o *indexTree) search(l *leaf, key string) int {
 	low, high := 0, int(l.n)
 	for low < high {
 		if mid := (low + high) / 2; o.entries.key(l.slots[mid]) < key {
@@ -124,7 +123,7 @@ func (o *btree) search(l *leaf, key string) int {
 	return low
 }
 
-func (o *btree) insertAt(l *leaf, at int, s slot) {
+func (o *indexTree) insertAt(l *leaf, at int, s slot) {
 	copy(l.slots[at+1:l.n+1], l.slots[at:l.n])
 	l.slots[at] = s
 	l.n++
@@ -133,7 +132,7 @@ func (o *btree) insertAt(l *leaf, at int, s slot) {
 
 // splitAndInsert splits a full leaf and inserts s at the position at. It returns
 // the new right sibling and its lower bound.
-func (o *btree) splitAndInsert(l *leaf, at int, s slot, last bool) (*leaf, string) {
+func (o *indexTree) splitAndInsert(l *leaf, at int, s slot, last bool) (*leaf, string) {
 	var right *leaf
 	if last && at == leafSlots {
 		// Keys that arrive in order leave full leaves behind.
@@ -151,7 +150,7 @@ func (o *btree) splitAndInsert(l *leaf, at int, s slot, last bool) (*leaf, strin
 }
 
 // splitLeaf leaves the first slots in l, and moves the rest to a new leaf.
-func (o *btree) splitLeaf(l *leaf, first int) *leaf {
+func (o *indexTree) splitLeaf(l *leaf, first int) *leaf {
 	right := &leaf{}
 	right.n = uint32(copy(right.slots[:], l.slots[first:l.n]))
 	for _, s := range right.slots[:right.n] {
@@ -162,8 +161,8 @@ func (o *btree) splitLeaf(l *leaf, first int) *leaf {
 	return right
 }
 
-// between is a short string above left and not above right, in memory of its
-// own so that it keeps no record alive.
+// between returns a short string greater than left and at most right. It is a copy, so that it
+// keeps no record alive.
 func between(left, right string) string {
 	n := 0
 	for n < len(left) && left[n] == right[n] {
@@ -192,7 +191,7 @@ func (b *branch) split(last bool) (right *branch, low string) {
 	return right, right.low[0]
 }
 
-// count makes the sums of b from those of its children.
+// count recomputes the sums of b from its children.
 func (b *branch) count() {
 	b.keys, b.bytes = 0, 0
 	for _, child := range b.branches {
@@ -206,23 +205,23 @@ func (b *branch) count() {
 }
 
 // remove takes out a slot that is in the tree.
-func (o *btree) remove(s slot) {
+func (o *indexTree) remove(s slot) {
 	o.removeUnder(o.root, o.entries.key(s), o.size(s))
 	o.root = o.root.lowest()
 }
 
-// lowest is the root without levels that have one branch.
+// lowest returns the root after removing levels that have only one branch.
 func (b *branch) lowest() *branch {
 	for len(b.branches) == 1 {
 		b = b.branches[0]
 	}
 	if len(b.low) == 0 {
-		return &branch{} // which may have either kind of child again
+		return &branch{} // an empty root can take either kind of child
 	}
 	return b
 }
 
-func (o *btree) removeUnder(b *branch, key string, size uint64) {
+func (o *indexTree) removeUnder(b *branch, key string, size uint64) {
 	b.keys--
 	b.bytes -= size
 	i := b.child(key)
@@ -245,9 +244,9 @@ func (o *btree) removeUnder(b *branch, key string, size uint64) {
 	}
 }
 
-// resize is told that the record of a key in the tree has another length than before.
-func (o *btree) resize(key string, from, to int) {
-	change := uint64(to) - uint64(from) // added, it wraps around to the right sum
+// resize updates the sums after the record of a key in the tree has changed length.
+func (o *indexTree) resize(key string, from, to int) {
+	change := uint64(to) - uint64(from) // wraps around if negative, which still gives the right sum
 	b := o.root
 	for ; b.branches != nil; b = b.branches[b.child(key)] {
 		b.bytes += change
@@ -263,9 +262,8 @@ func (b *branch) size(i int) int {
 	return int(b.leaves[i].n)
 }
 
-// fits says whether child i of b and the next are small enough to be one, with
-// room to grow.
-func (o *btree) fits(b *branch, i int) bool {
+// fits reports whether children i and i+1 of b are small enough to merge, with room to grow.
+func (o *indexTree) fits(b *branch, i int) bool {
 	limit := leafSlots
 	if b.branches != nil {
 		limit = o.fanout
@@ -300,7 +298,7 @@ func (b *branch) drop(i int) {
 	}
 }
 
-// below is how many keys the first i children of b have.
+// below returns the number of keys in the first i children of b.
 func (b *branch) below(i int) (keys int) {
 	if b.branches != nil {
 		for _, child := range b.branches[:i] {
@@ -314,8 +312,8 @@ func (b *branch) below(i int) (keys int) {
 	return keys
 }
 
-// below is how many keys are below one.
-func (o *btree) below(key string) (keys int) {
+// below returns the number of keys less than key.
+func (o *indexTree) below(key string) (keys int) {
 	b := o.root
 	if len(b.low) == 0 {
 		return 0
@@ -327,8 +325,8 @@ func (o *btree) below(key string) (keys int) {
 	return keys + b.below(i) + o.search(b.leaves[i], key)
 }
 
-// count is how many keys lie in a range.
-func (o *btree) count(r Range) int {
+// count returns the number of keys in a range.
+func (o *indexTree) count(r Range) int {
 	end := o.root.keys
 	if r.To != "" {
 		end = o.below(r.To)
@@ -337,7 +335,7 @@ func (o *btree) count(r Range) int {
 }
 
 // find returns the slot of key, if it is in the tree.
-func (o *btree) find(key string) (s slot, found bool) {
+func (o *indexTree) find(key string) (s slot, found bool) {
 	b := o.root
 	if len(b.low) == 0 {
 		return 0, false
@@ -352,8 +350,8 @@ func (o *btree) find(key string) (s slot, found bool) {
 	return l.slots[at], true
 }
 
-// nth returns the slot that has n others before it.
-func (o *btree) nth(n int) slot {
+// nth returns the slot at the zero-based position n.
+func (o *indexTree) nth(n int) slot {
 	b := o.root
 	for b.branches != nil {
 		i := 0
@@ -369,8 +367,8 @@ func (o *btree) nth(n int) slot {
 	return b.leaves[i].slots[n]
 }
 
-// take lists up to n slots in order, from a key on, and the key that follows them.
-func (o *btree) take(from string, n int) (taken []slot, next string) {
+// take returns up to n slots in key order, starting at from, and the key that follows them.
+func (o *indexTree) take(from string, n int) (taken []slot, next string) {
 	o.ascend(from, func(s slot) bool {
 		if len(taken) == n {
 			next = o.entries.key(s)
@@ -384,14 +382,14 @@ func (o *btree) take(from string, n int) (taken []slot, next string) {
 
 // ascend calls visit with the slots whose keys are not below from, in order,
 // until it returns false.
-func (o *btree) ascend(from string, visit func(slot) bool) {
+func (o *indexTree) ascend(from string, visit func(slot) bool) {
 	if len(o.root.low) > 0 {
 		o.ascendUnder(o.root, from, true, visit)
 	}
 }
 
-// ascendUnder heeds from only while it may lie under b.
-func (o *btree) ascendUnder(b *branch, from string, within bool, visit func(slot) bool) bool {
+// ascendUnder is ascend for the subtree b. within means that from may lie under b.
+func (o *indexTree) ascendUnder(b *branch, from string, within bool, visit func(slot) bool) bool {
 	i := 0
 	if within {
 		i = b.child(from)
@@ -416,19 +414,19 @@ func (o *btree) ascendUnder(b *branch, from string, within bool, visit func(slot
 	return true
 }
 
-// cut takes the keys of a range out of the tree, and returns them as one. It costs
-// what the height of the tree does, however many keys they are.
-func (o *btree) cut(r Range) *btree {
+// cut removes a range from the tree and returns it as a new tree. Its cost depends on the height of
+// the tree, not on the number of keys.
+func (o *indexTree) cut(r Range) *indexTree {
 	middle, rest := o.split(o.root, r.From), &branch{}
 	if r.To != "" {
 		rest = o.split(middle, max(r.From, r.To))
 	}
 	o.root = o.join(o.root, rest).lowest()
-	return &btree{entries: o.entries, fanout: o.fanout, root: middle.lowest()}
+	return &indexTree{entries: o.entries, fanout: o.fanout, root: middle.lowest()}
 }
 
-// split leaves under b the keys below one, and returns the others, on as many levels.
-func (o *btree) split(b *branch, key string) (right *branch) {
+// split leaves the keys less than key under b, and returns the rest as a tree of the same height.
+func (o *indexTree) split(b *branch, key string) (right *branch) {
 	if len(b.low) == 0 {
 		return &branch{}
 	}
@@ -455,9 +453,8 @@ func (o *btree) split(b *branch, key string) (right *branch) {
 	return right
 }
 
-// join makes one of two that have as many levels, the keys of right being behind those
-// of left.
-func (o *btree) join(left, right *branch) *branch {
+// join concatenates two trees of the same height. The keys of right must follow those of left.
+func (o *indexTree) join(left, right *branch) *branch {
 	if len(left.low) == 0 {
 		return right
 	} else if len(right.low) == 0 {
@@ -490,8 +487,8 @@ func (b *branch) last() slot {
 	return l.slots[l.n-1]
 }
 
-// shift takes out the slots of the first leaf, of which there are none in an empty tree.
-func (o *btree) shift() []slot {
+// shift removes and returns the slots of the first leaf, or nil if the tree is empty.
+func (o *indexTree) shift() []slot {
 	if o.root.keys == 0 {
 		return nil
 	}
@@ -514,11 +511,10 @@ func (b *branch) shift() (l *leaf) {
 	return l
 }
 
-// forest is several trees that no slot is in twice, read as one list in the order of
-// their keys.
-type forest []*btree
+// forest is a set of trees with disjoint slots, read as one list in key order.
+type forest []*indexTree
 
-// count is how many keys lie in a range.
+// count returns the number of keys in a range.
 func (f forest) count(r Range) (keys int) {
 	for _, o := range f {
 		keys += o.count(r)
@@ -526,7 +522,7 @@ func (f forest) count(r Range) (keys int) {
 	return keys
 }
 
-// below is how many keys are below one.
+// below returns the number of keys less than key.
 func (f forest) below(key string) (keys int) {
 	for _, o := range f {
 		keys += o.below(key)
@@ -544,7 +540,7 @@ func (f forest) find(key string) (s slot, found bool) {
 	return s, found
 }
 
-// nth returns the key that has n others before it. No key may be there twice.
+// nth returns the key at the zero-based position n. The keys must be unique.
 func (f forest) nth(n int) string {
 	for _, o := range f {
 		key := func(i int) string { return o.entries.key(o.nth(i)) }
@@ -555,7 +551,7 @@ func (f forest) nth(n int) string {
 	return ""
 }
 
-// cut takes out the keys of a range, as [ordered.cut] does.
+// cut removes the keys of a range, as [indexTree.cut] does.
 func (f forest) cut(r Range) (middle forest) {
 	for _, o := range f {
 		if o.count(r) > 0 {
@@ -565,9 +561,9 @@ func (f forest) cut(r Range) (middle forest) {
 	return middle
 }
 
-// take lists up to n slots from a key on, and where to go on: nowhere, if that is
-// empty. A key that was deleted more than once is there for each time, and all of them
-// are listed together.
+// take returns up to n slots starting at from, and the key to continue at, which is empty at the
+// end. A key that was deleted several times has a slot for each deletion; these are always returned
+// together.
 func (f forest) take(from string, n int) (found []slot, next string) {
 	if len(f) == 1 {
 		return f[0].take(from, n)
@@ -595,12 +591,13 @@ func (f forest) take(from string, n int) (found []slot, next string) {
 	return found, ""
 }
 
-// mergeFirst is how many slots are read of each tree at first: there may be many trees.
+// mergeFirst is how many slots are first read from each tree. It is small because there may be many
+// trees.
 const mergeFirst = 8
 
-// run is the slots of a tree from a key on, of which more are read each time.
+// run reads the slots of one tree in batches of growing size.
 type run struct {
-	tree  *btree
+	tree  *indexTree
 	slots []slot
 	next  string
 	size  int

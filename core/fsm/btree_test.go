@@ -13,7 +13,7 @@ func TestOrderedCut(t *testing.T) {
 	key := func() string { return fmt.Sprintf("%05d", random.IntN(20_000)) }
 	for round := range 2 {
 		entries := &entries{}
-		o, want := newBTree(entries), map[string]bool{}
+		o, want := newIndexTree(entries), map[string]bool{}
 		o.fanout = 4
 		for cuts := range 60 {
 			for range 12_000 >> (cuts % 8) {
@@ -58,7 +58,7 @@ func TestOrderedCut(t *testing.T) {
 }
 
 // checkShift takes a tree apart, of which the rest must stay a tree.
-func checkShift(t *testing.T, o *btree, keys int) {
+func checkShift(t *testing.T, o *indexTree, keys int) {
 	t.Helper()
 	for n := 0; ; n++ {
 		slots := o.shift()
@@ -77,7 +77,7 @@ func checkShift(t *testing.T, o *btree, keys int) {
 // A queue whose messages are deleted by the thousand must not leave a tree of crumbs.
 func TestOrderedCutLeavesFullLeaves(t *testing.T) {
 	entries := &entries{}
-	o := newBTree(entries)
+	o := newIndexTree(entries)
 	insert := func(format string, n int) {
 		for i := range n {
 			o.insert(entries.add(newRecord(fmt.Appendf(nil, format, i), 1, 1, 1, 0, nil)))

@@ -9,20 +9,21 @@ import (
 )
 
 const (
-	// bulkKeys is from how many keys on a range is deleted in bulk.
+	// bulkKeys is the number of keys from which a range is deleted in bulk.
 	bulkKeys = 1024
-	// An entry that has deleted as many keys one by one deletes fewer in bulk, too.
+	// Once an entry has deleted maxSingleDeletes keys one by one, the threshold drops to
+	// lateBulkKeys.
 	maxSingleDeletes = 4096
 	lateBulkKeys     = 32
 )
 
-// bulk is a deletion of many keys, which holds up nobody, however many there are. In
-// the log it is one change. The trees that list the keys are cut, and the parts are kept
-// here; the keys' entries stay what they were, so that readers of older revisions
-// find them. What is left to do is done a little at a time: see [State.Sweep].
+// bulk is a deletion of many keys that does not block other requests, whatever its size. It is a
+// single change in the history. The index trees are cut and the removed parts kept here, while the
+// keys' entries stay unchanged so that readers of older revisions can find them. The cleanup
+// happens incrementally; see [State.Sweep].
 type bulk struct {
-	Range           // in which it deleted all keys
-	lease    uint64 // of which it deleted all keys, unless it is 0
+	Range           // the deleted range
+	lease    uint64 // if not 0, the lease whose keys were deleted
 	revision uint64
 	number   uint64 // of its change
 	keys     int
@@ -32,15 +33,15 @@ type bulk struct {
 	settling
 }
 
-// settling is how far a bulk is summed and its keys are out of the hash table.
+// settling is the progress of summing a bulk and removing its keys from the hash table.
 type settling struct {
 	done bool
-	tree int    // that it is at
-	from string // key in it
+	tree int    // index of the current tree
+	from string // next key in that tree
 	// Sums for the checksums of the state and of the history: over the records that were
 	// deleted, and over their changes.
 	records, changes uint64
-	tombstone        []byte // room for one
+	tombstone        []byte // reusable buffer
 }
 
 // deleteRange deletes the range's keys in their order, and counts them.
@@ -61,7 +62,7 @@ func (s *State) deleteRange(r Range, revision uint64) (deleted uint64) {
 	return uint64(n)
 }
 
-// deleteBulk deletes the keys of b, whose trees are in no other place any more.
+// deleteBulk deletes the keys of b, whose trees must already be detached from the index.
 func (s *State) deleteBulk(b *bulk) {
 	b.number = s.history.next
 	for _, o := range b.trees {
@@ -76,14 +77,14 @@ func (s *State) deleteBulk(b *bulk) {
 	s.history.add(change{revision: b.revision, deleted: true}, n*changeBytes+b.bytes, 0)
 }
 
-// find returns the slot of a key that exists, or was deleted by itself. The hash table
-// may still have those that were deleted in bulk.
+// find returns the slot of a key that is live or was deleted individually. It skips keys deleted in
+// bulk, which may still be in the hash table.
 func (s *State) find(key []byte) (slot, bool) {
 	at, found := s.space.table.find(s.space.table.hash(key), key)
 	return at, found && !s.bulkDeleted(at)
 }
 
-// bulkDeleted says whether an entry that the hash table has was deleted in bulk.
+// bulkDeleted reports whether an entry in the hash table was deleted in bulk.
 func (s *State) bulkDeleted(at slot) bool {
 	if len(s.unsettled) == 0 {
 		return false
@@ -94,8 +95,8 @@ func (s *State) bulkDeleted(at slot) bool {
 	})
 }
 
-// findAt returns the slot that has what a key was at a revision. Each deletion in bulk
-// ends the use of one slot, and the next life of the key has another.
+// findAt returns the slot that holds a key as of a revision. A bulk deletion retires the key's
+// slot, and a recreated key gets a new one.
 func (s *State) findAt(key []byte, revision uint64) (slot, bool) {
 	for _, b := range s.history.bulksAfter(revision) {
 		if b.Contains(string(key)) {
@@ -107,7 +108,7 @@ func (s *State) findAt(key []byte, revision uint64) (slot, bool) {
 	return s.find(key)
 }
 
-// listed is all trees with keys of a range that existed at a revision.
+// listed returns all trees that hold keys of a range that existed at a revision.
 func (s *State) listed(r Range, revision uint64) forest {
 	if revision == s.revision {
 		return s.space.live
@@ -115,8 +116,8 @@ func (s *State) listed(r Range, revision uint64) forest {
 	return s.listedThen(r, revision)
 }
 
-// listedThen is the same where keys may have changed since the revision, though there is no
-// later one yet.
+// listedThen is listed for use during a transaction, when keys may have changed although the
+// revision has not advanced yet.
 func (s *State) listedThen(r Range, revision uint64) forest {
 	all := append(slices.Clone(s.space.live), s.space.dead)
 	for _, b := range s.history.bulksAfter(revision) {
@@ -127,7 +128,7 @@ func (s *State) listedThen(r Range, revision uint64) forest {
 	return all
 }
 
-// bulksAfter is those of later revisions than this one, as far as these can be read.
+// bulksAfter returns the bulks of readable revisions after the given one.
 func (h *history) bulksAfter(revision uint64) []*bulk {
 	if len(h.bulks) == 0 {
 		return nil
@@ -136,13 +137,12 @@ func (h *history) bulksAfter(revision uint64) []*bulk {
 	return h.bulks[sort.Search(len(h.bulks), func(i int) bool { return h.bulks[i].revision > revision }):]
 }
 
-// bulk is the one that a change stands for.
+// bulk returns the bulk that the change with the given number stands for.
 func (h *history) bulk(number uint64) *bulk {
 	return h.bulks[sort.Search(len(h.bulks), func(i int) bool { return h.bulks[i].number >= number })]
 }
 
-// settle sums b, and takes its keys out of the hash table and from their leases, as far
-// as a budget goes.
+// settle sums b and removes its keys from the hash table and their leases, within a budget.
 func (s *State) settle(b *bulk, budget int) (left int) {
 	for ; b.tree < len(b.trees); b.tree, b.from = b.tree+1, "" {
 		more := false
@@ -152,7 +152,7 @@ func (s *State) settle(b *bulk, budget int) (left int) {
 				b.from = rec.key()
 				return false
 			}
-			budget -= 1 + len(rec)/1024 // which takes about as long
+			budget -= 1 + len(rec)/1024 // hashing 1 KiB costs about as much as a key
 			is, was := xxhash.Sum64(b.tombstoneFor(rec)), xxhash.Sum64String(string(rec))
 			b.records += was
 			b.changes += changeSum(is, was)
@@ -170,33 +170,33 @@ func (s *State) settle(b *bulk, budget int) (left int) {
 	return budget
 }
 
-// tombstoneFor is the tombstone of a key that b deleted. The next call overwrites it.
+// tombstoneFor returns the tombstone of a key that b deleted. The next call overwrites it.
 func (b *bulk) tombstoneFor(rec record) []byte {
 	b.tombstone = appendRecord(b.tombstone[:0], bytesOf(rec.key()), 0, b.revision, 0, 0, nil)
 	return b.tombstone
 }
 
-// changeSum is what a change adds to the history's checksum.
+// changeSum returns what a change adds to the history's checksum.
 func changeSum(is, was uint64) uint64 { return is ^ bits.RotateLeft64(was, 1) }
 
-// sweepChunk bounds what is swept under one hold of the lock, in keys.
+// sweepChunk bounds how many keys are swept while holding the lock.
 const sweepChunk = 512
 
-// Unswept says whether the newest entry has left more to be done than it did itself: then
-// somebody should call [State.Sweep].
+// Unswept reports whether the newest entry left cleanup undone, in which case the caller should
+// call [State.Sweep].
 func (s *State) Unswept() bool { return s.unswept.Load() }
 
-// Sweep does a part of what deletions leave to be done, and says whether there is more.
-// It changes nothing that can be read, and holds up others for a millisecond or two.
-// Each entry that is applied does a little of it, too, so that it need not
-// be called; but until all is done, what was deleted takes memory.
+// Sweep does part of the cleanup after deletions, and reports whether more remains. It changes
+// nothing that readers can see, and holds the lock for a millisecond or two. Calling it is
+// optional, because every applied entry also sweeps a little, but deleted keys use memory until
+// they are swept.
 func (s *State) Sweep() (more bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.sweep(sweepChunk) == 0
 }
 
-// sweep returns what is left of a budget, which is nothing if there may be more to do.
+// sweep returns the unused part of budget, or 0 if there may be more to do.
 func (s *State) sweep(budget int) (left int) {
 	for budget > 0 && len(s.unsettled) > 0 {
 		budget = s.settle(s.unsettled[0], budget)
@@ -219,7 +219,7 @@ func (s *State) sweep(budget int) (left int) {
 	return s.freeDropped(budget)
 }
 
-// freeDropped gives back the entries of bulks that nobody needs any more.
+// freeDropped frees the entries of bulks that are no longer needed.
 func (s *State) freeDropped(budget int) (left int) {
 	for i := 0; budget > 0 && i < len(s.dropped); {
 		if s.needed(s.dropped[i]) {
@@ -231,14 +231,14 @@ func (s *State) freeDropped(budget int) (left int) {
 	return max(0, budget)
 }
 
-// needed says whether somebody reads a bulk that has left the history.
+// needed reports whether a bulk that has left the history is still in use.
 func (s *State) needed(b *bulk) bool {
 	return !b.done || len(s.kept.all) > 0 && s.kept.all[0].history.floor <= b.number ||
 		slices.ContainsFunc(s.pins, func(p *pin) bool { return p.history.floor <= b.number }) ||
 		slices.ContainsFunc(s.history.scans, func(c *Scan) bool { return c.lastBatch <= b.number })
 }
 
-// free gives back the entries of b.
+// free frees the entries of b, within a budget.
 func (s *State) free(b *bulk, budget int) (left int) {
 	for len(b.trees) > 0 {
 		if budget <= 0 {

@@ -16,18 +16,18 @@ import (
 // maxRemoved bounds how many removed incarnations are remembered.
 const maxRemoved = 1024
 
-// cluster is what is replicated beside the keys. It is immutable, so that a
-// pinned reader keeps what it saw by keeping the pointer.
+// cluster is the replicated cluster metadata. It is immutable, so a pinned reader only needs to
+// keep the pointer.
 type cluster struct {
 	id         string
 	minVersion uint32
 	members    []*pb.Member // ascending by id
 	removed    []uint64     // incarnations, in the order of their removal
-	settings   *pb.Settings // all of version 1 present
+	settings   *pb.Settings // all settings of version 1 are present
 	explicit   uint64       // settings that were set explicitly: see settingBit
 	encryption Encryption
 
-	// Made of the above.
+	// Derived from the fields above.
 	hash   uint64
 	limits limits
 }
@@ -36,8 +36,7 @@ func newCluster() *cluster {
 	return (&cluster{minVersion: 1, settings: initialSettings(version1)}).hashed()
 }
 
-// changed is a copy to change before it is shared. The slices are still the
-// original's.
+// changed returns a copy of c with change applied. The copy's slices are still shared with c.
 func (c *cluster) changed(change func(*cluster)) *cluster {
 	n := *c
 	change(&n)
@@ -75,8 +74,8 @@ func (c *cluster) withMember(m *pb.Member) (*cluster, error) {
 	}), nil
 }
 
-// withoutMember leaves a member of another incarnation than the one to remove.
-// With tombstone, it remembers the incarnation either way.
+// withoutMember removes a member, unless its incarnation differs from the requested one. With a
+// tombstone, it records the incarnation as removed either way.
 func (c *cluster) withoutMember(r *pb.RemoveMember) *cluster {
 	incarnation := r.GetIncarnation()
 	at, found := c.find(r.GetId())
@@ -99,15 +98,15 @@ func (c *cluster) withoutMember(r *pb.RemoveMember) *cluster {
 	})
 }
 
-// refounded is the cluster under another id and with one member, who need not be
-// known; the others are removed for good.
+// refounded returns the cluster with a new id and survivor as its only member, who need not have a
+// record. The other members are permanently removed.
 func (c *cluster) refounded(id, survivor string) *cluster {
 	return c.changed(func(n *cluster) {
 		n.id, n.members, n.removed = id, nil, slices.Clone(c.removed)
 		for _, m := range c.members {
 			if m.GetId() == survivor {
 				m = proto.CloneOf(m)
-				m.Nonvoting = false // or nobody would vote
+				m.Nonvoting = false // the cluster needs a voter
 				n.members = append(n.members, m)
 			} else if inc := m.GetIncarnation(); inc != 0 && !c.isRemoved(inc) {
 				n.removed = append(n.removed, inc)
@@ -134,7 +133,7 @@ func (c *cluster) withMinVersion(v uint32) (*cluster, error) {
 	return c.changed(func(n *cluster) { n.minVersion = v }), nil
 }
 
-// commandVersion is the newest one that m applies. Unknown counts as the first.
+// commandVersion returns the newest version that m can apply, or 1 if that is unknown.
 func commandVersion(m *pb.Member) uint32 { return max(1, m.GetCommandVersion()) }
 
 func (c *cluster) find(id string) (at int, found bool) {
@@ -147,8 +146,8 @@ func (c *cluster) isRemoved(incarnation uint64) bool {
 	return incarnation != 0 && slices.Contains(c.removed, incarnation)
 }
 
-// hashed sets the hash and the limits. The hash's framing is a promise between replicas of different
-// releases: every field is hashed, each with its length.
+// hashed sets the hash and the limits. Replicas of different releases must agree on the hash's
+// framing: every field is hashed, each with its length.
 func (c *cluster) hashed() *cluster {
 	b := appendFrame(nil, 'c', uint64(c.minVersion))
 	b = appendString(b, c.id)
@@ -167,7 +166,7 @@ func (c *cluster) hashed() *cluster {
 		if change := m.GetEncryptionChange(); change != 0 { // since version 3
 			b = appendFrame(b, 'e', change)
 		}
-		if m.GetNonvoting() { // since version 4, as the next
+		if m.GetNonvoting() { // since version 4, as is Drained
 			b = appendFrame(b, 'o', 1)
 		}
 		if m.GetDrained() {
@@ -213,20 +212,20 @@ func (s *State) setCluster(c *cluster) {
 	s.shared.Store(c)
 }
 
-// currentCluster waits for no entry that is being applied: each request asks for its limits.
+// currentCluster takes no lock, because every request reads the limits.
 func (s *State) currentCluster() *cluster { return s.shared.Load() }
 
-// refoundedGap is far more revisions, leases and sessions than a cluster can have had
-// that its survivor never heard of.
+// refoundedGap far exceeds the number of revisions, leases and sessions that a cluster can have
+// created without its survivor knowing.
 const refoundedGap = 10_000_000_000
 
-// Refound makes the state that of a new cluster, with one of the members alone,
-// as of the entry at index. It is no command: nobody else applies it.
+// Refound turns the state into that of a new cluster with a single member, as of the entry at
+// index. It is not a command, and no other replica applies it.
 //
-// The revisions go on behind all that the old cluster can have had, and history
-// begins there. So a revision never means two states, fencing tokens still grow, and
-// who watched the old cluster is told that there is a gap. The same holds for the ids of
-// leases and sessions, which nobody may use that had them from the old cluster alone.
+// Revisions continue beyond any that the old cluster can have reached, and the history restarts
+// there. A revision thus never denotes two states, fencing tokens keep growing, and watchers of the
+// old cluster are told of the gap. Lease and session ids skip ahead too, so that an id known only
+// to the old cluster is never valid.
 func (s *State) Refound(index, term uint64, clusterID, survivor string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -265,26 +264,26 @@ func (s *State) Member(id string) (*pb.Member, bool) {
 	return proto.CloneOf(c.members[at]), true
 }
 
-// Removed reports whether the incarnation was removed for good, as far as the
-// last 1,024 such removals tell.
+// Removed reports whether the incarnation was permanently removed. Only the last 1,024 removals are
+// remembered.
 func (s *State) Removed(incarnation uint64) bool {
 	return s.currentCluster().isRemoved(incarnation)
 }
 
-// Encryption is where a cluster is on its way between plain text and TLS.
+// Encryption is a cluster's progress between plain text and TLS.
 type Encryption struct {
 	Step, Goal pb.Encryption
 
-	// Authority is the fingerprint of who signs the certificates of the nodes. It is empty
-	// where the flags of each node say how it encrypts.
+	// Authority is the fingerprint of the CA that signs node certificates. It is empty if each
+	// node's flags configure its encryption.
 	Authority string
 
-	// Changes counts the steps that were taken. A member's record has the last one that it
-	// has carried out.
+	// Changes counts the steps taken. A member's record holds the last one that the member has
+	// carried out.
 	Changes uint64
 }
 
-// Next is the step that leads from here to the goal, and false at the goal.
+// Next returns the next step toward the goal, or false at the goal.
 func (e Encryption) Next() (step pb.Encryption, found bool) {
 	switch {
 	case e.Step < e.Goal:
@@ -295,12 +294,12 @@ func (e Encryption) Next() (step pb.Encryption, found bool) {
 	return e.Step, false
 }
 
-// Encryption returns where the cluster is.
+// Encryption returns the cluster's encryption state.
 func (s *State) Encryption() Encryption { return s.currentCluster().encryption }
 
 func (s *State) setEncryption(change *pb.SetEncryption) error {
 	if !s.since(version3) {
-		return fmt.Errorf("%w: its encryption can change from version %d on", ErrMinVersion, version3)
+		return fmt.Errorf("%w: changing encryption requires version %d", ErrMinVersion, version3)
 	}
 	if step, ok := change.GetChange().(*pb.SetEncryption_Step); ok {
 		return s.changeCluster(s.cluster.withEncryption(step.Step, change.GetAuthority()))
@@ -308,8 +307,8 @@ func (s *State) setEncryption(change *pb.SetEncryption) error {
 	return s.changeCluster(s.cluster.changed(func(n *cluster) { n.encryption.Goal = change.GetGoal() }), nil)
 }
 
-// withEncryption takes a step. Two nodes understand each other that are at neighbouring
-// steps, so it waits until all members are at the present one.
+// withEncryption takes a step. Nodes can communicate only if they are at most one step apart, so it
+// fails until all members have reached the current step.
 func (c *cluster) withEncryption(step pb.Encryption, authority string) (*cluster, error) {
 	was := c.encryption
 	if authority == "" && step != pb.Encryption_ENCRYPTION_UNSPECIFIED {
@@ -323,16 +322,16 @@ func (c *cluster) withEncryption(step pb.Encryption, authority string) (*cluster
 		// All members trust the other authority already.
 		return c.changed(func(n *cluster) { n.encryption.Authority = authority }), nil
 	}
-	if was.Changes == 0 && step == pb.Encryption_ENCRYPTION_REQUIRED { // it was founded so
+	if was.Changes == 0 && step == pb.Encryption_ENCRYPTION_REQUIRED { // the cluster was created with TLS
 		return c.changed(func(n *cluster) { n.encryption = Encryption{step, step, authority, 1} }), nil
 	}
 	if step != was.Step {
 		if step != was.Step+1 && step != was.Step-1 {
-			return nil, fmt.Errorf("%w: from %v to %v are several", ErrEncryptionStep, was.Step, step)
+			return nil, fmt.Errorf("%w: %v to %v is more than one step", ErrEncryptionStep, was.Step, step)
 		}
 		for _, m := range c.members {
 			if m.GetEncryptionChange() != was.Changes {
-				return nil, fmt.Errorf("%w: %s has not carried out the one before", ErrEncryptionStep, m.GetId())
+				return nil, fmt.Errorf("%w: %s has not completed the previous step", ErrEncryptionStep, m.GetId())
 			}
 		}
 	}

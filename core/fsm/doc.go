@@ -1,16 +1,15 @@
-// Package fsm is keyval's replicated state: keys with their revisions and their
-// recent history, leases, what was answered to whom, the members' records and the
-// cluster's settings.
+// Package fsm is keyval's replicated state: keys with their revisions and recent history, leases,
+// remembered answers, member records and cluster settings.
 //
-// It is deterministic: no I/O beyond the snapshot's stream, no clock, no
-// goroutine, no randomness that shows. Replicas that applied the same entries
-// are equal, which [State.Summary] lets them compare.
+// It is deterministic: it has no I/O other than the snapshot stream, no clock, no goroutines and no
+// observable randomness. Replicas that have applied the same entries are equal, which they can
+// check with [State.Summary].
 //
 // # Writing
 //
-// Commands are made with package command. Each in a log entry is applied by itself
-// and has a [Result]. One that changes keys takes the next revision, for all that
-// it changes. A refused one changes nothing, and its result has the reason.
+// Commands are built with package command. Each command in a log entry is applied independently and
+// has its own [Result]. A command that changes keys takes the next revision for all its changes. A
+// rejected command changes nothing, and its result holds the reason.
 //
 // A compare-and-set is a transaction of one comparison and one operation:
 //
@@ -21,32 +20,30 @@
 //
 // # Exactly once
 //
-// A command can carry an identity: a number in a session (command.InSession), or
-// a key that the client chose (command.WithKey). One that was applied before is
-// not applied again, and its result, which says Repeated, is that of then. Refusals
-// are not remembered, for nothing was done: such a request is tried again.
+// For idempotency, a command can carry an identity: a number in a session (command.InSession), or a
+// key chosen by the client (command.WithKey). A command that was already applied is not applied
+// again; it gets its original result, with Repeated set. Rejections are not remembered, because
+// they changed nothing, so a retry is evaluated afresh.
 //
-// A session's answers are kept until the client acknowledges them, so that a
-// request is applied once, however late it is repeated; when the session is gone
-// it is refused. Answers by key are kept for as many newer ones as the settings
-// say. A request that has left that window is applied again, unless it says when it was
-// first sent (command.SentAfter): then it is refused. The fingerprint tells a repeated request from another one with the same
-// identity: it is a hash of what the client sent, made by whoever received it.
+// A session's answers are kept until the client acknowledges them, so a request is applied once
+// however late it is retried; if the session is gone, the retry is rejected. Answers by key are
+// kept in a window whose size the settings define. A request that has left the window is applied
+// again, unless it says when it was first sent (command.SentAfter), in which case it is rejected.
+// The fingerprint distinguishes a retry from a different request with the same identity. It is a
+// hash of what the client sent, computed by the node that received it.
 //
 // # Leases
 //
-// There is no clock here. Whoever leads the cluster looks at [State.Leases],
-// counts each one's TTL from when it first saw the lease's generation, and then
-// proposes to revoke that generation. A renewal gives the lease a new one, so that
-// a renewal which is applied first wins, and a new leader gives every lease its
-// full time again. A lease that ends deletes its keys, at one revision.
+// The state has no clock. The leader reads [State.Leases], times each lease's TTL from when it
+// first saw the lease's generation, and then proposes to revoke that generation. A renewal starts a
+// new generation, so a renewal that is applied first wins. A new leader gives every lease its full
+// TTL again. When a lease ends, its keys are deleted at one revision.
 //
 // # Reading
 //
-// [State.Get] reads the newest version, [State.GetAt], [State.List] and
-// [State.Count] at any revision that history has. A listing shows one revision on
-// all its pages if the query for the next one has the page's Revision, and its
-// Next as From:
+// [State.Get] reads the newest version. [State.GetAt], [State.List] and [State.Count] read at any
+// revision in the history. To list all pages at one revision, pass each page's Revision and Next to
+// the next query:
 //
 //	q := fsm.Query{Range: fsm.Prefix("user/")}
 //	for {
@@ -60,27 +57,24 @@
 //
 // # Watching
 //
-// [State.Events] gives the changes of a range after a [Position], without a gap
-// and without one twice, from any revision that history has. It waits for
-// nothing: whoever drives the state knows when an entry was applied, and wakes
-// those who read on. They read a shared log, each at its own pace, and one that
-// falls behind costs no memory; when history ends before its position it gets a
-// [CompactedError]. A [Scan] tells which keys change and misses none, so that those
-// who watch what does not change need no history. After a node has restored a snapshot, positions stay what they
-// were, since snapshots have the history.
+// [State.Events] returns the changes in a range after a [Position], without gaps or duplicates,
+// from any revision in the history. It never blocks: the code that applies entries wakes the
+// watchers. Watchers read a shared log, each at its own pace, so a slow one costs no memory; if its
+// position has been compacted, it gets a [CompactedError]. A [Scan] reports every key that changes,
+// so watchers of unchanged keys need no history. Positions stay valid after a node restores a
+// snapshot, because snapshots include the history.
 //
-// # Shape
+// # Data structures
 //
-// A hash table finds a key's entry; an ordered index lists the keys, and changes
-// only when one appears or goes. An entry has the key's newest version, an
-// immutable record that readers get without a copy.
+// A hash table finds a key's entry. An ordered index lists the keys, and changes only when a key is
+// created or deleted. An entry holds the key's newest version, an immutable record that readers get
+// without copying.
 //
-// Each change is appended to a log, with the version that it superseded. So the
-// log is the watchers' feed, and a reader at an older revision goes back in it
-// from a key's newest change. The log is bounded by the settings. What is dropped
-// from it is gone, unless a [Snapshot] is being written that needs it. Nothing is
-// copied for a batch, and no reader makes a writer wait for longer than it takes
-// to collect one chunk of records.
+// Each change is appended to a log, together with the version it superseded. The log feeds the
+// watchers, and a reader at an older revision walks it backward from a key's newest change (MVCC).
+// The settings bound the log. Changes dropped from it are gone, unless a [Snapshot] still needs
+// them. Nothing is copied per batch, and a reader never blocks a writer for longer than it takes to
+// collect one chunk of records.
 //
-// Whoever drives the state machine may import this package.
+// Any package that drives the state machine may import this one.
 package fsm

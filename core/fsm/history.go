@@ -6,13 +6,12 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// change is a key's step from one version to the next, or stands for a deletion in
-// bulk.
+// change is a key's transition from one version to the next, or stands for a bulk deletion.
 type change struct {
 	rec record // what was written, or a tombstone; empty for a bulk
 	old record // what it superseded; empty if the key did not exist
-	// Sums over this change and all before it, so that the difference of two
-	// changes' sums is what lies between them.
+	// Running totals up to and including this change. Subtracting those of two changes gives the
+	// total between them.
 	held uint64 // bytes that the log keeps alive, as settings count them
 	sum  uint64 // for the state's checksum
 
@@ -24,28 +23,27 @@ type change struct {
 
 const (
 	blockChanges = 32
-	// changeBytes is what a change counts beside the version that it superseded.
+	// changeBytes is the overhead counted for a change, in addition to the version it superseded.
 	changeBytes = 64
 )
 
-// history is what makes the state multi-version (MVCC): the log of the newest changes, in
-// their order. Versions that were superseded are alive only here, and a reader at an older
-// revision finds them by going back from a key's newest change.
+// history makes the state multi-version (MVCC): it is the ordered log of recent changes. Superseded
+// versions live only here, and a reader at an older revision finds them by walking back from a
+// key's newest change.
 //
-// Changes are numbered from 1 and never altered. The state at the revision
-// oldest is the oldest that can be read, and the changes since are those from
-// the number floor to below next. Changes from first to below floor are only
-// waiting to be dropped, a few with each entry.
+// Changes are numbered from 1 and are immutable. oldest is the oldest readable revision, and the
+// changes after it are those in [floor, next). The changes in [first, floor) are only waiting to be
+// dropped, a few with each entry.
 type history struct {
-	blocks             []*[blockChanges]change // blocks[0] has first
+	blocks             []*[blockChanges]change // blocks[0] holds the change first
 	first, floor, next uint64
 	oldest             uint64
-	lossless           uint32 // the newest compaction before any that forgot something
+	lossless           uint32 // newest compaction that had nothing to discard
 	// Sums before floor.
 	heldBefore, sumBefore uint64
 
-	bulks []*bulk // those among the changes from first on
-	scans []*Scan // that may not have seen all yet
+	bulks []*bulk // the bulks among the changes from first on
+	scans []*Scan // open scans, which may not have seen every change yet
 }
 
 func newHistory() history { return history{first: 1, floor: 1, next: 1} }
@@ -54,7 +52,7 @@ func (h *history) change(n uint64) *change {
 	return &h.blocks[n/blockChanges-h.first/blockChanges][n%blockChanges]
 }
 
-// add appends a change, and completes its sums: held is the bytes that it keeps alive.
+// add appends a change and fills in its running totals. held is the number of bytes it keeps alive.
 func (h *history) add(c change, held, sum uint64) {
 	c.held, c.sum = h.heldBefore, h.sumBefore
 	if h.next > h.floor {
@@ -70,7 +68,7 @@ func (h *history) add(c change, held, sum uint64) {
 	*h.change(h.next - 1) = c
 }
 
-// held is what the changes since oldest keep alive, in bytes.
+// held returns the bytes that the changes since oldest keep alive.
 func (h *history) held() uint64 {
 	if h.next == h.floor {
 		return 0
@@ -78,7 +76,7 @@ func (h *history) held() uint64 {
 	return h.change(h.next-1).held - h.heldBefore
 }
 
-// sum is the checksum of the changes since oldest, once all bulks are settled.
+// sum returns the checksum of the changes since oldest. All bulks must be settled.
 func (h *history) sum() (sum uint64) {
 	if h.next == h.floor {
 		return 0
@@ -89,7 +87,7 @@ func (h *history) sum() (sum uint64) {
 	return sum + h.change(h.next-1).sum - h.sumBefore
 }
 
-// forget gives up the revisions before one that can be read.
+// forget discards the revisions before oldest, which must be readable.
 func (h *history) forget(oldest uint64) {
 	if oldest <= h.oldest {
 		return
@@ -101,8 +99,8 @@ func (h *history) forget(oldest uint64) {
 	}
 }
 
-// search returns the first change since oldest of which something holds that holds for
-// all behind it, or next. It looks near the oldest first.
+// search returns the first change since oldest for which the monotonic predicate holds is true, or
+// next. It is an exponential search from the oldest change.
 func (h *history) search(holds func(*change) bool) uint64 {
 	low, step := h.floor, uint64(1)
 	for low+step <= h.next && !holds(h.change(low+step-1)) {
@@ -112,27 +110,25 @@ func (h *history) search(holds func(*change) bool) uint64 {
 	return low + uint64(sort.Search(int(min(step, h.next-low)), func(i int) bool { return holds(h.change(low + uint64(i))) }))
 }
 
-// drop removes the first change, which nobody needs.
+// drop removes the first change, which is no longer needed.
 func (h *history) drop() {
 	if h.first++; h.first%blockChanges == 0 {
 		for _, scan := range h.scans {
 			scan.keep(h.first, h.blocks[0])
 		}
-		h.blocks[0] = nil // which the slice would keep
+		h.blocks[0] = nil // or the backing array would keep it alive
 		h.blocks = h.blocks[1:]
 	}
 }
 
-// after is the number of the first change of a later revision than this one,
-// which must not be below oldest.
+// after returns the number of the first change after revision, which must not be below oldest.
 func (h *history) after(revision uint64) uint64 {
 	return h.floor + uint64(sort.Search(int(h.next-h.floor), func(i int) bool {
 		return h.change(h.floor+uint64(i)).revision > revision
 	}))
 }
 
-// from is a copy that has the changes from number n on, for a reader who does
-// not hold the lock.
+// from returns a copy with the changes from number n on, for reading without the lock.
 func (h *history) from(n uint64) history {
 	c := *h
 	c.first, c.floor = n, n
@@ -140,15 +136,16 @@ func (h *history) from(n uint64) history {
 	return c
 }
 
-// An entry of the log sweeps twice what it adds to the history, but not less nor much more
-// than this: others wait.
+// A log entry sweeps twice as much as it adds to the history, within roughly these bounds, because
+// other requests wait for it.
 const (
 	sweepAtLeast = 64
 	sweepAtMost  = 4096
 )
 
-// compactTo gives up the history before a revision, which can be read as long as nobody asks for
-// more. It refuses what was compacted before, so that two who do this notice each other.
+// compactTo discards the history before a revision, which itself stays readable until a later
+// compaction. It rejects a revision that is already compacted, so that two compacting clients
+// notice each other.
 func (s *State) compactTo(c *pb.Compact) error {
 	switch h, revision := &s.history, c.GetRevision(); {
 	case revision > s.revision:
@@ -164,7 +161,7 @@ func (s *State) compactTo(c *pb.Compact) error {
 	}
 }
 
-// reached says whether the history was compacted as far as c asks for.
+// reached reports whether the history is compacted as far as c requests.
 func (h *history) reached(c *pb.Compact) bool {
 	if c.GetRevision() > 0 {
 		return h.oldest >= c.GetRevision()

@@ -15,20 +15,20 @@ import (
 const (
 	// maxUnacknowledged is how many answers a session may leave unacknowledged.
 	maxUnacknowledged = 10_000
-	// answerBytes is what a remembered answer counts beside its contents.
+	// answerBytes is the overhead counted for a remembered answer.
 	answerBytes = 128
 	// maxIdempotencyKey is in bytes.
 	maxIdempotencyKey = 1024
 )
 
-// answer is what a request was answered, to give it again. It belongs to a
-// session and a request in it, or to a key.
+// answer is a remembered result, which is replayed for a retry. It belongs either to a request in a
+// session or to an idempotency key.
 type answer struct {
 	session, request uint64
 	key              string
 	fingerprint      uint64
-	result           string // as encodeResult made it
-	user             uint64 // who alone is given it, where it belongs to a key; 0 is anybody
+	result           string // encoded by encodeResult
+	user             uint64 // for a keyed answer, the only user who may replay it; 0 for any
 }
 
 func (a *answer) bytes() uint64 { return answerBytes + uint64(len(a.key)+len(a.result)) }
@@ -41,11 +41,11 @@ func (a *answer) hash() uint64 {
 	return xxhash.Sum64(appendOwner(appendString(b, a.result), a.user))
 }
 
-// answers is a queue of them. Room that they leave at its front is used again, so
-// that a queue which only moves on is never allocated anew.
+// answers is a queue of answers. It reuses the space freed at its front, so a queue of steady size
+// never reallocates.
 type answers struct {
 	places []answer
-	empty  int // at the front
+	empty  int // unused places at the front
 }
 
 func (q *answers) list() []answer { return q.places[q.empty:] }
@@ -65,9 +65,9 @@ func (q *answers) drop() {
 // session is one client's requests. Answers ascend by request.
 type session struct {
 	id           uint64
-	used         uint64 // index of the newest entry with a request of it
+	used         uint64 // index of the newest entry with one of its requests
 	acknowledged uint64
-	owner        uint64 // the user whose it is; 0 for anybody's
+	owner        uint64 // owning user; 0 for none
 	answers      answers
 	bytes        uint64 // of the answers
 }
@@ -78,30 +78,30 @@ func (s *session) hash() uint64 {
 	return xxhash.Sum64(appendOwner(appendFrame(b, 'a', s.acknowledged), s.owner))
 }
 
-// dedupTable remembers what was answered.
+// dedupTable remembers answers, to deduplicate retried requests.
 type dedupTable struct {
 	sessions     []session // ascending by id
 	sessionBytes uint64    // of their answers
 
-	// The answers to requests with a key, oldest first, and their number: that of
-	// the first is firstKeyed.
+	// The answers to requests with an idempotency key, oldest first. They are numbered
+	// consecutively from firstKeyed.
 	keyed      answers
 	firstKeyed int
 	keyedBytes uint64
 	numbers    map[string]int
-	answered   uint64 // how many there were; 0 before version 2
+	answered   uint64 // total number of keyed answers; 0 before version 2
 }
 
-// countAnswers begins to count. Those that were forgotten before count as one.
+// countAnswers initializes answered. All answers already forgotten count as one.
 func (o *dedupTable) countAnswers() {
-	// The newest is always remembered, so that without any none was given.
+	// The newest answer is always remembered, so an empty queue means there were none.
 	if o.answered = uint64(len(o.keyed.list())); o.answered > 0 {
 		o.answered++
 	}
 }
 
-// mayHaveForgotten says whether the answer to c, which is not remembered, can have been
-// given.
+// mayHaveForgotten reports whether c, which has no remembered answer, may have been answered
+// earlier.
 func (o *dedupTable) mayHaveForgotten(c *pb.Command) bool {
 	forgotten := o.answered - uint64(len(o.keyed.list()))
 	return c.GetEarliestAnswer() != 0 && c.GetEarliestAnswer() <= forgotten
@@ -111,8 +111,8 @@ func (o *dedupTable) find(id uint64) (at int, found bool) {
 	return slices.BinarySearchFunc(o.sessions, id, func(s session, id uint64) int { return cmp.Compare(s.id, id) })
 }
 
-// Forgot says whether c, a request with a key, would be refused with [ErrForgotten]
-// now, and gives its result.
+// Forgot reports whether c, a request with an idempotency key, would be rejected with
+// [ErrForgotten] now, and if so returns that result.
 func (s *State) Forgot(c *pb.Command) (r Result, refused bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -159,7 +159,7 @@ func (s *State) applyByKey(c *pb.Command, r *Result) error {
 	return nil
 }
 
-// repeat gives an answer again, if the request is the same.
+// repeat replays an answer, if the request is the same.
 func (s *State) repeat(a *answer, c *pb.Command, r *Result) error {
 	if a.fingerprint != c.GetFingerprint() || !sameOwner(a.user, c.GetUser()) {
 		return ErrReused
@@ -223,7 +223,7 @@ func (s *State) applyInSession(c *pb.Command, r *Result) error {
 	return nil
 }
 
-// touchSession notes that a session is in use, and forgets what was acknowledged.
+// touchSession marks a session as used and drops its acknowledged answers.
 func (s *State) touchSession(at int, acknowledged uint64) {
 	own := &s.dedup.sessions[at]
 	s.otherSum -= own.hash()
@@ -235,7 +235,7 @@ func (s *State) touchSession(at int, acknowledged uint64) {
 	}
 }
 
-// remember puts an answer in its place among the session's.
+// remember inserts an answer at position i of a session's answers.
 func (s *State) remember(at, i int, a answer) {
 	own := &s.dedup.sessions[at]
 	own.answers.insert(i, a)
@@ -254,7 +254,7 @@ func (s *State) forgetAnswer(own *session, a *answer) {
 	s.otherSum -= a.hash()
 }
 
-// openSession makes a session. The one that was not used for longest makes room.
+// openSession creates a session, evicting the least recently used one if necessary.
 func (s *State) openSession(owner uint64) (id uint64) {
 	for len(s.dedup.sessions) >= s.cluster.limits.sessions {
 		s.closeIdlest()
@@ -264,7 +264,7 @@ func (s *State) openSession(owner uint64) (id uint64) {
 	return s.lastID
 }
 
-// addSession adds one whose id is above all others.
+// addSession adds a session whose id is above all others.
 func (s *State) addSession(own session) {
 	s.dedup.sessions = append(s.dedup.sessions, own)
 	s.otherSum += own.hash()
@@ -289,8 +289,8 @@ func (s *State) closeIdlest() {
 	s.removeSession(idlest)
 }
 
-// closeLargest ends the session whose answers take the most memory, so that one
-// client which acknowledges nothing does not cost others theirs.
+// closeLargest closes the session whose answers use the most memory, so that one client that never
+// acknowledges does not evict other clients' sessions.
 func (s *State) closeLargest() {
 	largest := 0
 	for i := range s.dedup.sessions {
@@ -318,7 +318,7 @@ const (
 	fieldSteps     = 5
 	fieldGone      = 6
 
-	fieldStepDeleted   = 2 // of snapshotpb.Step, whose first is the key
+	fieldStepDeleted   = 2 // of snapshotpb.Step, whose field 1 is the key
 	fieldValueHash     = 3 // the same in snapshotpb.Item
 	fieldStepPrevious  = 4
 	fieldStepItems     = 5
@@ -326,12 +326,12 @@ const (
 	fieldStepSucceeded = 7
 	fieldStepSteps     = 8
 
-	// maxRememberedValues is how many bytes of values an answer is remembered with.
-	// Those of one with more are looked up again: else a few large ones would push
-	// out the answers of all others.
+	// maxRememberedValues is how many bytes of values a remembered answer may hold. Beyond that,
+	// the values are looked up again on replay; otherwise a few large answers would evict all
+	// others.
 	maxRememberedValues = 128
-	// maxRememberedSteps is how many bytes of an answer are remembered that has many keys.
-	// That a longer one was given is known, and not what it was.
+	// maxRememberedSteps bounds the size of a remembered answer with many keys. For a longer one,
+	// only the fact that it was given is remembered.
 	maxRememberedSteps = 64 << 10
 )
 
@@ -339,7 +339,7 @@ func (s *State) encodeResult(r *Result) string {
 	return encodeResult(r, !s.since(version2) || valuesIn(r.Steps) <= maxRememberedValues)
 }
 
-// valuesIn is how many bytes of values an answer has.
+// valuesIn returns the total size of the values in an answer.
 func valuesIn(steps []StepResult) (size int) {
 	for i := range steps {
 		step := &steps[i]
@@ -353,9 +353,8 @@ func valuesIn(steps []StepResult) (size int) {
 	return size
 }
 
-// encodeResult lays out the result of a command that was applied, as a
-// snapshotpb.Result. The checksum hashes it, so the generated code, which may
-// change its mind about the order of fields, does not write it.
+// encodeResult encodes the result of an applied command as a snapshotpb.Result. The checksum covers
+// the encoding, so it is written by hand: generated code does not guarantee the order of fields.
 func encodeResult(r *Result, withValues bool) string {
 	b := appendNumber(nil, fieldRevision, r.Revision)
 	b = appendNumber(b, fieldDeleted, r.Deleted)
@@ -369,7 +368,7 @@ func encodeResult(r *Result, withValues bool) string {
 	return string(b)
 }
 
-// hasMany says whether an operation can have read many keys.
+// hasMany reports whether an operation can have read many keys.
 func hasMany(s StepResult) bool { return len(s.Previous)+len(s.Items)+len(s.Steps) > 0 }
 
 func appendSteps(b []byte, field protowire.Number, steps []StepResult, withValues bool) []byte {
@@ -403,7 +402,7 @@ func appendItems(b []byte, field protowire.Number, items []KeyValue, withValues 
 	return b
 }
 
-// appendRead appends a key that was read. The hash is that of a value which was left out.
+// appendRead appends a key that was read. If it omits the value, it returns the value's hash.
 func appendRead(b []byte, kv KeyValue, withValues bool) (_ []byte, hash uint64) {
 	if !withValues && len(kv.Value) > 0 {
 		hash, kv.Value = xxhash.Sum64(kv.Value), nil
@@ -418,7 +417,8 @@ func appendHash(b []byte, hash uint64) []byte {
 	return protowire.AppendFixed64(protowire.AppendTag(b, fieldValueHash, protowire.Fixed64Type), hash)
 }
 
-// decodeResult gives back what encodeResult was given, or [ErrAnswerGone].
+// decodeResult is the inverse of encodeResult. It returns [ErrAnswerGone] if the result cannot be
+// rebuilt.
 func (s *State) decodeResult(encoded string) (Result, error) {
 	var m snapshotpb.Result
 	if err := proto.Unmarshal([]byte(encoded), &m); err != nil {

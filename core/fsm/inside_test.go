@@ -71,7 +71,7 @@ func checkBulk(t rapid.TB, s *State, b *bulk) (slots map[slot]bool) {
 }
 
 // checkOrdered returns the slots of a tree, whose order and sums must be right.
-func checkOrdered(t rapid.TB, o *btree) (slots map[slot]bool) {
+func checkOrdered(t rapid.TB, o *indexTree) (slots map[slot]bool) {
 	t.Helper()
 	slots = map[slot]bool{}
 	last, size := "", uint64(0)

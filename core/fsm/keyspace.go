@@ -6,26 +6,26 @@ import (
 	"unsafe"
 )
 
-// keyspace is the set of entries, found by hash and listed in order. The keys
-// that exist and those that only history remembers are listed apart, so that
-// nobody who reads the newest revision has to step over what was deleted.
+// keyspace is the set of entries, indexed by hash and in key order. Live keys and deleted keys that
+// only the history remembers have separate indexes, so reads of the newest revision need not skip
+// deleted keys.
 type keyspace struct {
 	entries entries
 	table   *table
 	live    forest
-	dead    *btree
+	dead    *indexTree
 }
 
 func newKeyspace() *keyspace {
 	k := &keyspace{}
 	k.table = newTable(&k.entries)
-	k.live, k.dead = forest{newBTree(&k.entries)}, newBTree(&k.entries)
+	k.live, k.dead = forest{newIndexTree(&k.entries)}, newIndexTree(&k.entries)
 	return k
 }
 
 func (k *keyspace) entry(s slot) *entry { return k.entries.at(s) }
 
-// insert adds an entry for a key that has none, to be listed.
+// insert adds an entry for a key that has none. The caller must add it to an index.
 func (k *keyspace) insert(hash uint32, rec record) slot {
 	s := k.entries.add(rec)
 	k.table.insert(hash, s)
@@ -58,8 +58,8 @@ const chunkSlots = 1024
 type entries struct {
 	chunks []*[chunkSlots]entry
 	used   slot // slots below it were handed out
-	// Of those, the ones that are vacant again. Each has the next as its last, so that a
-	// million of them need no room.
+	// The free list of vacated slots. It is linked through each entry's last field, so it needs no
+	// extra memory.
 	vacant int
 	first  slot
 }
@@ -96,10 +96,9 @@ func (e *entries) vacate(s slot) {
 //	uvarint key length | key | uvarint create revision | uvarint mod revision |
 //	uvarint version | uvarint lease | value
 //
-// One allocation without pointers costs the least memory and nothing to scan.
-// A record of a live key is also what the state checksum hashes, so its layout
-// is a promise between replicas of different releases. A tombstone has only its
-// key and mod revision; the other numbers are 0.
+// A single allocation without pointers uses the least memory and needs no scanning. The state
+// checksum hashes the records of live keys, so replicas of different releases must agree on this
+// layout. A tombstone has only its key and mod revision; the other numbers are 0.
 type record string
 
 func newRecord(key []byte, create, mod, version, lease uint64, value []byte) record {
@@ -120,12 +119,12 @@ func appendRecord(b, key []byte, create, mod, version, lease uint64, value []byt
 	return append(b, value...)
 }
 
-// newTombstone is the record of a deletion.
+// newTombstone returns the record of a deletion.
 func newTombstone(key string, revision uint64) record {
 	return newRecord(bytesOf(key), 0, revision, 0, 0, nil)
 }
 
-// fields is a record taken apart. Key and value share the record's memory.
+// fields is a decoded record. The value shares the record's memory.
 type fields struct {
 	create, mod, version, lease uint64
 	value                       string
@@ -147,14 +146,14 @@ func (r record) fields() fields {
 	return f
 }
 
-// create is the revision that created the key, and 0 for a tombstone.
+// create returns the revision that created the key, or 0 for a tombstone.
 func (r record) create() uint64 {
 	n, at := r.uvarint(0)
 	create, _ := r.uvarint(at + int(n))
 	return create
 }
 
-// mod is the revision that wrote the record.
+// mod returns the revision that wrote the record.
 func (r record) mod() uint64 {
 	n, at := r.uvarint(0)
 	_, at = r.uvarint(at + int(n))
@@ -165,11 +164,11 @@ func (r record) mod() uint64 {
 // live is false for a tombstone.
 func (r record) live() bool {
 	n, at := r.uvarint(0)
-	return r[at+int(n)] != 0 // the create revision's first byte; 0 is only 0
+	return r[at+int(n)] != 0 // the first byte of the create revision is 0 only for revision 0
 }
 
-// uvarint reads the number at position at and returns the position behind it.
-// Records come from newRecord alone, so it need not expect a malformed one.
+// uvarint reads the number at position at and returns it with the position after it. Only newRecord
+// creates records, so they are never malformed.
 func (r record) uvarint(at int) (uint64, int) {
 	b := r[at]
 	at++
@@ -195,7 +194,7 @@ func uvarintLen(v uint64) int {
 	return n
 }
 
-// bytesOf is s without a copy. Nobody may write to it.
+// bytesOf returns s as a byte slice without copying. The slice must not be modified.
 func bytesOf(s string) []byte {
 	return unsafe.Slice(unsafe.StringData(s), len(s))
 }
@@ -206,11 +205,10 @@ const (
 	segmentFull  = segmentCells * 4 / 5
 )
 
-// table finds slots by their keys' hashes. It is an extendible hash table: the
-// directory leads from a hash's first bits to a small segment, and a full
-// segment is split in two, so that no insertion pays for the whole table's
-// growth. A key costs eight bytes, free cells aside, and the garbage collector
-// follows none of them. The seed is random: nobody can choose keys that clash.
+// table finds slots by key hash. It is an extendible hash table: the directory maps a hash's
+// leading bits to a small segment, and a full segment is split in two, so no insertion pays for
+// growing the whole table. A key costs eight bytes, not counting free cells, and the garbage
+// collector scans none of them. The seed is random, so clients cannot choose colliding keys.
 type table struct {
 	entries   *entries
 	seed      maphash.Seed
@@ -242,8 +240,8 @@ func newTable(e *entries) *table {
 
 func (t *table) hash(key []byte) uint32 { return uint32(maphash.Bytes(t.seed, key)) }
 
-// segment returns the one for a hash, whose first bits lead to it and whose last
-// ones to a cell in it.
+// segment returns the segment for a hash. The leading bits select the segment, and the trailing
+// bits a cell in it.
 func (t *table) segment(hash uint32) *segment {
 	return t.directory[uint64(hash)>>(32-t.depth)]
 }
@@ -291,7 +289,7 @@ func (g *segment) insert(c cell) {
 	g.n++
 }
 
-// split replaces the segment that hash leads to by two.
+// split replaces the segment for hash with two segments.
 func (t *table) split(seg *segment, hash uint32) {
 	if seg.depth == t.depth {
 		doubled := make([]*segment, 2*len(t.directory))
@@ -308,7 +306,7 @@ func (t *table) split(seg *segment, hash uint32) {
 			halves[c.hash()>>(32-depth)&1].insert(c)
 		}
 	}
-	// The places that led to seg are adjacent; the first half leads to its left.
+	// The directory entries for seg are adjacent; their first half points to the left segment.
 	places := 1 << (t.depth - seg.depth)
 	first := int(uint64(hash)>>(32-t.depth)) &^ (places - 1)
 	for i := range places {
@@ -316,7 +314,7 @@ func (t *table) split(seg *segment, hash uint32) {
 	}
 }
 
-// remove takes out a slot, if it is there, while its entry still tells the key.
+// remove removes a slot, if it is present. Its entry must still hold the key.
 func (t *table) remove(s slot) {
 	hash := uint32(maphash.String(t.seed, t.entries.key(s)))
 	seg := t.segment(hash)
@@ -326,7 +324,7 @@ func (t *table) remove(s slot) {
 			return
 		}
 	}
-	// Move up what the hole would hide from a probe.
+	// Shift back the cells that the hole would hide from a probe.
 	for i := (hole + 1) % segmentCells; seg.cells[i] != 0; i = (i + 1) % segmentCells {
 		if home := seg.cells[i].home(); (i-home)&(segmentCells-1) >= (i-hole)&(segmentCells-1) {
 			seg.cells[hole] = seg.cells[i]

@@ -11,19 +11,18 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// Lease is a promise to keep keys for some time. The state has no clock: whoever
-// leads counts the time since the grant or the last renewal, and proposes to
-// revoke the generation that ran out. If a renewal came first, the revocation is
-// refused.
+// Lease keeps its keys alive for a limited time. The state has no clock: the leader measures the
+// time since the grant or last renewal, and proposes to revoke the expired generation. If a renewal
+// is applied first, the revocation is rejected.
 type Lease struct {
 	ID uint64
 	// TTL is how long it lasts after the grant and each renewal.
 	TTL time.Duration
 	// Generation counts from 1, and goes up with each renewal.
 	Generation uint64
-	// Keys is how many keys go with it.
+	// Keys is the number of attached keys.
 	Keys int
-	// Owner is the user whose it is; 0 for anybody's.
+	// Owner is the id of the owning user, or 0 for none.
 	Owner uint64
 }
 
@@ -38,16 +37,16 @@ func (l lease) hash() uint64 {
 const (
 	// leaseBytes is what a lease counts toward the quota.
 	leaseBytes = 64
-	// maxTTL is in milliseconds, and 34 years.
+	// maxTTL is 34 years, in milliseconds.
 	maxTTL = 1 << 40
 )
 
-// leases are all leases, ascending by id, and the keys that go with each.
+// leases holds all leases, ordered by id, and their attached keys.
 type leases struct {
-	all   []lease // those of generation 0 have ended
-	ended int     // how many have
+	all   []lease // generation 0 marks an ended lease
+	ended int     // number of ended leases in all
 	keys  map[uint64]map[slot]struct{}
-	trees map[uint64]*btree // instead, the keys of a lease that has many
+	trees map[uint64]*indexTree // replaces keys for a lease with many keys
 }
 
 func (l *leases) find(id uint64) (at int, found bool) {
@@ -55,8 +54,8 @@ func (l *leases) find(id uint64) (at int, found bool) {
 	return at, found && l.all[at].generation != 0
 }
 
-// end takes a lease out. It moves the others only when half have ended: each time, it
-// would hold up everybody while many leases run out.
+// end marks a lease as ended. It compacts the slice only when half the leases have ended, because
+// compacting every time would block all requests while many leases expire.
 func (l *leases) end(at int) {
 	l.all[at].generation = 0
 	if l.ended++; l.ended > len(l.all)/2 {
@@ -64,7 +63,7 @@ func (l *leases) end(at int) {
 	}
 }
 
-// list copies those that have not ended.
+// list returns a copy of the leases that have not ended.
 func (l *leases) list() []lease {
 	all := make([]lease, 0, len(l.all)-l.ended)
 	for _, one := range l.all {
@@ -80,7 +79,7 @@ func (l *leases) exists(id uint64) bool {
 	return found
 }
 
-// attach lets a key go with a lease; 0 is none.
+// attach attaches a key to a lease; 0 means no lease.
 func (l *leases) attach(at slot, lease uint64) {
 	if lease == 0 {
 		return
@@ -101,7 +100,7 @@ func (l *leases) detach(at slot, lease uint64) {
 	}
 }
 
-// leased lists the lease's keys, in their order, unless it has a crowd.
+// leased returns the keys of a lease that has no tree of its own, in key order.
 func (s *State) leased(id uint64) []slot {
 	slots := make([]slot, 0, len(s.leases.keys[id]))
 	for at := range s.leases.keys[id] {
@@ -118,7 +117,7 @@ func (s *State) grantLease(g *pb.GrantLease, owner uint64) (id uint64, err error
 		return 0, ErrTTL
 	}
 	if g.GetId() != 0 && !s.since(version4) {
-		return 0, fmt.Errorf("%w: clients can choose the ids of leases from version %d on", ErrMinVersion, version4)
+		return 0, fmt.Errorf("%w: client-chosen lease ids require version %d", ErrMinVersion, version4)
 	}
 	if err := s.checkQuota(leaseBytes); err != nil {
 		return 0, err
@@ -132,21 +131,21 @@ func (s *State) grantLease(g *pb.GrantLease, owner uint64) (id uint64, err error
 	return id, nil
 }
 
-// nextLease is an id that no lease has. Clients may have chosen the next ones.
+// nextLease returns an unused lease id, skipping ids that clients have chosen.
 func (s *State) nextLease() uint64 {
 	for s.lastID++; s.leases.exists(s.lastID); s.lastID++ {
 	}
 	return s.lastID
 }
 
-// addLease adds one, whose id is mostly above all others.
+// addLease adds a lease, whose id is usually above all others.
 func (s *State) addLease(l lease) {
 	s.leases.insert(l)
 	s.size += leaseBytes
 	s.otherSum += l.hash()
 }
 
-// insert puts a lease in its place, which one that has ended may still have.
+// insert adds a lease in id order, replacing an ended lease with the same id.
 func (l *leases) insert(new lease) {
 	at, taken := slices.BinarySearchFunc(l.all, new.id, func(l lease, id uint64) int { return cmp.Compare(l.id, id) })
 	if taken {
@@ -198,7 +197,7 @@ func (s *State) revokeLease(id, generation uint64) (deleted uint64, err error) {
 }
 
 // revokeTree deletes the keys of a lease that has a tree of its own.
-func (s *State) revokeTree(id uint64, tree *btree) (deleted uint64) {
+func (s *State) revokeTree(id uint64, tree *indexTree) (deleted uint64) {
 	s.dropLeaseTree(id, tree)
 	if tree.root.keys > 0 {
 		s.deleteBulk(&bulk{lease: id, revision: s.revision + 1, trees: forest{tree}})
@@ -244,8 +243,8 @@ func (s *State) FindLease(id uint64) (l Lease, found bool) {
 	return s.lease(s.leases.all[at]), true
 }
 
-// Lease returns a lease and its keys, in their order, or [ErrNoLease]. Where they are many,
-// writes go on meanwhile.
+// Lease returns a lease and its keys, in key order, or [ErrNoLease]. If there are many keys, writes
+// proceed while it collects them.
 func (s *State) Lease(id uint64) (l Lease, keys []string, err error) {
 	for from, more := "", true; more; more = from != "" {
 		if l, keys, from, err = s.leaseFrom(id, keys, from); err != nil {
@@ -256,7 +255,7 @@ func (s *State) Lease(id uint64) (l Lease, keys []string, err error) {
 	return l, keys, nil
 }
 
-// leaseFrom appends keys of a lease from one on, and says where to go on.
+// leaseFrom appends a lease's keys starting at from, and returns the key to continue at.
 func (s *State) leaseFrom(id uint64, before []string, from string) (l Lease, keys []string, next string, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -278,11 +277,11 @@ func (s *State) leaseFrom(id uint64, before []string, from string) (l Lease, key
 	return s.lease(s.leases.all[at]), before, next, nil
 }
 
-// The keys that exist are listed in the order of all; those of a lease with many keys
-// in a tree of their own, which readers merge with the others. So such a lease ends as a
-// range does that is deleted, without a look at each key.
+// Live keys are indexed in one main tree, except that a lease with many keys has a tree of its own,
+// which readers merge with the others. Such a lease can then be revoked like a bulk range deletion,
+// without visiting each key.
 
-// addToIndex puts a key that exists in its place. Its record has the lease.
+// addToIndex indexes a live key. Its record must already name the lease.
 func (s *State) addToIndex(at slot, lease uint64) {
 	if tree := s.leases.trees[lease]; tree != nil {
 		tree.insert(at)
@@ -294,11 +293,11 @@ func (s *State) addToIndex(at slot, lease uint64) {
 	}
 }
 
-// removeFromIndex takes a key out that exists, while its record still has the lease.
+// removeFromIndex removes a live key from the index. Its record must still name the lease.
 func (s *State) removeFromIndex(at slot, lease uint64) {
 	if tree := s.leases.trees[lease]; tree != nil {
 		if tree.remove(at); tree.root.keys == 0 {
-			s.dropLeaseTree(lease, tree) // the lease may have ended by what a snapshot has
+			s.dropLeaseTree(lease, tree) // when a snapshot is replayed, the lease may have ended
 		}
 		return
 	}
@@ -306,23 +305,23 @@ func (s *State) removeFromIndex(at slot, lease uint64) {
 	s.leases.detach(at, lease)
 }
 
-// indexFor is the tree that lists the keys of a lease.
-func (s *State) indexFor(lease uint64) *btree {
+// indexFor returns the tree that indexes the keys of a lease.
+func (s *State) indexFor(lease uint64) *indexTree {
 	if tree := s.leases.trees[lease]; tree != nil {
 		return tree
 	}
 	return s.space.live[0]
 }
 
-// dropLeaseTree takes the tree of a lease out.
-func (s *State) dropLeaseTree(lease uint64, tree *btree) {
+// dropLeaseTree removes a lease's own tree from the index.
+func (s *State) dropLeaseTree(lease uint64, tree *indexTree) {
 	delete(s.leases.trees, lease)
-	s.space.live = slices.DeleteFunc(s.space.live, func(o *btree) bool { return o == tree })
+	s.space.live = slices.DeleteFunc(s.space.live, func(o *indexTree) bool { return o == tree })
 }
 
 // buildLeaseTree gives a lease a tree of its own, for as long as it has keys.
 func (s *State) buildLeaseTree(lease uint64) {
-	tree := newBTree(&s.space.entries)
+	tree := newIndexTree(&s.space.entries)
 	for at := range s.leases.keys[lease] {
 		if !s.bulkDeleted(at) {
 			s.space.live[0].remove(at)

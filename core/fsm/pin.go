@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// pin keeps what a snapshot writes: the state at the oldest revision that could
-// be read when it was taken, and the changes from then until it was taken.
+// pin preserves what a snapshot writes: the state at the oldest revision that was readable when the
+// snapshot was taken, and the changes from there up to that moment.
 //
-// The changes are a copy of the log's directory. The state that they start from
-// is the present one with the log undone, as long as the log has all changes
-// since; what a key was before the first change that was dropped is kept here.
+// The changes are a copy of the history's block list. Their base state is derived by undoing the
+// history from the current state. When a change is dropped from the history, the pin keeps the
+// version that the key had before its first dropped change.
 type pin struct {
 	history history
 	kept    map[slot]record
-	slots   []slot // those in kept
+	slots   []slot // the keys of kept
 }
 
 func (s *State) pin() *pin {
@@ -23,7 +23,8 @@ func (s *State) pin() *pin {
 	return p
 }
 
-// listedBefore is all trees with keys that existed before a change, which somebody must keep.
+// listedBefore returns all trees with keys that existed before the change floor, which must be
+// pinned or kept.
 func (s *State) listedBefore(floor uint64) forest {
 	all := append(slices.Clone(s.space.live), s.space.dead)
 	for _, bulks := range [][]*bulk{s.dropped, s.history.bulks} {
@@ -36,8 +37,8 @@ func (s *State) listedBefore(floor uint64) forest {
 	return all
 }
 
-// keep is told of a change that is about to be dropped, and says whether it has kept the
-// version before.
+// keep is called for a change that is about to be dropped, and reports whether it kept the previous
+// version.
 func (p *pin) keep(n uint64, c *change) bool {
 	if n < p.history.floor {
 		return false
@@ -53,7 +54,7 @@ func (p *pin) keep(n uint64, c *change) bool {
 	return true
 }
 
-// pinned is the version that p starts from.
+// pinned returns the version of an entry in p's base state.
 func (s *State) pinned(p *pin, at slot) (rec record, live bool) {
 	rec, kept := p.kept[at]
 	if !kept {
@@ -62,7 +63,8 @@ func (s *State) pinned(p *pin, at slot) (rec record, live bool) {
 	return rec, rec != "" && rec.live()
 }
 
-// before is what an entry was before a change, if the log has all of its changes since.
+// before returns an entry's version before the change floor. The history must hold all its changes
+// since then.
 func (s *State) before(at slot, floor uint64) record {
 	e := s.space.entry(at)
 	rec := e.rec
@@ -77,7 +79,7 @@ func (s *State) before(at slot, floor uint64) record {
 	return rec
 }
 
-// drop removes the first change, and with it what only it remembered.
+// drop removes the first change, and anything that only it kept alive.
 func (s *State) drop() {
 	n := s.history.first
 	c := s.history.change(n)
@@ -85,7 +87,7 @@ func (s *State) drop() {
 		s.history.drop()
 		s.kept.drop(n, c, s.history.bulks[0])
 		s.dropped = append(s.dropped, s.history.bulks[0])
-		s.history.bulks = slices.Delete(slices.Clone(s.history.bulks), 0, 1) // readers have the old ones
+		s.history.bulks = slices.Delete(slices.Clone(s.history.bulks), 0, 1) // readers may hold the old slice
 		return
 	}
 	for _, p := range s.pins {
@@ -98,7 +100,7 @@ func (s *State) drop() {
 	}
 }
 
-// collect removes an entry if it is a tombstone which nobody needs.
+// collect removes an entry if it is a tombstone that is no longer needed.
 func (s *State) collect(at slot) {
 	e := s.space.entry(at)
 	if e.rec == "" || e.rec.live() || e.last >= s.history.first {
@@ -117,11 +119,10 @@ func (s *State) collect(at slot) {
 	s.space.remove(at)
 }
 
-// releaseChunk bounds how many entries are looked at under one hold of the lock.
+// releaseChunk bounds how many entries are examined while holding the lock.
 const releaseChunk = 256
 
-// unpin lets go of p, and of the entries that only p kept, without holding the
-// lock for long.
+// unpin releases p and the entries that only p kept, without holding the lock for long.
 func (s *State) unpin(p *pin) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -140,36 +141,37 @@ func (s *State) unpin(p *pin) {
 }
 
 const (
-	// KeptBytes bounds what revisions are kept with for listings, beside the history.
+	// KeptBytes bounds the memory used, in addition to the history, to keep revisions for listings.
 	KeptBytes = 256 << 20
-	// maxKeptCompacted bounds those that the history has lost: a page is looked up in what each
-	// later one has.
+	// maxKeptCompacted bounds the kept revisions that are already compacted, because reading a page
+	// searches every later one.
 	maxKeptCompacted = 64
-	// maxKept bounds all.
+	// maxKept bounds the number of kept revisions.
 	maxKept = 1024
-	// keptKeyBytes is what a key counts beside its record.
+	// keptKeyBytes is the overhead counted for a kept key.
 	keptKeyBytes = 64
 )
 
-// keptRevision is a revision that can be listed after the history has lost it. It has what
-// keys were before their first change since, as a pin has, but only of the changes up to the
-// next one that is kept: the others are there. So a write costs the same, however many are.
+// keptRevision is a revision that can still be listed after it is compacted. Like a pin, it holds
+// each key's version from before its first later change, but only for changes up to the next kept
+// revision, which holds the rest. The cost of a write is thus independent of the number of kept
+// revisions.
 type keptRevision struct {
 	pin
 	revision uint64
-	released bool   // it has what those before it need, until that is merged into them
-	bytes    uint64 // that it takes
-	pages    int    // that were read
-	used     uint64 // when the last one was, in order
+	released bool   // earlier revisions need its data until that is merged into them
+	bytes    uint64 // memory used
+	pages    int    // pages read
+	used     uint64 // value of kept.pages at the last read
 }
 
-// kept are those revisions, ascending. The first is never released.
+// kept holds the kept revisions in ascending order. The first is never a released one.
 type kept struct {
 	all      []*keptRevision
 	bytes    uint64
 	maxBytes uint64
-	pages    uint64   // that were ever read
-	ended    [][]slot // whose entries may be needed no longer
+	pages    uint64   // total pages read
+	ended    [][]slot // slots whose entries may no longer be needed
 }
 
 // find returns where a revision is, or would be.
@@ -177,11 +179,11 @@ func (k *kept) find(revision uint64) (at int, found bool) {
 	return slices.BinarySearchFunc(k.all, revision, func(r *keptRevision, revision uint64) int { return cmp.Compare(r.revision, revision) })
 }
 
-// Keep lets [State.List] read at a revision until it is released, whatever the history
-// keeps; 0 is the newest, and it returns which. It is called again for each page. When they
-// are too many, one goes of which no second page was read, if there is any, and otherwise
-// the one that was not used for longest; when they take too much, the oldest. Replicas keep
-// different ones. The error is [ErrFutureRevision] or a *[CompactedError].
+// Keep keeps a revision readable by [State.List] until it is released, regardless of compaction,
+// and returns that revision; 0 means the newest. Call it again for each page. If too many revisions
+// are kept, it evicts the least recently used, preferring those of which only one page was read. If
+// they use too much memory, the oldest is evicted. Kept revisions are local to a replica. The error
+// is [ErrFutureRevision] or a *[CompactedError].
 func (s *State) Keep(revision uint64) (uint64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -224,7 +226,7 @@ func (k *kept) release(at int) {
 	}
 }
 
-// limit releases the least missed of the first n revisions, if more than most are kept.
+// limit releases the least useful of the first n revisions, if more than upper of them are kept.
 func (k *kept) limit(n, upper int) {
 	if n <= upper {
 		return
@@ -248,7 +250,7 @@ func (k *kept) limit(n, upper int) {
 	}
 }
 
-// drop is told of a change that the history drops, with its bulk if it is one.
+// drop is called for a change that the history drops. b is its bulk, if it has one.
 func (k *kept) drop(n uint64, c *change, b *bulk) {
 	behind := len(k.all)
 	for behind > 0 && k.all[behind-1].history.floor > n {
@@ -271,7 +273,7 @@ func (k *kept) drop(n uint64, c *change, b *bulk) {
 	k.limit(min(behind, len(k.all)), maxKeptCompacted)
 }
 
-// merge moves what released revisions have to those before them, as far as a budget goes.
+// merge moves the data of released revisions to their predecessors, within a budget.
 func (k *kept) merge(budget int) (left int) {
 	for i := 1; i < len(k.all) && budget > 0; {
 		r, before := k.all[i], k.all[i-1]
@@ -300,8 +302,8 @@ func (k *kept) merge(budget int) (left int) {
 	return budget
 }
 
-// listable is readable for listings: it returns what is kept from a revision on, if the
-// history has lost that.
+// listable is readable for listings. If the revision is compacted but kept, it also returns the
+// kept revisions from that one on.
 func (s *State) listable(revision uint64) (uint64, []*keptRevision, error) {
 	if revision != 0 && revision < s.history.oldest {
 		if at, found := s.kept.find(revision); found && !s.kept.all[at].released {
@@ -312,7 +314,7 @@ func (s *State) listable(revision uint64) (uint64, []*keptRevision, error) {
 	return revision, nil, err
 }
 
-// keptVersion is what an entry was at the first of some kept revisions.
+// keptVersion returns an entry's version at the first of the given kept revisions.
 func (s *State) keptVersion(from []*keptRevision, at slot) (rec record, live bool) {
 	for _, r := range from {
 		if rec, kept := r.kept[at]; kept {

@@ -11,7 +11,7 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// listedWhole says whether a revision can be listed, and checks that it is what it was: key has
+// listedWhole reports whether a revision can be listed, and checks that it is what it was: key has
 // the revision for its value.
 func (s *State) listedWhole(t *testing.T, revision uint64) bool {
 	t.Helper()

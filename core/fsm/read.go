@@ -4,11 +4,11 @@ import (
 	"slices"
 )
 
-// Range is the keys from From, which may be empty, to below To; an empty To
-// means all that follow. The zero value is all keys.
+// Range is the half-open key range [From, To). From may be empty, and an empty To means no upper
+// bound. The zero value covers all keys.
 type Range struct{ From, To string }
 
-// Prefix is the range of the keys that begin with p.
+// Prefix returns the range of the keys that begin with p.
 func Prefix(p string) Range {
 	for n := len(p); n > 0; n-- {
 		if last := p[n-1]; last < 0xff {
@@ -18,7 +18,7 @@ func Prefix(p string) Range {
 	return Range{From: p}
 }
 
-// Single is the range of one key.
+// Single returns the range that holds only key.
 func Single(key string) Range { return Range{From: key, To: key + "\x00"} }
 
 // Contains reports whether key lies in the range.
@@ -31,7 +31,7 @@ type Query struct {
 	Range
 	// Revision at which to read; 0 is the newest.
 	Revision uint64
-	// Limit is the most keys that the page has; 0 is 1,000.
+	// Limit is the maximum number of keys in the page; 0 means 1,000.
 	Limit int
 	// KeysOnly leaves out the values.
 	KeysOnly bool
@@ -39,8 +39,8 @@ type Query struct {
 
 // Page is a part of a range, in key order.
 type Page struct {
-	// Revision that the page shows. The next page shows the same if the query
-	// asks for it.
+	// Revision is the revision that the page was read at. Pass it in the next query to read the
+	// next page at the same revision.
 	Revision uint64
 	Items    []KeyValue
 	// Next is the first key of the next page, where a query for it begins. It is
@@ -50,7 +50,7 @@ type Page struct {
 
 const (
 	defaultLimit = 1000
-	// pageChunk is how many keys are looked at under one hold of the lock.
+	// pageChunk is how many keys are examined while holding the lock.
 	pageChunk = 1000
 )
 
@@ -70,26 +70,25 @@ func (s *State) GetAt(key []byte, revision uint64) (kv KeyValue, found bool, err
 	return KeyValue{}, false, nil
 }
 
-// Oldest is the oldest revision that can be read.
+// Oldest returns the oldest readable revision.
 func (s *State) Oldest() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.history.oldest
 }
 
-// Compacted is the oldest revision that can be read. While that is 0, nothing was forgotten, and
-// lossless is the newest compaction that asked for it all the same: see command.CompactLossless.
+// Compacted returns the oldest readable revision. While that is 0, nothing has been discarded, and
+// lossless is the newest compaction requested nonetheless; see command.CompactLossless.
 func (s *State) Compacted() (oldest uint64, lossless uint32) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.history.oldest, s.history.lossless
 }
 
-// List returns a page of keys in their order. It costs what the page does,
-// however many keys there are. Between the parts of a long page writes go on; it
-// ends early, with Next, should they compact its revision. One that is kept (see
-// [State.Keep]) can always be read. The error is
-// [ErrFutureRevision] or a *[CompactedError].
+// List returns a page of keys in key order. Its cost depends on the size of the page, not on the
+// total number of keys. Writes proceed between the chunks of a long page; if they compact its
+// revision, the page ends early, with Next set. A kept revision (see [State.Keep]) is always
+// readable. The error is [ErrFutureRevision] or a *[CompactedError].
 func (s *State) List(q Query) (Page, error) {
 	if q.Limit <= 0 {
 		q.Limit = defaultLimit
@@ -141,9 +140,9 @@ func (s *State) extend(page *Page, q Query) (err error) {
 	return nil
 }
 
-// Count returns how many keys of the range exist at a revision, 0 being the
-// newest, and that revision. It costs what has changed since, and not what there
-// is to count. The error is [ErrFutureRevision] or a *[CompactedError].
+// Count returns the number of keys in the range at a revision, 0 being the newest, and that
+// revision. Its cost depends on the changes since the revision, not on the number of keys. The
+// error is [ErrFutureRevision] or a *[CompactedError].
 func (s *State) Count(r Range, revision uint64) (keys, at uint64, err error) {
 	s.mu.RLock()
 	if at, err = s.readable(revision); err != nil {
@@ -155,8 +154,8 @@ func (s *State) Count(r Range, revision uint64) (keys, at uint64, err error) {
 	return uint64(n + since.difference(r)), at, nil
 }
 
-// counted is how many keys of a range there are, with those that were deleted in bulk since a
-// revision. The changes since then tell the difference.
+// counted returns the number of live keys in a range plus those deleted in bulk since a revision,
+// and the changes since then, from which the caller computes the difference.
 func (s *State) counted(r Range, revision uint64) (keys int, since history) {
 	keys = s.space.live.count(r)
 	for _, b := range s.history.bulksAfter(revision) {
@@ -165,7 +164,8 @@ func (s *State) counted(r Range, revision uint64) (keys int, since history) {
 	return keys, s.history.from(s.history.after(revision))
 }
 
-// difference is how many keys of a range these changes removed one by one, less what they added.
+// difference returns the number of keys in a range that these changes deleted individually, minus
+// those they created.
 func (h *history) difference(r Range) (keys int) {
 	for i := h.first; i < h.next; i++ {
 		c := h.change(i)
@@ -182,7 +182,7 @@ func (h *history) difference(r Range) (keys int) {
 	return keys
 }
 
-// readable is the revision to read at, if it can be.
+// readable resolves revision 0 to the newest, and checks that the revision can be read.
 func (s *State) readable(revision uint64) (uint64, error) {
 	switch {
 	case revision == 0:
@@ -195,7 +195,7 @@ func (s *State) readable(revision uint64) (uint64, error) {
 	return revision, nil
 }
 
-// versionAt is the version of an entry at a revision that is readable.
+// versionAt returns an entry's version at a readable revision.
 func (s *State) versionAt(at slot, revision uint64) (rec record, live bool) {
 	e := s.space.entry(at)
 	rec = e.rec
@@ -213,10 +213,9 @@ func (s *State) versionAt(at slot, revision uint64) (rec record, live bool) {
 	return rec, rec != "" && rec.live()
 }
 
-// Newest returns the keys of a range that were created last before a revision, newest
-// first and without their values: as many as the query's limit. It looks at every key
-// of the range, and writes go on meanwhile. The error is [ErrFutureRevision] or a
-// *[CompactedError].
+// Newest returns up to q.Limit keys of a range that were most recently created before a revision,
+// newest first and without values. It examines every key in the range, and writes proceed in the
+// meantime. The error is [ErrFutureRevision] or a *[CompactedError].
 func (s *State) Newest(q Query, before uint64) (Page, error) {
 	n := newestKeys{Page: Page{Revision: q.Revision, Next: q.From}, before: before}
 	for first := true; first || n.Next != ""; first = false {
@@ -227,13 +226,13 @@ func (s *State) Newest(q Query, before uint64) (Page, error) {
 	return n.Page, nil
 }
 
-// newestKeys are the answer so far, whose Next is where to look on.
+// newestKeys is the result so far. Next is the key to continue at.
 type newestKeys struct {
 	Page
 	before uint64
 }
 
-// scanNewest goes through the next keys.
+// scanNewest examines the next chunk of keys.
 func (s *State) scanNewest(n *newestKeys, q Query) (err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -256,7 +255,7 @@ func (s *State) scanNewest(n *newestKeys, q Query) (err error) {
 	return nil
 }
 
-// add takes a key that is among the newest so far.
+// add inserts a key if it is among the newest so far.
 func (n *newestKeys) add(rec record, limit int) {
 	at, create := len(n.Items), rec.create()
 	for at > 0 && n.Items[at-1].CreateRevision < create {

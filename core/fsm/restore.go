@@ -14,8 +14,8 @@ import (
 	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
 )
 
-// Restore builds the state that a snapshot holds, to its last byte: r must end
-// with it. The error wraps [ErrSnapshot] or [ErrSnapshotVersion], or r's own.
+// Restore builds a state from a snapshot. r must end where the snapshot does. The error wraps
+// [ErrSnapshot], [ErrSnapshotVersion] or r's error.
 func Restore(r io.Reader) (*State, error) { return restore(r, bulkKeys) }
 
 func restore(r io.Reader, bulkFrom int) (*State, error) {
@@ -71,15 +71,14 @@ func restore(r io.Reader, bulkFrom int) (*State, error) {
 	}
 }
 
-// restorer is a state that a snapshot's blocks are put into. Its revision is the
-// one that they have led to so far.
+// restorer builds a state from a snapshot's blocks. State.revision is the revision reached so far.
 type restorer struct {
 	*State
 	b        *blockReader
-	revision uint64 // that they must lead to
-	last     string // key
+	revision uint64 // the revision that the blocks must end at
+	last     string // last key added
 	rules    access.Records
-	deleted  []slot // by the newest changes, in the order of their keys, and still to be buried
+	deleted  []slot // pending deletions of the current revision, in key order
 }
 
 func (s *restorer) header(raw []byte) error {
@@ -105,7 +104,7 @@ func (s *restorer) header(raw []byte) error {
 		c.members = append(c.members, m)
 	}
 	if c.minVersion == 0 || len(c.removed) > maxRemoved || h.GetOldestRevision() > h.GetRevision() {
-		return errors.New("its settings are not possible")
+		return errors.New("its settings are invalid")
 	}
 	s.setCluster(c.hashed())
 	return nil
@@ -128,7 +127,7 @@ func (s *restorer) key(k keyMessage) error {
 	return nil
 }
 
-// change repeats a change, and checks that it had the same effect.
+// change replays a change, and checks that it has the same effect.
 func (s *restorer) change(k keyMessage) error {
 	if len(k.key) == 0 || len(k.key) > maxKey || len(k.value) > maxValue {
 		return ErrTooLarge
@@ -152,21 +151,21 @@ func (s *restorer) change(k keyMessage) error {
 		s.deleted = append(s.deleted, at)
 		return nil
 	}
-	return fmt.Errorf("the change of key %q is not possible", k.key)
+	return fmt.Errorf("the change of key %q is invalid", k.key)
 }
 
-// changed says whether any change was repeated.
+// changed reports whether any change has been replayed.
 func (s *restorer) changed() bool { return s.history.next > 1 || len(s.deleted) > 0 }
 
-// flushDeletions deletes the keys of the newest changes: in bulk, if they are many, as it was done
-// before. Then they need no more memory than they did.
+// flushDeletions applies the pending deletions. If there are many, it deletes them in bulk, as the
+// original state did, so that they need no more memory than they did there.
 func (s *restorer) flushDeletions() {
 	if len(s.deleted) < s.bulkFrom {
 		for _, at := range s.deleted {
 			s.State.deleteSlot(at, s.State.revision)
 		}
 	} else {
-		all := newBTree(&s.space.entries)
+		all := newIndexTree(&s.space.entries)
 		for _, at := range s.deleted {
 			s.removeFromIndex(at, s.space.entry(at).rec.fields().lease)
 			all.insert(at)
@@ -188,7 +187,7 @@ func (s *restorer) trailer(raw []byte) (err error) {
 		return fmt.Errorf("the changes end at revision %d, not %d", s.State.revision, s.revision)
 	}
 	if s.since(version2) && s.dedup.answered < uint64(len(s.dedup.numbers)) {
-		return errors.New("it has more answers than were given")
+		return errors.New("it remembers more responses than were sent")
 	}
 	for id := range s.leases.keys {
 		if !s.leases.exists(id) {
@@ -212,7 +211,7 @@ func (s *restorer) trailer(raw []byte) (err error) {
 	return nil
 }
 
-// part keeps a part of a backup that was to be restored.
+// part restores a staged part of a backup.
 func (s *restorer) part(raw []byte) error {
 	var m snapshotpb.Staged
 	if err := unmarshalKnown(raw, &m); err != nil {
@@ -228,7 +227,7 @@ func (s *restorer) part(raw []byte) error {
 	return nil
 }
 
-// unmarshalKnown refuses a message that holds more than this release knows.
+// unmarshalKnown unmarshals raw, and rejects anything that this release does not know.
 func unmarshalKnown(raw []byte, m proto.Message) error {
 	if err := proto.Unmarshal(raw, m); err != nil {
 		return err
@@ -239,7 +238,7 @@ func unmarshalKnown(raw []byte, m proto.Message) error {
 	return nil
 }
 
-// Description is what a snapshot says of itself.
+// Description holds a snapshot's metadata.
 type Description struct {
 	Version   uint32
 	ClusterID string
@@ -251,15 +250,14 @@ type Description struct {
 	Bytes     int64
 }
 
-// Verify reads a snapshot to its end and checks each block of it, without the memory that
-// its state would take. The error is as that of [Restore], which finds out more: whether
-// the blocks make a state that is possible.
+// Verify reads a whole snapshot and checks each block, without building the state in memory. Its
+// errors are those of [Restore], which also checks that the blocks form a valid state.
 func Verify(r io.Reader) error {
 	_, err := Describe(r)
 	return err
 }
 
-// Describe is Verify that tells what the snapshot has.
+// Describe is like Verify, but also returns the snapshot's metadata.
 func Describe(r io.Reader) (Description, error) {
 	b, err := newBlockReader(r)
 	if err != nil {
@@ -285,7 +283,7 @@ func Describe(r io.Reader) (Description, error) {
 	}
 }
 
-// take notes what a block tells. Only blocks of few bytes are looked into.
+// take adds a block's metadata to d. It decodes only the small kinds of block.
 func (d *Description) take(b *blockReader, kind byte, raw []byte) error {
 	var h snapshotpb.Header
 	var o snapshotpb.Others

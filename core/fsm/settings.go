@@ -10,10 +10,9 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// settings are what the cluster starts with, and between which values each can
-// be set. A release that changes a default makes replicas differ that start
-// with an empty log. What came after version 1 is absent until it is set, which
-// older releases cannot do, so that theirs have the same checksum.
+// settings holds the default and the allowed range of each setting. Changing a default in a release
+// makes replicas that start from an empty log diverge. Settings added after version 1 are absent
+// until they are set, which older releases cannot do, so the checksum matches theirs.
 var settings = map[protoreflect.Name]struct {
 	initial, least, most uint64
 	since                uint32
@@ -34,7 +33,7 @@ var settings = map[protoreflect.Name]struct {
 	"remove_silent_after_seconds": {0, 0, 1 << 30, version4},
 }
 
-// limits are the settings as writes need them.
+// limits holds the settings in the form that writes use.
 type limits struct {
 	historyRevisions, historyBytes uint64
 	quota                          uint64
@@ -44,7 +43,7 @@ type limits struct {
 	perSecond, atOnce              uint64
 }
 
-// initialSettings are the defaults of those that a version has.
+// initialSettings returns the defaults of the settings that exist in a version.
 func initialSettings(version uint32) *pb.Settings {
 	s := &pb.Settings{}
 	eachSetting(s, func(f protoreflect.FieldDescriptor, _ bool, _ uint64) {
@@ -61,7 +60,7 @@ func (s *State) configure(c *pb.Configure) error {
 	var err error
 	eachSetting(changed, func(f protoreflect.FieldDescriptor, present bool, _ uint64) {
 		if since := settings[f.Name()].since; present && !s.since(since) {
-			err = fmt.Errorf("%w: it has the setting %s from version %d on", ErrMinVersion, f.Name(), since)
+			err = fmt.Errorf("%w: the setting %s requires version %d", ErrMinVersion, f.Name(), since)
 		}
 	})
 	if err != nil {
@@ -76,10 +75,10 @@ func (s *State) configure(c *pb.Configure) error {
 	return s.changeCluster(s.cluster.withExplicit(changed))
 }
 
-// settingBit stands for a setting in a set of them.
+// settingBit returns a setting's bit in a set of settings.
 func settingBit(f protoreflect.FieldDescriptor) uint64 { return 1 << f.Number() }
 
-// value is that of a setting, also of one that is absent.
+// value returns a setting's value, or its default if it is absent.
 func (c *cluster) value(f protoreflect.FieldDescriptor) uint64 {
 	if m := c.settings.ProtoReflect(); m.Has(f) {
 		return m.Get(f).Uint()
@@ -87,7 +86,7 @@ func (c *cluster) value(f protoreflect.FieldDescriptor) uint64 {
 	return settings[f.Name()].initial
 }
 
-// hasDefault says whether a setting has its default, and was never set explicitly.
+// hasDefault reports whether a setting has its default, and was never set explicitly.
 func (c *cluster) hasDefault(f protoreflect.FieldDescriptor) bool {
 	return c.explicit&settingBit(f) == 0 && c.value(f) == settings[f.Name()].initial
 }
@@ -114,8 +113,9 @@ func (c *cluster) withDefaults(defaults *pb.Settings) (*cluster, error) {
 	return c.withSettings(changed)
 }
 
-// withSettingsOf takes the settings of a backup. One is explicit if it was so in the backup, or is so
-// here and keeps its value: older backups and imports do not tell which were.
+// withSettingsOf adopts the settings of a backup. A setting is explicit if it was explicit in the
+// backup, or if it is explicit here and keeps its value, because older backups and imports do not
+// record which were.
 func (c *cluster) withSettingsOf(backup *cluster) (*cluster, error) {
 	n := *c
 	eachSetting(backup.settings, func(f protoreflect.FieldDescriptor, present bool, value uint64) {
@@ -137,7 +137,7 @@ func eachSetting(s *pb.Settings, visit func(f protoreflect.FieldDescriptor, pres
 	}
 }
 
-// withSettings changes those that are present.
+// withSettings changes the settings that are present.
 func (c *cluster) withSettings(changed *pb.Settings) (*cluster, error) {
 	var err error
 	eachSetting(changed, func(f protoreflect.FieldDescriptor, present bool, value uint64) {
@@ -165,16 +165,16 @@ func limitsOf(s *pb.Settings) limits {
 	}
 }
 
-// Limits are what a write can hold. What exceeds them is refused.
+// Limits are the limits on a write. A write that exceeds them is rejected.
 type Limits struct {
-	Key, Value int // bytes of one
+	Key, Value int // maximum size in bytes
 	Operations int // in each list of a transaction
 
-	// Requests of each client a second, and at a time; 0 for any number.
+	// Per-client limits on the request rate and on concurrent requests; 0 means no limit.
 	RequestsPerSecond, RequestsAtOnce uint64
 }
 
-// Limits returns those of the settings.
+// Limits returns the limits that the current settings define.
 func (s *State) Limits() Limits {
 	l := s.currentCluster().limits
 	return Limits{
@@ -190,8 +190,8 @@ func (s *State) Settings() *pb.Settings {
 	return all
 }
 
-// HasDefault says whether the setting of a name has its default, and was never set explicitly.
-// Before version 5, a setting that was set to its default counts as one that was never set.
+// HasDefault reports whether the named setting has its default value and was never set explicitly.
+// Before version 5, a setting that was set to its default counts as never set.
 func (s *State) HasDefault(name string) bool {
 	c := s.currentCluster()
 	f := c.settings.ProtoReflect().Descriptor().Fields().ByName(protoreflect.Name(name))

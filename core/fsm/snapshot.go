@@ -14,9 +14,8 @@ import (
 	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
 )
 
-// Snapshot is the state as it was when [State.Snapshot] was called. It costs
-// next to nothing until keys change; then it keeps the versions that it sees.
-// It must be released.
+// Snapshot is the state at the time [State.Snapshot] was called. It costs almost nothing until keys
+// change; then it retains their old versions. It must be released.
 type Snapshot struct {
 	state   *State
 	pin     *pin
@@ -27,7 +26,7 @@ type Snapshot struct {
 	done    atomic.Bool
 }
 
-// Snapshot pins the state as it is now.
+// Snapshot pins the current state.
 func (s *State) Snapshot() *Snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -35,7 +34,7 @@ func (s *State) Snapshot() *Snapshot {
 	return &Snapshot{state: s, pin: p, cluster: s.cluster, version: s.version, others: s.copyOthers(), summary: sync.OnceValue(s.summaryLater(p))}
 }
 
-// Summary returns the pinned state's figures.
+// Summary returns the summary of the pinned state.
 func (sn *Snapshot) Summary() Summary { return sn.summary() }
 
 // Release gives up the pin, and drops what only this snapshot kept. Further
@@ -46,8 +45,8 @@ func (sn *Snapshot) Release() {
 	}
 }
 
-// WriteTo writes the pinned state, which [Restore] reads. Meanwhile entries may
-// be applied, other snapshots written, and this one written once more.
+// WriteTo writes the pinned state in the format that [Restore] reads. Entries may be applied, and
+// this or other snapshots written, concurrently.
 func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	if sn.done.Load() {
 		return 0, ErrReleased
@@ -165,8 +164,8 @@ func (w *recordWriter) write(rec record) error {
 	return w.flush()
 }
 
-// ends says whether a block may end behind a record. That goes by the record alone, so
-// the same records come in the same blocks, whatever changed before them.
+// ends reports whether a block may end after a record. This depends only on the record, so the same
+// records fall into the same blocks whatever changed before them.
 func (w *recordWriter) ends(rec record) bool {
 	if len(w.raw) < blockMin {
 		return false
@@ -187,11 +186,10 @@ func (w *recordWriter) flush() error {
 	return err
 }
 
-// scanChunk bounds how many entries are looked at under one hold of the lock.
+// scanChunk bounds how many entries are examined while holding the lock.
 const scanChunk = 256
 
-// cursor lists the records that a snapshot starts from in key order, a chunk at a
-// time.
+// cursor iterates over the records of a snapshot's base state in key order, a chunk at a time.
 type cursor struct {
 	snapshot *Snapshot
 	records  []record
@@ -199,8 +197,8 @@ type cursor struct {
 	end      bool
 }
 
-// next collects the next records, of which there may be none, and is false
-// behind the last.
+// next collects the next chunk of records, which may be empty. It returns false after the last
+// chunk.
 func (c *cursor) next() bool {
 	if c.end {
 		return false
@@ -219,8 +217,8 @@ func (c *cursor) next() bool {
 	return true
 }
 
-// others is what a snapshot has beside keys and members, as it was when the
-// snapshot was taken. There is little of it, so it is copied.
+// others is the rest of a snapshot, apart from keys and members. It is small, so it is copied when
+// the snapshot is taken.
 type others struct {
 	lastID   uint64
 	answered uint64
@@ -244,7 +242,7 @@ func (s *State) copyOthers() others {
 	return o
 }
 
-// othersWriter gathers them into blocks.
+// othersWriter writes others in blocks.
 type othersWriter struct {
 	b    *blockWriter
 	m    snapshotpb.Others
@@ -274,7 +272,7 @@ func (w *othersWriter) write(o *others) error {
 	return w.flush()
 }
 
-// rules come in the order in which they name each other.
+// rules writes roles, users and tokens, in dependency order.
 func (w *othersWriter) rules(r access.Records) error {
 	for _, role := range r.Roles {
 		w.m.Roles = append(w.m.Roles, role)
@@ -326,7 +324,7 @@ func (w *othersWriter) flush() error {
 	return err
 }
 
-// others adds a block of them.
+// others restores a block of others.
 func (s *restorer) others(raw []byte) error {
 	var m snapshotpb.Others
 	if err := unmarshalKnown(raw, &m); err != nil {
@@ -334,13 +332,13 @@ func (s *restorer) others(raw []byte) error {
 	}
 	for _, l := range m.GetLeases() {
 		if n := len(s.leases.all); l.GetId() > s.lastID && !s.since(version4) || l.GetGeneration() == 0 || l.GetId() == 0 || n > 0 && l.GetId() <= s.leases.all[n-1].id {
-			return errors.New("its leases are not possible")
+			return errors.New("its leases are invalid")
 		}
 		s.addLease(lease{l.GetId(), l.GetTtlMs(), l.GetGeneration(), l.GetOwner()})
 	}
 	for _, own := range m.GetSessions() {
 		if n := len(s.dedup.sessions); own.GetId() > s.lastID || own.GetId() == 0 || n > 0 && own.GetId() <= s.dedup.sessions[n-1].id {
-			return errors.New("its sessions are not possible")
+			return errors.New("its sessions are invalid")
 		}
 		s.addSession(session{id: own.GetId(), used: own.GetUsed(), acknowledged: own.GetAcknowledged(), owner: own.GetOwner()})
 	}
@@ -361,7 +359,7 @@ func (s *restorer) answer(a answer) error {
 	}
 	if a.session == 0 {
 		if _, known := s.dedup.numbers[a.key]; known || a.key == "" {
-			return errors.New("its answers are not possible")
+			return errors.New("its remembered responses are invalid")
 		}
 		s.rememberKeyed(a)
 		return nil
@@ -374,7 +372,7 @@ func (s *restorer) answer(a answer) error {
 	before := own.answers.list()
 	n := len(before)
 	if a.request <= own.acknowledged || n > 0 && a.request <= before[n-1].request || n == maxUnacknowledged {
-		return errors.New("its answers are not possible")
+		return errors.New("its remembered responses are invalid")
 	}
 	own.answers.insert(n, a)
 	s.noteAnswer(own, &a)

@@ -17,7 +17,7 @@ type State struct {
 	term     uint64
 	version  uint32 // see since
 	revision uint64
-	keys     uint64 // live ones
+	keys     uint64 // number of live keys
 	size     uint64 // bytes that count toward the quota
 	sum      uint64 // of the live records' hashes
 	otherSum uint64 // of the hashes of leases, sessions and answers
@@ -25,32 +25,32 @@ type State struct {
 	space    *keyspace
 	history  history
 	cluster  *cluster                     // immutable, replaced by every change
-	shared   atomic.Pointer[cluster]      // the same, for who does not hold mu
-	access   atomic.Pointer[access.Rules] // the same; never nil
+	shared   atomic.Pointer[cluster]      // cluster, for readers that do not hold mu
+	access   atomic.Pointer[access.Rules] // also read without mu; never nil
 	staged   staged
-	restored uint64 // id of the restoration that made this state; 0 for none
+	restored uint64 // id of the restore that created this state; 0 for none
 	leases   leases
 	dedup    dedupTable
 	pins     []*pin
 	kept     kept
 	prefetch prefetch
 
-	bulkFrom      int     // from how many keys on a range is deleted in bulk, and a lease has a tree
-	sweeps        int     // how much an entry sweeps at least; 0 is nothing at all
+	bulkFrom      int     // number of keys from which a range is deleted in bulk, and a lease gets its own tree
+	sweeps        int     // minimum sweep budget per entry; 0 disables sweeping
 	singleDeletes int     // keys that this entry deleted one by one
 	held          int     // keys in the results of this entry
 	unsettled     []*bulk // see settle
-	dropped       []*bulk // whose entries are to be given back
+	dropped       []*bulk // bulks whose entries are still to be freed
 	unswept       atomic.Bool
 	successor     *State // see Successor
 }
 
-// New is the state before the first entry.
+// New returns the state before the first entry.
 func New() *State {
 	s := &State{
 		version: version1, kept: kept{maxBytes: KeptBytes}, bulkFrom: bulkKeys, sweeps: sweepAtLeast,
 		space: newKeyspace(), history: newHistory(),
-		leases: leases{keys: map[uint64]map[slot]struct{}{}, trees: map[uint64]*btree{}}, dedup: dedupTable{numbers: map[string]int{}},
+		leases: leases{keys: map[uint64]map[slot]struct{}{}, trees: map[uint64]*indexTree{}}, dedup: dedupTable{numbers: map[string]int{}},
 	}
 	s.setCluster(newCluster())
 	s.access.Store(&access.Rules{})
@@ -63,45 +63,46 @@ type Result struct {
 	Revision uint64
 	// Deleted counts what the command removed: keys, or the member's record.
 	Deleted uint64
-	// ID is that of the lease, session, user or token that was made.
+	// ID is the id of the lease, session, user or token that was created.
 	ID uint64
-	// Succeeded says that a transaction's comparisons held, and Steps is what the
-	// operations of the branch that was applied gave, in their order.
+	// Succeeded reports whether a transaction's comparisons held. Steps holds the results of the
+	// operations in the applied branch, in order.
 	Succeeded bool
 	Steps     []StepResult
-	// Repeated says that the command was applied before, as its identity tells,
-	// and that this is the answer of then.
+	// Repeated means that a command with this identity was already applied, and that this is its
+	// original result.
 	Repeated bool
-	// Answered is how many requests with an idempotency key have been answered, this
-	// one included; 0 for any other, and before version 2.
+	// Answered is the number of requests with an idempotency key answered so far, including this
+	// one. It is 0 for other requests, and before version 2.
 	Answered uint64
-	// Err is a refusal: one of the package's errors, perhaps wrapped.
+	// Err is the reason for a rejection: one of this package's errors, possibly wrapped.
 	Err error
 }
 
-// KeyValue is a key at one version. Its key and value are the state's own
-// memory, which never changes; they must not be written to.
+// KeyValue is one version of a key. Key and Value share the state's immutable memory and must not
+// be modified.
 type KeyValue struct {
 	Key   string
 	Value []byte
 	// CreateRevision and ModRevision are the revisions that created the key and
 	// that wrote this version; Version counts the writes since the creation.
 	CreateRevision, ModRevision, Version uint64
-	// Lease that the key goes with; 0 for none.
+	// Lease is the lease that the key is attached to, or 0.
 	Lease uint64
 }
 
 // Entry is a log entry that has commands.
 type Entry struct {
 	Index, Term uint64
-	// Version is command.VersionOf what the log has. 0 is that of the entries before.
+	// Version is the entry's version, from command.VersionOf. 0 means the version of the previous
+	// entries.
 	Version  uint32
 	Commands []*pb.Command
 }
 
-// ApplyEntry applies the commands of e. Each succeeds or fails by itself;
-// results[i] is the outcome of e.Commands[i]. It keeps no reference to the commands,
-// and overwrites results if there is room in it.
+// ApplyEntry applies the commands of e. Each succeeds or fails independently; results[i] is the
+// outcome of e.Commands[i]. It keeps no reference to the commands, and reuses results if that has
+// enough capacity.
 func (s *State) ApplyEntry(e Entry, results []Result) []Result {
 	commands := e.Commands
 	results = slices.Grow(results[:0], len(commands))[:len(commands)]
@@ -148,19 +149,18 @@ func (s *State) applyAll(commands []*pb.Command, results []Result) {
 	}
 }
 
-// Apply is ApplyEntry for commands that no log has, in the version of the entries
-// before.
+// Apply is ApplyEntry for commands that do not come from a log. It uses the version of the previous
+// entries.
 func (s *State) Apply(index, term uint64, commands []*pb.Command) []Result {
 	return s.ApplyInto(nil, index, term, commands)
 }
 
-// ApplyInto is Apply that overwrites results, if there is room in it.
+// ApplyInto is like Apply, but reuses results if that has enough capacity.
 func (s *State) ApplyInto(results []Result, index, term uint64, commands []*pb.Command) []Result {
 	return s.ApplyEntry(Entry{Index: index, Term: term, Commands: commands}, results)
 }
 
-// Advance records that the entry at index is applied, which has no commands: a
-// configuration, for example.
+// Advance marks an entry without commands, such as a configuration, as applied.
 func (s *State) Advance(index, term uint64) {
 	s.mu.Lock()
 	s.index, s.term = index, term
@@ -236,7 +236,7 @@ func (s *State) Get(key []byte) (kv KeyValue, revision uint64, found bool) {
 	return rec.keyValue(), revision, true
 }
 
-// Index returns the newest entry applied.
+// Index returns the index and term of the newest applied entry.
 func (s *State) Index() (index, term uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

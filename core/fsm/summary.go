@@ -6,8 +6,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Summary is what replicas compare. Two with the same Index have the same
-// everything, or one of them is wrong.
+// Summary is what replicas compare. Two summaries with the same Index must be equal, or one replica
+// has diverged.
 type Summary struct {
 	Index, Term uint64 // of the newest entry applied
 	Revision    uint64
@@ -15,8 +15,8 @@ type Summary struct {
 	Checksum    uint64 // over everything replicated
 }
 
-// Summary returns figures that belong together. Behind the deletion of many keys it takes
-// the time to look at each, in which others go on.
+// Summary returns a consistent summary of the state. After a bulk deletion it first sums the
+// deleted keys, without blocking other requests.
 func (s *State) Summary() Summary {
 	for {
 		if sum, complete := s.SummaryNow(); complete {
@@ -26,8 +26,8 @@ func (s *State) Summary() Summary {
 	}
 }
 
-// SummaryNow is Summary that does not wait. It is not complete while the checksum of a
-// deletion is still to be made: then it has none.
+// SummaryNow is like Summary, but does not wait. While a bulk deletion is still being summed,
+// complete is false and there is no checksum.
 func (s *State) SummaryNow() (sum Summary, complete bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -38,8 +38,8 @@ func (s *State) SummaryNow() (sum Summary, complete bool) {
 	return sum, complete
 }
 
-// summaryLater makes the summary of this moment when it is called, for a pin that was
-// taken now.
+// summaryLater returns a function that computes the summary as of now. p must have been pinned at
+// the same moment.
 func (s *State) summaryLater(p *pin) func() Summary {
 	sum := Summary{Index: s.index, Term: s.term, Revision: s.revision, Keys: s.keys}
 	sums, unsettled := s.sums(), slices.Clone(s.unsettled)
@@ -58,7 +58,7 @@ func (s *State) summaryLater(p *pin) func() Summary {
 	}
 }
 
-// sums are what the checksum is made of, beside the history.
+// sums are the inputs of the checksum, other than the history.
 type sums struct {
 	revision, records, others, lastID uint64
 	version                           uint32
@@ -70,13 +70,12 @@ func (s *State) sums() sums {
 	return sums{s.revision, s.sum, s.otherSum, s.lastID, s.version, s.dedup.answered, s.cluster.hash, s.Access().Hash(), s.staged.sum, s.restored}
 }
 
-// checksum is over everything replicated: equal states have equal ones. What
-// there is many of, records and changes, is hashed one by one and summed, so that
-// a change to one key costs only that key; the rest is small and hashed whole.
-// Settled since are the bulks whose records the sum still had.
+// checksum covers everything that is replicated, so equal states have equal checksums. Records and
+// changes are hashed individually and summed, so changing one key costs one hash; the rest is small
+// and hashed as a whole. settledSince are the bulks whose records c still includes.
 //
-// Nodes of different releases compare theirs. What a version adds counts since
-// that version, which the older ones never reach.
+// Nodes of different releases compare checksums. Whatever a version adds is included only from that
+// version on, which older releases never reach.
 func (c sums) checksum(h *history, settledSince []*bulk) uint64 {
 	for _, b := range settledSince {
 		c.records -= b.records

@@ -10,10 +10,11 @@ import (
 )
 
 const (
-	// maxNesting is how deep transactions can be within others.
+	// maxNesting is the maximum depth of nested transactions.
 	maxNesting = 16
-	// maxNestedOps is how many entries all transactions within one can have together, unless the
-	// cluster's limit for each is higher: what a step reads depends on all before it.
+	// maxNestedOps bounds the comparisons and operations of all nested transactions combined,
+	// unless the cluster's limit per list is higher. What a step reads depends on all steps before
+	// it.
 	maxNestedOps = 1024
 )
 
@@ -24,9 +25,9 @@ type StepResult struct {
 	Found    bool
 	// Deleted counts the keys that a deletion removed.
 	Deleted uint64
-	// Previous is what a put replaced or a deletion removed, where that was asked for.
+	// Previous holds what a put replaced or a deletion removed, if that was requested.
 	Previous []KeyValue
-	// Items are the keys that a scan read, and Count is how many its range has.
+	// Items are the keys that a scan read, and Count is the number of keys in its range.
 	Items []KeyValue
 	Count uint64
 	// Succeeded and Steps are the outcome of a nested transaction.
@@ -34,9 +35,9 @@ type StepResult struct {
 	Steps     []StepResult
 }
 
-// transact applies one of the transaction's branches at one revision. Both are
-// checked first, so that a malformed one is refused whichever is chosen. Held is how
-// many keys the results of the same entry have already.
+// transact applies one branch of the transaction at one revision. It checks both branches first, so
+// a malformed one is rejected whichever is chosen. held is the number of keys already in the
+// results of the same entry.
 func (s *State) transact(t *pb.Txn, held int, result *Result) error {
 	within := 0
 	if err := s.checkTxn(t, 1, &within); err != nil {
@@ -59,7 +60,7 @@ func (s *State) transact(t *pb.Txn, held int, result *Result) error {
 	return nil
 }
 
-// checkTxn counts in within the entries of the transactions that are in another.
+// checkTxn validates t, and counts the comparisons and operations of nested transactions in within.
 func (s *State) checkTxn(t *pb.Txn, depth int, within *int) error {
 	compare, success, failure := len(t.GetCompare()), len(t.GetSuccess()), len(t.GetFailure())
 	if depth > 1 {
@@ -69,9 +70,9 @@ func (s *State) checkTxn(t *pb.Txn, depth int, within *int) error {
 	case max(compare, success, failure) > upper:
 		return fmt.Errorf("%w: %d is the limit", ErrTooMany, upper)
 	case depth > maxNesting:
-		return fmt.Errorf("%w: transactions can be within each other %d deep", ErrTooMany, maxNesting)
+		return fmt.Errorf("%w: transactions can be nested at most %d deep", ErrTooMany, maxNesting)
 	case *within > max(maxNestedOps, upper):
-		return fmt.Errorf("%w: %d is the limit of all transactions within one together", ErrTooMany, max(maxNestedOps, upper))
+		return fmt.Errorf("%w: %d is the limit for all nested transactions combined", ErrTooMany, max(maxNestedOps, upper))
 	}
 	for _, c := range t.GetCompare() {
 		if err := checkCompare(c); err != nil {
@@ -106,24 +107,24 @@ func (s *State) checkOperation(o *pb.Operation, depth int, within *int) error {
 	return ErrUnknownCommand
 }
 
-// keeps says whether a put takes over something of what is there.
+// keeps reports whether a put keeps the key's current value or lease.
 func keeps(m *pb.Mutation) bool { return m.GetKeepValue() || m.GetKeepLease() }
 
-// txnPlan is the way that a transaction takes: a branch, and the courses of the transactions in
-// that, in their order.
+// txnPlan is the path that a transaction takes: the chosen branch, and the plans of the
+// transactions nested in it, in order.
 type txnPlan struct {
 	succeeded bool
 	branch    []*pb.Operation
 	nested    []txnPlan
 }
 
-// planTxn finds the course. All comparisons are about the state before the transaction.
+// planTxn chooses the branches. All comparisons see the state before the transaction.
 func (s *State) planTxn(t *pb.Txn, compared *int) (c txnPlan, err error) {
 	c = txnPlan{succeeded: true, branch: t.GetSuccess()}
 	for _, one := range t.GetCompare() {
 		if one.GetAll() != nil {
 			if *compared += s.space.live.count(rangeOf(one)); *compared > s.visitLimit() {
-				return c, fmt.Errorf("%w: its comparisons can look at %d keys together: compare fewer or smaller ranges", ErrAnswerTooLarge, s.visitLimit())
+				return c, fmt.Errorf("%w: its comparisons may examine at most %d keys in total: compare fewer or smaller ranges", ErrAnswerTooLarge, s.visitLimit())
 			}
 		}
 		c.succeeded = c.succeeded && s.holds(one)
@@ -144,17 +145,17 @@ func (s *State) planTxn(t *pb.Txn, compared *int) (c txnPlan, err error) {
 	return c, nil
 }
 
-// txnNeeds is what the operations of a course need of the state.
+// txnNeeds is what the operations of a plan require of the state.
 type txnNeeds struct {
 	mutations []*pb.Mutation
 	limit     answerLimit
-	read      int    // bytes, or more
-	visited   int    // keys that scans look at; since version 5
-	back      uint64 // revisions that scans go back: each counts its keys by all changes since
+	read      int    // upper bound on the bytes read
+	visited   int    // keys that scans examine; since version 5
+	back      uint64 // revisions that scans go back; counting a past range visits all changes since
 }
 
-// admitPlan checks what the operations need of the state, and that their answer
-// can be remembered.
+// admitPlan checks that the state can satisfy the operations, and that their answer can be
+// remembered.
 func (s *State) admitPlan(c *txnPlan, limit answerLimit) error {
 	n := txnNeeds{mutations: make([]*pb.Mutation, 0, len(c.branch)), limit: limit}
 	if err := s.measure(c, &n); err != nil {
@@ -163,7 +164,8 @@ func (s *State) admitPlan(c *txnPlan, limit answerLimit) error {
 	return s.admit(n.mutations)
 }
 
-// measure goes over the operations in their order, and completes those that keep something.
+// measure adds up the needs of the operations in order, and completes puts that keep a value or
+// lease.
 func (s *State) measure(c *txnPlan, n *txnNeeds) error {
 	nested, own := 0, false
 	for i, o := range c.branch {
@@ -175,7 +177,7 @@ func (s *State) measure(c *txnPlan, n *txnNeeds) error {
 				if m, err = s.complete(m, n.mutations); err != nil {
 					return err
 				}
-				if !own { // the command stays what it is
+				if !own { // do not modify the command
 					c.branch, own = slices.Clone(c.branch), true
 				}
 				c.branch[i] = &pb.Operation{Step: &pb.Operation_Mutation{Mutation: m}}
@@ -202,7 +204,7 @@ func (s *State) measure(c *txnPlan, n *txnNeeds) error {
 	return nil
 }
 
-// complete gives a put the value or the lease that its key has behind the mutations before it.
+// complete fills in the value or lease that a put keeps, as left by the earlier mutations.
 func (s *State) complete(m *pb.Mutation, before []*pb.Mutation) (*pb.Mutation, error) {
 	value, lease, found := s.valueAfter(m.GetKey(), before)
 	if !found {
@@ -244,7 +246,7 @@ func (s *State) valueAfter(key []byte, before []*pb.Mutation) (value []byte, lea
 	return bytesOf(f.value), f.lease, true
 }
 
-// execute carries out the operations of a course that was admitted.
+// execute runs the operations of an admitted plan.
 func (s *State) execute(c *txnPlan, revision uint64, result *Result) (steps []StepResult, changed bool) {
 	steps = make([]StepResult, len(c.branch))
 	nested := 0
@@ -283,7 +285,7 @@ func checkCompare(c *pb.Compare) error {
 	return checkKey(c.GetKey())
 }
 
-// holds says whether a comparison does, now.
+// holds reports whether a comparison is true of the current state.
 func (s *State) holds(c *pb.Compare) bool {
 	if c.GetAll() == nil {
 		rec, found := s.newest(c.GetKey())
@@ -296,17 +298,16 @@ func (s *State) holds(c *pb.Compare) bool {
 	return s.eachLive(r, func(rec record) bool { return holdsFor(c, rec, true) })
 }
 
-// rangeOf is the range that a comparison is about.
+// rangeOf returns the range that a comparison covers.
 func rangeOf(c *pb.Compare) Range { return Range{string(c.GetKey()), string(c.GetAll().GetTo())} }
 
-// eachLive visits the keys of a range that exist, in their order, and is false if one of the
-// visits is.
+// eachLive visits the live keys of a range in order. It stops and returns false if visit does.
 func (s *State) eachLive(r Range, visit func(record) bool) bool {
 	return s.eachVersion(s.space.live, r, func(at slot) (record, bool) { return s.space.entry(at).rec, true }, visit)
 }
 
-// eachVersion is the same for what the keys in some trees were, of which it passes by those that did
-// not exist.
+// eachVersion is eachLive for the versions that version selects from trees. It skips those that are
+// not live.
 func (s *State) eachVersion(trees forest, r Range, version func(slot) (rec record, live bool), visit func(record) bool) bool {
 	for from, more := r.From, true; more; more = from != "" {
 		found, next := trees.take(from, scanChunk)

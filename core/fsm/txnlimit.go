@@ -9,23 +9,23 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// Every replica carries out a transaction while all other requests wait, and one that is refused
-// must have changed nothing. So what it reads is bounded, and measured before it is applied.
-// Results share the state's records: a key in one costs about keyBytes, whatever its value.
+// All other requests wait while a replica runs a transaction, and a rejected transaction must
+// change nothing. So its reads are bounded, and measured before it is applied. Results share the
+// state's records, so a key in a result costs about keyBytes, whatever its value.
 const (
 	// maxAnswer is how many bytes a transaction can read.
 	maxAnswer = 16 << 20
-	// maxLargeAnswer is the same for one that asks for more. Its answer is encoded as a whole, and
-	// has to fit what a follower takes from the leader, 256 MiB.
+	// maxLargeAnswer replaces maxAnswer for a transaction that asks for it. The answer is encoded
+	// as a whole, and must fit in the 256 MiB that a follower accepts from the leader.
 	maxLargeAnswer = 128 << 20
-	// maxHeld is how many keys the results of an entry can have before its further transactions are
-	// held to maxAnswer.
+	// maxHeld is how many keys the results of an entry can hold before its remaining transactions
+	// are limited to maxAnswer.
 	maxHeld = 2_000_000
-	// maxCompared is how many keys comparisons of ranges can look at, before version 5.
+	// maxCompared is how many keys range comparisons can examine before version 5.
 	maxCompared = 100_000
-	// minVisits is the least of [State.visitLimit] since then.
+	// minVisits is the minimum of [State.visitLimit] from version 5 on.
 	minVisits = 1_000_000
-	// maxLookedBack is how many revisions its scans of the past can go back together. One alone
+	// maxLookedBack is how many revisions a transaction's scans can go back in total. A single scan
 	// can go back as far as the history does.
 	maxLookedBack = 1_000_000
 )
@@ -36,7 +36,7 @@ type answerLimit struct {
 	reduced bool // it could read more in another entry
 }
 
-// answerLimit is the limit of a transaction in an entry whose results hold so many keys already.
+// answerLimit returns the limit for a transaction in an entry whose results already have held keys.
 func (s *State) answerLimit(t *pb.Txn, held int) answerLimit {
 	switch {
 	case !t.GetLargeAnswer() || !s.since(version5):
@@ -55,8 +55,8 @@ func (l answerLimit) exceeded() error {
 		ErrAnswerTooLarge, l.bytes>>20)
 }
 
-// visitLimit is how many keys the comparisons of a transaction can look at together. Since version 5
-// one pass over all keys is always possible, and its scans can look at as many.
+// visitLimit returns how many keys a transaction's comparisons can examine in total. From version 5
+// on, it always allows one pass over all keys, and scans can examine as many again.
 func (s *State) visitLimit() int {
 	if !s.since(version5) {
 		return maxCompared
@@ -64,7 +64,7 @@ func (s *State) visitLimit() int {
 	return max(minVisits, int(s.keys)) //nolint:gosec // they are in memory
 }
 
-// itemsIn is how many keys of ranges an answer has.
+// itemsIn returns the number of keys that an answer holds from ranges.
 func itemsIn(steps []StepResult) (n int) {
 	for i := range steps {
 		n += len(steps[i].Previous) + len(steps[i].Items) + itemsIn(steps[i].Steps)
@@ -72,7 +72,7 @@ func itemsIn(steps []StepResult) (n int) {
 	return n
 }
 
-// readSize is the size of the value that a get finds behind mutations, or more.
+// readSize returns an upper bound on the size of what a get reads after mutations.
 func (s *State) readSize(key []byte, mutations []*pb.Mutation) int {
 	for _, m := range slices.Backward(mutations) {
 		if put, ok := m.GetAction().(*pb.Mutation_Put); ok && bytes.Equal(m.GetKey(), key) {
@@ -83,7 +83,7 @@ func (s *State) readSize(key []byte, mutations []*pb.Mutation) int {
 	return len(rec)
 }
 
-// measurePrevious counts what a mutation replaces behind others, or more.
+// measurePrevious adds an upper bound on the size of what a mutation replaces.
 func (s *State) measurePrevious(m *pb.Mutation, n *txnNeeds) error {
 	if all, isRange := m.GetAction().(*pb.Mutation_DeleteRange); isRange {
 		return s.checkScan(&pb.Scan{From: m.GetKey(), To: all.DeleteRange.GetTo()}, n)
@@ -103,7 +103,7 @@ func (s *State) checkScan(q *pb.Scan, n *txnNeeds) error {
 	if q.GetRevision() != 0 {
 		back := s.revision - q.GetRevision()
 		if n.back += back; n.back > max(maxLookedBack, back) {
-			return fmt.Errorf("%w: its reads can go back %d revisions together: read old revisions outside of a transaction", ErrAnswerTooLarge, maxLookedBack)
+			return fmt.Errorf("%w: its reads may go back at most %d revisions in total: read old revisions outside of a transaction", ErrAnswerTooLarge, maxLookedBack)
 		}
 	}
 	switch {
@@ -116,8 +116,8 @@ func (s *State) checkScan(q *pb.Scan, n *txnNeeds) error {
 	return nil
 }
 
-// measureScan counts what a scan reads behind the mutations, or a little more: all that they put into
-// its range, and what it would read of the keys that they leave alone.
+// measureScan adds a close upper bound on what a scan reads after the mutations: everything they
+// put into its range, plus what it would read of the keys they leave unchanged.
 func (s *State) measureScan(q *pb.Scan, n *txnNeeds) error {
 	size := func(record, value int) int {
 		if q.GetKeysOnly() || q.GetSelection().GetValuesDropped() {
@@ -146,14 +146,14 @@ func (s *State) measureScan(q *pb.Scan, n *txnNeeds) error {
 		}
 	}
 	if n.visited > upper {
-		return fmt.Errorf("%w: its reads can look at %d keys together: sort or filter fewer or smaller ranges", ErrAnswerTooLarge, upper)
+		return fmt.Errorf("%w: its reads may examine at most %d keys in total: sort or filter fewer or smaller ranges", ErrAnswerTooLarge, upper)
 	}
 	return nil
 }
 
 // changedKeys are the keys of a range that mutations put or delete.
 type changedKeys struct {
-	keys    map[string]*pb.Mutation // the last of each
+	keys    map[string]*pb.Mutation // the last mutation of each key
 	deleted []Range                 // ascending by their first keys
 }
 
@@ -174,7 +174,7 @@ func changedIn(r Range, mutations []*pb.Mutation) (c changedKeys) {
 	return c
 }
 
-// has must be asked for keys in their order.
+// has reports whether key is changed. Calls must be in ascending key order.
 func (c *changedKeys) has(key string) bool {
 	for len(c.deleted) > 0 && c.deleted[0].To != "" && c.deleted[0].To <= key {
 		c.deleted = c.deleted[1:]
@@ -182,8 +182,9 @@ func (c *changedKeys) has(key string) bool {
 	return c.keys[key] != nil || len(c.deleted) > 0 && c.deleted[0].Contains(key)
 }
 
-// estimateScan is the size of what a scan reads behind mutations, or more, before version 5. Keys that
-// they add may be among it, and for those that they delete it reads others.
+// estimateScan returns an upper bound on what a scan reads after mutations, as computed before
+// version 5. The scan may read keys that they add, and reads further keys in place of those they
+// delete.
 func (s *State) estimateScan(q *pb.Scan, mutations []*pb.Mutation) (size int) {
 	upper := q.GetLimit()
 	if q.GetRevision() == 0 {

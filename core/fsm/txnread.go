@@ -9,7 +9,7 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// previous is what a mutation is about to replace.
+// previous returns what a mutation is about to replace.
 func (s *State) previous(m *pb.Mutation) (was []KeyValue) {
 	if all, isRange := m.GetAction().(*pb.Mutation_DeleteRange); isRange {
 		was, _ = s.scan(&pb.Scan{From: m.GetKey(), To: all.DeleteRange.GetTo()})
@@ -19,8 +19,8 @@ func (s *State) previous(m *pb.Mutation) (was []KeyValue) {
 	return was
 }
 
-// scan reads keys as the operations before have left them, or at a revision, and counts those of
-// the range.
+// scan reads keys as the earlier operations left them, or at a revision, and counts the keys in the
+// range.
 func (s *State) scan(q *pb.Scan) (items []KeyValue, count uint64) {
 	r := Range{string(q.GetFrom()), string(q.GetTo())}
 	if q.GetRevision() == 0 {
@@ -113,7 +113,8 @@ func smallest(all iter.Seq[record], n uint64, order func(a, b record) int) (firs
 	return first
 }
 
-// orderOf is the order of a selection. No two keys are equal in it, so replicas agree however they sort.
+// orderOf returns the sort order of a selection. It is a total order, so replicas agree whichever
+// algorithm they sort with.
 func orderOf(by *pb.Selection) func(a, b record) int {
 	return func(a, b record) (order int) {
 		switch by.GetOrder() {
@@ -138,8 +139,8 @@ func orderOf(by *pb.Selection) func(a, b record) int {
 	}
 }
 
-// Look carries out a transaction that only reads, without a place in the log. It is refused as it
-// would be there, and also if it could change something.
+// Look runs a read-only transaction without going through the log. It rejects whatever applying it
+// would reject, and any transaction that could write.
 func (s *State) Look(c *pb.Command) (r Result) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -5,16 +5,15 @@ import "github.com/forkbikash/keyval/core/command"
 // Versions of the log's entries, and what each changed in the state machine.
 const (
 	version1 = 1
-	// Answers by key are counted, and remembered without large values.
+	// Answers by idempotency key are counted, and remembered without large values.
 	version2 = 2
-	// There are users, to whom leases, sessions and answers belong, and limits of the
-	// requests of each client.
+	// Adds users, who own leases, sessions and answers, and per-client request limits.
 	version3 = 3
-	// Members can be kept from voting and from leading, and silent ones be removed. Clients can
-	// choose the ids of leases, and compactions that forget nothing are remembered.
+	// Adds permanent nonvoters, drained members and the removal of silent members. Clients can
+	// choose lease ids, and lossless compactions are remembered.
 	version4 = 4
-	// Settings that were set explicitly are known, and names can have colons. Transactions can read
-	// and compare more, select keys, and refuse a revision as etcd does.
+	// Records which settings were set explicitly, and allows colons in names. Transactions can read
+	// and compare more, select keys, and reject a revision as etcd does.
 	version5 = 5
 	// Members are bound to a key pair, and join tokens end with the permission of their owner.
 	version6 = 6
@@ -22,18 +21,17 @@ const (
 	newest = command.Version
 )
 
-// since says whether entries of a version, or a later one, have been applied, this
-// one included. Whatever changes what a command does, what the checksum covers or
-// what a snapshot holds must ask it, and do as before until then.
+// since reports whether an entry of the given version or a later one has been applied, including
+// the current entry. Any change to what a command does, what the checksum covers or what a snapshot
+// holds must check it, and keep the old behavior until then.
 //
-// So it is the log that decides and not the build: all replicas change at the same
-// entry, also when they repeat it after a restart, or begin with a snapshot from
-// before. A node of an older release agrees with them up to that entry, and stops
-// there. Entries of an older version may follow, from a leader that had not applied
-// yet that newer ones are allowed; what began stays.
+// The log decides, not the build: all replicas switch at the same entry, even when they replay it
+// after a restart or start from an earlier snapshot. A node of an older release agrees with them up
+// to that entry, and stops there. Entries of an older version may follow, from a leader that had
+// not yet applied the version change; they do not undo the switch.
 func (s *State) since(version uint32) bool { return s.version >= version }
 
-// upgradeTo begins what the versions up to one bring.
+// upgradeTo enables the behavior of all versions up to the given one.
 func (s *State) upgradeTo(version uint32) {
 	if s.since(version) {
 		return

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Position is a place in the order of all changes: behind the N-th of a
-// revision, counted from 1, or, if N is 0, behind all of them.
+// Position is a point in the sequence of all changes: just after the Nth change of a revision,
+// counting from 1, or after all its changes if N is 0.
 type Position struct {
 	Revision uint64
 	N        int
@@ -14,18 +14,18 @@ type Position struct {
 
 // Event is a key's change.
 type Event struct {
-	// KeyValue is what was written. Of a deleted key, it has only the key and, as
-	// the mod revision, the deletion's.
+	// KeyValue is what was written. For a deletion it holds only the key, and the deletion's
+	// revision as ModRevision.
 	KeyValue
 	Deleted bool
-	// Position is where to go on after this event. Behind a revision's last event
-	// in the range that was asked for, its N is 0.
+	// Position is where to resume after this event. N is 0 for a revision's last event in the
+	// requested range.
 	Position Position
 
 	old record
 }
 
-// Previous is the version that was replaced or deleted, if there was one.
+// Previous returns the version that was replaced or deleted, if there was one.
 func (e *Event) Previous() (was KeyValue, existed bool) {
 	if e.old == "" || !e.old.live() {
 		return KeyValue{}, false
@@ -33,7 +33,7 @@ func (e *Event) Previous() (was KeyValue, existed bool) {
 	return e.old.keyValue(), true
 }
 
-// before is the position in front of the change that p is behind.
+// before returns the position one change before p.
 func (p Position) before() Position {
 	if p.N == 1 {
 		return Position{Revision: p.Revision - 1}
@@ -41,12 +41,12 @@ func (p Position) before() Position {
 	return Position{Revision: p.Revision, N: p.N - 1}
 }
 
-// Events returns up to limit changes of a range after a position, in their order
-// and without a gap, and the position to go on from: in front of the next change
-// in the range, or the newest revision when there is none. It holds the lock for a moment only, so
-// that many can follow the writes, each at its own pace. The error is
-// [ErrFutureRevision], or a *[CompactedError] if some changes after the position
-// are gone, unless the range is a single key that still is as it was there.
+// Events returns up to limit changes in a range after a position, in order and without gaps. It
+// also returns the position to resume from: just before the next change in the range, or the newest
+// revision if there is none. It holds the lock only briefly, so many watchers can follow the
+// writes, each at its own pace. The error is [ErrFutureRevision], or a *[CompactedError] if changes
+// after the position have been discarded, unless the range is a single key that has not changed
+// since.
 func (s *State) Events(r Range, after Position, limit int) (events []Event, next Position, err error) {
 	if limit <= 0 {
 		limit = defaultLimit
@@ -67,7 +67,7 @@ func (s *State) Events(r Range, after Position, limit int) (events []Event, next
 		}
 		switch all, known := s.addBulk(&f, log.bulk(i), skip); {
 		case !known && f.events == nil:
-			return s.Events(r, after, limit) // it was dropped meanwhile, and so was the position
+			return s.Events(r, after, limit) // the bulk was dropped concurrently, and with it the position
 		case !known:
 			f.at.N++
 			return f.events, f.at.before(), nil
@@ -79,8 +79,7 @@ func (s *State) Events(r Range, after Position, limit int) (events []Event, next
 	return f.events, Position{Revision: revision}, nil
 }
 
-// eventReader is the events that were found so far, and the position behind the change that
-// was looked at last.
+// eventReader holds the events found so far, and the position after the last change examined.
 type eventReader struct {
 	Range
 	limit  int
@@ -88,7 +87,7 @@ type eventReader struct {
 	at     Position
 }
 
-// reach is told of the revision of the next change.
+// reach is called with the revision of the next change.
 func (f *eventReader) reach(revision uint64) {
 	if f.at.Revision == revision {
 		return
@@ -99,8 +98,8 @@ func (f *eventReader) reach(revision uint64) {
 	}
 }
 
-// add looks at a change. It is false if there is no room for it: then at is behind it
-// all the same.
+// add examines a change. It returns false if the limit is reached; at has then still advanced past
+// the change.
 func (f *eventReader) add(c *change) bool {
 	f.at.N++
 	if !f.Contains(c.rec.key()) {
@@ -113,8 +112,8 @@ func (f *eventReader) add(c *change) bool {
 	return true
 }
 
-// addBulk looks at the deletions of b, of which some at the front may have been skipped. All is
-// false as with add, and known is false if the history has lost b since it was looked at.
+// addBulk examines the deletions of b after the first skip. all is false if the limit is reached,
+// as with add. known is false if b has been dropped from the history in the meantime.
 func (s *State) addBulk(f *eventReader, b *bulk, skip int) (all, known bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -132,7 +131,7 @@ func (s *State) addBulk(f *eventReader, b *bulk, skip int) (all, known bool) {
 			first++
 			f.at.N = before + first
 			rec := newTombstone(s.space.entries.key(at), b.revision)
-			// The entry stays as the deletion found it, which may be written at the same revision.
+			// The entry still holds the deleted version, which may be from the same revision.
 			f.events = append(f.events, Event{KeyValue: rec.keyValue(), Deleted: true, Position: f.at, old: s.space.entry(at).rec})
 		}
 	}
@@ -144,8 +143,8 @@ func (s *State) addBulk(f *eventReader, b *bulk, skip int) (all, known bool) {
 	return true, true
 }
 
-// changesAfter is the log from a position on, and the newest revision in it. If its
-// first change is a bulk, some of the deletions may be before the position.
+// changesAfter returns the history from a position on, and its newest revision. If the first change
+// is a bulk, skip of its deletions precede the position.
 func (s *State) changesAfter(r Range, p Position) (log history, skip int, revision uint64, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -166,8 +165,8 @@ func (s *State) changesAfter(r Range, p Position) (log history, skip int, revisi
 	return h.from(n), skip, s.revision, nil
 }
 
-// within finds the change behind a position within a revision, which ends before the
-// change end. If that is a bulk, skip is how many of its deletions are before.
+// within finds the change after a position inside a revision whose changes end before end. If that
+// change is a bulk, skip of its deletions precede the position.
 func (h *history) within(p Position, end uint64) (n uint64, skip int) {
 	n = h.after(p.Revision - 1)
 	left := uint64(p.N)
@@ -185,7 +184,7 @@ func (h *history) within(p Position, end uint64) (n uint64, skip int) {
 	return min(n+left, end), 0
 }
 
-// unchanged says that r is a single key which exists, and was written before p.
+// unchanged reports whether r is a single live key that was last written before p.
 func (s *State) unchanged(r Range, p Position) bool {
 	if r != Single(r.From) {
 		return false
@@ -198,31 +197,30 @@ func (s *State) unchanged(r Range, p Position) bool {
 	return rec.live() && (rec.mod() < p.Revision || rec.mod() == p.Revision && p.N == 0)
 }
 
-// Scan tells which keys change, from a revision on and without a gap: what it has
-// not told yet is kept for it, however short the history is. It is for one
-// goroutine, which must not fall far behind, and ends it.
+// Scan reports which keys change, from a revision on and without gaps. Changes it has not reported
+// yet are retained for it, however short the history is. A Scan is for use by one goroutine, which
+// must not fall far behind and must call End.
 type Scan struct {
 	state     *State
-	next      uint64 // number of the first change that was not told
-	lastBatch uint64 // of the first that was told last, whose bulks may still be looked at
+	next      uint64 // number of the first unreported change
+	lastBatch uint64 // number of the first change of the last batch, whose bulks may still be in use
 	missed    []*[blockChanges]change
 }
 
-// Changed is a key that has changed, or the deletion of many keys.
+// Changed is a changed key, or a bulk deletion.
 type Changed struct {
 	Key      string
 	Revision uint64
-	Deletion *Deletion // of many keys; nil if it is one key
+	Deletion *Deletion // nil for a single key
 }
 
-// Deletion is that of many keys at one revision. It can be looked at until the next call of
-// its scan.
+// Deletion is a deletion of many keys at one revision. It is valid until the next call on its Scan.
 type Deletion struct {
 	state *State
 	bulk  *bulk
 }
 
-// Count is how many keys of a range were deleted.
+// Count returns the number of deleted keys in a range.
 func (d *Deletion) Count(r Range) int {
 	d.state.mu.RLock()
 	defer d.state.mu.RUnlock()
@@ -249,8 +247,8 @@ func (d *Deletion) each(yield func(string, uint64) bool) bool {
 	return true
 }
 
-// Scan begins behind a revision, which it returns, or where the history does if
-// that is later: what changed in between is not told.
+// Scan starts a scan after the given revision, or at the start of the history if that is later, and
+// returns the revision it starts after. Changes in between are not reported.
 func (s *State) Scan(after uint64) (c *Scan, from uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -262,7 +260,7 @@ func (s *State) Scan(after uint64) (c *Scan, from uint64) {
 	return c, from
 }
 
-// keep is told of a block that the history drops, and of the change behind it.
+// keep is called with a block that the history drops, and the number of the first change after it.
 func (c *Scan) keep(behind uint64, block *[blockChanges]change) {
 	if c.next < behind {
 		c.missed = append(c.missed, block)
@@ -282,9 +280,9 @@ func (c *Scan) Next() (changed iter.Seq2[string, uint64], revision uint64) {
 	}, revision
 }
 
-// Changes is Next that tells of a deletion of many keys as one change.
+// Changes is like Next, but reports a bulk deletion as one change.
 func (c *Scan) Changes() (changed iter.Seq[Changed], revision uint64) {
-	c.state.mu.RLock() // the state writes to c under the lock for writers alone
+	c.state.mu.RLock() // the state modifies c only under the write lock
 	defer c.state.mu.RUnlock()
 	h := &c.state.history
 	first, end := c.next, h.next
@@ -316,8 +314,8 @@ func (c *Scan) Changes() (changed iter.Seq[Changed], revision uint64) {
 	}, c.state.revision
 }
 
-// Fading says that half of the history, or more, has gone by since a revision:
-// whoever still has to read what came after it should do so soon.
+// Fading reports whether at least half of the history's capacity has been used since a revision. A
+// reader that still needs the changes after it should read them soon.
 func (c *Scan) Fading(revision uint64) bool {
 	c.state.mu.RLock()
 	defer c.state.mu.RUnlock()
@@ -336,7 +334,7 @@ func (c *Scan) Fading(revision uint64) bool {
 	return h.change(h.next-1).held-before >= keep.historyBytes/2
 }
 
-// End has the state keep nothing for c any more.
+// End ends the scan, so that the state retains nothing more for it.
 func (c *Scan) End() {
 	c.state.mu.Lock()
 	defer c.state.mu.Unlock()

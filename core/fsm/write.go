@@ -8,7 +8,7 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// What a snapshot can carry. The cluster's own limits are lower.
+// The limits of the snapshot format. The cluster's own limits are lower.
 const (
 	maxKey   = 1<<16 - 1
 	maxValue = 64 << 20
@@ -18,7 +18,7 @@ const (
 // the revision only when something changed.
 func (s *State) write(mutations []*pb.Mutation) (deleted uint64, err error) {
 	for _, m := range mutations {
-		if keeps(m) || m.GetPrevious() { // only transactions have an answer for it
+		if keeps(m) || m.GetPrevious() { // only transactions support these
 			return 0, ErrUnknownCommand
 		}
 		if err := s.checkMutation(m); err != nil {
@@ -131,9 +131,9 @@ func (s *State) deleteSlot(at slot, revision uint64) {
 	s.space.dead.insert(at)
 }
 
-// advance makes rec the newest version of an entry. Old is the live one that it
-// supersedes, or empty: what is left of an earlier life of the key depends on
-// when the log was last tidied, and must not show.
+// advance makes rec the newest version of an entry. old is the live version it supersedes, or
+// empty. A leftover tombstone must not be passed, because its presence depends on when the history
+// was last swept.
 func (s *State) advance(at slot, old, rec record, revision uint64) {
 	is, was, live := xxhash.Sum64String(string(rec)), uint64(0), rec.live()
 	if live {
@@ -154,14 +154,14 @@ func (s *State) advance(at slot, old, rec record, revision uint64) {
 	s.history.add(c, changeBytes+uint64(len(old)), changeSum(is, was))
 }
 
-// countLive counts a version that is live from now on.
+// countLive adds a new live version to the totals.
 func (s *State) countLive(rec record, hash uint64) {
 	s.keys++
 	s.size += keyBytes + uint64(len(rec))
 	s.sum += hash
 }
 
-// newest is the record of a key that exists.
+// newest returns the record of a live key.
 func (s *State) newest(key []byte) (record, bool) {
 	at, ok := s.find(key)
 	if !ok {
@@ -171,7 +171,7 @@ func (s *State) newest(key []byte) (record, bool) {
 	return rec, rec.live()
 }
 
-// keyValue is a live record as readers get it.
+// keyValue converts a live record for readers.
 func (r record) keyValue() KeyValue {
 	f := r.fields()
 	return KeyValue{
@@ -180,12 +180,11 @@ func (r record) keyValue() KeyValue {
 	}
 }
 
-// keyBytes is what a key counts toward the quota beside itself and its value:
-// about what the state needs to find it.
+// keyBytes is the overhead that a key counts toward the quota, roughly what the state needs to
+// index it.
 const keyBytes = 64
 
-// admit checks what mutations need of the state: their leases, and room for what
-// they add.
+// admit checks that the leases of mutations exist, and that the quota allows what they add.
 func (s *State) admit(mutations []*pb.Mutation) error {
 	added := uint64(0)
 	for _, m := range mutations {
@@ -205,15 +204,14 @@ func (s *State) admit(mutations []*pb.Mutation) error {
 // checkQuota refuses to grow the state beyond its quota.
 func (s *State) checkQuota(growth int64) error {
 	if quota := s.cluster.limits.quota; quota != 0 && growth > 0 && s.size+uint64(growth) > quota {
-		return fmt.Errorf("%w: it has %d bytes, and can have %d", ErrFull, s.size, quota)
+		return fmt.Errorf("%w: %d of %d bytes are in use", ErrFull, s.size, quota)
 	}
 	return nil
 }
 
-// growth is how many bytes mutations add to keys and values, less what they free.
-// The deletion of a range counts as nothing.
+// growth returns the net number of bytes that mutations add. Range deletions count as zero.
 func (s *State) growth(mutations []*pb.Mutation) (bytes int64) {
-	sizes := map[string]int64{} // of the keys that were looked at
+	sizes := map[string]int64{} // of the keys seen so far
 	for _, m := range mutations {
 		if _, isRange := m.GetAction().(*pb.Mutation_DeleteRange); isRange {
 			continue
@@ -232,8 +230,7 @@ func (s *State) growth(mutations []*pb.Mutation) (bytes int64) {
 	return bytes
 }
 
-// HistorySize returns how many bytes the versions take that are no longer the newest and
-// can still be read.
+// HistorySize returns the bytes used by superseded versions that are still readable.
 func (s *State) HistorySize() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -248,15 +245,15 @@ func (s *State) Size() uint64 {
 	return s.size
 }
 
-// prefetch brings what commands are about to change closer to the processor. Each key
-// leads to three places in memory, one after the other, and a large state is in no cache.
-// Here the processor waits for those of many keys at once.
+// prefetch loads the keys that commands are about to change into the CPU cache. A lookup makes
+// three dependent memory accesses, and a large state does not fit in the cache. Prefetching lets
+// the CPU overlap the misses of many keys.
 type prefetch struct {
 	slots []slot
-	read  byte // what was, so that no compiler leaves it out
+	read  byte // keeps the compiler from eliminating the loads
 }
 
-// keys looks at those that commands write or delete.
+// keys prefetches the keys that commands write or delete.
 func (p *prefetch) keys(of *keyspace, commands []*pb.Command) {
 	p.slots = p.slots[:0]
 	for _, c := range commands {

@@ -18,14 +18,14 @@ var (
 	// it timed out. It was definitely not proposed.
 	ErrBusy = errors.New("the node is overloaded")
 
-	// ErrClosed says that the node is shutting down; nothing was proposed.
+	// ErrClosed means that the node is shutting down; nothing was proposed.
 	ErrClosed = errors.New("the node is shutting down")
 
 	// ErrNotCaughtUp is returned for reads on a node that has just started and does not know yet
 	// what is committed.
-	ErrNotCaughtUp = errors.New("this node has just started and no leader has told it yet what is committed")
+	ErrNotCaughtUp = errors.New("this node has just started and has not learned from a leader yet what is committed")
 
-	// ErrTooStale says that this node's state is older than the read allows.
+	// ErrTooStale means that this node's state is older than the read allows.
 	ErrTooStale = errors.New("this node's state is too old")
 
 	// ErrRevisionNotReached means that the read timed out before this node reached the requested

@@ -73,15 +73,15 @@ func (n *Node) checkJoin(r JoinRequest) error {
 	}
 	switch {
 	case r.ID == "" || r.RaftAddr == "":
-		return refuse(RefusedInvalid, "a join needs the node's id and its Raft address")
+		return refuse(RefusedInvalid, "a join requires the node's id and Raft address")
 	case len(r.ID) > MaxName || len(r.RaftAddr) > MaxName || len(r.HTTPAddr) > MaxName:
-		return refuse(RefusedInvalid, "id and addresses are at most %d bytes", MaxName)
+		return refuse(RefusedInvalid, "id and addresses must be at most %d bytes", MaxName)
 	case n.state().Removed(r.Incarnation): // also from the cluster that this one was recovered from
 		return refuse(RefusedRemoved, "node %s was removed from the cluster: give it an empty data directory to join again", r.ID)
 	case r.ClusterID != "" && r.ClusterID != n.cfg.ClusterID:
 		return refuse(RefusedOtherCluster, "node %s belongs to cluster %s and this is cluster %s: give it an empty data directory to join here", r.ID, r.ClusterID, n.cfg.ClusterID)
 	case r.CommandVersion < n.state().MinVersion():
-		return refuse(RefusedTooOld, "the cluster uses command version %d and node %s knows up to %d: upgrade it", n.state().MinVersion(), r.ID, r.CommandVersion)
+		return refuse(RefusedTooOld, "the cluster uses command version %d but node %s supports only up to %d: upgrade it", n.state().MinVersion(), r.ID, r.CommandVersion)
 	}
 	mine, known := loopback(n.cfg.RaftAddr)
 	theirs, knownToo := loopback(r.RaftAddr)
@@ -117,7 +117,7 @@ func (n *Node) admit(ctx context.Context, r JoinRequest) (*attempt, error) {
 	case err != nil:
 		return nil, err
 	case !gone:
-		return nil, &Refusal{RefusedIDClash, fmt.Sprintf("id %s belongs to a living member at %s: choose another -id", r.ID, server.Address)}
+		return nil, &Refusal{RefusedIDClash, fmt.Sprintf("id %s belongs to a live member at %s: choose another -id", r.ID, server.Address)}
 	case r.Incarnation == 0:
 		return nil, &Refusal{RefusedIDClash, fmt.Sprintf("id %s belongs to a member at %s: remove it first (DELETE /cluster/%s)", r.ID, server.Address, r.ID)}
 	}
@@ -240,11 +240,11 @@ func unknownOnceBegun(err error) error {
 	if err == nil || errors.Is(err, ErrUnknownOutcome) || errors.As(err, &refused) {
 		return err
 	}
-	return fmt.Errorf("%w: the change was begun: %s", ErrUnknownOutcome, err)
+	return fmt.Errorf("%w: the change is incomplete: %s", ErrUnknownOutcome, err)
 }
 
 // errEndedEarly is returned for a request that ended before its change started.
-var errEndedEarly = fmt.Errorf("%w: the request ended before the change was begun", ErrBusy)
+var errEndedEarly = fmt.Errorf("%w: the request ended before the change started", ErrBusy)
 
 // presumedDead reports whether the member has been silent long enough for another data directory to
 // take its id. A brief stall must not cost a member its place, so it waits until the member
@@ -325,7 +325,7 @@ type admission struct {
 // interrupted returns the error for an attempt that ended early, because leadership was lost or the
 // node's membership changed.
 func (a admission) interrupted() error {
-	return fmt.Errorf("%w: node %s was admitted and has not been made a voter yet: ask again", ErrUnknownOutcome, a.id)
+	return fmt.Errorf("%w: node %s was admitted and is not a voter yet: try again", ErrUnknownOutcome, a.id)
 }
 
 // attempt is an attempt to promote one nonvoter to a voter.
@@ -434,7 +434,7 @@ func (n *Node) promote(ctx context.Context, a admission) error {
 		return a.interrupted() // the incarnation that would vote is unknown
 	}
 	if recorded.GetNonvoting() {
-		n.log.Info("a node has caught up, and does not vote", "id", a.id, "address", a.addr)
+		n.log.Info("a node has caught up and stays a nonvoter", "id", a.id, "address", a.addr)
 		return n.propose(ctx, command.SetMember(asJoined(recorded)))
 	}
 	if err := n.awaitConfigChange(n.raft.AddVoter(a.id, a.addr, 0, n.changeTimeout())); err != nil {
@@ -444,8 +444,8 @@ func (n *Node) promote(ctx context.Context, a admission) error {
 	return unknownOnceBegun(n.propose(ctx, command.SetMember(asJoined(recorded))))
 }
 
-// stillAdmitted says whether a's node is still the nonvoter that was admitted.
-// Membership is locked.
+// stillAdmitted reports whether a's node is still the nonvoter that was admitted. The caller must
+// hold the membership lock.
 func (n *Node) stillAdmitted(a admission, incarnation uint64) bool {
 	for _, s := range n.servers() {
 		if s.ID == a.id {
@@ -489,8 +489,8 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// evict removes a node that was admitted and cannot be reached. Membership is
-// locked.
+// evict removes a node that was admitted and cannot be reached. The caller must hold the membership
+// lock.
 func (n *Node) evict(ctx context.Context, a admission) error {
 	n.log.Warn("removing an admitted node that cannot be reached", "id", a.id, "address", a.addr)
 	if err := n.drop(ctx, string(a.id), a.incarnation, false); err != nil {

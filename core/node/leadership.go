@@ -161,7 +161,7 @@ func (n *Node) reconcileSelf(ctx context.Context, self raft.Server) {
 	}
 	if string(self.Address) != n.cfg.RaftAddr {
 		if err := n.awaitConfigChange(n.raft.AddVoter(self.ID, raft.ServerAddress(n.cfg.RaftAddr), 0, n.changeTimeout())); err != nil {
-			n.log.Warn("own new address was not recorded", "address", n.cfg.RaftAddr, "error", err)
+			n.log.Warn("failed to record this node's new address", "address", n.cfg.RaftAddr, "error", err)
 			return
 		}
 	}
@@ -188,7 +188,7 @@ func (n *Node) raiseMinVersion(ctx context.Context, servers map[string]raft.Serv
 // tryPropose proposes c and only logs a failure, since the next reconcile retries it.
 func (n *Node) tryPropose(ctx context.Context, c *pb.Command) {
 	if err := n.propose(ctx, c); err != nil && ctx.Err() == nil {
-		n.log.Warn("a membership record was not updated", "error", err)
+		n.log.Warn("failed to update a member record", "error", err)
 	}
 }
 

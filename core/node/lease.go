@@ -110,7 +110,7 @@ func (n *Node) revoke(ctx context.Context, due []countdown) bool {
 		return true
 	}
 	if ctx.Err() == nil {
-		n.log.Debug("leases that ran out were not revoked yet", "leases", len(due), "error", err)
+		n.log.Debug("failed to revoke expired leases; will retry", "leases", len(due), "error", err)
 	}
 	for _, d := range due {
 		l, found := n.state().FindLease(d.id)
@@ -263,7 +263,7 @@ func (c *countdowns) due(limit int) (due []countdown) {
 	return due
 }
 
-// settled says whether a lease can be renewed without the log.
+// settled reports whether a lease can be renewed without the log.
 func (c *countdowns) settled(id uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -125,7 +125,7 @@ func (n *Node) remove(ctx context.Context, id string, force bool, precondition f
 			return &Refusal{RefusedLastVoter, fmt.Sprintf("%s is the only voter: without it there is no cluster", id)}
 		}
 		if !force {
-			if err := n.checkQuorum(ctx, id, voters, "remove or restart the dead ones first, or force it"); err != nil {
+			if err := n.checkQuorum(ctx, id, voters, "remove or restart the dead voters first, or force the removal"); err != nil {
 				return err
 			}
 		}
@@ -223,7 +223,7 @@ func (n *Node) SetVoting(ctx context.Context, id string, votes bool) error {
 	if err := n.setRole(ctx, id, func(m *pb.Member) { m.Nonvoting = true }); err != nil || s.Suffrage != raft.Voter {
 		return err
 	}
-	n.log.Info("a member does not vote any more", "id", id)
+	n.log.Info("demoted a member to nonvoter", "id", id)
 	return unknownOnceBegun(n.awaitConfigChange(n.raft.DemoteVoter(s.ID, 0, n.changeTimeout())))
 }
 
@@ -234,7 +234,7 @@ func (n *Node) resign(ctx context.Context) error {
 	}
 	n.HandOver()
 	if n.raft.State() == raft.Leader {
-		return fmt.Errorf("%w: no other member has taken over in time", ErrBusy)
+		return fmt.Errorf("%w: no other member took over leadership in time", ErrBusy)
 	}
 	n.awaitOtherLeader(ctx)
 	return n.notLeader(ctx)
@@ -251,7 +251,7 @@ func (n *Node) checkDemotion(ctx context.Context, id string) (raft.Server, error
 	case len(others) == 0:
 		return s, &Refusal{RefusedLastVoter, fmt.Sprintf("%s is the only voter: without its vote nothing could be written", id)}
 	}
-	if err := n.checkQuorum(ctx, id, others, "restart or remove the dead ones first"); err != nil {
+	if err := n.checkQuorum(ctx, id, others, "restart or remove the dead voters first"); err != nil {
 		return s, err
 	}
 	if ctx.Err() != nil { // the liveness checks may have been cut short
@@ -271,7 +271,7 @@ func (n *Node) finishDemotion(ctx context.Context, s raft.Server) {
 		err = n.awaitConfigChange(n.raft.DemoteVoter(s.ID, 0, n.changeTimeout()))
 	}
 	if err != nil && ctx.Err() == nil {
-		n.log.Debug("a member that is not to vote does so still", "id", s.ID, "error", err)
+		n.log.Debug("failed to finish demoting a member", "id", s.ID, "error", err)
 	}
 }
 
@@ -291,7 +291,7 @@ func (n *Node) promoteToVoter(ctx context.Context, id string) error {
 	}
 	defer n.unlockMembership()
 	if a != nil && !n.stillAdmitted(*a, n.record(id).GetIncarnation()) {
-		return fmt.Errorf("%w: %s has changed meanwhile", ErrBusy, id)
+		return fmt.Errorf("%w: %s was changed concurrently", ErrBusy, id)
 	}
 	votes := func(m *pb.Member) { m.Nonvoting = false }
 	if a == nil { // a member that is still joining is promoted once it has caught up
@@ -300,7 +300,7 @@ func (n *Node) promoteToVoter(ctx context.Context, id string) error {
 	if err := n.awaitConfigChange(n.raft.AddVoter(a.id, a.addr, 0, n.changeTimeout())); err != nil {
 		return err
 	}
-	n.log.Info("a member votes now", "id", id)
+	n.log.Info("promoted a member to voter", "id", id)
 	return unknownOnceBegun(n.setRole(ctx, id, votes))
 }
 
@@ -318,7 +318,7 @@ func (n *Node) admitted(id string) (*admission, error) {
 // checkKeepsUp returns a refusal if the member is silent or too slow to catch up.
 func (n *Node) checkKeepsUp(ctx context.Context, a admission) error {
 	if !n.alive(ctx, a.id) {
-		return &Refusal{RefusedUnreachable, fmt.Sprintf("%s does not answer: start it before it is to vote", a.id)}
+		return &Refusal{RefusedUnreachable, fmt.Sprintf("%s does not answer: start it before promoting it", a.id)}
 	}
 	within, cancel := context.WithTimeout(ctx, n.changeTimeout())
 	defer cancel()
@@ -327,7 +327,7 @@ func (n *Node) checkKeepsUp(ctx context.Context, a admission) error {
 	case ctx.Err() != nil:
 		return errEndedEarly
 	case silent || err != nil:
-		return &Refusal{RefusedBehind, fmt.Sprintf("%s does not keep up with the leader: ask again once it has caught up", a.id)}
+		return &Refusal{RefusedBehind, fmt.Sprintf("%s is lagging behind the leader: try again once it has caught up", a.id)}
 	}
 	return nil
 }
@@ -427,7 +427,7 @@ func (w silenceWatch) check(removedAfter time.Duration) (all []Silent) {
 			w.logged[m] = false
 		case !w.logged[m]:
 			w.logged[m] = true
-			n.log.Warn("a member has been silent for long: start it again, or remove it if it is gone for good",
+			n.log.Warn("a member has been silent for a long time: restart it, or remove it if it is permanently gone",
 				"member", silent.ID, "raft_addr", string(s.Address), "silent", quiet.Round(time.Second))
 		}
 	}

@@ -538,7 +538,7 @@ func TestSilentMemberIsNamed(t *testing.T) {
 		if got := silentAt(follower); got != "" {
 			t.Errorf("a follower, which cannot know, names %q", got)
 		}
-		if got := strings.Count(log.String(), "silent for long"); got != 1 {
+		if got := strings.Count(log.String(), "silent for a long time"); got != 1 {
 			t.Errorf("the log has it %d times:\n%s", got, log.String())
 		}
 		net.heal(lost)

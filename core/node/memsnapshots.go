@@ -55,7 +55,7 @@ func (s *MemorySnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, er
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.newest == nil || s.newest.meta.ID != id {
-		return nil, nil, fmt.Errorf("there is no snapshot %s any more", id)
+		return nil, nil, fmt.Errorf("snapshot %s no longer exists", id)
 	}
 	meta := s.newest.meta
 	return &meta, io.NopCloser(bytes.NewReader(s.newest.data)), nil

@@ -50,7 +50,7 @@ func ParseConsistency(s string) (Consistency, error) {
 			return Consistency(c), nil
 		}
 	}
-	return 0, fmt.Errorf("consistency %q is unknown: stale, leader, linearizable and strong are known", s)
+	return 0, fmt.Errorf("unknown consistency %q: use stale, leader, linearizable or strong", s)
 }
 
 // ReadOptions specify what a read must see. The zero value reads the local state.

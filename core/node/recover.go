@@ -42,7 +42,7 @@ func ReadRemains(meta *raft.SnapshotMeta, state io.Reader, logs raft.LogStore) (
 	for i := r.Index + 1; i <= last; i++ {
 		var l raft.Log
 		if err := logs.GetLog(i, &l); errors.Is(err, raft.ErrLogNotFound) {
-			return nil, fmt.Errorf("log entry %d is missing, and no snapshot that can be read has it", i)
+			return nil, fmt.Errorf("log entry %d is missing, and no readable snapshot covers it", i)
 		} else if err != nil {
 			return nil, fmt.Errorf("read log entry %d: %w", i, err)
 		}

@@ -126,7 +126,7 @@ func (r *replica) applyOne(l *raft.Log) ([]fsm.Result, error) {
 // directories are copied or mixed up.
 func (r *replica) checkCluster(state *fsm.State) error {
 	if id := state.ClusterID(); id != "" && id != r.clusterID {
-		return r.fail(fmt.Errorf("the replicated state belongs to cluster %s, this node to %s: its data directory holds files of another cluster, or a recovery was interrupted: then run keyval recover again", id, r.clusterID))
+		return r.fail(fmt.Errorf("the replicated state belongs to cluster %s, this node to %s: its data directory holds files of another cluster, or a recovery was interrupted (if so, run keyval recover again)", id, r.clusterID))
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ func withFullTTL(l fsm.Lease) fsm.Lease {
 	return l
 }
 
-// renewed says whether a lease was renewed since it had that generation.
+// renewed reports whether a lease was renewed since it had that generation.
 func renewed(l fsm.Lease, generation uint64) bool {
 	return l.Generation > generation && !rule.Off(rule.LeaseRenewal)
 }

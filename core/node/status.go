@@ -281,10 +281,10 @@ func (n *Node) Ready() []Check {
 	_, led := n.Leader()
 	checks := []Check{
 		check("leader", led, "no leader is known: an election is under way, or too few members are up"),
-		check("member", n.belongs(), "this node is no member of the cluster, or still joins it"),
+		check("member", n.belongs(), "this node is not a member of the cluster, or is still joining"),
 	}
 	applied, _ := n.state().Index()
-	reason := "no leader has told yet what is committed"
+	reason := "no leader has reported a commit index yet"
 	if target := n.catchUpTo.Load(); target != 0 {
 		reason = fmt.Sprintf("applied index %d of %d", applied, target-1)
 	}
@@ -496,5 +496,5 @@ func (n *Node) divergence() (from []string, reason string) {
 	case 2*other > voters:
 		return from, fmt.Sprintf("this node's state differs from that of the majority (%s): stop it, empty its data directory and let it join again", names)
 	}
-	return from, fmt.Sprintf("this node's state differs from that of %s, and no majority tells which is right: compare what keyval export writes at each, and let the wrong one join again with an empty data directory", names)
+	return from, fmt.Sprintf("this node's state differs from that of %s, and there is no majority to decide which is correct: compare the output of keyval export on each node, and rejoin the wrong one with an empty data directory", names)
 }

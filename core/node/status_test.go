@@ -109,7 +109,7 @@ func TestDivergence(t *testing.T) {
 
 		clear(nodes[0].compared.with) // as if it had started again while n1 is down
 		nodes[0].CompareStates(map[string]map[uint64]uint64{"n2": wrong.Checksums()})
-		expect("without a majority", nodes[0], "no majority tells which is right", "n2")
+		expect("without a majority", nodes[0], "no majority to decide which is correct", "n2")
 
 		net.kill(wrong)
 		nodes[2] = net.join(net.config("n2"))

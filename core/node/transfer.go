@@ -29,7 +29,7 @@ func (n *Node) HandOver() {
 		return
 	}
 	if err := n.handOverTo(target); err != nil {
-		n.log.Warn("leadership was not handed over", "error", err)
+		n.log.Warn("leadership transfer failed", "error", err)
 	}
 }
 
@@ -100,7 +100,7 @@ func (n *Node) successorByID(id string) (raft.Server, error) {
 	if id == "" {
 		target, found := n.mostUpToDate(n.mayLead)
 		if _, drained := n.successor(); !found && drained {
-			return target, &Refusal{RefusedDrained, "all other voters that answer are drained: have one lead again with keyval members undrain"}
+			return target, &Refusal{RefusedDrained, "all other voters that answer are drained: make one eligible with keyval members undrain"}
 		}
 		if !found {
 			return target, &Refusal{RefusedUnreachable, "no other voter answers"}
@@ -115,7 +115,7 @@ func (n *Node) successorByID(id string) (raft.Server, error) {
 		case s.Suffrage != raft.Voter:
 			return s, &Refusal{RefusedQuorum, fmt.Sprintf("%s does not vote, so it cannot lead", id)}
 		case !n.mayLead(s.ID):
-			return s, &Refusal{RefusedDrained, fmt.Sprintf("%s is drained, and does not lead until keyval members undrain %s", id, id)}
+			return s, &Refusal{RefusedDrained, fmt.Sprintf("%s is drained and cannot lead until you run keyval members undrain %s", id, id)}
 		case time.Since(n.contacts.last(s.ID).sent) >= n.cfg.Timing.HeartbeatTimeout:
 			return s, &Refusal{RefusedUnreachable, fmt.Sprintf("%s does not answer", id)}
 		}
@@ -134,7 +134,7 @@ func (n *Node) handOverTo(target raft.Server) error {
 	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout) // must also work while the node closes
 	defer cancel()
 	if !n.awaitOtherLeader(ctx) {
-		return fmt.Errorf("nobody was elected within %v", transferTimeout)
+		return fmt.Errorf("no leader was elected within %v", transferTimeout)
 	}
 	return nil
 }
@@ -248,7 +248,7 @@ func (n *Node) yieldLeadership(ctx context.Context) {
 		to, err := n.MoveLeadership(ctx, "")
 		switch {
 		case err == nil:
-			n.log.Info("handed over leadership, since this node is not to lead", "to", to)
+			n.log.Info("transferred leadership because this node is drained or being demoted", "to", to)
 		case !errors.As(err, new(*Refusal)): // a refusal means that no other member can lead yet
 			failed = min(2*failed, maxYieldBackoff)
 			pause = failed

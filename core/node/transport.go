@@ -331,7 +331,7 @@ func (n *Node) Locate(id, raftAddr string) {
 		n.moved.to[s.ID] = m
 		n.moved.mu.Unlock()
 		if !known {
-			n.log.Info("a member has another address", "member", id, "was", s.Address, "raft_addr", raftAddr)
+			n.log.Info("a member reports a new address", "member", id, "was", s.Address, "raft_addr", raftAddr)
 		}
 	}
 }

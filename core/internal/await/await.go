@@ -1,4 +1,4 @@
-// Package await has what goroutines wait with.
+// Package await provides helpers for goroutines that wait.
 package await
 
 import (
@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// Signal wakes all who wait for something to change. The zero value is ready.
+// Signal wakes all goroutines that wait for a change. The zero value is ready to use.
 type Signal struct {
 	mu sync.Mutex
-	ch chan struct{} // nil while nobody waits
+	ch chan struct{} // nil while there are no waiters
 }
 
-// Next is closed at the next Send. Whoever waits takes it first, then looks
-// whether it has to wait at all.
+// Next returns a channel that the next Send closes. To avoid missing a change, call Next first and
+// then check the condition.
 func (s *Signal) Next() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -24,7 +24,7 @@ func (s *Signal) Next() <-chan struct{} {
 	return s.ch
 }
 
-// Send wakes them.
+// Send wakes all waiters.
 func (s *Signal) Send() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -34,7 +34,7 @@ func (s *Signal) Send() {
 	}
 }
 
-// Sleep waits for d and says whether ctx still holds.
+// Sleep waits for d. It returns false if ctx ends first.
 func Sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

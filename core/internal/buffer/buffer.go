@@ -1,10 +1,10 @@
-// Package buffer has buffers in which answers are built, and which are used again.
+// Package buffer is a pool of buffers for building responses.
 package buffer
 
 import "sync"
 
-// MostKept is how large a buffer may get and still be used again: a few large values must
-// not pin much memory.
+// MostKept is the largest capacity of a buffer that is reused, so that a few large values do not
+// pin much memory.
 const MostKept = 64 << 10
 
 var pool = sync.Pool{New: func() any { return new([]byte) }}
@@ -12,7 +12,7 @@ var pool = sync.Pool{New: func() any { return new([]byte) }}
 // Get returns an empty buffer.
 func Get() *[]byte { return pool.Get().(*[]byte) }
 
-// Put gives a buffer back. Nobody may use it any more.
+// Put returns a buffer to the pool. The caller must not use it afterwards.
 func Put(b *[]byte) {
 	if cap(*b) <= MostKept {
 		*b = (*b)[:0]

@@ -1,5 +1,4 @@
-// Package feedtest has a state that tests change, and whose changes can be watched as
-// those of a node.
+// Package feedtest provides a state that tests can change and watch like a node's.
 package feedtest
 
 import (
@@ -23,29 +22,28 @@ type Feed struct {
 // New returns an empty state.
 func New() *Feed { return &Feed{state: fsm.New()} }
 
-// State is the one that is there now.
+// State returns the current state.
 func (f *Feed) State() *fsm.State {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.state
 }
 
-// News is closed when the state changes next.
+// News returns a channel that is closed on the next change of the state.
 func (f *Feed) News() <-chan struct{} { return f.news.Next() }
 
-// Revision is the state's.
+// Revision calls [fsm.State.Revision].
 func (f *Feed) Revision() uint64 { return f.State().Revision() }
 
-// Events are the state's.
+// Events calls [fsm.State.Events].
 func (f *Feed) Events(r fsm.Range, after fsm.Position, limit int) ([]fsm.Event, fsm.Position, error) {
 	return f.State().Events(r, after, limit)
 }
 
-// Scan is the state's.
+// Scan calls [fsm.State.Scan].
 func (f *Feed) Scan(after uint64) (*fsm.Scan, uint64) { return f.State().Scan(after) }
 
-// Become puts another state in the place of the one that is there, as a leader's snapshot
-// does.
+// Become replaces the state, as installing a snapshot does.
 func (f *Feed) Become(s *fsm.State) { f.become(func() { f.state = s }) }
 
 func (f *Feed) become(change func()) {

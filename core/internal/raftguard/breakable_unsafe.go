@@ -8,7 +8,7 @@ import (
 	"github.com/forkbikash/keyval/core/internal/rule"
 )
 
-// breakable returns m, or one that breaks the rule that the simulation is to miss.
+// breakable returns m, or a wrapper that breaks the rule that is switched off.
 func breakable(m stateMachine) raft.BatchingFSM {
 	switch {
 	case rule.Off(rule.OwnDisk):
@@ -19,12 +19,12 @@ func breakable(m stateMachine) raft.BatchingFSM {
 	return m
 }
 
-// impatient applies what may not be on this node's disk.
+// impatient applies entries that may not be on this node's disk yet.
 type impatient struct{ stateMachine }
 
 func (i impatient) ApplyBatch(logs []*raft.Log) []any { return i.BatchingFSM.ApplyBatch(logs) }
 
-// forgetful leaves out some commands that nobody waits for.
+// forgetful skips some commands on followers.
 type forgetful struct{ stateMachine }
 
 func (f forgetful) ApplyBatch(logs []*raft.Log) []any {

@@ -5,12 +5,12 @@ import (
 	"io"
 )
 
-// receivedSnapshot is a snapshot that another node sends. hashicorp/raft keeps it as the
-// newest on disk before it restores it (installSnapshot in its raft.go): one that was
-// damaged on its way would have the node refuse its next start. So the end of one that is
-// damaged is an error, at which raft drops it.
+// receivedSnapshot verifies a snapshot that another node sends. hashicorp/raft stores it as the
+// newest snapshot before restoring it (installSnapshot in its raft.go), so one that was damaged in
+// transit would keep the node from starting again. A damaged snapshot therefore ends in a read
+// error, which makes Raft discard it.
 //
-// This file may go when installSnapshot drops a snapshot that it cannot restore.
+// This file can be deleted when installSnapshot drops a snapshot that it cannot restore.
 type receivedSnapshot struct {
 	io.Reader
 	verify  func(io.Reader) error
@@ -19,8 +19,8 @@ type receivedSnapshot struct {
 	damaged error
 }
 
-// Read passes on what comes to its end, so that nobody takes the rest for a request, and
-// has it checked meanwhile.
+// Read passes the stream through and verifies it concurrently. It reads to the end even if the
+// snapshot is damaged, so that the rest is not mistaken for a request.
 func (r *receivedSnapshot) Read(p []byte) (int, error) {
 	if r.verdict == nil {
 		r.begin()

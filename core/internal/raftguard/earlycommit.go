@@ -2,11 +2,11 @@ package raftguard
 
 import "github.com/hashicorp/raft"
 
-// A leader of keyval tells of a commit at once, with a request without entries, which may
-// overtake the entry that it builds on.
+// A keyval leader broadcasts a commit immediately, in a request without entries. That request can
+// overtake the entry it refers to.
 
-// isEarlyCommit says whether a request is such a one. Raft would answer the same, with a warning in
-// the log each time.
+// isEarlyCommit reports whether a request has overtaken its entry. Raft would give the same
+// response, but log a warning each time.
 func (r *Raft) isEarlyCommit(request *raft.AppendEntriesRequest) bool {
 	if len(request.Entries) > 0 || request.PrevLogEntry <= r.LastIndex() || !r.guard.Settle() {
 		return false

@@ -2,8 +2,8 @@ package raftguard
 
 import "github.com/hashicorp/raft"
 
-// HasState reports whether the stores belong to a node that ran before. What an
-// interrupted bootstrap left does not count.
+// HasState reports whether the stores belong to a node that has run before. Leftovers of an
+// interrupted bootstrap do not count.
 func HasState(store Store, snapshots raft.SnapshotStore) (bool, error) {
 	return raft.HasExistingState(store, withoutFirstTerm{store}, snapshots)
 }
@@ -13,7 +13,7 @@ func HasState(store Store, snapshots raft.SnapshotStore) (bool, error) {
 // between has state but no members: it cannot be bootstrapped again, and never holds an
 // election. No promise is lost with term 1, since the first election is for term 2.
 //
-// This file may go when BootstrapCluster can be repeated.
+// This file can be deleted when BootstrapCluster can be repeated.
 type withoutFirstTerm struct{ raft.StableStore }
 
 // GetUint64 implements raft.StableStore.

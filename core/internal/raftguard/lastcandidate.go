@@ -9,22 +9,22 @@ import (
 	"github.com/forkbikash/keyval/core/internal/await"
 )
 
-// hashicorp/raft has no voter that leaves it to others to lead. Here one does (Config.Yields): it
-// votes as all do, and is elected only when no other can be. It holds back what it is answered to its
-// pre-votes, which promise nothing, until each voter that it needs has had the time to stand itself,
-// or has shown that its log is too old. So Raft's rules hold as they are, and a cluster whose other
-// voters cannot lead has a leader all the same.
+// hashicorp/raft has no way for a voter to leave leadership to others. This file adds one
+// (Config.Yields): such a voter votes normally, but is elected only if no other can be. It delays
+// the responses to its own pre-votes, which promise nothing, until each voter it needs has had time
+// to campaign itself, or has shown that its log is too old. Raft's rules thus hold unchanged, and a
+// cluster whose other voters cannot lead still gets a leader.
 //
-// This file may go when Raft has priorities for elections.
+// This file can be deleted when Raft has priorities for elections.
 
-// lastCandidate has what is known of the voters since this node last heard of a leader, or voted.
+// lastCandidate tracks the other voters since this node last heard from a leader or voted.
 type lastCandidate struct {
 	mu     sync.Mutex
-	since  time.Time                   // as LastContact has it
-	voters map[raft.ServerID]time.Time // from when on each had no leader; zero if it cannot win
+	since  time.Time                   // the value of LastContact
+	voters map[raft.ServerID]time.Time // since when each has had no leader; zero if it cannot win
 }
 
-// begin returns the time from which on a voter could stand, which is now if it is not known.
+// begin returns since when a voter has been able to campaign, or now if that is unknown.
 func (c *lastCandidate) begin(id raft.ServerID, since time.Time) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -35,7 +35,7 @@ func (c *lastCandidate) begin(id raft.ServerID, since time.Time) time.Time {
 	return c.voters[id]
 }
 
-// cannotWin notes that a voter has asked for a pre-vote, and has an older log than this node.
+// cannotWin records that a voter asked for a pre-vote with an older log than this node's.
 func (c *lastCandidate) cannotWin(id raft.ServerID, since time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -50,13 +50,13 @@ func (c *lastCandidate) renew(since time.Time) {
 	}
 }
 
-// AskPreVote asks a voter for its pre-vote. If others are to lead rather than this node, the answer
-// comes when they have had their time.
+// AskPreVote asks a voter for its pre-vote. If this node yields to others, it delays the response
+// until they have had time to campaign.
 func (r *Raft) AskPreVote(id raft.ServerID, resp *raft.RequestPreVoteResponse, ask func() error) error {
 	if err := ask(); err != nil || !resp.Granted || !r.config.Yields() {
 		return err
 	}
-	// A voter without a leader looks for one every two heartbeat timeouts at least, and then stands.
+	// A voter checks for a leader at least every two heartbeat timeouts, and then campaigns.
 	enough := r.config.Raft.HeartbeatTimeout + r.config.Raft.ElectionTimeout
 	for time.Since(r.last.begin(id, r.LastContact())) < enough {
 		if !await.Sleep(r.ctx, r.config.Raft.HeartbeatTimeout/20) || r.State() != raft.Candidate {
@@ -68,7 +68,7 @@ func (r *Raft) AskPreVote(id raft.ServerID, resp *raft.RequestPreVoteResponse, a
 	return ask() // it may have found a leader
 }
 
-// noteCandidate looks whether another voter could be elected that asks for a pre-vote.
+// noteCandidate checks whether a voter that asks for a pre-vote could be elected.
 func (r *Raft) noteCandidate(request *raft.RequestPreVoteRequest) {
 	var last raft.Log
 	if r.Log.GetLog(r.LastIndex(), &last) == nil &&
@@ -77,8 +77,9 @@ func (r *Raft) noteCandidate(request *raft.RequestPreVoteRequest) {
 	}
 }
 
-// leaderInDoubt says whether this node is asked for a pre-vote that it would refuse only because it has not
-// looked yet whether its own leader is gone. Any other would soon stand itself, and win.
+// leaderInDoubt reports whether this yielding node would reject a pre-vote only because it has not
+// yet noticed that its leader is gone. A node that does not yield would soon campaign itself, and
+// win.
 func (r *Raft) leaderInDoubt() bool {
 	return r.follows() && time.Since(r.LastContact()) > r.config.Raft.HeartbeatTimeout/2 && r.config.Yields()
 }
@@ -88,7 +89,7 @@ func (r *Raft) follows() bool {
 	return leader != "" && r.State() == raft.Follower
 }
 
-// awaitLeaderVerdict returns when the leader is known to be gone, or was heard again.
+// awaitLeaderVerdict waits until the leader is known to be gone, or is heard from again.
 func (r *Raft) awaitLeaderVerdict() {
 	timeout := r.config.Raft.HeartbeatTimeout
 	for r.follows() {

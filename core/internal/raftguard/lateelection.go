@@ -9,19 +9,19 @@ import (
 	"github.com/forkbikash/keyval/core/internal/await"
 )
 
-// hashicorp/raft looks for a silent leader at intervals of one to two heartbeat timeouts
-// (runFollower in its raft.go), and voters refuse a candidate until they have looked
-// themselves. So the slowest of them decides how long nobody leads.
+// hashicorp/raft checks for a silent leader every one to two heartbeat timeouts (runFollower in its
+// raft.go), and voters reject a candidate until they have checked too. The slowest voter therefore
+// determines how long the cluster has no leader.
 //
-// This file may go when runFollower looks as soon as the leader has been silent for its
-// timeout, and at once if there is no other voter.
+// This file can be deleted when runFollower reacts as soon as the leader has been silent for the
+// timeout, and immediately if there is no other voter.
 
-// noticeSilence has a follower stand for election soon after its leader has been silent
-// for the heartbeat timeout: within half as long again.
+// noticeSilence makes a follower start an election once its leader has been silent for 1 to 1.5
+// heartbeat timeouts.
 func (r *Raft) noticeSilence() {
 	timeout := r.config.Raft.HeartbeatTimeout
 	silence := func() time.Duration { return time.Since(r.LastContact()) }
-	patience := func() time.Duration { return timeout + rand.N(timeout/2) } // two should not stand at once
+	patience := func() time.Duration { return timeout + rand.N(timeout/2) } // jitter avoids split votes
 	longest := patience()
 	for await.Sleep(r.ctx, max(timeout/4, longest-silence())) {
 		if _, leader := r.LeaderWithID(); leader != "" && r.State() == raft.Follower && silence() >= longest {
@@ -31,9 +31,9 @@ func (r *Raft) noticeSilence() {
 	}
 }
 
-// StandAtOnce makes a node stand for election now, if it has not heard from a leader
-// for the heartbeat timeout, as the only voter never does: hashicorp/raft looks at its
-// heartbeat timer when the timeout gets shorter (ReloadConfig in its api.go).
+// StandAtOnce makes the node start an election now if it has not heard from a leader for the
+// heartbeat timeout, which is always true of a sole voter. It relies on hashicorp/raft checking its
+// heartbeat timer when the timeout is shortened (ReloadConfig in its api.go).
 func (r *Raft) StandAtOnce() {
 	r.reloadMu.Lock()
 	defer r.reloadMu.Unlock()
@@ -41,7 +41,7 @@ func (r *Raft) StandAtOnce() {
 	shorter.HeartbeatTimeout--
 	for _, c := range []raft.ReloadableConfig{shorter, r.ReloadableConfig()} {
 		if err := r.ReloadConfig(c); err != nil {
-			r.config.Logger.Debug("the election was not hurried", "error", err)
+			r.config.Logger.Debug("failed to start an early election", "error", err)
 		}
 	}
 }

@@ -10,36 +10,36 @@ import (
 	"github.com/forkbikash/keyval/core/internal/await"
 )
 
-// leaderLog writes a leader's entries to its disk while followers write them to theirs
-// (Raft thesis, section 10.2.1). hashicorp/raft sends entries once they are stored
-// (dispatchLogs in its raft.go), so they count as stored at once here. Raft may then
-// take one for committed that is not on a majority of the disks yet, and nobody else
-// may: the state machine waits until it is stored (stateMachine), and followers are told
-// no sooner that it is committed (sending).
+// leaderLog writes a leader's entries to its disk in parallel with the followers' writes (Raft
+// thesis, section 10.2.1). hashicorp/raft sends entries only once they are stored (dispatchLogs in
+// its raft.go), so leaderLog reports them as stored immediately. Raft may then consider an entry
+// committed before it is on a majority of disks, and nothing else may act on that: the state
+// machine waits until the entry is stored (stateMachine), and followers do not learn of the commit
+// before then (sending).
 //
-// That a leader has an entry in memory alone shows to nobody either. It votes as if the
-// entry was stored, which holds while it lives; and before it follows another, what is
-// on its way is written (received).
+// Other nodes cannot tell that the leader has an entry only in memory. It votes as if the entry
+// were stored, which holds as long as it runs, and it flushes its queue before it follows another
+// leader (received).
 //
-// This file may go when dispatchLogs sends entries while it stores them.
+// This file can be deleted when dispatchLogs sends entries while it stores them.
 type leaderLog struct {
 	Store
-	leads    func() bool // asked by Raft's own goroutine
+	leads    func() bool // called on Raft's own goroutine
 	fail     func(error)
-	onStored func(index uint64) // of what is stored; nil for nobody
+	onStored func(index uint64) // called after each write; may be nil
 
 	mu      sync.Mutex
 	writing bool
-	queue   []*raft.Log // not stored yet, without a gap
-	err     error       // after which nothing is stored any more
+	queue   []*raft.Log // contiguous entries that are not stored yet
+	err     error       // once set, nothing more is stored
 	written await.Signal
 }
 
 // StoreLog implements raft.LogStore.
 func (l *leaderLog) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs returns at once when a leader's commands are to be stored. Other entries are
-// stored when it returns: Raft goes by a configuration as soon as it is committed.
+// StoreLogs queues a leader's commands and returns immediately. It stores other entries
+// synchronously, because Raft acts on a configuration as soon as it is committed.
 func (l *leaderLog) StoreLogs(logs []*raft.Log) error {
 	if !l.leads() || slices.ContainsFunc(logs, func(l *raft.Log) bool { return l.Type != raft.LogCommand }) {
 		if err := l.flush(nil); err != nil {
@@ -60,7 +60,7 @@ func (l *leaderLog) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
-// write stores what is queued, until nothing is.
+// write stores queued entries until the queue is empty.
 func (l *leaderLog) write() {
 	for {
 		l.mu.Lock()
@@ -87,8 +87,8 @@ func (l *leaderLog) write() {
 	}
 }
 
-// await returns once all entries up to index are stored. The error is the store's, or
-// says that stop was closed.
+// await waits until all entries up to index are stored. It returns the store's error, or
+// raft.ErrRaftShutdown if stop is closed.
 func (l *leaderLog) await(index uint64, stop <-chan struct{}) error {
 	for {
 		written := l.written.Next()
@@ -107,8 +107,8 @@ func (l *leaderLog) await(index uint64, stop <-chan struct{}) error {
 	}
 }
 
-// storedUpTo is the index up to which all entries are stored, or the highest there can
-// be when none is on its way. The error is why no more will be.
+// storedUpTo returns the index up to which all entries are stored, or the maximum index if none is
+// queued. An error means that no more will be stored.
 func (l *leaderLog) storedUpTo() (uint64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -118,9 +118,9 @@ func (l *leaderLog) storedUpTo() (uint64, error) {
 	return l.queue[0].Index - 1, l.err
 }
 
-// hideCommit tells a follower of no commit that is not stored here. hashicorp/raft sends
-// the same heartbeat again and again, and a transport within the process may still have it
-// when the sender has given up, so what is right already is left alone.
+// hideCommit caps a request's commit index at what is stored here. It writes to the request only if
+// necessary, because hashicorp/raft reuses its heartbeat request, and an in-process transport may
+// still hold it after the sender has given up.
 func (l *leaderLog) hideCommit(request *raft.AppendEntriesRequest) {
 	upTo, _ := l.storedUpTo() // after an error nothing new is stored
 	if request.LeaderCommitIndex > upTo {
@@ -128,7 +128,7 @@ func (l *leaderLog) hideCommit(request *raft.AppendEntriesRequest) {
 	}
 }
 
-// flush returns once all entries are stored that are on their way now.
+// flush waits until all currently queued entries are stored.
 func (l *leaderLog) flush(stop <-chan struct{}) error {
 	l.mu.Lock()
 	last := uint64(0)
@@ -139,7 +139,8 @@ func (l *leaderLog) flush(stop <-chan struct{}) error {
 	return l.await(last, stop)
 }
 
-// GetLog implements raft.LogStore. Followers are sent entries that are not stored here.
+// GetLog implements raft.LogStore. It also returns queued entries, so that they can be sent to
+// followers.
 func (l *leaderLog) GetLog(index uint64, log *raft.Log) error {
 	l.mu.Lock()
 	if n := len(l.queue); n > 0 && l.queue[0].Index <= index && index <= l.queue[n-1].Index {
@@ -157,9 +158,9 @@ func (l *leaderLog) IsMonotonic() bool {
 	return ok && store.IsMonotonic()
 }
 
-// What follows finds the store as if each entry had been stored in its turn. If one
-// could not be, that is the store's to judge, as it always is: Raft panics over some
-// errors.
+// The methods below flush first, so they see the store as if each entry had been stored
+// synchronously. They ignore a failed flush and leave the verdict to the store, as usual, because
+// Raft panics on some errors.
 
 // FirstIndex implements raft.LogStore.
 func (l *leaderLog) FirstIndex() (uint64, error) {

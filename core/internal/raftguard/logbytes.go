@@ -7,35 +7,35 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// hashicorp/raft bounds the log by the number of its entries alone, and one of them may
-// have mebibytes. So a node makes a snapshot also when much was written since the last,
-// and keeps less of the log behind it when that is large. This file may go when a size can
-// be set beside SnapshotThreshold and TrailingLogs.
+// hashicorp/raft bounds the log only by its number of entries, but one entry can hold mebibytes. So
+// a node also takes a snapshot when many bytes were written since the last one, and keeps fewer
+// trailing entries if they are large. This file can be deleted when a size can be configured
+// alongside SnapshotThreshold and TrailingLogs.
 
 const (
-	// minSnapshotBytes of entries since the last snapshot make one due, and beside them
-	// a part of what the state has: a large one costs much to write.
+	// A snapshot is due after minSnapshotBytes of new entries plus 1/stateDivisor of the state's
+	// size, because a large state is expensive to write.
 	minSnapshotBytes = 64 << 20
 	stateDivisor     = 4
 
-	// snapshotPause is how long a snapshot that failed is not tried again.
+	// snapshotPause is how long to wait before retrying a failed snapshot.
 	snapshotPause = 10 * time.Second
 
-	// markBytes is how exactly the size of what was applied is remembered.
+	// markBytes is the granularity with which the size of the applied log is tracked.
 	markBytes = 1 << 20
 )
 
-// A mark says that the entries up to index had so many bytes.
+// A mark records the total bytes of the entries up to index.
 type mark struct{ index, bytes uint64 }
 
-// logSize is how large the log is that this node has applied since it started.
+// logSize tracks the size of the log that this node has applied since it started.
 type logSize struct {
 	mu      sync.Mutex
 	applied mark
-	marks   []mark // ascending, of what the log still has
-	pinned  mark   // applied when the last snapshot was begun
-	covered uint64 // bytes of what the newest snapshot covers
-	due     uint64 // bytes since then that make another due; 0 for any number
+	marks   []mark // ascending; cover the entries still in the log
+	pinned  mark   // the value of applied when the last snapshot began
+	covered uint64 // bytes covered by the newest snapshot
+	due     uint64 // new bytes that make another snapshot due; 0 for no limit
 	overdue chan struct{}
 }
 
@@ -56,23 +56,22 @@ func (s *logSize) add(logs []*raft.Log) {
 	}
 }
 
-// pin notes that a snapshot of what is applied is begun.
+// pin records that a snapshot of the applied state has begun.
 func (s *logSize) pin() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.pinned = s.applied
 }
 
-// restored notes that the state is a snapshot's.
+// restored records that the state was replaced by a snapshot.
 func (s *logSize) restored() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.marks, s.covered = nil, s.applied.bytes
 }
 
-// cover notes that there is a snapshot of all up to index, and returns the entry behind
-// which no more than so many bytes lead there; false if all that this node has applied
-// are less.
+// cover records a snapshot up to index. It returns the entry after which at most maxBytes of log
+// lead up to index. large is false if this node has applied less than that in total.
 func (s *logSize) cover(index, maxBytes uint64) (behind uint64, large bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -90,7 +89,7 @@ func (s *logSize) cover(index, maxBytes uint64) (behind uint64, large bool) {
 	return behind, large
 }
 
-// isDue says whether a snapshot is, which it is from so many bytes on.
+// isDue sets the threshold to due bytes, and reports whether a snapshot is due.
 func (s *logSize) isDue(due uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,7 +97,7 @@ func (s *logSize) isDue(due uint64) bool {
 	return due > 0 && s.applied.bytes-s.covered >= due
 }
 
-// snapshotBytes is how many bytes of log make a snapshot due; 0 for any number.
+// snapshotBytes returns how many bytes of log make a snapshot due; 0 means no limit.
 func (r *Raft) snapshotBytes() uint64 {
 	if set := r.config.SnapshotBytes; set != 0 {
 		return uint64(max(set, 0))
@@ -106,7 +105,7 @@ func (r *Raft) snapshotBytes() uint64 {
 	return minSnapshotBytes + r.config.StateBytes()/stateDivisor
 }
 
-// boundLog makes a snapshot whenever one is due by the size of the log.
+// boundLog takes a snapshot whenever the size of the log makes one due.
 func (r *Raft) boundLog() {
 	for {
 		var again <-chan time.Time
@@ -127,8 +126,8 @@ func (r *Raft) boundLog() {
 	}
 }
 
-// sizedSnapshots has Raft keep less of the log when a snapshot is whole and the log
-// behind it is large.
+// sizedSnapshots makes Raft keep fewer trailing entries when a snapshot completes and the log it
+// covers is large.
 type sizedSnapshots struct {
 	raft.SnapshotStore
 	raft *Raft
@@ -152,8 +151,8 @@ type sizedSink struct {
 	closed bool
 }
 
-// Close implements io.Closer. Raft cuts the log right after it (takeSnapshot in its
-// snapshot.go), and closes what the state machine has closed.
+// Close implements io.Closer. Raft truncates the log right afterwards (takeSnapshot in its
+// snapshot.go). It calls Close again after the state machine has done so.
 func (s *sizedSink) Close() error {
 	err := s.SnapshotSink.Close()
 	if err == nil && !s.closed {
@@ -163,9 +162,8 @@ func (s *sizedSink) Close() error {
 	return err
 }
 
-// limitTrailingLogs has Raft keep as many entries behind a snapshot as it was told to, or fewer
-// if they are large. What is left reaches back to the snapshot before, which is there in
-// case that the new one is damaged.
+// limitTrailingLogs makes Raft keep the configured number of trailing entries, or fewer if they are
+// large. The remaining log reaches back to the previous snapshot, in case the new one is damaged.
 func (r *Raft) limitTrailingLogs(index uint64) {
 	due, keep := r.snapshotBytes(), r.config.Raft.TrailingLogs
 	if behind, large := r.size.cover(index, due+due/4); large && due > 0 {
@@ -177,6 +175,6 @@ func (r *Raft) limitTrailingLogs(index uint64) {
 	}
 	c.TrailingLogs = keep
 	if err := r.ReloadConfig(c); err != nil {
-		r.config.Logger.Warn("the log is not cut by its size", "error", err)
+		r.config.Logger.Warn("failed to limit the log by size", "error", err)
 	}
 }

@@ -10,20 +10,19 @@ import (
 // behind is sent what the store reads, which is mostly in the kernel's page cache.
 const logCacheBytes = 8 << 20
 
-// logCache is a log store that has its newest entries in memory too. It is
-// raft.LogCache with a bound in bytes, and with copies of the entries: Raft's own are
-// parts of the futures that it answers, with all that they were answered. This file may go
-// when raft.LogCache does the same.
+// logCache is a log store that also keeps its newest entries in memory. Unlike raft.LogCache, it is
+// bounded in bytes and copies the entries, because Raft's own are embedded in futures and would
+// keep their responses alive. This file can be deleted when raft.LogCache does the same.
 type logCache struct {
 	raft.LogStore
-	maxEntries int // entries
+	maxEntries int // in the cache
 
 	mu      sync.RWMutex
-	entries []raft.Log // without a gap
+	entries []raft.Log // contiguous
 	bytes   int        // of their data
 }
 
-// IsMonotonic tells Raft about the store.
+// IsMonotonic implements raft.MonotonicLogStore.
 func (c *logCache) IsMonotonic() bool {
 	store, ok := c.LogStore.(raft.MonotonicLogStore)
 	return ok && store.IsMonotonic()
@@ -56,7 +55,7 @@ func (c *logCache) StoreLogs(logs []*raft.Log) error {
 		c.bytes += len(l.Data)
 		for len(c.entries) > c.maxEntries || c.bytes > logCacheBytes && len(c.entries) > 1 {
 			c.bytes -= len(c.entries[0].Data)
-			c.entries[0] = raft.Log{} // which the slice would keep
+			c.entries[0] = raft.Log{} // or the backing array would keep it alive
 			c.entries = c.entries[1:]
 		}
 	}

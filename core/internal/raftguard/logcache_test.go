@@ -27,7 +27,7 @@ func (s *countedLog) StoreLogs(logs []*raft.Log) error {
 	return s.InmemStore.StoreLogs(logs)
 }
 
-// cached says whether an entry comes from memory, and checks that it is the right one.
+// cached reports whether an entry comes from memory, and checks that it is the right one.
 func cached(t *testing.T, c *logCache, index, term uint64) bool {
 	t.Helper()
 	store := c.LogStore.(*countedLog)

@@ -10,8 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Logger gives parts of hashicorp/raft a logger that writes to l, at l's
-// level.
+// Logger returns a logger for hashicorp/raft components that writes to l, at l's level.
 func Logger(l *slog.Logger) hclog.Logger {
 	h := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Off, Output: io.Discard})
 	h.RegisterSink(slogSink{l, new(atomic.Bool)})
@@ -20,24 +19,24 @@ func Logger(l *slog.Logger) hclog.Logger {
 
 type slogSink struct {
 	log      *slog.Logger
-	electing *atomic.Bool // an election was spoken of, and has led to nothing yet
+	electing *atomic.Bool // an election was logged and has had no result yet
 }
 
-// perAttempt are the lines of hashicorp/raft that come again with each attempt to reach a
-// member. The node has one for all of them (silences in core/node).
+// perAttempt are the messages that hashicorp/raft repeats for each attempt to reach a member. The
+// node logs one line for all of them (silences in core/node).
 var perAttempt = map[string]bool{
 	"failed to appendEntries to": true, "failed to heartbeat to": true, "failed to contact": true,
 	"failed to make requestVote RPC": true, "failed to pipeline appendEntries": true,
 	"failed to start pipeline replication to": true,
 }
 
-// perElection are those that come again as long as there is no majority.
+// perElection are the messages that repeat for as long as there is no majority.
 var perElection = map[string]bool{
 	"heartbeat timeout reached, starting election": true, "entering candidate state": true,
 	"Election timeout reached, restarting election": true, "pre-vote campaign failed, waiting for election timeout": true,
 }
 
-// repeated says whether a line tells nothing new.
+// repeated reports whether a message adds nothing new.
 func (s slogSink) repeated(msg string) bool {
 	switch {
 	case msg == "entering leader state" || msg == "entering follower state":
@@ -73,8 +72,8 @@ func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any
 	s.log.Log(context.Background(), to, msg, attrs...)
 }
 
-// plain is a value as every handler prints it: slog's for JSON sees nothing in
-// what knows only how to print itself.
+// plain converts a value so that every handler can print it. slog's JSON handler prints nothing
+// useful for a value that only knows how to format itself.
 func plain(value any) any {
 	switch v := value.(type) {
 	case hclog.Format:

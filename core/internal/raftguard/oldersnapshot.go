@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// history is what a node that starts has of earlier runs.
+// history is what a starting node has from earlier runs.
 type history struct {
 	snaps       raft.SnapshotStore
 	logs        raft.LogStore
@@ -18,11 +18,11 @@ type history struct {
 	first, last uint64               // of the log; 0 when it is empty
 }
 
-// repairHistory makes sure that snaps and logs together hold everything, and
-// leaves them as hashicorp/raft can start on them: without the snapshots that
-// cannot be read, which it would otherwise try again.
+// repairHistory checks that snaps and logs together hold every entry, and prepares them for
+// hashicorp/raft. The returned store hides unreadable snapshots, which Raft would otherwise try
+// again.
 //
-// This file may go when NewRaft returns an error where entries are missing.
+// This file can be deleted when NewRaft returns an error where entries are missing.
 func repairHistory(snaps raft.SnapshotStore, logs raft.LogStore, log *slog.Logger) (raft.SnapshotStore, error) {
 	h, err := readHistory(snaps, logs)
 	if err != nil {
@@ -41,7 +41,7 @@ func repairHistory(snaps raft.SnapshotStore, logs raft.LogStore, log *slog.Logge
 	return withoutDamaged{snaps, damaged}, nil
 }
 
-// withoutDamaged is a snapshot store that does not list some of what it has.
+// withoutDamaged is a snapshot store that hides its damaged snapshots.
 type withoutDamaged struct {
 	raft.SnapshotStore
 	damaged map[string]bool // by id
@@ -66,11 +66,10 @@ func readHistory(snaps raft.SnapshotStore, logs raft.LogStore) (h history, err e
 	return h, nil
 }
 
-// checkSnapshots refuses to start on a snapshot that cannot be read, unless the
-// log reaches back to an older one that can, or to its own beginning. Left alone,
-// hashicorp/raft falls back silently and loses what lies between
-// (restoreSnapshot in its api.go). It returns the ids of those newer than the one
-// to start on.
+// checkSnapshots refuses to start with an unreadable snapshot, unless the log reaches back to an
+// older readable one or to its own beginning. On its own, hashicorp/raft silently falls back and
+// loses the entries in between (restoreSnapshot in its api.go). It returns the ids of the snapshots
+// newer than the one to start from.
 func (h history) checkSnapshots(log *slog.Logger) (map[string]bool, error) {
 	damaged := make(map[string]bool)
 	var errs error
@@ -96,8 +95,8 @@ func (h history) checkSnapshots(log *slog.Logger) (map[string]bool, error) {
 	return damaged, nil
 }
 
-// logHas says whether the log has every entry from low to high. One that may
-// have gaps has one where a snapshot was installed.
+// logHas reports whether the log has every entry from low to high. A store that allows gaps has one
+// wherever a snapshot was installed.
 func (h history) logHas(low, high uint64) bool {
 	for i := low; i <= high; i++ {
 		if err := h.logs.GetLog(i, new(raft.Log)); err != nil {
@@ -107,7 +106,7 @@ func (h history) logHas(low, high uint64) bool {
 	return true
 }
 
-// readable opens a snapshot, which checks its sum where the store keeps one.
+// readable opens a snapshot, which verifies its checksum if the store keeps one.
 func readable(snaps raft.SnapshotStore, id string) error {
 	_, rc, err := snaps.Open(id)
 	if err != nil {

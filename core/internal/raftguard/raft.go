@@ -15,13 +15,13 @@ import (
 	"github.com/forkbikash/keyval/transport/guard"
 )
 
-// Store is what a node keeps its log and its vote in.
+// Store holds a node's log and vote.
 type Store interface {
 	raft.LogStore
 	raft.StableStore
 }
 
-// Config is what a [Raft] is made of. All but the last group is required.
+// Config configures a [Raft]. All fields except the last group are required.
 type Config struct {
 	Raft      *raft.Config
 	Address   raft.ServerAddress // where others reach Transport
@@ -31,35 +31,35 @@ type Config struct {
 	Transport raft.Transport
 	Logger    *slog.Logger
 
-	// Verify says whether a snapshot that another node sends is whole.
+	// Verify checks that a snapshot from another node is intact.
 	Verify func(io.Reader) error
-	// Told is called with what the leader of a term says that is committed.
+	// Told is called with each commit index received from the leader of a term.
 	Told func(term, commit uint64)
-	// Committed is called when enough members have what is to be applied, of which this one may
-	// not be. Nil for nobody.
+	// Committed is called when Raft considers the entries to apply committed, although this node
+	// may not have stored them yet. It may be nil.
 	Committed func()
-	// Fail is told why the node cannot go on: its disk failed.
+	// Fail is called when the node cannot continue because its disk failed.
 	Fail func(error)
-	// Stored is told up to which index the own disk has what was written while this node
-	// leads. Nil tells nobody.
+	// Stored is called on the leader with the index up to which its own disk has the log. It may be
+	// nil.
 	Stored func(index uint64)
-	// StateBytes is the size of the state, on which that of the log depends.
+	// StateBytes returns the size of the state, which determines the size limit of the log.
 	StateBytes func() uint64
-	// Yields says whether others are to lead rather than this node.
+	// Yields reports whether this node should leave leadership to others.
 	Yields func() bool
 
-	Bootstrap     bool  // founds a cluster of this node alone
+	Bootstrap     bool  // creates a cluster with this node as its only member
 	LogCache      int   // newest entries held in memory; none below 1
-	SnapshotBytes int64 // of entries that make a snapshot worthwhile; 0 for a default, negative for any number
+	SnapshotBytes int64 // bytes of new entries that trigger a snapshot; 0 for the default, negative for no limit
 }
 
 // Raft is a node's hashicorp/raft.
 type Raft struct {
-	*raft.Raft // there once Start has returned
+	*raft.Raft // set once Start has returned
 
 	// Log is the log as Raft reads it.
 	Log raft.LogStore
-	// Transport is what Raft sends its requests by. Others may, too.
+	// Transport is the transport that Raft sends its requests on. Callers may use it too.
 	Transport raft.Transport
 
 	config   Config
@@ -67,13 +67,13 @@ type Raft struct {
 	stored   leaderLog
 	size     logSize
 	last     lastCandidate
-	reloadMu sync.Mutex            // held while an election is hurried
+	reloadMu sync.Mutex            // held by StandAtOnce
 	refused  atomic.Pointer[error] // why the newest snapshot was not restored at the start
 
-	ctx     context.Context // of what this package does by itself
+	ctx     context.Context // for this package's background work
 	cancel  context.CancelFunc
 	began   time.Time
-	started atomic.Bool // whether Raft is there
+	started atomic.Bool // whether Raft is set
 	stopped chan struct{}
 	work    sync.WaitGroup
 }
@@ -97,8 +97,8 @@ func New(c Config) *Raft {
 	return r
 }
 
-// Start has Raft begin with what its stores hold. What this package does by itself ends
-// with ctx, or when Raft is stopped.
+// Start starts Raft from the contents of its stores. This package's background work ends with ctx,
+// or when Raft is stopped.
 func (r *Raft) Start(ctx context.Context) error {
 	r.ctx, r.cancel = context.WithCancel(ctx)
 	r.began = time.Now()
@@ -111,14 +111,14 @@ func (r *Raft) Start(ctx context.Context) error {
 		self := raft.Server{ID: c.Raft.LocalID, Address: c.Address}
 		err := raft.BootstrapCluster(c.Raft, c.Store, withoutFirstTerm{c.Store}, snaps, r.Transport, raft.Configuration{Servers: []raft.Server{self}})
 		if err != nil {
-			return fmt.Errorf("found the cluster: %w", err)
+			return fmt.Errorf("bootstrap the cluster: %w", err)
 		}
 	}
 	terms := termStore{&r.stored, r.started.Load, c.Fail}
 	r.Raft, err = newRaft(c.Raft, breakable(stateMachine{c.FSM, r}), r.Log, r.guard.StableStore(terms), sizedSnapshots{snaps, r}, r.Transport)
 	if refused := r.refused.Load(); refused != nil {
 		if err == nil {
-			_ = Wait(r.Shutdown().Error, stopTimeout) // what it was refused for counts
+			_ = Wait(r.Shutdown().Error, stopTimeout) // the restore error matters more
 		}
 		return fmt.Errorf("the newest snapshot cannot be restored: restore it, or let this node join again with an empty data directory: %w", *refused)
 	}
@@ -133,24 +133,24 @@ func (r *Raft) Start(ctx context.Context) error {
 	return nil
 }
 
-// Header is that of this node's own requests.
+// Header returns the header for this node's own requests.
 func (r *Raft) Header() raft.RPCHeader {
 	id := r.config.Raft.LocalID
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: r.config.Transport.EncodePeer(id, r.config.Address)}
 }
 
-// sending is called with each request for entries before transport/guard bounds it.
+// sending is called with each AppendEntries request before transport/guard bounds it.
 func (r *Raft) sending(request *raft.AppendEntriesRequest) {
 	r.stored.hideCommit(request)
 	attachCommit(request)
 }
 
-// received makes a request such that Raft can take it, and says whether it may now. One
-// that it may not is answered, or waits for its time.
+// received prepares a request for Raft, and reports whether Raft may have it now. Otherwise the
+// request has been answered here, or is delivered later.
 func (r *Raft) received(rpc *raft.RPC) bool {
 	switch request := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
-		if request.Term == 0 { // no leader has that term: somebody asks whether this node is there
+		if request.Term == 0 { // no leader has term 0: this is a reachability probe
 			rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: r.Header(), LastLog: r.LastIndex()}, nil)
 			return false
 		}
@@ -164,8 +164,8 @@ func (r *Raft) received(rpc *raft.RPC) bool {
 		}
 		r.config.Told(request.Term, attachedCommit(request))
 	case *raft.InstallSnapshotRequest:
-		if applied := r.AppliedIndex(); request.LastLogIndex <= applied { // transport/guard does so
-			r.config.Logger.Info("skipping a snapshot of what is applied already", "index", request.LastLogIndex, "applied", applied)
+		if applied := r.AppliedIndex(); request.LastLogIndex <= applied { // transport/guard skips it
+			r.config.Logger.Info("skipping a snapshot that is already applied", "index", request.LastLogIndex, "applied", applied)
 			return true
 		}
 		rpc.Reader = &receivedSnapshot{Reader: rpc.Reader, verify: r.config.Verify}
@@ -182,8 +182,8 @@ func (r *Raft) received(rpc *raft.RPC) bool {
 	return true
 }
 
-// deliverAfter says whether Raft may have a request now. If it is to wait, Raft gets it after that time and
-// whatever comes first then.
+// deliverAfter reports whether Raft may have a request now. If wait is positive, it instead
+// delivers the request after that delay and after first has returned.
 func (r *Raft) deliverAfter(later raft.RPC, wait time.Duration, first func()) (now bool) {
 	if wait <= 0 {
 		return true
@@ -196,19 +196,19 @@ func (r *Raft) deliverAfter(later raft.RPC, wait time.Duration, first func()) (n
 	return false
 }
 
-// IsHeartbeat tells a heartbeat as hashicorp/raft does (decodeRPC in its
+// IsHeartbeat reports whether r is a heartbeat, by hashicorp/raft's definition (decodeRPC in its
 // net_transport.go).
 func IsHeartbeat(r *raft.AppendEntriesRequest) bool {
 	return r.PrevLogEntry == 0 && r.PrevLogTerm == 0 && len(r.Entries) == 0 && r.LeaderCommitIndex == 0
 }
 
-// stateMachine is a node's, as Raft has it.
+// stateMachine wraps the node's state machine for Raft.
 type stateMachine struct {
 	raft.BatchingFSM
 	raft *Raft
 }
 
-// ApplyBatch waits until this node has on its disk what it applies: see leaderLog.
+// ApplyBatch waits until the entries are on this node's disk before applying them; see leaderLog.
 func (m stateMachine) ApplyBatch(logs []*raft.Log) []any {
 	if m.raft.config.Committed != nil {
 		m.raft.config.Committed()
@@ -226,8 +226,8 @@ func (m stateMachine) Snapshot() (raft.FSMSnapshot, error) {
 	return m.BatchingFSM.Snapshot()
 }
 
-// Restore has the first failure be final while Raft starts. hashicorp/raft tries older
-// snapshots then (restoreSnapshot in its api.go), and what lies between would be lost.
+// Restore makes the first failure final while Raft starts. hashicorp/raft would go on to try older
+// snapshots (restoreSnapshot in its api.go), and the entries in between would be lost.
 func (m stateMachine) Restore(rc io.ReadCloser) error {
 	if refused := m.raft.refused.Load(); refused != nil {
 		_ = rc.Close() // nothing was read

@@ -11,21 +11,21 @@ import (
 	"github.com/forkbikash/keyval/core/internal/await"
 )
 
-// A node stands for election though the newest configuration in its log leaves it out, as
-// long as that may not be committed: its log may be the newest, and nobody with an older
-// one can be elected over it (Raft thesis, section 4.2.2). hashicorp/raft leaves that out
-// (runFollower in its raft.go), so that a leader which was cut off right when it removed
-// itself would keep the others from having one.
+// A node must campaign even if the newest configuration in its log excludes it, as long as that
+// configuration may be uncommitted: its log may be the newest, and then no node with an older log
+// can be elected (Raft thesis, section 4.2.2). hashicorp/raft omits this (runFollower in its
+// raft.go), so a leader that is partitioned just as it removes itself would keep the others from
+// electing a leader.
 //
-// This file may go when runFollower has such a node stand.
+// This file can be deleted when runFollower lets such a node campaign.
 
-// campaignIfRemoved has this node stand when it would win. Then it leads until the removal is
-// committed. A node that was removed and never told disturbs nobody: those who have a
-// leader refuse the pre-vote.
+// campaignIfRemoved makes this node campaign if it would win. It then leads until the removal is
+// committed. A node that was removed and never learned of it causes no disruption, because voters
+// that have a leader reject its pre-vote.
 func (r *Raft) campaignIfRemoved() {
 	for await.Sleep(r.ctx, 2*r.config.Raft.ElectionTimeout) {
 		if r.removalUncommitted() && r.wouldWin() {
-			r.config.Logger.Info("standing for election, for a change of the membership without this node is not committed")
+			r.config.Logger.Info("starting an election because the membership change that removes this node is not committed")
 			r.guard.Enqueue(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: r.Header()}, RespChan: make(chan raft.RPCResponse, 1)})
 		}
 	}
@@ -39,7 +39,7 @@ func (r *Raft) removalUncommitted() bool {
 		r.State() == raft.Follower && time.Since(r.LastContact()) > r.config.Raft.HeartbeatTimeout
 }
 
-// servers is Raft's latest configuration, which may not be committed yet.
+// servers returns Raft's latest configuration, which may not be committed yet.
 func (r *Raft) servers() []raft.Server { return r.GetConfiguration().Configuration().Servers }
 
 // wouldWin asks the voters for their pre-votes.

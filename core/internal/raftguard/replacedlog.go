@@ -6,27 +6,28 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// replacedLog drops the whole log when raft installs a snapshot, as Raft has it
-// (thesis section 5.1): what a deposed leader has there may never have been committed,
-// and it would send that to others when it leads again. hashicorp/raft does so only
-// for a contiguous store (installSnapshot in its raft.go), and goes on to believe that it
-// has entries up to the old end (hashicorp/raft#697). Where it looks for one of them it
-// finds another term, and so replaces what is not there by what its leader sends.
+// replacedLog drops the whole log when hashicorp/raft installs a snapshot, as the Raft thesis
+// requires (section 5.1). A deposed leader's entries may never have been committed, and it would
+// send them to others when it leads again. hashicorp/raft drops the log only for a monotonic store
+// (installSnapshot in its raft.go), and even then assumes that it still has entries up to the old
+// end (hashicorp/raft#697). When it looks one of them up, replacedLog returns a different term, so
+// that Raft replaces the missing entries with its leader's.
 //
-// This file may go when installSnapshot drops the log of every store, and takes note.
+// This file can be deleted when installSnapshot drops the log of every store, and updates its last
+// index.
 type replacedLog struct {
 	raft.LogStore
-	end func() uint64 // of the log or the snapshot, as raft has it; 0 while it starts
+	end func() uint64 // Raft's last index, of the log or the snapshot; 0 while it starts
 }
 
-// IsMonotonic has raft drop the log.
+// IsMonotonic returns true, which makes Raft drop the log.
 func (*replacedLog) IsMonotonic() bool { return true }
 
-// noEntry is of no type, so that raft would not take it for one to apply.
+// noEntry is an invalid type, so that Raft does not apply such an entry.
 const noEntry = raft.LogType(0xff)
 
-// GetLog finds another term in an empty log alone. A leader's is never empty: what it does
-// not find it must not send.
+// GetLog makes up an entry of a different term only if the log is empty. A leader's log is never
+// empty, so it never sends such an entry.
 func (l *replacedLog) GetLog(index uint64, log *raft.Log) error {
 	err := l.LogStore.GetLog(index, log)
 	if !errors.Is(err, raft.ErrLogNotFound) || index > l.end() {
@@ -39,8 +40,9 @@ func (l *replacedLog) GetLog(index uint64, log *raft.Log) error {
 	return nil
 }
 
-// LastIndex of an empty log is that of the snapshot. Raft takes the distance between
-// them (shouldSnapshot in its snapshot.go), and would write another snapshot each time.
+// LastIndex returns the snapshot's index if the log is empty. Raft computes the distance between
+// the two (shouldSnapshot in its snapshot.go), and would otherwise write another snapshot each
+// time.
 func (l *replacedLog) LastIndex() (uint64, error) {
 	last, err := l.LogStore.LastIndex()
 	if last == 0 && err == nil {

@@ -8,23 +8,23 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// hashicorp/raft stops when it has an answer from all whom it has asked something, and they
-// may be paused (waitShutdown in its state.go). Its futures have no bound either, and a disk
-// that hangs holds up its loop.
+// hashicorp/raft stops only once all its outstanding requests are answered, and a peer may be
+// paused (waitShutdown in its state.go). Its futures have no timeout either, and a hung disk blocks
+// its main loop.
 //
-// This file may go when Raft stops within a bound.
+// This file can be deleted when Raft stops within a bounded time.
 
 const (
-	// stopTimeout bounds what Raft needs to stop.
+	// stopTimeout bounds the wait for Raft to stop.
 	stopTimeout = 10 * time.Second
-	// answerTimeout is how long a node that closes waits for what it asked others.
+	// answerTimeout is how long a closing node waits for responses from its peers.
 	answerTimeout = 2 * time.Second
 )
 
-// Stop ends Raft and closes its transport. What is on its way to the disk is stored then.
+// Stop stops Raft and closes its transport. It returns once queued entries are stored.
 func (r *Raft) Stop() error {
 	r.cancel()
-	hangUp := func() { _ = r.Transport.(raft.WithClose).Close() } // Raft does so too, without a look at the error
+	hangUp := func() { _ = r.Transport.(raft.WithClose).Close() } // Raft also closes it and ignores the error
 	defer time.AfterFunc(answerTimeout, hangUp).Stop()
 	err := Wait(r.Shutdown().Error, stopTimeout)
 	close(r.stopped)
@@ -38,14 +38,14 @@ func (r *Raft) Stop() error {
 	return nil
 }
 
-// Flush waits until what is on its way to the disk is stored, within a bound.
+// Flush waits a bounded time for queued entries to be stored.
 func (r *Raft) Flush() error {
 	return Wait(func() error { return r.stored.flush(nil) }, stopTimeout)
 }
 
 var errTimeout = errors.New("timed out")
 
-// Wait is f with a bound.
+// Wait calls f and waits at most timeout for it to return.
 func Wait(f func() error, timeout time.Duration) error {
 	done := make(chan error, 1)
 	go func() { done <- f() }()

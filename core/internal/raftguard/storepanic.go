@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// newRaft is raft.NewRaft, which panics over some errors of the log store. This file may go
-// when it returns them.
+// newRaft calls raft.NewRaft, and returns the log store errors that it panics on. This file can be
+// deleted when NewRaft returns them itself.
 func newRaft(c *raft.Config, f raft.FSM, logs raft.LogStore, terms raft.StableStore, snaps raft.SnapshotStore, trans raft.Transport) (r *raft.Raft, err error) {
 	defer func() {
 		p := recover()

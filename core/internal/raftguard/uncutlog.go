@@ -9,14 +9,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// dropCovered leaves out of the log what the snapshot to start on has replaced. A node
-// that was killed after it had installed a snapshot and before it had cut its log comes
-// back with both; hashicorp/raft cuts only in installSnapshot in its raft.go. A log that
-// ends before the snapshot would be gone on with, which a contiguous store refuses for
-// ever and another keeps as a gap. One that has another entry where the snapshot ends
-// has some that were never committed, and a leader would send them to others.
+// dropCovered removes from the log the entries that the starting snapshot has replaced. A node that
+// is killed after installing a snapshot but before truncating its log restarts with both, because
+// hashicorp/raft truncates only in installSnapshot in its raft.go. Raft would append to a log that
+// ends before the snapshot, which a contiguous store rejects forever and other stores keep as a
+// gap. A log with a different entry at the snapshot's index holds entries that were never
+// committed, which a leader would send to others.
 //
-// This file may go when NewRaft does so.
+// This file can be deleted when NewRaft does so.
 func (h history) dropCovered(log *slog.Logger, damaged map[string]bool) error {
 	start := slices.IndexFunc(h.metas, func(m *raft.SnapshotMeta) bool { return !damaged[m.ID] })
 	if start < 0 || h.last == 0 || h.first > h.metas[start].Index {
@@ -27,7 +27,7 @@ func (h history) dropCovered(log *slog.Logger, damaged map[string]bool) error {
 	switch err := h.logs.GetLog(snapshot.Index, &last); {
 	case errors.Is(err, raft.ErrLogNotFound):
 	case err != nil || last.Term == snapshot.Term:
-		return nil // who reads a damaged entry will say so
+		return nil // a damaged entry is reported when it is read
 	}
 	log.Info("dropping the log that a snapshot has replaced", "first", h.first, "last", h.last, "snapshot", snapshot.Index)
 	if err := h.logs.DeleteRange(h.first, min(h.last, snapshot.Index)); err != nil {

@@ -9,15 +9,14 @@ import (
 // currentTermKey is keyCurrentTerm in raft.go of hashicorp/raft.
 const currentTermKey = "CurrentTerm"
 
-// termStore is the store for Raft's term and vote. Over a term that cannot be saved
-// hashicorp/raft panics (setCurrentTerm in its raft.go), in the middle of what the node
-// still does before it ends. So its main loop, which alone changes the term, ends here
-// instead.
+// termStore stores Raft's term and vote. hashicorp/raft panics if it cannot save a term
+// (setCurrentTerm in its raft.go), which would interrupt the node's shutdown. So termStore ends
+// Raft's main loop instead, the only goroutine that changes the term.
 //
-// This file may go when Raft reports that it cannot go on.
+// This file can be deleted when Raft reports that it cannot continue.
 type termStore struct {
 	raft.StableStore
-	started func() bool // if not, Raft's caller is to know of an error
+	started func() bool // until then, errors go to Raft's caller
 	fail    func(error)
 }
 

@@ -2,5 +2,5 @@
 
 package rule
 
-// Off says whether the rule is switched off.
+// Off reports whether the rule is switched off.
 func Off(string) bool { return false }

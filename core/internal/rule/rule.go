@@ -1,14 +1,13 @@
-// Package rule lets the simulation prove that it would notice if a rule were broken.
-// In a build with the tag keyval_unsafe, which is for that test alone, the environment
-// variable KEYVAL_UNSAFE names the one that is. In any other build every rule holds,
-// and asking costs nothing.
+// Package rule lets the simulation prove that it would notice a broken rule. In a build with the
+// tag keyval_unsafe, which exists only for that test, the environment variable KEYVAL_UNSAFE names
+// the rule to break. In any other build every rule holds, and the checks cost nothing.
 package rule
 
 // The rules that can be switched off.
 const (
 	LeaseRenewal   = "lease-renewal"   // a renewal counts from when it was committed
-	LeaseExtension = "lease-extension" // leases last their whole time again under a new leader
+	LeaseExtension = "lease-extension" // leases get their full TTL again under a new leader
 	OwnCommand     = "own-command"     // a leader answers once it has applied a command of its term
-	OwnDisk        = "own-disk"        // a leader acknowledges what is on its own disk, too
-	SameState      = "same-state"      // all nodes apply the same
+	OwnDisk        = "own-disk"        // a leader acknowledges only what is also on its own disk
+	SameState      = "same-state"      // all nodes apply the same entries
 )

@@ -4,5 +4,5 @@ package rule
 
 import "os"
 
-// Off says whether the rule is switched off.
+// Off reports whether the rule is switched off.
 func Off(name string) bool { return os.Getenv("KEYVAL_UNSAFE") == name }

@@ -1,4 +1,4 @@
-// Package throttle keeps long work from slowing down what others wait for.
+// Package throttle keeps long-running work from slowing down requests.
 package throttle
 
 import (
@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// Writer passes on what is written to it, and rests twice as long as it took to make and to write
-// that. So whoever writes a large state has a third of a processor, and a write of somebody else
-// finds one soon.
+// Writer forwards writes, and sleeps twice as long as it took to produce and write the data.
+// Writing a large state thus uses a third of a CPU, and other writes get CPU time promptly.
 type Writer struct {
 	to   io.Writer
 	last time.Time
@@ -16,14 +15,14 @@ type Writer struct {
 }
 
 const (
-	sleepFactor = 2 // for each unit of time with work
-	// minSleep is worth a timer.
+	sleepFactor = 2 // sleep per unit of work
+	// minSleep is the shortest sleep that is worth a timer.
 	minSleep = 2 * time.Millisecond
-	// maxSleep is after a write that had to wait for a reader, which is no work.
+	// maxSleep caps the sleep after a write that waited for a reader, which is not work.
 	maxSleep = 50 * time.Millisecond
 )
 
-// NewWriter begins to count.
+// NewWriter returns a Writer that starts timing now.
 func NewWriter(to io.Writer) *Writer { return &Writer{to: to, last: time.Now()} }
 
 // Write implements [io.Writer].
