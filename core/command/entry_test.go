@@ -132,8 +132,7 @@ func TestDecodeReadsEveryVersion(t *testing.T) {
 	}
 }
 
-// The generator fills whatever fields the schema has, so that a new one is
-// tested without being thought of.
+// The generator fills every field of the schema, so new fields are tested automatically.
 func TestDecodeGivesBackEveryField(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := make([]*pb.Command, rapid.IntRange(0, 4).Draw(t, "commands"))
@@ -331,7 +330,7 @@ func eachMessage(m protoreflect.Message, visit func(protoreflect.Message)) {
 	})
 }
 
-// A plain command is the same to both who read it, whatever its fields are.
+// Both decoders read a plain command identically, whatever its fields.
 func TestPlainCommands(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		bytesOf := rapid.SliceOfN(rapid.Byte(), 0, 200)

@@ -11,8 +11,8 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// guarded is a state with root, who is user 1, and two who may read and write the keys that
-// begin with a: anna, who is 2, and ben, who is 3.
+// guarded returns a state with root (user 1), and anna (2) and ben (3), who may read and write the
+// keys that begin with a.
 func guarded(t testing.TB) *State {
 	t.Helper()
 	s := New()
@@ -29,7 +29,8 @@ func guarded(t testing.TB) *State {
 	return s
 }
 
-// Rights are asked for when a command is applied: they may have gone since it was proposed.
+// Permissions are checked when a command is applied, since they may have been revoked after it was
+// proposed.
 func TestRightsWhenApplied(t *testing.T) {
 	s := guarded(t)
 	put := command.Write(command.Put([]byte("a"), []byte("1")))
@@ -58,7 +59,7 @@ func TestRightsWhenApplied(t *testing.T) {
 	}
 }
 
-// Ids can be guessed, so what somebody made is no other's.
+// Ids can be guessed, so a user cannot use what another user created.
 func TestOwners(t *testing.T) {
 	s := guarded(t)
 	lease := applyNewest(s, command.As(command.GrantLease(time.Minute), 2)).ID
@@ -73,7 +74,7 @@ func TestOwners(t *testing.T) {
 	for _, test := range []struct {
 		what string
 		c    func() *pb.Command
-		want error // for another
+		want error // for another user
 	}{
 		{"a key with a lease", leased, ErrNotYours},
 		{"the same in a transaction", inTxn, ErrNotYours},
@@ -104,7 +105,7 @@ func TestOwners(t *testing.T) {
 	}
 }
 
-// A lease takes its keys with it. Who may not delete them may not end it, however many there
+// Revoking a lease deletes its keys, so it requires permission to delete them, however many there
 // are.
 func TestLeaseWithKeysOfOthers(t *testing.T) {
 	for _, keys := range []int{1, 3 * bulkKeys} {
@@ -125,7 +126,7 @@ func TestLeaseWithKeysOfOthers(t *testing.T) {
 	}
 }
 
-// Nodes of before would stop at a change of rules, so none is applied until all are new.
+// Older nodes would stop at a change of the rules, so none is applied until all nodes are upgraded.
 func TestRulesNeedTheVersion(t *testing.T) {
 	s := New()
 	if r := applyOne(s, command.AddUser(&pb.User{Name: "anna"})); !errors.Is(r.Err, ErrMinVersion) {

@@ -15,7 +15,7 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// restoration is the commands that restore a backup, in parts of so many bytes.
+// restoration returns the commands that restore a backup, in parts of the given size.
 func restoration(id uint64, backup []byte, part int, access bool) []*pb.Command {
 	var commands []*pb.Command
 	for at := 0; at < len(backup); at += part {
@@ -24,7 +24,7 @@ func restoration(id uint64, backup []byte, part int, access bool) []*pb.Command 
 	return append(commands, command.RestoreBackup(id, uint64(len(backup)), access))
 }
 
-// follow applies commands, each in an entry of its own, and returns the state that is there then.
+// follow applies each command in its own entry, and returns the resulting state.
 func follow(t testing.TB, s *State, commands ...*pb.Command) *State {
 	t.Helper()
 	for _, c := range commands {
@@ -42,7 +42,7 @@ func put(key, value string) *pb.Command {
 	return command.Write(command.Put([]byte(key), []byte(value)))
 }
 
-// The running cluster has what the backup had, and stays itself.
+// The running cluster gets the backup's data and keeps its own identity.
 func TestRestoreBackup(t *testing.T) {
 	then := follow(t, New(), command.InitCluster("old"), command.SetMember(member("node9", 9, 3)), put("a", "1"), put("gone", "1"), put("b", "1"),
 		command.GrantLease(time.Minute), command.Write(command.PutLeased([]byte("leased"), nil, 1)),
@@ -90,8 +90,8 @@ func TestRestoreBackup(t *testing.T) {
 	}
 }
 
-// One entry may have anything beside the restoration. What comes before it is lost, and what
-// comes behind it stays.
+// A restore can share its entry with other commands. The effects of earlier ones are lost, and
+// those of later ones remain.
 func TestRestoreBackupWithinAnEntry(t *testing.T) {
 	backup := snapshotOf(t, follow(t, New(), put("a", "1")))
 	s := follow(t, New(), put("b", "1"))
@@ -142,8 +142,8 @@ func TestRefusedRestorations(t *testing.T) {
 	}
 }
 
-// The running cluster's users stay unless the backup's are asked for, and then who asks is still
-// somebody who can change them.
+// The running cluster keeps its users unless the backup's are requested, and then the requester
+// must still be able to change them.
 func TestRestoreUsers(t *testing.T) {
 	root := func(name string) *pb.Command {
 		return command.AddUser(&pb.User{Name: name, Roles: []string{access.Root}})
@@ -189,7 +189,8 @@ func TestDescribe(t *testing.T) {
 	}
 }
 
-// What is composed of a state's keys and leases is that state, with revisions that go on above it.
+// A backup composed from a state's keys and leases restores that state, with revisions continuing
+// above it.
 func TestCompose(t *testing.T) {
 	from := follow(t, New(), command.SetMember(member("node0", 1, command.Version)), command.SetMinVersion(command.Version),
 		command.GrantLease(time.Minute), command.Write(command.PutLeased([]byte("a"), []byte("1"), 1), command.Put([]byte("b"), nil)),
@@ -227,7 +228,7 @@ func TestCompose(t *testing.T) {
 	}
 }
 
-// What no restoration would take is refused before anything is sent.
+// Input that no restore would accept is rejected before anything is sent.
 func TestComposeRefuses(t *testing.T) {
 	good := KeyValue{Key: "b", CreateRevision: 2, ModRevision: 3, Version: 2}
 	with := func(change func(*KeyValue)) KeyValue {

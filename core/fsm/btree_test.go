@@ -57,7 +57,7 @@ func TestOrderedCut(t *testing.T) {
 	}
 }
 
-// checkShift takes a tree apart, of which the rest must stay a tree.
+// checkShift takes a tree apart, checking that the remainder stays valid.
 func checkShift(t *testing.T, o *indexTree, keys int) {
 	t.Helper()
 	for n := 0; ; n++ {
@@ -74,7 +74,7 @@ func checkShift(t *testing.T, o *indexTree, keys int) {
 	}
 }
 
-// A queue whose messages are deleted by the thousand must not leave a tree of crumbs.
+// A queue whose messages are deleted by the thousand must not leave a fragmented tree.
 func TestOrderedCutLeavesFullLeaves(t *testing.T) {
 	entries := &entries{}
 	o := newIndexTree(entries)

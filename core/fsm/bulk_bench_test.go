@@ -16,9 +16,9 @@ import (
 )
 
 // BenchmarkDeleteBesideOthers deletes more and more keys, as a range or with their lease. It
-// reports how long that took, and the longest read and write of others until all that it left
-// was swept. Beside them stands the longest read while somebody takes the lock for a tenth of a
-// millisecond at a time: on a machine that does other things too, it says what is theirs.
+// reports how long that took, and the longest concurrent read and write until the sweep finished.
+// As a baseline for a busy machine, it also reports the longest read while another goroutine takes
+// the lock for a tenth of a millisecond at a time.
 func BenchmarkDeleteBesideOthers(b *testing.B) {
 	for _, keys := range []int{10_000, 100_000, benchKeys} {
 		b.Run(fmt.Sprintf("range/keys=%d", keys), func(b *testing.B) {

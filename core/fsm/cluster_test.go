@@ -145,7 +145,8 @@ func TestRefound(t *testing.T) {
 				t.Errorf("%s: a watch since revision %d of the old cluster goes on with error %v", name, seen, err)
 			}
 		}
-		// Nor may what it granted there be taken for a lease or a session of the new one.
+		// Leases and sessions that it granted there must not be mistaken for those of the new
+		// cluster.
 		for _, r := range s.Apply(51, 7, []*pb.Command{command.GrantLease(time.Minute), command.OpenSession()}) {
 			if r.Err != nil || r.ID < 1000 {
 				t.Errorf("%s: the new cluster grants the id %d, %v", name, r.ID, r.Err)
@@ -261,7 +262,7 @@ func atChange(id string, incarnation, change uint64) *pb.Command {
 	return command.SetMember(m)
 }
 
-// Each step waits for all members, forth and back, and a snapshot has where it stands.
+// Each step waits for all members, in both directions, and snapshots preserve the progress.
 func TestEncryptionStepsWaitForAllMembers(t *testing.T) {
 	s := New()
 	reached := func(change uint64) {
@@ -340,7 +341,7 @@ func TestClusterThatWasFoundedEncrypted(t *testing.T) {
 	}
 }
 
-// Whoever has the key of the authority may be lost before anybody has a certificate.
+// The node that holds the CA's key may be lost before any node has a certificate.
 func TestAuthorityIsReplacedWhileNobodyEncrypts(t *testing.T) {
 	s := New()
 	for _, c := range []*pb.Command{atChange("node0", 1, 0), atChange("node1", 2, 0), command.EncryptionStep(accepted, "lost")} {

@@ -14,8 +14,8 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// Readers, watchers and snapshots run beside a writer that keeps two keys equal at
-// every revision, while history is cut off behind it.
+// Readers, watchers and snapshots run concurrently with a writer that keeps two keys equal at every
+// revision, while the history is compacted.
 func TestReadersBesideAWriter(t *testing.T) {
 	s := applied(t, command.Configure(&pb.Settings{HistoryRevisions: proto.Uint64(200)}))
 	s.bulkFrom = 2

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// FuzzRestore feeds bytes as they are, and once more as the contents of a block
-// with a right checksum, which random bytes would not find.
+// FuzzRestore feeds the input unchanged, and again as the contents of a block with a valid
+// checksum, which random bytes would not have.
 func FuzzRestore(f *testing.F) {
 	f.Add([]byte{})
 	f.Add([]byte(snapshotMagic))

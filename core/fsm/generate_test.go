@@ -12,7 +12,7 @@ import (
 
 const maxIncarnation = 5
 
-// alphabet has few keys, so that they meet often; some are prefixes of others.
+// alphabet has few keys, so that they collide often; some are prefixes of others.
 var alphabet = []string{"a", "aa", "aab", "b", "b\x00", "\x00", "\xff", "\xff\xff", "user/1", "user/10", "user/2"}
 
 var keys = rapid.Map(rapid.SampledFrom(alphabet), func(s string) []byte { return []byte(s) })
@@ -109,7 +109,7 @@ var scans = rapid.Custom(func(t *rapid.T) *pb.Scan {
 	return q
 })
 
-// transactions have others within them now and then.
+// transactions are sometimes nested.
 func transactions(t *rapid.T, depth int) *pb.Txn {
 	branch := func(name string) []*pb.Operation {
 		all := rapid.SliceOfN(operations, 0, 3).Draw(t, name)

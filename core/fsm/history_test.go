@@ -11,9 +11,8 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// What one revision deleted is dropped little by little, and nobody can tell:
-// neither readers nor a replica that was restored in between, and so has dropped
-// all at once.
+// The keys that one revision deleted are dropped incrementally. Neither readers nor a replica that
+// was restored in between, and so dropped them all at once, can tell.
 func TestLargeDeletionIsDroppedGradually(t *testing.T) {
 	const n = 5000
 	for name, bulkFrom := range map[string]int{"in bulk": 1, "one by one": n + 1} {

@@ -19,7 +19,7 @@ func applyOne(s *State, c *pb.Command) Result {
 	return s.Apply(index+1, term, []*pb.Command{c})[0]
 }
 
-// increment is a transaction that nobody may apply twice.
+// increment is a transaction that must not be applied twice.
 func increment(from string) *pb.Command {
 	key := []byte("counter")
 	return command.Txn(
@@ -134,7 +134,7 @@ func TestLargestSessionMakesRoom(t *testing.T) {
 	}
 }
 
-// The hand-written encoding of results is the one of the schema.
+// The hand-written encoding of results matches the schema's.
 func TestResultIsTheSchemas(t *testing.T) {
 	want := Result{Revision: 300, Deleted: 2, ID: 5, Succeeded: true, Steps: []StepResult{
 		{Deleted: 2}, {}, {Found: true, KeyValue: KeyValue{Key: "k", Value: []byte("v"), CreateRevision: 1, ModRevision: 2, Version: 3, Lease: 4}},
@@ -203,8 +203,8 @@ func TestForgottenBeforeTheUpgrade(t *testing.T) {
 	}
 }
 
-// Answers with large values do not push out others. They are the same when they are
-// repeated, as long as the history has what they read.
+// Answers with large values do not evict others. They replay identically as long as the history has
+// what they read.
 func TestLargeAnswersAreRememberedWithoutTheirValues(t *testing.T) {
 	large := bytes.Repeat([]byte("x"), 1<<20)
 	s := applied(t, command.Write(command.Put([]byte("large"), large), command.Put([]byte("small"), []byte("s"))))

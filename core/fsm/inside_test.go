@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// checkInside checks what must hold between the parts of a state.
+// checkInside checks the internal invariants of a state.
 func checkInside(t rapid.TB, s *State) {
 	t.Helper()
 	var sum, listed uint64

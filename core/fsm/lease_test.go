@@ -11,8 +11,7 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// Whoever watches the clock proposes to revoke what ran out, and a renewal that
-// was applied before wins.
+// The leader proposes to revoke expired leases, and a renewal that is applied first wins.
 func TestRenewalWinsOverExpiry(t *testing.T) {
 	s := New()
 	id := applyOne(s, command.GrantLease(time.Second)).ID
@@ -45,7 +44,7 @@ func TestRenewalWinsOverExpiry(t *testing.T) {
 	}
 }
 
-// A snapshot has the keys of a lease that has ended, and how they went.
+// A snapshot includes the keys of an ended lease, and their deletion.
 func TestEndOfLeaseWithManyKeysIsRestored(t *testing.T) {
 	s := applied(t, command.GrantLease(time.Second), command.GrantLease(time.Second))
 	for i := range 3 * bulkKeys {

@@ -15,7 +15,7 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// model is the state as its documentation tells it, with nothing clever.
+// model is a naive implementation of the state's documentation.
 type model struct {
 	index, term uint64
 	revision    uint64
@@ -126,7 +126,7 @@ func (m *model) isRemoved(incarnation uint64) bool {
 	return incarnation != 0 && slices.Contains(m.removed, incarnation)
 }
 
-// differs says where a state is not what the model says.
+// differs describes where a state differs from the model.
 func (m *model) differs(s *State) error {
 	got, _ := s.SummaryNow()
 	if got.Index != m.index || got.Term != m.term || got.Revision != m.revision || got.Keys != uint64(len(m.keys)) {
@@ -215,7 +215,7 @@ func malformed(txn *pb.Txn) bool {
 	})
 }
 
-// modelRun carries out a transaction with all that are within it.
+// modelRun runs a transaction, including nested ones.
 type modelRun struct {
 	*model
 	before    map[string]KeyValue
@@ -590,7 +590,7 @@ func (m *model) applyIdentified(c *pb.Command) Result {
 	return r
 }
 
-// forget keeps within their bounds the answers in sessions, or those by key.
+// forget keeps the session answers or the keyed answers within their bounds.
 func (m *model) forget(session uint64) {
 	held, total, oldest, n := map[uint64]int{}, 0, -1, uint64(0)
 	for i, a := range m.answers {
@@ -686,7 +686,7 @@ func (m *model) held() (held uint64) {
 	return held
 }
 
-// changed notes a change for those who watch.
+// changed records a change for watchers.
 func (m *model) changed(key string, old KeyValue, existed bool, revision uint64) {
 	kv, exists := m.keys[key]
 	if !exists {

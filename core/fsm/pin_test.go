@@ -54,7 +54,7 @@ func TestKeptRevisionsAreBounded(t *testing.T) {
 			}
 		}
 	}
-	// What only a released one needed makes room.
+	// Data that only a released revision needed is freed.
 	s.Release(revisions[4])
 	s.Release(revisions[3])
 	write(1)
@@ -74,7 +74,7 @@ func TestKeptRevisionsAreBounded(t *testing.T) {
 	checkDropped(t, s)
 }
 
-// Among many, those go first of which one page was read.
+// When there are too many, those with only one page read are evicted first.
 func TestListingsThatGoOnAreKept(t *testing.T) {
 	s := applied(t, command.Configure(&pb.Settings{HistoryRevisions: proto.Uint64(1)}))
 	write := func() {

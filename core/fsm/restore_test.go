@@ -156,7 +156,7 @@ func TestRestoreRefusesImpossibleStates(t *testing.T) {
 	}
 }
 
-// A length that lies is not believed with memory.
+// A false length does not cause a large allocation.
 func TestRestoreAllocatesWhatArrives(t *testing.T) {
 	for name, b := range map[string][]byte{
 		"payload": {blockSnapshotHeader, 0, 0, 0, 4, 0, 0, 0, 4},

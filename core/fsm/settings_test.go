@@ -10,8 +10,8 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// Nodes of older releases have states without the newer settings. As long as nobody has
-// set one, they must be the same.
+// Nodes of older releases have states without the newer settings. Until one of those is set, the
+// states must be equal.
 func TestNewerSettings(t *testing.T) {
 	s := New()
 	before := s.Summary().Checksum

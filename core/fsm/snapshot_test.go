@@ -17,7 +17,7 @@ import (
 	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
 )
 
-// smallState has something of everything.
+// smallState has some of everything.
 func smallState(t testing.TB) *State {
 	t.Helper()
 	s := applied(t,
@@ -119,7 +119,7 @@ type writerFunc func(p []byte) (int, error)
 
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
-// While a snapshot is written, every key changes, goes and comes.
+// While a snapshot is written, every key is changed, deleted and recreated.
 func TestSnapshotIsOfItsMoment(t *testing.T) {
 	s := largeState(t)
 	want := snapshotOf(t, s)
@@ -237,7 +237,7 @@ func TestWriteToPassesTheWritersError(t *testing.T) {
 	}
 }
 
-// The hand-written encoding of keys is the one of the schema.
+// The hand-written encoding of keys matches the schema's.
 func TestKeyBlockIsTheSchemas(t *testing.T) {
 	var raw []byte
 	want := &snapshotpb.Keys{}
@@ -285,8 +285,8 @@ func (b *blocks) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Snapshots have the same blocks but for those with a change, also where keys come and go:
-// a store can keep what they share once.
+// Snapshots share all blocks except those with a change, even when keys come and go, so a store can
+// deduplicate them.
 func TestSnapshotsShareBlocks(t *testing.T) {
 	key := func(i int) []byte { return fmt.Appendf(nil, "key/%06d", i) }
 	value := func(i int) []byte { return bytes.Repeat(fmt.Appendf(nil, "%x", i*i), 20) }

@@ -177,7 +177,7 @@ func (r *replicas) letGo(t *rapid.T) {
 	delete(r.kept, revision)
 }
 
-// inBulk has s delete even few keys in bulk, and leave the rest to whoever sweeps.
+// inBulk makes s delete even a few keys in bulk, and leave the cleanup to Sweep.
 func inBulk(t *rapid.T, s *State) *State {
 	s.bulkFrom, s.sweeps = rapid.IntRange(1, 3).Draw(t, "bulk from"), 0
 	return s
@@ -204,7 +204,7 @@ func (r *replicas) crowd(t *rapid.T) {
 	r.applyAll(t, entry)
 }
 
-// sweep does a little of what deletions left. Nobody can tell.
+// sweep does some of the cleanup after deletions, which must not be observable.
 func (r *replicas) sweep(t *rapid.T) {
 	r.busy.sweep(rapid.IntRange(1, 5).Draw(t, "budget"))
 }

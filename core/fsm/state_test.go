@@ -156,7 +156,7 @@ func TestGetDoesNotAllocate(t *testing.T) {
 	}
 }
 
-// What a reader was given stays as it was.
+// Data that a reader was given never changes.
 func TestGetValueIsImmutable(t *testing.T) {
 	s := fsm.New()
 	value := []byte("first")

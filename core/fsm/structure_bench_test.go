@@ -28,10 +28,9 @@ import (
 //
 //	go test ./fsm -run - -bench Structure -benchtime 1048576x -cpu 1
 //
-// Each candidate keeps the same facts of a key and copies key and value, as the
-// state must; the last is the whole state, with its checksum, history and feed of
-// changes. Processor time is what compares on a machine that does other things
-// too. docs/data.md has the figures.
+// Each candidate keeps the same facts of a key and copies key and value, as the state must; the
+// last is the whole state, with its checksum, history and feed of changes. On a shared machine,
+// compare CPU time. docs/data.md has the figures.
 const (
 	benchKeys  = 1 << 20
 	benchBatch = 64
@@ -99,8 +98,8 @@ func putAll(s candidate, n int) {
 	}
 }
 
-// startPuts begins to count. Processor time, the collector's included, is what
-// compares on a machine that does other things too.
+// startPuts starts measuring. On a shared machine, compare CPU time, which includes the garbage
+// collector's.
 func startPuts(b *testing.B) (report func()) {
 	runtime.GC()
 	start := processorTime(b)

@@ -30,7 +30,7 @@ func nested(depth int) *pb.Txn {
 	return t
 }
 
-// wide has so many transactions within it, each with some puts.
+// wide returns a transaction with the given number of nested ones, each with some puts.
 func wide(transactions, puts int) *pb.Txn {
 	t := &pb.Txn{}
 	for range transactions {
@@ -39,7 +39,8 @@ func wide(transactions, puts int) *pb.Txn {
 	return t
 }
 
-// What a transaction reads is bounded, for all others wait for it and its answer is remembered.
+// A transaction's reads are bounded, because all other requests wait for it and its answer is
+// remembered.
 func TestTransactionReadsWithinBounds(t *testing.T) {
 	s := full(t, 17, 1<<20)
 	all := func(q *pb.Scan) []*pb.Operation { return []*pb.Operation{command.Scan(q)} }
@@ -126,7 +127,7 @@ func TestLongAnswersAreForgotten(t *testing.T) {
 	}
 }
 
-// A put keeps what the key has behind the steps before it.
+// A put keeps what the earlier steps left in the key.
 func TestKeeping(t *testing.T) {
 	keep := func(key string, lease uint64) *pb.Operation {
 		return command.Do(&pb.Mutation{Key: []byte(key), Action: &pb.Mutation_Put{Put: []byte{}}, Lease: lease, KeepValue: true, Previous: true})

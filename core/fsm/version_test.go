@@ -9,8 +9,8 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// What a version changes begins with the first entry of it: not with the permission
-// to write such, and not with the build. Snapshots keep where it stands.
+// A version takes effect with its first entry, not with the permission to write such entries or
+// with the build. Snapshots preserve the version.
 func TestVersionIsThatOfTheEntries(t *testing.T) {
 	s := New()
 	for i, test := range []struct {

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// BenchmarkEvents is one watcher that reads each batch of 64 puts after it was
-// applied, with a million keys. Its own share is reported, in nanoseconds a batch:
-// that of a watcher to whom all of it is news, and of one to whom nothing is.
+// BenchmarkEvents measures one watcher that reads each batch of 64 puts after it is applied, with a
+// million keys. It reports the watcher's own time in nanoseconds per batch, for a watcher that
+// matches every change and for one that matches none.
 func BenchmarkEvents(b *testing.B) {
 	for name, r := range map[string]Range{"all": {}, "none": Prefix("x")} {
 		b.Run(name, func(b *testing.B) {

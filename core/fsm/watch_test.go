@@ -39,8 +39,7 @@ func TestPreviousOfWhatTheSameRevisionWrote(t *testing.T) {
 	}
 }
 
-// A scan tells every change once and in order, whether the history still has it
-// or not.
+// A scan reports every change once and in order, whether or not the history still has it.
 func TestScanOutlivesHistory(t *testing.T) {
 	for _, keep := range []uint64{1, 7, 50, 1000} {
 		s := applied(t, command.Configure(&pb.Settings{HistoryRevisions: proto.Uint64(keep)}))

@@ -11,8 +11,8 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// A follower that is cut off does not know of rights that are taken away. While access is
-// enforced it stops answering after a while, and else it never does.
+// A partitioned follower does not learn of revoked permissions. It stops serving reads after a
+// while if access is enforced, and never otherwise.
 func TestStaleReadsWithoutALeader(t *testing.T) {
 	for _, enforced := range []bool{true, false} {
 		bubble(t, func(t *testing.T, net *network) {

@@ -25,10 +25,10 @@ type fakeLog struct {
 	mu      sync.Mutex
 	state   *fsm.State
 	entries [][]byte
-	delay   time.Duration // until an entry is taken
+	delay   time.Duration // until an entry is accepted
 	round   time.Duration // until it is answered
 	err     error
-	applied func(uint64, []byte, []fsm.Result, error) // is told soonest, if set
+	applied func(uint64, []byte, []fsm.Result, error) // called first, if set
 }
 
 type fakeFuture struct {
@@ -110,7 +110,7 @@ func TestBatcherFoldsWhatWaits(t *testing.T) {
 		if len(seen) != proposals {
 			t.Errorf("%d revisions for %d writes", len(seen), proposals)
 		}
-		// One alone, then what gathered meanwhile.
+		// The first goes alone, then everything that queued up in the meantime.
 		if got := len(log.entries); got > 10 {
 			t.Errorf("%d entries for %d proposals that waited together", got, proposals)
 		}
@@ -207,8 +207,8 @@ func TestBatcherBoundsAnEntry(t *testing.T) {
 	})
 }
 
-// Whoever saw the cluster's version rise may use what is new in it, and so needs an
-// entry that says so, whatever waits there already.
+// A proposer that saw the cluster's version rise may use new features, so it needs an entry of that
+// version even if an older one is waiting.
 func TestBatcherNeverWritesAnOlderVersionThanAllowed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &fakeLog{state: fsm.New(), delay: time.Millisecond}
@@ -329,7 +329,7 @@ func (f hungFuture) Error() error {
 func TestBatcherThatIsAbandonedAnswersAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		end := make(chan struct{})
-		defer close(end) // the bubble waits for the goroutine that is left behind
+		defer close(end) // the bubble waits for the leaked goroutine
 		b := newBatcher(func([]byte, time.Duration) raft.ApplyFuture { return hungFuture{end: end} }, maxEntryCommands, oldest(), new(atomic.Int32))
 		done := make(chan error, 1)
 		go func() {
@@ -348,7 +348,7 @@ func TestBatcherThatIsAbandonedAnswersAll(t *testing.T) {
 	})
 }
 
-// BenchmarkBatcher shows what folding costs and saves without a disk.
+// BenchmarkBatcher shows what batching costs and saves without a disk.
 func BenchmarkBatcher(b *testing.B) {
 	log := &fakeLog{state: fsm.New()}
 	batch := newBatcher(log.apply, maxEntryCommands, oldest(), new(atomic.Int32))
@@ -366,8 +366,7 @@ func BenchmarkBatcher(b *testing.B) {
 	b.ReportMetric(float64(b.N)/float64(max(1, len(log.entries))), "commands/entry")
 }
 
-// Leaders go with writes on their way. Each is answered as it went, and nothing of it stays
-// behind.
+// Leaders fail with writes in flight. Each write gets its true outcome, and nothing leaks.
 func TestAnswersOfLeadersThatGo(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)

@@ -42,7 +42,7 @@ type testNode struct {
 	fails []error
 }
 
-// failures is what OnFail was told.
+// failures returns the errors passed to OnFail.
 func (n *testNode) failures() []error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -51,7 +51,7 @@ func (n *testNode) failures() []error {
 
 const testCluster = "cluster-1"
 
-// config is that of a node with an empty directory.
+// config returns the configuration of a node with an empty directory.
 func (net *network) config(id string) Config {
 	store := raft.NewInmemStore()
 	return Config{
@@ -111,7 +111,7 @@ func (net *network) isolate(n *testNode) {
 	}
 }
 
-// kill stops a node without a word to the others.
+// kill stops a node without notifying the others.
 func (net *network) kill(n *testNode) {
 	net.isolate(n)
 	n.up = false
@@ -210,7 +210,7 @@ func (net *network) awaitKey(n *testNode, key, value string) {
 	})
 }
 
-// roles is the membership as the leader has it, such as "n0:leader n1:voter".
+// roles returns the leader's view of the membership, such as "n0:leader n1:voter".
 func (net *network) roles() string {
 	net.t.Helper()
 	var all []string

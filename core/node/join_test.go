@@ -13,7 +13,7 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 )
 
-// Membership is asked to change while something else is still under way.
+// These tests change the membership while something else is still in progress.
 
 // slowStore takes its time over each write.
 type slowStore struct {
@@ -31,8 +31,8 @@ func (s slowStore) StoreLogs(l []*raft.Log) error {
 	return s.Store.StoreLogs(l)
 }
 
-// freshLeader kills all, starts some again on slow disks, and returns the one
-// that leads, before it can have committed anything.
+// freshLeader kills all nodes, restarts some on slow disks, and returns the leader before it can
+// have committed anything.
 func (net *network) freshLeader(nodes ...*testNode) *testNode {
 	net.t.Helper()
 	for _, n := range net.nodes {
@@ -55,8 +55,7 @@ func (net *network) freshLeader(nodes ...*testNode) *testNode {
 	}
 }
 
-// What a new leader has not applied yet it must not take for something that
-// never was.
+// A new leader must not assume that what it has not applied yet never happened.
 func TestWipedNodeAsksALeaderThatWasJustElected(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)
@@ -93,7 +92,7 @@ func TestRemovedNodeAsksALeaderThatWasJustElected(t *testing.T) {
 	})
 }
 
-// Whoever asked for a removal and did not wait cost nobody the quorum.
+// A removal whose client gives up does not cost the quorum.
 func TestRemovalWhoseRequestEnds(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)
@@ -169,8 +168,8 @@ func TestRemovalWhileAPromotionIsDue(t *testing.T) {
 	})
 }
 
-// Whoever asks for the place of a silent member, each time too briefly to wait
-// for its silence, gets it all the same.
+// A node that asks for the id of a silent member gets it eventually, even if each request ends
+// before the silence is long enough.
 func TestWipedNodeAsksAgainAndAgain(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)
@@ -193,8 +192,8 @@ func TestWipedNodeAsksAgainAndAgain(t *testing.T) {
 	})
 }
 
-// A request that waited for its turn acts only for a leader that knows the
-// membership, and only while somebody waits for it.
+// A request that waited for the lock proceeds only on an established leader, and only if its client
+// is still waiting.
 func TestTurnThatComesTooLate(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		net.cluster(3)
@@ -220,7 +219,7 @@ func TestTurnThatComesTooLate(t *testing.T) {
 	})
 }
 
-// A node that is admitted anew is not removed for the silence of the one before.
+// A readmitted node is not removed for the silence of its predecessor.
 func TestReadmittedNodeHasTimeOfItsOwn(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		leader := net.found()
@@ -292,8 +291,8 @@ func TestErrorOfAChangeThatWasBegun(t *testing.T) {
 	}
 }
 
-// A heartbeat tells where a log ends and not whether it agrees, and no request
-// tells anything of another term.
+// A heartbeat shows where a log ends but not whether it matches, and no request proves anything
+// about another term.
 func TestContacts(t *testing.T) {
 	var c contacts
 	now := time.Now()
@@ -321,8 +320,8 @@ func TestContacts(t *testing.T) {
 	}
 }
 
-// A node closes while its state machine has more to apply than it gets done. In
-// real time, for the state machine to be slow.
+// A node closes while its state machine has a backlog. This runs in real time, so that the state
+// machine is slow.
 func TestCloseUnderLoad(t *testing.T) {
 	for range 3 {
 		_, trans := raft.NewInmemTransport("raft-n0")

@@ -47,7 +47,7 @@ func TestTheOnlyVoterLeadsAtOnce(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		cfg := net.config("n0")
 		cfg.Bootstrap = true
-		for range 2 { // founding, and coming back
+		for range 2 { // bootstrap, then restart
 			began := time.Now()
 			n := net.start(cfg)
 			net.leader()
@@ -63,8 +63,8 @@ func TestTheOnlyVoterLeadsAtOnce(t *testing.T) {
 	})
 }
 
-// What was in flight when the leader lost its majority is not known to have
-// failed; what comes later certainly was not proposed.
+// Proposals in flight when the leader loses its majority have an unknown outcome; later ones are
+// definitely not proposed.
 func TestMinorityRefusesWrites(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		net.cluster(3)
@@ -183,8 +183,8 @@ func TestFollowerInstallsASnapshot(t *testing.T) {
 	})
 }
 
-// An entry that this release cannot read stops the node: to go on without it
-// would make it differ from the others.
+// An entry that this release cannot read stops the node, because skipping it would make the node
+// diverge.
 func TestUnreadableEntryStopsTheNode(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		n := net.found()
@@ -235,7 +235,7 @@ func TestClosedNodeRefuses(t *testing.T) {
 		if _, err := leader.Propose(t.Context(), command.Noop()); err == nil {
 			t.Error("a closed node took a proposal")
 		}
-		// Leadership was handed over: nobody had to wait for a timeout.
+		// Leadership was transferred, so no node had to wait for a timeout.
 		synctest.Wait()
 		led := 0
 		for _, n := range nodes {
@@ -249,8 +249,8 @@ func TestClosedNodeRefuses(t *testing.T) {
 	})
 }
 
-// A cluster that was only just founded takes commands of the newest version: before the leader is
-// established, no member is known, and it waits to see.
+// A new cluster accepts commands of the newest version. No member is known until the leader is
+// established, so the proposal waits for that.
 func TestNewestCommandsOfANewCluster(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		cfg := net.config("n0")
@@ -270,8 +270,8 @@ func TestNewestCommandsOfANewCluster(t *testing.T) {
 	})
 }
 
-// Followers show a write as soon as it was acknowledged, though none follows that would
-// tell them of the commit.
+// Followers show a write as soon as it is acknowledged, even if no later entry carries the commit
+// index.
 func TestFollowersLearnOfALoneWrite(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes, leader := net.cluster(3), net.leader()
@@ -289,7 +289,7 @@ func TestFollowersLearnOfALoneWrite(t *testing.T) {
 	})
 }
 
-// Writes that follow each other at once tell the followers themselves, all but the last.
+// Back-to-back writes carry the commit index themselves; only the last needs a broadcast.
 func TestSequentialWritesTellOfEachOther(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)
@@ -308,7 +308,7 @@ func TestSequentialWritesTellOfEachOther(t *testing.T) {
 	})
 }
 
-// lateEntries is a transport on which entries for n1 travel for longer than what has none.
+// lateEntries is a transport that delays requests to n1 that have entries.
 type lateEntries struct{ slowLink }
 
 func (l lateEntries) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {

@@ -30,7 +30,7 @@ func (net *network) grant(n *testNode, ttl time.Duration) (id uint64) {
 	return id
 }
 
-// lasts waits until the lease's key is gone, and returns since when it was there.
+// lasts waits until the lease's key is gone, and returns how long it lasted.
 func (net *network) lasts(since time.Time) time.Duration {
 	net.t.Helper()
 	net.await("the lease to end", func() bool { return !net.leader().Get([]byte("k")).Found })
@@ -67,7 +67,7 @@ func TestLeaseLastsItsTime(t *testing.T) {
 	})
 }
 
-// A new leader does not know when a lease was renewed, and gives it all its time.
+// A new leader does not know when a lease was renewed, and gives it its full TTL.
 func TestNewLeaderStartsLeasesAnew(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		const ttl = 10 * time.Second
@@ -83,7 +83,7 @@ func TestNewLeaderStartsLeasesAnew(t *testing.T) {
 	})
 }
 
-// While a process stands still nobody can renew a lease.
+// No client can renew a lease while the process is paused.
 func TestStandstillDoesNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := fsm.Lease{ID: 1, TTL: 10 * time.Second, Generation: 1}
@@ -104,7 +104,7 @@ func TestStandstillDoesNotCount(t *testing.T) {
 			{0, time.Minute, false, 0},
 			{time.Second / 2, 0, false, 0},
 			{time.Second, 0, false, 1},
-			{0, time.Minute, true, 0}, // just in time, and before anybody looked at the clock
+			{0, time.Minute, true, 0}, // just in time, and before the clock was read
 			{9 * time.Second, 0, false, 0},
 			{2 * time.Second, 0, false, 1},
 		} {
@@ -121,8 +121,8 @@ func TestStandstillDoesNotCount(t *testing.T) {
 	})
 }
 
-// A leader renews leases without the log, but for the first time. They last as long as with it,
-// also if another node leads soon after.
+// A leader renews leases without the log, except for the first time. They last as long as with the
+// log, even if the leader changes soon after.
 func TestRenewalsWithoutLog(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		const ttl = 3 * time.Second
@@ -158,7 +158,7 @@ func TestRenewalsWithoutLog(t *testing.T) {
 	})
 }
 
-// A lease that was renewed by a leader just before it was lost lasts all its time.
+// A lease that was renewed just before its leader was lost lasts its full TTL.
 func TestRenewalOutlivesLeader(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		const ttl = 5 * time.Second
@@ -190,8 +190,8 @@ func TestNoRenewalWithoutQuorum(t *testing.T) {
 	})
 }
 
-// While a revocation may be on its way, the log has to have a renewal, which older revocations
-// do not touch.
+// While a revocation may be pending, a renewal must go through the log, where older revocations do
+// not affect it.
 func TestUnsettledLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c countdowns
@@ -211,7 +211,7 @@ func TestUnsettledLeases(t *testing.T) {
 		c.note(l.ID, l, true, true)
 		step("renewed in the log", true)
 		time.Sleep(2 * time.Second)
-		if due := c.due(5); len(due) != 0 { // the clock was not read, as if the process stood still
+		if due := c.due(5); len(due) != 0 { // the clock was not read, as if the process were paused
 			t.Errorf("%d ran out", len(due))
 		}
 		for range 10 {
@@ -232,7 +232,7 @@ func TestUnsettledLeases(t *testing.T) {
 	})
 }
 
-// A lease that gets the id of one which ended in the same entry has a time of its own.
+// A lease that reuses the id of one that ended in the same entry gets its own timer.
 func TestGrantedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const id = 7
@@ -257,7 +257,7 @@ func TestGrantedAgain(t *testing.T) {
 	})
 }
 
-// A new cluster gives out other ids than the one before it, whose clients may still have leases.
+// A new cluster does not reuse the ids of its predecessor, whose clients may still hold leases.
 func TestLeaseIDsAreNotRepeated(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		time.Sleep(time.Second) // virtual time begins at leaseEpoch, where ids are small
@@ -294,8 +294,8 @@ func TestLeaseIDsGrowWhileTheClockIsSetBack(t *testing.T) {
 	}
 }
 
-// Leases end in time, however many do, and however slow the disk is: they share its
-// syncs, and that the leader is busy with them is no standstill.
+// Leases expire on time, however many there are and however slow the disk is: they share syncs, and
+// a busy leader does not count as paused.
 func TestManyLeasesEndInTime(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		const (

@@ -288,7 +288,7 @@ func TestAStrandedRecordIsDropped(t *testing.T) {
 	})
 }
 
-// joinNonvoter has a node join that is not to vote.
+// joinNonvoter joins a node as a permanent nonvoter.
 func (net *network) joinNonvoter(id string) *testNode {
 	net.t.Helper()
 	cfg := net.config(id)
@@ -331,7 +331,7 @@ func TestNonvoterServesAndNeverVotesByItself(t *testing.T) {
 		time.Sleep(time.Minute) // many reconciliations
 		net.wantRoles("[n0:leader n1:nonvoter]")
 
-		// Its role is the cluster's business, and not that of how it is started.
+		// The cluster decides its role, not the flags it starts with.
 		for _, flag := range []bool{false, true} {
 			net.kill(n)
 			cfg := n.cfg
@@ -359,7 +359,7 @@ func TestVoterStartedAsNonvoterStaysOne(t *testing.T) {
 		net.wantRoles("[n0:leader n1:voter n2:voter]")
 		net.await("its record", n.Recorded)
 
-		// Another directory under the same id is the same to whoever runs it.
+		// To the operator, a new directory under the same id is the same member.
 		net.kill(n)
 		cfg.Store, cfg.Snapshots, cfg.Incarnation = raft.NewInmemStore(), new(MemorySnapshots), 77
 		net.join(cfg)
@@ -452,7 +452,7 @@ func TestTheLastVoterStaysOne(t *testing.T) {
 func TestBegunDemotionIsFinished(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)
-		for _, n := range []*testNode{nodes[1], nodes[0]} { // also that of the leader itself
+		for _, n := range []*testNode{nodes[1], nodes[0]} { // including the leader's own
 			leader := net.leader()
 			err := leader.setRole(t.Context(), n.ID(), func(m *pb.Member) { m.Nonvoting = true })
 			if err != nil {
@@ -470,7 +470,7 @@ func TestBegunDemotionIsFinished(t *testing.T) {
 	})
 }
 
-// While a member runs an older release, nobody can join without a vote, and nothing is begun.
+// While a member runs an older release, no node can join as a nonvoter, and nothing is changed.
 func TestNonvotersWaitForTheUpgrade(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		cfg := net.config("n0")
@@ -505,7 +505,7 @@ func (net *network) removeSilentAfter(seconds uint64) {
 	})
 }
 
-// silentAt are the members that a node names, with whole minutes.
+// silentAt returns the members that a node reports as silent, with whole minutes.
 func silentAt(n *testNode) string {
 	var all []string
 	for _, m := range n.Silent() {
@@ -514,7 +514,7 @@ func silentAt(n *testNode) string {
 	return strings.Join(all, ", ")
 }
 
-// A member that is silent for long is named by the leader, once in its log, and stays a member.
+// The leader reports a member that stays silent and logs it once, but does not remove it.
 func TestSilentMemberIsNamed(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		var log bytes.Buffer
@@ -552,8 +552,8 @@ func TestSilentMemberIsNamed(t *testing.T) {
 	})
 }
 
-// Where the settings say so, the leader removes who is silent for longer. It has to have led for as
-// long, and whoever joins late has the same time.
+// If the settings ask for it, the leader removes members that stay silent for too long. It must
+// have led for that long, and a member that joins late gets the same time.
 func TestSilentMemberIsRemoved(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		var removed []string
@@ -573,7 +573,7 @@ func TestSilentMemberIsRemoved(t *testing.T) {
 		if got, want := net.roles(), "[n0:leader n1:voter n2:voter n3:voter]"; got != want {
 			t.Errorf("after 100 seconds members are %s, want %s", got, want)
 		}
-		net.leader().HandOver() // whoever leads now has heard from nobody yet
+		net.leader().HandOver() // the new leader has heard from no member yet
 		time.Sleep(100 * time.Second)
 		if got := len(net.leader().servers()); got != 4 {
 			t.Errorf("a leader of 100 seconds has left %d members, want 4", got)
@@ -591,8 +591,8 @@ func TestSilentMemberIsRemoved(t *testing.T) {
 	})
 }
 
-// However short the time is, enough members stay to go on, and nobody who answers goes: also where
-// the leader has heard from nobody since it was stopped itself.
+// However short the timeout, enough members remain for a quorum and no responsive member is
+// removed, even if the leader itself was paused.
 func TestRemovalOfSilentMembersKeepsAMajority(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		net.cluster(5)
@@ -616,8 +616,8 @@ func TestRemovalOfSilentMembersKeepsAMajority(t *testing.T) {
 	})
 }
 
-// A node that comes back and hears from nobody has applied nothing, and still
-// knows whom to ask.
+// A restarted node that hears from no leader has applied nothing, but still knows which peers to
+// ask.
 func TestRestartedNodeKnowsWhereItsPeersAre(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)
@@ -626,7 +626,7 @@ func TestRestartedNodeKnowsWhereItsPeersAre(t *testing.T) {
 		net.await("the records of all", func() bool { return len(n.PeerHTTPAddrs()) == 2 && n.Recorded() })
 		net.kill(n)
 		cfg := n.cfg
-		cfg.RaftAddr = "raft-elsewhere" // where nobody sends it anything
+		cfg.RaftAddr = "raft-elsewhere" // no member sends to this address
 		n = net.start(cfg)
 		net.isolate(n)
 		if m := n.record("n0"); m != nil {

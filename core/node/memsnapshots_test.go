@@ -43,7 +43,7 @@ func TestMemorySnapshots(t *testing.T) {
 	var s MemorySnapshots
 	wantNewest(t, &s, "")
 	first := newSink(t, &s, 5, "first")
-	wantNewest(t, &s, "") // it is not whole
+	wantNewest(t, &s, "") // it is incomplete
 	if err := first.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -40,7 +40,7 @@ func TestCommitsAreTold(t *testing.T) {
 	})
 }
 
-// Who proposed together with others has the entry's times, and its own beginning.
+// Proposals that share an entry have the entry's times, and their own start time.
 func TestProposalsAreTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &fakeLog{state: fsm.New(), round: time.Millisecond}
@@ -71,7 +71,7 @@ func TestProposalsAreTold(t *testing.T) {
 			t.Errorf("it told of\n%+v, want\n%+v", got, want)
 		}
 
-		// One that is given up was sent all the same.
+		// An abandoned proposal was still sent.
 		short, cancel := context.WithTimeout(followed, 100*time.Microsecond)
 		defer cancel()
 		_, err := b.propose(short, put("b", 1))
@@ -83,7 +83,7 @@ func TestProposalsAreTold(t *testing.T) {
 	})
 }
 
-// A leader tells of each disk that has an entry, its own included.
+// A leader reports each disk that has an entry, including its own.
 func TestDisksAreTold(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		var mu sync.Mutex
@@ -104,7 +104,7 @@ func TestDisksAreTold(t *testing.T) {
 		leader := net.start(cfg)
 		net.join(net.config("n1"))
 		net.join(net.config("n2"))
-		for range 3 { // the first requests to a follower go by themselves, the others by a pipeline
+		for range 3 { // the first requests to a follower are sent singly, the rest through a pipeline
 			net.put(leader, "a", "1")
 			mu.Lock()
 			written := last
@@ -121,7 +121,7 @@ func TestDisksAreTold(t *testing.T) {
 	})
 }
 
-// closedPipeline closes its answers when it is closed, as transports of others may.
+// closedPipeline closes its response channel on Close, as third-party transports may.
 type closedPipeline struct {
 	raft.AppendPipeline
 	answers chan raft.AppendFuture

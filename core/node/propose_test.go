@@ -16,11 +16,11 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-// A busyLog answers one entry after the other, each after as long as its size demands, and
-// later by what a distant quorum takes.
+// A busyLog answers entries one at a time. Each takes a time proportional to its size, plus the
+// latency of a distant quorum.
 type busyLog struct {
-	perEntry time.Duration // that is full
-	most     int           // commands of one
+	perEntry time.Duration // for a full entry
+	most     int           // commands per entry
 	distance time.Duration
 
 	mu   sync.Mutex
@@ -39,15 +39,15 @@ func (l *busyLog) apply(data []byte, _ time.Duration) raft.ApplyFuture {
 	return fakeFuture{at: l.free.Add(l.distance), results: make([]fsm.Result, len(commands)), err: err}
 }
 
-// hang has l answer nothing for so long.
+// hang makes l answer nothing for the given time.
 func (l *busyLog) hang(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.free = time.Now().Add(d)
 }
 
-// offer proposes a write whenever one is due, unless it is refused, and returns how long
-// those took that were accepted.
+// offer proposes writes at a fixed rate, unless they are rejected, and returns the latencies of the
+// accepted ones.
 func offer(t *testing.T, b *batcher, writes int, every time.Duration, size int) (took []time.Duration) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -70,8 +70,8 @@ func offer(t *testing.T, b *batcher, writes int, every time.Duration, size int) 
 	return took
 }
 
-// However much more is asked of a node than it can do, it does as much as it can, and
-// what it accepts is answered within a second, and what a distant quorum takes.
+// Under any overload, a node works at full capacity and answers accepted writes within a second
+// plus the quorum's latency.
 func TestOverload(t *testing.T) {
 	for _, tt := range []struct {
 		name               string
@@ -105,8 +105,8 @@ func TestOverload(t *testing.T) {
 	}
 }
 
-// What is no overload is not refused: a burst, though each write before took long, and
-// writes that come while a disk hangs for a moment.
+// Without overload nothing is rejected: neither a burst after slow writes, nor writes during a
+// brief disk stall.
 func TestNoOverload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &busyLog{perEntry: 5 * time.Millisecond, most: maxEntryCommands, distance: 100 * time.Millisecond}
@@ -128,8 +128,7 @@ func TestNoOverload(t *testing.T) {
 	})
 }
 
-// Where a machine stands still for a moment, few answers come, and late. That says nothing
-// of how much it can do.
+// A brief pause of the machine makes answers few and late, which says nothing about its capacity.
 func TestFewWritesAreNoOverload(t *testing.T) {
 	b, now := &batcher{backlog: 0.5}, time.Now()
 	for range 3 {

@@ -12,9 +12,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// What keyval relies on in hashicorp/raft and does not do itself.
+// These tests cover behavior of hashicorp/raft that keyval relies on.
 
-// Entries that the network delivers again, or late, cut nothing that came after them.
+// Duplicated or delayed entries do not truncate later ones.
 func TestLateEntriesCutNothing(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		n := net.cluster(3)[1]
@@ -58,8 +58,8 @@ func (s slowFollower) StoreLogs(logs []*raft.Log) error {
 	return s.Store.StoreLogs(logs)
 }
 
-// A leader changes the membership only once an entry of its term is committed: before,
-// a change of an earlier leader may be in the way that it has never heard of.
+// A leader changes the membership only once an entry of its term is committed. Until then, an
+// earlier leader's change that it has never seen may conflict.
 func TestMembershipWaitsForTheTerm(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		var stores []slowFollower
@@ -103,8 +103,8 @@ func TestMembershipWaitsForTheTerm(t *testing.T) {
 	})
 }
 
-// A change of the membership that was not committed is undone with the entry that holds
-// it, also on a node that was restarted with it.
+// An uncommitted membership change is undone with its entry, even on a node that was restarted with
+// it.
 func TestUncommittedMembershipIsUndone(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		net.cluster(3)
@@ -160,8 +160,7 @@ func (s slowly) Read(b []byte) (int, error) {
 	return s.Reader.Read(b)
 }
 
-// Entries that were long on their way arrive while the snapshot is installed that was
-// sent in their place.
+// Delayed entries arrive while the snapshot that replaced them is being installed.
 func TestEntriesOvertakenBySnapshot(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		cfg := net.config("n0")
@@ -169,7 +168,7 @@ func TestEntriesOvertakenBySnapshot(t *testing.T) {
 		leader := net.start(cfg)
 		net.leader()
 		cfg = net.config("n1")
-		cfg.Store = contiguous{cfg.Store} // which refuses what comes behind a gap
+		cfg.Store = contiguous{cfg.Store} // which rejects entries after a gap
 		n := net.join(cfg)
 		net.join(net.config("n2"))
 		time.Sleep(5 * time.Second)
@@ -223,7 +222,7 @@ func TestEntriesOvertakenBySnapshot(t *testing.T) {
 	})
 }
 
-// heldStore takes no writes while somebody else has its only turn.
+// heldStore blocks writes while the test holds its turn.
 type heldStore struct {
 	Store
 	turn chan struct{}
@@ -287,8 +286,8 @@ func (s fullDisk) SetUint64(key []byte, value uint64) error {
 	return s.Store.SetUint64(key, value)
 }
 
-// hashicorp/raft panics over a term that cannot be saved: a node says why it must end,
-// and can still be closed.
+// hashicorp/raft panics if it cannot save a term. A node instead reports why it must stop, and can
+// still be closed.
 func TestTermThatCannotBeSaved(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		cfg, full := net.config("n0"), new(atomic.Bool)

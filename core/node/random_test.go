@@ -13,9 +13,9 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 )
 
-// Whatever becomes of a cluster whose logs are short, in the end all members follow and
-// have the same state. Snapshots, and leaders that were cut off in the middle of many
-// writes, meet here much more often than in the simulation.
+// Whatever happens to a cluster with short logs, all members eventually follow and have the same
+// state. Snapshots coincide with leaders partitioned in the middle of many writes much more often
+// here than in the simulation.
 func TestRandomLives(t *testing.T) {
 	for range 12 {
 		seed := rand.Uint64()
@@ -33,7 +33,7 @@ func TestRandomLives(t *testing.T) {
 	}
 }
 
-// life is that of a cluster of three or five.
+// life is the random history of a cluster of three or five nodes.
 type life struct {
 	net     *network
 	rand    *rand.Rand
@@ -89,7 +89,7 @@ func (l *life) happen() {
 	}
 }
 
-// write proposes much at once, whether n can still commit it or not.
+// write proposes many writes at once, whether or not n can still commit them.
 func (l *life) write(n *testNode) {
 	for range l.rand.IntN(40) {
 		l.writes++
@@ -128,7 +128,7 @@ func (l *life) end(t *testing.T) {
 	}
 }
 
-// contiguous is a store as raft-wal is one: it takes no entry that leaves a gap.
+// contiguous is a store that, like raft-wal, rejects entries that leave a gap.
 type contiguous struct{ Store }
 
 func (contiguous) IsMonotonic() bool { return true }

@@ -18,8 +18,8 @@ import (
 	"github.com/forkbikash/keyval/core/internal/raftguard"
 )
 
-// readIndexOf is how nodes ask each other over HTTP, which no partition of the
-// Raft network cuts: whoever is taken for the leader is asked.
+// readIndexOf asks the presumed leader as nodes do over HTTP, which partitions of the Raft network
+// do not affect.
 func (net *network) readIndexOf(nodes []*testNode) func(context.Context, Peer) (uint64, error) {
 	return func(ctx context.Context, leader Peer) (uint64, error) {
 		for _, n := range nodes {
@@ -131,7 +131,7 @@ func keepReading(ctx context.Context, t *testing.T, n *testNode, o ReadOptions, 
 	}
 }
 
-// disturb cuts off nodes, mostly those that lead, and has leaders hand over.
+// disturb partitions nodes, mostly leaders, and triggers leadership transfers.
 func disturb(net *network, nodes []*testNode, r *rand.Rand, times int) {
 	for range times {
 		victim := nodes[r.IntN(len(nodes))]
@@ -149,8 +149,8 @@ func disturb(net *network, nodes []*testNode, r *rand.Rand, times int) {
 	}
 }
 
-// A leader that is cut off serves by its lease as long as nobody else can lead,
-// and then nothing but old state, which it says to be old.
+// A partitioned leader serves reads under its lease while no other node can lead, and afterwards
+// only stale reads, which it reports as stale.
 func TestDeposedLeaderServesNothingNew(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)
@@ -191,7 +191,7 @@ func TestDeposedLeaderServesNothingNew(t *testing.T) {
 	})
 }
 
-// valve lets heartbeats alone through while it is closed.
+// valve lets only heartbeats through while it is closed.
 type valve struct {
 	raft.LoopbackTransport
 	closed    *atomic.Bool
@@ -251,7 +251,7 @@ func TestNewLeaderWaitsForItsFirstCommand(t *testing.T) {
 	})
 }
 
-// Whoever is told to lead does not wait for the lease to end.
+// The target of a leadership transfer does not wait for the lease to end.
 func TestLeaseEndsWithAHandOver(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		var old *testNode
@@ -313,8 +313,8 @@ func TestAgeOfStaleReads(t *testing.T) {
 	})
 }
 
-// What a leader says is committed before it has committed anything itself tells
-// nothing, and neither does one that is deposed, or what comes after a silence.
+// A commit report does not count if its leader has committed nothing yet or is deposed, or if it
+// follows a silence.
 func TestReportsOfLeaders(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		n := net.found()
@@ -369,8 +369,8 @@ func TestMinRevision(t *testing.T) {
 	})
 }
 
-// An answer to a request that left before the read came, as a process finds it
-// when it was stopped for a while, does not confirm that it leads.
+// A response to a request sent before the read arrived, as a process finds after a pause, does not
+// confirm leadership.
 func TestLeadershipIsProvenByVotersAtTheTimeOfSending(t *testing.T) {
 	voter := func(id raft.ServerID) raft.Server { return raft.Server{ID: id, Suffrage: raft.Voter} }
 	servers := []raft.Server{
@@ -407,8 +407,8 @@ func TestLeadershipIsProvenByVotersAtTheTimeOfSending(t *testing.T) {
 	}
 }
 
-// A follower's question makes a quorum of three voters with the leader, if that follower
-// is in the leader's term.
+// With three voters, the leader and the asking follower form a quorum, if the follower is in the
+// leader's term.
 func TestReadIndexForAFollower(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)
@@ -422,7 +422,7 @@ func TestReadIndexForAFollower(t *testing.T) {
 		net.put(leader, "k", "v")
 		index, _ := leader.state().Index()
 		term := leader.Term()
-		net.isolate(leader) // which cannot ask anybody now
+		net.isolate(leader) // which cannot reach any member now
 		for _, tt := range []struct {
 			name, follower string
 			term           uint64
@@ -474,8 +474,8 @@ func (slowLink) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.A
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// A follower that catches up is told of commits step by step, which does not make its
-// state a fresh one.
+// A follower that is catching up learns of commits step by step, which does not make its state
+// fresh.
 func TestMaxStaleWhileCatchingUp(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		net.wrap = func(l raft.LoopbackTransport) raft.Transport { return slowLink{l} }

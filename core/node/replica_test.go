@@ -81,7 +81,7 @@ func (s slowSink) Write(b []byte) (int, error) {
 	return s.SnapshotSink.Write(b)
 }
 
-// A node that closes does not finish a large snapshot first.
+// A closing node does not wait for a large snapshot to finish.
 func TestCloseGivesUpASnapshot(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		cfg := net.config("n0")

@@ -49,8 +49,8 @@ func TestElectionsAreCounted(t *testing.T) {
 	})
 }
 
-// A node whose state has become another is told from those that are right, also
-// while writes go on and when one of those is down, until it is mended.
+// A diverged node is distinguished from the correct ones until it is repaired, even during writes
+// and with one of the others down.
 func TestDivergence(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)

@@ -39,8 +39,8 @@ func TestLeaderHandsOver(t *testing.T) {
 	})
 }
 
-// No write is refused or forgotten while leadership moves: it is applied before, or told who leads by
-// then. And when HandOver returns, somebody does.
+// No write is rejected or lost during a leadership transfer: it is applied first, or learns the new
+// leader. When HandOver returns, there is one.
 func TestWritesWaitForTheSuccessor(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		net.cluster(5)
@@ -77,8 +77,8 @@ func TestWritesWaitForTheSuccessor(t *testing.T) {
 	})
 }
 
-// A leader hands over to a voter that lives. hashicorp/raft takes the first of those
-// that have all entries, and one that died since then has them, too.
+// A leader transfers leadership to a live voter. hashicorp/raft picks the first that has all
+// entries, which may have died since.
 func TestHandOverToALivingVoter(t *testing.T) {
 	for range 5 {
 		bubble(t, func(t *testing.T, net *network) {
@@ -132,7 +132,7 @@ func TestLeadershipMovesOnRequest(t *testing.T) {
 	})
 }
 
-// Two who ask at the same time are told the same, and leadership moves once.
+// Two concurrent requests get the same answer, and leadership moves once.
 func TestMovedByTwo(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		net.cluster(3)
@@ -143,7 +143,7 @@ func TestMovedByTwo(t *testing.T) {
 		for range 2 {
 			go func() {
 				to, err := leader.MoveLeadership(t.Context(), "")
-				var elsewhere *NotLeaderError // of one that came when it had moved
+				var elsewhere *NotLeaderError // for a request that arrived after the transfer
 				if errors.As(err, &elsewhere) {
 					to = elsewhere.Leader.ID
 				} else if err != nil {
@@ -202,7 +202,7 @@ func TestDrainedLeaderHandsOver(t *testing.T) {
 	})
 }
 
-// Where nobody else can lead, a drained node does, until another can.
+// A drained node leads if no other can, until another can.
 func TestDrainedNodeLeadsForWantOfOthers(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)
@@ -216,7 +216,7 @@ func TestDrainedNodeLeadsForWantOfOthers(t *testing.T) {
 		_, err := leader.MoveLeadership(t.Context(), "")
 		refusedAs(t, "to any other", err, RefusedDrained)
 
-		// One that stops hands over all the same.
+		// A stopping node still transfers leadership.
 		time.Sleep(time.Second)
 		before := time.Now()
 		if err := leader.Close(); err != nil {
@@ -235,9 +235,9 @@ func TestDrainedNodeLeadsForWantOfOthers(t *testing.T) {
 	})
 }
 
-// Elections take no longer because a voter leaves it to others to win them. It wins about one in a hundred
-// all the same, where the others hinder each other, and then hands over. A voter that is not drained wins
-// a third. Elections are random, so the bounds are far from both.
+// A drained voter does not slow down elections. It still wins about one in a hundred, when the
+// others split the vote, and then transfers leadership. A voter that is not drained wins a third.
+// Elections are random, so the bounds are far from both.
 func TestDrainedNodeIsNotElected(t *testing.T) {
 	const rounds = 60
 	won, slow := 0, 0
@@ -266,7 +266,7 @@ func TestDrainedNodeIsNotElected(t *testing.T) {
 	}
 }
 
-// All nodes start anew, the drained one first. No state has what the log knows of it.
+// All nodes restart, the drained one first. Only their logs record that it is drained.
 func TestDrainedNodeIsNotElectedAfterARestartOfAll(t *testing.T) {
 	for round := range 10 {
 		bubble(t, func(t *testing.T, net *network) {
@@ -289,7 +289,7 @@ func TestDrainedNodeIsNotElectedAfterARestartOfAll(t *testing.T) {
 	}
 }
 
-// Only the drained node has what was written last, so nobody else can be elected over it.
+// Only the drained node has the last write, so no other node can be elected.
 func TestDrainedNodeWithTheNewestLogLeadsForAMoment(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)

@@ -8,7 +8,7 @@ import (
 
 type bare struct{ raft.Transport }
 
-// Raft looks for pre-votes by the methods that a transport has.
+// Raft detects pre-vote support from a transport's methods.
 func TestMemberTransportHasWhatItWraps(t *testing.T) {
 	n := &Node{}
 	_, trans := raft.NewInmemTransport("")
@@ -23,7 +23,7 @@ func TestMemberTransportHasWhatItWraps(t *testing.T) {
 	}
 }
 
-// Who asks whether another member is there changes nothing at either.
+// A reachability probe changes nothing on either node.
 func TestReach(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		all := net.cluster(3)

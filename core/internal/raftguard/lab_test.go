@@ -12,15 +12,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// lab has nodes that run Raft, and others that are the test's: what they send is up to it.
+// lab has nodes that run Raft, and peers that the test controls.
 type lab struct {
 	*testing.T
-	plain bool // whether hashicorp/raft runs as it is
+	plain bool // whether hashicorp/raft runs unmodified
 	wires map[string]*raft.InmemTransport
 }
 
-// fault runs a scenario in virtual time: with hashicorp/raft as it is, where it must show
-// the fault, and mended, where it must not.
+// fault runs a scenario in virtual time twice: with unmodified hashicorp/raft, where it must show
+// the fault, and with the fix, where it must not.
 func fault(t *testing.T, shows func(*lab) bool) {
 	t.Helper()
 	for name, plain := range map[string]bool{"plain": true, "mended": false} {
@@ -66,7 +66,7 @@ type node struct {
 	stop  func() error
 }
 
-// setup is what a node stands on. Zero fields take what is in memory and empty.
+// setup holds a node's stores. Zero fields default to empty in-memory ones.
 type setup struct {
 	store     Store
 	snapshots raft.SnapshotStore

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The leader is cut off, and the others need half as long to elect one as they would.
+// The leader is partitioned, and the others elect a new one in half the usual time.
 func TestLateElection(t *testing.T) {
 	fault(t, func(l *lab) bool {
 		var nodes []*node

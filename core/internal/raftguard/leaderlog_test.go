@@ -104,8 +104,7 @@ func TestHeartbeatsAreShared(t *testing.T) {
 	receiver.Wait()
 }
 
-// When a leader's disk fails, nothing that was on its way counts as stored, and nothing
-// is stored behind it.
+// When a leader's disk fails, no queued entry counts as stored, and nothing more is stored.
 func TestLeaderLogFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &gatedStore{InmemStore: raft.NewInmemStore(), turn: make(chan error)}

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Few entries are written, and they are large: the log is bounded by what they take.
+// A few large entries are written: the log is bounded by their size.
 func TestLogBytes(t *testing.T) {
 	fault(t, func(l *lab) bool {
 		store := raft.NewInmemStore()

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft's values can be read in every format of the log.
+// Raft's values are readable in every log format.
 func TestLoggerInJSON(t *testing.T) {
 	var out bytes.Buffer
 	log := Logger(slog.New(slog.NewJSONHandler(&out, nil)))

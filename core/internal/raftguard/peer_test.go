@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// peer is a node whose Raft is the test. It talks to the one with the id node.
+// peer is a node that the test plays. It talks to the node with the id "node".
 type peer struct {
 	*lab
 	*raft.InmemTransport
@@ -20,7 +20,7 @@ type peer struct {
 // peer opens one that answers nothing.
 func (l *lab) peer(id string) peer { return peer{l, l.wire(id), id} }
 
-// voter opens one that votes for everybody, and takes every entry.
+// voter opens a peer that grants every vote and accepts every entry.
 func (l *lab) voter(id string) peer {
 	p := l.peer(id)
 	over := make(chan struct{})

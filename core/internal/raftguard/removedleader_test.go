@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The newest entry of a node leaves it out, and nobody else has that: the others have older
-// logs, and need its help to have a leader.
+// A node's newest entry removes it, and no other node has that entry. The others have older logs,
+// and need its help to elect a leader.
 func TestRemovedLeader(t *testing.T) {
 	fault(t, func(l *lab) bool {
 		n := l.start("node", setup{}, "node", "a", "b")

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A deposed leader has entries that nobody else has, and is sent a snapshot in their place.
+// A deposed leader has entries that no other node has, and is sent a snapshot that replaces them.
 // It would send them to others when it leads again.
 func TestSnapshotReplacesLog(t *testing.T) {
 	fault(t, func(l *lab) bool {
@@ -25,7 +25,7 @@ func TestSnapshotReplacesLog(t *testing.T) {
 	})
 }
 
-// contiguous is a store as raft-wal is one: it takes no entry that leaves a gap.
+// contiguous is a store that, like raft-wal, rejects entries that leave a gap.
 type contiguous struct{ Store }
 
 func (contiguous) IsMonotonic() bool { return true }
@@ -39,8 +39,8 @@ func (s contiguous) StoreLogs(logs []*raft.Log) error {
 	return s.Store.StoreLogs(logs)
 }
 
-// Of such a store hashicorp/raft drops the log, and believes that it still has the entries
-// behind the snapshot.
+// hashicorp/raft drops the log of such a store, but assumes that it still has the entries after the
+// snapshot.
 func TestEntriesBehindSnapshotThatReplacedLog(t *testing.T) {
 	fault(t, func(l *lab) bool {
 		l.start("node", setup{store: contiguous{raft.NewInmemStore()}}, "node", "a")
@@ -64,7 +64,7 @@ func (c *counted) Create(v raft.SnapshotVersion, index, term uint64, members raf
 	return c.SnapshotStore.Create(v, index, term, members, at, trans)
 }
 
-// A node that was sent a snapshot has no log, and nobody writes.
+// A node that was sent a snapshot has no log, and there are no writes.
 func TestSnapshotOfNothingNew(t *testing.T) {
 	fault(t, func(l *lab) bool {
 		snapshots := &counted{SnapshotStore: raft.NewInmemSnapshotStore()}

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// unanswered never hears from those whom it asks for a vote, until it is closed.
+// unanswered is a transport whose vote requests block until it is closed.
 type unanswered struct {
 	*raft.InmemTransport
 	closed chan struct{}

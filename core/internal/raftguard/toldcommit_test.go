@@ -8,7 +8,7 @@ import (
 	"github.com/forkbikash/keyval/transport/guard"
 )
 
-// A follower is told how far its leader is, whatever the guard cuts of that.
+// A follower learns the leader's real commit index, however the guard caps it.
 func TestToldCommit(t *testing.T) {
 	entries := []*raft.Log{{Index: 6}, {Index: 7}}
 	for _, request := range []raft.AppendEntriesRequest{
