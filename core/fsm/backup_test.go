@@ -109,7 +109,7 @@ func TestRestoreBackupWithinAnEntry(t *testing.T) {
 	}
 }
 
-func TestRefusedRestorations(t *testing.T) {
+func TestRejectedRestores(t *testing.T) {
 	backup := snapshotOf(t, follow(t, New(), put("a", "1")))
 	newer := bytes.Clone(backup)
 	newer[len(snapshotMagic)]++

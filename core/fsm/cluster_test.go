@@ -342,7 +342,7 @@ func TestClusterThatWasFoundedEncrypted(t *testing.T) {
 }
 
 // The node that holds the CA's key may be lost before any node has a certificate.
-func TestAuthorityIsReplacedWhileNobodyEncrypts(t *testing.T) {
+func TestAuthorityIsReplacedBeforeEncryption(t *testing.T) {
 	s := New()
 	for _, c := range []*pb.Command{atChange("node0", 1, 0), atChange("node1", 2, 0), command.EncryptionStep(accepted, "lost")} {
 		if r := applyNewest(s, c); r.Err != nil {

@@ -135,7 +135,7 @@ func TestLargestSessionMakesRoom(t *testing.T) {
 }
 
 // The hand-written encoding of results matches the schema's.
-func TestResultIsTheSchemas(t *testing.T) {
+func TestResultEncodingMatchesSchema(t *testing.T) {
 	want := Result{Revision: 300, Deleted: 2, ID: 5, Succeeded: true, Steps: []StepResult{
 		{Deleted: 2}, {}, {Found: true, KeyValue: KeyValue{Key: "k", Value: []byte("v"), CreateRevision: 1, ModRevision: 2, Version: 3, Lease: 4}},
 	}}

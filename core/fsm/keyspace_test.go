@@ -98,7 +98,7 @@ func TestKeyspaceGrowsAndShrinks(t *testing.T) {
 }
 
 // Keys that were deleted must not leave sparse leaves behind.
-func TestOrderedGivesLeavesBack(t *testing.T) {
+func TestTreeFreesLeaves(t *testing.T) {
 	k := &keyspaceModel{keyspace: newKeyspace()}
 	for i := range 20_000 {
 		k.add(fmt.Sprintf("key%06d", i))

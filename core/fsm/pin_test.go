@@ -75,7 +75,7 @@ func TestKeptRevisionsAreBounded(t *testing.T) {
 }
 
 // When there are too many, those with only one page read are evicted first.
-func TestListingsThatGoOnAreKept(t *testing.T) {
+func TestActiveListingsAreKept(t *testing.T) {
 	s := applied(t, command.Configure(&pb.Settings{HistoryRevisions: proto.Uint64(1)}))
 	write := func() {
 		next := fmt.Append(nil, s.Revision()+1)

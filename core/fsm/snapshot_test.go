@@ -120,7 +120,7 @@ type writerFunc func(p []byte) (int, error)
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 // While a snapshot is written, every key is changed, deleted and recreated.
-func TestSnapshotIsOfItsMoment(t *testing.T) {
+func TestSnapshotIsPointInTime(t *testing.T) {
 	s := largeState(t)
 	want := snapshotOf(t, s)
 	sn := s.Snapshot()
@@ -238,7 +238,7 @@ func TestWriteToPassesTheWritersError(t *testing.T) {
 }
 
 // The hand-written encoding of keys matches the schema's.
-func TestKeyBlockIsTheSchemas(t *testing.T) {
+func TestKeyBlockEncodingMatchesSchema(t *testing.T) {
 	var raw []byte
 	want := &snapshotpb.Keys{}
 	for i, n := range []uint64{1, 127, 128, 1 << 30, 1<<64 - 1} {

@@ -11,7 +11,7 @@ import (
 
 // A version takes effect with its first entry, not with the permission to write such entries or
 // with the build. Snapshots preserve the version.
-func TestVersionIsThatOfTheEntries(t *testing.T) {
+func TestVersionFollowsEntries(t *testing.T) {
 	s := New()
 	for i, test := range []struct {
 		what  string

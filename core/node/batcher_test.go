@@ -84,7 +84,7 @@ func put(key string, size int) *pb.Command {
 	return command.Write(command.Put([]byte(key), make([]byte, size)))
 }
 
-func TestBatcherFoldsWhatWaits(t *testing.T) {
+func TestBatcherBatchesWaitingProposals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &fakeLog{state: fsm.New(), delay: time.Millisecond}
 		b := newBatcher(log.apply, maxEntryCommands, oldest(), new(atomic.Int32))
@@ -142,7 +142,7 @@ func TestBatcherGivesEachItsEntry(t *testing.T) {
 }
 
 // Proposals come one after the other, ten in a millisecond.
-func TestBatcherGathersWhileAnEntryIsOnItsWay(t *testing.T) {
+func TestBatcherGathersWhileEntryInFlight(t *testing.T) {
 	const proposals, every = 1000, time.Millisecond / 10
 	for _, test := range []struct {
 		name         string
@@ -367,7 +367,7 @@ func BenchmarkBatcher(b *testing.B) {
 }
 
 // Leaders fail with writes in flight. Each write gets its true outcome, and nothing leaks.
-func TestAnswersOfLeadersThatGo(t *testing.T) {
+func TestAnswersAcrossLeaderFailures(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)
 		ctx, cancel := context.WithCancel(t.Context())

@@ -194,7 +194,7 @@ func TestWipedNodeAsksAgainAndAgain(t *testing.T) {
 
 // A request that waited for the lock proceeds only on an established leader, and only if its client
 // is still waiting.
-func TestTurnThatComesTooLate(t *testing.T) {
+func TestMembershipLockAcquiredTooLate(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		net.cluster(3)
 		leader := net.leader()
@@ -269,7 +269,7 @@ func TestServerWithoutARecord(t *testing.T) {
 	})
 }
 
-func TestErrorOfAChangeThatWasBegun(t *testing.T) {
+func TestErrorOfPartialChange(t *testing.T) {
 	refusal := &Refusal{RefusedUnreachable, "nobody there"}
 	for _, tt := range []struct {
 		err     error

@@ -290,7 +290,7 @@ func TestFollowersLearnOfALoneWrite(t *testing.T) {
 }
 
 // Back-to-back writes carry the commit index themselves; only the last needs a broadcast.
-func TestSequentialWritesTellOfEachOther(t *testing.T) {
+func TestSequentialWritesCarryCommitIndex(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)
 		leader := net.leader()
@@ -319,7 +319,7 @@ func (l lateEntries) AppendEntries(id raft.ServerID, target raft.ServerAddress, 
 }
 
 // A follower that is told of a commit before it has the entry learns of it soon after.
-func TestFollowerIsToldAgain(t *testing.T) {
+func TestCommitBroadcastIsRetried(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		net.wrap = func(l raft.LoopbackTransport) raft.Transport { return lateEntries{slowLink{l}} }
 		late, leader := net.cluster(3)[1], net.leader()

@@ -84,7 +84,7 @@ func TestNewLeaderStartsLeasesAnew(t *testing.T) {
 }
 
 // No client can renew a lease while the process is paused.
-func TestStandstillDoesNotCount(t *testing.T) {
+func TestProcessPauseDoesNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := fsm.Lease{ID: 1, TTL: 10 * time.Second, Generation: 1}
 		var c countdowns

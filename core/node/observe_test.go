@@ -15,7 +15,7 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-func TestCommitsAreTold(t *testing.T) {
+func TestOnCommitIsCalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &fakeLog{state: fsm.New(), round: time.Millisecond}
 		b := newBatcher(log.apply, maxEntryCommands, oldest(), new(atomic.Int32))
@@ -41,7 +41,7 @@ func TestCommitsAreTold(t *testing.T) {
 }
 
 // Proposals that share an entry have the entry's times, and their own start time.
-func TestProposalsAreTold(t *testing.T) {
+func TestOnProposalIsCalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &fakeLog{state: fsm.New(), round: time.Millisecond}
 		b := newBatcher(log.apply, maxEntryCommands, oldest(), new(atomic.Int32))
@@ -84,7 +84,7 @@ func TestProposalsAreTold(t *testing.T) {
 }
 
 // A leader reports each disk that has an entry, including its own.
-func TestDisksAreTold(t *testing.T) {
+func TestOnStoredIsCalled(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		var mu sync.Mutex
 		stored := map[string]uint64{}

@@ -144,7 +144,7 @@ func TestFewWritesAreNoOverload(t *testing.T) {
 }
 
 // An overloaded node refuses writes, and keeps leases and the cluster going.
-func TestWhatCanWait(t *testing.T) {
+func TestOverloadShedsOnlyWrites(t *testing.T) {
 	for c, want := range map[*pb.Command]bool{
 		put("key", 1):                      true,
 		command.Txn(nil, nil, nil):         true,

@@ -16,7 +16,7 @@ import (
 // Whatever happens to a cluster with short logs, all members eventually follow and have the same
 // state. Snapshots coincide with leaders partitioned in the middle of many writes much more often
 // here than in the simulation.
-func TestRandomLives(t *testing.T) {
+func TestRandomFaultsConverge(t *testing.T) {
 	for range 12 {
 		seed := rand.Uint64()
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -133,7 +133,7 @@ func TestLeadershipMovesOnRequest(t *testing.T) {
 }
 
 // Two concurrent requests get the same answer, and leadership moves once.
-func TestMovedByTwo(t *testing.T) {
+func TestConcurrentLeadershipTransfers(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		net.cluster(3)
 		leader := net.leader()
@@ -203,7 +203,7 @@ func TestDrainedLeaderHandsOver(t *testing.T) {
 }
 
 // A drained node leads if no other can, until another can.
-func TestDrainedNodeLeadsForWantOfOthers(t *testing.T) {
+func TestDrainedNodeLeadsAsLastResort(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes := net.cluster(3)
 		for _, n := range nodes {

@@ -9,7 +9,7 @@ import (
 type bare struct{ raft.Transport }
 
 // Raft detects pre-vote support from a transport's methods.
-func TestMemberTransportHasWhatItWraps(t *testing.T) {
+func TestMemberTransportKeepsOptionalInterfaces(t *testing.T) {
 	n := &Node{}
 	_, trans := raft.NewInmemTransport("")
 	if _, ok := n.memberTransport(trans).(raft.WithPreVote); !ok {

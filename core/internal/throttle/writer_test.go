@@ -32,7 +32,7 @@ func TestWriterRestsTwiceAsLongAsItWorks(t *testing.T) {
 	})
 }
 
-func TestWriterHasTheErrorAtOnce(t *testing.T) {
+func TestWriterReturnsErrorImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, closed := io.Pipe()
 		_ = closed.CloseWithError(io.ErrUnexpectedEOF)
