@@ -63,7 +63,7 @@ func (r *Rules) Change(c *pb.ChangeAccess, next uint64) (changed *Rules, given b
 func CheckName(name string) error {
 	if name == "" || len(name) > 256 || !utf8.ValidString(name) || strings.TrimSpace(name) != name ||
 		strings.ContainsFunc(name, func(c rune) bool { return !unicode.IsPrint(c) }) {
-		return fmt.Errorf("%w, and %s has not", ErrName, quote(name))
+		return fmt.Errorf("%w, got %s", ErrName, quote(name))
 	}
 	return nil
 }
@@ -321,7 +321,7 @@ func (r *Rules) addToken(t *pb.Token, id uint64) error {
 		r.dropTokens(func(old *pb.Token) bool { return old.GetEndsMs() != 0 && old.GetEndsMs() < t.GetCreatedMs() })
 	}
 	if len(r.tokens) >= maxTokens {
-		return fmt.Errorf("%w: %d tokens; revoke those that nobody needs", ErrTooMany, maxTokens)
+		return fmt.Errorf("%w: %d tokens; revoke unused ones", ErrTooMany, maxTokens)
 	}
 	record := proto.CloneOf(t)
 	record.Id = id

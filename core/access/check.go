@@ -40,7 +40,7 @@ func (r *Rules) Check(u *User, c *pb.Command) error {
 		*pb.Command_OpenSession, *pb.Command_CloseSession, *pb.Command_Noop:
 		return nil
 	}
-	return &DeniedError{User: u.Name(), Other: "do what only nodes do"}
+	return &DeniedError{User: u.Name(), Other: "run a command that is reserved for nodes"}
 }
 
 // CheckRight returns a [*DeniedError] if the user does not have a right.
@@ -149,7 +149,7 @@ func (r *Rules) checkChange(u *User, c *pb.ChangeAccess) error {
 	case *pb.ChangeAccess_RevokeTokens:
 		for _, id := range change.RevokeTokens.GetIds() {
 			if t, found := r.Token(id); found && t.GetUser() != u.ID() {
-				return &DeniedError{User: u.Name(), Other: fmt.Sprintf("revoke the token %d, which is another's", id)}
+				return &DeniedError{User: u.Name(), Other: fmt.Sprintf("revoke the token %d, which belongs to another user", id)}
 			}
 		}
 		return nil
@@ -162,5 +162,5 @@ func (u *User) CheckRoot() error {
 	if u.root {
 		return nil
 	}
-	return &DeniedError{User: u.Name(), Other: "manage users and roles, for which one needs the role root"}
+	return &DeniedError{User: u.Name(), Other: "manage users and roles: that requires the role root"}
 }

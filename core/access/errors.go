@@ -11,41 +11,41 @@ import (
 // Refusals of a change. Nothing is changed then.
 var (
 	// ErrName says that a user, role or token cannot have this name.
-	ErrName = errors.New("a name has 1 to 256 bytes of printable text without spaces around it")
+	ErrName = errors.New("a name must be 1 to 256 bytes of printable text without surrounding spaces")
 
 	// ErrUserExists says that there is a user of that name.
-	ErrUserExists = errors.New("the user exists already")
+	ErrUserExists = errors.New("the user already exists")
 
 	// ErrNoUser says that there is no such user.
 	ErrNoUser = errors.New("there is no such user")
 
 	// ErrRoleExists says that there is a role of that name.
-	ErrRoleExists = errors.New("the role exists already")
+	ErrRoleExists = errors.New("the role already exists")
 
 	// ErrNoRole says that there is no such role, or that the user does not have it.
 	ErrNoRole = errors.New("there is no such role")
 
 	// ErrRootRole says that the role root may do everything, and cannot be changed.
-	ErrRootRole = errors.New("the role root may do everything: it cannot be changed")
+	ErrRootRole = errors.New("the role root has all permissions and cannot be changed")
 
 	// ErrPermission says that a permission is for no keys, or for neither reading nor
 	// writing.
-	ErrPermission = errors.New("a permission is for reading or writing, and for at least one key")
+	ErrPermission = errors.New("a permission must allow reading or writing at least one key")
 
 	// ErrNotGranted says that the role does not have what is to be taken from it.
 	ErrNotGranted = errors.New("the role does not have this permission")
 
 	// ErrNoToken says that a token belongs to nobody, or has no secret.
-	ErrNoToken = errors.New("the token is not complete")
+	ErrNoToken = errors.New("the token is incomplete")
 
 	// ErrNoRoot says that nobody could change anything any more.
-	ErrNoRoot = errors.New("no user with the role root would be left, and nobody else can manage users")
+	ErrNoRoot = errors.New("no user with the role root would be left to manage users")
 
 	// ErrTooMany says that there are as many users, roles or tokens as there can be.
-	ErrTooMany = errors.New("there are too many")
+	ErrTooMany = errors.New("limit reached")
 
 	// ErrUserGone says that the user who asked does not exist any more.
-	ErrUserGone = errors.New("the user who asked has been deleted")
+	ErrUserGone = errors.New("the requesting user has been deleted")
 )
 
 // DeniedError says what a user has no right to.

@@ -141,7 +141,7 @@ func (r *Rules) After(before *Rules) (*Rules, error) {
 	return &n, nil
 }
 
-var errRecords = errors.New("its users, roles or tokens are not possible")
+var errRecords = errors.New("its users, roles or tokens are inconsistent")
 
 // Load makes rules of records, which belong to it from then on. No id is above the newest.
 func Load(records Records, newestID uint64) (*Rules, error) {

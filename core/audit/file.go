@@ -73,7 +73,7 @@ func (f *File) open() error {
 // Write takes a line. It never waits, and never fails.
 func (f *File) Write(line []byte) (int, error) {
 	if !f.put(bytes.Clone(line)) && f.lost.Add(1) == 1 {
-		f.log.Error("the audit log loses entries: its disk is full or too slow, or the node stops")
+		f.log.Error("dropping audit log entries: the disk is full or too slow, or the node is stopping")
 	}
 	return len(line), nil
 }
@@ -109,7 +109,7 @@ func (f *File) Close() error {
 	case <-f.end:
 	}
 	if lost := f.lost.Load() + int64(len(f.lines)); lost > 0 {
-		return fmt.Errorf("the audit log %s lacks the last %d entries", f.path, lost)
+		return fmt.Errorf("the audit log %s is missing the last %d entries", f.path, lost)
 	}
 	return nil
 }
@@ -162,9 +162,9 @@ func (f *File) moved() bool {
 func (f *File) tell(err error) {
 	switch {
 	case err != nil && !f.failing:
-		f.log.Error("the audit log cannot be written; entries wait for that", "error", err)
+		f.log.Error("cannot write the audit log; queuing entries", "error", err)
 	case err == nil && (f.failing || f.lost.Load() > 0):
-		f.log.Warn("the audit log is written again", "lost_entries", f.lost.Swap(0))
+		f.log.Warn("resumed writing the audit log", "lost_entries", f.lost.Swap(0))
 	}
 	f.failing = err != nil
 }

@@ -112,11 +112,11 @@ func TestFullDisk(t *testing.T) {
 	}
 	f, log := open(t, path)
 	write(t, f, "1")
-	eventually(t, "a word on the full disk", func() bool { return strings.Contains(log.String(), "cannot be written") })
+	eventually(t, "a word on the full disk", func() bool { return strings.Contains(log.String(), "cannot write") })
 	for range maxWaiting + 10 {
 		write(t, f, "2")
 	}
-	if !strings.Contains(log.String(), "loses entries") {
+	if !strings.Contains(log.String(), "dropping audit log entries") {
 		t.Errorf("with too many lines, the log says %s", log)
 	}
 	if err := os.Remove(path); err != nil {

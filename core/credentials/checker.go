@@ -24,10 +24,10 @@ var (
 	ErrWrong = errors.New("the name, the password or the token is wrong")
 
 	// ErrEnded says that a token was right, and has ended.
-	ErrEnded = errors.New("the token has ended: log in again, or make another")
+	ErrEnded = errors.New("the token has expired: log in again, or create a new one")
 
 	// ErrJoinOnly says that a token is for machines that join the cluster.
-	ErrJoinOnly = errors.New("the token is for machines that join the cluster, and for nothing else")
+	ErrJoinOnly = errors.New("this is a join token: it can only be used to add nodes to the cluster")
 )
 
 // SlowDownError reports that a password was not checked, because too many wrong ones came for its

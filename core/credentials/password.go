@@ -41,7 +41,7 @@ const maxPassword = 4096
 
 var (
 	// ErrPassword says that nobody can have this password.
-	ErrPassword = fmt.Errorf("a password has 1 to %d bytes", maxPassword)
+	ErrPassword = fmt.Errorf("a password must have 1 to %d bytes", maxPassword)
 
 	// ErrHash says that a hash is of a kind that is not known.
 	ErrHash = errors.New("the hash is neither argon2id nor bcrypt")

@@ -187,7 +187,7 @@ func (h *Handler) identify(ctx context.Context, e evidence) (*sender, error) {
 	case e.peer:
 		return h.believe(&e)
 	case e.passedOn || e.asks != "":
-		return nil, forbidden("the headers %s and %s are for the nodes of the cluster, and no certificate proves that this request is from one: leave them out, or see that the node shows its certificate",
+		return nil, forbidden("the headers %s and %s are reserved for cluster nodes, and this request has no node certificate: omit them, or make sure that the node presents its certificate",
 			api.HeaderForwardedBy, api.HeaderUser)
 	case e.authorization != "", e.cookie != "":
 		return h.recognize(ctx, &e)
@@ -196,7 +196,7 @@ func (h *Handler) identify(ctx context.Context, e evidence) (*sender, error) {
 	if e.certificate != "" {
 		var known bool
 		if s.user, known = s.rules.User(e.certificate); !known {
-			return nil, fmt.Errorf("%w: the certificate is of %s, and %w", credentials.ErrWrong, quote(e.certificate), ErrCertificate)
+			return nil, fmt.Errorf("%w: the certificate names %s, and %w", credentials.ErrWrong, quote(e.certificate), ErrCertificate)
 		}
 	}
 	return s, nil
@@ -230,12 +230,12 @@ func (h *Handler) authorize(ctx context.Context, s *sender, e *evidence) (err er
 		decoded, err := base64.StdEncoding.DecodeString(shown)
 		name, password, both := strings.Cut(string(decoded), ":")
 		if err != nil || !both {
-			return unauthorized("what follows Basic is not a name and a password, in base64 and with a colon between them")
+			return unauthorized("malformed Basic credentials: expected name:password in base64")
 		}
 		s.user, err = h.checkPassword(ctx, name, password, e.from)
 		return err
 	}
-	return unauthorized("the header Authorization begins with neither Bearer nor Basic")
+	return unauthorized("the Authorization scheme must be Bearer or Basic")
 }
 
 func (h *Handler) checkToken(s *sender, text string) (err error) {
@@ -256,7 +256,7 @@ func (h *Handler) checkPassword(ctx context.Context, name, password, from string
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
 		return nil, &failure{
 			status: http.StatusServiceUnavailable, code: codeBusy, retry: true,
-			detail: "too many passwords wait to be checked; nothing was changed: try again soon, or log in once and send the token",
+			detail: "too many passwords are waiting to be checked; nothing was changed: try again soon, or log in once and send the token",
 		}
 	}
 	return u, err
@@ -385,7 +385,7 @@ func (r rule) check(s *sender) error {
 	case r.who == everybody, r.who == isNode && s.peer, r.who == someStream && s.peer:
 		return nil
 	case r.who == isNode || r.who == 0:
-		return forbidden("this is for the nodes of the cluster, which prove by a certificate that they are")
+		return forbidden("this endpoint is only for cluster nodes and requires a node certificate")
 	case s.node && (r.who == someUser || r.right == commandpb.Right_RIGHT_MEMBERS || r.right == commandpb.Right_RIGHT_METRICS):
 		return nil
 	}

@@ -63,12 +63,12 @@ func TestWhoAsks(t *testing.T) {
 		"nobody's name":          {basic("carl", "pass:wörd"), 401, "is wrong"},
 		"no colon":               {"Authorization: Basic YW5uYQ==", 401, "colon"},
 		"no base64":              {"Authorization: Basic anna:password", 401, "base64"},
-		"another scheme":         {"Authorization: Digest a=1", 401, "neither Bearer nor Basic"},
+		"another scheme":         {"Authorization: Digest a=1", 401, "must be Bearer or Basic"},
 		"a wrong token first":    {"Authorization: Bearer x\n" + sealedCookie(token), 401, "is wrong"},
-		"somebody else's name":   {s.bearer["ben"] + "\nKeyval-User: 2", 403, "are for the nodes"},
-		"nobody's, as a node":    {"Keyval-User: 0", 403, "are for the nodes"},
-		"what nodes send":        {s.bearer["anna"] + "\nKeyval-Forwarded-By: n2", 403, "are for the nodes"},
-		"a join token elsewhere": {"Authorization: Bearer " + s.joinToken(t), 401, "machines that join"},
+		"somebody else's name":   {s.bearer["ben"] + "\nKeyval-User: 2", 403, "reserved for cluster nodes"},
+		"nobody's, as a node":    {"Keyval-User: 0", 403, "reserved for cluster nodes"},
+		"what nodes send":        {s.bearer["anna"] + "\nKeyval-Forwarded-By: n2", 403, "reserved for cluster nodes"},
+		"a join token elsewhere": {"Authorization: Bearer " + s.joinToken(t), 401, "join token"},
 	} {
 		resp, body := askAs(t, s.atLeader, "GET", "/key/a", c.headers, "")
 		if resp.StatusCode != c.status || !strings.Contains(body, c.says) {

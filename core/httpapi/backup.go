@@ -27,7 +27,7 @@ type backedUp interface{ Snapshot() *fsm.Snapshot }
 func (h *Handler) getBackup(w *answer, r *http.Request, _ string) error {
 	n, can := h.node.(backedUp)
 	if !can {
-		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node makes no backups"}
+		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node does not support backups"}
 	}
 	o := node.ReadOptions{Consistency: node.ReadLinearizable}
 	if strings.Contains(r.URL.RawQuery, "consistency=") {
@@ -38,7 +38,7 @@ func (h *Handler) getBackup(w *answer, r *http.Request, _ string) error {
 		return err
 	}
 	if o.Consistency != node.ReadLinearizable && o.Consistency != node.ReadStale {
-		return badRequest(codeUnsupportedConsistency, "a backup is linearizable or stale, and made by the node that is asked")
+		return badRequest(codeUnsupportedConsistency, "the consistency of a backup must be linearizable or stale: the node that receives the request creates it")
 	}
 	how, _, err := h.awaitRead(w, r, o)
 	if err != nil {
@@ -92,7 +92,7 @@ func (s sinkWriter) Write(b []byte) (n int, err error) {
 func restoreID(arg string) (uint64, error) {
 	id, err := strconv.ParseUint(arg, 10, 64)
 	if err != nil || id == 0 {
-		return 0, badRequest(codeInvalidParameter, "%s is no number for a restoration: draw a whole one above 0", quote(arg))
+		return 0, badRequest(codeInvalidParameter, "invalid restore id %s: choose a random positive integer", quote(arg))
 	}
 	return id, nil
 }
@@ -106,7 +106,7 @@ func (h *Handler) putRestorePart(w *answer, r *http.Request, arg string) error {
 	values, _ := url.ParseQuery(r.URL.RawQuery) // it was parsed before
 	offset, err := strconv.ParseUint(values.Get("offset"), 10, 64)
 	if err != nil {
-		return badRequest(codeInvalidParameter, "offset is missing, or no whole number: say where in the backup the part begins")
+		return badRequest(codeInvalidParameter, "offset is missing or not a whole number: give the position of the part in the backup")
 	}
 	if done, err := h.sendAway(w, r); done || err != nil {
 		return err
@@ -116,7 +116,7 @@ func (h *Handler) putRestorePart(w *answer, r *http.Request, arg string) error {
 		return err
 	}
 	if len(part) == 0 {
-		return badRequest(codeUnreadableBody, "the part is empty: DELETE gives a restoration up")
+		return badRequest(codeUnreadableBody, "the part is empty: to abort a restore, use DELETE")
 	}
 	return h.write(w, r, part, command.StageBackup(id, offset, part), h.answerWritten)
 }

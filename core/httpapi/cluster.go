@@ -69,10 +69,10 @@ func (h *Handler) silentMembers() (warnings []string) {
 		return nil
 	}
 	for _, m := range n.Silent() {
-		w := fmt.Sprintf("%s has not answered for %v: start it again, or if it is gone for good, remove it with keyval members remove %s",
+		w := fmt.Sprintf("%s has not answered for %v: restart it or, if it is gone for good, remove it with keyval members remove %s",
 			m.ID, h.opts.Now().Sub(m.Since).Round(time.Second), m.ID)
 		if m.RemovedAfter > 0 {
-			w += fmt.Sprintf("; that happens by itself after %v", m.RemovedAfter)
+			w += fmt.Sprintf("; it is removed automatically after %v", m.RemovedAfter)
 		}
 		warnings = append(warnings, w)
 	}
@@ -129,7 +129,7 @@ func (h *Handler) getCluster(w *answer, r *http.Request, _ string) error {
 			h.passBack(w, leader, result)
 			return nil
 		}
-		h.opts.Logger.Debug("answering the cluster as known here: the leader did not", "leader", leader.ID, "error", err)
+		h.opts.Logger.Debug("the leader did not return the cluster status; using the local view", "leader", leader.ID, "error", err)
 	}
 	return h.sendJSON(w, http.StatusOK, typeJSON, h.cluster(r))
 }
@@ -221,7 +221,7 @@ func parseForce(query string) (force bool, err error) {
 	for i, v := range values["force"] {
 		parsed, err := strconv.ParseBool(v)
 		if err != nil || i > 0 {
-			return false, badRequest(codeInvalidParameter, "force is true or false, once")
+			return false, badRequest(codeInvalidParameter, "force must be true or false, and given only once")
 		}
 		force = parsed
 	}
@@ -267,7 +267,7 @@ func joinSyntax(err error) error {
 	case errors.As(err, &wrongType):
 		return badRequest(codeInvalidType, "%s cannot be a %s: %s", cmp.Or(wrongType.Field, "the body"), wrongType.Value, example)
 	case strings.Contains(err.Error(), "unknown field"):
-		return badRequest(codeUnknownField, "%s: this version does not know it; is this node older than the one that joins?", strings.TrimPrefix(err.Error(), "json: "))
+		return badRequest(codeUnknownField, "%s: this version does not support it; is this node older than the joining node?", strings.TrimPrefix(err.Error(), "json: "))
 	}
 	return badRequest(codeMalformedJSON, "the body is not JSON (%v): %s", err, example)
 }
@@ -289,10 +289,10 @@ func checkJoin(j api.JoinRequest) error {
 		case f.value == "" && f.required:
 			return invalidJoin("%s is missing: a join needs id and addr, the node's Raft address", f.name)
 		case len(f.value) > node.MaxName:
-			return invalidJoin("%s has %d bytes: it has at most %d", f.name, len(f.value), node.MaxName)
+			return invalidJoin("%s has %d bytes: the limit is %d", f.name, len(f.value), node.MaxName)
 		case strings.ContainsFunc(f.value, unicode.IsControl) || strings.TrimSpace(f.value) != f.value:
 			// Ids and addresses go into headers, logs and command lines.
-			return invalidJoin("%s has control characters, or space around it", f.name)
+			return invalidJoin("%s has control characters or surrounding whitespace", f.name)
 		}
 	}
 	if err := CheckID(j.ID); err != nil {
@@ -320,13 +320,13 @@ func CheckID(id string) error {
 	}
 	switch {
 	case id == "" || len(id) > 128:
-		return errors.New("an id has 1 to 128 characters")
+		return errors.New("an id must have 1 to 128 characters")
 	case strings.ContainsFunc(id, func(r rune) bool { return !allowed(r) }):
-		return errors.New("an id has only letters, digits and . _ : -")
+		return errors.New("an id may contain only letters, digits and . _ : -")
 	case id[0] == '-':
-		return errors.New("an id does not begin with a dash")
+		return errors.New("an id must not begin with a dash")
 	case strings.Trim(id, ".") == "":
-		return errors.New("an id is more than dots")
+		return errors.New("an id must not consist only of dots")
 	}
 	return nil
 }
@@ -341,7 +341,7 @@ type changesMembers interface {
 func (h *Handler) patchMember(w *answer, r *http.Request, id string) error {
 	n, can := h.node.(changesMembers)
 	if !can {
-		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node cannot change what members do"}
+		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node does not support changing members"}
 	}
 	var asked api.MemberChange
 	body, err := h.readObject(w, r, &asked, `{"drained":true} or {"votes":false}`)
@@ -349,7 +349,7 @@ func (h *Handler) patchMember(w *answer, r *http.Request, id string) error {
 		return err
 	}
 	if (asked.Drained == nil) == (asked.Votes == nil) {
-		return badRequest(codeMissingField, `one of drained and votes is needed: send a JSON object such as {"drained":true} or {"votes":false}`)
+		return badRequest(codeMissingField, `exactly one of drained and votes is required: send a JSON object such as {"drained":true} or {"votes":false}`)
 	}
 	return h.onLeader(w, r, leaderCall{
 		body: body, timeout: h.opts.RequestTimeout, forward: Proxy,
@@ -387,7 +387,7 @@ type movesLeadership interface {
 func (h *Handler) postLeader(w *answer, r *http.Request, _ string) error {
 	n, can := h.node.(movesLeadership)
 	if !can {
-		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node cannot hand over leadership on request"}
+		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node does not support leadership transfer"}
 	}
 	var asked api.LeadRequest
 	body, err := h.readObject(w, r, &asked, `{"id":"node1"}, or {} for any other`)

@@ -255,8 +255,8 @@ func TestSilentMembers(t *testing.T) {
 	usage := &api.Usage{Warnings: []string{"the disk is full"}}
 	h := New(n, Options{Now: func() time.Time { return now }, Usage: func() *api.Usage { return usage }})
 	want := []string{
-		"n2 has not answered for 1m30s: start it again, or if it is gone for good, remove it with keyval members remove n2",
-		"n3 has not answered for 1h0m0s: start it again, or if it is gone for good, remove it with keyval members remove n3; that happens by itself after 2h0m0s",
+		"n2 has not answered for 1m30s: restart it or, if it is gone for good, remove it with keyval members remove n2",
+		"n3 has not answered for 1h0m0s: restart it or, if it is gone for good, remove it with keyval members remove n3; it is removed automatically after 2h0m0s",
 	}
 	if c := clusterOf(t, call(h, "GET", "/cluster", "").Body.String()); !slices.Equal(c.Warnings, want) {
 		t.Errorf("GET /cluster warns of %q", c.Warnings)

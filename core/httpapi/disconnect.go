@@ -45,7 +45,7 @@ func untilGone(ctx context.Context, c *connection, after time.Duration, ask func
 	}
 }
 
-var errCannotAsk = errors.New("the client cannot be asked whether it is there")
+var errCannotAsk = errors.New("cannot probe whether the client is still connected")
 
 // question asks a client that has no answer yet.
 type question struct {

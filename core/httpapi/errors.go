@@ -54,7 +54,7 @@ const (
 	codeKeyNotFound      = "key_not_found"      // 404: no such key
 	codeLeaseNotFound    = "lease_not_found"    // 404: no such lease, or none any more
 	codeMethodNotAllowed = "method_not_allowed" // 405; Allow lists the methods
-	codeRequestTimeout   = "request_timeout"    // 408: the body came too slowly
+	codeRequestTimeout   = "request_timeout"    // 408: timed out reading the body
 	codeCompacted        = "compacted"          // 410: the history of the revision is gone; oldest_revision is left
 
 	codePreconditionFailed = "precondition_failed" // 412: the key is not as If-Match or If-None-Match demands
@@ -232,14 +232,14 @@ func asFailure(err error) *failure {
 	case errors.Is(err, node.ErrUnknownOutcome), errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return &failure{
 			status: http.StatusGatewayTimeout, code: codeOutcomeUnknown, outcome: outcomeUnknown,
-			detail: fmt.Sprintf("%v: it may have taken effect, or may yet. Look before you send it again", err),
+			detail: fmt.Sprintf("%v: it may have taken effect, or may yet. Check before you send it again", err),
 		}
 	case errors.As(err, &elsewhere):
 		f := unavailable(codeNotLeader, "%v; nothing was changed, send the request there", err)
 		f.leader = wirePeer(elsewhere.Leader)
 		return f
 	case errors.Is(err, node.ErrNoLeader):
-		return unavailable(codeNoLeader, "%v; nothing was changed. Try again soon: if it lasts, too few members are up or reachable", err)
+		return unavailable(codeNoLeader, "%v; nothing was changed. Try again soon: if this persists, too few members are up or reachable", err)
 	case errors.Is(err, node.ErrBusy):
 		return unavailable(codeBusy, "%v; nothing was changed, try again", err)
 	case errors.Is(err, node.ErrClosed):
@@ -312,17 +312,17 @@ func refusedCommand(err error) *failure {
 	case errors.Is(err, fsm.ErrReused):
 		return &failure{status: http.StatusUnprocessableEntity, code: codeKeyReused, detail: err.Error() + "; nothing was changed: choose a new key for each write"}
 	case errors.Is(err, fsm.ErrForgotten):
-		return &failure{status: http.StatusUnprocessableEntity, code: codeKeyExpired, detail: err.Error() + ": so many others were answered since. This request changed nothing. If it was never sent before, send it again with the " + api.HeaderAnswered + " of this answer"}
+		return &failure{status: http.StatusUnprocessableEntity, code: codeKeyExpired, detail: err.Error() + ": too many other writes have completed since. This request changed nothing. If it was never sent before, send it again with the " + api.HeaderAnswered + " of this response"}
 	case errors.Is(err, fsm.ErrAnswerGone):
 		return &failure{status: http.StatusUnprocessableEntity, code: codeAnswerGone, detail: err.Error() + ": this time nothing was changed"}
 	case errors.Is(err, fsm.ErrNoSession):
-		return &failure{status: http.StatusUnprocessableEntity, code: codeSessionNotFound, detail: err.Error() + ": it was closed, made room for others or left too much unacknowledged. This request changed nothing; whether an earlier one with its number did is not known"}
+		return &failure{status: http.StatusUnprocessableEntity, code: codeSessionNotFound, detail: err.Error() + ": it was closed, was evicted or had too many unacknowledged responses. This request changed nothing; the outcome of an earlier one with the same number is unknown"}
 	case errors.Is(err, fsm.ErrAcknowledged):
-		return &failure{status: http.StatusUnprocessableEntity, code: codeAcknowledged, detail: err.Error() + "; nothing was changed: give each write a number of its own"}
+		return &failure{status: http.StatusUnprocessableEntity, code: codeAcknowledged, detail: err.Error() + "; nothing was changed: give each write its own number"}
 	case errors.Is(err, fsm.ErrUnacknowledged):
-		return &failure{status: http.StatusUnprocessableEntity, code: codeSessionFull, detail: err.Error() + "; nothing was changed: acknowledge those that came"}
+		return &failure{status: http.StatusUnprocessableEntity, code: codeSessionFull, detail: err.Error() + "; nothing was changed: acknowledge the responses that you have received"}
 	case errors.Is(err, fsm.ErrStaged):
-		return &failure{status: http.StatusConflict, code: codeRestorationLost, detail: err.Error() + "; nothing was changed: begin anew with the first part"}
+		return &failure{status: http.StatusConflict, code: codeRestorationLost, detail: err.Error() + "; nothing was changed: start again from the first part"}
 	case errors.Is(err, fsm.ErrBackup):
 		return &failure{status: http.StatusUnprocessableEntity, code: codeUnusableBackup, detail: err.Error() + "; nothing was changed"}
 	case errors.As(err, &compacted):
@@ -332,7 +332,7 @@ func refusedCommand(err error) *failure {
 	case errors.Is(err, fsm.ErrNoKey):
 		return &failure{status: http.StatusNotFound, code: codeKeyNotFound, detail: err.Error() + ", so there is nothing to keep; nothing was changed"}
 	case errors.Is(err, fsm.ErrNoLease):
-		return &failure{status: http.StatusNotFound, code: codeLeaseNotFound, detail: err.Error() + ": it expired, was revoked or never granted; nothing was changed"}
+		return &failure{status: http.StatusNotFound, code: codeLeaseNotFound, detail: err.Error() + ": it expired, was revoked or was never granted; nothing was changed"}
 	}
 	return &failure{status: http.StatusUnprocessableEntity, code: codeRefused, detail: err.Error()}
 }
@@ -366,7 +366,7 @@ const (
 )
 
 // howToLogIn ends the detail of each 401.
-const howToLogIn = "log in with " + loginCommand + ", or send the header Authorization with Bearer and a token, or with Basic, a name and a password"
+const howToLogIn = "log in with " + loginCommand + ", or send an Authorization header with a Bearer token or Basic credentials"
 
 const loginCommand = "keyval login URL"
 
@@ -439,7 +439,7 @@ func accessFailure(err error) *failure {
 	case errors.Is(err, command.ErrTooNew):
 		return &failure{
 			status: http.StatusServiceUnavailable, code: codeUpgradeFirst, retry: true,
-			detail: err.Error() + "; nothing was changed. A new cluster takes a moment to know it: try again soon",
+			detail: err.Error() + "; nothing was changed. A new cluster needs a moment to learn its members' versions: try again soon",
 		}
 	}
 	for _, p := range accessProblems {

@@ -43,7 +43,7 @@ func ParseForward(s string) (Forward, error) {
 			return Forward(f), nil
 		}
 	}
-	return 0, fmt.Errorf("forward mode %q is unknown: proxy, redirect and reject are known", s)
+	return 0, fmt.Errorf("forward mode %q is unknown: use proxy, redirect or reject", s)
 }
 
 // forward is what this node does with a write while it does not lead. Where whoever asks must be
@@ -140,7 +140,7 @@ func (h *Handler) sendAway(w *answer, r *http.Request) (done bool, err error) {
 func (h *Handler) refer(w *answer, r *http.Request, leader node.Peer, mode Forward) error {
 	f := &failure{
 		status: http.StatusServiceUnavailable, code: codeNotLeader, leader: wirePeer(leader), retry: true,
-		detail: fmt.Sprintf("node %s does not lead, %s does; nothing was changed", h.node.ID(), leader.ID),
+		detail: fmt.Sprintf("node %s is not the leader, %s is; nothing was changed", h.node.ID(), leader.ID),
 	}
 	at := "http://"
 	if r.TLS != nil {
@@ -152,7 +152,7 @@ func (h *Handler) refer(w *answer, r *http.Request, leader node.Peer, mode Forwa
 		return f
 	case mode == Reject:
 		f.status, f.retry = http.StatusMisdirectedRequest, false
-		f.detail = fmt.Sprintf("node %s does not lead; nothing was changed: send the request to %s at %s", h.node.ID(), leader.ID, leader.HTTPAddr)
+		f.detail = fmt.Sprintf("node %s is not the leader; nothing was changed: send the request to %s at %s", h.node.ID(), leader.ID, leader.HTTPAddr)
 		if r.TLS != nil && leader.HTTPAddr != "" { // which the address does not say
 			w.Header().Set("Location", at+r.URL.RequestURI())
 		}

@@ -267,7 +267,7 @@ func TestLeaderIsReplacedMeanwhile(t *testing.T) {
 	}
 	resp, body := callServer(t, "POST", url+"/key", `{"a":"b"}`)
 	wantProblem(t, resp.StatusCode, resp.Header, body, 504, codeOutcomeUnknown)
-	if !strings.Contains(body, "n3 leads now") {
+	if !strings.Contains(body, "n3 is now the leader") {
 		t.Errorf("it does not say why: %s", body)
 	}
 }

@@ -185,8 +185,8 @@ func losses() map[string]loss {
 	return map[string]loss{
 		"token revoked":         {program, revoke, "token was revoked", false},
 		"logout":                {login, revoke, "token was revoked", false},
-		"token expired":         {program, expire, "token has ended", false},
-		"login expired":         {login, expire, "token has ended", false},
+		"token expired":         {program, expire, "token has expired", false},
+		"login expired":         {login, expire, "token has expired", false},
 		"password of a login":   {login, newPassword, "password was changed", false},
 		"password of Basic":     {password, newPassword, "password was changed", false},
 		"user deleted":          {program, by(command.DeleteUser("anna")), "user was deleted", false},

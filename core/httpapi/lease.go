@@ -29,10 +29,10 @@ func (h *Handler) postLease(w *answer, r *http.Request, _ string) error {
 	}
 	var asked api.LeaseRequest
 	if err := strictjson.Decode(body, &asked); err != nil {
-		return badRequest(codeInvalidTTL, `the body asks for no lease: send its time to live in whole seconds, and nothing else, such as {"ttl":30}`)
+		return badRequest(codeInvalidTTL, `invalid lease request: send only the time to live in whole seconds, such as {"ttl":30}`)
 	}
 	if asked.TTL < 1 || asked.TTL > longestLease {
-		return badRequest(codeInvalidTTL, "ttl is %d: a lease lasts from 1 to %d seconds", asked.TTL, longestLease)
+		return badRequest(codeInvalidTTL, "ttl is %d: a lease must last from 1 to %d seconds", asked.TTL, longestLease)
 	}
 	return h.write(w, r, body, command.GrantLease(time.Duration(asked.TTL)*time.Second), func(w *answer, result fsm.Result) error {
 		return h.sendJSON(w, http.StatusOK, typeJSON, api.Lease{ID: formatLease(result.ID), TTL: asked.TTL})
@@ -136,7 +136,7 @@ func formatLease(id uint64) string {
 
 func parseLease(s string) (id uint64, err error) {
 	if id, err = strconv.ParseUint(s, 10, 64); err != nil || id == 0 {
-		return 0, badRequest(codeInvalidLease, "%s is not the id of a lease: give one that was granted", quote(s))
+		return 0, badRequest(codeInvalidLease, "invalid lease id %s: give the id of a granted lease", quote(s))
 	}
 	return id, nil
 }

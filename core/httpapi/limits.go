@@ -67,7 +67,7 @@ func exceeded(err *ratelimit.ExceededError) *failure {
 	}
 	return &failure{
 		status: http.StatusTooManyRequests, code: codeTooManyRequests, after: err.After,
-		detail: fmt.Sprintf("%v, which is the setting %s; nothing was changed: try again later", err, setting),
+		detail: fmt.Sprintf("%v (the setting %s); nothing was changed: try again later", err, setting),
 	}
 }
 
@@ -152,7 +152,7 @@ func (m memory) hold(w *answer, r *http.Request, n int) error {
 		if m.free.Acquire(ctx, size) != nil {
 			return &failure{
 				status: http.StatusServiceUnavailable, code: codeBusy, retry: true,
-				detail: "the node has as much under way as its memory allows; nothing was changed, try again soon",
+				detail: "the node has reached its memory limit for requests in flight; nothing was changed, try again soon",
 			}
 		}
 	}

@@ -120,9 +120,9 @@ func (l *listing) parseNewest(p *parameters) {
 	l.newestBefore = p.number("newest_before", "a revision: give a whole number, such as the create_revision of a key", 1, 1<<63)
 	switch {
 	case !l.KeysOnly || l.countOnly || p.has("cursor"):
-		p.fail("newest_before tells keys alone, on one page: give keys_only with it, and neither count_only nor a cursor")
+		p.fail("newest_before returns a single page of keys without values: it requires keys_only and cannot be combined with count_only or a cursor")
 	case l.Limit > maxNewest:
-		p.fail("limit=%d is too much for newest_before, which tells %d keys at most", l.Limit, maxNewest)
+		p.fail("limit=%d is too high for newest_before, which returns at most %d keys", l.Limit, maxNewest)
 	}
 	l.Limit = max(l.Limit, 1)
 }
@@ -182,7 +182,7 @@ func pastFailure(err error) error {
 	case errors.As(err, &compacted):
 		return &failure{
 			status: http.StatusGone, code: codeCompacted, oldest: compacted.Oldest,
-			detail: err.Error() + ": read a newer one, or the newest, and begin a listing anew",
+			detail: err.Error() + ": read a newer revision or the latest, and restart any listing",
 		}
 	case errors.Is(err, fsm.ErrFutureRevision):
 		return badRequest(codeFutureRevision, "%v of this node: give min_revision, too, to wait for it", err)
@@ -198,7 +198,7 @@ func (h *Handler) deleteKeys(w *answer, r *http.Request, _ string) error {
 	case p.err != nil:
 		return p.err
 	case p.text("prefix") == "" && !(p.has("from") && p.has("to")):
-		return badRequest(codeInvalidParameter, "this would delete more than may be meant: give a prefix, or both from and to, which may be empty for the first and the last key")
+		return badRequest(codeInvalidParameter, "a range delete needs explicit bounds: give a prefix, or both from and to (leave one empty for an open end)")
 	}
 	if done, err := h.sendAway(w, r); done || err != nil {
 		return err
@@ -226,7 +226,7 @@ func (c cursor) String() string {
 }
 
 func parseCursor(s string) (cursor, error) {
-	invalid := badRequest(codeInvalidCursor, "the cursor %s is not one that this version gave: begin the listing anew, without it", quote(s))
+	invalid := badRequest(codeInvalidCursor, "invalid cursor %s: restart the listing without it", quote(s))
 	b, err := base64.RawURLEncoding.Strict().DecodeString(s)
 	if err != nil || len(b) == 0 || b[0] != cursorVersion {
 		return cursor{}, invalid
@@ -254,11 +254,11 @@ func (l *listing) parseFolders(p *parameters) {
 	l.folders = folders{p.text("prefix"), p.text("delimiter")}
 	switch {
 	case l.delimiter == "":
-		p.fail("delimiter is empty: it is what folders end with, such as a slash")
+		p.fail("delimiter is empty: give the string that ends a folder name, such as a slash")
 	case !p.has("prefix"):
-		p.fail("delimiter tells what is in a folder: name that with prefix, which may be empty")
+		p.fail("delimiter requires prefix: give the folder to list, which may be empty")
 	case !l.KeysOnly || l.countOnly || l.newestBefore != 0:
-		p.fail("delimiter tells names alone: give keys_only with it, and neither count_only nor newest_before")
+		p.fail("delimiter lists only names: it requires keys_only and cannot be combined with count_only or newest_before")
 	}
 	l.Limit = cmp.Or(l.Limit, defaultFolderPage)
 }
@@ -418,7 +418,7 @@ func listingFailure(l listing, err error) error {
 	}
 	return &failure{
 		status: http.StatusGone, code: codeCompacted, oldest: compacted.Oldest,
-		detail: fmt.Sprintf("revision %d of this listing is gone: it is kept for %v after each page, unless what has changed since takes more than %d MiB, or too many listings are under way. Begin it anew, and read the pages sooner",
+		detail: fmt.Sprintf("revision %d of this listing is gone: it is kept for %v after each page, unless later changes exceed %d MiB or too many listings are in progress. Restart the listing and read its pages sooner",
 			l.Revision, listingPause, fsm.KeptBytes>>20),
 	}
 }

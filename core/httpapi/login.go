@@ -47,7 +47,7 @@ func (h *Handler) getLogin(w *answer, r *http.Request, _ string) error {
 // postLogin makes a token of a name and a password.
 func (h *Handler) postLogin(w *answer, r *http.Request, _ string) error {
 	body, err := h.readUpTo(w, r, maxLogin, func() error {
-		return tooLarge(codeBodyTooLarge, "the body is too large: to log in takes at most %d bytes", maxLogin)
+		return tooLarge(codeBodyTooLarge, "the body is too large: the limit for a login is %d bytes", maxLogin)
 	})
 	if err == nil {
 		body, err = h.takeText(w, r, body)
@@ -67,7 +67,7 @@ func (h *Handler) postLogin(w *answer, r *http.Request, _ string) error {
 	case asked.Token != "" && !byPassword:
 		return h.keepToken(w, r, asked)
 	case asked.Token != "", asked.Name == "", asked.Password == "":
-		return badRequest(codeMissingField, `to log in takes a name and a password, or a token alone: send a JSON object such as {"name":"anna","password":"..."}`)
+		return badRequest(codeMissingField, `a login requires either a name and a password, or only a token: send a JSON object such as {"name":"anna","password":"..."}`)
 	}
 	u, err := h.logIn(w, r, asked)
 	if err != nil {
@@ -150,7 +150,7 @@ func (h *Handler) deleteLogin(w *answer, r *http.Request, _ string) error {
 		clearLoginCookie(w, r)
 		return h.answerWritten(w, fsm.Result{Revision: h.node.Status().Revision})
 	case !isLogin:
-		return badRequest(codeNoLogin, "there is no login to end: the request shows no token that POST /login made. DELETE /tokens/ID revokes others")
+		return badRequest(codeNoLogin, "not logged in: the request has no token from POST /login. To revoke other tokens, use DELETE /tokens/ID")
 	}
 	clearLoginCookie(w, r)
 	id := strconv.FormatUint(s.token.GetId(), 10)

@@ -121,7 +121,7 @@ func (h *Handler) getDiagnostics(w *answer, r *http.Request, _ string) error {
 // is not told what comes of them.
 func (h *Handler) getOverview(w *answer, r *http.Request, _ string) error {
 	if h.opts.Overview == nil {
-		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node has no overview of the others"}
+		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node has no cluster overview"}
 	}
 	overview := h.opts.Overview(r.Context(), h.ask(w, r, metrics.check) == nil)
 	overview.NodeID = h.node.ID()
@@ -340,7 +340,7 @@ func detailsOf(r *http.Request, body []byte) slog.Value {
 	case err != nil || len(all) == 0:
 		return slog.Value{}
 	case len(details) > maxDetails:
-		return slog.StringValue(strconv.Itoa(len(details)) + " bytes, which are too many to write down")
+		return slog.StringValue(strconv.Itoa(len(details)) + " bytes, too large to log")
 	}
 	return slog.AnyValue(json.RawMessage(details))
 }

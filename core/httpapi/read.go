@@ -221,7 +221,7 @@ func (h *Handler) sendPart(w *answer, r *http.Request, value []byte) error {
 	if part.none {
 		return &failure{
 			status: http.StatusRequestedRangeNotSatisfiable, code: codeRangeNotSatisfiable,
-			detail: fmt.Sprintf("the value has %d bytes, and none of them lie in the Range %s: ask for others, such as bytes=0-99, or leave the header out", len(value), quote(r.Header[headerRange][0])),
+			detail: fmt.Sprintf("the value has %d bytes, and none of them are in the Range %s: request another range, such as bytes=0-99, or leave the header out", len(value), quote(r.Header[headerRange][0])),
 		}
 	}
 	return nil
@@ -334,19 +334,19 @@ func parseRead(query string, o node.ReadOptions) (node.ReadOptions, error) {
 	for _, name := range readParams {
 		for _, v := range values[name] {
 			if v != values[name][0] {
-				return o, badRequest(codeInvalidParameter, "%s stands twice in the query, with different values: give one", name)
+				return o, badRequest(codeInvalidParameter, "duplicate query parameter %s with different values: give only one", name)
 			}
 		}
 	}
 	var err error
 	if v, ok := values["consistency"]; ok {
 		if o.Consistency, err = node.ParseConsistency(v[0]); err != nil {
-			return o, badRequest(codeUnsupportedConsistency, "consistency=%s is unknown: it is stale, leader, linearizable or strong", url.QueryEscape(v[0]))
+			return o, badRequest(codeUnsupportedConsistency, "consistency=%s is unknown: use stale, leader, linearizable or strong", url.QueryEscape(v[0]))
 		}
 	}
 	if v, ok := values["max_stale"]; ok {
 		if o.MaxStale, err = time.ParseDuration(v[0]); err != nil || o.MaxStale <= 0 {
-			return o, badRequest(codeInvalidParameter, "max_stale=%s is not a time above 0: give one with its unit, such as 2s or 500ms", url.QueryEscape(v[0]))
+			return o, badRequest(codeInvalidParameter, "max_stale=%s is not a positive duration: give one with a unit, such as 2s or 500ms", url.QueryEscape(v[0]))
 		}
 	}
 	if v, ok := values["min_revision"]; ok {
@@ -380,7 +380,7 @@ func readFailure(err error) error {
 		code = codeRevisionNotReached
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.Is(err, node.ErrUnknownOutcome):
 		code = codeReadTimeout
-		err = fmt.Errorf("the read could not be made sure of in time: %w", err)
+		err = fmt.Errorf("the read could not be confirmed in time: %w", err)
 	default:
 		return err
 	}

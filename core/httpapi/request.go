@@ -46,7 +46,7 @@ func (p *parameters) text(name string) string {
 	}
 	for _, v := range values[1:] {
 		if v != values[0] {
-			p.fail("%s stands twice in the query, with different values: give one", name)
+			p.fail("duplicate query parameter %s with different values: give only one", name)
 		}
 	}
 	return values[0]
@@ -92,7 +92,7 @@ func (p *parameters) keys() fsm.Range {
 		return fsm.Range{From: p.text("from"), To: p.text("to")}
 	}
 	if p.has("from") || p.has("to") {
-		p.fail("the query has prefix and from or to: give either the one or the others")
+		p.fail("prefix cannot be combined with from or to: give either a prefix or a range")
 	}
 	return fsm.Prefix(p.text("prefix"))
 }
@@ -157,7 +157,7 @@ func decodeWrite(body []byte, l fsm.Limits) ([]*commandpb.Mutation, error) {
 	}
 	mutations, err := p.object(l)
 	if err == nil && !p.AtEnd() {
-		err = p.Malformed("there is more after the object: send one object")
+		err = p.Malformed("unexpected data after the object: send one object")
 	}
 	if err != nil {
 		return nil, refusedText(err)
@@ -213,16 +213,16 @@ func (p *parser) object(l fsm.Limits) (mutations []*commandpb.Mutation, err erro
 func checkKey(key []byte, l fsm.Limits) error {
 	switch {
 	case len(key) == 0:
-		return badRequest(codeEmptyKey, "a key is empty: a key has at least one byte")
+		return badRequest(codeEmptyKey, "empty key: a key must have at least one byte")
 	case len(key) > l.Key:
-		return tooLarge(codeKeyTooLong, "the key %s has %d bytes: a key has at most %d (the setting max_key_bytes, which PATCH /settings changes)", quote(string(key)), len(key), l.Key)
+		return tooLarge(codeKeyTooLong, "the key %s has %d bytes: the limit is %d (the setting max_key_bytes, which PATCH /settings changes)", quote(string(key)), len(key), l.Key)
 	}
 	return nil
 }
 
 func checkValue(key, value []byte, l fsm.Limits) error {
 	if len(value) > l.Value {
-		return tooLarge(codeValueTooLarge, "the value of %s has %d bytes: a value has at most %d (the setting max_value_bytes, which PATCH /settings changes)", quote(string(key)), len(value), l.Value)
+		return tooLarge(codeValueTooLarge, "the value of %s has %d bytes: the limit is %d (the setting max_value_bytes, which PATCH /settings changes)", quote(string(key)), len(value), l.Value)
 	}
 	return nil
 }
@@ -246,7 +246,7 @@ func noteKey(seen map[string]struct{}, before []*commandpb.Mutation, key []byte)
 		seen[string(key)] = struct{}{}
 	}
 	if again {
-		return seen, badRequest(codeDuplicateKey, "the key %s stands twice in the object: send each key once", quote(string(key)))
+		return seen, badRequest(codeDuplicateKey, "duplicate key %s: send each key once", quote(string(key)))
 	}
 	return seen, nil
 }
@@ -258,7 +258,7 @@ func (p *parser) value(key []byte) ([]byte, error) {
 	}
 	p.Space()
 	if kind := strictjson.Kind(p.Peek()); kind != "" && kind != "a string" {
-		return nil, badRequest(codeInvalidType, "the value of %s is %s: values are strings, in double quotes", quote(string(key)), kind)
+		return nil, badRequest(codeInvalidType, "the value of %s is %s: values must be strings in double quotes", quote(string(key)), kind)
 	}
 	return p.String("a value in double quotes was expected")
 }
@@ -272,7 +272,7 @@ func checkJSON(body []byte) error {
 	}
 	err := p.Skip()
 	if err == nil && !p.AtEnd() {
-		err = p.Malformed("there is more after the object: send one object")
+		err = p.Malformed("unexpected data after the object: send one object")
 	}
 	return refusedText(err)
 }
@@ -283,11 +283,11 @@ func refusedText(err error) error {
 	var duplicate *strictjson.DuplicateError
 	switch {
 	case errors.As(err, &syntax):
-		return badRequest(codeMalformedJSON, "the body is not as it should be at byte %d: %s", syntax.Offset, syntax.Reason)
+		return badRequest(codeMalformedJSON, "malformed JSON at byte %d: %s", syntax.Offset, syntax.Reason)
 	case errors.As(err, &duplicate):
-		return badRequest(codeDuplicateField, "the field %s stands twice in one object: send it once", quote(duplicate.Name))
+		return badRequest(codeDuplicateField, "duplicate field %s: send it once", quote(duplicate.Name))
 	case errors.Is(err, strictjson.ErrTooManyFields):
-		return badRequest(codeUnknownField, "an object has more fields than any that this call takes")
+		return badRequest(codeUnknownField, "an object has more fields than this call accepts")
 	}
 	return err
 }
@@ -301,7 +301,7 @@ func stepFailure(name string, err error) error {
 	case errors.As(err, &wrongType):
 		return badRequest(codeInvalidType, "%s: %s cannot be a %s: %s", name, cmp.Or(wrongType.Field, "it"), wrongType.Value, txnExample)
 	case strings.HasPrefix(reason, "unknown field"):
-		return badRequest(codeUnknownField, "%s has the %s, which this version does not know: leave it out", name, reason)
+		return badRequest(codeUnknownField, "%s has the %s, which this version does not support: leave it out", name, reason)
 	}
 	return badRequest(codeInvalidOperation, "%s: %s", name, reason)
 }

@@ -189,7 +189,7 @@ func (h *Handler) find(u *url.URL) (res *resource, arg string, err error) {
 	if meant := h.meant(path); meant != "" {
 		return nil, "", &failure{
 			status: http.StatusNotFound, code: codeNotFound,
-			detail: "there is nothing at " + quote(path) + ", which has a slash too many: ask for " + quote(meant),
+			detail: "there is nothing at " + quote(path) + ", which has an extra slash: use " + quote(meant),
 		}
 	}
 	return nil, "", &failure{
@@ -238,7 +238,7 @@ func (h *Handler) dispatch(w *answer, r *http.Request) error {
 	if asked.serve == nil {
 		return &failure{
 			status: http.StatusMethodNotAllowed, code: codeMethodNotAllowed, allow: res.allow,
-			detail: r.Method + " is not offered here, only " + res.allow,
+			detail: r.Method + " is not allowed here, only " + res.allow,
 		}
 	}
 	if err := h.checkRoom(r, res); err != nil {
@@ -281,7 +281,7 @@ func (h *Handler) checkOrigin(r *http.Request) error {
 	}
 	return &failure{
 		status: http.StatusForbidden, code: codeCrossOrigin,
-		detail: "a browser sent this for a web page of another site, which may not change anything here; nothing was changed",
+		detail: "cross-origin request refused: a web page on another site may not make changes here; nothing was changed",
 	}
 }
 
@@ -295,7 +295,7 @@ func (h *Handler) checkCluster(r *http.Request) error {
 	}
 	return &failure{
 		status: http.StatusMisdirectedRequest, code: codeOtherCluster,
-		detail: fmt.Sprintf("node %s belongs to cluster %s, and the request is for cluster %s; nothing was changed: revisions, leases and sessions of the one mean nothing to the other",
+		detail: fmt.Sprintf("node %s belongs to cluster %s, and the request is for cluster %s; nothing was changed: revisions, leases and sessions are not valid across clusters",
 			h.node.ID(), h.clusterID, quote(meant[0])),
 	}
 }
@@ -315,7 +315,7 @@ func checkQuery(r *http.Request, res *resource) error {
 	}
 	values, err := url.ParseQuery(query)
 	if err != nil {
-		return badRequest(codeInvalidParameter, "the query cannot be read: %v", err)
+		return badRequest(codeInvalidParameter, "malformed query: %v", err)
 	}
 	for name := range values {
 		known := false
@@ -341,10 +341,10 @@ func checkHeaders(r *http.Request, res *resource) error {
 		return nil
 	}
 	if _, part := r.Header["Content-Range"]; part {
-		return badRequest(codeUnsupportedHeader, "the body is a part of a value, as Content-Range says, and a value is written as a whole: send all of it, without that header; nothing was changed")
+		return badRequest(codeUnsupportedHeader, "partial writes with Content-Range are not supported: send the whole value without that header; nothing was changed")
 	}
 	if given := r.Header[contentType]; given != nil && isForm(given[0]) {
-		return badRequest(codeUnsupportedHeader, "the body is a multipart form, as Content-Type says, whose boundaries would become a part of the value: send the value by itself, as curl does with -T FILE or --data-binary @FILE in place of -F; nothing was changed")
+		return badRequest(codeUnsupportedHeader, "the Content-Type is a multipart form, whose boundaries would become part of the value: send the raw value, for example with curl -T FILE or --data-binary @FILE instead of -F; nothing was changed")
 	}
 	for _, name := range unsupportedHeaders {
 		if given, ok := r.Header[name]; ok && !slices.Contains(res.headers, name) && !slices.Equal(given, notEncoded) {
@@ -362,7 +362,7 @@ func isForm(mediaType string) bool {
 }
 
 func emptyKey(*answer, *http.Request, string) error {
-	return badRequest(codeEmptyKey, "a key has at least one byte: put it after /key/")
+	return badRequest(codeEmptyKey, "empty key: put the key after /key/")
 }
 
 // openAPI describes every call but those between nodes. A test holds the

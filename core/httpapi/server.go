@@ -213,7 +213,7 @@ func KeepPlace(r *http.Request) (free func(), err error) {
 	case c == nil: // the server is not one of ours
 		return func() {}, nil
 	case c.over:
-		return nil, errors.New("the node has as many connections as it may, and all of them are in use: try again soon or ask another node")
+		return nil, errors.New("the node has reached its connection limit and no connection is idle: try again soon or ask another node")
 	}
 	c.keep(true)
 	return c.closed, nil
@@ -236,7 +236,7 @@ func (h *Handler) checkRoom(r *http.Request, res *resource) error {
 	}
 	return &failure{
 		status: http.StatusServiceUnavailable, code: codeBusy, retry: true, closing: true,
-		detail: "the node has as many connections as it may, and all of them are in use; nothing was changed, try again soon or ask another node",
+		detail: "the node has reached its connection limit and no connection is idle; nothing was changed, try again soon or ask another node",
 	}
 }
 

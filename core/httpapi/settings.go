@@ -50,13 +50,13 @@ func decodeSettings(body []byte) (*commandpb.Settings, error) {
 	// A pointer does not tell null from a setting that is not named.
 	var named map[string]json.RawMessage
 	if err := json.Unmarshal(body, &named); err != nil || len(named) == 0 {
-		return nil, badRequest(codeInvalidType, `the body names no settings: send a JSON object such as {"max_value_bytes":2097152}`)
+		return nil, badRequest(codeInvalidType, `the body has no settings: send a JSON object such as {"max_value_bytes":2097152}`)
 	}
 	for name, value := range named {
 		var number uint64
 		// The value is not repeated: what is sent to the wrong call may be a secret.
 		if err := json.Unmarshal(value, &number); err != nil || string(value) == "null" {
-			return nil, badRequest(codeInvalidSetting, "%s cannot be this: a setting is a whole number that is not negative", quote(name))
+			return nil, badRequest(codeInvalidSetting, "invalid value for %s: a setting must be a non-negative integer", quote(name))
 		}
 	}
 	var s api.Settings
@@ -94,7 +94,7 @@ func (h *Handler) postCompact(w *answer, r *http.Request, _ string) error {
 		return err
 	}
 	if asked.Revision == 0 {
-		return badRequest(codeMissingField, "the body names no revision: send a JSON object such as %s", example)
+		return badRequest(codeMissingField, "missing field \"revision\": send a JSON object such as %s", example)
 	}
 	return h.write(w, r, body, command.Compact(asked.Revision), h.answerWritten)
 }
@@ -155,7 +155,7 @@ func (h *Handler) putEncryption(w *answer, r *http.Request, _ string) error {
 	}
 	goal := slices.Index(EncryptionSteps, asked.Goal)
 	if goal < 0 {
-		return badRequest(codeInvalidStep, "the goal is off, accept, send or require, not %s", quote(asked.Goal))
+		return badRequest(codeInvalidStep, "the goal must be off, accept, send or require, not %s", quote(asked.Goal))
 	}
 	return h.changeAccess(w, r, accessChange{
 		body: body,
@@ -173,7 +173,7 @@ func (h *Handler) checkChangeable() error {
 	if h.opts.Encryption == nil {
 		return &failure{
 			status: http.StatusConflict, code: codeNotChangeable,
-			detail: "the encryption of this cluster is as its nodes were started with, and cannot change while they run; nothing was changed",
+			detail: "the encryption of this cluster was set when its nodes started and cannot change while they run; nothing was changed",
 		}
 	}
 	if err := h.opts.Encryption.Changeable(); err != nil {

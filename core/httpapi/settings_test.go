@@ -115,10 +115,10 @@ func TestEncryptionRefusals(t *testing.T) {
 		code, says string
 	}{
 		{changeable{}, `{"goal":"tls"}`, 400, codeInvalidStep, `off, accept, send or require, not \"tls\"`},
-		{changeable{}, `{}`, 400, codeInvalidStep, "the goal is"},
+		{changeable{}, `{}`, 400, codeInvalidStep, "the goal must be"},
 		{changeable{}, `{"step":"send"}`, 400, codeUnknownField, `{\"goal\":\"require\"}`},
 		{changeable{errors.New("the transport cannot")}, `{"goal":"send"}`, 409, codeNotChangeable, "the transport cannot; nothing was changed"},
-		{nil, `{"goal":"send"}`, 409, codeNotChangeable, "as its nodes were started with"},
+		{nil, `{"goal":"send"}`, 409, codeNotChangeable, "set when its nodes started"},
 	} {
 		n := newStateNode()
 		h := New(n, Options{Encryption: test.encryption})

@@ -159,7 +159,7 @@ func (s operations) Fail(err error, with mux.Fields) *mux.Result {
 	case errors.Is(err, opstream.ErrEnded):
 		err = &failure{
 			status: http.StatusServiceUnavailable, code: codeShuttingDown,
-			detail: err.Error() + ": operations without a result were not begun, send them to another node",
+			detail: err.Error() + ": operations without a result were not started, send them to another node",
 		}
 	case errors.Is(err, opstream.ErrIdle):
 		err = &failure{
@@ -167,7 +167,7 @@ func (s operations) Fail(err error, with mux.Fields) *mux.Result {
 			detail: err.Error() + ": open another stream when you need one",
 		}
 	case errors.Is(err, mux.ErrMalformed):
-		err = badRequest(codeMalformedFrame, "%v; operations from there on were not begun", err)
+		err = badRequest(codeMalformedFrame, "%v; later operations were not started", err)
 	}
 	a := newAnswer(w)
 	defer a.release()
@@ -183,7 +183,7 @@ func (s operations) requestOf(ctx context.Context, o *mux.Operation) (*http.Requ
 		return nil, badRequest(codeMalformedFrame, "operation %d has the path %s: want one such as /key/motd, escaped as in a URL", o.Number, quote(o.Target))
 	}
 	if path := target.EscapedPath(); path == pathStream || path == pathWatch || path == pathBackup {
-		return nil, badRequest(codeUnsupportedOperation, "a stream does not carry %s: send that as a request of its own", path)
+		return nil, badRequest(codeUnsupportedOperation, "%s is not supported on a stream: send it as a separate request", path)
 	}
 	r := &http.Request{
 		Method: o.Method, URL: target, RequestURI: o.Target, Header: o.Fields.Header(),

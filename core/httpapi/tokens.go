@@ -76,7 +76,7 @@ func (h *Handler) getTokens(w *answer, r *http.Request, _ string) error {
 
 func (h *Handler) postToken(w *answer, r *http.Request, _ string) error {
 	var asked api.NewToken
-	body, err := h.readObject(w, r, &asked, `{"name":"backup of the night","ttl":86400}`)
+	body, err := h.readObject(w, r, &asked, `{"name":"nightly backup","ttl":86400}`)
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (h *Handler) postToken(w *answer, r *http.Request, _ string) error {
 	case api.TokenJoin:
 		kind, asked.TTL = commandpb.Token_KIND_JOIN, cmp.Or(asked.TTL, joinTTL)
 	default:
-		return badRequest(codeInvalidParameter, "there is no kind %s of tokens to ask for: kind is %s or %s", quote(asked.Kind), api.TokenProgram, api.TokenJoin)
+		return badRequest(codeInvalidParameter, "unknown token kind %s: kind must be %s or %s", quote(asked.Kind), api.TokenProgram, api.TokenJoin)
 	}
 	if err := checkTokenTTL(asked.TTL); err != nil {
 		return err
@@ -102,7 +102,7 @@ func (h *Handler) postToken(w *answer, r *http.Request, _ string) error {
 
 func checkTokenTTL(ttl uint64) error {
 	if ttl > longestLease {
-		return badRequest(codeInvalidTTL, "ttl is %d: a token ends after %d seconds at most, or never without one", ttl, longestLease)
+		return badRequest(codeInvalidTTL, "ttl is %d: the limit is %d seconds; omit ttl for a token that never expires", ttl, longestLease)
 	}
 	return nil
 }
@@ -114,11 +114,11 @@ func (h *Handler) ownerOf(w *answer, r *http.Request, name string, kind commandp
 	case err != nil:
 		return 0, err
 	case name == "" && u == access.Everybody && kind != commandpb.Token_KIND_JOIN:
-		return 0, badRequest(codeMissingField, `while access is not enforced, nobody in particular asks: say whom the token is for, as in {"user":"anna"}`)
+		return 0, badRequest(codeMissingField, `access is not enforced, so the request has no user: name the owner of the token, as in {"user":"anna"}`)
 	case name == "" || name == u.Name():
 		return u.ID(), nil
 	case !u.IsRoot():
-		return 0, &access.DeniedError{User: u.Name(), Other: "make tokens for others, for which one needs the role root"}
+		return 0, &access.DeniedError{User: u.Name(), Other: "create tokens for other users: that requires the role root"}
 	}
 	owner, found := h.rules().User(name)
 	if !found {
@@ -178,7 +178,7 @@ func (h *Handler) makeToken(w *answer, r *http.Request, n newToken) error {
 	})
 }
 
-var errNoToken = &failure{status: http.StatusNotFound, code: codeTokenNotFound, detail: "there is no such token: it was revoked, made room for others or never made"}
+var errNoToken = &failure{status: http.StatusNotFound, code: codeTokenNotFound, detail: "there is no such token: it was revoked, was evicted or never existed"}
 
 func (h *Handler) deleteToken(w *answer, r *http.Request, arg string) error {
 	id, err := strconv.ParseUint(arg, 10, 64)
@@ -285,7 +285,7 @@ func (h *Handler) postTokenUse(w *answer, r *http.Request, _ string) error {
 	}
 	var uses map[uint64]int64
 	if err := json.Unmarshal(body, &uses); err != nil {
-		return badRequest(codeInvalidType, "the body is no object of times by the ids of tokens")
+		return badRequest(codeInvalidType, "the body must be an object that maps token ids to times")
 	}
 	ctx, cancel := w.within(r, useLogTimeout)
 	defer cancel()

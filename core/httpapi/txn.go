@@ -101,7 +101,7 @@ func decodeTxn(body []byte, l fsm.Limits) (*commandpb.Txn, error) {
 
 func checkLength(t *commandpb.Txn, l fsm.Limits) error {
 	if most := max(len(t.GetCompare()), len(t.GetSuccess()), len(t.GetFailure())); most > l.Operations {
-		return tooLarge(codeTooManyOperations, "compare, success and failure have at most %d entries each (the setting max_operations, which PATCH /settings changes), not %d", l.Operations, most)
+		return tooLarge(codeTooManyOperations, "compare, success and failure may have at most %d entries each (the setting max_operations, which PATCH /settings changes), not %d", l.Operations, most)
 	}
 	return nil
 }

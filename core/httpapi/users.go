@@ -91,7 +91,7 @@ func (h *Handler) postUser(w *answer, r *http.Request, _ string) error {
 // checkHash refuses what cannot take the place of a password.
 func checkHash(password, hash string) error {
 	if hash != "" && password != "" {
-		return badRequest(codeInvalidPassword, "a user has one password: send password or password_hash")
+		return badRequest(codeInvalidPassword, "send either password or password_hash, not both")
 	}
 	if hash == "" {
 		return nil
@@ -176,7 +176,7 @@ func (h *Handler) checkCurrent(w *answer, r *http.Request, name, current string)
 			return root.check(s)
 		}
 		if _, err = h.checkPassword(r.Context(), name, current, r.RemoteAddr); errors.Is(err, credentials.ErrWrong) {
-			return forbidden(`what the body has as "current" is not your present password; nothing was changed`)
+			return forbidden(`the field "current" does not match your current password; nothing was changed`)
 		}
 		return err
 	})
@@ -224,7 +224,7 @@ func permissionOf(p api.Permission) *commandpb.Permission {
 func rightOf(name string) (commandpb.Right, error) {
 	right, known := access.ParseRight(name)
 	if !known {
-		return 0, badRequest(codeInvalidPermission, "there is no right %s: there are %s", quote(name), strings.Join(access.RightNames(), ", "))
+		return 0, badRequest(codeInvalidPermission, "unknown right %s: the rights are %s", quote(name), strings.Join(access.RightNames(), ", "))
 	}
 	return right, nil
 }
@@ -402,7 +402,7 @@ func decodeObject(body []byte, v any, example string) error {
 		kind, _, _ := strings.Cut(wrongType.Value, " ")
 		return badRequest(codeInvalidType, "%s cannot be a %s: send a JSON object such as %s", wrongType.Field, kind, example)
 	case strings.Contains(err.Error(), "unknown field"):
-		return badRequest(codeUnknownField, "%s, which this version does not know: send a JSON object such as %s", strings.TrimPrefix(err.Error(), "json: "), example)
+		return badRequest(codeUnknownField, "%s: this version does not support it; send a JSON object such as %s", strings.TrimPrefix(err.Error(), "json: "), example)
 	}
 	return badRequest(codeInvalidPermission, "%v: send a JSON object such as %s", err, example) // only permissions have rules of their own
 }
@@ -433,7 +433,7 @@ func (h *Handler) patchAccess(w *answer, r *http.Request, _ string) error {
 		return err
 	}
 	if asked.Enforced == nil {
-		return badRequest(codeMissingField, `the body does not say what is wanted: send {"enforced":true} or {"enforced":false}`)
+		return badRequest(codeMissingField, `missing field "enforced": send {"enforced":true} or {"enforced":false}`)
 	}
 	return h.changeAccess(w, r, accessChange{
 		body: body,
@@ -465,7 +465,7 @@ func (h *Handler) MayEnforce() (done func(), err error) {
 		return func() {}, h.checkEnforceable(true)
 	}
 	if !h.joining.TryLock() {
-		return nil, fmt.Errorf("%w: a node joins at the moment", node.ErrBusy)
+		return nil, fmt.Errorf("%w: a node is joining", node.ErrBusy)
 	}
 	members := h.node.Cluster().Members
 	if err := h.checkEnforceable(len(members) == 1 && members[0].ID == h.node.ID()); err != nil {
@@ -480,7 +480,7 @@ func (h *Handler) checkEnforceable(toldApart bool) error {
 	if h.opts.Credentials == nil || !toldApart {
 		return &failure{
 			status: http.StatusConflict, code: codeNotSecured,
-			detail: "users can be told apart only where the nodes prove to each other who they are, and nobody reads passwords on the way: have the cluster do so with keyval secure, or start each node with -raft-ca and -http-cert; nothing was changed",
+			detail: "access control requires mutual TLS between nodes and TLS for clients: run keyval secure, or start each node with -raft-ca and -http-cert; nothing was changed",
 		}
 	}
 	rules := h.rules()
@@ -495,7 +495,7 @@ func (h *Handler) checkEnforceable(toldApart bool) error {
 	}
 	return &failure{
 		status: http.StatusConflict, code: codeNoRoot,
-		detail: "nobody could manage users any more: first add a user with the role root and a password, as POST /users does; nothing was changed",
+		detail: "no user would be able to manage users: first add one with the role root and a password (POST /users); nothing was changed",
 	}
 }
 
@@ -507,6 +507,6 @@ func (h *Handler) checkJoinable() error {
 	}
 	return &failure{
 		status: http.StatusConflict, code: codeNotSecured,
-		detail: "this node has everybody log in, and another could not prove for whom it asks: switch that off, as etcdctl auth disable does, have the cluster make certificates with keyval secure, and join then; nothing was changed",
+		detail: "authentication is enabled, but nodes have no certificates to authenticate forwarded requests: disable it (etcdctl auth disable), create certificates with keyval secure, then join; nothing was changed",
 	}
 }

@@ -89,32 +89,32 @@ func parseWatch(r *http.Request) (q watchRequest, err error) {
 	whole := p.has("prefix") || p.has("from") || p.has("to")
 	switch {
 	case p.has("key") == whole:
-		p.fail("a watch is of a key, a prefix, or what lies from one key to below another: give key, prefix, or from and to; an empty prefix is for all keys")
+		p.fail("a watch needs exactly one of a key, a prefix or a range: give key, prefix, or from and to; an empty prefix matches all keys")
 	case p.has("key"):
 		q.keys = fsm.Single(p.text("key"))
 		if p.err == nil && p.text("key") == "" {
-			return q, badRequest(codeEmptyKey, "the key is empty: a key has at least one byte")
+			return q, badRequest(codeEmptyKey, "empty key: a key must have at least one byte")
 		}
 	}
 	// A browser that connects again repeats the query, and adds where it was.
 	if since := cmp.Or(r.Header.Get(headerLastEventID), p.text("since")); since != "" || p.has("since") {
 		at, ok := parsePosition(since)
 		if !ok {
-			p.fail("%s is not where a watch can go on: give a revision, or the id of an event, as since or %s", quote(since), headerLastEventID)
+			p.fail("invalid watch position %s: give a revision, or the id of an event, as since or %s", quote(since), headerLastEventID)
 		}
 		q.since = &at
 	}
 	if p.has("wait") {
 		q.wait, err = time.ParseDuration(p.text("wait"))
 		if err != nil || q.wait <= 0 || q.wait > longestPoll {
-			p.fail("wait=%s is not a time above 0 and up to %v: give one with its unit, such as 30s", url.QueryEscape(p.text("wait")), longestPoll)
+			p.fail("wait=%s is not a positive duration of at most %v: give one with a unit, such as 30s", url.QueryEscape(p.text("wait")), longestPoll)
 		}
 	}
 	return q, p.err
 }
 
 // readAnew ends the details of a watch that has lost changes.
-const readAnew = ", and watch since the " + headerRevision + " of that answer"
+const readAnew = ", and watch since the " + headerRevision + " of that response"
 
 // watchFailure is the answer to a watch that cannot go on.
 func (h *Handler) watchFailure(err error) *failure {
@@ -124,22 +124,22 @@ func (h *Handler) watchFailure(err error) *failure {
 	case errors.Is(err, watch.ErrClosed):
 		return &failure{
 			status: http.StatusServiceUnavailable, code: codeShuttingDown, retry: true,
-			detail: err.Error() + ": go on at another one, from the last event's id",
+			detail: err.Error() + ": resume at another node from the last event's id",
 		}
 	case errors.Is(err, watch.ErrTooMany):
 		return &failure{
 			status: http.StatusServiceUnavailable, code: codeTooManyWatches, retry: true,
-			detail: fmt.Sprintf("this node serves %d watches already, and no more: end some, or ask another node", h.opts.MaxWatches),
+			detail: fmt.Sprintf("this node has reached its limit of %d watches: close some, or ask another node", h.opts.MaxWatches),
 		}
 	case errors.As(err, &compacted):
 		return &failure{
 			status: http.StatusGone, code: codeCompacted, oldest: compacted.Oldest,
-			detail: fmt.Sprintf("%v: what changed before is lost to this watch. Read the keys anew%s", err, readAnew),
+			detail: fmt.Sprintf("%v: this watch has missed earlier changes. Read the keys again%s", err, readAnew),
 		}
 	case errors.As(err, &restored):
 		return &failure{
 			status: http.StatusGone, code: codeCompacted, newest: &restored.Newest,
-			detail: fmt.Sprintf("%v. Read the keys anew%s", err, readAnew),
+			detail: fmt.Sprintf("%v. Read the keys again%s", err, readAnew),
 		}
 	}
 	return asFailure(readFailure(err))
@@ -370,7 +370,7 @@ func (s *watchStream) run(ctx context.Context, cancel context.CancelCauseFunc) {
 	}
 	switch lost := lostAccess(ctx); {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		s.h.opts.Logger.Info("a watch was cut: its client does not read", "client", s.from.shows.from)
+		s.h.opts.Logger.Info("closed a watch: its client is not reading", "client", s.from.shows.from)
 	case lost != nil:
 		s.fail(lost)
 	case ctx.Err() == nil: // else the client has left
@@ -511,7 +511,7 @@ func HaveReopened(w http.ResponseWriter, r *http.Request, why api.Problem) bool 
 func (s *watchStream) reset(why *failure) error {
 	s.watch.Restart()
 	p := why.problem()
-	p.Detail = fmt.Sprintf("%s. This watch goes on behind revision %d", strings.TrimSuffix(p.Detail, readAnew), s.watch.At().Revision)
+	p.Detail = fmt.Sprintf("%s. This watch resumes after revision %d", strings.TrimSuffix(p.Detail, readAnew), s.watch.At().Revision)
 	data, _ := json.Marshal(p) // strings always marshal
 	if err := s.send(appendMessage(nil, formatPosition(s.watch.At()), api.EventReset, data)); err != nil {
 		return err

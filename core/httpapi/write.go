@@ -197,7 +197,7 @@ func (h *Handler) readUpTo(w *answer, r *http.Request, limit int, tooLarge func(
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return nil, &failure{
 			status: http.StatusRequestTimeout, code: codeRequestTimeout, closing: true,
-			detail: "the body came too slowly; nothing was changed",
+			detail: "timed out reading the body; nothing was changed",
 		}
 	case err != nil:
 		return nil, &failure{
@@ -231,7 +231,7 @@ func (h *Handler) takeText(w *answer, r *http.Request, body []byte) ([]byte, err
 }
 
 func (h *Handler) bodyTooLarge() error {
-	return tooLarge(codeBodyTooLarge, "the body is too large: it has at most %d bytes; send less at once, or raise the setting max_value_bytes with PATCH /settings", h.maxBody())
+	return tooLarge(codeBodyTooLarge, "the body is too large: the limit is %d bytes; send less at once, or raise the setting max_value_bytes with PATCH /settings", h.maxBody())
 }
 
 const (
@@ -305,7 +305,7 @@ func (h *Handler) changeKey(w *answer, r *http.Request, body []byte, m *commandp
 		}
 		return &failure{
 			status: http.StatusPreconditionFailed, code: codePreconditionFailed,
-			detail: fmt.Sprintf("the key %s %s, which is not what the request demands; nothing was changed", quote(string(key)), now),
+			detail: fmt.Sprintf("precondition failed: the key %s %s; nothing was changed", quote(string(key)), now),
 		}
 	})
 }
@@ -346,7 +346,7 @@ func setIdempotency(r *http.Request, body []byte, c *commandpb.Command) error {
 	if session := r.Header[api.HeaderSession]; session != nil {
 		id, request, acknowledged, ok := api.ParseSession(strings.Join(session, ","))
 		if given != nil || !ok {
-			return badRequest(codeInvalidSession, "%s is given once, without an %s, as SESSION/REQUEST/ACKNOWLEDGED, such as 7/12/10: requests of a session count from 1, and the answers to all up to the last number have come",
+			return badRequest(codeInvalidSession, "%s must be given once, without %s, as SESSION/REQUEST/ACKNOWLEDGED, such as 7/12/10: requests are numbered from 1, and the last number acknowledges all responses up to it",
 				api.HeaderSession, api.HeaderIdempotencyKey)
 		}
 		command.InSession(c, id, request, acknowledged)
@@ -356,7 +356,7 @@ func setIdempotency(r *http.Request, body []byte, c *commandpb.Command) error {
 		return nil
 	}
 	if len(given) != 1 || given[0] == "" || len(given[0]) > maxIdempotencyKey {
-		return badRequest(codeInvalidIdempotencyKey, "%s is given once, with 1 to %d bytes: choose a new one for each write, such as a random UUID",
+		return badRequest(codeInvalidIdempotencyKey, "%s must be given once, with 1 to %d bytes: choose a new one for each write, such as a random UUID",
 			api.HeaderIdempotencyKey, maxIdempotencyKey)
 	}
 	asked := xxhash.New()
@@ -382,7 +382,7 @@ func sentAfter(r *http.Request, c *commandpb.Command) error {
 	}
 	answered, err := strconv.ParseUint(given[0], 10, 63)
 	if err != nil || len(given) != 1 {
-		return badRequest(codeInvalidIdempotencyKey, "%s is given once, as it was in the newest answer before the write was first sent, or 0", api.HeaderAnswered)
+		return badRequest(codeInvalidIdempotencyKey, "%s must be given once: use its value from the last response before the write was first sent, or 0", api.HeaderAnswered)
 	}
 	command.SentAfter(c, answered)
 	return nil
@@ -397,7 +397,7 @@ func (h *Handler) postSession(w *answer, r *http.Request, _ string) error {
 func (h *Handler) deleteSession(w *answer, r *http.Request, arg string) error {
 	id, err := strconv.ParseUint(arg, 10, 64)
 	if err != nil || id == 0 {
-		return badRequest(codeInvalidSession, "%s is not the id of a session: give one that POST /sessions answered", quote(arg))
+		return badRequest(codeInvalidSession, "invalid session id %s: give one that POST /sessions returned", quote(arg))
 	}
 	return h.write(w, r, nil, command.CloseSession(id), h.answerWritten)
 }

@@ -135,7 +135,7 @@ func (l *Link) unanswered(leader node.Peer, o *mux.Operation, err error) error {
 		return &NotServedError{leader, Unreachable, err}
 	}
 	if now, known := l.node.Leader(); known && now.ID != leader.ID {
-		err = fmt.Errorf("%s leads now", now.ID)
+		err = fmt.Errorf("%s is now the leader", now.ID)
 	}
 	return fmt.Errorf("%w: the leader, %s, did not answer (%v)", node.ErrUnknownOutcome, leader.ID, err)
 }
@@ -173,9 +173,9 @@ func (e *NotServedError) Error() string {
 	case OtherCluster:
 		return e.Cause.Error()
 	case NotKeyval:
-		return fmt.Sprintf("what answers at %s, the HTTP address of the leader %s, is not keyval: start that node with the right -haddr-adv; nothing was changed", e.Leader.HTTPAddr, e.Leader.ID)
+		return fmt.Sprintf("the server at %s, the HTTP address of the leader %s, is not keyval: start that node with the right -haddr-adv; nothing was changed", e.Leader.HTTPAddr, e.Leader.ID)
 	case TooLong:
-		return fmt.Sprintf("the path and the headers are too long to be passed on to the leader, %s: send the request there", e.Leader.ID)
+		return fmt.Sprintf("the path and the headers are too long to be forwarded to the leader, %s: send the request there", e.Leader.ID)
 	}
 	return fmt.Sprintf("the leader, %s, cannot be reached at %s (%v); nothing was changed, try again soon", e.Leader.ID, e.Leader.HTTPAddr, e.Cause)
 }
@@ -186,5 +186,5 @@ type RestoredError struct {
 }
 
 func (e *RestoredError) Error() string {
-	return fmt.Sprintf("the cluster is at revision %d and has no revision %d: it was restored from an older state, or is another cluster than the one that had it", e.Newest, e.Asked)
+	return fmt.Sprintf("the cluster is at revision %d and has no revision %d: it was restored from an older state, or is not the cluster that had that revision", e.Newest, e.Asked)
 }

@@ -216,7 +216,7 @@ func TestUnanswered(t *testing.T) {
 			if !errors.As(err, &notServed) || errors.Is(err, node.ErrUnknownOutcome) {
 				t.Errorf("a read: got %v", err)
 			}
-		} else if !errors.Is(err, node.ErrUnknownOutcome) || errors.As(err, &notServed) || !strings.Contains(err.Error(), "n3 leads now") {
+		} else if !errors.Is(err, node.ErrUnknownOutcome) || errors.As(err, &notServed) || !strings.Contains(err.Error(), "n3 is now the leader") {
 			t.Errorf("a write: got %v", err)
 		}
 		n.follow(old)

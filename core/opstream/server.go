@@ -23,7 +23,7 @@ var (
 	// not begun.
 	ErrEnded = errors.New("the node is shutting down")
 	// ErrIdle ends a stream on which no operation came for [IdleTimeout].
-	ErrIdle = errors.New("no operation came for " + IdleTimeout.String())
+	ErrIdle = errors.New("no operation received for " + IdleTimeout.String())
 )
 
 // RefusedError says that the state machine refused a command, at a revision.

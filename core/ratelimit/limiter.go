@@ -51,7 +51,7 @@ type ExceededError struct {
 
 func (e *ExceededError) Error() string {
 	if e.AtOnce {
-		return fmt.Sprintf("more than %d requests of this client are under way", e.Limit)
+		return fmt.Sprintf("more than %d requests from this client are in flight", e.Limit)
 	}
 	return fmt.Sprintf("this client sent more than %d requests a second", e.Limit)
 }

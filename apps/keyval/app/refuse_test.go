@@ -41,14 +41,14 @@ func TestRefuses(t *testing.T) {
 		{line: "-version=perhaps", want: "perhaps"},
 
 		// The node's name.
-		{line: "-id a/b ./d", want: `-id "a/b": an id has only letters, digits and . _ : -`},
-		{line: "-id= ./d", want: `-id "": an id has 1 to 128 characters`},
-		{line: "-id -raddr ./d", want: `-id "-raddr": an id does not begin with a dash: is the flag's value missing?`},
-		{line: "-id .. ./d", want: "an id is more than dots"},
-		{line: "-id " + strings.Repeat("x", 129) + " ./d", want: "an id has 1 to 128 characters"},
-		{line: "-id node\u00e9 ./d", want: "an id has only letters"},
-		{line: "-raddr [fe80::1%eth0]:12000 ./d", want: "cannot name the node (an id has only letters, digits and . _ : -): name it with -id"},
-		{line: "./d", env: "KEYVAL_ID=a/b", want: `KEYVAL_ID "a/b": an id has only`},
+		{line: "-id a/b ./d", want: `-id "a/b": an id may contain only letters, digits and . _ : -`},
+		{line: "-id= ./d", want: `-id "": an id must have 1 to 128 characters`},
+		{line: "-id -raddr ./d", want: `-id "-raddr": an id must not begin with a dash: is the flag's value missing?`},
+		{line: "-id .. ./d", want: "an id must not consist only of dots"},
+		{line: "-id " + strings.Repeat("x", 129) + " ./d", want: "an id must have 1 to 128 characters"},
+		{line: "-id node\u00e9 ./d", want: "an id may contain only letters"},
+		{line: "-raddr [fe80::1%eth0]:12000 ./d", want: "cannot name the node (an id may contain only letters, digits and . _ : -): name it with -id"},
+		{line: "./d", env: "KEYVAL_ID=a/b", want: `KEYVAL_ID "a/b": an id may contain only`},
 
 		// Log stores and transports.
 		{line: "-log-store blot ./d", want: `there is no log store "blot": take one of bolt, inmem, pebble, wal (did you mean bolt?)`},

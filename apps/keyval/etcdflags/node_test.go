@@ -155,7 +155,7 @@ func TestRefuses(t *testing.T) {
 		{"gateway start", "there is no etcd gateway here"},
 		{"--client-cert-auth=perhaps", "write true or false"},
 		{"ETCD_AUTO_TLS=perhaps", `ETCD_AUTO_TLS "perhaps": write true or false`},
-		{"--name a/b", `--name "a/b": an id has only`},
+		{"--name a/b", `--name "a/b": an id may contain only`},
 
 		{"--listen-client-urls localhost:2379", "write http://HOST:PORT"},
 		{"--listen-client-urls http://localhost", "write host:port"},
