@@ -13,8 +13,8 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// Change returns the rules as a change leaves them, or one of the package's errors. A new user
-// or token is given the id next, and then given is true.
+// Change returns the rules after applying c, or one of the package's errors. A new user or token
+// gets the id next, and then given is true.
 func (r *Rules) Change(c *pb.ChangeAccess, next uint64) (changed *Rules, given bool, err error) {
 	n := *r
 	n.changes++
@@ -58,8 +58,8 @@ func (r *Rules) Change(c *pb.ChangeAccess, next uint64) (changed *Rules, given b
 	return &n, given, nil
 }
 
-// CheckName refuses what no user, role or token can be called: names are shown in logs and on
-// terminals, where they must be unambiguous. The state refuses colons before version 5.
+// CheckName validates the name of a user, role or token. Names appear in logs and on terminals,
+// where they must be unambiguous. The state machine also refuses colons before version 5.
 func CheckName(name string) error {
 	if name == "" || len(name) > 256 || !utf8.ValidString(name) || strings.TrimSpace(name) != name ||
 		strings.ContainsFunc(name, func(c rune) bool { return !unicode.IsPrint(c) }) {
@@ -107,7 +107,7 @@ func (r *Rules) putUser(record *pb.User) {
 	r.sum += hashUser(record)
 }
 
-// changeUser has change work on a copy of a user's record.
+// changeUser applies change to a copy of a user's record.
 func (r *Rules) changeUser(name string, change func(*pb.User) error) error {
 	u, found := r.User(name)
 	if !found {
@@ -135,7 +135,7 @@ func (r *Rules) deleteUser(name string) error {
 	return nil
 }
 
-// setPassword ends what the user has logged in to: whoever knew the password before is out.
+// setPassword also revokes the user's logins, which locks out clients that knew the old password.
 func (r *Rules) setPassword(p *pb.SetPassword) error {
 	return r.changeUser(p.GetUser(), func(u *pb.User) error {
 		u.Password = p.GetPassword()
@@ -192,7 +192,7 @@ func (r *Rules) addRole(role *pb.Role) error {
 	return nil
 }
 
-// deleteRole takes it from all users, too.
+// deleteRole also revokes the role from all users.
 func (r *Rules) deleteRole(name string) error {
 	if name == Root {
 		return ErrRootRole
@@ -203,7 +203,7 @@ func (r *Rules) deleteRole(name string) error {
 	}
 	r.sum -= hashRole(r.roles[at])
 	r.roles = slices.Delete(slices.Clone(r.roles), at, at+1)
-	for _, u := range r.users { // which putUser replaces by another list
+	for _, u := range r.users { // putUser replaces r.users with a copy, so this is safe
 		if has, found := slices.BinarySearch(u.record.GetRoles(), name); found {
 			record := proto.CloneOf(u.record)
 			record.Roles = slices.Delete(record.Roles, has, has+1)
@@ -213,7 +213,7 @@ func (r *Rules) deleteRole(name string) error {
 	return nil
 }
 
-// changeRole has change work on a copy of a role, and lets those who have it know.
+// changeRole applies change to a copy of a role, and updates the users who have it.
 func (r *Rules) changeRole(name string, change func(*pb.Role) error) error {
 	if name == Root {
 		return ErrRootRole
@@ -275,7 +275,7 @@ func byKeys(a, b *pb.Permission) int {
 	return cmp.Or(cmp.Compare(string(a.GetFrom()), string(b.GetFrom())), cmp.Compare(string(a.GetTo()), string(b.GetTo())))
 }
 
-// grantPermission replaces what the role may do with the same keys.
+// grantPermission adds p to the role, replacing any permission for the same range.
 func grantPermission(role *pb.Role, p *pb.Permission) error {
 	if !p.GetRead() && !p.GetWrite() || len(p.GetTo()) > 0 && string(p.GetTo()) <= string(p.GetFrom()) {
 		return ErrPermission
@@ -298,8 +298,8 @@ func grantRight(role *pb.Role, right pb.Right) {
 	}
 }
 
-// addToken makes room where there are too many: of the user's logins the oldest goes, and of
-// all tokens those that have ended, by the clock that made the new one.
+// addToken adds a token. If the user has too many logins, it evicts the oldest. If there are too
+// many tokens, it evicts those that had expired when the new one was created.
 func (r *Rules) addToken(t *pb.Token, id uint64) error {
 	if t.GetName() != "" {
 		if err := CheckName(t.GetName()); err != nil {
@@ -307,7 +307,7 @@ func (r *Rules) addToken(t *pb.Token, id uint64) error {
 		}
 	}
 	_, known := r.UserByID(t.GetUser())
-	// A node may make tokens for machines before there is any user.
+	// A node may create join tokens before any user exists.
 	if !known && (t.GetUser() != 0 || t.GetKind() != pb.Token_KIND_JOIN) {
 		return ErrNoUser
 	}
@@ -325,7 +325,7 @@ func (r *Rules) addToken(t *pb.Token, id uint64) error {
 	}
 	record := proto.CloneOf(t)
 	record.Id = id
-	// Ids ascend, so it is the last.
+	// Ids increase, so the new token goes last.
 	r.tokens = append(slices.Clone(r.tokens), record)
 	r.sum += hashToken(record)
 	return nil

@@ -6,9 +6,8 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// Check returns a [*DeniedError] if a command has a part that the user has no right to,
-// whichever branch of a transaction is taken. Whose the leases and sessions are that it names
-// is for the state to say.
+// Check returns a [*DeniedError] if the user is not allowed every part of a command, including both
+// branches of a transaction. The state machine checks the ownership of leases and sessions.
 func (r *Rules) Check(u *User, c *pb.Command) error {
 	if u.root {
 		return nil
@@ -25,7 +24,7 @@ func (r *Rules) Check(u *User, c *pb.Command) error {
 		return u.checkTxn(op.Txn)
 	case *pb.Command_Configure:
 		return u.CheckRight(pb.Right_RIGHT_SETTINGS)
-	case *pb.Command_Compact: // the history is everybody's
+	case *pb.Command_Compact: // all users share the history
 		return u.CheckRight(pb.Right_RIGHT_SETTINGS)
 	case *pb.Command_ChangeAccess:
 		return r.checkChange(u, op.ChangeAccess)
@@ -59,8 +58,8 @@ func (u *User) CheckRead(key []byte) error {
 	return &DeniedError{User: u.Name(), From: string(key)}
 }
 
-// CheckReadAll returns a [*DeniedError] if the user may not read all keys from one to below
-// another; an empty one means all that follow.
+// CheckReadAll returns a [*DeniedError] if the user may not read all keys in [from, to). An empty
+// to means no upper bound.
 func (u *User) CheckReadAll(from, to []byte) error {
 	if u.MayReadAll(from, to) {
 		return nil
@@ -96,7 +95,7 @@ func (u *User) checkMutation(m *pb.Mutation) error {
 	return nil
 }
 
-// checkTxn goes over everything that the answer can tell, comparisons too.
+// checkTxn checks everything that the response can reveal, including comparisons.
 func (u *User) checkTxn(t *pb.Txn) error {
 	for _, c := range t.GetCompare() {
 		if err := u.checkCompare(c); err != nil {
@@ -132,7 +131,7 @@ func (u *User) checkOperation(o *pb.Operation) error {
 	return u.CheckRead(o.GetGet())
 }
 
-// checkChange lets users change their own passwords and tokens. All else is for root.
+// checkChange lets users change their own passwords and tokens. Everything else requires root.
 func (r *Rules) checkChange(u *User, c *pb.ChangeAccess) error {
 	switch change := c.GetChange().(type) {
 	case *pb.ChangeAccess_SetPassword:

@@ -1,12 +1,11 @@
-// Package access says who may do what in a cluster: its users, their roles and tokens, as
-// they are replicated. Like the state that they are a part of, they know no clock and no
-// network.
+// Package access implements role-based access control: the replicated users, roles and tokens of a
+// cluster. Like the state machine that holds them, it uses no clock and no network.
 //
-// The model is etcd's. A user has roles; a role has permissions to read or write keys, each
-// for a range of them, and beside that rights for what is no key. The role root may do
-// everything. Nothing is enforced until that is switched on, which needs a user with the
-// role root; from then on there always is one.
+// The model is etcd's. A user has roles. A role has permissions to read or write ranges of keys,
+// and rights for operations that are not about keys. The role root may do everything. Nothing is
+// enforced until access control is enabled, which requires a user with the role root; from then on
+// there always is one.
 //
-// A user asks by id, which is never given twice: who is deleted and made again has neither
-// the leases nor the sessions of the one before.
+// Commands identify users by id, and ids are never reused: a user who is deleted and recreated does
+// not inherit the old leases or sessions.
 package access

@@ -8,56 +8,55 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// Refusals of a change. Nothing is changed then.
+// Errors that refuse a change. The rules are left unchanged.
 var (
-	// ErrName says that a user, role or token cannot have this name.
+	// ErrName means that a user, role or token cannot have this name.
 	ErrName = errors.New("a name must be 1 to 256 bytes of printable text without surrounding spaces")
 
-	// ErrUserExists says that there is a user of that name.
+	// ErrUserExists means that a user with that name already exists.
 	ErrUserExists = errors.New("the user already exists")
 
-	// ErrNoUser says that there is no such user.
+	// ErrNoUser means that there is no such user.
 	ErrNoUser = errors.New("there is no such user")
 
-	// ErrRoleExists says that there is a role of that name.
+	// ErrRoleExists means that a role with that name already exists.
 	ErrRoleExists = errors.New("the role already exists")
 
-	// ErrNoRole says that there is no such role, or that the user does not have it.
+	// ErrNoRole means that there is no such role, or that the user does not have it.
 	ErrNoRole = errors.New("there is no such role")
 
-	// ErrRootRole says that the role root may do everything, and cannot be changed.
+	// ErrRootRole means that the role root may do everything, and cannot be changed.
 	ErrRootRole = errors.New("the role root has all permissions and cannot be changed")
 
-	// ErrPermission says that a permission is for no keys, or for neither reading nor
-	// writing.
+	// ErrPermission means that a permission covers no keys, or allows neither reading nor writing.
 	ErrPermission = errors.New("a permission must allow reading or writing at least one key")
 
-	// ErrNotGranted says that the role does not have what is to be taken from it.
+	// ErrNotGranted means that the role does not have the permission or right to be revoked.
 	ErrNotGranted = errors.New("the role does not have this permission")
 
-	// ErrNoToken says that a token belongs to nobody, or has no secret.
+	// ErrNoToken means that a token has no kind or no secret.
 	ErrNoToken = errors.New("the token is incomplete")
 
-	// ErrNoRoot says that nobody could change anything any more.
+	// ErrNoRoot means that the change would leave no user with the role root.
 	ErrNoRoot = errors.New("no user with the role root would be left to manage users")
 
-	// ErrTooMany says that there are as many users, roles or tokens as there can be.
+	// ErrTooMany means that the limit on users, roles, permissions or tokens is reached.
 	ErrTooMany = errors.New("limit reached")
 
-	// ErrUserGone says that the user who asked does not exist any more.
+	// ErrUserGone means that the requesting user no longer exists.
 	ErrUserGone = errors.New("the requesting user has been deleted")
 )
 
-// DeniedError says what a user has no right to.
+// DeniedError describes an operation that a user is not allowed.
 type DeniedError struct {
 	User string
-	// Right is what is missing, where it is no key.
+	// Right is the missing right, if the operation is not about keys.
 	Right pb.Right
-	// From and To are the keys, and Write is whether they would be written.
+	// From and To are the key range, and Write reports whether the operation is a write.
 	From, To string
-	Range    bool // there is more than the one key From
+	Range    bool // a range, not the single key From
 	Write    bool
-	// Other is what none of the above says.
+	// Other describes any other denied operation.
 	Other string
 }
 

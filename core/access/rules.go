@@ -11,17 +11,17 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// How many there can be. Each change copies a list of them.
+// Limits on the size of the rules. Each change copies one of these lists.
 const (
 	maxUsers       = 10_000
 	maxRoles       = 1_000
-	maxPermissions = 1_000 // of a role
+	maxPermissions = 1_000 // per role
 	maxTokens      = 10_000
-	maxLogins      = 100 // of a user; the oldest makes room
+	maxLogins      = 100 // per user; the oldest is evicted
 )
 
-// Rules say who may do what. They never change: [Rules.Change] returns others. Records that
-// they return must not be written to. The zero value lets everybody do everything.
+// Rules holds the users, roles and tokens. It is immutable: [Rules.Change] returns a new value, and
+// the records that its methods return must not be modified. The zero value allows everything.
 type Rules struct {
 	enforced bool
 	changes  uint64
@@ -32,14 +32,14 @@ type Rules struct {
 	sum      uint64      // of the hashes of users, roles and tokens
 }
 
-// Enforced says whether somebody who asks must be a user who may do so.
+// Enforced reports whether access control is enabled.
 func (r *Rules) Enforced() bool { return r.enforced }
 
-// Changes counts the changes, so that who remembers something of the rules knows when to look
-// again. To note when a token was used is none.
+// Changes returns the number of changes so far, which callers use to invalidate caches. Recording
+// the use of a token does not count.
 func (r *Rules) Changes() uint64 { return r.changes }
 
-// User finds one by name.
+// User looks up a user by name.
 func (r *Rules) User(name string) (*User, bool) {
 	at, found := r.findUser(name)
 	if !found {
@@ -48,7 +48,7 @@ func (r *Rules) User(name string) (*User, bool) {
 	return r.users[at], true
 }
 
-// UserByID finds one by id.
+// UserByID looks up a user by id.
 func (r *Rules) UserByID(id uint64) (*User, bool) {
 	at, found := r.findID(id)
 	if !found {
@@ -57,10 +57,10 @@ func (r *Rules) UserByID(id uint64) (*User, bool) {
 	return r.byID[at], true
 }
 
-// Users returns all, ascending by name.
+// Users returns all users, sorted by name.
 func (r *Rules) Users() []*User { return slices.Clone(r.users) }
 
-// Role finds one by name. The role root always exists, and has no permissions.
+// Role looks up a role by name. The role root always exists, and has no explicit permissions.
 func (r *Rules) Role(name string) (*pb.Role, bool) {
 	if name == Root {
 		return &pb.Role{Name: Root}, true
@@ -72,10 +72,10 @@ func (r *Rules) Role(name string) (*pb.Role, bool) {
 	return r.roles[at], true
 }
 
-// Roles returns all but root, ascending by name.
+// Roles returns all roles except root, sorted by name.
 func (r *Rules) Roles() []*pb.Role { return slices.Clone(r.roles) }
 
-// Token finds one by id, also one that has ended.
+// Token looks up a token by id, even if it has expired.
 func (r *Rules) Token(id uint64) (*pb.Token, bool) {
 	at, found := findToken(r.tokens, id)
 	if !found {
@@ -84,7 +84,7 @@ func (r *Rules) Token(id uint64) (*pb.Token, bool) {
 	return r.tokens[at], true
 }
 
-// Tokens returns all, ascending by id.
+// Tokens returns all tokens, sorted by id.
 func (r *Rules) Tokens() []*pb.Token { return slices.Clone(r.tokens) }
 
 func (r *Rules) findUser(name string) (at int, found bool) {
@@ -108,20 +108,20 @@ func (r *Rules) sortIDs() {
 	slices.SortFunc(r.byID, func(a, b *User) int { return cmp.Compare(a.ID(), b.ID()) })
 }
 
-// hasRoot says whether somebody can manage users.
+// hasRoot reports whether any user has the role root.
 func (r *Rules) hasRoot() bool { return slices.ContainsFunc(r.users, (*User).IsRoot) }
 
-// Records are what rules are kept as.
+// Records is the stored form of the rules.
 type Records struct {
 	Enforced bool
 	Changes  uint64
-	// Each ascending, by name or id.
+	// Each is sorted by name or id.
 	Roles  []*pb.Role
 	Users  []*pb.User
 	Tokens []*pb.Token
 }
 
-// Records returns what [Load] makes the same rules of. They must not be written to.
+// Records returns the records from which [Load] rebuilds r. They must not be modified.
 func (r *Rules) Records() Records {
 	users := make([]*pb.User, len(r.users))
 	for i, u := range r.users {
@@ -130,8 +130,8 @@ func (r *Rules) Records() Records {
 	return Records{r.enforced, r.changes, r.roles, users, r.tokens}
 }
 
-// After returns the same users, roles and tokens as those of a cluster that had others before.
-// Whether they are enforced is the cluster's, and stays.
+// After returns r as a replacement for the rules before. It keeps the users, roles and tokens of r,
+// but whether access is enforced does not change.
 func (r *Rules) After(before *Rules) (*Rules, error) {
 	n := *r
 	n.enforced, n.changes = before.enforced, max(r.changes, before.changes)+1
@@ -143,7 +143,7 @@ func (r *Rules) After(before *Rules) (*Rules, error) {
 
 var errRecords = errors.New("its users, roles or tokens are inconsistent")
 
-// Load makes rules of records, which belong to it from then on. No id is above the newest.
+// Load builds rules from records and takes ownership of them. No id may exceed newestID.
 func Load(records Records, newestID uint64) (*Rules, error) {
 	r := &Rules{enforced: records.Enforced, changes: records.Changes, roles: records.Roles, tokens: records.Tokens}
 	for i, role := range records.Roles {
@@ -182,9 +182,9 @@ func Load(records Records, newestID uint64) (*Rules, error) {
 	return r, nil
 }
 
-// Hash is the same on all replicas that have the same rules, of whichever release they are. So
-// how records are laid out for it is a promise, which the encoding of protobuf is not: every
-// field is there, each with its length.
+// Hash returns a value that is the same on all replicas with the same rules, whatever their
+// release. Protobuf's encoding is not stable enough for that, so records are hashed in a fixed
+// layout that must not change: every field is included, with its length.
 func (r *Rules) Hash() uint64 {
 	enforced := uint64(0)
 	if r.enforced {

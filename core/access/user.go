@@ -10,7 +10,7 @@ import (
 // Root is the role that may do everything.
 const Root = "root"
 
-// User is somebody with all that his roles allow. It never changes.
+// User is a user with the combined permissions of all its roles. It is immutable.
 type User struct {
 	record      *pb.User
 	root        bool
@@ -18,47 +18,47 @@ type User struct {
 	rights      []pb.Right
 }
 
-// Everybody is who asks while nothing is enforced: nobody in particular, who may do everything.
+// Everybody is the anonymous user for requests while access is not enforced. It may do everything.
 var Everybody = &User{record: &pb.User{}, root: true}
 
-// ID is the user's own, and never another's.
+// ID returns the user's id, which is never reused.
 func (u *User) ID() uint64 { return u.record.GetId() }
 
-// Name is what the user logs in with.
+// Name returns the login name.
 func (u *User) Name() string { return u.record.GetName() }
 
-// Password is the hash of it, or empty.
+// Password returns the password hash, or "" if the user has no password.
 func (u *User) Password() string { return u.record.GetPassword() }
 
-// Roles are the names of the user's roles.
+// Roles returns the names of the user's roles.
 func (u *User) Roles() []string { return slices.Clone(u.record.GetRoles()) }
 
-// IsRoot says whether the user may do everything.
+// IsRoot reports whether the user may do everything.
 func (u *User) IsRoot() bool { return u.root }
 
-// MayRead says whether the user may read a key.
+// MayRead reports whether the user may read a key.
 func (u *User) MayRead(key []byte) bool {
 	_, ok := u.read.at(key)
 	return u.root || ok
 }
 
-// MayWrite says whether the user may write a key.
+// MayWrite reports whether the user may write a key.
 func (u *User) MayWrite(key []byte) bool {
 	_, ok := u.write.at(key)
 	return u.root || ok
 }
 
-// MayReadAll says whether the user may read all keys from one to below another; an empty one
-// means all that follow.
+// MayReadAll reports whether the user may read all keys in [from, to). An empty to means no upper
+// bound.
 func (u *User) MayReadAll(from, to []byte) bool { return u.root || u.read.cover(from, to) }
 
-// MayWriteAll says the same of writing.
+// MayWriteAll is like MayReadAll for writing.
 func (u *User) MayWriteAll(from, to []byte) bool { return u.root || u.write.cover(from, to) }
 
-// Has says whether the user has a right.
+// Has reports whether the user has a right.
 func (u *User) Has(r pb.Right) bool { return u.root || slices.Contains(u.rights, r) }
 
-// Rights are the names of those that the user has.
+// Rights returns the names of the user's rights.
 func (u *User) Rights() []string {
 	return slices.DeleteFunc(RightNames(), func(name string) bool {
 		right, _ := ParseRight(name)
@@ -66,7 +66,7 @@ func (u *User) Rights() []string {
 	})
 }
 
-// userWith makes a user of a record and the roles that it names.
+// newUser builds a user from a record and the roles that it names.
 func userWith(record *pb.User, roles []*pb.Role) *User {
 	u := &User{record: record}
 	var read, write []span
@@ -77,7 +77,7 @@ func userWith(record *pb.User, roles []*pb.Role) *User {
 		}
 		at, found := findRole(roles, name)
 		if !found {
-			continue // which cannot be
+			continue // cannot happen
 		}
 		for _, p := range roles[at].GetPermissions() {
 			s := span{string(p.GetFrom()), string(p.GetTo())}
@@ -94,14 +94,13 @@ func userWith(record *pb.User, roles []*pb.Role) *User {
 	return u
 }
 
-// span is the keys from one, which may be empty, to below another; an empty one means all
-// that follow.
+// span is the key range [from, to). An empty to means no upper bound.
 type span struct{ from, to string }
 
-// spans are ascending, and apart from each other.
+// spans is a sorted list of disjoint ranges.
 type spans []span
 
-// union makes spans of what is in any order, and may overlap.
+// union merges ranges that may be unsorted and may overlap.
 func union(all []span) spans {
 	slices.SortFunc(all, func(a, b span) int { return cmp.Compare(a.from, b.from) })
 	joined := all[:0]
@@ -116,7 +115,7 @@ func union(all []span) spans {
 	return joined
 }
 
-// at returns the one that has a key; false if none does.
+// at returns the span that contains key, and whether there is one.
 func (s spans) at(key []byte) (span, bool) {
 	low, high := 0, len(s)
 	for low < high {
@@ -133,13 +132,13 @@ func (s spans) at(key []byte) (span, bool) {
 	return found, found.to == "" || string(key) < found.to
 }
 
-// cover says whether all keys from one to below another are there.
+// covers reports whether s contains all keys in [from, to).
 func (s spans) cover(from, to []byte) bool {
 	found, ok := s.at(from)
 	return ok && (found.to == "" || len(to) > 0 && string(to) <= found.to)
 }
 
-// rightNames are how people write the rights.
+// rightNames holds the user-facing names of the rights.
 var rightNames = map[pb.Right]string{
 	pb.Right_RIGHT_MEMBERS:  "members",
 	pb.Right_RIGHT_SETTINGS: "settings",
@@ -147,10 +146,10 @@ var rightNames = map[pb.Right]string{
 	pb.Right_RIGHT_METRICS:  "metrics",
 }
 
-// NameOf is how people write a right.
+// NameOf returns the user-facing name of a right.
 func NameOf(r pb.Right) string { return rightNames[r] }
 
-// ParseRight reads what [NameOf] writes.
+// ParseRight is the inverse of [NameOf].
 func ParseRight(name string) (r pb.Right, ok bool) {
 	for r, n := range rightNames {
 		if n == name {
@@ -160,7 +159,7 @@ func ParseRight(name string) (r pb.Right, ok bool) {
 	return 0, false
 }
 
-// RightNames are those of all rights.
+// RightNames returns the sorted names of all rights.
 func RightNames() []string {
 	names := make([]string, 0, len(rightNames))
 	for _, n := range rightNames {

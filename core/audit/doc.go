@@ -1,6 +1,5 @@
-// Package audit writes down who did what to a cluster, a line for each event: logins that
-// failed, requests that were refused, and what changes users, roles, tokens, members or
-// settings. No line has a secret or a value.
+// Package audit writes the audit log, one line per event: failed logins, refused requests, and
+// changes to users, roles, tokens, members or settings. No line contains a secret or a value.
 //
-// A [Trail] says what is written, and a [File] where to. Nobody's request waits for a disk.
+// A [Trail] decides what is written, and a [File] writes it. Requests never wait for the disk.
 package audit

@@ -12,36 +12,35 @@ import (
 )
 
 const (
-	// maxWaiting bounds the lines that wait for the disk.
+	// maxWaiting bounds the number of queued lines.
 	maxWaiting = 4096
-	// retryAfter is how long after a failure it is tried again.
+	// retryAfter is the delay before a failed write is retried.
 	retryAfter = time.Second
-	// closePatience is how long a node that stops waits for the disk.
+	// closeTimeout is how long a stopping node waits for the disk.
 	closePatience = 2 * time.Second
 )
 
-// File appends lines to a file, in the background. It is opened anew when it was renamed or
-// deleted, as programs do that rotate logs. While the disk is full or hangs, lines wait, and the
-// newest are lost when too many do: the node's log says so, and how many.
+// File appends lines to a file in the background. It reopens the file if it is renamed or deleted,
+// as log rotation does. While the disk is full or hung, lines are queued. If the queue is full, new
+// lines are dropped, and the node's log reports how many.
 type File struct {
 	path  string
 	log   *slog.Logger
-	lines chan []byte // a nil one has the file opened anew
+	lines chan []byte // a nil line reopens the file
 	lost  atomic.Int64
-	done  chan struct{} // closed when nothing is written any more
-	end   chan struct{} // closed when it is not tried again
+	done  chan struct{} // closed when the writer has exited
+	end   chan struct{} // closed when the writer must stop retrying
 
 	mu     sync.RWMutex // held while a line is put into lines
 	closed bool
 
-	// Of the goroutine that writes.
+	// Owned by the writer goroutine.
 	file    *os.File
-	begun   int // bytes of the line that the file has already
+	begun   int // bytes of the current line that are already written
 	failing bool
 }
 
-// OpenFile opens a file, and creates it for its owner alone. The log hears of what is wrong
-// later on.
+// OpenFile opens a file, creating it with mode 0600 if necessary. Later errors are reported to log.
 func OpenFile(path string, log *slog.Logger) (*File, error) {
 	f := &File{
 		path: path, log: log.With("file", path),
@@ -55,7 +54,7 @@ func OpenFile(path string, log *slog.Logger) (*File, error) {
 }
 
 func (f *File) open() error {
-	// To open a pipe would wait for its reader.
+	// Opening a pipe would block until it has a reader.
 	if info, err := os.Stat(f.path); err == nil && info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0 {
 		return fmt.Errorf("open %s: it is a pipe or a socket, not a file", f.path)
 	}
@@ -64,13 +63,13 @@ func (f *File) open() error {
 		return err
 	}
 	if f.file != nil {
-		_ = f.file.Close() // nothing more can be done for what it was given
+		_ = f.file.Close() // there is no way to recover from an error here
 	}
 	f.file, f.begun = file, 0
 	return nil
 }
 
-// Write takes a line. It never waits, and never fails.
+// Write queues a line. It never blocks and never fails.
 func (f *File) Write(line []byte) (int, error) {
 	if !f.put(bytes.Clone(line)) && f.lost.Add(1) == 1 {
 		f.log.Error("dropping audit log entries: the disk is full or too slow, or the node is stopping")
@@ -92,10 +91,10 @@ func (f *File) put(line []byte) bool {
 	}
 }
 
-// Reopen has the file closed, and opened by its name.
+// Reopen closes the file and reopens it by name, in the background.
 func (f *File) Reopen() { f.put(nil) }
 
-// Close writes what waits, unless that takes long.
+// Close writes the queued lines, unless that takes too long.
 func (f *File) Close() error {
 	f.mu.Lock()
 	if !f.closed {
@@ -116,7 +115,7 @@ func (f *File) Close() error {
 
 func (f *File) run() {
 	defer close(f.done)
-	defer func() { _ = f.file.Close() }() // each line was written, or its error told
+	defer func() { _ = f.file.Close() }() // each line was written, or its error was logged
 	for line := range f.lines {
 		for {
 			err := f.write(line)
@@ -148,7 +147,7 @@ func (f *File) write(line []byte) error {
 	return err
 }
 
-// moved says whether the file is no longer the one that its name leads to.
+// moved reports whether the path no longer refers to the open file.
 func (f *File) moved() bool {
 	there, err := os.Stat(f.path)
 	if err != nil {
@@ -158,7 +157,7 @@ func (f *File) moved() bool {
 	return err == nil && !os.SameFile(there, open)
 }
 
-// tell says in the node's log when the file cannot be written, and when it can again.
+// logResult logs when writes to the file start failing, and when they recover.
 func (f *File) tell(err error) {
 	switch {
 	case err != nil && !f.failing:

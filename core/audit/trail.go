@@ -12,46 +12,46 @@ import (
 	"github.com/forkbikash/keyval/core/ratelimit"
 )
 
-// Kind is what kind of event it was.
+// Kind is the type of an event.
 type Kind string
 
 // The kinds of events.
 const (
-	// LoginFailed is that somebody showed a wrong password or token.
+	// LoginFailed means that a client presented a wrong password or token.
 	LoginFailed Kind = "login_failed"
-	// Refused is that somebody may not do what was asked, or asked too often.
+	// Refused means that a request was denied or rate limited.
 	Refused Kind = "refused"
-	// Changed is that users, roles, tokens, members or settings were changed, or may have been.
+	// Changed means that users, roles, tokens, members or settings were changed, or may have been.
 	Changed Kind = "changed"
-	// NotChanged is that they stayed as they were, for another reason than missing rights.
+	// NotChanged means that such a change failed for a reason other than missing rights.
 	NotChanged Kind = "not_changed"
-	// leftOut sums up the events of one cause that were too many to write.
+	// leftOut summarizes the events of one cause that the rate limit suppressed.
 	leftOut Kind = "left_out"
 )
 
-// Event is one line. Its strings may come from strangers, and must be no secret.
+// Event is one line of the log. Its strings may be untrusted, and must not contain secrets.
 type Event struct {
 	Kind    Kind
-	User    string     // empty if nobody knows
-	Node    string     // that asked for itself, and not for a user
+	User    string     // empty if unknown
+	Node    string     // set if a node acted for itself, not for a user
 	From    string     // address and port
 	Request string     // method and path
-	Status  int        // of the answer
-	Code    string     // of the problem; empty if there was none
-	Details slog.Value // what the request says beside its path; the zero value is nothing
+	Status  int        // HTTP status of the response
+	Code    string     // problem code; empty if there was none
+	Details slog.Value // details from the request body; the zero value is omitted
 }
 
-// How many events are written a second for one cause, which is the code of a problem: so many
-// that came from one client, and so many in all. What changed something is always written.
+// Rate limits in events per second for one cause (a problem code), per client and in total. Changed
+// events are always written.
 const (
 	perClient = 5
 	perCause  = 50
 )
 
-// summaryAfter is how long after the first event that was left out it is told how many were.
+// summaryAfter is the delay between the first suppressed event and the summary that counts them.
 const summaryAfter = 10 * time.Second
 
-// Trail writes events. A nil one writes none.
+// Trail writes events. A nil Trail discards them.
 type Trail struct {
 	log *slog.Logger
 
@@ -66,12 +66,11 @@ type cause struct {
 	summary      *time.Timer
 }
 
-// New returns a trail that goes to a log. Each event is a record of it, whose message is its
-// kind.
+// New returns a trail that writes to log. Each event is one record, whose message is its kind.
 func New(log *slog.Logger) *Trail { return &Trail{log: log, causes: map[string]*cause{}} }
 
-// NewJSON returns the handler for a [File] of events: a JSON object in each line, whose first keys
-// are time and event.
+// NewJSON returns the handler for a [File] of events. It writes one JSON object per line, whose
+// first keys are time and event.
 func NewJSON(to io.Writer) slog.Handler {
 	return slog.NewJSONHandler(to, &slog.HandlerOptions{ReplaceAttr: func(groups []string, a slog.Attr) slog.Attr {
 		switch {
@@ -115,7 +114,7 @@ func (t *Trail) Write(e Event) {
 	t.log.LogAttrs(context.Background(), level, string(e.Kind), attrs...)
 }
 
-// admit counts an event, and says whether it is to be written.
+// admit counts an event, and reports whether the rate limits allow writing it.
 func (t *Trail) admit(e Event) bool {
 	code := cmp.Or(e.Code, string(e.Kind))
 	t.mu.Lock()
@@ -125,7 +124,7 @@ func (t *Trail) admit(e Event) bool {
 		c = &cause{}
 		t.causes[code] = c
 	}
-	from, _ := netip.ParseAddrPort(e.From) // those without one share their lines
+	from, _ := netip.ParseAddrPort(e.From) // events without an address share one limit
 	if _, err := c.clients.Begin(ratelimit.At(from.Addr()), ratelimit.Request, ratelimit.Limits{PerSecond: perClient}); err == nil {
 		if _, err := c.all.Begin(ratelimit.Client{}, ratelimit.Request, ratelimit.Limits{PerSecond: perCause}); err == nil {
 			return true
@@ -149,7 +148,7 @@ func (t *Trail) sumUp(code string) {
 	}
 }
 
-// Close tells what was left out. Events may still be written.
+// Close writes the pending summaries. Events may still be written afterwards.
 func (t *Trail) Close() {
 	if t == nil {
 		return

@@ -19,14 +19,14 @@ import (
 )
 
 var (
-	// ErrWrong says that there is no such user, or that the password or token is wrong. Which
-	// of them is not told.
+	// ErrWrong means that the user does not exist, or that the password or token is wrong. It
+	// deliberately does not say which.
 	ErrWrong = errors.New("the name, the password or the token is wrong")
 
-	// ErrEnded says that a token was right, and has ended.
+	// ErrEnded means that a token is correct but has expired.
 	ErrEnded = errors.New("the token has expired: log in again, or create a new one")
 
-	// ErrJoinOnly says that a token is for machines that join the cluster.
+	// ErrJoinOnly means that a join token was used for something other than joining.
 	ErrJoinOnly = errors.New("this is a join token: it can only be used to add nodes to the cluster")
 )
 
@@ -40,18 +40,18 @@ func (e *SlowDownError) Error() string {
 
 // Config is what a [Checker] needs.
 type Config struct {
-	// Rules are those of the moment.
+	// Rules returns the current rules.
 	Rules func() *access.Rules
-	// Used is told that a token is in use, once an hour at most for each. Nil is nobody.
+	// Used is called when a token is used, at most once an hour per token. It may be nil.
 	Used func(token uint64, at time.Time)
 	// Now is the clock by which tokens expire; nil is [time.Now].
 	Now func() time.Time
 }
 
-// Checker finds out who somebody is. It is safe for concurrent use.
+// Checker authenticates passwords and tokens. It is safe for concurrent use.
 type Checker struct {
 	Config
-	key      []byte // of cached passwords, so that they are nowhere in memory
+	key      []byte // MAC key for cached passwords, so that none is kept in memory
 	seed     maphash.Seed
 	matches  func(hash, password string) bool
 	decoys   decoys
@@ -63,13 +63,13 @@ type Checker struct {
 	mu      sync.Mutex
 	correct map[[sha256.Size]byte]struct{} // by the id of the attempt
 	wrong   map[[sha256.Size]byte]uint64   // the same, with the Changes of the rules at that time
-	used    map[uint64]time.Time           // tokens of which Used was told
+	used    map[uint64]time.Time           // when Used was last called for each token
 }
 
-// maxChecked bounds what is remembered of passwords, and of tokens in use.
+// maxChecked bounds each cache of passwords and of token uses.
 const maxChecked = 10_000
 
-// NewChecker returns a checker that has seen nobody yet.
+// NewChecker returns a checker with empty caches.
 func NewChecker(c Config) *Checker {
 	if c.Now == nil {
 		c.Now = time.Now
@@ -78,7 +78,7 @@ func NewChecker(c Config) *Checker {
 		c.Used = func(uint64, time.Time) {}
 	}
 	key := make([]byte, sha256.Size)
-	_, _ = rand.Read(key) // which never fails
+	_, _ = rand.Read(key) // it never fails
 	return &Checker{
 		Config: c, key: key, seed: maphash.MakeSeed(), matches: matches,
 		pairs: newLimiter(perPair), addresses: newLimiter(perAddress), names: newLimiter(perName),
@@ -124,7 +124,7 @@ func (c *Checker) find(rules *access.Rules, text string) (*pb.Token, error) {
 	if !found || !isSecretOf(t, secret) {
 		return nil, ErrWrong
 	}
-	// Nodes have no other clock in common than that of the calendar.
+	// The wall clock is the only clock that nodes share.
 	now := c.Now()
 	if t.GetEndsMs() != 0 && now.UnixMilli() >= t.GetEndsMs() { //nolint:forbidigo // see above
 		return nil, ErrEnded
@@ -135,7 +135,7 @@ func (c *Checker) find(rules *access.Rules, text string) (*pb.Token, error) {
 	return t, nil
 }
 
-// tellUse tells of a use that the rules do not have yet.
+// reportUse calls Used for a use that the rules do not record yet.
 func (c *Checker) tellUse(id uint64, now time.Time) {
 	c.mu.Lock()
 	told, known := c.used[id]
@@ -149,7 +149,7 @@ func (c *Checker) tellUse(id uint64, now time.Time) {
 	c.Used(id, now)
 }
 
-// makeRoom forgets any one where there are too many.
+// evictIfFull deletes an arbitrary entry if m is full.
 func makeRoom[K comparable, V any](m map[K]V) {
 	if len(m) < maxChecked {
 		return
@@ -160,12 +160,12 @@ func makeRoom[K comparable, V any](m map[K]V) {
 	}
 }
 
-// A token is written kv_ID_SECRET, so that it is recognised where it should not be, and found
-// without a search. One for machines that join begins with the fingerprint of the cluster's
-// authority: see package authority of the program.
+// A token has the form kv_ID_SECRET, so that a leaked one is easy to recognize and a lookup needs
+// no search. A join token also starts with the fingerprint of the cluster's certificate authority:
+// see the program's authority package.
 const tokenPrefix = "kv"
 
-// NewSecret draws the secret of a token, and returns the hash that is kept of it.
+// NewSecret generates the secret of a token, and returns it with the hash to store.
 func NewSecret() (secret string, hash []byte) {
 	secret = strings.ToLower(rand.Text())
 	return secret, hashSecret(secret)
@@ -176,12 +176,12 @@ func hashSecret(secret string) []byte {
 	return hash[:]
 }
 
-// FormatToken is what a user shows of a token.
+// FormatToken returns a token in the form that clients present.
 func FormatToken(id uint64, secret string) string {
 	return tokenPrefix + "_" + strconv.FormatUint(id, 36) + "_" + secret
 }
 
-// ParseToken takes apart what [FormatToken] makes.
+// ParseToken is the inverse of [FormatToken].
 func ParseToken(text string) (id uint64, secret string, ok bool) {
 	parts := strings.Split(text, "_")
 	if len(parts) != 3 || parts[0] != tokenPrefix || len(parts[2]) < 16 || len(parts[2]) > 128 {
@@ -191,7 +191,7 @@ func ParseToken(text string) (id uint64, secret string, ok bool) {
 	return id, parts[2], err == nil && id != 0
 }
 
-// isSecretOf says whether a secret is that of a token.
+// isSecretOf reports whether secret belongs to t.
 func isSecretOf(t *pb.Token, secret string) bool {
 	return subtle.ConstantTimeCompare(t.GetSecretHash(), hashSecret(secret)) == 1
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/forkbikash/keyval/core/access"
 )
 
-// What a hash takes: 19 MiB and some 30 ms of a processor, as OWASP advises at least.
+// A hash takes 19 MiB and about 30 ms of CPU, the minimum that OWASP recommends.
 const (
 	memoryKiB = 19 << 10
 	passes    = 2
@@ -29,7 +29,7 @@ const (
 	hashBytes = 32
 )
 
-// Of a hash that somebody else made, more is not believed with memory and time.
+// Limits on the memory and time that an imported hash may demand.
 const (
 	mostMemoryKiB = 64 << 10
 	mostPasses    = 10
@@ -40,18 +40,18 @@ const (
 const maxPassword = 4096
 
 var (
-	// ErrPassword says that nobody can have this password.
+	// ErrPassword means that a password is empty or too long.
 	ErrPassword = fmt.Errorf("a password must have 1 to %d bytes", maxPassword)
 
-	// ErrHash says that a hash is of a kind that is not known.
+	// ErrHash means that a hash has an unsupported format.
 	ErrHash = errors.New("the hash is neither argon2id nor bcrypt")
 )
 
 // atOnce bounds the memory that [Hash] uses.
 var atOnce = semaphore.NewWeighted(2)
 
-// Hash makes the hash that is kept of a password, with all that is needed to check one
-// against it. It waits while others are made.
+// Hash returns the hash to store for a password, including its salt and parameters. It waits if too
+// many hashes are being computed.
 func Hash(ctx context.Context, password string) (string, error) {
 	if password == "" || len(password) > maxPassword {
 		return "", ErrPassword
@@ -61,16 +61,17 @@ func Hash(ctx context.Context, password string) (string, error) {
 	}
 	defer atOnce.Release(1)
 	salt := make([]byte, saltBytes)
-	_, _ = rand.Read(salt) // which never fails
+	_, _ = rand.Read(salt) // it never fails
 	hash := argon2.IDKey(normal(password), salt, passes, memoryKiB, lanes, hashBytes)
 	return argon{memory: memoryKiB, passes: passes, lanes: lanes, salt: salt, hash: hash}.String(), nil
 }
 
-// normal has the same characters be the same bytes, whichever keyboard they come from.
+// normalize converts a password to NFC, so that the same characters are the same bytes on any
+// keyboard.
 func normal(password string) []byte { return norm.NFC.Bytes([]byte(password)) }
 
-// CheckHash refuses what [Hash] did not make, nor another program in a form that is known
-// here: argon2id or bcrypt.
+// CheckHash returns an error unless hash is a supported argon2id or bcrypt hash, from [Hash] or
+// from another program.
 func CheckHash(hash string) error {
 	if _, err := parse(hash); err == nil {
 		return nil

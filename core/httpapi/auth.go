@@ -21,16 +21,16 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// sender is who sends a request, by the rules of a moment. It never changes.
+// sender is the authenticated origin of a request under one version of the rules. It is immutable.
 type sender struct {
 	rules *access.Rules
-	peer  bool             // a node sends it, for itself or for another
-	user  *access.User     // nil for a stranger, and for a node that asks for itself
-	node  bool             // which one does
-	token *commandpb.Token // that proves who the user is; nil if something else does
+	peer  bool             // a node sent it, for itself or for a client
+	user  *access.User     // nil for an anonymous client, and for a node acting for itself
+	node  bool             // a node is acting for itself
+	token *commandpb.Token // nil if the user did not authenticate with a token
 }
 
-// who is the user, if there is one.
+// requireUser returns the user, or a 401 failure if there is none.
 func (s *sender) who() (*access.User, error) {
 	if s.user == nil {
 		return nil, unauthorized("authentication required")
@@ -38,7 +38,7 @@ func (s *sender) who() (*access.User, error) {
 	return s.user, nil
 }
 
-// senderOf finds who sends r, by the rules of the moment.
+// senderOf returns the sender of r under the current rules.
 func (h *Handler) senderOf(w *answer, r *http.Request) (s *sender, err error) {
 	if w.sender != nil && w.sender.rules == h.rules() {
 		return w.sender, nil
@@ -55,7 +55,7 @@ func (h *Handler) senderOf(w *answer, r *http.Request) (s *sender, err error) {
 	return s, nil
 }
 
-// userOf is the user who sends r: [access.Everybody] while nothing is enforced.
+// userOf returns the user who sent r, or [access.Everybody] while access is not enforced.
 func (h *Handler) userOf(w *answer, r *http.Request) (*access.User, error) {
 	if !h.rules().Enforced() {
 		return access.Everybody, nil
@@ -67,9 +67,8 @@ func (h *Handler) userOf(w *answer, r *http.Request) (*access.User, error) {
 	return s.who()
 }
 
-// allow asks may whether the sender of r is allowed something. While nothing is enforced,
-// everybody is. This node may be behind, and not know yet of a user, a token or a right: before
-// it refuses, it makes sure.
+// authorize checks the sender of r with may. While access is not enforced, it allows everything.
+// This node may not yet know of a new user, token or right, so it catches up before it refuses.
 func (h *Handler) allow(w *answer, r *http.Request, may func(*sender) error) error {
 	judged := h.rules().Changes()
 	err := h.ask(w, r, may)
@@ -82,8 +81,7 @@ func (h *Handler) allow(w *answer, r *http.Request, may func(*sender) error) err
 	return err
 }
 
-// mayBeNew says whether a refusal is for something that the cluster may know already, and this node
-// not yet.
+// mayBeOutdated reports whether err could be caused by outdated rules on this node.
 func mayBeNew(err error) bool {
 	return errors.Is(err, credentials.ErrWrong) || errors.Is(err, access.ErrUserGone) || errors.As(err, new(*access.DeniedError))
 }
@@ -111,8 +109,8 @@ func (h *Handler) recheck(w *answer, r *http.Request) error {
 	return h.allow(w, r, w.rule.check)
 }
 
-// mayRead refuses who may not read a key. Behind a barrier, it goes by rules that are as new as
-// what is read.
+// mayRead returns an error if the sender may not read key. After a read barrier, the rules are as
+// recent as the data that is read.
 func (h *Handler) mayRead(w *answer, r *http.Request, key string) error {
 	return h.allow(w, r, func(s *sender) error {
 		u, err := s.who()
@@ -123,7 +121,7 @@ func (h *Handler) mayRead(w *answer, r *http.Request, key string) error {
 	})
 }
 
-// mayReadAll is mayRead for all keys from one to below another.
+// mayReadAll is mayRead for the range [from, to).
 func (h *Handler) mayReadAll(w *answer, r *http.Request, from, to string) error {
 	return h.allow(w, r, func(s *sender) error { return s.checkReadAll(from, to) })
 }
@@ -139,15 +137,15 @@ func (s *sender) checkReadAll(from, to string) error {
 	return u.CheckReadAll([]byte(from), []byte(to))
 }
 
-// evidence is what a request shows of who sends it.
+// authInfo holds the credentials that a request presents, before they are checked.
 type evidence struct {
-	peer          bool   // it comes from a node of the cluster, as a certificate proves
-	passedOn      bool   // by a node, or so it says
-	asks          string // whom it is passed on for: a user by id, or 0 for a node; empty for a stranger
+	peer          bool   // a certificate proves that a cluster node sent it
+	passedOn      bool   // it claims to be forwarded by a node
+	asks          string // the id of the user it is forwarded for; "0" for a node; empty if anonymous
 	authorization string
 	cookie        string // the token in a login cookie, decrypted
-	certificate   string // the name in the certificate of a client
-	from          string // its address
+	certificate   string // the name in the client certificate
+	from          string // the client's address
 }
 
 func (h *Handler) evidenceOf(r *http.Request) evidence {
@@ -167,7 +165,7 @@ func (h *Handler) evidenceOf(r *http.Request) evidence {
 	return e
 }
 
-// isPeer says whether a node of the cluster sent r.
+// isPeer reports whether a node of the cluster sent r.
 func (h *Handler) isPeer(r *http.Request) bool {
 	if h.opts.PeerNode == nil {
 		return false
@@ -176,12 +174,12 @@ func (h *Handler) isPeer(r *http.Request) bool {
 	return is
 }
 
-// ErrCertificate says that the certificate of a client names nobody here. To ask again with another
+// ErrCertificate means that a client certificate names an unknown user. Retrying with another
 // password or token would not help.
 var ErrCertificate = errors.New("there is no such user")
 
-// identify finds out who sends what shows e. To show nothing is no error: some calls are for
-// everybody.
+// identify authenticates the credentials in e. Having none is not an error, since some calls are
+// public.
 func (h *Handler) identify(ctx context.Context, e evidence) (*sender, error) {
 	switch {
 	case e.peer:
@@ -202,13 +200,13 @@ func (h *Handler) identify(ctx context.Context, e evidence) (*sender, error) {
 	return s, nil
 }
 
-// believe takes a node at its word.
+// peerSender returns the sender of a request from a cluster node, trusting the user that it names.
 func (h *Handler) believe(e *evidence) (*sender, error) {
 	s := &sender{rules: h.rules(), peer: true}
 	switch {
 	case e.asks == "0", e.asks == "" && !e.passedOn:
 		s.node = true
-	case e.asks != "": // else a stranger asked, at a node that did not yet want to know who does
+	case e.asks != "": // otherwise the client is anonymous: the forwarding node did not enforce access yet
 		id, err := strconv.ParseUint(e.asks, 10, 64)
 		u, known := s.rules.UserByID(id)
 		if err != nil || !known {
@@ -219,7 +217,7 @@ func (h *Handler) believe(e *evidence) (*sender, error) {
 	return s, nil
 }
 
-// authorize reads the header Authorization.
+// checkAuthorization authenticates the Authorization header.
 func (h *Handler) authorize(ctx context.Context, s *sender, e *evidence) (err error) {
 	scheme, shown, _ := strings.Cut(e.authorization, " ")
 	shown = strings.TrimSpace(shown)
@@ -246,12 +244,12 @@ func (h *Handler) checkToken(s *sender, text string) (err error) {
 	return err
 }
 
-// checkPassword finds the user of a name and a password that came from an address.
+// checkPassword authenticates a name and a password that came from the address from.
 func (h *Handler) checkPassword(ctx context.Context, name, password, from string) (*access.User, error) {
 	if h.opts.Credentials == nil {
 		return nil, errNoCredentials
 	}
-	at, _ := netip.ParseAddrPort(from) // those without one share their attempts
+	at, _ := netip.ParseAddrPort(from) // clients without an address share one rate limit
 	u, err := h.opts.Credentials.Password(ctx, name, password, at.Addr())
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
 		return nil, &failure{
@@ -263,27 +261,27 @@ func (h *Handler) checkPassword(ctx context.Context, name, password, from string
 }
 
 const (
-	// recognizedFor is how long a token may have ended, or a login, before that is noticed.
+	// tokenCacheTTL bounds how long an expired token or login goes unnoticed.
 	recognizedFor = time.Second
 	maxRecognized = 10_000
 )
 
-// recognized are senders who were found by the rules of the moment. To check a
-// token takes microseconds, and most requests show what others did a moment before.
+// tokenCache caches the senders of tokens under the current rules. Checking a token takes
+// microseconds, and most requests present one that was just checked.
 type recognized struct {
-	key [sha256.Size]byte // so that what is remembered reveals no token
+	key [sha256.Size]byte // random, so that the cache reveals no token
 
 	mu sync.RWMutex
-	by map[[sha256.Size]byte]*sender // nil while nobody is remembered
+	by map[[sha256.Size]byte]*sender // nil while the cache is empty
 }
 
 func newRecognized() *recognized {
 	k := &recognized{}
-	_, _ = rand.Read(k.key[:]) // which never fails
+	_, _ = rand.Read(k.key[:]) // it never fails
 	return k
 }
 
-// sum stands for the secret in e.
+// sum returns the cache key for the secret in e.
 func (k *recognized) sum(e *evidence) [sha256.Size]byte {
 	var space [256]byte
 	b := append(space[:0], k.key[:]...)
@@ -318,7 +316,7 @@ func (k *recognized) forget() {
 	k.by = nil
 }
 
-// recognize finds who shows a secret.
+// authenticate returns the sender for the token or password in e.
 func (h *Handler) recognize(ctx context.Context, e *evidence) (*sender, error) {
 	sum, rules := h.recognized.sum(e), h.rules()
 	if s := h.recognized.find(sum, rules); s != nil {
@@ -340,7 +338,7 @@ func (h *Handler) recognize(ctx context.Context, e *evidence) (*sender, error) {
 	return s, nil
 }
 
-// rule says who may make a call while access is enforced. The zero value lets nobody.
+// rule specifies who may make a call while access is enforced. The zero value denies all clients.
 type rule struct {
 	who   who
 	right commandpb.Right // for calls that need one
@@ -350,10 +348,10 @@ type who int
 
 const (
 	_          who = iota
-	everybody      // strangers too
-	someUser       // also a node; the handler or the state machine looks at the keys
-	someStream     // the same, with operations that have their own senders
-	hasRight       // of the users; a node needs none for what nodes do
+	everybody      // including unauthenticated ones
+	someUser       // or a node; the handler or the state machine checks key permissions
+	someStream     // the same, but each operation has its own sender
+	hasRight       // a user with the right; nodes need none for their own calls
 	isRoot
 	isNode // of the cluster
 )
@@ -370,16 +368,16 @@ var (
 	nodes    = rule{who: isNode}
 )
 
-// method is one of a resource. The zero value is none.
+// method is a handler and its access rule. The zero value means that the method is not allowed.
 type method struct {
 	serve handlerFunc
 	rule  rule
 }
 
-// may is the method that those call whom the rule lets.
+// may returns a method that is guarded by r.
 func (r rule) may(serve handlerFunc) method { return method{serve, r} }
 
-// check refuses whom the rule does not let.
+// check returns an error if the rule denies s.
 func (r rule) check(s *sender) error {
 	switch {
 	case r.who == everybody, r.who == isNode && s.peer, r.who == someStream && s.peer:
@@ -402,25 +400,25 @@ func (r rule) check(s *sender) error {
 }
 
 const (
-	// rightsPatience is how long a request waits for rights that may have been given.
+	// rulesSyncTimeout is how long a request waits for rights that may just have been granted.
 	rightsPatience = 2 * time.Second
-	// rightsPause is between two looks, which take the nodes a round trip. Strangers could
-	// have them do nothing else.
+	// rulesSyncInterval is the minimum time between two syncs. Each costs a round trip between
+	// nodes, and unauthenticated clients could otherwise saturate the cluster with them.
 	rightsPause = 5 * time.Millisecond
 )
 
-// newRights has this node catch up with what the cluster has decided of users and rights. Those
-// who ask at the same time share a look.
+// rulesSync brings this node's access rules up to date with the cluster. Concurrent callers share
+// one read barrier.
 type newRights struct {
 	behind *background
 	look   func(ctx context.Context, o node.ReadOptions) (time.Duration, error)
 
 	mu   sync.Mutex
-	next chan struct{} // closed behind the look that has not begun yet; nil if nobody waits
-	last time.Time     // when one began
+	next chan struct{} // closed when the pending sync completes; nil if none is pending
+	last time.Time     // when the last sync started
 }
 
-// await returns behind a look that begins after the call, or when ctx ends.
+// await returns after a sync that starts after the call, or when ctx ends.
 func (n *newRights) await(ctx context.Context) {
 	n.mu.Lock()
 	done := n.next
@@ -434,7 +432,7 @@ func (n *newRights) await(ctx context.Context) {
 			n.mu.Unlock()
 			ctx, cancel := context.WithTimeout(ctx, rightsPatience)
 			defer cancel()
-			_, _ = n.look(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}) // the rules tell whether it has helped
+			_, _ = n.look(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}) // callers check whether the rules changed
 		})
 	}
 	n.mu.Unlock()
@@ -445,8 +443,8 @@ func (n *newRights) await(ctx context.Context) {
 	}
 }
 
-// learnRights says whether the rules are others, once this node has caught up, than those by which
-// it judged. They may have changed before it was called.
+// refreshRules catches up with the cluster, and reports whether the rules now differ from the given
+// version. They may have changed before the call.
 func (h *Handler) learnRights(ctx context.Context, judged uint64) bool {
 	if h.rules().Changes() != judged {
 		return true
@@ -457,7 +455,7 @@ func (h *Handler) learnRights(ctx context.Context, judged uint64) bool {
 	return h.rules().Changes() != judged
 }
 
-// knowsCurrent is a node that can tell whether its rules may be outdated.
+// freshnessChecker is a node that can tell whether its rules may be outdated.
 type knowsCurrent interface {
 	CaughtUp() bool
 	CheckAccessCurrent() error
@@ -470,8 +468,8 @@ func (alwaysCurrent) CaughtUp() bool            { return true }
 func (alwaysCurrent) CheckAccessCurrent() error { return nil }
 
 // awaitRules returns once this node's rules are recent enough to act on. After a restart or a
-// partition they may still have a revoked token, or not yet say that access is enforced. The
-// leader cannot make up for that: it is told a user, not a token. The error is
+// partition they may still have a revoked token, or not yet say that access is enforced. The leader
+// cannot compensate, because forwarded requests name a user, not a token. The error is
 // [node.ErrNotCaughtUp] or wraps [node.ErrTooStale].
 func (h *Handler) awaitRules(ctx context.Context) error {
 	outdated := h.current.CheckAccessCurrent()

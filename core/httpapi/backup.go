@@ -19,11 +19,11 @@ import (
 
 const pathBackup = "/backup"
 
-// backedUp is what nodes offer since a later release.
+// snapshotter is an optional interface of a [Node].
 type backedUp interface{ Snapshot() *fsm.Snapshot }
 
-// getBackup sends everything that this node has at one revision. It is pinned, so that writes go
-// on meanwhile. If it breaks off, so does the connection.
+// getBackup streams this node's whole state at one revision. The snapshot is pinned, so writes
+// continue meanwhile. If the backup fails midway, the connection is aborted.
 func (h *Handler) getBackup(w *answer, r *http.Request, _ string) error {
 	n, can := h.node.(backedUp)
 	if !can {
@@ -62,14 +62,14 @@ func (h *Handler) getBackup(w *answer, r *http.Request, _ string) error {
 	defer revoke(nil)
 	defer h.admitted(w, r).guard(backups.check, revoke)()
 	if _, err := snapshot.WriteTo(throttle.NewWriter(sinkWriter{ctx, to})); err != nil {
-		panic(http.ErrAbortHandler) // half a backup must not end as a whole one does
+		panic(http.ErrAbortHandler) // a partial backup must not look complete
 	}
 	now := h.opts.Now()
 	h.backedUp.Store(&now)
 	return nil
 }
 
-// sinkWriter writes in pieces, each within the time that a client has for one, until ctx ends.
+// sinkWriter writes in chunks, each with its own write deadline, until ctx ends.
 type sinkWriter struct {
 	ctx context.Context
 	to  sink
@@ -88,7 +88,7 @@ func (s sinkWriter) Write(b []byte) (n int, err error) {
 	return n, nil
 }
 
-// restoreID is the number that a client draws for a restoration.
+// restoreID parses the random id that a client chose for a restore.
 func restoreID(arg string) (uint64, error) {
 	id, err := strconv.ParseUint(arg, 10, 64)
 	if err != nil || id == 0 {
@@ -97,7 +97,7 @@ func restoreID(arg string) (uint64, error) {
 	return id, nil
 }
 
-// putRestorePart keeps a part of a backup in the log.
+// putRestorePart stages a part of a backup in the log.
 func (h *Handler) putRestorePart(w *answer, r *http.Request, arg string) error {
 	id, err := restoreID(arg)
 	if err != nil {
@@ -121,7 +121,7 @@ func (h *Handler) putRestorePart(w *answer, r *http.Request, arg string) error {
 	return h.write(w, r, part, command.StageBackup(id, offset, part), h.answerWritten)
 }
 
-// postRestore replaces everything by the backup whose parts were sent.
+// postRestore replaces the whole state with the staged backup.
 func (h *Handler) postRestore(w *answer, r *http.Request, arg string) error {
 	id, err := restoreID(arg)
 	if err != nil {
@@ -138,7 +138,7 @@ func (h *Handler) postRestore(w *answer, r *http.Request, arg string) error {
 	return h.write(w, r, body, command.RestoreBackup(id, asked.Size, asked.Access), h.answerWritten)
 }
 
-// deleteRestore forgets the parts that were sent.
+// deleteRestore discards the staged parts.
 func (h *Handler) deleteRestore(w *answer, r *http.Request, arg string) error {
 	id, err := restoreID(arg)
 	if err != nil {

@@ -19,22 +19,21 @@ import (
 	"github.com/forkbikash/keyval/core/watch"
 )
 
-// pathCall is where the leader serves what followers pass on for another API.
+// pathCall is where the leader serves the calls of another API that followers forward.
 const pathCall = "/call"
 
-// Caller is who uses another API over the same node, such as etcd's. Whoever has rights here has
-// them there, and both APIs share limits, watches and the way to the leader. It is safe for
-// concurrent use.
+// Caller is a client of another API on the same node, such as etcd's. Both APIs share permissions,
+// rate limits, watches and the link to the leader. It is safe for concurrent use.
 type Caller struct {
 	h         *Handler
-	r         *http.Request // shows who it is
+	r         *http.Request // carries the credentials
 	from      *lasting      // nil if the call is forwarded
 	forwarded bool
 	who       func() (*sender, error)
 }
 
-// CallerOf returns who sends r, or what another protocol says in its place: the header
-// Authorization, TLS, and RemoteAddr.
+// CallerOf returns the sender of r. Another protocol can build an r that has only the Authorization
+// header, TLS and RemoteAddr.
 func (h *Handler) CallerOf(r *http.Request) *Caller {
 	from := h.lastingOf(r)
 	from.outlastsLogin = true
@@ -59,17 +58,17 @@ func (c *Caller) Guard(may func(*access.User) error, end func(why error)) (stop 
 // after a restart or a partition. The error is [node.ErrNotCaughtUp] or wraps [node.ErrTooStale].
 func (c *Caller) AwaitRules(ctx context.Context) error { return c.h.awaitRules(ctx) }
 
-// Forwarded says whether another node has passed on the call. It is not to be passed on again.
+// Forwarded reports whether another node forwarded the call. It must not be forwarded again.
 func (c *Caller) Forwarded() bool { return c.forwarded }
 
-// Encrypted says whether the call came on an encrypted connection.
+// Encrypted reports whether the call came on an encrypted connection.
 func (c *Caller) Encrypted() bool { return c.r.TLS != nil }
 
-// Addr is the address of the client, or of the node that has passed on the call.
+// Addr returns the address of the client, or of the node that forwarded the call.
 func (c *Caller) Addr() string { return c.r.RemoteAddr }
 
-// Allow asks may whether the caller is allowed something. While nothing is enforced, everybody is,
-// and may is not asked. A node that is behind makes sure before it refuses anybody.
+// Allow authorizes the caller with may. While access is not enforced, it allows everything without
+// calling may. Before it refuses, it catches up with the cluster in case its rules are outdated.
 func (c *Caller) Allow(ctx context.Context, may func(*access.User) error) error {
 	judged := c.h.rules().Changes()
 	err := c.Check(may)
@@ -79,8 +78,8 @@ func (c *Caller) Allow(ctx context.Context, may func(*access.User) error) error 
 	return err
 }
 
-// Check is [Caller.Allow] by the rules that this node has now. It is for calls that were admitted
-// before.
+// Check is like [Caller.Allow] but uses this node's current rules without catching up. It is for
+// calls that were already admitted.
 func (c *Caller) Check(may func(*access.User) error) error {
 	if !c.h.rules().Enforced() {
 		return nil
@@ -95,10 +94,10 @@ func (c *Caller) Check(may func(*access.User) error) error {
 	return may(s.user)
 }
 
-// ErrStranger says that whoever calls must be known, and shows nothing of who it is.
+// ErrStranger means that authentication is required and the caller presented no credentials.
 var ErrStranger = errors.New("authentication required")
 
-// User is who calls: [access.Everybody] while nothing is enforced.
+// User returns the calling user, or [access.Everybody] while access is not enforced.
 func (c *Caller) User(ctx context.Context) (u *access.User, err error) {
 	u = access.Everybody
 	err = c.Allow(ctx, func(is *access.User) error {
@@ -117,14 +116,14 @@ func (c *Caller) Begin(kind ratelimit.Kind) (ratelimit.Place, error) {
 	}
 	var s *sender
 	if c.h.rules().Enforced() {
-		s, _ = c.who() // a stranger counts by the address
+		s, _ = c.who() // an unauthenticated client is counted by address
 	}
 	return c.h.limiter.Begin(clientOf(s, c.r), kind, limits)
 }
 
-// AtLeader has the leader serve a call, once at most, by its Options.Call. The error is that of
-// [leaderlink.Link.Do], or says why the leader would not serve it; refused says that the reply is
-// an error of the other API.
+// AtLeader forwards a call to the leader, at most once, which serves it with Options.Call. The
+// error comes from [leaderlink.Link.Do] or says why the leader rejected the call. If refused is
+// true, reply is an error of the other API.
 func (c *Caller) AtLeader(ctx context.Context, leader node.Peer, name string, request []byte) (reply []byte, refused bool, err error) {
 	w := &answer{}
 	if c.h.rules().Enforced() {
@@ -146,7 +145,7 @@ func (c *Caller) AtLeader(ctx context.Context, leader node.Peer, name string, re
 	return nil, false, &AnswerError{leader.ID, result.Status, result.Body}
 }
 
-// AnswerError is the leader's answer to a call that did not reach the other API.
+// AnswerError is the leader's response to a call that did not reach the other API.
 type AnswerError struct {
 	Leader string
 	Status int
@@ -157,7 +156,7 @@ func (e *AnswerError) Error() string {
 	return fmt.Sprintf("the leader, %s, answered %d: %s", e.Leader, e.Status, e.Body)
 }
 
-// postCall serves what a follower passes on for another API.
+// postCall serves a call of another API that a follower forwarded.
 func (h *Handler) postCall(w *answer, r *http.Request, _ string) error {
 	if h.opts.Call == nil {
 		return badRequest(codeNotFound, "this node serves no other API")
@@ -195,7 +194,7 @@ func (s operations) Command(o *mux.Operation) *opstream.Command {
 
 var ofBytes = mux.Fields(nil).With(contentType, api.TypeBytes)
 
-// Watches are those of the node, for every API.
+// Watches returns the node's watch hub, which all APIs share.
 func (h *Handler) Watches() *watch.Hub { return h.watches }
 
 // ReadBarrier is [leaderlink.Link.ReadBarrier].
@@ -204,13 +203,13 @@ func (h *Handler) ReadBarrier(ctx context.Context, o node.ReadOptions) error {
 	return err
 }
 
-// AfterLeave calls f once the client of r sends no more, if that is noticed before stop is called. It
-// is for handlers that wait for long on a connection of [Listener], once the body was read. A client
-// that only ends its side of the connection counts as one that has left.
+// AfterLeave calls f when the client of r stops sending, if that is noticed before stop is called.
+// It is for handlers that wait a long time on a connection of [Listener] after reading the body. A
+// client that half-closes the connection counts as disconnected.
 func AfterLeave(r *http.Request, f func()) (stop func() bool) { return onLeave(r, f) }
 
-// LogIn checks a name and a password, and returns the caller as that user. A node that has passed on
-// the call has checked them.
+// LogIn checks a name and a password, and returns the caller as that user. For a forwarded call,
+// the forwarding node has already checked them.
 func (c *Caller) LogIn(ctx context.Context, name, password string) (*Caller, error) {
 	if c.forwarded {
 		if s, err := c.who(); err != nil || s.user != nil {
@@ -226,7 +225,8 @@ func (c *Caller) LogIn(ctx context.Context, name, password string) (*Caller, err
 	return &as, nil
 }
 
-// stillUser is somebody who was known by a password, as long as that is the same.
+// revalidateUser returns the sender for a user who logged in with a password, unless the user was
+// deleted or the password has changed.
 func (h *Handler) stillUser(u *access.User) (*sender, error) {
 	rules := h.rules()
 	now, found := rules.UserByID(u.ID())
@@ -236,8 +236,8 @@ func (h *Handler) stillUser(u *access.User) (*sender, error) {
 	return &sender{rules: rules, user: now}, nil
 }
 
-// Detached returns the caller as its user alone, whatever has become of its token or password. It
-// is for undoing what an ended call has left behind. The user's permissions still apply.
+// Detached returns a caller for the same user that stays valid even if the token or password does
+// not. It is for cleaning up after a call has ended. The user's permissions still apply.
 func (c *Caller) Detached() *Caller {
 	if c.from == nil || c.from.proved.Load() == nil {
 		return c
@@ -254,14 +254,14 @@ func (c *Caller) Detached() *Caller {
 	return &as
 }
 
-// Audit writes down what became of the call, at the node that the client talks to.
+// Audit logs the outcome of the call, if this is the node that the client is connected to.
 func (c *Caller) Audit(e audit.Event) {
 	if c.h.opts.Audit == nil || c.forwarded {
 		return
 	}
 	w := &answer{}
 	if c.h.rules().Enforced() {
-		w.sender, _ = c.who() // else it is known by what it shows
+		w.sender, _ = c.who() // on error, auditUser uses the claimed name
 	}
 	e.From = c.r.RemoteAddr
 	if e.User == "" {
@@ -270,9 +270,9 @@ func (c *Caller) Audit(e audit.Event) {
 	c.h.opts.Audit.Write(e)
 }
 
-// ReadBody reads the body of a request to another API, within the limits that those to this one have.
-// Once the request is answered, done has to be called: it gives back the memory, and lets clients see
-// the answer that send all before they read.
+// ReadBody reads the body of a request to another API, under the same limits as this API. The
+// caller must call done after responding. It releases the memory and discards any unread body, so
+// that clients that send everything before they read can see the response.
 func (h *Handler) ReadBody(rw http.ResponseWriter, r *http.Request) (body []byte, done func(), err error) {
 	w := &answer{ResponseWriter: rw}
 	done = func() { h.memory.letGo(w, 0) }

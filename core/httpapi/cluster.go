@@ -48,7 +48,7 @@ func (h *Handler) getStatus(w *answer, _ *http.Request, _ string) error {
 		HeartbeatTimeoutMS: s.HeartbeatTimeout.Milliseconds(),
 	}
 	if s.Checksum == 0 {
-		status.Checksum = "" // it is being made
+		status.Checksum = "" // still being computed
 	}
 	if s.Leader != nil {
 		status.Leader = wirePeer(*s.Leader)
@@ -59,10 +59,11 @@ func (h *Handler) getStatus(w *answer, _ *http.Request, _ string) error {
 	return h.sendJSON(w, http.StatusOK, typeJSON, status)
 }
 
-// knowsSilent is what nodes offer since a later release.
+// silenceReporter is an optional interface of a [Node].
 type knowsSilent interface{ Silent() []node.Silent }
 
-// silentMembers says which members the leader has not heard from for long, and what to do.
+// silentMembers returns a warning for each member that the leader has not heard from for a long
+// time.
 func (h *Handler) silentMembers() (warnings []string) {
 	n, ok := h.node.(knowsSilent)
 	if !ok {
@@ -79,7 +80,7 @@ func (h *Handler) silentMembers() (warnings []string) {
 	return warnings
 }
 
-// usage is what the node takes, with all that somebody should look after.
+// usage returns the node's resource usage, including all warnings for the operator.
 func (h *Handler) usage() *api.Usage {
 	of, silent := h.opts.Usage(), h.silentMembers()
 	if of == nil || len(silent) == 0 {
@@ -90,8 +91,8 @@ func (h *Handler) usage() *api.Usage {
 	return &u
 }
 
-// formatHex is how checksums and incarnations, which use all 64 bits, are
-// written: JSON numbers are not safe beyond 53.
+// formatHex formats checksums and incarnations. They use all 64 bits, and JSON numbers are only
+// safe up to 53.
 func formatHex(v uint64) string {
 	const digits = "0123456789abcdef"
 	var b [16]byte
@@ -103,7 +104,7 @@ func formatHex(v uint64) string {
 
 const pathChecksums = "/checksums"
 
-// getChecksums tells other nodes what to compare their state with.
+// getChecksums returns the checksums that other nodes compare their state with.
 func (h *Handler) getChecksums(w *answer, _ *http.Request, _ string) error {
 	s := h.node.Status()
 	sums := api.Checksums{NodeID: s.Self.ID, ClusterID: s.ClusterID, CommandVersion: s.CommandVersion, Checksums: map[uint64]string{}}
@@ -113,12 +114,12 @@ func (h *Handler) getChecksums(w *answer, _ *http.Request, _ string) error {
 	return h.sendJSON(w, http.StatusOK, typeJSON, sums)
 }
 
-// askLeader bounds how long GET /cluster waits for the leader's view before it
-// answers this node's own.
+// leaderViewTimeout bounds how long GET /cluster waits for the leader's view before it falls back
+// to this node's.
 const askLeader = time.Second
 
-// getCluster answers the leader's view, which alone has the last contacts, or
-// else this node's.
+// getCluster returns the leader's view of the cluster, the only one with last contact times. It
+// falls back to this node's view.
 func (h *Handler) getCluster(w *answer, r *http.Request, _ string) error {
 	leader, known := h.node.Leader()
 	if known && leader.ID != h.node.ID() && leader.HTTPAddr != "" && !forwarded(r) {
@@ -161,8 +162,8 @@ func (h *Handler) cluster(r *http.Request) api.Cluster {
 	return answer
 }
 
-// postJoin admits a node. It always reaches the leader, whatever Forward says:
-// a node that joins knows one address and no more.
+// postJoin admits a node. It is always proxied to the leader, regardless of Forward, because a
+// joining node knows only one address.
 func (h *Handler) postJoin(w *answer, r *http.Request, _ string) error {
 	body, err := h.readJSON(w, r)
 	if err != nil {
@@ -198,7 +199,7 @@ func (h *Handler) postJoin(w *answer, r *http.Request, _ string) error {
 	})
 }
 
-// deleteMember removes a member, at the leader like a join.
+// deleteMember removes a member. Like a join, it is always proxied to the leader.
 func (h *Handler) deleteMember(w *answer, r *http.Request, id string) error {
 	force, err := parseForce(r.URL.RawQuery)
 	if err != nil {
@@ -215,7 +216,7 @@ func (h *Handler) deleteMember(w *answer, r *http.Request, id string) error {
 	})
 }
 
-// parseForce reads a query that is known to parse and to name nothing else.
+// parseForce parses a query that is known to be well-formed and to have no other parameters.
 func parseForce(query string) (force bool, err error) {
 	values, _ := url.ParseQuery(query)
 	for i, v := range values["force"] {
@@ -228,11 +229,11 @@ func parseForce(query string) (force bool, err error) {
 	return force, nil
 }
 
-// decodeJoin reads the body of POST /join. A field that it does not know is
-// refused: it would be something that the node asks for and does not get.
+// decodeJoin decodes the body of POST /join. It refuses unknown fields, because the joining node
+// would be asking for something that it does not get.
 func decodeJoin(body []byte) (node.JoinRequest, error) {
 	var j api.JoinRequest
-	if len(bytes.TrimSpace(body)) > 0 { // else joinSyntax has an example
+	if len(bytes.TrimSpace(body)) > 0 { // for an empty body, joinSyntax gives an example
 		if err := checkJSON(body); err != nil {
 			return node.JoinRequest{}, err
 		}
@@ -312,8 +313,8 @@ func invalidJoin(format string, a ...any) error {
 	return badRequest(string(node.RefusedInvalid), "%s", fmt.Sprintf(format, a...))
 }
 
-// CheckID keeps the ids of nodes to what fits into a URL, a shell word and a
-// file name. A node is started with no other, and a join asks for no other.
+// CheckID checks that a node id is safe to use in a URL, a shell word and a file name. It applies
+// both when a node starts and when it joins.
 func CheckID(id string) error {
 	allowed := func(r rune) bool {
 		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._:-", r)
@@ -331,13 +332,13 @@ func CheckID(id string) error {
 	return nil
 }
 
-// changesMembers is what nodes offer since a later release.
+// memberChanger is an optional interface of a [Node].
 type changesMembers interface {
 	SetDrained(ctx context.Context, id string, drained bool) error
 	SetVoting(ctx context.Context, id string, votes bool) error
 }
 
-// patchMember changes what a member does in the cluster, at the leader like a join.
+// patchMember changes a member's role. Like a join, it is always proxied to the leader.
 func (h *Handler) patchMember(w *answer, r *http.Request, id string) error {
 	n, can := h.node.(changesMembers)
 	if !can {
@@ -368,7 +369,7 @@ func (h *Handler) patchMember(w *answer, r *http.Request, id string) error {
 	})
 }
 
-// member is as GET /cluster has it.
+// member returns a member as GET /cluster shows it.
 func (h *Handler) member(r *http.Request, id string) api.Member {
 	for _, m := range h.cluster(r).Members {
 		if m.ID == id {
@@ -378,12 +379,12 @@ func (h *Handler) member(r *http.Request, id string) api.Member {
 	return api.Member{ID: id} // removed meanwhile
 }
 
-// movesLeadership is what nodes offer since a later release.
+// leadershipMover is an optional interface of a [Node].
 type movesLeadership interface {
 	MoveLeadership(ctx context.Context, id string) (leader string, err error)
 }
 
-// postLeader has another member lead. It reaches the leader whatever Forward says, like a join.
+// postLeader transfers leadership. Like a join, it is always proxied to the leader.
 func (h *Handler) postLeader(w *answer, r *http.Request, _ string) error {
 	n, can := h.node.(movesLeadership)
 	if !can {

@@ -9,27 +9,27 @@ import (
 	"time"
 )
 
-// A client may say that it will send no more and wait for its answer, as `nc -N` does. To
-// the server that looks as if it had left: TCP tells in both cases that nothing more
-// comes, and net/http ends the request's context. Only something that is sent tells them
-// apart: the machine of one that has left refuses it, and the next write fails. So a client
-// is asked, with something that it ignores, once its answer takes longer than usual.
+// A client may half-close its connection and wait for the response, as `nc -N` does. To the server
+// this looks like a disconnect: in both cases TCP reports EOF, and net/http cancels the request's
+// context. Only writing tells them apart, because the host of a disconnected client resets the
+// connection and the next write fails. So when a response takes longer than usual, the server
+// probes the client with data that it ignores.
 
 const (
-	// askAfter is when a client is asked first. Most answers are out by then.
+	// probeAfter is the delay before the first probe. Most responses are sent by then.
 	askAfter = time.Second
-	askRarer = 15 * time.Second // the longest time between two questions
+	askRarer = 15 * time.Second // the longest time between two probes
 
-	// patienceUnasked is how long one is waited for that cannot be asked.
+	// unprobedTimeout is how long the server waits for a client that cannot be probed.
 	patienceUnasked = 10 * time.Second
 )
 
-// untilGone calls leave once the client behind c has left, if it does so before ctx ends.
-// It is to be called when nothing more comes from there.
+// awaitDisconnect probes the client of c with ask, and calls leave when the client has disconnected
+// or ctx ends. Call it after reading EOF from c.
 func untilGone(ctx context.Context, c *connection, after time.Duration, ask func() error, leave func()) {
 	defer leave()
 	for wait := after; ; wait = min(2*wait, askRarer) {
-		if _, err := c.Read(nil); err != nil { // it was closed at this end
+		if _, err := c.Read(nil); err != nil { // closed locally
 			return
 		}
 		t := time.NewTimer(wait)
@@ -47,15 +47,15 @@ func untilGone(ctx context.Context, c *connection, after time.Duration, ask func
 
 var errCannotAsk = errors.New("cannot probe whether the client is still connected")
 
-// question asks a client that has no answer yet.
+// probe checks whether a client that is waiting for a response is still connected.
 type question struct {
 	conn *connection
 
 	mu   sync.Mutex
-	over bool // the answer has begun, or is about to
+	over bool // the response has started, or is about to
 }
 
-// ask sends an interim answer, which clients skip. Of those, older ones know only this.
+// send writes an interim response, which clients skip. Older clients know only 100 Continue.
 func (q *question) ask() error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -72,8 +72,8 @@ func (q *question) end() {
 	q.over = true
 }
 
-// within returns a context for serving r that ends after d, or when the client has left.
-// To be cancelled before an error is answered.
+// withTimeout returns a context for serving r that ends after d, or when the client disconnects.
+// Cancel it before responding with an error.
 func (a *answer) within(r *http.Request, d time.Duration) (context.Context, context.CancelFunc) {
 	conn := connIn(r)
 	if conn == nil {
@@ -86,10 +86,10 @@ func (a *answer) within(r *http.Request, d time.Duration) (context.Context, cont
 	conn.asking = q
 	conn.mu.Unlock()
 	after, ask := askAfter, q.ask
-	if conn.lazy() != nil { // it takes that long to notice anything
+	if conn.lazy() != nil { // a lazy connection has already waited probeAfter
 		after /= 4
 	}
-	if !r.ProtoAtLeast(1, 1) { // it knows no interim answers
+	if !r.ProtoAtLeast(1, 1) { // HTTP/1.0 has no interim responses
 		after, ask = patienceUnasked, func() error { return errCannotAsk }
 	}
 	stop := onLeave(r, func() { untilGone(ctx, conn, after, ask, cancel) })
@@ -100,18 +100,18 @@ func (a *answer) within(r *http.Request, d time.Duration) (context.Context, cont
 	}
 }
 
-// While a request is served, net/http reads on in case that the client leaves: another
-// goroutine and two more wake-ups for each request, a tenth of what a small write costs a
-// leader with many clients (startBackgroundRead in its server.go). Most answers are out
-// before anybody could leave. So here nothing is read until a request has taken a while.
+// While it serves a request, net/http reads in the background to detect a disconnect (see its
+// startBackgroundRead). That costs a goroutine and two wake-ups per request, a tenth of the cost of
+// a small write on a leader with many clients. Most responses are sent before a client would give
+// up, so lazyConn delays that read until a request has taken a while.
 
-// Listener returns l for a server of [NewServer], which then needs less for each
-// request. With it, the context of a request does not end when the client leaves: the
-// handlers of this package notice by themselves, others that wait for long may not.
+// Listener wraps l for a server from [NewServer], to reduce the cost of each request. With it, a
+// request's context does not end when the client disconnects. This package's handlers detect that
+// themselves, but other long-running handlers may not.
 func Listener(l net.Listener) net.Listener { return lazyListener{l} }
 
-// PlainConn is Listener for a single connection, of which the first bytes may have been read.
-// Unless it is nil, closed is called once the connection is closed.
+// PlainConn is like Listener for a single connection, whose first bytes may already have been read.
+// If closed is not nil, it is called when the connection is closed.
 func PlainConn(c net.Conn, first []byte, closed func()) net.Conn {
 	raw, ok := c.(*net.TCPConn)
 	if !ok {
@@ -127,19 +127,19 @@ func (l lazyListener) Accept() (net.Conn, error) {
 	if raw, ok := c.(*net.TCPConn); ok {
 		return &lazyConn{TCPConn: raw}, err
 	}
-	return c, err // with TLS net/http has to see its own type
+	return c, err // for TLS, net/http must see a *tls.Conn
 }
 
-// lazyConn answers net/http's reading in the background with nothing, which ends it.
+// lazyConn returns zero bytes to net/http's background read, which ends it.
 type lazyConn struct {
 	*net.TCPConn
 	closed func()
 
 	mu     sync.Mutex
-	taken  bool   // by a handler; net/http does not read any more
-	buffer *byte  // the last of the one that was read into
+	taken  bool   // net/http no longer reads
+	buffer *byte  // the last byte of the previous read buffer
 	whole  bool   // the request was read to its end
-	early  []byte // of the next one
+	early  []byte // bytes of the next request
 }
 
 // Close implements net.Conn.
@@ -168,9 +168,8 @@ func (c *lazyConn) Read(p []byte) (int, error) {
 	return c.TCPConn.Read(p)
 }
 
-// inBackground says whether net/http reads in the background, for which it has a byte of
-// its own. One byte may also be all the room that is left in the buffer of a request. It is
-// called with mu held.
+// inBackground reports whether p is the one-byte buffer of net/http's background read. A one-byte p
+// may also be the end of the request buffer. The caller must hold mu.
 func (c *lazyConn) inBackground(p []byte) bool {
 	if c.taken {
 		return false
@@ -183,14 +182,14 @@ func (c *lazyConn) inBackground(p []byte) bool {
 	return false
 }
 
-// endRequest is called between two requests, and when a handler takes the connection over.
+// endRequest is called between requests, and when a handler hijacks the connection.
 func (c *lazyConn) endRequest(taken bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.taken, c.whole, c.buffer = taken, false, nil
 }
 
-// lazy is nil where net/http reads on.
+// lazy returns the lazyConn, or nil if net/http does its own background read.
 func (c *connection) lazy() *lazyConn {
 	if c == nil {
 		return nil
@@ -199,8 +198,8 @@ func (c *connection) lazy() *lazyConn {
 	return lazy
 }
 
-// onLeave calls f once the client sends no more, if that is noticed before stop is called.
-// That says whether f was not.
+// onDisconnect calls f when the client stops sending, if that is noticed before stop is called.
+// Stop reports whether it prevented the call.
 func onLeave(r *http.Request, f func()) (stop func() bool) {
 	c := connIn(r)
 	lazy := c.lazy()
@@ -212,7 +211,7 @@ func onLeave(r *http.Request, f func()) (stop func() bool) {
 	defer l.mu.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if l.over = r.Context().Err() != nil; l.over { // what comes belongs to the next request
+	if l.over = r.Context().Err() != nil; l.over { // any further bytes belong to the next request
 		return func() bool { return true }
 	}
 	l.late = time.AfterFunc(askAfter, l.look)
@@ -220,17 +219,17 @@ func onLeave(r *http.Request, f func()) (stop func() bool) {
 	return l.stop
 }
 
-// leaving notices that the client of one request leaves, once that has taken a while.
+// disconnectMonitor detects that the client of a slow request has disconnected.
 type leaving struct {
 	conn *lazyConn
 	f    func()
 
-	stopping sync.Mutex // held by who stops it
+	stopping sync.Mutex // held during stop
 
 	mu      sync.Mutex
 	late    *time.Timer
 	over    bool          // nobody wants to know any more
-	reading chan struct{} // closed when nothing is read any more; nil before
+	reading chan struct{} // closed when the read has returned; nil before it starts
 	left    bool
 }
 
@@ -241,8 +240,8 @@ func (l *leaving) look() {
 	whole, more := l.conn.whole, len(l.conn.early) > 0
 	l.conn.mu.Unlock()
 	switch {
-	case l.over, more: // the next request has come
-	case !whole: // its body is still to come
+	case l.over, more: // the next request has arrived
+	case !whole: // the body has not been read yet
 		l.late.Reset(askAfter)
 	default:
 		l.reading = make(chan struct{})
@@ -266,8 +265,8 @@ func (l *leaving) read() {
 	}
 }
 
-// stop is called by the handler, and when the request is over: whoever comes second finds
-// the connection in other hands, and leaves it alone.
+// stop is called by the handler and again when the request ends. By the second call the connection
+// may be serving another request, so only the first call touches it.
 func (l *leaving) stop() bool {
 	l.stopping.Lock()
 	defer l.stopping.Unlock()
@@ -278,7 +277,7 @@ func (l *leaving) stop() bool {
 	reading := l.reading
 	l.mu.Unlock()
 	if first && reading != nil {
-		_ = l.conn.SetReadDeadline(time.Now()) // ends the reading
+		_ = l.conn.SetReadDeadline(time.Now()) // interrupts the read
 		<-reading
 		_ = l.conn.SetReadDeadline(time.Time{})
 	}

@@ -21,43 +21,43 @@ import (
 	"github.com/forkbikash/keyval/core/ratelimit"
 )
 
-// Codes of problems. They are stable: programs go by them. A join or removal
-// that the leader refuses has its node.RefusalCode as code.
+// Problem codes. They are stable, because programs depend on them. A join or removal that the
+// leader refuses uses its node.RefusalCode as the code.
 const (
-	// 400: the request is wrong, and will be however often it is sent.
+	// 400: the request is invalid, and retrying will not help.
 	codeMalformedJSON          = "malformed_json"          // not JSON, or more than one value, or text that is not valid Unicode
-	codeInvalidType            = "invalid_type"            // JSON of another shape than the call takes
-	codeDuplicateKey           = "duplicate_key"           // a key stands twice in one object
+	codeInvalidType            = "invalid_type"            // the JSON has the wrong shape for the call
+	codeDuplicateKey           = "duplicate_key"           // a key appears twice in one object
 	codeEmptyObject            = "empty_object"            // a write of no keys
 	codeEmptyKey               = "empty_key"               // a key of no bytes
 	codeUnknownField           = "unknown_field"           // a field that the call does not know
 	codeInvalidParameter       = "invalid_parameter"       // a query parameter with a wrong value
 	codeUnsupportedParameter   = "unsupported_parameter"   // a query parameter that this version does not know
-	codeUnsupportedConsistency = "unsupported_consistency" // a read level that there is not
+	codeUnsupportedConsistency = "unsupported_consistency" // an unknown consistency level
 	codeUnsupportedHeader      = "unsupported_header"      // a header that this version does not honour
-	codeDuplicateField         = "duplicate_field"         // a field stands twice in one object
-	codeInvalidOperation       = "invalid_operation"       // a step of a transaction that there is not
-	codeInvalidCondition       = "invalid_condition"       // If-Match or If-None-Match with something else than * or one ETag
-	codeInvalidCursor          = "invalid_cursor"          // a cursor of another listing, or none at all
-	codeInvalidLease           = "invalid_lease"           // what no lease has as its id
-	codeInvalidTTL             = "invalid_ttl"             // a lease that would last no time, or for ever
-	codeInvalidSetting         = "invalid_setting"         // a setting with a value that it cannot have
-	codeInvalidIdempotencyKey  = "invalid_idempotency_key" // an Idempotency-Key that is empty, too long or not alone
-	codeInvalidSession         = "invalid_session"         // what is no session's id, or a malformed Keyval-Session
-	codeMalformedFrame         = "malformed_frame"         // what came on a stream is no operation
+	codeDuplicateField         = "duplicate_field"         // a field appears twice in one object
+	codeInvalidOperation       = "invalid_operation"       // an unknown operation in a transaction
+	codeInvalidCondition       = "invalid_condition"       // If-Match or If-None-Match is neither * nor one ETag
+	codeInvalidCursor          = "invalid_cursor"          // a malformed cursor, or one from another listing
+	codeInvalidLease           = "invalid_lease"           // a malformed lease id
+	codeInvalidTTL             = "invalid_ttl"             // a TTL that is out of range
+	codeInvalidSetting         = "invalid_setting"         // an invalid value for a setting
+	codeInvalidIdempotencyKey  = "invalid_idempotency_key" // an Idempotency-Key that is empty, too long or repeated
+	codeInvalidSession         = "invalid_session"         // a malformed session id or Keyval-Session
+	codeMalformedFrame         = "malformed_frame"         // a frame on a stream is not an operation
 	codeUnsupportedOperation   = "unsupported_operation"   // a stream does not carry this call
 	codeFutureRevision         = "future_revision"         // a revision that this node has not reached
 	codeUnreadableBody         = "unreadable_body"         // the body ended early or is wrongly framed
 
-	codeCrossOrigin      = "cross_origin"       // 403: a web page of another site had a browser send it
+	codeCrossOrigin      = "cross_origin"       // 403: a browser sent it for a page on another site
 	codeNotFound         = "not_found"          // 404: no such path
 	codeKeyNotFound      = "key_not_found"      // 404: no such key
-	codeLeaseNotFound    = "lease_not_found"    // 404: no such lease, or none any more
+	codeLeaseNotFound    = "lease_not_found"    // 404: the lease never existed or has ended
 	codeMethodNotAllowed = "method_not_allowed" // 405; Allow lists the methods
 	codeRequestTimeout   = "request_timeout"    // 408: timed out reading the body
-	codeCompacted        = "compacted"          // 410: the history of the revision is gone; oldest_revision is left
+	codeCompacted        = "compacted"          // 410: the revision was compacted; oldest_revision is still available
 
-	codePreconditionFailed = "precondition_failed" // 412: the key is not as If-Match or If-None-Match demands
+	codePreconditionFailed = "precondition_failed" // 412: If-Match or If-None-Match does not hold
 
 	// 413; the detail names the limit.
 	codeKeyTooLong        = "key_too_long"
@@ -70,48 +70,48 @@ const (
 
 	codeRefused         = "command_refused"         // 422: the state machine refused the command; nothing changed
 	codeKeyReused       = "idempotency_key_reused"  // 422: the Idempotency-Key belongs to another request
-	codeKeyExpired      = "idempotency_key_expired" // 422: whether the write was applied before is forgotten
+	codeKeyExpired      = "idempotency_key_expired" // 422: it is no longer known whether the write was applied
 	codeAnswerGone      = "answer_gone"             // 422: the transaction was applied before; what it read is gone
-	codeSessionNotFound = "session_not_found"       // 422: no such session, or none any more
-	codeAcknowledged    = "request_acknowledged"    // 422: the client said that it has the answer to this request
-	codeSessionFull     = "session_full"            // 422: too many answers of the session are unacknowledged
-	codeTooManyRequests = "too_many_requests"       // 429: the client sends more than the settings allow each
-	codeQuotaExceeded   = "quota_exceeded"          // 507: the cluster's quota is reached; deletes still pass
+	codeSessionNotFound = "session_not_found"       // 422: the session never existed or has ended
+	codeAcknowledged    = "request_acknowledged"    // 422: the client already acknowledged the response to this request
+	codeSessionFull     = "session_full"            // 422: the session has too many unacknowledged responses
+	codeTooManyRequests = "too_many_requests"       // 429: the client exceeds its rate limit
+	codeQuotaExceeded   = "quota_exceeded"          // 507: the cluster's quota is reached; deletes still work
 
 	codeRestorationLost = "restoration_lost" // 409: the parts of the backup are not those that were sent
-	codeUnusableBackup  = "unusable_backup"  // 422: damaged, newer than the cluster, or none at all
+	codeUnusableBackup  = "unusable_backup"  // 422: damaged, newer than the cluster, or not a backup
 
-	// 307 and 421 name the leader. 503: a forwarded request found that its target
-	// does not lead; it was not proposed.
+	// 307 and 421 name the leader. 503: a request was forwarded to a node that is not the leader;
+	// it was not proposed.
 	codeNotLeader = "not_leader"
 
-	codeOtherCluster = "other_cluster" // 421: the node belongs to another cluster than Keyval-Cluster names
+	codeOtherCluster = "other_cluster" // 421: the node is not in the cluster that Keyval-Cluster names
 
 	// 503: certainly not proposed; try again soon.
 	codeNoLeader             = "no_leader"
 	codeLeaderUnreachable    = "leader_unreachable"     // no connection to the leader
-	codeLeaderAddressUnknown = "leader_address_unknown" // the leader never told its HTTP address
-	codeNotCaughtUp          = "not_caught_up"          // a read of a node that has just started
-	codeTooStale             = "too_stale"              // a read with max_stale of a node whose state is older
-	codeRevisionNotReached   = "revision_not_reached"   // a read with min_revision of a node that did not get there in time
-	codeReadTimeout          = "read_timeout"           // nobody confirmed in time that the leader still leads
-	codeTooManyWatches       = "too_many_watches"       // this node serves no more
+	codeLeaderAddressUnknown = "leader_address_unknown" // the leader has not announced its HTTP address
+	codeNotCaughtUp          = "not_caught_up"          // a read on a node that has just started
+	codeTooStale             = "too_stale"              // the node's state is older than max_stale
+	codeRevisionNotReached   = "revision_not_reached"   // the node did not reach min_revision in time
+	codeReadTimeout          = "read_timeout"           // leadership was not confirmed in time
+	codeTooManyWatches       = "too_many_watches"       // the node has reached its watch limit
 	codeBusy                 = "busy"
 	codeShuttingDown         = "shutting_down"
 
 	// With "outcome": "unknown".
 	codeOutcomeUnknown = "outcome_unknown" // 504
-	codeBadGateway     = "bad_gateway"     // 502: what answers at the leader's address is not keyval
+	codeBadGateway     = "bad_gateway"     // 502: the server at the leader's address is not keyval
 
 	codeInternal = "internal" // 500: a bug
 )
 
 const outcomeUnknown = "unknown"
 
-// reads says whether r only reads, so that it has no outcome.
+// isRead reports whether r only reads, and so has no outcome.
 func reads(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
 
-// outcomeOf is what is known of a request that was begun and went wrong.
+// outcomeOf returns the outcome to report for a request that failed midway.
 func outcomeOf(r *http.Request) string {
 	if reads(r) {
 		return ""
@@ -119,25 +119,25 @@ func outcomeOf(r *http.Request) string {
 	return outcomeUnknown
 }
 
-// failure is an error that knows its answer.
+// failure is an error that carries its HTTP response.
 type failure struct {
 	status  int
 	code    string
 	detail  string
 	outcome string
 	leader  *api.Node
-	oldest  uint64  // revision that can be read
-	newest  *uint64 // revision of the cluster, where a newer one was asked for
-	allow   string  // of 405
-	retry   bool    // soon, with Retry-After
-	closing bool    // the connection ends with this answer
+	oldest  uint64  // the oldest readable revision
+	newest  *uint64 // the cluster's revision, if a newer one was requested
+	allow   string  // the Allow header of a 405
+	retry   bool    // send Retry-After
+	closing bool    // close the connection after this response
 
-	after time.Duration // instead of soon
+	after time.Duration // the value of Retry-After, if more than a second
 }
 
 func (f *failure) Error() string { return f.detail }
 
-// HTTPStatus is what other APIs go by.
+// HTTPStatus returns the status code, which other APIs map to their own errors.
 func (f *failure) HTTPStatus() int { return f.status }
 
 func badRequest(code, format string, a ...any) *failure {
@@ -148,7 +148,7 @@ func tooLarge(code, format string, a ...any) *failure {
 	return &failure{status: http.StatusRequestEntityTooLarge, code: code, detail: fmt.Sprintf(format, a...)}
 }
 
-// quote shows a string that a client sent, shortened.
+// quote quotes and truncates a string that a client sent.
 func quote(s string) string {
 	const most = 64
 	if len(s) > most {
@@ -157,7 +157,7 @@ func quote(s string) string {
 	return strconv.Quote(s)
 }
 
-// fail answers err as a problem.
+// fail responds with err as problem details.
 func (h *Handler) fail(w *answer, r *http.Request, err error) {
 	f := asFailure(err)
 	switch {
@@ -190,7 +190,7 @@ func (h *Handler) fail(w *answer, r *http.Request, err error) {
 		header["Www-Authenticate"] = challengesTo(r)
 		problem.Detail = withLoginURL(problem.Detail, r)
 		if r.Header["Authorization"] == nil {
-			clearLoginCookie(w, r) // of a login that has ended
+			clearLoginCookie(w, r) // its login has ended
 			if lacksLoginKey(r) {
 				problem.Detail += ". A login cookie is valid only with the header " + api.HeaderLoginKey + " that POST /login returned"
 			}
@@ -211,8 +211,8 @@ func (f *failure) problem() api.Problem {
 	}
 }
 
-// asFailure gives every error its answer. An unknown outcome comes first: it
-// may wrap a cause that would otherwise promise that nothing happened.
+// asFailure converts any error to a failure. It checks for an unknown outcome before the other node
+// errors, because that may wrap a cause that would promise that nothing happened.
 func asFailure(err error) *failure {
 	var known *failure
 	var notServed *leaderlink.NotServedError
@@ -256,7 +256,7 @@ func asFailure(err error) *failure {
 	}
 }
 
-// notServedFailure is the answer to what could not be passed on to the leader.
+// notServedFailure converts the error of a request that could not be forwarded to the leader.
 func notServedFailure(err *leaderlink.NotServedError) *failure {
 	f := &failure{status: http.StatusServiceUnavailable, detail: err.Error(), leader: wirePeer(err.Leader), retry: true}
 	switch err.Reason {
@@ -274,8 +274,8 @@ func notServedFailure(err *leaderlink.NotServedError) *failure {
 	return f
 }
 
-// refusalStatus is the status of a join or removal that the leader refused.
-// Most conflict with how the cluster is now.
+// refusalStatus returns the status for a join or removal that the leader refused. Most are
+// conflicts with the current state of the cluster.
 func refusalStatus(c node.RefusalCode) int {
 	switch c {
 	case node.RefusedInvalid:
@@ -290,7 +290,7 @@ func refusalStatus(c node.RefusalCode) int {
 	return http.StatusConflict
 }
 
-// refusedCommand is the answer to a command that the state machine refused.
+// refusedCommand converts the error of a command that the state machine refused.
 func refusedCommand(err error) *failure {
 	if f := accessFailure(err); f != nil {
 		return f
@@ -337,16 +337,16 @@ func refusedCommand(err error) *failure {
 	return &failure{status: http.StatusUnprocessableEntity, code: codeRefused, detail: err.Error()}
 }
 
-// Codes of problems with who asks, and with users, roles and tokens.
+// Problem codes for authentication, users, roles and tokens.
 const (
-	codeInvalidName       = "invalid_name"       // 400: what no user, role or token can be called
-	codeInvalidPassword   = "invalid_password"   // 400: one that nobody can have
-	codeInvalidPermission = "invalid_permission" // 400: for no keys, for no access, or a right that there is not
-	codeMissingField      = "missing_field"      // 400: a body without what the call needs
+	codeInvalidName       = "invalid_name"       // 400: not a valid name for a user, role or token
+	codeInvalidPassword   = "invalid_password"   // 400: not a valid password
+	codeInvalidPermission = "invalid_permission" // 400: it covers no keys, grants no access or names an unknown right
+	codeMissingField      = "missing_field"      // 400: the body lacks a required field
 	codeNoLogin           = "no_login"           // 400: nothing to log out of
 
-	codeUnauthorized = "unauthorized" // 401: who asks is not known
-	codeForbidden    = "forbidden"    // 403: the right is missing
+	codeUnauthorized = "unauthorized" // 401: the client is not authenticated
+	codeForbidden    = "forbidden"    // 403: the user lacks the permission or right
 
 	codeUserNotFound       = "user_not_found"       // 404
 	codeRoleNotFound       = "role_not_found"       // 404: no such role, or not one of the user's
@@ -356,7 +356,7 @@ const (
 	codeUserExists = "user_exists" // 409
 	codeRoleExists = "role_exists" // 409
 	codeRootRole   = "root_role"   // 409: the role root cannot be changed
-	codeNoRoot     = "no_root"     // 409: nobody could manage users
+	codeNoRoot     = "no_root"     // 409: no user could manage users
 	codeNotSecured = "not_secured" // 409: access cannot be enforced without certificates
 	codeTooMany    = "too_many"    // 409: users, roles, permissions or tokens
 
@@ -373,7 +373,7 @@ const loginCommand = "keyval login URL"
 // plainHost matches a Host header that is safe to paste into a shell.
 var plainHost = regexp.MustCompile(`^[\w.:\[\]-]{1,260}$`)
 
-// withLoginURL names the address of the request in the advice to log in.
+// withLoginURL puts the address of the request into the advice to log in.
 func withLoginURL(detail string, r *http.Request) string {
 	if r.TLS == nil || !plainHost.MatchString(r.Host) {
 		return detail
@@ -381,11 +381,11 @@ func withLoginURL(detail string, r *http.Request) string {
 	return strings.Replace(detail, loginCommand, "keyval login https://"+r.Host, 1)
 }
 
-// challenges is the header WWW-Authenticate of each 401.
+// challenges is the WWW-Authenticate header of a 401 response.
 var challenges = []string{`Bearer realm="keyval"`, `Basic realm="keyval", charset="UTF-8"`}
 
-// challengesTo leaves out Basic where the script of a page asks: the browser would ask for a password by
-// itself, and the script, which can do that better, would wait for it.
+// challengesTo omits Basic for requests from scripts. Otherwise the browser would show its own
+// password dialog, and the script, which has a better one, would have to wait for it.
 func challengesTo(r *http.Request) []string {
 	if r.Header.Get("Sec-Fetch-Dest") == "empty" {
 		return challenges[:1]
@@ -403,7 +403,7 @@ func forbidden(format string, a ...any) *failure {
 	return &failure{status: http.StatusForbidden, code: codeForbidden, detail: fmt.Sprintf(format, a...)}
 }
 
-// accessProblems are the answers to refusals that name their reason.
+// accessProblems maps access errors to their status and code.
 var accessProblems = []struct {
 	err    error
 	status int
@@ -426,7 +426,7 @@ var accessProblems = []struct {
 	{access.ErrTooMany, http.StatusConflict, codeTooMany},
 }
 
-// accessFailure is the answer to an error about who may do what; nil for any other.
+// accessFailure converts an access control error to a failure. It returns nil for other errors.
 func accessFailure(err error) *failure {
 	var slow *credentials.SlowDownError
 	switch {

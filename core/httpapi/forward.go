@@ -15,15 +15,15 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// Forward says what a node that does not lead does with a write.
+// Forward specifies what a follower does with a write.
 type Forward int
 
 const (
-	// Proxy sends the write to the leader and its answer back.
+	// Proxy forwards the write to the leader and relays its response.
 	Proxy Forward = iota
-	// Redirect answers 307 with the leader's address.
+	// Redirect responds with 307 and the leader's address.
 	Redirect
-	// Reject answers 421 and names the leader.
+	// Reject responds with 421 and names the leader.
 	Reject
 )
 
@@ -36,7 +36,7 @@ func (f Forward) String() string {
 	return forwardNames[f]
 }
 
-// ParseForward reads what [Forward.String] writes.
+// ParseForward is the inverse of [Forward.String].
 func ParseForward(s string) (Forward, error) {
 	for f, name := range forwardNames {
 		if s == name {
@@ -46,8 +46,8 @@ func ParseForward(s string) (Forward, error) {
 	return 0, fmt.Errorf("forward mode %q is unknown: use proxy, redirect or reject", s)
 }
 
-// forward is what this node does with a write while it does not lead. Where whoever asks must be
-// known, it always passes it on: clients do not send their credentials where they are redirected.
+// forward returns the forwarding mode in effect. While access is enforced it is always Proxy,
+// because clients do not send their credentials when they follow a redirect.
 func (h *Handler) forward() Forward {
 	if h.rules().Enforced() {
 		return Proxy
@@ -57,16 +57,16 @@ func (h *Handler) forward() Forward {
 
 // leaderCall is a request that only the leader can serve.
 type leaderCall struct {
-	body    []byte // as it was received, to send on
+	body    []byte // as received, for forwarding
 	timeout time.Duration
 	forward Forward
-	do      func(ctx context.Context) error // serves and answers it here
-	learn   bool                            // this node knows what the leader has changed before the client does
-	relayed func(body []byte)               // is called with the leader's answer of 200 before it is passed back; may be nil
+	do      func(ctx context.Context) error // serves the request locally
+	learn   bool                            // catch up with the leader's rules before responding
+	relayed func(body []byte)               // called with the leader's 200 response before it is relayed; may be nil
 }
 
-// onLeader serves c here when this node leads, and has it reach the leader
-// otherwise: relay sends it there.
+// onLeader serves c locally if this node is the leader. Otherwise it proxies the request to the
+// leader, or refers the client there.
 func (h *Handler) onLeader(w *answer, r *http.Request, c leaderCall) error {
 	ctx, cancel := w.within(r, c.timeout)
 	defer cancel()
@@ -103,13 +103,12 @@ func (h *Handler) knownLeader() (node.Peer, error) {
 	return leader, nil
 }
 
-// forwarded says whether another node sent the request. It is not sent on: two
-// nodes that each take the other for the leader would do so for ever.
+// forwarded reports whether another node forwarded the request. Such a request is never forwarded
+// again: two nodes that each consider the other the leader would loop forever.
 func forwarded(r *http.Request) bool { return r.Header[api.HeaderForwardedBy] != nil }
 
-// checkForwarded refuses what a node of another cluster sent on. It takes this
-// node for the leader that was here before: one that lost its data directory
-// and founded a cluster anew answers at the same address.
+// checkForwarded refuses a request that a node of another cluster forwarded. That happens when a
+// former leader loses its data directory and bootstraps a new cluster at the same address.
 func (h *Handler) checkForwarded(r *http.Request) error {
 	in := r.Header[api.HeaderForwardedIn]
 	if in == nil || in[0] == h.clusterID {
@@ -122,8 +121,8 @@ func (h *Handler) checkForwarded(r *http.Request) error {
 	}
 }
 
-// sendAway refers the client to the leader before its body is read, if that is
-// what this node does. A leader, and a node that proxies, go on.
+// referEarly redirects or rejects a request before its body is read, if that is this node's mode.
+// It does nothing on the leader or on a node that proxies.
 func (h *Handler) sendAway(w *answer, r *http.Request) (done bool, err error) {
 	mode := h.forward()
 	if mode == Proxy && !forwarded(r) {
@@ -136,7 +135,7 @@ func (h *Handler) sendAway(w *answer, r *http.Request) (done bool, err error) {
 	return true, h.refer(w, r, leader, mode)
 }
 
-// refer tells the client who leads, and does nothing else.
+// refer points the client to the leader without serving the request.
 func (h *Handler) refer(w *answer, r *http.Request, leader node.Peer, mode Forward) error {
 	f := &failure{
 		status: http.StatusServiceUnavailable, code: codeNotLeader, leader: wirePeer(leader), retry: true,
@@ -153,7 +152,7 @@ func (h *Handler) refer(w *answer, r *http.Request, leader node.Peer, mode Forwa
 	case mode == Reject:
 		f.status, f.retry = http.StatusMisdirectedRequest, false
 		f.detail = fmt.Sprintf("node %s is not the leader; nothing was changed: send the request to %s at %s", h.node.ID(), leader.ID, leader.HTTPAddr)
-		if r.TLS != nil && leader.HTTPAddr != "" { // which the address does not say
+		if r.TLS != nil && leader.HTTPAddr != "" { // the address alone does not tell the scheme
 			w.Header().Set("Location", at+r.URL.RequestURI())
 		}
 	case leader.HTTPAddr == "":
@@ -169,13 +168,13 @@ func wirePeer(p node.Peer) *api.Node {
 	return &api.Node{ID: p.ID, RaftAddr: p.RaftAddr, HTTPAddr: p.HTTPAddr}
 }
 
-// Headers of a request that the leader must see: of every one, and of those that read.
+// Request headers that are forwarded to the leader: for all requests, and for reads.
 var (
 	passedOn      = []string{ifMatch, ifNoneMatch, api.HeaderIdempotencyKey, api.HeaderAnswered, api.HeaderSession}
 	passedOnReads = append([]string{"Accept", headerRange, headerIfRange}, passedOn...)
 )
 
-// relay sends r to the leader, with the body of c, and answers what the leader answers.
+// relay proxies r to the leader with the body of c, and sends the leader's response to the client.
 func (h *Handler) relay(ctx context.Context, w *answer, r *http.Request, leader node.Peer, c leaderCall) error {
 	passed, names := http.Header{}, passedOn
 	if reads(r) {
@@ -200,7 +199,7 @@ func (h *Handler) relay(ctx context.Context, w *answer, r *http.Request, leader 
 	return nil
 }
 
-// passOn has the leader serve what r asks for as o, and tells whom it is for.
+// forwardOperation sends r to the leader as o, naming the user on whose behalf it does so.
 func (h *Handler) passOn(ctx context.Context, w *answer, r *http.Request, leader node.Peer, o *mux.Operation) (*mux.Result, error) {
 	o.Method, o.Target = r.Method, r.URL.RequestURI()
 	fields := o.Fields
@@ -211,7 +210,7 @@ func (h *Handler) passOn(ctx context.Context, w *answer, r *http.Request, leader
 			return nil, err
 		}
 		o.Fields = fields
-		if asks != "" { // in front, where package opstream looks for it
+		if asks != "" { // first, where package opstream looks for it
 			o.Fields = append(mux.Fields(nil).With(api.HeaderUser, asks), fields...)
 		}
 		result, err := h.sendOn(ctx, leader, o)
@@ -219,14 +218,15 @@ func (h *Handler) passOn(ctx context.Context, w *answer, r *http.Request, leader
 		if err != nil || result.Status != http.StatusUnauthorized || asks != "" || !h.learnRights(ctx, judged) {
 			return result, err
 		}
-		// Since now whoever asks must be known. Nothing was changed.
+		// Access control was just enabled and nothing was changed, so retry with the user.
 	}
 }
 
-// asks is whom this node passes r on for, as [api.HeaderUser] has it: empty for a stranger.
+// onBehalfOf returns the value of [api.HeaderUser] for forwarding r. It is empty for an anonymous
+// client.
 func (h *Handler) asks(w *answer, r *http.Request) (string, error) {
 	if !h.rules().Enforced() {
-		if h.isPeer(r) && !forwarded(r) { // the leader may know better
+		if h.isPeer(r) && !forwarded(r) { // the leader may already enforce access
 			return "0", nil
 		}
 		return "", nil
@@ -243,7 +243,7 @@ func (h *Handler) asks(w *answer, r *http.Request) (string, error) {
 	return strconv.FormatUint(s.user.ID(), 10), nil
 }
 
-// passBack answers what the leader answered.
+// relayResponse sends the leader's response to the client.
 func (h *Handler) passBack(w *answer, leader node.Peer, result *mux.Result) {
 	header := w.Header()
 	header[headerNode] = []string{leader.ID}
@@ -255,9 +255,9 @@ func (h *Handler) passBack(w *answer, leader node.Peer, result *mux.Result) {
 	h.setCommon(header)
 	if result.Status >= http.StatusBadRequest {
 		var problem api.Problem
-		_ = json.Unmarshal(result.Body, &problem) // else it has no code
+		_ = json.Unmarshal(result.Body, &problem) // on error the code stays empty
 		w.code = problem.Code
 	}
 	w.WriteHeader(result.Status)
-	_, _ = w.Write(result.Body) // the client is gone, and nobody else to tell
+	_, _ = w.Write(result.Body) // fails only if the client is gone
 }

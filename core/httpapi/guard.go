@@ -183,8 +183,8 @@ func (h *Handler) nowMs() int64 {
 	return h.opts.Now().UnixMilli() //nolint:forbidigo // nodes have no other clock in common
 }
 
-// lasting is the client of a long-lived request. It proves its secret once. From then on it is
-// checked against the origin of that secret in the rules: the token, or the user's password.
+// streamAuth authenticates the client of a long-lived request. It verifies the client's secret
+// once. After that it only checks that the token or the user's password is unchanged in the rules.
 type lasting struct {
 	h     *Handler
 	shows evidence
@@ -194,9 +194,9 @@ type lasting struct {
 	// Clients of etcd do not log in again while they watch.
 	outlastsLogin bool
 
-	proved    atomic.Pointer[sender] // who the secret belonged to; nil until it is checked
+	proved    atomic.Pointer[sender] // the owner of the secret; nil until it is verified
 	last      atomic.Pointer[sender] // caches the result of sender
-	evicted   atomic.Bool            // the login has made room for newer ones
+	evicted   atomic.Bool            // the login was evicted by newer ones
 	peerEnded atomic.Bool            // the node's certificate is no longer accepted
 }
 
@@ -208,7 +208,8 @@ func (h *Handler) lastingOf(r *http.Request) *lasting {
 	return l
 }
 
-// admitted is lastingOf for a request whose secret was checked by its route, if access is enforced.
+// admittedAuth is newStreamAuth for a request whose route has already verified its secret, if
+// access is enforced.
 func (h *Handler) admitted(w *answer, r *http.Request) *lasting {
 	l := h.lastingOf(r)
 	l.proved.Store(w.sender)
@@ -220,7 +221,7 @@ type revokedError string
 
 func (e revokedError) Error() string { return string(e) }
 
-// Unwrap has both APIs answer as they do to a new request with that secret.
+// Unwrap makes both APIs respond as they would to a new request with that secret.
 func (revokedError) Unwrap() error { return credentials.ErrWrong }
 
 const (
@@ -231,7 +232,7 @@ const (
 
 var errPeerEnded = forbidden("the node certificate of this connection is no longer accepted: its node was removed, or it has expired or was replaced")
 
-// sender is who the client is now.
+// sender returns the client's identity under the current rules.
 func (l *lasting) sender() (*sender, error) {
 	if l.peerEnded.Load() {
 		return nil, errPeerEnded
@@ -248,13 +249,14 @@ func (l *lasting) sender() (*sender, error) {
 	if s.token != nil { // which may expire
 		time.AfterFunc(recognizedFor, func() { l.last.Store(nil) })
 		if !fresh {
-			_, _ = l.h.recognize(context.Background(), &l.shows) // only to note the use of the token
+			_, _ = l.h.recognize(context.Background(), &l.shows) // only to record the use of the token
 		}
 	}
 	return s, nil
 }
 
-// senderOf is who sends an operation of the stream. A node has its own for each.
+// senderOf returns the sender of an operation on the stream. On a node's stream, each operation
+// names its own.
 func (l *lasting) senderOf(r *http.Request) (*sender, error) {
 	if l.peerEnded.Load() {
 		return nil, errPeerEnded
@@ -276,7 +278,7 @@ func (l *lasting) senderOf(r *http.Request) (*sender, error) {
 // isPeer reports whether the client is a node, as of the last call of checkPeer.
 func (l *lasting) isPeer() bool { return l.shows.peer && !l.peerEnded.Load() }
 
-// checkPeer asks again whether the certificate of a node is accepted. A refusal is final.
+// checkPeer checks that the node's certificate is still accepted. A refusal is final.
 func (l *lasting) checkPeer() error {
 	if l.shows.peer && (l.peerEnded.Load() || !l.h.isPeer(l.peer)) {
 		l.peerEnded.Store(true)
@@ -322,7 +324,7 @@ func (l *lasting) verify() (*sender, error) {
 	return &sender{rules: rules, user: u, token: was.token}, nil
 }
 
-// checkToken returns an error if the token that s has proved has ended.
+// checkToken returns an error if the token of s was revoked or has expired.
 func (l *lasting) checkToken(rules *access.Rules, s *sender) error {
 	if l.evicted.Load() {
 		return nil
@@ -344,7 +346,7 @@ func (l *lasting) outlasts(t *commandpb.Token) bool {
 	return l.outlastsLogin && t.GetKind() == commandpb.Token_KIND_LOGIN
 }
 
-// expiryOf is when the request ends with the token of s, in Unix milliseconds; 0 for never.
+// expiryOf returns when the token of s ends the request, in Unix milliseconds, or 0 for never.
 func (l *lasting) expiryOf(s *sender) int64 {
 	if l.outlasts(s.token) {
 		return 0
@@ -352,10 +354,10 @@ func (l *lasting) expiryOf(s *sender) int64 {
 	return s.token.GetEndsMs()
 }
 
-// maxLogins is how many logins package access keeps of a user.
+// maxLogins is how many logins package access keeps per user.
 const maxLogins = 100
 
-// logins summarizes those of each user, so that many streams do not each scan all tokens.
+// logins summarizes each user's logins, so that many streams do not each scan all tokens.
 type logins struct {
 	changes uint64 // of the rules
 	of      map[uint64]userLogins
@@ -366,9 +368,9 @@ type userLogins struct {
 	oldest uint64 // id
 }
 
-// wasEvicted reports whether a login that the rules no longer have made room for newer ones. The
-// rules do not record why a token is gone. But if the user has as many logins as there can be,
-// all of them newer, it would be gone by now even if it was not revoked.
+// wasEvicted reports whether a login that is missing from the rules was evicted by newer ones. The
+// rules do not record why a token is gone. But if the user has the maximum number of logins, all of
+// them newer, it would be gone by now even if it was not revoked.
 func (h *Handler) wasEvicted(rules *access.Rules, login *commandpb.Token) bool {
 	all := h.logins.Load()
 	if all == nil || all.changes != rules.Changes() {

@@ -27,15 +27,15 @@ import (
 	"github.com/forkbikash/keyval/core/watch"
 )
 
-// Node is what the handlers need of a node.
+// Node is what the handlers need from a node.
 type Node interface {
 	ID() string
-	// Leader is who leads, as far as the node knows: itself when the ids match.
-	// It is false when no leader is known.
+	// Leader returns the leader as far as the node knows, which may be the node itself. It reports
+	// false if no leader is known.
 	Leader() (node.Peer, bool)
 	Term() uint64
 
-	// ReadBarrier comes before what reads the node's own state.
+	// ReadBarrier must be called before reading the node's local state.
 	ReadBarrier(ctx context.Context, o node.ReadOptions) (age time.Duration, err error)
 	Get(key []byte) node.Read
 	GetAt(key []byte, revision uint64) (node.Read, error)
@@ -58,11 +58,11 @@ type Node interface {
 	Remove(ctx context.Context, id string, force bool) error
 }
 
-// Feed is what watches need of a node.
+// Feed is what watches need from a node.
 type Feed interface{ watch.Feed }
 
-// newestKeys is what nodes offer since a later release. [Node] stays as it is for those that
-// others have written.
+// newestLister is an optional interface of a [Node]. Methods added after the first release are
+// optional, so that other implementations of Node keep compiling.
 type newestKeys interface {
 	Newest(q fsm.Query, before uint64) (fsm.Page, error)
 }
@@ -78,91 +78,92 @@ var _ interface {
 	knowsSilent
 } = (*node.Node)(nil)
 
-// hasRules is what nodes offer since a later release.
+// rulesProvider is an optional interface of a [Node].
 type hasRules interface{ Access() *access.Rules }
 
 // Options tune a [Handler]. Zero fields take the defaults.
 type Options struct {
-	Forward Forward // what a node that does not lead does with a request for the leader; default Proxy
+	Forward Forward // what a follower does with a request for the leader; default Proxy
 	Version string  // shown by GET /status
-	MaxBody int     // bytes of a request; default 4 MiB, and always enough for the largest value
+	MaxBody int     // body limit in bytes; default 4 MiB, and always enough for the largest value
 
-	Consistency node.Consistency // of reads that do not say; default node.ReadStale
+	Consistency node.Consistency // for reads that specify none; default node.ReadStale
 
 	RequestTimeout time.Duration // of a read, write or removal, here or forwarded; default 10 s
 	JoinTimeout    time.Duration // of a join, which may wait for a snapshot to be sent; default 60 s
 
-	MaxWatches int // at a time; default 10,000
+	MaxWatches int // concurrent watches; default 10,000
 
 	// MaxConns bounds the connections of a server, watches included, so that there are file
 	// descriptors left for the rest of the process. 0 is no limit.
 	MaxConns int
 
-	// Memory bounds the bodies and answers that are under way, in bytes. Default 128 MiB,
-	// and always enough for the largest body.
+	// Memory bounds the request and response bodies in flight, in bytes. The default is 128 MiB,
+	// and it is always enough for the largest body.
 	Memory int64
 
-	// Checks are conditions of GET /readyz beside the node's own. Nil for none.
+	// Checks adds conditions to the node's own for GET /readyz. It may be nil.
 	Checks func() []node.Check
 
-	// Shadow is what GET /status shows under that name. Nil, and a nil result,
-	// show nothing.
+	// Shadow returns the field of that name in GET /status. If it is nil or returns nil, the field
+	// is omitted.
 	Shadow func() *api.Shadow
 
-	// Usage is what GET /status shows under that name, in the same way.
+	// Usage does the same for the usage field.
 	Usage func() *api.Usage
 
-	// Metrics serves GET /metrics. Nil: there are none.
+	// Metrics serves GET /metrics. Nil disables the endpoint.
 	Metrics http.Handler
 
-	// Diagnose is what GET /diagnostics answers, without who does and when. Nil: there is none.
+	// Diagnose returns the response to GET /diagnostics, without the node id and timestamps. Nil
+	// disables the endpoint.
 	Diagnose func(ctx context.Context) api.Diagnostics
 
-	// Overview is what GET /overview answers. All says whether who asks may see the metrics, and
-	// what is only found in them. Nil: there is none.
+	// Overview returns the response to GET /overview. If all is true, the client may see metrics
+	// and the data derived from them. Nil disables the endpoint.
 	Overview func(ctx context.Context, all bool) api.Overview
 
-	// Observe is told of each request, also those that a stream carries by themselves: its
-	// route, such as /key/{key}, its status, and how long it took. Nil is nobody.
+	// Observe is called with the route (such as /key/{key}), status and duration of each request,
+	// including stream operations that are served individually. It may be nil.
 	Observe func(route string, status int, took time.Duration)
 
-	// Trace follows requests through the cluster. Nil follows none.
+	// Trace traces requests across the cluster. Nil disables tracing.
 	Trace *Trace
 
-	// Dial connects to the HTTP address of another node. Nil is plain TCP.
+	// Dial connects to the HTTP address of another node. Nil means plain TCP.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 
-	// Credentials finds the user of a password or a token. [New] has its Used note the use in
-	// the log. Nil: nobody can log in, and access cannot be enforced.
+	// Credentials authenticates passwords and tokens. [New] sets its Used hook to record token use
+	// in the log. If it is nil, clients cannot log in and access cannot be enforced.
 	Credentials *credentials.Checker
 
-	// PeerNode says which node of the cluster sent a request, as its certificate proves. Nil
-	// where nodes have none: then access cannot be enforced, for a node must be able to say
-	// for whom it passes on a request. It is asked for each request, and several times a second
-	// for each open stream of a node, which ends when it refuses. It must not block.
+	// PeerNode returns the cluster node that sent a request, according to its certificate. It is
+	// nil if nodes have no certificates. Then access cannot be enforced, because a forwarding node
+	// must be trusted to name the user. It is called for each request, and several times a second
+	// for each open stream from a node, which ends when it returns false. It must not block.
 	PeerNode func(r *http.Request) (id string, ok bool)
 
-	// CertificateUser is the user whom the certificate of a client names. Nil where clients
-	// have none.
+	// CertificateUser returns the user that a client certificate names. It is nil if clients have
+	// no certificates.
 	CertificateUser func(r *http.Request) (name string, ok bool)
 
-	// Call serves what another API over the node has the leader do: see [Caller.AtLeader]. Nil:
-	// there is none.
+	// Call serves the calls that another API on the node forwards to the leader: see
+	// [Caller.AtLeader]. It is nil if there is no other API.
 	Call func(ctx context.Context, from *Caller, name string, request []byte) (answer []byte, refused bool)
 
-	// Command is the command that such a call stands for, and makes its answer. It is nil where Call
-	// is to serve it. Those that come together are proposed together.
+	// Command converts such a call to a command and a function that builds its response. It returns
+	// a nil command if Call must serve it. Commands that arrive together are proposed as a batch.
 	Command func(name string, request []byte) (c *commandpb.Command, answer func(*fsm.Result) []byte)
 
-	// Encryption is for a node whose encryption can change while it runs. Nil: it cannot.
+	// Encryption is set for a node whose encryption can change while it runs.
 	Encryption Encryption
 
-	// Audit is told what is refused, and what changes users, roles, tokens, members and settings.
-	// Nil tells nobody.
+	// Audit records refused requests and changes to users, roles, tokens, members and settings. Nil
+	// disables auditing.
 	Audit *audit.Trail
 
-	// Logger receives panics, and at debug level what became of requests that
-	// could not be answered well. Nil discards them.
+	// Logger receives panics and, at debug level, requests that failed on the server's side. Nil
+	// discards them.
 	Logger *slog.Logger
 
 	Now func() time.Time // the clock; default time.Now
@@ -211,16 +212,16 @@ type Handler struct {
 	limiter ratelimit.Limiter
 	routes  routes
 	origin  *http.CrossOriginProtection
-	nodeID  []string // as a header value, shared by all answers
+	nodeID  []string // as a header value, shared by all responses
 
 	passed   passed
-	backedUp atomic.Pointer[time.Time] // when a backup was last sent whole
+	backedUp atomic.Pointer[time.Time] // when a backup was last sent in full
 
 	revisions *keptRevisions
 
-	rules      func() *access.Rules // of the moment
-	joining    sync.RWMutex         // read by nodes that join: see MayEnforce
-	current    knowsCurrent         // whether the rules are
+	rules      func() *access.Rules // returns the current rules
+	joining    sync.RWMutex         // read-locked during a join: see MayEnforce
+	current    knowsCurrent         // tells whether the rules may be outdated
 	recognized *recognized
 	guards     *guards
 	logins     atomic.Pointer[logins] // see wasEvicted
@@ -266,16 +267,16 @@ func New(n Node, o Options) *Handler {
 	return h
 }
 
-// EndStreams ends the watches, which go on as long as their clients like, and
-// refuses new ones. Streams of operations end once those are served that had come.
-// A server that shuts down would wait for them: have its RegisterOnShutdown call it.
+// EndStreams ends all watches, which would otherwise last as long as their clients like, and
+// refuses new ones. Streams of operations end after serving the operations already received.
+// Register it with the server's RegisterOnShutdown, or a graceful shutdown would wait for them.
 func (h *Handler) EndStreams() {
 	h.watches.End()
 	h.streams.End()
 }
 
-// Reconnect has all that this node asks the leader travel on new connections from now on. It is
-// for when Options.Dial makes them otherwise than before.
+// Reconnect makes future requests to the leader use new connections. Call it when the behavior of
+// Options.Dial has changed.
 func (h *Handler) Reconnect() { h.leader.Reconnect() }
 
 // Close ends the watches, lets their clients know, and drops the connection to the
@@ -288,7 +289,7 @@ func (h *Handler) Close() {
 	h.leader.Close()
 }
 
-// ServeHTTP answers one request.
+// ServeHTTP serves one request.
 func (h *Handler) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	w := newAnswer(rw)
 	defer w.release()
@@ -306,9 +307,9 @@ func (h *Handler) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	h.audit(w, r)
 }
 
-// recoverPanic answers 500 for a bug in a handler. When part of an answer is
-// out already, the connection is cut instead: a client must not take half an
-// answer for a whole one.
+// recoverPanic responds with 500 to a panic in a handler. If the response has already started, it
+// aborts the connection instead, so that the client cannot mistake a partial response for a
+// complete one.
 func (h *Handler) recoverPanic(w *answer, r *http.Request) {
 	cause := recover()
 	if cause == nil {
@@ -328,20 +329,21 @@ func (h *Handler) recoverPanic(w *answer, r *http.Request) {
 	})
 }
 
-// answer is a ResponseWriter that knows whether an answer has begun.
+// response is a ResponseWriter that holds the state of a request, such as whether the response has
+// started.
 type answer struct {
 	http.ResponseWriter
 	started  bool
-	status   int       // once it has begun
-	code     string    // of the problem that it is
-	body     []byte    // of the request, if it is written down what that is for
-	route    string    // of the request; empty if there is none
+	status   int       // valid once started
+	code     string    // problem code, if the request failed
+	body     []byte    // request body, if it is needed for the audit log
+	route    string    // empty if no route matched
 	rule     rule      // of the route, once the request is admitted
-	question *question // to a client that may have left; nil for none
-	held     int64     // of the handler's memory
-	sender   *sender   // who is answered; nil until somebody needs to know
+	question *question // checks whether the client is still connected; may be nil
+	held     int64     // bytes reserved from the handler's memory
+	sender   *sender   // nil until the client is identified
 	place    ratelimit.Place
-	followed func(TraceEnd) // is told how it ended; nil for nobody
+	followed func(TraceEnd) // ends the trace; nil if the request is not traced
 }
 
 var answers = sync.Pool{New: func() any { return new(answer) }}
@@ -357,7 +359,7 @@ func (a *answer) release() {
 	answers.Put(a)
 }
 
-// isResult says whether it is the result of an operation on a stream.
+// isStreamResult reports whether a is the result of an operation on a stream.
 func (a *answer) isResult() bool {
 	_, is := a.ResponseWriter.(*recorder)
 	return is
@@ -376,11 +378,11 @@ func (a *answer) Write(b []byte) (int, error) {
 	return a.ResponseWriter.Write(b)
 }
 
-// Unwrap lets http.ResponseController through.
+// Unwrap returns the underlying writer, for http.ResponseController.
 func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
-// Header values that all answers share, so that setting them costs nothing.
-// Nobody may write to them; whoever adds to a header gets a copy.
+// Header values that all responses share, so that setting them does not allocate. They must not be
+// modified; appending to one makes a copy.
 var (
 	typeJSON    = []string{"application/json"}
 	typeProblem = []string{"application/problem+json"}
@@ -396,17 +398,16 @@ var (
 	}
 )
 
-// Keys of headers, as http.Header stores them.
+// Header keys in the canonical form of http.Header.
 const (
 	contentType = "Content-Type"
 	etag        = "Etag"
 )
 
-// chunkedAbove is a bit under the size at which net/http stops counting an
-// answer's length by itself.
+// chunkedAbove is slightly below the size at which net/http stops setting Content-Length itself.
 const chunkedAbove = 2000
 
-// setCommon sets the headers that all answers have.
+// setCommon sets the headers that all responses have.
 func (h *Handler) setCommon(header http.Header) {
 	header["Cache-Control"] = noStore
 	header["X-Content-Type-Options"] = noSniff
@@ -416,7 +417,7 @@ func (h *Handler) setCommon(header http.Header) {
 	header[api.HeaderCluster] = h.inCluster
 }
 
-// send writes an answer. Its headers beyond the common ones are already set.
+// send writes a response. The caller has already set all headers except the common ones.
 func (h *Handler) send(w *answer, status int, mediaType []string, body []byte) {
 	header := w.Header()
 	if mediaType != nil {
@@ -428,7 +429,7 @@ func (h *Handler) send(w *answer, status int, mediaType []string, body []byte) {
 	}
 	w.WriteHeader(status)
 	if len(body) > 0 {
-		_, _ = w.Write(body) // the client is gone, and nobody else to tell
+		_, _ = w.Write(body) // fails only if the client is gone
 	}
 }
 
@@ -441,7 +442,7 @@ func (h *Handler) sendJSON(w *answer, status int, mediaType []string, v any) err
 	return nil
 }
 
-// background is what goes on beside the requests, until the handler is closed.
+// background runs tasks outside of requests until the handler is closed.
 type background struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -455,7 +456,7 @@ func newBackground() *background {
 	return b
 }
 
-// after calls f in a while, unless it was closed before.
+// after calls f after d, unless b is closed first.
 func (b *background) after(d time.Duration, f func(ctx context.Context)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

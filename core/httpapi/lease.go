@@ -12,7 +12,7 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// longestLease is in seconds, and 30 years.
+// maxLeaseTTL is 30 years, in seconds.
 const longestLease = 30 * 365 * 24 * 3600
 
 // postLease grants a lease.
@@ -39,8 +39,8 @@ func (h *Handler) postLease(w *answer, r *http.Request, _ string) error {
 	})
 }
 
-// keepLease renews a lease. The answer comes once no revocation can precede that, and so is
-// a promise that no other leader breaks.
+// keepLease renews a lease. It responds only once no revocation can precede the renewal, so the
+// renewal holds even if the leader changes.
 func (h *Handler) keepLease(w *answer, r *http.Request, arg string) error {
 	id, err := parseLease(arg)
 	if err != nil {
@@ -126,7 +126,7 @@ func wireLease(l node.Lease) api.Lease {
 	return lease
 }
 
-// formatLease writes a lease's id as clients know it: a string, empty for none.
+// formatLease formats a lease id for clients: a string, empty for no lease.
 func formatLease(id uint64) string {
 	if id == 0 {
 		return ""

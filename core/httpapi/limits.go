@@ -13,9 +13,9 @@ import (
 	"github.com/forkbikash/keyval/core/ratelimit"
 )
 
-// begin counts a request against the limits of who sends it, and takes a place for it. The
-// node that a client talks to counts: what another one has passed on was counted there, and a
-// node itself is never limited.
+// beginRequest counts a request against its sender's rate limits and takes a concurrency slot. Only
+// the node that the client is connected to counts it, so forwarded requests are not counted again.
+// Nodes themselves are never limited.
 func (h *Handler) begin(w *answer, r *http.Request, asked rule) (ratelimit.Place, error) {
 	limits := h.clientLimits()
 	if limits == (ratelimit.Limits{}) || w.isResult() || isProbe(r) || h.fromNode(r, asked) {
@@ -26,7 +26,7 @@ func (h *Handler) begin(w *answer, r *http.Request, asked rule) (ratelimit.Place
 		kind = ratelimit.Watch
 	}
 	place, err := h.limiter.Begin(clientOf(w.sender, r), kind, limits)
-	if r.URL.Path == pathStream { // its operations have places, and it waits for them for as long as its client likes
+	if r.URL.Path == pathStream { // its operations take their own slots, and the stream may stay open indefinitely
 		place.End()
 		place = ratelimit.Place{}
 	}
@@ -38,20 +38,20 @@ func (h *Handler) clientLimits() ratelimit.Limits {
 	return ratelimit.Limits{PerSecond: l.RequestsPerSecond, AtOnce: l.RequestsAtOnce}
 }
 
-// clientOf is who sends r: the user, or the address where that need not be known.
+// clientOf returns the rate limit key for r: the user, or the address if there is none.
 func clientOf(s *sender, r *http.Request) ratelimit.Client {
 	if s != nil && s.user != nil {
 		return ratelimit.Client{User: s.user.ID()}
 	}
-	at, _ := netip.ParseAddrPort(r.RemoteAddr) // those without one are one client
+	at, _ := netip.ParseAddrPort(r.RemoteAddr) // requests without an address count as one client
 	return ratelimit.At(at.Addr())
 }
 
-// isProbe says whether r only asks whether the node lives or is ready.
+// isProbe reports whether r is a liveness or readiness probe.
 func isProbe(r *http.Request) bool { return r.URL.Path == "/healthz" || r.URL.Path == "/readyz" }
 
-// fromNode says whether a node sends r. Where nodes have no certificates, they are known by what
-// they ask for, and by what they say of themselves.
+// fromNode reports whether a node sent r. Without certificates, it goes by the route and by the
+// request's own claim.
 func (h *Handler) fromNode(r *http.Request, asked rule) bool {
 	if h.isPeer(r) || h.rules().Enforced() {
 		return h.isPeer(r)
@@ -59,7 +59,7 @@ func (h *Handler) fromNode(r *http.Request, asked rule) bool {
 	return forwarded(r) || asked == nodes || asked == members || r.URL.Path == "/status"
 }
 
-// exceeded is the answer to a client that sends too much.
+// rateLimitFailure converts the error for a client that exceeds its limits.
 func exceeded(err *ratelimit.ExceededError) *failure {
 	setting := "max_requests_per_second"
 	if err.AtOnce {
@@ -79,7 +79,7 @@ type streamQuota struct {
 	free   bool // a node sends them
 
 	mu     sync.Mutex
-	places []ratelimit.Place // of the operations that have one; whose it is does not matter
+	places []ratelimit.Place // one for each operation in flight; they are interchangeable
 }
 
 func (h *Handler) quotaOf(r *http.Request, from *lasting) *streamQuota {
@@ -94,12 +94,12 @@ func (q *streamQuota) Begin() error {
 	}
 	var s *sender
 	if q.h.rules().Enforced() {
-		s, _ = q.from.sender() // who is not known any more is told so by the handler
+		s, _ = q.from.sender() // on error, the handler refuses the operation
 	}
 	place, err := q.h.limiter.Begin(clientOf(s, q.stream), ratelimit.Request, limits)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.places = append(q.places, place) // none if it is refused, and that ends too
+	q.places = append(q.places, place) // zero if refused; End is called for those too
 	return err
 }
 
@@ -115,28 +115,28 @@ func (q *streamQuota) End(count int) {
 }
 
 const (
-	// smallBody is how long a body or an answer can be that does not count. The number of
-	// connections bounds those.
+	// smallBody is the size up to which bodies are not accounted for. The connection limit bounds
+	// their total.
 	smallBody = 4 << 10
-	// memoryPatience is how long a request waits for the memory that it needs. Operations on a
-	// stream wait for its client to take the results before theirs, or to be cut.
+	// memoryWait is how long a request waits for memory. An operation on a stream waits longer:
+	// until its client has read the earlier results or is disconnected.
 	memoryPatience = 500 * time.Millisecond
 	resultPatience = writeTimeout
 )
 
-// memory bounds what bodies and answers take that are under way. What does not fit is not
-// read.
+// memory bounds the total size of request and response bodies in flight. A body that does not fit
+// is not read.
 type memory struct {
 	most int64
 	free *semaphore.Weighted
 }
 
 func newMemory(most int64) memory {
-	most = max(most, mostBody) // or the largest would never fit
+	most = max(most, mostBody) // otherwise the largest body would never fit
 	return memory{most, semaphore.NewWeighted(most)}
 }
 
-// hold returns once there are n bytes for a request, which has them until it is answered.
+// reserve waits until n bytes are available, and reserves them until the response is sent.
 func (m memory) hold(w *answer, r *http.Request, n int) error {
 	if n <= smallBody {
 		return nil
@@ -160,7 +160,7 @@ func (m memory) hold(w *answer, r *http.Request, n int) error {
 	return nil
 }
 
-// letGo gives back what w holds beyond some bytes.
+// release reduces the reservation of w to at most beyond bytes.
 func (m memory) letGo(w *answer, beyond int64) {
 	if w.held > beyond {
 		m.free.Release(w.held - beyond)
@@ -168,7 +168,7 @@ func (m memory) letGo(w *answer, beyond int64) {
 	}
 }
 
-// answered gives back what w holds, unless it is a result, which waits to be sent.
+// finish releases the reservation of w. A stream result keeps it until the result is sent.
 func (m memory) answered(w *answer) {
 	if result, is := w.ResponseWriter.(*recorder); is {
 		result.held, w.held = w.held, 0

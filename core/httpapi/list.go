@@ -22,16 +22,15 @@ import (
 
 const (
 	maxPage = 10_000
-	// A page ends early once it has this many bytes, however few its keys are.
+	// A page ends early once it has this many bytes, regardless of the number of keys.
 	maxPageBytes = 4 << 20
-	// maxNewest is the most keys that are picked by their age: even the longest fit
-	// into a page.
+	// maxNewest is the highest limit for newest_before. This many keys always fit in one page.
 	maxNewest = 10
 )
 
 var listParams = slices.Concat(readParams, rangeParams, []string{"limit", "cursor", "keys_only", "count_only", "newest_before", "delimiter", "rev"})
 
-// getKeys answers a page of keys, or how many there are.
+// getKeys returns a page of keys, or their count.
 func (h *Handler) getKeys(w *answer, r *http.Request, _ string) error {
 	l, err := parseListing(r.URL.RawQuery)
 	if err != nil {
@@ -72,13 +71,13 @@ func (h *Handler) getKeys(w *answer, r *http.Request, _ string) error {
 	return nil
 }
 
-// listing is what GET /keys is asked for.
+// listing is a parsed GET /keys request.
 type listing struct {
 	fsm.Query
 	folders
 	countOnly    bool
 	newestBefore uint64 // the newest keys created before this revision, if it is not 0
-	atLeast      uint64 // revision to wait for: another node may have given the cursor
+	atLeast      uint64 // revision to wait for, since another node may have issued the cursor
 }
 
 func parseListing(query string) (l listing, err error) {
@@ -114,8 +113,8 @@ func parseListing(query string) (l listing, err error) {
 	return l, p.err
 }
 
-// parseNewest reads what asks for the newest keys. Their values would have no bound,
-// and a cursor goes by the order of keys.
+// parseNewest parses newest_before. It excludes values, whose size would be unbounded, and cursors,
+// which follow key order.
 func (l *listing) parseNewest(p *parameters) {
 	l.newestBefore = p.number("newest_before", "a revision: give a whole number, such as the create_revision of a key", 1, 1<<63)
 	switch {
@@ -127,9 +126,9 @@ func (l *listing) parseNewest(p *parameters) {
 	l.Limit = max(l.Limit, 1)
 }
 
-// sizeOf is about how long the JSON of a page is.
+// sizeOf estimates the length of a page's JSON.
 func sizeOf(page fsm.Page, q fsm.Query) (size int) {
-	const numbers = 100 // and names, for each key
+	const numbers = 100 // bytes of numbers and field names per key
 	for _, kv := range page.Items {
 		if size += numbers + len(kv.Key); !q.KeysOnly {
 			size += len(kv.Value) / 2 * 3
@@ -141,7 +140,7 @@ func sizeOf(page fsm.Page, q fsm.Query) (size int) {
 	return size
 }
 
-// appendPage appends a page as JSON, and says whether others follow.
+// appendPage appends a page as JSON, and reports whether more pages follow.
 func appendPage(b []byte, page fsm.Page, q fsm.Query) (text []byte, more bool) {
 	b = append(b, `{"revision":`...)
 	b = strconv.AppendUint(b, page.Revision, 10)
@@ -175,7 +174,7 @@ func (h *Handler) sendCount(w *answer, how served, q fsm.Query) error {
 	return h.sendJSON(w, http.StatusOK, typeJSON, api.Keys{Revision: revision, Items: []api.KeyValue{}, Count: &count})
 }
 
-// pastFailure is the answer to a read at a revision that this node does not have.
+// historyFailure converts the error of a read at a revision that this node does not have.
 func pastFailure(err error) error {
 	var compacted *fsm.CompactedError
 	switch {
@@ -208,8 +207,8 @@ func (h *Handler) deleteKeys(w *answer, r *http.Request, _ string) error {
 	return h.write(w, r, nil, change(m), h.answerDeleted)
 }
 
-// cursor is where a listing goes on, and at which revision. Clients get it as
-// text that only this file understands, and that any node takes.
+// cursor is the position and revision at which a listing continues. Clients get it as an opaque
+// string that any node accepts.
 type cursor struct {
 	revision uint64
 	rest     fsm.Range
@@ -241,15 +240,15 @@ func parseCursor(s string) (cursor, error) {
 	return cursor{revision, fsm.Range{From: string(b[:from]), To: string(b[from:])}}, nil
 }
 
-// folders is what a listing goes by that has folders in the place of the keys in them.
+// folders configures a listing that collapses keys into folders.
 type folders struct {
-	prefix    string // all that is listed begins with it
-	delimiter string // up to which a folder's name goes; empty for a listing without folders
+	prefix    string // all listed keys start with it
+	delimiter string // ends a folder's name; empty for a listing without folders
 }
 
 const defaultFolderPage = 1000
 
-// parseFolders reads what asks for folders. A cursor does not know the prefix, so each page names it.
+// parseFolders parses delimiter. A cursor does not include the prefix, so each page must repeat it.
 func (l *listing) parseFolders(p *parameters) {
 	l.folders = folders{p.text("prefix"), p.text("delimiter")}
 	switch {
@@ -263,7 +262,7 @@ func (l *listing) parseFolders(p *parameters) {
 	l.Limit = cmp.Or(l.Limit, defaultFolderPage)
 }
 
-// folderOf is the folder that a key is in, below the prefix; empty for none.
+// folderOf returns the folder below the prefix that contains key, or "" if there is none.
 func (f folders) folderOf(key string) string {
 	if at := strings.Index(key[len(f.prefix):], f.delimiter); at >= 0 {
 		return key[:len(f.prefix)+at+len(f.delimiter)]
@@ -271,8 +270,9 @@ func (f folders) folderOf(key string) string {
 	return ""
 }
 
-// list reads a page of a listing. A folder is an item of version 0, and costs no more for what is in it:
-// behind each, a single key is read at first, and twice as many as long as none is in a folder.
+// list reads a page of a listing. A folder is an item with version 0, and its cost does not depend
+// on its contents: after each folder, list reads one key, and doubles the batch until it finds the
+// next folder.
 func (h *Handler) list(l listing) (page fsm.Page, err error) {
 	if l.delimiter == "" {
 		return h.node.List(l.Query)
@@ -303,22 +303,23 @@ func (h *Handler) list(l listing) (page fsm.Page, err error) {
 }
 
 const (
-	// listingPause is how long the revision of a listing is kept after a page, and
-	// listingEnd after its last one: another listing may read the same.
+	// listingIdleTimeout is how long a listing's revision is kept after a page. listingLinger is
+	// how long it is kept after the last page, since another listing may be reading the same
+	// revision.
 	listingPause = 5 * time.Minute
 	listingEnd   = 10 * time.Second
 )
 
-// keepsRevisions is what nodes offer since a later release.
+// revisionKeeper is an optional interface of a [Node].
 type keepsRevisions interface {
 	KeepRevision(revision uint64) (uint64, error)
 	ReleaseRevision(revision uint64)
 }
 
-// keptRevisions keeps the revisions of listings that go on, and lets go of those of which
-// nobody has asked for a page in a while.
+// keptRevisions pins the revisions of listings in progress, and releases them when no page has been
+// requested for a while.
 type keptRevisions struct {
-	node keepsRevisions // nil if it cannot
+	node keepsRevisions // nil if the node cannot keep revisions
 
 	mu   sync.Mutex
 	ends map[uint64]*time.Timer
@@ -329,8 +330,8 @@ func newKeptRevisions(n Node) *keptRevisions {
 	return &keptRevisions{node: keeps, ends: map[uint64]*time.Timer{}}
 }
 
-// goesOn is told of a page that is followed by others. Revision 0 is the newest, and it
-// returns which that is. It fails if the history has lost the revision.
+// keep pins the revision of a page that is not the last, and returns it. Revision 0 means the
+// latest. It fails if the revision was compacted.
 func (k *keptRevisions) goesOn(revision uint64) (uint64, error) {
 	if k.node == nil {
 		return revision, nil
@@ -342,7 +343,7 @@ func (k *keptRevisions) goesOn(revision uint64) (uint64, error) {
 	return revision, err
 }
 
-// ended is told of the last page of a listing.
+// finish is called for the last page of a listing.
 func (k *keptRevisions) ended(revision uint64) { k.endIn(revision, listingEnd) }
 
 func (k *keptRevisions) endIn(revision uint64, d time.Duration) {
@@ -376,11 +377,11 @@ func (k *keptRevisions) close() {
 	}
 }
 
-// pageOf reads and writes a page of a listing, whose revision is kept if there are more.
+// pageOf reads and encodes a page of a listing, and pins its revision if more pages follow.
 func (h *Handler) pageOf(w *answer, r *http.Request, l listing, body []byte) (fsm.Page, []byte, error) {
 	for {
 		page, err := h.list(l)
-		if l.Revision == 0 && errors.As(err, new(*fsm.CompactedError)) { // while it was read
+		if l.Revision == 0 && errors.As(err, new(*fsm.CompactedError)) { // compacted during the read
 			if l.Revision, err = h.revisions.goesOn(0); err == nil {
 				continue
 			}
@@ -388,7 +389,7 @@ func (h *Handler) pageOf(w *answer, r *http.Request, l listing, body []byte) (fs
 		if err != nil {
 			return page, body, err
 		}
-		h.memory.letGo(w, 0) // what a first try held
+		h.memory.letGo(w, 0) // from an earlier attempt
 		if err := h.memory.hold(w, r, sizeOf(page, l.Query)); err != nil {
 			return page, body, err
 		}
@@ -410,7 +411,7 @@ func (h *Handler) pageOf(w *answer, r *http.Request, l listing, body []byte) (fs
 	}
 }
 
-// listingFailure is the answer to a page that no node can give any more.
+// listingFailure converts the error for a page that no node can serve any more.
 func listingFailure(l listing, err error) error {
 	var compacted *fsm.CompactedError
 	if l.atLeast == 0 || !errors.As(err, &compacted) {
@@ -423,9 +424,9 @@ func listingFailure(l listing, err error) error {
 	}
 }
 
-// pageElsewhere has another member answer, when this one has lost the revision of a
-// listing: the listing may have begun there, and its revision is kept where it was read. It is
-// false if none can.
+// pageFromPeer fetches the page from another member when this node no longer has the listing's
+// revision. The listing may have started on that member, which then still keeps the revision. It
+// reports false if no member has it.
 func (h *Handler) pageElsewhere(w *answer, r *http.Request, how served, l listing) bool {
 	if forwarded(r) {
 		return false
@@ -433,7 +434,7 @@ func (h *Handler) pageElsewhere(w *answer, r *http.Request, how served, l listin
 	ctx, cancel := w.within(r, h.opts.RequestTimeout)
 	defer cancel()
 	query := r.URL.Query()
-	for _, name := range readParams { // this node's state is what they ask for
+	for _, name := range readParams { // they apply to this node's state
 		query.Del(name)
 	}
 	asks, err := h.asks(w, r)

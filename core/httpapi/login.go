@@ -23,13 +23,14 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-// loginTTL is how long a login lasts for which no time is given, in seconds: 30 days.
+// loginTTL is the default lifetime of a login, in seconds: 30 days.
 const loginTTL = 30 * 24 * 3600
 
-// maxLogin is what strangers can send, in bytes: the longest password, each byte escaped.
+// maxLogin limits the body that unauthenticated clients can send. It fits the longest password with
+// every byte escaped.
 const maxLogin = 32 << 10
 
-// getLogin tells who asks.
+// getLogin returns the identity of the client.
 func (h *Handler) getLogin(w *answer, r *http.Request, _ string) error {
 	self := api.Self{Enforced: h.rules().Enforced()}
 	if self.Enforced {
@@ -37,14 +38,14 @@ func (h *Handler) getLogin(w *answer, r *http.Request, _ string) error {
 		if err != nil {
 			return err
 		}
-		if s.user != nil { // else it is a node
+		if s.user != nil { // otherwise it is a node
 			self.Name, self.Roles, self.Rights = s.user.Name(), s.user.Roles(), s.user.Rights()
 		}
 	}
 	return h.sendJSON(w, http.StatusOK, typeJSON, self)
 }
 
-// postLogin makes a token of a name and a password.
+// postLogin exchanges a name and a password for a token.
 func (h *Handler) postLogin(w *answer, r *http.Request, _ string) error {
 	body, err := h.readUpTo(w, r, maxLogin, func() error {
 		return tooLarge(codeBodyTooLarge, "the body is too large: the limit for a login is %d bytes", maxLogin)
@@ -82,7 +83,8 @@ func (h *Handler) postLogin(w *answer, r *http.Request, _ string) error {
 	})
 }
 
-// keepToken has a browser keep a token that its user has. No other is made, which would outlive that one.
+// keepToken stores a user's existing token in the browser's cookie. It creates no new token, which
+// could outlive that one.
 func (h *Handler) keepToken(w *answer, r *http.Request, asked api.Login) error {
 	s := &sender{}
 	err := h.checkTwice(r.Context(), func() error {
@@ -97,8 +99,8 @@ func (h *Handler) keepToken(w *answer, r *http.Request, asked api.Login) error {
 	return h.sendJSON(w, http.StatusOK, typeJSON, wireToken(s.rules, s.token))
 }
 
-// logIn checks the password at the node that its user talks to: those who guess are slowed down
-// by where they are. That node then says whom it passes the request on for.
+// logIn checks the password on the node that the client is connected to, so that guesses are rate
+// limited by the client's address. That node then names the user in the forwarded request.
 func (h *Handler) logIn(w *answer, r *http.Request, asked api.Login) (*access.User, error) {
 	if e := h.evidenceOf(r); e.peer && e.asks != "" {
 		s, err := h.identify(r.Context(), e)
@@ -115,7 +117,7 @@ func (h *Handler) logIn(w *answer, r *http.Request, asked api.Login) (*access.Us
 	return u, nil
 }
 
-// knownBy is checkPassword at a node that may be behind.
+// authenticatePassword is checkPassword for a node whose rules may be outdated.
 func (h *Handler) knownBy(ctx context.Context, name, password, from string) (u *access.User, err error) {
 	patient, cancel := context.WithTimeout(ctx, h.opts.RequestTimeout)
 	defer cancel()
@@ -129,7 +131,7 @@ func (h *Handler) knownBy(ctx context.Context, name, password, from string) (u *
 	return u, err
 }
 
-// checkTwice checks a secret again if it is wrong by rules that are not the newest.
+// checkTwice runs check again if it failed under outdated rules.
 func (h *Handler) checkTwice(ctx context.Context, check func() error) error {
 	judged := h.rules().Changes()
 	err := check()
@@ -139,14 +141,14 @@ func (h *Handler) checkTwice(ctx context.Context, check func() error) error {
 	return err
 }
 
-// deleteLogin ends the login that the request shows.
+// deleteLogin revokes the login token that the request presents.
 func (h *Handler) deleteLogin(w *answer, r *http.Request, _ string) error {
 	s, err := h.senderOf(w, r)
 	if err != nil {
 		return err
 	}
 	switch isLogin := s.token.GetKind() == commandpb.Token_KIND_LOGIN; {
-	case !isLogin && h.evidenceOf(r).cookie != "": // keepToken has set it, and its token is used elsewhere, too
+	case !isLogin && h.evidenceOf(r).cookie != "": // keepToken set this cookie, and its token is also used elsewhere
 		clearLoginCookie(w, r)
 		return h.answerWritten(w, fsm.Result{Revision: h.node.Status().Revision})
 	case !isLogin:
@@ -154,7 +156,7 @@ func (h *Handler) deleteLogin(w *answer, r *http.Request, _ string) error {
 	}
 	clearLoginCookie(w, r)
 	id := strconv.FormatUint(s.token.GetId(), 10)
-	revoke := r.Clone(r.Context()) // the leader does not know by what its sender was found
+	revoke := r.Clone(r.Context()) // the leader does not know which token the client presented
 	revoke.URL = &url.URL{Path: "/tokens/" + id}
 	return h.deleteToken(w, revoke, id)
 }

@@ -19,13 +19,13 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// getHealth answers 200 as long as the process serves at all.
+// getHealth returns 200 as long as the process is serving.
 func (h *Handler) getHealth(w *answer, _ *http.Request, _ string) error {
 	return h.sendJSON(w, http.StatusOK, typeJSON, api.Liveness{Live: true})
 }
 
-// getReady answers 503 until every check passes, and lists them all either way. Strangers are
-// told no more than whether the node is ready.
+// getReady returns 503 until every check passes, and lists the checks either way. Unauthenticated
+// clients learn only whether the node is ready.
 func (h *Handler) getReady(w *answer, r *http.Request, _ string) error {
 	readiness := api.Readiness{Ready: true, Checks: []api.Check{}}
 	for _, c := range append(h.node.Ready(), h.opts.Checks()...) {
@@ -42,7 +42,7 @@ func (h *Handler) getReady(w *answer, r *http.Request, _ string) error {
 	return h.sendJSON(w, status, typeJSON, readiness)
 }
 
-// getMetrics leaves the answer to who has the metrics.
+// getMetrics delegates to Options.Metrics.
 func (h *Handler) getMetrics(w *answer, r *http.Request, _ string) error {
 	if h.opts.Metrics == nil {
 		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node has no metrics"}
@@ -52,28 +52,28 @@ func (h *Handler) getMetrics(w *answer, r *http.Request, _ string) error {
 	return nil
 }
 
-// observe tells of a request that is over. One that broke off has no status.
+// observe reports a finished request to Options.Observe. An aborted request has status 0.
 func (h *Handler) observe(w *answer, began time.Time) {
 	h.opts.Observe(w.route, w.status, time.Since(began))
 }
 
-// Activity is what a handler does and has done, beside the requests that [Options.Observe] is
-// told of.
+// Activity holds a handler's gauges and counters, apart from the requests that are reported to
+// [Options.Observe].
 type Activity struct {
 	Watches       int
-	WatchesBehind uint64 // revisions that the watch has yet to look through that is farthest behind
+	WatchesBehind uint64 // how many revisions the slowest watch has yet to scan
 
-	// StreamWrites and StreamReads are operations of streams that were served together.
+	// StreamWrites and StreamReads count the stream operations that were served in batches.
 	StreamWrites, StreamReads uint64
 
-	// Forwarded are requests that the leader answered for this node, and Unforwarded those that
+	// Forwarded counts the forwarded requests that the leader answered, and Unforwarded those that
 	// it did not.
 	Forwarded, Unforwarded uint64
 
-	BackedUp time.Time // when a backup was last sent whole; zero for never
+	BackedUp time.Time // when a backup was last sent in full; zero for never
 }
 
-// Activity is what there is to see now.
+// Activity returns the current gauges and counters.
 func (h *Handler) Activity() Activity {
 	a := Activity{
 		Watches: h.watches.Count(), WatchesBehind: h.watches.Behind(),
@@ -86,7 +86,7 @@ func (h *Handler) Activity() Activity {
 	return a
 }
 
-// passed are the requests that this node has passed on to the leader.
+// forwardCounts counts the requests that this node has forwarded to the leader.
 type passed struct{ answered, failed atomic.Uint64 }
 
 func (p *passed) note(err error) {
@@ -97,7 +97,7 @@ func (p *passed) note(err error) {
 	p.answered.Add(1)
 }
 
-// getDiagnostics adds who answers, and when, to what the program knows.
+// getDiagnostics returns the result of Options.Diagnose, plus the node's id and timestamps.
 func (h *Handler) getDiagnostics(w *answer, r *http.Request, _ string) error {
 	if h.opts.Diagnose == nil {
 		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node has no diagnostics"}
@@ -117,8 +117,8 @@ func (h *Handler) getDiagnostics(w *answer, r *http.Request, _ string) error {
 	return h.sendJSON(w, http.StatusOK, typeJSON, d)
 }
 
-// getOverview leaves it to the program to ask the other members. Who has no right to the metrics
-// is not told what comes of them.
+// getOverview delegates to Options.Overview, which queries the other members. Clients without the
+// metrics right get no data that is derived from metrics.
 func (h *Handler) getOverview(w *answer, r *http.Request, _ string) error {
 	if h.opts.Overview == nil {
 		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node has no cluster overview"}
@@ -128,33 +128,32 @@ func (h *Handler) getOverview(w *answer, r *http.Request, _ string) error {
 	return h.sendJSON(w, http.StatusOK, typeJSON, overview)
 }
 
-// Trace follows requests through the cluster. Its functions must return at once, and so must
-// those that they return. Each may be nil.
+// Trace holds the hooks that trace requests across the cluster. They must not block, and neither
+// may the functions that they return. Each may be nil.
 type Trace struct {
-	// Begin is told of a request before it is served, and whether Choose has chosen it. If the
-	// request is to be followed, it returns the context to serve it in, and who is told of the
-	// end.
+	// Begin is called before a request is served; chosen reports whether Choose sampled it. To
+	// trace the request, it returns the context to serve it in and a function to call at the end.
 	Begin func(r *http.Request, route string, chosen bool) (ctx context.Context, end func(TraceEnd))
 
-	// Choose says whether to follow an operation of a stream, most of which are served together
-	// and never seen by Begin. Traceparent is empty where it has none.
+	// Choose reports whether to trace an operation on a stream. Most are served in batches and
+	// never reach Begin. Traceparent is empty if the operation has none.
 	Choose func(method, traceparent string) bool
 
-	// PassOn is told before something is sent to the leader. The header goes with it.
+	// PassOn is called before a request is forwarded to the leader. The header is sent with it.
 	PassOn func(ctx context.Context, leader node.Peer) (header http.Header, end func(status int, err error))
 
-	// Wait is told before a read waits until this node's state may be read as o asks.
+	// Wait is called before a read waits for this node's state to satisfy o.
 	Wait func(ctx context.Context, o node.ReadOptions) (end func(err error))
 }
 
-// TraceEnd is how a request ended.
+// TraceEnd describes how a request ended.
 type TraceEnd struct {
-	Status   int    // 0 if it broke off
-	Code     string // of the problem that was answered; empty for none
-	Revision uint64 // that the answer tells; 0 for none
+	Status   int    // 0 if it was aborted
+	Code     string // the problem code; empty if there is none
+	Revision uint64 // the revision in the response; 0 if there is none
 }
 
-// follow returns r as it is to be served.
+// beginTrace starts tracing r if it is sampled, and returns the request to serve.
 func (h *Handler) follow(w *answer, r *http.Request) *http.Request {
 	if h.opts.Trace == nil || h.opts.Trace.Begin == nil {
 		return r
@@ -175,13 +174,13 @@ type chosenKey struct{}
 
 var traceparent = []byte("\nTraceparent: ")
 
-// tracedOperations are those of a stream from which some may be chosen.
+// tracedOperations is operations with sampling for traces.
 type tracedOperations struct{ operations }
 
 // Alone implements [opstream.Tracer].
 func (s tracedOperations) Alone(ctx context.Context, o *mux.Operation) (context.Context, bool) {
 	_, parent, has := bytes.Cut(o.Fields, traceparent)
-	if !has && forwarded(s.stream) { // another node has not chosen it
+	if !has && forwarded(s.stream) { // the forwarding node did not sample it
 		return ctx, false
 	}
 	parent, _, _ = bytes.Cut(parent, []byte("\n"))
@@ -191,7 +190,7 @@ func (s tracedOperations) Alone(ctx context.Context, o *mux.Operation) (context.
 	return context.WithValue(ctx, chosenKey{}, true), true
 }
 
-// endTrace tells of the end of a request that is followed.
+// endTrace ends the trace of a request, if it has one.
 func (a *answer) endTrace() {
 	if a.followed == nil {
 		return
@@ -203,7 +202,7 @@ func (a *answer) endTrace() {
 	a.followed(end)
 }
 
-// sendOn has the leader serve o.
+// sendToLeader is [leaderlink.Link.Do] with tracing.
 func (h *Handler) sendOn(ctx context.Context, leader node.Peer, o *mux.Operation) (*mux.Result, error) {
 	if h.opts.Trace == nil || h.opts.Trace.PassOn == nil {
 		return h.leader.Do(ctx, leader, o)
@@ -223,7 +222,7 @@ func (h *Handler) sendOn(ctx context.Context, leader node.Peer, o *mux.Operation
 	return result, nil
 }
 
-// untilReadable is [leaderlink.Link.ReadBarrier].
+// awaitReadable is [leaderlink.Link.ReadBarrier] with tracing.
 func (h *Handler) untilReadable(ctx context.Context, o node.ReadOptions) (how served, err error) {
 	end := func(error) {}
 	if h.opts.Trace != nil && h.opts.Trace.Wait != nil {
@@ -237,13 +236,13 @@ func (h *Handler) untilReadable(ctx context.Context, o node.ReadOptions) (how se
 	return how, err
 }
 
-// keepsData has the first parts of the paths below which a write changes keys, or what goes with
-// them. Whatever else changes something is written to the audit log.
+// dataPaths holds the first path segments under which writes change keys or related data. All other
+// changes are written to the audit log.
 var keepsData = map[string]bool{
 	"key": true, "keys": true, "txn": true, "leases": true, "sessions": true, "stream": true, pathTokenUse[1:]: true, pathCall[1:]: true,
 }
 
-// manages says whether r is to change something else than data.
+// isAdminRequest reports whether r changes something other than data.
 func manages(r *http.Request) bool {
 	if reads(r) || r.Method == http.MethodOptions {
 		return false
@@ -255,9 +254,8 @@ func manages(r *http.Request) bool {
 	return !keepsData[first]
 }
 
-// audit writes down what was answered to a request that was refused, or that was to change who
-// belongs to the cluster, who may do what, or a setting. The node does so that the client talks
-// to.
+// audit logs the outcome of a request that was refused, or that tried to change membership, access
+// rules or settings. Only the node that the client is connected to logs it.
 func (h *Handler) audit(w *answer, r *http.Request) {
 	managed := h.opts.Audit != nil && manages(r)
 	if h.opts.Audit == nil || w.status < http.StatusBadRequest && !managed || forwarded(r) && (h.isPeer(r) || !h.rules().Enforced()) {
@@ -271,7 +269,7 @@ func (h *Handler) audit(w *answer, r *http.Request) {
 		e.Kind = audit.Refused
 	case !managed:
 		return
-	case w.status < http.StatusBadRequest, w.status == http.StatusGatewayTimeout: // the latter says that it may have
+	case w.status < http.StatusBadRequest, w.status == http.StatusGatewayTimeout: // after a timeout, the change may have been applied
 		e.Kind = audit.Changed
 	default:
 		e.Kind = audit.NotChanged
@@ -281,7 +279,7 @@ func (h *Handler) audit(w *answer, r *http.Request) {
 	} else {
 		e.User = h.userIn(w, r)
 	}
-	// What is malformed may have anything anywhere, and the name of a login that failed may be a
+	// A malformed body may have a secret in any field, and the name in a failed login may be a
 	// password.
 	if managed && w.status != http.StatusBadRequest && (e.Kind == audit.Changed || r.URL.Path != "/login") {
 		e.Details = detailsOf(r, w.body)
@@ -289,8 +287,8 @@ func (h *Handler) audit(w *answer, r *http.Request) {
 	h.opts.Audit.Write(e)
 }
 
-// userIn is the name of whoever sends r, or is said to by somebody who does not prove it. A name
-// that no user has is not written down: people type their password there.
+// auditUser returns the name of the user who sent r or, if authentication failed, the name that the
+// client claimed. It omits unknown names, because people type their password there by mistake.
 func (h *Handler) userIn(w *answer, r *http.Request) string {
 	if w.sender != nil && w.sender.user != nil {
 		return w.sender.user.Name()
@@ -306,7 +304,7 @@ func (h *Handler) userIn(w *answer, r *http.Request) string {
 	name, _, _ := r.BasicAuth()
 	if r.URL.Path == "/login" {
 		var asked api.Login
-		_ = json.Unmarshal(w.body, &asked) // else it has no name
+		_ = json.Unmarshal(w.body, &asked) // on error the name stays empty
 		name = asked.Name
 	}
 	if _, known := rules.User(name); !known {
@@ -315,23 +313,22 @@ func (h *Handler) userIn(w *answer, r *http.Request) string {
 	return name
 }
 
-// showsSecret says whether r has what could prove who sends it.
+// hasCredentials reports whether r carries a password, a token or a cookie.
 func showsSecret(r *http.Request) bool {
 	return r.Header["Authorization"] != nil || r.Header["Cookie"] != nil || r.URL.Path == "/login"
 }
 
-// maxDetails is how much of a body is written down, in bytes. Whoever may change something can
-// fill no disk with it.
+// maxDetails limits how many bytes of a body are logged, so that clients cannot fill the disk.
 const maxDetails = 4096
 
-// detailsOf has what a body says that is no secret.
+// auditDetails returns the fields of a body that are safe to log.
 func detailsOf(r *http.Request, body []byte) slog.Value {
 	var all map[string]json.RawMessage
 	if json.Unmarshal(body, &all) != nil { // it may be empty
 		return slog.Value{}
 	}
 	for name := range all {
-		if !told[name] && r.URL.Path != "/settings" { // which are numbers
+		if !told[name] && r.URL.Path != "/settings" { // settings are all numbers
 			delete(all, name)
 		}
 	}
@@ -345,7 +342,7 @@ func detailsOf(r *http.Request, body []byte) slog.Value {
 	return slog.AnyValue(json.RawMessage(details))
 }
 
-// told are the fields of bodies that are no secrets. Any other may be one.
+// auditedFields lists the body fields that are known not to be secret.
 var told = map[string]bool{
 	"name": true, "user": true, "kind": true, "ttl": true, "roles": true, "enforced": true,
 	"permission": true, "permissions": true, "right": true, "rights": true,

@@ -61,7 +61,7 @@ func (h *Handler) getKey(w *answer, r *http.Request, key string) error {
 		return nil
 	}
 	if !how.asJSON {
-		if w.isResult() { // which has a copy
+		if w.isResult() { // a stream result holds a copy
 			if err := h.memory.hold(w, r, len(read.Value)); err != nil {
 				return err
 			}
@@ -95,8 +95,8 @@ func noSuchKey(key string) *failure {
 	return &failure{status: http.StatusNotFound, code: codeKeyNotFound, detail: "there is no key " + quote(key)}
 }
 
-// setReadHeaders says how fresh a read is. Reads are the hot path: the numbers
-// share one string and the values one slice.
+// setReadHeaders sets the headers that say how fresh a read is. This is the hot path, so the
+// numbers share one string and the values one slice.
 func setReadHeaders(header http.Header, how served, read node.Read) {
 	var digits [96]byte
 	text := strconv.AppendUint(digits[:0], read.Revision, 10)
@@ -202,20 +202,19 @@ const (
 	headerIfRange = "If-Range"
 )
 
-// wantsPart says whether r asks for a part of a bare value. Units other than bytes are
+// wantsPart reports whether r is a range request for a raw value. Units other than bytes are
 // ignored (RFC 9110, 14.2).
 func wantsPart(r *http.Request) bool {
 	asked := r.Header[headerRange]
 	return asked != nil && r.Method == http.MethodGet && strings.HasPrefix(asked[0], "bytes=")
 }
 
-// sendPart answers the part of a value that r asks for, or several, or all of it where
-// If-Range has another ETag.
+// sendPart sends the requested ranges of a value, or the whole value if If-Range does not match.
 func (h *Handler) sendPart(w *answer, r *http.Request, value []byte) error {
 	w.Header()[contentType] = typeBytes
 	h.setCommon(w.Header())
 	part := &partWriter{ResponseWriter: w}
-	// Conditions were looked at before, and understand more ETags.
+	// Conditions were already evaluated, by code that understands more ETags than net/http does.
 	asked := &http.Request{Method: r.Method, Header: http.Header{headerRange: r.Header[headerRange], headerIfRange: r.Header[headerIfRange]}}
 	http.ServeContent(part, asked, "", time.Time{}, bytes.NewReader(value))
 	if part.none {
@@ -227,7 +226,7 @@ func (h *Handler) sendPart(w *answer, r *http.Request, value []byte) error {
 	return nil
 }
 
-// partWriter holds back the text that net/http answers where there is no such part.
+// partWriter suppresses the plain-text response that net/http sends for an unsatisfiable range.
 type partWriter struct {
 	http.ResponseWriter
 	none bool
@@ -249,7 +248,7 @@ func (w *partWriter) Write(b []byte) (int, error) {
 // readParams are the query parameters of every read.
 var readParams = []string{"consistency", "max_stale", "min_revision"}
 
-// onlyLevel has the queries of reads that ask for a level and nothing else.
+// levelQueries maps the queries that specify only a consistency level, to avoid parsing them.
 var onlyLevel = map[string]node.Consistency{
 	"consistency=stale":        node.ReadStale,
 	"consistency=leader":       node.ReadLeader,
@@ -257,17 +256,16 @@ var onlyLevel = map[string]node.Consistency{
 	"consistency=strong":       node.ReadStrong,
 }
 
-// served says how a read is served here, for its headers.
+// readInfo describes how a read is served, for the response headers.
 type served struct {
 	level  node.Consistency
-	age    time.Duration // of the state; node.UnknownAge when nobody told
-	asJSON bool          // a value that has another form, too
+	age    time.Duration // of the state; node.UnknownAge if unknown
+	asJSON bool          // the JSON representation of a value, not the raw one
 }
 
-// beforeRead waits until this node's state may be read as the request asks, and
-// has at least that revision. The
-// handler then reads it and sets its headers with setReadHeaders. Or the request
-// was answered from elsewhere, and there is nothing left to do.
+// beforeRead waits until this node's state has the requested consistency and has reached revision
+// atLeast. The handler then reads the state and calls setReadHeaders. If handled is true, the
+// request was forwarded or referred to the leader, and there is nothing left to do.
 func (h *Handler) beforeRead(w *answer, r *http.Request, atLeast uint64) (how served, elsewhere bool, err error) {
 	o := node.ReadOptions{Consistency: h.opts.Consistency}
 	if level, only := onlyLevel[r.URL.RawQuery]; only {
@@ -313,7 +311,8 @@ func (h *Handler) awaitRead(w *answer, r *http.Request, o node.ReadOptions) (how
 	return how, elsewhere, err
 }
 
-// atLevel is r with its level spelled out: the leader may have another default.
+// withLevel returns r with an explicit consistency level, since the leader may have another
+// default.
 func atLevel(r *http.Request, level node.Consistency) *http.Request {
 	if strings.Contains(r.URL.RawQuery, "consistency=") {
 		return r
@@ -328,7 +327,7 @@ func atLevel(r *http.Request, level node.Consistency) *http.Request {
 	return &same
 }
 
-// parseRead takes from a query, which is known to parse, what a read must see.
+// parseRead parses the read options in a query that is known to be well-formed.
 func parseRead(query string, o node.ReadOptions) (node.ReadOptions, error) {
 	values, _ := url.ParseQuery(query)
 	for _, name := range readParams {
@@ -357,8 +356,8 @@ func parseRead(query string, o node.ReadOptions) (node.ReadOptions, error) {
 	return o, nil
 }
 
-// readFailure is the answer to a read that this node cannot serve now. It has
-// changed nothing, so its outcome is never unknown.
+// readFailure converts the error of a read that this node cannot serve now. A read changes nothing,
+// so its outcome is never unknown.
 func readFailure(err error) error {
 	if err == nil {
 		return nil
@@ -367,7 +366,7 @@ func readFailure(err error) error {
 	var restored *leaderlink.RestoredError
 	switch {
 	case errors.As(err, &restored):
-		// Go clients of earlier releases forget what they have seen at this code alone.
+		// Go clients of earlier releases reset their last seen revision only on this code.
 		return &failure{
 			status: http.StatusServiceUnavailable, code: codeRevisionNotReached, newest: &restored.Newest,
 			detail: err.Error() + ". Read without min_revision",
@@ -390,14 +389,14 @@ func readFailure(err error) error {
 	}
 }
 
-// indexForFollowers is what nodes offer since a later release: to find the read index
-// without a round of heartbeats where a follower that asks tells its term.
+// followerReadIndexer is an optional interface of a [Node]. It finds the read index without a round
+// of heartbeats when the requesting follower sends its term.
 type indexForFollowers interface {
 	ReadIndexFor(ctx context.Context, follower string, term uint64) (uint64, error)
 }
 
-// getReadIndex tells other nodes what their state must show to serve a
-// linearizable read.
+// getReadIndex returns the read index, which a follower must apply before it serves a linearizable
+// read.
 func (h *Handler) getReadIndex(w *answer, r *http.Request, _ string) error {
 	ctx, cancel := w.within(r, h.opts.RequestTimeout)
 	defer cancel()

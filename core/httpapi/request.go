@@ -17,14 +17,14 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-// parameters are those of a query. Reading one that is wrong gives a zero value,
-// and err is what was wrong first.
+// parameters reads query parameters. An invalid one yields a zero value, and err holds the first
+// error.
 type parameters struct {
 	values url.Values
 	err    error
 }
 
-// parseParameters reads a query that is known to parse.
+// parseParameters parses a query that is known to be well-formed.
 func parseParameters(query string) *parameters {
 	p := &parameters{}
 	p.values, _ = url.ParseQuery(query)
@@ -52,7 +52,7 @@ func (p *parameters) text(name string) string {
 	return values[0]
 }
 
-// flag is true for a parameter without a value, too.
+// flag parses a boolean parameter. A parameter without a value is true.
 func (p *parameters) flag(name string) bool {
 	v := p.text(name)
 	if v == "" {
@@ -65,7 +65,8 @@ func (p *parameters) flag(name string) bool {
 	return set
 }
 
-// number is 0 for a parameter that is not there, and from least to most else.
+// number parses an integer parameter within the given bounds. It returns 0 if the parameter is
+// absent.
 func (p *parameters) number(name, what string, least, most uint64) uint64 {
 	if !p.has(name) {
 		return 0
@@ -79,14 +80,14 @@ func (p *parameters) number(name, what string, least, most uint64) uint64 {
 	return n
 }
 
-// revision is 0 for the newest.
+// revision returns the rev parameter, or 0 for the latest revision.
 func (p *parameters) revision() uint64 {
 	return p.number("rev", "a revision: give a whole number, such as the Keyval-Revision of an answer, or leave it out for the newest", 1, 1<<63)
 }
 
 var rangeParams = []string{"prefix", "from", "to"}
 
-// keys is the range that prefix, or from and to, name: all keys without any.
+// keys returns the range that prefix, or from and to, specify. The default is all keys.
 func (p *parameters) keys() fsm.Range {
 	if !p.has("prefix") {
 		return fsm.Range{From: p.text("from"), To: p.text("to")}
@@ -97,8 +98,7 @@ func (p *parameters) keys() fsm.Range {
 	return fsm.Prefix(p.text("prefix"))
 }
 
-// wantsBytes says whether the client asked for the bare value, by name, and likes no JSON
-// better.
+// wantsBytes reports whether the client explicitly accepts the raw value and does not prefer JSON.
 func wantsBytes(accept []string) bool {
 	if accept == nil {
 		return false
@@ -107,11 +107,11 @@ func wantsBytes(accept []string) bool {
 	return bare > 0 && bare >= quality(accept, typeJSON[0])
 }
 
-// accepts says whether a media type is among those that a client named and takes.
+// accepts reports whether the Accept header explicitly allows a media type.
 func accepts(accept []string, wanted string) bool { return quality(accept, wanted) > 0 }
 
-// quality is how much a client likes a media type, from 0 for not at all to 1 (RFC 9110,
-// 12.4.2). One that it does not name has 0.
+// quality returns the client's preference for a media type, from 0 (not acceptable) to 1 (RFC 9110,
+// 12.4.2). A type that the header does not name has quality 0.
 func quality(accept []string, wanted string) (best float64) {
 	for _, line := range accept {
 		for line != "" {
@@ -126,8 +126,7 @@ func quality(accept []string, wanted string) (best float64) {
 	return best
 }
 
-// weight is the q among the parameters of a media type: 1 if there is none that can be
-// read.
+// weight returns the q parameter of a media type, or 1 if it is missing or invalid.
 func weight(parameters string) float64 {
 	for parameters != "" {
 		var one string
@@ -142,10 +141,9 @@ func weight(parameters string) float64 {
 	return 1
 }
 
-// decodeWrite reads the body of POST /key: one JSON object of strings. It is
-// stricter than encoding/json, which lets the last of two equal keys win and
-// replaces what is not valid Unicode, so that other bytes would be stored than
-// were sent. The mutations may share memory with body.
+// decodeWrite decodes the body of POST /key, a JSON object of strings. It is stricter than
+// encoding/json, which keeps the last of two duplicate keys and replaces invalid Unicode, and so
+// would store different bytes than were sent. The mutations may share memory with body.
 func decodeWrite(body []byte, l fsm.Limits) ([]*commandpb.Mutation, error) {
 	p := parser{strictjson.NewParser(body)}
 	end := p.AtEnd()
@@ -171,7 +169,7 @@ func decodeWrite(body []byte, l fsm.Limits) ([]*commandpb.Mutation, error) {
 // parser reads objects of strings.
 type parser struct{ strictjson.Parser }
 
-// object reads what p stands before as an object of strings.
+// object parses an object of strings at the current position.
 func (p *parser) object(l fsm.Limits) (mutations []*commandpb.Mutation, err error) {
 	if !p.Take('{') {
 		return nil, p.Malformed("an object was expected")
@@ -179,7 +177,7 @@ func (p *parser) object(l fsm.Limits) (mutations []*commandpb.Mutation, err erro
 	if p.Space(); p.Take('}') {
 		return nil, nil
 	}
-	var seen map[string]struct{} // once there are many
+	var seen map[string]struct{} // allocated once there are many keys
 	for {
 		p.Space()
 		key, err := p.String("a key in double quotes was expected")
@@ -227,7 +225,7 @@ func checkValue(key, value []byte, l fsm.Limits) error {
 	return nil
 }
 
-// noteKey refuses a key that came before. A few keys are compared one by one.
+// checkDuplicate refuses a duplicate key. While there are few keys, it searches them linearly.
 func noteKey(seen map[string]struct{}, before []*commandpb.Mutation, key []byte) (map[string]struct{}, error) {
 	const few = 8
 	again := false
@@ -263,8 +261,8 @@ func (p *parser) value(key []byte) ([]byte, error) {
 	return p.String("a value in double quotes was expected")
 }
 
-// checkJSON refuses what encoding/json would take for something else: text that
-// is not valid Unicode, and fields that stand twice.
+// checkJSON refuses input that encoding/json would silently alter: invalid Unicode and duplicate
+// fields.
 func checkJSON(body []byte) error {
 	p := strictjson.NewParser(body)
 	if p.AtEnd() {
@@ -277,7 +275,7 @@ func checkJSON(body []byte) error {
 	return refusedText(err)
 }
 
-// refusedText is the answer to a body that strictjson did not take. Other errors stay.
+// jsonFailure converts a strictjson error to a failure. It returns other errors unchanged.
 func refusedText(err error) error {
 	var syntax *strictjson.SyntaxError
 	var duplicate *strictjson.DuplicateError
@@ -292,8 +290,7 @@ func refusedText(err error) error {
 	return err
 }
 
-// stepFailure is the answer to a part of a request that strictjson, or the part's
-// own type, did not take.
+// stepFailure converts the error from decoding the named part of a transaction.
 func stepFailure(name string, err error) error {
 	var wrongType *json.UnmarshalTypeError
 	reason := strings.TrimPrefix(err.Error(), "json: ")
@@ -307,18 +304,18 @@ func stepFailure(name string, err error) error {
 }
 
 const (
-	// leftToServer is what net/http itself reads of a body that was not wanted.
+	// leftToServer is how much of an unread body net/http discards itself.
 	leftToServer = 256 << 10
-	// mostUnread is how much of one is taken before the connection is cut.
+	// maxDiscardBytes is how much of an unread body is discarded before the connection is closed.
 	mostUnread = 64 << 20
 )
 
-// answerEarly has an answer go out before the body of r is read, and returns what is to be
-// called once it is written. Many clients read no answer before they have sent all, and
-// would see a broken connection instead of what is wrong. What comes is thrown away.
+// respondEarly prepares to respond before the body of r is read. Call finish after writing the
+// response, to discard the body. Many clients read nothing until they have sent everything, and
+// would otherwise see a broken connection instead of the error.
 func answerEarly(w *answer, r *http.Request) (finish func()) {
 	if r.ProtoMajor != 1 || r.ContentLength >= 0 && r.ContentLength < leftToServer || r.Header["Expect"] != nil {
-		return func() {} // who expects to be told to go on sends no body
+		return func() {} // a client that waits for 100 Continue sends no body
 	}
 	control := http.NewResponseController(w.ResponseWriter)
 	if control.EnableFullDuplex() != nil {
@@ -326,7 +323,7 @@ func answerEarly(w *answer, r *http.Request) (finish func()) {
 	}
 	return func() {
 		if control.Flush() == nil {
-			_, _ = io.CopyN(io.Discard, r.Body, mostUnread) // it is over, or the client has left
+			_, _ = io.CopyN(io.Discard, r.Body, mostUnread) // until the body ends or the client disconnects
 		}
 	}
 }

@@ -13,19 +13,19 @@ import (
 	"github.com/forkbikash/keyval/core/leaderlink"
 )
 
-// handlerFunc serves one call. Arg is what the path names, unescaped: a key or
-// a member's id. Nothing may be written before an error is returned.
+// handlerFunc serves one call. Arg is the unescaped path argument, such as a key or a member id. It
+// must not write anything before it returns an error.
 type handlerFunc func(w *answer, r *http.Request, arg string) error
 
-// resource is what one path offers. A zero method is not offered.
+// resource describes the methods of one path. A zero method is not allowed.
 type resource struct {
-	path                          string // in braces what it names
+	path                          string // with arguments in braces
 	get, put, post, patch, delete method // get serves HEAD too
 	allow                         string
-	params                        []string // query parameters that reads know
-	writeParams                   []string // and writes
-	anyQuery                      bool     // it ignores parameters that it does not know
-	headers                       []string // of unsupportedHeaders, those that its writes honour
+	params                        []string // query parameters that reads accept
+	writeParams                   []string // query parameters that writes accept
+	anyQuery                      bool     // ignore unknown parameters
+	headers                       []string // the unsupportedHeaders that its writes do support
 }
 
 type routes struct {
@@ -99,10 +99,10 @@ func (h *Handler) newRoutes() routes {
 	return r
 }
 
-// named are all resources, by their paths as people write them.
+// named returns all resources by path template.
 func (r *routes) named() map[string]*resource {
 	all := maps.Clone(r.fixed)
-	delete(all, "/key/") // is /key
+	delete(all, "/key/") // an alias of /key
 	maps.Copy(all, r.managing)
 	all["/key/{key}"], all["/cluster/{id}"] = r.key, r.member
 	all["/leases/{id}"], all["/leases/{id}/keepalive"] = r.lease, r.keepalive
@@ -110,7 +110,8 @@ func (r *routes) named() map[string]*resource {
 	return all
 }
 
-// managingRoutes are below /users, /roles and /tokens. What stands in braces is any name.
+// adminRoutes returns the routes below /users, /roles, /restore and /tokens. A segment in braces
+// matches any name.
 func (h *Handler) managingRoutes() map[string]*resource {
 	return map[string]*resource{
 		"/users/{name}":              {get: users.may(h.getUser), delete: root.may(h.deleteUser), allow: "GET, HEAD, DELETE", params: readParams},
@@ -127,7 +128,7 @@ func (h *Handler) managingRoutes() map[string]*resource {
 	}
 }
 
-// matches says whether a path is one of a template, and returns the first name in it.
+// matches reports whether path matches template, and returns its first argument.
 func matches(template, path string) (name string, ok bool) {
 	wanted, got := strings.Split(template, "/"), strings.Split(path, "/")
 	if len(wanted) != len(got) {
@@ -145,15 +146,15 @@ func matches(template, path string) (name string, ok bool) {
 	return name, true
 }
 
-// lastSegment is the last name in a path, unescaped.
+// lastSegment returns the last segment of a path, unescaped.
 func lastSegment(u *url.URL) string {
 	path := u.EscapedPath()
 	name, _ := url.PathUnescape(path[strings.LastIndexByte(path, '/')+1:]) // it was parsed before
 	return name
 }
 
-// find goes by the path as it was sent. A cleaned or unescaped one would take
-// keys such as ".." or "a%2Fb" for something else.
+// find routes by the path exactly as it was sent. Cleaning or unescaping it would misroute keys
+// such as ".." or "a%2Fb".
 func (h *Handler) find(u *url.URL) (res *resource, arg string, err error) {
 	path := u.EscapedPath()
 	if res = h.routes.fixed[path]; res != nil {
@@ -198,8 +199,8 @@ func (h *Handler) find(u *url.URL) (res *resource, arg string, err error) {
 	}
 }
 
-// meant is the path that joining an address and a path with too many slashes has made
-// something else of, as in http://localhost:11000//status/; empty if there is none.
+// suggestPath returns the intended path for one with extra slashes, as in
+// http://localhost:11000//status/, or "" if there is none.
 func (h *Handler) meant(path string) string {
 	one := "/" + strings.TrimLeft(path, "/")
 	if fixed := strings.TrimRight(one, "/"); h.routes.fixed[fixed] != nil {
@@ -268,13 +269,13 @@ func (h *Handler) dispatch(w *answer, r *http.Request) error {
 	if w.place, err = h.begin(w, r, asked.rule); err != nil {
 		return err
 	}
-	defer func() { w.place.End() }() // unless a watch has taken it over
+	defer func() { w.place.End() }() // unless a watch has taken ownership of it
 	return asked.serve(w, r, arg)
 }
 
-// checkOrigin keeps out what a web page of another site has a browser send. A
-// body is taken for JSON whatever its type is called, so a browser would not ask
-// first, and one on a trusted network reaches what its page does not.
+// checkOrigin refuses cross-origin requests from browsers (CSRF). Bodies are parsed as JSON
+// regardless of Content-Type, so a browser would send no preflight request, and a browser on a
+// trusted network can reach nodes that the page's own site cannot.
 func (h *Handler) checkOrigin(r *http.Request) error {
 	if h.origin.Check(r) == nil {
 		return nil
@@ -285,9 +286,9 @@ func (h *Handler) checkOrigin(r *http.Request) error {
 	}
 }
 
-// checkCluster refuses what is meant for another cluster. One that was made anew, or
-// restored, answers at the same address, and has other revisions, leases and sessions
-// by the same names.
+// checkCluster refuses a request that is meant for another cluster. A recreated or restored cluster
+// answers at the same address, and uses the same numbers for different revisions, leases and
+// sessions.
 func (h *Handler) checkCluster(r *http.Request) error {
 	meant := r.Header[api.HeaderCluster]
 	if meant == nil || meant[0] == h.clusterID {
@@ -300,8 +301,8 @@ func (h *Handler) checkCluster(r *http.Request) error {
 	}
 }
 
-// checkQuery refuses parameters that the call does not know: an answer must not
-// be weaker than what was asked for, unnoticed.
+// checkQuery refuses unknown query parameters, so that a response is never silently weaker than
+// what was requested.
 func checkQuery(r *http.Request, res *resource) error {
 	query, params := r.URL.RawQuery, res.params
 	if !reads(r) {
@@ -329,11 +330,11 @@ func checkQuery(r *http.Request, res *resource) error {
 	return nil
 }
 
-// Headers that would change what a write does, and that few calls honour. A read
-// may ignore those that concern it.
+// Headers that would change the meaning of a write, and that only some calls support. Reads may
+// ignore them.
 var unsupportedHeaders = []string{api.HeaderIdempotencyKey, api.HeaderAnswered, api.HeaderSession, ifMatch, ifNoneMatch, "Content-Encoding"}
 
-// notEncoded is a Content-Encoding that says nothing.
+// notEncoded is the Content-Encoding that means no encoding.
 var notEncoded = []string{"identity"}
 
 func checkHeaders(r *http.Request, res *resource) error {
@@ -354,8 +355,8 @@ func checkHeaders(r *http.Request, res *resource) error {
 	return nil
 }
 
-// isForm says whether a media type is that of a multipart form. The type that curl -d names
-// for whatever it sends is another.
+// isForm reports whether mediaType is a multipart form. It does not match the URL-encoded form
+// type, which curl -d sends for any body.
 func isForm(mediaType string) bool {
 	const form = "multipart/form-data"
 	return len(mediaType) >= len(form) && strings.EqualFold(mediaType[:len(form)], form)
@@ -365,8 +366,7 @@ func emptyKey(*answer, *http.Request, string) error {
 	return badRequest(codeEmptyKey, "empty key: put the key after /key/")
 }
 
-// openAPI describes every call but those between nodes. A test holds the
-// handlers to it.
+// openAPI describes every call except those between nodes. A test checks the handlers against it.
 //
 //go:embed openapi.json
 var openAPI []byte

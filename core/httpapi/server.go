@@ -13,25 +13,24 @@ import (
 
 const (
 	readHeaderTimeout = 10 * time.Second
-	readTimeout       = time.Minute // a body of 4 MiB over a slow line
+	readTimeout       = time.Minute // enough for 4 MiB over a slow link
 
 	idleTimeout = 3 * time.Minute
 
 	// A key of 4 KiB, each byte escaped, and room for a browser's headers.
 	maxHeaderBytes = 64 << 10
 
-	answerMargin = 10 * time.Second // to write an answer once it is known
+	answerMargin = 10 * time.Second // to write a response once it is ready
 
-	// mostStreams is how many requests a connection of HTTP/2 carries at a time. Further ones wait, and
-	// watches and locks may keep them waiting for ever: 250, as net/http has it, are too few.
+	// maxHTTP2Streams limits the concurrent requests on an HTTP/2 connection. Further requests
+	// wait, possibly forever behind watches and locks, so net/http's default of 250 is too low.
 	mostStreams = 10_000
 )
 
-// NewServer returns a server for h, which is a [Handler] or leads to one, with
-// every timeout set, so that slow or silent clients cannot hold connections
-// forever. Calls that take longer move their own deadlines. Its Shutdown waits
-// for requests, and not for connections that never sent one. Of o it uses
-// RequestTimeout, MaxConns and Logger.
+// NewServer returns a server for h, which is or wraps a [Handler]. It sets every timeout, so that
+// slow or silent clients cannot hold connections forever; long calls extend their own deadlines.
+// Its Shutdown waits for requests, but not for connections that never sent one. It uses only
+// RequestTimeout, MaxConns and Logger from o.
 func NewServer(h http.Handler, o Options) *http.Server {
 	o = o.withDefaults()
 	unused := &silent{conns: make(map[net.Conn]struct{})}
@@ -55,50 +54,49 @@ func NewServer(h http.Handler, o Options) *http.Server {
 	return s
 }
 
-// allowTime lets a request's answer come after d, whatever the server's
-// WriteTimeout. No read deadline is left by then: net/http lifts it once the
-// body is read.
+// extendWriteDeadline allows a response to take d, regardless of the server's WriteTimeout. The
+// read deadline needs no change: net/http clears it once the body is read.
 func allowTime(w *answer, d time.Duration) {
-	// A writer without deadlines, as in tests, needs none moved.
+	// Some writers, as in tests, do not support deadlines.
 	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(d + answerMargin))
 }
 
-// connections are a server's. Each takes a file descriptor of the process, which needs
-// some for its log and for the other nodes. So there are no more than a limit: whoever
-// comes then takes the place of the one that is idle for longest. Where none is idle, he is
-// told that the node is busy, unless he is another node.
+// connections tracks and limits a server's connections. Each uses a file descriptor, and the
+// process must keep some for its log and for other nodes. At the limit, a new connection replaces
+// the one that has been idle longest. If none is idle, the client is told that the node is busy,
+// unless it is another node.
 type connections struct {
-	most int // 0 for any number
+	most int // 0 means no limit
 
 	mu   sync.Mutex
 	open map[net.Conn]*connection
-	idle *list.List // of connections, the one that is idle for longest first
+	idle *list.List // idle connections, longest idle first
 }
 
-// connection is what requests know of theirs.
+// connection is the per-connection state that requests can reach.
 type connection struct {
 	net.Conn
 	all  *connections
-	over bool          // there was no room for it
+	over bool          // accepted beyond the limit
 	idle *list.Element // nil while it serves a request
-	kept bool          // whoever takes it over calls closed
+	kept bool          // the handler that hijacks it calls closed
 
-	// What a handler does with it, which may take longer than the request: behind
-	// http.TimeoutHandler it does.
+	// A handler's ongoing use of the connection. It can outlive the request, as it does behind
+	// http.TimeoutHandler.
 	mu      sync.Mutex
 	asking  *question
 	leaving *leaving
 }
 
-// connOf is the key of a connection in the contexts of its requests.
+// connKey is the context key for a request's connection.
 type connOf struct{}
 
 func newConnections(most int) *connections {
 	return &connections{most: most, open: make(map[net.Conn]*connection), idle: list.New()}
 }
 
-// connIn is nil where the context of a request ends for good reason alone: in HTTP/2, on
-// a stream of operations, and without [NewServer].
+// requestConn returns the connection of r. It returns nil if a half-close cannot cancel the
+// request's context: in HTTP/2, on a stream of operations, and without [NewServer].
 func connIn(r *http.Request) *connection {
 	c, _ := r.Context().Value(connOf{}).(*connection)
 	if r.ProtoMajor != 1 {
@@ -111,14 +109,14 @@ func withoutConn(ctx context.Context) context.Context {
 	return context.WithValue(ctx, connOf{}, (*connection)(nil))
 }
 
-// enter is a server's ConnContext hook, which comes first.
+// add is the server's ConnContext hook, which runs before ConnState.
 func (cs *connections) enter(ctx context.Context, conn net.Conn) context.Context {
 	c := &connection{Conn: conn, all: cs}
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if cs.most > 0 && len(cs.open) >= cs.most && !cs.makeRoom() {
 		c.over = true
-		if len(cs.open) >= cs.most+cs.most/8 { // not even for an answer
+		if len(cs.open) >= cs.most+cs.most/8 { // too far over the limit even to send an error
 			_ = conn.Close()
 		}
 	}
@@ -126,7 +124,7 @@ func (cs *connections) enter(ctx context.Context, conn net.Conn) context.Context
 	return context.WithValue(ctx, connOf{}, c)
 }
 
-// makeRoom closes the connection that is idle for longest, if there is one.
+// evictIdle closes the connection that has been idle longest, and reports whether there was one.
 func (cs *connections) makeRoom() bool {
 	oldest := cs.idle.Front()
 	if oldest == nil {
@@ -134,11 +132,11 @@ func (cs *connections) makeRoom() bool {
 	}
 	c := oldest.Value.(*connection)
 	cs.forget(c)
-	_ = c.Close() // its client connects again when it needs to
+	_ = c.Close() // its client reconnects when it needs to
 	return true
 }
 
-// note is a server's ConnState hook.
+// trackState is the server's ConnState hook.
 func (cs *connections) note(conn net.Conn, state http.ConnState) {
 	c := cs.change(conn, state)
 	if c != nil && (state == http.StateIdle || state == http.StateHijacked) {
@@ -168,7 +166,7 @@ func (cs *connections) change(conn net.Conn, state http.ConnState) *connection {
 	return c
 }
 
-// endRequest ends what a handler still does with the connection.
+// endRequest stops a handler's remaining use of the connection.
 func (c *connection) endRequest(taken bool) {
 	c.mu.Lock()
 	asking, leaving := c.asking, c.leaving
@@ -197,20 +195,20 @@ func (cs *connections) forget(c *connection) {
 	delete(cs.open, c.Conn)
 }
 
-// keep says whether a connection that is taken over from the server holds its place until
-// closed is called. Nobody tells of others when they are closed.
+// keep sets whether a hijacked connection counts toward the limit until closed is called. The
+// server does not report when a hijacked connection is closed.
 func (c *connection) keep(kept bool) {
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()
 	c.kept = kept
 }
 
-// KeepPlace has the connection of r go on to count among those of its server when another API takes it
-// over, until free is called. The error says that there is no room for it.
+// KeepPlace keeps the connection of r counted toward its server's limit after another API hijacks
+// it, until free is called. It returns an error if the connection is over the limit.
 func KeepPlace(r *http.Request) (free func(), err error) {
 	c, _ := r.Context().Value(connOf{}).(*connection)
 	switch {
-	case c == nil: // the server is not one of ours
+	case c == nil: // the server is not from NewServer
 		return func() {}, nil
 	case c.over:
 		return nil, errors.New("the node has reached its connection limit and no connection is idle: try again soon or ask another node")
@@ -226,10 +224,10 @@ func (c *connection) closed() {
 	c.all.forget(c)
 }
 
-// checkRoom refuses a request for whose connection there is no room. Whoever asks how the
-// node is gets an answer, and so do other nodes.
+// checkConnLimit refuses a request whose connection is over the limit. Health checks, metrics and
+// other nodes are exempt.
 func (h *Handler) checkRoom(r *http.Request, res *resource) error {
-	// With HTTP/2, too.
+	// Unlike requestConn, this covers HTTP/2.
 	if c, _ := r.Context().Value(connOf{}).(*connection); c == nil || !c.over || res.anyQuery ||
 		forwarded(r) && (!h.rules().Enforced() || h.isPeer(r)) {
 		return nil
@@ -240,16 +238,16 @@ func (h *Handler) checkRoom(r *http.Request, res *resource) error {
 	}
 }
 
-// silent are a server's connections on which nothing was ever sent, such as a
-// client's spare ones. Shutdown takes each for a request that is about to come
-// until it is five seconds old, and a node that stops would wait for them.
+// unusedConns tracks the connections that have never sent anything, such as a client's spare ones.
+// Shutdown treats them as active until they are five seconds old, which would delay a stopping
+// node.
 type silent struct {
 	mu      sync.Mutex
 	conns   map[net.Conn]struct{}
 	closing bool
 }
 
-// note is a server's ConnState hook.
+// trackState is the server's ConnState hook.
 func (s *silent) note(c net.Conn, state http.ConnState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -263,7 +261,7 @@ func (s *silent) note(c net.Conn, state http.ConnState) {
 	}
 }
 
-// close cuts them. No request was begun on any.
+// close closes all unused connections. None of them has started a request.
 func (s *silent) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -47,14 +47,14 @@ func decodeSettings(body []byte) (*commandpb.Settings, error) {
 	if err := checkJSON(body); err != nil {
 		return nil, err
 	}
-	// A pointer does not tell null from a setting that is not named.
+	// A pointer field cannot distinguish null from an absent setting.
 	var named map[string]json.RawMessage
 	if err := json.Unmarshal(body, &named); err != nil || len(named) == 0 {
 		return nil, badRequest(codeInvalidType, `the body has no settings: send a JSON object such as {"max_value_bytes":2097152}`)
 	}
 	for name, value := range named {
 		var number uint64
-		// The value is not repeated: what is sent to the wrong call may be a secret.
+		// The error does not quote the value, which may be a secret sent to the wrong endpoint.
 		if err := json.Unmarshal(value, &number); err != nil || string(value) == "null" {
 			return nil, badRequest(codeInvalidSetting, "invalid value for %s: a setting must be a non-negative integer", quote(name))
 		}
@@ -82,7 +82,7 @@ func wireSettings(s *commandpb.Settings) api.Settings {
 	}
 }
 
-// postCompact gives up the history before a revision.
+// postCompact discards the history before a revision.
 func (h *Handler) postCompact(w *answer, r *http.Request, _ string) error {
 	if done, err := h.sendAway(w, r); done || err != nil {
 		return err
@@ -99,7 +99,7 @@ func (h *Handler) postCompact(w *answer, r *http.Request, _ string) error {
 	return h.write(w, r, body, command.Compact(asked.Revision), h.answerWritten)
 }
 
-// encrypts is what nodes offer since a later release.
+// encryptionReporter is an optional interface of a [Node].
 type encrypts interface {
 	Encryption() fsm.Encryption
 	EncryptionChanges() map[string]uint64
@@ -108,24 +108,25 @@ type encrypts interface {
 // Encryption is what a handler needs to know of a node whose encryption can change while it
 // runs.
 type Encryption interface {
-	// Changeable says why the encryption cannot change. All nodes of a cluster are alike.
+	// Changeable returns an error if the encryption cannot change. It is the same on all nodes.
 	Changeable() error
-	// Required says whether this node refuses plain text. Nobody is to send a password before.
+	// Required reports whether this node refuses plain text. Until it does, clients should not send
+	// passwords.
 	Required() bool
-	// Authorities are those that nodes have their certificates from, in PEM. It is empty while
-	// this node has none.
+	// Authorities returns the CA certificates that issue node certificates, in PEM. It is empty
+	// while this node has none.
 	Authorities() string
 }
 
 const (
-	codeInvalidStep   = "invalid_step"   // 400: no step of the encryption
-	codeNotChangeable = "not_changeable" // 409: the encryption is as the nodes were started with
+	codeInvalidStep   = "invalid_step"   // 400: unknown encryption step
+	codeNotChangeable = "not_changeable" // 409: the encryption was fixed when the nodes started
 )
 
-// EncryptionSteps are the names of the steps, by the numbers of commandpb.Encryption.
+// EncryptionSteps holds the names of the steps, indexed by commandpb.Encryption.
 var EncryptionSteps = []string{api.EncryptionOff, api.EncryptionAccept, api.EncryptionSend, api.EncryptionRequire}
 
-// getEncryption answers as this node knows it.
+// getEncryption returns this node's view of the encryption.
 func (h *Handler) getEncryption(w *answer, _ *http.Request, _ string) error {
 	return h.answerEncryption(w)
 }
@@ -146,7 +147,7 @@ func (h *Handler) answerEncryption(w *answer) error {
 	return h.sendJSON(w, http.StatusOK, typeJSON, answer)
 }
 
-// putEncryption says where the cluster is to go.
+// putEncryption sets the step that the cluster moves toward.
 func (h *Handler) putEncryption(w *answer, r *http.Request, _ string) error {
 	var asked struct{ Goal string }
 	body, err := h.readObject(w, r, &asked, `{"goal":"require"}`)

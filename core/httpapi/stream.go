@@ -26,20 +26,20 @@ func (h *Handler) postStream(w *answer, r *http.Request, _ string) error {
 	conn := operationsConn{answerSink{w, http.NewResponseController(w.ResponseWriter)}, r}
 	header := w.Header()
 	header[contentType] = typeOperations
-	header["X-Accel-Buffering"] = []string{"no"} // or nginx holds results back
+	header["X-Accel-Buffering"] = []string{"no"} // stops nginx from buffering results
 	h.setCommon(header)
 	common := header.Clone()
-	// Else net/http reads an HTTP/1.1 request to its end before it sends an answer.
-	_ = conn.control.EnableFullDuplex() // others need none of it
+	// Otherwise net/http reads an HTTP/1.1 request to its end before it responds.
+	_ = conn.control.EnableFullDuplex() // other protocols do not need it
 	w.WriteHeader(http.StatusOK)
 	_ = conn.write(nil) // sends the header; if that fails, the first result fails too
 	defer conn.armDeadline()
-	// net/http ends a request's context with any failed read, also with one that is
-	// ended here by its deadline.
+	// net/http cancels a request's context on any failed read, including one that the stream
+	// interrupts with a deadline.
 	ctx := withoutConn(context.WithoutCancel(r.Context()))
 	from := h.admitted(w, r)
 	quota := h.quotaOf(r, from)
-	defer quota.End(math.MaxInt) // of operations that panicked
+	defer quota.End(math.MaxInt) // releases the slots of operations that panicked
 	all := operations{quota, h, r, common, from}
 	if h.opts.Trace != nil && h.opts.Trace.Choose != nil {
 		h.streams.Serve(ctx, conn, tracedOperations{all})
@@ -49,8 +49,8 @@ func (h *Handler) postStream(w *answer, r *http.Request, _ string) error {
 	return nil
 }
 
-// operationsConn is the connection of a stream. Nor does net/http read what is left of the
-// request once its read deadline has passed.
+// operationsConn is the connection of a stream. Once its read deadline has passed, net/http does
+// not read the rest of the request either.
 type operationsConn struct {
 	answerSink
 	request *http.Request
@@ -65,7 +65,7 @@ func (c operationsConn) Send(results []byte) error { return c.write(results) }
 func (c operationsConn) AfterGone(ctx context.Context, leave func()) (stop func() bool) {
 	conn := connIn(c.request)
 	return onLeave(c.request, func() {
-		if conn != nil { // one that takes results is there
+		if conn != nil { // it may only have half-closed, and still read results
 			untilGone(ctx, conn, patienceUnasked, func() error { return errCannotAsk }, leave)
 			return
 		}
@@ -73,12 +73,12 @@ func (c operationsConn) AfterGone(ctx context.Context, leave func()) (stop func(
 	})
 }
 
-// operations serves those of a stream as the handler serves requests.
+// operations serves the operations of a stream as ordinary requests.
 type operations struct {
 	*streamQuota
 	h      *Handler
 	stream *http.Request
-	common http.Header // of the stream's answer, which results do not repeat
+	common http.Header // the stream's response headers, which results do not repeat
 	from   *lasting
 }
 
@@ -119,7 +119,7 @@ func (s operations) MayRead(id uint64, key string) bool {
 		return true
 	}
 	if last := s.from.last.Load(); last != nil && last.rules == rules && last.user != nil && last.user.ID() == id {
-		return last.user.MayRead([]byte(key)) // most often it is who sends the whole stream
+		return last.user.MayRead([]byte(key)) // the common case: the stream's own user
 	}
 	u, known := rules.UserByID(id)
 	return known && u.MayRead([]byte(key))
@@ -197,12 +197,12 @@ func (s operations) requestOf(ctx context.Context, o *mux.Operation) (*http.Requ
 	return r.WithContext(ctx), nil
 }
 
-// recorder keeps an answer.
+// recorder is a ResponseWriter that buffers the result of a stream operation.
 type recorder struct {
 	header http.Header
 	status int
 	body   []byte
-	held   int64 // of the handler's memory, until the answer is sent
+	held   int64 // bytes reserved from the handler's memory until the result is sent
 	from   *lasting
 }
 
@@ -217,7 +217,7 @@ func (w *recorder) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// result is the answer without the fields that the stream's own has alike.
+// result returns the recorded response without the headers that equal those in common.
 func (w *recorder) result(common http.Header) *mux.Result {
 	for name, values := range common {
 		if slices.Equal(w.header[name], values) {

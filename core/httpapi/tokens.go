@@ -20,7 +20,7 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-// joinTTL is how long machines can join with a token for which no time is given, in seconds.
+// joinTTL is the default lifetime of a join token, in seconds.
 const joinTTL = 3600
 
 var tokenKinds = map[commandpb.Token_Kind]string{
@@ -43,9 +43,9 @@ func wireToken(rules *access.Rules, t *commandpb.Token) api.Token {
 	return token
 }
 
-func dateOf(ms int64) time.Time { return time.UnixMilli(ms).UTC() } //nolint:forbidigo // a date is what is wanted
+func dateOf(ms int64) time.Time { return time.UnixMilli(ms).UTC() } //nolint:forbidigo // a wall-clock date is intended
 
-// getTokens lists one's own, or those of all for root.
+// getTokens lists the user's own tokens. Root can ask for those of all users.
 func (h *Handler) getTokens(w *answer, r *http.Request, _ string) error {
 	p := parseParameters(r.URL.RawQuery)
 	everybodys := p.flag("all")
@@ -107,7 +107,7 @@ func checkTokenTTL(ttl uint64) error {
 	return nil
 }
 
-// ownerOf is the user whom a new token is for: who asks, if none is named.
+// ownerOf returns the id of the user who will own a new token. The default is the sender.
 func (h *Handler) ownerOf(w *answer, r *http.Request, name string, kind commandpb.Token_Kind) (id uint64, err error) {
 	u, err := h.userOf(w, r)
 	switch {
@@ -130,17 +130,18 @@ func (h *Handler) ownerOf(w *answer, r *http.Request, name string, kind commandp
 	return owner.ID(), nil
 }
 
-// newToken is a request for a token that ends after ttl seconds, or never.
+// newToken is a request for a token that expires after ttl seconds, or never if ttl is 0.
 type newToken struct {
 	body  []byte
-	as    *access.User // who asks; nil is the sender
+	as    *access.User // the acting user; nil means the sender
 	ttl   uint64
 	token func() (*commandpb.Token, error)
-	// told is called with the token before it is sent, at the leader and at a node that forwards. It may be nil.
+	// onCreated is called with the token before it is sent, both on the leader and on a forwarding
+	// node. It may be nil.
 	told func(w *answer, t api.Token)
 }
 
-// makeToken draws the secret, which only this answer has.
+// makeToken creates a token. Its secret appears only in this response.
 func (h *Handler) makeToken(w *answer, r *http.Request, n newToken) error {
 	secret, hash := credentials.NewSecret()
 	return h.changeAccess(w, r, accessChange{
@@ -159,7 +160,7 @@ func (h *Handler) makeToken(w *answer, r *http.Request, n newToken) error {
 		},
 		reply: func(w *answer, rules *access.Rules, result fsm.Result) error {
 			t, found := rules.Token(result.ID)
-			if !found { // it was revoked since, or made room
+			if !found { // it has since been revoked or evicted
 				return errNoToken
 			}
 			made := wireToken(rules, t)
@@ -196,27 +197,27 @@ func (h *Handler) deleteToken(w *answer, r *http.Request, arg string) error {
 	})
 }
 
-// pathTokenUse is where the leader takes from followers when tokens were used.
+// pathTokenUse is where followers report token use to the leader.
 const pathTokenUse = "/token-use"
 
 const (
-	// Uses that come together are noted together.
+	// Uses are recorded in batches.
 	useDelay      = time.Second
 	useRetry      = 10 * time.Second
 	usesTogether  = 100
 	useLogTimeout = 5 * time.Second
 )
 
-// tokenUses are noted in the log in the background: nobody's request waits for it.
+// tokenUses records token use in the log in the background, so that no request waits for it.
 type tokenUses struct {
 	behind *background
 	note   func(ctx context.Context, uses map[uint64]int64) error
 
 	mu      sync.Mutex
-	waiting map[uint64]int64 // by the id of the token, in Unix milliseconds; nil if nothing waits
+	waiting map[uint64]int64 // Unix milliseconds by token id; nil if nothing is queued
 }
 
-// add is told of a use.
+// add queues a use of a token.
 func (u *tokenUses) add(token uint64, at time.Time) {
 	u.wait(map[uint64]int64{token: at.UnixMilli()}, useDelay) //nolint:forbidigo // nodes have no other clock in common
 }
@@ -245,7 +246,7 @@ func (u *tokenUses) send(ctx context.Context) {
 	}
 }
 
-// noteUses has the leader note when tokens were used.
+// recordUses asks the leader to record when tokens were used.
 func (h *Handler) noteUses(ctx context.Context, uses map[uint64]int64) error {
 	leader, err := h.knownLeader()
 	if err != nil {

@@ -42,13 +42,13 @@ func (h *Handler) postTxn(w *answer, r *http.Request, _ string) error {
 	return h.write(w, r, body, c, reply)
 }
 
-// looks is what nodes offer since a later release.
+// readOnlyEvaluator is an optional interface of a [Node].
 type looks interface {
 	Look(c *commandpb.Command) fsm.Result
 }
 
-// look answers a transaction that only reads, at any node and without a place in the log. It can be
-// sent again, so its identity does not matter.
+// serveReadOnlyTxn serves a read-only transaction on any node, without a log entry. It is safe to
+// repeat, so it needs no idempotency key.
 func (h *Handler) look(w *answer, r *http.Request, n looks, c *commandpb.Command, reply replyFunc) error {
 	ctx, cancel := w.within(r, h.opts.RequestTimeout)
 	defer cancel()
@@ -123,7 +123,7 @@ func decodeBranch(name string, raw []json.RawMessage, l fsm.Limits) ([]*commandp
 	return branch, nil
 }
 
-// nestedTxn is a transaction within another.
+// nestedTxn converts a transaction that is nested in another.
 func nestedTxn(name string, t *api.TxnRequest, l fsm.Limits) (*commandpb.Txn, error) {
 	txn := &commandpb.Txn{}
 	for i, c := range t.Compare {
@@ -192,7 +192,7 @@ func optionalLease(id string) (uint64, error) {
 	return parseLease(id)
 }
 
-// rangeNamed is the range of a prefix, if there is one, or from one key to below another.
+// rangeNamed returns the range of prefix if it is not empty, and otherwise [from, to).
 func rangeNamed(from, to, prefix string) fsm.Range {
 	if prefix != "" {
 		return fsm.Prefix(prefix)
@@ -257,7 +257,7 @@ func appendTxnResponse(b []byte, txn *commandpb.Txn, result fsm.Result) []byte {
 	return append(b, "}\n"...)
 }
 
-// appendOutcome appends what came of a transaction, or of one within another.
+// appendOutcome appends the outcome of a top-level or nested transaction.
 func appendOutcome(b []byte, txn *commandpb.Txn, succeeded bool, steps []fsm.StepResult) []byte {
 	done := txn.GetSuccess()
 	if !succeeded {
@@ -300,7 +300,7 @@ func appendStep(b []byte, done *commandpb.Operation, step *fsm.StepResult) []byt
 	return append(appendPrevious(b, step.Previous), '}')
 }
 
-// appendPrevious appends the field with what there was before, if there was something.
+// appendPrevious appends the "previous" field, unless it would be empty.
 func appendPrevious(b []byte, was []fsm.KeyValue) []byte {
 	if len(was) == 0 {
 		return b

@@ -35,7 +35,7 @@ func (h *Handler) getUsers(w *answer, r *http.Request, _ string) error {
 	return h.sendJSON(w, http.StatusOK, typeJSON, all)
 }
 
-// getUser tells users of themselves, and root of all.
+// getUser returns a user. Users may read themselves, and root may read all.
 func (h *Handler) getUser(w *answer, r *http.Request, name string) error {
 	rules, elsewhere, err := h.beforeRules(w, r)
 	if elsewhere || err != nil {
@@ -88,7 +88,7 @@ func (h *Handler) postUser(w *answer, r *http.Request, _ string) error {
 	})
 }
 
-// checkHash refuses what cannot take the place of a password.
+// checkHash validates a password hash that is given instead of a password.
 func checkHash(password, hash string) error {
 	if hash != "" && password != "" {
 		return badRequest(codeInvalidPassword, "send either password or password_hash, not both")
@@ -99,7 +99,7 @@ func checkHash(password, hash string) error {
 	return credentials.CheckHash(hash)
 }
 
-// notHashed is why there is no hash of a password: nothing was proposed.
+// hashFailure converts an error from hashing a password. Nothing was proposed.
 func notHashed(err error) error {
 	if errors.Is(err, credentials.ErrPassword) {
 		return err
@@ -114,8 +114,8 @@ func (h *Handler) deleteUser(w *answer, r *http.Request, name string) error {
 	return h.changeAccess(w, r, accessChange{make: made(command.DeleteUser(name)), reply: h.answerChanged})
 }
 
-// putPassword lets users change their own, if they know the present one: a token that was found
-// somewhere is not enough to lock its user out.
+// putPassword lets users change their own password if they know the current one, so that a leaked
+// token is not enough to lock its user out.
 func (h *Handler) putPassword(w *answer, r *http.Request, name string) error {
 	var asked api.Password
 	body, err := h.readObject(w, r, &asked, `{"password":"...","current":"..."}`)
@@ -125,7 +125,7 @@ func (h *Handler) putPassword(w *answer, r *http.Request, name string) error {
 	if err := checkHash(asked.Password, asked.PasswordHash); err != nil {
 		return err
 	}
-	if asked.PasswordHash != "" { // which says how much work each login is
+	if asked.PasswordHash != "" { // a hash determines the cost of each login
 		err = h.allow(w, r, root.check)
 	} else {
 		err = h.checkCurrent(w, r, name, asked.Current)
@@ -149,8 +149,8 @@ func (h *Handler) putPassword(w *answer, r *http.Request, name string) error {
 	})
 }
 
-// asNode is everybody if a node asks for itself, and nil otherwise. Who has a node's key can do
-// everything, and so give root another password when the last one is lost.
+// asNode returns [access.Everybody] if a node is acting for itself, and otherwise nil. The holder
+// of a node's key can do everything, including resetting a lost root password.
 func (h *Handler) asNode(w *answer, r *http.Request) *access.User {
 	if !h.rules().Enforced() {
 		return nil
@@ -161,8 +161,8 @@ func (h *Handler) asNode(w *answer, r *http.Request) *access.User {
 	return access.Everybody
 }
 
-// checkCurrent looks at the present password at the node that its user talks to: those who guess
-// are slowed down by where they are.
+// checkCurrent checks the current password on the node that the client is connected to, so that
+// guesses are rate limited by the client's address.
 func (h *Handler) checkCurrent(w *answer, r *http.Request, name, current string) error {
 	return h.allow(w, r, func(s *sender) error {
 		if s.node {
@@ -242,7 +242,7 @@ func (h *Handler) getRoles(w *answer, r *http.Request, _ string) error {
 	return h.sendJSON(w, http.StatusOK, typeJSON, all)
 }
 
-// getRole tells users what their own roles allow, and root of all.
+// getRole returns a role. Users may read their own roles, and root may read all.
 func (h *Handler) getRole(w *answer, r *http.Request, name string) error {
 	rules, elsewhere, err := h.beforeRules(w, r)
 	if elsewhere || err != nil {
@@ -332,16 +332,16 @@ func (h *Handler) changeGrant(w *answer, r *http.Request, name string, change fu
 	return h.changeRole(w, r, body, name, change(of))
 }
 
-// accessChange is a request to change who may do what. It reaches the leader whatever Forward
-// says: to redirect it would have a password sent twice. There it is made, since passwords are
-// hashed and secrets drawn where they are proposed.
+// accessChange is a request to change users, roles, tokens or enforcement. It is always proxied to
+// the leader, regardless of Forward, because a redirect would send a password twice. The leader
+// builds the command, since passwords are hashed and secrets generated where they are proposed.
 type accessChange struct {
-	body []byte       // as it was received, to send on
-	as   *access.User // who asks; nil is the sender
+	body []byte       // as received, for forwarding
+	as   *access.User // the acting user; nil means the sender
 	make func(ctx context.Context) (*commandpb.Command, error)
-	// reply answers it by the rules that it has left.
+	// reply writes the response, given the rules after the change.
 	reply func(w *answer, rules *access.Rules, result fsm.Result) error
-	// relayed is that of [leaderCall].
+	// relayed is passed to [leaderCall].
 	relayed func(body []byte)
 }
 
@@ -367,7 +367,7 @@ func (h *Handler) changeAccess(w *answer, r *http.Request, c accessChange) error
 	})
 }
 
-// made is for changes whose command needs no time.
+// fixedCommand is the build function for a command that is known in advance.
 func made(c *commandpb.Command) func(context.Context) (*commandpb.Command, error) {
 	return func(context.Context) (*commandpb.Command, error) { return c, nil }
 }
@@ -376,7 +376,7 @@ func (h *Handler) answerChanged(w *answer, _ *access.Rules, result fsm.Result) e
 	return h.answerWritten(w, result)
 }
 
-// readObject reads the body of r into v, as [decodeObject] does, and returns it to send on.
+// readObject decodes the body of r into v like [decodeObject], and returns it for forwarding.
 func (h *Handler) readObject(w *answer, r *http.Request, v any, example string) ([]byte, error) {
 	body, err := h.readJSON(w, r)
 	if err != nil {
@@ -385,8 +385,8 @@ func (h *Handler) readObject(w *answer, r *http.Request, v any, example string) 
 	return body, decodeObject(body, v, example)
 }
 
-// decodeObject reads a body into v, a pointer to what has its fields. The errors repeat none of
-// the values: they may be passwords.
+// decodeObject decodes body into the struct that v points to. Its errors never quote values, which
+// may be passwords.
 func decodeObject(body []byte, v any, example string) error {
 	var known *failure
 	if err := checkJSON(body); errors.As(err, &known) {
@@ -404,10 +404,10 @@ func decodeObject(body []byte, v any, example string) error {
 	case strings.Contains(err.Error(), "unknown field"):
 		return badRequest(codeUnknownField, "%s: this version does not support it; send a JSON object such as %s", strings.TrimPrefix(err.Error(), "json: "), example)
 	}
-	return badRequest(codeInvalidPermission, "%v: send a JSON object such as %s", err, example) // only permissions have rules of their own
+	return badRequest(codeInvalidPermission, "%v: send a JSON object such as %s", err, example) // only permissions have their own validation
 }
 
-// beforeRules is beforeRead for what the rules tell.
+// beforeRules is beforeRead for reads of the access rules.
 func (h *Handler) beforeRules(w *answer, r *http.Request) (rules *access.Rules, elsewhere bool, err error) {
 	how, elsewhere, err := h.beforeRead(w, r, 0)
 	if elsewhere || err != nil {
@@ -425,7 +425,7 @@ func (h *Handler) getAccess(w *answer, r *http.Request, _ string) error {
 	return h.sendJSON(w, http.StatusOK, typeJSON, api.Access{Enforced: rules.Enforced()})
 }
 
-// patchAccess switches on that whoever asks must be a user who may, or off.
+// patchAccess enables or disables access control.
 func (h *Handler) patchAccess(w *answer, r *http.Request, _ string) error {
 	var asked struct{ Enforced *bool }
 	body, err := h.readObject(w, r, &asked, `{"enforced":true}`)
@@ -451,15 +451,14 @@ func (h *Handler) patchAccess(w *answer, r *http.Request, _ string) error {
 	})
 }
 
-// proven says whether nodes prove to each other who they are, and nobody reads passwords on the
-// way.
+// isSecured reports whether nodes authenticate each other and passwords are encrypted in transit.
 func (h *Handler) proven() bool {
 	return h.opts.PeerNode != nil && (h.opts.Encryption == nil || h.opts.Encryption.Required())
 }
 
-// MayEnforce is for another API whose clients send passwords in plain text, too: it lets a node have
-// everybody log in that is alone, and so has nobody who passes on what others ask for. No node joins
-// until done is called.
+// MayEnforce checks whether access control can be enabled through another API whose clients send
+// passwords in plain text anyway. It also allows a single node without certificates, since no other
+// node forwards requests to it. In that case no node can join until done is called.
 func (h *Handler) MayEnforce() (done func(), err error) {
 	if h.proven() {
 		return func() {}, h.checkEnforceable(true)
@@ -475,7 +474,7 @@ func (h *Handler) MayEnforce() (done func(), err error) {
 	return h.joining.Unlock, nil
 }
 
-// checkEnforceable refuses what would lock everybody out, nodes or people.
+// checkEnforceable refuses to enable access control if that would lock out nodes or users.
 func (h *Handler) checkEnforceable(toldApart bool) error {
 	if h.opts.Credentials == nil || !toldApart {
 		return &failure{
@@ -499,8 +498,8 @@ func (h *Handler) checkEnforceable(toldApart bool) error {
 	}
 }
 
-// checkJoinable refuses a second node where the first has everybody log in, and could not know for
-// whom the other asks.
+// checkJoinable refuses a second node if the first enforces access without certificates, and so
+// could not trust the user of a forwarded request.
 func (h *Handler) checkJoinable() error {
 	if h.proven() || !h.rules().Enforced() {
 		return nil

@@ -30,13 +30,13 @@ const headerLastEventID = "Last-Event-ID"
 
 var watchParams = []string{"key", "prefix", "from", "to", "since", "wait"}
 
-// longestPoll is the most that a long poll may wait.
+// maxPollWait is the longest that a long poll may wait.
 const longestPoll = 10 * time.Minute
 
-// watchRequest is what GET /watch asks for.
+// watchRequest is a parsed GET /watch request.
 type watchRequest struct {
 	keys  fsm.Range
-	since *fsm.Position // nil for from now on
+	since *fsm.Position // nil means from now on
 	wait  time.Duration // 0 for a stream
 }
 
@@ -46,7 +46,7 @@ func (h *Handler) getWatch(w *answer, r *http.Request, _ string) error {
 	if err != nil {
 		return err
 	}
-	// A client may have seen more elsewhere than this node has applied yet.
+	// The client may have seen a later revision on another node.
 	var after fsm.Position
 	if q.since != nil {
 		after = *q.since
@@ -54,7 +54,7 @@ func (h *Handler) getWatch(w *answer, r *http.Request, _ string) error {
 	ctx, cancel := w.within(r, h.opts.RequestTimeout)
 	_, err = h.leader.ReadBarrier(ctx, node.ReadOptions{MinRevision: after.Revision})
 	cancel()
-	var lost *failure // what an EventSource is told first
+	var lost *failure // the first event for an EventSource
 	if err != nil {
 		if lost = h.watchFailure(err); lost.status != http.StatusGone || !asksForEvents(r) {
 			return lost
@@ -96,7 +96,7 @@ func parseWatch(r *http.Request) (q watchRequest, err error) {
 			return q, badRequest(codeEmptyKey, "empty key: a key must have at least one byte")
 		}
 	}
-	// A browser that connects again repeats the query, and adds where it was.
+	// A browser that reconnects repeats the query and adds its last position.
 	if since := cmp.Or(r.Header.Get(headerLastEventID), p.text("since")); since != "" || p.has("since") {
 		at, ok := parsePosition(since)
 		if !ok {
@@ -113,10 +113,10 @@ func parseWatch(r *http.Request) (q watchRequest, err error) {
 	return q, p.err
 }
 
-// readAnew ends the details of a watch that has lost changes.
+// resyncAdvice ends the problem detail for a watch that has missed changes.
 const readAnew = ", and watch since the " + headerRevision + " of that response"
 
-// watchFailure is the answer to a watch that cannot go on.
+// watchFailure converts the error of a watch that cannot continue.
 func (h *Handler) watchFailure(err error) *failure {
 	var compacted *fsm.CompactedError
 	var restored *leaderlink.RestoredError
@@ -163,7 +163,7 @@ func appendEvent(b []byte, e fsm.Event) ([]byte, error) {
 	return appendMessage(b, wire.ID, wire.Type, data), err
 }
 
-// appendMessage appends a Server-Sent Event. Its data is one line, as JSON is.
+// appendMessage appends a Server-Sent Event. The data must be one line, as compact JSON is.
 func appendMessage(b []byte, id, event string, data []byte) []byte {
 	if id != "" {
 		b = append(append(append(b, "id: "...), id...), '\n')
@@ -172,8 +172,8 @@ func appendMessage(b []byte, id, event string, data []byte) []byte {
 	return append(append(append(b, "data: "...), data...), '\n', '\n')
 }
 
-// formatPosition writes what parsePosition reads: REVISION.N within a revision,
-// and REVISION behind all of it.
+// formatPosition is the inverse of parsePosition. It returns REVISION.N for a position within a
+// revision, and REVISION for the position after it.
 func formatPosition(p fsm.Position) string {
 	s := strconv.FormatUint(p.Revision, 10)
 	if p.N > 0 {
@@ -194,10 +194,10 @@ func parsePosition(s string) (p fsm.Position, ok bool) {
 	return p, err == nil && (p.N > 0) == within
 }
 
-// pollBytes is about how much a long poll answers at most.
+// pollBytes is the approximate size limit of a long poll's response.
 const pollBytes = 1 << 20
 
-// poll answers a long poll.
+// poll collects the response to a long poll.
 type poll struct {
 	watch  *watch.Watch
 	answer api.Events
@@ -216,10 +216,10 @@ func (h *Handler) poll(w *answer, r *http.Request, watched *watch.Watch, q watch
 	if lost := lostAccess(ctx); lost != nil {
 		return h.watchFailure(lost)
 	}
-	if err != nil && !errors.Is(err, watch.ErrClosed) { // then it goes on elsewhere
+	if err != nil && !errors.Is(err, watch.ErrClosed) { // after ErrClosed the client resumes at another node
 		return h.watchFailure(err)
 	}
-	if err := h.mayReadAll(w, r, q.keys.From, q.keys.To); err != nil { // which may have changed
+	if err := h.mayReadAll(w, r, q.keys.From, q.keys.To); err != nil { // permissions may have changed
 		return err
 	}
 	w.Header()[headerRevision] = []string{formatPosition(fsm.Position{Revision: p.answer.Revision})}
@@ -252,25 +252,24 @@ func (p *poll) Quiet(revision uint64) (bool, error) {
 }
 
 const (
-	// progressEvery is how often a stream on which nothing happens tells so. It is
-	// less than what proxies allow a silent connection.
+	// progressEvery is how often an idle stream sends a progress event. It is shorter than the idle
+	// timeouts of proxies.
 	progressEvery = 15 * time.Second
 
-	// writeTimeout is how long a client may leave a piece of at most watch.ChunkBytes
-	// unread before its stream is cut. That is the backpressure on slow watchers: nothing
-	// is queued for them.
+	// writeTimeout is how long a client may leave a chunk of at most watch.ChunkBytes unread before
+	// its stream is closed. That is the backpressure on slow watchers: nothing is queued for them.
 	writeTimeout = 10 * time.Second
 )
 
 var typeEvents = []string{"text/event-stream"}
 
-// watchStream is a watch by Server-Sent Events.
+// watchStream serves a watch as Server-Sent Events.
 type watchStream struct {
 	h      *Handler
 	watch  *watch.Watch
-	first  *watch.Chunk // what follows the position at which it begins
-	lost   *failure     // why there is none, for an EventSource
-	resets bool         // its client is one
+	first  *watch.Chunk // the changes after the starting position
+	lost   *failure     // why those changes are unavailable, for an EventSource
+	resets bool         // the client is an EventSource
 	to     sink
 	keys   fsm.Range
 	from   *lasting
@@ -279,10 +278,11 @@ type watchStream struct {
 	sending sync.Mutex // held for whole events
 }
 
-// streamWatch takes the watch over. An EventSource may have lost changes before.
+// streamWatch takes ownership of the watch and streams it. If lost is not nil, the client is an
+// EventSource that has already missed changes.
 func (h *Handler) streamWatch(w *answer, r *http.Request, watched *watch.Watch, keys fsm.Range, lost *failure) error {
-	// The first look tells whether the position is still there, as long as there can
-	// be another answer.
+	// Read once before the response starts, so that a compacted position can still get an error
+	// status.
 	first := h.chunks.Read(watched, watched.At())
 	resets := asksForEvents(r)
 	if first.Err != nil {
@@ -293,7 +293,7 @@ func (h *Handler) streamWatch(w *answer, r *http.Request, watched *watch.Watch, 
 	}
 	header := w.Header()
 	header[contentType] = typeEvents
-	header["X-Accel-Buffering"] = []string{"no"} // or nginx holds events back
+	header["X-Accel-Buffering"] = []string{"no"} // stops nginx from buffering events
 	h.setCommon(header)
 	s := &watchStream{h: h, watch: watched, first: first, lost: lost, resets: resets, keys: keys, from: h.admitted(w, r)}
 	if r.Method != http.MethodHead {
@@ -315,7 +315,7 @@ func (h *Handler) streamWatch(w *answer, r *http.Request, watched *watch.Watch, 
 	return nil
 }
 
-// serveAnswer is run on an answer that net/http sends.
+// serveResponse runs the stream on a net/http response.
 func (s *watchStream) serveAnswer(r *http.Request) {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(r.Context()))
 	asked := make(chan struct{})
@@ -323,7 +323,7 @@ func (s *watchStream) serveAnswer(r *http.Request) {
 		defer close(asked)
 		s.untilGone(ctx, connIn(r), func() { cancel(nil) })
 	})
-	defer func() { // nobody may write to the answer later
+	defer func() { // nothing may write to the response after the handler returns
 		cancel(nil)
 		if !stop() {
 			<-asked
@@ -332,7 +332,7 @@ func (s *watchStream) serveAnswer(r *http.Request) {
 	s.run(ctx, cancel)
 }
 
-// serveConn is run on a connection that net/http has given up.
+// serveConn runs the stream on a hijacked connection.
 func (s *watchStream) serveConn(conn *connSink) {
 	defer s.place.End()
 	defer s.watch.Leave()
@@ -355,7 +355,7 @@ func (s *watchStream) serveConn(conn *connSink) {
 	s.run(ctx, cancel)
 }
 
-// run sends what happens until the watch ends, and why it does.
+// run sends events until the watch ends, and then the reason.
 func (s *watchStream) run(ctx context.Context, cancel context.CancelCauseFunc) {
 	defer s.from.guard(mayWatch(s.keys), cancel)()
 	err := s.begin()
@@ -373,7 +373,7 @@ func (s *watchStream) run(ctx context.Context, cancel context.CancelCauseFunc) {
 		s.h.opts.Logger.Info("closed a watch: its client is not reading", "client", s.from.shows.from)
 	case lost != nil:
 		s.fail(lost)
-	case ctx.Err() == nil: // else the client has left
+	case ctx.Err() == nil: // otherwise the client has disconnected
 		s.fail(err)
 	}
 }
@@ -384,8 +384,8 @@ func (s *watchStream) fail(why error) {
 	_ = s.send(appendMessage(nil, "", api.EventError, data))
 }
 
-// begin tells where the stream is, and sends what was read already: the history may
-// be gone since.
+// begin sends the starting position and the chunk that was already read, since its history may have
+// been compacted in the meantime.
 func (s *watchStream) begin() error {
 	first := s.first
 	s.first = nil
@@ -427,8 +427,8 @@ func (s *watchStream) Quiet(revision uint64) (bool, error) {
 	return true, s.progress(fsm.Position{Revision: revision})
 }
 
-// mayGoOn is asked after each read of the changes, so that none is sent that followed a revocation.
-// The guard of the watch would end it a moment too late for that.
+// checkAccess is called after each read of the changes, so that no change that followed a
+// revocation is sent. The watch's guard alone would end it slightly too late.
 func (s *watchStream) mayGoOn() error {
 	if !s.h.rules().Enforced() {
 		return nil
@@ -440,7 +440,7 @@ func (s *watchStream) mayGoOn() error {
 	return from.checkReadAll(s.keys.From, s.keys.To)
 }
 
-// progress tells where the stream is.
+// progress sends the stream's position.
 func (s *watchStream) progress(at fsm.Position) error {
 	seen := at.Revision
 	if at.N > 0 {
@@ -450,7 +450,7 @@ func (s *watchStream) progress(at fsm.Position) error {
 	return s.send(appendMessage(nil, formatPosition(at), api.EventProgress, data))
 }
 
-// untilGone calls leave once the client has left, which has sent all that it will.
+// awaitDisconnect calls leave once the client has disconnected. Call it after reading EOF.
 func (s *watchStream) untilGone(ctx context.Context, conn *connection, leave func()) {
 	ask := func() error { return s.send([]byte(":\n")) } // a comment
 	if conn == nil || ask() != nil {
@@ -460,7 +460,7 @@ func (s *watchStream) untilGone(ctx context.Context, conn *connection, leave fun
 	untilGone(ctx, conn, askAfter/10, ask, leave)
 }
 
-// send writes text in pieces that each have their time.
+// send writes text in chunks, each with its own deadline.
 func (s *watchStream) send(text []byte) error {
 	s.sending.Lock()
 	defer s.sending.Unlock()
@@ -474,23 +474,22 @@ func (s *watchStream) send(text []byte) error {
 	return nil
 }
 
-// A browser's EventSource connects again after an answer of 200 has ended, and after
-// a connection that broke, and never after any other status (HTML standard, 9.2.2).
-// So whoever asks for a stream of events gets one, in which each problem is an event.
+// A browser's EventSource reconnects after a 200 response ends or the connection breaks, but never
+// after any other status (HTML standard, 9.2.2). So a client that asks for an event stream gets
+// one, and problems are sent as events.
 
-// reopenAfter is the field that has an EventSource connect again after a second.
+// retryField tells an EventSource to reconnect after a second.
 const reopenAfter = "retry: 1000\n"
 
-// asksForEvents says whether r accepts a stream of events by name, as an EventSource
-// does.
+// wantsEventStream reports whether r explicitly accepts an event stream, as an EventSource does.
 func asksForEvents(r *http.Request) bool {
 	return r.Method == http.MethodGet && r.URL.Path == pathWatch && accepts(r.Header["Accept"], typeEvents[0]) &&
 		!parseParameters(r.URL.RawQuery).has("wait")
 }
 
-// HaveReopened answers a watch that cannot be served now, if its client is an
-// EventSource: it is told why, and comes back by itself. Others are not answered, and
-// the result is false. The common headers are the caller's.
+// HaveReopened responds to a watch that cannot be served now, if its client is an EventSource: it
+// sends the problem as an event, and the client reconnects by itself. For other clients it writes
+// nothing and returns false. The caller sets the common headers.
 func HaveReopened(w http.ResponseWriter, r *http.Request, why api.Problem) bool {
 	if !asksForEvents(r) {
 		return false
@@ -501,13 +500,13 @@ func HaveReopened(w http.ResponseWriter, r *http.Request, why api.Problem) bool 
 	}
 	w.Header()[contentType] = typeEvents
 	w.WriteHeader(http.StatusOK)
-	// An event without an id would have the client forget where it was.
+	// An event without an id would make the client forget its position.
 	_, _ = w.Write(appendMessage([]byte(reopenAfter), r.Header.Get(headerLastEventID), api.EventError, data))
 	return true
 }
 
-// reset tells an EventSource that changes are lost to it, and goes on with what
-// changes from now on. It would come back with the same position for ever.
+// reset tells an EventSource that it has missed changes, and continues from the current revision.
+// Otherwise it would reconnect with the same position forever.
 func (s *watchStream) reset(why *failure) error {
 	s.watch.Restart()
 	p := why.problem()
@@ -519,11 +518,11 @@ func (s *watchStream) reset(why *failure) error {
 	return s.progress(s.watch.At())
 }
 
-// sink is where a stream's text goes. It is out when write returns, which is
-// within writeTimeout.
+// sink is the destination of a stream. Its write returns once the data is sent, and takes at most
+// writeTimeout.
 type sink interface{ write(text []byte) error }
 
-// answerSink is an answer as net/http sends it.
+// responseSink writes to a net/http response.
 type answerSink struct {
 	w       *answer
 	control *http.ResponseController
@@ -546,17 +545,17 @@ func (s answerSink) write(text []byte) error {
 // armDeadline bounds the next write. A handler also calls it when it returns, for the end of
 // the response that net/http then writes.
 func (s answerSink) armDeadline() {
-	// A writer without deadlines, as in tests, needs none moved.
+	// Some writers, as in tests, do not support deadlines.
 	_ = s.control.SetWriteDeadline(time.Now().Add(writeTimeout))
 }
 
-// connSink is a connection of its own, whose end is that of the answer (RFC 9112,
-// 6.3). What net/http keeps for each request that it serves, above all buffers and
-// a deep stack, is more than half of what an idle stream would hold.
+// connSink writes to a hijacked connection, and ends the response by closing it (RFC 9112, 6.3).
+// Hijacking frees net/http's per-request state, mainly buffers and a deep stack, which is more than
+// half the memory of an idle stream.
 type connSink struct{ *connection }
 
-// takeOver begins the answer, with the headers that are set, on the connection
-// itself. It is nil where that cannot be, as with HTTP/2.
+// hijackConn hijacks the connection and writes the response headers to it. It returns nil if that
+// is not possible, as with HTTP/2.
 func takeOver(w *answer, r *http.Request) *connSink {
 	if r.ProtoMajor != 1 || r.ProtoMinor < 1 {
 		return nil
@@ -575,18 +574,18 @@ func takeOver(w *answer, r *http.Request) *connSink {
 	w.started = true
 	var head bytes.Buffer
 	head.WriteString("HTTP/1.1 200 OK\r\n")
-	_ = w.Header().Write(&head) // a buffer takes everything
-	//nolint:forbidigo // a date is what is wanted
+	_ = w.Header().Write(&head) // writing to a buffer never fails
+	//nolint:forbidigo // a wall-clock date is intended
 	head.WriteString("Date: " + time.Now().UTC().Format(http.TimeFormat) + "\r\nConnection: close\r\n\r\n")
 	_ = conn.SetWriteDeadline(time.Now().Add(writeTimeout))
 	_, _ = conn.Write(head.Bytes()) // the next write fails too
-	if c == nil {                   // the server is not one of ours
+	if c == nil {                   // the server is not from NewServer
 		c = &connection{Conn: conn, all: newConnections(0)}
 	}
 	return &connSink{c}
 }
 
-// Close frees its place among the connections, too.
+// Close closes the connection and stops counting it toward the limit.
 func (s *connSink) Close() error {
 	defer s.closed()
 	return s.Conn.Close()
@@ -600,8 +599,8 @@ func (s *connSink) write(text []byte) error {
 	return err
 }
 
-// awaitEnd returns when the client has left or the connection is closed. What it
-// sends is no request that anybody will answer.
+// awaitEnd returns when the client stops sending or the connection is closed. It discards whatever
+// the client sends.
 func (s *connSink) awaitEnd() {
 	var ignored [16]byte
 	for {

@@ -36,7 +36,7 @@ func (h *Handler) postKeys(w *answer, r *http.Request, _ string) error {
 	return h.write(w, r, body, command.Write(mutations...), h.answerWritten)
 }
 
-// putKey stores the body, whatever type it is said to have.
+// putKey stores the body as the value, regardless of its Content-Type.
 func (h *Handler) putKey(w *answer, r *http.Request, key string) error {
 	if err := checkKey([]byte(key), h.node.Limits()); err != nil {
 		return err
@@ -89,7 +89,7 @@ func (h *Handler) deleteKey(w *answer, r *http.Request, key string) error {
 	return h.changeKey(w, r, nil, m, h.answerDeleted)
 }
 
-// replyFunc answers a command that was applied.
+// replyFunc sends the response for a command that was applied.
 type replyFunc func(w *answer, result fsm.Result) error
 
 func (h *Handler) answerWritten(w *answer, result fsm.Result) error {
@@ -113,7 +113,7 @@ func (h *Handler) answerChange(w *answer, result fsm.Result, deleted *uint64) er
 	return nil
 }
 
-// write proposes c once, here or at the leader.
+// write proposes c once, locally or by forwarding the request to the leader.
 func (h *Handler) write(w *answer, r *http.Request, body []byte, c *commandpb.Command, reply replyFunc) error {
 	if err := setIdempotency(r, body, c); err != nil {
 		return err
@@ -130,7 +130,7 @@ func (h *Handler) write(w *answer, r *http.Request, body []byte, c *commandpb.Co
 	})
 }
 
-// propose proposes c here. The state machine refuses what its user may not do.
+// propose proposes c locally. The state machine checks the user's permissions.
 func (h *Handler) propose(ctx context.Context, w *answer, c *commandpb.Command, reply replyFunc) error {
 	result, err := h.node.Propose(ctx, c)
 	if err != nil {
@@ -140,7 +140,7 @@ func (h *Handler) propose(ctx context.Context, w *answer, c *commandpb.Command, 
 }
 
 func (h *Handler) answerResult(w *answer, result fsm.Result, reply replyFunc) error {
-	if result.Revision > 0 || result.Err == nil { // else it was refused before it was proposed
+	if result.Revision > 0 || result.Err == nil { // otherwise it was refused before it was proposed
 		h.setWriteHeaders(w.Header(), result.Revision)
 	}
 	if result.Answered > 0 {
@@ -160,11 +160,11 @@ func (h *Handler) setWriteHeaders(header http.Header, revision uint64) {
 	header[headerTerm] = []string{strconv.FormatUint(h.node.Term(), 10)}
 }
 
-// mostBody bounds a body whatever the settings are: its values are one entry of the
-// log, which raft-wal takes up to 64 MiB.
+// maxBodyCeiling bounds a body regardless of the settings. Its values become one log entry, and
+// raft-wal accepts entries of up to 64 MiB.
 const mostBody = 48 << 20
 
-// maxBody is how long a body can be. The largest value fits as base64, too.
+// maxBody returns the size limit of a body. The largest value fits even in base64.
 func (h *Handler) maxBody() int {
 	return max(h.opts.MaxBody, min(mostBody, h.node.Limits().Value/2*3))
 }
@@ -179,10 +179,10 @@ func (h *Handler) readUpTo(w *answer, r *http.Request, limit int, tooLarge func(
 		return nil, tooLarge()
 	}
 	size := int(r.ContentLength)
-	if size < 0 { // it does not say
+	if size < 0 { // unknown length
 		size = limit
 	}
-	if !w.isResult() { // a stream has the bodies of its operations already
+	if !w.isResult() { // a stream has already reserved memory for its operations
 		if err := h.memory.hold(w, r, size); err != nil {
 			return nil, err
 		}
@@ -209,8 +209,7 @@ func (h *Handler) readUpTo(w *answer, r *http.Request, limit int, tooLarge func(
 	return body.Bytes(), nil
 }
 
-// readJSON reads a body that is to be JSON, without the mark that some editors put in front
-// of UTF-8.
+// readJSON reads a JSON body, and strips the UTF-8 byte order mark that some editors add.
 func (h *Handler) readJSON(w *answer, r *http.Request) ([]byte, error) {
 	body, err := h.readBody(w, r)
 	if err != nil {
@@ -239,8 +238,8 @@ const (
 	ifNoneMatch = "If-None-Match"
 )
 
-// conditions are what a write demands of its key by If-Match and If-None-Match. Asked is r
-// with ETags that leaders of earlier releases understand, too.
+// conditions converts If-Match and If-None-Match to comparisons on key. It also returns r with its
+// ETags normalized, so that leaders of earlier releases understand them.
 func conditions(r *http.Request, key []byte) (compare []*commandpb.Compare, asked *http.Request, err error) {
 	asked = r
 	for _, c := range []struct {
@@ -274,12 +273,12 @@ func conditions(r *http.Request, key []byte) (compare []*commandpb.Compare, aske
 	return compare, asked, nil
 }
 
-// keyTag is the ETag of a key and of its bare value.
+// keyTag returns the ETag of a key and of its raw value.
 func keyTag(revision uint64) string { return strconv.Quote(strconv.FormatUint(revision, 10)) }
 
-// jsonMark begins the ETag of a value as JSON, and has no other meaning: two forms must not
-// have one strong ETag (RFC 9110, 8.8.3.3), and whoever reads a number there, as earlier
-// releases do, still finds the revision.
+// jsonMark starts the ETag of a value's JSON representation, because two representations must not
+// share a strong ETag (RFC 9110, 8.8.3.3). It is a leading zero, so clients that parse the ETag as
+// a number, as earlier releases do, still get the revision.
 const jsonMark = '0'
 
 // changeKey applies m to its key, if the request's conditions hold.
@@ -310,7 +309,7 @@ func (h *Handler) changeKey(w *answer, r *http.Request, body []byte, m *commandp
 	})
 }
 
-// change is the command of one mutation. Only a transaction can tell what was there before.
+// change returns the command for one mutation. Only a transaction can return the previous value.
 func change(m *commandpb.Mutation) *commandpb.Command {
 	if m.GetPrevious() {
 		return command.Txn(nil, []*commandpb.Operation{command.Do(m)}, nil)
@@ -318,9 +317,9 @@ func change(m *commandpb.Mutation) *commandpb.Command {
 	return command.Write(m)
 }
 
-// unchanged says whether a reader has a revision of a key already, in the form that it
-// asks for. An ETag without a mark stands for both: a write is answered with it, and earlier
-// releases gave it to the JSON too.
+// unchanged reports whether the client already has this revision of a key in the requested
+// representation. An ETag without jsonMark matches both: writes return it, and earlier releases
+// used it for JSON too.
 func unchanged(r *http.Request, revision uint64, asJSON bool) bool {
 	for _, line := range r.Header[ifNoneMatch] {
 		for one := range strings.SplitSeq(line, ",") {
@@ -338,9 +337,8 @@ func unchanged(r *http.Request, revision uint64, asJSON bool) bool {
 
 const maxIdempotencyKey = 255 // bytes
 
-// setIdempotency gives c the request's Idempotency-Key, or its place in a session, if it has
-// one. With a key, what the request asks for is told apart by its method, path,
-// query, conditions and body.
+// setIdempotency copies the request's Idempotency-Key or session position, if any, to c. With a
+// key, it adds a fingerprint of the method, path, query, conditions and body.
 func setIdempotency(r *http.Request, body []byte, c *commandpb.Command) error {
 	given := r.Header[api.HeaderIdempotencyKey]
 	if session := r.Header[api.HeaderSession]; session != nil {
@@ -363,7 +361,7 @@ func setIdempotency(r *http.Request, body []byte, c *commandpb.Command) error {
 	note := func(part string) {
 		var size [8]byte
 		binary.LittleEndian.PutUint64(size[:], uint64(len(part)))
-		_, _ = asked.Write(size[:]) // a hash takes everything
+		_, _ = asked.Write(size[:]) // writing to a hash never fails
 		_, _ = asked.WriteString(part)
 	}
 	for _, part := range []string{r.Method, r.URL.Path, r.URL.RawQuery, r.Header.Get(ifMatch), r.Header.Get(ifNoneMatch)} {
@@ -374,7 +372,7 @@ func setIdempotency(r *http.Request, body []byte, c *commandpb.Command) error {
 	return sentAfter(r, c)
 }
 
-// sentAfter passes on what the request says of when it was first sent.
+// sentAfter copies the header that says when the request was first sent to c.
 func sentAfter(r *http.Request, c *commandpb.Command) error {
 	given := r.Header[api.HeaderAnswered]
 	if given == nil {

@@ -1,13 +1,12 @@
-// Package leaderlink is how a node that does not lead reaches the one that does, for
-// every API over a node:
+// Package leaderlink connects a follower to the leader, for every API on a node:
 //
-//   - [Link.Do] has the leader serve an operation that it alone can serve. Writes that
-//     come together travel and are proposed together. None is sent twice.
-//   - [Link.ReadBarrier] has this node serve reads of any level that a follower can: it
-//     asks the leader for its read index.
+//   - [Link.Do] forwards an operation that only the leader can serve. Concurrent writes are sent
+//     and proposed in batches. None is sent twice.
+//   - [Link.ReadBarrier] lets this node serve reads at every level that a follower can, by asking
+//     the leader for its read index.
 //
-// An error says whether the operation can have had an effect: a [NotServedError] means
-// that it had none, and [node.ErrUnknownOutcome] that nobody knows.
+// An error tells whether the operation may have taken effect: a [NotServedError] means that it
+// did not, and [node.ErrUnknownOutcome] means that it may have.
 //
 // Operations are carried by POST /stream, which every release serves.
 package leaderlink

@@ -16,15 +16,15 @@ import (
 
 const (
 	dialTimeout = 2 * time.Second
-	// openTimeout bounds all that comes before the first operation can be sent.
+	// openTimeout bounds the setup of a stream, until its first operation can be sent.
 	openTimeout = 2 * dialTimeout
 )
 
-// Node is what a link needs of the node that it belongs to.
+// Node is what a link needs from its node.
 type Node interface {
 	ID() string
 	Term() uint64
-	// Leader is false when no leader is known.
+	// Leader reports false if no leader is known.
 	Leader() (node.Peer, bool)
 	Revision() uint64
 	ReadBarrier(ctx context.Context, o node.ReadOptions) (age time.Duration, err error)
@@ -33,16 +33,15 @@ type Node interface {
 // Dial connects to the HTTP address of another node.
 type Dial = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// Link reaches the leader, whoever that is. Operations share a stream: that costs both
-// nodes a fraction of what a request of its own does, and the leader proposes writes
-// together that come together. It is safe for concurrent use.
+// Link forwards operations to the current leader. They share one stream, which costs both nodes a
+// fraction of what separate requests would, and lets the leader propose writes in batches. It is
+// safe for concurrent use.
 //
-// A write must never reach the leader twice. What is written to a stream is written
-// once: net/http cannot send the request again that carries it, since its body cannot
-// be rewound.
+// A write must never reach the leader twice. A stream guarantees that: net/http cannot retry the
+// request that carries it, because its body cannot be rewound.
 type Link struct {
 	node      Node
-	header    http.Header // who sends, and for which cluster
+	header    http.Header // identifies this node and its cluster
 	transport *http.Transport
 	ctx       context.Context // of all streams
 	cancel    context.CancelFunc
@@ -51,7 +50,7 @@ type Link struct {
 	newest *stream
 }
 
-// New returns the link of n, which is a member of a cluster. Nil dials plain TCP.
+// New returns a link for n, a member of the given cluster. A nil dial means plain TCP.
 func New(n Node, clusterID string, dial Dial) *Link {
 	if dial == nil {
 		dial = (&net.Dialer{Timeout: dialTimeout, KeepAlive: 15 * time.Second}).DialContext
@@ -71,8 +70,8 @@ func New(n Node, clusterID string, dial Dial) *Link {
 	return l
 }
 
-// Reconnect has all that is asked from now on travel on new connections, which are dialed as
-// they are now. What is under way on those before is answered there.
+// Reconnect makes future operations use newly dialed connections. Operations in flight finish on
+// the old ones.
 func (l *Link) Reconnect() {
 	l.mu.Lock()
 	before := l.newest
@@ -90,16 +89,15 @@ func (l *Link) Reconnect() {
 	}()
 }
 
-// Close ends what is under way.
+// Close aborts the operations in flight.
 func (l *Link) Close() {
 	l.cancel()
 	l.transport.CloseIdleConnections()
 }
 
-// Do has the leader serve o, once at most, and returns the result. The leader does not
-// pass it on if it leads no more: its result says so then. The error is a
-// [*NotServedError] or wraps [node.ErrUnknownOutcome]; the latter only for what may
-// change something.
+// Do sends o to the leader, at most once, and returns the result. A node that is no longer the
+// leader does not forward it, and says so in the result. The error is a [*NotServedError] or, only
+// for operations that may change something, wraps [node.ErrUnknownOutcome].
 func (l *Link) Do(ctx context.Context, leader node.Peer, o *mux.Operation) (*mux.Result, error) {
 	if leader.HTTPAddr == "" {
 		return nil, &NotServedError{Leader: leader, Reason: NoAddress}
@@ -129,7 +127,7 @@ func (l *Link) Do(ctx context.Context, leader node.Peer, o *mux.Operation) (*mux
 	return nil, &NotServedError{leader, Unreachable, err}
 }
 
-// unanswered is the error of an operation that was sent.
+// unanswered returns the error for an operation that was sent but got no result.
 func (l *Link) unanswered(leader node.Peer, o *mux.Operation, err error) error {
 	if o.Method == http.MethodGet || o.Method == http.MethodHead {
 		return &NotServedError{leader, Unreachable, err}
@@ -140,26 +138,26 @@ func (l *Link) unanswered(leader node.Peer, o *mux.Operation, err error) error {
 	return fmt.Errorf("%w: the leader, %s, did not answer (%v)", node.ErrUnknownOutcome, leader.ID, err)
 }
 
-// Reason is why a leader did not serve an operation.
+// Reason is why the leader did not serve an operation.
 type Reason int
 
 const (
-	// Unreachable is a leader that is gone, or did not answer a read. Another may lead soon.
+	// Unreachable means that the leader is down or did not answer a read. Another node may be
+	// elected soon.
 	Unreachable Reason = iota
-	// NoAddress is a leader that has not told its HTTP address here yet.
+	// NoAddress means that this node does not know the leader's HTTP address yet.
 	NoAddress
-	// OtherCluster is a node that lost its data and founded another cluster. The members
-	// of this one elect another leader.
+	// OtherCluster means that the leader lost its data and bootstrapped another cluster. The
+	// members of this one will elect a new leader.
 	OtherCluster
-	// NotKeyval is something else at the leader's address.
+	// NotKeyval means that the server at the leader's address is not keyval.
 	NotKeyval
-	// TooLong is an operation that only fits into a request of its own.
+	// TooLong means that the path and headers do not fit in a stream operation.
 	TooLong
 )
 
-// NotServedError says that the leader did not serve an operation, which has changed
-// nothing and will not. Cause is not unwrapped: by itself it may say that the outcome is
-// unknown.
+// NotServedError means that the leader did not serve an operation, which has had no effect and
+// never will. It does not unwrap to Cause, which on its own may suggest an unknown outcome.
 type NotServedError struct {
 	Leader node.Peer
 	Reason Reason
@@ -180,7 +178,7 @@ func (e *NotServedError) Error() string {
 	return fmt.Sprintf("the leader, %s, cannot be reached at %s (%v); nothing was changed, try again soon", e.Leader.ID, e.Leader.HTTPAddr, e.Cause)
 }
 
-// RestoredError says that a revision was asked for which the cluster does not have.
+// RestoredError means that the requested revision is newer than the cluster's.
 type RestoredError struct {
 	Asked, Newest uint64
 }

@@ -15,25 +15,25 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// PathReadIndex is where the leader tells followers its read index.
+// PathReadIndex is where followers request the leader's read index.
 const PathReadIndex = "/read-index"
 
 const (
-	// readIndexTimeout is how long reads wait for a leader that may be gone, before
-	// others ask anew.
+	// readIndexTimeout is how long reads wait for a leader that may be down, before later reads ask
+	// again.
 	readIndexTimeout = 2 * time.Second
 
-	// doubtAfter is longer than a follower is usually behind, so that most reads wait
-	// for it without a question to the leader.
+	// verifyAfter is longer than a follower's usual lag, so that most reads wait for their revision
+	// without asking the leader.
 	doubtAfter = 100 * time.Millisecond
-	// doubtAgainAfter is when a question is repeated that could not be answered.
+	// verifyRetry is the delay before a failed verification is retried.
 	doubtAgainAfter = time.Second
 )
 
-// ReadBarrier is [node.Node.ReadBarrier], except that a follower serves linearizable reads
-// too, and that it does not wait for a revision that the whole cluster lacks: it was
-// restored from an older state, or is another one than whoever asks has seen. The error is
-// a [*RestoredError] then.
+// ReadBarrier is like [node.Node.ReadBarrier], except that a follower also serves linearizable
+// reads, and that it does not wait for a revision that the whole cluster lacks. That happens if the
+// cluster was restored from an older state, or is not the one that the client saw before. The error
+// is then a [*RestoredError].
 func (l *Link) ReadBarrier(ctx context.Context, o node.ReadOptions) (age time.Duration, err error) {
 	o.AskLeader = l.readIndex
 	if o.MinRevision <= l.node.Revision() {
@@ -56,8 +56,8 @@ func (l *Link) ReadBarrier(ctx context.Context, o node.ReadOptions) (age time.Du
 	return age, err
 }
 
-// doubt finds out whether the cluster has a revision that this node has not reached. A
-// linearizable read shows every revision that any answer had.
+// verifyRevision checks that the cluster has a revision that this node has not reached. A
+// linearizable read sees every revision that any response has contained.
 func (l *Link) doubt(ctx context.Context, revision uint64) error {
 	for wait := doubtAfter; ; wait = doubtAgainAfter {
 		select {

@@ -15,7 +15,7 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// leaderCheckInterval is how often a stream looks whether another node leads.
+// leaderCheckInterval is how often a stream checks whether the leader has changed.
 const leaderCheckInterval = 250 * time.Millisecond
 
 // stream carries operations to one leader.
@@ -24,7 +24,7 @@ type stream struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	opened chan struct{} // closed when conn is there, or err
+	opened chan struct{} // closed once conn or err is set
 	conn   *mux.Conn
 	err    error // a *NotServedError
 }
@@ -45,7 +45,7 @@ func (l *Link) streamTo(leader node.Peer) *stream {
 	return s
 }
 
-// over says whether s takes no more operations.
+// ended reports whether s accepts no more operations.
 func (s *stream) over() bool {
 	select {
 	case <-s.opened:
@@ -55,9 +55,10 @@ func (s *stream) over() bool {
 	}
 }
 
-// checkLeader ends a stream when another node has led for a whole interval, since a leader that
-// hangs would keep clients waiting. One that has transferred its leadership still answers, not
-// least the request to do so. Replaced says that another node led at the last check.
+// checkLeader ends a stream when another node has been the leader for a whole interval, since a
+// hung leader would keep clients waiting. The delay lets a node that has transferred leadership
+// answer its pending requests, including the transfer itself. If replaced is true, another node was
+// already the leader at the last check.
 func (l *Link) checkLeader(s *stream, replaced bool) {
 	now, known := l.node.Leader()
 	otherLeads := known && now.ID != s.to.ID
@@ -87,7 +88,7 @@ func (l *Link) open(s *stream) {
 	context.AfterFunc(s.ctx, conn.Abort)
 }
 
-// greet finds out whether the node at the leader's address is the one that is meant.
+// verifyPeer checks that the node at the leader's address is the expected one.
 func (l *Link) greet(ctx context.Context, leader node.Peer) error {
 	resp, err := l.request(ctx, leader, "/healthz", l.header)
 	if err != nil {
@@ -107,7 +108,7 @@ func (l *Link) greet(ctx context.Context, leader node.Peer) error {
 	return &NotServedError{leader, OtherCluster, errors.New(refused.Detail)}
 }
 
-// request asks a member something that only reads.
+// request sends a GET request to a member.
 func (l *Link) request(ctx context.Context, member node.Peer, target string, header http.Header) (*http.Response, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+member.HTTPAddr+target, nil)
 	if err != nil {
@@ -117,12 +118,12 @@ func (l *Link) request(ctx context.Context, member node.Peer, target string, hea
 	return only{l.transport, member.ID}.RoundTrip(r)
 }
 
-// Get reads from a member that need not lead, if there is room for the answer.
+// Get reads from any member. It calls reserve with the size of the response before reading it.
 func (l *Link) Get(ctx context.Context, member node.Peer, target string, room func(size int) error) ([]byte, error) {
 	return l.GetFor(ctx, "", member, target, room)
 }
 
-// GetFor is [Link.Get] for somebody, as [api.HeaderUser] has it. Empty is a stranger.
+// GetFor is [Link.Get] on behalf of a user, given as in [api.HeaderUser]. Empty means anonymous.
 func (l *Link) GetFor(ctx context.Context, asks string, member node.Peer, target string, room func(size int) error) ([]byte, error) {
 	header := l.header
 	if asks != "" {
@@ -139,14 +140,15 @@ func (l *Link) GetFor(ctx context.Context, asks string, member node.Peer, target
 	if resp.StatusCode != http.StatusOK || resp.Header.Get(api.HeaderNode) != member.ID {
 		return nil, fmt.Errorf("%.64q answered %s", resp.Header.Get(api.HeaderNode), resp.Status)
 	}
-	if err := room(int(max(resp.ContentLength, 0))); err != nil { // without a length it is short
+	if err := room(int(max(resp.ContentLength, 0))); err != nil { // a response without a length is short
 		return nil, err
 	}
 	return io.ReadAll(resp.Body)
 }
 
-// only takes answers of one node. Its name may still lead to where it was, and another node be
-// there by now: a connection to that one is not used again, however often the name is asked.
+// nodeTransport accepts responses from one node only. The node's host name may still resolve to an
+// old address that another node now uses. Such a connection is dropped instead of being reused for
+// that name.
 type only struct {
 	*http.Transport
 	node string
@@ -160,7 +162,7 @@ func (o only) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	if id := resp.Header.Get(api.HeaderNode); id != "" && id != o.node {
 		_ = resp.Body.Close()
-		o.CloseIdleConnections() // this one is among them if its answer had no body
+		o.CloseIdleConnections() // includes this one if the response had no body
 		return nil, fmt.Errorf("node %.64q answers there", id)
 	}
 	return resp, nil

@@ -20,7 +20,7 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// gathered are plain operations that came together.
+// batches holds the plain operations that arrived together, by kind.
 type gathered struct {
 	writes              plainWrites
 	stale, linearizable plainReads
@@ -30,14 +30,14 @@ func newGathered() *gathered {
 	return &gathered{linearizable: plainReads{must: node.ReadOptions{Consistency: node.ReadLinearizable}}}
 }
 
-// asked is an operation of a user, with the fields that do not tell whose it is.
+// userOp is an operation, its user, and its fields without the one that names the user.
 type asked struct {
 	*mux.Operation
 	fields mux.Fields
 	user   uint64
 }
 
-// take adds o if it is plain. Else it is for the handler of requests.
+// take adds o if it is plain, and reports whether it did. The API serves other operations.
 func (g *gathered) take(o asked, l fsm.Limits, usual node.Consistency) bool {
 	if o.Method == http.MethodGet {
 		return g.stale.take(o, l, usual) || g.linearizable.take(o, l, usual)
@@ -45,8 +45,7 @@ func (g *gathered) take(o asked, l fsm.Limits, usual node.Consistency) bool {
 	return g.writes.take(o, l)
 }
 
-// serveTogether serves what g has taken of each kind, if there is enough of it or no
-// more to come.
+// flush serves each batch in g that is full, or every batch if all is true.
 func (s *stream) serveTogether(g *gathered, all bool) bool {
 	return (!all && !g.writes.full() || s.propose(&g.writes)) &&
 		(!all && !g.linearizable.full() || s.look(&g.linearizable)) &&
@@ -56,14 +55,14 @@ func (s *stream) serveTogether(g *gathered, all bool) bool {
 const etag = "Etag" // as net/http writes it
 
 const (
-	// Plain operations that are served together.
+	// Limits on a batch of plain operations.
 	maxPlain      = 128
 	maxPlainBytes = 256 << 10
 )
 
-// plain are operations of one kind that name one key and ask for nothing unusual. They
-// are most of what a busy stream carries, so those that come together are served
-// together, without a request, an answer and a goroutine for each.
+// plain is a batch of single-key operations of one kind with no unusual options. They make up most
+// of a busy stream, so they are served together, without a request, a response and a goroutine for
+// each.
 type plain struct {
 	operations []mux.Operation
 	bytes      int
@@ -76,8 +75,8 @@ func (p *plain) add(o *mux.Operation) {
 
 func (p *plain) full() bool { return len(p.operations) >= maxPlain || p.bytes >= maxPlainBytes }
 
-// plainKey returns the key that a target names. Whatever is unusual about it is for the
-// handler of requests, also to refuse.
+// plainKey returns the key that target names. It reports false for any unusual target, which the
+// API then serves or refuses.
 func plainKey(target string, l fsm.Limits) (key string, ok bool) {
 	path, ok := strings.CutPrefix(target, "/key/")
 	escaped := false
@@ -97,14 +96,14 @@ func plainKey(target string, l fsm.Limits) (key string, ok bool) {
 	return key, ok && key != "" && len(key) <= l.Key
 }
 
-// Tracer is what an [API] implements that traces some operations.
+// Tracer is implemented by an [API] that traces some operations.
 type Tracer interface {
-	// Alone says whether to serve an operation by itself, so that it can be traced, and in
-	// which context.
+	// Alone reports whether to serve an operation individually so that it can be traced, and
+	// returns the context to serve it in.
 	Alone(ctx context.Context, o *mux.Operation) (context.Context, bool)
 }
 
-// gather has o served together with others if it is plain.
+// gather adds o to a batch if it is plain, and reports whether it did.
 func (s *stream) gather(together *gathered, o *mux.Operation, l fsm.Limits) bool {
 	user, fields, known := s.users.User(o.Fields)
 	if !known {
@@ -113,7 +112,7 @@ func (s *stream) gather(together *gathered, o *mux.Operation, l fsm.Limits) bool
 	if s.takeOne(together, asked{o, fields, user}, l) {
 		return true
 	}
-	// That a client has a trace changes nothing for who does not record it.
+	// Trace headers do not prevent batching if the operation is not sampled here.
 	rest := untraced(fields)
 	return len(rest) < len(fields) && s.takeOne(together, asked{o, rest, user}, l)
 }
@@ -124,7 +123,7 @@ func (s *stream) takeOne(together *gathered, o asked, l fsm.Limits) bool {
 
 var ofTraces = [][]byte{[]byte("\nTraceparent: "), []byte("\nTracestate: ")}
 
-// untraced is f without the fields of a trace.
+// untraced returns f without its trace headers.
 func untraced(f mux.Fields) mux.Fields {
 	for _, name := range ofTraces {
 		for {
@@ -144,17 +143,17 @@ func untraced(f mux.Fields) mux.Fields {
 	return f
 }
 
-// plainReads ask for bare values at one level, which any node serves.
+// plainReads is a batch of raw value reads at one consistency level that any node can serve.
 type plainReads struct {
 	plain
 	keys  []string
-	users []uint64         // who asks for each
-	must  node.ReadOptions // what the state must show for all of them
+	users []uint64         // the user of each read
+	must  node.ReadOptions // satisfies all reads in the batch
 }
 
 const forBytes = "\nAccept: " + api.TypeBytes
 
-// take adds o if it is one.
+// take adds o if it belongs in this batch.
 func (p *plainReads) take(o asked, l fsm.Limits, usual node.Consistency) bool {
 	if o.Method != http.MethodGet || string(o.fields) != forBytes || len(o.Body) > 0 {
 		return false
@@ -179,15 +178,15 @@ func (p *plainReads) take(o asked, l fsm.Limits, usual node.Consistency) bool {
 	return true
 }
 
-// Nobody waits in this context.
+// noWait is a canceled context, for calls that must not block.
 var atOnce = func() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
 }()
 
-// look serves what p has taken, and empties it. Only reads that must wait are left to
-// another goroutine.
+// serveReads serves the batch p and empties it. It starts a goroutine only for reads that must
+// wait.
 func (s *stream) look(p *plainReads) bool {
 	if len(p.keys) == 0 {
 		return true
@@ -208,8 +207,8 @@ func (s *stream) look(p *plainReads) bool {
 	return true
 }
 
-// waitTogether is how long reads wait for what one of them must see, before each waits
-// for itself.
+// batchWait is how long reads wait for their shared read barrier before each is served
+// individually.
 const waitTogether = time.Second
 
 func (s *stream) awaitReads(p *plainReads) {
@@ -223,7 +222,7 @@ func (s *stream) awaitReads(p *plainReads) {
 	s.answerReads(p, age)
 }
 
-// answerReads answers as the handler of requests does.
+// sendReads sends the same responses as the HTTP handler would.
 func (s *stream) answerReads(p *plainReads, age time.Duration) {
 	common := mux.Fields(nil).With("Content-Type", api.TypeBytes).With(api.HeaderConsistency, p.must.Consistency.String())
 	if p.must.Consistency == node.ReadStale && age != node.UnknownAge {
@@ -264,7 +263,8 @@ func (s *stream) appendRead(b []byte, number uint64, key string, common mux.Fiel
 	return answer.Append(b)
 }
 
-// plainWrites put or delete a key, perhaps in a session, or are calls of another API.
+// plainWrites is a batch of single-key puts and deletes, possibly in sessions, and calls of another
+// API.
 type plainWrites struct {
 	plain
 	commands []*commandpb.Command
@@ -273,7 +273,7 @@ type plainWrites struct {
 
 var inASession = []byte("\n" + api.HeaderSession + ": ")
 
-// take adds o if it is one.
+// take adds o if it is a plain write.
 func (p *plainWrites) take(o asked, l fsm.Limits) bool {
 	key, ok := plainKey(o.Target, l)
 	if !ok || len(o.Body) > l.Value {
@@ -306,7 +306,7 @@ func (p *plainWrites) append(o asked, c *commandpb.Command, answer func(*fsm.Res
 	p.answers = append(p.answers, answer)
 }
 
-// propose proposes what p has taken, and empties it.
+// propose proposes the batch p and empties it.
 func (s *stream) propose(p *plainWrites) bool {
 	if len(p.commands) == 0 {
 		return true
@@ -325,7 +325,7 @@ func (s *stream) servePlain(p *plainWrites) {
 	defer cancel()
 	results, err := s.Node.ProposeAll(ctx, p.commands)
 	if err != nil && !errors.Is(err, node.ErrUnknownOutcome) && ctx.Err() == nil {
-		// Nothing was proposed. The API knows what to do.
+		// Nothing was proposed, so the API can forward or refuse each operation.
 		s.serveEach(&p.plain)
 		return
 	}
@@ -354,7 +354,7 @@ func (s *stream) servePlain(p *plainWrites) {
 	buffer.Put(answers)
 }
 
-// serveEach serves plain operations that were begun one by one.
+// serveEach serves the operations of a started batch individually.
 func (s *stream) serveEach(p *plain) {
 	for i := range p.operations {
 		s.serving.Go(func() { s.serve(s.ctx, &p.operations[i]) })
@@ -367,7 +367,7 @@ func (s *stream) fail(number uint64, err error, with mux.Fields) *mux.Result {
 	return r
 }
 
-// appendWritten appends what the handler of requests answers to a plain write.
+// appendWritten appends the same response to a plain write as the HTTP handler would send.
 func appendWritten(b []byte, o *mux.Operation, r *fsm.Result, common mux.Fields) []byte {
 	var space [256]byte
 	fields := append(mux.Fields(space[:0]), common...)
@@ -385,22 +385,22 @@ func appendWritten(b []byte, o *mux.Operation, r *fsm.Result, common mux.Fields)
 	return answer.Append(b)
 }
 
-// Commander is what an [API] implements that carries calls of other APIs. Those that are one
-// command are proposed together with plain writes, without a request and a goroutine for each.
+// Commander is implemented by an [API] that carries the calls of other APIs. A call that maps to
+// one command is batched with plain writes, without a request and a goroutine of its own.
 type Commander interface {
-	// Command is what an operation stands for. It is nil where the API is to serve the operation.
+	// Command returns the command for an operation, or nil if the API must serve the operation.
 	Command(o *mux.Operation) *Command
 }
 
-// Command is a command that another API makes of a call.
+// Command is the command for a call of another API.
 type Command struct {
 	*commandpb.Command
-	// Answer is the result of the call. It is not asked about a command that was refused: that has
-	// changed nothing, and the API serves the operation once more, so as to say why.
+	// Answer builds the result of the call. It is not called for a refused command: since that
+	// changed nothing, the API serves the operation again to produce the error.
 	Answer func(r *fsm.Result) *mux.Result
 }
 
-// takeCall adds o if it is a call that is one command.
+// takeCall adds o if it is a call that maps to one command.
 func (p *plainWrites) takeCall(o asked, by Commander) bool {
 	if by == nil || len(o.fields) > 0 {
 		return false

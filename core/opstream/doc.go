@@ -1,9 +1,9 @@
-// Package opstream serves streams of operations: what HTTP requests would be of their
-// own, many at a time on one connection, without a parser and a flush for each.
-// client/api/mux has their frames and a client's end.
+// Package opstream serves streams of operations. An operation is the equivalent of an HTTP request,
+// but many are multiplexed on one connection, without HTTP parsing and a flush for each. Package
+// client/api/mux has the framing and the client side.
 //
-// A [Server] bounds what a stream has under way, in number and in bytes, and sends results
-// that come together in one piece. Writes and reads of one key that come together are
-// proposed and looked up together. All else, and every error, is answered by the [API]
-// whose operations a stream carries, so that they are answered as requests are.
+// A [Server] bounds the number and size of a stream's operations in flight, and coalesces results
+// into one write. Single-key writes and reads that arrive together are served in batches. The
+// stream's [API] serves all other operations and formats every error, so that operations get the
+// same responses as requests.
 package opstream

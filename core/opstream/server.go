@@ -15,20 +15,19 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// IdleTimeout is how long the next operation of a stream may take to come.
+// IdleTimeout is how long a stream waits for its next operation.
 const IdleTimeout = 3 * time.Minute
 
 var (
-	// ErrEnded ends the streams of a node that stops. Operations without a result were
-	// not begun.
+	// ErrEnded ends the streams of a stopping node. Operations without a result were not started.
 	ErrEnded = errors.New("the node is shutting down")
-	// ErrIdle ends a stream on which no operation came for [IdleTimeout].
+	// ErrIdle ends a stream that received no operation for [IdleTimeout].
 	ErrIdle = errors.New("no operation received for " + IdleTimeout.String())
 )
 
-// RefusedError says that the state machine refused a command, at a revision.
+// RefusedError means that the state machine refused a command, at a revision.
 type RefusedError struct {
-	Err      error // one of package fsm
+	Err      error // an error of package fsm
 	Revision uint64
 }
 
@@ -37,12 +36,12 @@ func (e *RefusedError) Error() string { return e.Err.Error() }
 // Unwrap returns the cause.
 func (e *RefusedError) Unwrap() error { return e.Err }
 
-// NoKeyError says that there is no such key.
+// NoKeyError means that there is no such key.
 type NoKeyError struct{ Key string }
 
 func (e *NoKeyError) Error() string { return "there is no such key" }
 
-// Node is what operations on one key need of a node.
+// Node is what single-key operations need from a node.
 type Node interface {
 	Limits() fsm.Limits
 	Term() uint64
@@ -51,31 +50,30 @@ type Node interface {
 	ProposeAll(ctx context.Context, commands []*commandpb.Command) ([]fsm.Result, error)
 }
 
-// API serves what a stream carries. The numbers of results are the stream's to set.
+// API serves the operations of a stream. The stream sets the numbers of the results.
 type API interface {
-	// Serve serves an operation by itself. If it panics, the stream ends. For a large
-	// result it may hold some of the server's memory, which the stream gives back.
+	// Serve serves one operation individually. If it panics, the stream ends. For a large result it
+	// may reserve some of the server's memory, which the stream releases.
 	Serve(ctx context.Context, o *mux.Operation) (r *mux.Result, held int64)
-	// Fail is the answer to an operation on one key that failed, or tells why the stream
-	// ends. Beside errors of package node, and of a context, the cause is a
-	// [*RefusedError], a [*NoKeyError], [ErrEnded], [ErrIdle], [mux.ErrMalformed], or
-	// wraps the reason that [Revocable] gave.
+	// Fail returns the result for a failed single-key operation, or for the end of the stream. The
+	// cause is an error of package node or of a context, a [*RefusedError], a [*NoKeyError],
+	// [ErrEnded], [ErrIdle] or [mux.ErrMalformed], or it wraps the reason that [Revocable] gave.
 	Fail(err error, with mux.Fields) *mux.Result
 }
 
-// Users is what an [API] implements where not everybody may do everything.
+// Users is implemented by an [API] that has access control.
 type Users interface {
-	// User tells by its fields which user asks for an operation, and returns the fields without
-	// what tells so. It is false if the API is to look at the operation itself.
+	// User returns the user of an operation, and its fields without the one that names the user. It
+	// reports false if the API must serve the operation itself.
 	User(fields mux.Fields) (id uint64, rest mux.Fields, ok bool)
-	// MayRead says whether a user may read a key now. If not, the API is to answer.
+	// MayRead reports whether a user may read a key now. If not, the API serves the operation.
 	MayRead(user uint64, key string) bool
 }
 
-// Revocable is what an [API] implements whose clients can lose access while a stream is open.
+// Revocable is implemented by an [API] whose clients can lose access while a stream is open.
 type Revocable interface {
 	// AfterRevoked calls end once the client has lost access, and never after stop has returned.
-	// The stream then ends, and why is for Fail.
+	// The stream then ends, and passes the reason to Fail.
 	AfterRevoked(end func(why error)) (stop func())
 }
 
@@ -84,15 +82,16 @@ type revokedError struct{ error }
 
 func (e revokedError) Unwrap() error { return e.error }
 
-// Quota is what an [API] implements that bounds how many operations each client sends.
+// Quota is implemented by an [API] that rate limits each client's operations.
 type Quota interface {
-	// Begin counts an operation. An error, which is for Fail, is why it is not served.
+	// Begin counts an operation. If it returns an error, the operation is not served and the error
+	// is passed to Fail.
 	Begin() error
-	// End is told of operations that have their results, also of those that were not served.
+	// End is called when operations have their results, including those that were not served.
 	End(count int)
 }
 
-// everybody is for an API without users and quotas.
+// unrestricted is the default for an API without users or quotas.
 type everybody struct{}
 
 func (everybody) Begin() error { return nil }
@@ -105,9 +104,10 @@ func (everybody) MayRead(uint64, string) bool                       { return tru
 type Conn interface {
 	io.Reader
 	SetReadDeadline(t time.Time) error
-	// Send returns when results are out. It fails if the client does not take them.
+	// Send returns when the results are sent. It fails if the client does not read them.
 	Send(results []byte) error
-	// AfterGone calls leave once the client has left, which will send no more.
+	// AfterGone calls leave when the client disconnects. It is called after the client stops
+	// sending.
 	AfterGone(ctx context.Context, leave func()) (stop func() bool)
 }
 
@@ -116,11 +116,11 @@ type Config struct {
 	Node Node
 	// ReadBarrier is the node's, for reads that may have to wait for the leader.
 	ReadBarrier func(ctx context.Context, o node.ReadOptions) (age time.Duration, err error)
-	Consistency node.Consistency // of reads that do not say
+	Consistency node.Consistency // for reads that specify none
 	Timeout     time.Duration    // of writes
 
 	MaxBody func() int          // of an operation
-	Memory  *semaphore.Weighted // for their bodies and results, in bytes
+	Memory  *semaphore.Weighted // for operation bodies and results, in bytes
 }
 
 // Server serves streams.
@@ -129,7 +129,7 @@ type Server struct {
 	ctx context.Context
 	end context.CancelFunc
 
-	writes, reads atomic.Uint64 // that were served together
+	writes, reads atomic.Uint64 // served in batches
 }
 
 // NewServer returns a server. End it when the node stops.
@@ -139,8 +139,8 @@ func NewServer(c Config) *Server {
 	return s
 }
 
-// Together is how many writes and reads were served without [API.Serve] so far.
+// Together returns how many writes and reads were served in batches, without [API.Serve].
 func (s *Server) Together() (writes, reads uint64) { return s.writes.Load(), s.reads.Load() }
 
-// End ends all streams, each once the operations are served that had come.
+// End ends all streams. Each first serves the operations that it has received.
 func (s *Server) End() { s.end() }

@@ -14,8 +14,7 @@ import (
 	"github.com/forkbikash/keyval/client/api/mux"
 )
 
-// stream is one connection. Each of its operations is served as the request that it would
-// be of its own, many at a time.
+// stream is one connection. It serves its operations concurrently, each like a separate request.
 type stream struct {
 	*Server
 	api       API
@@ -27,20 +26,19 @@ type stream struct {
 	ctx       context.Context // of the operations; ends when no result can be sent
 	cancel    context.CancelFunc
 	serving   sync.WaitGroup
-	held      atomic.Int64 // of the server's memory, for the bodies of operations
+	held      atomic.Int64 // bytes of the server's memory reserved for operation bodies
 
 	mu      sync.Mutex
-	changed *sync.Cond // whatever follows
-	count   int        // of the operations under way
+	changed *sync.Cond // signals changes to the fields below
+	count   int        // operations in flight
 	bytes   int
-	results []byte // that wait to be sent
+	results []byte // waiting to be sent
 	spare   []byte // a buffer for the next ones
 	sending bool
 	ended   error // why no further operation is read
 }
 
-// Serve serves a stream until its client ends it, or the server does. The context is that
-// of its operations.
+// Serve serves a stream until the client or the server ends it. Its operations run in ctx.
 func (s *Server) Serve(ctx context.Context, conn Conn, api API) {
 	st := &stream{Server: s, api: api, users: everybody{}, quota: everybody{}, conn: conn}
 	if users, has := api.(Users); has {
@@ -63,12 +61,12 @@ func (s *Server) Serve(ctx context.Context, conn Conn, api API) {
 	told := errors.Is(err, ErrEnded) || errors.Is(err, ErrIdle) || errors.Is(err, mux.ErrMalformed) || errors.As(err, new(revokedError))
 	if errors.Is(err, io.EOF) { // the client waits for results
 		defer conn.AfterGone(st.ctx, st.cancel)()
-	} else if st.stop(err); !told { // it is gone
+	} else if st.stop(err); !told { // the client is gone
 		st.cancel()
 	}
 	st.serving.Wait()
-	s.Memory.Release(st.held.Swap(0)) // of what was read and not begun
-	if told {                         // by a result with the number 0, which is about the stream itself
+	s.Memory.Release(st.held.Swap(0)) // operations that were read but not started
+	if told {                         // result number 0 is about the stream itself
 		st.finish(0, 0, api.Fail(err, nil).Append)
 	}
 }
@@ -79,7 +77,7 @@ func (s *stream) wake() {
 	s.changed.Broadcast()
 }
 
-// read begins operations until no more come, and returns why.
+// read starts operations until the stream ends, and returns the reason.
 func (s *stream) read() error {
 	in := bufio.NewReaderSize(s.conn, 64<<10)
 	together := newGathered()
@@ -119,7 +117,7 @@ func (s *stream) read() error {
 	}
 }
 
-// refuse answers an operation that is not served.
+// refuse fails an operation without serving it.
 func (s *stream) refuse(o *mux.Operation, err error) bool {
 	if !s.begin(1, len(o.Body)) {
 		return false
@@ -135,7 +133,7 @@ func (s *stream) next(in *bufio.Reader, most int, before *gathered) (o mux.Opera
 		size = min(int64(binary.BigEndian.Uint32(counted)), int64(most))
 	}
 	if !s.Memory.TryAcquire(size) {
-		s.serveTogether(before, true) // which gives some back
+		s.serveTogether(before, true) // which frees some memory
 		if err := s.Memory.Acquire(s.ctx, size); err != nil {
 			return o, err
 		}
@@ -146,18 +144,18 @@ func (s *stream) next(in *bufio.Reader, most int, before *gathered) (o mux.Opera
 	return o, err
 }
 
-// allowIdle gives the next operation its time to come.
+// allowIdle sets the read deadline for the next operation.
 func (s *stream) allowIdle() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ended == nil {
-		// A connection without deadlines, as in tests, needs none moved.
+		// Some connections, as in tests, do not support deadlines.
 		_ = s.conn.SetReadDeadline(time.Now().Add(IdleTimeout))
 	}
 	return s.ended
 }
 
-// stop has read return err, unless it ends for another reason.
+// stop makes read return err, unless the stream has already ended.
 func (s *stream) stop(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -179,7 +177,7 @@ func (s *stream) whyEnded(err error) error {
 	return err
 }
 
-// serve serves one operation by itself.
+// serve serves one operation individually.
 func (s *stream) serve(ctx context.Context, o *mux.Operation) {
 	defer func() {
 		if recover() != nil { // the API has logged it, and cannot answer
@@ -194,14 +192,14 @@ func (s *stream) serve(ctx context.Context, o *mux.Operation) {
 }
 
 const (
-	// What a stream has under way before it reads the next operation: so many, and
-	// so many bytes of them. Results that nobody takes are bounded alike.
+	// Backpressure: a stream stops reading when this many operations, or this many bytes, are in
+	// flight. The byte limit also applies to unsent results.
 	maxUnderWay      = 4096
 	maxUnderWayBytes = 8 << 20
 )
 
-// begin waits until the stream has room for operations. It is false when nobody
-// takes results any more.
+// begin waits until the stream has capacity for count operations. It reports false if results can
+// no longer be sent.
 func (s *stream) begin(count, bytes int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -213,8 +211,8 @@ func (s *stream) begin(count, bytes int) bool {
 	return s.ctx.Err() == nil
 }
 
-// finish sends the results of operations that were begun, which add appends once there is
-// room for them. Whoever finds another sending leaves his to that one.
+// finish completes count operations. It waits for buffer space, calls add to append their results,
+// and sends them. If another goroutine is already sending, that one sends these results too.
 func (s *stream) finish(count, bytes int, add func(results []byte) []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

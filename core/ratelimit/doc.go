@@ -1,4 +1,4 @@
-// Package ratelimit bounds how many requests each client sends in a second, and how many it
-// has under way, so that a noisy one starves nobody. It knows neither HTTP nor users: who a
-// client is, the caller says.
+// Package ratelimit limits each client's requests per second and requests in flight, so that a
+// noisy client cannot starve others. It knows neither HTTP nor users: the caller identifies the
+// client.
 package ratelimit

@@ -9,14 +9,14 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// Client is who is counted: a user by id, or a network where nobody has to log in.
+// Client identifies a client: by user id, or by network if it is not authenticated.
 type Client struct {
 	User uint64
 	From netip.Prefix
 }
 
-// At is the client at an address. Of IPv6, one has the first 64 bits for itself. The zero
-// address is one client, too.
+// At returns the client for an address. IPv6 addresses are grouped by their /64 prefix. The zero
+// address counts as one client.
 func At(a netip.Addr) Client {
 	bits := 64
 	if a = a.Unmap(); a.Is4() {
@@ -26,25 +26,25 @@ func At(a netip.Addr) Client {
 	return Client{From: from}
 }
 
-// Limits of each client. 0 is any number.
+// Limits are the limits for each client. Zero means unlimited.
 type Limits struct{ PerSecond, AtOnce uint64 }
 
-// Kind is what a place is taken for. Watches go on for as long as their clients like, so they
-// have places of their own: else whoever has them all could not even raise the limit.
+// Kind is the type of a concurrency slot. Watches stay open indefinitely, so they are counted
+// separately. Otherwise a client whose watches used all its slots could not even raise the limit.
 type Kind int
 
-// The kinds of places.
+// The kinds of slots.
 const (
 	Request Kind = iota
 	Watch
 	kinds
 )
 
-// ExceededError says that a client has sent too much. Nothing was begun.
+// ExceededError means that a client has exceeded a limit. The request was not started.
 type ExceededError struct {
 	// After is when to try again.
 	After time.Duration
-	// Limit is the one that was met, and AtOnce says which of the two it is.
+	// Limit is the limit that was reached. AtOnce is true if it is the concurrency limit.
 	Limit  uint64
 	AtOnce bool
 }
@@ -61,25 +61,25 @@ func (e *ExceededError) Error() string {
 type Limiter struct {
 	mu      sync.Mutex
 	clients map[Client]*client
-	sweepAt int // clients
+	sweepAt int // number of clients that triggers the next sweep
 }
 
-// client has a bucket of tokens, one for each request. It holds as many as the limit of a
-// second, so who was quiet may send them all together.
+// client has a token bucket with one token per request. The burst is one second's limit, so an idle
+// client may send that many at once.
 type client struct {
 	tokens   *rate.Limiter
 	underWay [kinds]uint64
 }
 
-// Place is that of a request under way. The zero value is none.
+// Place is the concurrency slot of a request in flight. The zero value holds none.
 type Place struct {
 	limiter *Limiter
 	client  *client
 	kind    Kind
 }
 
-// Begin counts a request, and takes a place for it that [Place.End] gives back. The error is
-// an [*ExceededError].
+// Begin counts a request and takes a slot for it, which [Place.End] releases. The error is an
+// [*ExceededError].
 func (l *Limiter) Begin(who Client, kind Kind, limits Limits) (Place, error) {
 	if limits == (Limits{}) {
 		return Place{}, nil
@@ -99,7 +99,7 @@ func (l *Limiter) Begin(who Client, kind Kind, limits Limits) (Place, error) {
 	return Place{l, c, kind}, nil
 }
 
-// End gives the place back.
+// End releases the slot.
 func (p Place) End() {
 	if p.limiter == nil {
 		return
@@ -109,7 +109,7 @@ func (p Place) End() {
 	p.client.underWay[p.kind]--
 }
 
-// take takes a token, or says how long there will be none.
+// take takes a token, or returns how long it will be until one is available.
 func (c *client) take(perSecond uint64) time.Duration {
 	now, limit := time.Now(), rate.Limit(perSecond)
 	if c.tokens == nil || c.tokens.Limit() != limit {
@@ -123,7 +123,7 @@ func (c *client) take(perSecond uint64) time.Duration {
 	return wait
 }
 
-// sweepFrom is how many clients there must be before those are looked for that are gone.
+// sweepFrom is the minimum number of clients before idle ones are swept.
 const sweepFrom = 1024
 
 func (l *Limiter) find(who Client) *client {
@@ -141,8 +141,8 @@ func (l *Limiter) find(who Client) *client {
 	return c
 }
 
-// sweep forgets who has nothing under way and all tokens, which is to be new again. So there
-// are hardly more than twice as many as were seen in a second.
+// sweep drops the clients with nothing in flight and a full bucket, which are the same as new ones.
+// That keeps the map to about twice the number of clients seen in a second.
 func (l *Limiter) sweep() {
 	now := time.Now()
 	for who, c := range l.clients {

@@ -8,20 +8,20 @@ import (
 )
 
 const (
-	// ChunkBytes is how long a chunk gets: it ends with the event that takes it
-	// beyond. That is what a watch holds in memory while its client reads.
+	// ChunkBytes is the target size of a chunk, which ends with the event that exceeds it. It is
+	// what a watch holds in memory while its client reads.
 	ChunkBytes  = 64 << 10
 	chunkEvents = 512
 
-	// chunksKept bounds the chunks that are kept for others, in bytes.
+	// chunksKept bounds the chunk cache, in bytes.
 	chunksKept = 8 << 20
 )
 
-// Encode appends an event to b in the form that clients of an API get.
+// Encode appends an event to b in the wire format of an API.
 type Encode func(b []byte, e fsm.Event) ([]byte, error)
 
-// Chunk is some of the changes after a position in one encoding, and the position to
-// go on from. Many watches share it: nobody may change it.
+// Chunk holds some of the encoded changes after a position, and the position to continue from. Many
+// watches share it, so it must not be modified.
 type Chunk struct {
 	Text []byte // empty when nothing has changed
 	Last uint64 // revision of the last change in it
@@ -31,8 +31,7 @@ type Chunk struct {
 	make sync.Once
 }
 
-// Chunks keeps the latest ones in one encoding: many who watch the same range need the
-// same.
+// Chunks caches recent chunks in one encoding, since watches of the same range need the same ones.
 type Chunks struct {
 	encode Encode
 	whole  bool // see NewRevisions
@@ -57,22 +56,22 @@ func (h *Hub) NewChunks(encode Encode) *Chunks {
 	return c
 }
 
-// NewRevisions is NewChunks for an API that tells all changes of a revision together: a chunk
-// that begins within a revision ends with it.
+// NewRevisions is like NewChunks for an API that sends all changes of a revision together: a chunk
+// that starts within a revision ends with that revision.
 func (h *Hub) NewRevisions(encode Encode) *Chunks {
 	c := h.NewChunks(encode)
 	c.whole = true
 	return c
 }
 
-// ReadUpTo is Read that leaves out what came after a revision, and shares nothing with others.
+// ReadUpTo is like Read, but omits changes after revision and bypasses the cache.
 func (c *Chunks) ReadUpTo(w *Watch, after fsm.Position, revision uint64) *Chunk {
 	made := &Chunk{}
 	c.fill(made, w, after, revision)
 	return made
 }
 
-// Read returns what w has to read after a position.
+// Read returns the chunk of w's changes after a position.
 func (c *Chunks) Read(w *Watch, after fsm.Position) *Chunk {
 	key := chunkKey{w.keys, after}
 	c.mu.Lock()
@@ -108,8 +107,8 @@ func (c *Chunks) fill(made *Chunk, w *Watch, after fsm.Position, upTo uint64) {
 	}
 }
 
-// keep forgets the oldest chunks when there are too many, and at once one without
-// events: the next reader may find some.
+// keep caches a chunk, and evicts the oldest ones if the cache is full. An empty chunk is not
+// cached, because the next reader may find new events.
 func (c *Chunks) keep(key chunkKey, made *Chunk) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -130,7 +129,7 @@ func (c *Chunks) drop() {
 	c.order = c.order[1:]
 }
 
-// clear forgets all chunks that are complete.
+// clear evicts all complete chunks.
 func (c *Chunks) clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -6,29 +6,29 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-// Group is watches that one goroutine follows, such as all on one connection. They have their
-// turn together, and [Group.CatchUp] tells a revision that all of them have reached.
+// Group is a set of watches that one goroutine serves, such as all those on one connection. They
+// share a turn, and [Group.CatchUp] returns a revision that all of them have reached.
 //
-// Its goroutine reads the changes of each watch while that is [Watch.Behind], and has it
-// [Watch.Await] the next ones. A watch on its own is easier to follow with [Watch.Follow].
+// The goroutine reads the changes of each watch while [Watch.Behind] is true, and then calls
+// [Watch.Await]. For a single watch, [Watch.Follow] is simpler.
 type Group struct {
 	hub  *Hub
-	turn chan struct{} // has an element when there may be something to read
+	turn chan struct{} // signaled when there may be something to read
 
 	// Guarded by the lock of the hub.
-	due       []*Watch  // those whose wait is over, and maybe some that have left
+	due       []*Watch  // watches whose wait is over; some may have left
 	woken     int       // how many of them have something to read
-	since     uint64    // revision behind which they have to read
+	since     uint64    // revision after which they must read
 	queued    bool      // for its turn
 	reading   int       // watches that were due and have not delivered yet
-	batch     *batch    // with which it has its turn, until all of them have
-	delivered time.Time // when it last did
+	batch     *batch    // the batch of its current turn, until all those watches have delivered
+	delivered time.Time // when it last delivered
 }
 
 // NewGroup returns a group without watches.
 func (h *Hub) NewGroup() *Group { return &Group{hub: h, turn: make(chan struct{}, 1)} }
 
-// Turn receives something when some watches may have something to read: see [Group.Due].
+// Turn returns a channel that is signaled when watches may have something to read: see [Group.Due].
 func (g *Group) Turn() <-chan struct{} { return g.turn }
 
 // Due returns the watches that waited and have something to read.
@@ -38,8 +38,8 @@ func (g *Group) Due() []*Watch {
 	return g.take()
 }
 
-// CatchUp is Due without waiting for the turn, once all changes up to a revision were looked
-// at. The other watches that wait have nothing to read up to there.
+// CatchUp is like Due, but first scans all changes and does not wait for the group's turn. The
+// other waiting watches have nothing to read up to the returned revision.
 func (g *Group) CatchUp() (due []*Watch, revision uint64) {
 	h := g.hub
 	h.mu.Lock()
@@ -65,7 +65,7 @@ func (g *Group) take() (due []*Watch) {
 	return due
 }
 
-// add is told of a watch that has to read what came after a revision.
+// add marks w as having changes to read after revision since.
 func (g *Group) add(since uint64, w *Watch) {
 	g.due = append(g.due, w)
 	if g.woken++; g.woken == 1 || since < g.since {
@@ -74,7 +74,7 @@ func (g *Group) add(since uint64, w *Watch) {
 	g.queue()
 }
 
-// queue has the group given its turn, unless it has it.
+// queue queues the group for a turn, unless it is queued or has one already.
 func (g *Group) queue() {
 	if g.batch == nil && !g.queued {
 		g.queued = true
@@ -82,7 +82,7 @@ func (g *Group) queue() {
 	}
 }
 
-// endTurn is called when the group has delivered, or has nothing to.
+// endTurn is called when the group has delivered, or has nothing to deliver.
 func (g *Group) endTurn() {
 	if g.batch != nil {
 		if g.batch.underWay--; g.batch.underWay == 0 {
@@ -121,41 +121,40 @@ func (g *Group) Join(keys fsm.Range, after *fsm.Position) (*Watch, error) {
 }
 
 const (
-	// turnsAtOnce bounds how many watches deliver at the same time. Whatever else the
-	// node has to do waits for so many deliveries at most, and not for all.
+	// maxConcurrentTurns bounds how many watches deliver at the same time, so that the node's other
+	// work waits for at most this many deliveries.
 	turnsAtOnce = 16
 
-	// turnPatience is how long the others wait for a client that is slow to read.
+	// turnTimeout is how long other watches wait for a client that is slow to read.
 	turnPatience = 5 * time.Millisecond
 
-	// workAtMost is how long watches deliver before the node has a multiple of that to
-	// itself, while there are writes: restFactor times, or less where a round would take
-	// longer than longestRound, but never less than the same. What is written meanwhile
-	// reaches a watch in one piece.
+	// While there are writes, delivery pauses after running for maxWork. The pause is restFactor
+	// times as long as the work, or shorter if a round would exceed maxRound, but never shorter
+	// than the work. Writes during the pause reach a watch in one batch.
 	workAtMost   = 2 * time.Millisecond
 	restFactor   = 16
 	longestRound = time.Second
 
-	// A watch that had no turn for longAgo comes before the others.
+	// A watch that has had no turn for priorityAfter goes first.
 	longAgo = time.Second
 )
 
-// turns are the groups of watches that have something to deliver, and get their turn a few at
-// a time. All fields but news are guarded by the hub's lock.
+// turns queues the groups that have something to deliver, which are served a few at a time. All
+// fields except news are guarded by the hub's lock.
 type turns struct {
 	first, due []*Group      // first has those that were quiet for a while
-	news       chan struct{} // has an element when there may be new ones
+	news       chan struct{} // signaled when groups may have been added
 
-	// A round ends when all that were there when it began have had their turn.
+	// A round ends when every group that was queued at its start has had its turn.
 	size, open int
 	seen       uint64 // revision at which it began
 }
 
-// batch are groups that have their turn together.
+// batch is a set of groups that have their turn together.
 type batch struct {
 	underWay int
 	done     chan struct{}
-	since    uint64        // the least of theirs
+	since    uint64        // the lowest since of its groups
 	share    time.Duration // of longestRound; 0 while nothing is written
 }
 
@@ -184,13 +183,13 @@ func (ts *turns) take() *Group {
 		return nil
 	}
 	g := (*from)[0]
-	(*from)[0] = nil // which the slice would keep
+	(*from)[0] = nil // so that the slice does not retain it
 	*from = (*from)[1:]
 	g.queued = false
 	return g
 }
 
-// clear forgets them all.
+// clear empties the queue.
 func (ts *turns) clear() {
 	for ts.take() != nil {
 	}
@@ -231,7 +230,7 @@ func (h *Hub) deliver(ts *turns, left <-chan struct{}) {
 	}
 }
 
-// nextBatch gives some watches their turn. It is nil when none is due.
+// nextBatch gives the next groups their turn. It returns nil if none is due.
 func (h *Hub) nextBatch(ts *turns) *batch {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -255,7 +254,7 @@ func (h *Hub) nextBatch(ts *turns) *batch {
 		g.batch = b
 		select {
 		case g.turn <- struct{}{}:
-		default: // it was told before, and has read without
+		default: // an earlier signal is pending: the group read without waiting for it
 		}
 	}
 	if b.underWay == 0 {
@@ -268,7 +267,7 @@ func (h *Hub) nextBatch(ts *turns) *batch {
 	return b
 }
 
-// fading says that what changed since a revision has to be read soon.
+// fading reports whether the changes after a revision must be read soon, before they are compacted.
 func (h *Hub) fading(since uint64) bool {
 	h.mu.Lock()
 	scan := h.scan
@@ -287,7 +286,7 @@ func (w *Watch) endTurn() {
 	}
 }
 
-// stop has w neither wait nor deliver any more.
+// stop ends both the wait and the turn of w.
 func (w *Watch) stop() {
 	w.leaveLull()
 	if w.endTurn(); w.group.reading+w.group.woken == 0 {

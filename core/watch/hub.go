@@ -11,50 +11,49 @@ import (
 )
 
 var (
-	// ErrClosed ends the watches of a node that stops. They can go on at another one.
+	// ErrClosed ends the watches of a stopping node. They can resume on another node.
 	ErrClosed = errors.New("the node is shutting down")
-	// ErrTooMany says that a hub has as many watches as it may.
+	// ErrTooMany means that a hub has reached its watch limit.
 	ErrTooMany = errors.New("too many watches")
 )
 
-// shutdownGrace is how long clients have to take the end of their watches when the
-// node shuts down. On a busy machine the node needs some of it itself.
+// shutdownGrace is how long clients have to read the end of their watches when the node shuts down.
+// On a busy machine the node itself uses up some of it.
 const shutdownGrace = 3 * time.Second
 
-// Feed is what watches need of a node.
+// Feed is what watches need from a node.
 type Feed interface {
-	// News is closed when the state changes next.
+	// News returns a channel that is closed at the next state change.
 	News() <-chan struct{}
-	// Revision is that of the newest change.
+	// Revision returns the revision of the latest change.
 	Revision() uint64
 	Events(r fsm.Range, after fsm.Position, limit int) ([]fsm.Event, fsm.Position, error)
 }
 
-// Hub has the watches of a node. One goroutine looks through all changes for them,
-// so that a watch in whose range there are none costs the writes nothing, and another
-// gives those their turn that have some to deliver. Each then reads them by itself, at
-// its own pace, from the state's own log.
+// Hub manages the watches of a node. One goroutine scans all changes, so that a watch whose range
+// does not change adds no cost to writes. Another gives turns to the watches that have something to
+// deliver. Each watch then reads its changes from the state's history at its own pace.
 type Hub struct {
 	feed Feed
-	most int // at a time
+	most int // on concurrent watches
 
 	mu     sync.Mutex
 	count  int
 	all    map[*Watch]struct{}
 	topics topics
 	scan   scan
-	seen   uint64 // revision up to which the changes were looked through
+	seen   uint64 // revision up to which changes were scanned
 	turns  *turns
 	left   chan struct{} // closed when the last watch has ended
 	closed bool
-	ended  chan struct{} // closed with closed
+	ended  chan struct{} // closed when closed is set
 
 	conns  map[*Watch]io.Closer
 	chunks []*Chunks
 }
 
-// NewHub returns a hub for so many watches at a time. Close it, or it keeps nothing but
-// memory while nobody watches.
+// NewHub returns a hub that allows limit concurrent watches. Close it to end them; without watches
+// it holds nothing but memory.
 func NewHub(f Feed, most int) *Hub {
 	return &Hub{feed: f, most: most, topics: newTopics(), all: map[*Watch]struct{}{}, conns: map[*Watch]io.Closer{}, ended: make(chan struct{})}
 }
@@ -69,7 +68,7 @@ func (h *Hub) End() {
 	}
 }
 
-// Close ends all watches and waits until each client was told, or was given the time.
+// Close ends all watches, and waits until each client was notified or its grace period is over.
 func (h *Hub) Close() {
 	h.End()
 	h.mu.Lock()
@@ -80,29 +79,29 @@ func (h *Hub) Close() {
 		case <-left:
 			return
 		case <-time.After(shutdownGrace):
-			h.cutAtShutdown() // what is left now are watches without a connection of their own
+			h.cutAtShutdown() // this leaves only watches without their own connection
 		}
 	}
 }
 
-// cutAtShutdown closes the connections that watches have for themselves.
+// closeConns closes the connections that watches own.
 func (h *Hub) cutAtShutdown() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, conn := range h.conns {
-		_ = conn.Close() // whoever writes to it finds out
+		_ = conn.Close() // its writer gets an error
 	}
 }
 
-// Count is how many watches there are.
+// Count returns the number of watches.
 func (h *Hub) Count() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.count
 }
 
-// Behind is how many revisions the watch has yet to look through that is farthest behind: its
-// client reads slowly, or it waits for its turn.
+// Behind returns how many revisions the slowest watch has yet to read. A watch lags if its client
+// reads slowly or it is waiting for its turn.
 func (h *Hub) Behind() uint64 {
 	newest, most := h.feed.Revision(), uint64(0)
 	h.mu.Lock()
@@ -111,7 +110,7 @@ func (h *Hub) Behind() uint64 {
 		at := w.reached.Load()
 		if l := w.waits; l != nil {
 			if !l.over {
-				continue // nothing has changed that it has not delivered
+				continue // it has delivered every change
 			}
 			at = max(at, l.until)
 		}
@@ -120,16 +119,17 @@ func (h *Hub) Behind() uint64 {
 	return most
 }
 
-// Ended is closed when the hub ends its watches. Those who use [Watch.Follow] need not look.
+// Ended returns a channel that is closed when the hub ends its watches. [Watch.Follow] already
+// checks it.
 func (h *Hub) Ended() <-chan struct{} { return h.ended }
 
-// Join begins a watch of the changes after a position; nil means from now on. Whoever
-// joins has to leave.
+// Join starts a watch of the changes after a position; nil means from now on. The caller must call
+// [Watch.Leave].
 func (h *Hub) Join(keys fsm.Range, after *fsm.Position) (*Watch, error) {
 	return h.NewGroup().Join(keys, after)
 }
 
-// begin looks through the changes until the last watch has left.
+// begin starts the hub's goroutines, which run until the last watch has left.
 func (h *Hub) begin(newest uint64) {
 	h.scan, h.seen = beginScan(h.feed, newest)
 	h.turns, h.left = newTurns(), make(chan struct{})
@@ -137,7 +137,7 @@ func (h *Hub) begin(newest uint64) {
 	go h.deliver(h.turns, h.left)
 }
 
-// Leave ends a watch that nobody follows any more.
+// Leave ends a watch that is no longer being followed.
 func (w *Watch) Leave() {
 	h := w.hub
 	h.mu.Lock()
@@ -156,15 +156,15 @@ func (w *Watch) Leave() {
 	}
 }
 
-// Own notes a connection that serves nothing but this watch. [Hub.Close] cuts it if its
-// client does not take the end of the watch in time.
+// Own registers a connection that serves only this watch. [Hub.Close] closes it if its client does
+// not read the end of the watch in time.
 func (w *Watch) Own(conn io.Closer) {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
 	w.hub.conns[w] = conn
 }
 
-// scan tells which keys change, as [fsm.Scan] does.
+// scan reports which keys change, like [fsm.Scan].
 type scan interface {
 	Changes() (changed iter.Seq[fsm.Changed], revision uint64)
 	Fading(revision uint64) bool
@@ -173,7 +173,7 @@ type scan interface {
 
 var _ scan = (*fsm.Scan)(nil)
 
-// beginScan is behind a revision, or later if it cannot be.
+// beginScan starts a scan after the given revision, or after a later one if that is unavailable.
 func beginScan(f Feed, after uint64) (s scan, from uint64) {
 	if f, ok := f.(interface {
 		Scan(after uint64) (*fsm.Scan, uint64)
@@ -186,8 +186,8 @@ func beginScan(f Feed, after uint64) (s scan, from uint64) {
 	return &eventScan{f, fsm.Position{Revision: after}}, after
 }
 
-// eventScan serves a [Feed] that has no Scan. It stands still when the history is
-// gone before it was looked through.
+// eventScan is the fallback for a [Feed] without a Scan method. It stalls if the history is
+// compacted before it was scanned.
 type eventScan struct {
 	feed Feed
 	at   fsm.Position
@@ -210,8 +210,7 @@ func (s *eventScan) Changes() (changed iter.Seq[fsm.Changed], revision uint64) {
 func (s *eventScan) Fading(uint64) bool { return false }
 func (s *eventScan) End()               {}
 
-// look ends the lulls of those ranges in which something changes, until the last
-// watch has left.
+// scanLoop ends the quiet periods of the ranges that change, until the last watch has left.
 func (h *Hub) look(left <-chan struct{}) {
 	for {
 		news := h.feed.News()
@@ -228,26 +227,25 @@ func (h *Hub) lookOnce(left <-chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	select {
-	case <-left: // others may have come since, and have their own
+	case <-left: // watches that joined since then have their own goroutine
 		return
 	default:
 	}
 	h.lookAtAll()
 }
 
-// lookAtAll is called with the lock held, while somebody watches.
+// scanAll scans up to the latest revision. It needs the lock and at least one watch.
 func (h *Hub) lookAtAll() {
 	newest := h.feed.Revision()
 	if h.lookThrough(); h.seen >= newest {
 		return
 	}
-	// Another state has taken the place of the one that was looked through: the
-	// leader has sent a snapshot.
+	// The scanned state was replaced by a snapshot from the leader.
 	h.scan.End()
 	scan, from := beginScan(h.feed, h.seen)
 	if from != h.seen {
 		for _, t := range h.topics.all {
-			h.endLull(t, h.seen+1) // for all that is known
+			h.endLull(t, h.seen+1) // any range may have changed
 		}
 	}
 	h.scan, h.seen = scan, from
@@ -261,7 +259,7 @@ func (h *Hub) lookThrough() {
 			h.topics.with(c.Key, func(t *topic) { h.endLull(t, c.Revision) })
 			continue
 		}
-		// The keys may be a million, and others wait.
+		// A range delete may cover a million keys, and the lock is held, so loop over topics.
 		for r, t := range h.topics.all {
 			if t.lull != nil && c.Deletion.Count(r) > 0 {
 				h.endLull(t, c.Revision)
@@ -274,11 +272,11 @@ func (h *Hub) lookThrough() {
 // topic is a range that is watched.
 type topic struct {
 	watches int
-	lull    *lull // the one that goes on, if anybody has asked for it
+	lull    *lull // the ongoing period, if a watch has asked for it
 }
 
-// topics finds the watched ranges that a key lies in. Most are of one key or of a
-// prefix, and cost a change nothing, however many there are.
+// topics indexes the watched ranges by key. Most are a single key or a prefix, and the cost of a
+// change does not grow with their number.
 type topics struct {
 	all      map[fsm.Range]*topic
 	keys     map[string]*topic
@@ -293,7 +291,7 @@ func newTopics() topics {
 	}
 }
 
-// join returns the topic of a range that is watched once more.
+// join adds a watch of r and returns its topic.
 func (ts *topics) join(r fsm.Range) *topic {
 	t := ts.all[r]
 	if t == nil {
@@ -336,7 +334,7 @@ func (ts *topics) leave(r fsm.Range) {
 	}
 }
 
-// with calls f for each topic that has key.
+// with calls f for each topic that contains key.
 func (ts *topics) with(key string, f func(*topic)) {
 	if t := ts.keys[key]; t != nil {
 		f(t)

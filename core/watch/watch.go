@@ -8,36 +8,35 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-// Watch is one client's way through the changes of a range. One goroutine uses it.
+// Watch is one client's position in the changes of a range. It is not safe for concurrent use.
 type Watch struct {
 	hub   *Hub
 	group *Group
 	topic *topic
 	keys  fsm.Range
 	at    fsm.Position // everything before it was delivered
-	next  *lull        // from before the changes are read, and waited for afterwards
+	next  *lull        // taken before the changes are read, and waited for afterwards
 
-	reached atomic.Uint64 // the revision of at, for others
+	reached atomic.Uint64 // the revision of at, for other goroutines
 
 	// Guarded by the lock of the hub.
-	waits *lull // for its end
-	reads bool  // in the turn of its group
+	waits *lull // the period whose end it is waiting for
+	reads bool  // it is reading during its group's turn
 }
 
-// Delivery is how changes reach a client. Both methods say whether to go on.
+// Delivery sends changes to a client. Both methods report whether to continue.
 type Delivery interface {
-	// Changes delivers some of those after a position, at which it then is. There
-	// may be none.
+	// Changes delivers zero or more of the changes after a position, and returns the new position.
 	Changes(after fsm.Position) (at fsm.Position, more bool, err error)
 	// Quiet is called when nothing has changed for a while, up to revision.
 	Quiet(revision uint64) (more bool, err error)
 }
 
-// At is where the watch is: everything before it was delivered.
+// At returns the position of the watch. Everything before it was delivered.
 func (w *Watch) At() fsm.Position { return w.at }
 
-// GoOn has the watch begin at a later position, where its client got what lies before
-// without [Watch.Follow].
+// GoOn moves the watch to a later position, for a client that received the earlier changes without
+// [Watch.Follow].
 func (w *Watch) GoOn(at fsm.Position) { w.reach(at) }
 
 func (w *Watch) reach(at fsm.Position) {
@@ -45,8 +44,8 @@ func (w *Watch) reach(at fsm.Position) {
 	w.reached.Store(at.Revision)
 }
 
-// Read hands to take what changed after a position, in order, until take has enough or
-// there is no more for now. It returns the position to go on from.
+// Read calls take for each change after a position, in order, until take has enough or there are no
+// more for now. It returns the position to continue from.
 func (w *Watch) Read(after fsm.Position, take func(e fsm.Event) (enough bool)) (next fsm.Position, err error) {
 	events, next, err := w.hub.feed.Events(w.keys, after, chunkEvents)
 	for i, e := range events {
@@ -57,8 +56,8 @@ func (w *Watch) Read(after fsm.Position, take func(e fsm.Event) (enough bool)) (
 	return next, err
 }
 
-// inFrontOf is the last position in front of one of several events, not the first.
-// Behind the event before it, there may be a history that does not last as long.
+// positionBefore returns the last position before events[i], for i > 0. The position right after
+// the previous event might be compacted sooner.
 func inFrontOf(events []fsm.Event, i int) fsm.Position {
 	if next := events[i].ModRevision; next != events[i-1].ModRevision {
 		return fsm.Position{Revision: next - 1}
@@ -66,10 +65,9 @@ func inFrontOf(events []fsm.Event, i int) fsm.Position {
 	return events[i-1].Position
 }
 
-// Follow delivers what changes, in order, without a gap and nothing twice, until
-// d has enough, ctx ends or the hub does. It calls d.Quiet whenever there was
-// nothing to deliver for the time of patience. The error is [fsm.ErrFutureRevision] where
-// the state was replaced by an older one.
+// Follow delivers changes in order, without gaps or duplicates, until d stops, ctx ends or the hub
+// closes. It calls d.Quiet whenever there was nothing to deliver for idleAfter. It returns
+// [fsm.ErrFutureRevision] if the state was replaced by an older one.
 func (w *Watch) Follow(ctx context.Context, d Delivery, patience time.Duration) error {
 	idle := time.NewTimer(patience)
 	defer idle.Stop()
@@ -94,8 +92,9 @@ func (w *Watch) Follow(ctx context.Context, d Delivery, patience time.Duration) 
 	}
 }
 
-// Advance notes that everything up to a position was delivered. The error is
-// [fsm.ErrFutureRevision] if that is nothing, though there must be more: the state went back.
+// Advance records that everything up to a position was delivered. It returns
+// [fsm.ErrFutureRevision] if the watch made no progress although changes were due, which means that
+// the state was rolled back.
 func (w *Watch) Advance(at fsm.Position) error {
 	if at == w.at && at.Revision < w.next.since {
 		return fsm.ErrFutureRevision
@@ -104,7 +103,7 @@ func (w *Watch) Advance(at fsm.Position) error {
 	return nil
 }
 
-// rest returns when w has its turn because something has changed, or has to end.
+// awaitTurn returns when w has changes to deliver and it is its turn, or when it must end.
 func (w *Watch) rest(ctx context.Context, d Delivery, idle *time.Timer, patience time.Duration) (more bool, err error) {
 	for {
 		select {
@@ -126,7 +125,7 @@ func (w *Watch) rest(ctx context.Context, d Delivery, idle *time.Timer, patience
 	}
 }
 
-// Restart begins w anew, with what changes from now on: changes are lost to it.
+// Restart moves w to the current revision, skipping any undelivered changes.
 func (w *Watch) Restart() {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
@@ -135,18 +134,18 @@ func (w *Watch) Restart() {
 	w.next = w.topic.current(w.hub.seen)
 }
 
-// lull is a time in which nothing changes in a range. Whoever has read all that
-// changed before it waits for its end. All fields are guarded by the hub's lock.
+// quietPeriod is a run of revisions in which nothing changes in a range. A watch that has read all
+// earlier changes waits for it to end. All fields are guarded by the hub's lock.
 type lull struct {
 	since   uint64 // revision at which it began
-	until   uint64 // once it is over: the revision in front of the change that ended it
+	until   uint64 // once it is over: the revision before the change that ended it
 	over    bool
-	next    *lull // which those who waited for its end are to wait for then
-	awaited int   // by how many who were not woken yet
+	next    *lull // the period that its waiters wait for next
+	awaited int   // number of waiters that have not been woken yet
 	waiting map[*Watch]struct{}
 }
 
-// current is the lull that goes on in t. Taken before the changes are read, it
+// current returns the ongoing quiet period of t. A watch that gets it before reading the changes
 // misses none.
 func (t *topic) current(seen uint64) *lull {
 	if t.lull == nil {
@@ -155,13 +154,13 @@ func (t *topic) current(seen uint64) *lull {
 	return t.lull
 }
 
-// Behind says whether there may be something to read after [Watch.At]. If not, w can
-// [Watch.Await] it.
+// Behind reports whether there may be something to read after [Watch.At]. If not, call
+// [Watch.Await].
 func (w *Watch) Behind() bool { return w.at.N > 0 || w.at.Revision < w.next.since }
 
-// Await has w given its turn when something changes in its range. It may have already: a slow
-// client's watch then goes on from the revision in front of the change, so that the history
-// in between may be gone.
+// Await schedules a turn for w when something changes in its range. If that has already happened,
+// as it can for a slow client, the watch resumes from the revision just before the change, so it
+// does not need the history in between.
 func (w *Watch) Await() {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
@@ -176,9 +175,9 @@ func (w *Watch) Await() {
 	l.waiting[w] = struct{}{}
 }
 
-// wake has w read what ended the lull, and then wait for the end of the one that goes on
-// now. All who waited for the same end get the same, so that they read the same changes and
-// share their text.
+// wake makes w read the change that ended its quiet period, and then wait for the current one to
+// end. All waiters of one period get the same next period, so that they read the same changes and
+// share their chunks.
 func (w *Watch) wake() {
 	l := w.waits
 	if l.next == nil {
@@ -189,8 +188,8 @@ func (w *Watch) wake() {
 	w.leaveLull()
 }
 
-// leaveLull has w wait for nothing. The last one takes with it what came later, which a slow
-// client's watch would else hold in memory.
+// stopWaiting removes w from its quiet period. The last waiter unlinks the later periods, which the
+// watch of a slow client would otherwise keep in memory.
 func (w *Watch) leaveLull() {
 	l := w.waits
 	if l == nil {
@@ -205,7 +204,7 @@ func (w *Watch) leaveLull() {
 	}
 }
 
-// endLull is told of the first change in the range of t since the lull began.
+// endQuietPeriod is called for the first change in the range of t since its quiet period began.
 func (h *Hub) endLull(t *topic, revision uint64) {
 	l := t.lull
 	if l == nil {
@@ -219,7 +218,7 @@ func (h *Hub) endLull(t *topic, revision uint64) {
 	l.waiting = nil
 }
 
-// quietUntil is the revision up to which nothing has changed since l began.
+// quietUntil returns the revision up to which nothing has changed since l began.
 func (h *Hub) quietUntil(l *lull) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
