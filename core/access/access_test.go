@@ -14,7 +14,7 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// changed are rules after changes that must succeed. The ids that they give count from 1.
+// changed returns the rules after changes that must succeed. New ids count from 1.
 func changed(t testing.TB, changes ...*pb.Command) *Rules {
 	t.Helper()
 	rules := &Rules{}
@@ -94,8 +94,8 @@ func TestRefusedChanges(t *testing.T) {
 	}
 }
 
-// What a user loses is lost at once, and what belongs to one who was deleted is nobody's.
-func TestRightsGo(t *testing.T) {
+// Revocations apply at once, and a deleted user's tokens belong to no other user.
+func TestRightsAreRevoked(t *testing.T) {
 	rules := base(t)
 	apply := func(c *pb.Command) {
 		t.Helper()
@@ -140,8 +140,8 @@ func TestRightsGo(t *testing.T) {
 	}
 }
 
-// Many logins push out one's own alone, and many tokens those that have ended.
-func TestTokensMakeRoom(t *testing.T) {
+// Too many logins evict only the user's own, and too many tokens evict the expired ones.
+func TestTokensAreEvicted(t *testing.T) {
 	rules := base(t)
 	next := uint64(100)
 	add := func(tok *pb.Token) error {
@@ -171,7 +171,7 @@ func TestTokensMakeRoom(t *testing.T) {
 	}
 }
 
-// The intervals say what going through the permissions says.
+// The merged ranges agree with a linear search of the permissions.
 func TestRanges(t *testing.T) {
 	bound := rapid.SampledFrom([]string{"", "a", "a\x00", "ab", "b", "c", "c\xff", "d"})
 	rapid.Check(t, func(t *rapid.T) {
@@ -179,7 +179,7 @@ func TestRanges(t *testing.T) {
 		for range rapid.IntRange(0, 6).Draw(t, "permissions") {
 			_ = grantPermission(role, permission(bound.Draw(t, "from"), bound.Draw(t, "to"), rapid.Bool().Draw(t, "read"), true))
 		}
-		u := userWith(&pb.User{Name: "u", Roles: []string{"r"}}, []*pb.Role{role})
+		u := newUser(&pb.User{Name: "u", Roles: []string{"r"}}, []*pb.Role{role})
 		reads := func(key string) bool {
 			return slices.ContainsFunc(role.GetPermissions(), func(p *pb.Permission) bool {
 				return p.GetRead() && string(p.GetFrom()) <= key && (len(p.GetTo()) == 0 || key < string(p.GetTo()))
@@ -203,7 +203,7 @@ func TestRanges(t *testing.T) {
 	})
 }
 
-// telling has a mutation answer with what was there.
+// telling makes a mutation return the previous value.
 func telling(m *pb.Mutation) *pb.Mutation {
 	m.Previous = true
 	return m
@@ -264,7 +264,8 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// Every field counts, also one that is added later, and all comes back from the records.
+// The hash covers every field, including future ones, and all of them survive a round trip through
+// the records.
 func TestHashCoversEveryField(t *testing.T) {
 	seen := map[uint64]string{}
 	for _, m := range []proto.Message{&pb.User{}, &pb.Role{}, &pb.Permission{}, &pb.Token{}} {

@@ -93,7 +93,7 @@ func (r *Rules) addUser(u *pb.User, id uint64) error {
 
 // putUser adds a user, or replaces the one of that name and id.
 func (r *Rules) putUser(record *pb.User) {
-	u := userWith(record, r.roles)
+	u := newUser(record, r.roles)
 	at, replaces := r.findUser(record.GetName())
 	atID, _ := r.findID(record.GetId())
 	if replaces {
@@ -232,7 +232,7 @@ func (r *Rules) changeRole(name string, change func(*pb.Role) error) error {
 	r.users, r.byID = slices.Clone(r.users), slices.Clone(r.byID)
 	for i, u := range r.users {
 		if _, has := slices.BinarySearch(u.record.GetRoles(), name); has {
-			r.users[i] = userWith(u.record, r.roles)
+			r.users[i] = newUser(u.record, r.roles)
 			atID, _ := r.findID(u.ID())
 			r.byID[atID] = r.users[i]
 		}

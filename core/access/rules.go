@@ -161,7 +161,7 @@ func Load(records Records, newestID uint64) (*Rules, error) {
 				return nil, errRecords
 			}
 		}
-		r.users = append(r.users, userWith(u, r.roles))
+		r.users = append(r.users, newUser(u, r.roles))
 		r.sum += hashUser(u)
 	}
 	r.sortIDs()
@@ -190,16 +190,16 @@ func (r *Rules) Hash() uint64 {
 	if r.enforced {
 		enforced = 1
 	}
-	return xxhash.Sum64(numbers(nil, 'r', enforced, r.changes, r.sum))
+	return xxhash.Sum64(appendNumbers(nil, 'r', enforced, r.changes, r.sum))
 }
 
 func hashUser(u *pb.User) uint64 {
-	b := text(numbers(nil, 'u', u.GetId()), u.GetName(), u.GetPassword())
-	return xxhash.Sum64(text(numbers(b, 'r', uint64(len(u.GetRoles()))), u.GetRoles()...))
+	b := appendStrings(appendNumbers(nil, 'u', u.GetId()), u.GetName(), u.GetPassword())
+	return xxhash.Sum64(appendStrings(appendNumbers(b, 'r', uint64(len(u.GetRoles()))), u.GetRoles()...))
 }
 
 func hashRole(r *pb.Role) uint64 {
-	b := text(numbers(nil, 'o', uint64(len(r.GetPermissions())), uint64(len(r.GetRights()))), r.GetName())
+	b := appendStrings(appendNumbers(nil, 'o', uint64(len(r.GetPermissions())), uint64(len(r.GetRights()))), r.GetName())
 	for _, p := range r.GetPermissions() {
 		may := uint64(0)
 		if p.GetRead() {
@@ -208,21 +208,21 @@ func hashRole(r *pb.Role) uint64 {
 		if p.GetWrite() {
 			may += 2
 		}
-		b = numbers(text(b, string(p.GetFrom()), string(p.GetTo())), 'p', may)
+		b = appendNumbers(appendStrings(b, string(p.GetFrom()), string(p.GetTo())), 'p', may)
 	}
 	for _, right := range r.GetRights() {
-		b = numbers(b, 'i', uint64(right))
+		b = appendNumbers(b, 'i', uint64(right))
 	}
 	return xxhash.Sum64(b)
 }
 
 func hashToken(t *pb.Token) uint64 {
-	b := numbers(nil, 't', t.GetId(), t.GetUser(), uint64(t.GetKind()),
+	b := appendNumbers(nil, 't', t.GetId(), t.GetUser(), uint64(t.GetKind()),
 		uint64(t.GetCreatedMs()), uint64(t.GetEndsMs()), uint64(t.GetUsedMs()))
-	return xxhash.Sum64(text(b, t.GetName(), string(t.GetSecretHash())))
+	return xxhash.Sum64(appendStrings(b, t.GetName(), string(t.GetSecretHash())))
 }
 
-func numbers(b []byte, kind byte, values ...uint64) []byte {
+func appendNumbers(b []byte, kind byte, values ...uint64) []byte {
 	b = append(b, kind)
 	for _, v := range values {
 		b = binary.LittleEndian.AppendUint64(b, v)
@@ -230,7 +230,7 @@ func numbers(b []byte, kind byte, values ...uint64) []byte {
 	return b
 }
 
-func text(b []byte, values ...string) []byte {
+func appendStrings(b []byte, values ...string) []byte {
 	for _, v := range values {
 		b = append(binary.AppendUvarint(b, uint64(len(v))), v...)
 	}

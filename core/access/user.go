@@ -50,10 +50,10 @@ func (u *User) MayWrite(key []byte) bool {
 
 // MayReadAll reports whether the user may read all keys in [from, to). An empty to means no upper
 // bound.
-func (u *User) MayReadAll(from, to []byte) bool { return u.root || u.read.cover(from, to) }
+func (u *User) MayReadAll(from, to []byte) bool { return u.root || u.read.covers(from, to) }
 
 // MayWriteAll is like MayReadAll for writing.
-func (u *User) MayWriteAll(from, to []byte) bool { return u.root || u.write.cover(from, to) }
+func (u *User) MayWriteAll(from, to []byte) bool { return u.root || u.write.covers(from, to) }
 
 // Has reports whether the user has a right.
 func (u *User) Has(r pb.Right) bool { return u.root || slices.Contains(u.rights, r) }
@@ -67,7 +67,7 @@ func (u *User) Rights() []string {
 }
 
 // newUser builds a user from a record and the roles that it names.
-func userWith(record *pb.User, roles []*pb.Role) *User {
+func newUser(record *pb.User, roles []*pb.Role) *User {
 	u := &User{record: record}
 	var read, write []span
 	for _, name := range record.GetRoles() {
@@ -133,7 +133,7 @@ func (s spans) at(key []byte) (span, bool) {
 }
 
 // covers reports whether s contains all keys in [from, to).
-func (s spans) cover(from, to []byte) bool {
+func (s spans) covers(from, to []byte) bool {
 	found, ok := s.at(from)
 	return ok && (found.to == "" || len(to) > 0 && string(to) <= found.to)
 }

@@ -17,7 +17,7 @@ const (
 	// retryAfter is the delay before a failed write is retried.
 	retryAfter = time.Second
 	// closeTimeout is how long a stopping node waits for the disk.
-	closePatience = 2 * time.Second
+	closeTimeout = 2 * time.Second
 )
 
 // File appends lines to a file in the background. It reopens the file if it is renamed or deleted,
@@ -36,7 +36,7 @@ type File struct {
 
 	// Owned by the writer goroutine.
 	file    *os.File
-	begun   int // bytes of the current line that are already written
+	written int // bytes of the current line that are already written
 	failing bool
 }
 
@@ -65,7 +65,7 @@ func (f *File) open() error {
 	if f.file != nil {
 		_ = f.file.Close() // there is no way to recover from an error here
 	}
-	f.file, f.begun = file, 0
+	f.file, f.written = file, 0
 	return nil
 }
 
@@ -100,7 +100,7 @@ func (f *File) Close() error {
 	if !f.closed {
 		f.closed = true
 		close(f.lines)
-		time.AfterFunc(closePatience, func() { close(f.end) })
+		time.AfterFunc(closeTimeout, func() { close(f.end) })
 	}
 	f.mu.Unlock()
 	select {
@@ -119,7 +119,7 @@ func (f *File) run() {
 	for line := range f.lines {
 		for {
 			err := f.write(line)
-			f.tell(err)
+			f.logResult(err)
 			if err == nil {
 				break
 			}
@@ -139,10 +139,10 @@ func (f *File) write(line []byte) error {
 			return err
 		}
 	}
-	n, err := f.file.Write(line[f.begun:])
-	f.begun += n
+	n, err := f.file.Write(line[f.written:])
+	f.written += n
 	if err == nil {
-		f.begun = 0
+		f.written = 0
 	}
 	return err
 }
@@ -158,7 +158,7 @@ func (f *File) moved() bool {
 }
 
 // logResult logs when writes to the file start failing, and when they recover.
-func (f *File) tell(err error) {
+func (f *File) logResult(err error) {
 	switch {
 	case err != nil && !f.failing:
 		f.log.Error("cannot write the audit log; queuing entries", "error", err)

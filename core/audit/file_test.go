@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// said is what a log has, also while it is written.
+// said is a log buffer that is safe to read while it is written.
 type said struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -101,7 +101,7 @@ func TestFileIsRotated(t *testing.T) {
 	write(t, f, "after it was closed")
 }
 
-// A disk that is full holds up nobody. What it could not take comes when it can.
+// A full disk blocks no caller. Queued lines are written once there is space.
 func TestFullDisk(t *testing.T) {
 	if _, err := os.Stat("/dev/full"); err != nil {
 		t.Skip("needs /dev/full")
@@ -129,7 +129,7 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoFile(t *testing.T) {
+func TestNotARegularFile(t *testing.T) {
 	for _, path := range []string{t.TempDir(), filepath.Join(t.TempDir(), "none", "audit"), ""} {
 		if _, err := OpenFile(path, slog.New(slog.DiscardHandler)); err == nil {
 			t.Errorf("%q was opened", path)

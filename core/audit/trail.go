@@ -132,12 +132,12 @@ func (t *Trail) admit(e Event) bool {
 	}
 	c.leftOut++
 	if c.summary == nil && !t.closed {
-		c.summary = time.AfterFunc(summaryAfter, func() { t.sumUp(code) })
+		c.summary = time.AfterFunc(summaryAfter, func() { t.summarize(code) })
 	}
 	return false
 }
 
-func (t *Trail) sumUp(code string) {
+func (t *Trail) summarize(code string) {
 	t.mu.Lock()
 	c := t.causes[code]
 	count := c.leftOut
@@ -163,6 +163,6 @@ func (t *Trail) Close() {
 	}
 	t.mu.Unlock()
 	for _, code := range waiting {
-		t.sumUp(code)
+		t.summarize(code)
 	}
 }

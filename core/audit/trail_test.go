@@ -38,7 +38,7 @@ func TestLine(t *testing.T) {
 	none.Close()
 }
 
-// output is also written to by a timer, which sums up.
+// output is also written to by the summary timer.
 type output struct {
 	mu   sync.Mutex
 	text []byte
@@ -62,7 +62,7 @@ func (o *output) end() string {
 	return text[max(0, len(text)-200):]
 }
 
-// Whoever guesses passwords fills no disk, and hides neither others nor what was changed.
+// A client that guesses passwords cannot fill the disk, or hide other clients' events or changes.
 func TestFlood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out output

@@ -130,27 +130,27 @@ func (c *Checker) find(rules *access.Rules, text string) (*pb.Token, error) {
 		return nil, ErrEnded
 	}
 	if now.Sub(time.UnixMilli(t.GetUsedMs())) >= time.Hour { //nolint:forbidigo // see above
-		c.tellUse(id, now)
+		c.reportUse(id, now)
 	}
 	return t, nil
 }
 
 // reportUse calls Used for a use that the rules do not record yet.
-func (c *Checker) tellUse(id uint64, now time.Time) {
+func (c *Checker) reportUse(id uint64, now time.Time) {
 	c.mu.Lock()
-	told, known := c.used[id]
-	if tell := !known || now.Sub(told) >= time.Hour; !tell {
+	reported, known := c.used[id]
+	if report := !known || now.Sub(reported) >= time.Hour; !report {
 		c.mu.Unlock()
 		return
 	}
-	makeRoom(c.used)
+	evictIfFull(c.used)
 	c.used[id] = now
 	c.mu.Unlock()
 	c.Used(id, now)
 }
 
 // evictIfFull deletes an arbitrary entry if m is full.
-func makeRoom[K comparable, V any](m map[K]V) {
+func evictIfFull[K comparable, V any](m map[K]V) {
 	if len(m) < maxChecked {
 		return
 	}

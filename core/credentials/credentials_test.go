@@ -69,7 +69,7 @@ func TestPasswords(t *testing.T) {
 	}
 }
 
-// What a hash asks for, whoever sends it gets from the server.
+// The parameters of a hash determine the server's cost, so expensive ones are refused.
 func TestHashesThatCostTooMuch(t *testing.T) {
 	good := hashOf(t, "a")
 	for name, hash := range map[string]string{

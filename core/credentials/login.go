@@ -161,10 +161,10 @@ func (c *Checker) cache(a *attempt, correct bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if correct {
-		makeRoom(c.correct)
+		evictIfFull(c.correct)
 		c.correct[a.id] = struct{}{}
 		return
 	}
-	makeRoom(c.wrong)
+	evictIfFull(c.wrong)
 	c.wrong[a.id] = a.rules.Changes()
 }

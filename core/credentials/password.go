@@ -31,9 +31,9 @@ const (
 
 // Limits on the memory and time that an imported hash may demand.
 const (
-	mostMemoryKiB = 64 << 10
-	mostPasses    = 10
-	mostLanes     = 4
+	maxMemoryKiB = 64 << 10
+	maxPasses    = 10
+	maxLanes     = 4
 )
 
 // maxPassword is in bytes.
@@ -47,8 +47,8 @@ var (
 	ErrHash = errors.New("the hash is neither argon2id nor bcrypt")
 )
 
-// atOnce bounds the memory that [Hash] uses.
-var atOnce = semaphore.NewWeighted(2)
+// hashSlots bounds the memory that [Hash] uses.
+var hashSlots = semaphore.NewWeighted(2)
 
 // Hash returns the hash to store for a password, including its salt and parameters. It waits if too
 // many hashes are being computed.
@@ -56,19 +56,19 @@ func Hash(ctx context.Context, password string) (string, error) {
 	if password == "" || len(password) > maxPassword {
 		return "", ErrPassword
 	}
-	if err := atOnce.Acquire(ctx, 1); err != nil {
+	if err := hashSlots.Acquire(ctx, 1); err != nil {
 		return "", err
 	}
-	defer atOnce.Release(1)
+	defer hashSlots.Release(1)
 	salt := make([]byte, saltBytes)
 	_, _ = rand.Read(salt) // it never fails
-	hash := argon2.IDKey(normal(password), salt, passes, memoryKiB, lanes, hashBytes)
+	hash := argon2.IDKey(normalize(password), salt, passes, memoryKiB, lanes, hashBytes)
 	return argon{memory: memoryKiB, passes: passes, lanes: lanes, salt: salt, hash: hash}.String(), nil
 }
 
 // normalize converts a password to NFC, so that the same characters are the same bytes on any
 // keyboard.
-func normal(password string) []byte { return norm.NFC.Bytes([]byte(password)) }
+func normalize(password string) []byte { return norm.NFC.Bytes([]byte(password)) }
 
 // CheckHash returns an error unless hash is a supported argon2id or bcrypt hash, from [Hash] or
 // from another program.
@@ -88,7 +88,7 @@ func matches(hash, password string) bool {
 		return false
 	}
 	if h, err := parse(hash); err == nil {
-		got := argon2.IDKey(normal(password), h.salt, h.passes, h.memory, h.lanes, uint32(len(h.hash))) //nolint:gosec // parse bounds it
+		got := argon2.IDKey(normalize(password), h.salt, h.passes, h.memory, h.lanes, uint32(len(h.hash))) //nolint:gosec // parse bounds it
 		return subtle.ConstantTimeCompare(got, h.hash) == 1
 	}
 	return bcrypt.CompareHashAndPassword([]byte(hash), []byte(password)) == nil
@@ -171,7 +171,7 @@ func parse(text string) (a argon, err error) {
 		return a, ErrHash
 	}
 	if parts[3] != fmt.Sprintf("m=%d,t=%d,p=%d", a.memory, a.passes, a.lanes) ||
-		a.memory > mostMemoryKiB || a.passes == 0 || a.passes > mostPasses || a.lanes == 0 || a.lanes > mostLanes {
+		a.memory > maxMemoryKiB || a.passes == 0 || a.passes > maxPasses || a.lanes == 0 || a.lanes > maxLanes {
 		return a, ErrHash
 	}
 	if a.salt, err = base64.RawStdEncoding.Strict().DecodeString(parts[4]); err != nil || len(a.salt) < 8 || len(a.salt) > 64 {

@@ -31,7 +31,7 @@ type sender struct {
 }
 
 // requireUser returns the user, or a 401 failure if there is none.
-func (s *sender) who() (*access.User, error) {
+func (s *sender) requireUser() (*access.User, error) {
 	if s.user == nil {
 		return nil, unauthorized("authentication required")
 	}
@@ -39,14 +39,14 @@ func (s *sender) who() (*access.User, error) {
 }
 
 // senderOf returns the sender of r under the current rules.
-func (h *Handler) senderOf(w *answer, r *http.Request) (s *sender, err error) {
+func (h *Handler) senderOf(w *response, r *http.Request) (s *sender, err error) {
 	if w.sender != nil && w.sender.rules == h.rules() {
 		return w.sender, nil
 	}
 	if result, is := w.ResponseWriter.(*recorder); is && result.from != nil {
 		s, err = result.from.senderOf(r)
 	} else {
-		s, err = h.identify(r.Context(), h.evidenceOf(r))
+		s, err = h.identify(r.Context(), h.authInfoOf(r))
 	}
 	if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func (h *Handler) senderOf(w *answer, r *http.Request) (s *sender, err error) {
 }
 
 // userOf returns the user who sent r, or [access.Everybody] while access is not enforced.
-func (h *Handler) userOf(w *answer, r *http.Request) (*access.User, error) {
+func (h *Handler) userOf(w *response, r *http.Request) (*access.User, error) {
 	if !h.rules().Enforced() {
 		return access.Everybody, nil
 	}
@@ -64,29 +64,29 @@ func (h *Handler) userOf(w *answer, r *http.Request) (*access.User, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.who()
+	return s.requireUser()
 }
 
 // authorize checks the sender of r with may. While access is not enforced, it allows everything.
 // This node may not yet know of a new user, token or right, so it catches up before it refuses.
-func (h *Handler) allow(w *answer, r *http.Request, may func(*sender) error) error {
-	judged := h.rules().Changes()
-	err := h.ask(w, r, may)
+func (h *Handler) authorize(w *response, r *http.Request, may func(*sender) error) error {
+	version := h.rules().Changes()
+	err := h.checkAccess(w, r, may)
 	if err == nil {
 		return nil
 	}
-	if mayBeNew(err) && h.learnRights(r.Context(), judged) {
-		return h.ask(w, r, may)
+	if mayBeOutdated(err) && h.refreshRules(r.Context(), version) {
+		return h.checkAccess(w, r, may)
 	}
 	return err
 }
 
 // mayBeOutdated reports whether err could be caused by outdated rules on this node.
-func mayBeNew(err error) bool {
+func mayBeOutdated(err error) bool {
 	return errors.Is(err, credentials.ErrWrong) || errors.Is(err, access.ErrUserGone) || errors.As(err, new(*access.DeniedError))
 }
 
-func (h *Handler) ask(w *answer, r *http.Request, may func(*sender) error) error {
+func (h *Handler) checkAccess(w *response, r *http.Request, may func(*sender) error) error {
 	if !h.rules().Enforced() {
 		return nil
 	}
@@ -99,21 +99,21 @@ func (h *Handler) ask(w *answer, r *http.Request, may func(*sender) error) error
 
 // recheck applies the rule of the route again, after the request has waited: for its body, or
 // for this node to catch up.
-func (h *Handler) recheck(w *answer, r *http.Request) error {
-	if w.rule == anybody {
+func (h *Handler) recheck(w *response, r *http.Request) error {
+	if w.rule == public {
 		return nil
 	}
-	if w.sender != nil && w.sender.peer && !w.isResult() {
+	if w.sender != nil && w.sender.peer && !w.isStreamResult() {
 		w.sender = nil // the rules do not tell whether its certificate is still accepted
 	}
-	return h.allow(w, r, w.rule.check)
+	return h.authorize(w, r, w.rule.check)
 }
 
 // mayRead returns an error if the sender may not read key. After a read barrier, the rules are as
 // recent as the data that is read.
-func (h *Handler) mayRead(w *answer, r *http.Request, key string) error {
-	return h.allow(w, r, func(s *sender) error {
-		u, err := s.who()
+func (h *Handler) mayRead(w *response, r *http.Request, key string) error {
+	return h.authorize(w, r, func(s *sender) error {
+		u, err := s.requireUser()
 		if err != nil {
 			return err
 		}
@@ -122,12 +122,12 @@ func (h *Handler) mayRead(w *answer, r *http.Request, key string) error {
 }
 
 // mayReadAll is mayRead for the range [from, to).
-func (h *Handler) mayReadAll(w *answer, r *http.Request, from, to string) error {
-	return h.allow(w, r, func(s *sender) error { return s.checkReadAll(from, to) })
+func (h *Handler) mayReadAll(w *response, r *http.Request, from, to string) error {
+	return h.authorize(w, r, func(s *sender) error { return s.checkReadAll(from, to) })
 }
 
 func (s *sender) checkReadAll(from, to string) error {
-	u, err := s.who()
+	u, err := s.requireUser()
 	if err != nil {
 		return err
 	}
@@ -138,18 +138,18 @@ func (s *sender) checkReadAll(from, to string) error {
 }
 
 // authInfo holds the credentials that a request presents, before they are checked.
-type evidence struct {
+type authInfo struct {
 	peer          bool   // a certificate proves that a cluster node sent it
-	passedOn      bool   // it claims to be forwarded by a node
-	asks          string // the id of the user it is forwarded for; "0" for a node; empty if anonymous
+	forwarded     bool   // it claims to be forwarded by a node
+	onBehalfOf    string // the id of the user it is forwarded for; "0" for a node; empty if anonymous
 	authorization string
 	cookie        string // the token in a login cookie, decrypted
 	certificate   string // the name in the client certificate
 	from          string // the client's address
 }
 
-func (h *Handler) evidenceOf(r *http.Request) evidence {
-	e := evidence{passedOn: forwarded(r), asks: r.Header.Get(api.HeaderUser), from: r.RemoteAddr}
+func (h *Handler) authInfoOf(r *http.Request) authInfo {
+	e := authInfo{forwarded: forwarded(r), onBehalfOf: r.Header.Get(api.HeaderUser), from: r.RemoteAddr}
 	if e.peer = h.isPeer(r); e.peer {
 		return e
 	}
@@ -180,15 +180,15 @@ var ErrCertificate = errors.New("there is no such user")
 
 // identify authenticates the credentials in e. Having none is not an error, since some calls are
 // public.
-func (h *Handler) identify(ctx context.Context, e evidence) (*sender, error) {
+func (h *Handler) identify(ctx context.Context, e authInfo) (*sender, error) {
 	switch {
 	case e.peer:
-		return h.believe(&e)
-	case e.passedOn || e.asks != "":
+		return h.peerSender(&e)
+	case e.forwarded || e.onBehalfOf != "":
 		return nil, forbidden("the headers %s and %s are reserved for cluster nodes, and this request has no node certificate: omit them, or make sure that the node presents its certificate",
 			api.HeaderForwardedBy, api.HeaderUser)
 	case e.authorization != "", e.cookie != "":
-		return h.recognize(ctx, &e)
+		return h.authenticate(ctx, &e)
 	}
 	s := &sender{rules: h.rules()}
 	if e.certificate != "" {
@@ -201,13 +201,13 @@ func (h *Handler) identify(ctx context.Context, e evidence) (*sender, error) {
 }
 
 // peerSender returns the sender of a request from a cluster node, trusting the user that it names.
-func (h *Handler) believe(e *evidence) (*sender, error) {
+func (h *Handler) peerSender(e *authInfo) (*sender, error) {
 	s := &sender{rules: h.rules(), peer: true}
 	switch {
-	case e.asks == "0", e.asks == "" && !e.passedOn:
+	case e.onBehalfOf == "0", e.onBehalfOf == "" && !e.forwarded:
 		s.node = true
-	case e.asks != "": // otherwise the client is anonymous: the forwarding node did not enforce access yet
-		id, err := strconv.ParseUint(e.asks, 10, 64)
+	case e.onBehalfOf != "": // otherwise the client is anonymous: the forwarding node did not enforce access yet
+		id, err := strconv.ParseUint(e.onBehalfOf, 10, 64)
 		u, known := s.rules.UserByID(id)
 		if err != nil || !known {
 			return nil, access.ErrUserGone
@@ -218,14 +218,14 @@ func (h *Handler) believe(e *evidence) (*sender, error) {
 }
 
 // checkAuthorization authenticates the Authorization header.
-func (h *Handler) authorize(ctx context.Context, s *sender, e *evidence) (err error) {
-	scheme, shown, _ := strings.Cut(e.authorization, " ")
-	shown = strings.TrimSpace(shown)
+func (h *Handler) checkAuthorization(ctx context.Context, s *sender, e *authInfo) (err error) {
+	scheme, presented, _ := strings.Cut(e.authorization, " ")
+	presented = strings.TrimSpace(presented)
 	switch {
 	case strings.EqualFold(scheme, "Bearer"):
-		return h.checkToken(s, shown)
+		return h.checkToken(s, presented)
 	case strings.EqualFold(scheme, "Basic"):
-		decoded, err := base64.StdEncoding.DecodeString(shown)
+		decoded, err := base64.StdEncoding.DecodeString(presented)
 		name, password, both := strings.Cut(string(decoded), ":")
 		if err != nil || !both {
 			return unauthorized("malformed Basic credentials: expected name:password in base64")
@@ -262,70 +262,70 @@ func (h *Handler) checkPassword(ctx context.Context, name, password, from string
 
 const (
 	// tokenCacheTTL bounds how long an expired token or login goes unnoticed.
-	recognizedFor = time.Second
-	maxRecognized = 10_000
+	tokenCacheTTL   = time.Second
+	maxCachedTokens = 10_000
 )
 
 // tokenCache caches the senders of tokens under the current rules. Checking a token takes
 // microseconds, and most requests present one that was just checked.
-type recognized struct {
+type tokenCache struct {
 	key [sha256.Size]byte // random, so that the cache reveals no token
 
-	mu sync.RWMutex
-	by map[[sha256.Size]byte]*sender // nil while the cache is empty
+	mu      sync.RWMutex
+	senders map[[sha256.Size]byte]*sender // nil while the cache is empty
 }
 
-func newRecognized() *recognized {
-	k := &recognized{}
+func newTokenCache() *tokenCache {
+	k := &tokenCache{}
 	_, _ = rand.Read(k.key[:]) // it never fails
 	return k
 }
 
 // sum returns the cache key for the secret in e.
-func (k *recognized) sum(e *evidence) [sha256.Size]byte {
+func (k *tokenCache) sum(e *authInfo) [sha256.Size]byte {
 	var space [256]byte
 	b := append(space[:0], k.key[:]...)
 	b = append(append(b, e.authorization...), 0)
 	return sha256.Sum256(append(b, e.cookie...))
 }
 
-func (k *recognized) find(sum [sha256.Size]byte, now *access.Rules) *sender {
+func (k *tokenCache) find(sum [sha256.Size]byte, now *access.Rules) *sender {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
-	if s := k.by[sum]; s != nil && s.rules == now {
+	if s := k.senders[sum]; s != nil && s.rules == now {
 		return s
 	}
 	return nil
 }
 
-func (k *recognized) add(sum [sha256.Size]byte, s *sender) {
+func (k *tokenCache) add(sum [sha256.Size]byte, s *sender) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.by == nil {
-		k.by = map[[sha256.Size]byte]*sender{}
-		time.AfterFunc(recognizedFor, k.forget)
+	if k.senders == nil {
+		k.senders = map[[sha256.Size]byte]*sender{}
+		time.AfterFunc(tokenCacheTTL, k.clear)
 	}
-	if len(k.by) < maxRecognized {
-		k.by[sum] = s
+	if len(k.senders) < maxCachedTokens {
+		k.senders[sum] = s
 	}
 }
 
-func (k *recognized) forget() {
+func (k *tokenCache) clear() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.by = nil
+	k.senders = nil
 }
 
 // authenticate returns the sender for the token or password in e.
-func (h *Handler) recognize(ctx context.Context, e *evidence) (*sender, error) {
-	sum, rules := h.recognized.sum(e), h.rules()
-	if s := h.recognized.find(sum, rules); s != nil {
+func (h *Handler) authenticate(ctx context.Context, e *authInfo) (*sender, error) {
+	sum, rules := h.tokenCache.sum(e), h.rules()
+	if s := h.tokenCache.find(sum, rules); s != nil {
 		return s, nil
 	}
 	s := &sender{rules: rules}
 	var err error
 	if e.authorization != "" {
-		err = h.authorize(ctx, s, e)
+		err = h.checkAuthorization(ctx, s, e)
 	} else {
 		err = h.checkToken(s, e.cookie)
 	}
@@ -333,33 +333,33 @@ func (h *Handler) recognize(ctx context.Context, e *evidence) (*sender, error) {
 		return nil, err
 	}
 	if s.token != nil { // a cached password would let guesses bypass the rate limit
-		h.recognized.add(sum, s)
+		h.tokenCache.add(sum, s)
 	}
 	return s, nil
 }
 
 // rule specifies who may make a call while access is enforced. The zero value denies all clients.
 type rule struct {
-	who   who
+	who   audience
 	right commandpb.Right // for calls that need one
 }
 
-type who int
+type audience int
 
 const (
-	_          who = iota
-	everybody      // including unauthenticated ones
-	someUser       // or a node; the handler or the state machine checks key permissions
-	someStream     // the same, but each operation has its own sender
-	hasRight       // a user with the right; nodes need none for their own calls
+	_         audience = iota
+	anyClient          // including unauthenticated ones
+	anyUser            // or a node; the handler or the state machine checks key permissions
+	anyStream          // the same, but each operation has its own sender
+	hasRight           // a user with the right; nodes need none for their own calls
 	isRoot
 	isNode // of the cluster
 )
 
 var (
-	anybody  = rule{who: everybody}
-	users    = rule{who: someUser}
-	streams  = rule{who: someStream}
+	public   = rule{who: anyClient}
+	users    = rule{who: anyUser}
+	streams  = rule{who: anyStream}
 	members  = rule{who: hasRight, right: commandpb.Right_RIGHT_MEMBERS}
 	backups  = rule{who: hasRight, right: commandpb.Right_RIGHT_BACKUP}
 	metrics  = rule{who: hasRight, right: commandpb.Right_RIGHT_METRICS}
@@ -380,14 +380,14 @@ func (r rule) may(serve handlerFunc) method { return method{serve, r} }
 // check returns an error if the rule denies s.
 func (r rule) check(s *sender) error {
 	switch {
-	case r.who == everybody, r.who == isNode && s.peer, r.who == someStream && s.peer:
+	case r.who == anyClient, r.who == isNode && s.peer, r.who == anyStream && s.peer:
 		return nil
 	case r.who == isNode || r.who == 0:
 		return forbidden("this endpoint is only for cluster nodes and requires a node certificate")
-	case s.node && (r.who == someUser || r.right == commandpb.Right_RIGHT_MEMBERS || r.right == commandpb.Right_RIGHT_METRICS):
+	case s.node && (r.who == anyUser || r.right == commandpb.Right_RIGHT_MEMBERS || r.right == commandpb.Right_RIGHT_METRICS):
 		return nil
 	}
-	u, err := s.who()
+	u, err := s.requireUser()
 	switch {
 	case err != nil:
 		return err
@@ -401,17 +401,17 @@ func (r rule) check(s *sender) error {
 
 const (
 	// rulesSyncTimeout is how long a request waits for rights that may just have been granted.
-	rightsPatience = 2 * time.Second
+	rulesSyncTimeout = 2 * time.Second
 	// rulesSyncInterval is the minimum time between two syncs. Each costs a round trip between
 	// nodes, and unauthenticated clients could otherwise saturate the cluster with them.
-	rightsPause = 5 * time.Millisecond
+	rulesSyncInterval = 5 * time.Millisecond
 )
 
 // rulesSync brings this node's access rules up to date with the cluster. Concurrent callers share
 // one read barrier.
-type newRights struct {
-	behind *background
-	look   func(ctx context.Context, o node.ReadOptions) (time.Duration, error)
+type rulesSync struct {
+	background *background
+	barrier    func(ctx context.Context, o node.ReadOptions) (time.Duration, error)
 
 	mu   sync.Mutex
 	next chan struct{} // closed when the pending sync completes; nil if none is pending
@@ -419,44 +419,44 @@ type newRights struct {
 }
 
 // await returns after a sync that starts after the call, or when ctx ends.
-func (n *newRights) await(ctx context.Context) {
+func (n *rulesSync) await(ctx context.Context) {
 	n.mu.Lock()
 	done := n.next
 	if done == nil {
 		done = make(chan struct{})
 		n.next = done
-		n.behind.after(rightsPause-time.Since(n.last), func(ctx context.Context) {
+		n.background.after(rulesSyncInterval-time.Since(n.last), func(ctx context.Context) {
 			defer close(done)
 			n.mu.Lock()
 			n.next, n.last = nil, time.Now()
 			n.mu.Unlock()
-			ctx, cancel := context.WithTimeout(ctx, rightsPatience)
+			ctx, cancel := context.WithTimeout(ctx, rulesSyncTimeout)
 			defer cancel()
-			_, _ = n.look(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}) // callers check whether the rules changed
+			_, _ = n.barrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}) // callers check whether the rules changed
 		})
 	}
 	n.mu.Unlock()
 	select {
 	case <-done:
 	case <-ctx.Done():
-	case <-n.behind.ctx.Done():
+	case <-n.background.ctx.Done():
 	}
 }
 
 // refreshRules catches up with the cluster, and reports whether the rules now differ from the given
 // version. They may have changed before the call.
-func (h *Handler) learnRights(ctx context.Context, judged uint64) bool {
-	if h.rules().Changes() != judged {
+func (h *Handler) refreshRules(ctx context.Context, version uint64) bool {
+	if h.rules().Changes() != version {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, rightsPatience)
+	ctx, cancel := context.WithTimeout(ctx, rulesSyncTimeout)
 	defer cancel()
-	h.newRights.await(ctx)
-	return h.rules().Changes() != judged
+	h.rulesSync.await(ctx)
+	return h.rules().Changes() != version
 }
 
 // freshnessChecker is a node that can tell whether its rules may be outdated.
-type knowsCurrent interface {
+type freshnessChecker interface {
 	CaughtUp() bool
 	CheckAccessCurrent() error
 }
@@ -472,7 +472,7 @@ func (alwaysCurrent) CheckAccessCurrent() error { return nil }
 // cannot compensate, because forwarded requests name a user, not a token. The error is
 // [node.ErrNotCaughtUp] or wraps [node.ErrTooStale].
 func (h *Handler) awaitRules(ctx context.Context) error {
-	outdated := h.current.CheckAccessCurrent()
+	outdated := h.freshness.CheckAccessCurrent()
 	if outdated == nil {
 		return nil
 	}

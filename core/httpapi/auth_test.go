@@ -31,7 +31,7 @@ func basic(name, password string) string {
 	return "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte(name+":"+password))
 }
 
-// setPassword gives anna one, whose hash costs little.
+// setPassword gives anna a password with a cheap hash.
 func (s *secured) setPassword(t testing.TB, password string) {
 	t.Helper()
 	hash, err := bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost)
@@ -91,8 +91,8 @@ func (s *secured) joinToken(t testing.TB) string {
 	return credentials.FormatToken(s.change(t, command.AddToken(&commandpb.Token{User: root.ID(), Kind: commandpb.Token_KIND_JOIN, SecretHash: hash})).ID, secret)
 }
 
-// Whether there is a key is no one's business who may not read it.
-func TestRefusalsTellNothing(t *testing.T) {
+// A user who may not read a key does not learn whether it exists.
+func TestRefusalsRevealNothing(t *testing.T) {
 	s := newSecured(t)
 	for _, method := range []string{"GET", "DELETE"} {
 		_, there := askAs(t, s.atLeader, method, "/key/b", s.bearer["anna"], "")
@@ -131,7 +131,7 @@ func TestGuessesAreSlowedDown(t *testing.T) {
 		}
 		watch := httptest.NewRequest(http.MethodGet, "/watch", nil)
 		watch.SetBasicAuth("anna", "right")
-		open := h.lastingOf(watch)
+		open := h.newStreamAuth(watch)
 		if _, err := open.sender(); err != nil || try("right").Code != http.StatusOK {
 			t.Fatalf("the correct password is refused: %v", err)
 		}
@@ -141,7 +141,7 @@ func TestGuessesAreSlowedDown(t *testing.T) {
 			guessing.Go(func() { try(fmt.Sprint("guess", i)) })
 			synctest.Wait()
 		}
-		w := try("right") // no cache may tell it from a guess
+		w := try("right") // the cache must not distinguish it from a guess
 		wantProblem(t, w.Code, w.Header(), w.Body.String(), 429, codeTooManyAttempts)
 		if w.Header().Get("Retry-After") == "" {
 			t.Error("it does not say when to come back")
@@ -156,7 +156,7 @@ func TestGuessesAreSlowedDown(t *testing.T) {
 	})
 }
 
-// The certificate of a client names a user, if nothing else does.
+// A client certificate identifies the user if there are no other credentials.
 func TestCertificateUser(t *testing.T) {
 	s := newSecured(t)
 	o := s.options(s.stateNode)
@@ -172,7 +172,8 @@ func TestCertificateUser(t *testing.T) {
 	}
 }
 
-// A stream begun with a right, or before anybody needed one, ends with it.
+// A stream that was opened with a right, or before access was enforced, loses access with that
+// right.
 func TestStreamLosesRights(t *testing.T) {
 	for name, lose := range map[string]func(s *secured, token uint64) *commandpb.Command{
 		"the role":  func(*secured, uint64) *commandpb.Command { return command.RevokeRole("carl", "a") },
@@ -207,12 +208,12 @@ func TestStreamLosesRights(t *testing.T) {
 	}
 }
 
-// A watch ends with the right to it, and tells nothing that came after.
+// A watch ends when its permission is revoked, and sends no later changes.
 func TestWatchLosesRights(t *testing.T) {
 	for name, c := range map[string]struct {
 		sends  string
 		lose   *commandpb.Command
-		status string // empty if it goes on
+		status string // empty if it stays open
 	}{
 		"the role":               {"anna", command.RevokeRole("anna", "a"), `"status":403`},
 		"the user":               {"anna", command.DeleteUser("anna"), `"status":401`},
@@ -249,7 +250,7 @@ func TestWatchLosesRights(t *testing.T) {
 	}
 }
 
-// fedSecured tells once that something has changed.
+// fedSecured signals one change.
 type fedSecured struct {
 	stateNode
 	news chan struct{}
@@ -264,8 +265,8 @@ func (f *fedSecured) News() <-chan struct{} {
 	}
 }
 
-// A follower that has not heard yet of a user, a right or that access is enforced makes sure
-// before it refuses anybody, and before a client hears of it.
+// A follower that has not yet heard of a user, a right or that access is enforced catches up before
+// it refuses a client.
 func TestFollowerIsBehind(t *testing.T) {
 	for _, knowsUsers := range []bool{true, false} {
 		for _, c := range []struct{ method, target string }{
@@ -306,11 +307,11 @@ func entryOf(index uint64, c *commandpb.Command) fsm.Entry {
 	return fsm.Entry{Index: index, Term: 7, Version: command.Version, Commands: []*commandpb.Command{c}}
 }
 
-// who is let by each call: those who are named, and all before them.
+// Who may make each call: the named client and all before it.
 var order = []string{"root", "anna", "ben", "nobody"}
 
-// Everything that the document describes is asked for by everybody in every way: directly, in a
-// batch on a stream, and both through a follower.
+// Every client makes every documented call in every way: directly, in a batch on a stream, and both
+// through a follower.
 func TestRules(t *testing.T) {
 	t.Parallel()
 	calls := []struct{ to, method, target, body string }{
@@ -415,7 +416,7 @@ func TestRules(t *testing.T) {
 	s := newSecured(t)
 	for i, who := range order {
 		t.Run(who, func(t *testing.T) {
-			if who != "root" { // who comes first, and makes what the others ask for
+			if who != "root" { // it goes first, and creates what the others request
 				t.Parallel()
 			}
 			headers := s.bearer[who]
@@ -438,7 +439,7 @@ func TestRules(t *testing.T) {
 				resp, body = askAs(t, s.elsewhere, c.method, c.target, headers, c.body)
 				check("through a follower", resp.StatusCode, body)
 				alone := strings.HasPrefix(c.target, pathStream) || strings.HasPrefix(c.target, pathWatch) || c.target == pathBackup
-				if alone || c.to == "nobody" { // who has no stream
+				if alone || c.to == "nobody" { // it has no stream
 					continue
 				}
 				for _, accept := range []string{api.TypeBytes, "*/*"} { // package opstream serves the first by itself
@@ -456,7 +457,7 @@ func TestRules(t *testing.T) {
 	}
 }
 
-// What has no rule would be for nobody. That must not be found out in a secured cluster.
+// A method without a rule denies all clients. That must not first be noticed in a secured cluster.
 func TestEachMethodHasARule(t *testing.T) {
 	h := New(newStateNode(), Options{})
 	defer h.Close()

@@ -20,12 +20,12 @@ import (
 const pathBackup = "/backup"
 
 // snapshotter is an optional interface of a [Node].
-type backedUp interface{ Snapshot() *fsm.Snapshot }
+type snapshotter interface{ Snapshot() *fsm.Snapshot }
 
 // getBackup streams this node's whole state at one revision. The snapshot is pinned, so writes
 // continue meanwhile. If the backup fails midway, the connection is aborted.
-func (h *Handler) getBackup(w *answer, r *http.Request, _ string) error {
-	n, can := h.node.(backedUp)
+func (h *Handler) getBackup(w *response, r *http.Request, _ string) error {
+	n, can := h.node.(snapshotter)
 	if !can {
 		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node does not support backups"}
 	}
@@ -40,7 +40,7 @@ func (h *Handler) getBackup(w *answer, r *http.Request, _ string) error {
 	if o.Consistency != node.ReadLinearizable && o.Consistency != node.ReadStale {
 		return badRequest(codeUnsupportedConsistency, "the consistency of a backup must be linearizable or stale: the node that receives the request creates it")
 	}
-	how, _, err := h.awaitRead(w, r, o)
+	info, _, err := h.awaitRead(w, r, o)
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (h *Handler) getBackup(w *answer, r *http.Request, _ string) error {
 	defer snapshot.Release()
 	revision := snapshot.Summary().Revision
 	header := w.Header()
-	setReadHeaders(header, how, node.Read{Revision: revision, Term: h.node.Term()})
+	setReadHeaders(header, info, node.Read{Revision: revision, Term: h.node.Term()})
 	header[contentType] = typeBytes
 	header["Content-Disposition"] = []string{fmt.Sprintf(`attachment; filename="keyval-%d.backup"`, revision)}
 	h.setCommon(header)
@@ -56,16 +56,16 @@ func (h *Handler) getBackup(w *answer, r *http.Request, _ string) error {
 	if r.Method == http.MethodHead {
 		return nil
 	}
-	to := answerSink{w, http.NewResponseController(w.ResponseWriter)}
+	to := responseSink{w, http.NewResponseController(w.ResponseWriter)}
 	defer to.armDeadline()
 	ctx, revoke := context.WithCancelCause(context.Background())
 	defer revoke(nil)
-	defer h.admitted(w, r).guard(backups.check, revoke)()
+	defer h.admittedAuth(w, r).guard(backups.check, revoke)()
 	if _, err := snapshot.WriteTo(throttle.NewWriter(sinkWriter{ctx, to})); err != nil {
 		panic(http.ErrAbortHandler) // a partial backup must not look complete
 	}
 	now := h.opts.Now()
-	h.backedUp.Store(&now)
+	h.lastBackup.Store(&now)
 	return nil
 }
 
@@ -98,7 +98,7 @@ func restoreID(arg string) (uint64, error) {
 }
 
 // putRestorePart stages a part of a backup in the log.
-func (h *Handler) putRestorePart(w *answer, r *http.Request, arg string) error {
+func (h *Handler) putRestorePart(w *response, r *http.Request, arg string) error {
 	id, err := restoreID(arg)
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func (h *Handler) putRestorePart(w *answer, r *http.Request, arg string) error {
 	if err != nil {
 		return badRequest(codeInvalidParameter, "offset is missing or not a whole number: give the position of the part in the backup")
 	}
-	if done, err := h.sendAway(w, r); done || err != nil {
+	if done, err := h.referEarly(w, r); done || err != nil {
 		return err
 	}
 	part, err := h.readBody(w, r)
@@ -118,34 +118,34 @@ func (h *Handler) putRestorePart(w *answer, r *http.Request, arg string) error {
 	if len(part) == 0 {
 		return badRequest(codeUnreadableBody, "the part is empty: to abort a restore, use DELETE")
 	}
-	return h.write(w, r, part, command.StageBackup(id, offset, part), h.answerWritten)
+	return h.write(w, r, part, command.StageBackup(id, offset, part), h.sendWritten)
 }
 
 // postRestore replaces the whole state with the staged backup.
-func (h *Handler) postRestore(w *answer, r *http.Request, arg string) error {
+func (h *Handler) postRestore(w *response, r *http.Request, arg string) error {
 	id, err := restoreID(arg)
 	if err != nil {
 		return err
 	}
-	if done, err := h.sendAway(w, r); done || err != nil {
+	if done, err := h.referEarly(w, r); done || err != nil {
 		return err
 	}
-	var asked api.RestoreRequest
-	body, err := h.readObject(w, r, &asked, `{"size":1048576}`)
+	var req api.RestoreRequest
+	body, err := h.readObject(w, r, &req, `{"size":1048576}`)
 	if err != nil {
 		return err
 	}
-	return h.write(w, r, body, command.RestoreBackup(id, asked.Size, asked.Access), h.answerWritten)
+	return h.write(w, r, body, command.RestoreBackup(id, req.Size, req.Access), h.sendWritten)
 }
 
 // deleteRestore discards the staged parts.
-func (h *Handler) deleteRestore(w *answer, r *http.Request, arg string) error {
+func (h *Handler) deleteRestore(w *response, r *http.Request, arg string) error {
 	id, err := restoreID(arg)
 	if err != nil {
 		return err
 	}
-	if done, err := h.sendAway(w, r); done || err != nil {
+	if done, err := h.referEarly(w, r); done || err != nil {
 		return err
 	}
-	return h.write(w, r, nil, command.StageBackup(id, 0, nil), h.answerWritten)
+	return h.write(w, r, nil, command.StageBackup(id, 0, nil), h.sendWritten)
 }

@@ -27,7 +27,7 @@ func backupOf(t *testing.T, s *fsm.State) string {
 	return b.String()
 }
 
-// restoringNode goes on with the state that a restoration leaves.
+// restoringNode continues with the restored state.
 type restoringNode struct{ stateNode }
 
 func (n restoringNode) Propose(ctx context.Context, c *commandpb.Command) (fsm.Result, error) {
@@ -88,8 +88,8 @@ func TestBackupAndRestore(t *testing.T) {
 	ask("POST", "/restore/9", `{"size":9}`, 422)
 }
 
-// A client must not take half a backup for a whole one.
-func TestBackupThatBreaksOff(t *testing.T) {
+// A client must not mistake a partial backup for a complete one.
+func TestInterruptedBackup(t *testing.T) {
 	h := New(newStateNode(), Options{})
 	defer h.Close()
 	defer func() {
@@ -112,8 +112,8 @@ func (w *cutWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// behind answers barriers as a node at revision 0 does, whose leader can be asked after
-// some tries and has nothing newer.
+// behind answers read barriers like a node at revision 0, whose leader is reachable after a few
+// tries and has nothing newer.
 func behind(failures int) func(context.Context, node.ReadOptions) (time.Duration, error) {
 	return func(ctx context.Context, o node.ReadOptions) (time.Duration, error) {
 		if o.MinRevision > 0 {
@@ -127,7 +127,7 @@ func behind(failures int) func(context.Context, node.ReadOptions) (time.Duration
 	}
 }
 
-// Nobody waits for a revision that the cluster does not have.
+// A read does not wait for a revision that the cluster does not have.
 func TestRevisionOfAnOlderCluster(t *testing.T) {
 	for _, c := range []struct {
 		name, target, header string
@@ -177,7 +177,7 @@ func TestLagIsWaitedFor(t *testing.T) {
 	})
 }
 
-// What is meant for another cluster changes nothing, and every answer names its own.
+// A request for another cluster changes nothing, and every response names the node's own cluster.
 func TestRequestForAnotherCluster(t *testing.T) {
 	n := newStateNode()
 	h := New(n, Options{})

@@ -27,17 +27,17 @@ const pathCall = "/call"
 type Caller struct {
 	h         *Handler
 	r         *http.Request // carries the credentials
-	from      *lasting      // nil if the call is forwarded
+	from      *streamAuth   // nil if the call is forwarded
 	forwarded bool
-	who       func() (*sender, error)
+	sender    func() (*sender, error)
 }
 
 // CallerOf returns the sender of r. Another protocol can build an r that has only the Authorization
 // header, TLS and RemoteAddr.
 func (h *Handler) CallerOf(r *http.Request) *Caller {
-	from := h.lastingOf(r)
+	from := h.newStreamAuth(r)
 	from.outlastsLogin = true
-	return &Caller{h: h, r: r, from: from, who: from.sender}
+	return &Caller{h: h, r: r, from: from, sender: from.sender}
 }
 
 // Guard calls end within a second once the caller of a long-lived call has lost access: its token
@@ -70,9 +70,9 @@ func (c *Caller) Addr() string { return c.r.RemoteAddr }
 // Allow authorizes the caller with may. While access is not enforced, it allows everything without
 // calling may. Before it refuses, it catches up with the cluster in case its rules are outdated.
 func (c *Caller) Allow(ctx context.Context, may func(*access.User) error) error {
-	judged := c.h.rules().Changes()
+	version := c.h.rules().Changes()
 	err := c.Check(may)
-	if mayBeNew(err) && c.h.learnRights(ctx, judged) {
+	if mayBeOutdated(err) && c.h.refreshRules(ctx, version) {
 		return c.Check(may)
 	}
 	return err
@@ -84,7 +84,7 @@ func (c *Caller) Check(may func(*access.User) error) error {
 	if !c.h.rules().Enforced() {
 		return nil
 	}
-	s, err := c.who()
+	s, err := c.sender()
 	if err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (c *Caller) Begin(kind ratelimit.Kind) (ratelimit.Place, error) {
 	}
 	var s *sender
 	if c.h.rules().Enforced() {
-		s, _ = c.who() // an unauthenticated client is counted by address
+		s, _ = c.sender() // an unauthenticated client is counted by address
 	}
 	return c.h.limiter.Begin(clientOf(s, c.r), kind, limits)
 }
@@ -125,9 +125,9 @@ func (c *Caller) Begin(kind ratelimit.Kind) (ratelimit.Place, error) {
 // error comes from [leaderlink.Link.Do] or says why the leader rejected the call. If refused is
 // true, reply is an error of the other API.
 func (c *Caller) AtLeader(ctx context.Context, leader node.Peer, name string, request []byte) (reply []byte, refused bool, err error) {
-	w := &answer{}
+	w := &response{}
 	if c.h.rules().Enforced() {
-		if w.sender, err = c.who(); err != nil {
+		if w.sender, err = c.sender(); err != nil {
 			return nil, false, err
 		}
 	}
@@ -135,7 +135,7 @@ func (c *Caller) AtLeader(ctx context.Context, leader node.Peer, name string, re
 		Method: http.MethodPost, URL: &url.URL{Path: pathCall, RawQuery: name},
 		Header: c.r.Header, TLS: c.r.TLS, RemoteAddr: c.r.RemoteAddr,
 	}
-	result, err := c.h.passOn(ctx, w, r.WithContext(ctx), leader, &mux.Operation{Body: request})
+	result, err := c.h.forwardOperation(ctx, w, r.WithContext(ctx), leader, &mux.Operation{Body: request})
 	switch {
 	case err != nil:
 		return nil, false, err
@@ -157,7 +157,7 @@ func (e *AnswerError) Error() string {
 }
 
 // postCall serves a call of another API that a follower forwarded.
-func (h *Handler) postCall(w *answer, r *http.Request, _ string) error {
+func (h *Handler) postCall(w *response, r *http.Request, _ string) error {
 	if h.opts.Call == nil {
 		return badRequest(codeNotFound, "this node serves no other API")
 	}
@@ -165,9 +165,9 @@ func (h *Handler) postCall(w *answer, r *http.Request, _ string) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := w.within(r, h.opts.RequestTimeout)
+	ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
 	defer cancel()
-	from := &Caller{h: h, r: r, forwarded: true, who: func() (*sender, error) { return h.senderOf(w, r) }}
+	from := &Caller{h: h, r: r, forwarded: true, sender: func() (*sender, error) { return h.senderOf(w, r) }}
 	reply, refused := h.opts.Call(ctx, from, r.URL.RawQuery, request)
 	status := http.StatusOK
 	if refused {
@@ -183,51 +183,51 @@ func (s operations) Command(o *mux.Operation) *opstream.Command {
 	if !is || o.Method != http.MethodPost || s.h.opts.Command == nil || s.h.rules().Enforced() && !s.from.isPeer() {
 		return nil
 	}
-	c, answer := s.h.opts.Command(name, o.Body)
+	c, resp := s.h.opts.Command(name, o.Body)
 	if c == nil {
 		return nil
 	}
 	return &opstream.Command{Command: c, Answer: func(r *fsm.Result) *mux.Result {
-		return &mux.Result{Status: http.StatusOK, Fields: ofBytes, Body: answer(r)}
+		return &mux.Result{Status: http.StatusOK, Fields: bytesFields, Body: resp(r)}
 	}}
 }
 
-var ofBytes = mux.Fields(nil).With(contentType, api.TypeBytes)
+var bytesFields = mux.Fields(nil).With(contentType, api.TypeBytes)
 
 // Watches returns the node's watch hub, which all APIs share.
 func (h *Handler) Watches() *watch.Hub { return h.watches }
 
 // ReadBarrier is [leaderlink.Link.ReadBarrier].
 func (h *Handler) ReadBarrier(ctx context.Context, o node.ReadOptions) error {
-	_, err := h.untilReadable(ctx, o)
+	_, err := h.awaitReadable(ctx, o)
 	return err
 }
 
 // AfterLeave calls f when the client of r stops sending, if that is noticed before stop is called.
 // It is for handlers that wait a long time on a connection of [Listener] after reading the body. A
 // client that half-closes the connection counts as disconnected.
-func AfterLeave(r *http.Request, f func()) (stop func() bool) { return onLeave(r, f) }
+func AfterLeave(r *http.Request, f func()) (stop func() bool) { return onDisconnect(r, f) }
 
 // LogIn checks a name and a password, and returns the caller as that user. For a forwarded call,
 // the forwarding node has already checked them.
 func (c *Caller) LogIn(ctx context.Context, name, password string) (*Caller, error) {
 	if c.forwarded {
-		if s, err := c.who(); err != nil || s.user != nil {
+		if s, err := c.sender(); err != nil || s.user != nil {
 			return c, err
 		}
 	}
-	u, err := c.h.knownBy(ctx, name, password, c.r.RemoteAddr)
+	u, err := c.h.authenticatePassword(ctx, name, password, c.r.RemoteAddr)
 	if err != nil {
 		return nil, err
 	}
 	as := *c
-	as.who = func() (*sender, error) { return c.h.stillUser(u) }
+	as.sender = func() (*sender, error) { return c.h.revalidateUser(u) }
 	return &as, nil
 }
 
 // revalidateUser returns the sender for a user who logged in with a password, unless the user was
 // deleted or the password has changed.
-func (h *Handler) stillUser(u *access.User) (*sender, error) {
+func (h *Handler) revalidateUser(u *access.User) (*sender, error) {
 	rules := h.rules()
 	now, found := rules.UserByID(u.ID())
 	if !found || now.Password() != u.Password() {
@@ -239,11 +239,11 @@ func (h *Handler) stillUser(u *access.User) (*sender, error) {
 // Detached returns a caller for the same user that stays valid even if the token or password does
 // not. It is for cleaning up after a call has ended. The user's permissions still apply.
 func (c *Caller) Detached() *Caller {
-	if c.from == nil || c.from.proved.Load() == nil {
+	if c.from == nil || c.from.verified.Load() == nil {
 		return c
 	}
-	was, as := c.from.proved.Load(), *c
-	as.who = func() (*sender, error) {
+	was, as := c.from.verified.Load(), *c
+	as.sender = func() (*sender, error) {
 		rules := c.h.rules()
 		u, found := rules.UserByID(was.user.ID())
 		if !found {
@@ -259,13 +259,13 @@ func (c *Caller) Audit(e audit.Event) {
 	if c.h.opts.Audit == nil || c.forwarded {
 		return
 	}
-	w := &answer{}
+	w := &response{}
 	if c.h.rules().Enforced() {
-		w.sender, _ = c.who() // on error, auditUser uses the claimed name
+		w.sender, _ = c.sender() // on error, auditUser uses the claimed name
 	}
 	e.From = c.r.RemoteAddr
 	if e.User == "" {
-		e.User = c.h.userIn(w, &http.Request{Header: c.r.Header, URL: &url.URL{}})
+		e.User = c.h.auditUser(w, &http.Request{Header: c.r.Header, URL: &url.URL{}})
 	}
 	c.h.opts.Audit.Write(e)
 }
@@ -274,13 +274,13 @@ func (c *Caller) Audit(e audit.Event) {
 // caller must call done after responding. It releases the memory and discards any unread body, so
 // that clients that send everything before they read can see the response.
 func (h *Handler) ReadBody(rw http.ResponseWriter, r *http.Request) (body []byte, done func(), err error) {
-	w := &answer{ResponseWriter: rw}
-	done = func() { h.memory.letGo(w, 0) }
+	w := &response{ResponseWriter: rw}
+	done = func() { h.memory.release(w, 0) }
 	if body, err = h.readBody(w, r); err != nil {
-		finish := answerEarly(w, r)
+		finish := respondEarly(w, r)
 		return nil, func() {
 			finish()
-			h.memory.letGo(w, 0)
+			h.memory.release(w, 0)
 		}, err
 	}
 	return body, done, nil

@@ -14,8 +14,8 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// A call of another API goes on when its login expires or is evicted, and not when it is revoked. It
-// ends with a program's token in any case.
+// A call of another API continues when its login expires or is evicted, but not when it is revoked.
+// With a program token, it ends in every case.
 func TestCallerOutlastsLogin(t *testing.T) {
 	const login, program = commandpb.Token_KIND_LOGIN, commandpb.Token_KIND_PROGRAM
 	type step func(*testing.T, *guarded)
@@ -75,7 +75,7 @@ func TestCallerOutlastsLogin(t *testing.T) {
 	}
 }
 
-// What another API has checked a password for is done as that user, also at the leader.
+// After another API checks a password, the call runs as that user, even at the leader.
 func TestCallerLogsIn(t *testing.T) {
 	s := newSecured(t)
 	s.setPassword(t, "pw")
@@ -97,8 +97,8 @@ func TestCallerLogsIn(t *testing.T) {
 	}
 }
 
-// No node joins one that is alone and has everybody log in, nor while it comes to do so.
-func TestEnforcingAlone(t *testing.T) {
+// No node can join a single node that enforces access, or that is enabling it.
+func TestEnforcingOnSingleNode(t *testing.T) {
 	s := newSecured(t)
 	s.change(t, command.Enforce(false))
 	o := s.options(s.stateNode)

@@ -23,7 +23,7 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-func (h *Handler) getStatus(w *answer, _ *http.Request, _ string) error {
+func (h *Handler) getStatus(w *response, _ *http.Request, _ string) error {
 	s := h.node.Status()
 	status := api.Status{
 		Node:           api.Node{ID: s.Self.ID, RaftAddr: s.Self.RaftAddr, HTTPAddr: s.Self.HTTPAddr, State: s.State},
@@ -60,12 +60,12 @@ func (h *Handler) getStatus(w *answer, _ *http.Request, _ string) error {
 }
 
 // silenceReporter is an optional interface of a [Node].
-type knowsSilent interface{ Silent() []node.Silent }
+type silenceReporter interface{ Silent() []node.Silent }
 
 // silentMembers returns a warning for each member that the leader has not heard from for a long
 // time.
 func (h *Handler) silentMembers() (warnings []string) {
-	n, ok := h.node.(knowsSilent)
+	n, ok := h.node.(silenceReporter)
 	if !ok {
 		return nil
 	}
@@ -105,7 +105,7 @@ func formatHex(v uint64) string {
 const pathChecksums = "/checksums"
 
 // getChecksums returns the checksums that other nodes compare their state with.
-func (h *Handler) getChecksums(w *answer, _ *http.Request, _ string) error {
+func (h *Handler) getChecksums(w *response, _ *http.Request, _ string) error {
 	s := h.node.Status()
 	sums := api.Checksums{NodeID: s.Self.ID, ClusterID: s.ClusterID, CommandVersion: s.CommandVersion, Checksums: map[uint64]string{}}
 	for index, sum := range h.node.Checksums() {
@@ -116,18 +116,18 @@ func (h *Handler) getChecksums(w *answer, _ *http.Request, _ string) error {
 
 // leaderViewTimeout bounds how long GET /cluster waits for the leader's view before it falls back
 // to this node's.
-const askLeader = time.Second
+const leaderViewTimeout = time.Second
 
 // getCluster returns the leader's view of the cluster, the only one with last contact times. It
 // falls back to this node's view.
-func (h *Handler) getCluster(w *answer, r *http.Request, _ string) error {
+func (h *Handler) getCluster(w *response, r *http.Request, _ string) error {
 	leader, known := h.node.Leader()
 	if known && leader.ID != h.node.ID() && leader.HTTPAddr != "" && !forwarded(r) {
-		ctx, cancel := w.within(r, askLeader)
+		ctx, cancel := w.withTimeout(r, leaderViewTimeout)
 		defer cancel()
-		result, err := h.passOn(ctx, w, r, leader, &mux.Operation{})
+		result, err := h.forwardOperation(ctx, w, r, leader, &mux.Operation{})
 		if err == nil && result.Status == http.StatusOK {
-			h.passBack(w, leader, result)
+			h.relayResponse(w, leader, result)
 			return nil
 		}
 		h.opts.Logger.Debug("the leader did not return the cluster status; using the local view", "leader", leader.ID, "error", err)
@@ -138,7 +138,7 @@ func (h *Handler) getCluster(w *answer, r *http.Request, _ string) error {
 func (h *Handler) cluster(r *http.Request) api.Cluster {
 	c := h.node.Cluster()
 	now := h.opts.Now()
-	answer := api.Cluster{
+	resp := api.Cluster{
 		ClusterID: c.ClusterID, Term: c.Term, Leader: c.Leader, Members: make([]api.Member, 0, len(c.Members)), HTTPS: r.TLS != nil,
 		Warnings: h.silentMembers(),
 	}
@@ -157,14 +157,14 @@ func (h *Handler) cluster(r *http.Request) api.Cluster {
 			}
 			member.LastContactMS = &ms
 		}
-		answer.Members = append(answer.Members, member)
+		resp.Members = append(resp.Members, member)
 	}
-	return answer
+	return resp
 }
 
 // postJoin admits a node. It is always proxied to the leader, regardless of Forward, because a
 // joining node knows only one address.
-func (h *Handler) postJoin(w *answer, r *http.Request, _ string) error {
+func (h *Handler) postJoin(w *response, r *http.Request, _ string) error {
 	body, err := h.readJSON(w, r)
 	if err != nil {
 		return err
@@ -173,7 +173,7 @@ func (h *Handler) postJoin(w *answer, r *http.Request, _ string) error {
 	if err != nil {
 		return err
 	}
-	allowTime(w, h.opts.JoinTimeout)
+	extendWriteDeadline(w, h.opts.JoinTimeout)
 	return h.onLeader(w, r, leaderCall{
 		body: body, timeout: h.opts.JoinTimeout, forward: Proxy,
 		do: func(ctx context.Context) error {
@@ -186,21 +186,21 @@ func (h *Handler) postJoin(w *answer, r *http.Request, _ string) error {
 			if err != nil {
 				return err
 			}
-			answer := api.JoinResponse{ClusterID: result.ClusterID, ID: request.ID, Role: string(result.Role)}
+			resp := api.JoinResponse{ClusterID: result.ClusterID, ID: request.ID, Role: string(result.Role)}
 			if leader, known := h.node.Leader(); known {
-				answer.Leader = wirePeer(leader)
+				resp.Leader = wirePeer(leader)
 			}
 			status := http.StatusOK
 			if request.Announce && result.Role == node.RoleNonvoter {
 				status = http.StatusAccepted
 			}
-			return h.sendJSON(w, status, typeJSON, answer)
+			return h.sendJSON(w, status, typeJSON, resp)
 		},
 	})
 }
 
 // deleteMember removes a member. Like a join, it is always proxied to the leader.
-func (h *Handler) deleteMember(w *answer, r *http.Request, id string) error {
+func (h *Handler) deleteMember(w *response, r *http.Request, id string) error {
 	force, err := parseForce(r.URL.RawQuery)
 	if err != nil {
 		return err
@@ -333,33 +333,33 @@ func CheckID(id string) error {
 }
 
 // memberChanger is an optional interface of a [Node].
-type changesMembers interface {
+type memberChanger interface {
 	SetDrained(ctx context.Context, id string, drained bool) error
 	SetVoting(ctx context.Context, id string, votes bool) error
 }
 
 // patchMember changes a member's role. Like a join, it is always proxied to the leader.
-func (h *Handler) patchMember(w *answer, r *http.Request, id string) error {
-	n, can := h.node.(changesMembers)
+func (h *Handler) patchMember(w *response, r *http.Request, id string) error {
+	n, can := h.node.(memberChanger)
 	if !can {
 		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node does not support changing members"}
 	}
-	var asked api.MemberChange
-	body, err := h.readObject(w, r, &asked, `{"drained":true} or {"votes":false}`)
+	var req api.MemberChange
+	body, err := h.readObject(w, r, &req, `{"drained":true} or {"votes":false}`)
 	if err != nil {
 		return err
 	}
-	if (asked.Drained == nil) == (asked.Votes == nil) {
+	if (req.Drained == nil) == (req.Votes == nil) {
 		return badRequest(codeMissingField, `exactly one of drained and votes is required: send a JSON object such as {"drained":true} or {"votes":false}`)
 	}
 	return h.onLeader(w, r, leaderCall{
 		body: body, timeout: h.opts.RequestTimeout, forward: Proxy,
 		do: func(ctx context.Context) error {
 			var err error
-			if asked.Drained != nil {
-				err = n.SetDrained(ctx, id, *asked.Drained)
+			if req.Drained != nil {
+				err = n.SetDrained(ctx, id, *req.Drained)
 			} else {
-				err = n.SetVoting(ctx, id, *asked.Votes)
+				err = n.SetVoting(ctx, id, *req.Votes)
 			}
 			if err != nil {
 				return err
@@ -380,25 +380,25 @@ func (h *Handler) member(r *http.Request, id string) api.Member {
 }
 
 // leadershipMover is an optional interface of a [Node].
-type movesLeadership interface {
+type leadershipMover interface {
 	MoveLeadership(ctx context.Context, id string) (leader string, err error)
 }
 
 // postLeader transfers leadership. Like a join, it is always proxied to the leader.
-func (h *Handler) postLeader(w *answer, r *http.Request, _ string) error {
-	n, can := h.node.(movesLeadership)
+func (h *Handler) postLeader(w *response, r *http.Request, _ string) error {
+	n, can := h.node.(leadershipMover)
 	if !can {
 		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node does not support leadership transfer"}
 	}
-	var asked api.LeadRequest
-	body, err := h.readObject(w, r, &asked, `{"id":"node1"}, or {} for any other`)
+	var req api.LeadRequest
+	body, err := h.readObject(w, r, &req, `{"id":"node1"}, or {} for any other`)
 	if err != nil {
 		return err
 	}
 	return h.onLeader(w, r, leaderCall{
 		body: body, timeout: h.opts.RequestTimeout, forward: Proxy,
 		do: func(ctx context.Context) error {
-			leader, err := n.MoveLeadership(ctx, asked.ID)
+			leader, err := n.MoveLeadership(ctx, req.ID)
 			if err != nil {
 				return err
 			}

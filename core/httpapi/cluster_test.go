@@ -70,7 +70,7 @@ func TestCluster(t *testing.T) {
 		t.Errorf("got %s", body)
 	}
 
-	// A follower answers what the leader knows, while it can.
+	// A follower returns the leader's view while the leader is reachable.
 	f := newFake("n2").follow(at("n1", s))
 	f.members = []node.Member{{Peer: node.Peer{ID: "n1"}, Role: node.RoleLeader}}
 	fs := serve(t, f, Options{})
@@ -231,7 +231,7 @@ func (n summingNode) Status() node.Status {
 	return s
 }
 
-// A checksum that is still being made is none, and not that of another state.
+// A checksum that is still being computed is empty, not that of another state.
 func TestStatusWithoutChecksum(t *testing.T) {
 	var s api.Status
 	w := call(New(summingNode{newFake("n1")}, Options{}), "GET", "/status", "")
@@ -240,7 +240,7 @@ func TestStatusWithoutChecksum(t *testing.T) {
 	}
 }
 
-// knowing is a node that has not heard from some members for long.
+// knowing is a node that has not heard from some members for a long time.
 type knowing struct {
 	*fakeNode
 	silent []node.Silent
@@ -248,7 +248,7 @@ type knowing struct {
 
 func (n knowing) Silent() []node.Silent { return n.silent }
 
-// Who looks at the cluster or at its leader is told of silent members, and what to do.
+// The cluster view and the leader's status warn of silent members, and say what to do.
 func TestSilentMembers(t *testing.T) {
 	now := time.Unix(1000, 0)
 	n := knowing{newFake("n1"), []node.Silent{{ID: "n2", Since: now.Add(-90 * time.Second)}, {ID: "n3", Since: now.Add(-time.Hour), RemovedAfter: 2 * time.Hour}}}
@@ -270,7 +270,7 @@ func TestSilentMembers(t *testing.T) {
 	}
 }
 
-// Whoever is asked has the leader change what members do.
+// Any node forwards member changes to the leader.
 func TestChangeMembers(t *testing.T) {
 	for _, mode := range []Forward{Proxy, Redirect, Reject} {
 		leader, follower, _, url := pair(t, mode)

@@ -17,18 +17,18 @@ import (
 
 const (
 	// probeAfter is the delay before the first probe. Most responses are sent by then.
-	askAfter = time.Second
-	askRarer = 15 * time.Second // the longest time between two probes
+	probeAfter       = time.Second
+	maxProbeInterval = 15 * time.Second // the longest time between two probes
 
 	// unprobedTimeout is how long the server waits for a client that cannot be probed.
-	patienceUnasked = 10 * time.Second
+	unprobedTimeout = 10 * time.Second
 )
 
-// awaitDisconnect probes the client of c with ask, and calls leave when the client has disconnected
+// awaitDisconnect probes the client of c with send, and calls leave when the client has disconnected
 // or ctx ends. Call it after reading EOF from c.
-func untilGone(ctx context.Context, c *connection, after time.Duration, ask func() error, leave func()) {
+func awaitDisconnect(ctx context.Context, c *connection, after time.Duration, send func() error, leave func()) {
 	defer leave()
-	for wait := after; ; wait = min(2*wait, askRarer) {
+	for wait := after; ; wait = min(2*wait, maxProbeInterval) {
 		if _, err := c.Read(nil); err != nil { // closed locally
 			return
 		}
@@ -39,60 +39,60 @@ func untilGone(ctx context.Context, c *connection, after time.Duration, ask func
 			t.Stop()
 			return
 		}
-		if ask() != nil {
+		if send() != nil {
 			return
 		}
 	}
 }
 
-var errCannotAsk = errors.New("cannot probe whether the client is still connected")
+var errCannotProbe = errors.New("cannot probe whether the client is still connected")
 
 // probe checks whether a client that is waiting for a response is still connected.
-type question struct {
+type probe struct {
 	conn *connection
 
 	mu   sync.Mutex
-	over bool // the response has started, or is about to
+	done bool // the response has started, or is about to
 }
 
 // send writes an interim response, which clients skip. Older clients know only 100 Continue.
-func (q *question) ask() error {
+func (q *probe) send() error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.over {
+	if q.done {
 		return nil
 	}
 	_, err := q.conn.Write([]byte("HTTP/1.1 100 Continue\r\n\r\n"))
 	return err
 }
 
-func (q *question) end() {
+func (q *probe) end() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.over = true
+	q.done = true
 }
 
 // withTimeout returns a context for serving r that ends after d, or when the client disconnects.
 // Cancel it before responding with an error.
-func (a *answer) within(r *http.Request, d time.Duration) (context.Context, context.CancelFunc) {
-	conn := connIn(r)
+func (a *response) withTimeout(r *http.Request, d time.Duration) (context.Context, context.CancelFunc) {
+	conn := requestConn(r)
 	if conn == nil {
 		return context.WithTimeout(r.Context(), d)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), d)
-	q := &question{conn: conn}
-	a.question = q
+	q := &probe{conn: conn}
+	a.probe = q
 	conn.mu.Lock()
-	conn.asking = q
+	conn.probe = q
 	conn.mu.Unlock()
-	after, ask := askAfter, q.ask
+	after, ask := probeAfter, q.send
 	if conn.lazy() != nil { // a lazy connection has already waited probeAfter
 		after /= 4
 	}
 	if !r.ProtoAtLeast(1, 1) { // HTTP/1.0 has no interim responses
-		after, ask = patienceUnasked, func() error { return errCannotAsk }
+		after, ask = unprobedTimeout, func() error { return errCannotProbe }
 	}
-	stop := onLeave(r, func() { untilGone(ctx, conn, after, ask, cancel) })
+	stop := onDisconnect(r, func() { awaitDisconnect(ctx, conn, after, ask, cancel) })
 	return ctx, func() {
 		stop()
 		q.end()
@@ -135,11 +135,11 @@ type lazyConn struct {
 	*net.TCPConn
 	closed func()
 
-	mu     sync.Mutex
-	taken  bool   // net/http no longer reads
-	buffer *byte  // the last byte of the previous read buffer
-	whole  bool   // the request was read to its end
-	early  []byte // bytes of the next request
+	mu          sync.Mutex
+	hijacked    bool   // net/http no longer reads
+	buffer      *byte  // the last byte of the previous read buffer
+	requestRead bool   // the request was read to its end
+	early       []byte // bytes of the next request
 }
 
 // Close implements net.Conn.
@@ -157,8 +157,8 @@ func (c *lazyConn) Read(p []byte) (int, error) {
 		return c.TCPConn.Read(p)
 	}
 	c.mu.Lock()
-	c.whole = c.inBackground(p)
-	if c.whole || len(c.early) > 0 {
+	c.requestRead = c.inBackground(p)
+	if c.requestRead || len(c.early) > 0 {
 		n := copy(p, c.early)
 		c.early = c.early[n:]
 		c.mu.Unlock()
@@ -171,7 +171,7 @@ func (c *lazyConn) Read(p []byte) (int, error) {
 // inBackground reports whether p is the one-byte buffer of net/http's background read. A one-byte p
 // may also be the end of the request buffer. The caller must hold mu.
 func (c *lazyConn) inBackground(p []byte) bool {
-	if c.taken {
+	if c.hijacked {
 		return false
 	}
 	last := &p[:cap(p)][cap(p)-1]
@@ -186,7 +186,7 @@ func (c *lazyConn) inBackground(p []byte) bool {
 func (c *lazyConn) endRequest(taken bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.taken, c.whole, c.buffer = taken, false, nil
+	c.hijacked, c.requestRead, c.buffer = taken, false, nil
 }
 
 // lazy returns the lazyConn, or nil if net/http does its own background read.
@@ -200,63 +200,63 @@ func (c *connection) lazy() *lazyConn {
 
 // onDisconnect calls f when the client stops sending, if that is noticed before stop is called.
 // Stop reports whether it prevented the call.
-func onLeave(r *http.Request, f func()) (stop func() bool) {
-	c := connIn(r)
+func onDisconnect(r *http.Request, f func()) (stop func() bool) {
+	c := requestConn(r)
 	lazy := c.lazy()
 	if lazy == nil {
 		return context.AfterFunc(r.Context(), f)
 	}
-	l := &leaving{conn: lazy, f: f}
+	l := &disconnectMonitor{conn: lazy, f: f}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if l.over = r.Context().Err() != nil; l.over { // any further bytes belong to the next request
+	if l.stopped = r.Context().Err() != nil; l.stopped { // any further bytes belong to the next request
 		return func() bool { return true }
 	}
-	l.late = time.AfterFunc(askAfter, l.look)
-	c.leaving = l
+	l.lateTimer = time.AfterFunc(probeAfter, l.check)
+	c.monitor = l
 	return l.stop
 }
 
 // disconnectMonitor detects that the client of a slow request has disconnected.
-type leaving struct {
+type disconnectMonitor struct {
 	conn *lazyConn
 	f    func()
 
 	stopping sync.Mutex // held during stop
 
-	mu      sync.Mutex
-	late    *time.Timer
-	over    bool          // nobody wants to know any more
-	reading chan struct{} // closed when the read has returned; nil before it starts
-	left    bool
+	mu        sync.Mutex
+	lateTimer *time.Timer
+	stopped   bool          // f is no longer needed
+	reading   chan struct{} // closed when the read has returned; nil before it starts
+	left      bool
 }
 
-func (l *leaving) look() {
+func (l *disconnectMonitor) check() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.conn.mu.Lock()
-	whole, more := l.conn.whole, len(l.conn.early) > 0
+	whole, more := l.conn.requestRead, len(l.conn.early) > 0
 	l.conn.mu.Unlock()
 	switch {
-	case l.over, more: // the next request has arrived
+	case l.stopped, more: // the next request has arrived
 	case !whole: // the body has not been read yet
-		l.late.Reset(askAfter)
+		l.lateTimer.Reset(probeAfter)
 	default:
 		l.reading = make(chan struct{})
 		go l.read()
 	}
 }
 
-func (l *leaving) read() {
+func (l *disconnectMonitor) read() {
 	var b [1]byte
 	n, err := l.conn.TCPConn.Read(b[:])
 	l.conn.mu.Lock()
 	l.conn.early = b[:n] // of the next request
 	l.conn.mu.Unlock()
 	l.mu.Lock()
-	l.left = err != nil && !l.over
+	l.left = err != nil && !l.stopped
 	left := l.left
 	l.mu.Unlock()
 	close(l.reading)
@@ -267,13 +267,13 @@ func (l *leaving) read() {
 
 // stop is called by the handler and again when the request ends. By the second call the connection
 // may be serving another request, so only the first call touches it.
-func (l *leaving) stop() bool {
+func (l *disconnectMonitor) stop() bool {
 	l.stopping.Lock()
 	defer l.stopping.Unlock()
-	l.late.Stop()
+	l.lateTimer.Stop()
 	l.mu.Lock()
-	first := !l.over
-	l.over = true
+	first := !l.stopped
+	l.stopped = true
 	reading := l.reading
 	l.mu.Unlock()
 	if first && reading != nil {

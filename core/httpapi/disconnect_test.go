@@ -16,7 +16,7 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// halfClose sends a request and says that nothing more will come.
+// halfClose sends a request and closes the sending side of the connection.
 func halfClose(t *testing.T, address, request string) (net.Conn, responses) {
 	t.Helper()
 	conn, in := dial(t, address)
@@ -55,11 +55,10 @@ func until(ctx context.Context, c <-chan time.Time) error {
 	}
 }
 
-// A client that sends no more gets its answer, whatever it asked for and however long it
-// takes.
+// A client that half-closes gets its response, for any request and however long it takes.
 func TestHalfClosedClient(t *testing.T) {
 	t.Parallel()
-	const late = 3 * askAfter / 2
+	const late = 3 * probeAfter / 2
 	deletion := string((&mux.Operation{Number: 1, Method: "DELETE", Target: "/key/a"}).Append(nil))
 	for _, request := range []string{
 		"PUT /key/a HTTP/1.1\nHost: x\nContent-Length: 1\n\nv",
@@ -95,7 +94,7 @@ func TestHalfClosedClient(t *testing.T) {
 	}
 }
 
-// A watch goes on for one that only listens, and ends when it has left.
+// A watch continues for a client that has half-closed, and ends when it disconnects.
 func TestHalfClosedWatch(t *testing.T) {
 	t.Parallel()
 	for _, version := range []string{"HTTP/1.0", "HTTP/1.1"} {
@@ -104,7 +103,7 @@ func TestHalfClosedWatch(t *testing.T) {
 			h := New(newStateNode(), Options{})
 			conn, in := halfClose(t, addr(serveHandler(t, h)), "GET /watch?prefix= "+version+"\nHost: x\n\n")
 			lines, comments := bufio.NewScanner(in.next(t).Body), 0
-			for comments < 2 && lines.Scan() { // it was asked some times
+			for comments < 2 && lines.Scan() { // it was probed several times
 				if lines.Text() == ":" {
 					comments++
 				}
@@ -118,8 +117,8 @@ func TestHalfClosedWatch(t *testing.T) {
 	}
 }
 
-// While an answer takes its time, the client may send the next request or leave. In both
-// cases nothing is lost.
+// During a slow response, the client may send the next request or disconnect. Nothing is lost in
+// either case.
 func TestClientOfSlowAnswer(t *testing.T) {
 	t.Parallel()
 	n := newFake("n1")
@@ -137,7 +136,7 @@ func TestClientOfSlowAnswer(t *testing.T) {
 	const write = "PUT /key/a HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nv"
 	_, _ = io.WriteString(conn, write)
 	<-begun
-	time.Sleep(5 * askAfter / 4) // by now, the node reads to see whether the client leaves
+	time.Sleep(5 * probeAfter / 4) // by now, the node reads to see whether the client leaves
 	_, _ = io.WriteString(conn, "GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n"+write)
 	goOn <- struct{}{}
 	<-begun
@@ -158,8 +157,8 @@ func TestClientOfSlowAnswer(t *testing.T) {
 	}
 }
 
-// A request may come in pieces of any length, also when all but one byte of the buffer is
-// full that net/http reads it into.
+// A request may arrive in pieces of any length, even when net/http's read buffer has only one byte
+// free.
 func TestRequestInPieces(t *testing.T) {
 	t.Parallel()
 	const buffer = 4096
@@ -176,8 +175,8 @@ func TestRequestInPieces(t *testing.T) {
 	}
 }
 
-// Who takes a connection over reads from it as from any other.
-func TestTakenOverConnection(t *testing.T) {
+// A hijacked connection can be read like any other.
+func TestHijackedConnection(t *testing.T) {
 	s := serveBehind(t, New(newFake("n1"), Options{}), Listener, func(http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			conn, _, err := http.NewResponseController(w).Hijack()
@@ -208,16 +207,16 @@ func TestTakenOverConnection(t *testing.T) {
 	}
 }
 
-// A request that waits twice leaves the next one whole.
+// A request that waits twice leaves the next one intact.
 func TestRequestBehindTwoWaits(t *testing.T) {
 	t.Parallel()
 	n := newFake("n1")
 	n.barrier = func(ctx context.Context, _ node.ReadOptions) (time.Duration, error) {
-		return 0, until(ctx, time.After(3*askAfter/2))
+		return 0, until(ctx, time.After(3*probeAfter/2))
 	}
 	conn, in := dial(t, addr(serve(t, n, Options{})))
 	_, _ = io.WriteString(conn, "GET /watch?prefix=&wait=1500ms HTTP/1.1\r\nHost: x\r\n\r\n")
-	time.Sleep(askAfter / 2)
+	time.Sleep(probeAfter / 2)
 	_, _ = io.WriteString(conn, "GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n")
 	for i := range 2 {
 		resp := in.next(t)
@@ -227,8 +226,8 @@ func TestRequestBehindTwoWaits(t *testing.T) {
 	}
 }
 
-// A program may answer before the handler has: http.TimeoutHandler does. What comes after
-// that on the connection, either way, is whole too.
+// Middleware such as http.TimeoutHandler may respond before the handler does. Later data on the
+// connection stays intact in both directions.
 func TestRequestBehindTimeout(t *testing.T) {
 	t.Parallel()
 	for name, listener := range map[string]func(net.Listener) net.Listener{
@@ -239,9 +238,9 @@ func TestRequestBehindTimeout(t *testing.T) {
 			n, over := newFake("n1"), make(chan struct{})
 			n.propose = func(ctx context.Context) (fsm.Result, error) {
 				defer close(over)
-				return fsm.Result{Revision: 5}, until(ctx, time.After(7*askAfter/2))
+				return fsm.Result{Revision: 5}, until(ctx, time.After(7*probeAfter/2))
 			}
-			s := serveBehind(t, New(n, Options{}), listener, func(h http.Handler) http.Handler { return http.TimeoutHandler(h, 3*askAfter/2, "") })
+			s := serveBehind(t, New(n, Options{}), listener, func(h http.Handler) http.Handler { return http.TimeoutHandler(h, 3*probeAfter/2, "") })
 			conn, in := dial(t, addr(s))
 			_, _ = io.WriteString(conn, "DELETE /key/a HTTP/1.1\r\nHost: x\r\n\r\n")
 			for _, want := range []string{"HTTP/1.1 503", "HTTP/1.1 200", "HTTP/1.1 200"} {
@@ -252,7 +251,7 @@ func TestRequestBehindTimeout(t *testing.T) {
 				if want == "HTTP/1.1 200" {
 					<-over
 				}
-				time.Sleep(askAfter / 10) // net/http waits for the next one
+				time.Sleep(probeAfter / 10) // net/http waits for the next one
 				_, _ = io.WriteString(conn, "GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n")
 			}
 		})

@@ -19,9 +19,9 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-// BenchmarkEnforced has the same requests served by a node that asks nobody who they are, and by
-// one that does, in alternating turns. It reports what processor time the second takes of the
-// first's, with the client's, which is about half of it.
+// BenchmarkEnforced serves the same requests on a node without access control and on one with it,
+// in alternating turns. It reports the ratio of their CPU times. Those include the client's, which
+// is about half.
 func BenchmarkEnforced(b *testing.B) {
 	open, closed := newSecured(b), newSecured(b)
 	open.change(b, command.Enforce(false))

@@ -109,11 +109,11 @@ const (
 const outcomeUnknown = "unknown"
 
 // isRead reports whether r only reads, and so has no outcome.
-func reads(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
+func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
 
 // outcomeOf returns the outcome to report for a request that failed midway.
 func outcomeOf(r *http.Request) string {
-	if reads(r) {
+	if isRead(r) {
 		return ""
 	}
 	return outcomeUnknown
@@ -158,7 +158,7 @@ func quote(s string) string {
 }
 
 // fail responds with err as problem details.
-func (h *Handler) fail(w *answer, r *http.Request, err error) {
+func (h *Handler) fail(w *response, r *http.Request, err error) {
 	f := asFailure(err)
 	switch {
 	case f.code == codeInternal:
@@ -174,7 +174,7 @@ func (h *Handler) fail(w *answer, r *http.Request, err error) {
 			problem.Detail += ". With the same " + name + " it is safe to send again"
 		}
 	}
-	if f.status >= http.StatusInternalServerError && asksForEvents(r) {
+	if f.status >= http.StatusInternalServerError && wantsEventStream(r) {
 		h.setCommon(w.Header())
 		HaveReopened(w, r, problem)
 		return
@@ -199,7 +199,7 @@ func (h *Handler) fail(w *answer, r *http.Request, err error) {
 	if f.closing {
 		header.Set("Connection", "close")
 	} else if r.Body != nil && r.Body != http.NoBody {
-		defer answerEarly(w, r)()
+		defer respondEarly(w, r)()
 	}
 	_ = h.sendJSON(w, f.status, typeProblem, problem) // strings always marshal
 }
@@ -216,7 +216,7 @@ func (f *failure) problem() api.Problem {
 func asFailure(err error) *failure {
 	var known *failure
 	var notServed *leaderlink.NotServedError
-	var elsewhere *node.NotLeaderError
+	var notLeader *node.NotLeaderError
 	var refusal *node.Refusal
 	var tooMany *ratelimit.ExceededError
 	unavailable := func(code, format string, a ...any) *failure {
@@ -226,7 +226,7 @@ func asFailure(err error) *failure {
 	case errors.As(err, &known):
 		return known
 	case errors.As(err, &tooMany):
-		return exceeded(tooMany)
+		return rateLimitFailure(tooMany)
 	case errors.As(err, &notServed):
 		return notServedFailure(notServed)
 	case errors.Is(err, node.ErrUnknownOutcome), errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
@@ -234,9 +234,9 @@ func asFailure(err error) *failure {
 			status: http.StatusGatewayTimeout, code: codeOutcomeUnknown, outcome: outcomeUnknown,
 			detail: fmt.Sprintf("%v: it may have taken effect, or may yet. Check before you send it again", err),
 		}
-	case errors.As(err, &elsewhere):
+	case errors.As(err, &notLeader):
 		f := unavailable(codeNotLeader, "%v; nothing was changed, send the request there", err)
-		f.leader = wirePeer(elsewhere.Leader)
+		f.leader = wirePeer(notLeader.Leader)
 		return f
 	case errors.Is(err, node.ErrNoLeader):
 		return unavailable(codeNoLeader, "%v; nothing was changed. Try again soon: if this persists, too few members are up or reachable", err)

@@ -21,7 +21,7 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// fakeNode is a node of a map. Its hooks, when set, stand in for its calls.
+// fakeNode is a node backed by a map. Its hooks, when set, replace its methods.
 type fakeNode struct {
 	id string
 
@@ -251,7 +251,7 @@ func (f *fakeNode) Remove(_ context.Context, id string, force bool) error {
 	return nil
 }
 
-// serve runs a handler of n on a real server, as NewServer sets it up.
+// serve runs a handler of n on a real server from NewServer.
 func serve(t *testing.T, n Node, o Options) *httptest.Server {
 	t.Helper()
 	return serveHandler(t, New(n, o))
@@ -279,7 +279,7 @@ func serveBehind(t testing.TB, h *Handler, listener func(net.Listener) net.Liste
 
 func addr(s *httptest.Server) string { return strings.TrimPrefix(s.URL, "http://") }
 
-// at is s as the leader that others see.
+// at returns s as the leader that other nodes see.
 func at(id string, s *httptest.Server) *node.Peer {
 	return &node.Peer{ID: id, RaftAddr: id + ":12000", HTTPAddr: addr(s)}
 }

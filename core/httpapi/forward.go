@@ -57,18 +57,18 @@ func (h *Handler) forward() Forward {
 
 // leaderCall is a request that only the leader can serve.
 type leaderCall struct {
-	body    []byte // as received, for forwarding
-	timeout time.Duration
-	forward Forward
-	do      func(ctx context.Context) error // serves the request locally
-	learn   bool                            // catch up with the leader's rules before responding
-	relayed func(body []byte)               // called with the leader's 200 response before it is relayed; may be nil
+	body      []byte // as received, for forwarding
+	timeout   time.Duration
+	forward   Forward
+	do        func(ctx context.Context) error // serves the request locally
+	syncRules bool                            // catch up with the leader's rules before responding
+	relayed   func(body []byte)               // called with the leader's 200 response before it is relayed; may be nil
 }
 
 // onLeader serves c locally if this node is the leader. Otherwise it proxies the request to the
 // leader, or refers the client there.
-func (h *Handler) onLeader(w *answer, r *http.Request, c leaderCall) error {
-	ctx, cancel := w.within(r, c.timeout)
+func (h *Handler) onLeader(w *response, r *http.Request, c leaderCall) error {
+	ctx, cancel := w.withTimeout(r, c.timeout)
 	defer cancel()
 	leader, err := h.knownLeader()
 	if err != nil {
@@ -123,7 +123,7 @@ func (h *Handler) checkForwarded(r *http.Request) error {
 
 // referEarly redirects or rejects a request before its body is read, if that is this node's mode.
 // It does nothing on the leader or on a node that proxies.
-func (h *Handler) sendAway(w *answer, r *http.Request) (done bool, err error) {
+func (h *Handler) referEarly(w *response, r *http.Request) (done bool, err error) {
 	mode := h.forward()
 	if mode == Proxy && !forwarded(r) {
 		return false, nil
@@ -136,7 +136,7 @@ func (h *Handler) sendAway(w *answer, r *http.Request) (done bool, err error) {
 }
 
 // refer points the client to the leader without serving the request.
-func (h *Handler) refer(w *answer, r *http.Request, leader node.Peer, mode Forward) error {
+func (h *Handler) refer(w *response, r *http.Request, leader node.Peer, mode Forward) error {
 	f := &failure{
 		status: http.StatusServiceUnavailable, code: codeNotLeader, leader: wirePeer(leader), retry: true,
 		detail: fmt.Sprintf("node %s is not the leader, %s is; nothing was changed", h.node.ID(), leader.ID),
@@ -170,52 +170,52 @@ func wirePeer(p node.Peer) *api.Node {
 
 // Request headers that are forwarded to the leader: for all requests, and for reads.
 var (
-	passedOn      = []string{ifMatch, ifNoneMatch, api.HeaderIdempotencyKey, api.HeaderAnswered, api.HeaderSession}
-	passedOnReads = append([]string{"Accept", headerRange, headerIfRange}, passedOn...)
+	forwardedHeaders     = []string{ifMatch, ifNoneMatch, api.HeaderIdempotencyKey, api.HeaderAnswered, api.HeaderSession}
+	forwardedReadHeaders = append([]string{"Accept", headerRange, headerIfRange}, forwardedHeaders...)
 )
 
 // relay proxies r to the leader with the body of c, and sends the leader's response to the client.
-func (h *Handler) relay(ctx context.Context, w *answer, r *http.Request, leader node.Peer, c leaderCall) error {
-	passed, names := http.Header{}, passedOn
-	if reads(r) {
-		names = passedOnReads
+func (h *Handler) relay(ctx context.Context, w *response, r *http.Request, leader node.Peer, c leaderCall) error {
+	passed, names := http.Header{}, forwardedHeaders
+	if isRead(r) {
+		names = forwardedReadHeaders
 	}
 	for _, name := range names {
 		if given := r.Header[name]; given != nil {
 			passed[name] = given
 		}
 	}
-	result, err := h.passOn(ctx, w, r, leader, &mux.Operation{Fields: mux.FieldsOf(passed), Body: c.body})
+	result, err := h.forwardOperation(ctx, w, r, leader, &mux.Operation{Fields: mux.FieldsOf(passed), Body: c.body})
 	if err != nil {
 		return err
 	}
-	if c.learn && result.Status < http.StatusBadRequest {
-		h.newRights.await(ctx)
+	if c.syncRules && result.Status < http.StatusBadRequest {
+		h.rulesSync.await(ctx)
 	}
 	if c.relayed != nil && result.Status == http.StatusOK {
 		c.relayed(result.Body)
 	}
-	h.passBack(w, leader, result)
+	h.relayResponse(w, leader, result)
 	return nil
 }
 
 // forwardOperation sends r to the leader as o, naming the user on whose behalf it does so.
-func (h *Handler) passOn(ctx context.Context, w *answer, r *http.Request, leader node.Peer, o *mux.Operation) (*mux.Result, error) {
+func (h *Handler) forwardOperation(ctx context.Context, w *response, r *http.Request, leader node.Peer, o *mux.Operation) (*mux.Result, error) {
 	o.Method, o.Target = r.Method, r.URL.RequestURI()
 	fields := o.Fields
 	for {
-		judged := h.rules().Changes()
-		asks, err := h.asks(w, r)
+		version := h.rules().Changes()
+		onBehalfOf, err := h.onBehalfOf(w, r)
 		if err != nil {
 			return nil, err
 		}
 		o.Fields = fields
-		if asks != "" { // first, where package opstream looks for it
-			o.Fields = append(mux.Fields(nil).With(api.HeaderUser, asks), fields...)
+		if onBehalfOf != "" { // first, where package opstream looks for it
+			o.Fields = append(mux.Fields(nil).With(api.HeaderUser, onBehalfOf), fields...)
 		}
-		result, err := h.sendOn(ctx, leader, o)
-		h.passed.note(err)
-		if err != nil || result.Status != http.StatusUnauthorized || asks != "" || !h.learnRights(ctx, judged) {
+		result, err := h.sendToLeader(ctx, leader, o)
+		h.forwards.record(err)
+		if err != nil || result.Status != http.StatusUnauthorized || onBehalfOf != "" || !h.refreshRules(ctx, version) {
 			return result, err
 		}
 		// Access control was just enabled and nothing was changed, so retry with the user.
@@ -224,7 +224,7 @@ func (h *Handler) passOn(ctx context.Context, w *answer, r *http.Request, leader
 
 // onBehalfOf returns the value of [api.HeaderUser] for forwarding r. It is empty for an anonymous
 // client.
-func (h *Handler) asks(w *answer, r *http.Request) (string, error) {
+func (h *Handler) onBehalfOf(w *response, r *http.Request) (string, error) {
 	if !h.rules().Enforced() {
 		if h.isPeer(r) && !forwarded(r) { // the leader may already enforce access
 			return "0", nil
@@ -244,7 +244,7 @@ func (h *Handler) asks(w *answer, r *http.Request) (string, error) {
 }
 
 // relayResponse sends the leader's response to the client.
-func (h *Handler) passBack(w *answer, leader node.Peer, result *mux.Result) {
+func (h *Handler) relayResponse(w *response, leader node.Peer, result *mux.Result) {
 	header := w.Header()
 	header[headerNode] = []string{leader.ID}
 	for name, values := range result.Fields.Header() {

@@ -56,7 +56,7 @@ func TestProxy(t *testing.T) {
 	}
 }
 
-// A follower refuses by itself what the leader would refuse.
+// A follower itself refuses what the leader would refuse.
 func TestProxyValidatesFirst(t *testing.T) {
 	_, _, _, url := pair(t, Proxy)
 	resp, body := callServer(t, "POST", url+"/key", `{"a":1}`)
@@ -66,7 +66,7 @@ func TestProxyValidatesFirst(t *testing.T) {
 	}
 }
 
-// The leader's errors come through as they are.
+// The leader's errors are relayed unchanged.
 func TestProxyPassesProblems(t *testing.T) {
 	leader, _, _, url := pair(t, Proxy)
 	leader.propose = func(context.Context) (fsm.Result, error) { return fsm.Result{}, node.ErrNoLeader }
@@ -77,8 +77,8 @@ func TestProxyPassesProblems(t *testing.T) {
 	}
 }
 
-// A follower knows what it has had changed of users and rights before it says so: what no longer holds
-// must not be taken there.
+// A follower applies a forwarded change of users and rights before it responds, so that it does not
+// accept what was just revoked.
 func TestProxyLearnsRights(t *testing.T) {
 	_, follower, _, url := pair(t, Proxy)
 	if resp, body := callServer(t, "POST", url+"/key", `{"a":"1"}`); resp.StatusCode != http.StatusOK || len(follower.barriers) > 0 {
@@ -100,7 +100,7 @@ func TestRedirect(t *testing.T) {
 	if p.Leader == nil || p.Leader.ID != "n1" {
 		t.Errorf("leader: got %+v, want n1", p.Leader)
 	}
-	// A client that follows gets its write done.
+	// A client that follows the redirect gets its write done.
 	followed, err := http.Post(url+"/key", "", strings.NewReader(`{"a":"b"}`))
 	if err != nil || followed.StatusCode != http.StatusOK {
 		t.Fatalf("followed: got %v, %v", followed, err)
@@ -149,7 +149,7 @@ func TestLeaderAddressUnknown(t *testing.T) {
 	}
 }
 
-// Two followers that take each other for the leader pass a request on once.
+// Two followers that each consider the other the leader forward a request only once.
 func TestOneHop(t *testing.T) {
 	for _, mode := range []Forward{Proxy, Redirect, Reject} {
 		a, b := newFake("a"), newFake("b")
@@ -173,7 +173,7 @@ func TestOneHop(t *testing.T) {
 // Leadership that moves between the check and the proposal costs one hop, not
 // an error.
 func TestLeadershipMovesMeanwhile(t *testing.T) {
-	leader, follower := newFake("n1"), newFake("n2") // n2 still takes itself for the leader
+	leader, follower := newFake("n1"), newFake("n2") // n2 still considers itself the leader
 	ls := serve(t, leader, Options{})
 	follower.propose = func(context.Context) (fsm.Result, error) {
 		return fsm.Result{}, &node.NotLeaderError{Leader: *at("n1", ls)}
@@ -189,8 +189,7 @@ func TestLeadershipMovesMeanwhile(t *testing.T) {
 	}
 }
 
-// refuseConn is a network where nothing listens. The port of a server that was closed may be
-// another's by now.
+// refuseConn is a network where nothing listens. The port of a closed server may have been reused.
 func refuseConn(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
 
 func TestLeaderUnreachable(t *testing.T) {
@@ -205,9 +204,8 @@ func TestLeaderUnreachable(t *testing.T) {
 	}
 }
 
-// A leader whose connection breaks after it got a request: each write reaches it once,
-// over a new connection and over one that was used before, and its fate is said to be
-// unknown.
+// If the connection to the leader breaks after a request was sent, each write reaches it only once,
+// on both new and reused connections, and its outcome is reported as unknown.
 func TestLeaderDiesMidRequest(t *testing.T) {
 	leader := newFake("n1")
 	ls := serve(t, leader, Options{})
@@ -236,7 +234,7 @@ func TestLeaderDiesMidRequest(t *testing.T) {
 	}
 }
 
-// Whoever gives up on a leader that has the write does not know what becomes of it.
+// A follower that gives up on a leader that has the write reports an unknown outcome.
 func TestLeaderIsSilent(t *testing.T) {
 	leader := newFake("n1")
 	ctx, giveUp := context.WithCancel(t.Context())
@@ -255,7 +253,7 @@ func TestLeaderIsSilent(t *testing.T) {
 	wantProblem(t, w.Code, w.Header(), w.Body.String(), 504, codeOutcomeUnknown)
 }
 
-// Nor does a follower wait for a leader that another has replaced.
+// A follower does not wait for a leader that was replaced.
 func TestLeaderIsReplacedMeanwhile(t *testing.T) {
 	leader, follower, _, url := pair(t, Proxy)
 	release := make(chan struct{})
@@ -272,8 +270,7 @@ func TestLeaderIsReplacedMeanwhile(t *testing.T) {
 	}
 }
 
-// Something else at the leader's address is not taken for it, and a redirect is
-// not followed.
+// Another server at the leader's address is not mistaken for it, and redirects are not followed.
 func TestLeaderIsNotKeyval(t *testing.T) {
 	for _, status := range []int{200, 302, 404} {
 		other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -289,7 +286,7 @@ func TestLeaderIsNotKeyval(t *testing.T) {
 	}
 }
 
-// Of the client's headers the leader gets those that it must see.
+// The leader gets only the client headers that it needs.
 func TestForwardedRequest(t *testing.T) {
 	streams, operations := make(chan http.Header, 1), make(chan mux.Operation, 1)
 	ls := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -339,8 +336,8 @@ func (s strangerNode) Status() node.Status {
 	return status
 }
 
-// A leader that lost its directory and founded another cluster is still the
-// leader to those who have not noticed. It must not take their writes.
+// A leader that lost its directory and bootstrapped another cluster is still the leader to
+// followers that have not noticed. It must not accept their writes.
 func TestProxyToAnotherCluster(t *testing.T) {
 	stranger, follower := newFake("n1"), newFake("n2")
 	ls := serve(t, strangerNode{stranger}, Options{})

@@ -31,7 +31,7 @@ type guards struct {
 
 	mu      sync.Mutex
 	all     map[*guard]struct{}
-	ofPeers map[*guard]struct{} // also in all
+	peers   map[*guard]struct{} // also in all
 	ticking bool
 	changes uint64 // of the rules, at the last check of all
 	expiry  int64  // when the next token of a guard expires, in Unix milliseconds; 0 for never
@@ -39,7 +39,7 @@ type guards struct {
 
 // guard belongs to one request.
 type guard struct {
-	from *lasting
+	from *streamAuth
 	may  func(*sender) error
 
 	mu  sync.Mutex
@@ -47,13 +47,13 @@ type guard struct {
 }
 
 func newGuards(h *Handler) *guards {
-	return &guards{h: h, all: map[*guard]struct{}{}, ofPeers: map[*guard]struct{}{}}
+	return &guards{h: h, all: map[*guard]struct{}{}, peers: map[*guard]struct{}{}}
 }
 
 // guard calls end once the client has lost access: its credential is no longer valid, may refuses
 // it, or this node is too stale to know. It does so at most once, possibly before it returns, and
 // never after stop has returned. Neither may nor end may block.
-func (l *lasting) guard(may func(*sender) error, end func(why error)) (stop func()) {
+func (l *streamAuth) guard(may func(*sender) error, end func(why error)) (stop func()) {
 	gs, g := l.h.guards, &guard{from: l, may: may, end: end}
 	gs.add(g)
 	gs.check(g, l.h.tooStale()) // access may have ended since the request was admitted
@@ -78,8 +78,8 @@ func (gs *guards) add(g *guard) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	gs.all[g] = struct{}{}
-	if g.from.shows.peer {
-		gs.ofPeers[g] = struct{}{}
+	if g.from.info.peer {
+		gs.peers[g] = struct{}{}
 	}
 	if !gs.ticking {
 		gs.ticking = true
@@ -91,14 +91,14 @@ func (gs *guards) remove(g *guard) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	delete(gs.all, g)
-	delete(gs.ofPeers, g)
+	delete(gs.peers, g)
 }
 
 // sweep is one tick.
 func (gs *guards) sweep() {
 	stale := gs.h.tooStale()
 	for _, g := range gs.due(stale != nil) {
-		if g.from.needsProof() && gs.h.rules().Enforced() {
+		if g.from.needsVerification() && gs.h.rules().Enforced() {
 			go gs.check(g, stale) // a password takes long to check
 		} else {
 			gs.check(g, stale)
@@ -117,7 +117,7 @@ func (gs *guards) due(stale bool) []*guard {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	if !stale && changes == gs.changes && (gs.expiry == 0 || now < gs.expiry) {
-		return slices.Collect(maps.Keys(gs.ofPeers))
+		return slices.Collect(maps.Keys(gs.peers))
 	}
 	gs.changes, gs.expiry = changes, 0
 	return slices.AppendSeq(make([]*guard, 0, len(gs.all)), maps.Keys(gs.all))
@@ -172,7 +172,7 @@ func (gs *guards) noteExpiry(ms int64) {
 // tooStale returns an error if this node has been without a leader for too long to know who has
 // access.
 func (h *Handler) tooStale() error {
-	if err := h.current.CheckAccessCurrent(); errors.Is(err, node.ErrTooStale) {
+	if err := h.freshness.CheckAccessCurrent(); errors.Is(err, node.ErrTooStale) {
 		return err
 	}
 	return nil
@@ -185,24 +185,24 @@ func (h *Handler) nowMs() int64 {
 
 // streamAuth authenticates the client of a long-lived request. It verifies the client's secret
 // once. After that it only checks that the token or the user's password is unchanged in the rules.
-type lasting struct {
-	h     *Handler
-	shows evidence
-	peer  *http.Request // has the certificate of a node; nil for other clients
+type streamAuth struct {
+	h    *Handler
+	info authInfo
+	peer *http.Request // has the certificate of a node; nil for other clients
 
 	// outlastsLogin lets the request go on when its login expires or is evicted by newer ones.
 	// Clients of etcd do not log in again while they watch.
 	outlastsLogin bool
 
-	proved    atomic.Pointer[sender] // the owner of the secret; nil until it is verified
+	verified  atomic.Pointer[sender] // the owner of the secret; nil until it is verified
 	last      atomic.Pointer[sender] // caches the result of sender
 	evicted   atomic.Bool            // the login was evicted by newer ones
 	peerEnded atomic.Bool            // the node's certificate is no longer accepted
 }
 
-func (h *Handler) lastingOf(r *http.Request) *lasting {
-	l := &lasting{h: h, shows: h.evidenceOf(r)}
-	if l.shows.peer {
+func (h *Handler) newStreamAuth(r *http.Request) *streamAuth {
+	l := &streamAuth{h: h, info: h.authInfoOf(r)}
+	if l.info.peer {
 		l.peer = r
 	}
 	return l
@@ -210,9 +210,9 @@ func (h *Handler) lastingOf(r *http.Request) *lasting {
 
 // admittedAuth is newStreamAuth for a request whose route has already verified its secret, if
 // access is enforced.
-func (h *Handler) admitted(w *answer, r *http.Request) *lasting {
-	l := h.lastingOf(r)
-	l.proved.Store(w.sender)
+func (h *Handler) admittedAuth(w *response, r *http.Request) *streamAuth {
+	l := h.newStreamAuth(r)
+	l.verified.Store(w.sender)
 	return l
 }
 
@@ -233,23 +233,23 @@ const (
 var errPeerEnded = forbidden("the node certificate of this connection is no longer accepted: its node was removed, or it has expired or was replaced")
 
 // sender returns the client's identity under the current rules.
-func (l *lasting) sender() (*sender, error) {
+func (l *streamAuth) sender() (*sender, error) {
 	if l.peerEnded.Load() {
 		return nil, errPeerEnded
 	}
 	if last := l.last.Load(); last != nil && last.rules == l.h.rules() {
 		return last, nil
 	}
-	fresh := l.needsProof()
+	fresh := l.needsVerification()
 	s, err := l.verify()
 	if err != nil {
 		return nil, err
 	}
 	l.last.Store(s)
 	if s.token != nil { // which may expire
-		time.AfterFunc(recognizedFor, func() { l.last.Store(nil) })
+		time.AfterFunc(tokenCacheTTL, func() { l.last.Store(nil) })
 		if !fresh {
-			_, _ = l.h.recognize(context.Background(), &l.shows) // only to record the use of the token
+			_, _ = l.h.authenticate(context.Background(), &l.info) // only to record the use of the token
 		}
 	}
 	return s, nil
@@ -257,54 +257,54 @@ func (l *lasting) sender() (*sender, error) {
 
 // senderOf returns the sender of an operation on the stream. On a node's stream, each operation
 // names its own.
-func (l *lasting) senderOf(r *http.Request) (*sender, error) {
+func (l *streamAuth) senderOf(r *http.Request) (*sender, error) {
 	if l.peerEnded.Load() {
 		return nil, errPeerEnded
 	}
-	if l.shows.peer {
-		e := l.shows
-		e.passedOn, e.asks = forwarded(r), r.Header.Get(api.HeaderUser)
+	if l.info.peer {
+		e := l.info
+		e.forwarded, e.onBehalfOf = forwarded(r), r.Header.Get(api.HeaderUser)
 		return l.h.identify(r.Context(), e)
 	}
 	if r.Header["Authorization"] != nil {
 		return nil, badRequest(codeUnsupportedHeader, "a stream belongs to one user: send Authorization with POST %s, and not with its operations", pathStream)
 	}
 	if forwarded(r) || r.Header[api.HeaderUser] != nil {
-		return l.h.identify(r.Context(), l.h.evidenceOf(r)) // which refuses it
+		return l.h.identify(r.Context(), l.h.authInfoOf(r)) // which refuses it
 	}
 	return l.sender()
 }
 
 // isPeer reports whether the client is a node, as of the last call of checkPeer.
-func (l *lasting) isPeer() bool { return l.shows.peer && !l.peerEnded.Load() }
+func (l *streamAuth) isPeer() bool { return l.info.peer && !l.peerEnded.Load() }
 
 // checkPeer checks that the node's certificate is still accepted. A refusal is final.
-func (l *lasting) checkPeer() error {
-	if l.shows.peer && (l.peerEnded.Load() || !l.h.isPeer(l.peer)) {
+func (l *streamAuth) checkPeer() error {
+	if l.info.peer && (l.peerEnded.Load() || !l.h.isPeer(l.peer)) {
 		l.peerEnded.Store(true)
 		return errPeerEnded
 	}
 	return nil
 }
 
-func (l *lasting) hasSecret() bool { return l.shows.authorization != "" || l.shows.cookie != "" }
+func (l *streamAuth) hasSecret() bool { return l.info.authorization != "" || l.info.cookie != "" }
 
-// needsProof reports whether the secret has yet to be checked. Only then can verify block.
-func (l *lasting) needsProof() bool { return l.hasSecret() && l.proved.Load() == nil }
+// needsVerification reports whether the secret has yet to be checked. Only then can verify block.
+func (l *streamAuth) needsVerification() bool { return l.hasSecret() && l.verified.Load() == nil }
 
 // verify is sender without its cache. It never checks a password twice, so an open stream does
 // not count as a wrong guess when the password changes.
-func (l *lasting) verify() (*sender, error) {
+func (l *streamAuth) verify() (*sender, error) {
 	if !l.hasSecret() {
-		return l.h.identify(context.Background(), l.shows)
+		return l.h.identify(context.Background(), l.info)
 	}
-	was := l.proved.Load()
+	was := l.verified.Load()
 	if was == nil {
 		var err error
-		if was, err = l.h.identify(context.Background(), l.shows); err != nil {
+		if was, err = l.h.identify(context.Background(), l.info); err != nil {
 			return nil, err
 		}
-		l.proved.Store(was)
+		l.verified.Store(was)
 	}
 	rules := l.h.rules()
 	u, found := rules.UserByID(was.user.ID())
@@ -325,7 +325,7 @@ func (l *lasting) verify() (*sender, error) {
 }
 
 // checkToken returns an error if the token of s was revoked or has expired.
-func (l *lasting) checkToken(rules *access.Rules, s *sender) error {
+func (l *streamAuth) checkToken(rules *access.Rules, s *sender) error {
 	if l.evicted.Load() {
 		return nil
 	}
@@ -342,12 +342,12 @@ func (l *lasting) checkToken(rules *access.Rules, s *sender) error {
 	return nil
 }
 
-func (l *lasting) outlasts(t *commandpb.Token) bool {
+func (l *streamAuth) outlasts(t *commandpb.Token) bool {
 	return l.outlastsLogin && t.GetKind() == commandpb.Token_KIND_LOGIN
 }
 
 // expiryOf returns when the token of s ends the request, in Unix milliseconds, or 0 for never.
-func (l *lasting) expiryOf(s *sender) int64 {
+func (l *streamAuth) expiryOf(s *sender) int64 {
 	if l.outlasts(s.token) {
 		return 0
 	}

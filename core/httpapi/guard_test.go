@@ -29,7 +29,7 @@ type guarded struct {
 	handler   *Handler
 	transport *http.Transport
 	token     uint64                // that useToken has made
-	outdated  atomic.Pointer[error] // why the rules may be; nil if they are current
+	outdated  atomic.Pointer[error] // why the rules may be outdated; nil if they are current
 	removed   atomic.Bool           // the node whose requests have the header Node
 }
 
@@ -69,7 +69,7 @@ func guardedBubble(t *testing.T, http2 bool, test func(*testing.T, *guarded)) {
 	})
 }
 
-// addToken gives anna one that expires in a minute.
+// addToken gives anna a token that expires in a minute.
 func (g *guarded) addToken(t testing.TB, kind commandpb.Token_Kind) (id uint64, header string) {
 	anna, _ := g.Access().User("anna")
 	secret, hash := credentials.NewSecret()
@@ -83,7 +83,7 @@ func (g *guarded) useToken(t testing.TB, kind commandpb.Token_Kind) (header stri
 	return header
 }
 
-// open sends a request, and reads the response slowly. The channel has its text when it has ended.
+// open sends a request and reads the response slowly. The channel receives its text when it ends.
 func (g *guarded) open(t *testing.T, request, headers string) <-chan string {
 	method, target, _ := strings.Cut(request, " ")
 	r, err := http.NewRequest(method, "http://n1"+target, nil)
@@ -236,15 +236,15 @@ func TestBackupEndsWithAccess(t *testing.T) {
 			wantOpen(t, ended, time.Second)
 			g.change(t, lose(token))
 			wantEnd(t, ended, "")
-			if g.handler.backedUp.Load() != nil {
+			if g.handler.lastBackup.Load() != nil {
 				t.Error("the whole backup was sent")
 			}
 		})
 	}
 }
 
-// A follower's link to the leader ends with its certificate, and so does what it asks on a
-// connection that it keeps.
+// A follower's link to the leader ends with its certificate, and so do its requests on a kept-alive
+// connection.
 func TestPeerStreamEndsWithCertificate(t *testing.T) {
 	eachProtocol(t, "link", func(t *testing.T, g *guarded) {
 		wantEnd(t, g.open(t, "GET /status", "Node: n2"), `"cluster_id"`)
@@ -322,7 +322,7 @@ func TestOutdatedNodeServesOnlyDiagnosis(t *testing.T) {
 	}
 }
 
-// A request that makes the node catch up is judged by the rules that it then has.
+// A request that makes the node catch up is checked against the updated rules.
 func TestRevocationLearnedDuringRequest(t *testing.T) {
 	for _, request := range []string{
 		"GET /users?consistency=linearizable", "GET /roles?consistency=strong", "GET /backup", "PUT /key/a", "DELETE /cluster/n2",
@@ -383,7 +383,7 @@ func BenchmarkSweep(b *testing.B) {
 	h.guards.ticking = true // so no timer runs
 	r := &http.Request{Header: headerOf(s.bearer["anna"])}
 	for range 100_000 {
-		defer h.lastingOf(r).guard(users.check, func(error) {})()
+		defer h.newStreamAuth(r).guard(users.check, func(error) {})()
 	}
 	tick := func() {
 		for _, g := range h.guards.due(false) {

@@ -61,25 +61,25 @@ type Node interface {
 // Feed is what watches need from a node.
 type Feed interface{ watch.Feed }
 
-// newestLister is an optional interface of a [Node]. Methods added after the first release are
-// optional, so that other implementations of Node keep compiling.
-type newestKeys interface {
+// newestLister is an optional interface of a [Node]. Newer methods are optional so that
+// other implementations of Node keep compiling.
+type newestLister interface {
 	Newest(q fsm.Query, before uint64) (fsm.Page, error)
 }
 
 var _ interface {
 	Node
-	newestKeys
-	hasRules
-	knowsCurrent
-	keepsRevisions
-	indexForFollowers
-	encrypts
-	knowsSilent
+	newestLister
+	rulesProvider
+	freshnessChecker
+	revisionKeeper
+	followerReadIndexer
+	encryptionReporter
+	silenceReporter
 } = (*node.Node)(nil)
 
 // rulesProvider is an optional interface of a [Node].
-type hasRules interface{ Access() *access.Rules }
+type rulesProvider interface{ Access() *access.Rules }
 
 // Options tune a [Handler]. Zero fields take the defaults.
 type Options struct {
@@ -214,22 +214,22 @@ type Handler struct {
 	origin  *http.CrossOriginProtection
 	nodeID  []string // as a header value, shared by all responses
 
-	passed   passed
-	backedUp atomic.Pointer[time.Time] // when a backup was last sent in full
+	forwards   forwardCounts
+	lastBackup atomic.Pointer[time.Time] // when a backup was last sent in full
 
 	revisions *keptRevisions
 
 	rules      func() *access.Rules // returns the current rules
 	joining    sync.RWMutex         // read-locked during a join: see MayEnforce
-	current    knowsCurrent         // tells whether the rules may be outdated
-	recognized *recognized
+	freshness  freshnessChecker     // tells whether the rules may be outdated
+	tokenCache *tokenCache
 	guards     *guards
 	logins     atomic.Pointer[logins] // see wasEvicted
-	newRights  *newRights
-	behind     *background
+	rulesSync  *rulesSync
+	background *background
 
-	clusterID string
-	inCluster []string // the same as a header value
+	clusterID     string
+	clusterHeader []string // the same as a header value
 }
 
 // New returns the handler of n. Close it when its server is shut down.
@@ -238,22 +238,22 @@ func New(n Node, o Options) *Handler {
 		node: n, opts: o.withDefaults(), nodeID: []string{n.ID()},
 		origin: http.NewCrossOriginProtection(), clusterID: n.Status().ClusterID,
 	}
-	h.inCluster = []string{h.clusterID}
+	h.clusterHeader = []string{h.clusterID}
 	h.leader = leaderlink.New(n, h.clusterID, h.opts.Dial)
 	h.start = h.opts.Now()
 	h.rules = func() *access.Rules { return &access.Rules{} }
-	if n, ok := n.(hasRules); ok {
+	if n, ok := n.(rulesProvider); ok {
 		h.rules = n.Access
 	}
-	h.current = alwaysCurrent{}
-	if n, ok := n.(knowsCurrent); ok {
-		h.current = n
+	h.freshness = alwaysCurrent{}
+	if n, ok := n.(freshnessChecker); ok {
+		h.freshness = n
 	}
-	h.recognized, h.guards = newRecognized(), newGuards(h)
-	h.behind = newBackground()
-	h.newRights = &newRights{behind: h.behind, look: h.leader.ReadBarrier}
+	h.tokenCache, h.guards = newTokenCache(), newGuards(h)
+	h.background = newBackground()
+	h.rulesSync = &rulesSync{background: h.background, barrier: h.leader.ReadBarrier}
 	if h.opts.Credentials != nil {
-		h.opts.Credentials.Used = (&tokenUses{behind: h.behind, note: h.noteUses}).add
+		h.opts.Credentials.Used = (&tokenUses{background: h.background, record: h.recordUses}).add
 	}
 	h.watches = watch.NewHub(n, h.opts.MaxWatches)
 	h.chunks = h.watches.NewChunks(appendEvent)
@@ -285,15 +285,15 @@ func (h *Handler) Close() {
 	h.streams.End()
 	h.watches.Close()
 	h.revisions.close()
-	h.behind.close()
+	h.background.close()
 	h.leader.Close()
 }
 
 // ServeHTTP serves one request.
 func (h *Handler) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
-	w := newAnswer(rw)
+	w := newResponse(rw)
 	defer w.release()
-	defer h.memory.answered(w)
+	defer h.memory.finish(w)
 	if h.opts.Observe != nil {
 		defer h.observe(w, time.Now())
 	}
@@ -310,7 +310,7 @@ func (h *Handler) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 // recoverPanic responds with 500 to a panic in a handler. If the response has already started, it
 // aborts the connection instead, so that the client cannot mistake a partial response for a
 // complete one.
-func (h *Handler) recoverPanic(w *answer, r *http.Request) {
+func (h *Handler) recoverPanic(w *response, r *http.Request) {
 	cause := recover()
 	if cause == nil {
 		return
@@ -331,55 +331,55 @@ func (h *Handler) recoverPanic(w *answer, r *http.Request) {
 
 // response is a ResponseWriter that holds the state of a request, such as whether the response has
 // started.
-type answer struct {
+type response struct {
 	http.ResponseWriter
 	started  bool
-	status   int       // valid once started
-	code     string    // problem code, if the request failed
-	body     []byte    // request body, if it is needed for the audit log
-	route    string    // empty if no route matched
-	rule     rule      // of the route, once the request is admitted
-	question *question // checks whether the client is still connected; may be nil
-	held     int64     // bytes reserved from the handler's memory
-	sender   *sender   // nil until the client is identified
+	status   int     // valid once started
+	code     string  // problem code, if the request failed
+	body     []byte  // request body, if it is needed for the audit log
+	route    string  // empty if no route matched
+	rule     rule    // of the route, once the request is admitted
+	probe    *probe  // checks whether the client is still connected; may be nil
+	held     int64   // bytes reserved from the handler's memory
+	sender   *sender // nil until the client is identified
 	place    ratelimit.Place
-	followed func(TraceEnd) // ends the trace; nil if the request is not traced
+	traceEnd func(TraceEnd) // ends the trace; nil if the request is not traced
 }
 
-var answers = sync.Pool{New: func() any { return new(answer) }}
+var responsePool = sync.Pool{New: func() any { return new(response) }}
 
-func newAnswer(w http.ResponseWriter) *answer {
-	a := answers.Get().(*answer)
+func newResponse(w http.ResponseWriter) *response {
+	a := responsePool.Get().(*response)
 	a.ResponseWriter = w
 	return a
 }
 
-func (a *answer) release() {
-	*a = answer{}
-	answers.Put(a)
+func (a *response) release() {
+	*a = response{}
+	responsePool.Put(a)
 }
 
 // isStreamResult reports whether a is the result of an operation on a stream.
-func (a *answer) isResult() bool {
+func (a *response) isStreamResult() bool {
 	_, is := a.ResponseWriter.(*recorder)
 	return is
 }
 
-func (a *answer) WriteHeader(status int) {
+func (a *response) WriteHeader(status int) {
 	a.started, a.status = true, status
-	if a.question != nil {
-		a.question.end()
+	if a.probe != nil {
+		a.probe.end()
 	}
 	a.ResponseWriter.WriteHeader(status)
 }
 
-func (a *answer) Write(b []byte) (int, error) {
+func (a *response) Write(b []byte) (int, error) {
 	a.started = true
 	return a.ResponseWriter.Write(b)
 }
 
 // Unwrap returns the underlying writer, for http.ResponseController.
-func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+func (a *response) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
 // Header values that all responses share, so that setting them does not allocate. They must not be
 // modified; appending to one makes a copy.
@@ -414,11 +414,11 @@ func (h *Handler) setCommon(header http.Header) {
 	if header[headerNode] == nil {
 		header[headerNode] = h.nodeID
 	}
-	header[api.HeaderCluster] = h.inCluster
+	header[api.HeaderCluster] = h.clusterHeader
 }
 
 // send writes a response. The caller has already set all headers except the common ones.
-func (h *Handler) send(w *answer, status int, mediaType []string, body []byte) {
+func (h *Handler) send(w *response, status int, mediaType []string, body []byte) {
 	header := w.Header()
 	if mediaType != nil {
 		header[contentType] = mediaType
@@ -433,7 +433,7 @@ func (h *Handler) send(w *answer, status int, mediaType []string, body []byte) {
 	}
 }
 
-func (h *Handler) sendJSON(w *answer, status int, mediaType []string, v any) error {
+func (h *Handler) sendJSON(w *response, status int, mediaType []string, v any) error {
 	body, err := json.Marshal(v)
 	if err != nil {
 		return err

@@ -13,11 +13,11 @@ import (
 )
 
 // maxLeaseTTL is 30 years, in seconds.
-const longestLease = 30 * 365 * 24 * 3600
+const maxLeaseTTL = 30 * 365 * 24 * 3600
 
 // postLease grants a lease.
-func (h *Handler) postLease(w *answer, r *http.Request, _ string) error {
-	if done, err := h.sendAway(w, r); done || err != nil {
+func (h *Handler) postLease(w *response, r *http.Request, _ string) error {
+	if done, err := h.referEarly(w, r); done || err != nil {
 		return err
 	}
 	body, err := h.readJSON(w, r)
@@ -27,26 +27,26 @@ func (h *Handler) postLease(w *answer, r *http.Request, _ string) error {
 	if err := checkJSON(body); err != nil {
 		return err
 	}
-	var asked api.LeaseRequest
-	if err := strictjson.Decode(body, &asked); err != nil {
+	var req api.LeaseRequest
+	if err := strictjson.Decode(body, &req); err != nil {
 		return badRequest(codeInvalidTTL, `invalid lease request: send only the time to live in whole seconds, such as {"ttl":30}`)
 	}
-	if asked.TTL < 1 || asked.TTL > longestLease {
-		return badRequest(codeInvalidTTL, "ttl is %d: a lease must last from 1 to %d seconds", asked.TTL, longestLease)
+	if req.TTL < 1 || req.TTL > maxLeaseTTL {
+		return badRequest(codeInvalidTTL, "ttl is %d: a lease must last from 1 to %d seconds", req.TTL, maxLeaseTTL)
 	}
-	return h.write(w, r, body, command.GrantLease(time.Duration(asked.TTL)*time.Second), func(w *answer, result fsm.Result) error {
-		return h.sendJSON(w, http.StatusOK, typeJSON, api.Lease{ID: formatLease(result.ID), TTL: asked.TTL})
+	return h.write(w, r, body, command.GrantLease(time.Duration(req.TTL)*time.Second), func(w *response, result fsm.Result) error {
+		return h.sendJSON(w, http.StatusOK, typeJSON, api.Lease{ID: formatLease(result.ID), TTL: req.TTL})
 	})
 }
 
 // keepLease renews a lease. It responds only once no revocation can precede the renewal, so the
 // renewal holds even if the leader changes.
-func (h *Handler) keepLease(w *answer, r *http.Request, arg string) error {
+func (h *Handler) keepLease(w *response, r *http.Request, arg string) error {
 	id, err := parseLease(arg)
 	if err != nil {
 		return err
 	}
-	return h.write(w, r, nil, command.KeepLease(id), func(w *answer, _ fsm.Result) error {
+	return h.write(w, r, nil, command.KeepLease(id), func(w *response, _ fsm.Result) error {
 		l, _, err := h.node.Lease(id)
 		if err != nil {
 			return refusedCommand(err) // it was revoked since
@@ -55,24 +55,24 @@ func (h *Handler) keepLease(w *answer, r *http.Request, arg string) error {
 	})
 }
 
-func (h *Handler) deleteLease(w *answer, r *http.Request, arg string) error {
+func (h *Handler) deleteLease(w *response, r *http.Request, arg string) error {
 	id, err := parseLease(arg)
 	if err != nil {
 		return err
 	}
-	return h.write(w, r, nil, command.RevokeLease(id, 0), h.answerDeleted)
+	return h.write(w, r, nil, command.RevokeLease(id, 0), h.sendDeleted)
 }
 
-func (h *Handler) getLease(w *answer, r *http.Request, arg string) error {
+func (h *Handler) getLease(w *response, r *http.Request, arg string) error {
 	id, err := parseLease(arg)
 	if err != nil {
 		return err
 	}
-	how, elsewhere, err := h.beforeRead(w, r, 0)
-	if elsewhere || err != nil {
+	info, handled, err := h.beforeRead(w, r, 0)
+	if handled || err != nil {
 		return err
 	}
-	setReadHeaders(w.Header(), how, node.Read{Revision: h.node.Revision(), Term: h.node.Term()})
+	setReadHeaders(w.Header(), info, node.Read{Revision: h.node.Revision(), Term: h.node.Term()})
 	l, keys, err := h.node.Lease(id)
 	if err != nil {
 		return refusedCommand(err)
@@ -98,12 +98,12 @@ func (h *Handler) getLease(w *answer, r *http.Request, arg string) error {
 	return h.sendJSON(w, http.StatusOK, typeJSON, lease)
 }
 
-func (h *Handler) getLeases(w *answer, r *http.Request, _ string) error {
-	how, elsewhere, err := h.beforeRead(w, r, 0)
-	if elsewhere || err != nil {
+func (h *Handler) getLeases(w *response, r *http.Request, _ string) error {
+	info, handled, err := h.beforeRead(w, r, 0)
+	if handled || err != nil {
 		return err
 	}
-	setReadHeaders(w.Header(), how, node.Read{Revision: h.node.Revision(), Term: h.node.Term()})
+	setReadHeaders(w.Header(), info, node.Read{Revision: h.node.Revision(), Term: h.node.Term()})
 	u, err := h.userOf(w, r)
 	if err != nil {
 		return err

@@ -16,9 +16,9 @@ import (
 // beginRequest counts a request against its sender's rate limits and takes a concurrency slot. Only
 // the node that the client is connected to counts it, so forwarded requests are not counted again.
 // Nodes themselves are never limited.
-func (h *Handler) begin(w *answer, r *http.Request, asked rule) (ratelimit.Place, error) {
+func (h *Handler) beginRequest(w *response, r *http.Request, routeRule rule) (ratelimit.Place, error) {
 	limits := h.clientLimits()
-	if limits == (ratelimit.Limits{}) || w.isResult() || isProbe(r) || h.fromNode(r, asked) {
+	if limits == (ratelimit.Limits{}) || w.isStreamResult() || isProbe(r) || h.fromNode(r, routeRule) {
 		return ratelimit.Place{}, nil
 	}
 	kind := ratelimit.Request
@@ -52,15 +52,15 @@ func isProbe(r *http.Request) bool { return r.URL.Path == "/healthz" || r.URL.Pa
 
 // fromNode reports whether a node sent r. Without certificates, it goes by the route and by the
 // request's own claim.
-func (h *Handler) fromNode(r *http.Request, asked rule) bool {
+func (h *Handler) fromNode(r *http.Request, routeRule rule) bool {
 	if h.isPeer(r) || h.rules().Enforced() {
 		return h.isPeer(r)
 	}
-	return forwarded(r) || asked == nodes || asked == members || r.URL.Path == "/status"
+	return forwarded(r) || routeRule == nodes || routeRule == members || r.URL.Path == "/status"
 }
 
 // rateLimitFailure converts the error for a client that exceeds its limits.
-func exceeded(err *ratelimit.ExceededError) *failure {
+func rateLimitFailure(err *ratelimit.ExceededError) *failure {
 	setting := "max_requests_per_second"
 	if err.AtOnce {
 		setting = "max_requests_at_once"
@@ -74,22 +74,22 @@ func exceeded(err *ratelimit.ExceededError) *failure {
 // streamQuota counts the operations of a stream as requests.
 type streamQuota struct {
 	h      *Handler
-	from   *lasting
+	from   *streamAuth
 	stream *http.Request
-	free   bool // a node sends them
+	exempt bool // a node sends them
 
 	mu     sync.Mutex
 	places []ratelimit.Place // one for each operation in flight; they are interchangeable
 }
 
-func (h *Handler) quotaOf(r *http.Request, from *lasting) *streamQuota {
-	return &streamQuota{h: h, from: from, stream: r, free: from.shows.peer || from.shows.passedOn}
+func (h *Handler) quotaOf(r *http.Request, from *streamAuth) *streamQuota {
+	return &streamQuota{h: h, from: from, stream: r, exempt: from.info.peer || from.info.forwarded}
 }
 
 // Begin implements [opstream.Quota].
 func (q *streamQuota) Begin() error {
 	limits := q.h.clientLimits()
-	if q.free || limits == (ratelimit.Limits{}) {
+	if q.exempt || limits == (ratelimit.Limits{}) {
 		return nil
 	}
 	var s *sender
@@ -120,34 +120,34 @@ const (
 	smallBody = 4 << 10
 	// memoryWait is how long a request waits for memory. An operation on a stream waits longer:
 	// until its client has read the earlier results or is disconnected.
-	memoryPatience = 500 * time.Millisecond
-	resultPatience = writeTimeout
+	memoryWait       = 500 * time.Millisecond
+	resultMemoryWait = writeTimeout
 )
 
 // memory bounds the total size of request and response bodies in flight. A body that does not fit
 // is not read.
 type memory struct {
-	most int64
-	free *semaphore.Weighted
+	limit int64
+	free  *semaphore.Weighted
 }
 
-func newMemory(most int64) memory {
-	most = max(most, mostBody) // otherwise the largest body would never fit
-	return memory{most, semaphore.NewWeighted(most)}
+func newMemory(limit int64) memory {
+	limit = max(limit, maxBodyCeiling) // otherwise the largest body would never fit
+	return memory{limit, semaphore.NewWeighted(limit)}
 }
 
 // reserve waits until n bytes are available, and reserves them until the response is sent.
-func (m memory) hold(w *answer, r *http.Request, n int) error {
+func (m memory) reserve(w *response, r *http.Request, n int) error {
 	if n <= smallBody {
 		return nil
 	}
-	size := min(int64(n), m.most-w.held)
+	size := min(int64(n), m.limit-w.held)
 	if !m.free.TryAcquire(size) {
-		patience := memoryPatience
-		if w.isResult() {
-			patience = resultPatience
+		timeout := memoryWait
+		if w.isStreamResult() {
+			timeout = resultMemoryWait
 		}
-		ctx, cancel := context.WithTimeout(r.Context(), patience)
+		ctx, cancel := context.WithTimeout(r.Context(), timeout)
 		defer cancel()
 		if m.free.Acquire(ctx, size) != nil {
 			return &failure{
@@ -161,7 +161,7 @@ func (m memory) hold(w *answer, r *http.Request, n int) error {
 }
 
 // release reduces the reservation of w to at most beyond bytes.
-func (m memory) letGo(w *answer, beyond int64) {
+func (m memory) release(w *response, beyond int64) {
 	if w.held > beyond {
 		m.free.Release(w.held - beyond)
 		w.held = beyond
@@ -169,9 +169,9 @@ func (m memory) letGo(w *answer, beyond int64) {
 }
 
 // finish releases the reservation of w. A stream result keeps it until the result is sent.
-func (m memory) answered(w *answer) {
+func (m memory) finish(w *response) {
 	if result, is := w.ResponseWriter.(*recorder); is {
 		result.held, w.held = w.held, 0
 	}
-	m.letGo(w, 0)
+	m.release(w, 0)
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// BenchmarkRequestLimits has turns of reads without limits, and with some that nobody meets. The
-// times are those of the handler alone.
+// BenchmarkRequestLimits alternates reads without limits and with limits that are never reached. It
+// times only the handler.
 func BenchmarkRequestLimits(b *testing.B) {
 	const each = 1000
 	off, on := New(newStateNode(), Options{}), New(newStateNode(), Options{})

@@ -38,8 +38,8 @@ func callFrom(h http.Handler, from, method, target string, headers ...string) *h
 	return w
 }
 
-// Who sends too much is told so, and when to come back. Others notice nothing, and neither do
-// nodes and probes.
+// A client that sends too much is told when to retry. Other clients, nodes and probes are
+// unaffected.
 func TestRequestsPerSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // or a slow machine would send less in a second
 		h := New(newStateNode(), Options{})
@@ -74,8 +74,8 @@ func TestRequestsPerSecond(t *testing.T) {
 	})
 }
 
-// What is under way is bounded, and watches are for themselves: whoever has them all can still
-// raise the limit.
+// Requests in flight are bounded. Watches are counted separately, so a client that has used all of
+// them can still raise the limit.
 func TestRequestsAtOnce(t *testing.T) {
 	n := newFake("n1")
 	n.limits = fsm.Limits{Key: 100, Value: 100, Operations: 1, RequestsAtOnce: 1}
@@ -111,7 +111,7 @@ func TestRequestsAtOnce(t *testing.T) {
 	}
 }
 
-// An operation of a stream counts as the request that it stands for, and gives its place back.
+// An operation on a stream counts as a request, and releases its slot.
 func TestStreamIsLimited(t *testing.T) {
 	n := newFake("n1")
 	n.limits = fsm.Limits{Key: 100, Value: 100, Operations: 1, RequestsAtOnce: 2}
@@ -160,12 +160,12 @@ func TestStreamIsLimited(t *testing.T) {
 	}
 }
 
-// Where everybody must be known, each user has requests of their own, wherever they come from. What
-// one node passes on, the other does not count.
+// With access enforced, each user has a separate limit, regardless of address. Forwarded requests
+// are not counted twice.
 func TestUsersAreLimited(t *testing.T) {
 	s := newSecured(t)
 	s.change(t, command.Configure(&commandpb.Settings{MaxRequestsPerSecond: proto.Uint64(3)}))
-	// refusals is how many of some requests that are sent together exceed the limit.
+	// refusals returns how many of several concurrent requests exceed the limit.
 	refusals := func(send func() (status int)) (refused int) {
 		statuses := make(chan int)
 		for range 50 {
@@ -219,20 +219,19 @@ func hasFree(h *Handler, n int64) bool {
 // wantNothingHeld checks that a handler has all of its memory back.
 func wantNothingHeld(t *testing.T, h *Handler) {
 	t.Helper()
-	if !hasFree(h, h.memory.most) {
+	if !hasFree(h, h.memory.limit) {
 		t.Error("some of the memory is held for ever")
 	}
 }
 
-// More uploads at once than fit are refused before they are read, and those that are
-// under way go on.
+// Uploads that do not fit in memory are refused before they are read, and those in flight continue.
 func TestUploadsAreBounded(t *testing.T) {
 	t.Parallel()
 	n := newStateNode()
-	h := New(n, Options{Memory: 1}) // the least that there is
+	h := New(n, Options{Memory: 1}) // the minimum
 	s := serveHandler(t, h)
 	const size = 1 << 20
-	fits := int(h.memory.most / size)
+	fits := int(h.memory.limit / size)
 	uploads := make([]net.Conn, fits+5)
 	for i := range uploads {
 		conn, err := net.Dial("tcp", addr(s))
@@ -243,7 +242,7 @@ func TestUploadsAreBounded(t *testing.T) {
 		_ = conn.SetDeadline(time.Now().Add(time.Minute))
 		_, _ = fmt.Fprintf(conn, "PUT /key/%d HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n", i, size)
 		if i < fits {
-			waitUntil(t, "the upload is under way", func() bool { return !hasFree(h, h.memory.most-int64(i*size)) })
+			waitUntil(t, "the upload is under way", func() bool { return !hasFree(h, h.memory.limit-int64(i*size)) })
 		}
 		uploads[i] = conn
 	}
@@ -268,7 +267,7 @@ func TestUploadsAreBounded(t *testing.T) {
 			}
 		}
 	}
-	waitUntil(t, "all is given back", func() bool { return hasFree(h, h.memory.most) })
+	waitUntil(t, "all is given back", func() bool { return hasFree(h, h.memory.limit) })
 }
 
 func waitUntil(t *testing.T, what string, holds func() bool) {
@@ -302,8 +301,8 @@ func TestStreamsAreBounded(t *testing.T) {
 	wantNothingHeld(t, h)
 }
 
-// Results that a client does not take have their memory until it does, and no others are
-// made meanwhile.
+// Unread results keep their memory until the client reads them, and no others are produced
+// meanwhile.
 func TestResultsAreBounded(t *testing.T) {
 	for _, read := range []mux.Operation{
 		{Method: "GET", Target: "/key/a"},
@@ -327,7 +326,7 @@ func TestResultsAreBounded(t *testing.T) {
 				t.Fatal(err)
 			}
 			synctest.Wait()
-			if hasFree(h, h.memory.most/2) {
+			if hasFree(h, h.memory.limit/2) {
 				t.Errorf("%s: the results that wait hold no memory", read.Target)
 			}
 			for in := bufio.NewReader(resp.Body); ; {
@@ -343,18 +342,18 @@ func TestResultsAreBounded(t *testing.T) {
 	}
 }
 
-// Nor do answers take more than there is.
+// Responses are also bounded by the memory limit.
 func TestLargeAnswersAreBounded(t *testing.T) {
 	t.Parallel()
 	n := newFake("n1")
 	n.keys["a"] = node.Read{Found: true, Value: make([]byte, 1<<20)}
 	h := New(n, Options{Memory: 1})
-	if !h.memory.free.TryAcquire(h.memory.most) {
+	if !h.memory.free.TryAcquire(h.memory.limit) {
 		t.Fatal("it is held already")
 	}
 	w := call(h, "GET", "/key/a", "")
 	wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, codeBusy)
-	h.memory.free.Release(h.memory.most)
+	h.memory.free.Release(h.memory.limit)
 	if w := call(h, "GET", "/key/a", ""); w.Code != http.StatusOK {
 		t.Errorf("got %d %s", w.Code, w.Body)
 	}

@@ -31,29 +31,29 @@ const (
 var listParams = slices.Concat(readParams, rangeParams, []string{"limit", "cursor", "keys_only", "count_only", "newest_before", "delimiter", "rev"})
 
 // getKeys returns a page of keys, or their count.
-func (h *Handler) getKeys(w *answer, r *http.Request, _ string) error {
+func (h *Handler) getKeys(w *response, r *http.Request, _ string) error {
 	l, err := parseListing(r.URL.RawQuery)
 	if err != nil {
 		return err
 	}
-	how, elsewhere, err := h.beforeRead(w, r, l.atLeast)
-	if elsewhere || err != nil {
+	info, handled, err := h.beforeRead(w, r, l.atLeast)
+	if handled || err != nil {
 		return err
 	}
 	if err := h.mayReadAll(w, r, l.From, l.To); err != nil {
 		return err
 	}
 	if l.countOnly {
-		return h.sendCount(w, how, l.Query)
+		return h.sendCount(w, info, l.Query)
 	}
 	body := buffer.Get()
 	defer buffer.Put(body)
 	var page fsm.Page
-	newest, known := h.node.(newestKeys)
+	newest, known := h.node.(newestLister)
 	switch {
 	case l.newestBefore == 0:
 		page, *body, err = h.pageOf(w, r, l, *body)
-		if l.atLeast != 0 && errors.As(err, new(*fsm.CompactedError)) && h.pageElsewhere(w, r, how, l) {
+		if l.atLeast != 0 && errors.As(err, new(*fsm.CompactedError)) && h.pageFromPeer(w, r, info, l) {
 			return nil
 		}
 	case known:
@@ -66,7 +66,7 @@ func (h *Handler) getKeys(w *answer, r *http.Request, _ string) error {
 	if err != nil {
 		return listingFailure(l, err)
 	}
-	setReadHeaders(w.Header(), how, node.Read{Revision: page.Revision, Term: h.node.Term()})
+	setReadHeaders(w.Header(), info, node.Read{Revision: page.Revision, Term: h.node.Term()})
 	h.send(w, http.StatusOK, typeJSON, *body)
 	return nil
 }
@@ -165,17 +165,17 @@ func appendPage(b []byte, page fsm.Page, q fsm.Query) (text []byte, more bool) {
 	return append(b, '}', '\n'), next != ""
 }
 
-func (h *Handler) sendCount(w *answer, how served, q fsm.Query) error {
+func (h *Handler) sendCount(w *response, info readInfo, q fsm.Query) error {
 	count, revision, err := h.node.Count(q.Range, q.Revision)
 	if err != nil {
-		return pastFailure(err)
+		return historyFailure(err)
 	}
-	setReadHeaders(w.Header(), how, node.Read{Revision: revision, Term: h.node.Term()})
+	setReadHeaders(w.Header(), info, node.Read{Revision: revision, Term: h.node.Term()})
 	return h.sendJSON(w, http.StatusOK, typeJSON, api.Keys{Revision: revision, Items: []api.KeyValue{}, Count: &count})
 }
 
 // historyFailure converts the error of a read at a revision that this node does not have.
-func pastFailure(err error) error {
+func historyFailure(err error) error {
 	var compacted *fsm.CompactedError
 	switch {
 	case errors.As(err, &compacted):
@@ -190,7 +190,7 @@ func pastFailure(err error) error {
 }
 
 // deleteKeys deletes a range of keys, at one revision.
-func (h *Handler) deleteKeys(w *answer, r *http.Request, _ string) error {
+func (h *Handler) deleteKeys(w *response, r *http.Request, _ string) error {
 	p := parseParameters(r.URL.RawQuery)
 	keys, previous := p.keys(), p.flag("prev")
 	switch {
@@ -199,12 +199,12 @@ func (h *Handler) deleteKeys(w *answer, r *http.Request, _ string) error {
 	case p.text("prefix") == "" && !(p.has("from") && p.has("to")):
 		return badRequest(codeInvalidParameter, "a range delete needs explicit bounds: give a prefix, or both from and to (leave one empty for an open end)")
 	}
-	if done, err := h.sendAway(w, r); done || err != nil {
+	if done, err := h.referEarly(w, r); done || err != nil {
 		return err
 	}
 	m := command.DeleteRange([]byte(keys.From), []byte(keys.To))
 	m.Previous = previous
-	return h.write(w, r, nil, change(m), h.answerDeleted)
+	return h.write(w, r, nil, change(m), h.sendDeleted)
 }
 
 // cursor is the position and revision at which a listing continues. Clients get it as an opaque
@@ -306,12 +306,12 @@ const (
 	// listingIdleTimeout is how long a listing's revision is kept after a page. listingLinger is
 	// how long it is kept after the last page, since another listing may be reading the same
 	// revision.
-	listingPause = 5 * time.Minute
-	listingEnd   = 10 * time.Second
+	listingIdleTimeout = 5 * time.Minute
+	listingLinger      = 10 * time.Second
 )
 
 // revisionKeeper is an optional interface of a [Node].
-type keepsRevisions interface {
+type revisionKeeper interface {
 	KeepRevision(revision uint64) (uint64, error)
 	ReleaseRevision(revision uint64)
 }
@@ -319,93 +319,93 @@ type keepsRevisions interface {
 // keptRevisions pins the revisions of listings in progress, and releases them when no page has been
 // requested for a while.
 type keptRevisions struct {
-	node keepsRevisions // nil if the node cannot keep revisions
+	node revisionKeeper // nil if the node cannot keep revisions
 
-	mu   sync.Mutex
-	ends map[uint64]*time.Timer
+	mu     sync.Mutex
+	timers map[uint64]*time.Timer
 }
 
 func newKeptRevisions(n Node) *keptRevisions {
-	keeps, _ := n.(keepsRevisions)
-	return &keptRevisions{node: keeps, ends: map[uint64]*time.Timer{}}
+	keeps, _ := n.(revisionKeeper)
+	return &keptRevisions{node: keeps, timers: map[uint64]*time.Timer{}}
 }
 
 // keep pins the revision of a page that is not the last, and returns it. Revision 0 means the
 // latest. It fails if the revision was compacted.
-func (k *keptRevisions) goesOn(revision uint64) (uint64, error) {
+func (k *keptRevisions) keep(revision uint64) (uint64, error) {
 	if k.node == nil {
 		return revision, nil
 	}
 	revision, err := k.node.KeepRevision(revision)
 	if err == nil {
-		k.endIn(revision, listingPause)
+		k.releaseAfter(revision, listingIdleTimeout)
 	}
 	return revision, err
 }
 
 // finish is called for the last page of a listing.
-func (k *keptRevisions) ended(revision uint64) { k.endIn(revision, listingEnd) }
+func (k *keptRevisions) finish(revision uint64) { k.releaseAfter(revision, listingLinger) }
 
-func (k *keptRevisions) endIn(revision uint64, d time.Duration) {
+func (k *keptRevisions) releaseAfter(revision uint64, d time.Duration) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if end := k.ends[revision]; end != nil && end.Stop() {
+	if end := k.timers[revision]; end != nil && end.Stop() {
 		end.Reset(d)
 		return
-	} else if d == listingEnd {
+	} else if d == listingLinger {
 		return // nothing is kept
 	}
 	var end *time.Timer
 	end = time.AfterFunc(d, func() {
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		if k.ends[revision] == end {
-			delete(k.ends, revision)
+		if k.timers[revision] == end {
+			delete(k.timers, revision)
 			k.node.ReleaseRevision(revision)
 		}
 	})
-	k.ends[revision] = end
+	k.timers[revision] = end
 }
 
 func (k *keptRevisions) close() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for revision, end := range k.ends {
+	for revision, end := range k.timers {
 		end.Stop()
-		delete(k.ends, revision)
+		delete(k.timers, revision)
 		k.node.ReleaseRevision(revision)
 	}
 }
 
 // pageOf reads and encodes a page of a listing, and pins its revision if more pages follow.
-func (h *Handler) pageOf(w *answer, r *http.Request, l listing, body []byte) (fsm.Page, []byte, error) {
+func (h *Handler) pageOf(w *response, r *http.Request, l listing, body []byte) (fsm.Page, []byte, error) {
 	for {
 		page, err := h.list(l)
 		if l.Revision == 0 && errors.As(err, new(*fsm.CompactedError)) { // compacted during the read
-			if l.Revision, err = h.revisions.goesOn(0); err == nil {
+			if l.Revision, err = h.revisions.keep(0); err == nil {
 				continue
 			}
 		}
 		if err != nil {
 			return page, body, err
 		}
-		h.memory.letGo(w, 0) // from an earlier attempt
-		if err := h.memory.hold(w, r, sizeOf(page, l.Query)); err != nil {
+		h.memory.release(w, 0) // from an earlier attempt
+		if err := h.memory.reserve(w, r, sizeOf(page, l.Query)); err != nil {
 			return page, body, err
 		}
 		text, more := appendPage(body, page, l.Query)
 		switch {
 		case !more && l.atLeast != 0:
-			h.revisions.ended(page.Revision)
+			h.revisions.finish(page.Revision)
 			return page, text, nil
 		case !more:
 			return page, text, nil
 		}
-		if _, err = h.revisions.goesOn(page.Revision); err == nil || l.Revision != 0 {
+		if _, err = h.revisions.keep(page.Revision); err == nil || l.Revision != 0 {
 			return page, text, nil
 		}
 		// The history is so short that the revision is gone already.
-		if l.Revision, err = h.revisions.goesOn(0); err != nil {
+		if l.Revision, err = h.revisions.keep(0); err != nil {
 			return page, text, err
 		}
 	}
@@ -415,29 +415,29 @@ func (h *Handler) pageOf(w *answer, r *http.Request, l listing, body []byte) (fs
 func listingFailure(l listing, err error) error {
 	var compacted *fsm.CompactedError
 	if l.atLeast == 0 || !errors.As(err, &compacted) {
-		return pastFailure(err)
+		return historyFailure(err)
 	}
 	return &failure{
 		status: http.StatusGone, code: codeCompacted, oldest: compacted.Oldest,
 		detail: fmt.Sprintf("revision %d of this listing is gone: it is kept for %v after each page, unless later changes exceed %d MiB or too many listings are in progress. Restart the listing and read its pages sooner",
-			l.Revision, listingPause, fsm.KeptBytes>>20),
+			l.Revision, listingIdleTimeout, fsm.KeptBytes>>20),
 	}
 }
 
 // pageFromPeer fetches the page from another member when this node no longer has the listing's
 // revision. The listing may have started on that member, which then still keeps the revision. It
 // reports false if no member has it.
-func (h *Handler) pageElsewhere(w *answer, r *http.Request, how served, l listing) bool {
+func (h *Handler) pageFromPeer(w *response, r *http.Request, info readInfo, l listing) bool {
 	if forwarded(r) {
 		return false
 	}
-	ctx, cancel := w.within(r, h.opts.RequestTimeout)
+	ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
 	defer cancel()
 	query := r.URL.Query()
 	for _, name := range readParams { // they apply to this node's state
 		query.Del(name)
 	}
-	asks, err := h.asks(w, r)
+	onBehalfOf, err := h.onBehalfOf(w, r)
 	if err != nil {
 		return false
 	}
@@ -445,13 +445,13 @@ func (h *Handler) pageElsewhere(w *answer, r *http.Request, how served, l listin
 		if m.ID == h.node.ID() || m.HTTPAddr == "" {
 			continue
 		}
-		body, err := h.leader.GetFor(ctx, asks, m.Peer, r.URL.EscapedPath()+"?"+query.Encode(), func(size int) error { return h.memory.hold(w, r, size) })
+		body, err := h.leader.GetFor(ctx, onBehalfOf, m.Peer, r.URL.EscapedPath()+"?"+query.Encode(), func(size int) error { return h.memory.reserve(w, r, size) })
 		if err != nil {
 			h.opts.Logger.Debug("another node does not have the revision of a listing either", "node", m.ID, "revision", l.Revision, "error", err)
 			continue
 		}
 		w.Header()[headerNode] = []string{m.ID}
-		setReadHeaders(w.Header(), how, node.Read{Revision: l.Revision, Term: h.node.Term()})
+		setReadHeaders(w.Header(), info, node.Read{Revision: l.Revision, Term: h.node.Term()})
 		h.send(w, http.StatusOK, typeJSON, body)
 		return true
 	}

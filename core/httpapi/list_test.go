@@ -101,7 +101,7 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// A page of large values ends early, and the next goes on from there.
+// A page of large values ends early, and the next one continues from there.
 func TestPageOfLargeValues(t *testing.T) {
 	half := bytes.Repeat([]byte("\xff"), maxPageBytes/2)
 	page := fsm.Page{Revision: 3, Items: []fsm.KeyValue{{Key: "a", Value: half}, {Key: "b", Value: half}, {Key: "c", Value: half}}}
@@ -190,7 +190,7 @@ func FuzzListing(f *testing.F) {
 	})
 }
 
-// listFolder lists what is in a folder, page by page. Folders stand in brackets.
+// listFolder lists a folder, page by page. Folders are shown in brackets.
 func listFolder(t *testing.T, h *Handler, query string) (names []string) {
 	t.Helper()
 	for cursor := ""; ; {
@@ -270,7 +270,7 @@ func TestFoldersWhileKeysAreWritten(t *testing.T) {
 	}
 }
 
-// keepingNode keeps revisions, as nodes do since a later release. Its history has one.
+// keepingNode is a revisionKeeper whose history has one revision.
 type keepingNode struct{ stateNode }
 
 func (n keepingNode) KeepRevision(revision uint64) (uint64, error) { return n.state.Keep(revision) }
@@ -291,7 +291,7 @@ func (n keepingNode) write(value string) {
 
 // A listing keeps its revision, however short the history is, as long as its reader asks for
 // a page now and then.
-func TestListingUnderWayKeepsItsRevision(t *testing.T) {
+func TestListingKeepsItsRevision(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newKeepingNode("n1")
 		h := New(n, Options{})
@@ -313,7 +313,7 @@ func TestListingUnderWayKeepsItsRevision(t *testing.T) {
 		next, want := first, "3old4old5old"
 		for range 3 {
 			n.write("new")
-			time.Sleep(listingPause - time.Second)
+			time.Sleep(listingIdleTimeout - time.Second)
 			if _, got := page(first); got != want {
 				t.Fatalf("the second page has %s, want %s", got, want)
 			}
@@ -327,14 +327,14 @@ func TestListingUnderWayKeepsItsRevision(t *testing.T) {
 		if _, got := page(first); got != want { // another listing
 			t.Fatalf("the second page has %s, want %s", got, want)
 		}
-		time.Sleep(listingPause + time.Second)
+		time.Sleep(listingIdleTimeout + time.Second)
 		w := call(h, "GET", "/keys?limit=3"+first, "")
 		wantProblem(t, w.Code, w.Header(), w.Body.String(), 410, codeCompacted)
 	})
 }
 
-// The revision of a listing that has ended is let go soon.
-func TestListingThatEndedIsLetGo(t *testing.T) {
+// The revision of a finished listing is released soon.
+func TestFinishedListingReleasesRevision(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newKeepingNode("n1")
 		h := New(n, Options{})
@@ -350,15 +350,15 @@ func TestListingThatEndedIsLetGo(t *testing.T) {
 		if got := read(); got != 200 {
 			t.Fatalf("the last page gave %d", got)
 		}
-		time.Sleep(listingEnd + time.Second)
+		time.Sleep(listingLinger + time.Second)
 		if got := read(); got != 410 {
 			t.Errorf("after the listing has ended, its last page gave %d, want 410", got)
 		}
 	})
 }
 
-// Another node than the one that gave the first page asks it for the others.
-func TestListingGoesOnAtAnotherNode(t *testing.T) {
+// A node that did not serve the first page fetches later pages from the one that did.
+func TestListingContinuesAtAnotherNode(t *testing.T) {
 	one, other := newKeepingNode("n1"), newKeepingNode("n2")
 	began, goesOn := serve(t, one, Options{}), serve(t, other, Options{})
 	one.write("old")
@@ -372,7 +372,7 @@ func TestListingGoesOnAtAnotherNode(t *testing.T) {
 	other.write("new")
 	target := goesOn.URL + "/keys?consistency=linearizable&min_revision=5&limit=1&cursor=" + page.Cursor
 	resp, body := callServer(t, "GET", target, "")
-	wantProblem(t, resp.StatusCode, resp.Header, body, 410, codeCompacted) // it knows nobody
+	wantProblem(t, resp.StatusCode, resp.Header, body, 410, codeCompacted) // it knows no other member
 	dead := node.Member{Peer: node.Peer{ID: "n0", HTTPAddr: "127.0.0.1:1"}}
 	other.members = []node.Member{dead, {Peer: node.Peer{ID: "n2", HTTPAddr: addr(goesOn)}}, {Peer: *at("n1", began)}}
 	resp, body = callServer(t, "GET", target, "")

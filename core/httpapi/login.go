@@ -31,7 +31,7 @@ const loginTTL = 30 * 24 * 3600
 const maxLogin = 32 << 10
 
 // getLogin returns the identity of the client.
-func (h *Handler) getLogin(w *answer, r *http.Request, _ string) error {
+func (h *Handler) getLogin(w *response, r *http.Request, _ string) error {
 	self := api.Self{Enforced: h.rules().Enforced()}
 	if self.Enforced {
 		s, err := h.senderOf(w, r)
@@ -46,70 +46,70 @@ func (h *Handler) getLogin(w *answer, r *http.Request, _ string) error {
 }
 
 // postLogin exchanges a name and a password for a token.
-func (h *Handler) postLogin(w *answer, r *http.Request, _ string) error {
+func (h *Handler) postLogin(w *response, r *http.Request, _ string) error {
 	body, err := h.readUpTo(w, r, maxLogin, func() error {
 		return tooLarge(codeBodyTooLarge, "the body is too large: the limit for a login is %d bytes", maxLogin)
 	})
 	if err == nil {
-		body, err = h.takeText(w, r, body)
+		body, err = h.checkText(w, r, body)
 	}
 	if err != nil {
 		return err
 	}
-	var asked api.Login
-	if err := decodeObject(body, &asked, `{"name":"anna","password":"..."}`); err != nil {
+	var req api.Login
+	if err := decodeObject(body, &req, `{"name":"anna","password":"..."}`); err != nil {
 		return err
 	}
-	asked.TTL = cmp.Or(asked.TTL, loginTTL)
-	if err := checkTokenTTL(asked.TTL); err != nil {
+	req.TTL = cmp.Or(req.TTL, loginTTL)
+	if err := checkTokenTTL(req.TTL); err != nil {
 		return err
 	}
-	switch byPassword := asked.Name != "" || asked.Password != ""; {
-	case asked.Token != "" && !byPassword:
-		return h.keepToken(w, r, asked)
-	case asked.Token != "", asked.Name == "", asked.Password == "":
+	switch byPassword := req.Name != "" || req.Password != ""; {
+	case req.Token != "" && !byPassword:
+		return h.keepToken(w, r, req)
+	case req.Token != "", req.Name == "", req.Password == "":
 		return badRequest(codeMissingField, `a login requires either a name and a password, or only a token: send a JSON object such as {"name":"anna","password":"..."}`)
 	}
-	u, err := h.logIn(w, r, asked)
+	u, err := h.logIn(w, r, req)
 	if err != nil {
 		return err
 	}
 	return h.makeToken(w, r, newToken{
-		body: body, as: u, ttl: asked.TTL,
+		body: body, as: u, ttl: req.TTL,
 		token: func() (*commandpb.Token, error) {
 			return &commandpb.Token{User: u.ID(), Kind: commandpb.Token_KIND_LOGIN}, nil
 		},
-		told: func(w *answer, t api.Token) { h.setLoginCookie(w, r, t.Secret, asked.TTL) },
+		onCreated: func(w *response, t api.Token) { h.setLoginCookie(w, r, t.Secret, req.TTL) },
 	})
 }
 
 // keepToken stores a user's existing token in the browser's cookie. It creates no new token, which
 // could outlive that one.
-func (h *Handler) keepToken(w *answer, r *http.Request, asked api.Login) error {
+func (h *Handler) keepToken(w *response, r *http.Request, req api.Login) error {
 	s := &sender{}
 	err := h.checkTwice(r.Context(), func() error {
 		s.rules = h.rules()
-		return h.checkToken(s, asked.Token)
+		return h.checkToken(s, req.Token)
 	})
 	if err != nil {
 		return err
 	}
 	w.sender = s
-	h.setLoginCookie(w, r, asked.Token, asked.TTL)
+	h.setLoginCookie(w, r, req.Token, req.TTL)
 	return h.sendJSON(w, http.StatusOK, typeJSON, wireToken(s.rules, s.token))
 }
 
 // logIn checks the password on the node that the client is connected to, so that guesses are rate
 // limited by the client's address. That node then names the user in the forwarded request.
-func (h *Handler) logIn(w *answer, r *http.Request, asked api.Login) (*access.User, error) {
-	if e := h.evidenceOf(r); e.peer && e.asks != "" {
+func (h *Handler) logIn(w *response, r *http.Request, req api.Login) (*access.User, error) {
+	if e := h.authInfoOf(r); e.peer && e.onBehalfOf != "" {
 		s, err := h.identify(r.Context(), e)
 		if err != nil {
 			return nil, err
 		}
-		return s.who()
+		return s.requireUser()
 	}
-	u, err := h.knownBy(r.Context(), asked.Name, asked.Password, r.RemoteAddr)
+	u, err := h.authenticatePassword(r.Context(), req.Name, req.Password, r.RemoteAddr)
 	if err != nil {
 		return nil, readFailure(err)
 	}
@@ -118,10 +118,10 @@ func (h *Handler) logIn(w *answer, r *http.Request, asked api.Login) (*access.Us
 }
 
 // authenticatePassword is checkPassword for a node whose rules may be outdated.
-func (h *Handler) knownBy(ctx context.Context, name, password, from string) (u *access.User, err error) {
-	patient, cancel := context.WithTimeout(ctx, h.opts.RequestTimeout)
+func (h *Handler) authenticatePassword(ctx context.Context, name, password, from string) (u *access.User, err error) {
+	waitCtx, cancel := context.WithTimeout(ctx, h.opts.RequestTimeout)
 	defer cancel()
-	if err := h.awaitRules(patient); err != nil {
+	if err := h.awaitRules(waitCtx); err != nil {
 		return nil, err
 	}
 	err = h.checkTwice(ctx, func() error {
@@ -133,24 +133,24 @@ func (h *Handler) knownBy(ctx context.Context, name, password, from string) (u *
 
 // checkTwice runs check again if it failed under outdated rules.
 func (h *Handler) checkTwice(ctx context.Context, check func() error) error {
-	judged := h.rules().Changes()
+	version := h.rules().Changes()
 	err := check()
-	if errors.Is(err, credentials.ErrWrong) && h.learnRights(ctx, judged) {
+	if errors.Is(err, credentials.ErrWrong) && h.refreshRules(ctx, version) {
 		return check()
 	}
 	return err
 }
 
 // deleteLogin revokes the login token that the request presents.
-func (h *Handler) deleteLogin(w *answer, r *http.Request, _ string) error {
+func (h *Handler) deleteLogin(w *response, r *http.Request, _ string) error {
 	s, err := h.senderOf(w, r)
 	if err != nil {
 		return err
 	}
 	switch isLogin := s.token.GetKind() == commandpb.Token_KIND_LOGIN; {
-	case !isLogin && h.evidenceOf(r).cookie != "": // keepToken set this cookie, and its token is also used elsewhere
+	case !isLogin && h.authInfoOf(r).cookie != "": // keepToken set this cookie, and its token is also used elsewhere
 		clearLoginCookie(w, r)
-		return h.answerWritten(w, fsm.Result{Revision: h.node.Status().Revision})
+		return h.sendWritten(w, fsm.Result{Revision: h.node.Status().Revision})
 	case !isLogin:
 		return badRequest(codeNoLogin, "not logged in: the request has no token from POST /login. To revoke other tokens, use DELETE /tokens/ID")
 	}
@@ -210,11 +210,11 @@ func setCookie(w http.ResponseWriter, r *http.Request, name, value string, maxAg
 // loginCookie returns the name and the token of the cookie that the key in r decrypts, or empty
 // strings. It tries all login cookies: behind a load balancer, another node may have named it.
 func loginCookie(r *http.Request) (name, token string) {
-	shown := r.Header[api.HeaderLoginKey]
-	if shown == nil {
+	presented := r.Header[api.HeaderLoginKey]
+	if presented == nil {
 		return "", ""
 	}
-	key, err := base64.RawURLEncoding.DecodeString(shown[0])
+	key, err := base64.RawURLEncoding.DecodeString(presented[0])
 	if err != nil || len(key) != loginKeySize {
 		return "", ""
 	}

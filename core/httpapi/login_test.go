@@ -53,7 +53,7 @@ func TestLogin(t *testing.T) {
 	}
 }
 
-// A browser can keep a token that its user has. To log out forgets it there, and revokes nothing.
+// A browser can store a user's existing token. Logging out forgets it without revoking it.
 func TestLoginWithToken(t *testing.T) {
 	s := newSecured(t)
 	secret := strings.TrimPrefix(s.bearer["anna"], "Authorization: Bearer ")
@@ -81,7 +81,7 @@ func TestLoginWithToken(t *testing.T) {
 	}
 }
 
-// Strangers take no more of a node's memory than a login needs.
+// Unauthenticated clients can use no more of a node's memory than a login needs.
 func TestLoginIsShort(t *testing.T) {
 	s := newSecured(t)
 	resp, body := askAs(t, s.atLeader, "POST", "/login", "", `{"name":"anna","password":"`+strings.Repeat("x", maxLogin)+`"}`)
@@ -90,7 +90,7 @@ func TestLoginIsShort(t *testing.T) {
 	wantProblem(t, resp.StatusCode, resp.Header, body, 401, codeUnauthorized)
 }
 
-// Users change their own passwords if they know them, and root all.
+// Users can change their own password if they know it, and root can change any.
 func TestPasswordChanges(t *testing.T) {
 	s := newSecured(t)
 	s.setPassword(t, "first")
@@ -116,7 +116,7 @@ func TestPasswordChanges(t *testing.T) {
 	}
 }
 
-// A user may come with the hash that etcd had of the password.
+// A user can be created with a password hash from etcd.
 func TestPasswordHash(t *testing.T) {
 	s := newSecured(t)
 	hash, err := bcrypt.GenerateFromPassword([]byte("from etcd"), bcrypt.MinCost)
@@ -144,8 +144,8 @@ func TestPasswordHash(t *testing.T) {
 	}
 }
 
-// Whoever has a node's key can give root another password, at any node, and no other user's right.
-func TestNodeMendsALostPassword(t *testing.T) {
+// The holder of a node's key can reset root's password at any node, but gets no other user rights.
+func TestNodeResetsLostPassword(t *testing.T) {
 	s := newSecured(t)
 	asNode := &http.Client{Transport: &http.Transport{DialContext: s.nodes.dial}}
 	defer asNode.CloseIdleConnections()
@@ -169,7 +169,7 @@ func TestNodeMendsALostPassword(t *testing.T) {
 	}
 }
 
-// Nothing that is refused repeats a password, nor does what is proposed have one.
+// Neither errors nor proposed commands contain a password.
 func TestPasswordsStaySecret(t *testing.T) {
 	s := newSecured(t)
 	const password = "12345678"
@@ -198,7 +198,7 @@ func TestPasswordsStaySecret(t *testing.T) {
 	}
 }
 
-// Access can be enforced where nodes know each other and somebody can undo it.
+// Access can be enforced only if nodes authenticate each other and a user could undo it.
 func TestEnforcing(t *testing.T) {
 	for name, c := range map[string]struct {
 		prepare func(s *secured, o *Options)
@@ -294,7 +294,7 @@ func TestNamesInPaths(t *testing.T) {
 	}
 }
 
-// Leases are one's own, or anybody's, and tell of keys that may be read.
+// Users see their own leases and unowned ones, with only the keys that they may read.
 func TestLeasesOfOthers(t *testing.T) {
 	s := newSecured(t)
 	anna, _ := s.Access().User("anna")
@@ -315,8 +315,8 @@ func TestLeasesOfOthers(t *testing.T) {
 	}
 }
 
-// A follower has the leader note when a token was used, and tries again where it cannot.
-func TestTokenUseIsNoted(t *testing.T) {
+// A follower reports token use to the leader, and retries on failure.
+func TestTokenUseIsRecorded(t *testing.T) {
 	t.Parallel()
 	s := newSecured(t)
 	if resp, body := askAs(t, s.elsewhere, "GET", "/key/a", s.bearer["anna"], ""); resp.StatusCode != http.StatusOK {
@@ -449,7 +449,7 @@ func TestCookiesOfTheLeaderAreDropped(t *testing.T) {
 	h, w := New(newFake("n1"), Options{}), httptest.NewRecorder()
 	defer h.Close()
 	fields := mux.FieldsOf(http.Header{"Set-Cookie": {"keyval-c1=token"}})
-	h.passBack(newAnswer(w), node.Peer{ID: "n2"}, &mux.Result{Status: http.StatusOK, Fields: fields})
+	h.relayResponse(newResponse(w), node.Peer{ID: "n2"}, &mux.Result{Status: http.StatusOK, Fields: fields})
 	if got := w.Header()["Set-Cookie"]; got != nil {
 		t.Errorf("got the cookies %q, want none", got)
 	}

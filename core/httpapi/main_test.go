@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// Tests that run in parallel spend their time on waiting, so there may be more of them than
-// processors. The flag -parallel comes later and wins. Tests that need a processor for long run one
-// after the other: nodes wait for each other, and for passwords to be hashed, only for seconds.
+// Parallel tests mostly wait, so there may be more of them than processors. The -parallel flag is
+// parsed later and overrides this. CPU-heavy tests run sequentially, because nodes wait only
+// seconds for each other and for password hashes.
 func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "32"); err != nil {
 		panic(err)

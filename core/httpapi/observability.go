@@ -20,19 +20,19 @@ import (
 )
 
 // getHealth returns 200 as long as the process is serving.
-func (h *Handler) getHealth(w *answer, _ *http.Request, _ string) error {
+func (h *Handler) getHealth(w *response, _ *http.Request, _ string) error {
 	return h.sendJSON(w, http.StatusOK, typeJSON, api.Liveness{Live: true})
 }
 
 // getReady returns 503 until every check passes, and lists the checks either way. Unauthenticated
 // clients learn only whether the node is ready.
-func (h *Handler) getReady(w *answer, r *http.Request, _ string) error {
+func (h *Handler) getReady(w *response, r *http.Request, _ string) error {
 	readiness := api.Readiness{Ready: true, Checks: []api.Check{}}
 	for _, c := range append(h.node.Ready(), h.opts.Checks()...) {
 		readiness.Ready = readiness.Ready && c.OK
 		readiness.Checks = append(readiness.Checks, api.Check{Name: c.Name, OK: c.OK, Reason: c.Reason})
 	}
-	if h.ask(w, r, users.check) != nil {
+	if h.checkAccess(w, r, users.check) != nil {
 		readiness.Checks = []api.Check{}
 	}
 	status := http.StatusOK
@@ -43,7 +43,7 @@ func (h *Handler) getReady(w *answer, r *http.Request, _ string) error {
 }
 
 // getMetrics delegates to Options.Metrics.
-func (h *Handler) getMetrics(w *answer, r *http.Request, _ string) error {
+func (h *Handler) getMetrics(w *response, r *http.Request, _ string) error {
 	if h.opts.Metrics == nil {
 		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node has no metrics"}
 	}
@@ -53,7 +53,7 @@ func (h *Handler) getMetrics(w *answer, r *http.Request, _ string) error {
 }
 
 // observe reports a finished request to Options.Observe. An aborted request has status 0.
-func (h *Handler) observe(w *answer, began time.Time) {
+func (h *Handler) observe(w *response, began time.Time) {
 	h.opts.Observe(w.route, w.status, time.Since(began))
 }
 
@@ -77,19 +77,19 @@ type Activity struct {
 func (h *Handler) Activity() Activity {
 	a := Activity{
 		Watches: h.watches.Count(), WatchesBehind: h.watches.Behind(),
-		Forwarded: h.passed.answered.Load(), Unforwarded: h.passed.failed.Load(),
+		Forwarded: h.forwards.answered.Load(), Unforwarded: h.forwards.failed.Load(),
 	}
 	a.StreamWrites, a.StreamReads = h.streams.Together()
-	if at := h.backedUp.Load(); at != nil {
+	if at := h.lastBackup.Load(); at != nil {
 		a.BackedUp = *at
 	}
 	return a
 }
 
 // forwardCounts counts the requests that this node has forwarded to the leader.
-type passed struct{ answered, failed atomic.Uint64 }
+type forwardCounts struct{ answered, failed atomic.Uint64 }
 
-func (p *passed) note(err error) {
+func (p *forwardCounts) record(err error) {
 	if err != nil {
 		p.failed.Add(1)
 		return
@@ -98,7 +98,7 @@ func (p *passed) note(err error) {
 }
 
 // getDiagnostics returns the result of Options.Diagnose, plus the node's id and timestamps.
-func (h *Handler) getDiagnostics(w *answer, r *http.Request, _ string) error {
+func (h *Handler) getDiagnostics(w *response, r *http.Request, _ string) error {
 	if h.opts.Diagnose == nil {
 		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node has no diagnostics"}
 	}
@@ -119,11 +119,11 @@ func (h *Handler) getDiagnostics(w *answer, r *http.Request, _ string) error {
 
 // getOverview delegates to Options.Overview, which queries the other members. Clients without the
 // metrics right get no data that is derived from metrics.
-func (h *Handler) getOverview(w *answer, r *http.Request, _ string) error {
+func (h *Handler) getOverview(w *response, r *http.Request, _ string) error {
 	if h.opts.Overview == nil {
 		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node has no cluster overview"}
 	}
-	overview := h.opts.Overview(r.Context(), h.ask(w, r, metrics.check) == nil)
+	overview := h.opts.Overview(r.Context(), h.checkAccess(w, r, metrics.check) == nil)
 	overview.NodeID = h.node.ID()
 	return h.sendJSON(w, http.StatusOK, typeJSON, overview)
 }
@@ -154,19 +154,19 @@ type TraceEnd struct {
 }
 
 // beginTrace starts tracing r if it is sampled, and returns the request to serve.
-func (h *Handler) follow(w *answer, r *http.Request) *http.Request {
+func (h *Handler) beginTrace(w *response, r *http.Request) *http.Request {
 	if h.opts.Trace == nil || h.opts.Trace.Begin == nil {
 		return r
 	}
 	chosen := r.Context().Value(chosenKey{}) != nil
-	if w.isResult() && !chosen {
+	if w.isStreamResult() && !chosen {
 		return r
 	}
 	ctx, end := h.opts.Trace.Begin(r, w.route, chosen)
 	if end == nil {
 		return r
 	}
-	w.followed = end
+	w.traceEnd = end
 	return r.WithContext(ctx)
 }
 
@@ -191,19 +191,19 @@ func (s tracedOperations) Alone(ctx context.Context, o *mux.Operation) (context.
 }
 
 // endTrace ends the trace of a request, if it has one.
-func (a *answer) endTrace() {
-	if a.followed == nil {
+func (a *response) endTrace() {
+	if a.traceEnd == nil {
 		return
 	}
 	end := TraceEnd{Status: a.status, Code: a.code}
-	if told := a.Header()[headerRevision]; told != nil {
-		end.Revision, _ = strconv.ParseUint(told[0], 10, 64)
+	if reported := a.Header()[headerRevision]; reported != nil {
+		end.Revision, _ = strconv.ParseUint(reported[0], 10, 64)
 	}
-	a.followed(end)
+	a.traceEnd(end)
 }
 
 // sendToLeader is [leaderlink.Link.Do] with tracing.
-func (h *Handler) sendOn(ctx context.Context, leader node.Peer, o *mux.Operation) (*mux.Result, error) {
+func (h *Handler) sendToLeader(ctx context.Context, leader node.Peer, o *mux.Operation) (*mux.Result, error) {
 	if h.opts.Trace == nil || h.opts.Trace.PassOn == nil {
 		return h.leader.Do(ctx, leader, o)
 	}
@@ -223,47 +223,47 @@ func (h *Handler) sendOn(ctx context.Context, leader node.Peer, o *mux.Operation
 }
 
 // awaitReadable is [leaderlink.Link.ReadBarrier] with tracing.
-func (h *Handler) untilReadable(ctx context.Context, o node.ReadOptions) (how served, err error) {
+func (h *Handler) awaitReadable(ctx context.Context, o node.ReadOptions) (info readInfo, err error) {
 	end := func(error) {}
 	if h.opts.Trace != nil && h.opts.Trace.Wait != nil {
-		if told := h.opts.Trace.Wait(ctx, o); told != nil {
-			end = told
+		if reported := h.opts.Trace.Wait(ctx, o); reported != nil {
+			end = reported
 		}
 	}
-	how.level = o.Consistency
-	how.age, err = h.leader.ReadBarrier(ctx, o)
+	info.level = o.Consistency
+	info.age, err = h.leader.ReadBarrier(ctx, o)
 	end(err)
-	return how, err
+	return info, err
 }
 
 // dataPaths holds the first path segments under which writes change keys or related data. All other
 // changes are written to the audit log.
-var keepsData = map[string]bool{
+var dataPaths = map[string]bool{
 	"key": true, "keys": true, "txn": true, "leases": true, "sessions": true, "stream": true, pathTokenUse[1:]: true, pathCall[1:]: true,
 }
 
 // isAdminRequest reports whether r changes something other than data.
-func manages(r *http.Request) bool {
-	if reads(r) || r.Method == http.MethodOptions {
+func isAdminRequest(r *http.Request) bool {
+	if isRead(r) || r.Method == http.MethodOptions {
 		return false
 	}
 	first, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	if first == "restore" { // the parts of a backup change nothing yet
 		return r.Method == http.MethodPost
 	}
-	return !keepsData[first]
+	return !dataPaths[first]
 }
 
 // audit logs the outcome of a request that was refused, or that tried to change membership, access
 // rules or settings. Only the node that the client is connected to logs it.
-func (h *Handler) audit(w *answer, r *http.Request) {
-	managed := h.opts.Audit != nil && manages(r)
+func (h *Handler) audit(w *response, r *http.Request) {
+	managed := h.opts.Audit != nil && isAdminRequest(r)
 	if h.opts.Audit == nil || w.status < http.StatusBadRequest && !managed || forwarded(r) && (h.isPeer(r) || !h.rules().Enforced()) {
 		return
 	}
 	e := audit.Event{From: r.RemoteAddr, Request: r.Method + " " + r.URL.EscapedPath(), Status: w.status, Code: w.code}
 	switch {
-	case w.status == http.StatusUnauthorized && showsSecret(r):
+	case w.status == http.StatusUnauthorized && hasCredentials(r):
 		e.Kind = audit.LoginFailed
 	case w.status == http.StatusUnauthorized, w.status == http.StatusForbidden, w.status == http.StatusTooManyRequests:
 		e.Kind = audit.Refused
@@ -277,19 +277,19 @@ func (h *Handler) audit(w *answer, r *http.Request) {
 	if h.isPeer(r) {
 		e.Node, _ = h.opts.PeerNode(r)
 	} else {
-		e.User = h.userIn(w, r)
+		e.User = h.auditUser(w, r)
 	}
 	// A malformed body may have a secret in any field, and the name in a failed login may be a
 	// password.
 	if managed && w.status != http.StatusBadRequest && (e.Kind == audit.Changed || r.URL.Path != "/login") {
-		e.Details = detailsOf(r, w.body)
+		e.Details = auditDetails(r, w.body)
 	}
 	h.opts.Audit.Write(e)
 }
 
 // auditUser returns the name of the user who sent r or, if authentication failed, the name that the
 // client claimed. It omits unknown names, because people type their password there by mistake.
-func (h *Handler) userIn(w *answer, r *http.Request) string {
+func (h *Handler) auditUser(w *response, r *http.Request) string {
 	if w.sender != nil && w.sender.user != nil {
 		return w.sender.user.Name()
 	}
@@ -303,9 +303,9 @@ func (h *Handler) userIn(w *answer, r *http.Request) string {
 	}
 	name, _, _ := r.BasicAuth()
 	if r.URL.Path == "/login" {
-		var asked api.Login
-		_ = json.Unmarshal(w.body, &asked) // on error the name stays empty
-		name = asked.Name
+		var req api.Login
+		_ = json.Unmarshal(w.body, &req) // on error the name stays empty
+		name = req.Name
 	}
 	if _, known := rules.User(name); !known {
 		return ""
@@ -314,7 +314,7 @@ func (h *Handler) userIn(w *answer, r *http.Request) string {
 }
 
 // hasCredentials reports whether r carries a password, a token or a cookie.
-func showsSecret(r *http.Request) bool {
+func hasCredentials(r *http.Request) bool {
 	return r.Header["Authorization"] != nil || r.Header["Cookie"] != nil || r.URL.Path == "/login"
 }
 
@@ -322,13 +322,13 @@ func showsSecret(r *http.Request) bool {
 const maxDetails = 4096
 
 // auditDetails returns the fields of a body that are safe to log.
-func detailsOf(r *http.Request, body []byte) slog.Value {
+func auditDetails(r *http.Request, body []byte) slog.Value {
 	var all map[string]json.RawMessage
 	if json.Unmarshal(body, &all) != nil { // it may be empty
 		return slog.Value{}
 	}
 	for name := range all {
-		if !told[name] && r.URL.Path != "/settings" { // settings are all numbers
+		if !auditedFields[name] && r.URL.Path != "/settings" { // settings are all numbers
 			delete(all, name)
 		}
 	}
@@ -343,7 +343,7 @@ func detailsOf(r *http.Request, body []byte) slog.Value {
 }
 
 // auditedFields lists the body fields that are known not to be secret.
-var told = map[string]bool{
+var auditedFields = map[string]bool{
 	"name": true, "user": true, "kind": true, "ttl": true, "roles": true, "enforced": true,
 	"permission": true, "permissions": true, "right": true, "rights": true,
 	"id": true, "addr": true, "http_addr": true, "incarnation": true, "announce": true,

@@ -23,7 +23,7 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// A route is what the path names nothing in: clients choose keys, and no label.
+// A route is a path template, so clients cannot create label values by choosing keys.
 func TestRequestsAreObserved(t *testing.T) {
 	var got []string
 	h := New(newStateNode(), Options{Observe: func(route string, status int, _ time.Duration) {
@@ -83,7 +83,7 @@ func TestActivity(t *testing.T) {
 	}
 }
 
-// traced writes down what a [Trace] is told.
+// traced records the calls to a [Trace].
 type traced struct {
 	mu  sync.Mutex
 	all []any
@@ -105,7 +105,7 @@ func (d *traced) expect(t *testing.T, want ...any) {
 	d.all = nil
 }
 
-// trace follows all that has a traceparent.
+// trace traces every request that has a traceparent.
 func (d *traced) trace() *Trace {
 	type key struct{}
 	return &Trace{
@@ -139,7 +139,7 @@ func (d *traced) trace() *Trace {
 	}
 }
 
-// A request that is followed takes its trace to the leader, and others take none.
+// A traced request propagates its trace to the leader, and others do not.
 func TestTrace(t *testing.T) {
 	var atLeader, atFollower traced
 	leader := serve(t, newStateNode(), Options{Trace: atLeader.trace()})
@@ -182,7 +182,7 @@ func TestTrace(t *testing.T) {
 	atFollower.expect(t, "p PUT /key/{key}", 0, true, TraceEnd{Status: http.StatusServiceUnavailable, Code: codeLeaderUnreachable})
 }
 
-// On a stream, only what was chosen is served where it can be followed.
+// On a stream, only sampled operations are served individually and traced.
 func TestTraceOnStream(t *testing.T) {
 	var told traced
 	c := openStream(t, serve(t, newStateNode(), Options{Trace: told.trace()}))
@@ -217,7 +217,7 @@ func (l *lines) take() []string {
 	return taken
 }
 
-// audited has both nodes of s write to logs of their own.
+// audited gives each of the two nodes of s its own audit log.
 func (s *secured) audited(t *testing.T) (atLeader, elsewhere *lines) {
 	t.Helper()
 	serveWith := func(n Node, o Options) (*httptest.Server, *lines) {
@@ -284,7 +284,7 @@ func TestAudit(t *testing.T) {
 	}
 }
 
-// brief is a line in short.
+// brief abbreviates a line.
 func brief(t *testing.T, line string) string {
 	t.Helper()
 	var e struct {
@@ -298,7 +298,7 @@ func brief(t *testing.T, line string) string {
 	return strings.TrimSpace(strings.Join([]string{e.Event, e.User, e.Request, e.Status.String(), e.Code, string(e.Details)}, " "))
 }
 
-// What a stream refuses is written down as what requests are refused.
+// Refused stream operations are logged like refused requests.
 func TestAuditOfStreams(t *testing.T) {
 	s := newSecured(t)
 	leader, _ := s.audited(t)
@@ -318,8 +318,8 @@ func TestAuditOfStreams(t *testing.T) {
 	}
 }
 
-// Each field that a request to manage something can have is known as a secret or as none. Where
-// one is new, say here which it is.
+// Every field of an administrative request is classified as secret or not. Classify new fields
+// here.
 func TestAuditKnowsEachField(t *testing.T) {
 	secrets := []string{"password", "password_hash", "current", "token"}
 	var d struct {
@@ -338,7 +338,7 @@ func TestAuditKnowsEachField(t *testing.T) {
 	looked := 0
 	for path, calls := range d.Paths {
 		for method, c := range calls {
-			if path == "/settings" || !manages(httptest.NewRequest(strings.ToUpper(method), path, nil)) {
+			if path == "/settings" || !isAdminRequest(httptest.NewRequest(strings.ToUpper(method), path, nil)) {
 				continue
 			}
 			for _, content := range c.RequestBody.Content {
@@ -354,7 +354,7 @@ func TestAuditKnowsEachField(t *testing.T) {
 				}
 				for name := range schema.Properties {
 					looked++
-					if told[name] == slices.Contains(secrets, name) {
+					if auditedFields[name] == slices.Contains(secrets, name) {
 						t.Errorf("%s %s takes %s: is it a secret?", method, path, name)
 					}
 				}

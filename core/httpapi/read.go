@@ -26,7 +26,7 @@ const (
 	headerNode     = api.HeaderNode
 )
 
-func (h *Handler) getKey(w *answer, r *http.Request, key string) error {
+func (h *Handler) getKey(w *response, r *http.Request, key string) error {
 	if len(key) > h.node.Limits().Key {
 		return checkKey([]byte(key), h.node.Limits())
 	}
@@ -37,8 +37,8 @@ func (h *Handler) getKey(w *answer, r *http.Request, key string) error {
 			return p.err
 		}
 	}
-	how, elsewhere, err := h.beforeRead(w, r, 0)
-	if elsewhere || err != nil {
+	info, handled, err := h.beforeRead(w, r, 0)
+	if handled || err != nil {
 		return err
 	}
 	if err := h.mayRead(w, r, key); err != nil {
@@ -48,21 +48,21 @@ func (h *Handler) getKey(w *answer, r *http.Request, key string) error {
 	if revision == 0 {
 		read = h.node.Get([]byte(key))
 	} else if read, err = h.node.GetAt([]byte(key), revision); err != nil {
-		return pastFailure(err)
+		return historyFailure(err)
 	}
-	how.asJSON = !wantsBytes(r.Header["Accept"])
+	info.asJSON = !wantsBytes(r.Header["Accept"])
 	header := w.Header()
-	setReadHeaders(header, how, read)
+	setReadHeaders(header, info, read)
 	if !read.Found {
 		return noSuchKey(key)
 	}
-	if unchanged(r, read.ModRevision, how.asJSON) {
+	if unchanged(r, read.ModRevision, info.asJSON) {
 		h.send(w, http.StatusNotModified, nil, nil)
 		return nil
 	}
-	if !how.asJSON {
-		if w.isResult() { // a stream result holds a copy
-			if err := h.memory.hold(w, r, len(read.Value)); err != nil {
+	if !info.asJSON {
+		if w.isStreamResult() { // a stream result holds a copy
+			if err := h.memory.reserve(w, r, len(read.Value)); err != nil {
 				return err
 			}
 		}
@@ -72,7 +72,7 @@ func (h *Handler) getKey(w *answer, r *http.Request, key string) error {
 		h.send(w, http.StatusOK, typeBytes, read.Value)
 		return nil
 	}
-	if err := h.memory.hold(w, r, len(read.Value)/2*3); err != nil {
+	if err := h.memory.reserve(w, r, len(read.Value)/2*3); err != nil {
 		return err
 	}
 	body := buffer.Get()
@@ -97,15 +97,15 @@ func noSuchKey(key string) *failure {
 
 // setReadHeaders sets the headers that say how fresh a read is. This is the hot path, so the
 // numbers share one string and the values one slice.
-func setReadHeaders(header http.Header, how served, read node.Read) {
+func setReadHeaders(header http.Header, info readInfo, read node.Read) {
 	var digits [96]byte
 	text := strconv.AppendUint(digits[:0], read.Revision, 10)
 	revision := len(text)
 	text = strconv.AppendUint(text, read.Term, 10)
 	term := len(text)
-	text = strconv.AppendInt(text, how.age.Milliseconds(), 10)
+	text = strconv.AppendInt(text, info.age.Milliseconds(), 10)
 	age := len(text)
-	if text = append(text, '"'); how.asJSON {
+	if text = append(text, '"'); info.asJSON {
 		text = append(text, jsonMark)
 	}
 	text = strconv.AppendUint(text, read.ModRevision, 10)
@@ -114,8 +114,8 @@ func setReadHeaders(header http.Header, how served, read node.Read) {
 	values := []string{all[:revision], all[revision:term], all[term:age], all[age:]}
 	header[headerRevision] = values[0:1:1]
 	header[headerTerm] = values[1:2:2]
-	header[api.HeaderConsistency] = levels[how.level]
-	if how.level == node.ReadStale && how.age != node.UnknownAge {
+	header[api.HeaderConsistency] = levels[info.level]
+	if info.level == node.ReadStale && info.age != node.UnknownAge {
 		header[api.HeaderStale] = values[2:3:3]
 	}
 	if read.Found {
@@ -205,18 +205,18 @@ const (
 // wantsPart reports whether r is a range request for a raw value. Units other than bytes are
 // ignored (RFC 9110, 14.2).
 func wantsPart(r *http.Request) bool {
-	asked := r.Header[headerRange]
-	return asked != nil && r.Method == http.MethodGet && strings.HasPrefix(asked[0], "bytes=")
+	ranges := r.Header[headerRange]
+	return ranges != nil && r.Method == http.MethodGet && strings.HasPrefix(ranges[0], "bytes=")
 }
 
 // sendPart sends the requested ranges of a value, or the whole value if If-Range does not match.
-func (h *Handler) sendPart(w *answer, r *http.Request, value []byte) error {
+func (h *Handler) sendPart(w *response, r *http.Request, value []byte) error {
 	w.Header()[contentType] = typeBytes
 	h.setCommon(w.Header())
 	part := &partWriter{ResponseWriter: w}
 	// Conditions were already evaluated, by code that understands more ETags than net/http does.
-	asked := &http.Request{Method: r.Method, Header: http.Header{headerRange: r.Header[headerRange], headerIfRange: r.Header[headerIfRange]}}
-	http.ServeContent(part, asked, "", time.Time{}, bytes.NewReader(value))
+	req := &http.Request{Method: r.Method, Header: http.Header{headerRange: r.Header[headerRange], headerIfRange: r.Header[headerIfRange]}}
+	http.ServeContent(part, req, "", time.Time{}, bytes.NewReader(value))
 	if part.none {
 		return &failure{
 			status: http.StatusRequestedRangeNotSatisfiable, code: codeRangeNotSatisfiable,
@@ -249,7 +249,7 @@ func (w *partWriter) Write(b []byte) (int, error) {
 var readParams = []string{"consistency", "max_stale", "min_revision"}
 
 // levelQueries maps the queries that specify only a consistency level, to avoid parsing them.
-var onlyLevel = map[string]node.Consistency{
+var levelQueries = map[string]node.Consistency{
 	"consistency=stale":        node.ReadStale,
 	"consistency=leader":       node.ReadLeader,
 	"consistency=linearizable": node.ReadLinearizable,
@@ -257,7 +257,7 @@ var onlyLevel = map[string]node.Consistency{
 }
 
 // readInfo describes how a read is served, for the response headers.
-type served struct {
+type readInfo struct {
 	level  node.Consistency
 	age    time.Duration // of the state; node.UnknownAge if unknown
 	asJSON bool          // the JSON representation of a value, not the raw one
@@ -266,54 +266,54 @@ type served struct {
 // beforeRead waits until this node's state has the requested consistency and has reached revision
 // atLeast. The handler then reads the state and calls setReadHeaders. If handled is true, the
 // request was forwarded or referred to the leader, and there is nothing left to do.
-func (h *Handler) beforeRead(w *answer, r *http.Request, atLeast uint64) (how served, elsewhere bool, err error) {
+func (h *Handler) beforeRead(w *response, r *http.Request, atLeast uint64) (info readInfo, handled bool, err error) {
 	o := node.ReadOptions{Consistency: h.opts.Consistency}
-	if level, only := onlyLevel[r.URL.RawQuery]; only {
+	if level, only := levelQueries[r.URL.RawQuery]; only {
 		o.Consistency = level
 	} else if r.URL.RawQuery != "" {
 		if o, err = parseRead(r.URL.RawQuery, o); err != nil {
-			return served{}, false, err
+			return readInfo{}, false, err
 		}
 	}
 	o.MinRevision = max(o.MinRevision, atLeast)
 	if o.Consistency == node.ReadStale && o.MaxStale == 0 && o.MinRevision == 0 { // never waits
 		age, err := h.node.ReadBarrier(r.Context(), o)
 		if err != nil {
-			return served{}, false, readFailure(err)
+			return readInfo{}, false, readFailure(err)
 		}
-		return served{level: o.Consistency, age: age}, false, h.recheck(w, r)
+		return readInfo{level: o.Consistency, age: age}, false, h.recheck(w, r)
 	}
 	return h.awaitRead(w, r, o)
 }
 
-func (h *Handler) awaitRead(w *answer, r *http.Request, o node.ReadOptions) (how served, elsewhere bool, err error) {
-	how.level = o.Consistency
+func (h *Handler) awaitRead(w *response, r *http.Request, o node.ReadOptions) (info readInfo, handled bool, err error) {
+	info.level = o.Consistency
 	barrier := func(ctx context.Context) (err error) {
-		if how, err = h.untilReadable(ctx, o); err != nil {
+		if info, err = h.awaitReadable(ctx, o); err != nil {
 			return readFailure(err)
 		}
 		return h.recheck(w, r)
 	}
 	if o.Consistency != node.ReadLeader && o.Consistency != node.ReadStrong {
-		ctx, cancel := w.within(r, h.opts.RequestTimeout)
+		ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
 		defer cancel()
-		return how, false, barrier(ctx)
+		return info, false, barrier(ctx)
 	}
-	elsewhere = true
-	err = h.onLeader(w, atLevel(r, o.Consistency), leaderCall{
+	handled = true
+	err = h.onLeader(w, withLevel(r, o.Consistency), leaderCall{
 		timeout: h.opts.RequestTimeout, forward: h.forward(),
 		do: func(ctx context.Context) error {
 			err := barrier(ctx)
-			elsewhere = err != nil
+			handled = err != nil
 			return err
 		},
 	})
-	return how, elsewhere, err
+	return info, handled, err
 }
 
 // withLevel returns r with an explicit consistency level, since the leader may have another
 // default.
-func atLevel(r *http.Request, level node.Consistency) *http.Request {
+func withLevel(r *http.Request, level node.Consistency) *http.Request {
 	if strings.Contains(r.URL.RawQuery, "consistency=") {
 		return r
 	}
@@ -391,18 +391,18 @@ func readFailure(err error) error {
 
 // followerReadIndexer is an optional interface of a [Node]. It finds the read index without a round
 // of heartbeats when the requesting follower sends its term.
-type indexForFollowers interface {
+type followerReadIndexer interface {
 	ReadIndexFor(ctx context.Context, follower string, term uint64) (uint64, error)
 }
 
 // getReadIndex returns the read index, which a follower must apply before it serves a linearizable
 // read.
-func (h *Handler) getReadIndex(w *answer, r *http.Request, _ string) error {
-	ctx, cancel := w.within(r, h.opts.RequestTimeout)
+func (h *Handler) getReadIndex(w *response, r *http.Request, _ string) error {
+	ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
 	defer cancel()
 	find := h.node.ReadIndex
 	term, err := strconv.ParseUint(r.Header.Get(api.HeaderTerm), 10, 64)
-	if n, ok := h.node.(indexForFollowers); ok && err == nil && forwarded(r) {
+	if n, ok := h.node.(followerReadIndexer); ok && err == nil && forwarded(r) {
 		find = func(ctx context.Context) (uint64, error) {
 			return n.ReadIndexFor(ctx, r.Header.Get(api.HeaderForwardedBy), term)
 		}

@@ -93,8 +93,7 @@ func TestGetKeyMissing(t *testing.T) {
 	}
 }
 
-// A node that does not know what is committed must not say that a key is not
-// there.
+// A node that does not know what is committed must not report a key as missing.
 func TestGetKeyBeforeCatchingUp(t *testing.T) {
 	n := newFake("n1")
 	n.keys["a"] = node.Read{Value: []byte("v"), Found: true}
@@ -138,8 +137,8 @@ func TestAppendString(t *testing.T) {
 	}
 }
 
-// The answers of one handler share header values; a client of the handler, such
-// as middleware, that adds to them must not reach the others.
+// The responses of one handler share header values. Middleware that appends to them must not affect
+// other responses.
 func TestSharedHeaderValues(t *testing.T) {
 	h := New(withKeys(map[string]string{"a": "b"}), Options{})
 	w := call(h, "GET", "/key/a", "")
@@ -325,8 +324,7 @@ func TestReadFailures(t *testing.T) {
 	}
 }
 
-// A revision that nobody has written yet is waited for, as long as a request may
-// take.
+// A read waits for a revision that is not written yet, up to the request timeout.
 func TestMinRevisionEndsWithTheRequest(t *testing.T) {
 	n := withKeys(nil)
 	n.barrier = func(ctx context.Context, _ node.ReadOptions) (time.Duration, error) {
@@ -337,8 +335,8 @@ func TestMinRevisionEndsWithTheRequest(t *testing.T) {
 	wantProblem(t, w.Code, w.Header(), w.Body.String(), http.StatusServiceUnavailable, codeRevisionNotReached)
 }
 
-// Only the leader serves these levels; it is asked for the level that this node
-// would have taken, and in the client's format.
+// Only the leader serves these levels. It is asked for the level that this node would have used, in
+// the client's format.
 func TestReadsReachTheLeader(t *testing.T) {
 	for _, level := range []node.Consistency{node.ReadLeader, node.ReadStrong} {
 		leader, follower := withKeys(map[string]string{"a": "\x80"}), newFake("n2")

@@ -67,13 +67,13 @@ func (p *parameters) flag(name string) bool {
 
 // number parses an integer parameter within the given bounds. It returns 0 if the parameter is
 // absent.
-func (p *parameters) number(name, what string, least, most uint64) uint64 {
+func (p *parameters) number(name, what string, least, limit uint64) uint64 {
 	if !p.has(name) {
 		return 0
 	}
 	v := p.text(name)
 	n, err := strconv.ParseUint(v, 10, 64)
-	if err != nil || n < least || n > most {
+	if err != nil || n < least || n > limit {
 		p.fail("%s=%s is not %s", name, url.QueryEscape(v), what)
 		return 0
 	}
@@ -158,7 +158,7 @@ func decodeWrite(body []byte, l fsm.Limits) ([]*commandpb.Mutation, error) {
 		err = p.Malformed("unexpected data after the object: send one object")
 	}
 	if err != nil {
-		return nil, refusedText(err)
+		return nil, jsonFailure(err)
 	}
 	if len(mutations) == 0 {
 		return nil, badRequest(codeEmptyObject, `the object has no keys: send at least one, such as {"key":"value"}`)
@@ -187,7 +187,7 @@ func (p *parser) object(l fsm.Limits) (mutations []*commandpb.Mutation, err erro
 		if err := checkKey(key, l); err != nil {
 			return nil, err
 		}
-		if seen, err = noteKey(seen, mutations, key); err != nil {
+		if seen, err = checkDuplicate(seen, mutations, key); err != nil {
 			return nil, err
 		}
 		value, err := p.value(key)
@@ -226,7 +226,7 @@ func checkValue(key, value []byte, l fsm.Limits) error {
 }
 
 // checkDuplicate refuses a duplicate key. While there are few keys, it searches them linearly.
-func noteKey(seen map[string]struct{}, before []*commandpb.Mutation, key []byte) (map[string]struct{}, error) {
+func checkDuplicate(seen map[string]struct{}, before []*commandpb.Mutation, key []byte) (map[string]struct{}, error) {
 	const few = 8
 	again := false
 	if len(before) < few {
@@ -272,11 +272,11 @@ func checkJSON(body []byte) error {
 	if err == nil && !p.AtEnd() {
 		err = p.Malformed("unexpected data after the object: send one object")
 	}
-	return refusedText(err)
+	return jsonFailure(err)
 }
 
 // jsonFailure converts a strictjson error to a failure. It returns other errors unchanged.
-func refusedText(err error) error {
+func jsonFailure(err error) error {
 	var syntax *strictjson.SyntaxError
 	var duplicate *strictjson.DuplicateError
 	switch {
@@ -307,13 +307,13 @@ const (
 	// leftToServer is how much of an unread body net/http discards itself.
 	leftToServer = 256 << 10
 	// maxDiscardBytes is how much of an unread body is discarded before the connection is closed.
-	mostUnread = 64 << 20
+	maxDiscardBytes = 64 << 20
 )
 
 // respondEarly prepares to respond before the body of r is read. Call finish after writing the
 // response, to discard the body. Many clients read nothing until they have sent everything, and
 // would otherwise see a broken connection instead of the error.
-func answerEarly(w *answer, r *http.Request) (finish func()) {
+func respondEarly(w *response, r *http.Request) (finish func()) {
 	if r.ProtoMajor != 1 || r.ContentLength >= 0 && r.ContentLength < leftToServer || r.Header["Expect"] != nil {
 		return func() {} // a client that waits for 100 Continue sends no body
 	}
@@ -323,7 +323,7 @@ func answerEarly(w *answer, r *http.Request) (finish func()) {
 	}
 	return func() {
 		if control.Flush() == nil {
-			_, _ = io.CopyN(io.Discard, r.Body, mostUnread) // until the body ends or the client disconnects
+			_, _ = io.CopyN(io.Discard, r.Body, maxDiscardBytes) // until the body ends or the client disconnects
 		}
 	}
 }

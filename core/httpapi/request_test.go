@@ -120,8 +120,8 @@ func TestDecodeWriteRefuses(t *testing.T) {
 	}
 }
 
-// What decodeWrite accepts, encoding/json reads the same; and every object of
-// proper strings is accepted.
+// encoding/json reads whatever decodeWrite accepts in the same way, and every object of valid
+// strings is accepted.
 func FuzzDecodeWrite(f *testing.F) {
 	for _, seed := range []string{
 		`{"a":"b"}`, `{"a":"b","c":"d"}`, `{"a":"\ud83d\ude00"}`, `{"a":"\ud83d"}`, "{\"\xff\":\"\"}",
@@ -150,8 +150,8 @@ func FuzzDecodeWrite(f *testing.F) {
 	})
 }
 
-// A client that sends a large body before it reads the answer is told what is wrong, and
-// can go on with its connection.
+// A client that sends a large body before it reads the response gets the error, and can reuse its
+// connection.
 func TestRefusalOfLargeBody(t *testing.T) {
 	s := serve(t, newFake("n1"), Options{})
 	conn, err := net.Dial("tcp", addr(s))
@@ -183,7 +183,7 @@ func (zeros) Read(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func TestJSONAsEditorsSaveIt(t *testing.T) {
+func TestJSONWithByteOrderMark(t *testing.T) {
 	n := newStateNode()
 	run(t, New(n, Options{}), []step{
 		{"POST", "/key", "", "\ufeff{\"a\":\"1\"}", 200, `{"revision":1}`, ""},
@@ -195,7 +195,7 @@ func TestJSONAsEditorsSaveIt(t *testing.T) {
 	})
 }
 
-func TestSlashesTooMany(t *testing.T) {
+func TestExtraSlashes(t *testing.T) {
 	h := New(newFake("n1"), Options{})
 	for path, meant := range map[string]string{"//key/a//b": "/key/a//b", "/status/": "/status", "//keys//": "/keys"} {
 		w := call(h, http.MethodGet, path, "")

@@ -15,7 +15,7 @@ import (
 
 // handlerFunc serves one call. Arg is the unescaped path argument, such as a key or a member id. It
 // must not write anything before it returns an error.
-type handlerFunc func(w *answer, r *http.Request, arg string) error
+type handlerFunc func(w *response, r *http.Request, arg string) error
 
 // resource describes the methods of one path. A zero method is not allowed.
 type resource struct {
@@ -30,7 +30,7 @@ type resource struct {
 
 type routes struct {
 	key, member, lease, keepalive, session *resource            // paths with an argument
-	managing                               map[string]*resource // the same, by their templates
+	admin                                  map[string]*resource // the same, by their templates
 	fixed                                  map[string]*resource // the others
 }
 
@@ -48,7 +48,7 @@ func (h *Handler) newRoutes() routes {
 		lease:     &resource{get: users.may(h.getLease), delete: users.may(h.deleteLease), allow: "GET, HEAD, DELETE", params: readParams, headers: idempotent},
 		keepalive: &resource{post: users.may(h.keepLease), allow: "POST", headers: idempotent},
 		session:   &resource{delete: users.may(h.deleteSession), allow: "DELETE", headers: keyed},
-		managing:  h.managingRoutes(),
+		admin:     h.adminRoutes(),
 		fixed: map[string]*resource{
 			"/key":  keys,
 			"/key/": keys,
@@ -68,14 +68,14 @@ func (h *Handler) newRoutes() routes {
 			"/overview": {get: users.may(h.getOverview), allow: "GET, HEAD"},
 			"/leader":   {post: members.may(h.postLeader), allow: "POST"},
 			"/join":     {post: members.may(h.postJoin), allow: "POST"},
-			"/healthz":  {get: anybody.may(h.getHealth), allow: "GET, HEAD", anyQuery: true},
-			"/readyz":   {get: anybody.may(h.getReady), allow: "GET, HEAD", anyQuery: true},
+			"/healthz":  {get: public.may(h.getHealth), allow: "GET, HEAD", anyQuery: true},
+			"/readyz":   {get: public.may(h.getReady), allow: "GET, HEAD", anyQuery: true},
 
 			"/access": {get: users.may(h.getAccess), patch: root.may(h.patchAccess), allow: "GET, HEAD, PATCH", params: readParams},
 			"/users":  {get: root.may(h.getUsers), post: root.may(h.postUser), allow: "GET, HEAD, POST", params: readParams},
 			"/roles":  {get: root.may(h.getRoles), post: root.may(h.postRole), allow: "GET, HEAD, POST", params: readParams},
 			"/tokens": {get: users.may(h.getTokens), post: users.may(h.postToken), allow: "GET, HEAD, POST", params: append([]string{"all"}, readParams...)},
-			"/login":  {get: users.may(h.getLogin), post: anybody.may(h.postLogin), delete: users.may(h.deleteLogin), allow: "GET, HEAD, POST, DELETE"},
+			"/login":  {get: users.may(h.getLogin), post: public.may(h.postLogin), delete: users.may(h.deleteLogin), allow: "GET, HEAD, POST, DELETE"},
 
 			"/encryption": {get: users.may(h.getEncryption), put: root.may(h.putEncryption), allow: "GET, HEAD, PUT"},
 
@@ -84,7 +84,7 @@ func (h *Handler) newRoutes() routes {
 
 			"/diagnostics": {get: metrics.may(h.getDiagnostics), allow: "GET, HEAD"},
 
-			"/openapi.json": {get: anybody.may(h.getOpenAPI), allow: "GET, HEAD"},
+			"/openapi.json": {get: public.may(h.getOpenAPI), allow: "GET, HEAD"},
 
 			// For other nodes.
 			leaderlink.PathReadIndex: {get: nodes.may(h.getReadIndex), allow: "GET, HEAD"},
@@ -103,7 +103,7 @@ func (h *Handler) newRoutes() routes {
 func (r *routes) named() map[string]*resource {
 	all := maps.Clone(r.fixed)
 	delete(all, "/key/") // an alias of /key
-	maps.Copy(all, r.managing)
+	maps.Copy(all, r.admin)
 	all["/key/{key}"], all["/cluster/{id}"] = r.key, r.member
 	all["/leases/{id}"], all["/leases/{id}/keepalive"] = r.lease, r.keepalive
 	all["/sessions/{id}"] = r.session
@@ -112,7 +112,7 @@ func (r *routes) named() map[string]*resource {
 
 // adminRoutes returns the routes below /users, /roles, /restore and /tokens. A segment in braces
 // matches any name.
-func (h *Handler) managingRoutes() map[string]*resource {
+func (h *Handler) adminRoutes() map[string]*resource {
 	return map[string]*resource{
 		"/users/{name}":              {get: users.may(h.getUser), delete: root.may(h.deleteUser), allow: "GET, HEAD, DELETE", params: readParams},
 		"/users/{name}/password":     {put: users.may(h.putPassword), allow: "PUT"},
@@ -181,16 +181,16 @@ func (h *Handler) find(u *url.URL) (res *resource, arg string, err error) {
 		arg, err = url.PathUnescape(arg)
 		return res, arg, err
 	}
-	for template, res := range h.routes.managing {
+	for template, res := range h.routes.admin {
 		if name, ok := matches(template, path); ok {
 			name, err = url.PathUnescape(name)
 			return res, name, err
 		}
 	}
-	if meant := h.meant(path); meant != "" {
+	if intended := h.suggestPath(path); intended != "" {
 		return nil, "", &failure{
 			status: http.StatusNotFound, code: codeNotFound,
-			detail: "there is nothing at " + quote(path) + ", which has an extra slash: use " + quote(meant),
+			detail: "there is nothing at " + quote(path) + ", which has an extra slash: use " + quote(intended),
 		}
 	}
 	return nil, "", &failure{
@@ -201,7 +201,7 @@ func (h *Handler) find(u *url.URL) (res *resource, arg string, err error) {
 
 // suggestPath returns the intended path for one with extra slashes, as in
 // http://localhost:11000//status/, or "" if there is none.
-func (h *Handler) meant(path string) string {
+func (h *Handler) suggestPath(path string) string {
 	one := "/" + strings.TrimLeft(path, "/")
 	if fixed := strings.TrimRight(one, "/"); h.routes.fixed[fixed] != nil {
 		return fixed
@@ -212,37 +212,37 @@ func (h *Handler) meant(path string) string {
 	return ""
 }
 
-func (h *Handler) dispatch(w *answer, r *http.Request) error {
+func (h *Handler) dispatch(w *response, r *http.Request) error {
 	res, arg, err := h.find(r.URL)
 	if err != nil {
 		return err
 	}
 	w.route = res.path
-	r = h.follow(w, r)
-	var asked method
+	r = h.beginTrace(w, r)
+	var m method
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
-		asked = res.get
+		m = res.get
 	case http.MethodPut:
-		asked = res.put
+		m = res.put
 	case http.MethodPost:
-		asked = res.post
+		m = res.post
 	case http.MethodPatch:
-		asked = res.patch
+		m = res.patch
 	case http.MethodDelete:
-		asked = res.delete
+		m = res.delete
 	case http.MethodOptions:
 		w.Header().Set("Allow", res.allow)
 		h.send(w, http.StatusNoContent, nil, nil)
 		return nil
 	}
-	if asked.serve == nil {
+	if m.serve == nil {
 		return &failure{
 			status: http.StatusMethodNotAllowed, code: codeMethodNotAllowed, allow: res.allow,
 			detail: r.Method + " is not allowed here, only " + res.allow,
 		}
 	}
-	if err := h.checkRoom(r, res); err != nil {
+	if err := h.checkConnLimit(r, res); err != nil {
 		return err
 	}
 	if err := h.checkOrigin(r); err != nil {
@@ -260,17 +260,17 @@ func (h *Handler) dispatch(w *answer, r *http.Request) error {
 	if err := checkHeaders(r, res); err != nil {
 		return err
 	}
-	if asked.rule != anybody {
-		if err := h.allow(w, r, asked.rule.check); err != nil {
+	if m.rule != public {
+		if err := h.authorize(w, r, m.rule.check); err != nil {
 			return err
 		}
 	}
-	w.rule = asked.rule
-	if w.place, err = h.begin(w, r, asked.rule); err != nil {
+	w.rule = m.rule
+	if w.place, err = h.beginRequest(w, r, m.rule); err != nil {
 		return err
 	}
 	defer func() { w.place.End() }() // unless a watch has taken ownership of it
-	return asked.serve(w, r, arg)
+	return m.serve(w, r, arg)
 }
 
 // checkOrigin refuses cross-origin requests from browsers (CSRF). Bodies are parsed as JSON
@@ -290,14 +290,14 @@ func (h *Handler) checkOrigin(r *http.Request) error {
 // answers at the same address, and uses the same numbers for different revisions, leases and
 // sessions.
 func (h *Handler) checkCluster(r *http.Request) error {
-	meant := r.Header[api.HeaderCluster]
-	if meant == nil || meant[0] == h.clusterID {
+	intended := r.Header[api.HeaderCluster]
+	if intended == nil || intended[0] == h.clusterID {
 		return nil
 	}
 	return &failure{
 		status: http.StatusMisdirectedRequest, code: codeOtherCluster,
 		detail: fmt.Sprintf("node %s belongs to cluster %s, and the request is for cluster %s; nothing was changed: revisions, leases and sessions are not valid across clusters",
-			h.node.ID(), h.clusterID, quote(meant[0])),
+			h.node.ID(), h.clusterID, quote(intended[0])),
 	}
 }
 
@@ -305,13 +305,13 @@ func (h *Handler) checkCluster(r *http.Request) error {
 // what was requested.
 func checkQuery(r *http.Request, res *resource) error {
 	query, params := r.URL.RawQuery, res.params
-	if !reads(r) {
+	if !isRead(r) {
 		params = res.writeParams
 	}
 	if query == "" || res.anyQuery {
 		return nil
 	}
-	if _, only := onlyLevel[query]; only && slices.Contains(params, "consistency") {
+	if _, only := levelQueries[query]; only && slices.Contains(params, "consistency") {
 		return nil
 	}
 	values, err := url.ParseQuery(query)
@@ -338,7 +338,7 @@ var unsupportedHeaders = []string{api.HeaderIdempotencyKey, api.HeaderAnswered, 
 var notEncoded = []string{"identity"}
 
 func checkHeaders(r *http.Request, res *resource) error {
-	if reads(r) {
+	if isRead(r) {
 		return nil
 	}
 	if _, part := r.Header["Content-Range"]; part {
@@ -362,7 +362,7 @@ func isForm(mediaType string) bool {
 	return len(mediaType) >= len(form) && strings.EqualFold(mediaType[:len(form)], form)
 }
 
-func emptyKey(*answer, *http.Request, string) error {
+func emptyKey(*response, *http.Request, string) error {
 	return badRequest(codeEmptyKey, "empty key: put the key after /key/")
 }
 
@@ -371,7 +371,7 @@ func emptyKey(*answer, *http.Request, string) error {
 //go:embed openapi.json
 var openAPI []byte
 
-func (h *Handler) getOpenAPI(w *answer, _ *http.Request, _ string) error {
+func (h *Handler) getOpenAPI(w *response, _ *http.Request, _ string) error {
 	h.send(w, http.StatusOK, typeJSON, openAPI)
 	return nil
 }

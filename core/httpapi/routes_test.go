@@ -63,7 +63,7 @@ func (d described) find(method, target string) (name string, c describedCall, fo
 	return method + " " + path, c, found
 }
 
-// checkDescribed fails for an answer that openapi.json does not foresee.
+// checkDescribed fails for a response that openapi.json does not describe.
 func checkDescribed(t *testing.T, method, target string, status int) {
 	t.Helper()
 	name, c, found := description().find(method, target)
@@ -221,8 +221,8 @@ func TestDescribedAnswers(t *testing.T) {
 	}
 }
 
-// Tools that read the document refuse all of it for one reference that leads nowhere.
-func TestReferencesLeadSomewhere(t *testing.T) {
+// Tools reject the whole document if one reference is dangling.
+func TestReferencesResolve(t *testing.T) {
 	var document any
 	if err := json.Unmarshal(openAPI, &document); err != nil {
 		t.Fatal(err)
@@ -257,7 +257,7 @@ func TestReferencesLeadSomewhere(t *testing.T) {
 	}
 }
 
-// A browser says for whom it sends a request; curl and other nodes say nothing.
+// A browser sends the origin of a request; curl and other nodes do not.
 func TestCrossOriginRequests(t *testing.T) {
 	for name, c := range map[string]struct {
 		header, value string

@@ -21,9 +21,9 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// secured is a cluster of the leader n1 and the follower n2, which have one state. There are root,
-// anna, who may read and write what begins with a, and has the rights for members and settings,
-// and ben, who may do nothing.
+// secured is a cluster with the leader n1 and the follower n2, which share one state. Its users are
+// root; anna, who may read and write the prefix a and has the rights members and settings; and ben,
+// who may do nothing.
 type secured struct {
 	stateNode // of the leader
 	follower  stateNode
@@ -31,7 +31,7 @@ type secured struct {
 	atLeader  *httptest.Server
 	elsewhere *httptest.Server
 
-	bearer map[string]string // header lines by user; empty for a stranger
+	bearer map[string]string // header lines by user; empty for an anonymous client
 }
 
 // followingNode proposes nothing.
@@ -50,7 +50,7 @@ func (n followingNode) ProposeAll(context.Context, []*commandpb.Command) ([]fsm.
 	return nil, &node.NotLeaderError{Leader: leader}
 }
 
-// certified knows the connections of nodes, as their certificates would prove.
+// certified tracks the connections of nodes, standing in for their certificates.
 type certified struct {
 	net.Dialer
 	conns sync.Map // by both ends: connections to two servers can have the same port here
@@ -85,7 +85,7 @@ func (c *certified) peerNode(r *http.Request) (string, bool) {
 func (s *secured) options(n Node) Options {
 	return Options{
 		Dial: s.nodes.dial, PeerNode: s.nodes.peerNode,
-		Credentials: credentials.NewChecker(credentials.Config{Rules: n.(hasRules).Access}),
+		Credentials: credentials.NewChecker(credentials.Config{Rules: n.(rulesProvider).Access}),
 	}
 }
 
@@ -125,7 +125,7 @@ func (s *secured) change(t testing.TB, c *commandpb.Command) fsm.Result {
 	return r
 }
 
-// addUser makes one with a token, and returns its id.
+// addUser creates a user with a token, and returns its id.
 func (s *secured) addUser(t testing.TB, name string, roles ...string) (token uint64) {
 	t.Helper()
 	id := s.change(t, command.AddUser(&commandpb.User{Name: name, Roles: roles})).ID
@@ -171,14 +171,14 @@ func headerOf(lines string) http.Header {
 	return h
 }
 
-// streams opens a stream for each that sends header lines, at its first operation.
+// streams opens one stream for each set of header lines, at its first operation.
 type openStreams struct {
 	transport http.Transport
 	open      map[string]*mux.Conn
 }
 
-// do serves an operation in a batch with others of the same user. It answers 401 where there is
-// no stream for a stranger.
+// do serves an operation in a batch with others of the same user. It returns 401 if an anonymous
+// client cannot open a stream.
 func (o *openStreams) do(t *testing.T, s *httptest.Server, headers string, operation mux.Operation) (status int, body string) {
 	t.Helper()
 	key := s.URL + headers

@@ -20,11 +20,11 @@ const (
 	// A key of 4 KiB, each byte escaped, and room for a browser's headers.
 	maxHeaderBytes = 64 << 10
 
-	answerMargin = 10 * time.Second // to write a response once it is ready
+	responseMargin = 10 * time.Second // to write a response once it is ready
 
 	// maxHTTP2Streams limits the concurrent requests on an HTTP/2 connection. Further requests
 	// wait, possibly forever behind watches and locks, so net/http's default of 250 is too low.
-	mostStreams = 10_000
+	maxHTTP2Streams = 10_000
 )
 
 // NewServer returns a server for h, which is or wraps a [Handler]. It sets every timeout, so that
@@ -33,21 +33,21 @@ const (
 // RequestTimeout, MaxConns and Logger from o.
 func NewServer(h http.Handler, o Options) *http.Server {
 	o = o.withDefaults()
-	unused := &silent{conns: make(map[net.Conn]struct{})}
+	unused := &unusedConns{conns: make(map[net.Conn]struct{})}
 	all := newConnections(o.MaxConns)
 	s := &http.Server{
 		Handler:           h,
 		ReadHeaderTimeout: readHeaderTimeout,
 		ReadTimeout:       readTimeout,
-		WriteTimeout:      readTimeout + o.RequestTimeout + answerMargin,
+		WriteTimeout:      readTimeout + o.RequestTimeout + responseMargin,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
-		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: mostStreams},
+		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxHTTP2Streams},
 		ErrorLog:          slog.NewLogLogger(o.Logger.Handler(), slog.LevelWarn),
-		ConnContext:       all.enter,
+		ConnContext:       all.add,
 		ConnState: func(c net.Conn, state http.ConnState) {
-			all.note(c, state)
-			unused.note(c, state)
+			all.trackState(c, state)
+			unused.trackState(c, state)
 		},
 	}
 	s.RegisterOnShutdown(unused.close)
@@ -56,9 +56,9 @@ func NewServer(h http.Handler, o Options) *http.Server {
 
 // extendWriteDeadline allows a response to take d, regardless of the server's WriteTimeout. The
 // read deadline needs no change: net/http clears it once the body is read.
-func allowTime(w *answer, d time.Duration) {
+func extendWriteDeadline(w *response, d time.Duration) {
 	// Some writers, as in tests, do not support deadlines.
-	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(d + answerMargin))
+	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(d + responseMargin))
 }
 
 // connections tracks and limits a server's connections. Each uses a file descriptor, and the
@@ -66,7 +66,7 @@ func allowTime(w *answer, d time.Duration) {
 // the one that has been idle longest. If none is idle, the client is told that the node is busy,
 // unless it is another node.
 type connections struct {
-	most int // 0 means no limit
+	limit int // 0 means no limit
 
 	mu   sync.Mutex
 	open map[net.Conn]*connection
@@ -76,29 +76,29 @@ type connections struct {
 // connection is the per-connection state that requests can reach.
 type connection struct {
 	net.Conn
-	all  *connections
-	over bool          // accepted beyond the limit
-	idle *list.Element // nil while it serves a request
-	kept bool          // the handler that hijacks it calls closed
+	all       *connections
+	overLimit bool          // accepted beyond the limit
+	idle      *list.Element // nil while it serves a request
+	kept      bool          // the handler that hijacks it calls closed
 
 	// A handler's ongoing use of the connection. It can outlive the request, as it does behind
 	// http.TimeoutHandler.
 	mu      sync.Mutex
-	asking  *question
-	leaving *leaving
+	probe   *probe
+	monitor *disconnectMonitor
 }
 
 // connKey is the context key for a request's connection.
-type connOf struct{}
+type connKey struct{}
 
-func newConnections(most int) *connections {
-	return &connections{most: most, open: make(map[net.Conn]*connection), idle: list.New()}
+func newConnections(limit int) *connections {
+	return &connections{limit: limit, open: make(map[net.Conn]*connection), idle: list.New()}
 }
 
 // requestConn returns the connection of r. It returns nil if a half-close cannot cancel the
 // request's context: in HTTP/2, on a stream of operations, and without [NewServer].
-func connIn(r *http.Request) *connection {
-	c, _ := r.Context().Value(connOf{}).(*connection)
+func requestConn(r *http.Request) *connection {
+	c, _ := r.Context().Value(connKey{}).(*connection)
 	if r.ProtoMajor != 1 {
 		return nil
 	}
@@ -106,45 +106,45 @@ func connIn(r *http.Request) *connection {
 }
 
 func withoutConn(ctx context.Context) context.Context {
-	return context.WithValue(ctx, connOf{}, (*connection)(nil))
+	return context.WithValue(ctx, connKey{}, (*connection)(nil))
 }
 
 // add is the server's ConnContext hook, which runs before ConnState.
-func (cs *connections) enter(ctx context.Context, conn net.Conn) context.Context {
+func (cs *connections) add(ctx context.Context, conn net.Conn) context.Context {
 	c := &connection{Conn: conn, all: cs}
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	if cs.most > 0 && len(cs.open) >= cs.most && !cs.makeRoom() {
-		c.over = true
-		if len(cs.open) >= cs.most+cs.most/8 { // too far over the limit even to send an error
+	if cs.limit > 0 && len(cs.open) >= cs.limit && !cs.evictIdle() {
+		c.overLimit = true
+		if len(cs.open) >= cs.limit+cs.limit/8 { // too far over the limit even to send an error
 			_ = conn.Close()
 		}
 	}
 	cs.open[conn] = c
-	return context.WithValue(ctx, connOf{}, c)
+	return context.WithValue(ctx, connKey{}, c)
 }
 
 // evictIdle closes the connection that has been idle longest, and reports whether there was one.
-func (cs *connections) makeRoom() bool {
+func (cs *connections) evictIdle() bool {
 	oldest := cs.idle.Front()
 	if oldest == nil {
 		return false
 	}
 	c := oldest.Value.(*connection)
-	cs.forget(c)
+	cs.remove(c)
 	_ = c.Close() // its client reconnects when it needs to
 	return true
 }
 
 // trackState is the server's ConnState hook.
-func (cs *connections) note(conn net.Conn, state http.ConnState) {
-	c := cs.change(conn, state)
+func (cs *connections) trackState(conn net.Conn, state http.ConnState) {
+	c := cs.setState(conn, state)
 	if c != nil && (state == http.StateIdle || state == http.StateHijacked) {
 		c.endRequest(state == http.StateHijacked)
 	}
 }
 
-func (cs *connections) change(conn net.Conn, state http.ConnState) *connection {
+func (cs *connections) setState(conn net.Conn, state http.ConnState) *connection {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	c := cs.open[conn]
@@ -157,10 +157,10 @@ func (cs *connections) change(conn net.Conn, state http.ConnState) *connection {
 			c.idle = cs.idle.PushBack(c)
 		}
 	case http.StateActive:
-		cs.busy(c)
+		cs.markBusy(c)
 	case http.StateHijacked, http.StateClosed:
-		if cs.busy(c); !c.kept {
-			cs.forget(c)
+		if cs.markBusy(c); !c.kept {
+			cs.remove(c)
 		}
 	}
 	return c
@@ -169,29 +169,29 @@ func (cs *connections) change(conn net.Conn, state http.ConnState) *connection {
 // endRequest stops a handler's remaining use of the connection.
 func (c *connection) endRequest(taken bool) {
 	c.mu.Lock()
-	asking, leaving := c.asking, c.leaving
-	c.asking, c.leaving = nil, nil
+	pending, monitor := c.probe, c.monitor
+	c.probe, c.monitor = nil, nil
 	c.mu.Unlock()
-	if asking != nil {
-		asking.end()
+	if pending != nil {
+		pending.end()
 	}
-	if leaving != nil {
-		leaving.stop()
+	if monitor != nil {
+		monitor.stop()
 	}
 	if lazy := c.lazy(); lazy != nil {
 		lazy.endRequest(taken)
 	}
 }
 
-func (cs *connections) busy(c *connection) {
+func (cs *connections) markBusy(c *connection) {
 	if c.idle != nil {
 		cs.idle.Remove(c.idle)
 		c.idle = nil
 	}
 }
 
-func (cs *connections) forget(c *connection) {
-	cs.busy(c)
+func (cs *connections) remove(c *connection) {
+	cs.markBusy(c)
 	delete(cs.open, c.Conn)
 }
 
@@ -206,11 +206,11 @@ func (c *connection) keep(kept bool) {
 // KeepPlace keeps the connection of r counted toward its server's limit after another API hijacks
 // it, until free is called. It returns an error if the connection is over the limit.
 func KeepPlace(r *http.Request) (free func(), err error) {
-	c, _ := r.Context().Value(connOf{}).(*connection)
+	c, _ := r.Context().Value(connKey{}).(*connection)
 	switch {
 	case c == nil: // the server is not from NewServer
 		return func() {}, nil
-	case c.over:
+	case c.overLimit:
 		return nil, errors.New("the node has reached its connection limit and no connection is idle: try again soon or ask another node")
 	}
 	c.keep(true)
@@ -221,14 +221,14 @@ func KeepPlace(r *http.Request) (free func(), err error) {
 func (c *connection) closed() {
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()
-	c.all.forget(c)
+	c.all.remove(c)
 }
 
 // checkConnLimit refuses a request whose connection is over the limit. Health checks, metrics and
 // other nodes are exempt.
-func (h *Handler) checkRoom(r *http.Request, res *resource) error {
+func (h *Handler) checkConnLimit(r *http.Request, res *resource) error {
 	// Unlike requestConn, this covers HTTP/2.
-	if c, _ := r.Context().Value(connOf{}).(*connection); c == nil || !c.over || res.anyQuery ||
+	if c, _ := r.Context().Value(connKey{}).(*connection); c == nil || !c.overLimit || res.anyQuery ||
 		forwarded(r) && (!h.rules().Enforced() || h.isPeer(r)) {
 		return nil
 	}
@@ -241,14 +241,14 @@ func (h *Handler) checkRoom(r *http.Request, res *resource) error {
 // unusedConns tracks the connections that have never sent anything, such as a client's spare ones.
 // Shutdown treats them as active until they are five seconds old, which would delay a stopping
 // node.
-type silent struct {
+type unusedConns struct {
 	mu      sync.Mutex
 	conns   map[net.Conn]struct{}
 	closing bool
 }
 
 // trackState is the server's ConnState hook.
-func (s *silent) note(c net.Conn, state http.ConnState) {
+func (s *unusedConns) trackState(c net.Conn, state http.ConnState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -262,7 +262,7 @@ func (s *silent) note(c net.Conn, state http.ConnState) {
 }
 
 // close closes all unused connections. None of them has started a request.
-func (s *silent) close() {
+func (s *unusedConns) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closing = true

@@ -32,8 +32,8 @@ func TestServerHasTimeouts(t *testing.T) {
 	}
 }
 
-// A join, and its forwarding, may take longer than the server's timeouts allow
-// others: neither its answer nor its context is cut off.
+// A join, even when forwarded, may outlast the server's timeouts: neither its response nor its
+// context is cut off.
 func TestJoinOutlastsServerTimeouts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader := newFake("n1")
@@ -100,7 +100,7 @@ func TestSlowBody(t *testing.T) {
 	})
 }
 
-// A panic is answered as an error and logged, and the connection serves on.
+// A panic is logged and returned as an error, and the connection stays usable.
 func TestPanic(t *testing.T) {
 	var log bytes.Buffer
 	n := newFake("n1")
@@ -137,7 +137,7 @@ func TestPanicWithinAnswer(t *testing.T) {
 	New(newFake("n1"), Options{}).ServeHTTP(brokenWriter{httptest.NewRecorder()}, httptest.NewRequest(http.MethodGet, "/healthz", nil))
 }
 
-// A client that leaves frees what waits for it.
+// A disconnect cancels the work that is waiting for the client.
 func TestClientLeaves(t *testing.T) {
 	t.Parallel()
 	n := newFake("n1")
@@ -190,8 +190,8 @@ func ask(t *testing.T, conn net.Conn, in responses, request string) *http.Respon
 
 const health = "GET /healthz HTTP/1.1\r\nHost: x"
 
-// Idle connections make room for others, the one that is idle for longest first.
-func TestIdleConnectionsMakeRoom(t *testing.T) {
+// Idle connections are evicted for new ones, longest idle first.
+func TestIdleConnectionsAreEvicted(t *testing.T) {
 	_, address := limited(t, 8)
 	first, in := dial(t, address)
 	for range 100 {
@@ -206,9 +206,9 @@ func TestIdleConnectionsMakeRoom(t *testing.T) {
 	_ = first.Close()
 }
 
-// Where all are in use, clients are told so, and other nodes are served.
+// If all connections are in use, clients are told so, and other nodes are still served.
 func TestConnectionsInUseStay(t *testing.T) {
-	const most = 24 // and three more for whom there is an answer
+	const most = 24 // and three more that get an error response
 	_, address := limited(t, most)
 	const watch = "GET /watch?prefix= HTTP/1.1\r\nHost: x"
 	for range most {
@@ -232,7 +232,7 @@ func TestConnectionsInUseStay(t *testing.T) {
 	}
 }
 
-// A watch gives its place back.
+// A watch releases its connection slot.
 func TestWatchesLeaveTheirConnections(t *testing.T) {
 	h, address := limited(t, 8)
 	for range 30 {
@@ -246,8 +246,8 @@ func TestWatchesLeaveTheirConnections(t *testing.T) {
 	}
 }
 
-// What another handler takes over and closes holds no place.
-func TestConnectionsTakenOverByOthers(t *testing.T) {
+// A connection that another handler hijacks and closes holds no slot.
+func TestConnectionsHijackedByOthers(t *testing.T) {
 	h := New(newStateNode(), Options{MaxConns: 8})
 	s := serveBehind(t, h, Listener, func(h http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -271,8 +271,7 @@ func TestConnectionsTakenOverByOthers(t *testing.T) {
 	}
 }
 
-// pipeListener hands out connections that need no network, which a bubble of
-// virtual time could not wait for.
+// pipeListener provides in-memory connections, since a synctest bubble cannot wait for the network.
 type pipeListener struct {
 	conns chan net.Conn
 	done  chan struct{}
@@ -305,8 +304,8 @@ func (l *pipeListener) Close() error {
 
 func (l *pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-// A server that shuts down cuts connections that were never used, before the
-// request under way is done, and lets that one finish.
+// On shutdown, a server closes unused connections without waiting for the request in flight, and
+// lets that request finish.
 func TestShutdownCutsSilentConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begun, finish := make(chan struct{}), make(chan struct{})
@@ -327,7 +326,7 @@ func TestShutdownCutsSilentConnections(t *testing.T) {
 		}
 		<-begun
 
-		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // virtual, and less than net/http's own patience
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // virtual, and less than net/http's own grace period
 		defer cancel()
 		stopped := make(chan error, 1)
 		go func() { stopped <- s.Shutdown(ctx) }()
@@ -350,11 +349,11 @@ func TestShutdownCutsSilentConnections(t *testing.T) {
 
 // One that is accepted while the server shuts down is cut too.
 func TestSilentConnectionDuringShutdown(t *testing.T) {
-	s := &silent{conns: make(map[net.Conn]struct{})}
+	s := &unusedConns{conns: make(map[net.Conn]struct{})}
 	s.close()
 	ours, theirs := net.Pipe()
 	defer ours.Close()
-	s.note(theirs, http.StateNew)
+	s.trackState(theirs, http.StateNew)
 	if _, err := ours.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 		t.Errorf("got %v, want its end", err)
 	}

@@ -16,18 +16,18 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-func (h *Handler) getSettings(w *answer, r *http.Request, _ string) error {
-	how, elsewhere, err := h.beforeRead(w, r, 0)
-	if elsewhere || err != nil {
+func (h *Handler) getSettings(w *response, r *http.Request, _ string) error {
+	info, handled, err := h.beforeRead(w, r, 0)
+	if handled || err != nil {
 		return err
 	}
-	setReadHeaders(w.Header(), how, node.Read{Revision: h.node.Revision(), Term: h.node.Term()})
+	setReadHeaders(w.Header(), info, node.Read{Revision: h.node.Revision(), Term: h.node.Term()})
 	return h.sendJSON(w, http.StatusOK, typeJSON, wireSettings(h.node.Settings()))
 }
 
 // patchSettings changes the settings that the body names.
-func (h *Handler) patchSettings(w *answer, r *http.Request, _ string) error {
-	if done, err := h.sendAway(w, r); done || err != nil {
+func (h *Handler) patchSettings(w *response, r *http.Request, _ string) error {
+	if done, err := h.referEarly(w, r); done || err != nil {
 		return err
 	}
 	body, err := h.readJSON(w, r)
@@ -38,7 +38,7 @@ func (h *Handler) patchSettings(w *answer, r *http.Request, _ string) error {
 	if err != nil {
 		return err
 	}
-	return h.write(w, r, body, command.Configure(changed), func(w *answer, _ fsm.Result) error {
+	return h.write(w, r, body, command.Configure(changed), func(w *response, _ fsm.Result) error {
 		return h.sendJSON(w, http.StatusOK, typeJSON, wireSettings(h.node.Settings()))
 	})
 }
@@ -83,24 +83,24 @@ func wireSettings(s *commandpb.Settings) api.Settings {
 }
 
 // postCompact discards the history before a revision.
-func (h *Handler) postCompact(w *answer, r *http.Request, _ string) error {
-	if done, err := h.sendAway(w, r); done || err != nil {
+func (h *Handler) postCompact(w *response, r *http.Request, _ string) error {
+	if done, err := h.referEarly(w, r); done || err != nil {
 		return err
 	}
 	const example = `{"revision":1000}`
-	var asked api.CompactRequest
-	body, err := h.readObject(w, r, &asked, example)
+	var req api.CompactRequest
+	body, err := h.readObject(w, r, &req, example)
 	if err != nil {
 		return err
 	}
-	if asked.Revision == 0 {
+	if req.Revision == 0 {
 		return badRequest(codeMissingField, "missing field \"revision\": send a JSON object such as %s", example)
 	}
-	return h.write(w, r, body, command.Compact(asked.Revision), h.answerWritten)
+	return h.write(w, r, body, command.Compact(req.Revision), h.sendWritten)
 }
 
 // encryptionReporter is an optional interface of a [Node].
-type encrypts interface {
+type encryptionReporter interface {
 	Encryption() fsm.Encryption
 	EncryptionChanges() map[string]uint64
 }
@@ -127,46 +127,46 @@ const (
 var EncryptionSteps = []string{api.EncryptionOff, api.EncryptionAccept, api.EncryptionSend, api.EncryptionRequire}
 
 // getEncryption returns this node's view of the encryption.
-func (h *Handler) getEncryption(w *answer, _ *http.Request, _ string) error {
-	return h.answerEncryption(w)
+func (h *Handler) getEncryption(w *response, _ *http.Request, _ string) error {
+	return h.sendEncryption(w)
 }
 
-func (h *Handler) answerEncryption(w *answer) error {
-	answer := api.Encryption{Step: api.EncryptionOff, Goal: api.EncryptionOff, Members: []api.EncryptedMember{}}
-	if n, ok := h.node.(encrypts); ok {
+func (h *Handler) sendEncryption(w *response) error {
+	resp := api.Encryption{Step: api.EncryptionOff, Goal: api.EncryptionOff, Members: []api.EncryptedMember{}}
+	if n, ok := h.node.(encryptionReporter); ok {
 		now, changes := n.Encryption(), n.EncryptionChanges()
-		answer.Step, answer.Goal = EncryptionSteps[now.Step], EncryptionSteps[now.Goal]
-		answer.Change = now.Changes
+		resp.Step, resp.Goal = EncryptionSteps[now.Step], EncryptionSteps[now.Goal]
+		resp.Change = now.Changes
 		for _, id := range slices.Sorted(maps.Keys(changes)) {
-			answer.Members = append(answer.Members, api.EncryptedMember{ID: id, Done: changes[id] == now.Changes})
+			resp.Members = append(resp.Members, api.EncryptedMember{ID: id, Done: changes[id] == now.Changes})
 		}
 	}
 	if h.opts.Encryption != nil {
-		answer.Authorities = h.opts.Encryption.Authorities()
+		resp.Authorities = h.opts.Encryption.Authorities()
 	}
-	return h.sendJSON(w, http.StatusOK, typeJSON, answer)
+	return h.sendJSON(w, http.StatusOK, typeJSON, resp)
 }
 
 // putEncryption sets the step that the cluster moves toward.
-func (h *Handler) putEncryption(w *answer, r *http.Request, _ string) error {
-	var asked struct{ Goal string }
-	body, err := h.readObject(w, r, &asked, `{"goal":"require"}`)
+func (h *Handler) putEncryption(w *response, r *http.Request, _ string) error {
+	var req struct{ Goal string }
+	body, err := h.readObject(w, r, &req, `{"goal":"require"}`)
 	if err != nil {
 		return err
 	}
-	goal := slices.Index(EncryptionSteps, asked.Goal)
+	goal := slices.Index(EncryptionSteps, req.Goal)
 	if goal < 0 {
-		return badRequest(codeInvalidStep, "the goal must be off, accept, send or require, not %s", quote(asked.Goal))
+		return badRequest(codeInvalidStep, "the goal must be off, accept, send or require, not %s", quote(req.Goal))
 	}
 	return h.changeAccess(w, r, accessChange{
 		body: body,
-		make: func(context.Context) (*commandpb.Command, error) {
+		build: func(context.Context) (*commandpb.Command, error) {
 			if err := h.checkChangeable(); err != nil {
 				return nil, err
 			}
 			return command.EncryptionGoal(commandpb.Encryption(goal)), nil
 		},
-		reply: func(w *answer, _ *access.Rules, _ fsm.Result) error { return h.answerEncryption(w) },
+		reply: func(w *response, _ *access.Rules, _ fsm.Result) error { return h.sendEncryption(w) },
 	})
 }
 

@@ -15,8 +15,8 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-// What is changed holds from the next request on, and the problem that names a
-// setting is solved by changing it.
+// A change applies from the next request on, and changing the setting that a problem names solves
+// it.
 func TestSettings(t *testing.T) {
 	large := strings.Repeat("v", 5<<20)
 	all := func(quota, key, value int) string {

@@ -22,8 +22,8 @@ const pathStream = "/stream"
 var typeOperations = []string{mux.Type}
 
 // postStream serves a stream of operations until its client ends it, or the node does.
-func (h *Handler) postStream(w *answer, r *http.Request, _ string) error {
-	conn := operationsConn{answerSink{w, http.NewResponseController(w.ResponseWriter)}, r}
+func (h *Handler) postStream(w *response, r *http.Request, _ string) error {
+	conn := operationsConn{responseSink{w, http.NewResponseController(w.ResponseWriter)}, r}
 	header := w.Header()
 	header[contentType] = typeOperations
 	header["X-Accel-Buffering"] = []string{"no"} // stops nginx from buffering results
@@ -37,7 +37,7 @@ func (h *Handler) postStream(w *answer, r *http.Request, _ string) error {
 	// net/http cancels a request's context on any failed read, including one that the stream
 	// interrupts with a deadline.
 	ctx := withoutConn(context.WithoutCancel(r.Context()))
-	from := h.admitted(w, r)
+	from := h.admittedAuth(w, r)
 	quota := h.quotaOf(r, from)
 	defer quota.End(math.MaxInt) // releases the slots of operations that panicked
 	all := operations{quota, h, r, common, from}
@@ -52,7 +52,7 @@ func (h *Handler) postStream(w *answer, r *http.Request, _ string) error {
 // operationsConn is the connection of a stream. Once its read deadline has passed, net/http does
 // not read the rest of the request either.
 type operationsConn struct {
-	answerSink
+	responseSink
 	request *http.Request
 }
 
@@ -63,10 +63,10 @@ func (c operationsConn) SetReadDeadline(t time.Time) error { return c.control.Se
 func (c operationsConn) Send(results []byte) error { return c.write(results) }
 
 func (c operationsConn) AfterGone(ctx context.Context, leave func()) (stop func() bool) {
-	conn := connIn(c.request)
-	return onLeave(c.request, func() {
+	conn := requestConn(c.request)
+	return onDisconnect(c.request, func() {
 		if conn != nil { // it may only have half-closed, and still read results
-			untilGone(ctx, conn, patienceUnasked, func() error { return errCannotAsk }, leave)
+			awaitDisconnect(ctx, conn, unprobedTimeout, func() error { return errCannotProbe }, leave)
 			return
 		}
 		leave()
@@ -79,23 +79,23 @@ type operations struct {
 	h      *Handler
 	stream *http.Request
 	common http.Header // the stream's response headers, which results do not repeat
-	from   *lasting
+	from   *streamAuth
 }
 
 // User implements [opstream.Users].
 func (s operations) User(fields mux.Fields) (id uint64, rest mux.Fields, ok bool) {
-	if !s.h.current.CaughtUp() { // see awaitRules
+	if !s.h.freshness.CaughtUp() { // see awaitRules
 		return 0, fields, false
 	}
 	if !s.h.rules().Enforced() {
 		return 0, fields, true
 	}
 	if s.from.isPeer() {
-		asks, found := bytes.CutPrefix(fields, forUser)
-		if end := bytes.IndexByte(asks, '\n'); end >= 0 {
-			asks, rest = asks[:end], asks[end:]
+		onBehalfOf, found := bytes.CutPrefix(fields, userField)
+		if end := bytes.IndexByte(onBehalfOf, '\n'); end >= 0 {
+			onBehalfOf, rest = onBehalfOf[:end], onBehalfOf[end:]
 		}
-		id, err := strconv.ParseUint(string(asks), 10, 64)
+		id, err := strconv.ParseUint(string(onBehalfOf), 10, 64)
 		return id, rest, found && err == nil && id != 0
 	}
 	from, err := s.from.sender()
@@ -105,7 +105,7 @@ func (s operations) User(fields mux.Fields) (id uint64, rest mux.Fields, ok bool
 	return from.user.ID(), fields, true
 }
 
-var forUser = []byte("\n" + api.HeaderUser + ": ")
+var userField = []byte("\n" + api.HeaderUser + ": ")
 
 // AfterRevoked implements [opstream.Revocable]. Permissions are checked for each operation.
 func (s operations) AfterRevoked(end func(why error)) (stop func()) {
@@ -169,7 +169,7 @@ func (s operations) Fail(err error, with mux.Fields) *mux.Result {
 	case errors.Is(err, mux.ErrMalformed):
 		err = badRequest(codeMalformedFrame, "%v; later operations were not started", err)
 	}
-	a := newAnswer(w)
+	a := newResponse(w)
 	defer a.release()
 	a.sender = s.from.last.Load()
 	s.h.fail(a, s.stream, err)
@@ -203,7 +203,7 @@ type recorder struct {
 	status int
 	body   []byte
 	held   int64 // bytes reserved from the handler's memory until the result is sent
-	from   *lasting
+	from   *streamAuth
 }
 
 func newRecorder() *recorder { return &recorder{header: http.Header{}} }

@@ -11,9 +11,8 @@ import (
 	"github.com/forkbikash/keyval/client/api/mux"
 )
 
-// BenchmarkStream has 64 callers share a stream. Reads and writes of one key are served
-// together; the same with a parameter more is served as a request is. An operation is a turn
-// of each.
+// BenchmarkStream has 64 callers share a stream. Single-key reads and writes are batched; with an
+// extra parameter they are served as requests. One operation is a turn of each.
 func BenchmarkStream(b *testing.B) {
 	const callers, each = 64, 100
 	h := New(newStateNode(), Options{})

@@ -40,9 +40,9 @@ func openStreamAs(t *testing.T, s *httptest.Server, headers string) *mux.Conn {
 	return c
 }
 
-// A stream answers each operation as it answers the same request, whether a plain
-// write or not, at the leader as at a follower.
-func TestStreamAnswersAsRequestsAre(t *testing.T) {
+// A stream gives each operation the same response as the equivalent request, batched or not, at the
+// leader and at a follower.
+func TestStreamMatchesRequests(t *testing.T) {
 	reference := New(newStateNode(), Options{})
 	leader := serve(t, newStateNode(), Options{})
 	atLeader := openStream(t, leader)
@@ -127,9 +127,8 @@ func TestStreamAnswersAsRequestsAre(t *testing.T) {
 	}
 }
 
-// What is no operation ends a stream, and the last result says why. Those before it
-// are served.
-func TestStreamThatIsMalformed(t *testing.T) {
+// A malformed frame ends a stream, and the last result says why. Earlier operations are served.
+func TestMalformedStream(t *testing.T) {
 	good := (&mux.Operation{Number: 1, Method: "PUT", Target: "/key/a", Body: []byte("1")}).Append(nil)
 	for name, bad := range map[string][]byte{
 		"a body in place of frames": []byte(`{"a":"b","more":"than a frame's first bytes"}`),
@@ -170,7 +169,7 @@ func TestStreamCarriesNoStream(t *testing.T) {
 	}
 }
 
-// What a result promises about a write is what an answer does.
+// A result makes the same promises about a write as a response does.
 func TestStreamedWriteThatFails(t *testing.T) {
 	n := newFake("n1")
 	c := openStream(t, serve(t, n, Options{}))
@@ -206,7 +205,8 @@ func (c tcpPipe) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// A client may end its stream and wait for results. Once it has left, nobody works for it.
+// A client may end its stream and wait for results. Once it disconnects, its operations are
+// canceled.
 func TestClientLeavesItsStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFake("n1")
@@ -225,13 +225,14 @@ func TestClientLeavesItsStream(t *testing.T) {
 		<-begun
 		_ = conn.Close()
 		left := time.Now()
-		if err := <-ended; !errors.Is(err, context.Canceled) || time.Since(left) != patienceUnasked {
-			t.Errorf("its write ended after %v with %v, want %v after %v", time.Since(left), err, context.Canceled, patienceUnasked)
+		if err := <-ended; !errors.Is(err, context.Canceled) || time.Since(left) != unprobedTimeout {
+			t.Errorf("its write ended after %v with %v, want %v after %v", time.Since(left), err, context.Canceled, unprobedTimeout)
 		}
 	})
 }
 
-// A server that shuts down finishes what it has begun, and says that there is no more.
+// On shutdown, a server finishes the operations that it has started, and reports the end of the
+// stream.
 func TestStreamAtShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, release := newFake("n1"), make(chan struct{})
@@ -267,7 +268,7 @@ func TestStreamAtShutdown(t *testing.T) {
 	})
 }
 
-// A stream outlasts the server's timeouts, and ends when nobody uses it.
+// A stream outlasts the server's timeouts, and ends when it is idle.
 func TestStreamOutlastsServerTimeouts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serveInBubble(t, New(newFake("n1"), Options{}))

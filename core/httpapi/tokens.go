@@ -46,18 +46,18 @@ func wireToken(rules *access.Rules, t *commandpb.Token) api.Token {
 func dateOf(ms int64) time.Time { return time.UnixMilli(ms).UTC() } //nolint:forbidigo // a wall-clock date is intended
 
 // getTokens lists the user's own tokens. Root can ask for those of all users.
-func (h *Handler) getTokens(w *answer, r *http.Request, _ string) error {
+func (h *Handler) getTokens(w *response, r *http.Request, _ string) error {
 	p := parseParameters(r.URL.RawQuery)
-	everybodys := p.flag("all")
+	allUsers := p.flag("all")
 	if p.err != nil {
 		return p.err
 	}
-	rules, elsewhere, err := h.beforeRules(w, r)
-	if elsewhere || err != nil {
+	rules, handled, err := h.beforeRules(w, r)
+	if handled || err != nil {
 		return err
 	}
-	if everybodys {
-		if err := h.allow(w, r, root.check); err != nil {
+	if allUsers {
+		if err := h.authorize(w, r, root.check); err != nil {
 			return err
 		}
 	}
@@ -67,48 +67,48 @@ func (h *Handler) getTokens(w *answer, r *http.Request, _ string) error {
 	}
 	all := api.Tokens{Tokens: []api.Token{}}
 	for _, t := range rules.Tokens() {
-		if everybodys || u == access.Everybody || t.GetUser() == u.ID() {
+		if allUsers || u == access.Everybody || t.GetUser() == u.ID() {
 			all.Tokens = append(all.Tokens, wireToken(rules, t))
 		}
 	}
 	return h.sendJSON(w, http.StatusOK, typeJSON, all)
 }
 
-func (h *Handler) postToken(w *answer, r *http.Request, _ string) error {
-	var asked api.NewToken
-	body, err := h.readObject(w, r, &asked, `{"name":"nightly backup","ttl":86400}`)
+func (h *Handler) postToken(w *response, r *http.Request, _ string) error {
+	var req api.NewToken
+	body, err := h.readObject(w, r, &req, `{"name":"nightly backup","ttl":86400}`)
 	if err != nil {
 		return err
 	}
 	kind := commandpb.Token_KIND_PROGRAM
-	switch asked.Kind {
+	switch req.Kind {
 	case "", api.TokenProgram:
 	case api.TokenJoin:
-		kind, asked.TTL = commandpb.Token_KIND_JOIN, cmp.Or(asked.TTL, joinTTL)
+		kind, req.TTL = commandpb.Token_KIND_JOIN, cmp.Or(req.TTL, joinTTL)
 	default:
-		return badRequest(codeInvalidParameter, "unknown token kind %s: kind must be %s or %s", quote(asked.Kind), api.TokenProgram, api.TokenJoin)
+		return badRequest(codeInvalidParameter, "unknown token kind %s: kind must be %s or %s", quote(req.Kind), api.TokenProgram, api.TokenJoin)
 	}
-	if err := checkTokenTTL(asked.TTL); err != nil {
+	if err := checkTokenTTL(req.TTL); err != nil {
 		return err
 	}
 	return h.makeToken(w, r, newToken{
-		body: body, ttl: asked.TTL,
+		body: body, ttl: req.TTL,
 		token: func() (*commandpb.Token, error) {
-			owner, err := h.ownerOf(w, r, asked.User, kind)
-			return &commandpb.Token{User: owner, Kind: kind, Name: asked.Name}, err
+			owner, err := h.ownerOf(w, r, req.User, kind)
+			return &commandpb.Token{User: owner, Kind: kind, Name: req.Name}, err
 		},
 	})
 }
 
 func checkTokenTTL(ttl uint64) error {
-	if ttl > longestLease {
-		return badRequest(codeInvalidTTL, "ttl is %d: the limit is %d seconds; omit ttl for a token that never expires", ttl, longestLease)
+	if ttl > maxLeaseTTL {
+		return badRequest(codeInvalidTTL, "ttl is %d: the limit is %d seconds; omit ttl for a token that never expires", ttl, maxLeaseTTL)
 	}
 	return nil
 }
 
 // ownerOf returns the id of the user who will own a new token. The default is the sender.
-func (h *Handler) ownerOf(w *answer, r *http.Request, name string, kind commandpb.Token_Kind) (id uint64, err error) {
+func (h *Handler) ownerOf(w *response, r *http.Request, name string, kind commandpb.Token_Kind) (id uint64, err error) {
 	u, err := h.userOf(w, r)
 	switch {
 	case err != nil:
@@ -138,15 +138,15 @@ type newToken struct {
 	token func() (*commandpb.Token, error)
 	// onCreated is called with the token before it is sent, both on the leader and on a forwarding
 	// node. It may be nil.
-	told func(w *answer, t api.Token)
+	onCreated func(w *response, t api.Token)
 }
 
 // makeToken creates a token. Its secret appears only in this response.
-func (h *Handler) makeToken(w *answer, r *http.Request, n newToken) error {
+func (h *Handler) makeToken(w *response, r *http.Request, n newToken) error {
 	secret, hash := credentials.NewSecret()
 	return h.changeAccess(w, r, accessChange{
 		body: n.body, as: n.as,
-		make: func(context.Context) (*commandpb.Command, error) {
+		build: func(context.Context) (*commandpb.Command, error) {
 			t, err := n.token()
 			if err != nil {
 				return nil, err
@@ -158,22 +158,22 @@ func (h *Handler) makeToken(w *answer, r *http.Request, n newToken) error {
 			}
 			return command.AddToken(t), nil
 		},
-		reply: func(w *answer, rules *access.Rules, result fsm.Result) error {
+		reply: func(w *response, rules *access.Rules, result fsm.Result) error {
 			t, found := rules.Token(result.ID)
 			if !found { // it has since been revoked or evicted
 				return errNoToken
 			}
 			made := wireToken(rules, t)
 			made.Secret = credentials.FormatToken(result.ID, secret)
-			if n.told != nil {
-				n.told(w, made)
+			if n.onCreated != nil {
+				n.onCreated(w, made)
 			}
 			return h.sendJSON(w, http.StatusOK, typeJSON, made)
 		},
 		relayed: func(body []byte) {
 			var made api.Token
-			if n.told != nil && json.Unmarshal(body, &made) == nil {
-				n.told(w, made)
+			if n.onCreated != nil && json.Unmarshal(body, &made) == nil {
+				n.onCreated(w, made)
 			}
 		},
 	})
@@ -181,19 +181,19 @@ func (h *Handler) makeToken(w *answer, r *http.Request, n newToken) error {
 
 var errNoToken = &failure{status: http.StatusNotFound, code: codeTokenNotFound, detail: "there is no such token: it was revoked, was evicted or never existed"}
 
-func (h *Handler) deleteToken(w *answer, r *http.Request, arg string) error {
+func (h *Handler) deleteToken(w *response, r *http.Request, arg string) error {
 	id, err := strconv.ParseUint(arg, 10, 64)
 	if err != nil {
 		return errNoToken
 	}
 	return h.changeAccess(w, r, accessChange{
-		make: func(context.Context) (*commandpb.Command, error) {
+		build: func(context.Context) (*commandpb.Command, error) {
 			if _, found := h.rules().Token(id); !found {
 				return nil, errNoToken
 			}
 			return command.RevokeTokens(id), nil
 		},
-		reply: h.answerChanged,
+		reply: h.sendAccessChanged,
 	})
 }
 
@@ -204,14 +204,14 @@ const (
 	// Uses are recorded in batches.
 	useDelay      = time.Second
 	useRetry      = 10 * time.Second
-	usesTogether  = 100
+	useBatchSize  = 100
 	useLogTimeout = 5 * time.Second
 )
 
 // tokenUses records token use in the log in the background, so that no request waits for it.
 type tokenUses struct {
-	behind *background
-	note   func(ctx context.Context, uses map[uint64]int64) error
+	background *background
+	record     func(ctx context.Context, uses map[uint64]int64) error
 
 	mu      sync.Mutex
 	waiting map[uint64]int64 // Unix milliseconds by token id; nil if nothing is queued
@@ -219,15 +219,15 @@ type tokenUses struct {
 
 // add queues a use of a token.
 func (u *tokenUses) add(token uint64, at time.Time) {
-	u.wait(map[uint64]int64{token: at.UnixMilli()}, useDelay) //nolint:forbidigo // nodes have no other clock in common
+	u.enqueue(map[uint64]int64{token: at.UnixMilli()}, useDelay) //nolint:forbidigo // nodes have no other clock in common
 }
 
-func (u *tokenUses) wait(uses map[uint64]int64, d time.Duration) {
+func (u *tokenUses) enqueue(uses map[uint64]int64, d time.Duration) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.waiting == nil {
 		u.waiting = map[uint64]int64{}
-		u.behind.after(d, u.send)
+		u.background.after(d, u.send)
 	}
 	for token, at := range uses {
 		u.waiting[token] = max(at, u.waiting[token])
@@ -241,13 +241,13 @@ func (u *tokenUses) send(ctx context.Context) {
 	u.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, useLogTimeout)
 	defer cancel()
-	if u.note(ctx, uses) != nil {
-		u.wait(uses, useRetry)
+	if u.record(ctx, uses) != nil {
+		u.enqueue(uses, useRetry)
 	}
 }
 
 // recordUses asks the leader to record when tokens were used.
-func (h *Handler) noteUses(ctx context.Context, uses map[uint64]int64) error {
+func (h *Handler) recordUses(ctx context.Context, uses map[uint64]int64) error {
 	leader, err := h.knownLeader()
 	if err != nil {
 		return err
@@ -271,15 +271,15 @@ func (h *Handler) proposeUses(ctx context.Context, uses map[uint64]int64) error 
 	for token, at := range uses {
 		commands = append(commands, command.UseToken(token, at))
 	}
-	for some := range slices.Chunk(commands, usesTogether) {
-		if _, err := h.node.ProposeAll(ctx, some); err != nil {
+	for batch := range slices.Chunk(commands, useBatchSize) {
+		if _, err := h.node.ProposeAll(ctx, batch); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (h *Handler) postTokenUse(w *answer, r *http.Request, _ string) error {
+func (h *Handler) postTokenUse(w *response, r *http.Request, _ string) error {
 	body, err := h.readJSON(w, r)
 	if err != nil {
 		return err
@@ -288,7 +288,7 @@ func (h *Handler) postTokenUse(w *answer, r *http.Request, _ string) error {
 	if err := json.Unmarshal(body, &uses); err != nil {
 		return badRequest(codeInvalidType, "the body must be an object that maps token ids to times")
 	}
-	ctx, cancel := w.within(r, useLogTimeout)
+	ctx, cancel := w.withTimeout(r, useLogTimeout)
 	defer cancel()
 	if err := h.proposeUses(ctx, uses); err != nil {
 		return err

@@ -16,8 +16,8 @@ import (
 )
 
 // postTxn applies one of a transaction's branches.
-func (h *Handler) postTxn(w *answer, r *http.Request, _ string) error {
-	if done, err := h.sendAway(w, r); done || err != nil {
+func (h *Handler) postTxn(w *response, r *http.Request, _ string) error {
+	if done, err := h.referEarly(w, r); done || err != nil {
 		return err
 	}
 	body, err := h.readJSON(w, r)
@@ -29,37 +29,37 @@ func (h *Handler) postTxn(w *answer, r *http.Request, _ string) error {
 		return err
 	}
 	c := command.Txn(txn.Compare, txn.Success, txn.Failure)
-	reply := func(w *answer, result fsm.Result) error {
+	reply := func(w *response, result fsm.Result) error {
 		h.send(w, http.StatusOK, typeJSON, appendTxnResponse(nil, txn, result))
 		return nil
 	}
-	if n, ok := h.node.(looks); ok && command.ReadsOnly(txn) {
+	if n, ok := h.node.(readOnlyEvaluator); ok && command.ReadsOnly(txn) {
 		if err := setIdempotency(r, body, c); err != nil {
 			return err
 		}
-		return h.look(w, r, n, c, reply)
+		return h.serveReadOnlyTxn(w, r, n, c, reply)
 	}
 	return h.write(w, r, body, c, reply)
 }
 
 // readOnlyEvaluator is an optional interface of a [Node].
-type looks interface {
+type readOnlyEvaluator interface {
 	Look(c *commandpb.Command) fsm.Result
 }
 
 // serveReadOnlyTxn serves a read-only transaction on any node, without a log entry. It is safe to
 // repeat, so it needs no idempotency key.
-func (h *Handler) look(w *answer, r *http.Request, n looks, c *commandpb.Command, reply replyFunc) error {
-	ctx, cancel := w.within(r, h.opts.RequestTimeout)
+func (h *Handler) serveReadOnlyTxn(w *response, r *http.Request, n readOnlyEvaluator, c *commandpb.Command, reply replyFunc) error {
+	ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
 	defer cancel()
-	if _, err := h.untilReadable(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}); err != nil {
+	if _, err := h.awaitReadable(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}); err != nil {
 		return readFailure(err)
 	}
 	u, err := h.userOf(w, r)
 	if err != nil {
 		return err
 	}
-	return h.answerResult(w, n.Look(command.As(&commandpb.Command{Op: c.Op}, u.ID())), reply)
+	return h.sendResult(w, n.Look(command.As(&commandpb.Command{Op: c.Op}, u.ID())), reply)
 }
 
 const txnExample = `send a JSON object such as {"compare":[{"key":"a","target":"exists","op":"=","value":false}],"success":[{"op":"put","key":"a","value":"1"}]}`
@@ -100,8 +100,8 @@ func decodeTxn(body []byte, l fsm.Limits) (*commandpb.Txn, error) {
 }
 
 func checkLength(t *commandpb.Txn, l fsm.Limits) error {
-	if most := max(len(t.GetCompare()), len(t.GetSuccess()), len(t.GetFailure())); most > l.Operations {
-		return tooLarge(codeTooManyOperations, "compare, success and failure may have at most %d entries each (the setting max_operations, which PATCH /settings changes), not %d", l.Operations, most)
+	if longest := max(len(t.GetCompare()), len(t.GetSuccess()), len(t.GetFailure())); longest > l.Operations {
+		return tooLarge(codeTooManyOperations, "compare, success and failure may have at most %d entries each (the setting max_operations, which PATCH /settings changes), not %d", l.Operations, longest)
 	}
 	return nil
 }

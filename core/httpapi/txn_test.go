@@ -123,8 +123,8 @@ func TestBadTxns(t *testing.T) {
 	})
 }
 
-// Whatever a client of the wire types sends is read as it was meant, and nothing
-// that is read can be anything else than text and steps that there are.
+// Whatever a client of the wire types sends is decoded as intended, and decoding yields only valid
+// text and known operations.
 func FuzzTxn(f *testing.F) {
 	f.Add([]byte(`{"compare":[{"key":"a","target":"value","op":"=","value":"1"}],"success":[{"op":"put","key":"b","value":"c"}],"failure":[{"op":"delete_range","prefix":"a"}]}`))
 	f.Add([]byte(`{"success":[{"op":"delete_range","key":"YQ==","to":"","encoding":"base64"}, {"op":"get","key":"\ud83d\ude00"}]}`))
@@ -155,7 +155,7 @@ func FuzzTxn(f *testing.F) {
 	})
 }
 
-// The answers written by hand are what the wire types would write.
+// The hand-written encoders produce what the wire types would.
 func TestKeyValueJSON(t *testing.T) {
 	for _, kv := range []fsm.KeyValue{
 		{Key: "a", Value: []byte("<&>\u2028"), CreateRevision: 1, ModRevision: 2, Version: 3, Lease: 4},
@@ -176,18 +176,18 @@ func TestKeyValueJSON(t *testing.T) {
 	}
 }
 
-// lookingNode carries out what only reads.
+// lookingNode evaluates read-only transactions.
 type lookingNode struct{ stateNode }
 
 func (n lookingNode) Look(c *commandpb.Command) fsm.Result { return n.state.Look(c) }
 
-// A transaction that only reads takes no place in the log, and is answered by any node.
-func TestTxnThatOnlyReads(t *testing.T) {
+// A read-only transaction needs no log entry, and any node serves it.
+func TestReadOnlyTxn(t *testing.T) {
 	n := newStateNode()
 	h := New(lookingNode{n}, Options{})
 	run(t, h, []step{{"PUT", "/key/a", "", "1", 200, `{"revision":1}`, `"1"`}})
 	written := len(n.proposals)
-	n.leader = &node.Peer{ID: "n2", HTTPAddr: "127.0.0.1:1"} // where nobody answers
+	n.leader = &node.Peer{ID: "n2", HTTPAddr: "127.0.0.1:1"} // unreachable
 	run(t, h, []step{
 		{
 			"POST", "/txn", "", `{"compare":[{"key":"a","target":"value","op":"=","value":"1"}],"success":[{"op":"get_range","prefix":"a","count_only":true}],"failure":[{"op":"get","key":"b"}]}`,

@@ -23,9 +23,9 @@ func wireUser(u *access.User) api.User {
 	return api.User{Name: u.Name(), Roles: append([]string{}, u.Roles()...), HasPassword: u.Password() != ""}
 }
 
-func (h *Handler) getUsers(w *answer, r *http.Request, _ string) error {
-	rules, elsewhere, err := h.beforeRules(w, r)
-	if elsewhere || err != nil {
+func (h *Handler) getUsers(w *response, r *http.Request, _ string) error {
+	rules, handled, err := h.beforeRules(w, r)
+	if handled || err != nil {
 		return err
 	}
 	all := api.Users{Users: []api.User{}}
@@ -36,12 +36,12 @@ func (h *Handler) getUsers(w *answer, r *http.Request, _ string) error {
 }
 
 // getUser returns a user. Users may read themselves, and root may read all.
-func (h *Handler) getUser(w *answer, r *http.Request, name string) error {
-	rules, elsewhere, err := h.beforeRules(w, r)
-	if elsewhere || err != nil {
+func (h *Handler) getUser(w *response, r *http.Request, name string) error {
+	rules, handled, err := h.beforeRules(w, r)
+	if handled || err != nil {
 		return err
 	}
-	err = h.allow(w, r, func(s *sender) error {
+	err = h.authorize(w, r, func(s *sender) error {
 		if s.user != nil && s.user.Name() == name {
 			return nil
 		}
@@ -53,7 +53,7 @@ func (h *Handler) getUser(w *answer, r *http.Request, name string) error {
 	return h.sendUser(w, rules, name)
 }
 
-func (h *Handler) sendUser(w *answer, rules *access.Rules, name string) error {
+func (h *Handler) sendUser(w *response, rules *access.Rules, name string) error {
 	u, found := rules.User(name)
 	if !found {
 		return access.ErrNoUser
@@ -61,30 +61,30 @@ func (h *Handler) sendUser(w *answer, rules *access.Rules, name string) error {
 	return h.sendJSON(w, http.StatusOK, typeJSON, wireUser(u))
 }
 
-func (h *Handler) postUser(w *answer, r *http.Request, _ string) error {
-	var asked api.NewUser
-	body, err := h.readObject(w, r, &asked, `{"name":"anna","password":"...","roles":["app"]}`)
+func (h *Handler) postUser(w *response, r *http.Request, _ string) error {
+	var req api.NewUser
+	body, err := h.readObject(w, r, &req, `{"name":"anna","password":"...","roles":["app"]}`)
 	if err != nil {
 		return err
 	}
-	if err := access.CheckName(asked.Name); err != nil {
+	if err := access.CheckName(req.Name); err != nil {
 		return err
 	}
-	if err := checkHash(asked.Password, asked.PasswordHash); err != nil {
+	if err := checkHash(req.Password, req.PasswordHash); err != nil {
 		return err
 	}
 	return h.changeAccess(w, r, accessChange{
 		body: body,
-		make: func(ctx context.Context) (*commandpb.Command, error) {
-			u := &commandpb.User{Name: asked.Name, Roles: asked.Roles, Password: asked.PasswordHash}
-			if asked.Password != "" {
-				if u.Password, err = credentials.Hash(ctx, asked.Password); err != nil {
-					return nil, notHashed(err)
+		build: func(ctx context.Context) (*commandpb.Command, error) {
+			u := &commandpb.User{Name: req.Name, Roles: req.Roles, Password: req.PasswordHash}
+			if req.Password != "" {
+				if u.Password, err = credentials.Hash(ctx, req.Password); err != nil {
+					return nil, hashFailure(err)
 				}
 			}
 			return command.AddUser(u), nil
 		},
-		reply: func(w *answer, rules *access.Rules, _ fsm.Result) error { return h.sendUser(w, rules, asked.Name) },
+		reply: func(w *response, rules *access.Rules, _ fsm.Result) error { return h.sendUser(w, rules, req.Name) },
 	})
 }
 
@@ -100,7 +100,7 @@ func checkHash(password, hash string) error {
 }
 
 // hashFailure converts an error from hashing a password. Nothing was proposed.
-func notHashed(err error) error {
+func hashFailure(err error) error {
 	if errors.Is(err, credentials.ErrPassword) {
 		return err
 	}
@@ -110,48 +110,48 @@ func notHashed(err error) error {
 	}
 }
 
-func (h *Handler) deleteUser(w *answer, r *http.Request, name string) error {
-	return h.changeAccess(w, r, accessChange{make: made(command.DeleteUser(name)), reply: h.answerChanged})
+func (h *Handler) deleteUser(w *response, r *http.Request, name string) error {
+	return h.changeAccess(w, r, accessChange{build: fixedCommand(command.DeleteUser(name)), reply: h.sendAccessChanged})
 }
 
 // putPassword lets users change their own password if they know the current one, so that a leaked
 // token is not enough to lock its user out.
-func (h *Handler) putPassword(w *answer, r *http.Request, name string) error {
-	var asked api.Password
-	body, err := h.readObject(w, r, &asked, `{"password":"...","current":"..."}`)
+func (h *Handler) putPassword(w *response, r *http.Request, name string) error {
+	var req api.Password
+	body, err := h.readObject(w, r, &req, `{"password":"...","current":"..."}`)
 	if err != nil {
 		return err
 	}
-	if err := checkHash(asked.Password, asked.PasswordHash); err != nil {
+	if err := checkHash(req.Password, req.PasswordHash); err != nil {
 		return err
 	}
-	if asked.PasswordHash != "" { // a hash determines the cost of each login
-		err = h.allow(w, r, root.check)
+	if req.PasswordHash != "" { // a hash determines the cost of each login
+		err = h.authorize(w, r, root.check)
 	} else {
-		err = h.checkCurrent(w, r, name, asked.Current)
+		err = h.checkCurrent(w, r, name, req.Current)
 	}
 	if err != nil {
 		return err
 	}
 	return h.changeAccess(w, r, accessChange{
 		body: body, as: h.asNode(w, r),
-		make: func(ctx context.Context) (*commandpb.Command, error) {
-			if asked.PasswordHash != "" {
-				return command.SetPassword(name, asked.PasswordHash), nil
+		build: func(ctx context.Context) (*commandpb.Command, error) {
+			if req.PasswordHash != "" {
+				return command.SetPassword(name, req.PasswordHash), nil
 			}
-			hash, err := credentials.Hash(ctx, asked.Password)
+			hash, err := credentials.Hash(ctx, req.Password)
 			if err != nil {
-				return nil, notHashed(err)
+				return nil, hashFailure(err)
 			}
 			return command.SetPassword(name, hash), nil
 		},
-		reply: func(w *answer, rules *access.Rules, _ fsm.Result) error { return h.sendUser(w, rules, name) },
+		reply: func(w *response, rules *access.Rules, _ fsm.Result) error { return h.sendUser(w, rules, name) },
 	})
 }
 
 // asNode returns [access.Everybody] if a node is acting for itself, and otherwise nil. The holder
 // of a node's key can do everything, including resetting a lost root password.
-func (h *Handler) asNode(w *answer, r *http.Request) *access.User {
+func (h *Handler) asNode(w *response, r *http.Request) *access.User {
 	if !h.rules().Enforced() {
 		return nil
 	}
@@ -163,12 +163,12 @@ func (h *Handler) asNode(w *answer, r *http.Request) *access.User {
 
 // checkCurrent checks the current password on the node that the client is connected to, so that
 // guesses are rate limited by the client's address.
-func (h *Handler) checkCurrent(w *answer, r *http.Request, name, current string) error {
-	return h.allow(w, r, func(s *sender) error {
+func (h *Handler) checkCurrent(w *response, r *http.Request, name, current string) error {
+	return h.authorize(w, r, func(s *sender) error {
 		if s.node {
 			return nil
 		}
-		u, err := s.who()
+		u, err := s.requireUser()
 		if err != nil || s.peer || u.IsRoot() {
 			return err
 		}
@@ -182,18 +182,18 @@ func (h *Handler) checkCurrent(w *answer, r *http.Request, name, current string)
 	})
 }
 
-func (h *Handler) putUserRole(w *answer, r *http.Request, name string) error {
+func (h *Handler) putUserRole(w *response, r *http.Request, name string) error {
 	return h.changeUserRole(w, r, name, command.GrantRole)
 }
 
-func (h *Handler) deleteUserRole(w *answer, r *http.Request, name string) error {
+func (h *Handler) deleteUserRole(w *response, r *http.Request, name string) error {
 	return h.changeUserRole(w, r, name, command.RevokeRole)
 }
 
-func (h *Handler) changeUserRole(w *answer, r *http.Request, name string, change func(user, role string) *commandpb.Command) error {
+func (h *Handler) changeUserRole(w *response, r *http.Request, name string, change func(user, role string) *commandpb.Command) error {
 	return h.changeAccess(w, r, accessChange{
-		make:  made(change(name, lastSegment(r.URL))),
-		reply: func(w *answer, rules *access.Rules, _ fsm.Result) error { return h.sendUser(w, rules, name) },
+		build: fixedCommand(change(name, lastSegment(r.URL))),
+		reply: func(w *response, rules *access.Rules, _ fsm.Result) error { return h.sendUser(w, rules, name) },
 	})
 }
 
@@ -229,9 +229,9 @@ func rightOf(name string) (commandpb.Right, error) {
 	return right, nil
 }
 
-func (h *Handler) getRoles(w *answer, r *http.Request, _ string) error {
-	rules, elsewhere, err := h.beforeRules(w, r)
-	if elsewhere || err != nil {
+func (h *Handler) getRoles(w *response, r *http.Request, _ string) error {
+	rules, handled, err := h.beforeRules(w, r)
+	if handled || err != nil {
 		return err
 	}
 	all := api.Roles{Roles: []api.Role{{Name: access.Root, Permissions: []api.Permission{}, Rights: []string{}}}}
@@ -243,12 +243,12 @@ func (h *Handler) getRoles(w *answer, r *http.Request, _ string) error {
 }
 
 // getRole returns a role. Users may read their own roles, and root may read all.
-func (h *Handler) getRole(w *answer, r *http.Request, name string) error {
-	rules, elsewhere, err := h.beforeRules(w, r)
-	if elsewhere || err != nil {
+func (h *Handler) getRole(w *response, r *http.Request, name string) error {
+	rules, handled, err := h.beforeRules(w, r)
+	if handled || err != nil {
 		return err
 	}
-	err = h.allow(w, r, func(s *sender) error {
+	err = h.authorize(w, r, func(s *sender) error {
 		if s.user != nil && slices.Contains(s.user.Roles(), name) {
 			return nil
 		}
@@ -260,7 +260,7 @@ func (h *Handler) getRole(w *answer, r *http.Request, name string) error {
 	return h.sendRole(w, rules, name)
 }
 
-func (h *Handler) sendRole(w *answer, rules *access.Rules, name string) error {
+func (h *Handler) sendRole(w *response, rules *access.Rules, name string) error {
 	role, found := rules.Role(name)
 	if !found {
 		return access.ErrNoRole
@@ -268,64 +268,64 @@ func (h *Handler) sendRole(w *answer, rules *access.Rules, name string) error {
 	return h.sendJSON(w, http.StatusOK, typeJSON, wireRole(role))
 }
 
-func (h *Handler) postRole(w *answer, r *http.Request, _ string) error {
-	var asked api.Role
-	body, err := h.readObject(w, r, &asked, `{"name":"app","permissions":[{"access":"readwrite","prefix":"app/"}]}`)
+func (h *Handler) postRole(w *response, r *http.Request, _ string) error {
+	var req api.Role
+	body, err := h.readObject(w, r, &req, `{"name":"app","permissions":[{"access":"readwrite","prefix":"app/"}]}`)
 	if err != nil {
 		return err
 	}
-	if err := access.CheckName(asked.Name); err != nil {
+	if err := access.CheckName(req.Name); err != nil {
 		return err
 	}
-	role := &commandpb.Role{Name: asked.Name}
-	for _, p := range asked.Permissions {
+	role := &commandpb.Role{Name: req.Name}
+	for _, p := range req.Permissions {
 		role.Permissions = append(role.Permissions, permissionOf(p))
 	}
-	for _, name := range asked.Rights {
+	for _, name := range req.Rights {
 		right, err := rightOf(name)
 		if err != nil {
 			return err
 		}
 		role.Rights = append(role.Rights, right)
 	}
-	return h.changeRole(w, r, body, asked.Name, command.AddRole(role))
+	return h.changeRole(w, r, body, req.Name, command.AddRole(role))
 }
 
-func (h *Handler) changeRole(w *answer, r *http.Request, body []byte, name string, c *commandpb.Command) error {
+func (h *Handler) changeRole(w *response, r *http.Request, body []byte, name string, c *commandpb.Command) error {
 	return h.changeAccess(w, r, accessChange{
-		body: body, make: made(c),
-		reply: func(w *answer, rules *access.Rules, _ fsm.Result) error { return h.sendRole(w, rules, name) },
+		body: body, build: fixedCommand(c),
+		reply: func(w *response, rules *access.Rules, _ fsm.Result) error { return h.sendRole(w, rules, name) },
 	})
 }
 
-func (h *Handler) deleteRole(w *answer, r *http.Request, name string) error {
-	return h.changeAccess(w, r, accessChange{make: made(command.DeleteRole(name)), reply: h.answerChanged})
+func (h *Handler) deleteRole(w *response, r *http.Request, name string) error {
+	return h.changeAccess(w, r, accessChange{build: fixedCommand(command.DeleteRole(name)), reply: h.sendAccessChanged})
 }
 
-func (h *Handler) postGrant(w *answer, r *http.Request, name string) error {
+func (h *Handler) postGrant(w *response, r *http.Request, name string) error {
 	return h.changeGrant(w, r, name, command.Grant)
 }
 
-func (h *Handler) postRevoke(w *answer, r *http.Request, name string) error {
+func (h *Handler) postRevoke(w *response, r *http.Request, name string) error {
 	return h.changeGrant(w, r, name, command.Revoke)
 }
 
-func (h *Handler) changeGrant(w *answer, r *http.Request, name string, change func(*commandpb.RolePermission) *commandpb.Command) error {
+func (h *Handler) changeGrant(w *response, r *http.Request, name string, change func(*commandpb.RolePermission) *commandpb.Command) error {
 	const example = `{"permission":{"access":"read","prefix":"app/"}} or {"right":"backup"}`
-	var asked api.Grant
-	body, err := h.readObject(w, r, &asked, example)
+	var req api.Grant
+	body, err := h.readObject(w, r, &req, example)
 	if err != nil {
 		return err
 	}
-	if asked.Permission == nil && asked.Right == "" {
+	if req.Permission == nil && req.Right == "" {
 		return badRequest(codeMissingField, "the body has neither a permission nor a right: send a JSON object such as %s", example)
 	}
 	of := &commandpb.RolePermission{Role: name}
-	if asked.Permission != nil {
-		of.Permission = permissionOf(*asked.Permission)
+	if req.Permission != nil {
+		of.Permission = permissionOf(*req.Permission)
 	}
-	if asked.Right != "" {
-		if of.Right, err = rightOf(asked.Right); err != nil {
+	if req.Right != "" {
+		if of.Right, err = rightOf(req.Right); err != nil {
 			return err
 		}
 	}
@@ -336,18 +336,18 @@ func (h *Handler) changeGrant(w *answer, r *http.Request, name string, change fu
 // the leader, regardless of Forward, because a redirect would send a password twice. The leader
 // builds the command, since passwords are hashed and secrets generated where they are proposed.
 type accessChange struct {
-	body []byte       // as received, for forwarding
-	as   *access.User // the acting user; nil means the sender
-	make func(ctx context.Context) (*commandpb.Command, error)
+	body  []byte       // as received, for forwarding
+	as    *access.User // the acting user; nil means the sender
+	build func(ctx context.Context) (*commandpb.Command, error)
 	// reply writes the response, given the rules after the change.
-	reply func(w *answer, rules *access.Rules, result fsm.Result) error
+	reply func(w *response, rules *access.Rules, result fsm.Result) error
 	// relayed is passed to [leaderCall].
 	relayed func(body []byte)
 }
 
-func (h *Handler) changeAccess(w *answer, r *http.Request, c accessChange) error {
+func (h *Handler) changeAccess(w *response, r *http.Request, c accessChange) error {
 	return h.onLeader(w, r, leaderCall{
-		body: c.body, timeout: h.opts.RequestTimeout, forward: Proxy, learn: true, relayed: c.relayed,
+		body: c.body, timeout: h.opts.RequestTimeout, forward: Proxy, syncRules: true, relayed: c.relayed,
 		do: func(ctx context.Context) error {
 			u := c.as
 			if u == nil {
@@ -356,11 +356,11 @@ func (h *Handler) changeAccess(w *answer, r *http.Request, c accessChange) error
 					return err
 				}
 			}
-			made, err := c.make(ctx)
+			made, err := c.build(ctx)
 			if err != nil {
 				return err
 			}
-			return h.propose(ctx, w, command.As(made, u.ID()), func(w *answer, result fsm.Result) error {
+			return h.propose(ctx, w, command.As(made, u.ID()), func(w *response, result fsm.Result) error {
 				return c.reply(w, h.rules(), result)
 			})
 		},
@@ -368,16 +368,16 @@ func (h *Handler) changeAccess(w *answer, r *http.Request, c accessChange) error
 }
 
 // fixedCommand is the build function for a command that is known in advance.
-func made(c *commandpb.Command) func(context.Context) (*commandpb.Command, error) {
+func fixedCommand(c *commandpb.Command) func(context.Context) (*commandpb.Command, error) {
 	return func(context.Context) (*commandpb.Command, error) { return c, nil }
 }
 
-func (h *Handler) answerChanged(w *answer, _ *access.Rules, result fsm.Result) error {
-	return h.answerWritten(w, result)
+func (h *Handler) sendAccessChanged(w *response, _ *access.Rules, result fsm.Result) error {
+	return h.sendWritten(w, result)
 }
 
 // readObject decodes the body of r into v like [decodeObject], and returns it for forwarding.
-func (h *Handler) readObject(w *answer, r *http.Request, v any, example string) ([]byte, error) {
+func (h *Handler) readObject(w *response, r *http.Request, v any, example string) ([]byte, error) {
 	body, err := h.readJSON(w, r)
 	if err != nil {
 		return nil, err
@@ -408,51 +408,51 @@ func decodeObject(body []byte, v any, example string) error {
 }
 
 // beforeRules is beforeRead for reads of the access rules.
-func (h *Handler) beforeRules(w *answer, r *http.Request) (rules *access.Rules, elsewhere bool, err error) {
-	how, elsewhere, err := h.beforeRead(w, r, 0)
-	if elsewhere || err != nil {
-		return nil, elsewhere, err
+func (h *Handler) beforeRules(w *response, r *http.Request) (rules *access.Rules, handled bool, err error) {
+	info, handled, err := h.beforeRead(w, r, 0)
+	if handled || err != nil {
+		return nil, handled, err
 	}
-	setReadHeaders(w.Header(), how, node.Read{Revision: h.node.Revision(), Term: h.node.Term()})
+	setReadHeaders(w.Header(), info, node.Read{Revision: h.node.Revision(), Term: h.node.Term()})
 	return h.rules(), false, nil
 }
 
-func (h *Handler) getAccess(w *answer, r *http.Request, _ string) error {
-	rules, elsewhere, err := h.beforeRules(w, r)
-	if elsewhere || err != nil {
+func (h *Handler) getAccess(w *response, r *http.Request, _ string) error {
+	rules, handled, err := h.beforeRules(w, r)
+	if handled || err != nil {
 		return err
 	}
 	return h.sendJSON(w, http.StatusOK, typeJSON, api.Access{Enforced: rules.Enforced()})
 }
 
 // patchAccess enables or disables access control.
-func (h *Handler) patchAccess(w *answer, r *http.Request, _ string) error {
-	var asked struct{ Enforced *bool }
-	body, err := h.readObject(w, r, &asked, `{"enforced":true}`)
+func (h *Handler) patchAccess(w *response, r *http.Request, _ string) error {
+	var req struct{ Enforced *bool }
+	body, err := h.readObject(w, r, &req, `{"enforced":true}`)
 	if err != nil {
 		return err
 	}
-	if asked.Enforced == nil {
+	if req.Enforced == nil {
 		return badRequest(codeMissingField, `missing field "enforced": send {"enforced":true} or {"enforced":false}`)
 	}
 	return h.changeAccess(w, r, accessChange{
 		body: body,
-		make: func(context.Context) (*commandpb.Command, error) {
-			if *asked.Enforced {
-				if err := h.checkEnforceable(h.proven()); err != nil {
+		build: func(context.Context) (*commandpb.Command, error) {
+			if *req.Enforced {
+				if err := h.checkEnforceable(h.isSecured()); err != nil {
 					return nil, err
 				}
 			}
-			return command.Enforce(*asked.Enforced), nil
+			return command.Enforce(*req.Enforced), nil
 		},
-		reply: func(w *answer, rules *access.Rules, _ fsm.Result) error {
+		reply: func(w *response, rules *access.Rules, _ fsm.Result) error {
 			return h.sendJSON(w, http.StatusOK, typeJSON, api.Access{Enforced: rules.Enforced()})
 		},
 	})
 }
 
 // isSecured reports whether nodes authenticate each other and passwords are encrypted in transit.
-func (h *Handler) proven() bool {
+func (h *Handler) isSecured() bool {
 	return h.opts.PeerNode != nil && (h.opts.Encryption == nil || h.opts.Encryption.Required())
 }
 
@@ -460,7 +460,7 @@ func (h *Handler) proven() bool {
 // passwords in plain text anyway. It also allows a single node without certificates, since no other
 // node forwards requests to it. In that case no node can join until done is called.
 func (h *Handler) MayEnforce() (done func(), err error) {
-	if h.proven() {
+	if h.isSecured() {
 		return func() {}, h.checkEnforceable(true)
 	}
 	if !h.joining.TryLock() {
@@ -475,8 +475,8 @@ func (h *Handler) MayEnforce() (done func(), err error) {
 }
 
 // checkEnforceable refuses to enable access control if that would lock out nodes or users.
-func (h *Handler) checkEnforceable(toldApart bool) error {
-	if h.opts.Credentials == nil || !toldApart {
+func (h *Handler) checkEnforceable(secured bool) error {
+	if h.opts.Credentials == nil || !secured {
 		return &failure{
 			status: http.StatusConflict, code: codeNotSecured,
 			detail: "access control requires mutual TLS between nodes and TLS for clients: run keyval secure, or start each node with -raft-ca and -http-cert; nothing was changed",
@@ -484,12 +484,12 @@ func (h *Handler) checkEnforceable(toldApart bool) error {
 	}
 	rules := h.rules()
 	tokens := rules.Tokens()
-	enters := func(u *access.User) bool {
+	canLogIn := func(u *access.User) bool {
 		return u.IsRoot() && (u.Password() != "" || h.opts.CertificateUser != nil || slices.ContainsFunc(tokens, func(t *commandpb.Token) bool {
 			return t.GetUser() == u.ID() && t.GetKind() != commandpb.Token_KIND_JOIN
 		}))
 	}
-	if slices.ContainsFunc(rules.Users(), enters) {
+	if slices.ContainsFunc(rules.Users(), canLogIn) {
 		return nil
 	}
 	return &failure{
@@ -501,7 +501,7 @@ func (h *Handler) checkEnforceable(toldApart bool) error {
 // checkJoinable refuses a second node if the first enforces access without certificates, and so
 // could not trust the user of a forwarded request.
 func (h *Handler) checkJoinable() error {
-	if h.proven() || !h.rules().Enforced() {
+	if h.isSecured() || !h.rules().Enforced() {
 		return nil
 	}
 	return &failure{

@@ -31,7 +31,7 @@ const headerLastEventID = "Last-Event-ID"
 var watchParams = []string{"key", "prefix", "from", "to", "since", "wait"}
 
 // maxPollWait is the longest that a long poll may wait.
-const longestPoll = 10 * time.Minute
+const maxPollWait = 10 * time.Minute
 
 // watchRequest is a parsed GET /watch request.
 type watchRequest struct {
@@ -41,7 +41,7 @@ type watchRequest struct {
 }
 
 // getWatch serves the changes of a range from this node's own state.
-func (h *Handler) getWatch(w *answer, r *http.Request, _ string) error {
+func (h *Handler) getWatch(w *response, r *http.Request, _ string) error {
 	q, err := parseWatch(r)
 	if err != nil {
 		return err
@@ -51,12 +51,12 @@ func (h *Handler) getWatch(w *answer, r *http.Request, _ string) error {
 	if q.since != nil {
 		after = *q.since
 	}
-	ctx, cancel := w.within(r, h.opts.RequestTimeout)
+	ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
 	_, err = h.leader.ReadBarrier(ctx, node.ReadOptions{MinRevision: after.Revision})
 	cancel()
 	var lost *failure // the first event for an EventSource
 	if err != nil {
-		if lost = h.watchFailure(err); lost.status != http.StatusGone || !asksForEvents(r) {
+		if lost = h.watchFailure(err); lost.status != http.StatusGone || !wantsEventStream(r) {
 			return lost
 		}
 		q.since = nil
@@ -106,15 +106,15 @@ func parseWatch(r *http.Request) (q watchRequest, err error) {
 	}
 	if p.has("wait") {
 		q.wait, err = time.ParseDuration(p.text("wait"))
-		if err != nil || q.wait <= 0 || q.wait > longestPoll {
-			p.fail("wait=%s is not a positive duration of at most %v: give one with a unit, such as 30s", url.QueryEscape(p.text("wait")), longestPoll)
+		if err != nil || q.wait <= 0 || q.wait > maxPollWait {
+			p.fail("wait=%s is not a positive duration of at most %v: give one with a unit, such as 30s", url.QueryEscape(p.text("wait")), maxPollWait)
 		}
 	}
 	return q, p.err
 }
 
 // resyncAdvice ends the problem detail for a watch that has missed changes.
-const readAnew = ", and watch since the " + headerRevision + " of that response"
+const resyncAdvice = ", and watch since the " + headerRevision + " of that response"
 
 // watchFailure converts the error of a watch that cannot continue.
 func (h *Handler) watchFailure(err error) *failure {
@@ -134,12 +134,12 @@ func (h *Handler) watchFailure(err error) *failure {
 	case errors.As(err, &compacted):
 		return &failure{
 			status: http.StatusGone, code: codeCompacted, oldest: compacted.Oldest,
-			detail: fmt.Sprintf("%v: this watch has missed earlier changes. Read the keys again%s", err, readAnew),
+			detail: fmt.Sprintf("%v: this watch has missed earlier changes. Read the keys again%s", err, resyncAdvice),
 		}
 	case errors.As(err, &restored):
 		return &failure{
 			status: http.StatusGone, code: codeCompacted, newest: &restored.Newest,
-			detail: fmt.Sprintf("%v. Read the keys again%s", err, readAnew),
+			detail: fmt.Sprintf("%v. Read the keys again%s", err, resyncAdvice),
 		}
 	}
 	return asFailure(readFailure(err))
@@ -199,19 +199,19 @@ const pollBytes = 1 << 20
 
 // poll collects the response to a long poll.
 type poll struct {
-	watch  *watch.Watch
-	answer api.Events
+	watch    *watch.Watch
+	response api.Events
 }
 
-func (h *Handler) poll(w *answer, r *http.Request, watched *watch.Watch, q watchRequest) error {
-	allowTime(w, q.wait)
-	p := &poll{watch: watched, answer: api.Events{Events: []api.Event{}}}
-	p.reach(watched.At())
-	ctx, cancel := w.within(r, q.wait+answerMargin)
+func (h *Handler) poll(w *response, r *http.Request, watched *watch.Watch, q watchRequest) error {
+	extendWriteDeadline(w, q.wait)
+	p := &poll{watch: watched, response: api.Events{Events: []api.Event{}}}
+	p.advance(watched.At())
+	ctx, cancel := w.withTimeout(r, q.wait+responseMargin)
 	defer cancel()
 	ctx, revoke := context.WithCancelCause(ctx)
 	defer revoke(nil)
-	defer h.admitted(w, r).guard(mayWatch(q.keys), revoke)()
+	defer h.admittedAuth(w, r).guard(mayWatch(q.keys), revoke)()
 	err := watched.Follow(ctx, p, q.wait)
 	if lost := lostAccess(ctx); lost != nil {
 		return h.watchFailure(lost)
@@ -222,32 +222,32 @@ func (h *Handler) poll(w *answer, r *http.Request, watched *watch.Watch, q watch
 	if err := h.mayReadAll(w, r, q.keys.From, q.keys.To); err != nil { // permissions may have changed
 		return err
 	}
-	w.Header()[headerRevision] = []string{formatPosition(fsm.Position{Revision: p.answer.Revision})}
-	return h.sendJSON(w, http.StatusOK, typeJSON, p.answer)
+	w.Header()[headerRevision] = []string{formatPosition(fsm.Position{Revision: p.response.Revision})}
+	return h.sendJSON(w, http.StatusOK, typeJSON, p.response)
 }
 
-func (p *poll) reach(at fsm.Position) {
-	p.answer.Revision, p.answer.Next = at.Revision, formatPosition(at)
+func (p *poll) advance(at fsm.Position) {
+	p.response.Revision, p.response.Next = at.Revision, formatPosition(at)
 }
 
 // Changes implements [watch.Delivery].
 func (p *poll) Changes(after fsm.Position) (fsm.Position, bool, error) {
 	size := 0
 	at, err := p.watch.Read(after, func(e fsm.Event) (enough bool) {
-		p.answer.Events = append(p.answer.Events, wireEvent(e))
+		p.response.Events = append(p.response.Events, wireEvent(e))
 		size += len(e.Key) + len(e.Value)
 		return size > pollBytes
 	})
 	if err != nil {
 		return at, false, err
 	}
-	p.reach(at)
-	return at, len(p.answer.Events) == 0, nil
+	p.advance(at)
+	return at, len(p.response.Events) == 0, nil
 }
 
 // Quiet implements [watch.Delivery].
 func (p *poll) Quiet(revision uint64) (bool, error) {
-	p.reach(fsm.Position{Revision: revision})
+	p.advance(fsm.Position{Revision: revision})
 	return false, nil
 }
 
@@ -272,7 +272,7 @@ type watchStream struct {
 	resets bool         // the client is an EventSource
 	to     sink
 	keys   fsm.Range
-	from   *lasting
+	from   *streamAuth
 	place  ratelimit.Place
 
 	sending sync.Mutex // held for whole events
@@ -280,11 +280,11 @@ type watchStream struct {
 
 // streamWatch takes ownership of the watch and streams it. If lost is not nil, the client is an
 // EventSource that has already missed changes.
-func (h *Handler) streamWatch(w *answer, r *http.Request, watched *watch.Watch, keys fsm.Range, lost *failure) error {
+func (h *Handler) streamWatch(w *response, r *http.Request, watched *watch.Watch, keys fsm.Range, lost *failure) error {
 	// Read once before the response starts, so that a compacted position can still get an error
 	// status.
 	first := h.chunks.Read(watched, watched.At())
-	resets := asksForEvents(r)
+	resets := wantsEventStream(r)
 	if first.Err != nil {
 		if lost = h.watchFailure(first.Err); lost.status != http.StatusGone || !resets {
 			watched.Leave()
@@ -295,9 +295,9 @@ func (h *Handler) streamWatch(w *answer, r *http.Request, watched *watch.Watch, 
 	header[contentType] = typeEvents
 	header["X-Accel-Buffering"] = []string{"no"} // stops nginx from buffering events
 	h.setCommon(header)
-	s := &watchStream{h: h, watch: watched, first: first, lost: lost, resets: resets, keys: keys, from: h.admitted(w, r)}
+	s := &watchStream{h: h, watch: watched, first: first, lost: lost, resets: resets, keys: keys, from: h.admittedAuth(w, r)}
 	if r.Method != http.MethodHead {
-		if conn := takeOver(w, r); conn != nil {
+		if conn := hijackConn(w, r); conn != nil {
 			s.to = conn
 			s.place, w.place = w.place, ratelimit.Place{}
 			go s.serveConn(conn) // Handler.Close waits for it
@@ -307,26 +307,26 @@ func (h *Handler) streamWatch(w *answer, r *http.Request, watched *watch.Watch, 
 	defer watched.Leave()
 	w.WriteHeader(http.StatusOK)
 	if r.Method != http.MethodHead {
-		to := answerSink{w, http.NewResponseController(w.ResponseWriter)}
+		to := responseSink{w, http.NewResponseController(w.ResponseWriter)}
 		defer to.armDeadline()
 		s.to = to
-		s.serveAnswer(r)
+		s.serveResponse(r)
 	}
 	return nil
 }
 
 // serveResponse runs the stream on a net/http response.
-func (s *watchStream) serveAnswer(r *http.Request) {
+func (s *watchStream) serveResponse(r *http.Request) {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(r.Context()))
-	asked := make(chan struct{})
-	stop := onLeave(r, func() {
-		defer close(asked)
-		s.untilGone(ctx, connIn(r), func() { cancel(nil) })
+	probed := make(chan struct{})
+	stop := onDisconnect(r, func() {
+		defer close(probed)
+		s.awaitDisconnect(ctx, requestConn(r), func() { cancel(nil) })
 	})
 	defer func() { // nothing may write to the response after the handler returns
 		cancel(nil)
 		if !stop() {
-			<-asked
+			<-probed
 		}
 	}()
 	s.run(ctx, cancel)
@@ -342,7 +342,7 @@ func (s *watchStream) serveConn(conn *connSink) {
 	go func() {
 		defer close(left)
 		conn.awaitEnd()
-		s.untilGone(ctx, conn.connection, func() { cancel(nil) })
+		s.awaitDisconnect(ctx, conn.connection, func() { cancel(nil) })
 	}()
 	defer func() {
 		if cause := recover(); cause != nil {
@@ -370,7 +370,7 @@ func (s *watchStream) run(ctx context.Context, cancel context.CancelCauseFunc) {
 	}
 	switch lost := lostAccess(ctx); {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		s.h.opts.Logger.Info("closed a watch: its client is not reading", "client", s.from.shows.from)
+		s.h.opts.Logger.Info("closed a watch: its client is not reading", "client", s.from.info.from)
 	case lost != nil:
 		s.fail(lost)
 	case ctx.Err() == nil: // otherwise the client has disconnected
@@ -390,7 +390,7 @@ func (s *watchStream) begin() error {
 	first := s.first
 	s.first = nil
 	if s.resets {
-		if err := s.send([]byte(reopenAfter)); err != nil {
+		if err := s.send([]byte(retryField)); err != nil {
 			return err
 		}
 	}
@@ -401,7 +401,7 @@ func (s *watchStream) begin() error {
 		return err
 	}
 	s.watch.GoOn(first.Next)
-	if err := s.mayGoOn(); err != nil {
+	if err := s.checkAccess(); err != nil {
 		return err
 	}
 	return s.send(first.Text)
@@ -410,7 +410,7 @@ func (s *watchStream) begin() error {
 // Changes implements [watch.Delivery].
 func (s *watchStream) Changes(after fsm.Position) (fsm.Position, bool, error) {
 	c := s.h.chunks.Read(s.watch, after)
-	if err := s.mayGoOn(); err != nil {
+	if err := s.checkAccess(); err != nil {
 		return c.Next, true, err
 	}
 	if c.Err != nil || len(c.Text) == 0 {
@@ -421,7 +421,7 @@ func (s *watchStream) Changes(after fsm.Position) (fsm.Position, bool, error) {
 
 // Quiet implements [watch.Delivery].
 func (s *watchStream) Quiet(revision uint64) (bool, error) {
-	if err := s.mayGoOn(); err != nil {
+	if err := s.checkAccess(); err != nil {
 		return true, err
 	}
 	return true, s.progress(fsm.Position{Revision: revision})
@@ -429,7 +429,7 @@ func (s *watchStream) Quiet(revision uint64) (bool, error) {
 
 // checkAccess is called after each read of the changes, so that no change that followed a
 // revocation is sent. The watch's guard alone would end it slightly too late.
-func (s *watchStream) mayGoOn() error {
+func (s *watchStream) checkAccess() error {
 	if !s.h.rules().Enforced() {
 		return nil
 	}
@@ -451,13 +451,13 @@ func (s *watchStream) progress(at fsm.Position) error {
 }
 
 // awaitDisconnect calls leave once the client has disconnected. Call it after reading EOF.
-func (s *watchStream) untilGone(ctx context.Context, conn *connection, leave func()) {
+func (s *watchStream) awaitDisconnect(ctx context.Context, conn *connection, leave func()) {
 	ask := func() error { return s.send([]byte(":\n")) } // a comment
 	if conn == nil || ask() != nil {
 		leave()
 		return
 	}
-	untilGone(ctx, conn, askAfter/10, ask, leave)
+	awaitDisconnect(ctx, conn, probeAfter/10, ask, leave)
 }
 
 // send writes text in chunks, each with its own deadline.
@@ -479,10 +479,10 @@ func (s *watchStream) send(text []byte) error {
 // one, and problems are sent as events.
 
 // retryField tells an EventSource to reconnect after a second.
-const reopenAfter = "retry: 1000\n"
+const retryField = "retry: 1000\n"
 
 // wantsEventStream reports whether r explicitly accepts an event stream, as an EventSource does.
-func asksForEvents(r *http.Request) bool {
+func wantsEventStream(r *http.Request) bool {
 	return r.Method == http.MethodGet && r.URL.Path == pathWatch && accepts(r.Header["Accept"], typeEvents[0]) &&
 		!parseParameters(r.URL.RawQuery).has("wait")
 }
@@ -491,7 +491,7 @@ func asksForEvents(r *http.Request) bool {
 // sends the problem as an event, and the client reconnects by itself. For other clients it writes
 // nothing and returns false. The caller sets the common headers.
 func HaveReopened(w http.ResponseWriter, r *http.Request, why api.Problem) bool {
-	if !asksForEvents(r) {
+	if !wantsEventStream(r) {
 		return false
 	}
 	data, err := json.Marshal(why)
@@ -501,7 +501,7 @@ func HaveReopened(w http.ResponseWriter, r *http.Request, why api.Problem) bool 
 	w.Header()[contentType] = typeEvents
 	w.WriteHeader(http.StatusOK)
 	// An event without an id would make the client forget its position.
-	_, _ = w.Write(appendMessage([]byte(reopenAfter), r.Header.Get(headerLastEventID), api.EventError, data))
+	_, _ = w.Write(appendMessage([]byte(retryField), r.Header.Get(headerLastEventID), api.EventError, data))
 	return true
 }
 
@@ -510,7 +510,7 @@ func HaveReopened(w http.ResponseWriter, r *http.Request, why api.Problem) bool 
 func (s *watchStream) reset(why *failure) error {
 	s.watch.Restart()
 	p := why.problem()
-	p.Detail = fmt.Sprintf("%s. This watch resumes after revision %d", strings.TrimSuffix(p.Detail, readAnew), s.watch.At().Revision)
+	p.Detail = fmt.Sprintf("%s. This watch resumes after revision %d", strings.TrimSuffix(p.Detail, resyncAdvice), s.watch.At().Revision)
 	data, _ := json.Marshal(p) // strings always marshal
 	if err := s.send(appendMessage(nil, formatPosition(s.watch.At()), api.EventReset, data)); err != nil {
 		return err
@@ -523,14 +523,14 @@ func (s *watchStream) reset(why *failure) error {
 type sink interface{ write(text []byte) error }
 
 // responseSink writes to a net/http response.
-type answerSink struct {
-	w       *answer
+type responseSink struct {
+	w       *response
 	control *http.ResponseController
 }
 
 // write leaves no deadline behind: HTTP/2 resets a stream whose write deadline passes, even
 // while nothing is being written.
-func (s answerSink) write(text []byte) error {
+func (s responseSink) write(text []byte) error {
 	s.armDeadline()
 	if _, err := s.w.Write(text); err != nil {
 		return err
@@ -544,7 +544,7 @@ func (s answerSink) write(text []byte) error {
 
 // armDeadline bounds the next write. A handler also calls it when it returns, for the end of
 // the response that net/http then writes.
-func (s answerSink) armDeadline() {
+func (s responseSink) armDeadline() {
 	// Some writers, as in tests, do not support deadlines.
 	_ = s.control.SetWriteDeadline(time.Now().Add(writeTimeout))
 }
@@ -556,11 +556,11 @@ type connSink struct{ *connection }
 
 // hijackConn hijacks the connection and writes the response headers to it. It returns nil if that
 // is not possible, as with HTTP/2.
-func takeOver(w *answer, r *http.Request) *connSink {
+func hijackConn(w *response, r *http.Request) *connSink {
 	if r.ProtoMajor != 1 || r.ProtoMinor < 1 {
 		return nil
 	}
-	c := connIn(r)
+	c := requestConn(r)
 	if c != nil {
 		c.keep(true)
 	}

@@ -33,9 +33,8 @@ func (n diskNode) Propose(_ context.Context, c *commandpb.Command) (fsm.Result, 
 
 const manyWatches = 1000
 
-// watchMany begins watches on connections of their own. Their clients take little of
-// the processors that the server needs: all but every hundredth are read from now and
-// then. Those hand what they read to sampled.
+// watchMany starts watches on separate connections. To leave CPU for the server, all but every
+// hundredth are read only occasionally. Every hundredth passes what it reads to sampled.
 func watchMany(b *testing.B, s *httptest.Server, watches int, query func(i int) string, sampled func(io.Reader)) (stop func()) {
 	b.Helper()
 	conns := make([]*net.TCPConn, watches)
@@ -94,7 +93,7 @@ func serveBench(b *testing.B) (*Handler, *httptest.Server) {
 	return h, s
 }
 
-// times are durations that many goroutines note.
+// times collects durations from many goroutines.
 type times struct {
 	mu  sync.Mutex
 	all []time.Duration
@@ -125,9 +124,9 @@ func (t *times) mean() float64 {
 	return float64(sum) / float64(len(t.all))
 }
 
-// BenchmarkWatchedWrites compares writes by 2 clients while there are watches with
-// those before and after, and tells how long after a write began its event is read. The watches
-// are of what is written, or of other keys. 9,000 need 18,000 open files.
+// BenchmarkWatchedWrites compares writes by 2 clients with and without watches, and reports the
+// delay from the start of a write until its event is read. The watches cover either the written
+// keys or others. 9,000 watches need 18,000 open files.
 func BenchmarkWatchedWrites(b *testing.B) {
 	active := func(int) string { return "prefix=k" }
 	idle := func(i int) string { return fmt.Sprint("key=other", i) }

@@ -115,7 +115,7 @@ func (s *watched) watchAs(t *testing.T, query, headers string) events {
 	return events{t, resp.Body, bufio.NewReader(resp.Body)}
 }
 
-// next reads one event, as the standard has them parsed.
+// next reads one event, parsed as the standard specifies.
 func (e events) next() (m message, err error) {
 	for {
 		line, err := e.text.ReadString('\n')
@@ -152,8 +152,7 @@ func progress(id string, revision uint64) message {
 	return message{id, "progress", fmt.Sprintf(`{"revision":%d,"cluster_id":"c1"}`, revision)}
 }
 
-// A client that loses its connection after any event, or between polls, goes on
-// with the next one.
+// A client that loses its connection after any event, or between polls, resumes with the next one.
 func TestWatchResumesAtEveryEvent(t *testing.T) {
 	watchBubble(t, Options{}, func(t *testing.T, s *watched) {
 		write := []*commandpb.Command{
@@ -207,8 +206,8 @@ func TestWatchResumesAtEveryEvent(t *testing.T) {
 	})
 }
 
-// A watch of what does not change lives on while the history of others goes by,
-// however short it is, and nobody has the time to look at it in between.
+// A watch of unchanged keys survives the compaction of other keys' history, however short it is,
+// even if the hub has no time to scan in between.
 func TestQuietWatchOutlivesHistory(t *testing.T) {
 	for name, settings := range map[string]*commandpb.Settings{
 		"revisions": {HistoryRevisions: proto.Uint64(10)},
@@ -236,7 +235,7 @@ func TestQuietWatchOutlivesHistory(t *testing.T) {
 	}
 }
 
-// So does one whose client takes its time to read what did change.
+// So does one whose client is slow to read the changes.
 func TestSlowWatchOutlivesHistoryOfOthers(t *testing.T) {
 	watchBubble(t, Options{}, func(t *testing.T, s *watched) {
 		s.Keep(t, 5)
@@ -258,7 +257,7 @@ func TestSlowWatchOutlivesHistoryOfOthers(t *testing.T) {
 	})
 }
 
-// lateNode has others write whenever somebody has read changes.
+// lateNode writes other keys whenever changes were read.
 type lateNode struct {
 	*fedNode
 	t *testing.T
@@ -332,7 +331,7 @@ func TestWatchOfLostHistory(t *testing.T) {
 	})
 }
 
-// A client that does not read is cut off, and holds up nobody.
+// A client that does not read is disconnected, and delays no other.
 func TestSlowWatch(t *testing.T) {
 	watchBubble(t, Options{MaxWatches: 2}, func(t *testing.T, s *watched) {
 		slow, quick := s.watch(t, "key=a", ""), s.watch(t, "key=a", "")
@@ -486,9 +485,9 @@ func deletion(id, key string, revision uint64) message {
 
 const acceptEvents = "Accept: text/event-stream\nCache-Control: no-cache\nLast-Event-ID: 7"
 
-// An EventSource never comes back after a status other than 200, and forgets where
-// it was when the first event has no id.
-func TestEventSourceComesBack(t *testing.T) {
+// An EventSource never reconnects after a status other than 200, and forgets its position if the
+// first event has no id.
+func TestEventSourceReconnects(t *testing.T) {
 	closed := New(newFed(), Options{})
 	closed.Close()
 	full := New(newFed(), Options{MaxWatches: 1})
@@ -527,8 +526,8 @@ func TestEventSourceComesBack(t *testing.T) {
 	wantProblem(t, w.Code, w.Header(), w.Body.String(), http.StatusBadRequest, codeEmptyKey)
 }
 
-// An EventSource whose changes are lost is told, and goes on: it would ask for the
-// same ones for ever.
+// An EventSource that has missed changes is told so and continues. Otherwise it would request the
+// same ones forever.
 func TestEventSourceOfLostHistory(t *testing.T) {
 	watchBubble(t, Options{}, func(t *testing.T, s *watched) {
 		s.Keep(t, 10)

@@ -21,8 +21,8 @@ import (
 )
 
 // postKeys writes all keys of the body, or none, at one revision.
-func (h *Handler) postKeys(w *answer, r *http.Request, _ string) error {
-	if done, err := h.sendAway(w, r); done || err != nil {
+func (h *Handler) postKeys(w *response, r *http.Request, _ string) error {
+	if done, err := h.referEarly(w, r); done || err != nil {
 		return err
 	}
 	body, err := h.readJSON(w, r)
@@ -33,11 +33,11 @@ func (h *Handler) postKeys(w *answer, r *http.Request, _ string) error {
 	if err != nil {
 		return err
 	}
-	return h.write(w, r, body, command.Write(mutations...), h.answerWritten)
+	return h.write(w, r, body, command.Write(mutations...), h.sendWritten)
 }
 
 // putKey stores the body as the value, regardless of its Content-Type.
-func (h *Handler) putKey(w *answer, r *http.Request, key string) error {
+func (h *Handler) putKey(w *response, r *http.Request, key string) error {
 	if err := checkKey([]byte(key), h.node.Limits()); err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (h *Handler) putKey(w *answer, r *http.Request, key string) error {
 	if p.err != nil {
 		return p.err
 	}
-	if done, err := h.sendAway(w, r); done || err != nil {
+	if done, err := h.referEarly(w, r); done || err != nil {
 		return err
 	}
 	value, err := h.readBody(w, r)
@@ -64,13 +64,13 @@ func (h *Handler) putKey(w *answer, r *http.Request, key string) error {
 	}
 	m := command.PutLeased([]byte(key), value, lease)
 	m.Previous = previous
-	return h.changeKey(w, r, value, m, func(w *answer, result fsm.Result) error {
+	return h.changeKey(w, r, value, m, func(w *response, result fsm.Result) error {
 		w.Header()[etag] = []string{keyTag(result.Revision)}
-		return h.answerWritten(w, result)
+		return h.sendWritten(w, result)
 	})
 }
 
-func (h *Handler) deleteKey(w *answer, r *http.Request, key string) error {
+func (h *Handler) deleteKey(w *response, r *http.Request, key string) error {
 	p := parseParameters(r.URL.RawQuery)
 	m := command.Delete([]byte(key))
 	m.Previous = p.flag("prev")
@@ -83,25 +83,25 @@ func (h *Handler) deleteKey(w *answer, r *http.Request, key string) error {
 	if err := checkKey([]byte(key), h.node.Limits()); err != nil {
 		return err
 	}
-	if done, err := h.sendAway(w, r); done || err != nil {
+	if done, err := h.referEarly(w, r); done || err != nil {
 		return err
 	}
-	return h.changeKey(w, r, nil, m, h.answerDeleted)
+	return h.changeKey(w, r, nil, m, h.sendDeleted)
 }
 
 // replyFunc sends the response for a command that was applied.
-type replyFunc func(w *answer, result fsm.Result) error
+type replyFunc func(w *response, result fsm.Result) error
 
-func (h *Handler) answerWritten(w *answer, result fsm.Result) error {
-	return h.answerChange(w, result, nil)
+func (h *Handler) sendWritten(w *response, result fsm.Result) error {
+	return h.sendWriteResponse(w, result, nil)
 }
 
-func (h *Handler) answerDeleted(w *answer, result fsm.Result) error {
-	return h.answerChange(w, result, &result.Deleted)
+func (h *Handler) sendDeleted(w *response, result fsm.Result) error {
+	return h.sendWriteResponse(w, result, &result.Deleted)
 }
 
-// answerChange sends an api.WriteResponse.
-func (h *Handler) answerChange(w *answer, result fsm.Result, deleted *uint64) error {
+// sendWriteResponse sends an api.WriteResponse.
+func (h *Handler) sendWriteResponse(w *response, result fsm.Result, deleted *uint64) error {
 	if len(result.Steps) == 0 || len(result.Steps[0].Previous) == 0 {
 		return h.sendJSON(w, http.StatusOK, typeJSON, api.WriteResponse{Revision: result.Revision, Deleted: deleted})
 	}
@@ -114,7 +114,7 @@ func (h *Handler) answerChange(w *answer, result fsm.Result, deleted *uint64) er
 }
 
 // write proposes c once, locally or by forwarding the request to the leader.
-func (h *Handler) write(w *answer, r *http.Request, body []byte, c *commandpb.Command, reply replyFunc) error {
+func (h *Handler) write(w *response, r *http.Request, body []byte, c *commandpb.Command, reply replyFunc) error {
 	if err := setIdempotency(r, body, c); err != nil {
 		return err
 	}
@@ -131,15 +131,15 @@ func (h *Handler) write(w *answer, r *http.Request, body []byte, c *commandpb.Co
 }
 
 // propose proposes c locally. The state machine checks the user's permissions.
-func (h *Handler) propose(ctx context.Context, w *answer, c *commandpb.Command, reply replyFunc) error {
+func (h *Handler) propose(ctx context.Context, w *response, c *commandpb.Command, reply replyFunc) error {
 	result, err := h.node.Propose(ctx, c)
 	if err != nil {
 		return err
 	}
-	return h.answerResult(w, result, reply)
+	return h.sendResult(w, result, reply)
 }
 
-func (h *Handler) answerResult(w *answer, result fsm.Result, reply replyFunc) error {
+func (h *Handler) sendResult(w *response, result fsm.Result, reply replyFunc) error {
 	if result.Revision > 0 || result.Err == nil { // otherwise it was refused before it was proposed
 		h.setWriteHeaders(w.Header(), result.Revision)
 	}
@@ -162,19 +162,19 @@ func (h *Handler) setWriteHeaders(header http.Header, revision uint64) {
 
 // maxBodyCeiling bounds a body regardless of the settings. Its values become one log entry, and
 // raft-wal accepts entries of up to 64 MiB.
-const mostBody = 48 << 20
+const maxBodyCeiling = 48 << 20
 
 // maxBody returns the size limit of a body. The largest value fits even in base64.
 func (h *Handler) maxBody() int {
-	return max(h.opts.MaxBody, min(mostBody, h.node.Limits().Value/2*3))
+	return max(h.opts.MaxBody, min(maxBodyCeiling, h.node.Limits().Value/2*3))
 }
 
 // readBody reads a whole body within the limit, whatever Content-Type it has.
-func (h *Handler) readBody(w *answer, r *http.Request) ([]byte, error) {
+func (h *Handler) readBody(w *response, r *http.Request) ([]byte, error) {
 	return h.readUpTo(w, r, h.maxBody(), h.bodyTooLarge)
 }
 
-func (h *Handler) readUpTo(w *answer, r *http.Request, limit int, tooLarge func() error) ([]byte, error) {
+func (h *Handler) readUpTo(w *response, r *http.Request, limit int, tooLarge func() error) ([]byte, error) {
 	if r.ContentLength > int64(limit) {
 		return nil, tooLarge()
 	}
@@ -182,8 +182,8 @@ func (h *Handler) readUpTo(w *answer, r *http.Request, limit int, tooLarge func(
 	if size < 0 { // unknown length
 		size = limit
 	}
-	if !w.isResult() { // a stream has already reserved memory for its operations
-		if err := h.memory.hold(w, r, size); err != nil {
+	if !w.isStreamResult() { // a stream has already reserved memory for its operations
+		if err := h.memory.reserve(w, r, size); err != nil {
 			return nil, err
 		}
 	}
@@ -205,25 +205,25 @@ func (h *Handler) readUpTo(w *answer, r *http.Request, limit int, tooLarge func(
 			detail: "the body could not be read; nothing was changed: " + err.Error(),
 		}
 	}
-	h.memory.letGo(w, int64(body.Len()))
+	h.memory.release(w, int64(body.Len()))
 	return body.Bytes(), nil
 }
 
 // readJSON reads a JSON body, and strips the UTF-8 byte order mark that some editors add.
-func (h *Handler) readJSON(w *answer, r *http.Request) ([]byte, error) {
+func (h *Handler) readJSON(w *response, r *http.Request) ([]byte, error) {
 	body, err := h.readBody(w, r)
 	if err != nil {
 		return nil, err
 	}
-	return h.takeText(w, r, body)
+	return h.checkText(w, r, body)
 }
 
-func (h *Handler) takeText(w *answer, r *http.Request, body []byte) ([]byte, error) {
+func (h *Handler) checkText(w *response, r *http.Request, body []byte) ([]byte, error) {
 	if bytes.HasPrefix(body, []byte("\xff\xfe")) || bytes.HasPrefix(body, []byte("\xfe\xff")) {
 		return nil, badRequest(codeMalformedJSON, "the body is UTF-16: send it as UTF-8")
 	}
 	body = bytes.TrimPrefix(body, []byte("\ufeff"))
-	if h.opts.Audit != nil && manages(r) {
+	if h.opts.Audit != nil && isAdminRequest(r) {
 		w.body = body
 	}
 	return body, nil
@@ -240,8 +240,8 @@ const (
 
 // conditions converts If-Match and If-None-Match to comparisons on key. It also returns r with its
 // ETags normalized, so that leaders of earlier releases understand them.
-func conditions(r *http.Request, key []byte) (compare []*commandpb.Compare, asked *http.Request, err error) {
-	asked = r
+func conditions(r *http.Request, key []byte) (compare []*commandpb.Compare, normalized *http.Request, err error) {
+	normalized = r
 	for _, c := range []struct {
 		header  string
 		same    commandpb.Compare_Relation
@@ -266,11 +266,11 @@ func conditions(r *http.Request, key []byte) (compare []*commandpb.Compare, aske
 		}
 		compare = append(compare, command.CompareModRevision(key, c.same, revision))
 		if strings.Trim(tag, `"0123456789`) != "" { // a proxy has changed it
-			asked = asked.Clone(asked.Context())
-			asked.Header[c.header] = []string{keyTag(revision)}
+			normalized = normalized.Clone(normalized.Context())
+			normalized.Header[c.header] = []string{keyTag(revision)}
 		}
 	}
-	return compare, asked, nil
+	return compare, normalized, nil
 }
 
 // keyTag returns the ETag of a key and of its raw value.
@@ -282,7 +282,7 @@ func keyTag(revision uint64) string { return strconv.Quote(strconv.FormatUint(re
 const jsonMark = '0'
 
 // changeKey applies m to its key, if the request's conditions hold.
-func (h *Handler) changeKey(w *answer, r *http.Request, body []byte, m *commandpb.Mutation, reply replyFunc) error {
+func (h *Handler) changeKey(w *response, r *http.Request, body []byte, m *commandpb.Mutation, reply replyFunc) error {
 	key := m.GetKey()
 	compare, r, err := conditions(r, key)
 	if err != nil {
@@ -292,7 +292,7 @@ func (h *Handler) changeKey(w *answer, r *http.Request, body []byte, m *commandp
 		return h.write(w, r, body, change(m), reply)
 	}
 	c := command.Txn(compare, []*commandpb.Operation{command.Do(m)}, []*commandpb.Operation{command.Get(key)})
-	return h.write(w, r, body, c, func(w *answer, result fsm.Result) error {
+	return h.write(w, r, body, c, func(w *response, result fsm.Result) error {
 		if result.Succeeded {
 			return reply(w, result)
 		}
@@ -357,18 +357,18 @@ func setIdempotency(r *http.Request, body []byte, c *commandpb.Command) error {
 		return badRequest(codeInvalidIdempotencyKey, "%s must be given once, with 1 to %d bytes: choose a new one for each write, such as a random UUID",
 			api.HeaderIdempotencyKey, maxIdempotencyKey)
 	}
-	asked := xxhash.New()
+	fingerprint := xxhash.New()
 	note := func(part string) {
 		var size [8]byte
 		binary.LittleEndian.PutUint64(size[:], uint64(len(part)))
-		_, _ = asked.Write(size[:]) // writing to a hash never fails
-		_, _ = asked.WriteString(part)
+		_, _ = fingerprint.Write(size[:]) // writing to a hash never fails
+		_, _ = fingerprint.WriteString(part)
 	}
 	for _, part := range []string{r.Method, r.URL.Path, r.URL.RawQuery, r.Header.Get(ifMatch), r.Header.Get(ifNoneMatch)} {
 		note(part)
 	}
-	_, _ = asked.Write(body)
-	command.WithKey(c, []byte(given[0]), asked.Sum64())
+	_, _ = fingerprint.Write(body)
+	command.WithKey(c, []byte(given[0]), fingerprint.Sum64())
 	return sentAfter(r, c)
 }
 
@@ -386,16 +386,16 @@ func sentAfter(r *http.Request, c *commandpb.Command) error {
 	return nil
 }
 
-func (h *Handler) postSession(w *answer, r *http.Request, _ string) error {
-	return h.write(w, r, nil, command.OpenSession(), func(w *answer, result fsm.Result) error {
+func (h *Handler) postSession(w *response, r *http.Request, _ string) error {
+	return h.write(w, r, nil, command.OpenSession(), func(w *response, result fsm.Result) error {
 		return h.sendJSON(w, http.StatusOK, typeJSON, api.Session{ID: strconv.FormatUint(result.ID, 10)})
 	})
 }
 
-func (h *Handler) deleteSession(w *answer, r *http.Request, arg string) error {
+func (h *Handler) deleteSession(w *response, r *http.Request, arg string) error {
 	id, err := strconv.ParseUint(arg, 10, 64)
 	if err != nil || id == 0 {
 		return badRequest(codeInvalidSession, "invalid session id %s: give one that POST /sessions returned", quote(arg))
 	}
-	return h.write(w, r, nil, command.CloseSession(id), h.answerWritten)
+	return h.write(w, r, nil, command.CloseSession(id), h.sendWritten)
 }

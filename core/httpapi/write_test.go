@@ -56,7 +56,7 @@ func TestDeleteKey(t *testing.T) {
 	}
 }
 
-// Whatever is wrong with a request is answered without a proposal.
+// An invalid request is refused without a proposal.
 func TestBadRequests(t *testing.T) {
 	long := strings.Repeat("k", 4097)
 	for name, c := range map[string]struct {
@@ -194,7 +194,7 @@ func TestKeysInPaths(t *testing.T) {
 	}
 }
 
-// raw sends a request line as it is: clients in Go would clean or escape it.
+// raw sends a request line verbatim: Go clients would clean or escape it.
 func raw(t *testing.T, addr, method, path string) (*http.Response, string) {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
@@ -213,8 +213,7 @@ func raw(t *testing.T, addr, method, path string) (*http.Response, string) {
 	return resp, string(body)
 }
 
-// Every error of a node has its answer, and only those that leave the write's
-// fate open say so.
+// Every node error maps to a response, and only those with an unknown outcome say so.
 func TestWriteErrors(t *testing.T) {
 	for name, c := range map[string]struct {
 		result  fsm.Result
@@ -287,8 +286,8 @@ func TestBodyLimitOfStreams(t *testing.T) {
 		return http.Post(s.URL+"/key", "", io.MultiReader(strings.NewReader(`{"a":"`), strings.NewReader(strings.Repeat("v", 1<<20))))
 	}
 	resp, err := post()
-	// net/http closes the connection half a second after it refused what it did not
-	// read; whoever is still writing then, on a busy machine, may see only that.
+	// net/http closes the connection half a second after refusing an unread body. On a busy
+	// machine, a client that is still writing may see only that.
 	for range 20 {
 		if err == nil {
 			break
@@ -337,7 +336,7 @@ func TestUnreadableBody(t *testing.T) {
 	}
 }
 
-// step is one request with headers, and what it must be answered.
+// step is one request with headers, and its expected response.
 type step struct {
 	method, target, headers, body string // headers as "Name: value", one a line
 	status                        int
@@ -433,7 +432,7 @@ func TestConditions(t *testing.T) {
 		{"DELETE", "/key/a", "If-Match: *\nIf-None-Match: \"2\"", "", 200, `{"revision":4,"deleted":1}`, ""},
 		{"DELETE", "/key/a", `If-Match: *`, "", 412, codePreconditionFailed, ""},
 
-		// As the JSON has it, and as proxies leave it that compress.
+		// The ETag of the JSON form, and as compressing proxies alter it.
 		{"PUT", "/key/a", "", "5", 200, `{"revision":5}`, `"5"`},
 		{"PUT", "/key/a", `If-Match: "05"`, "6", 200, `{"revision":6}`, `"6"`},
 		{"PUT", "/key/a", `If-Match: W/"6"`, "7", 200, `{"revision":7}`, `"7"`},
@@ -452,7 +451,7 @@ func TestConditions(t *testing.T) {
 	}
 }
 
-// A follower sends the value and its conditions to the leader as they are.
+// A follower forwards the value and its conditions unchanged.
 func TestPutAtFollower(t *testing.T) {
 	leader := newStateNode()
 	s := serve(t, leader, Options{})
@@ -468,7 +467,7 @@ func TestPutAtFollower(t *testing.T) {
 }
 
 // Leaders of earlier releases refuse an ETag that a proxy has changed.
-func TestConditionIsPassedOnPlainly(t *testing.T) {
+func TestForwardedConditionIsNormalized(t *testing.T) {
 	for given, want := range map[string]string{`W/"5"`: `"5"`, `"05-gzip"`: `"5"`, `"05"`: `"05"`, `*`: `*`} {
 		r := httptest.NewRequest(http.MethodPut, "/key/a", nil)
 		r.Header.Set(ifMatch, given)
@@ -485,8 +484,8 @@ func TestConditionIsPassedOnPlainly(t *testing.T) {
 	}
 }
 
-// A write that is sent again with its key is answered as the first time, at the
-// leader as at a follower, and another with that key is refused.
+// A write that is retried with its key gets the original response, at the leader and at a follower.
+// A different write with that key is refused.
 func TestIdempotencyKey(t *testing.T) {
 	leader := newStateNode()
 	s := serve(t, leader, Options{})
@@ -527,8 +526,8 @@ func TestIdempotencyKey(t *testing.T) {
 	}
 }
 
-// Whoever says when a write was first sent is told if it may have been forgotten since,
-// at a follower too.
+// A client that says when a write was first sent is told if it may have been forgotten since, at a
+// follower too.
 func TestForgottenWrite(t *testing.T) {
 	leader := newStateNode()
 	one := uint64(1)
@@ -560,8 +559,8 @@ func TestUnknownOutcomeWithKey(t *testing.T) {
 	}
 }
 
-// An answer of 503 says that nothing was changed. Were a write sent to the leader
-// again behind our back, it could be said of the second time and not the first.
+// A 503 promises that nothing was changed. If a write were silently resent to the leader, that
+// could be true of the second attempt but not the first.
 func TestForwardedOnceWithKey(t *testing.T) {
 	leader := newFake("n1")
 	ls := serve(t, leader, Options{})

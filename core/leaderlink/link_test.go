@@ -50,8 +50,7 @@ func (n *fakeNode) ReadBarrier(ctx context.Context, o node.ReadOptions) (time.Du
 	return n.barrier(ctx, o)
 }
 
-// leader is n1, which serves streams. It answers what it is told to, and nothing when it
-// is not.
+// leader is n1, which serves streams. It sends only the results that the test gives it.
 type leader struct {
 	addr    string
 	got     chan mux.Operation
@@ -130,7 +129,7 @@ func TestDo(t *testing.T) {
 	}
 }
 
-// An error says whether the leader can have done something.
+// An error says whether the operation may have taken effect.
 func TestNotServed(t *testing.T) {
 	gone := httptest.NewServer(nil)
 	gone.Close()
@@ -170,8 +169,8 @@ func TestNotServed(t *testing.T) {
 	}
 }
 
-// A name may lead to another node for a while, as after both have changed their addresses.
-// However often it is asked meanwhile, the leader is found as soon as it leads there.
+// A name may resolve to another node for a while, as when both have changed addresses. However
+// often it is tried meanwhile, the leader is found as soon as the name resolves to it.
 func TestNameOfAnother(t *testing.T) {
 	leader := newLeader(t)
 	other := serve(t, func(w http.ResponseWriter, _ *http.Request) {
@@ -194,8 +193,8 @@ func TestNameOfAnother(t *testing.T) {
 	}
 }
 
-// What a leader got and did not answer may take effect, unless it only reads. Nobody waits
-// for a leader that another one has replaced.
+// An unanswered operation may take effect, unless it only reads. The link does not wait for a
+// leader that was replaced.
 func TestUnanswered(t *testing.T) {
 	leader := newLeader(t)
 	n := newFake(leader.addr)
@@ -223,7 +222,7 @@ func TestUnanswered(t *testing.T) {
 	}
 }
 
-// A leader that has just handed over can still answer, and one that stands still is given up.
+// A leader that has just transferred leadership can still answer, and a hung one is abandoned.
 func TestReplacedLeaderCanAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFake("localhost:1")
@@ -244,7 +243,7 @@ func TestReplacedLeaderCanAnswer(t *testing.T) {
 	})
 }
 
-// What is under way is answered where it was sent, and what follows goes another way.
+// Operations in flight finish on the old connection, and later ones use a new one.
 func TestReconnect(t *testing.T) {
 	leader := newLeader(t)
 	n := newFake(leader.addr)

@@ -25,9 +25,9 @@ const (
 
 	// verifyAfter is longer than a follower's usual lag, so that most reads wait for their revision
 	// without asking the leader.
-	doubtAfter = 100 * time.Millisecond
+	verifyAfter = 100 * time.Millisecond
 	// verifyRetry is the delay before a failed verification is retried.
-	doubtAgainAfter = time.Second
+	verifyRetry = time.Second
 )
 
 // ReadBarrier is like [node.Node.ReadBarrier], except that a follower also serves linearizable
@@ -40,11 +40,11 @@ func (l *Link) ReadBarrier(ctx context.Context, o node.ReadOptions) (age time.Du
 		return l.node.ReadBarrier(ctx, o)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	var doubting sync.WaitGroup
-	defer doubting.Wait()
+	var verifying sync.WaitGroup
+	defer verifying.Wait()
 	defer cancel(nil)
-	doubting.Go(func() {
-		if err := l.doubt(ctx, o.MinRevision); err != nil {
+	verifying.Go(func() {
+		if err := l.verifyRevision(ctx, o.MinRevision); err != nil {
 			cancel(err)
 		}
 	})
@@ -58,8 +58,8 @@ func (l *Link) ReadBarrier(ctx context.Context, o node.ReadOptions) (age time.Du
 
 // verifyRevision checks that the cluster has a revision that this node has not reached. A
 // linearizable read sees every revision that any response has contained.
-func (l *Link) doubt(ctx context.Context, revision uint64) error {
-	for wait := doubtAfter; ; wait = doubtAgainAfter {
+func (l *Link) verifyRevision(ctx context.Context, revision uint64) error {
+	for wait := verifyAfter; ; wait = verifyRetry {
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():

@@ -10,8 +10,8 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// Nobody waits for a revision that the cluster does not have, also if the leader can be
-// asked only after some tries.
+// A read does not wait for a revision that the cluster does not have, even if the leader is
+// reachable only after a few tries.
 func TestRevisionOfAnOlderCluster(t *testing.T) {
 	for _, failures := range []int{0, 3} {
 		synctest.Test(t, func(t *testing.T) {
@@ -34,7 +34,7 @@ func TestRevisionOfAnOlderCluster(t *testing.T) {
 			if !errors.As(err, &restored) || *restored != (RestoredError{Asked: 7}) {
 				t.Errorf("got %v", err)
 			}
-			if took, want := time.Since(began), doubtAfter+time.Duration(failures)*doubtAgainAfter; took != want {
+			if took, want := time.Since(began), verifyAfter+time.Duration(failures)*verifyRetry; took != want {
 				t.Errorf("after %d failures: it took %v, want %v", failures, took, want)
 			}
 		})

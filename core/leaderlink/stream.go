@@ -34,7 +34,7 @@ func (l *Link) streamTo(leader node.Peer) *stream {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.newest
-	if s.to == leader && !s.over() {
+	if s.to == leader && !s.ended() {
 		return s
 	}
 	s = &stream{to: leader, opened: make(chan struct{})}
@@ -46,7 +46,7 @@ func (l *Link) streamTo(leader node.Peer) *stream {
 }
 
 // ended reports whether s accepts no more operations.
-func (s *stream) over() bool {
+func (s *stream) ended() bool {
 	select {
 	case <-s.opened:
 		return s.err != nil || s.conn.Ended()
@@ -65,7 +65,7 @@ func (l *Link) checkLeader(s *stream, replaced bool) {
 	if otherLeads && replaced {
 		s.cancel()
 	}
-	if s.over() {
+	if s.ended() {
 		time.AfterFunc(time.Minute, s.cancel) // what was sent may yet be answered
 		return
 	}
@@ -76,10 +76,10 @@ func (l *Link) open(s *stream) {
 	defer close(s.opened)
 	ctx, cancel := context.WithTimeout(s.ctx, openTimeout)
 	defer cancel()
-	if s.err = l.greet(ctx, s.to); s.err != nil {
+	if s.err = l.verifyPeer(ctx, s.to); s.err != nil {
 		return
 	}
-	conn, err := mux.Open(ctx, only{l.transport, s.to.ID}, "http://"+s.to.HTTPAddr, l.header)
+	conn, err := mux.Open(ctx, nodeTransport{l.transport, s.to.ID}, "http://"+s.to.HTTPAddr, l.header)
 	if err != nil {
 		s.err = &NotServedError{s.to, Unreachable, err}
 		return
@@ -89,7 +89,7 @@ func (l *Link) open(s *stream) {
 }
 
 // verifyPeer checks that the node at the leader's address is the expected one.
-func (l *Link) greet(ctx context.Context, leader node.Peer) error {
+func (l *Link) verifyPeer(ctx context.Context, leader node.Peer) error {
 	resp, err := l.request(ctx, leader, "/healthz", l.header)
 	if err != nil {
 		return &NotServedError{leader, Unreachable, err}
@@ -115,10 +115,10 @@ func (l *Link) request(ctx context.Context, member node.Peer, target string, hea
 		return nil, err
 	}
 	r.Header = header
-	return only{l.transport, member.ID}.RoundTrip(r)
+	return nodeTransport{l.transport, member.ID}.RoundTrip(r)
 }
 
-// Get reads from any member. It calls reserve with the size of the response before reading it.
+// Get reads from any member. It calls room with the size of the response before reading it.
 func (l *Link) Get(ctx context.Context, member node.Peer, target string, room func(size int) error) ([]byte, error) {
 	return l.GetFor(ctx, "", member, target, room)
 }
@@ -149,13 +149,13 @@ func (l *Link) GetFor(ctx context.Context, asks string, member node.Peer, target
 // nodeTransport accepts responses from one node only. The node's host name may still resolve to an
 // old address that another node now uses. Such a connection is dropped instead of being reused for
 // that name.
-type only struct {
+type nodeTransport struct {
 	*http.Transport
 	node string
 }
 
 // RoundTrip implements http.RoundTripper.
-func (o only) RoundTrip(r *http.Request) (*http.Response, error) {
+func (o nodeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := o.Transport.RoundTrip(r)
 	if err != nil {
 		return nil, err

@@ -21,35 +21,35 @@ import (
 )
 
 // batches holds the plain operations that arrived together, by kind.
-type gathered struct {
+type batches struct {
 	writes              plainWrites
 	stale, linearizable plainReads
 }
 
-func newGathered() *gathered {
-	return &gathered{linearizable: plainReads{must: node.ReadOptions{Consistency: node.ReadLinearizable}}}
+func newBatches() *batches {
+	return &batches{linearizable: plainReads{options: node.ReadOptions{Consistency: node.ReadLinearizable}}}
 }
 
 // userOp is an operation, its user, and its fields without the one that names the user.
-type asked struct {
+type userOp struct {
 	*mux.Operation
 	fields mux.Fields
 	user   uint64
 }
 
 // take adds o if it is plain, and reports whether it did. The API serves other operations.
-func (g *gathered) take(o asked, l fsm.Limits, usual node.Consistency) bool {
+func (g *batches) take(o userOp, l fsm.Limits, defaultLevel node.Consistency) bool {
 	if o.Method == http.MethodGet {
-		return g.stale.take(o, l, usual) || g.linearizable.take(o, l, usual)
+		return g.stale.take(o, l, defaultLevel) || g.linearizable.take(o, l, defaultLevel)
 	}
 	return g.writes.take(o, l)
 }
 
 // flush serves each batch in g that is full, or every batch if all is true.
-func (s *stream) serveTogether(g *gathered, all bool) bool {
+func (s *stream) flush(g *batches, all bool) bool {
 	return (!all && !g.writes.full() || s.propose(&g.writes)) &&
-		(!all && !g.linearizable.full() || s.look(&g.linearizable)) &&
-		(!all && !g.stale.full() || s.look(&g.stale))
+		(!all && !g.linearizable.full() || s.serveReads(&g.linearizable)) &&
+		(!all && !g.stale.full() || s.serveReads(&g.stale))
 }
 
 const etag = "Etag" // as net/http writes it
@@ -104,28 +104,28 @@ type Tracer interface {
 }
 
 // gather adds o to a batch if it is plain, and reports whether it did.
-func (s *stream) gather(together *gathered, o *mux.Operation, l fsm.Limits) bool {
+func (s *stream) gather(pending *batches, o *mux.Operation, l fsm.Limits) bool {
 	user, fields, known := s.users.User(o.Fields)
 	if !known {
 		return false
 	}
-	if s.takeOne(together, asked{o, fields, user}, l) {
+	if s.takeOne(pending, userOp{o, fields, user}, l) {
 		return true
 	}
 	// Trace headers do not prevent batching if the operation is not sampled here.
 	rest := untraced(fields)
-	return len(rest) < len(fields) && s.takeOne(together, asked{o, rest, user}, l)
+	return len(rest) < len(fields) && s.takeOne(pending, userOp{o, rest, user}, l)
 }
 
-func (s *stream) takeOne(together *gathered, o asked, l fsm.Limits) bool {
-	return together.take(o, l, s.Consistency) || together.writes.takeCall(o, s.commander)
+func (s *stream) takeOne(pending *batches, o userOp, l fsm.Limits) bool {
+	return pending.take(o, l, s.Consistency) || pending.writes.takeCall(o, s.commander)
 }
 
-var ofTraces = [][]byte{[]byte("\nTraceparent: "), []byte("\nTracestate: ")}
+var traceFields = [][]byte{[]byte("\nTraceparent: "), []byte("\nTracestate: ")}
 
 // untraced returns f without its trace headers.
 func untraced(f mux.Fields) mux.Fields {
-	for _, name := range ofTraces {
+	for _, name := range traceFields {
 		for {
 			at := bytes.Index(f, name)
 			if at < 0 {
@@ -146,21 +146,21 @@ func untraced(f mux.Fields) mux.Fields {
 // plainReads is a batch of raw value reads at one consistency level that any node can serve.
 type plainReads struct {
 	plain
-	keys  []string
-	users []uint64         // the user of each read
-	must  node.ReadOptions // satisfies all reads in the batch
+	keys    []string
+	users   []uint64         // the user of each read
+	options node.ReadOptions // satisfies all reads in the batch
 }
 
-const forBytes = "\nAccept: " + api.TypeBytes
+const acceptBytes = "\nAccept: " + api.TypeBytes
 
 // take adds o if it belongs in this batch.
-func (p *plainReads) take(o asked, l fsm.Limits, usual node.Consistency) bool {
-	if o.Method != http.MethodGet || string(o.fields) != forBytes || len(o.Body) > 0 {
+func (p *plainReads) take(o userOp, l fsm.Limits, defaultLevel node.Consistency) bool {
+	if o.Method != http.MethodGet || string(o.fields) != acceptBytes || len(o.Body) > 0 {
 		return false
 	}
 	path, query, _ := strings.Cut(o.Target, "?")
 	key, ok := plainKey(path, l)
-	level, revision := usual, uint64(0)
+	level, revision := defaultLevel, uint64(0)
 	if query == "consistency=linearizable" {
 		level = node.ReadLinearizable
 	} else if query != "" {
@@ -169,17 +169,17 @@ func (p *plainReads) take(o asked, l fsm.Limits, usual node.Consistency) bool {
 		revision, err = strconv.ParseUint(text, 10, 64)
 		ok = ok && only && err == nil
 	}
-	if !ok || level != p.must.Consistency {
+	if !ok || level != p.options.Consistency {
 		return false
 	}
 	p.add(o.Operation)
 	p.keys, p.users = append(p.keys, key), append(p.users, o.user)
-	p.must.MinRevision = max(p.must.MinRevision, revision)
+	p.options.MinRevision = max(p.options.MinRevision, revision)
 	return true
 }
 
 // noWait is a canceled context, for calls that must not block.
-var atOnce = func() context.Context {
+var noWait = func() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
@@ -187,49 +187,49 @@ var atOnce = func() context.Context {
 
 // serveReads serves the batch p and empties it. It starts a goroutine only for reads that must
 // wait.
-func (s *stream) look(p *plainReads) bool {
+func (s *stream) serveReads(p *plainReads) bool {
 	if len(p.keys) == 0 {
 		return true
 	}
 	if !s.begin(len(p.keys), 0) {
 		return false
 	}
-	if p.must.Consistency == node.ReadStale {
-		if age, err := s.Node.ReadBarrier(atOnce, p.must); err == nil {
-			s.answerReads(p, age)
-			p.operations, p.keys, p.users, p.must.MinRevision = p.operations[:0], p.keys[:0], p.users[:0], 0
+	if p.options.Consistency == node.ReadStale {
+		if age, err := s.Node.ReadBarrier(noWait, p.options); err == nil {
+			s.sendReads(p, age)
+			p.operations, p.keys, p.users, p.options.MinRevision = p.operations[:0], p.keys[:0], p.users[:0], 0
 			return true
 		}
 	}
 	taken := *p
-	*p = plainReads{must: node.ReadOptions{Consistency: p.must.Consistency}}
+	*p = plainReads{options: node.ReadOptions{Consistency: p.options.Consistency}}
 	s.serving.Go(func() { s.awaitReads(&taken) })
 	return true
 }
 
 // batchWait is how long reads wait for their shared read barrier before each is served
 // individually.
-const waitTogether = time.Second
+const batchWait = time.Second
 
 func (s *stream) awaitReads(p *plainReads) {
-	ctx, cancel := context.WithTimeout(s.ctx, waitTogether)
+	ctx, cancel := context.WithTimeout(s.ctx, batchWait)
 	defer cancel()
-	age, err := s.ReadBarrier(ctx, p.must)
+	age, err := s.ReadBarrier(ctx, p.options)
 	if err != nil {
 		s.serveEach(&p.plain)
 		return
 	}
-	s.answerReads(p, age)
+	s.sendReads(p, age)
 }
 
 // sendReads sends the same responses as the HTTP handler would.
-func (s *stream) answerReads(p *plainReads, age time.Duration) {
-	common := mux.Fields(nil).With("Content-Type", api.TypeBytes).With(api.HeaderConsistency, p.must.Consistency.String())
-	if p.must.Consistency == node.ReadStale && age != node.UnknownAge {
+func (s *stream) sendReads(p *plainReads, age time.Duration) {
+	common := mux.Fields(nil).With("Content-Type", api.TypeBytes).With(api.HeaderConsistency, p.options.Consistency.String())
+	if p.options.Consistency == node.ReadStale && age != node.UnknownAge {
 		common = common.With(api.HeaderStale, strconv.FormatInt(age.Milliseconds(), 10))
 	}
-	answers, count, refused := buffer.Get(), 0, 0
-	add := func(results []byte) []byte { return append(results, *answers...) }
+	responses, count, refused := buffer.Get(), 0, 0
+	add := func(results []byte) []byte { return append(results, *responses...) }
 	for i := range p.keys {
 		if !s.users.MayRead(p.users[i], p.keys[i]) {
 			refused++
@@ -237,16 +237,16 @@ func (s *stream) answerReads(p *plainReads, age time.Duration) {
 			s.serving.Go(func() { s.serve(s.ctx, &o) })
 			continue
 		}
-		*answers = s.appendRead(*answers, p.operations[i].Number, p.keys[i], common)
+		*responses = s.appendRead(*responses, p.operations[i].Number, p.keys[i], common)
 		count++
-		if len(*answers) >= buffer.MostKept {
+		if len(*responses) >= buffer.MostKept {
 			s.finish(count, 0, add)
-			*answers, count = (*answers)[:0], 0
+			*responses, count = (*responses)[:0], 0
 		}
 	}
 	s.finish(count, 0, add)
 	s.reads.Add(uint64(len(p.keys) - refused))
-	buffer.Put(answers)
+	buffer.Put(responses)
 }
 
 func (s *stream) appendRead(b []byte, number uint64, key string, common mux.Fields) []byte {
@@ -271,10 +271,10 @@ type plainWrites struct {
 	answers  []func(*fsm.Result) *mux.Result // of calls; nil for the others
 }
 
-var inASession = []byte("\n" + api.HeaderSession + ": ")
+var sessionField = []byte("\n" + api.HeaderSession + ": ")
 
 // take adds o if it is a plain write.
-func (p *plainWrites) take(o asked, l fsm.Limits) bool {
+func (p *plainWrites) take(o userOp, l fsm.Limits) bool {
 	key, ok := plainKey(o.Target, l)
 	if !ok || len(o.Body) > l.Value {
 		return false
@@ -289,7 +289,7 @@ func (p *plainWrites) take(o asked, l fsm.Limits) bool {
 		return false
 	}
 	if len(o.fields) > 0 {
-		session, only := bytes.CutPrefix(o.fields, inASession)
+		session, only := bytes.CutPrefix(o.fields, sessionField)
 		id, request, acknowledged, ok := api.ParseSession(string(session))
 		if !only || !ok {
 			return false
@@ -300,7 +300,7 @@ func (p *plainWrites) take(o asked, l fsm.Limits) bool {
 	return true
 }
 
-func (p *plainWrites) append(o asked, c *commandpb.Command, answer func(*fsm.Result) *mux.Result) {
+func (p *plainWrites) append(o userOp, c *commandpb.Command, answer func(*fsm.Result) *mux.Result) {
 	p.add(o.Operation)
 	p.commands = append(p.commands, command.As(c, o.user))
 	p.answers = append(p.answers, answer)
@@ -331,27 +331,27 @@ func (s *stream) servePlain(p *plainWrites) {
 	}
 	s.writes.Add(uint64(len(p.operations)))
 	common := mux.Fields(nil).With("Content-Type", "application/json").With(api.HeaderTerm, strconv.FormatUint(s.Node.Term(), 10))
-	answers, count, bytes := buffer.Get(), len(p.operations), p.bytes
+	responses, count, bytes := buffer.Get(), len(p.operations), p.bytes
 	for i := range p.operations {
 		o := &p.operations[i]
 		switch {
 		case err != nil:
-			*answers = s.fail(o.Number, err, nil).Append(*answers)
+			*responses = s.fail(o.Number, err, nil).Append(*responses)
 		case p.answers[i] != nil && results[i].Err != nil:
 			count, bytes = count-1, bytes-len(o.Body)
 			s.serving.Go(func() { s.serve(s.ctx, o) })
 		case p.answers[i] != nil:
 			r := p.answers[i](&results[i])
 			r.Number = o.Number
-			*answers = r.Append(*answers)
+			*responses = r.Append(*responses)
 		case results[i].Err != nil:
-			*answers = s.fail(o.Number, &RefusedError{results[i].Err, results[i].Revision}, nil).Append(*answers)
+			*responses = s.fail(o.Number, &RefusedError{results[i].Err, results[i].Revision}, nil).Append(*responses)
 		default:
-			*answers = appendWritten(*answers, o, &results[i], common)
+			*responses = appendWritten(*responses, o, &results[i], common)
 		}
 	}
-	s.finish(count, bytes, func(results []byte) []byte { return append(results, *answers...) })
-	buffer.Put(answers)
+	s.finish(count, bytes, func(results []byte) []byte { return append(results, *responses...) })
+	buffer.Put(responses)
 }
 
 // serveEach serves the operations of a started batch individually.
@@ -401,7 +401,7 @@ type Command struct {
 }
 
 // takeCall adds o if it is a call that maps to one command.
-func (p *plainWrites) takeCall(o asked, by Commander) bool {
+func (p *plainWrites) takeCall(o userOp, by Commander) bool {
 	if by == nil || len(o.fields) > 0 {
 		return false
 	}

@@ -54,8 +54,9 @@ func (p *refusing) ProposeAll(_ context.Context, commands []*commandpb.Command) 
 	return results, p.err
 }
 
-// Calls of another API that came together are proposed together, with plain writes. The API serves
-// those that are no command or were refused, and what nobody knows is not tried again.
+// Calls of another API that arrive together are proposed in a batch with plain writes. The API
+// serves those that are not commands or were refused. Those with an unknown outcome are not
+// retried.
 func TestCalls(t *testing.T) {
 	calls := []mux.Operation{
 		{Number: 1, Method: "POST", Target: "/call?a", Body: []byte("1")},
@@ -136,13 +137,13 @@ func answersTo(t *testing.T, n Node, api API, operations []mux.Operation) map[ui
 
 const parent = "\nTraceparent: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-00"
 
-// Clients with a trace that nobody records are served as fast as others.
+// Operations with an unsampled trace are batched like any others.
 func TestUntracedAreServedTogether(t *testing.T) {
 	inBubble(t, func(_ context.Context, o *mux.Operation) *mux.Result {
 		t.Errorf("%s %s with %q was served by itself", o.Method, o.Target, o.Fields)
 		return &mux.Result{Status: http.StatusTeapot}
 	}, func(t *testing.T, c client) {
-		for i, fields := range []string{forBytes, forBytes + parent, parent + forBytes, "\nTracestate: a=1" + forBytes + parent} {
+		for i, fields := range []string{acceptBytes, acceptBytes + parent, parent + acceptBytes, "\nTracestate: a=1" + acceptBytes + parent} {
 			number := uint64(i + 1)
 			c.send(t, mux.Operation{Number: number, Method: http.MethodGet, Target: "/key/a", Fields: mux.Fields(fields)})
 			c.want(t, number, http.StatusOK, "a")
@@ -150,7 +151,7 @@ func TestUntracedAreServedTogether(t *testing.T) {
 	})
 }
 
-// What an API wants to trace it serves in the context that it gave.
+// An operation that the API traces is served in the context that it returned.
 func TestTracedAreServedAlone(t *testing.T) {
 	type key struct{}
 	api := tracing{fakeAPI(func(ctx context.Context, _ *mux.Operation) *mux.Result {
@@ -160,7 +161,7 @@ func TestTracedAreServedAlone(t *testing.T) {
 		return &mux.Result{Status: http.StatusOK, Body: []byte("traced")}
 	}), key{}}
 	inBubbleOf(t, api, func(t *testing.T, c client) {
-		c.send(t, mux.Operation{Number: 1, Method: http.MethodGet, Target: "/key/a", Fields: mux.Fields(forBytes)})
+		c.send(t, mux.Operation{Number: 1, Method: http.MethodGet, Target: "/key/a", Fields: mux.Fields(acceptBytes)})
 		c.want(t, 1, http.StatusOK, "traced")
 	})
 }

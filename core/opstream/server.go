@@ -92,13 +92,13 @@ type Quota interface {
 }
 
 // unrestricted is the default for an API without users or quotas.
-type everybody struct{}
+type unrestricted struct{}
 
-func (everybody) Begin() error { return nil }
-func (everybody) End(int)      {}
+func (unrestricted) Begin() error { return nil }
+func (unrestricted) End(int)      {}
 
-func (everybody) User(fields mux.Fields) (uint64, mux.Fields, bool) { return 0, fields, true }
-func (everybody) MayRead(uint64, string) bool                       { return true }
+func (unrestricted) User(fields mux.Fields) (uint64, mux.Fields, bool) { return 0, fields, true }
+func (unrestricted) MayRead(uint64, string) bool                       { return true }
 
 // Conn is the connection of a stream.
 type Conn interface {

@@ -40,7 +40,7 @@ type stream struct {
 
 // Serve serves a stream until the client or the server ends it. Its operations run in ctx.
 func (s *Server) Serve(ctx context.Context, conn Conn, api API) {
-	st := &stream{Server: s, api: api, users: everybody{}, quota: everybody{}, conn: conn}
+	st := &stream{Server: s, api: api, users: unrestricted{}, quota: unrestricted{}, conn: conn}
 	if users, has := api.(Users); has {
 		st.users = users
 	}
@@ -58,15 +58,15 @@ func (s *Server) Serve(ctx context.Context, conn Conn, api API) {
 		defer revocable.AfterRevoked(func(why error) { st.stop(revokedError{why}) })()
 	}
 	err := st.read()
-	told := errors.Is(err, ErrEnded) || errors.Is(err, ErrIdle) || errors.Is(err, mux.ErrMalformed) || errors.As(err, new(revokedError))
+	notify := errors.Is(err, ErrEnded) || errors.Is(err, ErrIdle) || errors.Is(err, mux.ErrMalformed) || errors.As(err, new(revokedError))
 	if errors.Is(err, io.EOF) { // the client waits for results
 		defer conn.AfterGone(st.ctx, st.cancel)()
-	} else if st.stop(err); !told { // the client is gone
+	} else if st.stop(err); !notify { // the client is gone
 		st.cancel()
 	}
 	st.serving.Wait()
 	s.Memory.Release(st.held.Swap(0)) // operations that were read but not started
-	if told {                         // result number 0 is about the stream itself
+	if notify {                       // result number 0 is about the stream itself
 		st.finish(0, 0, api.Fail(err, nil).Append)
 	}
 }
@@ -80,10 +80,10 @@ func (s *stream) wake() {
 // read starts operations until the stream ends, and returns the reason.
 func (s *stream) read() error {
 	in := bufio.NewReaderSize(s.conn, 64<<10)
-	together := newGathered()
+	pending := newBatches()
 	for {
 		ready := mux.Ready(in)
-		if !s.serveTogether(together, !ready) {
+		if !s.flush(pending, !ready) {
 			return s.ctx.Err()
 		}
 		if !ready {
@@ -92,10 +92,10 @@ func (s *stream) read() error {
 			}
 		}
 		limits := s.Node.Limits()
-		o, err := s.next(in, s.MaxBody()+limits.Key, together)
+		o, err := s.next(in, s.MaxBody()+limits.Key, pending)
 		if err != nil {
-			s.serveTogether(together, true)
-			return s.whyEnded(err)
+			s.flush(pending, true)
+			return s.endReason(err)
 		}
 		if err := s.quota.Begin(); err != nil {
 			if !s.refuse(&o, err) {
@@ -107,7 +107,7 @@ func (s *stream) read() error {
 		if s.tracer != nil {
 			ctx, alone = s.tracer.Alone(ctx, &o)
 		}
-		if !alone && s.gather(together, &o, limits) {
+		if !alone && s.gather(pending, &o, limits) {
 			continue
 		}
 		if !s.begin(1, len(o.Body)) {
@@ -127,18 +127,18 @@ func (s *stream) refuse(o *mux.Operation, err error) bool {
 }
 
 // next reads an operation once there is memory for it.
-func (s *stream) next(in *bufio.Reader, most int, before *gathered) (o mux.Operation, err error) {
+func (s *stream) next(in *bufio.Reader, limit int, before *batches) (o mux.Operation, err error) {
 	size := int64(0)
 	if counted, err := in.Peek(4); err == nil {
-		size = min(int64(binary.BigEndian.Uint32(counted)), int64(most))
+		size = min(int64(binary.BigEndian.Uint32(counted)), int64(limit))
 	}
 	if !s.Memory.TryAcquire(size) {
-		s.serveTogether(before, true) // which frees some memory
+		s.flush(before, true) // which frees some memory
 		if err := s.Memory.Acquire(s.ctx, size); err != nil {
 			return o, err
 		}
 	}
-	o, err = mux.ReadOperation(in, most)
+	o, err = mux.ReadOperation(in, limit)
 	s.Memory.Release(size - int64(len(o.Body)))
 	s.held.Add(int64(len(o.Body)))
 	return o, err
@@ -165,7 +165,7 @@ func (s *stream) stop(err error) {
 	}
 }
 
-func (s *stream) whyEnded(err error) error {
+func (s *stream) endReason(err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -194,8 +194,8 @@ func (s *stream) serve(ctx context.Context, o *mux.Operation) {
 const (
 	// Backpressure: a stream stops reading when this many operations, or this many bytes, are in
 	// flight. The byte limit also applies to unsent results.
-	maxUnderWay      = 4096
-	maxUnderWayBytes = 8 << 20
+	maxInFlight      = 4096
+	maxInFlightBytes = 8 << 20
 )
 
 // begin waits until the stream has capacity for count operations. It reports false if results can
@@ -203,7 +203,7 @@ const (
 func (s *stream) begin(count, bytes int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.ctx.Err() == nil && s.count > 0 && (s.count+count > maxUnderWay || s.bytes+bytes > maxUnderWayBytes) {
+	for s.ctx.Err() == nil && s.count > 0 && (s.count+count > maxInFlight || s.bytes+bytes > maxInFlightBytes) {
 		s.changed.Wait()
 	}
 	s.count += count
@@ -216,7 +216,7 @@ func (s *stream) begin(count, bytes int) bool {
 func (s *stream) finish(count, bytes int, add func(results []byte) []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.ctx.Err() == nil && len(s.results) > maxUnderWayBytes {
+	for s.ctx.Err() == nil && len(s.results) > maxInFlightBytes {
 		s.changed.Wait()
 	}
 	if s.ctx.Err() == nil {
@@ -238,7 +238,7 @@ func (s *stream) finish(count, bytes int, add func(results []byte) []byte) {
 		s.mu.Unlock()
 		err := s.conn.Send(sent)
 		s.mu.Lock()
-		if s.spare = sent; cap(sent) > 2*maxUnderWayBytes {
+		if s.spare = sent; cap(sent) > 2*maxInFlightBytes {
 			s.spare = nil
 		}
 		if err != nil {

@@ -56,7 +56,7 @@ func (p pipe) Send(results []byte) error {
 	return err
 }
 
-// AfterGone is called behind the end of a pipe, which has both directions.
+// AfterGone is called after the pipe has closed in both directions.
 func (p pipe) AfterGone(_ context.Context, leave func()) func() bool {
 	leave()
 	return func() bool { return true }
@@ -123,7 +123,7 @@ func TestBackpressure(t *testing.T) {
 		time.Sleep(time.Hour)
 		return &mux.Result{Status: http.StatusOK}
 	}, func(t *testing.T, c client) {
-		const operations = maxUnderWay + 100
+		const operations = maxInFlight + 100
 		go func() {
 			var all []byte
 			for i := range operations {
@@ -132,8 +132,8 @@ func TestBackpressure(t *testing.T) {
 			_, _ = c.Write(all)
 		}()
 		synctest.Wait()
-		if got := begun.Load(); got != maxUnderWay {
-			t.Errorf("%d operations are under way, want %d", got, maxUnderWay)
+		if got := begun.Load(); got != maxInFlight {
+			t.Errorf("%d operations are under way, want %d", got, maxInFlight)
 		}
 		for range operations {
 			if _, err := mux.ReadResult(c.results, 1<<20); err != nil {
@@ -143,18 +143,18 @@ func TestBackpressure(t *testing.T) {
 	})
 }
 
-// The bodies of what is under way are bounded too.
+// The bodies of operations in flight are bounded too.
 func TestBackpressureInBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &stream{Server: NewServer(Config{Memory: semaphore.NewWeighted(2 * maxUnderWayBytes)}), quota: everybody{}, ctx: t.Context()}
+		s := &stream{Server: NewServer(Config{Memory: semaphore.NewWeighted(2 * maxInFlightBytes)}), quota: unrestricted{}, ctx: t.Context()}
 		s.changed = sync.NewCond(&s.mu)
-		if !s.Memory.TryAcquire(maxUnderWayBytes) || !s.begin(1, maxUnderWayBytes) {
+		if !s.Memory.TryAcquire(maxInFlightBytes) || !s.begin(1, maxInFlightBytes) {
 			t.Fatal("there is no room for the first")
 		}
 		began := time.Now()
 		go func() {
 			time.Sleep(time.Minute)
-			s.finish(1, maxUnderWayBytes, func(results []byte) []byte { return results })
+			s.finish(1, maxInFlightBytes, func(results []byte) []byte { return results })
 		}()
 		if !s.begin(1, 1) || time.Since(began) != time.Minute {
 			t.Errorf("the next was begun after %v", time.Since(began))
@@ -162,7 +162,8 @@ func TestBackpressureInBytes(t *testing.T) {
 	})
 }
 
-// What had come before the server ends is served, and the last result tells of the stream.
+// Operations received before the server ends are served, and the last result reports the end of the
+// stream.
 func TestEnd(t *testing.T) {
 	inBubble(t, func(context.Context, *mux.Operation) *mux.Result {
 		time.Sleep(time.Minute)
@@ -216,7 +217,7 @@ func TestPlainOperations(t *testing.T) {
 		return &mux.Result{Status: http.StatusAccepted, Body: []byte(o.Method)}
 	}, func(t *testing.T, c client) {
 		read := func(number uint64, key string) mux.Operation {
-			return mux.Operation{Number: number, Method: "GET", Target: "/key/" + key, Fields: mux.Fields(forBytes)}
+			return mux.Operation{Number: number, Method: "GET", Target: "/key/" + key, Fields: mux.Fields(acceptBytes)}
 		}
 		c.send(t, read(1, "a"))
 		c.want(t, 1, http.StatusOK, "a")
@@ -227,7 +228,7 @@ func TestPlainOperations(t *testing.T) {
 	})
 }
 
-// usersAPI has an operation for user 7, who may read a alone, where a field says so.
+// usersAPI attributes an operation with a certain field to user 7, who may read only a.
 type usersAPI struct{ fakeAPI }
 
 func (usersAPI) User(fields mux.Fields) (uint64, mux.Fields, bool) {
@@ -237,8 +238,8 @@ func (usersAPI) User(fields mux.Fields) (uint64, mux.Fields, bool) {
 
 func (usersAPI) MayRead(user uint64, key string) bool { return user == 7 && key == "a" }
 
-// What is served together is so for each user as by itself: commands have their users, and the
-// API answers whoever may not read, or is not known.
+// Batching preserves each operation's user: commands carry their users, and the API serves clients
+// that may not read or are unknown.
 func TestUsers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		proposed := &proposing{}
@@ -256,12 +257,12 @@ func TestUsers(t *testing.T) {
 			_ = there.Close()
 		}()
 		as := mux.Fields("\nUser: 7")
-		read := slices.Concat(as, mux.Fields(forBytes))
+		read := slices.Concat(as, mux.Fields(acceptBytes))
 		c.send(t, mux.Operation{Number: 1, Method: "GET", Target: "/key/a", Fields: read})
 		c.want(t, 1, http.StatusOK, "a")
 		c.send(t, mux.Operation{Number: 2, Method: "GET", Target: "/key/b", Fields: read})
 		c.want(t, 2, http.StatusForbidden, "User: 7")
-		c.send(t, mux.Operation{Number: 3, Method: "GET", Target: "/key/a", Fields: mux.Fields(forBytes)})
+		c.send(t, mux.Operation{Number: 3, Method: "GET", Target: "/key/a", Fields: mux.Fields(acceptBytes)})
 		c.want(t, 3, http.StatusForbidden, "Accept")
 		c.send(t, mux.Operation{Number: 4, Method: "PUT", Target: "/key/a", Fields: as})
 		c.want(t, 4, http.StatusOK, "revision")

@@ -68,7 +68,7 @@ type Limiter struct {
 // client may send that many at once.
 type client struct {
 	tokens   *rate.Limiter
-	underWay [kinds]uint64
+	inFlight [kinds]uint64
 }
 
 // Place is the concurrency slot of a request in flight. The zero value holds none.
@@ -87,7 +87,7 @@ func (l *Limiter) Begin(who Client, kind Kind, limits Limits) (Place, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.find(who)
-	if limits.AtOnce > 0 && c.underWay[kind] >= limits.AtOnce {
+	if limits.AtOnce > 0 && c.inFlight[kind] >= limits.AtOnce {
 		return Place{}, &ExceededError{After: time.Second, Limit: limits.AtOnce, AtOnce: true}
 	}
 	if limits.PerSecond > 0 {
@@ -95,7 +95,7 @@ func (l *Limiter) Begin(who Client, kind Kind, limits Limits) (Place, error) {
 			return Place{}, &ExceededError{After: wait, Limit: limits.PerSecond}
 		}
 	}
-	c.underWay[kind]++
+	c.inFlight[kind]++
 	return Place{l, c, kind}, nil
 }
 
@@ -106,7 +106,7 @@ func (p Place) End() {
 	}
 	p.limiter.mu.Lock()
 	defer p.limiter.mu.Unlock()
-	p.client.underWay[p.kind]--
+	p.client.inFlight[p.kind]--
 }
 
 // take takes a token, or returns how long it will be until one is available.
@@ -146,7 +146,7 @@ func (l *Limiter) find(who Client) *client {
 func (l *Limiter) sweep() {
 	now := time.Now()
 	for who, c := range l.clients {
-		if c.underWay == [kinds]uint64{} && (c.tokens == nil || c.tokens.TokensAt(now) >= float64(c.tokens.Burst())) {
+		if c.inFlight == [kinds]uint64{} && (c.tokens == nil || c.tokens.TokensAt(now) >= float64(c.tokens.Burst())) {
 			delete(l.clients, who)
 		}
 	}

@@ -10,8 +10,7 @@ import (
 
 var anna, ben = Client{User: 1}, Client{User: 2}
 
-// A client that sends without a pause is served as often as it may, and others are as if it
-// were not there.
+// A client that sends continuously is served at its limit, and others are unaffected.
 func TestPerSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l Limiter
@@ -67,7 +66,7 @@ func TestAtOnce(t *testing.T) {
 	}
 }
 
-// Another limit holds from the next request on.
+// A changed limit applies from the next request on.
 func TestLimitChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l Limiter
@@ -88,7 +87,7 @@ func TestLimitChanges(t *testing.T) {
 	})
 }
 
-// Strangers with many addresses do not fill the memory, and nobody is forgotten who is still
+// Clients with many addresses cannot fill the memory, and no client is forgotten while it is still
 // counted.
 func TestClientsAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

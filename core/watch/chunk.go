@@ -28,7 +28,7 @@ type Chunk struct {
 	Next fsm.Position
 	Err  error
 
-	make sync.Once
+	once sync.Once
 }
 
 // Chunks caches recent chunks in one encoding, since watches of the same range need the same ones.
@@ -66,58 +66,58 @@ func (h *Hub) NewRevisions(encode Encode) *Chunks {
 
 // ReadUpTo is like Read, but omits changes after revision and bypasses the cache.
 func (c *Chunks) ReadUpTo(w *Watch, after fsm.Position, revision uint64) *Chunk {
-	made := &Chunk{}
-	c.fill(made, w, after, revision)
-	return made
+	chunk := &Chunk{}
+	c.fill(chunk, w, after, revision)
+	return chunk
 }
 
 // Read returns the chunk of w's changes after a position.
 func (c *Chunks) Read(w *Watch, after fsm.Position) *Chunk {
 	key := chunkKey{w.keys, after}
 	c.mu.Lock()
-	made := c.kept[key]
-	if made == nil {
-		made = &Chunk{}
-		c.kept[key] = made
+	chunk := c.kept[key]
+	if chunk == nil {
+		chunk = &Chunk{}
+		c.kept[key] = chunk
 	}
 	c.mu.Unlock()
-	made.make.Do(func() {
-		c.fill(made, w, after, math.MaxUint64)
-		c.keep(key, made)
+	chunk.once.Do(func() {
+		c.fill(chunk, w, after, math.MaxUint64)
+		c.keep(key, chunk)
 	})
-	return made
+	return chunk
 }
 
-func (c *Chunks) fill(made *Chunk, w *Watch, after fsm.Position, upTo uint64) {
-	var unfit error
+func (c *Chunks) fill(chunk *Chunk, w *Watch, after fsm.Position, upTo uint64) {
+	var encodeErr error
 	beyond := false
-	made.Next, made.Err = w.Read(after, func(e fsm.Event) (enough bool) {
+	chunk.Next, chunk.Err = w.Read(after, func(e fsm.Event) (enough bool) {
 		if beyond = e.ModRevision > upTo; beyond {
 			return true
 		}
-		made.Last = e.ModRevision
-		made.Text, unfit = c.encode(made.Text, e)
-		return unfit != nil || len(made.Text) > ChunkBytes || c.whole && after.N > 0 && e.Position.N == 0
+		chunk.Last = e.ModRevision
+		chunk.Text, encodeErr = c.encode(chunk.Text, e)
+		return encodeErr != nil || len(chunk.Text) > ChunkBytes || c.whole && after.N > 0 && e.Position.N == 0
 	})
 	switch {
-	case unfit != nil:
-		made.Err = unfit
+	case encodeErr != nil:
+		chunk.Err = encodeErr
 	case beyond:
-		made.Next = fsm.Position{Revision: upTo}
+		chunk.Next = fsm.Position{Revision: upTo}
 	}
 }
 
 // keep caches a chunk, and evicts the oldest ones if the cache is full. An empty chunk is not
 // cached, because the next reader may find new events.
-func (c *Chunks) keep(key chunkKey, made *Chunk) {
+func (c *Chunks) keep(key chunkKey, chunk *Chunk) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(made.Text) == 0 {
+	if len(chunk.Text) == 0 {
 		delete(c.kept, key)
 		return
 	}
 	c.order = append(c.order, key)
-	c.bytes += len(made.Text)
+	c.bytes += len(chunk.Text)
 	for c.bytes > chunksKept {
 		c.drop()
 	}

@@ -20,7 +20,7 @@ func join(t *testing.T, h *Hub, keys fsm.Range) *Watch {
 	return w
 }
 
-// However many watch a range, each change is encoded once for each API.
+// Each change is encoded once per API, however many watches read it.
 func TestChunksAreShared(t *testing.T) {
 	n := feedtest.New()
 	h := NewHub(n, 10)
@@ -54,7 +54,7 @@ func TestChunksAreShared(t *testing.T) {
 	}
 }
 
-// Chunks end within their bound, and the next one goes on with the next event.
+// Chunks respect their size limit, and the next one continues with the next event.
 func TestChunksFollowEachOther(t *testing.T) {
 	n := feedtest.New()
 	h := NewHub(n, 10)
@@ -95,7 +95,7 @@ func TestEventThatCannotBeEncoded(t *testing.T) {
 	}
 }
 
-// For an API that tells the changes of a revision together, a chunk that begins within one ends
+// For an API that sends the changes of a revision together, a chunk that starts within one ends
 // with it.
 func TestChunksOfWholeRevisions(t *testing.T) {
 	n := feedtest.New()

@@ -47,7 +47,7 @@ func (g *Group) CatchUp() (due []*Watch, revision uint64) {
 	if h.count == 0 {
 		return nil, h.feed.Revision()
 	}
-	h.lookAtAll()
+	h.scanAll()
 	return g.take(), h.seen
 }
 
@@ -85,7 +85,7 @@ func (g *Group) queue() {
 // endTurn is called when the group has delivered, or has nothing to deliver.
 func (g *Group) endTurn() {
 	if g.batch != nil {
-		if g.batch.underWay--; g.batch.underWay == 0 {
+		if g.batch.inFlight--; g.batch.inFlight == 0 {
 			close(g.batch.done)
 		}
 		g.batch, g.delivered = nil, time.Now()
@@ -103,7 +103,7 @@ func (g *Group) Join(keys fsm.Range, after *fsm.Position) (*Watch, error) {
 	switch {
 	case h.closed:
 		return nil, ErrClosed
-	case h.count >= h.most:
+	case h.count >= h.limit:
 		return nil, ErrTooMany
 	}
 	newest := h.feed.Revision()
@@ -123,20 +123,20 @@ func (g *Group) Join(keys fsm.Range, after *fsm.Position) (*Watch, error) {
 const (
 	// maxConcurrentTurns bounds how many watches deliver at the same time, so that the node's other
 	// work waits for at most this many deliveries.
-	turnsAtOnce = 16
+	maxConcurrentTurns = 16
 
 	// turnTimeout is how long other watches wait for a client that is slow to read.
-	turnPatience = 5 * time.Millisecond
+	turnTimeout = 5 * time.Millisecond
 
 	// While there are writes, delivery pauses after running for maxWork. The pause is restFactor
 	// times as long as the work, or shorter if a round would exceed maxRound, but never shorter
 	// than the work. Writes during the pause reach a watch in one batch.
-	workAtMost   = 2 * time.Millisecond
-	restFactor   = 16
-	longestRound = time.Second
+	maxWork    = 2 * time.Millisecond
+	restFactor = 16
+	maxRound   = time.Second
 
 	// A watch that has had no turn for priorityAfter goes first.
-	longAgo = time.Second
+	priorityAfter = time.Second
 )
 
 // turns queues the groups that have something to deliver, which are served a few at a time. All
@@ -152,16 +152,16 @@ type turns struct {
 
 // batch is a set of groups that have their turn together.
 type batch struct {
-	underWay int
+	inFlight int
 	done     chan struct{}
 	since    uint64        // the lowest since of its groups
-	share    time.Duration // of longestRound; 0 while nothing is written
+	share    time.Duration // of maxRound; 0 while nothing is written
 }
 
 func newTurns() *turns { return &turns{news: make(chan struct{}, 1)} }
 
 func (ts *turns) add(g *Group) {
-	if time.Since(g.delivered) > longAgo {
+	if time.Since(g.delivered) > priorityAfter {
 		ts.first = append(ts.first, g)
 	} else {
 		ts.due = append(ts.due, g)
@@ -211,12 +211,12 @@ func (h *Hub) deliver(ts *turns, left <-chan struct{}) {
 		began := time.Now()
 		select {
 		case <-b.done:
-		case <-time.After(turnPatience):
+		case <-time.After(turnTimeout):
 		case <-left:
 			return
 		}
 		worked, share = worked+time.Since(began), share+b.share
-		if worked < workAtMost {
+		if worked < maxWork {
 			continue
 		}
 		if b.share > 0 && !h.fading(b.since) {
@@ -239,7 +239,7 @@ func (h *Hub) nextBatch(ts *turns) *batch {
 		ts.size, ts.seen = ts.open, h.seen
 	}
 	b := &batch{done: make(chan struct{})}
-	for b.underWay < turnsAtOnce {
+	for b.inFlight < maxConcurrentTurns {
 		g := ts.take()
 		if g == nil {
 			break
@@ -248,7 +248,7 @@ func (h *Hub) nextBatch(ts *turns) *batch {
 		if g.woken == 0 {
 			continue
 		}
-		if b.underWay++; b.underWay == 1 || g.since < b.since {
+		if b.inFlight++; b.inFlight == 1 || g.since < b.since {
 			b.since = g.since
 		}
 		g.batch = b
@@ -257,12 +257,12 @@ func (h *Hub) nextBatch(ts *turns) *batch {
 		default: // an earlier signal is pending: the group read without waiting for it
 		}
 	}
-	if b.underWay == 0 {
+	if b.inFlight == 0 {
 		ts.open = 0
 		return nil
 	}
 	if h.seen != ts.seen {
-		b.share = longestRound * time.Duration(b.underWay) / time.Duration(max(ts.size, b.underWay))
+		b.share = maxRound * time.Duration(b.inFlight) / time.Duration(max(ts.size, b.inFlight))
 	}
 	return b
 }
@@ -288,7 +288,7 @@ func (w *Watch) endTurn() {
 
 // stop ends both the wait and the turn of w.
 func (w *Watch) stop() {
-	w.leaveLull()
+	w.stopWaiting()
 	if w.endTurn(); w.group.reading+w.group.woken == 0 {
 		w.group.endTurn()
 	}

@@ -57,9 +57,8 @@ func (r *groupReader) leave() {
 	}
 }
 
-// The watches of a group have all that happened in their ranges, in order and once, whether the
-// group waits for its turn or catches up, and then none lacks anything up to the revision that it
-// is told.
+// The watches of a group get every change in their ranges, in order and once, whether the group
+// waits for its turn or catches up. None misses anything up to the revision that CatchUp returns.
 func TestGroupsAmongWriters(t *testing.T) {
 	t.Parallel()
 	n := feedtest.New()
@@ -162,19 +161,19 @@ func TestStuckGroupHoldsNothing(t *testing.T) {
 		var asleep *Watch
 		for asleep = range waiting.got {
 		}
-		for name, l := range map[string]*lull{"that has something to read": held[0].next, "that was not asked": asleep.waits} {
+		for name, l := range map[string]*quietPeriod{"that has something to read": held[0].next, "that was not asked": asleep.waits} {
 			length := 0
 			for ; l != nil; l = l.next {
 				length++
 			}
 			if length > 3 {
-				t.Errorf("a watch %s holds %d lulls", name, length)
+				t.Errorf("a watch %s holds %d quiet periods", name, length)
 			}
 		}
 	})
 }
 
-// load counts the deliveries that are under way, each of which takes 1 ms.
+// load counts the deliveries in flight, each of which takes 1 ms.
 type load struct {
 	mu             sync.Mutex
 	now, most, all int
@@ -209,8 +208,8 @@ func (d loadDelivery) Changes(after fsm.Position) (fsm.Position, bool, error) {
 
 func (d loadDelivery) Quiet(uint64) (bool, error) { return true, nil }
 
-// However many watch what is written, few deliver at a time, and while writes go on
-// the node has at least as long to itself. A slow client holds up nobody.
+// However many watches there are, few deliver at a time, and during writes the node gets at least
+// as much time for other work. A slow client delays no other.
 func TestWritesPassDeliveries(t *testing.T) {
 	for _, slow := range []int{0, 3} {
 		t.Run(fmt.Sprint("slow=", slow), func(t *testing.T) {
@@ -242,8 +241,8 @@ func TestWritesPassDeliveries(t *testing.T) {
 					n.Put(t, "k")
 					time.Sleep(time.Millisecond)
 				}
-				if sum.most > turnsAtOnce || sum.all < watches {
-					t.Errorf("%d deliveries, up to %d at a time, want at least %d and at most %d at a time", sum.all, sum.most, watches, turnsAtOnce)
+				if sum.most > maxConcurrentTurns || sum.all < watches {
+					t.Errorf("%d deliveries, up to %d at a time, want at least %d and at most %d at a time", sum.all, sum.most, watches, maxConcurrentTurns)
 				}
 				if took := time.Since(began); sum.busy > took*6/10 {
 					t.Errorf("deliveries took %v of %v", sum.busy, took)

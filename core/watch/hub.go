@@ -34,8 +34,8 @@ type Feed interface {
 // does not change adds no cost to writes. Another gives turns to the watches that have something to
 // deliver. Each watch then reads its changes from the state's history at its own pace.
 type Hub struct {
-	feed Feed
-	most int // on concurrent watches
+	feed  Feed
+	limit int // on concurrent watches
 
 	mu     sync.Mutex
 	count  int
@@ -52,10 +52,10 @@ type Hub struct {
 	chunks []*Chunks
 }
 
-// NewHub returns a hub that allows limit concurrent watches. Close it to end them; without watches
+// NewHub returns a hub that limits concurrent watches to most. Close it to end them; without watches
 // it holds nothing but memory.
 func NewHub(f Feed, most int) *Hub {
-	return &Hub{feed: f, most: most, topics: newTopics(), all: map[*Watch]struct{}{}, conns: map[*Watch]io.Closer{}, ended: make(chan struct{})}
+	return &Hub{feed: f, limit: most, topics: newTopics(), all: map[*Watch]struct{}{}, conns: map[*Watch]io.Closer{}, ended: make(chan struct{})}
 }
 
 // End ends all watches with [ErrClosed], and refuses new ones. It does not wait.
@@ -79,13 +79,13 @@ func (h *Hub) Close() {
 		case <-left:
 			return
 		case <-time.After(shutdownGrace):
-			h.cutAtShutdown() // this leaves only watches without their own connection
+			h.closeConns() // this leaves only watches without their own connection
 		}
 	}
 }
 
 // closeConns closes the connections that watches own.
-func (h *Hub) cutAtShutdown() {
+func (h *Hub) closeConns() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, conn := range h.conns {
@@ -103,7 +103,7 @@ func (h *Hub) Count() int {
 // Behind returns how many revisions the slowest watch has yet to read. A watch lags if its client
 // reads slowly or it is waiting for its turn.
 func (h *Hub) Behind() uint64 {
-	newest, most := h.feed.Revision(), uint64(0)
+	newest, lag := h.feed.Revision(), uint64(0)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for w := range h.all {
@@ -114,9 +114,9 @@ func (h *Hub) Behind() uint64 {
 			}
 			at = max(at, l.until)
 		}
-		most = max(most, newest-min(at, newest))
+		lag = max(lag, newest-min(at, newest))
 	}
-	return most
+	return lag
 }
 
 // Ended returns a channel that is closed when the hub ends its watches. [Watch.Follow] already
@@ -133,7 +133,7 @@ func (h *Hub) Join(keys fsm.Range, after *fsm.Position) (*Watch, error) {
 func (h *Hub) begin(newest uint64) {
 	h.scan, h.seen = beginScan(h.feed, newest)
 	h.turns, h.left = newTurns(), make(chan struct{})
-	go h.look(h.left)
+	go h.scanLoop(h.left)
 	go h.deliver(h.turns, h.left)
 }
 
@@ -211,10 +211,10 @@ func (s *eventScan) Fading(uint64) bool { return false }
 func (s *eventScan) End()               {}
 
 // scanLoop ends the quiet periods of the ranges that change, until the last watch has left.
-func (h *Hub) look(left <-chan struct{}) {
+func (h *Hub) scanLoop(left <-chan struct{}) {
 	for {
 		news := h.feed.News()
-		h.lookOnce(left)
+		h.scanOnce(left)
 		select {
 		case <-news:
 		case <-left:
@@ -223,7 +223,7 @@ func (h *Hub) look(left <-chan struct{}) {
 	}
 }
 
-func (h *Hub) lookOnce(left <-chan struct{}) {
+func (h *Hub) scanOnce(left <-chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	select {
@@ -231,13 +231,13 @@ func (h *Hub) lookOnce(left <-chan struct{}) {
 		return
 	default:
 	}
-	h.lookAtAll()
+	h.scanAll()
 }
 
 // scanAll scans up to the latest revision. It needs the lock and at least one watch.
-func (h *Hub) lookAtAll() {
+func (h *Hub) scanAll() {
 	newest := h.feed.Revision()
-	if h.lookThrough(); h.seen >= newest {
+	if h.scanChanges(); h.seen >= newest {
 		return
 	}
 	// The scanned state was replaced by a snapshot from the leader.
@@ -245,24 +245,24 @@ func (h *Hub) lookAtAll() {
 	scan, from := beginScan(h.feed, h.seen)
 	if from != h.seen {
 		for _, t := range h.topics.all {
-			h.endLull(t, h.seen+1) // any range may have changed
+			h.endQuietPeriod(t, h.seen+1) // any range may have changed
 		}
 	}
 	h.scan, h.seen = scan, from
-	h.lookThrough()
+	h.scanChanges()
 }
 
-func (h *Hub) lookThrough() {
+func (h *Hub) scanChanges() {
 	changed, revision := h.scan.Changes()
 	for c := range changed {
 		if c.Deletion == nil {
-			h.topics.with(c.Key, func(t *topic) { h.endLull(t, c.Revision) })
+			h.topics.with(c.Key, func(t *topic) { h.endQuietPeriod(t, c.Revision) })
 			continue
 		}
 		// A range delete may cover a million keys, and the lock is held, so loop over topics.
 		for r, t := range h.topics.all {
-			if t.lull != nil && c.Deletion.Count(r) > 0 {
-				h.endLull(t, c.Revision)
+			if t.quiet != nil && c.Deletion.Count(r) > 0 {
+				h.endQuietPeriod(t, c.Revision)
 			}
 		}
 	}
@@ -272,7 +272,7 @@ func (h *Hub) lookThrough() {
 // topic is a range that is watched.
 type topic struct {
 	watches int
-	lull    *lull // the ongoing period, if a watch has asked for it
+	quiet   *quietPeriod // the ongoing period, if a watch has asked for it
 }
 
 // topics indexes the watched ranges by key. Most are a single key or a prefix, and the cost of a

@@ -29,8 +29,8 @@ func (c *collector) Changes(after fsm.Position) (fsm.Position, bool, error) {
 
 func (c *collector) Quiet(uint64) (bool, error) { return true, nil }
 
-// Watches that read at their own pace while others write, come and go have all
-// that happened in their range, in order and once.
+// Watches that join, read at their own pace and leave during writes get every change in their
+// range, in order and once.
 func TestWatchesAmongWriters(t *testing.T) {
 	t.Parallel()
 	n := feedtest.New()
@@ -72,9 +72,9 @@ func TestWatchesAmongWriters(t *testing.T) {
 	}
 }
 
-// A watch of a state that was replaced by an older one ends, and does not look for what
-// the hub has seen again and again.
-func TestStateThatWentBack(t *testing.T) {
+// A watch ends if the state is replaced by an older one, instead of looping in search of changes
+// that the hub has seen.
+func TestStateRolledBack(t *testing.T) {
 	n := feedtest.New()
 	n.Put(t, "a")
 	h := NewHub(n, 2)

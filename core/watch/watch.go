@@ -15,13 +15,13 @@ type Watch struct {
 	topic *topic
 	keys  fsm.Range
 	at    fsm.Position // everything before it was delivered
-	next  *lull        // taken before the changes are read, and waited for afterwards
+	next  *quietPeriod // taken before the changes are read, and waited for afterwards
 
 	reached atomic.Uint64 // the revision of at, for other goroutines
 
 	// Guarded by the lock of the hub.
-	waits *lull // the period whose end it is waiting for
-	reads bool  // it is reading during its group's turn
+	waits *quietPeriod // the period whose end it is waiting for
+	reads bool         // it is reading during its group's turn
 }
 
 // Delivery sends changes to a client. Both methods report whether to continue.
@@ -50,7 +50,7 @@ func (w *Watch) Read(after fsm.Position, take func(e fsm.Event) (enough bool)) (
 	events, next, err := w.hub.feed.Events(w.keys, after, chunkEvents)
 	for i, e := range events {
 		if take(e) && i < len(events)-1 {
-			return inFrontOf(events, i+1), err
+			return positionBefore(events, i+1), err
 		}
 	}
 	return next, err
@@ -58,7 +58,7 @@ func (w *Watch) Read(after fsm.Position, take func(e fsm.Event) (enough bool)) (
 
 // positionBefore returns the last position before events[i], for i > 0. The position right after
 // the previous event might be compacted sooner.
-func inFrontOf(events []fsm.Event, i int) fsm.Position {
+func positionBefore(events []fsm.Event, i int) fsm.Position {
 	if next := events[i].ModRevision; next != events[i-1].ModRevision {
 		return fsm.Position{Revision: next - 1}
 	}
@@ -66,7 +66,7 @@ func inFrontOf(events []fsm.Event, i int) fsm.Position {
 }
 
 // Follow delivers changes in order, without gaps or duplicates, until d stops, ctx ends or the hub
-// closes. It calls d.Quiet whenever there was nothing to deliver for idleAfter. It returns
+// closes. It calls d.Quiet whenever there was nothing to deliver for the duration patience. It returns
 // [fsm.ErrFutureRevision] if the state was replaced by an older one.
 func (w *Watch) Follow(ctx context.Context, d Delivery, patience time.Duration) error {
 	idle := time.NewTimer(patience)
@@ -86,7 +86,7 @@ func (w *Watch) Follow(ctx context.Context, d Delivery, patience time.Duration) 
 			idle.Reset(patience)
 		}
 		w.Await()
-		if more, err := w.rest(ctx, d, idle, patience); err != nil || !more {
+		if more, err := w.awaitTurn(ctx, d, idle, patience); err != nil || !more {
 			return err
 		}
 	}
@@ -104,7 +104,7 @@ func (w *Watch) Advance(at fsm.Position) error {
 }
 
 // awaitTurn returns when w has changes to deliver and it is its turn, or when it must end.
-func (w *Watch) rest(ctx context.Context, d Delivery, idle *time.Timer, patience time.Duration) (more bool, err error) {
+func (w *Watch) awaitTurn(ctx context.Context, d Delivery, idle *time.Timer, idleAfter time.Duration) (more bool, err error) {
 	for {
 		select {
 		case <-w.group.turn:
@@ -116,7 +116,7 @@ func (w *Watch) rest(ctx context.Context, d Delivery, idle *time.Timer, patience
 			if more, err := d.Quiet(w.at.Revision); err != nil || !more {
 				return false, err
 			}
-			idle.Reset(patience)
+			idle.Reset(idleAfter)
 		case <-ctx.Done():
 			return false, ctx.Err()
 		case <-w.hub.ended:
@@ -136,22 +136,22 @@ func (w *Watch) Restart() {
 
 // quietPeriod is a run of revisions in which nothing changes in a range. A watch that has read all
 // earlier changes waits for it to end. All fields are guarded by the hub's lock.
-type lull struct {
+type quietPeriod struct {
 	since   uint64 // revision at which it began
 	until   uint64 // once it is over: the revision before the change that ended it
 	over    bool
-	next    *lull // the period that its waiters wait for next
-	awaited int   // number of waiters that have not been woken yet
+	next    *quietPeriod // the period that its waiters wait for next
+	awaited int          // number of waiters that have not been woken yet
 	waiting map[*Watch]struct{}
 }
 
 // current returns the ongoing quiet period of t. A watch that gets it before reading the changes
 // misses none.
-func (t *topic) current(seen uint64) *lull {
-	if t.lull == nil {
-		t.lull = &lull{since: seen, waiting: map[*Watch]struct{}{}}
+func (t *topic) current(seen uint64) *quietPeriod {
+	if t.quiet == nil {
+		t.quiet = &quietPeriod{since: seen, waiting: map[*Watch]struct{}{}}
 	}
-	return t.lull
+	return t.quiet
 }
 
 // Behind reports whether there may be something to read after [Watch.At]. If not, call
@@ -185,12 +185,12 @@ func (w *Watch) wake() {
 	}
 	w.next, w.reads = l.next, true
 	w.reach(fsm.Position{Revision: max(w.at.Revision, l.until)})
-	w.leaveLull()
+	w.stopWaiting()
 }
 
 // stopWaiting removes w from its quiet period. The last waiter unlinks the later periods, which the
 // watch of a slow client would otherwise keep in memory.
-func (w *Watch) leaveLull() {
+func (w *Watch) stopWaiting() {
 	l := w.waits
 	if l == nil {
 		return
@@ -205,12 +205,12 @@ func (w *Watch) leaveLull() {
 }
 
 // endQuietPeriod is called for the first change in the range of t since its quiet period began.
-func (h *Hub) endLull(t *topic, revision uint64) {
-	l := t.lull
+func (h *Hub) endQuietPeriod(t *topic, revision uint64) {
+	l := t.quiet
 	if l == nil {
 		return
 	}
-	t.lull = nil
+	t.quiet = nil
 	l.over, l.until = true, revision-1
 	for w := range l.waiting {
 		w.group.add(l.until, w)
@@ -219,7 +219,7 @@ func (h *Hub) endLull(t *topic, revision uint64) {
 }
 
 // quietUntil returns the revision up to which nothing has changed since l began.
-func (h *Hub) quietUntil(l *lull) uint64 {
+func (h *Hub) quietUntil(l *quietPeriod) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if l.over {
