@@ -61,7 +61,7 @@ func TestWhoAsks(t *testing.T) {
 		"a wrong cookie":         {sealedCookie("x"), 401, "is wrong"},
 		"a wrong password":       {basic("anna", "password"), 401, "is wrong"},
 		"nobody's name":          {basic("carl", "pass:wörd"), 401, "is wrong"},
-		"no colon":               {"Authorization: Basic YW5uYQ==", 401, "colon"},
+		"no colon":               {"Authorization: Basic YW5uYQ==", 401, "name:password"},
 		"no base64":              {"Authorization: Basic anna:password", 401, "base64"},
 		"another scheme":         {"Authorization: Digest a=1", 401, "must be Bearer or Basic"},
 		"a wrong token first":    {"Authorization: Bearer x\n" + sealedCookie(token), 401, "is wrong"},
