@@ -16,15 +16,16 @@ import (
 	"github.com/forkbikash/keyval/client/api/pinned"
 )
 
-// errInClear is of what was not sent, since others could have read it.
-var errInClear = errors.New("keyval: passwords and tokens go over HTTPS alone, unless a node is on this machine")
+// errCleartext means that a request was not sent because it would have exposed a secret.
+var errCleartext = errors.New("keyval: passwords and tokens require HTTPS, unless the node is on this machine")
 
-func inClear(e *endpoint) error {
-	return fmt.Errorf("%w: write https:// before the address of %s", errInClear, e.url)
+func cleartextError(e *endpoint) error {
+	return fmt.Errorf("%w: write https:// before the address of %s", errCleartext, e.url)
 }
 
-// authorization is the header that says who asks, and what nodes must be known by to be told;
-// nil leaves that to the settings. Its errors have no secret in them.
+// authorization returns the Authorization header and, for a pinned token, the TLS
+// configuration that verifies the nodes; if that is nil, Options.TLS applies. Its errors
+// contain no secrets.
 func (o Options) authorization() (string, *tls.Config, error) {
 	switch {
 	case o.Token != "" && (o.Username != "" || o.Password != ""):
@@ -32,7 +33,7 @@ func (o Options) authorization() (string, *tls.Config, error) {
 	case o.Token != "":
 		t, err := pinned.Parse(o.Token)
 		if err != nil {
-			return "", nil, fmt.Errorf("keyval: the Token of Options: %w", err)
+			return "", nil, fmt.Errorf("keyval: invalid Options.Token: %w", err)
 		}
 		if t.Authority == "" || o.TLS != nil {
 			return "Bearer " + t.Secret, nil, nil
@@ -41,87 +42,87 @@ func (o Options) authorization() (string, *tls.Config, error) {
 	case o.Username == "" && o.Password == "":
 		return "", nil, nil
 	case o.Username == "" || o.Password == "":
-		return "", nil, errors.New("keyval: Username and Password of Options go together: give both, or none")
+		return "", nil, errors.New("keyval: Options.Username and Options.Password go together: set both or neither")
 	case strings.Contains(o.Username, ":"):
-		return "", nil, errors.New("keyval: the Username of Options has a colon, which HTTP Basic authentication cannot carry: get a Token with Client.LogIn, and give that")
+		return "", nil, errors.New("keyval: Options.Username contains a colon, which HTTP Basic authentication cannot carry: get a Token with Client.LogIn and use that")
 	}
 	return "Basic " + base64.StdEncoding.EncodeToString([]byte(o.Username+":"+o.Password)), nil, nil
 }
 
 func newEndpoint(at string) *endpoint {
 	u, err := url.Parse(at)
-	return &endpoint{url: at, inClear: err != nil || u.Scheme != "https" && !isLoopback(u.Hostname())}
+	return &endpoint{url: at, cleartext: err != nil || u.Scheme != "https" && !isLoopback(u.Hostname())}
 }
 
-// isLoopback says whether a host is certainly this machine. Names other than localhost are not
-// looked up: what they mean may change.
+// isLoopback reports whether host is certainly this machine. It does not resolve names other
+// than localhost, because their addresses may change.
 func isLoopback(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return strings.EqualFold(strings.TrimSuffix(host, "."), "localhost") || err == nil && ip.Unmap().IsLoopback()
 }
 
-// mayTell is an error if e cannot be told who asks.
-func (c *Client) mayTell(e *endpoint) error {
-	if c.authorization != "" && e.inClear {
-		return inClear(e)
+// checkCleartext returns an error if sending the client's credentials to e would expose them.
+func (c *Client) checkCleartext(e *endpoint) error {
+	if c.authorization != "" && e.cleartext {
+		return cleartextError(e)
 	}
 	return nil
 }
 
-// Access says whether whoever asks must log in.
+// Access reports whether the cluster requires authentication.
 func (c *Client) Access(ctx context.Context) (a api.Access, err error) {
 	err = c.getJSON(ctx, "/access", &a)
 	return a, err
 }
 
-// EnforceAccess has the cluster ask everybody who they are, or nobody any more. It is refused
-// while there is no user with the role root, who could undo it.
+// EnforceAccess enables or disables authentication. The cluster refuses to enable it unless a
+// user has the root role, since only such a user can disable it again.
 func (c *Client) EnforceAccess(ctx context.Context, enforced bool) error {
-	return c.manage(ctx, &call{method: http.MethodPatch, path: "/access", again: true}, api.Access{Enforced: enforced}, nil)
+	return c.manage(ctx, &call{method: http.MethodPatch, path: "/access", idempotent: true}, api.Access{Enforced: enforced}, nil)
 }
 
-// LogIn makes a token of a name and a password, which ends by itself: see [Options.Token].
+// LogIn exchanges a name and a password for a token that expires. See [Options.Token].
 func (c *Client) LogIn(ctx context.Context, l api.Login) (t api.Token, err error) {
-	// A second token that nobody was told of does no harm, and ends.
-	err = c.manage(ctx, &call{method: http.MethodPost, path: "/login", secret: true, again: true}, l, &t)
+	// Retrying is safe: an extra token that no client received is harmless and expires.
+	err = c.manage(ctx, &call{method: http.MethodPost, path: "/login", secret: true, idempotent: true}, l, &t)
 	return t, err
 }
 
-// LogOut revokes the token that this client shows, if [Client.LogIn] made it.
+// LogOut revokes this client's token if it came from [Client.LogIn].
 func (c *Client) LogOut(ctx context.Context) error {
 	return c.manage(ctx, &call{method: http.MethodDelete, path: "/login"}, nil, nil)
 }
 
-// Self says who this client is to the cluster.
+// Self returns the identity that the cluster sees for this client.
 func (c *Client) Self(ctx context.Context) (s api.Self, err error) {
 	err = c.getJSON(ctx, "/login", &s)
 	return s, err
 }
 
-// Users lists all users, in the order of their names.
+// Users lists all users, sorted by name.
 func (c *Client) Users(ctx context.Context) ([]api.User, error) {
 	var all api.Users
 	err := c.getJSON(ctx, "/users", &all)
 	return all.Users, err
 }
 
-// User tells of one user.
+// User returns the named user.
 func (c *Client) User(ctx context.Context, name string) (u api.User, err error) {
 	err = c.getJSON(ctx, userPath(name), &u)
 	return u, err
 }
 
-// AddUser makes a user.
+// AddUser creates a user.
 func (c *Client) AddUser(ctx context.Context, u api.NewUser) error {
 	return c.manage(ctx, &call{method: http.MethodPost, path: "/users", secret: u.Password != ""}, u, nil)
 }
 
-// DeleteUser deletes a user with all tokens.
+// DeleteUser deletes a user and the user's tokens.
 func (c *Client) DeleteUser(ctx context.Context, name string) error {
 	return c.manage(ctx, &call{method: http.MethodDelete, path: userPath(name)}, nil, nil)
 }
 
-// SetPassword gives a user another password.
+// SetPassword changes a user's password.
 func (c *Client) SetPassword(ctx context.Context, name string, p api.Password) error {
 	return c.manage(ctx, &call{method: http.MethodPut, path: userPath(name) + "/password", secret: true}, p, nil)
 }
@@ -131,48 +132,48 @@ func (c *Client) GrantRole(ctx context.Context, user, role string) error {
 	return c.manage(ctx, &call{method: http.MethodPut, path: userRolePath(user, role)}, nil, nil)
 }
 
-// RevokeRole takes a role from a user.
+// RevokeRole removes a role from a user.
 func (c *Client) RevokeRole(ctx context.Context, user, role string) error {
 	return c.manage(ctx, &call{method: http.MethodDelete, path: userRolePath(user, role)}, nil, nil)
 }
 
-// Roles lists all roles, in the order of their names.
+// Roles lists all roles, sorted by name.
 func (c *Client) Roles(ctx context.Context) ([]api.Role, error) {
 	var all api.Roles
 	err := c.getJSON(ctx, "/roles", &all)
 	return all.Roles, err
 }
 
-// Role tells what a role may do.
+// Role returns the named role with its permissions and rights.
 func (c *Client) Role(ctx context.Context, name string) (r api.Role, err error) {
 	err = c.getJSON(ctx, rolePath(name), &r)
 	return r, err
 }
 
-// AddRole makes a role, which may have permissions and rights from the start.
+// AddRole creates a role, optionally with permissions and rights.
 func (c *Client) AddRole(ctx context.Context, r api.Role) error {
 	return c.manage(ctx, &call{method: http.MethodPost, path: "/roles"}, r, nil)
 }
 
-// DeleteRole deletes a role, and takes it from those who have it.
+// DeleteRole deletes a role and removes it from all users.
 func (c *Client) DeleteRole(ctx context.Context, name string) error {
 	return c.manage(ctx, &call{method: http.MethodDelete, path: rolePath(name)}, nil, nil)
 }
 
-// GrantPermission lets a role do more.
+// GrantPermission adds a permission, a right or both to a role.
 func (c *Client) GrantPermission(ctx context.Context, role string, g api.Grant) error {
 	return c.manage(ctx, &call{method: http.MethodPost, path: rolePath(role) + "/grant"}, g, nil)
 }
 
-// RevokePermission lets a role do less.
+// RevokePermission removes a permission, a right or both from a role.
 func (c *Client) RevokePermission(ctx context.Context, role string, g api.Grant) error {
 	return c.manage(ctx, &call{method: http.MethodPost, path: rolePath(role) + "/revoke"}, g, nil)
 }
 
-// Tokens lists one's own tokens, or everybody's.
-func (c *Client) Tokens(ctx context.Context, everybodys bool) ([]api.Token, error) {
+// Tokens lists the caller's tokens, or those of all users if allUsers is true.
+func (c *Client) Tokens(ctx context.Context, allUsers bool) ([]api.Token, error) {
 	path := "/tokens"
-	if everybodys {
+	if allUsers {
 		path += "?all=true"
 	}
 	var all api.Tokens
@@ -180,13 +181,13 @@ func (c *Client) Tokens(ctx context.Context, everybodys bool) ([]api.Token, erro
 	return all.Tokens, err
 }
 
-// AddToken makes a token. Nobody can read its Secret again.
+// AddToken creates a token. Its Secret is returned only once.
 func (c *Client) AddToken(ctx context.Context, t api.NewToken) (made api.Token, err error) {
 	err = c.manage(ctx, &call{method: http.MethodPost, path: "/tokens"}, t, &made)
 	return made, err
 }
 
-// RevokeToken ends a token, by its ID.
+// RevokeToken revokes the token with the given ID.
 func (c *Client) RevokeToken(ctx context.Context, id string) error {
 	return c.manage(ctx, &call{method: http.MethodDelete, path: "/tokens/" + url.PathEscape(id)}, nil, nil)
 }
@@ -197,7 +198,8 @@ func userRolePath(user, role string) string { return userPath(user) + "/roles/" 
 
 func rolePath(name string) string { return "/roles/" + url.PathEscape(name) }
 
-// manage sends a change of what is no data. The answer goes into into, unless that is nil.
+// manage sends an administrative request and decodes the response into into, unless into is
+// nil.
 func (c *Client) manage(ctx context.Context, r *call, body, into any) (err error) {
 	if body != nil {
 		if r.body, err = json.Marshal(body); err != nil {

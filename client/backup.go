@@ -17,12 +17,12 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// Backup writes everything that the cluster has, at one revision, and returns that. Any node can
-// make one, while writes go on. It takes as long as it needs: Options.Timeout bounds only how long
-// it takes to begin. After an error, what was written is worth nothing.
+// Backup writes a backup of the cluster at a single revision and returns that revision. Any
+// node can serve it while writes continue. Options.Timeout limits only the wait for the backup
+// to start, not the transfer. After an error, discard whatever was written.
 //
-// A backup has all keys, leases, settings and users, their password hashes too: keep it as safe as
-// the cluster.
+// A backup contains all keys, leases, settings and users, including password hashes. Protect
+// it as well as you protect the cluster.
 func (c *Client) Backup(ctx context.Context, to io.Writer, options ...ReadOption) (revision uint64, err error) {
 	r := c.read("/backup", url.Values{}, options)
 	r.accept = api.TypeBytes
@@ -37,8 +37,8 @@ func (c *Client) Backup(ctx context.Context, to io.Writer, options ...ReadOption
 		if ctx.Err() != nil {
 			return 0, fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
 		}
-		err = c.judge(ctx, r, err)
-		if begun || fateOf(err) == final || time.Now().After(end) {
+		err = c.checkReplaced(ctx, r, err)
+		if begun || kindOf(err) == permanent || time.Now().After(end) {
 			return 0, err
 		}
 		c.failedAt(e, err, time.Since(began))
@@ -46,7 +46,7 @@ func (c *Client) Backup(ctx context.Context, to io.Writer, options ...ReadOption
 	}
 }
 
-// backupFrom has one node make the backup. Once that has begun, no other can go on with it.
+// backupFrom streams a backup from one node. Once it has begun, no other node can resume it.
 func (c *Client) backupFrom(ctx context.Context, e *endpoint, r *call, to io.Writer) (revision uint64, begun bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -61,7 +61,7 @@ func (c *Client) backupFrom(ctx context.Context, e *endpoint, r *call, to io.Wri
 	for {
 		silence.Reset(longestSilence)
 		n, err := resp.Body.Read(piece)
-		silence.Stop() // whoever writes may take its time
+		silence.Stop() // a slow writer is not a silent node
 		if n > 0 {
 			if _, err := to.Write(piece[:n]); err != nil {
 				return 0, true, err
@@ -71,31 +71,31 @@ func (c *Client) backupFrom(ctx context.Context, e *endpoint, r *call, to io.Wri
 			return revisionIn(resp.Header), true, nil
 		}
 		if err != nil {
-			return 0, true, fmt.Errorf("%w: the backup broke off: %w", ErrUnavailable, err)
+			return 0, true, fmt.Errorf("%w: the backup was interrupted: %w", ErrUnavailable, err)
 		}
 	}
 }
 
-// restorePart is how much of a backup is sent at once. Each part is one entry of the log.
+// restorePart is the size of the parts in which a backup is uploaded. Each is one log entry.
 const restorePart = 512 << 10
 
-// RestoreOptions of [Client.Restore]. The zero value works.
+// RestoreOptions configures [Client.Restore]. The zero value is valid.
 type RestoreOptions struct {
-	// Access has the cluster take the users, roles and tokens of the backup, too. Who asks must
-	// have the role root there as well.
+	// Access also restores the users, roles and tokens of the backup. The caller must have the
+	// root role in the backup as well.
 	Access bool
-	// Sent is told how many bytes the cluster has. Nil is nobody.
+	// Sent is called with the number of bytes uploaded so far. It may be nil.
 	Sent func(bytes uint64)
 }
 
-// Restore replaces all keys, leases and settings of the cluster by those of a backup, at once, and
-// returns the revision of that. Until then nothing changes. The cluster stays itself: its nodes,
-// its id, and its users unless the options say otherwise. Revisions go on above all that there
-// were, and watches are told that they have missed something: see [ErrCompacted].
+// Restore atomically replaces all keys, leases and settings of the cluster with those of a
+// backup, and returns the revision of that change. Nothing changes before then. The cluster
+// keeps its nodes, its ID and, unless o.Access is set, its users. Revisions continue above all
+// earlier ones, and watches learn that they missed changes: see [ErrCompacted].
 //
-// It takes as long as it needs: Options.Timeout bounds only how long the cluster may be without a
-// leader. The error is [ErrUnknownOutcome] if that is so, or ctx ends, when the cluster has the whole
-// backup: then restore it again.
+// Options.Timeout limits only how long the cluster may be without a leader, not the whole
+// restore. If that limit is reached or ctx ends after the whole backup was uploaded, Restore
+// returns [ErrUnknownOutcome]; restore the backup again in that case.
 func (c *Client) Restore(ctx context.Context, backup io.Reader, o RestoreOptions) (revision uint64, err error) {
 	path := "/restore/" + strconv.FormatUint(1+rand.Uint64N(1<<63), 10) //nolint:gosec // to tell restorations apart
 	ctx, cancel := context.WithCancel(ctx)
@@ -106,29 +106,29 @@ func (c *Client) Restore(ctx context.Context, backup io.Reader, o RestoreOptions
 	}()
 	size, err := c.stage(ctx, path, backup, o.Sent)
 	if err != nil {
-		return 0, c.giveUp(ctx, path, err)
+		return 0, c.abortRestore(ctx, path, err)
 	}
 	body, err := json.Marshal(api.RestoreRequest{Size: size, Access: o.Access})
 	if err != nil {
 		return 0, err
 	}
-	a, err := c.do(ctx, &call{method: http.MethodPost, path: path, body: body, again: true, bound: true, work: longestRestoration})
+	a, err := c.do(ctx, &call{method: http.MethodPost, path: path, body: body, idempotent: true, bound: true, extraTime: longestRestoration})
 	if errors.Is(err, ErrUnknownOutcome) {
 		return 0, err
 	}
 	if err != nil {
-		return 0, c.giveUp(ctx, path, err)
+		return 0, c.abortRestore(ctx, path, err)
 	}
 	return a.revision, nil
 }
 
-// stage has the cluster keep a backup, and returns its size.
+// stage uploads a backup to the cluster and returns its size.
 func (c *Client) stage(ctx context.Context, path string, backup io.Reader, sent func(bytes uint64)) (size uint64, err error) {
 	part := make([]byte, restorePart)
 	for {
 		n, err := io.ReadFull(backup, part)
 		if n > 0 {
-			put := &call{method: http.MethodPut, path: fmt.Sprintf("%s?offset=%d", path, size), body: bytes.Clone(part[:n]), again: true, bound: true, work: longestRestoration}
+			put := &call{method: http.MethodPut, path: fmt.Sprintf("%s?offset=%d", path, size), body: bytes.Clone(part[:n]), idempotent: true, bound: true, extraTime: longestRestoration}
 			if _, err := c.do(ctx, put); err != nil {
 				return 0, notBegun{err}
 			}
@@ -145,10 +145,10 @@ func (c *Client) stage(ctx context.Context, path string, backup io.Reader, sent 
 	}
 }
 
-// longestRestoration is more time than any cluster needs.
+// longestRestoration is longer than any restore takes.
 const longestRestoration = 1000 * time.Hour
 
-// awaitNoLeader returns when nobody has led the cluster for as long as a call may take.
+// awaitNoLeader returns when the cluster has had no leader for the call timeout, or ctx ends.
 func (c *Client) awaitNoLeader(ctx context.Context) {
 	for led := time.Now(); ctx.Err() == nil && time.Since(led) < c.timeout; sleep(ctx, time.Second) {
 		if now, err := c.Members(ctx); err == nil && now.Leader != "" {
@@ -157,8 +157,8 @@ func (c *Client) awaitNoLeader(ctx context.Context) {
 	}
 }
 
-// notBegun is why a part of a backup is not known to have come. Whether it has makes no difference:
-// nothing changes before the whole backup is there.
+// notBegun wraps the error of uploading one part of a backup. Whether the part arrived is
+// irrelevant, because nothing changes until the whole backup has arrived.
 type notBegun struct{ error }
 
 func (e notBegun) Error() string {
@@ -173,11 +173,11 @@ func (e notBegun) Is(target error) bool {
 // As implements the matching of [errors.As].
 func (e notBegun) As(target any) bool { return errors.As(e.error, target) }
 
-// giveUp has the cluster forget what was sent, and returns why. If that fails, the next restoration
-// does it.
-func (c *Client) giveUp(ctx context.Context, path string, why error) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+// abortRestore discards the uploaded parts and returns why. If discarding fails, the next
+// restore does it.
+func (c *Client) abortRestore(ctx context.Context, path string, why error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), attemptTimeout)
 	defer cancel()
-	_, _ = c.do(ctx, &call{method: http.MethodDelete, path: path, again: true, bound: true})
+	_, _ = c.do(ctx, &call{method: http.MethodDelete, path: path, idempotent: true, bound: true})
 	return why
 }

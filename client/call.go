@@ -19,37 +19,36 @@ import (
 	"github.com/forkbikash/keyval/client/api/mux"
 )
 
-// call is one request, however often it is sent.
+// call is one request, across all its attempts.
 type call struct {
-	method  string
-	path    string      // escaped, with the query
-	header  http.Header // nil for none
-	accept  string      // empty for JSON
-	session string      // the write's place in one, or
-	key     string      // what else makes it safe to repeat, with
-	after   string      // how many writes with one were answered before its first try
-	body    []byte
-	again   bool          // it may be served twice: that changes no more than once
-	secret  bool          // the body is for nobody else to read
-	work    time.Duration // that it is to a node, beside what any call may take
+	method     string
+	path       string      // escaped, with the query
+	header     http.Header // nil for none
+	accept     string      // empty for JSON
+	session    string      // the write's position in the session, if it uses one
+	key        string      // otherwise its idempotency key
+	after      string      // how many writes with such a key the cluster had answered before the first attempt
+	body       []byte
+	idempotent bool          // serving it twice has the same effect as serving it once
+	secret     bool          // the body must not be sent in cleartext
+	extraTime  time.Duration // added to the client's timeout
 
-	of      *known // nil for any cluster
-	bound   bool   // it means something to that one alone
-	atLeast uint64 // revision that it waits for
+	state       *clusterState // nil for any cluster
+	bound       bool          // it is meaningful only in that cluster
+	minRevision uint64        // the revision that it waits for
 
-	// Of a read that can go on in another cluster.
+	// For rebuilding the path of a read when the cluster is replaced.
 	base  string
 	query url.Values
-	fresh bool // it waits for all that the client has seen
+	fresh bool // it waits for the newest revision that the client has seen
 }
 
 func (r *call) reads() bool { return r.method == http.MethodGet }
 
-// repeatable says whether the request may be sent again when it may have been
-// served.
-func (r *call) repeatable() bool { return r.reads() || r.again || r.key != "" || r.session != "" }
+// repeatable reports whether the request can be retried even if it may have been served.
+func (r *call) repeatable() bool { return r.reads() || r.idempotent || r.key != "" || r.session != "" }
 
-// fields are all that r has, for a stream.
+// fields returns the header fields of r in the form that streams use.
 func (r *call) fields() mux.Fields {
 	f := mux.FieldsOf(r.header)
 	for _, one := range [...]struct{ name, value string }{
@@ -62,7 +61,7 @@ func (r *call) fields() mux.Fields {
 	return f
 }
 
-// fields are those of r, with what belongs to its context.
+// fields returns the header fields of r plus those that Options.Header derives from ctx.
 func (c *Client) fields(ctx context.Context, r *call) mux.Fields {
 	f := r.fields()
 	if c.header == nil {
@@ -78,48 +77,48 @@ func (c *Client) fields(ctx context.Context, r *call) mux.Fields {
 	return f
 }
 
-// answer is what a node answered to a request that it served.
-type answer struct {
-	node                  string // that served it
-	revision, modRevision uint64 // 0 where there is none
+// response is a node's reply to a request that it served.
+type response struct {
+	node                  string // the node that served it
+	revision, modRevision uint64 // 0 if absent
 	body                  []byte
 }
 
-// maxAnswer is more than any answer has, in bytes.
-const maxAnswer = 256 << 20
+// maxResponse exceeds the size of any valid response, in bytes.
+const maxResponse = 256 << 20
 
-// do sends r until it is served or refused, or time is up. What was not served because
-// the cluster was replaced goes to the new one, if it means the same there.
-func (c *Client) do(ctx context.Context, r *call) (answer, error) {
+// do sends r until it is served, is refused or times out. If the cluster was replaced and r
+// was not served, do sends r to the new cluster, unless r is bound to the old one.
+func (c *Client) do(ctx context.Context, r *call) (response, error) {
 	for {
-		if r.of == nil {
-			r.of = c.known.Load()
+		if r.state == nil {
+			r.state = c.state.Load()
 		}
-		a, err := c.doInOne(ctx, r)
+		a, err := c.doWithRetries(ctx, r)
 		if err == nil || !errors.Is(err, ErrReplaced) || errors.Is(err, ErrUnknownOutcome) || r.bound || r.session != "" {
 			return a, err
 		}
-		r.of = c.known.Load()
+		r.state = c.state.Load()
 		if r.query != nil {
-			r.address()
+			r.buildPath()
 		}
 	}
 }
 
-// doInOne is do for the cluster that r is for.
-func (c *Client) doInOne(ctx context.Context, r *call) (answer, error) {
+// doWithRetries is the retry loop of do for a single cluster.
+func (c *Client) doWithRetries(ctx context.Context, r *call) (response, error) {
 	if ctx.Err() != nil {
-		return answer{}, fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
+		return response{}, fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
 	}
 	if r.key != "" {
-		r.after = strconv.FormatUint(r.of.answered.Load(), 10)
+		r.after = strconv.FormatUint(r.state.answered.Load(), 10)
 	}
-	end, within := time.Now().Add(c.timeout+r.work), c.timeout
+	end, within := time.Now().Add(c.timeout+r.extraTime), c.timeout
 	if r.repeatable() {
-		within = min(within, patience)
+		within = min(within, attemptTimeout)
 	}
 	a, err := c.try(ctx, r, within)
-	if err == nil { // nearly always, so that there is no need for timers yet
+	if err == nil { // the common case needs no timers
 		return a, nil
 	}
 	ctx, cancel := context.WithDeadline(ctx, end)
@@ -129,28 +128,28 @@ func (c *Client) doInOne(ctx context.Context, r *call) (answer, error) {
 		if errors.Is(err, context.DeadlineExceeded) {
 			within *= 2
 		}
-		err = c.judge(ctx, r, err)
-		switch fateOf(err) {
-		case final:
-			if errors.Is(outcome, ErrUnknownOutcome) && mayChange(err) {
-				return answer{}, fmt.Errorf("%w: %w", outcome, err)
+		err = c.checkReplaced(ctx, r, err)
+		switch kindOf(err) {
+		case permanent:
+			if errors.Is(outcome, ErrUnknownOutcome) && dependsOnState(err) {
+				return response{}, fmt.Errorf("%w: %w", outcome, err)
 			}
-			return answer{}, err
-		case unsettled:
+			return response{}, err
+		case indeterminate:
 			if !r.reads() {
 				outcome = ErrUnknownOutcome
 			}
 			if !r.repeatable() {
-				return answer{}, fmt.Errorf("%w: %w", outcome, err)
+				return response{}, fmt.Errorf("%w: %w", outcome, err)
 			}
 		}
-		hold := c.holdOff(r, err)
+		hold := c.requestedDelay(r, err)
 		if until, _ := ctx.Deadline(); hold > time.Until(until) {
-			return answer{}, fmt.Errorf("%w: %w before the node takes the call: %w", outcome, context.DeadlineExceeded, err)
+			return response{}, fmt.Errorf("%w: %w before the node accepts a retry: %w", outcome, context.DeadlineExceeded, err)
 		}
 		sleep(ctx, max(hold, backoff(try)))
 		if ctx.Err() != nil {
-			return answer{}, fmt.Errorf("%w: %w; at last: %w", outcome, ctx.Err(), err)
+			return response{}, fmt.Errorf("%w: %w; last error: %w", outcome, ctx.Err(), err)
 		}
 		if a, err = c.try(ctx, r, within); err == nil {
 			return a, nil
@@ -158,12 +157,12 @@ func (c *Client) doInOne(ctx context.Context, r *call) (answer, error) {
 	}
 }
 
-// patience is how long the first try of a request waits for its answer, when
-// there may be another. After each that waited in vain, the next waits twice as long.
-const patience = 3 * time.Second
+// attemptTimeout limits the first attempt of a repeatable request. The limit doubles after
+// each attempt that times out.
+const attemptTimeout = 3 * time.Second
 
-// try sends r once, and waits for its answer within some time.
-func (c *Client) try(ctx context.Context, r *call, within time.Duration) (answer, error) {
+// try sends r once and waits at most within for the response.
+func (c *Client) try(ctx context.Context, r *call, within time.Duration) (response, error) {
 	var e *endpoint
 	if r.reads() {
 		e = c.next()
@@ -174,13 +173,13 @@ func (c *Client) try(ctx context.Context, r *call, within time.Duration) (answer
 	a, err := c.send(ctx, e, r, began.Add(within))
 	if err != nil {
 		switch {
-		case fateOf(err) == final:
+		case kindOf(err) == permanent:
 		case ctx.Err() == nil:
 			c.failedAt(e, err, time.Since(began))
-		case errors.Is(ctx.Err(), context.DeadlineExceeded): // it may be slow, or not there
-			c.passOver(e, 0)
+		case errors.Is(ctx.Err(), context.DeadlineExceeded): // it may be slow or down
+			c.markSilent(e, 0)
 		}
-		return answer{}, err
+		return response{}, err
 	}
 	if !r.reads() {
 		c.servedBy(e, a.node)
@@ -188,13 +187,13 @@ func (c *Client) try(ctx context.Context, r *call, within time.Duration) (answer
 	return a, nil
 }
 
-// firstPause is how long a client waits at most after its first try.
-const firstPause = 20 * time.Millisecond
+// initialBackoff is the longest delay after the first attempt.
+const initialBackoff = 20 * time.Millisecond
 
-// backoff is longer after each try, and a random part of that, so that many clients
-// do not come back at once.
+// backoff returns an exponential delay with full jitter, so that clients do not all retry at
+// once.
 func backoff(tries int) time.Duration {
-	return rand.N(min(firstPause<<min(tries, 10), time.Second))
+	return rand.N(min(initialBackoff<<min(tries, 10), time.Second))
 }
 
 // sleep waits for d, or until ctx ends.
@@ -207,13 +206,13 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// send sends r to e, and reads the whole answer.
-func (c *Client) send(ctx context.Context, e *endpoint, r *call, until time.Time) (answer, error) {
-	if r.secret && e.inClear {
-		return answer{}, inClear(e)
+// send sends r to e and reads the whole response.
+func (c *Client) send(ctx context.Context, e *endpoint, r *call, until time.Time) (response, error) {
+	if r.secret && e.cleartext {
+		return response{}, cleartextError(e)
 	}
 	defer e.calls.Add(-1)
-	if s := c.streamTo(ctx, e, e.calls.Add(1) >= busy); s != nil {
+	if s := c.streamTo(ctx, e, e.calls.Add(1) >= streamThreshold); s != nil {
 		if a, err := c.sendOn(ctx, s, e, r, until); !errors.Is(err, mux.ErrNotBegun) {
 			return a, err
 		}
@@ -222,28 +221,27 @@ func (c *Client) send(ctx context.Context, e *endpoint, r *call, until time.Time
 	defer cancel()
 	resp, err := c.open(ctx, e, r)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was only read
 	body, err := readAll(resp)
-	return answer{resp.Header.Get(api.HeaderNode), revisionIn(resp.Header), modRevisionIn(resp.Header), body}, err
+	return response{resp.Header.Get(api.HeaderNode), revisionIn(resp.Header), modRevisionIn(resp.Header), body}, err
 }
 
-// open sends r to e, and returns an answer that is not an error. Its body is to
-// be closed.
+// open sends r to e and returns a successful response. The caller must close its body.
 func (c *Client) open(ctx context.Context, e *endpoint, r *call) (*http.Response, error) {
-	if err := c.mayTell(e); err != nil {
+	if err := c.checkCleartext(e); err != nil {
 		return nil, err
 	}
-	// A reader of bytes lets net/http send again what it certainly did not send.
+	// A bytes.Reader lets net/http retry a request that it certainly did not send.
 	req, err := http.NewRequestWithContext(ctx, r.method, e.url+r.path, bytes.NewReader(r.body))
 	if err != nil {
 		return nil, err
 	}
 	for name, values := range c.fields(ctx, r).Header() {
 		if name == api.HeaderIdempotencyKey {
-			// By its usual name, the key would let net/http send again what may have been
-			// served (Request.isReplayable), and tell only how the second time went.
+			// Under its canonical name, the header would let net/http replay a request that
+			// may have been served (Request.isReplayable) and report only the second result.
 			name = strings.ToLower(name)
 		}
 		req.Header[name] = values
@@ -251,8 +249,8 @@ func (c *Client) open(ctx context.Context, e *endpoint, r *call) (*http.Response
 	if c.authorization != "" {
 		req.Header["Authorization"] = []string{c.authorization}
 	}
-	if r.of != nil && r.of.id() != "" {
-		req.Header[api.HeaderCluster] = []string{r.of.id()}
+	if r.state != nil && r.state.id() != "" {
+		req.Header[api.HeaderCluster] = []string{r.state.id()}
 	}
 	resp, err := c.transport.RoundTrip(req)
 	if c.authorization == "" && errors.As(err, new(x509.UnknownAuthorityError)) {
@@ -262,8 +260,8 @@ func (c *Client) open(ctx context.Context, e *endpoint, r *call) (*http.Response
 		return nil, fmt.Errorf("%s: %w", e.url, err)
 	}
 	e.answered()
-	r.of.saw(clusterIn(resp.Header), revisionIn(resp.Header))
-	r.of.counted(resp.Header.Get(api.HeaderAnswered))
+	r.state.observe(clusterIn(resp.Header), revisionIn(resp.Header))
+	r.state.observeAnswered(resp.Header.Get(api.HeaderAnswered))
 	if resp.StatusCode == http.StatusOK && resp.Header.Get(api.HeaderNode) != "" {
 		return resp, nil
 	}
@@ -272,11 +270,11 @@ func (c *Client) open(ctx context.Context, e *endpoint, r *call) (*http.Response
 	if err != nil {
 		return nil, err
 	}
-	return nil, refusal(e, resp.StatusCode, resp.Header, body)
+	return nil, responseError(e, resp.StatusCode, resp.Header, body)
 }
 
-// refusal reads an answer that is an error.
-func refusal(e *endpoint, status int, header http.Header, body []byte) error {
+// responseError converts an error response to an [*Error].
+func responseError(e *endpoint, status int, header http.Header, body []byte) error {
 	refusal := &Error{Revision: revisionIn(header), ModRevision: modRevisionIn(header), RetryAfter: retryAfter(header)}
 	refusal.overHTTPS = strings.HasPrefix(header.Get("Location"), "https://")
 	if json.Unmarshal(body, &refusal.Problem) != nil || refusal.Code == "" {
@@ -289,17 +287,17 @@ func refusal(e *endpoint, status int, header http.Header, body []byte) error {
 }
 
 func readAll(resp *http.Response) ([]byte, error) {
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
-	if err == nil && len(body) > maxAnswer {
-		err = fmt.Errorf("%w: it has more than %d bytes", errUnreadable, maxAnswer)
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse+1))
+	if err == nil && len(body) > maxResponse {
+		err = fmt.Errorf("%w: it exceeds %d bytes", errUnreadable, maxResponse)
 	}
 	return body, err
 }
 
-// revisionIn is 0 for an answer that has none.
+// revisionIn returns the revision of a response, or 0 if it has none.
 func revisionIn(h http.Header) uint64 { return parseRevision(h.Get(api.HeaderRevision)) }
 
-// modRevisionIn is 0 for an answer without an ETag.
+// modRevisionIn returns the revision in the ETag of a response, or 0 if it has none.
 func modRevisionIn(h http.Header) uint64 {
 	revision, _ := api.ParseETag(h.Get("ETag"))
 	return revision
@@ -320,39 +318,39 @@ func unmarshal(body []byte, into any) error {
 // codeBusy is what an overloaded node answers.
 const codeBusy = "busy"
 
-// holdOff is how long r waits after a failure because nodes asked for that. The leader
-// serves all writes; reads can go elsewhere as long as there is a node that does not rest.
-func (c *Client) holdOff(r *call, failure error) time.Duration {
+// requestedDelay returns how long r must wait after a failure because of Retry-After. Only the
+// leader serves writes, but reads can go to any node that is not being skipped.
+func (c *Client) requestedDelay(r *call, failure error) time.Duration {
 	var refused *Error
 	if !errors.As(failure, &refused) || refused.RetryAfter == 0 {
 		return 0
 	}
-	// It is about who asks, and no other node would be right either.
+	// The rate limit is per client, so another node is no way around it.
 	if refused.Status == http.StatusTooManyRequests {
 		return refused.RetryAfter
 	}
-	if r.reads() && c.hasRested() {
+	if r.reads() && c.hasAvailable() {
 		return 0
 	}
-	// Other reasons end at any moment, such as an election, and asking costs nothing then.
+	// Other causes, such as an election, can end at any moment, and retrying is cheap.
 	if refused.Code != codeBusy && refused.Code != "" {
 		return 0
 	}
-	return refused.RetryAfter + rand.N(refused.RetryAfter) // or all would come back at once
+	return refused.RetryAfter + rand.N(refused.RetryAfter) // jitter
 }
 
-// hasRested says whether there is a node that is not passed over.
-func (c *Client) hasRested() bool {
+// hasAvailable reports whether any endpoint is not being skipped.
+func (c *Client) hasAvailable() bool {
 	for _, e := range c.endpoints {
-		if !e.silent.Load() && c.clock() >= e.rests.Load() {
+		if !e.silent.Load() && c.clock() >= e.skipUntil.Load() {
 			return true
 		}
 	}
 	return false
 }
 
-// retryAfter reads how long not to ask again: 0 if that is not said in either form of
-// RFC 9110, 10.2.3.
+// retryAfter parses the Retry-After header in either form of RFC 9110, section 10.2.3. It
+// returns 0 if the header is missing or invalid.
 func retryAfter(h http.Header) time.Duration {
 	text := h.Get("Retry-After")
 	if seconds, err := strconv.ParseUint(text, 10, 31); err == nil {
@@ -362,7 +360,7 @@ func retryAfter(h http.Header) time.Duration {
 	if err != nil {
 		return 0
 	}
-	now, err := http.ParseTime(h.Get("Date")) // that of the same clock
+	now, err := http.ParseTime(h.Get("Date")) // from the same clock
 	if err != nil {
 		return 0
 	}

@@ -17,79 +17,78 @@ import (
 	"time"
 )
 
-// Options of a [Client]. The zero value works.
+// Options configures a [Client]. The zero value is valid.
 type Options struct {
-	// Timeout bounds a call with all its tries, but not a watch. Default 30 s. The
-	// context of a call may end it sooner.
+	// Timeout limits a call, including its retries; the call's context may end it sooner. It
+	// does not apply to watches. The default is 30 seconds.
 	Timeout time.Duration
 
-	// WatchTimeout bounds how long a watch tries to go on while no node serves it. 0 is
-	// for ever.
+	// WatchTimeout limits how long a watch keeps reconnecting while no node serves it. Zero
+	// means no limit.
 	WatchTimeout time.Duration
 
-	// TLS is for endpoints that begin with https://. Its RootCAs are the authorities that
-	// the nodes' certificates are from, and its Certificates what nodes are shown that
-	// demand one. Nil trusts those that the system does. It has no effect on Transport.
+	// TLS configures connections to https:// endpoints. RootCAs verifies the nodes'
+	// certificates, and Certificates is presented to nodes that require a client certificate.
+	// Nil trusts the system's authorities. TLS is ignored if Transport is set.
 	TLS *tls.Config
 
-	// Token says to a cluster with users who asks: what keyval token add printed. It is sent
-	// over HTTPS alone, unless a node is on this machine. If it names the cluster's own
-	// authority, it goes to nothing but its nodes, and there need be no TLS.
+	// Token authenticates the client; keyval token add prints one. It is sent only over HTTPS
+	// or to a node on this machine. A token that pins the cluster's own certificate authority
+	// is sent only to that cluster's nodes, and the TLS field can be left nil.
 	Token string
-	// Username and Password do the same in place of a Token, for names without a colon.
+	// Username and Password are an alternative to Token. Username must not contain a colon.
 	Username, Password string
 
-	// Header adds to the requests of a call what belongs to its context, such as the
-	// traceparent of a trace. It is asked for each try. It is not for credentials, nor for
-	// headers that this package sets itself. Nil adds nothing.
+	// Header adds headers derived from a call's context, such as traceparent. It
+	// is called for each attempt. Do not use it for credentials or for headers that this
+	// package sets.
 	Header HeaderSource
 
-	// Transport sends the requests. The default is an [http.Transport] that reaches
-	// the nodes directly, without a proxy. One of your own brings certificates, or
-	// adds credentials. It must not follow redirects.
+	// Transport sends the requests. The default is an [http.Transport] that connects to the
+	// nodes directly, without a proxy. A custom transport can supply certificates or add
+	// credentials. It must not follow redirects.
 	Transport http.RoundTripper
 }
 
-// HeaderSource has headers for the requests of a call. [HeaderFunc] is one.
+// HeaderSource supplies extra headers for the requests of a call. See [HeaderFunc].
 type HeaderSource interface {
 	Header(ctx context.Context) http.Header
 }
 
-// HeaderFunc is a function that is a [HeaderSource].
+// HeaderFunc adapts a function to [HeaderSource].
 type HeaderFunc func(ctx context.Context) http.Header
 
 // Header implements [HeaderSource].
 func (f HeaderFunc) Header(ctx context.Context) http.Header { return f(ctx) }
 
-// Client talks to a cluster. It is safe for concurrent use, and is meant to be
-// kept.
+// Client is a client of one cluster. It is safe for concurrent use; create it once and reuse
+// it.
 type Client struct {
-	endpoints []*endpoint
-	timeout   time.Duration
-	patience  time.Duration // of watches
-	header    HeaderSource
-	transport http.RoundTripper
-	made      time.Time
-	// authorization is the header that says who asks; empty for nobody.
+	endpoints    []*endpoint
+	timeout      time.Duration
+	watchTimeout time.Duration
+	header       HeaderSource
+	transport    http.RoundTripper
+	created      time.Time
+	// authorization is the Authorization header, or empty for an anonymous client.
 	authorization string
 
-	turn    atomic.Uint64          // of the endpoints, for reads
+	turn    atomic.Uint64          // round-robin counter for reads
 	leader  atomic.Pointer[leader] // nil while unknown
-	finding sync.Mutex             // held by whoever looks for the leader
+	finding sync.Mutex             // held while looking for the leader
 
-	asks      atomic.Pointer[asks]
-	known     atomic.Pointer[known]
-	comparing sync.Mutex // held by whoever finds out which cluster is there
+	probes    atomic.Pointer[probeScope]
+	state     atomic.Pointer[clusterState]
+	comparing sync.Mutex // held while finding out which cluster the endpoints belong to
 }
 
-// New returns a client of the cluster that endpoints belong to: the HTTP
-// addresses of some or all of its nodes, such as "http://localhost:11000" or
-// "localhost:11000". It connects to none of them yet.
+// New returns a client for the cluster at endpoints, the HTTP addresses of some or all of its
+// nodes, such as "http://localhost:11000" or "localhost:11000". It does not connect yet.
 func New(endpoints []string, o Options) (*Client, error) {
 	if len(endpoints) == 0 {
 		return nil, errors.New("keyval: no endpoints: give the HTTP address of at least one node")
 	}
-	c := &Client{timeout: o.Timeout, patience: o.WatchTimeout, header: o.Header, transport: o.Transport, made: time.Now()}
+	c := &Client{timeout: o.Timeout, watchTimeout: o.WatchTimeout, header: o.Header, transport: o.Transport, created: time.Now()}
 	var err error
 	var known *tls.Config
 	if c.authorization, known, err = o.authorization(); err != nil {
@@ -101,7 +100,7 @@ func New(endpoints []string, o Options) (*Client, error) {
 	for _, text := range endpoints {
 		e, err := parseEndpoint(text)
 		if err == nil {
-			err = c.mayTell(e)
+			err = c.checkCleartext(e)
 		}
 		if err != nil {
 			return nil, err
@@ -111,11 +110,11 @@ func New(endpoints []string, o Options) (*Client, error) {
 	if c.timeout <= 0 {
 		c.timeout = 30 * time.Second
 	}
-	if c.patience <= 0 {
-		c.patience = math.MaxInt64
+	if c.watchTimeout <= 0 {
+		c.watchTimeout = math.MaxInt64
 	}
-	c.known.Store(newKnown(0))
-	c.asks.Store(newAsks())
+	c.state.Store(newClusterState(0))
+	c.probes.Store(newProbeScope())
 	if c.transport == nil {
 		c.transport = newTransport(o.TLS)
 	}
@@ -123,9 +122,9 @@ func New(endpoints []string, o Options) (*Client, error) {
 	return c, nil
 }
 
-// Close drops the idle connections. The client can be used on.
+// Close closes idle connections. The client remains usable.
 func (c *Client) Close() {
-	c.asks.Swap(newAsks()).cancel()
+	c.probes.Swap(newProbeScope()).cancel()
 	all := c.endpoints
 	if l := c.leader.Load(); l != nil {
 		all = append(slices.Clone(all), l.at)
@@ -144,8 +143,8 @@ func newTransport(secure *tls.Config) *http.Transport {
 		DialContext:         (&net.Dialer{Timeout: 2 * time.Second, KeepAlive: 15 * time.Second}).DialContext,
 		TLSHandshakeTimeout: 5 * time.Second,
 		MaxIdleConnsPerHost: 64,
-		// Less than what a node allows, so that no request meets a connection that is
-		// just being closed.
+		// Shorter than a node's idle timeout, so that no request is sent on a connection that
+		// the node is closing.
 		IdleConnTimeout: time.Minute,
 	}
 }
@@ -157,7 +156,7 @@ func parseEndpoint(text string) (*endpoint, error) {
 	}
 	u, err := url.Parse(full)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, fmt.Errorf("keyval: %q is no endpoint: give the HTTP address of a node, such as http://localhost:11000", text)
+		return nil, fmt.Errorf("keyval: invalid endpoint %q: give the HTTP address of a node, such as http://localhost:11000", text)
 	}
 	if u.User != nil || u.RawQuery != "" || u.Fragment != "" {
 		return nil, fmt.Errorf("keyval: the endpoint at %s has more than an address and a path: credentials go into Options.Token, or Username and Password", u.Host)

@@ -10,8 +10,8 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// Status asks one node how it is, and no other in its place. The endpoint is as
-// [New] takes it, and need not be one that the client was given.
+// Status returns the status of one node, without failing over to another. The endpoint has the
+// form that [New] accepts, but need not be one of the client's endpoints.
 func (c *Client) Status(ctx context.Context, endpoint string) (api.Status, error) {
 	e, err := parseEndpoint(endpoint)
 	if err != nil {
@@ -28,15 +28,14 @@ func (c *Client) status(ctx context.Context, e *endpoint, within time.Duration) 
 	return s, err
 }
 
-// Settings are what all members share, as any node knows them: each field is set.
+// Settings returns the cluster-wide settings as seen by any one node. All fields are set.
 func (c *Client) Settings(ctx context.Context) (s api.Settings, err error) {
 	err = c.getJSON(ctx, "/settings", &s)
 	return s, err
 }
 
-// ChangeSettings changes the settings whose fields are set, on all members at once,
-// and returns all of them. The error of a value that a setting cannot have says which
-// it can.
+// ChangeSettings updates the settings whose fields are not nil, on all members at once, and
+// returns all settings. If a value is invalid, the error names the valid ones.
 func (c *Client) ChangeSettings(ctx context.Context, changed api.Settings) (s api.Settings, err error) {
 	body, err := json.Marshal(changed)
 	if err != nil {
@@ -46,8 +45,8 @@ func (c *Client) ChangeSettings(ctx context.Context, changed api.Settings) (s ap
 	return s, err
 }
 
-// Compact gives up the history before a revision, which can still be read. The error is
-// [ErrCompacted] if that was done before.
+// Compact discards the history before revision, which itself stays readable. It returns
+// [ErrCompacted] if that history is already discarded.
 func (c *Client) Compact(ctx context.Context, revision uint64) error {
 	body, err := json.Marshal(api.CompactRequest{Revision: revision})
 	if err != nil {
@@ -57,14 +56,14 @@ func (c *Client) Compact(ctx context.Context, revision uint64) error {
 	return err
 }
 
-// Members lists the members of the cluster, as any node knows them.
+// Members lists the members of the cluster as seen by any one node.
 func (c *Client) Members(ctx context.Context) (members api.Cluster, err error) {
 	err = c.getJSON(ctx, "/cluster", &members)
 	return members, err
 }
 
-// RemoveMember takes a member out of the cluster, by its id. That is refused where
-// too few of the other voters answer at the moment, unless it is forced.
+// RemoveMember removes a member from the cluster. Unless force is true, the cluster refuses if
+// too few of the other voters are responding.
 func (c *Client) RemoveMember(ctx context.Context, id string, force bool) error {
 	path := "/cluster/" + url.PathEscape(id)
 	if force {
@@ -74,31 +73,32 @@ func (c *Client) RemoveMember(ctx context.Context, id string, force bool) error 
 	return err
 }
 
-// ChangeMember changes what a member does in the cluster, by its id: whether it votes, or whether it
-// is drained and leaves it to others to lead. It returns the member as it is then.
+// ChangeMember sets whether a member votes, or whether it is drained and leaves leadership to
+// others. It returns the updated member.
 func (c *Client) ChangeMember(ctx context.Context, id string, to api.MemberChange) (m api.Member, err error) {
-	err = c.manage(ctx, &call{method: http.MethodPatch, path: "/cluster/" + url.PathEscape(id), again: true}, to, &m)
+	err = c.manage(ctx, &call{method: http.MethodPatch, path: "/cluster/" + url.PathEscape(id), idempotent: true}, to, &m)
 	return m, err
 }
 
-// MoveLeadership has another member lead, by its id; empty is the best of the others. It returns
-// who does.
+// MoveLeadership transfers leadership to the member with the given id, or to the best other
+// member if id is empty. It returns the new leader.
 func (c *Client) MoveLeadership(ctx context.Context, id string) (leader string, err error) {
 	var now api.LeadRequest
-	// Moved twice to any other, it may come back.
-	err = c.manage(ctx, &call{method: http.MethodPost, path: "/leader", again: id != ""}, api.LeadRequest{ID: id}, &now)
+	// Without a target, a retry could move leadership back.
+	err = c.manage(ctx, &call{method: http.MethodPost, path: "/leader", idempotent: id != ""}, api.LeadRequest{ID: id}, &now)
 	return now.ID, err
 }
 
-// Encryption says how far the cluster is on its way between plain text and TLS, as the node that
-// answers knows it.
+// Encryption returns the progress of the cluster's migration between plain text and TLS, as
+// seen by the node that answers.
 func (c *Client) Encryption(ctx context.Context) (e api.Encryption, err error) {
 	err = c.getJSON(ctx, "/encryption", &e)
 	return e, err
 }
 
-// SetEncryption has the cluster go to a step, such as [api.EncryptionRequire], while it serves. It
-// returns at once: [Client.Encryption] tells when all members are there.
+// SetEncryption starts migrating the running cluster to a step such as
+// [api.EncryptionRequire]. It returns immediately; [Client.Encryption] reports when all
+// members have reached that step.
 func (c *Client) SetEncryption(ctx context.Context, goal string) (e api.Encryption, err error) {
 	err = c.manage(ctx, &call{method: http.MethodPut, path: "/encryption"}, map[string]string{"goal": goal}, &e)
 	return e, err

@@ -1,27 +1,26 @@
-// Package client talks to a keyval cluster. It needs nothing but the standard
-// library.
+// Package client is the Go client for keyval. It depends only on the standard library.
 //
-// A [Client] is given some of the cluster's nodes. It sends reads to all of them
-// in turn and writes to the leader, and goes on with another node when one fails.
-// What it does again by itself is safe to do again: a write carries a key, by which
-// the cluster applies it once, however often it arrives. The cluster remembers only the
-// newest writes. When it may have forgotten one by the time of the next try, the call
-// ends with [ErrUnknownOutcome] and the write is not applied again.
+// A [Client] is created with the addresses of some of the cluster's nodes. It sends reads to
+// them round-robin and writes to the leader, and fails over when a node is down. Its retries
+// are safe: each write carries an idempotency key, so the cluster applies it once however
+// often it arrives. The cluster remembers only recent writes. If it may have forgotten a write
+// by the time of a retry, it does not apply the write again, and the call returns
+// [ErrUnknownOutcome].
 //
-// Calls of many goroutines travel together, on one connection to a node. So let them
-// share a client, and write and read without waiting for each other.
+// Concurrent calls are multiplexed over one connection per node. For throughput, share one
+// client among goroutines and let them read and write concurrently.
 //
-// Every answer has the revision of the store that it reflects. A client reads its
-// own writes and never goes back in time, whichever node answers: see
-// [ReadOption].
+// Every response carries the revision of the store that it reflects. A client reads its own
+// writes and its reads are monotonic, whichever node answers: see [ReadOption].
 //
-// What a client knows is of one cluster. When another one answers at the same address, or
-// the cluster was restored from an older state, the client begins anew by itself. A call
-// that builds on what was there before, such as a write that is [IfUnchanged], fails with
+// A client's state belongs to one cluster. If a different cluster answers at the same address,
+// or the cluster was restored to an older state, the client resets that state automatically. A
+// call that depends on the old cluster, such as a write with [IfUnchanged], fails with
 // [ErrReplaced].
 //
-// Where one must log in, [Options] say who asks, or [ReadLogin] has it from the command line.
+// If the cluster requires authentication, set credentials in [Options], or use [ReadLogin] to
+// reuse those of the command line.
 //
-// A [Lease] ties keys to the life of whoever wrote them. Package recipes makes locks
-// and elections of it.
+// A [Lease] ties keys to the lifetime of their writer. Package recipes builds locks and
+// elections on leases.
 package client

@@ -14,54 +14,54 @@ import (
 	"github.com/forkbikash/keyval/client/api/mux"
 )
 
-// endpoint is a node as this client reaches it.
+// endpoint is the client's view of one node.
 type endpoint struct {
-	url     string
-	inClear bool         // others could read what is sent there
-	rests   atomic.Int64 // until when it is passed over, on the clock of the client
-	answers atomic.Bool  // it did so last
-	silent  atomic.Bool  // it kept a call waiting in vain, and is passed over until it answers
-	asked   atomic.Bool  // whether it does, again and again
+	url        string
+	cleartext  bool         // requests to it could be read in transit
+	skipUntil  atomic.Int64 // it is skipped until this time on Client.clock
+	responsive atomic.Bool  // it responded to the last request
+	silent     atomic.Bool  // a call timed out; it is skipped until it responds
+	probing    atomic.Bool  // it is being probed in the background
 
-	calls    atomic.Int32 // under way
+	calls    atomic.Int32 // in flight
 	stream   atomic.Pointer[mux.Conn]
-	noStream atomic.Int64 // until when none is opened, on the same clock
+	noStream atomic.Int64 // no stream is opened until this time on Client.clock
 
 	mu      sync.Mutex
 	opening <-chan struct{} // see Client.opening; nil if no stream is being opened
 }
 
 const (
-	// restAfterFailure is how long an endpoint that failed is passed over, as long as
-	// there are others. One that took its time to fail rests for restFactor times as long,
-	// so that it costs little of all calls' time.
-	restAfterFailure = time.Second
-	restFactor       = 10
-	longestRest      = 30 * time.Second
+	// failureCooldown is how long a failed endpoint is skipped, provided that there are
+	// others. One that failed slowly is skipped for cooldownFactor times as long as it took,
+	// so that it costs only a small share of the total call time.
+	failureCooldown = time.Second
+	cooldownFactor  = 10
+	maxCooldown     = 30 * time.Second
 )
 
-// inARow is how many reads of a busy client go to the same node, so that they travel
-// and wait together.
-const inARow = 64
+// readsPerNode is how many consecutive reads of a busy client go to the same node, so that
+// they are batched.
+const readsPerNode = 64
 
-// clock is for what many goroutines share: nanoseconds since the client was made. It
-// takes no part in a change of the system's time.
-func (c *Client) clock() int64 { return int64(time.Since(c.made)) }
+// clock returns the nanoseconds since the client was created. It is monotonic, and its values
+// fit in an atomic integer.
+func (c *Client) clock() int64 { return int64(time.Since(c.created)) }
 
-// next returns the endpoints in turn.
+// next returns the endpoints round-robin, skipping those that failed.
 func (c *Client) next() *endpoint {
 	turn, count := c.turn.Add(1), uint64(len(c.endpoints))
-	if c.known.Load().session.Load() != nil { // it has been busy
-		turn /= inARow
+	if c.state.Load().session.Load() != nil { // it has been busy
+		turn /= readsPerNode
 	}
 	var answering *endpoint
 	for i := range count {
 		switch e := c.endpoints[(turn+i)%count]; {
 		case e.silent.Load():
-			c.passOver(e, 0)
-		case c.clock() >= e.rests.Load():
+			c.markSilent(e, 0)
+		case c.clock() >= e.skipUntil.Load():
 			return e
-		case answering == nil && e.answers.Load():
+		case answering == nil && e.responsive.Load():
 			answering = e
 		}
 	}
@@ -71,14 +71,14 @@ func (c *Client) next() *endpoint {
 	return c.endpoints[turn%count]
 }
 
-// leader is where writes go. Any node passes them on, so it need not be the
-// leader itself.
+// leader is the endpoint that writes go to. Any node forwards writes, so it need not be the
+// Raft leader.
 type leader struct {
 	at *endpoint
-	id string // of the node that serves what is sent there; empty while unknown
+	id string // the node that serves requests sent there; empty while unknown
 }
 
-// forWrites returns the leader, or any node if none is found within some time.
+// forWrites returns the leader, or any node if no leader is found in time.
 func (c *Client) forWrites(ctx context.Context, within time.Duration) *endpoint {
 	if l := c.leader.Load(); l != nil {
 		return l.at
@@ -95,11 +95,11 @@ func (c *Client) forWrites(ctx context.Context, within time.Duration) *endpoint 
 	return c.next()
 }
 
-// findTimeout is short: a write reaches the leader through any node as well.
+// findTimeout is short because a write also reaches the leader through any other node.
 const findTimeout = time.Second
 
-// findLeader asks all endpoints whether they lead. Addresses that nodes tell of
-// each other need not be reachable from here.
+// findLeader asks every endpoint whether it is the leader. The addresses that nodes report for
+// each other may not be reachable from the client.
 func (c *Client) findLeader(ctx context.Context, within time.Duration) *leader {
 	ctx, cancel := context.WithCancel(ctx)
 	var asked sync.WaitGroup
@@ -109,7 +109,7 @@ func (c *Client) findLeader(ctx context.Context, within time.Duration) *leader {
 	for _, e := range c.endpoints {
 		asked.Go(func() {
 			s, err := c.status(ctx, e, within)
-			if err != nil || s.Node.State != "leader" || c.known.Load().isOther(s.ClusterID) {
+			if err != nil || s.Node.State != "leader" || c.state.Load().isOther(s.ClusterID) {
 				found <- nil
 				return
 			}
@@ -124,8 +124,8 @@ func (c *Client) findLeader(ctx context.Context, within time.Duration) *leader {
 	return nil
 }
 
-// servedBy notes which node served a write that was sent to e. When another one
-// does than before, the leader has changed, and the next write looks for it.
+// servedBy records which node served a write sent to e. If that node has changed, so has the
+// leader, and the next write looks for it.
 func (c *Client) servedBy(e *endpoint, id string) {
 	l := c.leader.Load()
 	switch {
@@ -137,8 +137,8 @@ func (c *Client) servedBy(e *endpoint, id string) {
 	}
 }
 
-// failedAt notes that e did not serve a request, which took some time. A node that
-// refuses writes says who takes them.
+// failedAt records that a request to e failed, and how long that took. A node that refuses
+// writes names the leader.
 func (c *Client) failedAt(e *endpoint, err error, took time.Duration) {
 	var answered Error
 	if errors.Is(err, ErrTooManyRequests) {
@@ -147,105 +147,106 @@ func (c *Client) failedAt(e *endpoint, err error, took time.Duration) {
 	if refused := (*Error)(nil); errors.As(err, &refused) {
 		answered = *refused
 	} else {
-		e.answers.Store(false)
+		e.responsive.Store(false)
 	}
 	if to := answered.Leader; to != nil && answered.Status < 500 && to.HTTPAddr != "" {
-		// An endpoint with TLS may be a proxy before nodes that have none.
+		// An HTTPS endpoint may be a proxy in front of nodes without TLS.
 		scheme, _, _ := strings.Cut(e.url, "://")
 		at := newEndpoint(scheme + "://" + to.HTTPAddr)
-		if (scheme == "http" || answered.overHTTPS) && c.mayTell(at) == nil {
-			c.leaves(e, &leader{at, to.ID})
+		if (scheme == "http" || answered.overHTTPS) && c.checkCleartext(at) == nil {
+			c.redirectWrites(e, &leader{at, to.ID})
 			return
 		}
 	}
-	if keptWaiting(err) {
-		c.passOver(e, restAfterFailure)
+	if timedOut(err) {
+		c.markSilent(e, failureCooldown)
 	} else {
-		rest := max(restAfterFailure, answered.RetryAfter, restFactor*took)
-		e.rests.Store(c.clock() + int64(min(rest, longestRest)))
+		rest := max(failureCooldown, answered.RetryAfter, cooldownFactor*took)
+		e.skipUntil.Store(c.clock() + int64(min(rest, maxCooldown)))
 	}
-	c.leaves(e, nil)
+	c.redirectWrites(e, nil)
 }
 
-// leaves has writes no longer go to e, but to another node; nil if that is to be found.
-func (c *Client) leaves(e *endpoint, to *leader) {
+// redirectWrites sends future writes to another node instead of e. If to is nil, the next
+// write looks for the leader.
+func (c *Client) redirectWrites(e *endpoint, to *leader) {
 	if l := c.leader.Load(); l == nil || l.at == e {
 		c.leader.CompareAndSwap(l, to)
 	}
 }
 
-// A machine that is switched off refuses nothing: whoever asks it waits. So a node that
-// gave no answer is passed over until it was seen to answer, which no call waits for.
+// A machine that is powered off does not refuse connections; callers just wait. So a node that
+// did not respond is skipped until it answers a background probe.
 
 const (
-	// askTimeout is how long a node may take to say that it is there.
-	askTimeout = 2 * time.Second
-	// asksUnused is how often a node is asked while the client is not used. The next call
-	// has it asked again.
-	asksUnused = 10
+	// probeTimeout is how long a node has to answer a probe.
+	probeTimeout = 2 * time.Second
+	// maxIdleProbes is how often a node is probed while the client is idle. The next call
+	// restarts the probes.
+	maxIdleProbes = 10
 )
 
-// keptWaiting says whether a call that its caller did not give up failed because no answer
-// came in time.
-func keptWaiting(err error) bool {
+// timedOut reports whether a call failed for lack of a timely response. It assumes that the
+// caller did not cancel the call.
+func timedOut(err error) bool {
 	var network net.Error
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) || errors.As(err, &network) && network.Timeout()
 }
 
-// passOver has e passed over until it answers. It is asked first after some time.
-func (c *Client) passOver(e *endpoint, after time.Duration) {
+// markSilent skips e until it responds, and starts probing it after a delay.
+func (c *Client) markSilent(e *endpoint, after time.Duration) {
 	e.silent.Store(true)
-	if c.hasOther(e) && e.asked.CompareAndSwap(false, true) {
-		time.AfterFunc(after, func() { c.awaitAnswer(c.asks.Load(), e, 0, c.turn.Load()) })
+	if c.hasOther(e) && e.probing.CompareAndSwap(false, true) {
+		time.AfterFunc(after, func() { c.awaitAnswer(c.probes.Load(), e, 0, c.turn.Load()) })
 	}
 }
 
-// hasOther says whether calls have a node to go to while e is silent. Else they try it
-// themselves.
+// hasOther reports whether calls can use another node while e is silent. If not, the calls
+// themselves probe e.
 func (c *Client) hasOther(e *endpoint) bool {
 	return slices.ContainsFunc(c.endpoints, func(other *endpoint) bool { return other != e && !other.silent.Load() })
 }
 
-// asks are what a client asks by itself, until it is closed.
-type asks struct {
+// probeScope is the lifetime of the background probes. Closing the client ends it.
+type probeScope struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 }
 
-func newAsks() *asks {
-	a := &asks{}
+func newProbeScope() *probeScope {
+	a := &probeScope{}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
 	return a
 }
 
-func (c *Client) awaitAnswer(a *asks, e *endpoint, unused int, turn uint64) {
-	if c.ask(a.ctx, e); e.silent.Load() {
-		c.leaves(e, nil)
+func (c *Client) awaitAnswer(a *probeScope, e *endpoint, unused int, turn uint64) {
+	if c.probe(a.ctx, e); e.silent.Load() {
+		c.redirectWrites(e, nil)
 	}
 	now := c.turn.Load()
 	if unused++; now != turn {
 		unused = 0
 	}
-	if !e.silent.Load() || !c.hasOther(e) || unused == asksUnused || a.ctx.Err() != nil {
-		e.asked.Store(false)
+	if !e.silent.Load() || !c.hasOther(e) || unused == maxIdleProbes || a.ctx.Err() != nil {
+		e.probing.Store(false)
 		return
 	}
-	time.AfterFunc(restAfterFailure, func() { c.awaitAnswer(a, e, unused, now) })
+	time.AfterFunc(failureCooldown, func() { c.awaitAnswer(a, e, unused, now) })
 }
 
-// ask asks e for any answer, which open notes.
-func (c *Client) ask(ctx context.Context, e *endpoint) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+// probe sends e a request. Any response counts, and open records it.
+func (c *Client) probe(ctx context.Context, e *endpoint) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	if resp, err := c.open(ctx, e, &call{method: http.MethodHead, path: "/status"}); err == nil {
 		_ = resp.Body.Close() // it is empty
 	}
 }
 
-// answered notes that e has answered something.
+// answered records that e has responded.
 func (e *endpoint) answered() {
-	if !e.answers.Load() {
-		e.answers.Store(true)
+	if !e.responsive.Load() {
+		e.responsive.Store(true)
 	}
 	if e.silent.Load() {
 		e.silent.Store(false)

@@ -10,61 +10,62 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// What [errors.Is] finds in the errors of calls.
+// Errors returned by calls. Test for them with [errors.Is].
 var (
-	// ErrNotFound says that the key does not exist.
+	// ErrNotFound means that the key does not exist.
 	ErrNotFound = errors.New("keyval: the key does not exist")
-	// ErrConflict says that the key is not as a [Condition] demands. Nothing was
-	// changed, unless the error is [ErrUnknownOutcome] too: then an earlier try of the
-	// same write got no answer, and may yet come true.
-	ErrConflict = errors.New("keyval: the key is not as demanded")
-	// ErrCompacted says that the cluster no longer has the history that was asked
-	// for. [Error] has the oldest revision that is left.
-	ErrCompacted = errors.New("keyval: the history is gone")
-	// ErrReplaced says that another cluster answers than before, or that the cluster was
-	// restored from an older state. Revisions and leases from before are void, and so is
-	// what a watch has told. The next call goes to the cluster as it is now. The error is
-	// [ErrCompacted], too: in both cases the keys are to be read anew.
+	// ErrConflict means that a [Condition] did not hold. Nothing was changed, unless the error
+	// also matches [ErrUnknownOutcome]: then an earlier attempt of the same write got no
+	// response and may still be applied.
+	ErrConflict = errors.New("keyval: the condition on the key does not hold")
+	// ErrCompacted means that the cluster no longer has the requested history. [Error] holds
+	// the oldest revision that remains.
+	ErrCompacted = errors.New("keyval: the revision has been compacted")
+	// ErrReplaced means that a different cluster now answers, or that the cluster was restored
+	// to an older state. Earlier revisions, leases and watch events are invalid. The next call
+	// goes to the current cluster. The error also matches [ErrCompacted]: in both cases, read
+	// the keys again.
 	ErrReplaced = errors.New("keyval: the cluster was replaced or restored")
-	// ErrSeveralClusters says that the client was given nodes of different clusters.
+	// ErrSeveralClusters means that the client's endpoints belong to different clusters.
 	ErrSeveralClusters = errors.New("keyval: the endpoints belong to different clusters")
-	// ErrLeaseNotFound says that there is no such lease: it ran out, was revoked or
-	// never granted. Nothing was changed.
+	// ErrLeaseNotFound means that the lease expired, was revoked or was never granted. Nothing
+	// was changed.
 	ErrLeaseNotFound = errors.New("keyval: the lease does not exist")
-	// ErrLeaseLost says that a [Lease] has ended, or may end soon, though nobody
-	// closed it.
+	// ErrLeaseLost means that a [Lease] has ended, or may end soon, although it was not
+	// closed.
 	ErrLeaseLost = errors.New("keyval: the lease may be lost")
-	// ErrUnauthorized says that the cluster wants to know who asks, and does not: there were no
-	// credentials, or wrong ones, or they have ended. See [Options.Token] and [ReadLogin].
-	ErrUnauthorized = errors.New("keyval: the cluster does not know who asks")
-	// ErrForbidden says that the cluster knows who asks, who has no right to this.
-	ErrForbidden = errors.New("keyval: there is no right to this")
-	// ErrTooManyRequests says that a user or an address asks too much. The client tries again
-	// when it may, so a call ends with this only if that is too late for it.
-	ErrTooManyRequests = errors.New("keyval: there were too many requests")
-	// ErrUnavailable says that no node served the call in time. Nothing was changed.
+	// ErrUnauthorized means that the cluster requires authentication and the credentials are
+	// missing, wrong or expired. See [Options.Token] and [ReadLogin].
+	ErrUnauthorized = errors.New("keyval: authentication required")
+	// ErrForbidden means that the authenticated user lacks permission for the call.
+	ErrForbidden = errors.New("keyval: permission denied")
+	// ErrTooManyRequests means that a user or an address exceeded its rate limit. The client
+	// retries when allowed, so a call returns this error only if that would be past its
+	// deadline.
+	ErrTooManyRequests = errors.New("keyval: too many requests")
+	// ErrUnavailable means that no node served the call in time. Nothing was changed.
 	ErrUnavailable = errors.New("keyval: no node served the call in time")
-	// ErrUnknownOutcome says that a write may have been applied, or may yet be. Look
-	// before you do it again.
+	// ErrUnknownOutcome means that a write may have been applied, or may still be. Check
+	// before you repeat it.
 	ErrUnknownOutcome = errors.New("keyval: the outcome of the write is unknown")
 )
 
-// errUnreadable is of an answer that would be the same again.
-var errUnreadable = errors.New("keyval: the answer cannot be read")
+// errUnreadable marks a malformed response, which a retry would not fix.
+var errUnreadable = errors.New("keyval: cannot read the response")
 
-// Error is an answer that refuses a call.
+// Error is an error response from a node.
 type Error struct {
-	// Problem says why. Its Code is stable, and meant for programs.
+	// Problem gives the reason. Its Code is stable and meant for programs.
 	api.Problem
-	// Revision of the store that the answer reflects; 0 if it does not say.
+	// Revision is the store revision that the response reflects, or 0 if it has none.
 	Revision uint64
-	// ModRevision is that of the key as it is, with [ErrConflict]; 0 if it does not
-	// exist.
+	// ModRevision is, with [ErrConflict], the key's current ModRevision, or 0 if the key does
+	// not exist.
 	ModRevision uint64
-	// RetryAfter is how long the node asks not to be asked again; 0 if it does not say.
+	// RetryAfter is how long the node asks the client to wait, or 0 if it does not ask.
 	RetryAfter time.Duration
 
-	overHTTPS bool // the Leader that it names is asked so
+	overHTTPS bool // the Leader that it names serves HTTPS
 }
 
 func (e *Error) Error() string { return "keyval: " + e.Detail }
@@ -90,33 +91,33 @@ func (e *Error) Is(target error) bool {
 	return false
 }
 
-// fate is what is known of a request that was not served.
-type fate int
+// failureKind classifies a failed request.
+type failureKind int
 
 const (
-	final     fate = iota // nothing else will come of it
-	untaken               // it has had no effect, and may be served later or elsewhere
-	unsettled             // it may have been served
+	permanent     failureKind = iota // a retry would not help
+	notServed                        // it had no effect, and can be retried later or elsewhere
+	indeterminate                    // it may have been served
 )
 
-func fateOf(err error) fate {
+func kindOf(err error) failureKind {
 	var answered *Error
 	var network *net.OpError
 	switch {
-	case errors.Is(err, ErrReplaced), errors.Is(err, ErrSeveralClusters), errors.Is(err, errInClear):
-		return final
+	case errors.Is(err, ErrReplaced), errors.Is(err, ErrSeveralClusters), errors.Is(err, errCleartext):
+		return permanent
 	case errors.As(err, &answered):
-		return answered.fate()
+		return answered.kind()
 	case errors.Is(err, errUnreadable):
-		return final
+		return permanent
 	case errors.As(err, &network) && network.Op == "dial", isUntrusted(err):
-		return untaken
+		return notServed
 	}
-	return unsettled
+	return indeterminate
 }
 
-// isUntrusted says whether one end did not take the other's certificate, or the node does
-// not speak TLS. Nothing was asked then.
+// isUntrusted reports whether either side rejected the other's certificate, or the node does
+// not speak TLS. No request was sent in those cases.
 func isUntrusted(err error) bool {
 	var alert tls.AlertError
 	switch {
@@ -129,36 +130,36 @@ func isUntrusted(err error) bool {
 	return alert >= 42 && alert <= 48 && alert != 47 || alert == 116
 }
 
-// mayChange says whether a write was refused for what the cluster's state was at that
-// moment. A try of it that is still on its way may find another.
-func mayChange(err error) bool {
+// dependsOnState reports whether a write was refused because of the cluster's state at that
+// moment. An earlier attempt that is still in flight may find a different state.
+func dependsOnState(err error) bool {
 	var answered *Error
 	switch {
-	case errors.Is(err, ErrReplaced), errors.Is(err, ErrSeveralClusters): // the one before may have it
+	case errors.Is(err, ErrReplaced), errors.Is(err, ErrSeveralClusters): // the old cluster may have applied it
 		return true
 	case !errors.As(err, &answered):
 		return false
 	}
 	switch answered.Status {
 	case http.StatusNotFound, http.StatusPreconditionFailed, http.StatusUnprocessableEntity, http.StatusInsufficientStorage,
-		http.StatusUnauthorized, http.StatusForbidden: // rights can go meanwhile
+		http.StatusUnauthorized, http.StatusForbidden: // permissions may have been revoked in between
 		return true
 	}
 	return false
 }
 
-// fate goes by what keyval says. Without a code, the answer is that of a proxy or
-// of another server.
-func (e *Error) fate() fate {
+// kind classifies the response. One without a code comes from a proxy or another kind of
+// server.
+func (e *Error) kind() failureKind {
 	switch {
 	case e.Code == "" && e.Status < 500:
-		return final
+		return permanent
 	case e.Code == "" || e.Outcome != "":
-		return unsettled
+		return indeterminate
 	}
 	switch e.Status {
 	case http.StatusTemporaryRedirect, http.StatusMisdirectedRequest, http.StatusServiceUnavailable, http.StatusTooManyRequests:
-		return untaken
+		return notServed
 	}
-	return final
+	return permanent
 }

@@ -114,7 +114,7 @@ func refuses(p api.Problem) http.HandlerFunc {
 // hangs takes a request, and never answers.
 func hangs(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
 
-// member is a node that says whether it leads, and serves the rest with serve.
+// member is a node that reports whether it leads, and serves the rest with serve.
 func member(state string, serve http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/status" {

@@ -13,24 +13,24 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// Value is what [Client.Get] found.
+// Value is the result of [Client.Get].
 type Value struct {
 	Value []byte
 	// ModRevision is the revision that wrote the value: see [IfUnchanged].
 	ModRevision uint64
-	// Revision of the store that the answer reflects.
+	// Revision is the store revision that the response reflects.
 	Revision uint64
 }
 
-// Written is what became of a write.
+// Written is the result of a write.
 type Written struct {
-	// Revision of the store after the write.
+	// Revision is the store revision after the write.
 	Revision uint64
-	// Deleted is how many keys a deletion found.
+	// Deleted is the number of keys deleted.
 	Deleted uint64
 }
 
-// Get reads a key. The error is [ErrNotFound] if it does not exist.
+// Get reads a key. It returns [ErrNotFound] if the key does not exist.
 func (c *Client) Get(ctx context.Context, key string, options ...ReadOption) (Value, error) {
 	path, err := keyPath(key)
 	if err != nil {
@@ -50,8 +50,7 @@ func (c *Client) Put(ctx context.Context, key string, value []byte, options ...P
 	return writeKey(ctx, c, http.MethodPut, key, value, options)
 }
 
-// Delete deletes a key, if the conditions hold. That it does not exist is no
-// error.
+// Delete deletes a key if the conditions hold. Deleting a missing key is not an error.
 func (c *Client) Delete(ctx context.Context, key string, conditions ...Condition) (Written, error) {
 	return writeKey(ctx, c, http.MethodDelete, key, nil, conditions)
 }
@@ -68,7 +67,7 @@ func writeKey[O PutOption](ctx context.Context, c *Client, method, key string, v
 	return c.write(ctx, r)
 }
 
-// DeleteRange deletes keys, at one revision.
+// DeleteRange deletes the keys in r atomically.
 func (c *Client) DeleteRange(ctx context.Context, r Range) (Written, error) {
 	if err := r.checkDelete(); err != nil {
 		return Written{}, err
@@ -85,7 +84,7 @@ func (c *Client) write(ctx context.Context, r *call) (Written, error) {
 	}
 	if text, is := bytes.CutPrefix(a.body, onlyRevision); is {
 		if revision, err := strconv.ParseUint(string(bytes.TrimSuffix(text, []byte("}\n"))), 10, 64); err == nil {
-			return Written{Revision: revision}, nil // json takes a tenth of the whole call's time
+			return Written{Revision: revision}, nil // encoding/json would take a tenth of the call's time
 		}
 	}
 	var w api.WriteResponse
@@ -97,8 +96,7 @@ func (c *Client) write(ctx context.Context, r *call) (Written, error) {
 	return written, err
 }
 
-// change sends a write, which is applied once however often it arrives, and reads
-// the answer.
+// change sends a write that is applied at most once, and decodes the response.
 func (c *Client) change(ctx context.Context, r *call, into any) error {
 	a, err := c.doOnce(ctx, r)
 	if err != nil {
@@ -107,12 +105,13 @@ func (c *Client) change(ctx context.Context, r *call, into any) error {
 	return unmarshal(a.body, into)
 }
 
-// doOnce gives r its identity, in the session if there is one.
-func (c *Client) doOnce(ctx context.Context, r *call) (answer, error) {
-	if r.of == nil {
-		r.of = c.known.Load()
+// doOnce makes r safe to retry, with a session number or else an idempotency key, and sends
+// it.
+func (c *Client) doOnce(ctx context.Context, r *call) (response, error) {
+	if r.state == nil {
+		r.state = c.state.Load()
 	}
-	if s := r.of.session.Load(); s != nil {
+	if s := r.state.session.Load(); s != nil {
 		if number, place := s.begin(); number > 0 {
 			defer s.end(number)
 			r.session = place
@@ -120,7 +119,7 @@ func (c *Client) doOnce(ctx context.Context, r *call) (answer, error) {
 			if !lacksSession(err) && (r.bound || !errors.Is(err, ErrReplaced)) {
 				return a, err
 			}
-			r.of.session.CompareAndSwap(s, nil)
+			r.state.session.CompareAndSwap(s, nil)
 			if errors.Is(err, ErrUnknownOutcome) {
 				return a, err
 			}
@@ -128,24 +127,24 @@ func (c *Client) doOnce(ctx context.Context, r *call) (answer, error) {
 		}
 	}
 	r.key = rand.Text()
-	for range mostForgotten {
+	for range maxRestarts {
 		a, err := c.do(ctx, r)
 		if !isForgotten(err) || errors.Is(err, ErrUnknownOutcome) {
 			return a, err
 		}
-		// There was no earlier try. What this one was answered lets the next succeed.
+		// There was no earlier attempt. The count in this response lets the next one succeed.
 	}
-	r.key, r.after = "", "" // the cluster remembers next to nothing: there is one try
+	r.key, r.after = "", "" // the cluster remembers almost nothing, so try only once
 	return c.do(ctx, r)
 }
 
-// mostForgotten is how often a write is begun anew because the cluster answered too many
-// others since this client last wrote.
-const mostForgotten = 3
+// maxRestarts is how often a write starts over because the cluster has answered too many other
+// writes since this client last wrote.
+const maxRestarts = 3
 
-// List reads the keys of a range in their order, page by page. All pages show the
-// same revision of the store, after which a [Client.Watch] goes on without a gap.
-// There is at least one page, which may be empty. An error is the last that comes.
+// List reads the keys in r in order, page by page. All pages reflect the same revision, from
+// which [Client.Watch] can continue without a gap. There is at least one page, which may be
+// empty. An error ends the sequence.
 func (c *Client) List(ctx context.Context, r Range, options ...ReadOption) iter.Seq2[api.Keys, error] {
 	return func(yield func(api.Keys, error) bool) {
 		if err := r.check(); err != nil {
@@ -161,12 +160,12 @@ func (c *Client) List(ctx context.Context, r Range, options ...ReadOption) iter.
 			}
 			read.bound, read.fresh = true, false
 			read.query.Set("cursor", page.Cursor)
-			read.address()
+			read.buildPath()
 		}
 	}
 }
 
-// Count counts the keys of a range, at the revision that it returns too.
+// Count returns the number of keys in r and the revision at which they were counted.
 func (c *Client) Count(ctx context.Context, r Range, options ...ReadOption) (count, revision uint64, err error) {
 	if err := r.check(); err != nil {
 		return 0, 0, err
@@ -202,10 +201,10 @@ func keyPath(key string) (string, error) {
 	return "/key/" + url.PathEscape(key), nil
 }
 
-// Range names keys. They are in the order of their bytes.
+// Range selects keys. Keys are ordered bytewise.
 type Range struct {
 	kind     rangeKind
-	from, to string // from is the prefix or the key, too
+	from, to string // from also holds the prefix or the single key
 }
 
 type rangeKind int
@@ -217,24 +216,24 @@ const (
 	between
 )
 
-// Key is a single key.
+// Key selects a single key.
 func Key(key string) Range { return Range{kind: oneKey, from: key} }
 
-// Prefix is all keys that begin with prefix. An empty one stands for all keys,
-// except where they would be deleted, which is refused.
+// Prefix selects all keys that begin with prefix. An empty prefix selects all keys, but
+// deletions reject it.
 func Prefix(prefix string) Range { return Range{kind: withPrefix, from: prefix} }
 
-// Between is the keys from one to below another. An empty from stands for the
-// first key, and an empty to for the end.
+// Between selects the keys in [from, to). An empty from means the first key, and an empty to
+// means no upper bound.
 func Between(from, to string) Range { return Range{kind: between, from: from, to: to} }
 
 var (
-	errNoKeys   = errors.New("keyval: the range names no keys: make it with Key, Prefix or Between")
+	errNoKeys   = errors.New("keyval: the range selects no keys: create it with Key, Prefix or Between")
 	errEmptyKey = errors.New("keyval: the key is empty: a key has at least one byte")
-	errNoPrefix = errors.New("keyval: an empty prefix would delete all keys: if that is meant, give Between with two empty keys")
+	errNoPrefix = errors.New("keyval: an empty prefix would delete all keys: to do that, use Between with two empty keys")
 )
 
-// bounds returns r as the keys from one to below another, unless it is a prefix.
+// bounds returns r as [from, to). It does not handle prefixes.
 func (r Range) bounds() (from, to string) {
 	if r.kind == oneKey {
 		return r.from, r.from + "\x00"
@@ -242,14 +241,14 @@ func (r Range) bounds() (from, to string) {
 	return r.from, r.to
 }
 
-// Overlaps says whether a key can lie in both ranges.
+// Overlaps reports whether a key can be in both ranges.
 func (r Range) Overlaps(other Range) bool {
 	from, to := r.ends()
 	otherFrom, otherTo := other.ends()
 	return (to == "" || otherFrom < to) && (otherTo == "" || from < otherTo)
 }
 
-// ends is bounds for prefixes, too.
+// ends is like bounds, but also handles prefixes.
 func (r Range) ends() (from, to string) {
 	if r.kind != withPrefix {
 		return r.bounds()
@@ -279,7 +278,7 @@ func (r Range) checkDelete() error {
 	return r.check()
 }
 
-// query names the range in a URL.
+// query returns the range as URL parameters.
 func (r Range) query() url.Values {
 	if r.kind == withPrefix {
 		return url.Values{"prefix": {r.from}}
@@ -288,8 +287,8 @@ func (r Range) query() url.Values {
 	return url.Values{"from": {from}, "to": {to}}
 }
 
-// operation is the step of a transaction that reads or deletes the range. It is not valid if
-// the range may not be deleted.
+// operation returns the transaction operation that reads or deletes the range. The operation
+// is invalid if the range may not be deleted.
 func (r Range) operation(op string) api.Operation {
 	if r.kind == withPrefix && r.from == "" && op == api.OpGetRange {
 		r = Between("", "")
@@ -299,7 +298,7 @@ func (r Range) operation(op string) api.Operation {
 	}
 	from, to := r.bounds()
 	if from == "" {
-		from = "\x00" // the first key there can be
+		from = "\x00" // the smallest possible key
 	}
 	return api.Operation{Op: op, Key: from, To: to}
 }

@@ -14,17 +14,17 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// Lease keeps the keys that are written [WithLease]. The client renews it until it
+// Lease keeps alive the keys that are written with [WithLease]. The client renews it until it
 // is closed or lost. It is safe for concurrent use.
 //
-// Whoever relies on it must stop when its context ends, which is before the cluster
-// can let the lease end: by a fifth of its time, and 5 seconds at most. That is
-// counted from when the last renewal that succeeded was sent, by a clock that stands
-// still while the machine sleeps. What must not go wrong even then wants a fencing
-// token as well: see package recipes.
+// Work that relies on the lease must stop when its context ends. That happens before the
+// cluster can expire the lease, by a fifth of the TTL or 5 seconds, whichever is less. The
+// time is measured from when the last successful renewal was sent, on a clock that stops while
+// the machine is suspended. To be safe even then, also use a fencing token: see package
+// recipes.
 type Lease struct {
 	client *Client
-	of     *known // the lease is of that cluster
+	state  *clusterState // the cluster that granted it
 	id     string
 	ttl    time.Duration
 
@@ -34,13 +34,13 @@ type Lease struct {
 
 	keeping sync.WaitGroup
 	mu      sync.Mutex
-	since   time.Time // when the last renewal that succeeded was sent
-	failed  error     // why one did not since
+	since   time.Time // when the last successful renewal was sent
+	failed  error     // the latest failure since then
 }
 
-// GrantLease grants a lease and keeps it alive. It lasts for ttl after each renewal,
-// which is rounded up to whole seconds. With less than 10 seconds, it may be lost
-// whenever the cluster elects a leader. Ctx bounds the grant alone.
+// GrantLease grants a lease and keeps it alive. The lease lasts for ttl, rounded up to whole
+// seconds, after each renewal. A lease shorter than 10 seconds may be lost whenever the
+// cluster elects a leader. The context applies only to the grant.
 func (c *Client) GrantLease(ctx context.Context, ttl time.Duration) (*Lease, error) {
 	if ttl <= 0 {
 		return nil, fmt.Errorf("keyval: a lease cannot last %v: give at least a second", ttl)
@@ -58,24 +58,24 @@ func (c *Client) GrantLease(ctx context.Context, ttl time.Duration) (*Lease, err
 		if err := c.change(ctx, r, &granted); err != nil {
 			return nil, err
 		}
-		if l := c.keep(granted, sent, r.of); l != nil {
+		if l := c.keep(granted, sent, r.state); l != nil {
 			return l, nil
 		}
 		l, err := c.KeepLease(ctx, granted.ID)
-		if !errors.Is(err, ErrLeaseNotFound) { // else it ran out on the way
+		if !errors.Is(err, ErrLeaseNotFound) { // otherwise it expired in transit
 			return l, err
 		}
 	}
 }
 
-// KeepLease renews a lease that was granted before, and keeps it alive. Ctx bounds
-// the first renewal alone. The error is [ErrLeaseNotFound] if the lease has ended.
+// KeepLease renews an existing lease and keeps it alive. The context applies only to the first
+// renewal. It returns [ErrLeaseNotFound] if the lease has ended.
 func (c *Client) KeepLease(ctx context.Context, id string) (*Lease, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	for {
 		sent := time.Now()
-		r := renewal(id, c.known.Load())
+		r := renewal(id, c.state.Load())
 		a, err := c.do(ctx, r)
 		if err != nil {
 			return nil, err
@@ -84,52 +84,52 @@ func (c *Client) KeepLease(ctx context.Context, id string) (*Lease, error) {
 		if err := unmarshal(a.body, &renewed); err != nil {
 			return nil, err
 		}
-		if l := c.keep(renewed, sent, r.of); l != nil {
+		if l := c.keep(renewed, sent, r.state); l != nil {
 			return l, nil
 		}
 	}
 }
 
-// RevokeLease ends a lease and deletes its keys. The error is [ErrLeaseNotFound] if
-// it has ended already.
+// RevokeLease ends a lease and deletes its keys. It returns [ErrLeaseNotFound] if the lease
+// has already ended.
 func (c *Client) RevokeLease(ctx context.Context, id string) (Written, error) {
-	return c.revoke(ctx, id, c.known.Load())
+	return c.revoke(ctx, id, c.state.Load())
 }
 
-func (c *Client) revoke(ctx context.Context, id string, of *known) (Written, error) {
-	return c.write(ctx, &call{method: http.MethodDelete, path: leasePath(id), of: of, bound: true})
+func (c *Client) revoke(ctx context.Context, id string, state *clusterState) (Written, error) {
+	return c.write(ctx, &call{method: http.MethodDelete, path: leasePath(id), state: state, bound: true})
 }
 
-// Lease tells how a lease is: what it has left, and which keys go with it.
+// Lease returns a lease's remaining time and attached keys.
 func (c *Client) Lease(ctx context.Context, id string) (l api.Lease, err error) {
-	err = c.doJSON(ctx, &call{method: http.MethodGet, path: leasePath(id) + askingLeader, bound: true}, &l)
+	err = c.doJSON(ctx, &call{method: http.MethodGet, path: leasePath(id) + leaderQuery, bound: true}, &l)
 	return l, err
 }
 
-// Leases lists all leases in the order of their grants, without their keys.
+// Leases lists all leases in the order they were granted, without their keys.
 func (c *Client) Leases(ctx context.Context) ([]api.Lease, error) {
 	var all api.Leases
-	err := c.getJSON(ctx, "/leases"+askingLeader, &all)
+	err := c.getJSON(ctx, "/leases"+leaderQuery, &all)
 	return all.Leases, err
 }
 
-// askingLeader is the query of a read that the leader serves: only it knows what
-// leases have left.
-const askingLeader = "?" + paramConsistency + "=leader"
+// leaderQuery directs a read to the leader, the only node that knows the remaining time of
+// leases.
+const leaderQuery = "?" + paramConsistency + "=leader"
 
 func leasePath(id string) string { return "/leases/" + url.PathEscape(id) }
 
-// renewal may be sent as often as one likes.
-func renewal(id string, of *known) *call {
-	return &call{method: http.MethodPost, path: leasePath(id) + "/keepalive", again: true, of: of, bound: true}
+// renewal returns a keep-alive request, which is idempotent.
+func renewal(id string, state *clusterState) *call {
+	return &call{method: http.MethodPost, path: leasePath(id) + "/keepalive", idempotent: true, state: state, bound: true}
 }
 
-// keep renews a lease from now on, unless so much time has passed since the last
-// renewal was sent that it cannot be relied on.
-func (c *Client) keep(granted api.Lease, sent time.Time, of *known) *Lease {
-	l := &Lease{client: c, of: of, id: granted.ID, ttl: time.Duration(granted.TTL) * time.Second, since: sent}
-	l.held, l.end = context.WithCancelCause(of.valid)
-	left := time.Until(l.unsure())
+// keep starts renewing a lease. It returns nil if the last renewal was sent too long ago to be
+// relied on.
+func (c *Client) keep(granted api.Lease, sent time.Time, state *clusterState) *Lease {
+	l := &Lease{client: c, state: state, id: granted.ID, ttl: time.Duration(granted.TTL) * time.Second, since: sent}
+	l.held, l.end = context.WithCancelCause(state.valid)
+	left := time.Until(l.lostAt())
 	if left <= 0 {
 		l.end(context.Canceled)
 		return nil
@@ -139,15 +139,15 @@ func (c *Client) keep(granted api.Lease, sent time.Time, of *known) *Lease {
 	return l
 }
 
-// ID names the lease, for [WithLease].
+// ID returns the lease's ID, for [WithLease].
 func (l *Lease) ID() string { return l.id }
 
-// TTL is how long the lease lasts after each renewal.
+// TTL returns how long the lease lasts after each renewal.
 func (l *Lease) TTL() time.Duration { return l.ttl }
 
-// Until is when the cluster may let the lease end at the earliest, as far as is
-// known now. It moves with each renewal, and is over once the cluster has said that the
-// lease has ended.
+// Until returns the earliest time at which the cluster may expire the lease, as far as the
+// client knows. It advances with each renewal, and is in the past once the cluster has
+// reported that the lease ended.
 func (l *Lease) Until() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -157,18 +157,18 @@ func (l *Lease) Until() time.Time {
 	return l.since.Add(l.ttl)
 }
 
-// unsure is when the lease counts as lost.
-func (l *Lease) unsure() time.Time { return l.Until().Add(-min(l.ttl/5, 5*time.Second)) }
+// lostAt returns the time at which the lease counts as lost.
+func (l *Lease) lostAt() time.Time { return l.Until().Add(-min(l.ttl/5, 5*time.Second)) }
 
-// Done is closed when the lease was closed, or may be lost.
+// Done returns a channel that is closed when the lease is closed or may be lost.
 func (l *Lease) Done() <-chan struct{} { return l.held.Done() }
 
-// Err is nil as long as the lease is held. Then it is [ErrLeaseLost] with the
+// Err returns nil while the lease is held. After that it returns [ErrLeaseLost] with the
 // reason, or [context.Canceled] if the lease was closed.
 func (l *Lease) Err() error { return context.Cause(l.held) }
 
-// Context returns a context that ends with parent, and when the lease was closed or
-// may be lost. [context.Cause] tells which.
+// Context returns a context that is canceled with parent, or when the lease is closed or may
+// be lost. [context.Cause] reports which.
 func (l *Lease) Context(parent context.Context) context.Context {
 	ctx, cancel := context.WithCancelCause(parent)
 	forget := context.AfterFunc(l.held, func() { cancel(l.Err()) })
@@ -176,9 +176,9 @@ func (l *Lease) Context(parent context.Context) context.Context {
 	return ctx
 }
 
-// Close ends the lease and deletes its keys. It tries for 5 seconds, or for one if the
-// lease may be lost. After an error the keys go when the lease runs out, since nobody
-// renews it any more.
+// Close revokes the lease and deletes its keys. It tries for 5 seconds, or for 1 second if the
+// lease may be lost. Renewals stop even if Close fails, so the keys are then deleted when the
+// lease expires.
 func (l *Lease) Close() error {
 	within := 5 * time.Second
 	if errors.Is(l.Err(), ErrLeaseLost) {
@@ -190,43 +190,43 @@ func (l *Lease) Close() error {
 	return err
 }
 
-// Revoke is [Lease.Close] that tries until ctx ends, and tells what was deleted.
+// Revoke is like [Lease.Close], but tries until ctx ends and reports what was deleted.
 func (l *Lease) Revoke(ctx context.Context) (Written, error) {
 	l.Detach()
-	ended, err := l.client.revoke(ctx, l.id, l.of)
+	ended, err := l.client.revoke(ctx, l.id, l.state)
 	if errors.Is(err, ErrLeaseNotFound) || errors.Is(err, ErrReplaced) {
 		err = nil
 	}
 	return ended, err
 }
 
-// Detach ends the renewals and leaves the lease as it is: to run out, or to whoever
-// keeps it alive next.
+// Detach stops renewing the lease without revoking it. The lease expires unless another client
+// keeps it alive.
 func (l *Lease) Detach() {
 	l.end(context.Canceled)
 	l.keeping.Wait()
 	l.alarm.Stop()
 }
 
-// renew renews the lease until it ends. Many that were granted at once do not go on
-// renewing at once.
+// renew renews the lease until it ends. Jitter spreads out the renewals of leases that were
+// granted together.
 func (l *Lease) renew() {
 	for failures := 0; ; {
 		if failures == 0 {
 			sleep(l.held, time.Until(l.Until())-l.ttl*2/3-rand.N(l.ttl/12))
 		} else {
-			// Near the end it would take what is left for a try.
-			sleep(l.held, min(backoff(failures), max(time.Until(l.unsure())/4, firstPause)))
+			// Near the deadline, a full backoff would leave no time for another attempt.
+			sleep(l.held, min(backoff(failures), max(time.Until(l.lostAt())/4, initialBackoff)))
 		}
 		if l.held.Err() != nil {
 			return
 		}
 		sent := time.Now()
-		// So there is time for several tries.
-		r := renewal(l.id, l.of)
-		_, err := l.client.try(l.held, r, min(patience, time.Until(l.unsure())/3))
+		// The timeout below leaves time for several attempts.
+		r := renewal(l.id, l.state)
+		_, err := l.client.try(l.held, r, min(attemptTimeout, time.Until(l.lostAt())/3))
 		if err != nil {
-			err = l.client.judge(l.held, r, err) // which ends the lease if it is void
+			err = l.client.checkReplaced(l.held, r, err) // ends the lease if the cluster was replaced
 		}
 		switch {
 		case err == nil:
@@ -245,19 +245,19 @@ func (l *Lease) renew() {
 
 func (l *Lease) renewed(sent time.Time) {
 	if !l.alarm.Stop() {
-		return // too late: whoever holds the lease was told
+		return // too late: the holder was already notified
 	}
 	l.mu.Lock()
 	l.since, l.failed = sent, nil
 	l.mu.Unlock()
-	l.alarm.Reset(time.Until(l.unsure()))
+	l.alarm.Reset(time.Until(l.lostAt()))
 }
 
-// lose tells that the lease was not renewed in time.
+// lose notifies the holder that the lease was not renewed in time.
 func (l *Lease) lose() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.failed == nil { // the process stood still, or the first answer is on its way
+	if l.failed == nil { // the process was paused, or the first response is still in flight
 		l.failed = context.DeadlineExceeded
 	}
 	l.end(fmt.Errorf("%w: it was not renewed in time: %w", ErrLeaseLost, l.failed))

@@ -15,39 +15,38 @@ import (
 	"github.com/forkbikash/keyval/client/api/pinned"
 )
 
-// LoginVariable is the environment variable that names the file of [ReadLogin] in place of the
-// usual one.
+// LoginVariable is the environment variable that overrides the default file of [ReadLogin].
 const LoginVariable = "KEYVAL_LOGIN"
 
-// ErrNoLogin says that nobody has logged in to any cluster here.
-var ErrNoLogin = errors.New("keyval: nobody has logged in here: keyval login https://HOST:11000 does")
+// ErrNoLogin means that no login is saved.
+var ErrNoLogin = errors.New("keyval: not logged in: run keyval login https://HOST:11000")
 
-// Login is what keyval login keeps of a cluster: how it is reached, and as whom.
+// Login is what keyval login saves for a cluster: its addresses and the user's credentials.
 type Login struct {
 	// Endpoints are nodes of the cluster.
 	Endpoints []string `json:"endpoints"`
 	ClusterID string   `json:"cluster_id,omitempty"`
-	// Authority is the fingerprint of the authority that the cluster has made for itself, as
-	// package pinned has it. Every node shows a certificate from there, and nobody else has
-	// one, so it does not matter by which name a node is reached.
+	// Authority is the fingerprint of the cluster's own certificate authority, as defined by
+	// package pinned. That authority issues certificates only to the cluster's nodes, so host
+	// names need not be verified.
 	Authority string `json:"authority,omitempty"`
-	// CA are the authorities that the nodes have their certificates from otherwise, in PEM.
-	// Without it and Authority they are those that the system trusts.
+	// CA holds the PEM certificates of the nodes' authorities if the cluster has none of its
+	// own. If both CA and Authority are empty, the system's authorities are trusted.
 	CA string `json:"ca,omitempty"`
-	// User is whose Token it is.
+	// User is the owner of Token.
 	User  string     `json:"user"`
 	Token string     `json:"token"`
-	Ends  *time.Time `json:"ends,omitempty"` // absent if the token does not
+	Ends  *time.Time `json:"ends,omitempty"` // nil if the token does not expire
 }
 
-// String has no secret.
+// String describes the login without its token.
 func (l Login) String() string { return l.User + " at " + strings.Join(l.Endpoints, ",") }
 
-// GoString has none either.
+// GoString is like String, so that %#v does not print the token.
 func (l Login) GoString() string { return l.String() }
 
-// New returns a client that is logged in. Options say the rest. A Transport of theirs must see to
-// it that the token goes to the cluster alone.
+// New returns a client that uses the login, and o for all other options. A custom o.Transport
+// must ensure that the token is sent only to the cluster.
 func (l Login) New(o Options) (*Client, error) {
 	secure, err := l.TLS()
 	if err != nil {
@@ -57,7 +56,7 @@ func (l Login) New(o Options) (*Client, error) {
 	return New(l.Endpoints, o)
 }
 
-// TLS returns settings that trust the cluster's nodes alone.
+// TLS returns a configuration that verifies the cluster's nodes.
 func (l Login) TLS() (*tls.Config, error) {
 	if l.Authority != "" {
 		return pinned.Token{Authority: l.Authority}.TLS(), nil
@@ -68,13 +67,13 @@ func (l Login) TLS() (*tls.Config, error) {
 	}
 	conf.RootCAs = x509.NewCertPool()
 	if !conf.RootCAs.AppendCertsFromPEM([]byte(l.CA)) {
-		return nil, errors.New("keyval: the login has no authority that can be read: log in again")
+		return nil, errors.New("keyval: the login has no valid CA certificate: log in again")
 	}
 	return conf, nil
 }
 
-// ReadLogin returns the newest login in a file that keyval login has written. An empty path is
-// the file that the command line uses. The error is [ErrNoLogin] if there is none.
+// ReadLogin returns the newest login in a file written by keyval login. An empty path means
+// the file that the command line uses. It returns [ErrNoLogin] if there is no login.
 func ReadLogin(path string) (Login, error) {
 	all, err := ReadLogins(path)
 	if err != nil {
@@ -83,7 +82,7 @@ func ReadLogin(path string) (Login, error) {
 	return all[0], nil
 }
 
-// ReadLogins returns all logins in the file, one for each cluster, the newest first.
+// ReadLogins returns all logins in the file, one per cluster, newest first.
 func ReadLogins(path string) ([]Login, error) {
 	path, err := LoginFile(path)
 	if err != nil {
@@ -96,7 +95,7 @@ func ReadLogins(path string) ([]Login, error) {
 	case err != nil:
 		return nil, unreadable(err)
 	case isOpenToOthers(info):
-		return nil, fmt.Errorf("keyval: %s has a token, and others can read it: chmod 600 %[1]s, and log in again if somebody may have done so", path)
+		return nil, fmt.Errorf("keyval: %s contains a token and others can read it: run chmod 600 %[1]s, and log in again if the token may have leaked", path)
 	}
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -106,7 +105,7 @@ func ReadLogins(path string) ([]Login, error) {
 		Logins []Login `json:"logins"`
 	}
 	if err := json.Unmarshal(text, &file); err != nil {
-		return nil, fmt.Errorf("keyval: %s is damaged, or no login: remove it, and log in again", path)
+		return nil, fmt.Errorf("keyval: %s is damaged or is not a login file: remove it and log in again", path)
 	}
 	if len(file.Logins) == 0 {
 		return nil, ErrNoLogin
@@ -115,11 +114,11 @@ func ReadLogins(path string) ([]Login, error) {
 }
 
 func unreadable(err error) error {
-	return fmt.Errorf("keyval: the login cannot be read: %w: see that it is yours, or name another file with %s", err, LoginVariable)
+	return fmt.Errorf("keyval: cannot read the login: %w: check that you own the file, or name another file with %s", err, LoginVariable)
 }
 
-// LoginFile is where logins are kept: path unless it is empty, or what [LoginVariable] says, or
-// keyval/login.json in the user's configuration folder.
+// LoginFile returns the file that holds logins: path if it is not empty, otherwise the value
+// of [LoginVariable], otherwise keyval/login.json in the user's configuration directory.
 func LoginFile(path string) (string, error) {
 	if path != "" {
 		return path, nil
@@ -129,7 +128,7 @@ func LoginFile(path string) (string, error) {
 	}
 	dir, err := os.UserConfigDir()
 	if err != nil {
-		return "", fmt.Errorf("keyval: there is no folder to keep a login in: name a file with %s (%w)", LoginVariable, err)
+		return "", fmt.Errorf("keyval: no directory to save the login in: name a file with %s (%w)", LoginVariable, err)
 	}
 	return filepath.Join(dir, "keyval", "login.json"), nil
 }

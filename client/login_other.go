@@ -4,5 +4,5 @@ package client
 
 import "io/fs"
 
-// isOpenToOthers cannot tell from a mode: the folder's access list counts.
+// isOpenToOthers returns false: the directory's ACL governs access, not the file mode.
 func isOpenToOthers(fs.FileInfo) bool { return false }

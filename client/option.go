@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// ReadOption says what a read must see. Without one, a node answers from its own
-// state, unless it is set to do otherwise, and waits until that has all that this
-// client has seen before.
+// ReadOption configures a read. By default, a node answers from its local state, unless it is
+// configured otherwise, after waiting until that state includes everything this client has
+// seen.
 type ReadOption func(query url.Values)
 
 const (
@@ -20,26 +20,26 @@ const (
 	levelStale = "stale"
 )
 
-// Linearizable has the read see every write that was acknowledged before it
-// began, by whichever client.
+// Linearizable makes the read see every write, from any client, that was acknowledged before
+// the read began.
 func Linearizable() ReadOption {
 	return func(q url.Values) { q.Set(paramConsistency, "linearizable") }
 }
 
-// Strong is like [Linearizable], but takes a place in the cluster's log as a write
-// does.
+// Strong is like [Linearizable], but goes through the Raft log as a write does.
 func Strong() ReadOption {
 	return func(q url.Values) { q.Set(paramConsistency, "strong") }
 }
 
-// FromLeader has the leader answer without asking the others whether it still
-// leads. As long as clocks run alike, that is as good as [Linearizable].
+// FromLeader makes the leader answer under its leader lease, without confirming its leadership
+// with the other nodes. It is as strong as [Linearizable] as long as clocks run at the same
+// rate.
 func FromLeader() ReadOption {
 	return func(q url.Values) { q.Set(paramConsistency, "leader") }
 }
 
-// Stale takes what the node has, which may be older than what this client has
-// seen. A state that is older than maxAge is not taken; 0 takes any.
+// Stale accepts the node's current state, which may be older than what this client has seen. A
+// state older than maxAge is rejected; 0 accepts any age.
 func Stale(maxAge time.Duration) ReadOption {
 	return func(q url.Values) {
 		q.Set(paramConsistency, levelStale)
@@ -49,61 +49,61 @@ func Stale(maxAge time.Duration) ReadOption {
 	}
 }
 
-// MinRevision has the read see at least a revision, such as that of another
-// client's write.
+// MinRevision makes the read see at least the given revision, such as that of another client's
+// write.
 func MinRevision(revision uint64) ReadOption {
 	return func(q url.Values) { q.Set(paramMinRevision, strconv.FormatUint(revision, 10)) }
 }
 
-// AtRevision reads the store as it was at a revision. The cluster keeps only so
-// many: see [ErrCompacted].
+// AtRevision reads the store as it was at a revision. The cluster keeps a limited history: see
+// [ErrCompacted].
 func AtRevision(revision uint64) ReadOption {
 	return func(q url.Values) { q.Set(paramRevision, strconv.FormatUint(revision, 10)) }
 }
 
-// KeysOnly leaves the values out of a listing.
+// KeysOnly omits the values from a listing.
 func KeysOnly() ReadOption {
 	return func(q url.Values) { q.Set("keys_only", "true") }
 }
 
-// NewestBefore lists, instead of the keys in their order, the newest that were created
-// before a revision, newest first: one, or as many as [PageSize] says, 10 at most. It
-// goes with [KeysOnly]. Nodes of an older release refuse it.
+// NewestBefore lists the most recent keys created before a revision, newest first, instead of
+// in key order. It returns one key, or up to 10 with [PageSize]. Use it with [KeysOnly]. Nodes
+// of older releases reject it.
 func NewestBefore(revision uint64) ReadOption {
 	return func(q url.Values) { q.Set("newest_before", strconv.FormatUint(revision, 10)) }
 }
 
-// PageSize is how many keys a page of a listing has at most, from 1 to 10,000.
+// PageSize sets the maximum number of keys per page of a listing, from 1 to 10,000.
 func PageSize(keys int) ReadOption {
 	return func(q url.Values) { q.Set("limit", strconv.Itoa(keys)) }
 }
 
-// read returns a read of a path with a query, as the options ask for it.
+// read builds a read request from a path, a query and options.
 func (c *Client) read(path string, q url.Values, options []ReadOption) *call {
 	for _, o := range options {
 		o(q)
 	}
-	r := &call{method: http.MethodGet, of: c.known.Load(), base: path, query: q}
+	r := &call{method: http.MethodGet, state: c.state.Load(), base: path, query: q}
 	r.bound = q.Has(paramMinRevision) || q.Has(paramRevision)
 	level := q.Get(paramConsistency)
 	switch {
-	case q.Has(paramMinRevision), level != "" && level != levelStale: // those show all there is
+	case q.Has(paramMinRevision), level != "" && level != levelStale: // these need no min_revision added
 	case q.Has(paramRevision):
 		q.Set(paramMinRevision, q.Get(paramRevision)) // the node may not have it yet
 	case level == "":
 		r.fresh = true
 	}
-	r.atLeast = parseRevision(q.Get(paramMinRevision))
-	r.address()
+	r.minRevision = parseRevision(q.Get(paramMinRevision))
+	r.buildPath()
 	return r
 }
 
-// address makes the path of a read.
-func (r *call) address() {
+// buildPath sets the path of a read from its base and query.
+func (r *call) buildPath() {
 	if r.fresh {
 		r.query.Del(paramMinRevision)
-		if r.atLeast = r.of.seen.Load(); r.atLeast > 0 {
-			MinRevision(r.atLeast)(r.query)
+		if r.minRevision = r.state.seen.Load(); r.minRevision > 0 {
+			MinRevision(r.minRevision)(r.query)
 		}
 	}
 	r.path = r.base
@@ -115,8 +115,8 @@ func (r *call) address() {
 // PutOption is a [Condition], or [WithLease].
 type PutOption interface{ apply(r *call) }
 
-// Condition is what a write demands of its key. Where it does not hold, nothing is
-// changed and the error is [ErrConflict].
+// Condition is a precondition on the key of a write. If it does not hold, nothing is changed
+// and the write returns [ErrConflict].
 type Condition func(http.Header)
 
 func (c Condition) apply(r *call) {
@@ -136,23 +136,23 @@ func (id withLease) apply(r *call) {
 	r.bound = true
 }
 
-// WithLease has the key go when a lease ends, by the lease's ID. The error is
-// [ErrLeaseNotFound] if it has ended already. A key that is written again without
-// a lease stays.
+// WithLease attaches the key to the lease with the given ID, so that the key is deleted when
+// the lease ends. The write returns [ErrLeaseNotFound] if the lease has already ended. Writing
+// the key again without a lease detaches it.
 func WithLease(id string) PutOption { return withLease(id) }
 
-// IfAbsent demands that the key does not exist.
+// IfAbsent requires that the key does not exist.
 func IfAbsent() Condition {
 	return func(h http.Header) { h.Set("If-None-Match", "*") }
 }
 
-// IfPresent demands that the key exists.
+// IfPresent requires that the key exists.
 func IfPresent() Condition {
 	return func(h http.Header) { h.Set("If-Match", "*") }
 }
 
-// IfUnchanged demands that the key was last written at a revision, the ModRevision
-// of a read.
+// IfUnchanged requires that the key was last written at modRevision, the ModRevision of an
+// earlier read.
 func IfUnchanged(modRevision uint64) Condition {
 	return func(h http.Header) { h.Set("If-Match", strconv.Quote(strconv.FormatUint(modRevision, 10))) }
 }

@@ -11,54 +11,54 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// known is what a client knows of one cluster. The same numbers may stand for something
-// else in another cluster, or after a restore: then all of it is void, and the client
-// begins anew.
-type known struct {
-	cluster atomic.Pointer[string] // its id; nil until a node tells
-	seen    atomic.Uint64          // the newest revision in any answer
-	session atomic.Pointer[session]
-	// How many writes with an idempotency key the cluster had answered at least.
+// clusterState is what a client knows about one cluster. The same numbers may mean something
+// else in another cluster or after a restore, so the client then discards the whole state.
+type clusterState struct {
+	clusterID atomic.Pointer[string] // nil until a node reports it
+	seen      atomic.Uint64          // the newest revision in any response
+	session   atomic.Pointer[session]
+	// A lower bound on the number of writes with an idempotency key that the cluster has
+	// answered.
 	answered atomic.Uint64
 
-	valid context.Context // ends when this is void, with what that means to a lease
+	valid context.Context // canceled when the state is discarded, with the cause that leases report
 	end   context.CancelCauseFunc
 }
 
-func newKnown(seen uint64) *known {
-	k := &known{}
+func newClusterState(seen uint64) *clusterState {
+	k := &clusterState{}
 	k.seen.Store(seen)
 	k.valid, k.end = context.WithCancelCause(context.Background())
 	return k
 }
 
-// id is empty until a node tells.
-func (k *known) id() string {
-	if id := k.cluster.Load(); id != nil {
+// id returns the cluster's ID, or "" until a node reports it.
+func (k *clusterState) id() string {
+	if id := k.clusterID.Load(); id != nil {
 		return *id
 	}
 	return ""
 }
 
-// isOther says whether a cluster is certainly another one. Older nodes do not tell theirs.
-func (k *known) isOther(cluster string) bool {
+// isOther reports whether cluster is certainly a different one. Older nodes report no ID.
+func (k *clusterState) isOther(cluster string) bool {
 	return k != nil && cluster != "" && k.id() != "" && k.id() != cluster
 }
 
-// saw notes the revision of an answer, for the reads to come.
-func (k *known) saw(cluster string, revision uint64) {
+// observe records the revision of a response, for later reads.
+func (k *clusterState) observe(cluster string, revision uint64) {
 	if k == nil || k.isOther(cluster) {
 		return
 	}
-	if cluster != "" && k.cluster.Load() == nil {
+	if cluster != "" && k.clusterID.Load() == nil {
 		first := cluster
-		k.cluster.CompareAndSwap(nil, &first)
+		k.clusterID.CompareAndSwap(nil, &first)
 	}
 	raise(&k.seen, revision)
 }
 
-// counted notes an [api.HeaderAnswered], if there was one.
-func (k *known) counted(text string) {
+// observeAnswered records the value of [api.HeaderAnswered], if present.
+func (k *clusterState) observeAnswered(text string) {
 	if k != nil && text != "" {
 		raise(&k.answered, parseRevision(text))
 	}
@@ -69,9 +69,9 @@ func raise(n *atomic.Uint64, to uint64) {
 	}
 }
 
-// forget has the client begin anew, as one that has seen a revision. What it knew was k.
-func (c *Client) forget(k *known, seen uint64) {
-	if c.known.CompareAndSwap(k, newKnown(seen)) {
+// resetState replaces k with a fresh state that has seen the given revision.
+func (c *Client) resetState(k *clusterState, seen uint64) {
+	if c.state.CompareAndSwap(k, newClusterState(seen)) {
 		c.leader.Store(nil)
 	}
 	k.end(fmt.Errorf("%w: %w", ErrLeaseLost, ErrReplaced))
@@ -82,7 +82,7 @@ const (
 	codeRevisionNotReached = "revision_not_reached"
 )
 
-// replacedError is why what the client knew is void.
+// replacedError wraps the reason why the client's cluster state is invalid.
 type replacedError struct{ error }
 
 // Is implements the matching of [errors.Is].
@@ -90,7 +90,7 @@ func (replacedError) Is(target error) bool { return target == ErrReplaced || tar
 
 func (e replacedError) Unwrap() error { return e.error }
 
-// otherCluster is what a node answers to a request for another cluster.
+// otherCluster returns the error that a node gives to a request for another cluster.
 func otherCluster(e *endpoint, is, want string) error {
 	return &Error{Problem: api.Problem{
 		Status: http.StatusMisdirectedRequest, Code: codeOtherCluster,
@@ -98,7 +98,7 @@ func otherCluster(e *endpoint, is, want string) error {
 	}}
 }
 
-// clusterIn is empty for an answer of an older node.
+// clusterIn returns the cluster ID of a response, or "" for an older node.
 func clusterIn(h http.Header) string {
 	if id := h[api.HeaderCluster]; len(id) > 0 {
 		return id[0]
@@ -106,50 +106,50 @@ func clusterIn(h http.Header) string {
 	return ""
 }
 
-// judge finds out whether a failure of r means that r.of is void: the error is
-// [ErrReplaced] then.
-func (c *Client) judge(ctx context.Context, r *call, failure error) error {
+// checkReplaced returns an error that matches [ErrReplaced] if the failure of r shows that
+// r.state is invalid.
+func (c *Client) checkReplaced(ctx context.Context, r *call, failure error) error {
 	var refused *Error
 	answered := errors.As(failure, &refused)
 	var newest uint64
 	switch {
 	case answered && refused.Code == codeOtherCluster:
-		return c.compare(ctx, r.of, failure)
+		return c.compareClusters(ctx, r.state, failure)
 	case answered && refused.NewestRevision != nil:
 		newest = *refused.NewestRevision
-	case r.atLeast > 0 && (answered && refused.Code == codeRevisionNotReached || errors.Is(failure, context.DeadlineExceeded)):
-		// An older node waits for what the cluster may not have. A linearizable read shows
-		// every revision that any answer had.
+	case r.minRevision > 0 && (answered && refused.Code == codeRevisionNotReached || errors.Is(failure, context.DeadlineExceeded)):
+		// An older node waits for a revision that the cluster may not have. A linearizable
+		// read is at least as new as any earlier response.
 		ctx, cancel := context.WithTimeout(ctx, findTimeout)
 		defer cancel()
 		_, now, err := c.Count(ctx, Key("\x00"), Linearizable())
-		if err != nil || now >= r.atLeast {
+		if err != nil || now >= r.minRevision {
 			return failure
 		}
 		newest = now
-		failure = fmt.Errorf("the cluster is at revision %d, and has no revision %d: %w", now, r.atLeast, failure)
+		failure = fmt.Errorf("the cluster is at revision %d, and has no revision %d: %w", now, r.minRevision, failure)
 	default:
 		return failure
 	}
-	if newest < r.of.seen.Load() {
-		c.forget(r.of, newest)
+	if newest < r.state.seen.Load() {
+		c.resetState(r.state, newest)
 	}
 	return replacedError{failure}
 }
 
-// compare finds out whether k is void, now that a node of another cluster answered. Nodes
-// of k may still be there: some that a recovery has left over, or the right ones beside an
-// endpoint that was named by mistake. The cluster that has a leader counts.
-func (c *Client) compare(ctx context.Context, k *known, failure error) error {
+// compareClusters decides whether k is invalid after a node of another cluster answered. Nodes
+// of k may still be running: left over from a recovery, or the right ones next to an endpoint
+// that was given by mistake. The cluster that has a leader wins.
+func (c *Client) compareClusters(ctx context.Context, k *clusterState, failure error) error {
 	if k.valid.Err() != nil {
 		return replacedError{failure}
 	}
 	if !c.comparing.TryLock() {
-		return failure // another call finds out
+		return failure // another call is checking
 	}
 	defer c.comparing.Unlock()
 	var ours, theirs api.Status
-	for _, s := range c.look(ctx) {
+	for _, s := range c.statusOfAll(ctx) {
 		which := &theirs
 		if s.ClusterID == k.id() {
 			which = &ours
@@ -165,12 +165,12 @@ func (c *Client) compare(ctx context.Context, k *known, failure error) error {
 	case ours.ClusterID != "" && theirs.Leader == nil, ours.Leader != nil:
 		return failure
 	}
-	c.forget(k, 0)
+	c.resetState(k, 0)
 	return replacedError{failure}
 }
 
-// look asks all endpoints how they are, if there are several.
-func (c *Client) look(ctx context.Context) (all []api.Status) {
+// statusOfAll returns the status of each endpoint that responds, or nil if there is only one.
+func (c *Client) statusOfAll(ctx context.Context) (all []api.Status) {
 	if len(c.endpoints) == 1 {
 		return nil
 	}

@@ -15,27 +15,26 @@ import (
 )
 
 const (
-	// busy is how many calls an endpoint serves at a time before they share a stream.
-	// Fewer are as fast alone.
-	busy = 8
+	// streamThreshold is the number of concurrent calls to an endpoint at which they start to
+	// share a stream. Fewer calls are just as fast on their own.
+	streamThreshold = 8
 
 	// openTimeout bounds the opening of a stream.
 	openTimeout = 5 * time.Second
-	// joinTimeout is how old an opening is for which calls still wait. If none did, a
-	// program that begins with thousands of them would open as many connections.
+	// joinTimeout is how long calls wait for a stream that is being opened. Without the wait,
+	// a program that starts with thousands of calls would open as many connections.
 	joinTimeout = 500 * time.Millisecond
-	// restWithoutStream is how long an endpoint is not asked for a stream again after
-	// there was none: it is older, or behind a proxy that carries none.
-	restWithoutStream = time.Minute
+	// noStreamCooldown is the delay before asking an endpoint for a stream again after it
+	// offered none, because it runs an older release or is behind a proxy that blocks streams.
+	noStreamCooldown = time.Minute
 )
 
-// streamTo returns the stream to e, if there is one. Else it has one opened, if that is
-// worth it.
+// streamTo returns the stream to e, or nil. If there is none and worth is true, it opens one.
 func (c *Client) streamTo(ctx context.Context, e *endpoint, worth bool) *mux.Conn {
 	if s := e.stream.Load(); s != nil && !s.Ended() {
 		return s
 	}
-	if !worth || c.clock() < e.noStream.Load() || c.mayTell(e) != nil {
+	if !worth || c.clock() < e.noStream.Load() || c.checkCleartext(e) != nil {
 		return nil
 	}
 	select {
@@ -45,8 +44,8 @@ func (c *Client) streamTo(ctx context.Context, e *endpoint, worth bool) *mux.Con
 	return e.stream.Load()
 }
 
-// opening has a stream to e opened, if none is being opened already, and returns a
-// channel that is closed when there is nothing more to wait for.
+// opening starts to open a stream to e, unless that is in progress, and returns a channel that
+// is closed when callers should stop waiting.
 func (c *Client) opening(e *endpoint) <-chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -70,9 +69,9 @@ func (c *Client) openStream(e *endpoint, opened func()) {
 	case err == nil:
 		e.stream.Store(s)
 	case errors.Is(err, mux.ErrNoStreams), ctx.Err() != nil:
-		e.noStream.Store(c.clock() + int64(restWithoutStream))
+		e.noStream.Store(c.clock() + int64(noStreamCooldown))
 	default: // it cannot be reached
-		e.noStream.Store(c.clock() + int64(restAfterFailure))
+		e.noStream.Store(c.clock() + int64(failureCooldown))
 	}
 	e.mu.Lock()
 	e.opening = nil
@@ -81,16 +80,16 @@ func (c *Client) openStream(e *endpoint, opened func()) {
 	if err != nil {
 		return
 	}
-	k, cluster := c.known.Load(), clusterIn(s.Common())
-	k.saw(cluster, 0)
+	k, cluster := c.state.Load(), clusterIn(s.Common())
+	k.observe(cluster, 0)
 	if k.isOther(cluster) {
-		s.Close() // the next one has a session, once the client knows that cluster
+		s.Close() // the next stream gets a session, once the client has switched clusters
 		return
 	}
 	if k.session.Load() != nil {
 		return
 	}
-	// Without a session, writes have a key each, which costs more.
+	// Without a session, each write needs an idempotency key, which costs more.
 	var created api.Session
 	r, err := s.Do(ctx, &mux.Operation{Method: http.MethodPost, Target: "/sessions"}, time.Time{})
 	if err == nil && r.Status == http.StatusOK && json.Unmarshal(r.Body, &created) == nil {
@@ -99,27 +98,27 @@ func (c *Client) openStream(e *endpoint, opened func()) {
 }
 
 // sendOn sends r to e on a stream.
-func (c *Client) sendOn(ctx context.Context, s *mux.Conn, e *endpoint, r *call, until time.Time) (answer, error) {
+func (c *Client) sendOn(ctx context.Context, s *mux.Conn, e *endpoint, r *call, until time.Time) (response, error) {
 	cluster := clusterIn(s.Common())
-	if r.of.isOther(cluster) {
-		return answer{}, otherCluster(e, cluster, r.of.id())
+	if r.state.isOther(cluster) {
+		return response{}, otherCluster(e, cluster, r.state.id())
 	}
 	o := mux.Operation{Method: r.method, Target: r.path, Fields: c.fields(ctx, r), Body: r.body}
 	if !o.Fits() {
-		return answer{}, mux.ErrNotBegun
+		return response{}, mux.ErrNotBegun
 	}
 	result, err := s.Do(ctx, &o, until)
 	if err != nil {
-		return answer{}, fmt.Errorf("%s: %w", e.url, err)
+		return response{}, fmt.Errorf("%s: %w", e.url, err)
 	}
 	e.answered()
 	if result.Status != http.StatusOK {
 		header := result.Fields.Header()
-		r.of.saw(cluster, revisionIn(header))
-		r.of.counted(header.Get(api.HeaderAnswered))
-		return answer{}, refusal(e, result.Status, header, result.Body)
+		r.state.observe(cluster, revisionIn(header))
+		r.state.observeAnswered(header.Get(api.HeaderAnswered))
+		return response{}, responseError(e, result.Status, header, result.Body)
 	}
-	a := answer{body: result.Body}
+	a := response{body: result.Body}
 	for name, value := range result.Fields.All() {
 		switch string(name) {
 		case api.HeaderNode:
@@ -127,7 +126,7 @@ func (c *Client) sendOn(ctx context.Context, s *mux.Conn, e *endpoint, r *call, 
 		case api.HeaderRevision:
 			a.revision = parseRevision(string(value))
 		case api.HeaderAnswered:
-			r.of.counted(string(value))
+			r.state.observeAnswered(string(value))
 		case "Etag":
 			a.modRevision, _ = api.ParseETag(string(value))
 		}
@@ -135,59 +134,59 @@ func (c *Client) sendOn(ctx context.Context, s *mux.Conn, e *endpoint, r *call, 
 	if common := s.Common()[api.HeaderNode]; a.node == "" && common != nil {
 		a.node = common[0]
 	}
-	r.of.saw(cluster, a.revision)
+	r.state.observe(cluster, a.revision)
 	return a, nil
 }
 
-// isForgotten says of an error that the cluster does not know whether an earlier try of
-// the write was applied.
+// isForgotten reports whether err means that the cluster no longer knows if an earlier attempt
+// of the write was applied.
 func isForgotten(err error) bool {
 	var answered *Error
 	return errors.As(err, &answered) && answered.Code == "idempotency_key_expired"
 }
 
-// lacksSession says of an error that the cluster does not know the write's session.
+// lacksSession reports whether err means that the cluster does not know the write's session.
 func lacksSession(err error) bool {
 	var answered *Error
 	return errors.As(err, &answered) && answered.Code == "session_not_found"
 }
 
-// mostUnacknowledged is less than what the cluster remembers of a session.
-const mostUnacknowledged = 8000
+// maxUnacknowledged is less than the number of responses the cluster keeps per session.
+const maxUnacknowledged = 8000
 
-// session numbers the writes of a client. The cluster applies each number once, and
-// forgets the answers to those that are over.
+// session numbers a client's writes. The cluster applies each number once, and drops the
+// responses to finished writes.
 type session struct {
 	id string
 
-	mu   sync.Mutex
-	last uint64
-	over uint64                   // all up to this one are
-	also [mostUnacknowledged]bool // above it, by the remainder of the number
+	mu           sync.Mutex
+	last         uint64
+	acknowledged uint64                  // all writes up to this number are finished
+	finished     [maxUnacknowledged]bool // finished writes above that, indexed by number modulo the length
 }
 
-// begin returns the number of the next write, and its place in the session. It is 0
-// while too many are not over.
+// begin returns the number of the next write and its session header. The number is 0 while too
+// many writes are unfinished.
 func (s *session) begin() (number uint64, place string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.last-s.over >= mostUnacknowledged {
+	if s.last-s.acknowledged >= maxUnacknowledged {
 		return 0, ""
 	}
 	s.last++
 	b := append(make([]byte, 0, 64), s.id...)
 	b = strconv.AppendUint(append(b, '/'), s.last, 10)
-	b = strconv.AppendUint(append(b, '/'), s.over, 10)
+	b = strconv.AppendUint(append(b, '/'), s.acknowledged, 10)
 	return s.last, string(b)
 }
 
-// end says that a write is over: it is not sent again.
+// end marks a write as finished: it will not be sent again.
 func (s *session) end(number uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.also[number%mostUnacknowledged] = true
-	for s.also[(s.over+1)%mostUnacknowledged] {
-		s.over++
-		s.also[s.over%mostUnacknowledged] = false
+	s.finished[number%maxUnacknowledged] = true
+	for s.finished[(s.acknowledged+1)%maxUnacknowledged] {
+		s.acknowledged++
+		s.finished[s.acknowledged%maxUnacknowledged] = false
 	}
 }

@@ -10,38 +10,37 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// Txn is a transaction that is being put together: if all comparisons of If hold,
-// the operations of Then are done, else those of Else; atomically, in order and at
-// one revision. It is not safe for concurrent use.
+// Txn builds a transaction. If all comparisons given to If hold, the operations given to Then
+// run; otherwise those given to Else do. They run atomically, in order and at one revision. A
+// Txn is not safe for concurrent use.
 type Txn struct {
 	client  *Client
 	request api.TxnRequest
 }
 
-// Txn begins a transaction. Nothing is sent before its Commit.
+// Txn starts a transaction. Nothing is sent until [Txn.Commit].
 func (c *Client) Txn() *Txn { return &Txn{client: c} }
 
-// If adds comparisons. [Exists], [Missing], [ValueIs] and [Unchanged] make the
-// usual ones.
+// If adds comparisons. [Exists], [Missing], [ValueIs] and [Unchanged] build the common ones.
 func (t *Txn) If(comparisons ...api.Compare) *Txn {
 	t.request.Compare = append(t.request.Compare, comparisons...)
 	return t
 }
 
-// Then adds operations for when all comparisons hold, or there are none.
+// Then adds operations that run if all comparisons hold, or if there are none.
 func (t *Txn) Then(operations ...api.Operation) *Txn {
 	t.request.Success = append(t.request.Success, operations...)
 	return t
 }
 
-// Else adds operations for when a comparison does not hold.
+// Else adds operations that run if any comparison fails.
 func (t *Txn) Else(operations ...api.Operation) *Txn {
 	t.request.Failure = append(t.request.Failure, operations...)
 	return t
 }
 
-// Commit does the transaction. That a comparison does not hold is no error: the
-// answer says which operations were done, and what each gave.
+// Commit runs the transaction. A failed comparison is not an error: the response reports which
+// branch ran and the result of each operation.
 func (t *Txn) Commit(ctx context.Context) (api.TxnResponse, error) {
 	var done api.TxnResponse
 	body, err := json.Marshal(t.request)
@@ -52,11 +51,12 @@ func (t *Txn) Commit(ctx context.Context) (api.TxnResponse, error) {
 	return done, err
 }
 
-// bound says whether t names a revision or a lease, which another cluster would take for its own.
-func (t *Txn) bound() bool { return names(&t.request) }
+// bound reports whether t refers to a revision or a lease, which another cluster would mistake
+// for its own.
+func (t *Txn) bound() bool { return namesRevisionOrLease(&t.request) }
 
-func names(t *api.TxnRequest) bool {
-	named := func(o api.Operation) bool { return o.Lease != "" || o.Txn != nil && names(o.Txn) }
+func namesRevisionOrLease(t *api.TxnRequest) bool {
+	named := func(o api.Operation) bool { return o.Lease != "" || o.Txn != nil && namesRevisionOrLease(o.Txn) }
 	return slices.ContainsFunc(t.Compare, func(c api.Compare) bool { return c.Number > 0 || c.Lease != "" }) ||
 		slices.ContainsFunc(t.Success, named) || slices.ContainsFunc(t.Failure, named)
 }
@@ -76,8 +76,8 @@ func ValueIs(key string, value []byte) api.Compare {
 	return api.Compare{Key: key, Target: api.TargetValue, Op: api.Equal, Value: value}
 }
 
-// Unchanged holds if the key was last written at a revision, the ModRevision of a
-// read; 0 if it does not exist.
+// Unchanged holds if the key was last written at modRevision, the ModRevision of an earlier
+// read. Use 0 for a key that does not exist.
 func Unchanged(key string, modRevision uint64) api.Compare {
 	return api.Compare{Key: key, Target: api.TargetModRevision, Op: api.Equal, Number: modRevision}
 }
@@ -85,10 +85,10 @@ func Unchanged(key string, modRevision uint64) api.Compare {
 // OpGet reads a key within a transaction.
 func OpGet(key string) api.Operation { return api.Operation{Op: api.OpGet, Key: key} }
 
-// OpGetRange reads the keys of a range, and counts them. Members of older releases refuse it.
+// OpGetRange reads and counts the keys in a range. Members of older releases reject it.
 func OpGetRange(r Range) api.Operation { return r.operation(api.OpGetRange) }
 
-// OpPut stores a value. Set the operation's Lease for a key that goes with one.
+// OpPut stores a value. To attach the key to a lease, set the operation's Lease.
 func OpPut(key string, value []byte) api.Operation {
 	return api.Operation{Op: api.OpPut, Key: key, Value: value}
 }

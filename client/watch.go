@@ -17,44 +17,44 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// WatchOption says where a watch begins.
+// WatchOption sets where a watch starts.
 type WatchOption func(query url.Values)
 
-// The position after which a watch goes on, as a query parameter.
+// paramSince is the query parameter for the position after which a watch starts.
 const paramSince = "since"
 
-// AfterRevision begins with the first change after a revision, such as that of a
+// AfterRevision starts a watch at the first change after a revision, such as that of a
 // listing.
 func AfterRevision(revision uint64) WatchOption {
 	return func(q url.Values) { q.Set(paramSince, strconv.FormatUint(revision, 10)) }
 }
 
-// AfterEvent begins with the first change after an event, by the event's ID.
+// AfterEvent starts a watch at the first change after the event with the given ID.
 func AfterEvent(id string) WatchOption {
 	return func(q url.Values) { q.Set(paramSince, id) }
 }
 
-// Watch tells what changes in a range, in order, without a gap and nothing twice,
-// until ctx ends. It begins with what is new to a node once the loop has begun,
-// or where an option says. It goes on by itself, at another node if need be, for
-// as long as none can be reached, unless [Options.WatchTimeout] bounds that.
+// Watch yields the changes in r in order, without gaps or duplicates, until ctx ends. Without
+// an option, it starts at the serving node's revision when iteration begins. It reconnects
+// automatically, to another node if necessary, and keeps trying while no node is reachable, up
+// to [Options.WatchTimeout].
 //
-// An error is the last that comes: that of ctx, [ErrUnavailable], or [ErrCompacted]
-// when the cluster no longer has all changes since the last event. Read the keys anew
-// then, and watch after the revision of that listing. If the error is [ErrReplaced]
-// too, the cluster is another one or was restored, and some of what was told may never
-// have happened there.
+// An error ends the sequence. It is the context's error, [ErrUnavailable], or [ErrCompacted]
+// if the cluster no longer has all changes since the last event. In that case, list the keys
+// again and watch from the revision of that listing. If the error also matches [ErrReplaced],
+// the cluster was replaced or restored, and some of the events delivered may never have
+// happened in it.
 func (c *Client) Watch(ctx context.Context, r Range, options ...WatchOption) iter.Seq2[api.Event, error] {
 	return func(yield func(api.Event, error) bool) {
 		if err := r.check(); err != nil {
 			yield(api.Event{}, err)
 			return
 		}
-		w := &watch{client: c, of: c.known.Load(), query: r.query(), yield: yield}
+		w := &watch{client: c, state: c.state.Load(), query: r.query(), yield: yield}
 		for _, o := range options {
 			o(w.query)
 		}
-		if err := w.run(ctx); !w.left {
+		if err := w.run(ctx); !w.stopped {
 			yield(api.Event{}, err)
 		}
 	}
@@ -62,79 +62,79 @@ func (c *Client) Watch(ctx context.Context, r Range, options ...WatchOption) ite
 
 type interruptionKey struct{}
 
-// OnInterruption returns a context with which [Client.Watch] tells when it has lost all nodes, and
-// why, and when one serves it again, with nil. Without it, a watch is silent then, as it is while
-// nothing changes. It waits for told.
-func OnInterruption(ctx context.Context, told func(why error)) context.Context {
-	return context.WithValue(ctx, interruptionKey{}, told)
+// OnInterruption returns a context that makes [Client.Watch] call notify with the reason when
+// it has lost all nodes, and with nil when a node serves it again. Without it, an interrupted
+// watch looks the same as an idle one. The watch blocks until notify returns.
+func OnInterruption(ctx context.Context, notify func(why error)) context.Context {
+	return context.WithValue(ctx, interruptionKey{}, notify)
 }
 
-// watch is one loop over events, through however many streams.
+// watch is one iteration over events, across any number of connections.
 type watch struct {
 	client   *Client
-	of       *known
-	query    url.Values // has the position that was reached
+	state    *clusterState
+	query    url.Values // holds the position reached
 	yield    func(api.Event, error) bool
-	left     bool        // the loop was left
-	served   bool        // by the node that it follows
-	failures int         // since something last came
+	stopped  bool        // the caller left the loop
+	served   bool        // the current node has sent a message
+	failures int         // since the last message
 	giveUp   *time.Timer // runs while no node serves it
 
-	interrupted func(why error) // see OnInterruption; nil for nobody
-	lost        bool            // all nodes, as was told
+	interrupted func(why error) // see OnInterruption; may be nil
+	lost        bool            // the loss of all nodes was reported
 }
 
-// run follows one node after the other until the loop is left, or it cannot go on.
+// run follows one node after another until the caller leaves the loop or the watch fails.
 func (w *watch) run(ctx context.Context) error {
 	c := w.client
 	trying, cancel := context.WithCancel(ctx)
 	defer cancel()
-	w.giveUp = time.AfterFunc(c.patience, cancel)
+	w.giveUp = time.AfterFunc(c.watchTimeout, cancel)
 	defer w.giveUp.Stop()
 	w.interrupted, _ = ctx.Value(interruptionKey{}).(func(error))
 	for trying.Err() == nil {
 		e, r := c.next(), w.request()
 		began := time.Now()
 		err := w.follow(trying, e, r)
-		if w.left {
+		if w.stopped {
 			return nil
 		}
-		err = c.judge(trying, r, err)
+		err = c.checkReplaced(trying, r, err)
 		switch {
-		case errors.Is(err, ErrReplaced) && !w.query.Has(paramSince): // it has told nothing yet
-			w.of = c.known.Load()
+		case errors.Is(err, ErrReplaced) && !w.query.Has(paramSince): // nothing was delivered yet
+			w.state = c.state.Load()
 			continue
-		case fateOf(err) == final:
+		case kindOf(err) == permanent:
 			return err
 		case trying.Err() != nil:
-		case w.served: // it may be there all the same
+		case w.served: // the node may still be up
 			c.failedAt(e, errStreamEnded, 0)
 		default:
 			c.failedAt(e, err, time.Since(began))
 		}
-		if w.failures >= len(c.endpoints) && trying.Err() == nil { // each has had its turn
-			w.tellLost(err)
+		if w.failures >= len(c.endpoints) && trying.Err() == nil { // every endpoint was tried
+			w.reportInterruption(err)
 		}
 		hold := time.Duration(0)
 		if errors.Is(err, ErrTooManyRequests) {
-			hold = c.holdOff(r, err)
+			hold = c.requestedDelay(r, err)
 		}
 		sleep(trying, max(hold, backoff(w.failures)))
 		w.failures++
 	}
 	if ctx.Err() == nil {
-		return fmt.Errorf("%w: the watch could not go on for %v", ErrUnavailable, c.patience)
+		return fmt.Errorf("%w: the watch could not reconnect within %v", ErrUnavailable, c.watchTimeout)
 	}
 	return ctx.Err()
 }
 
 var errStreamEnded = errors.New("keyval: the stream of events ended")
 
-// longestSilence is how long a stream may say nothing: a node tells every 15
-// seconds that nothing has changed.
+// longestSilence is how long a stream may be silent. A node sends a progress event every 15
+// seconds.
 const longestSilence = 45 * time.Second
 
-// follow passes on what one node tells, until that ends or the loop is left.
+// follow delivers the events of one node until its stream ends or the caller leaves the loop.
 func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
 	w.served = false
 	ctx, cancel := context.WithCancel(ctx)
@@ -149,51 +149,51 @@ func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
 	messages := newMessages(resp.Body)
 	defer func() {
 		if w.served {
-			w.giveUp.Reset(w.client.patience)
+			w.giveUp.Reset(w.client.watchTimeout)
 		}
 	}()
 	for {
 		silence.Reset(longestSilence)
 		m, err := messages.next()
-		silence.Stop() // the loop may take its time with an event
+		silence.Stop() // a slow caller is not a silent node
 		if err != nil {
 			return err
 		}
 		if m.event != api.EventError {
 			w.served, w.failures = true, 0
-			w.tellLost(nil)
+			w.reportInterruption(nil)
 			w.giveUp.Stop()
 		}
-		if err := w.take(m); err != nil || w.left {
+		if err := w.handle(m); err != nil || w.stopped {
 			return err
 		}
 	}
 }
 
-// tellLost says why no node serves the watch, or nil that one does, whenever that changes.
-func (w *watch) tellLost(why error) {
+// reportInterruption reports a change between interrupted (why is not nil) and served.
+func (w *watch) reportInterruption(why error) {
 	if w.interrupted != nil && w.lost != (why != nil) {
 		w.lost = why != nil
 		w.interrupted(why)
 	}
 }
 
-// request asks for what comes after the position that was reached.
+// request returns the call that resumes the watch at the position reached.
 func (w *watch) request() *call {
 	revision, _, _ := strings.Cut(w.query.Get(paramSince), ".")
-	return &call{method: http.MethodGet, path: "/watch?" + w.query.Encode(), of: w.of, atLeast: parseRevision(revision)}
+	return &call{method: http.MethodGet, path: "/watch?" + w.query.Encode(), state: w.state, minRevision: parseRevision(revision)}
 }
 
-// take passes on one message.
-func (w *watch) take(m message) error {
+// handle processes one message.
+func (w *watch) handle(m message) error {
 	switch m.event {
 	case api.EventPut, api.EventDelete:
 		var e api.Event
 		if err := unmarshal(m.data, &e); err != nil {
 			return err
 		}
-		w.of.saw("", e.ModRevision)
-		w.left = !w.yield(e, nil)
+		w.state.observe("", e.ModRevision)
+		w.stopped = !w.yield(e, nil)
 	case api.EventError:
 		refusal := &Error{}
 		if err := unmarshal(m.data, &refusal.Problem); err != nil {
@@ -207,24 +207,24 @@ func (w *watch) take(m message) error {
 	return nil
 }
 
-// message is one of a stream of Server-Sent Events.
+// message is one Server-Sent Event.
 type message struct {
 	id, event string
 	data      []byte
 }
 
-// messages reads a stream, as the HTML standard defines it
-// (https://html.spec.whatwg.org/multipage/server-sent-events.html), of which
-// keyval uses neither retry nor data of several lines.
+// messages reads an event stream as the HTML standard defines it
+// (https://html.spec.whatwg.org/multipage/server-sent-events.html), except for retry and
+// multi-line data, which keyval does not use.
 type messages struct{ lines *bufio.Scanner }
 
 func newMessages(r io.Reader) messages {
 	lines := bufio.NewScanner(r)
-	lines.Buffer(nil, maxAnswer)
+	lines.Buffer(nil, maxResponse)
 	return messages{lines}
 }
 
-// next returns the next whole message. One that the stream breaks off in is lost.
+// next returns the next complete message. A truncated message is dropped.
 func (s messages) next() (m message, err error) {
 	for s.lines.Scan() {
 		line := s.lines.Bytes()

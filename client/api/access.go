@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// The types here are about who may do what. Names of users and roles stand in paths escaped.
+// The types for authentication and authorization. User and role names are escaped in paths.
 
-// HeaderUser is the id of the user for whom a node passes on a request. Nobody but a node of
+// HeaderUser is the id of the user on whose behalf a node forwards a request. Only nodes of
 // the cluster can send it.
 const HeaderUser = "Keyval-User"
 
@@ -15,21 +15,22 @@ const HeaderUser = "Keyval-User"
 // and the cookie authenticates only requests that send it back.
 const HeaderLoginKey = "Keyval-Login-Key"
 
-// Access answers GET /access. The body of PATCH /access has Enforced alone.
+// Access is the response to GET /access and the body of PATCH /access.
 type Access struct {
-	// Enforced says whether whoever asks must log in, and have the right to it.
+	// Enforced reports whether clients must authenticate and have permission for their
+	// requests.
 	Enforced bool `json:"enforced"`
 }
 
-// User answers GET /users/{name}.
+// User is the response to GET /users/{name}.
 type User struct {
 	Name  string   `json:"name"`
 	Roles []string `json:"roles"`
-	// HasPassword is false for a user who has tokens or a certificate alone.
+	// HasPassword is false for a user who has only tokens or a certificate.
 	HasPassword bool `json:"has_password"`
 }
 
-// Users answers GET /users.
+// Users is the response to GET /users.
 type Users struct {
 	Users []User `json:"users"`
 }
@@ -37,42 +38,42 @@ type Users struct {
 // NewUser is the body of POST /users.
 type NewUser struct {
 	Name string `json:"name"`
-	// Password may be empty: such a user cannot log in with one.
+	// Password may be empty; the user then cannot log in with a password.
 	Password string `json:"password,omitempty"`
-	// PasswordHash is in place of Password for who knows no more: argon2id or bcrypt, as other
-	// programs keep it.
+	// PasswordHash replaces Password when only a hash is known: argon2id or bcrypt, in the
+	// form that other programs store.
 	PasswordHash string   `json:"password_hash,omitempty"`
 	Roles        []string `json:"roles,omitempty"`
 }
 
-// Password is the body of PUT /users/{name}/password. Whoever changes their own sends the
-// present one too, unless they have the role root.
+// Password is the body of PUT /users/{name}/password. Users who change their own password must
+// also send the current one, unless they have the root role.
 type Password struct {
 	Password string `json:"password,omitempty"`
-	// PasswordHash is as in [NewUser]. It takes the role root.
+	// PasswordHash is as in [NewUser]. It requires the root role.
 	PasswordHash string `json:"password_hash,omitempty"`
 	Current      string `json:"current,omitempty"`
 }
 
-// What a [Permission] allows.
+// Values of [Permission.Access].
 const (
 	AccessRead      = "read"
 	AccessWrite     = "write"
 	AccessReadWrite = "readwrite"
 )
 
-// Permission is what a role may do with some keys. Its JSON is one of
+// Permission gives a role access to a range of keys. Its JSON is one of
 //
 //	{"access","key"}
 //	{"access","prefix"}
 //	{"access","from","to"}
 //
-// with "encoding" as [Base64] says. A "prefix" that is empty is all keys; so is "from" with
-// "to" that are both empty. An empty "to" means all keys that follow.
+// with "encoding" as described at [Base64]. An empty "prefix" means all keys, as do an empty
+// "from" and "to" together. An empty "to" means no upper bound.
 type Permission struct {
 	// Access is AccessRead, AccessWrite or AccessReadWrite.
 	Access string
-	// From and To are the first key, and the one behind the last.
+	// From and To delimit the keys as [From, To).
 	From, To string
 }
 
@@ -85,14 +86,16 @@ type jsonPermission struct {
 	Encoding string  `json:"encoding,omitempty"`
 }
 
-// OneKey is the permission for a single key.
+// OneKey returns the permission for a single key.
 func OneKey(access, key string) Permission { return Permission{access, key, key + "\x00"} }
 
-// WithPrefix is the permission for all keys that begin with a prefix.
-func WithPrefix(access, prefix string) Permission { return Permission{access, prefix, behind(prefix)} }
+// WithPrefix returns the permission for all keys that begin with prefix.
+func WithPrefix(access, prefix string) Permission {
+	return Permission{access, prefix, prefixEnd(prefix)}
+}
 
-// behind is the first key behind all that begin with a prefix; empty if none is.
-func behind(prefix string) string {
+// prefixEnd returns the first key after all keys with the prefix, or "" if there is none.
+func prefixEnd(prefix string) string {
 	for n := len(prefix); n > 0; n-- {
 		if last := prefix[n-1]; last < 0xff {
 			return prefix[:n-1] + string([]byte{last + 1})
@@ -107,7 +110,7 @@ func (p Permission) MarshalJSON() ([]byte, error) {
 	switch {
 	case p.To == p.From+"\x00":
 		j.Key = &p.From
-	case p.To == behind(p.From):
+	case p.To == prefixEnd(p.From):
 		j.Prefix = &p.From
 	default:
 		j.From, j.To = &p.From, &p.To
@@ -116,14 +119,14 @@ func (p Permission) MarshalJSON() ([]byte, error) {
 	return marshal(j)
 }
 
-// UnmarshalJSON implements [json.Unmarshaler]. It refuses what no server would take.
+// UnmarshalJSON implements [json.Unmarshaler]. It rejects what no server would accept.
 func (p *Permission) UnmarshalJSON(b []byte) error {
 	var j jsonPermission
 	if err := unmarshalRequest(b, &j); err != nil {
 		return err
 	}
 	if j.Access != AccessRead && j.Access != AccessWrite && j.Access != AccessReadWrite {
-		return errors.New("access is read, write or readwrite")
+		return errors.New("access must be read, write or readwrite")
 	}
 	if err := decode(j.Encoding, j.Key, j.Prefix, j.From, j.To); err != nil {
 		return err
@@ -136,39 +139,39 @@ func (p *Permission) UnmarshalJSON(b []byte) error {
 	case j.From != nil && j.To != nil && j.Key == nil && j.Prefix == nil && (*j.To == "" || *j.From < *j.To):
 		*p = Permission{j.Access, *j.From, *j.To}
 	default:
-		return errors.New("a permission is for a key, which is not empty, or for a prefix, or from one key to a later one")
+		return errors.New("a permission needs a non-empty key, a prefix, or a range from one key to a later one")
 	}
 	return nil
 }
 
-// Rights for what is no key.
+// Rights cover operations other than reading and writing keys.
 const (
-	// RightMembers is to admit nodes to the cluster, and to remove them.
+	// RightMembers allows adding nodes to the cluster and removing them.
 	RightMembers = "members"
-	// RightSettings is to change the cluster's settings.
+	// RightSettings allows changing the cluster's settings.
 	RightSettings = "settings"
-	// RightBackup is to read everything at once, and to put it back.
+	// RightBackup allows backing up and restoring all data.
 	RightBackup = "backup"
-	// RightMetrics is to read how the nodes are, and no key.
+	// RightMetrics allows reading the status of nodes, but no keys.
 	RightMetrics = "metrics"
 )
 
-// Role answers GET /roles/{name}, and is the body of POST /roles. The role root may do
-// everything, and has neither permissions nor rights.
+// Role is the response to GET /roles/{name} and the body of POST /roles. The root role may do
+// everything, and lists neither permissions nor rights.
 type Role struct {
 	Name        string       `json:"name"`
 	Permissions []Permission `json:"permissions"`
 	Rights      []string     `json:"rights"`
 }
 
-// Roles answers GET /roles.
+// Roles is the response to GET /roles.
 type Roles struct {
 	Roles []Role `json:"roles"`
 }
 
-// Grant is the body of POST /roles/{name}/grant and of POST /roles/{name}/revoke: a
-// permission, a right, or both. A permission is known by its keys: to grant one for the same
-// keys replaces it, and its Access does not matter when it is revoked.
+// Grant is the body of POST /roles/{name}/grant and POST /roles/{name}/revoke: a permission, a
+// right, or both. A permission is identified by its keys: granting one for the same keys
+// replaces it, and revoking ignores its Access.
 type Grant struct {
 	Permission *Permission `json:"permission,omitempty"`
 	Right      string      `json:"right,omitempty"`
@@ -176,29 +179,30 @@ type Grant struct {
 
 // Kinds of a [Token].
 const (
-	// TokenProgram is made for a program.
+	// TokenProgram is a token for a program.
 	TokenProgram = "program"
-	// TokenLogin is made by logging in.
+	// TokenLogin is a token created by logging in.
 	TokenLogin = "login"
-	// TokenJoin is for machines that join the cluster, and nothing else.
+	// TokenJoin only lets machines join the cluster.
 	TokenJoin = "join"
 )
 
-// Token is in the answer to GET /tokens, and answers POST /tokens and POST /login.
+// Token is the response to POST /tokens and POST /login, and an item of [Tokens].
 type Token struct {
 	ID   string `json:"id"`
 	User string `json:"user,omitempty"`
 	Kind string `json:"kind"`
 	Name string `json:"name,omitempty"`
-	// Secret is what the token is sent as: Authorization: Bearer SECRET. Only the answer
-	// that makes a token has it.
+	// Secret is sent as Authorization: Bearer SECRET. It appears only in the response that
+	// creates the token.
 	Secret  string     `json:"secret,omitempty"`
 	Created time.Time  `json:"created"`
-	Ends    *time.Time `json:"ends,omitempty"` // absent if it does not
-	Used    *time.Time `json:"used,omitempty"` // to the hour; absent if it was not
+	Ends    *time.Time `json:"ends,omitempty"` // absent if it never expires
+	Used    *time.Time `json:"used,omitempty"` // last use, to the hour; absent if never used
 }
 
-// Tokens answers GET /tokens, which has one's own; GET /tokens?all=true has everybody's.
+// Tokens is the response to GET /tokens: the caller's tokens, or with ?all=true those of all
+// users.
 type Tokens struct {
 	Tokens []Token `json:"tokens"`
 }
@@ -206,33 +210,34 @@ type Tokens struct {
 // NewToken is the body of POST /tokens.
 type NewToken struct {
 	Name string `json:"name,omitempty"`
-	// User is whom the token is for; empty for oneself.
+	// User is the token's owner; empty means the caller.
 	User string `json:"user,omitempty"`
-	// Kind is TokenProgram, if it is empty, or TokenJoin.
+	// Kind is TokenProgram (the default) or TokenJoin.
 	Kind string `json:"kind,omitempty"`
-	// TTL is in how many seconds it ends; 0 is never, and an hour for TokenJoin.
+	// TTL is the token's lifetime in seconds. Zero means no expiry, or one hour for TokenJoin.
 	TTL uint64 `json:"ttl,omitempty"`
 }
 
-// Login is the body of POST /login. The answer is a [Token], and a browser keeps it as a
-// cookie, which needs [HeaderLoginKey]. DELETE /login ends it.
+// Login is the body of POST /login. The response is a [Token], which a browser keeps as a
+// cookie that needs [HeaderLoginKey]. DELETE /login ends the login.
 type Login struct {
 	Name     string `json:"name"`
 	Password string `json:"password"`
-	// Token is one that its user has, in place of a name and a password. The browser keeps that
-	// one, and the answer does not repeat its secret. DELETE /login has it forgotten, not revoked.
+	// Token is an existing token, used instead of a name and a password. The browser keeps
+	// that token, and the response does not repeat its secret. DELETE /login makes the browser
+	// forget it, but does not revoke it.
 	Token string `json:"token,omitempty"`
-	// TTL is in how many seconds the login ends; 0 is after 30 days.
+	// TTL is the login's lifetime in seconds. Zero means 30 days.
 	TTL uint64 `json:"ttl,omitempty"`
 }
 
-// Self answers GET /login: who asks, as the node sees it.
+// Self is the response to GET /login: the caller's identity as the node sees it.
 type Self struct {
 	// Name is empty while access is not enforced.
 	Name     string `json:"name,omitempty"`
 	Enforced bool   `json:"enforced"`
-	// Roles are those of the user.
+	// Roles are the user's roles.
 	Roles []string `json:"roles,omitempty"`
-	// Rights are what they allow beside keys.
+	// Rights are the rights that those roles grant.
 	Rights []string `json:"rights,omitempty"`
 }

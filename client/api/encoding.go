@@ -8,14 +8,13 @@ import (
 	"unicode/utf8"
 )
 
-// Base64 is the "encoding" of a JSON object whose keys and values are in
-// standard base64, with padding, and not text. It holds for all of them in the
-// object: answers have it when one is not valid UTF-8, requests whenever they
-// like. The types of this package hold the bytes themselves, and encode them as
-// needed.
+// Base64 is the "encoding" of a JSON object whose keys and values are in standard, padded
+// base64 instead of text. It applies to all of them in the object. Responses use it if any is
+// not valid UTF-8; requests may always use it. The types of this package hold raw bytes and
+// encode them as needed.
 const Base64 = "base64"
 
-// encode puts texts in base64 if one is not UTF-8, and returns their encoding.
+// encode converts all texts to base64 if any is not UTF-8, and returns their encoding.
 func encode(texts ...*string) (encoding string) {
 	for _, t := range texts {
 		if t != nil && !utf8.ValidString(*t) {
@@ -30,7 +29,7 @@ func encode(texts ...*string) (encoding string) {
 	return encoding
 }
 
-// decode takes texts back to what they were.
+// decode reverses encode.
 func decode(encoding string, texts ...*string) error {
 	if encoding != "" && encoding != Base64 {
 		return fmt.Errorf("encoding %q is unknown: leave it out for text, or give %q", encoding, Base64)
@@ -48,7 +47,7 @@ func decode(encoding string, texts ...*string) error {
 	return nil
 }
 
-// marshal is json.Marshal that leaves <, > and & as they are.
+// marshal is json.Marshal without escaping <, > and &.
 func marshal(v any) ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
@@ -57,15 +56,14 @@ func marshal(v any) ([]byte, error) {
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
 }
 
-// unmarshalRequest refuses fields that it does not know: they would be something
-// that was asked for and not done.
+// unmarshalRequest rejects unknown fields, so that no part of a request is silently ignored.
 func unmarshalRequest(b []byte, v any) error {
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
 	return d.Decode(v)
 }
 
-// optional is nil for an empty s, which a JSON object then leaves out.
+// optional returns nil for an empty s, so that the JSON field is omitted.
 func optional(s string) *string {
 	if s == "" {
 		return nil

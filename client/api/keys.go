@@ -7,33 +7,32 @@ import (
 	"strings"
 )
 
-// TypeBytes is the media type of a bare value: GET /key/{k} answers one to
-// whoever accepts it. The body of PUT /key/{k} is one, whatever its type is
-// called.
+// TypeBytes is the media type of a raw value. GET /key/{k} returns one to clients that accept
+// it. The body of PUT /key/{k} is always a raw value, whatever its content type.
 const TypeBytes = "application/octet-stream"
 
-// HeaderIdempotencyKey makes a write safe to repeat: one with the same key and
-// the same content is applied once, and answered as the first time.
+// HeaderIdempotencyKey makes a write safe to retry: writes with the same key and content are
+// applied once and get the same response.
 const HeaderIdempotencyKey = "Idempotency-Key"
 
-// HeaderRepeated is "true" on the answer to a write that had been applied before,
-// as its Idempotency-Key tells: it is the answer of then.
+// HeaderRepeated is "true" if the Idempotency-Key shows that the write was already applied.
+// The response is then the original one.
 const HeaderRepeated = "Keyval-Repeated"
 
-// HeaderAnswered is on the answer to a write with an Idempotency-Key: how many such
-// writes the cluster has answered. A write that has the header says how many there had
-// been when it was first sent. It is refused with "idempotency_key_expired", and not
-// applied a second time, if so many were answered since that the cluster may have
-// forgotten it.
+// HeaderAnswered, in the response to a write with an Idempotency-Key, is the number of such
+// writes that the cluster has answered. In a request, it is that number at the time of the
+// first attempt. If so many writes were answered since then that the cluster may have
+// forgotten this one, it is refused with "idempotency_key_expired" instead of being applied
+// twice.
 const HeaderAnswered = "Keyval-Answered"
 
-// HeaderSession makes a write a request of a session, as
-// "SESSION/REQUEST/ACKNOWLEDGED". It is applied once, as with an Idempotency-Key,
-// at less cost: requests count from 1, and the cluster forgets the answers to all up
-// to the last number, which the client has.
+// HeaderSession makes a write part of a session, as "SESSION/REQUEST/ACKNOWLEDGED". Like an
+// Idempotency-Key, it ensures that the write is applied once, but it costs less: requests are
+// numbered from 1, and the cluster drops the responses up to ACKNOWLEDGED, which the client
+// has received.
 const HeaderSession = "Keyval-Session"
 
-// Session answers POST /sessions.
+// Session is the response to POST /sessions.
 type Session struct {
 	ID string `json:"id"`
 }
@@ -42,11 +41,11 @@ type Session struct {
 //
 //	{"key","value","create_revision","mod_revision","version","lease"}
 //
-// with "encoding" as [Base64] says.
+// with "encoding" as described at [Base64].
 type KeyValue struct {
 	Key string
-	// Value is nil, and absent in JSON, where only keys were asked for. An empty
-	// value is not nil.
+	// Value is nil, and absent in JSON, if only keys were requested. An empty value is not
+	// nil.
 	Value []byte
 	// CreateRevision is the revision that created the key, and ModRevision the one
 	// that wrote it last: its ETag.
@@ -54,7 +53,7 @@ type KeyValue struct {
 	ModRevision    uint64
 	// Version counts the writes since the key was created, from 1.
 	Version uint64
-	// Lease is the id of the lease that the key goes with; empty for none.
+	// Lease is the id of the attached lease, or empty.
 	Lease string
 }
 
@@ -102,22 +101,23 @@ func (kv *KeyValue) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// Keys answers GET /keys: a page of keys in the order of their bytes.
+// Keys is the response to GET /keys: a page of keys in bytewise order.
 type Keys struct {
-	// Revision that the page shows. All pages of a listing show the same.
+	// Revision is the revision that the page reflects. It is the same for all pages of a
+	// listing.
 	Revision uint64     `json:"revision"`
 	Items    []KeyValue `json:"items"`
-	// Cursor asks for the next page; it is absent on the last.
+	// Cursor requests the next page. It is absent on the last page.
 	Cursor string `json:"cursor,omitempty"`
-	// Count is how many keys there are, where only that was asked for.
+	// Count is the number of keys, if only the count was requested.
 	Count *uint64 `json:"count,omitempty"`
 }
 
-// codings are those that proxies compress answers with, as they stand in ETags.
+// codings are the content codings that compressing proxies append to ETags.
 var codings = []string{"gzip", "br", "zstd", "deflate"}
 
-// ParseETag returns the revision in the ETag of a key: as keyval writes it, and as a proxy
-// leaves it that compresses answers, such as W/"12" or "12-gzip".
+// ParseETag returns the revision in a key's ETag. It accepts keyval's own form and those of
+// compressing proxies, such as W/"12" or "12-gzip".
 func ParseETag(tag string) (revision uint64, ok bool) {
 	text, opened := strings.CutPrefix(strings.TrimPrefix(tag, "W/"), `"`)
 	text, closed := strings.CutSuffix(text, `"`)
@@ -129,8 +129,8 @@ func ParseETag(tag string) (revision uint64, ok bool) {
 	return revision, err == nil && revision > 0
 }
 
-// ParseSession reads a [HeaderSession]: the session, the number of the request in it, and
-// up to which number the client has all answers.
+// ParseSession parses a [HeaderSession]: the session, the request's number, and the number up
+// to which the client has received all responses.
 func ParseSession(text string) (session, request, acknowledged uint64, ok bool) {
 	id, rest, _ := strings.Cut(text, "/")
 	number, answered, _ := strings.Cut(rest, "/")

@@ -7,19 +7,19 @@ type LeaseRequest struct {
 	TTL uint64 `json:"ttl"`
 }
 
-// Lease answers POST /leases, POST /leases/{id}/keepalive and GET /leases/{id}.
+// Lease is the response to POST /leases, POST /leases/{id}/keepalive and GET /leases/{id}.
 type Lease struct {
 	ID string `json:"id"`
 	// TTL is how long it lasts after its grant and each renewal, in seconds.
 	TTL uint64 `json:"ttl"`
 	// Remaining is how many whole seconds are left; absent where it is not known.
 	Remaining *uint64 `json:"remaining,omitempty"`
-	// Keys go with the lease. They have no values, and only GET /leases/{id} tells
+	// Keys are the keys attached to the lease, without values. Only GET /leases/{id} returns
 	// them.
 	Keys []KeyValue `json:"keys,omitempty"`
 }
 
-// Leases answers GET /leases.
+// Leases is the response to GET /leases.
 type Leases struct {
 	Leases []Lease `json:"leases"`
 }

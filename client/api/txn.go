@@ -6,26 +6,26 @@ import (
 	"fmt"
 )
 
-// TxnRequest is the body of POST /txn. If all of Compare hold, Success is done,
-// else Failure: atomically, in order and at one revision. Each of the three may
-// be empty, and has at most 128 entries unless the cluster is set otherwise.
+// TxnRequest is the body of POST /txn. If all of Compare hold, Success runs; otherwise Failure
+// does. The operations run atomically, in order and at one revision. Each list may be empty,
+// and by default has at most 128 entries.
 type TxnRequest struct {
 	Compare []Compare   `json:"compare,omitempty"`
 	Success []Operation `json:"success,omitempty"`
 	Failure []Operation `json:"failure,omitempty"`
 }
 
-// TxnResponse answers POST /txn.
+// TxnResponse is the response to POST /txn.
 type TxnResponse struct {
-	// Revision of the store after the transaction.
+	// Revision is the store revision after the transaction.
 	Revision uint64 `json:"revision"`
-	// Succeeded says whether all comparisons held, and Success was done.
+	// Succeeded reports whether all comparisons held, so that Success ran.
 	Succeeded bool `json:"succeeded"`
-	// Results has one for each operation that was done, in order.
+	// Results has one entry for each operation that ran, in order.
 	Results []OperationResult `json:"results"`
 }
 
-// OperationResult is what an [Operation] gave.
+// OperationResult is the result of an [Operation].
 type OperationResult struct {
 	Op string `json:"op"`
 	// Item is what a get found; absent if the key does not exist.
@@ -34,31 +34,31 @@ type OperationResult struct {
 	Deleted *uint64 `json:"deleted,omitempty"`
 	// Range is what a get_range read.
 	Range *RangeResult `json:"range,omitempty"`
-	// Txn is the outcome of a transaction within this one.
+	// Txn is the outcome of a nested transaction.
 	Txn *TxnOutcome `json:"txn,omitempty"`
-	// Previous is what there was before, where that was asked for; nil if there was nothing.
+	// Previous holds the previous versions, if requested; nil if there were none.
 	Previous *[]KeyValue `json:"previous,omitempty"`
 }
 
-// RangeResult is the keys that were read of a range, and how many it has.
+// RangeResult holds the keys read from a range, and the range's total count.
 type RangeResult struct {
 	Count uint64     `json:"count"`
 	Items []KeyValue `json:"items"`
 }
 
-// TxnOutcome is that of a transaction, as in a [TxnResponse].
+// TxnOutcome is the outcome of a nested transaction, with fields as in [TxnResponse].
 type TxnOutcome struct {
 	Succeeded bool              `json:"succeeded"`
 	Results   []OperationResult `json:"results"`
 }
 
-// CompactRequest is the body of POST /compact, which gives up the history before a revision. The
-// answer is a [WriteResponse].
+// CompactRequest is the body of POST /compact, which discards the history before a revision.
+// The response is a [WriteResponse].
 type CompactRequest struct {
 	Revision uint64 `json:"revision"`
 }
 
-// What a [Compare] looks at.
+// Targets of a [Compare].
 const (
 	TargetValue          = "value"
 	TargetVersion        = "version"
@@ -68,8 +68,7 @@ const (
 	TargetLease          = "lease"
 )
 
-// How a [Compare] compares. Values are compared byte by byte; false is less than
-// true.
+// Operators of a [Compare]. Values are compared bytewise; false is less than true.
 const (
 	Equal    = "="
 	NotEqual = "!="
@@ -77,16 +76,16 @@ const (
 	Greater  = ">"
 )
 
-// Compare holds if what Target names of a key stands in the relation Op to what
-// is given. Of a key that does not exist, the version and revisions are 0, and no
-// comparison of its value holds. Its JSON is one of
+// Compare is a condition of a transaction: it compares the Target of a key with an operand,
+// using Op. For a missing key, the version and revisions are 0 and every comparison of the
+// value fails. Its JSON is one of
 //
 //	{"key","target","op","value"}
 //	{"prefix","target","op","value"}
 //	{"key","to","target","op","value"}
 //
-// where "value" is a string, a number or a boolean, as the target is. An
-// "encoding" of "base64" is that of the keys, and of a value that is one.
+// where "value" is a string, a number or a boolean, depending on the target. An "encoding" of
+// "base64" applies to the keys, and to "value" if the target is the key's value.
 type Compare struct {
 	Key    string
 	Target string
@@ -96,9 +95,10 @@ type Compare struct {
 	Exists bool   // for TargetExists
 	Lease  string // for TargetLease: the id, empty for none
 
-	// With a Prefix it must hold for all keys that begin so, and with All for those from Key
-	// to below To; an empty To means all that follow. Where there are none, it must hold for a
-	// key that does not exist. Members of older releases refuse these, and TargetLease.
+	// With Prefix, the comparison must hold for all keys with that prefix; with All, for all
+	// keys in [Key, To), where an empty To means no upper bound. If there are no such keys, it
+	// must hold for a missing key. Members of older releases reject these fields and
+	// TargetLease.
 	Prefix string
 	All    bool
 	To     string
@@ -148,8 +148,7 @@ func (c Compare) MarshalJSON() ([]byte, error) {
 	return marshal(j)
 }
 
-// UnmarshalJSON implements [json.Unmarshaler]. It refuses what no server would
-// take.
+// UnmarshalJSON implements [json.Unmarshaler]. It rejects what no server would accept.
 func (c *Compare) UnmarshalJSON(b []byte) (err error) {
 	var j jsonCompare
 	if err := unmarshalRequest(b, &j); err != nil {
@@ -166,7 +165,7 @@ func (c *Compare) UnmarshalJSON(b []byte) (err error) {
 		return fmt.Errorf(`the comparison %q is unknown: op is =, !=, < or >`, j.Op)
 	}
 	if j.Prefix != nil && (*j.Prefix == "" || j.Key != nil || j.To != nil) {
-		return errors.New("a comparison has a key, or a prefix that is not empty, or key and to")
+		return errors.New("a comparison needs a key, a non-empty prefix, or key and to")
 	}
 	if err := decode(j.Encoding, j.Key, j.Prefix, j.To, text); err != nil {
 		return err
@@ -178,7 +177,8 @@ func (c *Compare) UnmarshalJSON(b []byte) (err error) {
 	return nil
 }
 
-// decodeValue reads what is compared with. It returns the text that may be encoded.
+// decodeValue decodes the operand. For TargetValue it returns the text, which may be in
+// base64.
 func (c *Compare) decodeValue(raw json.RawMessage) (text *string, err error) {
 	var value any
 	kind := "a whole number of at least 0"
@@ -205,7 +205,7 @@ func unknownTarget(target string) error {
 	return fmt.Errorf("the target %q is unknown: it is value, version, create_revision, mod_revision, exists or lease", target)
 }
 
-// What an [Operation] does.
+// Values of [Operation.Op].
 const (
 	OpPut         = "put"
 	OpGet         = "get"
@@ -215,8 +215,8 @@ const (
 	OpTxn         = "txn"
 )
 
-// Operation is a step of a transaction. It sees what those before it did. Its
-// JSON is one of
+// Operation is a step of a transaction. It sees the effects of earlier steps. Its JSON is one
+// of
 //
 //	{"op":"put","key","value","lease"}
 //	{"op":"get","key"}
@@ -227,30 +227,30 @@ const (
 //	{"op":"delete_range","key","to"}
 //	{"op":"txn","txn"}
 //
-// with "encoding" as [Base64] says. Members of older releases know no get_range and no txn,
-// and none of the fields from KeepValue on.
+// with "encoding" as described at [Base64]. Members of older releases do not support
+// get_range, txn, or the fields from KeepValue on.
 type Operation struct {
 	Op  string
 	Key string
-	// Value and Lease are for OpPut. Lease is the id of one that the key goes with;
-	// empty for none.
+	// Value and Lease are for OpPut. Lease is the id of the lease to attach the key to, or
+	// empty.
 	Value []byte
 	Lease string
-	// Ranges are the keys that begin with Prefix, or those from Key to
-	// below To. An empty To means all that follow, so that a Key of "\x00" and no To
-	// are all keys there are.
+	// A range is the keys that begin with Prefix, or those in [Key, To). An empty To means no
+	// upper bound, so a Key of "\x00" without To selects all keys.
 	Prefix string
 	To     string
 
-	// With KeepValue a put leaves the value as it is, and with KeepLease the lease. The key
-	// must exist then.
+	// KeepValue makes a put keep the current value, and KeepLease the current lease. Both
+	// require the key to exist.
 	KeepValue, KeepLease bool
-	// Previous has a put or a deletion answer with what was there before.
+	// Previous makes a put or a delete return the previous versions.
 	Previous bool
-	// Limit is the most keys that OpGetRange reads, 0 for all; it counts them in any case.
+	// Limit is the maximum number of keys that OpGetRange reads, or 0 for all. It does not
+	// affect the count.
 	Limit               uint64
 	KeysOnly, CountOnly bool
-	// Txn is for OpTxn. Its comparisons are about the state before the outermost transaction.
+	// Txn is for OpTxn. Its comparisons see the state before the outermost transaction.
 	Txn *TxnRequest
 }
 
@@ -295,8 +295,7 @@ func (o Operation) MarshalJSON() ([]byte, error) {
 	return marshal(j)
 }
 
-// UnmarshalJSON implements [json.Unmarshaler]. It refuses what no server would
-// take.
+// UnmarshalJSON implements [json.Unmarshaler]. It rejects what no server would accept.
 func (o *Operation) UnmarshalJSON(b []byte) error {
 	var j jsonOperation
 	if err := unmarshalRequest(b, &j); err != nil {
@@ -322,11 +321,11 @@ func (o *Operation) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-var errRange = errors.New("delete_range takes either prefix, which is not empty, or key and to, which may be; get_range does, too")
+var errRange = errors.New("delete_range takes either prefix (not empty) or key and to (may be empty); so does get_range")
 
 func (j *jsonOperation) ranged() bool { return j.Op == OpDeleteRange || j.Op == OpGetRange }
 
-// check says whether the fields are those of the operation.
+// check returns an error if the fields do not fit the operation.
 func (j *jsonOperation) check() error {
 	put, ranged := j.Op == OpPut, j.ranged()
 	switch {
@@ -354,7 +353,7 @@ func (j *jsonOperation) checkReads() error {
 	case j.Previous && (j.Op == OpGet || j.Op == OpGetRange):
 		return fmt.Errorf("%s takes no previous: it changes nothing", j.Op)
 	case j.Op != OpGetRange && (j.Limit != 0 || j.KeysOnly || j.CountOnly):
-		return fmt.Errorf("%s takes no limit, keys_only and count_only: get_range does", j.Op)
+		return fmt.Errorf("%s takes no limit, keys_only or count_only: get_range does", j.Op)
 	case j.Txn != nil:
 		return fmt.Errorf("%s takes no txn", j.Op)
 	}

@@ -6,13 +6,13 @@ import "encoding/json"
 const (
 	EventPut    = "put"
 	EventDelete = "delete"
-	// EventProgress has a [Progress] as its data, and nothing has changed.
+	// EventProgress carries a [Progress] and reports no change.
 	EventProgress = "progress"
-	// EventError has a [Problem] as its data, and is the last of its stream.
+	// EventError carries a [Problem] and ends the stream.
 	EventError = "error"
-	// EventReset has a [Problem] as its data: changes are lost to the watch, so that the
-	// keys have to be read anew. It goes on behind the event's id. Only who accepts
-	// text/event-stream by name is sent it; for others the watch ends.
+	// EventReset carries a [Problem]: the watch has missed changes, so the client must read
+	// the keys again. The watch continues after the event's id. Only clients that explicitly
+	// accept text/event-stream receive it; for others the watch ends.
 	EventReset = "reset"
 )
 
@@ -20,11 +20,11 @@ const (
 // [KeyValue], with "type" and "id".
 type Event struct {
 	Type string
-	// ID is where to go on after this event, as Last-Event-ID or "since": REVISION.N
-	// within a revision, and REVISION on its last event.
+	// ID is the position to resume from, as Last-Event-ID or "since": REVISION.N inside a
+	// revision, and REVISION for its last event.
 	ID string
-	// KeyValue is what was written. Of a deleted key, it has the key and, as
-	// ModRevision, the revision of the deletion.
+	// KeyValue is what was written. For a deletion it holds the key and, as ModRevision, the
+	// revision of the deletion.
 	KeyValue
 }
 
@@ -50,20 +50,20 @@ func (e *Event) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// Progress says that a watch has seen all there was up to Revision.
+// Progress reports that a watch has seen all changes up to Revision.
 type Progress struct {
 	Revision uint64 `json:"revision"`
-	// ClusterID is of the cluster whose revision that is: a browser's EventSource, which
-	// connects again by itself, does not show the headers of answers.
+	// ClusterID identifies the cluster that Revision belongs to. It is in the body because a
+	// browser's EventSource reconnects automatically and hides response headers.
 	ClusterID string `json:"cluster_id,omitempty"`
 }
 
-// Events answers GET /watch with "wait", a long poll.
+// Events is the response to GET /watch with "wait", a long poll.
 type Events struct {
-	// Revision that the answer reaches.
+	// Revision is the revision up to which the response is complete.
 	Revision uint64 `json:"revision"`
-	// Events are empty if nothing changed in time.
+	// Events is empty if nothing changed before the timeout.
 	Events []Event `json:"events"`
-	// Next is where to go on, as "since".
+	// Next is the position to resume from, as "since".
 	Next string `json:"next"`
 }

@@ -11,12 +11,12 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// Leadership is what the winner of an election has until it resigns or may have lost
-// it: a [Lock] with a value that others see.
+// Leadership is held by the winner of an election until it resigns or may have lost it. It is
+// a [Lock] with a value that observers see.
 type Leadership struct{ *Lock }
 
-// Campaign waits until it leads the election of a name, as [Acquire] does for a lock.
-// Others see the value of the options.
+// Campaign blocks until the caller leads the named election, as [Acquire] does for a lock.
+// Observers see o.Value.
 func Campaign(ctx context.Context, c *client.Client, name string, o Options) (*Leadership, error) {
 	l, err := acquire(ctx, c, electionPrefix(name), o, true)
 	if err != nil {
@@ -27,40 +27,40 @@ func Campaign(ctx context.Context, c *client.Client, name string, o Options) (*L
 
 func electionPrefix(name string) string { return elections + url.PathEscape(name) + "/" }
 
-// Proclaim changes the value that others see. The error is [client.ErrLeaseLost] if
-// somebody else may lead by now.
+// Proclaim changes the value that observers see. It returns [client.ErrLeaseLost] if another
+// candidate may be the leader by now.
 func (l *Leadership) Proclaim(ctx context.Context, value []byte) error {
 	put := client.OpPut(l.key, value)
 	put.Lease = l.lease.ID()
 	done, err := l.client.Txn().If(l.Held()).Then(put).Commit(ctx)
 	if err == nil && !done.Succeeded || errors.Is(err, client.ErrLeaseNotFound) {
-		return fmt.Errorf("%w: another may lead by now", client.ErrLeaseLost)
+		return fmt.Errorf("%w: another candidate may be the leader by now", client.ErrLeaseLost)
 	}
 	return err
 }
 
-// Resign lets the next one lead, as [Lock.Release] does.
+// Resign hands leadership to the next candidate, like [Lock.Release].
 func (l *Leadership) Resign() error { return l.Release() }
 
-// Leader is who leads an election.
+// Leader describes the leader of an election.
 type Leader struct {
-	// Value is what the leader last said.
+	// Value is the leader's latest value.
 	Value []byte
-	// Token is the leader's fencing token. It is 0 while nobody leads.
+	// Token is the leader's fencing token, or 0 if there is no leader.
 	Token uint64
 
 	modRevision uint64
 }
 
-// Observe tells who leads an election, at first and whenever that or the leader's
-// value changes, until ctx ends. Once it has begun it goes on by itself, for as long
-// as no node can be reached. An error is the last that comes.
+// Observe yields the current leader of an election, and again whenever the leader or its value
+// changes, until ctx ends. Once started, it keeps reconnecting while no node is reachable. An
+// error ends the sequence.
 func Observe(ctx context.Context, c *client.Client, name string) iter.Seq2[Leader, error] {
 	return func(yield func(Leader, error) bool) {
 		o := observer{client: c, keys: client.Prefix(electionPrefix(name)), yield: yield}
 		for {
 			err := o.observe(ctx)
-			if o.left {
+			if o.stopped {
 				return
 			}
 			if !errors.Is(err, client.ErrCompacted) {
@@ -68,23 +68,23 @@ func Observe(ctx context.Context, c *client.Client, name string) iter.Seq2[Leade
 				return
 			}
 			if errors.Is(err, client.ErrReplaced) {
-				o.told = nil // another may lead now under the same revisions
+				o.last = nil // a different leader may have the same revisions
 			}
 		}
 	}
 }
 
-// observer is one loop over leaders.
+// observer is one iteration over leaders.
 type observer struct {
-	client *client.Client
-	keys   client.Range
-	yield  func(Leader, error) bool
-	places map[string]api.KeyValue
-	told   *Leader // last
-	left   bool    // the loop was left
+	client  *client.Client
+	keys    client.Range
+	yield   func(Leader, error) bool
+	places  map[string]api.KeyValue
+	last    *Leader // most recently yielded
+	stopped bool    // the caller left the loop
 }
 
-// observe follows the election from how it is now, until it cannot go on.
+// observe follows the election from its current state until it fails or the caller stops.
 func (o *observer) observe(ctx context.Context) error {
 	o.places = map[string]api.KeyValue{}
 	var revision uint64
@@ -97,7 +97,7 @@ func (o *observer) observe(ctx context.Context) error {
 			o.places[kv.Key] = kv
 		}
 	}
-	if o.tell(); o.left {
+	if o.report(); o.stopped {
 		return nil
 	}
 	for e, err := range o.client.Watch(ctx, o.keys, client.AfterRevision(revision)) {
@@ -109,23 +109,23 @@ func (o *observer) observe(ctx context.Context) error {
 		} else {
 			o.places[e.Key] = e.KeyValue
 		}
-		if o.tell(); o.left {
+		if o.report(); o.stopped {
 			return nil
 		}
 	}
 	return nil
 }
 
-// tell tells who leads, unless that was the last that it told.
-func (o *observer) tell() {
+// report yields the leader if it has changed.
+func (o *observer) report() {
 	var first Leader
 	for _, kv := range o.places {
 		if first.Token == 0 || kv.CreateRevision < first.Token {
 			first = Leader{kv.Value, kv.CreateRevision, kv.ModRevision}
 		}
 	}
-	if o.told == nil || o.told.Token != first.Token || o.told.modRevision != first.modRevision {
-		o.told = &first
-		o.left = !o.yield(first, nil)
+	if o.last == nil || o.last.Token != first.Token || o.last.modRevision != first.modRevision {
+		o.last = &first
+		o.stopped = !o.yield(first, nil)
 	}
 }

@@ -11,19 +11,19 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// Holder is who holds a lock or leads an election.
+// Holder describes the holder of a lock or the leader of an election.
 type Holder struct {
-	// Name is that of the lock or election.
+	// Name is the name of the lock or election.
 	Name string
-	// Leads says that it is an election.
+	// Leads is true for an election.
 	Leads bool
-	// Value is that of the options, or what a leader last said.
+	// Value is Options.Value, or the value that a leader last proclaimed.
 	Value []byte
 	// Token is the fencing token.
 	Token uint64
 }
 
-// Holders lists who would lose a lock, or the lead, if the keys of a range were deleted.
+// Holders lists the lock holders and leaders that would be displaced if keys were deleted.
 func Holders(ctx context.Context, c *client.Client, keys client.Range) ([]Holder, error) {
 	var all []Holder
 	for _, prefix := range []string{locks, elections} {

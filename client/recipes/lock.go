@@ -13,49 +13,48 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// ErrHeld says that somebody else holds the lock.
-var ErrHeld = errors.New("keyval: somebody else holds the lock")
+// ErrHeld means that another client holds the lock.
+var ErrHeld = errors.New("keyval: another client holds the lock")
 
-// DefaultTTL is long enough for the cluster to elect a leader meanwhile.
+// DefaultTTL is long enough to outlast a leader election in the cluster.
 const DefaultTTL = 15 * time.Second
 
-// Options of a lock or an election. The zero value works.
+// Options configures a lock or an election. The zero value is valid.
 type Options struct {
-	// TTL is how long others wait for a holder that died, in whole seconds. A holder
-	// that cannot reach the cluster for four fifths of it loses what it holds. With
-	// less than 10 seconds, that may happen whenever the cluster elects a leader. 0
-	// is [DefaultTTL].
+	// TTL is how long others wait for a holder that crashed, in whole seconds. A holder that
+	// cannot reach the cluster for four fifths of the TTL loses the lock. Below 10 seconds,
+	// that may happen whenever the cluster elects a leader. Zero means [DefaultTTL].
 	TTL time.Duration
-	// Value is what others see of the holder: of a lock in its key, of an election in
-	// [Observe].
+	// Value is published by the holder: in the key of a lock, or through [Observe] for an
+	// election.
 	Value []byte
 }
 
-// Lock is held until it is released or lost. It is safe for concurrent use.
+// Lock is a distributed lock, held until it is released or lost. It is safe for concurrent
+// use.
 type Lock struct {
 	client *client.Client
 	lease  *client.Lease
 	key    string
 	token  uint64
 
-	held  context.Context // ends with the lease, and when the key is not the holder's
+	held  context.Context // ends with the lease, or when the key is no longer the holder's
 	watch *watch
 }
 
-// watch is that of a holder over its key.
+// watch is a holder's watch on its own key.
 type watch struct {
 	sync.WaitGroup
-	end context.CancelCauseFunc // of what is held
+	end context.CancelCauseFunc // cancels Lock.held
 }
 
-// Acquire waits until it holds the lock of a name, or ctx ends. It returns sooner only
-// if the cluster refuses it, or is out of reach when it asks.
+// Acquire blocks until it holds the named lock or ctx ends. It fails earlier only if the
+// cluster refuses a request or is unreachable when Acquire sends one.
 func Acquire(ctx context.Context, c *client.Client, name string, o Options) (*Lock, error) {
 	return acquire(ctx, c, lockPrefix(name), o, true)
 }
 
-// TryAcquire is [Acquire] that does not wait for others: the error is [ErrHeld] if
-// somebody holds the lock.
+// TryAcquire is like [Acquire], but returns [ErrHeld] instead of waiting for another holder.
 func TryAcquire(ctx context.Context, c *client.Client, name string, o Options) (*Lock, error) {
 	return acquire(ctx, c, lockPrefix(name), o, false)
 }
@@ -68,18 +67,18 @@ const (
 
 func lockPrefix(name string) string { return locks + url.PathEscape(name) + "/" }
 
-// Token is the fencing token: a revision of the store, and higher than the token of
-// whoever held the lock before.
+// Token returns the fencing token: a store revision that is higher than the tokens of all
+// earlier holders.
 func (l *Lock) Token() uint64 { return l.token }
 
-// Held is a comparison for transactions: it holds as long as the lock does, whatever
-// its holder knows of that.
+// Held returns a transaction comparison that is true only while the lock is held, regardless
+// of what the holder believes.
 func (l *Lock) Held() api.Compare {
 	return api.Compare{Key: l.key, Target: api.TargetCreateRevision, Op: api.Equal, Number: l.token}
 }
 
-// Context returns a context that ends with parent, and when the lock was released or
-// may be lost. That is some time before anybody else can have it: see [Lock.Until].
+// Context returns a context that is canceled with parent, or when the lock is released or may
+// be lost. That happens some time before another client can acquire it: see [Lock.Until].
 func (l *Lock) Context(parent context.Context) context.Context {
 	ctx, cancel := context.WithCancelCause(parent)
 	forget := context.AfterFunc(l.held, func() { cancel(l.Err()) })
@@ -87,16 +86,16 @@ func (l *Lock) Context(parent context.Context) context.Context {
 	return ctx
 }
 
-// Done is closed when the lock was released or may be lost.
+// Done returns a channel that is closed when the lock is released or may be lost.
 func (l *Lock) Done() <-chan struct{} { return l.held.Done() }
 
-// Err is nil as long as the lock is held. Then it is [client.ErrLeaseLost] with the
+// Err returns nil while the lock is held. After that it returns [client.ErrLeaseLost] with the
 // reason, or [context.Canceled] if the lock was released.
 func (l *Lock) Err() error { return context.Cause(l.held) }
 
-// Until is when somebody else can have the lock at the earliest, as far as is known
-// now. It moves for as long as the cluster can be reached. If somebody deletes the
-// lock's key, it is the moment in which that was noticed.
+// Until returns the earliest time at which another client can acquire the lock, as far as the
+// holder knows. It advances while the cluster is reachable. If the lock's key is deleted, it
+// is the time at which the holder noticed.
 func (l *Lock) Until() time.Time {
 	var deletion *deletedError
 	if errors.As(l.Err(), &deletion) {
@@ -105,8 +104,8 @@ func (l *Lock) Until() time.Time {
 	return l.lease.Until()
 }
 
-// Release lets the next one have the lock. It tries for 5 seconds; after an error the
-// next one has it when the lease runs out.
+// Release passes the lock to the next waiter. It tries for 5 seconds; if it fails, the lock
+// passes on when the lease expires.
 func (l *Lock) Release() error {
 	within := 5 * time.Second
 	if errors.Is(l.Err(), client.ErrLeaseLost) {
@@ -115,12 +114,12 @@ func (l *Lock) Release() error {
 	return l.leave(context.Background(), within)
 }
 
-// acquire takes a place in a queue and waits until it is the first.
+// acquire joins a queue and waits until it is first.
 func acquire(ctx context.Context, c *client.Client, prefix string, o Options, wait bool) (*Lock, error) {
 	for {
 		l, err := enter(ctx, c, prefix, o)
 		if errors.Is(err, client.ErrReplaced) && ctx.Err() == nil {
-			continue // the lease was of the cluster before
+			continue // the lease belonged to the old cluster
 		}
 		if err != nil {
 			return nil, err
@@ -131,14 +130,14 @@ func acquire(ctx context.Context, c *client.Client, prefix string, o Options, wa
 			return l, nil
 		}
 		lost := errors.Is(l.Err(), client.ErrLeaseLost) || errors.Is(err, errNoPlace)
-		_ = l.leave(context.WithoutCancel(ctx), time.Second) // or it runs out
+		_ = l.leave(context.WithoutCancel(ctx), time.Second) // if this fails, the lease expires
 		if !lost || ctx.Err() != nil {
 			return nil, cmp.Or(context.Cause(ctx), err)
 		}
 	}
 }
 
-// enter takes the last place.
+// enter joins the end of the queue.
 func enter(ctx context.Context, c *client.Client, prefix string, o Options) (*Lock, error) {
 	lease, err := c.GrantLease(ctx, cmp.Or(o.TTL, DefaultTTL))
 	if err != nil {
@@ -155,9 +154,9 @@ func enter(ctx context.Context, c *client.Client, prefix string, o Options) (*Lo
 	return l, nil
 }
 
-// leave gives up the place. Even a key that is yet to be written cannot stay, since its
-// lease is gone. One that somebody wrote without the lease would hold up the others for
-// ever, so it is deleted.
+// leave leaves the queue. Revoking the lease also defeats a write of the key that is still in
+// flight. A key that was overwritten without the lease would block the others forever, so
+// leave deletes it.
 func (l *Lock) leave(ctx context.Context, within time.Duration) error {
 	l.watch.end(context.Canceled)
 	l.watch.Wait()
@@ -171,14 +170,13 @@ func (l *Lock) leave(ctx context.Context, within time.Duration) error {
 	return err
 }
 
-// errNoPlace says that somebody deleted or replaced the key.
+// errNoPlace means that the waiter's key was deleted or replaced.
 var errNoPlace = errors.New("keyval: the key that waited for the lock is gone")
 
-// await waits until no place is before this one, and returns a revision at which that
-// was so.
+// await waits until l is first in the queue, and returns a revision at which it was.
 func (l *Lock) await(ctx context.Context, prefix string, wait bool) (first uint64, err error) {
 	for {
-		before, revision, err := l.before(ctx, prefix)
+		before, revision, err := l.predecessor(ctx, prefix)
 		switch {
 		case err != nil:
 			return 0, err
@@ -193,19 +191,19 @@ func (l *Lock) await(ctx context.Context, prefix string, wait bool) (first uint6
 	}
 }
 
-// before returns the key of the place before this one, if there is one. It may look at
-// an older state than the newest, since new places come after this one.
-func (l *Lock) before(ctx context.Context, prefix string) (key string, revision uint64, err error) {
-	key, revision, err = l.among(ctx, prefix, client.NewestBefore(l.token+1), client.PageSize(2))
+// predecessor returns the key before l in the queue, if any. A stale read is enough, because
+// new keys always come after l.
+func (l *Lock) predecessor(ctx context.Context, prefix string) (key string, revision uint64, err error) {
+	key, revision, err = l.predecessorIn(ctx, prefix, client.NewestBefore(l.token+1), client.PageSize(2))
 	var refused *client.Error
 	if errors.As(err, &refused) && refused.Code == "unsupported_parameter" { // by a node of an older release
-		return l.among(ctx, prefix)
+		return l.predecessorIn(ctx, prefix)
 	}
 	return key, revision, err
 }
 
-// among looks for the place before this one among the keys that a listing has.
-func (l *Lock) among(ctx context.Context, prefix string, options ...client.ReadOption) (key string, revision uint64, err error) {
+// predecessorIn finds the key before l in a listing with the given options.
+func (l *Lock) predecessorIn(ctx context.Context, prefix string, options ...client.ReadOption) (key string, revision uint64, err error) {
 	newest, present := uint64(0), false
 	for page, err := range l.client.List(ctx, client.Prefix(prefix), append(options, client.KeysOnly())...) {
 		if err != nil {
@@ -225,7 +223,7 @@ func (l *Lock) among(ctx context.Context, prefix string, options ...client.ReadO
 	return key, revision, nil
 }
 
-// owns says whether a key is that of this place, and goes with its lease.
+// owns reports whether kv is l's key and is attached to its lease.
 func (l *Lock) owns(kv api.KeyValue) bool {
 	return kv.Key == l.key && kv.CreateRevision == l.token && kv.Lease == l.lease.ID()
 }
@@ -234,7 +232,7 @@ func awaitDeletion(ctx context.Context, c *client.Client, key string, after uint
 	for e, err := range c.Watch(ctx, client.Key(key), client.AfterRevision(after)) {
 		switch {
 		case errors.Is(err, client.ErrCompacted):
-			return nil // what happened meanwhile shows in the next listing
+			return nil // the next listing shows what happened in between
 		case err != nil:
 			return err
 		case e.Type == api.EventDelete:
@@ -244,8 +242,8 @@ func awaitDeletion(ctx context.Context, c *client.Client, key string, after uint
 	return nil
 }
 
-// watchKey ends the lock as soon as its key is no longer the holder's. At the revision
-// after it still was.
+// watchKey ends the lock as soon as its key is no longer the holder's. The key was still the
+// holder's at revision after.
 func (l *Lock) watchKey(after uint64) {
 	for l.held.Err() == nil {
 		for e, err := range l.client.Watch(l.held, client.Key(l.key), client.AfterRevision(after)) {
@@ -258,42 +256,43 @@ func (l *Lock) watchKey(after uint64) {
 				l.check(e.KeyValue)
 			}
 		}
-		after = l.look(after)
+		after = l.recheck(after)
 	}
 }
 
-// look looks at the key as it is now, and returns the revision of that, or after.
-func (l *Lock) look(after uint64) uint64 {
+// recheck checks the key's current state and returns its revision, or after if the read fails.
+func (l *Lock) recheck(after uint64) uint64 {
 	for page, err := range l.client.List(l.held, client.Key(l.key), client.KeysOnly(), client.Linearizable()) {
 		if err == nil {
 			l.check(page.Items...)
 			return page.Revision
 		}
 	}
-	select { // until it can be reached again, or the lease runs out
+	select { // wait for the cluster to come back or the lease to expire
 	case <-time.After(time.Second):
 	case <-l.held.Done():
 	}
 	return after
 }
 
-// check ends the lock unless its key, which is none after a deletion, is the holder's.
+// check ends the lock unless the key is the holder's. It is called without a key after a
+// deletion.
 func (l *Lock) check(key ...api.KeyValue) {
 	switch {
 	case len(key) == 0 || key[0].CreateRevision != l.token:
 		l.watch.end(fmt.Errorf("%w: %w", client.ErrLeaseLost, &deletedError{l.key, time.Now()}))
-	case !l.owns(key[0]): // nobody else has the lock before that key is deleted
-		l.watch.end(fmt.Errorf("%w: somebody wrote its key %s without the lease", client.ErrLeaseLost, l.key))
+	case !l.owns(key[0]): // no other client gets the lock until that key is deleted
+		l.watch.end(fmt.Errorf("%w: its key %s was overwritten without the lease", client.ErrLeaseLost, l.key))
 	default:
 		return
 	}
-	l.lease.Detach() // it keeps nothing any more
+	l.lease.Detach() // the lease no longer protects anything
 }
 
-// deletedError says that others can have the lock, though its lease lasts.
+// deletedError means that others can acquire the lock although its lease is still alive.
 type deletedError struct {
 	key     string
 	noticed time.Time
 }
 
-func (e *deletedError) Error() string { return "somebody deleted its key " + e.key }
+func (e *deletedError) Error() string { return "its key " + e.key + " was deleted" }

@@ -13,60 +13,60 @@ import (
 )
 
 var (
-	// ErrNotBegun says that an operation has had no effect and will have none.
+	// ErrNotBegun means that an operation had no effect and will have none.
 	ErrNotBegun = errors.New("the stream ended before the operation was begun")
-	// ErrNoStreams says that a node was reached and has no streams.
+	// ErrNoStreams means that a node was reached but does not serve streams.
 	ErrNoStreams = errors.New("serves no streams")
-	// ErrBroken says that a stream broke: what became of the operation is unknown.
+	// ErrBroken means that the stream broke and the operation's outcome is unknown.
 	ErrBroken = errors.New("the stream broke")
 )
 
 const (
-	// maxResult is more than any result has, in bytes.
+	// maxResult exceeds the size of any valid result, in bytes.
 	maxResult = 256 << 20
 
-	// idleTimeout is less than a node allows a stream without operations.
+	// idleTimeout is shorter than a node's timeout for idle streams.
 	idleTimeout = time.Minute
 )
 
-// Conn is a client's end of a stream. It is safe for concurrent use: operations of
-// many goroutines travel together. It ends by itself when it is not used.
+// Conn is the client side of a stream. It is safe for concurrent use, and batches the
+// operations of concurrent callers. It closes itself when idle.
 type Conn struct {
 	common http.Header // fields that results do not repeat
 	cancel context.CancelFunc
 
-	mu      sync.Mutex
-	more    *sync.Cond // unsent or closing
-	unsent  []byte
-	sent    int // of unsent
-	waiting map[uint64]*waiter
-	spare   sync.Pool // of waiters
-	last    uint64    // number of an operation
-	got     uint64    // results
-	closing bool
-	ended   error
+	mu       sync.Mutex
+	wake     *sync.Cond // signaled when unsent grows or the stream closes
+	unsent   []byte
+	sent     int // bytes of unsent that were already read
+	waiting  map[uint64]*waiter
+	spare    sync.Pool // of waiters
+	last     uint64    // number of the latest operation
+	received uint64    // count of results
+	closing  bool
+	ended    error
 
-	seen   uint64 // last, when the stream was last found idle
-	idle   *time.Timer
-	first  time.Time // no operation's time is over before; zero for never
-	expiry *time.Timer
+	seen         uint64 // value of last at the previous idle check
+	idle         *time.Timer
+	nextDeadline time.Time // earliest deadline of any operation; zero for none
+	expiry       *time.Timer
 }
 
-// waiter waits for the result of one operation, and then of another.
+// waiter waits for the result of an operation. Waiters are reused.
 type waiter struct {
-	until  time.Time // zero for ever
-	got    uint64    // by the stream, when the operation was sent
-	done   chan struct{}
-	result Result
-	err    error
+	until    time.Time // zero for no deadline
+	received uint64    // Conn.received when the operation was sent
+	done     chan struct{}
+	result   Result
+	err      error
 }
 
-// Open opens a stream to the node at a URL, over a transport that must not follow
-// redirects. It returns once an answer has come through: a proxy that waits for the
-// end of a request or an answer carries no stream. The context bounds only that.
+// Open opens a stream to the node at url. The transport must not follow redirects. Open
+// returns once a first result has arrived, because a proxy that buffers requests or responses
+// cannot carry a stream. The context applies only to opening.
 func Open(ctx context.Context, t http.RoundTripper, url string, header http.Header) (*Conn, error) {
 	c := &Conn{waiting: make(map[uint64]*waiter)}
-	c.more = sync.NewCond(&c.mu)
+	c.wake = sync.NewCond(&c.mu)
 	c.spare.New = func() any { return &waiter{done: make(chan struct{}, 1)} }
 	var all context.Context
 	all, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
@@ -101,23 +101,23 @@ func Open(ctx context.Context, t http.RoundTripper, url string, header http.Head
 	return c, nil
 }
 
-// Do sends an operation, whose number it chooses, and returns the result. Unless
-// the error is [ErrNotBegun], the operation may have been served, or may yet be.
-// It waits until the context ends, and if until is not zero, no longer than until then:
-// the error is [context.DeadlineExceeded]. That costs less than a context's deadline.
+// Do assigns the operation a number, sends it and returns its result. After any error but
+// [ErrNotBegun], the operation may have been served or may still be. Do waits until ctx ends
+// or, if until is not zero, until that time, and then returns [context.DeadlineExceeded]. That
+// is cheaper than a context with a deadline.
 func (c *Conn) Do(ctx context.Context, o *Operation, until time.Time) (Result, error) {
 	w := c.spare.Get().(*waiter)
 	if err := c.begin(o, w, until); err != nil {
 		return Result{}, err
 	}
-	c.more.Signal()
+	c.wake.Signal()
 	select {
 	case <-w.done:
 	case <-ctx.Done():
 		if c.giveUp(o.Number, ctx.Err()) {
 			return Result{}, ctx.Err()
 		}
-		<-w.done // it has come all the same
+		<-w.done // the result arrived anyway
 	}
 	r, err := w.result, w.err
 	w.result, w.err = Result{}, nil
@@ -131,23 +131,23 @@ func (c *Conn) begin(o *Operation, w *waiter, until time.Time) error {
 	if c.ended != nil || c.closing {
 		return ErrNotBegun
 	}
-	if !until.IsZero() && (c.first.IsZero() || until.Before(c.first)) {
-		c.first = until
+	if !until.IsZero() && (c.nextDeadline.IsZero() || until.Before(c.nextDeadline)) {
+		c.nextDeadline = until
 		c.expiry.Reset(time.Until(until))
 	}
 	c.last++
-	o.Number, w.until, w.got = c.last, until, c.got
+	o.Number, w.until, w.received = c.last, until, c.received
 	c.waiting[o.Number] = w
 	c.unsent = o.Append(c.unsent)
 	return nil
 }
 
-// expire gives up the operations whose time is over.
+// expire fails the operations whose deadline has passed.
 func (c *Conn) expire() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
-	c.first = time.Time{}
+	c.nextDeadline = time.Time{}
 	for number, w := range c.waiting {
 		switch {
 		case w.until.IsZero():
@@ -155,16 +155,16 @@ func (c *Conn) expire() {
 			c.forget(number, w, context.DeadlineExceeded)
 			w.err = context.DeadlineExceeded
 			w.done <- struct{}{}
-		case c.first.IsZero() || w.until.Before(c.first):
-			c.first = w.until
+		case c.nextDeadline.IsZero() || w.until.Before(c.nextDeadline):
+			c.nextDeadline = w.until
 		}
 	}
-	if !c.first.IsZero() {
-		c.expiry.Reset(c.first.Sub(now))
+	if !c.nextDeadline.IsZero() {
+		c.expiry.Reset(c.nextDeadline.Sub(now))
 	}
 }
 
-// giveUp is false if the operation has its result.
+// giveUp abandons an operation. It returns false if the result has already arrived.
 func (c *Conn) giveUp(number uint64, cause error) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -175,35 +175,35 @@ func (c *Conn) giveUp(number uint64, cause error) bool {
 	return w != nil
 }
 
-// forget gives up an operation. When its time has passed without any result, the
-// others need not wait for theirs as well.
+// forget drops an operation. If it timed out and no result at all has arrived since it was
+// sent, forget ends the stream, so that other operations need not time out too.
 func (c *Conn) forget(number uint64, w *waiter, cause error) {
 	delete(c.waiting, number)
-	if errors.Is(cause, context.DeadlineExceeded) && c.got == w.got {
+	if errors.Is(cause, context.DeadlineExceeded) && c.received == w.received {
 		c.cancel()
 		c.closing = true
 	}
 }
 
-// Ended says whether the stream takes no more operations.
+// Ended reports whether the stream has stopped accepting operations.
 func (c *Conn) Ended() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.ended != nil || c.closing
 }
 
-// Common has the fields that hold for every result which does not have them.
+// Common returns the header fields that apply to every result unless it overrides them.
 func (c *Conn) Common() http.Header { return c.common }
 
-// Close takes no more operations. The stream ends with the last result.
+// Close stops accepting operations. The stream ends after the last result.
 func (c *Conn) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closing = true
-	c.more.Signal()
+	c.wake.Signal()
 }
 
-// Abort ends the stream at once. What becomes of operations under way is unknown.
+// Abort ends the stream immediately. The outcome of operations in flight is unknown.
 func (c *Conn) Abort() { c.cancel() }
 
 func (c *Conn) closeIfIdle() {
@@ -211,14 +211,14 @@ func (c *Conn) closeIfIdle() {
 	defer c.mu.Unlock()
 	if len(c.waiting) == 0 && c.seen == c.last {
 		c.closing = true
-		c.more.Signal()
+		c.wake.Signal()
 		return
 	}
 	c.seen = c.last
 	c.idle.Reset(idleTimeout)
 }
 
-// receive hands out results until the stream ends.
+// receive dispatches results until the stream ends.
 func (c *Conn) receive(from io.ReadCloser) {
 	defer c.cancel()
 	defer from.Close() //nolint:errcheck // it was only read
@@ -234,7 +234,7 @@ func (c *Conn) receive(from io.ReadCloser) {
 			return
 		}
 		c.mu.Lock()
-		c.got++
+		c.received++
 		w := c.waiting[r.Number]
 		delete(c.waiting, r.Number)
 		c.mu.Unlock()
@@ -251,7 +251,7 @@ func (c *Conn) end(err error) {
 	c.ended = err
 	c.idle.Stop()
 	c.expiry.Stop()
-	c.more.Signal()
+	c.wake.Signal()
 	for number, w := range c.waiting {
 		delete(c.waiting, number)
 		w.err = err
@@ -259,7 +259,7 @@ func (c *Conn) end(err error) {
 	}
 }
 
-// body is the request's: the operations as they come.
+// body is the request body: the operations, as they are queued.
 type body struct{ c *Conn }
 
 // Read implements io.Reader.
@@ -271,9 +271,9 @@ func (b body) Read(p []byte) (int, error) {
 		if c.closing || c.ended != nil {
 			return 0, io.EOF
 		}
-		c.more.Wait()
+		c.wake.Wait()
 		c.mu.Unlock()
-		runtime.Gosched() // so that all who are about to send something travel together
+		runtime.Gosched() // lets other goroutines add their operations to this batch
 		c.mu.Lock()
 	}
 	n := copy(p, c.unsent[c.sent:])

@@ -1,5 +1,6 @@
-// Package mux is POST /stream on the wire: many operations share one request, and
-// their results one answer. docs/api.md describes it for other languages.
+// Package mux implements the wire format of POST /stream, which multiplexes many operations
+// over one request and their results over one response. docs/api.md describes the format for
+// other languages.
 //
-// [Operation] and [Result] are its frames, for both ends; [Conn] is a client's end.
+// [Operation] and [Result] are the frames, used by both sides; [Conn] is the client side.
 package mux

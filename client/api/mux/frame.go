@@ -17,28 +17,27 @@ import (
 // Type is the media type of both directions of a stream.
 const Type = "application/vnd.keyval.stream"
 
-// A frame is its size in 4 bytes, its number in 8, that of its head in 2, the head
-// and the body. The size counts what follows it; numbers are big-endian.
+// A frame consists of its size (4 bytes), its number (8 bytes), the size of its head (2
+// bytes), the head and the body. The size excludes itself. Integers are big-endian.
 const (
 	sizeBytes  = 4
 	fixedBytes = sizeBytes + 8 + 2
 	maxHead    = 1<<16 - 1
 )
 
-// ErrMalformed says that what came is no frame of a stream, or a larger one than
-// the reader takes.
+// ErrMalformed means that the input is not a frame, or exceeds the reader's limit.
 var ErrMalformed = errors.New("malformed frame")
 
-// Operation is what an HTTP request would be of its own.
+// Operation is an HTTP request within a stream.
 type Operation struct {
-	Number uint64 // chosen by the client; the result has the same
+	Number uint64 // chosen by the client and echoed in the result
 	Method string
 	Target string // the escaped path, with the query
 	Fields Fields
 	Body   []byte
 }
 
-// Result is what the answer to an HTTP request would be.
+// Result is an HTTP response within a stream.
 type Result struct {
 	Number uint64
 	Status int
@@ -46,8 +45,8 @@ type Result struct {
 	Body   []byte
 }
 
-// Fields are header fields: each a line "\nName: value", with the name as net/http
-// writes it.
+// Fields holds header fields, each as "\nName: value" with the name in net/http's canonical
+// form.
 type Fields []byte
 
 // All returns the fields one by one.
@@ -66,7 +65,7 @@ func (f Fields) All() iter.Seq2[[]byte, []byte] {
 	}
 }
 
-// Header returns the fields as net/http has them.
+// Header returns the fields as an [http.Header].
 func (f Fields) Header() http.Header {
 	h := make(http.Header)
 	for name, value := range f.All() {
@@ -91,7 +90,7 @@ func (f Fields) With(name, value string) Fields {
 	return append(append(append(append(f, '\n'), name...), ": "...), value...)
 }
 
-// Append appends the frame of o to b. The head must have less than 64 KiB.
+// Append appends the frame of o to b. The head must be smaller than 64 KiB.
 func (o *Operation) Append(b []byte) []byte {
 	b = appendFixed(b, o.Number, len(o.Method)+1+len(o.Target)+len(o.Fields), len(o.Body))
 	b = append(append(append(b, o.Method...), ' '), o.Target...)
@@ -111,11 +110,11 @@ func appendFixed(b []byte, number uint64, head, body int) []byte {
 	return binary.BigEndian.AppendUint16(b, uint16(head))
 }
 
-// Fits says whether the head of o is short enough for a frame.
+// Fits reports whether the head of o is short enough for a frame.
 func (o *Operation) Fits() bool { return len(o.Method)+1+len(o.Target)+len(o.Fields) <= maxHead }
 
-// ReadOperation reads a frame of at most limit bytes. The error is io.EOF where
-// the stream ends between frames.
+// ReadOperation reads a frame of at most limit bytes. It returns io.EOF if the stream ends
+// between frames.
 func ReadOperation(r *bufio.Reader, limit int) (o Operation, err error) {
 	number, head, body, err := read(r, limit)
 	if err != nil {
@@ -129,8 +128,8 @@ func ReadOperation(r *bufio.Reader, limit int) (o Operation, err error) {
 	return Operation{number, method, target, fields, body}, nil
 }
 
-// ReadResult reads a frame of at most limit bytes. The error is io.EOF where the
-// stream ends between frames.
+// ReadResult reads a frame of at most limit bytes. It returns io.EOF if the stream ends
+// between frames.
 func ReadResult(r *bufio.Reader, limit int) (res Result, err error) {
 	number, head, body, err := read(r, limit)
 	if err != nil {
@@ -173,8 +172,8 @@ func read(r *bufio.Reader, limit int) (number uint64, head, body []byte, err err
 	return number, whole[:inHead:inHead], whole[inHead:], nil
 }
 
-// readWhole reads size bytes. Whoever announces much may send nothing: it is
-// trusted only so far.
+// readWhole reads size bytes. It does not allocate a large size up front, because the peer may
+// never send that much.
 func readWhole(r *bufio.Reader, size int) ([]byte, error) {
 	if size <= 64<<10 {
 		whole := make([]byte, size)
@@ -186,7 +185,7 @@ func readWhole(r *bufio.Reader, size int) ([]byte, error) {
 	return whole.Bytes(), err
 }
 
-// unexpected is err for a stream that ends within a frame.
+// unexpected converts io.EOF for a stream that ends inside a frame.
 func unexpected(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
@@ -194,7 +193,7 @@ func unexpected(err error) error {
 	return err
 }
 
-// Ready says whether the next frame can be read from r without waiting.
+// Ready reports whether the next frame can be read from r without waiting.
 func Ready(r *bufio.Reader) bool {
 	if r.Buffered() < sizeBytes {
 		return false

@@ -1,6 +1,6 @@
-// Package pinned has the written form of a secret that is for one cluster alone, with what to
-// know that cluster by before the secret is sent: FINGERPRINT.TOKEN. It is what machines join
-// with, and what the administrator of a new cluster logs in with.
+// Package pinned implements tokens of the form FINGERPRINT.TOKEN, which pin a cluster's
+// certificate authority so that a client can verify the cluster before it sends the secret.
+// Machines use them to join, and the administrator of a new cluster uses one to log in.
 package pinned
 
 import (
@@ -16,15 +16,16 @@ import (
 
 // A Token is a secret for the cluster of one certificate authority.
 type Token struct {
-	// Authority is the [Fingerprint] of the authority. It is empty for a token of a cluster whose
-	// certificates are from elsewhere, which has no such part.
+	// Authority is the [Fingerprint] of the authority. It is empty if the cluster's
+	// certificates come from an external authority; such tokens have no fingerprint.
 	Authority string
 
-	// Secret is what is sent: Authorization: Bearer SECRET.
+	// Secret is sent as Authorization: Bearer SECRET.
 	Secret string
 }
 
-// String is what people are given, with the secret: it belongs in no log and no error.
+// String returns the token as users see it, including the secret. Keep it out of logs and
+// errors.
 func (t Token) String() string {
 	if t.Authority == "" {
 		return t.Secret
@@ -34,7 +35,7 @@ func (t Token) String() string {
 
 var letters = base32.StdEncoding.WithPadding(base32.NoPadding)
 
-// Fingerprint is what an authority's certificate is known by.
+// Fingerprint returns the identifier of an authority's certificate.
 func Fingerprint(authority *x509.Certificate) string {
 	sum := sha256.Sum256(authority.Raw)
 	return strings.ToLower(letters.EncodeToString(sum[:]))
@@ -44,15 +45,15 @@ var fingerprintLen = letters.EncodedLen(sha256.Size)
 
 const maxSecret = 512
 
-// Parse reads what [Token.String] makes, and takes a file as editors and shells save it. Its
-// errors do not repeat what they refuse.
+// Parse parses the output of [Token.String]. It tolerates the white space and byte order marks
+// that editors and shells add to files. Its errors do not echo the input.
 func Parse(text string) (Token, error) {
 	text = strings.TrimSpace(strings.TrimPrefix(fromUTF16(text), "\ufeff"))
 	switch {
 	case text == "":
 		return Token{}, errors.New("it is empty")
 	case strings.ContainsAny(text, "\r\n"):
-		return Token{}, errors.New("it has several lines, and a token is one")
+		return Token{}, errors.New("it has several lines, but a token is a single line")
 	}
 	authority, secret, pinned := strings.Cut(text, ".")
 	if !pinned {
@@ -60,10 +61,10 @@ func Parse(text string) (Token, error) {
 	}
 	authority = strings.ToLower(authority)
 	if _, err := letters.DecodeString(strings.ToUpper(authority)); pinned && (err != nil || len(authority) != fingerprintLen) {
-		return Token{}, errors.New("what stands before the point is no fingerprint: copy the whole line again")
+		return Token{}, errors.New("the part before the dot is not a fingerprint: copy the whole line again")
 	}
 	if secret == "" || len(secret) > maxSecret || strings.ContainsFunc(secret, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return Token{}, errors.New("it is no token: copy the whole line again")
+		return Token{}, errors.New("it is not a token: copy the whole line again")
 	}
 	return Token{authority, secret}, nil
 }
@@ -81,17 +82,17 @@ func fromUTF16(text string) string {
 	return string(utf16.Decode(units))
 }
 
-// ErrOtherAuthority says that a node is not of the cluster which a token is for.
-var ErrOtherAuthority = errors.New("its certificate is not from the authority that the token is for: it is a node of another cluster, or somebody between you and it reads along")
+// ErrOtherAuthority means that a node does not belong to the token's cluster.
+var ErrOtherAuthority = errors.New("its certificate is not from the authority that the token is for: it is a node of another cluster, or the connection is being intercepted")
 
-// ErrNotReady says that a node has no certificate yet: it has just started, and will have one soon.
+// ErrNotReady means that a node has just started and has no certificate yet.
 var ErrNotReady = errors.New("the node has no certificate yet: it is still starting")
 
-// NotReady is the common name that such a node has instead. Nobody trusts it.
+// NotReady is the common name of the untrusted placeholder certificate of such a node.
 const NotReady = "keyval node without a certificate"
 
-// Find returns the authority that t is for, from what a node shows when a connection begins. The
-// node's certificate is from there, or Find fails. Which hosts it has is not checked.
+// Find returns the authority that t pins from the certificates of a TLS handshake. It fails
+// unless that authority issued the node's certificate. It does not check host names.
 func (t Token) Find(state tls.ConnectionState) (*x509.Certificate, error) {
 	for _, cert := range state.PeerCertificates {
 		if subtle.ConstantTimeCompare([]byte(Fingerprint(cert)), []byte(t.Authority)) != 1 {
@@ -111,8 +112,8 @@ func (t Token) Find(state tls.ConnectionState) (*x509.Certificate, error) {
 	return nil, ErrOtherAuthority
 }
 
-// TLS returns the settings for the first connection to a node, when nothing is known of its
-// cluster but t. The handshake fails unless the node is of that cluster.
+// TLS returns a configuration for connecting to a cluster that is known only through t. The
+// handshake fails unless the node belongs to that cluster.
 func (t Token) TLS() *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,

@@ -7,7 +7,7 @@ import (
 	"strconv"
 )
 
-// Check says what is wrong with text that should be one JSON value.
+// Check returns an error unless text is exactly one valid JSON value.
 func Check(text []byte) error {
 	p := NewParser(text)
 	if err := p.Skip(); err != nil {
@@ -19,15 +19,14 @@ func Check(text []byte) error {
 	return nil
 }
 
-// Decode reads text that [Check] has no error for, and refuses fields that v does not
-// have.
+// Decode decodes text that has passed [Check], and rejects fields that v does not have.
 func Decode(text []byte, v any) error {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
 	return d.Decode(v)
 }
 
-// A Field is one of an object.
+// A Field is a member of a JSON object.
 type Field struct {
 	Name   string
 	Offset int             // of the name, in the text of the object
@@ -35,7 +34,7 @@ type Field struct {
 	At     int             // where Value begins
 }
 
-// Fields checks text that should be one object, and splits it.
+// Fields checks that text is one JSON object and returns its fields.
 func Fields(text []byte) (fields []Field, err error) {
 	p := NewParser(text)
 	if p.Space(); p.Peek() != '{' {
@@ -53,8 +52,8 @@ func Fields(text []byte) (fields []Field, err error) {
 	return fields, nil
 }
 
-// Elements calls each with those of an array that [Check] has no error for, and with
-// where each begins in its text.
+// Elements calls each with every element of an array and the element's offset. The text must
+// have passed [Check].
 func Elements(text []byte, each func(element json.RawMessage, at int) error) error {
 	p := NewParser(text)
 	if p.Space(); p.Peek() != '[' {
@@ -70,29 +69,29 @@ func Elements(text []byte, each func(element json.RawMessage, at int) error) err
 	})
 }
 
-// ErrTooManyFields is the error of an object that has more fields than any type.
+// ErrTooManyFields means that an object has more fields than any known type.
 var ErrTooManyFields = errors.New("an object has more fields than are known")
 
-// A SyntaxError is about text that is no JSON, or not valid Unicode.
+// A SyntaxError describes text that is not valid JSON or not valid Unicode.
 type SyntaxError struct {
-	Offset int // the byte of the text at which it is wrong
+	Offset int // byte offset of the error
 	Reason string
 }
 
 func (e *SyntaxError) Error() string { return e.Reason }
 
-// A DuplicateError is about a field that stands twice in one object.
+// A DuplicateError describes a field that appears twice in one object.
 type DuplicateError struct {
 	Offset int    // of the second
-	Name   string // in lower case: encoding/json does not tell it from upper case
+	Name   string // in lower case, because encoding/json ignores case
 }
 
 func (e *DuplicateError) Error() string {
-	return "the field " + strconv.Quote(e.Name) + " stands twice in one object"
+	return "duplicate field " + strconv.Quote(e.Name)
 }
 
-// LineOf is the line of text that an error of this package is about, from 1; the first if
-// it does not tell.
+// LineOf returns the line, counted from 1, that an error of this package refers to. It returns
+// 1 if the error has no position.
 func LineOf(text []byte, err error) int {
 	var syntax *SyntaxError
 	var duplicate *DuplicateError
@@ -105,8 +104,7 @@ func LineOf(text []byte, err error) int {
 	return 1
 }
 
-// Line is the number of the line in which a byte of text stands, from 1. Lines end
-// with LF, CR or both.
+// Line returns the line, counted from 1, of the byte at offset. Lines end with LF, CR or CRLF.
 func Line(text []byte, offset int) int {
 	before := text[:min(offset, len(text))]
 	return 1 + bytes.Count(before, []byte("\n")) + bytes.Count(before, []byte("\r")) - bytes.Count(before, []byte("\r\n"))

@@ -1,7 +1,6 @@
-// Package strictjson reads JSON as a node does, and refuses what encoding/json takes
-// for something else: text that is not valid Unicode, halves of surrogate pairs, and
-// fields that stand twice. So nothing else is stored than was sent.
+// Package strictjson parses JSON as a node does. It rejects input that encoding/json would
+// silently alter: invalid Unicode, unpaired surrogates and duplicate fields. So what is stored
+// is exactly what was sent.
 //
-// [Check] and [Decode] are for whole texts. A [Parser] walks over one, for those who
-// read a form of their own.
+// [Check] and [Decode] handle whole documents. A [Parser] is for custom decoders.
 package strictjson

@@ -10,20 +10,20 @@ import (
 	"unicode/utf8"
 )
 
-// maxDepth is how deeply values are nested at most, and how many fields an object has
-// that is skipped. No call of the HTTP interface takes more.
+// maxDepth limits the nesting of values, and the number of fields in a skipped object. No
+// request of the HTTP API needs more.
 const maxDepth = 16
 
-// A Parser walks over JSON text. The zero value has none.
+// A Parser scans JSON text. The zero value has no input.
 type Parser struct {
 	b []byte
 	i int
 }
 
-// NewParser stands at the beginning of text.
+// NewParser returns a parser positioned at the start of text.
 func NewParser(text []byte) Parser { return Parser{b: text} }
 
-// Offset is how many bytes were read.
+// Offset returns the number of bytes consumed.
 func (p *Parser) Offset() int { return p.i }
 
 // Space skips white space.
@@ -33,13 +33,13 @@ func (p *Parser) Space() {
 	}
 }
 
-// AtEnd skips white space, and says whether nothing else follows.
+// AtEnd skips white space and reports whether the input is exhausted.
 func (p *Parser) AtEnd() bool {
 	p.Space()
 	return p.i == len(p.b)
 }
 
-// Peek is the next byte, or 0 at the end.
+// Peek returns the next byte, or 0 at the end.
 func (p *Parser) Peek() byte {
 	if p.i < len(p.b) {
 		return p.b[p.i]
@@ -47,7 +47,7 @@ func (p *Parser) Peek() byte {
 	return 0
 }
 
-// Take reads c if it comes next.
+// Take consumes the next byte if it is c, and reports whether it did.
 func (p *Parser) Take(c byte) bool {
 	if p.i < len(p.b) && p.b[p.i] == c {
 		p.i++
@@ -56,12 +56,12 @@ func (p *Parser) Take(c byte) bool {
 	return false
 }
 
-// Malformed is the error of text that is wrong where p stands.
+// Malformed returns a [SyntaxError] at the current offset.
 func (p *Parser) Malformed(reason string) error {
 	return &SyntaxError{Offset: p.i, Reason: reason}
 }
 
-// Skip walks over a value, and sees that it is right.
+// Skip validates and consumes one value.
 func (p *Parser) Skip() error { return p.skip(0) }
 
 func (p *Parser) skip(depth int) error {
@@ -94,7 +94,7 @@ func (p *Parser) skip(depth int) error {
 
 func (p *Parser) skipObject(depth int) error { return p.object(depth, nil) }
 
-// object walks over an object, and has found take each of its fields if it is not nil.
+// object consumes an object and calls found, if not nil, for each field.
 func (p *Parser) object(depth int, found func(Field)) error {
 	var seen []string
 	return p.list('}', func() error {
@@ -105,7 +105,7 @@ func (p *Parser) object(depth int, found func(Field)) error {
 			return err
 		}
 		f.Name = string(name)
-		// encoding/json does not tell upper case from lower.
+		// encoding/json matches names case-insensitively.
 		folded := strings.ToLower(f.Name)
 		if slices.Contains(seen, folded) {
 			return &DuplicateError{Offset: f.Offset, Name: folded}
@@ -126,7 +126,7 @@ func (p *Parser) object(depth int, found func(Field)) error {
 	})
 }
 
-// list walks over what stands between brackets, separated by commas.
+// list consumes comma-separated items between brackets.
 func (p *Parser) list(end byte, one func() error) error {
 	p.i++
 	if p.Space(); p.Take(end) {
@@ -143,7 +143,7 @@ func (p *Parser) list(end byte, one func() error) error {
 			return p.Malformed("a comma or a closing bracket was expected")
 		}
 		if p.Space(); p.Peek() == end {
-			return p.Malformed("there is a comma behind the last value: leave it out")
+			return p.Malformed("trailing comma after the last value: remove it")
 		}
 	}
 }
@@ -167,14 +167,14 @@ func Kind(c byte) string {
 	return ""
 }
 
-// String reads a string. Without escapes it is part of the text itself. Where there is
-// none, the error says what was expected.
+// String reads a string. If it has no escapes, the result aliases the input. If the next value
+// is not a string, expected is the reason in the error.
 func (p *Parser) String(expected string) ([]byte, error) {
 	if !p.Take('"') {
 		return nil, p.Malformed(expected)
 	}
 	start := p.i
-	var unescaped []byte // from when the first escape was met
+	var unescaped []byte // nil until the first escape
 	for p.i < len(p.b) {
 		switch c := p.b[p.i]; {
 		case c == '"':
@@ -229,10 +229,10 @@ func (p *Parser) escape() (rune, error) {
 		return p.unicode()
 	}
 	p.i -= 2
-	return 0, p.Malformed("an escape is unknown")
+	return 0, p.Malformed("unknown escape sequence")
 }
 
-// unicode reads what follows \u. Half of a surrogate pair is no character.
+// unicode reads what follows \u. It rejects unpaired surrogates.
 func (p *Parser) unicode() (rune, error) {
 	start := p.i - 2
 	r, ok := p.hex4()

@@ -1,4 +1,3 @@
-// Package fake is a cluster for the tests and examples of the client: one node
-// that keeps keys and leases in maps. It knows what they need. Only tests import
-// it.
+// Package fake is a single-node cluster for the client's tests and examples. It keeps keys and
+// leases in maps and implements only what they need. Only tests import it.
 package fake

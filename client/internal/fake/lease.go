@@ -12,7 +12,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// lease ends the very moment that its time is over.
+// lease expires exactly when its TTL is up.
 type lease struct {
 	api.Lease
 	end *time.Timer

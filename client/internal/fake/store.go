@@ -26,7 +26,7 @@ type Store struct {
 	leases   map[string]*lease
 	granted  int
 	hook     func(*http.Request) error
-	replaced chan struct{} // closed when the store is another
+	replaced chan struct{} // closed by Replace
 }
 
 // New returns an empty store.
@@ -41,8 +41,8 @@ func (s *Store) clear() {
 	s.leases, s.replaced = map[string]*lease{}, make(chan struct{})
 }
 
-// Replace makes the store a new and empty one, as a cluster that was restored from a
-// state before the first write.
+// Replace empties the store, as if the cluster were restored to its state before the first
+// write.
 func (s *Store) Replace() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -146,7 +146,7 @@ func newest(keys []api.KeyValue, q url.Values) []api.KeyValue {
 	return keys[:min(len(keys), max(limit, 1))]
 }
 
-// within says whether a query names the key.
+// within reports whether the query selects the key.
 func within(q url.Values, key string) bool {
 	to := q.Get("to")
 	return strings.HasPrefix(key, q.Get("prefix")) && key >= q.Get("from") && (to == "" || key < to)
@@ -175,7 +175,7 @@ func (s *Store) txn(body []byte) (answer api.TxnResponse, refusal api.Problem) {
 	return answer, refusal
 }
 
-// holds knows comparisons with "=".
+// holds evaluates a comparison. It supports only "=".
 func (s *Store) holds(c api.Compare) bool {
 	kv, found := s.keys[c.Key]
 	switch c.Target {
@@ -253,7 +253,7 @@ func (s *Store) watch(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// EventText is e as a stream has it.
+// EventText returns e as a Server-Sent Event.
 func EventText(e api.Event) string {
 	data, err := json.Marshal(e)
 	if err != nil {

@@ -5,16 +5,16 @@ import (
 	"net/http"
 )
 
-// Intercept has hook see every request that comes through RoundTrip before it is
-// served; one that it returns an error for is not. Nil takes it away.
+// Intercept calls hook before RoundTrip serves each request. If hook returns an error, the
+// request is not served. Nil removes the hook.
 func (s *Store) Intercept(hook func(*http.Request) error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.hook = hook
 }
 
-// RoundTrip implements [http.RoundTripper] without a network, so that a bubble of
-// testing/synctest knows when all wait.
+// RoundTrip implements [http.RoundTripper] without a network, so that testing/synctest can
+// tell when all goroutines are blocked.
 func (s *Store) RoundTrip(r *http.Request) (*http.Response, error) {
 	s.mu.Lock()
 	hook := s.hook
@@ -40,7 +40,7 @@ func (s *Store) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// stream is an answer that is read while it is written.
+// stream is a response that is read while it is being written.
 type stream struct {
 	*io.PipeWriter
 	header http.Header
@@ -65,7 +65,7 @@ func (s *stream) Write(b []byte) (int, error) {
 // Flush implements [http.Flusher].
 func (s *stream) Flush() { s.WriteHeader(http.StatusOK) }
 
-// Has says whether the store has a key, whatever Intercept does.
+// Has reports whether the store has a key, bypassing Intercept.
 func (s *Store) Has(key string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
