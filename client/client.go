@@ -39,9 +39,9 @@ type Options struct {
 	// Username and Password are an alternative to Token. Username must not contain a colon.
 	Username, Password string
 
-	// Header adds headers derived from a call's context, such as traceparent. It
-	// is called for each attempt. Do not use it for credentials or for headers that this
-	// package sets.
+	// Header adds headers derived from a call's context, such as traceparent. It is called
+	// for each attempt, and may be nil. Do not use it for credentials or for headers that
+	// this package sets.
 	Header HeaderSource
 
 	// Transport sends the requests. The default is an [http.Transport] that connects to the

@@ -70,7 +70,7 @@ func TestRefusedSteps(t *testing.T) {
 		`{"success":[{"op":"delete","key":"a","to":"b"}]}`:                                      "takes no prefix",
 		`{"success":[{"op":"put","key":"a","value":"1","ttl":1}]}`:                              "unknown field",
 		`{"failure":[{"op":"put","key":"a","value":"1","encoding":"hex"}]}`:                     "encoding",
-		`{"compare":[{"key":"a","prefix":"a","target":"version","op":"=","value":1}]}`:          "or a prefix",
+		`{"compare":[{"key":"a","prefix":"a","target":"version","op":"=","value":1}]}`:          "a non-empty prefix",
 		`{"compare":[{"key":"a","target":"lease","op":"=","value":7}]}`:                         "as a string",
 		`{"success":[{"op":"put","key":"a","value":"1","keep_value":true}]}`:                    "without one",
 		`{"success":[{"op":"put","key":"a","value":"1","lease":"7","keep_lease":true}]}`:        "without one",

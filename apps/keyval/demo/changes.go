@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	longestKey   = 200  // bytes
-	longestValue = 2000 // the same
+	maxKey   = 200  // bytes
+	maxValue = 2000 // bytes
 
-	mostStored = 16 << 20 // bytes of all keys, with their old versions
+	maxStored = 16 << 20 // bytes of all keys, with their old versions
 )
 
 // changeNode stops or starts a node, cuts it off from the others, or makes its disk slow.
@@ -22,7 +22,7 @@ func (h *handler) changeNode(w http.ResponseWriter, r *http.Request) {
 		CutOff   *bool `json:"cut_off"`
 		SlowDisk *bool `json:"slow_disk"`
 	}
-	if !read(w, r, &want) {
+	if !readJSON(w, r, &want) {
 		return
 	}
 	id := r.PathValue("id")
@@ -41,10 +41,10 @@ func (h *handler) changeNode(w http.ResponseWriter, r *http.Request) {
 	if err == nil && want.SlowDisk != nil {
 		err = h.cluster.SlowDown(id, *want.SlowDisk)
 	}
-	done(w, err)
+	writeResult(w, err)
 }
 
-// changeLink cuts a link in one direction, or mends it.
+// changeLink cuts or restores a link.
 func (h *handler) changeLink(w http.ResponseWriter, r *http.Request) {
 	var want struct {
 		From string `json:"from"`
@@ -52,84 +52,84 @@ func (h *handler) changeLink(w http.ResponseWriter, r *http.Request) {
 		Cut  bool   `json:"cut"`
 		Both bool   `json:"both"`
 	}
-	if !read(w, r, &want) {
+	if !readJSON(w, r, &want) {
 		return
 	}
 	err := h.cluster.Cut(want.From, want.To, want.Cut)
 	if err == nil && want.Both {
 		err = h.cluster.Cut(want.To, want.From, want.Cut)
 	}
-	done(w, err)
+	writeResult(w, err)
 }
 
-// mend takes back all damage.
-func (h *handler) mend(w http.ResponseWriter, _ *http.Request) { done(w, h.cluster.Mend()) }
+// heal undoes all injected faults.
+func (h *handler) heal(w http.ResponseWriter, _ *http.Request) { writeResult(w, h.cluster.Mend()) }
 
-// changeCluster has the nodes run faster or slower, or begins a new cluster.
+// changeCluster changes the speed of the nodes, or starts a new cluster.
 func (h *handler) changeCluster(w http.ResponseWriter, r *http.Request) {
 	var want struct {
 		Nodes int     `json:"nodes"` // of a new cluster; 0 keeps this one
 		Scale float64 `json:"scale"`
 	}
 	switch {
-	case !read(w, r, &want):
+	case !readJSON(w, r, &want):
 	case want.Nodes == 0:
-		done(w, h.cluster.Rescale(want.Scale))
+		writeResult(w, h.cluster.Rescale(want.Scale))
 	default:
-		done(w, h.cluster.Restart(cluster.Setup{Nodes: want.Nodes, Scale: want.Scale}))
+		writeResult(w, h.cluster.Restart(cluster.Setup{Nodes: want.Nodes, Scale: want.Scale}))
 	}
 }
 
-// playScene begins a guided scene, or ends the one that plays.
+// playScene starts a guided scene, or stops the current one.
 func (h *handler) playScene(w http.ResponseWriter, r *http.Request) {
 	var want struct {
 		Name string `json:"name"` // empty to end it
 	}
-	if read(w, r, &want) {
-		done(w, h.player.Play(want.Name))
+	if readJSON(w, r, &want) {
+		writeResult(w, h.player.Play(want.Name))
 	}
 }
 
-// request is a client's: it reads, writes or deletes a key.
+// request reads, writes or deletes a key as a client.
 func (h *handler) request(w http.ResponseWriter, r *http.Request) {
 	var want struct {
-		Node   string `json:"node"` // empty for whoever leads
+		Node   string `json:"node"` // empty for the leader
 		Key    string `json:"key"`
 		Value  string `json:"value"`
 		Read   bool   `json:"read"`
 		Delete bool   `json:"delete"`
 	}
-	if !read(w, r, &want) {
+	if !readJSON(w, r, &want) {
 		return
 	}
 	var err error
 	switch {
 	case want.Key == "":
 		err = errors.New("name a key")
-	case len(want.Key) > longestKey:
-		err = fmt.Errorf("a key has at most %d bytes here", longestKey)
-	case len(want.Value) > longestValue:
-		err = fmt.Errorf("a value has at most %d bytes here", longestValue)
-	case !want.Read && h.cluster.Stored() > mostStored:
+	case len(want.Key) > maxKey:
+		err = fmt.Errorf("a key has at most %d bytes here", maxKey)
+	case len(want.Value) > maxValue:
+		err = fmt.Errorf("a value has at most %d bytes here", maxValue)
+	case !want.Read && h.cluster.Stored() > maxStored:
 		err = errors.New("the demo has no more room: begin a new cluster")
 	}
 	if err != nil {
-		refuse(w, http.StatusBadRequest, err)
+		writeError(w, http.StatusBadRequest, err)
 		return
 	}
 	select {
 	case h.requests <- struct{}{}:
 		defer func() { <-h.requests }()
 	default:
-		refuse(w, http.StatusTooManyRequests, errors.New("many requests wait for an answer: wait, too"))
+		writeError(w, http.StatusTooManyRequests, errors.New("many requests wait for an answer: wait, too"))
 		return
 	}
 	switch {
 	case want.Read:
-		answer(w, http.StatusOK, h.cluster.Read(r.Context(), want.Node, want.Key))
+		writeJSON(w, http.StatusOK, h.cluster.Read(r.Context(), want.Node, want.Key))
 	case want.Delete:
-		answer(w, http.StatusOK, h.cluster.Write(r.Context(), want.Node, want.Key, nil))
+		writeJSON(w, http.StatusOK, h.cluster.Write(r.Context(), want.Node, want.Key, nil))
 	default:
-		answer(w, http.StatusOK, h.cluster.Write(r.Context(), want.Node, want.Key, &want.Value))
+		writeJSON(w, http.StatusOK, h.cluster.Write(r.Context(), want.Node, want.Key, &want.Value))
 	}
 }

@@ -1,7 +1,7 @@
-// Package demo serves a page that shows a real cluster at work, and lets people damage it: keyval
-// demo. The cluster is that of [cluster], what happens there is kept by [recording], and
-// [scenes] are guided tours through it.
+// Package demo implements keyval demo: a page that shows a real cluster at work and lets the
+// user inject faults. Package [cluster] runs the nodes, [recording] keeps their events, and
+// [scenes] provides guided tours.
 //
-// The page reads the recording as a stream of events, and sends what its user wants done as small
-// JSON requests. It works on this machine alone, and only the page itself may change anything.
+// The page reads the recording as an event stream and sends the user's actions as small JSON
+// requests. It works only on this machine, and only the page itself may make changes.
 package demo

@@ -25,24 +25,24 @@ import (
 var page embed.FS
 
 const (
-	longestRequest = 30 * time.Second // a client's, in the slowest cluster
-	mostBody       = 16 << 10         // bytes
-	mostRequests   = 16               // of clients at a time
+	longestRequest = 30 * time.Second // the longest client request in the slowest cluster
+	maxBody        = 16 << 10         // bytes
+	maxRequests    = 16               // concurrent client requests
 )
 
 // policy lets the page load its own files, and nothing else.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-// handler serves the page and what it asks for.
+// handler serves the page and its requests.
 type handler struct {
 	cluster *cluster.Cluster
 	record  *recording.Recorder
 	player  *scenes.Player
-	hosts   hostcheck.Names // that the demo was told to serve
+	hosts   hostcheck.Names // the host names to serve
 	routes  *http.ServeMux
 
-	requests   chan struct{} // one for each client's request that waits
-	streams    chan struct{} // one for each stream of events
+	requests   chan struct{} // semaphore for client requests
+	streams    chan struct{} // semaphore for event streams
 	ending     context.Context
 	endStreams context.CancelFunc
 }
@@ -50,7 +50,7 @@ type handler struct {
 func newHandler(c *cluster.Cluster, record *recording.Recorder, host string) *handler {
 	h := &handler{
 		cluster: c, record: record, player: scenes.NewPlayer(c, record), hosts: hostcheck.Names{host}, routes: http.NewServeMux(),
-		requests: make(chan struct{}, mostRequests), streams: make(chan struct{}, mostStreams),
+		requests: make(chan struct{}, maxRequests), streams: make(chan struct{}, maxStreams),
 	}
 	h.ending, h.endStreams = context.WithCancel(context.Background())
 	files, err := fs.Sub(page, "page")
@@ -59,11 +59,11 @@ func newHandler(c *cluster.Cluster, record *recording.Recorder, host string) *ha
 	}
 	h.routes.Handle("GET /", ui.Files(files, ui.Assets()))
 	h.routes.HandleFunc("GET /events", h.events)
-	h.routes.HandleFunc("GET /scenes", func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, scenes.All()) })
+	h.routes.HandleFunc("GET /scenes", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, scenes.All()) })
 	h.routes.HandleFunc("POST /scene", h.playScene)
 	h.routes.HandleFunc("POST /nodes/{id}", h.changeNode)
 	h.routes.HandleFunc("POST /links", h.changeLink)
-	h.routes.HandleFunc("POST /mend", h.mend)
+	h.routes.HandleFunc("POST /mend", h.heal)
 	h.routes.HandleFunc("POST /cluster", h.changeCluster)
 	h.routes.HandleFunc("POST /requests", h.request)
 	return h
@@ -85,19 +85,20 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
 	switch {
 	case !h.hosts.Allow(r.Host): // DNS rebinding; only browsers use the demo
-		refuse(w, http.StatusMisdirectedRequest, fmt.Errorf("the demo is not at %q: open the address that it has printed", r.Host))
+		writeError(w, http.StatusMisdirectedRequest, fmt.Errorf("the demo is not at %q: open the address that it has printed", r.Host))
 	case !reads && !fromPage(r):
-		refuse(w, http.StatusForbidden, errors.New("only the page of the demo may change something"))
+		writeError(w, http.StatusForbidden, errors.New("only the page of the demo may change something"))
 	case strings.HasPrefix(r.URL.Path, "/events") && fromElsewhere(r):
-		refuse(w, http.StatusForbidden, errors.New("only the page of the demo may read this"))
+		writeError(w, http.StatusForbidden, errors.New("only the page of the demo may read this"))
 	default:
-		r.Body = http.MaxBytesReader(w, r.Body, mostBody)
+		r.Body = http.MaxBytesReader(w, r.Body, maxBody)
 		h.routes.ServeHTTP(w, r)
 	}
 }
 
-// read reads the JSON object of a request, and answers itself if it is none.
-func read(w http.ResponseWriter, r *http.Request, to any) bool {
+// readJSON decodes a request's JSON object. If that fails, it writes the error response and
+// returns false.
+func readJSON(w http.ResponseWriter, r *http.Request, to any) bool {
 	d := json.NewDecoder(r.Body)
 	d.DisallowUnknownFields()
 	err := d.Decode(to)
@@ -111,44 +112,44 @@ func read(w http.ResponseWriter, r *http.Request, to any) bool {
 	if errors.As(err, new(*http.MaxBytesError)) {
 		status = http.StatusRequestEntityTooLarge
 	}
-	refuse(w, status, fmt.Errorf("the request is not understood: %w", err))
+	writeError(w, status, fmt.Errorf("the request is not understood: %w", err))
 	return false
 }
 
-func refuse(w http.ResponseWriter, status int, why error) {
-	answer(w, status, map[string]string{"error": why.Error()})
+func writeError(w http.ResponseWriter, status int, why error) {
+	writeJSON(w, status, map[string]string{"error": why.Error()})
 }
 
-func answer(w http.ResponseWriter, status int, what any) {
+func writeJSON(w http.ResponseWriter, status int, what any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(what) // whoever is gone misses nothing
+	_ = json.NewEncoder(w).Encode(what) // the client may have left
 }
 
-// done answers what became of a change.
-func done(w http.ResponseWriter, err error) {
+// writeResult responds with the outcome of a change.
+func writeResult(w http.ResponseWriter, err error) {
 	switch {
 	case err == nil:
-		answer(w, http.StatusOK, struct{}{})
+		writeJSON(w, http.StatusOK, struct{}{})
 	case errors.Is(err, cluster.ErrNoNode), errors.Is(err, scenes.ErrNoScene):
-		refuse(w, http.StatusNotFound, err)
+		writeError(w, http.StatusNotFound, err)
 	case errors.Is(err, cluster.ErrRuns), errors.Is(err, cluster.ErrStopped):
-		refuse(w, http.StatusConflict, err)
+		writeError(w, http.StatusConflict, err)
 	default:
-		refuse(w, http.StatusBadRequest, err)
+		writeError(w, http.StatusBadRequest, err)
 	}
 }
 
-// A browser sends requests for any page that its user has open, also to this machine. So the page
-// of another site must neither change anything here nor read what is kept.
+// A browser sends requests on behalf of any open page, even to this machine. Pages of other sites
+// must not be able to change anything here or read the recording.
 
-// fromElsewhere says whether a browser sends the request for another site's page.
+// fromElsewhere reports whether a browser sends the request for another site's page.
 func fromElsewhere(r *http.Request) bool {
 	site := r.Header.Get("Sec-Fetch-Site")
 	return site != "" && site != "same-origin" && site != "none"
 }
 
-// fromPage says whether the page itself sends the request. Browsers name the origin of all that may
+// fromPage reports whether the page itself sends the request. Browsers name the origin of all that may
 // change something.
 func fromPage(r *http.Request) bool {
 	origin, err := url.Parse(r.Header.Get("Origin"))
@@ -156,20 +157,19 @@ func fromPage(r *http.Request) bool {
 }
 
 const (
-	mostStreams  = 16
-	writeTimeout = 10 * time.Second // a page that takes nothing for so long is gone
-	sayAlive     = 15 * time.Second
+	maxStreams        = 16
+	writeTimeout      = 10 * time.Second // a page that reads nothing for this long is gone
+	keepAliveInterval = 15 * time.Second
 )
 
-// events streams the recording, as server-sent events: first what is kept, then what happens. The
-// id of each names the recording and its number there, and a browser that comes back names the last
-// one that it had.
+// events streams the recording as server-sent events: first the retained ones, then live ones.
+// Each id names the recording and a sequence number, so that a browser can resume.
 func (h *handler) events(w http.ResponseWriter, r *http.Request) {
 	select {
 	case h.streams <- struct{}{}:
 		defer func() { <-h.streams }()
 	default:
-		refuse(w, http.StatusServiceUnavailable, errors.New("the demo is open in too many windows: close one"))
+		writeError(w, http.StatusServiceUnavailable, errors.New("the demo is open in too many windows: close one"))
 		return
 	}
 	w.Header().Set("Content-Type", "text/event-stream")
@@ -177,7 +177,7 @@ func (h *handler) events(w http.ResponseWriter, r *http.Request) {
 	to := http.NewResponseController(w)
 	defer func() { _ = to.SetWriteDeadline(time.Now().Add(writeTimeout)) }() // for the end of the response
 	last := h.lastSeen(r.Header.Get("Last-Event-ID"))
-	alive := time.NewTicker(sayAlive)
+	alive := time.NewTicker(keepAliveInterval)
 	defer alive.Stop()
 	for {
 		_ = to.SetWriteDeadline(time.Now().Add(writeTimeout)) // a writer without deadlines, as in tests, needs none
@@ -208,7 +208,7 @@ func (h *handler) events(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// lastSeen is the number of an event of this recording, or 0.
+// lastSeen returns the sequence number in an event id of this recording, or 0.
 func (h *handler) lastSeen(id string) uint64 {
 	number, ok := strings.CutPrefix(id, h.record.Run()+"-")
 	if !ok {

@@ -13,21 +13,22 @@ import (
 	"github.com/forkbikash/keyval/core/httpapi"
 )
 
-// DefaultAddr is where the page is served if nobody says otherwise.
+// DefaultAddr is the default address of the page.
 const DefaultAddr = "localhost:11080"
 
 const (
-	mostConns    = 64
-	stopPatience = 2 * time.Second
+	maxConns        = 64
+	shutdownTimeout = 2 * time.Second
 )
 
-// Config is what the demo runs with.
+// Config configures the demo.
 type Config struct {
-	Addr  string // host:port; port 0 is any that is free
+	Addr  string // host:port; port 0 picks a free port
 	Setup cluster.Setup
 }
 
-// Serve starts a cluster, and serves its page until ctx ends. Ready is told the page's URL.
+// Serve starts a cluster and serves its page until ctx ends. It calls ready with the page's
+// URL.
 func Serve(ctx context.Context, cfg Config, log *slog.Logger, ready func(url string)) error {
 	listener, err := net.Listen("tcp", cfg.Addr)
 	if err != nil {
@@ -40,10 +41,10 @@ func Serve(ctx context.Context, cfg Config, log *slog.Logger, ready func(url str
 		return fmt.Errorf("start the cluster: %w", err)
 	}
 	defer c.Close()
-	host, _, _ := net.SplitHostPort(cfg.Addr) // it was listened at
+	host, _, _ := net.SplitHostPort(cfg.Addr) // Listen has accepted it
 	h := newHandler(c, record, host)
 	defer h.close()
-	server := httpapi.NewServer(h, httpapi.Options{RequestTimeout: longestRequest, MaxConns: mostConns, Logger: log})
+	server := httpapi.NewServer(h, httpapi.Options{RequestTimeout: longestRequest, MaxConns: maxConns, Logger: log})
 	server.RegisterOnShutdown(h.endStreams)
 	ended := make(chan error, 1)
 	go func() { ended <- server.Serve(listener) }()
@@ -53,7 +54,7 @@ func Serve(ctx context.Context, cfg Config, log *slog.Logger, ready func(url str
 		return fmt.Errorf("serve the page: %w", err)
 	case <-ctx.Done():
 	}
-	within, cancel := context.WithTimeout(context.Background(), stopPatience)
+	within, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()
 	if err := server.Shutdown(within); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("stop serving: %w", err)
@@ -61,7 +62,7 @@ func Serve(ctx context.Context, cfg Config, log *slog.Logger, ready func(url str
 	return server.Close()
 }
 
-// urlOf is how a browser on this machine reaches the page.
+// urlOf returns the URL at which a browser on this machine reaches the page.
 func urlOf(at net.Addr, host string) string {
 	_, port, _ := net.SplitHostPort(at.String())
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {

@@ -14,9 +14,10 @@ import (
 	"github.com/forkbikash/keyval/core/audit"
 )
 
-// manages says whether a method is to change something else than data. What it changes is written to
-// the audit log, as over HTTP. Authenticate writes for itself: not every call makes a token.
-func manages(method string) bool {
+// isAdmin reports whether a method changes something other than data. Such changes go to the
+// audit log, as over HTTP. Authenticate logs for itself, because not every call creates a
+// token.
+func isAdmin(method string) bool {
 	switch method[strings.LastIndexByte(method, '/')+1:] {
 	case "AuthEnable", "AuthDisable", "UserAdd", "UserDelete", "UserChangePassword", "UserGrantRole", "UserRevokeRole",
 		"RoleAdd", "RoleDelete", "RoleGrantPermission", "RoleRevokePermission",
@@ -26,30 +27,30 @@ func manages(method string) bool {
 	return false
 }
 
-// requestOf is how the audit log names a method.
+// requestOf returns the name of a method in the audit log.
 func requestOf(method string) string { return "gRPC " + method }
 
-// audit writes down a call that was refused, or that was to change who may do what, who belongs to the
-// cluster, or a setting.
+// audit logs a call that was refused, or that tried to change permissions, membership or a
+// setting.
 func (s *Server) audit(ctx context.Context, c *Caller, method string, request any, err error) {
-	managed := manages(method)
+	managed := isAdmin(method)
 	if err == nil && !managed {
 		return
 	}
-	if c == s.anybody {
-		c = s.HTTP.CallerOf(shownBy(ctx))
+	if c == s.anonymous {
+		c = s.HTTP.CallerOf(asHTTPRequest(ctx))
 	}
 	e := audit.Event{Request: requestOf(method), Status: httpStatus(err)}
 	switch text := status.Convert(err); {
 	case err == nil:
 		e.Kind = audit.Changed
-	case is(err, rpctypes.ErrGRPCAuthFailed), text.Code() == codes.Unauthenticated:
+	case sameStatus(err, rpctypes.ErrGRPCAuthFailed), text.Code() == codes.Unauthenticated:
 		e.Kind = audit.LoginFailed
-	case text.Code() == codes.PermissionDenied, is(err, rpctypes.ErrGRPCUserEmpty) && method != "/etcdserverpb.Auth/UserAdd", text.Code() == codes.ResourceExhausted && !strings.HasPrefix(text.Message(), "etcdserver: "):
+	case text.Code() == codes.PermissionDenied, sameStatus(err, rpctypes.ErrGRPCUserEmpty) && method != "/etcdserverpb.Auth/UserAdd", text.Code() == codes.ResourceExhausted && !strings.HasPrefix(text.Message(), "etcdserver: "):
 		e.Kind = audit.Refused
 	case !managed:
 		return
-	case is(err, rpctypes.ErrGRPCTimeoutDueToLeaderFail): // which says that it may have
+	case sameStatus(err, rpctypes.ErrGRPCTimeoutDueToLeaderFail): // the change may have been applied
 		e.Kind = audit.Changed
 	default:
 		e.Kind = audit.NotChanged
@@ -57,33 +58,33 @@ func (s *Server) audit(ctx context.Context, c *Caller, method string, request an
 	if err != nil {
 		e.Code = status.Code(err).String()
 	}
-	// What is malformed may have anything anywhere.
+	// A malformed request may have secrets in any field.
 	if m, ok := request.(proto.Message); ok && managed && status.Code(err) != codes.InvalidArgument {
 		e.Details = detailsOf(m.ProtoReflect())
 	}
 	c.Audit(e)
 }
 
-// is compares as clients do.
-func is(err, with error) bool {
+// sameStatus compares errors as clients do, by code and message.
+func sameStatus(err, with error) bool {
 	return status.Code(err) == status.Code(with) && status.Convert(err).Message() == status.Convert(with).Message()
 }
 
-// told are the fields that are no secrets. Any other may be one.
-var told = map[protoreflect.Name]bool{
+// auditedFields are the fields that are known not to be secret.
+var auditedFields = map[protoreflect.Name]bool{
 	"name": true, "user": true, "role": true, "perm": true, "permType": true, "key": true, "range_end": true,
 	"ID": true, "peerURLs": true, "isLearner": true, "targetID": true, "revision": true,
 }
 
-// maxDetail is how much of a field is written down, in bytes.
+// maxDetail limits how much of a field is logged, in bytes.
 const maxDetail = 256
 
-// detailsOf has what a request says that is no secret.
+// detailsOf returns the fields of a request that are safe to log.
 func detailsOf(m protoreflect.Message) slog.Value {
 	var all []slog.Attr
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {
-		case !told[f.Name()]:
+		case !auditedFields[f.Name()]:
 		case f.IsList():
 			for i := range v.List().Len() {
 				all = append(all, detail(f, v.List().Get(i).String()))

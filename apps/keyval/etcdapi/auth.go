@@ -19,7 +19,7 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// changeAccess has the leader change who may do what, and returns the header of the answer.
+// changeAccess proposes a change to the access rules and returns the response header.
 func (s *Server) changeAccess(ctx context.Context, c *commandpb.Command) (*pb.ResponseHeader, error) {
 	result, err := s.propose(ctx, c)
 	if err != nil {
@@ -28,7 +28,7 @@ func (s *Server) changeAccess(ctx context.Context, c *commandpb.Command) (*pb.Re
 	return s.header(result.Revision), nil
 }
 
-// currentRules are those that hold when a client asks for them.
+// currentRules returns the access rules after a linearizable read barrier.
 func (s *Server) currentRules(ctx context.Context) (*access.Rules, *pb.ResponseHeader, error) {
 	if err := s.barrier(ctx, false); err != nil {
 		return nil, nil, err
@@ -36,9 +36,10 @@ func (s *Server) currentRules(ctx context.Context) (*access.Rules, *pb.ResponseH
 	return s.node.Access(), s.header(s.node.Revision()), nil
 }
 
-// AuthEnable implements pb.AuthServer. Everybody who does not know better calls the first user root.
+// AuthEnable implements pb.AuthServer. If no user has the root role, its errors assume etcd's
+// convention that the first user is called root.
 func (s *Server) AuthEnable(ctx context.Context, _ *pb.AuthEnableRequest) (*pb.AuthEnableResponse, error) {
-	if err := s.leads(); err != nil {
+	if err := s.requireLeadership(); err != nil {
 		return nil, err
 	}
 	rules := s.node.Access()
@@ -86,16 +87,16 @@ func (s *Server) AuthStatus(ctx context.Context, _ *pb.AuthStatusRequest) (*pb.A
 
 const (
 	authenticateCall = "/etcdserverpb.Auth/Authenticate"
-	// tokenLasts is as long as a login over HTTP does. Not every client logs in again by itself.
-	tokenLasts = 30 * 24 * time.Hour
-	// tokenName says in a list of tokens where one comes from.
+	// tokenTTL matches a login over HTTP. Not every client logs in again automatically.
+	tokenTTL = 30 * 24 * time.Hour
+	// tokenName identifies these tokens in token listings.
 	tokenName = "etcd client"
 )
 
-// issued are the tokens that this node has got for its clients, by the ids of users. Programs such as
-// etcdctl log in for each call, and a user has a bounded number of logins: they share one until half
-// of its time is over.
-type issued struct {
+// tokenCache holds the tokens that this node has obtained for its clients, by user id.
+// Programs such as etcdctl log in for each call, and a user's logins are limited, so they
+// share one token for the first half of its lifetime.
+type tokenCache struct {
 	making singleflight.Group
 	mu     sync.Mutex
 	of     map[uint64]issuedToken
@@ -107,8 +108,8 @@ type issuedToken struct {
 	until time.Time
 }
 
-// find returns the token of a user that is still good.
-func (i *issued) find(rules *access.Rules, user uint64) string {
+// find returns a user's cached token if it is still valid, or "".
+func (i *tokenCache) find(rules *access.Rules, user uint64) string {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	t := i.of[user]
@@ -119,7 +120,7 @@ func (i *issued) find(rules *access.Rules, user uint64) string {
 	return t.text
 }
 
-func (i *issued) add(user uint64, text string) {
+func (i *tokenCache) add(user uint64, text string) {
 	id, _, ok := credentials.ParseToken(text)
 	if !ok {
 		return
@@ -129,11 +130,11 @@ func (i *issued) add(user uint64, text string) {
 	if i.of == nil {
 		i.of = map[uint64]issuedToken{}
 	}
-	i.of[user] = issuedToken{id, text, time.Now().Add(tokenLasts / 2)}
+	i.of[user] = issuedToken{id, text, time.Now().Add(tokenTTL / 2)}
 }
 
-// Authenticate implements pb.AuthServer. The password is checked at the node that the client talks to:
-// those who guess are slowed down by where they are.
+// Authenticate implements pb.AuthServer. The node that the client is connected to checks the
+// password, so that guessing is throttled by the client's address.
 func (s *Server) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
 	if !s.node.Access().Enforced() {
 		if err := s.barrier(ctx, false); err != nil {
@@ -155,7 +156,7 @@ func (s *Server) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*
 		return nil, err
 	}
 	// Many clients that start together share one token, too.
-	made := s.issued.making.DoChan(strconv.FormatUint(u.ID(), 10), func() (any, error) {
+	made := s.tokens.making.DoChan(strconv.FormatUint(u.ID(), 10), func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.Timeout)
 		defer cancel()
 		return s.tokenOf(withCaller(ctx, as), u, r)
@@ -171,31 +172,31 @@ func (s *Server) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*
 	}
 }
 
-// tokenOf is the one that this node has got for a user, or a new one.
+// tokenOf returns the user's cached token, or a new one.
 func (s *Server) tokenOf(ctx context.Context, u *access.User, r *pb.AuthenticateRequest) (string, error) {
-	if text := s.issued.find(s.node.Access(), u.ID()); text != "" {
+	if text := s.tokens.find(s.node.Access(), u.ID()); text != "" {
 		return text, nil
 	}
 	text, err := s.issue(ctx, u, r)
 	if err != nil {
 		return "", err
 	}
-	s.issued.add(u.ID(), text)
+	s.tokens.add(u.ID(), text)
 	callerIn(ctx).Audit(audit.Event{Kind: audit.Changed, Request: requestOf(authenticateCall), Status: httpStatus(nil)})
 	return text, nil
 }
 
-// issue has the leader make a token for whoever calls.
+// issue creates a token for the caller through the leader.
 func (s *Server) issue(ctx context.Context, u *access.User, r *pb.AuthenticateRequest) (string, error) {
 	secret, hash := credentials.NewSecret()
 	now := time.Now()
 	result, err := s.propose(ctx, command.AddToken(&commandpb.Token{
 		User: u.ID(), Kind: commandpb.Token_KIND_LOGIN, Name: tokenName, SecretHash: hash,
-		CreatedMs: now.UnixMilli(), EndsMs: now.Add(tokenLasts).UnixMilli(),
+		CreatedMs: now.UnixMilli(), EndsMs: now.Add(tokenTTL).UnixMilli(),
 	}))
 	var moved *node.NotLeaderError
 	if errors.As(err, &moved) && !callerIn(ctx).Forwarded() {
-		answer, err := s.atLeader(ctx, moved.Leader, authenticateCall, r)
+		answer, err := s.forward(ctx, moved.Leader, authenticateCall, r)
 		if err != nil {
 			return "", err
 		}

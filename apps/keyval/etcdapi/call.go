@@ -26,22 +26,22 @@ import (
 	"github.com/forkbikash/keyval/core/ratelimit"
 )
 
-// method is a call that has one answer.
+// method is a unary gRPC method.
 type method struct {
 	name    string // such as /etcdserverpb.KV/Put
-	by      any    // who implements its service
+	impl    any    // the implementation of its service
 	handler grpc.MethodHandler
 	answer  protoreflect.MessageType
 }
 
-// unary serves a call of a client.
+// unary is the interceptor for unary calls.
 func (s *Server) unary(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (answer any, err error) {
 	if s.Observe != nil {
 		defer func(began time.Time) { s.Observe(info.FullMethod, httpStatus(err), time.Since(began)) }(time.Now())
 	}
 	c := s.callerOf(ctx)
-	if lasting[info.FullMethod] {
-		c = s.HTTP.CallerOf(shownBy(ctx)) // rights may be enforced before it ends
+	if longLived[info.FullMethod] {
+		c = s.HTTP.CallerOf(asHTTPRequest(ctx)) // authentication may be enabled before the call ends
 	}
 	defer func() { s.audit(ctx, c, info.FullMethod, request, err) }()
 	place, err := c.Begin(kindOf(info.FullMethod))
@@ -53,16 +53,16 @@ func (s *Server) unary(ctx context.Context, request any, info *grpc.UnaryServerI
 		return nil, err
 	}
 	ctx = withCaller(ctx, c)
-	if !lasting[info.FullMethod] {
+	if !longLived[info.FullMethod] {
 		return s.serve(ctx, info.FullMethod, request, handler)
 	}
-	ctx, end, errorOf := s.last(ctx, info.FullMethod)
+	ctx, end, errorOf := s.supervise(ctx, info.FullMethod)
 	defer end()
 	answer, err = handler(ctx, request)
 	return answer, errorOf(err)
 }
 
-// needsLeader refuses a client that requires a leader while this node knows none.
+// needsLeader refuses a client that requires a leader while this node knows of none.
 func (s *Server) needsLeader(ctx context.Context) error {
 	if !requiresLeader(ctx) {
 		return nil
@@ -73,11 +73,11 @@ func (s *Server) needsLeader(ctx context.Context) error {
 	return nil
 }
 
-// electionPause is between two looks whether there is a leader.
+// electionPause is the interval between checks for a leader.
 const electionPause = 10 * time.Millisecond
 
-// serve has a request carried out here, or by the leader if only that can. As etcd does, it waits
-// while there is none. What may have had an effect is never sent again.
+// serve handles a request locally, or forwards it if only the leader can handle it. Like etcd,
+// it waits while there is no leader. It never retries a request that may have had an effect.
 func (s *Server) serve(ctx context.Context, name string, request any, handler grpc.UnaryHandler) (any, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
@@ -89,7 +89,7 @@ func (s *Server) serve(ctx context.Context, name string, request any, handler gr
 		}
 		var moved *node.NotLeaderError
 		if errors.As(err, &moved) && !errors.Is(err, node.ErrUnknownOutcome) && !callerIn(ctx).Forwarded() {
-			answer, err = s.atLeader(ctx, moved.Leader, name, request.(proto.Message))
+			answer, err = s.forward(ctx, moved.Leader, name, request.(proto.Message))
 		}
 		if err == nil {
 			return answer, nil
@@ -105,7 +105,7 @@ func (s *Server) serve(ctx context.Context, name string, request any, handler gr
 	}
 }
 
-// noLeader says whether nothing happened, and another node may soon do what was asked for.
+// noLeader reports whether the request had no effect and a new leader may serve it soon.
 func noLeader(err error) bool {
 	if errors.Is(err, node.ErrUnknownOutcome) {
 		return false
@@ -114,10 +114,10 @@ func noLeader(err error) bool {
 		errors.As(err, new(*node.NotLeaderError)) || errors.As(err, new(*leaderlink.NotServedError))
 }
 
-// outOfTime is the error of a call that had to wait for too long. A client whose own time is over
-// finds out by itself.
+// outOfTime returns the error for a call that waited too long. A client whose own deadline has
+// passed notices that itself.
 func outOfTime(ctx context.Context) error {
-	if why := context.Cause(ctx); errors.As(why, new(*access.DeniedError)) { // see while
+	if why := context.Cause(ctx); errors.As(why, new(*access.DeniedError)) { // see whileAllowed
 		return why
 	}
 	if errors.Is(ctx.Err(), context.Canceled) {
@@ -126,8 +126,8 @@ func outOfTime(ctx context.Context) error {
 	return rpctypes.ErrGRPCTimeout
 }
 
-// atLeader has the leader serve a request. Its answer, and its error, are those of the call.
-func (s *Server) atLeader(ctx context.Context, leader node.Peer, name string, request proto.Message) (proto.Message, error) {
+// forward sends a request to the leader and returns the leader's response or error.
+func (s *Server) forward(ctx context.Context, leader node.Peer, name string, request proto.Message) (proto.Message, error) {
 	body, err := proto.Marshal(request)
 	if err != nil {
 		return nil, err
@@ -142,21 +142,22 @@ func (s *Server) atLeader(ctx context.Context, leader node.Peer, name string, re
 			return nil, err
 		}
 		if why.GetMessage() == status.Convert(rpctypes.ErrGRPCNoLeader).Message() {
-			return nil, node.ErrNoLeader // it led until now
+			return nil, node.ErrNoLeader // it has just lost leadership
 		}
 		return nil, status.ErrorProto(&why)
 	}
 	if strings.HasPrefix(name, "/etcdserverpb.Auth/") {
-		// It has changed who may do what, and here the client goes on. It is told so even if there is no leader now.
+		// The access rules have changed, and the client's next call comes to this node. Report
+		// success even if there is no leader now.
 		_ = s.barrier(ctx, false)
 	}
 	answer := s.methods[name].answer.New().Interface()
 	return answer, proto.Unmarshal(reply, answer)
 }
 
-// Call serves what a follower passes on: see [httpapi.Options].
+// Call serves a call that a follower has forwarded: see [httpapi.Options].
 func (s *Server) Call(ctx context.Context, from *Caller, name string, request []byte) (reply []byte, refused bool) {
-	answer, err := s.passedOn(withCaller(ctx, from), name, request)
+	answer, err := s.serveForwarded(withCaller(ctx, from), name, request)
 	if err == nil {
 		reply, err = proto.Marshal(answer)
 	}
@@ -166,13 +167,13 @@ func (s *Server) Call(ctx context.Context, from *Caller, name string, request []
 	return reply, err != nil
 }
 
-func (s *Server) passedOn(ctx context.Context, name string, request []byte) (proto.Message, error) {
+func (s *Server) serveForwarded(ctx context.Context, name string, request []byte) (proto.Message, error) {
 	m := s.methods[name]
 	if m == nil {
 		return nil, status.Errorf(codes.Unimplemented, "the leader, %s, does not know the call %s: is it an older release?", s.node.ID(), name)
 	}
 	decode := func(into any) error { return proto.Unmarshal(request, into.(proto.Message)) }
-	answer, err := m.handler(m.by, ctx, decode, func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	answer, err := m.handler(m.impl, ctx, decode, func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 		return s.serve(ctx, name, request, handler)
 	})
 	if err != nil {
@@ -181,7 +182,7 @@ func (s *Server) passedOn(ctx context.Context, name string, request []byte) (pro
 	return answer.(proto.Message), nil
 }
 
-// httpStatus is the HTTP status that stands for the code of an error.
+// httpStatus returns the HTTP status for an error's gRPC code.
 func httpStatus(err error) int {
 	switch status.Code(err) {
 	case codes.OK:
@@ -205,17 +206,17 @@ func httpStatus(err error) int {
 	case codes.DeadlineExceeded:
 		return http.StatusGatewayTimeout
 	case codes.Canceled:
-		return 499 // the client has left, in nginx's words
+		return 499 // nginx's code for a client that disconnected
 	}
 	return http.StatusInternalServerError
 }
 
-// stream serves a call that has many answers, or many requests.
+// stream is the interceptor for streaming calls.
 func (s *Server) stream(by any, on grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
 	if s.Observe != nil {
 		defer func(began time.Time) { s.Observe(info.FullMethod, httpStatus(err), time.Since(began)) }(time.Now())
 	}
-	c := s.HTTP.CallerOf(shownBy(on.Context())) // rights may be enforced before it ends
+	c := s.HTTP.CallerOf(asHTTPRequest(on.Context())) // authentication may be enabled before the stream ends
 	defer func() { s.audit(on.Context(), c, info.FullMethod, nil, err) }()
 	place, err := c.Begin(kindOf(info.FullMethod))
 	if err != nil {
@@ -229,13 +230,13 @@ func (s *Server) stream(by any, on grpc.ServerStream, info *grpc.StreamServerInf
 	if err := s.admitStream(ctx, info.FullMethod); err != nil {
 		return asStatus(err)
 	}
-	ctx, end, errorOf := s.last(ctx, info.FullMethod)
+	ctx, end, errorOf := s.supervise(ctx, info.FullMethod)
 	defer end()
 	return errorOf(handler(by, calledStream{on, ctx}))
 }
 
-// admitStream checks who opens a stream. It waits while this node's rules are outdated. After a timeout,
-// clients try again, perhaps at another node.
+// admitStream authorizes a new stream. It waits while this node's rules are outdated. After a
+// timeout, clients retry, perhaps on another node.
 func (s *Server) admitStream(ctx context.Context, method string) error {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
@@ -252,7 +253,7 @@ func (s *Server) admitStream(ctx context.Context, method string) error {
 	}
 }
 
-// calledStream is a stream that knows who called.
+// calledStream is a stream whose context carries the caller.
 type calledStream struct {
 	grpc.ServerStream
 	ctx context.Context
@@ -261,9 +262,9 @@ type calledStream struct {
 // Context implements grpc.ServerStream.
 func (s calledStream) Context() context.Context { return s.ctx }
 
-// lasting are the calls that go on for as long as their clients like. Among the limits they have the
-// places of watches, and nothing bounds their time.
-var lasting = map[string]bool{
+// longLived lists the calls that run for as long as their clients want. They count as watches
+// for the limits, and have no timeout.
+var longLived = map[string]bool{
 	pb.Watch_Watch_FullMethodName: true,
 	renewCall:                     true,
 
@@ -274,21 +275,21 @@ var lasting = map[string]bool{
 	v3electionpb.Election_Observe_FullMethodName:  true,
 }
 
-// Lasts says whether a call goes on for as long as its client likes.
-func Lasts(method string) bool { return lasting[method] }
+// Lasts reports whether a call runs for as long as its client wants.
+func Lasts(method string) bool { return longLived[method] }
 
 func kindOf(call string) ratelimit.Kind {
-	if lasting[call] {
+	if longLived[call] {
 		return ratelimit.Watch
 	}
 	return ratelimit.Request
 }
 
 const (
-	// A client that wants a leader is sent away once this node has known none at so many looks in a
-	// row: to come back costs it more than to wait for an election.
-	leaderLook  = time.Second
-	leaderLooks = 3
+	// A call that requires a leader ends after this many consecutive checks found none.
+	// Reconnecting costs the client more than waiting out an election.
+	leaderCheckInterval = time.Second
+	maxLeaderMisses     = 3
 )
 
 // requiresLeader reports whether the client accepts answers only while the node knows a leader.
@@ -297,19 +298,20 @@ func requiresLeader(ctx context.Context) bool {
 	return len(values) > 0 && values[0] == rpctypes.MetadataHasLeader
 }
 
-// last returns the context of a stream or a lasting call, and what maps its error. It ends when the
-// caller loses access. That of a lasting call also ends when this node stops, or has no leader for too
-// long and the client wants one: then clients go on at another node.
-func (s *Server) last(ctx context.Context, method string) (lasts context.Context, end func(), errorOf func(error) error) {
+// supervise returns the context for a stream or a long-lived call, and a function that maps
+// its error. The context ends when the caller loses access. For a long-lived call it also ends
+// when this node stops, or has had no leader for too long and the client requires one; the
+// client then moves to another node.
+func (s *Server) supervise(ctx context.Context, method string) (lasts context.Context, end func(), errorOf func(error) error) {
 	lasts, cancel := context.WithCancelCause(ctx)
 	stop, unguard := func() bool { return false }, func() {}
-	if lasting[method] {
+	if longLived[method] {
 		stop = context.AfterFunc(s.ending, func() { cancel(rpctypes.ErrGRPCStopped) })
 		if requiresLeader(ctx) {
-			time.AfterFunc(leaderLook, func() { s.lookForLeader(lasts, cancel, 0) })
+			time.AfterFunc(leaderCheckInterval, func() { s.checkLeader(lasts, cancel, 0) })
 		}
 	}
-	if r := rules[method]; !r.anybody {
+	if r := rules[method]; !r.public {
 		unguard = callerIn(ctx).Guard(r.allows, func(why error) { cancel(lostAccess(why)) })
 	}
 	end = func() {
@@ -325,9 +327,9 @@ func (s *Server) last(ctx context.Context, method string) (lasts context.Context
 	}
 }
 
-// while returns a context that ends when the caller's permissions no longer meet a condition. Its
-// cause says why. All other losses of access are left to the guard of the call.
-func while(ctx context.Context, may func(*access.User) error) (_ context.Context, end func()) {
+// whileAllowed returns a context that ends when the caller's permissions no longer pass a
+// check; its cause says why. The call's own guard handles every other loss of access.
+func whileAllowed(ctx context.Context, may func(*access.User) error) (_ context.Context, end func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	unguard := callerIn(ctx).Guard(may, func(why error) {
 		if errors.As(why, new(*access.DeniedError)) {
@@ -340,8 +342,9 @@ func while(ctx context.Context, may func(*access.User) error) (_ context.Context
 	}
 }
 
-// lostAccess is the error of a call that a guard has ended. A stale node does not say "no leader":
-// etcd's Go client gives up its watches at that, and resumes them at any other Unavailable.
+// lostAccess returns the error for a call that a guard has ended. A stale node does not say
+// "no leader", because etcd's Go client abandons its watches on that error but resumes them on
+// any other Unavailable.
 func lostAccess(why error) error {
 	if errors.Is(why, node.ErrTooStale) {
 		return status.Error(codes.Unavailable, why.Error())
@@ -349,20 +352,20 @@ func lostAccess(why error) error {
 	return why
 }
 
-// lookForLeader ends a call that has seen no leader too often.
-func (s *Server) lookForLeader(ctx context.Context, end context.CancelCauseFunc, missed int) {
+// checkLeader ends a call once too many consecutive checks have found no leader.
+func (s *Server) checkLeader(ctx context.Context, end context.CancelCauseFunc, missed int) {
 	if _, known := s.node.Leader(); known {
 		missed = 0
-	} else if missed++; missed == leaderLooks {
+	} else if missed++; missed == maxLeaderMisses {
 		end(rpctypes.ErrGRPCNoLeader)
 	}
 	if ctx.Err() == nil {
-		time.AfterFunc(leaderLook, func() { s.lookForLeader(ctx, end, missed) })
+		time.AfterFunc(leaderCheckInterval, func() { s.checkLeader(ctx, end, missed) })
 	}
 }
 
-// within makes a call as a part of another, for the same client.
-func within[Q proto.Message, A any](ctx context.Context, s *Server, name string, request Q, call func(context.Context, Q) (A, error)) (answer A, err error) {
+// subcall makes a call as part of another call, for the same client.
+func subcall[Q proto.Message, A any](ctx context.Context, s *Server, name string, request Q, call func(context.Context, Q) (A, error)) (answer A, err error) {
 	got, err := s.serve(ctx, name, request, func(ctx context.Context, r any) (any, error) { return call(ctx, r.(Q)) })
 	if err != nil {
 		return answer, err
@@ -370,8 +373,7 @@ func within[Q proto.Message, A any](ctx context.Context, s *Server, name string,
 	return got.(A), nil
 }
 
-// repeat makes a call again if the leader failed before it answered. It is for what does no harm when
-// it is done twice.
+// repeat retries a call if the leader failed before it responded. The call must be idempotent.
 func repeat[A any](ctx context.Context, call func() (A, error)) (A, error) {
 	for {
 		answer, err := call()

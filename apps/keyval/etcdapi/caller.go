@@ -19,7 +19,7 @@ import (
 	"github.com/forkbikash/keyval/core/httpapi"
 )
 
-// Caller is who makes a call.
+// Caller identifies the client that makes a call.
 type Caller = httpapi.Caller
 
 type callerKey struct{}
@@ -30,16 +30,17 @@ func withCaller(ctx context.Context, c *Caller) context.Context {
 
 func callerIn(ctx context.Context) *Caller { return ctx.Value(callerKey{}).(*Caller) }
 
-// callerOf finds who makes a call. While nobody has to be known or is limited, all are the same.
+// callerOf identifies the caller. Without authentication and rate limits, all calls share one
+// anonymous caller.
 func (s *Server) callerOf(ctx context.Context) *Caller {
 	if l := s.node.Limits(); l.RequestsPerSecond == 0 && l.RequestsAtOnce == 0 && !s.node.Access().Enforced() {
-		return s.anybody
+		return s.anonymous
 	}
-	return s.HTTP.CallerOf(shownBy(ctx))
+	return s.HTTP.CallerOf(asHTTPRequest(ctx))
 }
 
-// shownBy is what a call shows of who makes it, as a request over HTTP does.
-func shownBy(ctx context.Context) *http.Request {
+// asHTTPRequest returns the address, TLS state and credentials of a call as an HTTP request.
+func asHTTPRequest(ctx context.Context) *http.Request {
 	r := &http.Request{Header: http.Header{}}
 	if p, ok := peer.FromContext(ctx); ok {
 		r.RemoteAddr = p.Addr.String()
@@ -49,7 +50,7 @@ func shownBy(ctx context.Context) *http.Request {
 	}
 	for _, name := range []string{rpctypes.TokenFieldNameGRPC, rpctypes.TokenFieldNameSwagger} {
 		if shown := metadata.ValueFromIncomingContext(ctx, name); len(shown) > 0 && shown[0] != "" {
-			if !strings.Contains(shown[0], " ") { // a token alone, as etcd has it
+			if !strings.Contains(shown[0], " ") { // a bare token, as etcd's clients send it
 				shown[0] = "Bearer " + shown[0]
 			}
 			r.Header.Set("Authorization", shown[0])
@@ -59,7 +60,7 @@ func shownBy(ctx context.Context) *http.Request {
 	return r
 }
 
-// propose has the node carry out a command for whoever calls.
+// propose proposes a command on behalf of the caller.
 func (s *Server) propose(ctx context.Context, c *commandpb.Command) (fsm.Result, error) {
 	u, err := callerIn(ctx).User(ctx)
 	if err != nil {
@@ -76,25 +77,25 @@ func (s *Server) propose(ctx context.Context, c *commandpb.Command) (fsm.Result,
 	return r, err
 }
 
-// rule says who may make a call. The zero value is for every user; the state looks at what they
-// change, and mayRead at what they read.
+// rule defines who may make a call. The zero value allows every user; the state machine
+// authorizes their writes, and mayRead their reads.
 type rule struct {
-	anybody, root bool
-	right         commandpb.Right
+	public, root bool
+	right        commandpb.Right
 }
 
-// diagnoses are the calls that operators need during an outage. They show no keys, and a node
-// checks them by the rules that it has, however old.
+// diagnoses are the calls that operators need during an outage. They reveal no keys, and a
+// node authorizes them with the rules that it has, however old.
 var diagnoses = map[string]bool{
 	"/etcdserverpb.Cluster/MemberList": true,
 	"/etcdserverpb.Maintenance/Status": true,
 	"/etcdserverpb.Maintenance/HashKV": true,
 }
 
-// admit checks the rule of a call that begins. It first makes sure that the node's rules are current.
+// admit authorizes a new call, after making sure that the node's rules are current.
 func admit(ctx context.Context, method string) error {
 	r, c := rules[method], callerIn(ctx)
-	if !r.anybody && !diagnoses[method] {
+	if !r.public && !diagnoses[method] {
 		if err := c.AwaitRules(ctx); err != nil {
 			return err
 		}
@@ -103,7 +104,7 @@ func admit(ctx context.Context, method string) error {
 }
 
 func (r rule) check(ctx context.Context, c *Caller) error {
-	if r.anybody {
+	if r.public {
 		return nil
 	}
 	return c.Allow(ctx, r.allows)
@@ -125,15 +126,15 @@ var (
 	metrics  = rule{right: commandpb.Right_RIGHT_METRICS}
 	backups  = rule{right: commandpb.Right_RIGHT_BACKUP}
 	root     = rule{root: true}
-	anybody  = rule{anybody: true}
+	public   = rule{public: true}
 )
 
-// rules are those for calls that not every user may make, or not only users. Where etcd asks for the
-// role root, a right is enough that allows the same over HTTP.
+// rules lists the calls that need more than a logged-in user, or less. Where etcd requires the
+// root role, the right that allows the same over HTTP is enough.
 var rules = map[string]rule{
-	healthpb.Health_Check_FullMethodName: anybody,
-	healthpb.Health_List_FullMethodName:  anybody,
-	healthpb.Health_Watch_FullMethodName: anybody,
+	healthpb.Health_Check_FullMethodName: public,
+	healthpb.Health_List_FullMethodName:  public,
+	healthpb.Health_Watch_FullMethodName: public,
 
 	"/etcdserverpb.KV/Compact": settings,
 
@@ -149,8 +150,8 @@ var rules = map[string]rule{
 	"/etcdserverpb.Maintenance/HashKV":     metrics,
 	"/etcdserverpb.Maintenance/Snapshot":   backups,
 
-	"/etcdserverpb.Auth/Authenticate":         anybody,
-	"/etcdserverpb.Auth/AuthStatus":           anybody,
+	"/etcdserverpb.Auth/Authenticate":         public,
+	"/etcdserverpb.Auth/AuthStatus":           public,
 	"/etcdserverpb.Auth/AuthEnable":           root,
 	"/etcdserverpb.Auth/AuthDisable":          root,
 	"/etcdserverpb.Auth/UserAdd":              root,
@@ -166,13 +167,13 @@ var rules = map[string]rule{
 	"/etcdserverpb.Auth/RoleRevokePermission": root,
 }
 
-// mayRead refuses who may not read all keys of a range. Behind a barrier, it goes by rules that are
-// as new as what is read.
+// mayRead returns an error unless the caller may read all keys in a range. After a read
+// barrier, the rules that it uses are as new as the data.
 func mayRead(ctx context.Context, keys fsm.Range) error {
 	return callerIn(ctx).Allow(ctx, toRead(keys))
 }
 
-// toRead is the condition that a user may read all keys of a range.
+// toRead returns a check that a user may read all keys in a range.
 func toRead(keys fsm.Range) func(*access.User) error {
 	return func(u *access.User) error {
 		if keys == fsm.Single(keys.From) {

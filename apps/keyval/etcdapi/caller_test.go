@@ -37,7 +37,7 @@ func enforced(t *testing.T) *testNode {
 	return nodes[1]
 }
 
-// A lease is known to who made it and to root, and nobody else renews or revokes it.
+// Only its creator and root can see, renew or revoke a lease.
 func TestLeasesOfUsers(t *testing.T) {
 	n := enforced(t)
 	anna, ben, root := as(t, n, "anna", "pw"), as(t, n, "ben", "pw"), as(t, n, "root", "pw")

@@ -19,16 +19,16 @@ import (
 	"github.com/forkbikash/keyval/core/watch"
 )
 
-// errSessionExpired has the text of etcd's concurrency package.
+// errSessionExpired uses the text of etcd's concurrency package.
 var errSessionExpired = errors.New("mutex: session is expired")
 
-// lockServer serves locks to clients that have no code of their own for them.
+// lockServer serves locks to clients that do not implement them themselves.
 type lockServer struct {
 	s *Server
 	v3lockpb.UnimplementedLockServer
 }
 
-// Lock implements v3lockpb.LockServer. It waits for as long as the client does.
+// Lock implements v3lockpb.LockServer. It waits as long as the client does.
 func (l lockServer) Lock(ctx context.Context, r *v3lockpb.LockRequest) (*v3lockpb.LockResponse, error) {
 	c, err := l.s.contend(ctx, r.Name, r.Lease, nil)
 	if err != nil {
@@ -46,27 +46,27 @@ func (l lockServer) Lock(ctx context.Context, r *v3lockpb.LockRequest) (*v3lockp
 
 // Unlock implements v3lockpb.LockServer.
 func (l lockServer) Unlock(ctx context.Context, r *v3lockpb.UnlockRequest) (*v3lockpb.UnlockResponse, error) {
-	deleted, err := within(ctx, l.s, pb.KV_DeleteRange_FullMethodName, &pb.DeleteRangeRequest{Key: r.Key}, l.s.DeleteRange)
+	deleted, err := subcall(ctx, l.s, pb.KV_DeleteRange_FullMethodName, &pb.DeleteRangeRequest{Key: r.Key}, l.s.DeleteRange)
 	if err != nil {
 		return nil, textOnly(err)
 	}
 	return &v3lockpb.UnlockResponse{Header: deleted.Header}, nil
 }
 
-// These have the texts of etcd.
+// These errors use etcd's texts.
 var (
 	errNoElected  = errors.New("election: no leader")
 	errNotElected = errors.New("election: not leader")
 	errNoKey      = errors.New(`"leader" field must be provided`)
 )
 
-// electionServer serves elections to clients that have no code of their own for them.
+// electionServer serves elections to clients that do not implement them themselves.
 type electionServer struct {
 	s *Server
 	v3electionpb.UnimplementedElectionServer
 }
 
-// Campaign implements v3electionpb.ElectionServer. It waits for as long as the client does.
+// Campaign implements v3electionpb.ElectionServer. It waits as long as the client does.
 func (e electionServer) Campaign(ctx context.Context, r *v3electionpb.CampaignRequest) (*v3electionpb.CampaignResponse, error) {
 	c, err := e.s.contend(ctx, r.Name, r.Lease, r.Value)
 	if err != nil {
@@ -98,7 +98,8 @@ func (e electionServer) Proclaim(ctx context.Context, r *v3electionpb.ProclaimRe
 	return &v3electionpb.ProclaimResponse{Header: answer.Header}, nil
 }
 
-// Resign implements v3electionpb.ElectionServer. Who is not elected any more has nothing to do.
+// Resign implements v3electionpb.ElectionServer. It does nothing if the caller is no longer
+// the leader.
 func (e electionServer) Resign(ctx context.Context, r *v3electionpb.ResignRequest) (*v3electionpb.ResignResponse, error) {
 	answer, err := e.whileElected(ctx, r.Leader, &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{
 		RequestDeleteRange: &pb.DeleteRangeRequest{Key: r.Leader.GetKey()},
@@ -109,12 +110,12 @@ func (e electionServer) Resign(ctx context.Context, r *v3electionpb.ResignReques
 	return &v3electionpb.ResignResponse{Header: answer.Header}, nil
 }
 
-// whileElected carries out an operation if whoever was elected still has the key of then.
+// whileElected runs an operation if the key that won the election still exists.
 func (e electionServer) whileElected(ctx context.Context, elected *v3electionpb.LeaderKey, o *pb.RequestOp) (*pb.TxnResponse, error) {
 	if elected == nil {
 		return nil, errNoKey
 	}
-	return within(ctx, e.s, pb.KV_Txn_FullMethodName, &pb.TxnRequest{
+	return subcall(ctx, e.s, pb.KV_Txn_FullMethodName, &pb.TxnRequest{
 		Compare: []*pb.Compare{{
 			Key: elected.Key, Target: pb.Compare_CREATE, Result: pb.Compare_EQUAL, TargetUnion: &pb.Compare_CreateRevision{CreateRevision: elected.Rev},
 		}},
@@ -124,7 +125,7 @@ func (e electionServer) whileElected(ctx context.Context, elected *v3electionpb.
 
 // Leader implements v3electionpb.ElectionServer.
 func (e electionServer) Leader(ctx context.Context, r *v3electionpb.LeaderRequest) (*v3electionpb.LeaderResponse, error) {
-	answer, err := within(ctx, e.s, pb.KV_Range_FullMethodName, oldestIn(queueOf(r.Name)), e.s.Range)
+	answer, err := subcall(ctx, e.s, pb.KV_Range_FullMethodName, oldestIn(queueOf(r.Name)), e.s.Range)
 	if err == nil && len(answer.Kvs) == 0 {
 		err = errNoElected
 	}
@@ -134,17 +135,18 @@ func (e electionServer) Leader(ctx context.Context, r *v3electionpb.LeaderReques
 	return &v3electionpb.LeaderResponse{Header: answer.Header, Kv: answer.Kvs[0]}, nil
 }
 
-// Observe implements v3electionpb.ElectionServer: whoever is elected, and all that they proclaim.
+// Observe implements v3electionpb.ElectionServer. It streams each leader and its
+// proclamations.
 func (e electionServer) Observe(r *v3electionpb.LeaderRequest, stream v3electionpb.Election_ObserveServer) error {
 	queue := queueOf(r.Name)
-	ctx, end := while(stream.Context(), toRead(fsm.Prefix(string(queue))))
+	ctx, end := whileAllowed(stream.Context(), toRead(fsm.Prefix(string(queue))))
 	defer end()
 	for {
-		answer, err := within(ctx, e.s, pb.KV_Range_FullMethodName, oldestIn(queue), e.s.Range)
+		answer, err := subcall(ctx, e.s, pb.KV_Range_FullMethodName, oldestIn(queue), e.s.Range)
 		if err != nil {
 			return textOnly(err)
 		}
-		keys := fsm.Prefix(string(queue)) // until somebody comes
+		keys := fsm.Prefix(string(queue)) // until there is a candidate
 		if len(answer.Kvs) > 0 {
 			elected := answer.Kvs[0]
 			if err := stream.Send(&v3electionpb.LeaderResponse{Header: answer.Header, Kv: elected}); err != nil {
@@ -158,8 +160,8 @@ func (e electionServer) Observe(r *v3electionpb.LeaderRequest, stream v3election
 	}
 }
 
-// follow sends what is proclaimed by whoever was elected at a revision, until that key is gone. In an
-// empty queue it waits for the first key.
+// follow streams the proclamations of the leader at a revision until its key is deleted. If
+// the queue is empty, it waits for the first key.
 func (e electionServer) follow(ctx context.Context, stream v3electionpb.Election_ObserveServer, keys fsm.Range, revision int64) error {
 	return e.s.follow(ctx, keys, revision, func(changes []fsm.Event) (more bool, err error) {
 		if err := callerIn(ctx).Check(toRead(keys)); err != nil {
@@ -177,27 +179,28 @@ func (e electionServer) follow(ctx context.Context, stream v3electionpb.Election
 	})
 }
 
-// contender is a client in the queue for a lock or an election. Its place is a key below the name
-// of that, called after the client's lease, and the oldest key has what all wait for. So it is in
-// etcd's concurrency package, and clients that use it stand in the same queue.
+// contender is a client in the queue for a lock or an election. Its place is a key under the
+// queue's name, named after its lease, and the oldest key wins. etcd's concurrency package
+// uses the same layout, so its clients share the queue.
 type contender struct {
 	s     *Server
-	queue []byte // what all keys in it begin with
+	queue []byte // the prefix of all keys in the queue
 	key   []byte
 	lease int64
-	place *mvccpb.KeyValue // as it was written by this call
-	first bool             // it had to wait for nobody
+	place *mvccpb.KeyValue // as written by this call
+	first bool             // it did not have to wait
 
-	header *pb.ResponseHeader // of when it came
+	header *pb.ResponseHeader // from when it joined
 }
 
-// sessionTTL is that of the lease that a client gets who has none, in seconds. It has to be renewed.
+// sessionTTL is the TTL, in seconds, of the lease granted to a client that brings none. The
+// client must renew it.
 const sessionTTL = 60
 
-// contend puts a client into a queue, or finds its place if it has one, and writes its value there.
+// contend adds a client to a queue, or finds its existing place, and writes its value there.
 func (s *Server) contend(ctx context.Context, name []byte, lease int64, value []byte) (*contender, error) {
 	if lease == 0 {
-		granted, err := within(ctx, s, pb.Lease_LeaseGrant_FullMethodName, &pb.LeaseGrantRequest{TTL: sessionTTL}, s.LeaseGrant)
+		granted, err := subcall(ctx, s, pb.Lease_LeaseGrant_FullMethodName, &pb.LeaseGrantRequest{TTL: sessionTTL}, s.LeaseGrant)
 		if err != nil {
 			return nil, err
 		}
@@ -210,7 +213,7 @@ func (s *Server) contend(ctx context.Context, name []byte, lease int64, value []
 		{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: c.key}}},
 		{Request: &pb.RequestOp_RequestRange{RequestRange: oldestIn(c.queue)}},
 	}}
-	answer, err := repeat(ctx, func() (*pb.TxnResponse, error) { return within(ctx, s, pb.KV_Txn_FullMethodName, t, s.Txn) })
+	answer, err := repeat(ctx, func() (*pb.TxnResponse, error) { return subcall(ctx, s, pb.KV_Txn_FullMethodName, t, s.Txn) })
 	if err != nil {
 		return nil, err
 	}
@@ -221,7 +224,7 @@ func (s *Server) contend(ctx context.Context, name []byte, lease int64, value []
 
 func queueOf(name []byte) []byte { return fmt.Appendf(nil, "%s/", name) }
 
-// oldestIn asks for the key of whoever is first in a queue.
+// oldestIn returns a request for the first key in a queue.
 func oldestIn(queue []byte) *pb.RangeRequest {
 	return &pb.RangeRequest{
 		Key: queue, RangeEnd: endOf(queue), Limit: 1,
@@ -229,7 +232,7 @@ func oldestIn(queue []byte) *pb.RangeRequest {
 	}
 }
 
-// endOf is the end of the range of all keys that begin with a prefix.
+// endOf returns the range end for all keys with a prefix.
 func endOf(prefix []byte) []byte {
 	if end := fsm.Prefix(string(prefix)).To; end != "" {
 		return []byte(end)
@@ -237,13 +240,13 @@ func endOf(prefix []byte) []byte {
 	return []byte{0}
 }
 
-// wait returns once nobody is in front of c. It is false if c has lost its place meanwhile. An error
-// takes c out of the queue.
+// wait blocks until no key is ahead of c. It returns first as false if c has lost its place in
+// the meantime. After an error, c leaves the queue.
 func (c *contender) wait(ctx context.Context) (now *pb.ResponseHeader, first bool, err error) {
 	if c.first {
 		return c.header, true, nil
 	}
-	ctx, end := while(ctx, c.mayWait)
+	ctx, end := whileAllowed(ctx, c.mayWait)
 	defer end()
 	defer func() {
 		if err != nil {
@@ -255,7 +258,7 @@ func (c *contender) wait(ctx context.Context) (now *pb.ResponseHeader, first boo
 		SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_DESCEND,
 	}
 	for {
-		next, err := within(ctx, c.s, pb.KV_Range_FullMethodName, before, c.s.Range)
+		next, err := subcall(ctx, c.s, pb.KV_Range_FullMethodName, before, c.s.Range)
 		if err != nil {
 			return nil, false, err
 		}
@@ -269,14 +272,14 @@ func (c *contender) wait(ctx context.Context) (now *pb.ResponseHeader, first boo
 			return nil, false, err
 		}
 	}
-	own, err := within(ctx, c.s, pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: c.key}, c.s.Range)
+	own, err := subcall(ctx, c.s, pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: c.key}, c.s.Range)
 	if err != nil {
 		return nil, false, err
 	}
 	return own.Header, len(own.Kvs) == 1 && own.Kvs[0].CreateRevision == c.place.CreateRevision, nil
 }
 
-// mayWait requires the permissions that it took to enter the queue.
+// mayWait requires the permissions that were needed to join the queue.
 func (c *contender) mayWait(u *access.User) error {
 	if err := u.CheckWrite(c.key); err != nil {
 		return err
@@ -284,8 +287,8 @@ func (c *contender) mayWait(u *access.User) error {
 	return toRead(fsm.Prefix(string(c.queue)))(u)
 }
 
-// leave gives up the place of a client that waits no longer. If it has come back with the same lease
-// meanwhile, perhaps to another node, the key was written since and stays.
+// leave removes a client that has stopped waiting. If the client has rejoined with the same
+// lease, perhaps through another node, the key has been rewritten and stays.
 func (c *contender) leave(ctx context.Context) {
 	t := &pb.TxnRequest{
 		Compare: []*pb.Compare{{
@@ -294,14 +297,14 @@ func (c *contender) leave(ctx context.Context) {
 		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: c.key}}}},
 	}
 	ctx = withCaller(context.WithoutCancel(ctx), callerIn(ctx).Detached()) // its token may be revoked
-	_, err := within(ctx, c.s, pb.KV_Txn_FullMethodName, t, c.s.Txn)
+	_, err := subcall(ctx, c.s, pb.KV_Txn_FullMethodName, t, c.s.Txn)
 	if err != nil {
-		c.s.Logger.Info("a client that waits no longer keeps its place until its lease ends", "key", string(c.key), "error", err)
+		c.s.Logger.Info("could not remove a client from the queue: its key stays until its lease ends", "key", string(c.key), "error", err)
 	}
 }
 
-// textOnly is an error as etcd's locks and elections have it: without a code, but for those by which
-// clients know that they should go on at another node.
+// textOnly formats an error as etcd's lock and election services do: with the code Unknown,
+// except for Unavailable, which tells clients to try another node.
 func textOnly(err error) error {
 	if err == nil {
 		return nil
@@ -313,14 +316,14 @@ func textOnly(err error) error {
 	return status.Error(codes.Unknown, why.Message())
 }
 
-// following hands on what changes in a range.
+// following delivers the changes in a range to a callback.
 type following struct {
 	watch *watch.Watch
 	take  func([]fsm.Event) (more bool, err error)
 }
 
-// follow hands take what changes in a range after a revision, until it has enough. It also returns
-// when the history was lost, so whoever waits for something has to look again.
+// follow calls take with the changes in a range after a revision, until take returns false. It
+// also returns nil if the history was lost, so the caller must check again for what it awaits.
 func (s *Server) follow(ctx context.Context, keys fsm.Range, revision int64, take func([]fsm.Event) (more bool, err error)) error {
 	w, err := s.HTTP.Watches().Join(keys, &fsm.Position{Revision: uint64(revision) - 1})
 	if err != nil {

@@ -1,9 +1,9 @@
-// Package etcdapi serves etcd's v3 API over a node: gRPC, and JSON under /v3/. It is for the
-// clients of etcd, and has their texts, codes and orders to the letter where clients go by them.
+// Package etcdapi serves etcd's v3 API on top of a node, as gRPC and as JSON under /v3/.
+// Wherever etcd's clients depend on error texts, codes or ordering, it matches them exactly.
 //
-// It stands beside package httpapi: users, rights, limits, watches and the way to the leader are
-// the same. An empty etcd is at revision 1 and an empty keyval at 0, so every revision here is
-// one more than over HTTP.
+// It runs next to package httpapi and shares its users, permissions, limits, watches and
+// forwarding to the leader. An empty etcd is at revision 1 and an empty keyval at 0, so every
+// revision here is one higher than over HTTP.
 //
-// What etcd can do and keyval cannot is answered with Unimplemented, and names keyval's way.
+// Calls that keyval does not support return Unimplemented and name the keyval equivalent.
 package etcdapi

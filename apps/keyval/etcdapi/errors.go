@@ -20,8 +20,9 @@ import (
 	"github.com/forkbikash/keyval/core/watch"
 )
 
-// known are errors that etcd has, too. Its clients compare the texts. The first that matches counts.
-var known = []struct{ is, as error }{
+// etcdErrors maps errors to their etcd equivalents, whose texts clients compare. The first
+// match wins.
+var etcdErrors = []struct{ is, as error }{
 	{node.ErrUnknownOutcome, rpctypes.ErrGRPCTimeoutDueToLeaderFail},
 	{fsm.ErrFutureRevision, rpctypes.ErrGRPCFutureRev},
 	{fsm.ErrNoLease, rpctypes.ErrGRPCLeaseNotFound},
@@ -57,7 +58,7 @@ var known = []struct{ is, as error }{
 	{context.DeadlineExceeded, rpctypes.ErrGRPCTimeout},
 }
 
-// asStatus is an error as a client gets it.
+// asStatus converts an error to the gRPC status that the client receives.
 func asStatus(err error) error {
 	if err == nil {
 		return nil
@@ -65,7 +66,7 @@ func asStatus(err error) error {
 	if _, is := err.(interface{ GRPCStatus() *status.Status }); is {
 		return err
 	}
-	for _, k := range known {
+	for _, k := range etcdErrors {
 		if errors.Is(err, k.is) {
 			return k.as
 		}
@@ -101,7 +102,7 @@ func asStatus(err error) error {
 	return status.Error(codes.Unknown, err.Error())
 }
 
-// refusedStatus is why the members stay as they are.
+// refusedStatus converts a refused membership change.
 func refusedStatus(r *node.Refusal) error {
 	switch r.Code {
 	case node.RefusedNotMember:
@@ -114,7 +115,7 @@ func refusedStatus(r *node.Refusal) error {
 	return status.Error(codes.FailedPrecondition, r.Detail)
 }
 
-// codeOf is the code for a refusal that both APIs share.
+// codeOf returns the gRPC code for the HTTP status of an error that both APIs share.
 func codeOf(httpStatus int) codes.Code {
 	switch httpStatus {
 	case http.StatusBadRequest:
@@ -131,7 +132,8 @@ func codeOf(httpStatus int) codes.Code {
 	return codes.Unknown
 }
 
-// answeredStatus is the leader's refusal of a call before it came to its etcd API.
+// answeredStatus converts an error that the leader returned before the call reached its etcd
+// API.
 func answeredStatus(e *httpapi.AnswerError) error {
 	switch e.Status {
 	case http.StatusServiceUnavailable:

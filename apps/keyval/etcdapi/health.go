@@ -16,15 +16,15 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// serveProbe answers by what programs find out whether there is an etcd, and how it is. Everybody may
-// ask.
-func (s *Server) serveProbe(w http.ResponseWriter, r *http.Request, tell func(context.Context, url.Values) (ok bool, answer any)) {
+// serveProbe serves a path that programs use to detect etcd and check its health. No login is
+// required.
+func (s *Server) serveProbe(w http.ResponseWriter, r *http.Request, probe func(context.Context, url.Values) (ok bool, answer any)) {
 	if !onlyGets(w, r) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.Timeout)
 	defer cancel()
-	ok, answer := tell(ctx, r.URL.Query())
+	ok, answer := probe(ctx, r.URL.Query())
 	w.Header()["Content-Type"] = typeJSON
 	w.Header().Set("Cache-Control", "no-store")
 	if !ok {
@@ -34,7 +34,7 @@ func (s *Server) serveProbe(w http.ResponseWriter, r *http.Request, tell func(co
 	_, _ = w.Write(text)            // the client may have left
 }
 
-// onlyGets refuses any other method than GET, as etcd does for its probes.
+// onlyGets refuses methods other than GET, as etcd does for its probes.
 func onlyGets(w http.ResponseWriter, r *http.Request) bool {
 	if r.Method == http.MethodGet {
 		return true
@@ -44,7 +44,7 @@ func onlyGets(w http.ResponseWriter, r *http.Request) bool {
 	return false
 }
 
-func tellVersion(context.Context, url.Values) (ok bool, answer any) {
+func probeVersion(context.Context, url.Values) (ok bool, answer any) {
 	return true, struct {
 		Server  string `json:"etcdserver"`
 		Cluster string `json:"etcdcluster"`
@@ -58,9 +58,9 @@ type healthAnswer struct {
 	Reason string `json:"reason"`
 }
 
-// tellHealth says whether the cluster can be used through this node, or with serializable=true whether
-// the node can be read.
-func (s *Server) tellHealth(ctx context.Context, query url.Values) (ok bool, answer any) {
+// probeHealth reports whether the cluster is usable through this node or, with
+// serializable=true, whether the node can serve reads.
+func (s *Server) probeHealth(ctx context.Context, query url.Values) (ok bool, answer any) {
 	for _, a := range s.alarms(s.node.Status()) {
 		if name := a.Alarm.String(); !slices.Contains(query["exclude"], name) {
 			return false, healthAnswer{"false", "ALARM " + name}
@@ -84,7 +84,7 @@ type healthCheck struct {
 	run  func(s *Server, ctx context.Context) error
 }
 
-// healthChecks are those of etcd, by the path that runs them all.
+// healthChecks are etcd's checks, by the path that runs them all.
 var healthChecks = map[string][]healthCheck{
 	"/livez": {{"serializable_read", (*Server).checkSerializableRead}},
 	"/readyz": {
@@ -115,8 +115,8 @@ func (s *Server) checkVoter(context.Context) error {
 	return nil
 }
 
-// isHealthCheck says whether a request is for etcd's health checks. GET /readyz by itself is keyval's
-// own, whose status means the same.
+// isHealthCheck reports whether a request is for etcd's health checks. A plain GET /readyz
+// goes to keyval's own handler, whose status means the same.
 func isHealthCheck(r *http.Request) bool {
 	path := r.URL.Path
 	return path == "/livez" || strings.HasPrefix(path, "/livez/") || strings.HasPrefix(path, "/readyz/") ||

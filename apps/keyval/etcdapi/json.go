@@ -27,24 +27,24 @@ import (
 	"github.com/forkbikash/keyval/core/httpapi"
 )
 
-// jsonCall is a method that is served as JSON, too. It is one of two kinds.
+// jsonCall is a unary or streaming method that is also served as JSON.
 type jsonCall struct {
 	name   string
-	by     any
+	impl   any
 	unary  grpc.MethodHandler
 	stream *grpc.StreamDesc
 	answer protoreflect.MessageType
 }
 
-// jsonCalls are all methods by the paths that their descriptions name.
+// jsonCalls returns all methods by the paths in their HTTP annotations.
 func jsonCalls(all []service) map[string]*jsonCall {
 	calls := map[string]*jsonCall{}
 	for _, d := range all {
 		for _, m := range d.Methods {
-			addJSON(calls, d.ServiceName, m.MethodName, &jsonCall{by: d.by, unary: m.Handler})
+			addJSON(calls, d.ServiceName, m.MethodName, &jsonCall{impl: d.impl, unary: m.Handler})
 		}
 		for i := range d.Streams {
-			addJSON(calls, d.ServiceName, d.Streams[i].StreamName, &jsonCall{by: d.by, stream: &d.Streams[i]})
+			addJSON(calls, d.ServiceName, d.Streams[i].StreamName, &jsonCall{impl: d.impl, stream: &d.Streams[i]})
 		}
 	}
 	return calls
@@ -55,19 +55,19 @@ func addJSON(calls map[string]*jsonCall, service, method string, c *jsonCall) {
 	c.name, c.answer = "/"+service+"/"+method, answerOf(described)
 	at, _ := proto.GetExtension(described.Options(), annotations.E_Http).(*annotations.HttpRule)
 	for _, one := range append(at.GetAdditionalBindings(), at) {
-		if path := one.GetPost(); path != "" { // there is no other method
+		if path := one.GetPost(); path != "" { // all bindings use POST
 			calls[path] = c
 		}
 	}
 }
 
-var errOtherSite = status.Error(codes.PermissionDenied, "a browser sent this for a web page of another site, which may not use this API")
+var errOtherSite = status.Error(codes.PermissionDenied, "cross-origin request refused: a web page of another site may not use this API")
 
-// serveJSON answers as the gateway of etcd does, which has a client of gRPC behind it: users, limits
-// and metrics are those of such a call.
+// serveJSON responds like etcd's gateway, which is a gRPC client: the same authentication,
+// limits and metrics apply as for a gRPC call.
 func (s *Server) serveJSON(w http.ResponseWriter, r *http.Request) {
 	path := r.URL.Path
-	if call, is := strings.CutPrefix(path, jsonBefore); is {
+	if call, is := strings.CutPrefix(path, legacyJSONPrefix); is {
 		path = "/v3/" + call
 	}
 	c := s.json[path]
@@ -78,7 +78,7 @@ func (s *Server) serveJSON(w http.ResponseWriter, r *http.Request) {
 		s.serveWebSocket(w, r, c)
 	case r.Method != http.MethodPost:
 		answerError(w, status.Error(codes.Unimplemented, http.StatusText(http.StatusMethodNotAllowed)))
-	case s.origin.Check(r) != nil: // else a page could have a browser change what the browser can reach
+	case s.origin.Check(r) != nil: // prevents cross-site request forgery
 		answerError(w, errOtherSite)
 	case c.stream != nil:
 		s.serveJSONStream(w, r, c)
@@ -94,17 +94,17 @@ func (s *Server) serveJSONCall(w http.ResponseWriter, r *http.Request, c *jsonCa
 		answerError(w, bodyError(err))
 		return
 	}
-	ctx, leave := context.WithCancel(calledBy(r))
+	ctx, leave := context.WithCancel(grpcContext(r))
 	defer leave()
-	if lasting[c.name] {
+	if longLived[c.name] {
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Time{})
 		defer httpapi.AfterLeave(r, leave)()
 	}
-	answer, err := c.unary(c.by, ctx, func(into any) error {
+	answer, err := c.unary(c.impl, ctx, func(into any) error {
 		return decodeJSON(json.NewDecoder(bytes.NewReader(body)), into)
 	}, s.unary)
-	if lasting[c.name] {
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(unreadFor))
+	if longLived[c.name] {
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
 	}
 	if err != nil {
 		answerError(w, err)
@@ -121,22 +121,22 @@ func (s *Server) serveJSONCall(w http.ResponseWriter, r *http.Request, c *jsonCa
 
 var typeJSON = []string{"application/json"}
 
-// calledBy is the context of a call by gRPC from whoever sent r.
-func calledBy(r *http.Request) context.Context {
+// grpcContext returns the context that a gRPC call from the sender of r would have.
+func grpcContext(r *http.Request) context.Context {
 	from := &peer.Peer{Addr: address(r.RemoteAddr)}
 	if r.TLS != nil {
 		from.AuthInfo = credentials.TLSInfo{State: *r.TLS}
 	}
-	told := metadata.MD{}
+	md := metadata.MD{}
 	for name, values := range r.Header {
 		if name, is := strings.CutPrefix(name, "Grpc-Metadata-"); is || name == "Authorization" {
-			told.Append(name, values...)
+			md.Append(name, values...)
 		}
 	}
-	return metadata.NewIncomingContext(peer.NewContext(r.Context(), from), told)
+	return metadata.NewIncomingContext(peer.NewContext(r.Context(), from), md)
 }
 
-// address is that of a client, as net/http has it.
+// address is a client's address as net/http reports it.
 type address string
 
 var _ net.Addr = address("")
@@ -146,7 +146,7 @@ func (address) Network() string { return "tcp" }
 
 func (a address) String() string { return string(a) }
 
-// decodeJSON reads the next message. It is empty where there is none.
+// decodeJSON reads the next message. At the end of the input, the message stays empty.
 func decodeJSON(from *json.Decoder, into any) error {
 	var text json.RawMessage
 	err := from.Decode(&text)
@@ -161,7 +161,7 @@ func decodeJSON(from *json.Decoder, into any) error {
 	return nil
 }
 
-// encodeJSON writes a message as etcd does, but for the spaces that protojson puts in as it likes.
+// encodeJSON encodes a message as etcd does, but without protojson's random spaces.
 func encodeJSON(m proto.Message) ([]byte, error) {
 	text, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(m)
 	if err != nil {
@@ -183,8 +183,8 @@ func bodyError(err error) error {
 func answerError(w http.ResponseWriter, err error) {
 	why := status.Convert(err)
 	text, err := encodeJSON(why.Proto())
-	if err != nil { // the text is no UTF-8
-		text = []byte(`{"code":13,"message":"the error cannot be told"}`)
+	if err != nil { // the message is not valid UTF-8
+		text = []byte(`{"code":13,"message":"cannot encode the error"}`)
 	}
 	w.Header()["Content-Type"] = typeJSON
 	if why.Code() == codes.Unauthenticated {
@@ -195,13 +195,13 @@ func answerError(w http.ResponseWriter, err error) {
 }
 
 const (
-	// mostStreamed bounds one message of a client on a stream.
-	mostStreamed = 256 << 10
-	// unreadFor is how long a client may leave an answer unread until it is cut off.
-	unreadFor = 10 * time.Second
+	// maxStreamedMessage limits the size of one client message on a stream.
+	maxStreamedMessage = 256 << 10
+	// writeTimeout is how long a client may leave a response unread before it is disconnected.
+	writeTimeout = 10 * time.Second
 )
 
-// jsonStream is a stream of messages in both directions, as JSON. It implements grpc.ServerStream.
+// jsonStream is a bidirectional stream of JSON messages. It implements grpc.ServerStream.
 type jsonStream struct {
 	noMetadata
 	ctx     context.Context
@@ -215,15 +215,15 @@ type jsonStream struct {
 	reading sync.Mutex
 	body    *io.LimitedReader
 	from    *json.Decoder
-	over    bool        // nothing may be read any more
-	leaving func() bool // ends the wait for the client to leave; nil before that has begun
+	over    bool        // the body must no longer be read
+	leaving func() bool // stops watching for a disconnect; nil until that has started
 }
 
 var _ grpc.ServerStream = (*jsonStream)(nil)
 
 func (s *Server) serveJSONStream(w http.ResponseWriter, r *http.Request, c *jsonCall) {
 	stream := &jsonStream{request: r, call: c, w: w, control: http.NewResponseController(w), body: &io.LimitedReader{R: r.Body}}
-	stream.ctx, stream.cancel = context.WithCancel(calledBy(r))
+	stream.ctx, stream.cancel = context.WithCancel(grpcContext(r))
 	defer stream.cancel()
 	stream.from = json.NewDecoder(stream.body)
 	_ = stream.control.EnableFullDuplex() // HTTP/2 always does that
@@ -238,12 +238,12 @@ func (s *Server) serveJSONStream(w http.ResponseWriter, r *http.Request, c *json
 // callStream serves a streaming call as gRPC would, with the same users, limits and metrics.
 func (s *Server) callStream(c *jsonCall, on grpc.ServerStream) error {
 	info := &grpc.StreamServerInfo{FullMethod: c.name, IsClientStream: c.stream.ClientStreams, IsServerStream: c.stream.ServerStreams}
-	return s.stream(c.by, on, info, c.stream.Handler)
+	return s.stream(c.impl, on, info, c.stream.Handler)
 }
 
-// end waits until nobody reads the body, which net/http is to have back.
+// end waits until no read of the body is in progress, because net/http takes the body back.
 func (j *jsonStream) end() {
-	_ = j.control.SetWriteDeadline(time.Now().Add(unreadFor)) // for the end of the response
+	_ = j.control.SetWriteDeadline(time.Now().Add(writeTimeout)) // for the end of the response
 	if !j.reading.TryLock() {
 		_ = j.control.SetReadDeadline(time.Now())
 		j.reading.Lock()
@@ -255,14 +255,14 @@ func (j *jsonStream) end() {
 	}
 }
 
-// RecvMsg implements grpc.ServerStream. The error is [io.EOF] once there is nothing more.
+// RecvMsg implements grpc.ServerStream. It returns [io.EOF] at the end of the input.
 func (j *jsonStream) RecvMsg(m any) error {
 	j.reading.Lock()
 	defer j.reading.Unlock()
 	if j.over {
 		return io.EOF
 	}
-	j.body.N = mostStreamed
+	j.body.N = maxStreamedMessage
 	if !j.from.More() {
 		if j.leaving == nil {
 			j.leaving = httpapi.AfterLeave(j.request, j.cancel)
@@ -281,7 +281,7 @@ func (j *jsonStream) SendMsg(m any) error {
 	return j.send("result", answer)
 }
 
-// message returns an answer of the call, which its handler may have encoded already.
+// message returns a response of the call, decoding it if the handler had already encoded it.
 func (c *jsonCall) message(m any) (proto.Message, error) {
 	if answer, is := m.(proto.Message); is {
 		return answer, nil
@@ -308,7 +308,7 @@ func (j *jsonStream) send(as string, m proto.Message) error {
 		j.begun = true
 		j.w.Header()["Content-Type"] = typeJSON
 	}
-	_ = j.control.SetWriteDeadline(time.Now().Add(unreadFor))
+	_ = j.control.SetWriteDeadline(time.Now().Add(writeTimeout))
 	if _, err := j.w.Write(append(wrapJSON(as, text), '\n')); err != nil {
 		return err
 	}
@@ -319,10 +319,10 @@ func (j *jsonStream) send(as string, m proto.Message) error {
 	return nil
 }
 
-// fail ends the stream with an error, of which the status tells if nothing else was sent.
+// fail ends the stream with an error. If nothing was sent yet, it also sets the HTTP status.
 func (j *jsonStream) fail(err error) {
 	if errors.Is(j.ctx.Err(), context.Canceled) {
-		return // nobody reads it
+		return // the client has left
 	}
 	if !j.begun {
 		j.begun = true

@@ -17,21 +17,21 @@ import (
 	"github.com/forkbikash/keyval/core/ratelimit"
 )
 
-// In seconds. An etcd grants no shorter leases with its default timing, and refuses longer ones
-// than mostAsked. A node's last 34 years at most.
+// Lease TTLs, in seconds. With its default timing, etcd grants no lease shorter than minTTL,
+// and it refuses requests above maxRequestedTTL. A node's leases last 34 years at most.
 const (
-	leastTTL  = 2
-	mostTTL   = 34 * 365 * 24 * 3600
-	mostAsked = 9_000_000_000
+	minTTL          = 2
+	maxTTL          = 34 * 365 * 24 * 3600
+	maxRequestedTTL = 9_000_000_000
 )
 
 // LeaseGrant implements pb.LeaseServer.
 func (s *Server) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
-	if r.TTL > mostAsked {
+	if r.TTL > maxRequestedTTL {
 		return nil, rpctypes.ErrGRPCLeaseTTLTooLarge
 	}
-	ttl := min(max(r.TTL, leastTTL), mostTTL)
-	result, err := s.propose(ctx, command.GrantLeaseCalled(uint64(r.ID), time.Duration(ttl)*time.Second)) // 0 is any id
+	ttl := min(max(r.TTL, minTTL), maxTTL)
+	result, err := s.propose(ctx, command.GrantLeaseCalled(uint64(r.ID), time.Duration(ttl)*time.Second)) // 0 lets the node choose the id
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func (s *Server) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb
 
 // LeaseTimeToLive implements pb.LeaseServer. Only the leader knows how much time is left.
 func (s *Server) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveRequest) (*pb.LeaseTimeToLiveResponse, error) {
-	if err := s.leads(); err != nil {
+	if err := s.requireLeadership(); err != nil {
 		return nil, err
 	}
 	if err := s.barrier(ctx, false); err != nil {
@@ -63,7 +63,7 @@ func (s *Server) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveReque
 	case err != nil:
 		return nil, err
 	case !l.Known:
-		return nil, node.ErrNoLeader // it led until now
+		return nil, node.ErrNoLeader // it has just lost leadership
 	}
 	u, err := callerIn(ctx).User(ctx)
 	switch {
@@ -72,13 +72,13 @@ func (s *Server) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveReque
 	case !l.IsFor(u):
 		return nil, fsm.ErrNotYours
 	}
-	answer.TTL = int64(max(0, l.Remaining-1) / time.Second) // some of its time is always over
+	answer.TTL = int64(max(0, l.Remaining-1) / time.Second) // some time has always passed
 	answer.GrantedTTL, answer.Keys = int64(l.TTL/time.Second), keysFor(u, keys)
 	return answer, nil
 }
 
-// leads says where to go with what only the leader can do.
-func (s *Server) leads() error {
+// requireLeadership returns nil on the leader. Elsewhere its error names the leader, if known.
+func (s *Server) requireLeadership() error {
 	switch leader, known := s.node.Leader(); {
 	case !known:
 		return node.ErrNoLeader
@@ -88,7 +88,7 @@ func (s *Server) leads() error {
 	return nil
 }
 
-// leaseWith returns a lease, with its keys only if they are wanted.
+// leaseWith returns a lease, and its keys if withKeys is true.
 func (s *Server) leaseWith(id uint64, withKeys bool) (l node.Lease, keys []string, err error) {
 	if withKeys {
 		return s.node.Lease(id)
@@ -100,7 +100,7 @@ func (s *Server) leaseWith(id uint64, withKeys bool) (l node.Lease, keys []strin
 	return l, nil, nil
 }
 
-// keysFor are those of some keys that a user may read.
+// keysFor filters keys down to those that the user may read.
 func keysFor(u *access.User, keys []string) [][]byte {
 	var all [][]byte
 	for _, k := range keys {
@@ -129,26 +129,27 @@ func (s *Server) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb
 	return answer, nil
 }
 
-// renewCall is how a follower passes on one renewal. To clients it is a stream of them.
+// renewCall is the method under which a follower forwards one renewal. To clients it is a
+// stream.
 const renewCall = "/etcdserverpb.Lease/LeaseKeepAlive"
 
-// renewAtOnce bounds the renewals of a stream that are under way.
+// renewAtOnce limits the renewals in flight per stream.
 const renewAtOnce = 64
 
-// renewal is one that was asked for. Its fields are set once done is closed.
+// renewal is a requested renewal. Its fields are valid once done is closed.
 type renewal struct {
 	done   chan struct{}
 	answer *pb.LeaseKeepAliveResponse
 	err    error // ends the stream
 }
 
-// LeaseKeepAlive implements pb.LeaseServer. A client sends the renewals of all its leases on one
-// stream. They are carried out together, since they then share log entries, and answered in order.
+// LeaseKeepAlive implements pb.LeaseServer. A client renews all its leases on one stream. The
+// renewals run concurrently, so that they share log entries, and are answered in order.
 func (s *Server) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
 	renewals := make(chan *renewal, renewAtOnce)
-	go s.takeRenewals(ctx, stream, renewals) // Recv returns when the stream has ended
+	go s.receiveRenewals(ctx, stream, renewals) // Recv returns when the stream has ended
 	for {
 		select {
 		case r, more := <-renewals:
@@ -172,13 +173,13 @@ func (s *Server) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 	}
 }
 
-// takeRenewals begins what a client asks for, until it asks for no more.
-func (s *Server) takeRenewals(ctx context.Context, stream pb.Lease_LeaseKeepAliveServer, renewals chan<- *renewal) {
+// receiveRenewals starts each renewal that the client sends, until the client stops sending.
+func (s *Server) receiveRenewals(ctx context.Context, stream pb.Lease_LeaseKeepAliveServer, renewals chan<- *renewal) {
 	defer close(renewals)
 	for {
 		request, err := stream.Recv()
 		if err == nil {
-			err = wait(ctx, callerIn(ctx))
+			err = throttle(ctx, callerIn(ctx))
 		}
 		if errors.Is(err, io.EOF) {
 			return
@@ -200,9 +201,9 @@ func (s *Server) takeRenewals(ctx context.Context, stream pb.Lease_LeaseKeepAliv
 	}
 }
 
-// wait returns when a client may send one more. To refuse it would end the stream, and the leases
-// with it. How many are under way does not count: the stream has its own place.
-func wait(ctx context.Context, c *Caller) error {
+// throttle blocks until the rate limit allows another request. Refusing would end the stream,
+// and its leases with it. The concurrency limit does not apply: the stream has its own slot.
+func throttle(ctx context.Context, c *Caller) error {
 	for {
 		place, err := c.Begin(ratelimit.Request)
 		var exceeded *ratelimit.ExceededError
@@ -227,8 +228,8 @@ func (s *Server) keep(ctx context.Context, r *pb.LeaseKeepAliveRequest) (*pb.Lea
 	return answer.(*pb.LeaseKeepAliveResponse), nil
 }
 
-// renew renews a lease at the leader. The revision is that of before: the lease may be revoked
-// after it, and no client is to see the renewal behind that.
+// renew renews a lease at the leader. The response has the revision from before the renewal:
+// the lease may be revoked right after, and no client must see the renewal ordered after that.
 func (s *Server) renew(ctx context.Context, request any) (any, error) {
 	id := request.(*pb.LeaseKeepAliveRequest).ID
 	answer := &pb.LeaseKeepAliveResponse{Header: s.header(s.node.Revision()), ID: id}
@@ -244,7 +245,7 @@ func (s *Server) renew(ctx context.Context, request any) (any, error) {
 	return answer, nil
 }
 
-// renewHandler serves a renewal that a follower passes on, as generated handlers do.
+// renewHandler serves a forwarded renewal, in the style of a generated handler.
 func renewHandler(srv any, ctx context.Context, decode func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) { //nolint:revive // the order is gRPC's
 	r := &pb.LeaseKeepAliveRequest{}
 	if err := decode(r); err != nil {

@@ -91,7 +91,7 @@ func renewOne(t *testing.T, stream pb.Lease_LeaseKeepAliveClient, id int64) *pb.
 func TestLeaseGrants(t *testing.T) {
 	virtual(t, 2, func(t *testing.T, w *world) {
 		n := w.follower()
-		for _, c := range []struct{ id, ttl, want int64 }{{7, 0, 2}, {1 << 62, 5, 5}, {-3, 9_000_000_000, mostTTL}} {
+		for _, c := range []struct{ id, ttl, want int64 }{{7, 0, 2}, {1 << 62, 5, 5}, {-3, 9_000_000_000, maxTTL}} {
 			if r := grant(t, n, c.id, c.ttl); r.ID != c.id || r.TTL != c.want {
 				t.Errorf("asked for %d with %d s: got %v", c.id, c.ttl, r)
 			}

@@ -41,15 +41,15 @@ func (s *Server) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse,
 	return answer, nil
 }
 
-// Defragment implements pb.MaintenanceServer. The state is in memory, and logs free their space by
-// themselves.
+// Defragment implements pb.MaintenanceServer. It does nothing: the state is in memory, and log
+// stores reclaim space automatically.
 func (s *Server) Defragment(context.Context, *pb.DefragmentRequest) (*pb.DefragmentResponse, error) {
 	return &pb.DefragmentResponse{Header: s.header(s.node.Revision())}, nil
 }
 
 // MoveLeader implements pb.MaintenanceServer.
 func (s *Server) MoveLeader(ctx context.Context, r *pb.MoveLeaderRequest) (*pb.MoveLeaderResponse, error) {
-	if err := s.leads(); errors.As(err, new(*node.NotLeaderError)) {
+	if err := s.requireLeadership(); errors.As(err, new(*node.NotLeaderError)) {
 		return nil, rpctypes.ErrGRPCNotLeader // clients look for the leader themselves
 	} else if err != nil {
 		return nil, err
@@ -66,7 +66,7 @@ func (s *Server) MoveLeader(ctx context.Context, r *pb.MoveLeaderRequest) (*pb.M
 
 // Snapshot implements pb.MaintenanceServer.
 func (s *Server) Snapshot(*pb.SnapshotRequest, pb.Maintenance_SnapshotServer) error {
-	return status.Error(codes.Unimplemented, "etcd's snapshots are files of its own database: write a backup with keyval backup FILE, and bring it back with keyval restore FILE")
+	return status.Error(codes.Unimplemented, "etcd's snapshot format is not supported: write a backup with keyval backup FILE, and restore it with keyval restore FILE")
 }
 
 // Downgrade implements pb.MaintenanceServer.
@@ -74,25 +74,26 @@ func (s *Server) Downgrade(_ context.Context, r *pb.DowngradeRequest) (*pb.Downg
 	if r.Action == pb.DowngradeRequest_CANCEL {
 		return nil, rpctypes.ErrGRPCNoInflightDowngrade
 	}
-	return nil, status.Error(codes.Unimplemented, "a cluster keeps what its oldest member can read, and is never told to: to go back to an older release, restore a backup of that one with keyval restore FILE")
+	return nil, status.Error(codes.Unimplemented, "a cluster automatically stays readable by its oldest member: to go back to an older release, restore a backup from that release with keyval restore FILE")
 }
 
-// usedUp is the part of the quota from which there is an alarm in any case.
+// usedUp is the fraction of the quota at which the space alarm is always raised.
 const usedUp = 0.999
 
-// refusedWrite is the size that the state had when it last refused a write for lack of room; 0 if
-// there was none since somebody has taken note.
+// refusedWrite holds the size of the state when it last refused a write for lack of space, or
+// 0 if it has refused none since the alarm was cleared.
 type refusedWrite struct{ atomic.Uint64 }
 
-// note is told how a command has fared at the leader.
+// note records the outcome of a command at the leader.
 func (w *refusedWrite) note(n Node, err error) {
 	if errors.Is(err, fsm.ErrFull) {
 		w.Store(max(1, n.Status().StateBytes))
 	}
 }
 
-// alarms are what etcd would have alarms for. Here they only tell, and what fits is written all the
-// while: one for space ends when there is more than at the refused write.
+// alarms returns the alarms that etcd would raise. Here they are only informational: writes
+// that fit still succeed. The space alarm clears once the state is smaller than at the refused
+// write.
 func (s *Server) alarms(now node.Status) (all []*pb.AlarmMember) {
 	refused := s.refused.Load()
 	if refused > now.StateBytes {
@@ -108,20 +109,21 @@ func (s *Server) alarms(now node.Status) (all []*pb.AlarmMember) {
 	return all
 }
 
-// Alarm implements pb.MaintenanceServer. The leader answers, which sees the writes of all nodes.
+// Alarm implements pb.MaintenanceServer. The leader serves it, because it sees the writes of
+// all nodes.
 func (s *Server) Alarm(ctx context.Context, r *pb.AlarmRequest) (*pb.AlarmResponse, error) {
 	if r.Action != pb.AlarmRequest_GET {
 		if err := settings.check(ctx, callerIn(ctx)); err != nil {
 			return nil, err
 		}
 	}
-	if err := s.leads(); err != nil {
+	if err := s.requireLeadership(); err != nil {
 		return nil, err
 	}
 	now := s.node.Status()
 	answer := &pb.AlarmResponse{Header: s.header(now.Revision)}
 	if r.Action == pb.AlarmRequest_ACTIVATE {
-		return answer, nil // none is made up
+		return answer, nil // alarms cannot be raised by hand
 	}
 	answer.Alarms = slices.DeleteFunc(s.alarms(now), func(a *pb.AlarmMember) bool {
 		return r.Alarm != pb.AlarmType_NONE && a.Alarm != r.Alarm || r.MemberID != 0 && a.MemberID != r.MemberID
@@ -134,11 +136,11 @@ func (s *Server) Alarm(ctx context.Context, r *pb.AlarmRequest) (*pb.AlarmRespon
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// HashKV implements pb.MaintenanceServer. The hash is of the keys that there are at a revision, and not
-// of the versions before: members may have compacted them at other times.
+// HashKV implements pb.MaintenanceServer. The hash covers the keys that exist at a revision
+// but not their older versions, which members may have compacted at different times.
 func (s *Server) HashKV(ctx context.Context, r *pb.HashKVRequest) (*pb.HashKVResponse, error) {
 	for {
-		at, err := s.readable(r.Revision)
+		at, err := s.nodeRevision(r.Revision)
 		if err != nil {
 			return nil, err
 		}
@@ -151,14 +153,14 @@ func (s *Server) HashKV(ctx context.Context, r *pb.HashKVRequest) (*pb.HashKVRes
 		}
 		answer := &pb.HashKVResponse{Header: s.header(s.node.Revision()), Hash: hash, CompactRevision: s.compacted(), HashRevision: r.Revision}
 		if r.Revision == 0 {
-			answer.HashRevision = shown(at)
+			answer.HashRevision = etcdRevision(at)
 		}
 		return answer, nil
 	}
 }
 
-// hashAt goes through the state in pages, which share its memory. Before the first write there is
-// nothing.
+// hashAt hashes the state in pages, which share its memory. The state before the first write
+// is empty.
 func (s *Server) hashAt(ctx context.Context, revision uint64, empty bool) (hash uint32, at uint64, err error) {
 	if empty {
 		return 0, 0, nil
@@ -181,7 +183,7 @@ func (s *Server) hashAt(ctx context.Context, revision uint64, empty bool) (hash 
 	}
 }
 
-// hashOn adds a key to the hash of those before it.
+// hashOn adds a key to a running hash.
 func hashOn(hash uint32, kv *fsm.KeyValue) uint32 {
 	var space [64]byte
 	b := space[:0]
@@ -195,5 +197,5 @@ func hashOn(hash uint32, kv *fsm.KeyValue) uint32 {
 
 // Hash implements pb.MaintenanceServer.
 func (s *Server) Hash(context.Context, *pb.HashRequest) (*pb.HashResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "the hash is of etcd's database file, and there is none here: compare members with HashKV, as etcdctl endpoint hashkv does")
+	return nil, status.Error(codes.Unimplemented, "Hash covers etcd's database file, which keyval does not have: compare members with HashKV, as etcdctl endpoint hashkv does")
 }

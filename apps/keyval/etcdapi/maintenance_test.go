@@ -19,7 +19,7 @@ import (
 func hashes(t *testing.T, nodes []*testNode, revision int64) (all []uint32) {
 	t.Helper()
 	for _, n := range nodes {
-		await(t, "a node has the revision", func() bool { return shown(n.Revision()) >= revision })
+		await(t, "a node has the revision", func() bool { return etcdRevision(n.Revision()) >= revision })
 		r := must[*pb.HashKVResponse](t)(n.HashKV(t.Context(), &pb.HashKVRequest{Revision: revision}))
 		if r.HashRevision != revision {
 			t.Errorf("the hash at %d is that at %d", revision, r.HashRevision)
@@ -72,7 +72,7 @@ func TestHashKV(t *testing.T) {
 	wantError(t, "a future revision", err, rpctypes.ErrGRPCFutureRev)
 }
 
-// There is an alarm from a refused write on, until there is more room or somebody has taken note.
+// A refused write raises an alarm, which lasts until space is freed or the alarm is cleared.
 func TestAlarm(t *testing.T) {
 	nodes := startNodes(t, 2)
 	n := nodes[1]

@@ -12,12 +12,12 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// membersHeader is that of answers about members, which have no revision.
+// membersHeader returns the header for membership responses, which have no revision.
 func (s *Server) membersHeader() *pb.ResponseHeader {
 	return &pb.ResponseHeader{ClusterId: s.cluster, MemberId: s.member, RaftTerm: s.node.Term()}
 }
 
-// members are those of the cluster, as this node knows them.
+// members returns the cluster's members as this node knows them.
 func (s *Server) members(ctx context.Context) []*pb.Member {
 	known := s.node.Cluster().Members
 	all := make([]*pb.Member, len(known))
@@ -30,13 +30,13 @@ func (s *Server) members(ctx context.Context) []*pb.Member {
 	return all
 }
 
-// urlsOf is an address as clients are told it, which connect to it as they have to this node. One
-// that nobody knows yet is none, as of a member of etcd that has not started.
+// urlsOf returns an address as a URL with the scheme that the client used for this node. An
+// unknown address has no URL, like an etcd member that has not started.
 func urlsOf(ctx context.Context, addr string) []string {
 	switch {
 	case addr == "":
 		return nil
-	case shownBy(ctx).TLS != nil, callerIn(ctx).Encrypted():
+	case asHTTPRequest(ctx).TLS != nil, callerIn(ctx).Encrypted():
 		return []string{"https://" + addr}
 	}
 	return []string{"http://" + addr}
@@ -52,7 +52,7 @@ func (s *Server) MemberList(ctx context.Context, r *pb.MemberListRequest) (*pb.M
 	return &pb.MemberListResponse{Header: s.membersHeader(), Members: s.members(ctx)}, nil
 }
 
-// memberOf is the member with an id of etcd's.
+// memberOf returns the member with the given etcd id.
 func (s *Server) memberOf(id uint64) (node.Member, error) {
 	for _, m := range s.node.Cluster().Members {
 		if idOf(m.ID) == id {
@@ -64,7 +64,7 @@ func (s *Server) memberOf(id uint64) (node.Member, error) {
 
 // MemberRemove implements pb.ClusterServer.
 func (s *Server) MemberRemove(ctx context.Context, r *pb.MemberRemoveRequest) (*pb.MemberRemoveResponse, error) {
-	if err := s.leads(); err != nil { // which knows of all members
+	if err := s.requireLeadership(); err != nil { // the leader knows all members
 		return nil, err
 	}
 	m, err := s.memberOf(r.ID)
@@ -79,7 +79,7 @@ func (s *Server) MemberRemove(ctx context.Context, r *pb.MemberRemoveRequest) (*
 
 // MemberPromote implements pb.ClusterServer.
 func (s *Server) MemberPromote(ctx context.Context, r *pb.MemberPromoteRequest) (*pb.MemberPromoteResponse, error) {
-	if err := s.leads(); err != nil {
+	if err := s.requireLeadership(); err != nil {
 		return nil, err
 	}
 	m, err := s.memberOf(r.ID)
@@ -100,13 +100,13 @@ func (s *Server) MemberPromote(ctx context.Context, r *pb.MemberPromoteRequest) 
 	return &pb.MemberPromoteResponse{Header: s.membersHeader(), Members: s.members(ctx)}, nil
 }
 
-// MemberAdd implements pb.ClusterServer. Nobody is a member before it has started: it would count
-// toward the quorum, and could not vote.
+// MemberAdd implements pb.ClusterServer. It is not supported: a member that has not started
+// would count toward the quorum but could not vote.
 func (s *Server) MemberAdd(context.Context, *pb.MemberAddRequest) (*pb.MemberAddResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "a node becomes a member by itself when it starts: leave out this step, and start it with keyval -join=ADDRESS, or with keyval etcd --initial-cluster-state=existing")
+	return nil, status.Error(codes.Unimplemented, "a node adds itself when it starts: skip this step, and start it with keyval -join=ADDRESS, or with keyval etcd --initial-cluster-state=existing")
 }
 
 // MemberUpdate implements pb.ClusterServer.
 func (s *Server) MemberUpdate(context.Context, *pb.MemberUpdateRequest) (*pb.MemberUpdateResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "a member tells the others itself where it is: start it with its new address, as -raddr or --listen-peer-urls")
+	return nil, status.Error(codes.Unimplemented, "a member announces its own address: restart it with the new address in -raddr or --listen-peer-urls")
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// rangeOf is the range that a request names: one key without an end, and all that follow if the end
-// is a single zero byte. It is empty if the end is not behind the key.
+// rangeOf returns the range that a request selects: one key if end is empty, and all keys from
+// key on if end is a single zero byte. The range is empty if end is not after key.
 func rangeOf(key, end []byte) fsm.Range {
 	switch {
 	case len(end) == 0:
@@ -56,11 +56,11 @@ func (s *Server) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeRespon
 	if err := mayRead(ctx, keys); err != nil {
 		return nil, err
 	}
-	return s.readAgain(ctx, r, keys)
+	return s.readWithRetry(ctx, r, keys)
 }
 
-// readAgain is read, repeated while the newest revision is compacted before all of it was read.
-func (s *Server) readAgain(ctx context.Context, r *pb.RangeRequest, keys fsm.Range) (*pb.RangeResponse, error) {
+// readWithRetry calls read, and retries if the newest revision is compacted during the read.
+func (s *Server) readWithRetry(ctx context.Context, r *pb.RangeRequest, keys fsm.Range) (*pb.RangeResponse, error) {
 	for {
 		answer, err := s.read(r, keys)
 		if r.Revision != 0 || !errors.As(err, new(*fsm.CompactedError)) || ctx.Err() != nil {
@@ -88,27 +88,27 @@ func (s *Server) hasCaughtUp() bool {
 	return s.caughtUp.Load()
 }
 
-// readable says at which revision of the node a request reads; 0 is the newest.
-func (s *Server) readable(revision int64) (uint64, error) {
-	now := shown(s.node.Revision())
+// nodeRevision converts the revision of a read request to the node's; 0 means the newest.
+func (s *Server) nodeRevision(revision int64) (uint64, error) {
+	now := etcdRevision(s.node.Revision())
 	switch {
 	case revision <= 0:
 		return 0, nil
 	case revision > now:
 		return 0, fsm.ErrFutureRevision
-	case revision < min(s.compacted(), now): // after a restoration, the newest is the oldest
+	case revision < min(s.compacted(), now): // after a restore, the newest revision is also the oldest
 		return 0, &fsm.CompactedError{Oldest: uint64(s.compacted())}
 	}
 	return uint64(revision) - 1, nil
 }
 
-// read reads what r asks for in this node's state.
+// read serves r from this node's state.
 func (s *Server) read(r *pb.RangeRequest, keys fsm.Range) (*pb.RangeResponse, error) {
-	at, err := s.readable(r.Revision)
+	at, err := s.nodeRevision(r.Revision)
 	switch {
 	case err != nil:
 		return nil, err
-	case r.Revision == 1: // before the first write, where the node has the newest revision
+	case r.Revision == 1: // before the first write; to the node, revision 0 would mean the newest
 		return &pb.RangeResponse{Header: s.header(s.node.Revision())}, nil
 	case len(r.RangeEnd) == 0 && !filters(r) && !r.CountOnly:
 		return s.readOne(r, at)
@@ -157,51 +157,51 @@ func (s *Server) readOne(r *pb.RangeRequest, at uint64) (*pb.RangeResponse, erro
 	return answer, nil
 }
 
-// foundAs is a key that was found, as etcd's clients get it.
+// foundAs converts a key that was found to etcd's form.
 func foundAs(key []byte, r node.Read) *mvccpb.KeyValue {
 	return &mvccpb.KeyValue{
 		Key: key, Value: r.Value, Lease: int64(r.Lease),
-		CreateRevision: shown(r.CreateRevision), ModRevision: shown(r.ModRevision), Version: int64(r.Version),
+		CreateRevision: etcdRevision(r.CreateRevision), ModRevision: etcdRevision(r.ModRevision), Version: int64(r.Version),
 	}
 }
 
 // pageKeys is how many keys are read under one hold of the state's lock.
 const pageKeys = 10_000
 
-// list reads the keys that r needs at one revision, and says whether the range has more.
+// list reads the keys that r needs at one revision, and reports whether the range has more.
 func (s *Server) list(r *pb.RangeRequest, keys fsm.Range, at uint64) (items []fsm.KeyValue, more bool, revision uint64, err error) {
-	most := int64(0) // any
+	limit := int64(0) // no limit
 	if inOrder(r) && !filters(r) {
-		most = r.Limit
+		limit = r.Limit
 	}
 	for q := (fsm.Query{Range: keys, Revision: at, KeysOnly: r.KeysOnly && r.SortTarget != pb.RangeRequest_VALUE}); ; {
-		if q.Limit = pageKeys; most > 0 {
-			q.Limit = int(min(pageKeys, most-int64(len(items))))
+		if q.Limit = pageKeys; limit > 0 {
+			q.Limit = int(min(pageKeys, limit-int64(len(items))))
 		}
 		page, err := s.node.List(q)
 		if err != nil {
 			return nil, false, 0, err
 		}
 		items = append(items, page.Items...)
-		if page.Next == "" || most > 0 && int64(len(items)) == most {
+		if page.Next == "" || limit > 0 && int64(len(items)) == limit {
 			return items, page.Next != "", page.Revision, nil
 		}
 		q.From, q.Revision = page.Next, page.Revision
 	}
 }
 
-// inOrder says whether the keys come in their own order.
+// inOrder reports whether r asks for ascending key order.
 func inOrder(r *pb.RangeRequest) bool {
 	return r.SortOrder == pb.RangeRequest_NONE && r.SortTarget == pb.RangeRequest_KEY ||
 		r.SortOrder == pb.RangeRequest_ASCEND && r.SortTarget == pb.RangeRequest_KEY
 }
 
-// filters says whether revisions leave out some of the keys.
+// filters reports whether r filters keys by revision.
 func filters(r *pb.RangeRequest) bool {
 	return r.MinModRevision != 0 || r.MaxModRevision != 0 || r.MinCreateRevision != 0 || r.MaxCreateRevision != 0
 }
 
-// answerRange filters, sorts and cuts what was read, of which the range has so many.
+// answerRange filters, sorts and truncates items. Count is the number of keys in the range.
 func answerRange(r *pb.RangeRequest, items []fsm.KeyValue, count uint64) *pb.RangeResponse {
 	if r.CountOnly {
 		return &pb.RangeResponse{Count: int64(count)}
@@ -209,8 +209,8 @@ func answerRange(r *pb.RangeRequest, items []fsm.KeyValue, count uint64) *pb.Ran
 	more := r.Limit > 0 && uint64(len(items)) < count && !filters(r)
 	if filters(r) {
 		items = slices.DeleteFunc(slices.Clone(items), func(kv fsm.KeyValue) bool {
-			return outside(shown(kv.ModRevision), r.MinModRevision, r.MaxModRevision) ||
-				outside(shown(kv.CreateRevision), r.MinCreateRevision, r.MaxCreateRevision)
+			return outside(etcdRevision(kv.ModRevision), r.MinModRevision, r.MaxModRevision) ||
+				outside(etcdRevision(kv.CreateRevision), r.MinCreateRevision, r.MaxCreateRevision)
 		})
 	}
 	if !inOrder(r) {
@@ -229,8 +229,8 @@ func answerRange(r *pb.RangeRequest, items []fsm.KeyValue, count uint64) *pb.Ran
 	return answer
 }
 
-func outside(revision, least, most int64) bool {
-	return least != 0 && revision < least || most != 0 && revision > most
+func outside(revision, least, limit int64) bool {
+	return least != 0 && revision < least || limit != 0 && revision > limit
 }
 
 func orderOf(r *pb.RangeRequest) func(a, b fsm.KeyValue) int {
@@ -247,11 +247,11 @@ func orderOf(r *pb.RangeRequest) func(a, b fsm.KeyValue) int {
 	return by
 }
 
-// keyValue is a key as etcd's clients get it. It shares the state's memory.
+// keyValue converts a key to etcd's form. The result shares the state's memory.
 func keyValue(kv *fsm.KeyValue) *mvccpb.KeyValue {
 	return &mvccpb.KeyValue{
 		Key: []byte(kv.Key), Value: kv.Value, Lease: int64(kv.Lease),
-		CreateRevision: shown(kv.CreateRevision), ModRevision: shown(kv.ModRevision), Version: int64(kv.Version),
+		CreateRevision: etcdRevision(kv.CreateRevision), ModRevision: etcdRevision(kv.ModRevision), Version: int64(kv.Version),
 	}
 }
 
@@ -264,13 +264,13 @@ func keyValues(items []fsm.KeyValue) []*mvccpb.KeyValue {
 }
 
 const (
-	// A range is sent in parts of about partBytes. The first has few keys, for nobody knows how large
-	// they are.
+	// A range is sent in parts of about partBytes. The first part has few keys, because their
+	// size is not yet known.
 	partBytes = 1 << 20
 	firstPart = 10
 )
 
-// RangeStream implements pb.KVServer: a range that need not fit into one answer.
+// RangeStream implements pb.KVServer. It streams a range that may not fit in one response.
 func (s *Server) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServer) error {
 	if err := checkRange(r); err != nil {
 		return err
@@ -286,8 +286,8 @@ func (s *Server) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServer)
 	if err := mayRead(ctx, keys); err != nil {
 		return err
 	}
-	if !inOrder(r) { // there is nothing to send before all was read
-		answer, err := s.readAgain(ctx, r, keys)
+	if !inOrder(r) { // sorting needs the whole range
+		answer, err := s.readWithRetry(ctx, r, keys)
 		if err != nil {
 			return err
 		}
@@ -295,14 +295,14 @@ func (s *Server) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServer)
 	}
 	part := proto.CloneOf(r)
 	var header *pb.ResponseHeader
-	for sent, most := int64(0), int64(firstPart); ; {
+	for sent, limit := int64(0), int64(firstPart); ; {
 		if err := cmp.Or(ctx.Err(), callerIn(ctx).Check(toRead(keys))); err != nil { // access may have ended
 			return err
 		}
-		if part.Limit = most; r.Limit > 0 {
-			part.Limit = min(most, r.Limit-sent)
+		if part.Limit = limit; r.Limit > 0 {
+			part.Limit = min(limit, r.Limit-sent)
 		}
-		answer, err := s.readAgain(ctx, part, rangeOf(part.Key, part.RangeEnd))
+		answer, err := s.readWithRetry(ctx, part, rangeOf(part.Key, part.RangeEnd))
 		if err != nil {
 			return err
 		}
@@ -315,14 +315,14 @@ func (s *Server) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServer)
 		sent += int64(len(answer.Kvs))
 		last := r.CountOnly || !answer.More || sent == r.Limit
 		if size := proto.Size(answer); last {
-			// Clients watch from the revision after this one, so it is that of the first part:
-			// a newer one would hide what was written since.
+			// Clients watch from the revision after this one, so it must be that of the first
+			// part. A newer one would hide the writes since then.
 			answer.Header = header
 			answer.Count += sent - int64(len(answer.Kvs))
 		} else {
 			part.Key = slices.Concat(answer.Kvs[len(answer.Kvs)-1].Key, []byte{0})
 			answer.Header, answer.Count, answer.More = nil, 0, false
-			most = min(2*most, max(1, most*partBytes/int64(size)))
+			limit = min(2*limit, max(1, limit*partBytes/int64(size)))
 		}
 		if err := stream.Send(&pb.RangeStreamResponse{RangeResponse: answer}); err != nil || last {
 			return err
@@ -330,12 +330,12 @@ func (s *Server) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServer)
 	}
 }
 
-// shown is a revision of the node as etcd's clients see it.
-func shown(revision uint64) int64 { return int64(revision) + 1 }
+// etcdRevision converts a revision of the node to the one that etcd's clients see.
+func etcdRevision(revision uint64) int64 { return int64(revision) + 1 }
 
-// compacted is the revision to which the history was compacted, as etcd counts, and -1 if it never
-// was. What changed at that revision can still be watched, so the node keeps the one before, too. Up
-// to the first write's revision, which is 2, there is nothing to forget.
+// compacted returns the etcd revision to which the history was compacted, or -1 if it never
+// was. The changes at that revision can still be watched, so the node also keeps the one
+// before. Up to revision 2, the first write, there is nothing to discard.
 func (s *Server) compacted() int64 {
 	oldest, lossless := s.node.Compacted()
 	if oldest > 0 {
@@ -344,8 +344,8 @@ func (s *Server) compacted() int64 {
 	return int64(lossless) - 1
 }
 
-// compacting is the command that compacts to a revision as etcd counts.
-func compacting(revision int64) *commandpb.Command {
+// compactCommand returns the command that compacts to an etcd revision.
+func compactCommand(revision int64) *commandpb.Command {
 	if revision <= 2 {
 		return command.CompactLossless(uint32(revision + 1))
 	}

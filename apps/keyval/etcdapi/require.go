@@ -2,6 +2,7 @@
 
 package etcdapi
 
-// Nothing of this module is used. A dependency of pebble's requires one of 2023, which has packages
-// that are in a module of their own since: whoever imports this package could not build it.
+// This import only raises the required version of the module. A dependency of pebble requires
+// a version from 2023, whose packages have since moved to a separate module; importers of this
+// package would fail to build with it.
 import _ "google.golang.org/genproto/googleapis/type/month"

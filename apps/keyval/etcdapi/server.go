@@ -32,13 +32,13 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// Version is the release of etcd whose API this is. Kubernetes looks at it.
+// Version is the etcd release whose API this package serves. Kubernetes checks it.
 const Version = "3.7.4"
 
-// storageVersion is that of the data which such a release keeps.
+// storageVersion is the storage version that this etcd release reports.
 const storageVersion = "3.7.0"
 
-// Node is what the API needs of a node.
+// Node is the part of a node that the API needs.
 type Node interface {
 	ID() string
 	Term() uint64
@@ -68,18 +68,19 @@ type Node interface {
 	Access() *access.Rules
 }
 
-// Config is what a [Server] is made of.
+// Config configures a [Server].
 type Config struct {
 	Node Node
-	// HTTP is the other API of the node. Its Options.Call has to call [Server.Call].
+	// HTTP is the node's HTTP API. Its Options.Call must call [Server.Call].
 	HTTP *httpapi.Handler
-	// Progress is how long a watch that asked for it is quiet until it is told how far it is;
-	// default 10 minutes.
+	// Progress is the interval between progress notifications to idle watches that ask for
+	// them. The default is 10 minutes.
 	Progress time.Duration
-	// Timeout bounds what a call waits for, such as an election; default 7 s, as in etcd.
+	// Timeout limits how long a call waits, for example for an election. The default is 7
+	// seconds, as in etcd.
 	Timeout time.Duration
-	// Observe is told of each call: its method, the HTTP status that its code stands for, and how
-	// long it took. Nil is nobody.
+	// Observe is called after each call with its method, the HTTP status for its code, and its
+	// duration. It may be nil.
 	Observe func(method string, status int, took time.Duration)
 	Logger  *slog.Logger // nil discards
 }
@@ -88,23 +89,23 @@ type Config struct {
 type Server struct {
 	Config
 	node    Node
-	cluster uint64 // ids, as etcd has them
+	cluster uint64 // numeric ids, as etcd uses them
 	member  uint64
 	methods map[string]*method
 	json    map[string]*jsonCall // by path
 	origin  *http.CrossOriginProtection
-	grpc    *grpc.Server // of connections that were taken over
-	http2   *grpc.Server // of calls on those that net/http keeps
+	grpc    *grpc.Server // serves hijacked connections
+	http2   *grpc.Server // serves calls on connections that net/http owns
 	conns   *listener
 	sockets *sockets
 	changes watchChanges
 
-	anybody *Caller // while nobody has to be known
-	issued  issued
-	refused refusedWrite
-	health  *health.Server
-	ending  context.Context
-	end     context.CancelFunc // of the calls that last
+	anonymous *Caller // shared by all calls without authentication and limits
+	tokens    tokenCache
+	refused   refusedWrite
+	health    *health.Server
+	ending    context.Context
+	end       context.CancelFunc // ends long-lived calls
 
 	caughtUp atomic.Bool // see hasCaughtUp
 
@@ -117,21 +118,21 @@ type Server struct {
 }
 
 const (
-	// maxRequest is how many bytes etcd takes by default, and maxOverhead what it allows for the rest
-	// of a message.
+	// maxRequest is etcd's default request size limit, and maxOverhead its allowance for the
+	// rest of a message.
 	maxRequest  = 1536 << 10
 	maxOverhead = 512 << 10
 
-	// pingEvery is how often a client may make sure that the server is there. gRPC would cut off
-	// whoever does so more often than every 5 minutes.
+	// pingEvery is how often a client may send keepalive pings. By default gRPC disconnects
+	// clients that ping more often than every 5 minutes.
 	pingEvery = 5 * time.Second
 
-	// workers are kept for calls, whose stacks have grown already. More calls at a time have goroutines
-	// of their own.
+	// workers is the number of goroutines that are reused for calls, so that their stacks need
+	// not grow again. Additional concurrent calls get their own goroutines.
 	workers = 256
 )
 
-// New returns the server of c. Drain it before the node is closed.
+// New returns a server for c. Call [Server.Drain] before closing the node.
 func New(c Config) *Server {
 	if c.Progress <= 0 {
 		c.Progress = 10 * time.Minute
@@ -144,17 +145,17 @@ func New(c Config) *Server {
 	}
 	s := &Server{Config: c, node: c.Node, cluster: idOf(c.Node.Status().ClusterID), member: idOf(c.Node.ID())}
 	s.changes = s.newWatchChanges(c.HTTP.Watches())
-	s.anybody = c.HTTP.CallerOf(&http.Request{Header: http.Header{}})
+	s.anonymous = c.HTTP.CallerOf(&http.Request{Header: http.Header{}})
 	s.grpc, s.http2 = newServers(
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingEvery}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 2 * time.Hour, Timeout: 20 * time.Second}),
-		grpc.MaxRecvMsgSize(mostValue+maxOverhead),
+		grpc.MaxRecvMsgSize(maxValue+maxOverhead),
 		grpc.MaxSendMsgSize(1<<31-1),
 		grpc.MaxConcurrentStreams(1<<32-1),
 		grpc.Creds(fromHTTP{}), grpc.ForceServerCodecV2(newCodec()), grpc.NumStreamWorkers(workers),
 		grpc.UnaryInterceptor(s.unary), grpc.StreamInterceptor(s.stream),
 	)
-	s.health = health.NewServer() // which says that it serves, as in etcd, until it is drained
+	s.health = health.NewServer() // reports SERVING until the server is drained, as in etcd
 	s.ending, s.end = context.WithCancel(context.Background())
 	s.methods = s.register()
 	s.json, s.origin = jsonCalls(s.services()), http.NewCrossOriginProtection()
@@ -163,15 +164,15 @@ func New(c Config) *Server {
 	return s
 }
 
-// newServers returns two that are alike.
+// newServers returns two gRPC servers with the same options.
 func newServers(o ...grpc.ServerOption) (one, other *grpc.Server) {
 	return grpc.NewServer(o...), grpc.NewServer(o...)
 }
 
-// service is one of those that are offered, and who serves it.
+// service is a gRPC service and its implementation.
 type service struct {
 	*grpc.ServiceDesc
-	by any
+	impl any
 }
 
 func (s *Server) services() []service {
@@ -188,22 +189,23 @@ func (s *Server) services() []service {
 	}
 }
 
-// register offers all services.
+// register registers all services and returns their unary methods.
 func (s *Server) register() map[string]*method {
 	all := map[string]*method{}
 	for _, d := range s.services() {
-		s.grpc.RegisterService(d.ServiceDesc, d.by)
-		s.http2.RegisterService(d.ServiceDesc, d.by)
+		s.grpc.RegisterService(d.ServiceDesc, d.impl)
+		s.http2.RegisterService(d.ServiceDesc, d.impl)
 		for _, m := range d.Methods {
 			name := "/" + d.ServiceName + "/" + m.MethodName
-			all[name] = &method{name: name, by: d.by, handler: m.Handler, answer: answerOf(describe(d.ServiceName, m.MethodName))}
+			all[name] = &method{name: name, impl: d.impl, handler: m.Handler, answer: answerOf(describe(d.ServiceName, m.MethodName))}
 		}
 	}
-	all[renewCall] = &method{name: renewCall, by: s, handler: renewHandler, answer: answerOf(describe(pb.Lease_ServiceDesc.ServiceName, "LeaseKeepAlive"))}
+	all[renewCall] = &method{name: renewCall, impl: s, handler: renewHandler, answer: answerOf(describe(pb.Lease_ServiceDesc.ServiceName, "LeaseKeepAlive"))}
 	return all
 }
 
-// describe finds the description of a method. Its service was generated from one that has it.
+// describe returns a method's descriptor, which exists because the service was generated from
+// it.
 func describe(service, name string) protoreflect.MethodDescriptor {
 	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(service + "." + name))
 	if err != nil {
@@ -212,7 +214,7 @@ func describe(service, name string) protoreflect.MethodDescriptor {
 	return d.(protoreflect.MethodDescriptor)
 }
 
-// answerOf is what a method answers.
+// answerOf returns a method's response type.
 func answerOf(m protoreflect.MethodDescriptor) protoreflect.MessageType {
 	answer, err := protoregistry.GlobalTypes.FindMessageByName(m.Output().FullName())
 	if err != nil {
@@ -221,8 +223,9 @@ func answerOf(m protoreflect.MethodDescriptor) protoreflect.MessageType {
 	return answer
 }
 
-// Drain takes no more calls, ends those that would last, and lets the others end until ctx does. Those on
-// connections that net/http keeps are waited for by Shutdown of its server: gRPC would cut them off.
+// Drain shuts the server down gracefully: it refuses new calls, ends long-lived ones, and lets
+// the others finish until ctx ends. Calls on connections that net/http owns are left to that
+// server's Shutdown, because gRPC would abort them.
 func (s *Server) Drain(ctx context.Context) {
 	s.health.Shutdown()
 	s.end()
@@ -232,44 +235,44 @@ func (s *Server) Drain(ctx context.Context) {
 	s.sockets.drain(ctx)
 }
 
-// idOf is the id of a node or a cluster, which etcd numbers. It fits into a signed number, too.
+// idOf returns the numeric etcd id for the name of a node or cluster. It also fits in an
+// int64.
 func idOf(name string) uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(name))
 	return h.Sum64() >> 1
 }
 
-// header is that of an answer at a revision.
+// header returns the response header for a revision.
 func (s *Server) header(revision uint64) *pb.ResponseHeader {
-	return &pb.ResponseHeader{ClusterId: s.cluster, MemberId: s.member, Revision: shown(revision), RaftTerm: s.node.Term()}
+	return &pb.ResponseHeader{ClusterId: s.cluster, MemberId: s.member, Revision: etcdRevision(revision), RaftTerm: s.node.Term()}
 }
 
-// preface is how a connection of HTTP/2 begins. net/http hands the first line to a handler, as a
-// request.
+// preface is the first part of the HTTP/2 connection preface, which net/http passes to the
+// handler as a request.
 const preface = "PRI * HTTP/2.0\r\n\r\n"
 
-// jsonBefore is what JSON's paths began with in etcd 3.3. Newer ones still take it for /v3/.
-const jsonBefore = "/v3beta/"
+// legacyJSONPrefix is the path prefix of etcd 3.3. Newer releases still accept it for /v3/.
+const legacyJSONPrefix = "/v3beta/"
 
-// Handler serves the API beside next, on the same port: gRPC, JSON, and the paths by which programs
-// look for an etcd.
+// Handler serves gRPC, JSON and etcd's probe paths, and passes all other requests to next.
 func (s *Server) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.Method == "PRI" && r.RequestURI == "*" && r.ProtoMajor == 2:
-			s.takeOver(w, r)
+			s.hijackConn(w, r)
 		case r.ProtoMajor == 2 && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc"):
-			// Calls last as long as their clients like.
+			// Calls may run indefinitely.
 			control := http.NewResponseController(w)
 			_ = control.SetReadDeadline(time.Time{})
 			_ = control.SetWriteDeadline(time.Time{})
 			s.http2.ServeHTTP(w, r)
-		case strings.HasPrefix(r.URL.Path, "/v3/"), strings.HasPrefix(r.URL.Path, jsonBefore):
+		case strings.HasPrefix(r.URL.Path, "/v3/"), strings.HasPrefix(r.URL.Path, legacyJSONPrefix):
 			s.serveJSON(w, r)
 		case r.URL.Path == "/version":
-			s.serveProbe(w, r, tellVersion)
+			s.serveProbe(w, r, probeVersion)
 		case r.URL.Path == "/health":
-			s.serveProbe(w, r, s.tellHealth)
+			s.serveProbe(w, r, s.probeHealth)
 		case isHealthCheck(r):
 			s.serveHealthCheck(w, r)
 		default:
@@ -278,9 +281,9 @@ func (s *Server) Handler(next http.Handler) http.Handler {
 	})
 }
 
-// takeOver serves gRPC on a connection without net/http, which knows HTTP/2 only where both sides have
-// agreed on it while they began to encrypt.
-func (s *Server) takeOver(w http.ResponseWriter, r *http.Request) {
+// hijackConn hands a connection to the gRPC server. net/http serves HTTP/2 only if it was
+// negotiated in the TLS handshake.
+func (s *Server) hijackConn(w http.ResponseWriter, r *http.Request) {
 	free, err := httpapi.KeepPlace(r)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
@@ -293,24 +296,24 @@ func (s *Server) takeOver(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	_ = conn.SetDeadline(time.Time{})
-	s.conns.add(&begun{Conn: conn, read: io.MultiReader(strings.NewReader(preface), unread(read.Reader), conn), free: free})
+	s.conns.add(&replayConn{Conn: conn, read: io.MultiReader(strings.NewReader(preface), unread(read.Reader), conn), free: free})
 }
 
-// unread is what was read ahead of a connection.
+// unread returns the bytes that were read ahead from a connection.
 func unread(b *bufio.Reader) io.Reader { return io.LimitReader(b, int64(b.Buffered())) }
 
-// begun is a connection of which something was read that others are to read.
-type begun struct {
+// replayConn is a connection that first replays the bytes already read from it.
+type replayConn struct {
 	net.Conn
 	read io.Reader
-	free func() // its place among the connections of the HTTP port
+	free func() // releases its slot in the HTTP port's connection limit
 }
 
 // Read implements net.Conn.
-func (c *begun) Read(p []byte) (int, error) { return c.read.Read(p) }
+func (c *replayConn) Read(p []byte) (int, error) { return c.read.Read(p) }
 
 // Close implements net.Conn.
-func (c *begun) Close() error {
+func (c *replayConn) Close() error {
 	defer c.free()
 	return c.Conn.Close()
 }
@@ -355,12 +358,13 @@ func (l *listener) Close() error {
 // Addr implements net.Listener.
 func (l *listener) Addr() net.Addr { return &net.TCPAddr{} }
 
-// fromHTTP are the credentials of connections whose encryption, if any, the HTTP port has done.
+// fromHTTP is the transport credentials for connections whose TLS handshake, if any, the HTTP
+// port has already done.
 type fromHTTP struct{}
 
 // ServerHandshake implements credentials.TransportCredentials.
 func (fromHTTP) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	if encrypted, ok := c.(*begun).Conn.(*tls.Conn); ok {
+	if encrypted, ok := c.(*replayConn).Conn.(*tls.Conn); ok {
 		return c, credentials.TLSInfo{State: encrypted.ConnectionState()}, nil
 	}
 	return c, nil, nil

@@ -204,7 +204,7 @@ func TestExplicitValueLimitHolds(t *testing.T) {
 	}
 	// This one does not know of the setting, as when it is applied a moment later.
 	late := &Server{Config: nodes[0].server.Config, node: struct{ Node }{nodes[0].Node}}
-	if late.allowLarger(t.Context(), changing(putOf(large))) || nodes[0].Limits().Value != initialValue {
+	if late.allowLarger(t.Context(), mutationCommand(putOf(large))) || nodes[0].Limits().Value != initialValue {
 		t.Errorf("the limit is %d, want %d", nodes[0].Limits().Value, initialValue)
 	}
 }
@@ -223,7 +223,7 @@ func (n forgetful) List(fsm.Query) (fsm.Page, error) {
 // Who has left is not read for any more, even if the history is too short to read all that there is.
 func TestRangeEnds(t *testing.T) {
 	n := startNodes(t, 1)[0]
-	ctx, leave := context.WithCancel(withCaller(t.Context(), n.server.anybody))
+	ctx, leave := context.WithCancel(withCaller(t.Context(), n.server.anonymous))
 	times := 0
 	s := &Server{Config: n.server.Config, node: forgetful{n.Node, func() {
 		if times++; times == 3 {

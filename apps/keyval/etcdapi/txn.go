@@ -17,7 +17,7 @@ import (
 
 // Txn implements pb.KVServer.
 func (s *Server) Txn(ctx context.Context, t *pb.TxnRequest) (*pb.TxnResponse, error) {
-	c, err := s.transacting(t)
+	c, err := s.txnCommand(t)
 	if err != nil {
 		return nil, err
 	}
@@ -26,7 +26,7 @@ func (s *Server) Txn(ctx context.Context, t *pb.TxnRequest) (*pb.TxnResponse, er
 		if err := s.barrier(ctx, serializable(t)); err != nil {
 			return nil, err
 		}
-		carryOut = s.look
+		carryOut = s.runLocally
 	}
 	result, err := carryOut(ctx, c)
 	if err != nil {
@@ -35,9 +35,9 @@ func (s *Server) Txn(ctx context.Context, t *pb.TxnRequest) (*pb.TxnResponse, er
 	return s.answerWhole(t, &result), nil
 }
 
-// transacting is the command that carries out t.
-func (s *Server) transacting(t *pb.TxnRequest) (*commandpb.Command, error) {
-	if proto.Size(t) > s.maxMessage() { // the state looks at each value by itself
+// txnCommand validates t and returns its command.
+func (s *Server) txnCommand(t *pb.TxnRequest) (*commandpb.Command, error) {
+	if proto.Size(t) > s.maxMessage() { // the state machine checks only individual values
 		return nil, rpctypes.ErrGRPCRequestTooLarge
 	}
 	if err := checkTxn(t, s.node.Limits().Operations); err != nil {
@@ -51,20 +51,21 @@ func (s *Server) transacting(t *pb.TxnRequest) (*commandpb.Command, error) {
 	return withLargeAnswer(txnOf(t)), nil
 }
 
-// withLargeAnswer is the command of a transaction that can read as much as any can. etcd has no limit.
+// withLargeAnswer returns the command for a transaction with the highest limit on its results.
+// etcd has no limit.
 func withLargeAnswer(t *commandpb.Txn) *commandpb.Command {
 	t.LargeAnswer = true
 	return &commandpb.Command{Op: &commandpb.Command_Txn{Txn: t}}
 }
 
 func (s *Server) answerWhole(t *pb.TxnRequest, result *fsm.Result) *pb.TxnResponse {
-	now := &pb.ResponseHeader{Revision: shown(result.Revision)}
+	now := &pb.ResponseHeader{Revision: etcdRevision(result.Revision)}
 	answer := answerTxn(t, result.Succeeded, result.Steps, &txnRevision{now, now})
 	answer.Header = s.header(result.Revision)
 	return answer
 }
 
-// serializable says whether all reads of t may be old, whichever branch is taken.
+// serializable reports whether all reads in both branches of t may be stale.
 func serializable(t *pb.TxnRequest) bool {
 	return !slices.ContainsFunc(slices.Concat(t.Success, t.Failure), func(o *pb.RequestOp) bool {
 		if nested := o.GetRequestTxn(); nested != nil {
@@ -74,8 +75,8 @@ func serializable(t *pb.TxnRequest) bool {
 	})
 }
 
-// look carries out in this node's state what needs no place in the log.
-func (s *Server) look(ctx context.Context, c *commandpb.Command) (fsm.Result, error) {
+// runLocally evaluates a read-only command against this node's state, without a log entry.
+func (s *Server) runLocally(ctx context.Context, c *commandpb.Command) (fsm.Result, error) {
 	u, err := callerIn(ctx).User(ctx)
 	if err != nil {
 		return fsm.Result{}, err
@@ -111,7 +112,7 @@ func operationsOf(branch []*pb.RequestOp) []*commandpb.Operation {
 	return all
 }
 
-// scanOf reads what a range needs.
+// scanOf converts a range request to a scan.
 func scanOf(r *pb.RangeRequest) *commandpb.Scan {
 	keys := rangeOf(r.Key, r.RangeEnd)
 	scan := &commandpb.Scan{
@@ -124,10 +125,10 @@ func scanOf(r *pb.RangeRequest) *commandpb.Scan {
 		scan.Selection = selectionOf(r)
 	}
 	if r.Revision > 0 {
-		scan.RefusedAfter = compacting(r.Revision + 1).GetCompact()
+		scan.RefusedAfter = compactCommand(r.Revision + 1).GetCompact()
 	}
 	switch {
-	case r.Revision == 1: // before the first write, where the node has the newest revision
+	case r.Revision == 1: // before the first write; to the node, revision 0 would mean the newest
 		scan.To = scan.From
 	case r.Revision > 1:
 		scan.Revision = uint64(r.Revision) - 1
@@ -135,15 +136,15 @@ func scanOf(r *pb.RangeRequest) *commandpb.Scan {
 	return scan
 }
 
-// selectionOf leaves out keys that answerRange would drop.
+// selectionOf returns a selection that omits the keys that answerRange would drop.
 func selectionOf(r *pb.RangeRequest) *commandpb.Selection {
-	// The node's revisions are one less, and no key has one below 1.
+	// The node's revisions are one lower, and no key has a revision below 1.
 	from := func(least int64) uint64 { return uint64(max(least, 1) - 1) }
-	below := func(most int64) uint64 {
-		if most < 0 {
+	below := func(limit int64) uint64 {
+		if limit < 0 {
 			return 1
 		}
-		return uint64(most)
+		return uint64(limit)
 	}
 	by := &commandpb.Selection{
 		ModFrom: from(r.MinModRevision), ModBelow: below(r.MaxModRevision),
@@ -151,7 +152,7 @@ func selectionOf(r *pb.RangeRequest) *commandpb.Selection {
 		Order: orders[r.SortTarget], Descending: r.SortOrder == pb.RangeRequest_DESCEND, ValuesDropped: r.KeysOnly,
 	}
 	if r.Limit > 0 {
-		by.Limit = uint64(r.Limit) + 1 // which tells whether there are more
+		by.Limit = uint64(r.Limit) + 1 // the extra key shows whether there are more
 	}
 	return by
 }
@@ -163,8 +164,8 @@ var orders = map[pb.RangeRequest_SortTarget]commandpb.Selection_Order{
 	pb.RangeRequest_VALUE:   commandpb.Selection_ORDER_VALUE,
 }
 
-// txnRevision has the headers of what a transaction answers. As in etcd, what comes before its first
-// change has the revision of before.
+// txnRevision holds the headers for a transaction's results. As in etcd, results before its
+// first change have the previous revision.
 type txnRevision struct{ before, now *pb.ResponseHeader }
 
 func (r *txnRevision) change() {
@@ -174,7 +175,7 @@ func (r *txnRevision) change() {
 	}
 }
 
-// answerTxn is the answer to t, or to one within it.
+// answerTxn builds the response to t, which may be nested.
 func answerTxn(t *pb.TxnRequest, succeeded bool, steps []fsm.StepResult, at *txnRevision) *pb.TxnResponse {
 	branch := t.Success
 	if !succeeded {
@@ -210,11 +211,11 @@ func answerTxn(t *pb.TxnRequest, succeeded bool, steps []fsm.StepResult, at *txn
 	return answer
 }
 
-// checkTxn refuses what etcd does: too many operations, where those of a transaction within another
-// share its limit, and what is malformed, in whichever branch.
-func checkTxn(t *pb.TxnRequest, most int) error {
+// checkTxn rejects what etcd rejects: too many operations, where nested transactions share the
+// outer limit, and malformed operations in either branch.
+func checkTxn(t *pb.TxnRequest, limit int) error {
 	n := max(len(t.Compare), len(t.Success), len(t.Failure))
-	if n > most {
+	if n > limit {
 		return rpctypes.ErrGRPCTooManyOps
 	}
 	for _, c := range t.Compare {
@@ -223,14 +224,14 @@ func checkTxn(t *pb.TxnRequest, most int) error {
 		}
 	}
 	for _, o := range slices.Concat(t.Success, t.Failure) {
-		if err := checkOperation(o, most-n); err != nil {
+		if err := checkOperation(o, limit-n); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func checkOperation(o *pb.RequestOp, most int) error {
+func checkOperation(o *pb.RequestOp, limit int) error {
 	switch o := o.Request.(type) {
 	case *pb.RequestOp_RequestRange:
 		return checkRange(o.RequestRange)
@@ -242,7 +243,7 @@ func checkOperation(o *pb.RequestOp, most int) error {
 		}
 		return nil
 	case *pb.RequestOp_RequestTxn:
-		return checkTxn(o.RequestTxn, most)
+		return checkTxn(o.RequestTxn, limit)
 	}
 	return rpctypes.ErrGRPCKeyNotFound // as etcd answers an operation without a request
 }
@@ -257,7 +258,7 @@ func (c *changes) deletes(key string) bool {
 	return slices.ContainsFunc(c.deletions, func(r fsm.Range) bool { return r.Contains(key) })
 }
 
-// put is false if the key is written by another operation, too.
+// put records a put. It returns false if another operation also writes the key.
 func (c *changes) put(key string) bool {
 	if c.puts[key] || c.deletes(key) {
 		return false
@@ -266,9 +267,9 @@ func (c *changes) put(key string) bool {
 	return true
 }
 
-// changesOf refuses a branch that puts a key twice, or puts one that it deletes. Only one branch of a
-// transaction within it is taken, so both may put the same key. As in etcd, a deletion of all keys from
-// one on does not count: so a transaction can replace everything.
+// changesOf rejects a branch that puts a key twice, or both puts and deletes it. Only one
+// branch of a nested transaction runs, so both may put the same key. As in etcd, a deletion
+// without an upper bound does not count, so a transaction can replace everything.
 func changesOf(branch []*pb.RequestOp) (*changes, error) {
 	all := &changes{puts: map[string]bool{}}
 	for _, o := range branch {
@@ -291,7 +292,7 @@ func changesOf(branch []*pb.RequestOp) (*changes, error) {
 	return all, nil
 }
 
-// add adds what a transaction within the branch may do.
+// add records the changes that a nested transaction may make.
 func (c *changes) add(t *pb.TxnRequest) error {
 	success, err := changesOf(t.Success)
 	if err != nil {
@@ -341,8 +342,8 @@ func comparisonOf(c *pb.Compare) *commandpb.Compare {
 	return m
 }
 
-// compareNumber compares with a number of etcd's, which is more than that of the node by ahead
-// wherever it is not 0. No key has a negative one, nor those from 1 to ahead.
+// compareNumber builds a comparison with a number in etcd's terms, which exceeds the node's by
+// ahead unless it is 0. No key has a negative number, or one from 1 to ahead.
 func compareNumber(with func([]byte, commandpb.Compare_Relation, uint64) *commandpb.Compare, key []byte, relation commandpb.Compare_Relation, number, ahead int64) *commandpb.Compare {
 	switch {
 	case number == 0:

@@ -90,7 +90,7 @@ func TestTxnOverLargeRange(t *testing.T) {
 		test.q.Key, test.q.RangeEnd = from, to
 		// Eight of them are about more than a transaction can return.
 		steps := append(slices.Repeat([]*pb.RequestOp{reading(test.q)}, 8), write)
-		r := must[*pb.TxnResponse](t)(nodes[0].server.Txn(withCaller(t.Context(), nodes[0].server.anybody), &pb.TxnRequest{Success: steps}))
+		r := must[*pb.TxnResponse](t)(nodes[0].server.Txn(withCaller(t.Context(), nodes[0].server.anonymous), &pb.TxnRequest{Success: steps}))
 		if got := r.Responses[7].GetResponseRange(); len(got.Kvs) != 1 || string(got.Kvs[0].Key) != test.want || got.Count != keys || got.More != (test.q.Limit > 0) {
 			t.Errorf("%v: got %d keys of %d, more %v, want %s", test.q, len(got.Kvs), got.Count, got.More, test.want)
 		}

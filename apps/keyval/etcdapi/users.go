@@ -18,8 +18,8 @@ import (
 	"github.com/forkbikash/keyval/core/credentials"
 )
 
-// passwordHash is what is kept of a password, or of a hash of it that an etcd has made. Without either
-// nobody logs in with one.
+// passwordHash returns the hash to store for a password, or for a hash made by etcd. If both
+// are empty, the user cannot log in with a password.
 func passwordHash(ctx context.Context, password, hashed string) (string, error) {
 	switch {
 	case password != "":
@@ -39,7 +39,7 @@ func (s *Server) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.Aut
 	if r.Name == "" {
 		return nil, rpctypes.ErrGRPCUserEmpty
 	}
-	if err := s.leads(); err != nil {
+	if err := s.requireLeadership(); err != nil {
 		return nil, err
 	}
 	u := &commandpb.User{Name: r.Name}
@@ -55,7 +55,7 @@ func (s *Server) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.Aut
 
 // UserChangePassword implements pb.AuthServer.
 func (s *Server) UserChangePassword(ctx context.Context, r *pb.AuthUserChangePasswordRequest) (*pb.AuthUserChangePasswordResponse, error) {
-	if err := s.leads(); err != nil {
+	if err := s.requireLeadership(); err != nil {
 		return nil, err
 	}
 	hash, err := passwordHash(ctx, r.Password, r.HashedPassword)
@@ -72,7 +72,7 @@ func (s *Server) UserDelete(ctx context.Context, r *pb.AuthUserDeleteRequest) (*
 	return &pb.AuthUserDeleteResponse{Header: header}, err
 }
 
-// UserGet implements pb.AuthServer. It tells users of themselves, and root of all.
+// UserGet implements pb.AuthServer. Users may read their own record, and root may read all.
 func (s *Server) UserGet(ctx context.Context, r *pb.AuthUserGetRequest) (*pb.AuthUserGetResponse, error) {
 	rules, header, err := s.currentRules(ctx)
 	if err != nil {
@@ -125,10 +125,11 @@ func (s *Server) UserRevokeRole(ctx context.Context, r *pb.AuthUserRevokeRoleReq
 	return &pb.AuthUserRevokeRoleResponse{Header: header}, err
 }
 
-// allFrom is the first key of etcd's, and as an end the one behind all.
+// allFrom is etcd's smallest key. As a range end, it means no upper bound.
 var allFrom = []byte{0}
 
-// permissionOf is for the keys that etcd names so. All keys are the same ones as over HTTP.
+// permissionOf converts an etcd permission. etcd's "all keys" maps to the same range as over
+// HTTP.
 func permissionOf(key, end []byte, may authpb.Permission_Type) *commandpb.Permission {
 	keys := rangeOf(key, end)
 	if len(end) > 0 && bytes.Equal(key, allFrom) {
@@ -140,8 +141,8 @@ func permissionOf(key, end []byte, may authpb.Permission_Type) *commandpb.Permis
 	}
 }
 
-// shownPermission is one as etcd's clients see it.
-func shownPermission(p *commandpb.Permission) *authpb.Permission {
+// etcdPermission converts a permission to etcd's form.
+func etcdPermission(p *commandpb.Permission) *authpb.Permission {
 	shown := &authpb.Permission{Key: p.GetFrom(), RangeEnd: p.GetTo(), PermType: authpb.Permission_READWRITE}
 	switch {
 	case !p.GetWrite():
@@ -161,7 +162,8 @@ func shownPermission(p *commandpb.Permission) *authpb.Permission {
 	return shown
 }
 
-// RoleAdd implements pb.AuthServer. The role root is always there, and etcd's clients add it first.
+// RoleAdd implements pb.AuthServer. The root role always exists, but etcd's clients add it
+// first.
 func (s *Server) RoleAdd(ctx context.Context, r *pb.AuthRoleAddRequest) (*pb.AuthRoleAddResponse, error) {
 	switch r.Name {
 	case "":
@@ -179,7 +181,7 @@ func (s *Server) RoleDelete(ctx context.Context, r *pb.AuthRoleDeleteRequest) (*
 	return &pb.AuthRoleDeleteResponse{Header: header}, err
 }
 
-// RoleGet implements pb.AuthServer. It tells users what their own roles allow, and root of all.
+// RoleGet implements pb.AuthServer. Users may read their own roles, and root may read all.
 func (s *Server) RoleGet(ctx context.Context, r *pb.AuthRoleGetRequest) (*pb.AuthRoleGetResponse, error) {
 	rules, header, err := s.currentRules(ctx)
 	if err != nil {
@@ -203,12 +205,13 @@ func (s *Server) RoleGet(ctx context.Context, r *pb.AuthRoleGetRequest) (*pb.Aut
 		answer.Perm = []*authpb.Permission{{PermType: authpb.Permission_READWRITE, RangeEnd: allFrom}}
 	}
 	for _, p := range role.GetPermissions() {
-		answer.Perm = append(answer.Perm, shownPermission(p))
+		answer.Perm = append(answer.Perm, etcdPermission(p))
 	}
 	return answer, nil
 }
 
-// RoleList implements pb.AuthServer. As in an etcd where nobody has added it, root is not among them.
+// RoleList implements pb.AuthServer. It omits the root role, like an etcd to which that role
+// was never added.
 func (s *Server) RoleList(ctx context.Context, _ *pb.AuthRoleListRequest) (*pb.AuthRoleListResponse, error) {
 	rules, header, err := s.currentRules(ctx)
 	if err != nil {
@@ -224,7 +227,7 @@ func (s *Server) RoleList(ctx context.Context, _ *pb.AuthRoleListRequest) (*pb.A
 	return answer, nil
 }
 
-// RoleGrantPermission implements pb.AuthServer. What is granted to root changes nothing.
+// RoleGrantPermission implements pb.AuthServer. Grants to the root role have no effect.
 func (s *Server) RoleGrantPermission(ctx context.Context, r *pb.AuthRoleGrantPermissionRequest) (*pb.AuthRoleGrantPermissionResponse, error) {
 	switch {
 	case r.Perm == nil:
@@ -245,7 +248,7 @@ func (s *Server) RoleRevokePermission(ctx context.Context, r *pb.AuthRoleRevokeP
 	if r.Role == access.Root {
 		return nil, rpctypes.ErrGRPCPermissionNotGranted
 	}
-	if len(r.Key) == 0 { // which cannot be granted, and must not pass for the key "\x00"
+	if len(r.Key) == 0 { // it cannot have been granted, and must not be mistaken for the key "\x00"
 		_, err := s.RoleGet(ctx, &pb.AuthRoleGetRequest{Role: r.Role})
 		return nil, cmp.Or(err, rpctypes.ErrGRPCPermissionNotGranted)
 	}

@@ -107,7 +107,7 @@ func as(t *testing.T, n *testNode, name, password string) context.Context {
 
 func wantError(t *testing.T, what string, err, want error) {
 	t.Helper()
-	if !is(err, want) {
+	if !sameStatus(err, want) {
 		t.Errorf("%s: got %v, want %v", what, err, want)
 	}
 }
@@ -227,7 +227,7 @@ func TestNamesWithColons(t *testing.T) {
 	must[any](t)(c.Role(t.Context(), role))
 }
 
-// Whoever calls is refused all that etcd would refuse, whether it would work or not.
+// A caller is refused everything that etcd would refuse, whether it would work or not.
 func TestWhoMayCall(t *testing.T) {
 	n := startNodes(t, 1, withPasswords)[0]
 	addUser(t, n, "root", "secret")
@@ -240,26 +240,26 @@ func TestWhoMayCall(t *testing.T) {
 		"Maintenance/Status": "users", "Maintenance/Alarm": "users",
 		"KV/Compact": "root", "Maintenance/Snapshot": "root",
 	} {
-		if rule := rules["/etcdserverpb."+name]; rule == anybody != (who == "anybody") || (rule == rule0) != (who == "users") {
+		if rule := rules["/etcdserverpb."+name]; rule == public != (who == "anybody") || (rule == rule0) != (who == "users") {
 			t.Errorf("%s is for others than %s", name, who)
 		}
 	}
 	for _, d := range n.server.services() {
 		for _, m := range d.Methods {
 			name := "/" + d.ServiceName + "/" + m.MethodName
-			if lasting[name] {
+			if longLived[name] {
 				continue
 			}
 			call := func(ctx context.Context) error {
 				return n.conn.Invoke(ctx, name, &pb.AuthEnableRequest{}, n.server.methods[name].answer.New().Interface())
 			}
-			if rules[name] == anybody {
+			if rules[name] == public {
 				continue
 			}
-			if err := call(t.Context()); !is(err, rpctypes.ErrGRPCUserEmpty) {
+			if err := call(t.Context()); !sameStatus(err, rpctypes.ErrGRPCUserEmpty) {
 				t.Errorf("%s by a stranger: %v", name, err)
 			}
-			if err := call(anna); rules[name] != rule0 && !is(err, rpctypes.ErrGRPCPermissionDenied) {
+			if err := call(anna); rules[name] != rule0 && !sameStatus(err, rpctypes.ErrGRPCPermissionDenied) {
 				t.Errorf("%s by anna: %v", name, err)
 			}
 		}
@@ -347,7 +347,7 @@ func TestPermissions(t *testing.T) {
 		{Key: []byte{0}, RangeEnd: []byte("b")},
 		{Key: []byte{0}},
 	} {
-		if got := shownPermission(permissionOf(p.Key, p.RangeEnd, p.PermType)); got.String() != p.String() {
+		if got := etcdPermission(permissionOf(p.Key, p.RangeEnd, p.PermType)); got.String() != p.String() {
 			t.Errorf("%v became %v", p, got)
 		}
 	}

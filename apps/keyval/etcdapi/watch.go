@@ -17,9 +17,9 @@ import (
 	"github.com/forkbikash/keyval/core/watch"
 )
 
-// watchStream is the watches that a client has on one stream. One goroutine serves them all, so that
-// the responses are in order. It reads what has changed when the client can take it: nothing is
-// queued for a slow one.
+// watchStream holds the watches of one client stream. One goroutine serves them all, which
+// keeps the responses in order. It reads changes only when the client can receive them
+// (backpressure), so nothing is queued for a slow client.
 type watchStream struct {
 	s      *Server
 	ctx    context.Context
@@ -27,31 +27,31 @@ type watchStream struct {
 	group  *watch.Group
 	all    map[int64]*watcher // by their ids
 	of     map[*watch.Watch]*watcher
-	nextID int64 // that may be free
+	nextID int64 // the next id to try
 
-	behind   []*watcher // have something to read; the one that had its turn last comes last
-	starting int        // how many of them have not caught up yet since they began
+	behind   []*watcher // watches with changes to read, served round-robin
+	starting int        // how many watches have not caught up since they were created
 
 	user        atomic.Pointer[access.User] // as of the last change of the rules
-	userChanged chan struct{}               // has one when the watches are to be checked again
+	userChanged chan struct{}               // signals that the watches must be authorized again
 
-	asked bool   // for the progress of all
-	upTo  uint64 // the revision that they are brought to before it is told; 0 while it is not
+	progressRequested bool   // the client requested the progress of all watches
+	upTo              uint64 // the revision that all must reach before progress is sent; 0 if none is pending
 }
 
-// watcher is a watch of a client's.
+// watcher is one watch of a client.
 type watcher struct {
 	*watch.Watch
 	id       int64
 	keys     fsm.Range
-	from     uint64 // the first revision that it is told of
+	from     uint64 // the first revision to deliver
 	changes  *watch.Chunks
-	previous bool // versions are shown
-	fragment bool // responses that are too long come in parts
-	progress bool // is told when nothing happens
-	quiet    bool // nothing has happened since it was
-	busy     bool // is among those that are behind
-	live     bool // has caught up since it began
+	previous bool // events include the previous version
+	fragment bool // large responses are fragmented
+	progress bool // it gets progress notifications while idle
+	quiet    bool // no events since the last progress tick
+	busy     bool // it is in watchStream.behind
+	live     bool // it has caught up since it was created
 }
 
 // Watch implements pb.WatchServer.
@@ -87,7 +87,7 @@ func (s *Server) awaitCaughtUp(ctx context.Context) error {
 	return nil
 }
 
-// receive hands on what the client asks for. One that asks for nothing more still watches.
+// receive passes on the client's requests. A client that stops sending keeps its watches.
 func receive(from pb.Watch_WatchServer, requests chan<- *pb.WatchRequest) error {
 	ctx := from.Context()
 	for {
@@ -107,7 +107,7 @@ func receive(from pb.Watch_WatchServer, requests chan<- *pb.WatchRequest) error 
 	}
 }
 
-// always is ready.
+// always is a closed channel, so it is always ready.
 var always = func() <-chan struct{} {
 	c := make(chan struct{})
 	close(c)
@@ -115,11 +115,11 @@ var always = func() <-chan struct{} {
 }()
 
 func (ws *watchStream) serve(requests <-chan *pb.WatchRequest, failed <-chan error) error {
-	// Not all streams tell at the same time, though many may have begun together.
+	// Jitter keeps streams that started together from reporting progress at the same time.
 	tick := time.NewTicker(ws.s.Progress + rand.N(ws.s.Progress/10+1))
 	defer tick.Stop()
 	for {
-		if err := ws.tellAll(); err != nil {
+		if err := ws.sendRequestedProgress(); err != nil {
 			return err
 		}
 		turn, more := ws.group.Turn(), always
@@ -132,13 +132,13 @@ func (ws *watchStream) serve(requests <-chan *pb.WatchRequest, failed <-chan err
 		var err error
 		select {
 		case r := <-requests:
-			err = ws.take(r)
+			err = ws.handle(r)
 		case <-turn:
-			ws.goOn(0, ws.group.Due()...)
+			ws.schedule(0, ws.group.Due()...)
 		case <-more:
 			err = ws.deliver()
 		case <-tick.C:
-			err = ws.tellQuiet()
+			err = ws.notifyIdle()
 		case <-ws.userChanged:
 			err = ws.cancelDenied()
 		case err = <-failed:
@@ -165,10 +165,10 @@ func (ws *watchStream) noteUser(u *access.User) error {
 	return nil
 }
 
-// cancelDenied cancels the watches of keys that the user may no longer read. The others go on.
+// cancelDenied cancels the watches on keys that the user may no longer read.
 func (ws *watchStream) cancelDenied() error {
 	for _, w := range ws.all {
-		why, err := ws.mayGoOn(w)
+		why, err := ws.authorize(w)
 		if why != nil {
 			err = ws.cancel(w, why)
 		}
@@ -185,8 +185,9 @@ func (ws *watchStream) leave() {
 	}
 }
 
-// goOn has watches read on, or wait if there is nothing more for them up to a revision.
-func (ws *watchStream) goOn(upTo uint64, all ...*watch.Watch) {
+// schedule queues the watches that are behind, or short of revision upTo, and parks the
+// others.
+func (ws *watchStream) schedule(upTo uint64, all ...*watch.Watch) {
 	for _, one := range all {
 		w := ws.of[one]
 		if one.Behind() || one.At().Revision < upTo {
@@ -202,8 +203,8 @@ func (ws *watchStream) goOn(upTo uint64, all ...*watch.Watch) {
 	}
 }
 
-// forget ends a watch.
-func (ws *watchStream) forget(w *watcher) {
+// remove ends a watch.
+func (ws *watchStream) remove(w *watcher) {
 	if w.busy {
 		ws.behind = slices.DeleteFunc(ws.behind, func(other *watcher) bool { return other == w })
 	}
@@ -215,23 +216,23 @@ func (ws *watchStream) forget(w *watcher) {
 	w.Leave()
 }
 
-// respond sends what has no changes in it.
+// respond sends a response without events.
 func (ws *watchStream) respond(revision uint64, r *pb.WatchResponse) error {
 	r.Header = ws.s.header(revision)
 	return ws.to.Send(r)
 }
 
-// noWatch is the id in responses that are about none of the watches, or about all.
+// noWatch is the watch id in responses that concern no watch, or all of them.
 const noWatch = -1
 
-// Reasons for which etcd begins no watch, in its words.
+// etcd's reasons for refusing to create a watch, with its texts.
 var (
 	errEmptyRange  = errors.New("mvcc: watcher range is empty")
 	errDuplicateID = errors.New("mvcc: duplicate watch ID provided on the WatchStream")
 )
 
-// take does what a client asks for.
-func (ws *watchStream) take(r *pb.WatchRequest) error {
+// handle processes one request of the client.
+func (ws *watchStream) handle(r *pb.WatchRequest) error {
 	switch r := r.RequestUnion.(type) {
 	case *pb.WatchRequest_CreateRequest:
 		if r.CreateRequest != nil {
@@ -239,16 +240,16 @@ func (ws *watchStream) take(r *pb.WatchRequest) error {
 		}
 	case *pb.WatchRequest_CancelRequest:
 		if w := ws.all[r.CancelRequest.GetWatchId()]; w != nil {
-			ws.forget(w)
+			ws.remove(w)
 			return ws.respond(ws.s.node.Revision(), &pb.WatchResponse{WatchId: w.id, Canceled: true})
 		}
 	case *pb.WatchRequest_ProgressRequest:
-		ws.asked = true
+		ws.progressRequested = true
 	}
 	return nil
 }
 
-// create begins a watch, or says why not.
+// create starts a watch, or tells the client why it cannot.
 func (ws *watchStream) create(r *pb.WatchCreateRequest) error {
 	w, err := ws.join(r)
 	switch {
@@ -259,7 +260,7 @@ func (ws *watchStream) create(r *pb.WatchCreateRequest) error {
 	}
 	ws.all[w.id], ws.of[w.Watch] = w, w
 	ws.starting++
-	ws.upTo = 0 // it may begin behind it
+	ws.upTo = 0 // the new watch may start after that revision
 	now := w.At().Revision
 	if r.StartRevision > 0 {
 		now = ws.s.node.Revision()
@@ -270,14 +271,14 @@ func (ws *watchStream) create(r *pb.WatchCreateRequest) error {
 	if r.StartRevision > 0 && r.StartRevision < ws.s.compacted() {
 		return ws.cancel(w, &fsm.CompactedError{Oldest: ws.s.node.Oldest()})
 	}
-	ws.goOn(0, w.Watch)
+	ws.schedule(0, w.Watch)
 	return nil
 }
 
-// join begins a watch without telling.
+// join starts a watch without responding to the client.
 func (ws *watchStream) join(r *pb.WatchCreateRequest) (*watcher, error) {
 	if len(r.Key) == 0 {
-		r.Key = []byte{0} // the least there is
+		r.Key = []byte{0} // the smallest key
 	}
 	if r.StartRevision < 0 {
 		return nil, rpctypes.ErrCompacted
@@ -311,25 +312,25 @@ func (ws *watchStream) join(r *pb.WatchCreateRequest) (*watcher, error) {
 	return w, err
 }
 
-// cancel ends a watch that cannot go on.
+// cancel ends a watch that cannot continue, and tells the client why.
 func (ws *watchStream) cancel(w *watcher, why error) error {
-	ws.forget(w)
+	ws.remove(w)
 	r := &pb.WatchResponse{WatchId: w.id, Canceled: true}
 	switch {
 	case errors.As(why, new(*fsm.CompactedError)):
 		r.CompactRevision = ws.s.compacted()
-	case errors.Is(why, fsm.ErrFutureRevision): // the state went back: as much is lost to the client
-		r.CompactRevision = shown(ws.s.node.Revision())
+	case errors.Is(why, fsm.ErrFutureRevision): // the state went back, which to the client is the same as a compaction
+		r.CompactRevision = etcdRevision(ws.s.node.Revision())
 	default:
 		r.CancelReason = reasonOf(why)
 	}
 	return ws.respond(ws.s.node.Revision(), r)
 }
 
-// reasonOf is why a watch is canceled, in the words that etcd's clients know.
+// reasonOf returns the cancel reason for an error, in the words that etcd's clients know.
 func reasonOf(err error) string {
 	if errors.Is(err, watch.ErrTooMany) {
-		return "this node serves as many watches as it can: end some, or ask another node"
+		return "too many watches on this node: cancel some, or use another node"
 	}
 	if slices.Contains([]error{rpctypes.ErrCompacted, errEmptyRange, errDuplicateID}, err) {
 		return err.Error()
@@ -337,48 +338,48 @@ func reasonOf(err error) string {
 	return asStatus(err).Error()
 }
 
-// tellAll answers a client that asked how far its watches are, once all of them are at the same
-// revision. It must not be ahead of a change that one has yet to be told of, nor behind one that was
-// told: so nobody is told more until they are.
-func (ws *watchStream) tellAll() error {
-	if !ws.asked || ws.starting > 0 {
+// sendRequestedProgress answers a progress request once all watches are at the same revision.
+// That revision must not be ahead of an undelivered change or behind a delivered one, so no
+// watch reads past it until all have reached it.
+func (ws *watchStream) sendRequestedProgress() error {
+	if !ws.progressRequested || ws.starting > 0 {
 		return nil
 	}
 	if ws.upTo == 0 {
 		due, at := ws.group.CatchUp()
-		ws.goOn(at, due...)
+		ws.schedule(at, due...)
 		ws.upTo = at
 	}
 	if len(ws.behind) > 0 {
 		return nil
 	}
 	at := ws.upTo
-	ws.asked, ws.upTo = false, 0
+	ws.progressRequested, ws.upTo = false, 0
 	if len(ws.all) == 0 {
 		return nil
 	}
 	for _, w := range ws.all {
-		if w.from > at { // it would go on from there if it had to begin again
+		if w.from > at { // after a reconnect, the watch would resume from too early a revision
 			return nil
 		}
 	}
 	return ws.respond(at, &pb.WatchResponse{WatchId: noWatch})
 }
 
-// tellQuiet tells the watches that asked for it how far they are, if nothing has happened since the
-// last time.
-func (ws *watchStream) tellQuiet() error {
+// notifyIdle sends progress notifications to the watches that asked for them and have been
+// idle since the last tick.
+func (ws *watchStream) notifyIdle() error {
 	if ws.upTo > 0 {
-		return nil // they are told soon
+		return nil // they get a progress response soon
 	}
 	due, at := ws.group.CatchUp()
-	ws.goOn(at, due...)
+	ws.schedule(at, due...)
 	for _, w := range ws.all {
 		if !w.progress {
 			continue
 		}
 		if w.quiet && !w.busy && w.from <= at {
-			if err := ws.tell(w, at); err != nil {
+			if err := ws.sendProgress(w, at); err != nil {
 				return err
 			}
 		}
@@ -387,8 +388,8 @@ func (ws *watchStream) tellQuiet() error {
 	return nil
 }
 
-func (ws *watchStream) tell(w *watcher, at uint64) error {
-	why, err := ws.mayGoOn(w)
+func (ws *watchStream) sendProgress(w *watcher, at uint64) error {
+	why, err := ws.authorize(w)
 	switch {
 	case err != nil:
 		return err

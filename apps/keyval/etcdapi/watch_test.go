@@ -167,7 +167,7 @@ func TestCompactionToFirstWrite(t *testing.T) {
 func (n *virtualNode) wantCompacted(t *testing.T, to int64) {
 	t.Helper()
 	for revision := range to + 1 {
-		if _, err := n.Compact(t.Context(), &pb.CompactionRequest{Revision: revision}); !is(err, rpctypes.ErrGRPCCompacted) {
+		if _, err := n.Compact(t.Context(), &pb.CompactionRequest{Revision: revision}); !sameStatus(err, rpctypes.ErrGRPCCompacted) {
 			t.Errorf("%s compacts to %d again, behind %d: got %v", n.ID(), revision, to, err)
 		}
 	}
@@ -176,7 +176,7 @@ func (n *virtualNode) wantCompacted(t *testing.T, to int64) {
 		if revision < to {
 			want = rpctypes.ErrGRPCCompacted
 		}
-		if _, err := n.Range(t.Context(), &pb.RangeRequest{Key: []byte("a"), Revision: revision}); !is(err, want) {
+		if _, err := n.Range(t.Context(), &pb.RangeRequest{Key: []byte("a"), Revision: revision}); !sameStatus(err, want) {
 			t.Errorf("%s reads at revision %d, compacted to %d: got %v, want %v", n.ID(), revision, to, err, want)
 		}
 	}

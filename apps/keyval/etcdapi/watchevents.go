@@ -20,8 +20,8 @@ import (
 // eventsField is the number of the field WatchResponse.events.
 const eventsField = 11
 
-// watchChanges are the changes as they stand in responses, encoded once for all watches of a range.
-// The index has the bits below, for what a watch asks for.
+// watchChanges holds events as they appear in responses, encoded once for all watches on a
+// range. It is indexed by the option bits below.
 type watchChanges [8]*watch.Chunks
 
 const (
@@ -73,8 +73,8 @@ func (s *Server) appendEvent(b []byte, e *fsm.Event, previous bool) ([]byte, err
 	return proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(b, event)
 }
 
-// versionBefore is the key as it was before the revision of a change; nil if it did not exist, or if etcd
-// would no longer know.
+// versionBefore returns the key as it was before the revision of a change, or nil if it did
+// not exist or etcd would have compacted it.
 func (s *Server) versionBefore(e *fsm.Event) *mvccpb.KeyValue {
 	was, existed := e.Previous()
 	if !existed || !s.hasPrevious(e.ModRevision) {
@@ -91,10 +91,10 @@ func (s *Server) versionBefore(e *fsm.Event) *mvccpb.KeyValue {
 	return keyValue(&was)
 }
 
-// hasPrevious says whether etcd would still know what was before a revision.
-func (s *Server) hasPrevious(revision uint64) bool { return shown(revision) > s.compacted() }
+// hasPrevious reports whether etcd would still have the state before a revision.
+func (s *Server) hasPrevious(revision uint64) bool { return etcdRevision(revision) > s.compacted() }
 
-// deliver sends what comes next to the watch that has waited for longest.
+// deliver sends the next changes to the watch that has waited longest.
 func (ws *watchStream) deliver() error {
 	w := ws.behind[0]
 	ws.behind = ws.behind[1:]
@@ -109,11 +109,12 @@ func (ws *watchStream) deliver() error {
 	if why != nil {
 		return ws.cancel(w, why)
 	}
-	ws.goOn(ws.upTo, w.Watch)
+	ws.schedule(ws.upTo, w.Watch)
 	return nil
 }
 
-// send sends some whole revisions, and says where the watch then is, or why it cannot go on.
+// send sends one or more whole revisions. It returns the watch's new position, or why the
+// watch must be canceled.
 func (ws *watchStream) send(w *watcher) (at fsm.Position, why, err error) {
 	var r changesResponse
 	for at = w.At(); ; {
@@ -121,7 +122,7 @@ func (ws *watchStream) send(w *watcher) (at fsm.Position, why, err error) {
 		if c.Err != nil {
 			return at, c.Err, nil
 		}
-		if why, err := ws.mayGoOn(w); why != nil || err != nil {
+		if why, err := ws.authorize(w); why != nil || err != nil {
 			return at, why, err
 		}
 		if w.fragment && r.size > 0 && r.size+len(c.Text) >= ws.s.maxMessage() {
@@ -138,14 +139,14 @@ func (ws *watchStream) send(w *watcher) (at fsm.Position, why, err error) {
 	if r.size == 0 {
 		return at, nil, nil
 	}
-	if !w.live { // as etcd, which tells one that catches up how far it is
+	if !w.live { // like etcd, report its position to a watch that is catching up
 		r.revision = at.Revision
 	}
 	return at, nil, ws.sendChanges(w, &r, false)
 }
 
-// read returns what w has to read after a position. Where others may have been shown more, it
-// reads by itself.
+// read returns the changes for w after a position. If the shared chunk may hold more than w
+// should see, it reads a private one.
 func (ws *watchStream) read(w *watcher, after fsm.Position) *watch.Chunk {
 	c := w.changes.Read(w.Watch, after)
 	upTo := ws.upTo
@@ -158,10 +159,11 @@ func (ws *watchStream) read(w *watcher, after fsm.Position) *watch.Chunk {
 	return c
 }
 
-// mayGoOn is asked after each read of the changes, so that none is sent that followed a revocation.
-// Why ends the watch, for lack of a permission. Err ends the stream, whose credential is no longer
-// valid: clients log in again for a new stream, but not for a new watch.
-func (ws *watchStream) mayGoOn(w *watcher) (why, err error) {
+// authorize is called after each read of changes, so that no change after a revocation is
+// sent. A non-nil why cancels the watch for lack of permission. A non-nil err ends the stream
+// because its credential is no longer valid: clients log in again for a new stream, but not
+// for a new watch.
+func (ws *watchStream) authorize(w *watcher) (why, err error) {
 	if !ws.s.node.Access().Enforced() {
 		return nil, nil
 	}
@@ -193,11 +195,11 @@ func (ws *watchStream) sendChanges(w *watcher, r *changesResponse, more bool) er
 	return ws.to.SendMsg(append(encoded{head}, r.changes...))
 }
 
-// encoded is a message whose parts were encoded before, each once for all who get it. A
-// [grpc.ServerStream] of this server sends it as any other.
+// encoded is a message made of parts that were encoded once for all recipients. This server's
+// [grpc.ServerStream] sends it like any other message.
 type encoded [][]byte
 
-// codec encodes messages as gRPC does, unless they are already.
+// codec is gRPC's protobuf codec, except that it passes encoded messages through.
 type codec struct{ encoding.CodecV2 }
 
 func newCodec() codec { return codec{encoding.GetCodecV2("proto")} }
@@ -215,7 +217,7 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	return all, nil
 }
 
-// into decodes the message, for who does not send it by gRPC.
+// into decodes the message, for transports other than gRPC.
 func (e encoded) into(m proto.Message) error {
 	for _, part := range e {
 		if err := (proto.UnmarshalOptions{Merge: true}).Unmarshal(part, m); err != nil {

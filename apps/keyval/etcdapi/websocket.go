@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	// bearerProtocol is the subprotocol that a token follows: browsers can set no other header of a
-	// WebSocket.
+	// bearerProtocol is the subprotocol that precedes a token. Browsers can set no other
+	// header on a WebSocket.
 	bearerProtocol = "Bearer"
 	// closeWait is how long a client has to answer a close frame.
 	closeWait = 2 * time.Second
@@ -51,8 +51,8 @@ func listIn(h http.Header, name string) (items []string) {
 	return items
 }
 
-// asPost returns the request that a handshake stands for. Cookies do not count, unlike in etcd: a
-// browser sends them without being asked.
+// asPost returns the POST request that a handshake stands for. Unlike etcd, it ignores
+// cookies, because browsers send them automatically.
 func asPost(r *http.Request) *http.Request {
 	post := r.Clone(context.WithoutCancel(r.Context()))
 	post.Method = http.MethodPost
@@ -68,7 +68,7 @@ func (s *Server) serveWebSocket(w http.ResponseWriter, r *http.Request, c *jsonC
 	w.Header().Set("Connection", "close") // after a refusal, which frees the connection's place
 	post := asPost(r)
 	switch {
-	case s.origin.Check(post) != nil: // it would let any GET pass
+	case s.origin.Check(post) != nil: // checked as a POST, because any GET would pass
 		answerError(w, errOtherSite)
 		return
 	case !s.sockets.add():
@@ -90,8 +90,8 @@ func (s *Server) serveWebSocket(w http.ResponseWriter, r *http.Request, c *jsonC
 	if err != nil {
 		return // Accept has answered
 	}
-	conn.SetReadLimit(mostStreamed)
-	ctx, cancel := context.WithCancel(calledBy(post))
+	conn.SetReadLimit(maxStreamedMessage)
+	ctx, cancel := context.WithCancel(grpcContext(post))
 	defer cancel()
 	s.serveSocketStream(&socketStream{ctx: ctx, cancel: cancel, call: c, conn: conn, raw: taken.conn, requests: make(chan []byte)})
 }
@@ -112,10 +112,11 @@ func (s *Server) serveSocketStream(stream *socketStream) {
 	stream.close("error", s.callStream(stream.call, stream))
 }
 
-// callUnary takes the first message as the request, and sends what POST would answer.
+// callUnary reads the request from the first message and sends the response that a POST would
+// get.
 func (s *Server) callUnary(stream *socketStream) error {
 	late := time.AfterFunc(requestWait, stream.cancel)
-	answer, err := stream.call.unary(stream.call.by, stream.ctx, func(into any) error {
+	answer, err := stream.call.unary(stream.call.impl, stream.ctx, func(into any) error {
 		defer late.Stop()
 		return stream.RecvMsg(into)
 	}, s.unary)
@@ -140,7 +141,7 @@ func (h *hijacked) Hijack() (conn net.Conn, buffered *bufio.ReadWriter, err erro
 
 // sockets are the open WebSockets, which net/http neither waits for nor closes.
 type sockets struct {
-	cut    context.Context // ends when they are to be closed at once
+	cut    context.Context // ends when they must be closed immediately
 	cutOff context.CancelFunc
 	open   sync.WaitGroup
 
@@ -154,7 +155,7 @@ func newSockets() *sockets {
 	return s
 }
 
-// add counts one more, unless the server stops.
+// add registers a WebSocket. It returns false if the server is draining.
 func (s *sockets) add() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -180,16 +181,17 @@ type socketStream struct {
 	cancel context.CancelFunc
 	call   *jsonCall
 	conn   *websocket.Conn
-	raw    net.Conn // below conn
+	raw    net.Conn // underlies conn
 
 	requests chan []byte   // the client's messages
-	rest     *json.Decoder // of the last of them; nil before the first
+	rest     *json.Decoder // decodes the latest message; nil before the first
 }
 
 var _ grpc.ServerStream = (*socketStream)(nil)
 
-// read hands on the client's messages until the connection closes, and then ends the call. It also runs
-// for calls that take one request only, since reading answers pings and notices that the client left.
+// read passes on the client's messages until the connection closes, and then ends the call. It
+// also runs for calls with a single request, because reading answers pings and detects a
+// disconnect.
 func (s *socketStream) read() {
 	defer s.cancel()
 	for wanted := true; ; {
@@ -232,7 +234,7 @@ func (s *socketStream) SendMsg(m any) error {
 	return s.send("result", answer)
 }
 
-// send sends m, as a field of an object unless the name of that is empty.
+// send sends m, wrapped in an object under field unless field is empty.
 func (s *socketStream) send(field string, m proto.Message) error {
 	text, err := encodeJSON(m)
 	if err != nil {
@@ -241,7 +243,7 @@ func (s *socketStream) send(field string, m proto.Message) error {
 	if field != "" {
 		text = wrapJSON(field, text)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), unreadFor)
+	ctx, cancel := context.WithTimeout(context.Background(), writeTimeout)
 	defer cancel()
 	return s.conn.Write(ctx, websocket.MessageText, text)
 }

@@ -101,7 +101,7 @@ func TestWebSocketWatch(t *testing.T) {
 	s.send(`{"create_request":{"key":"Yg==","watch_id":"7"}}` + "\n" + `{"cancel_request":{}}` + "\n")
 	s.expect(`{"result":{"watch_id":"7","created":true}}`)
 	s.expect(`{"result":{"canceled":true}}`)
-	large := strings.Repeat("x", 2*mostStreamed) // only requests are bounded
+	large := strings.Repeat("x", 2*maxStreamedMessage) // only requests are bounded
 	put(t, nodes[0], "b", large)
 	s.expect(b64(large))
 	awaitWatches(t, nodes[1], 1)
@@ -201,9 +201,9 @@ func TestWebSocketBadMessages(t *testing.T) {
 
 	s = watchSocket(t, n, "a")
 	request := `{"progress_request":{}}`
-	s.send(request + strings.Repeat(" ", mostStreamed-len(request)))
+	s.send(request + strings.Repeat(" ", maxStreamedMessage-len(request)))
 	s.expect(`"watch_id":"-1"`)
-	_ = s.Write(s.ctx, websocket.MessageText, make([]byte, mostStreamed+1)) // the node may close first
+	_ = s.Write(s.ctx, websocket.MessageText, make([]byte, maxStreamedMessage+1)) // the node may close first
 	s.expectClose(websocket.StatusMessageTooBig)
 	awaitWatches(t, n, 0)
 }

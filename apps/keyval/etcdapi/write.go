@@ -41,15 +41,15 @@ func deletionOf(r *pb.DeleteRangeRequest) *commandpb.Mutation {
 	return m
 }
 
-// changing is the command that carries out one mutation.
-func changing(m *commandpb.Mutation) *commandpb.Command {
+// mutationCommand returns the command for one mutation.
+func mutationCommand(m *commandpb.Mutation) *commandpb.Command {
 	if !m.Previous && !m.KeepValue && !m.KeepLease {
 		return command.Write(m)
 	}
 	return withLargeAnswer(&commandpb.Txn{Success: []*commandpb.Operation{command.Do(m)}})
 }
 
-// previousOf is what a mutation replaced, if its command asks for that.
+// previousOf returns the versions that a mutation replaced, if its command asked for them.
 func previousOf(r *fsm.Result) []fsm.KeyValue {
 	if len(r.Steps) == 0 {
 		return nil
@@ -62,7 +62,7 @@ func (s *Server) Put(ctx context.Context, r *pb.PutRequest) (*pb.PutResponse, er
 	if err := checkPut(r); err != nil {
 		return nil, err
 	}
-	result, err := s.propose(ctx, changing(putOf(r)))
+	result, err := s.propose(ctx, mutationCommand(putOf(r)))
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func (s *Server) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (*pb
 	if len(r.Key) == 0 {
 		return nil, rpctypes.ErrGRPCEmptyKey
 	}
-	result, err := s.propose(ctx, changing(deletionOf(r)))
+	result, err := s.propose(ctx, mutationCommand(deletionOf(r)))
 	if err != nil {
 		return nil, err
 	}
@@ -98,73 +98,74 @@ func (s *Server) answerDeletion(result *fsm.Result) *pb.DeleteRangeResponse {
 // Compact implements pb.KVServer.
 func (s *Server) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.CompactionResponse, error) {
 	switch {
-	case r.Revision > shown(s.node.Revision()):
+	case r.Revision > etcdRevision(s.node.Revision()):
 		if err := s.barrier(ctx, false); err != nil {
 			return nil, err
 		}
-		if r.Revision > shown(s.node.Revision()) {
+		if r.Revision > etcdRevision(s.node.Revision()) {
 			return nil, fsm.ErrFutureRevision
 		}
 	case r.Revision <= s.compacted():
 		return nil, &fsm.CompactedError{Oldest: s.node.Oldest()}
 	}
-	result, err := s.propose(ctx, compacting(r.Revision))
+	result, err := s.propose(ctx, compactCommand(r.Revision))
 	if err != nil {
 		return nil, err
 	}
 	return &pb.CompactionResponse{Header: s.header(result.Revision)}, nil
 }
 
-// Command is the command that a call of a follower stands for, and makes its answer: see
-// [httpapi.Options]. It is nil for calls that are more than that, and for those that are refused.
+// Command converts a forwarded call to a command and a function that encodes the response: see
+// [httpapi.Options]. It returns nil for calls that are more than one command, and for invalid
+// ones.
 func (s *Server) Command(name string, request []byte) (*commandpb.Command, func(*fsm.Result) []byte) {
 	switch name {
 	case "/etcdserverpb.KV/Put":
 		r := new(pb.PutRequest)
 		if proto.Unmarshal(request, r) == nil && checkPut(r) == nil {
-			return changing(putOf(r)), func(result *fsm.Result) []byte { return encodedAnswer(s.answerPut(result)) }
+			return mutationCommand(putOf(r)), func(result *fsm.Result) []byte { return encodedAnswer(s.answerPut(result)) }
 		}
 	case "/etcdserverpb.KV/DeleteRange":
 		r := new(pb.DeleteRangeRequest)
 		if proto.Unmarshal(request, r) == nil && len(r.Key) > 0 {
-			return changing(deletionOf(r)), func(result *fsm.Result) []byte { return encodedAnswer(s.answerDeletion(result)) }
+			return mutationCommand(deletionOf(r)), func(result *fsm.Result) []byte { return encodedAnswer(s.answerDeletion(result)) }
 		}
 	case "/etcdserverpb.KV/Txn":
 		t := new(pb.TxnRequest)
 		if proto.Unmarshal(request, t) != nil {
 			return nil, nil
 		}
-		if c, err := s.transacting(t); err == nil && !command.ReadsOnly(c.GetTxn()) {
+		if c, err := s.txnCommand(t); err == nil && !command.ReadsOnly(c.GetTxn()) {
 			return c, func(result *fsm.Result) []byte { return encodedAnswer(s.answerWhole(t, result)) }
 		}
 	}
 	return nil, nil
 }
 
-// encodedAnswer encodes what was made here, which cannot fail.
+// encodedAnswer marshals a message built in this package, which cannot fail.
 func encodedAnswer(m proto.Message) []byte {
 	b, _ := proto.Marshal(m)
 	return b
 }
 
-// initialValue is how large a value can be until somebody changes the setting max_value_bytes.
+// initialValue is the limit on a value's size while the setting max_value_bytes is unchanged.
 const initialValue = 1 << 20
 
-// mostValue is how large somebody can let it be.
-const mostValue = 32 << 20
+// maxValue is the highest limit that can be set.
+const maxValue = 32 << 20
 
-// maxMessage is how long a request may get, and a response before it is sent in fragments, to those who
-// ask for that.
+// maxMessage returns the size limit of a request, which is also the size at which a watch
+// response is fragmented for clients that ask for that.
 func (s *Server) maxMessage() int { return max(maxRequest, s.node.Limits().Value) + maxOverhead }
 
-// defaults is what nodes offer since a later release.
+// defaults is an optional interface of [Node], added in a later release.
 type defaults interface {
 	HasDefault(setting string) bool
 }
 
-// allowLarger raises the cluster's limit of a value to what etcd takes, if c has one that needs it and
-// the limit was never set. It is a setting and no other default, which replicas would not share
-// with those of earlier releases. It says whether the values of c fit now.
+// allowLarger raises the cluster's value size limit to etcd's if c needs that and the limit
+// was never set. It changes the setting rather than the default, because replicas of earlier
+// releases would not share a new default. It reports whether the values of c fit now.
 func (s *Server) allowLarger(ctx context.Context, c *commandpb.Command) bool {
 	const setting = "max_value_bytes"
 	n := largestValue(c.GetWrite().GetMutations(), c.GetTxn())
@@ -174,18 +175,18 @@ func (s *Server) allowLarger(ctx context.Context, c *commandpb.Command) bool {
 	if d, tells := s.node.(defaults); s.node.Limits().Value != initialValue || tells && !d.HasDefault(setting) {
 		return n <= s.node.Limits().Value // another request may have raised it
 	}
-	// The state decides: an administrator's change may be on its way.
+	// The state machine decides, because an administrator's change may be in flight.
 	r, err := s.node.Propose(ctx, command.ConfigureDefaults(&commandpb.Settings{MaxValueBytes: proto.Uint64(maxRequest)}))
 	if err != nil || r.Err != nil {
 		return false
 	}
 	if s.node.Limits().Value == maxRequest {
-		s.Logger.Info("a client of etcd's API wrote a value above 1 MiB: the cluster takes values of up to 1.5 MiB now, as etcd does", "setting", setting)
+		s.Logger.Info("a client of etcd's API wrote a value above 1 MiB: the cluster now accepts values of up to 1.5 MiB, as etcd does", "setting", setting)
 	}
 	return n <= s.node.Limits().Value
 }
 
-// largestValue is the length of the longest value that is put.
+// largestValue returns the length of the longest value that is put.
 func largestValue(mutations []*commandpb.Mutation, t *commandpb.Txn) (n int) {
 	for _, m := range mutations {
 		n = max(n, len(m.GetPut()))

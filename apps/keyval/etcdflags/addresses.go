@@ -16,27 +16,27 @@ const (
 	defaultPeerURL   = "http://localhost:2380"
 )
 
-// addresses are where a node listens, and where others reach it.
+// addresses holds a node's listen and advertised addresses.
 type addresses struct {
-	clients []place // to listen at; the first is the main one
-	told    []place // what clients were to be told
-	client  place   // what they are told, and the other nodes
-	peer    place   // to listen at
-	raft    place   // what the other nodes are told
-	metrics []place
-	unused  []string // peer URLs that the node does not listen at
+	clients    []endpoint // listen addresses; the first is the main one
+	advertised []endpoint // from --advertise-client-urls
+	client     endpoint   // what is actually advertised, to clients and other nodes
+	peer       endpoint   // the Raft listen address
+	raft       endpoint   // the advertised Raft address
+	metrics    []endpoint
+	unused     []string // peer URLs that the node does not listen on
 }
 
-// addresses finds them. Own is this node's address in --initial-cluster; empty if that is not given.
-// Remote says that some other node is on another machine.
+// addresses resolves the node's addresses. Own is this node's address in --initial-cluster, or
+// empty. Remote reports whether any other node is on another machine.
 func (g *given) addresses(own string, alone, remote bool) (a addresses, err error) {
 	if err := g.peerAddresses(&a, own, alone, remote); err != nil {
 		return a, err
 	}
-	if a.clients, err = g.places("listen-client-urls", defaultClientURL); err != nil {
+	if a.clients, err = g.endpoints("listen-client-urls", defaultClientURL); err != nil {
 		return a, err
 	}
-	more, err := g.places("listen-client-http-urls", "")
+	more, err := g.endpoints("listen-client-http-urls", "")
 	if err != nil {
 		return a, err
 	}
@@ -45,35 +45,35 @@ func (g *given) addresses(own string, alone, remote bool) (a addresses, err erro
 			a.clients = append(a.clients, p)
 		}
 	}
-	if a.told, err = g.places("advertise-client-urls", ""); err != nil {
+	if a.advertised, err = g.endpoints("advertise-client-urls", ""); err != nil {
 		return a, err
 	}
 	if a.client, err = g.clientAddress(a, alone, remote); err != nil {
 		return a, err
 	}
-	if a.metrics, err = g.places("listen-metrics-urls", ""); err != nil {
+	if a.metrics, err = g.endpoints("listen-metrics-urls", ""); err != nil {
 		return a, err
 	}
-	if slices.ContainsFunc(a.metrics, func(p place) bool { return p.https }) {
-		return a, g.wrong("listen-metrics-urls", "metrics are served in plain HTTP: write http://")
+	if slices.ContainsFunc(a.metrics, func(p endpoint) bool { return p.https }) {
+		return a, g.invalid("listen-metrics-urls", "metrics are served in plain HTTP: write http://")
 	}
 	return a, nil
 }
 
 func (g *given) peerAddresses(a *addresses, own string, alone, remote bool) error {
-	listen, err := g.places("listen-peer-urls", defaultPeerURL)
+	listen, err := g.endpoints("listen-peer-urls", defaultPeerURL)
 	if err != nil {
 		return err
 	}
-	told, err := g.places("initial-advertise-peer-urls", "")
+	advertised, err := g.endpoints("initial-advertise-peer-urls", "")
 	if err != nil {
 		return err
 	}
 	a.peer = listen[0]
-	if len(told) > 0 {
-		a.raft = told[0]
+	if len(advertised) > 0 {
+		a.raft = advertised[0]
 	} else {
-		a.raft = place{cmp.Or(own, a.peer.addr), a.peer.https}
+		a.raft = endpoint{cmp.Or(own, a.peer.addr), a.peer.https}
 	}
 	if i := slices.Index(listen, a.raft); i > 0 {
 		a.peer = a.raft
@@ -85,26 +85,26 @@ func (g *given) peerAddresses(a *addresses, own string, alone, remote bool) erro
 	}
 	switch {
 	case a.raft.reachable(remote):
-	case own != "" && (place{addr: own}).reachable(remote):
+	case own != "" && (endpoint{addr: own}).reachable(remote):
 		a.raft.addr = own
 	case alone:
 		a.raft = a.raft.at("localhost")
 	default:
-		return g.wrong("initial-advertise-peer-urls", "the other nodes cannot connect to %s: name this host", a.raft.addr)
+		return g.invalid("initial-advertise-peer-urls", "the other nodes cannot connect to %s: name this host", a.raft.addr)
 	}
 	return nil
 }
 
-// clientAddress is what others are told. With etcd only clients go by it, and so it may name what
-// the other nodes cannot reach; here they ask each other there, too.
-func (g *given) clientAddress(a addresses, alone, remote bool) (place, error) {
-	good := func(p place) bool { return p.reachable(remote) }
-	for _, all := range [][]place{a.told, a.clients} {
+// clientAddress returns the client address to advertise. In etcd only clients use it, so it
+// may be unreachable for the other nodes; in keyval the nodes also call each other there.
+func (g *given) clientAddress(a addresses, alone, remote bool) (endpoint, error) {
+	good := func(p endpoint) bool { return p.reachable(remote) }
+	for _, all := range [][]endpoint{a.advertised, a.clients} {
 		if i := slices.IndexFunc(all, good); i >= 0 {
 			return all[i], nil
 		}
 	}
-	// The host of the Raft address is this one, if something listens there.
+	// A wildcard listener is also reachable at the host of the Raft address.
 	for _, p := range a.clients {
 		if there := p.at(a.raft.host()); address.IsWildcard(p.addr) && good(there) {
 			return there, nil
@@ -113,50 +113,51 @@ func (g *given) clientAddress(a addresses, alone, remote bool) (place, error) {
 	if alone {
 		return a.clients[0].at("localhost"), nil
 	}
-	return place{}, g.wrong("advertise-client-urls", "the other nodes reach this one at a client URL, too: listen at an address of this host with --listen-client-urls, and name it")
+	return endpoint{}, g.invalid("advertise-client-urls", "the other nodes also use a client URL: listen on an address of this host with --listen-client-urls, and advertise it")
 }
 
-// A place is a URL of etcd's: HOST:PORT, and whether it is encrypted there.
-type place struct {
+// An endpoint is a parsed etcd URL: HOST:PORT, and whether it uses TLS.
+type endpoint struct {
 	addr  string
 	https bool
 }
 
-func (p place) host() string { return p.addr[:strings.LastIndexByte(p.addr, ':')] }
-func (p place) port() string { return p.addr[strings.LastIndexByte(p.addr, ':')+1:] }
+func (p endpoint) host() string { return p.addr[:strings.LastIndexByte(p.addr, ':')] }
+func (p endpoint) port() string { return p.addr[strings.LastIndexByte(p.addr, ':')+1:] }
 
-// at is the same port of another host.
-func (p place) at(host string) place { return place{host + ":" + p.port(), p.https} }
+// at returns the same port on another host.
+func (p endpoint) at(host string) endpoint { return endpoint{host + ":" + p.port(), p.https} }
 
-// reachable says whether others could connect there, who are on this machine or, if remote, on another.
-func (p place) reachable(remote bool) bool {
+// reachable reports whether others can connect to p, from this machine or, if remote, from
+// another.
+func (p endpoint) reachable(remote bool) bool {
 	return !address.IsWildcard(p.addr) && !(remote && address.IsLoopback(p.addr))
 }
 
-func parsePlace(text string) (place, error) {
+func parseEndpoint(text string) (endpoint, error) {
 	text = strings.TrimSpace(text)
 	u, err := url.Parse(text)
 	switch {
 	case err != nil:
-		return place{}, fmt.Errorf("%s is no URL", text)
+		return endpoint{}, fmt.Errorf("%s is not a URL", text)
 	case u.Scheme == "unix" || u.Scheme == "unixs":
-		return place{}, fmt.Errorf("%s: keyval serves no sockets of files: write http://HOST:PORT", text)
+		return endpoint{}, fmt.Errorf("%s: keyval does not serve Unix sockets: write http://HOST:PORT", text)
 	case u.Scheme != "http" && u.Scheme != "https" || u.User != nil || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "":
-		return place{}, fmt.Errorf("%s: write http://HOST:PORT or https://HOST:PORT, and nothing after it", text)
+		return endpoint{}, fmt.Errorf("%s: write http://HOST:PORT or https://HOST:PORT, and nothing after it", text)
 	}
-	return place{u.Host, u.Scheme == "https"}, address.Check(u.Host)
+	return endpoint{u.Host, u.Scheme == "https"}, address.Check(u.Host)
 }
 
-// places are those that a flag names, each once.
-func (g *given) places(name, otherwise string) (all []place, err error) {
+// endpoints returns the URLs in a flag, without duplicates.
+func (g *given) endpoints(name, otherwise string) (all []endpoint, err error) {
 	text := g.get(name, otherwise)
 	if text == "" {
 		return nil, nil
 	}
 	for part := range strings.SplitSeq(text, ",") {
-		p, err := parsePlace(part)
+		p, err := parseEndpoint(part)
 		if err != nil {
-			return nil, g.wrong(name, "%w", err)
+			return nil, g.invalid(name, "%w", err)
 		}
 		if !slices.Contains(all, p) {
 			all = append(all, p)
@@ -165,19 +166,20 @@ func (g *given) places(name, otherwise string) (all []place, err error) {
 	return all, nil
 }
 
-// encrypted says whether all places are, or none. keyval has both ways at no port.
-func encrypted(all []place) (bool, error) {
+// encrypted reports whether all endpoints use TLS. A mix is an error, because keyval does not
+// support it.
+func encrypted(all []endpoint) (bool, error) {
 	if len(all) == 0 {
 		return false, nil
 	}
-	if slices.ContainsFunc(all, func(p place) bool { return p.https != all[0].https }) {
-		return false, errors.New("some begin with http:// and some with https://: keyval encrypts at all of them or at none")
+	if slices.ContainsFunc(all, func(p endpoint) bool { return p.https != all[0].https }) {
+		return false, errors.New("some begin with http:// and some with https://: keyval uses TLS on all of them or on none")
 	}
 	return all[0].https, nil
 }
 
-// members are the nodes that --initial-cluster names, each with its Raft address. Of several it is
-// the first: a node has one.
+// members maps the nodes in --initial-cluster to their Raft addresses. A node has only one, so
+// the first of several URLs wins.
 type members map[string]string
 
 func (g *given) members() (members, error) {
@@ -190,11 +192,11 @@ func (g *given) members() (members, error) {
 		}
 		member, at, ok := strings.Cut(part, "=")
 		if !ok || member == "" {
-			return nil, g.wrong(name, "%s: write NAME=URL for each node, with commas between", part)
+			return nil, g.invalid(name, "%s: write NAME=URL for each node, separated by commas", part)
 		}
-		p, err := parsePlace(at)
+		p, err := parseEndpoint(at)
 		if err != nil {
-			return nil, g.wrong(name, "%w", err)
+			return nil, g.invalid(name, "%w", err)
 		}
 		if all[member] == "" {
 			all[member] = p.addr
@@ -203,7 +205,7 @@ func (g *given) members() (members, error) {
 	return all, nil
 }
 
-// others are the addresses of all nodes but one.
+// others returns the addresses of all nodes except self.
 func (m members) others(self string) (addrs []string) {
 	for name, at := range m {
 		if name != self {
@@ -214,26 +216,26 @@ func (m members) others(self string) (addrs []string) {
 	return addrs
 }
 
-// A company is whom a node finds its cluster with.
-type company struct {
-	peers  []string // Raft addresses
-	expect int      // how many nodes form a new cluster, this one counted; 0 for this one alone
-	token  string
-	nobody error // there are to be others, and none is named
+// bootstrap describes how a node finds its cluster.
+type bootstrap struct {
+	peers      []string // Raft addresses
+	expect     int      // the size of a new cluster, including this node; 0 for a single node
+	token      string
+	errNoPeers error // set if the node must join others but none is named
 }
 
-// company finds it. A node that returns may have formed its cluster long ago, or died while it did:
-// what only a new one needs is not asked of it.
-func (g *given) company(self string, all members, returns bool) (c company, err error) {
-	c = company{peers: all.others(self), token: g.get("initial-cluster-token", "etcd-cluster")}
+// bootstrap reads the bootstrap flags. A returning node may have formed its cluster long ago,
+// or crashed while doing so, so the checks that only concern new nodes are skipped for it.
+func (g *given) bootstrap(self string, all members, returns bool) (c bootstrap, err error) {
+	c = bootstrap{peers: all.others(self), token: g.get("initial-cluster-token", "etcd-cluster")}
 	state := g.get("initial-cluster-state", "new")
 	switch {
 	case state != "new" && state != "existing":
-		return c, g.wrong("initial-cluster-state", "take new or existing")
+		return c, g.invalid("initial-cluster-state", "use new or existing")
 	case !returns && len(all) > 0 && all[self] == "":
-		return c, g.wrong("initial-cluster", "this node is called %s, and is not in it: --name has to be one of its names", self)
+		return c, g.invalid("initial-cluster", "this node is called %s, and is not in it: --name must be one of its names", self)
 	case !returns && state == "existing" && len(c.peers) == 0:
-		c.nobody = g.wrong("initial-cluster-state", "no other node is named: list those of the cluster with --initial-cluster")
+		c.errNoPeers = g.invalid("initial-cluster-state", "no other node is named: list the cluster's nodes with --initial-cluster")
 	case state == "new" && len(all) > 1:
 		c.expect = len(all)
 	}

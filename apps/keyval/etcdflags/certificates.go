@@ -8,14 +8,14 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/server"
 )
 
-// certificates are what both ports encrypt with.
+// certificates describes the TLS setup of both ports.
 type certificates struct {
-	forClients, forPeers   bool // whether that port encrypts
-	autoClients, autoPeers bool // with certificates that nobody can check
-	least                  uint16
+	forClients, forPeers   bool // with certificates that cannot be verified
+	autoClients, autoPeers bool // with certificates that cannot be verified
+	minVersion             uint16
 }
 
-// certificateFlags have the same meaning in both.
+// certificateFlags have the same meaning in etcd and keyval.
 var certificateFlags = []preset{
 	{flag: "http-cert", from: "cert-file"},
 	{flag: "http-key", from: "key-file"},
@@ -27,7 +27,7 @@ var certificateFlags = []preset{
 
 func (g *given) certificates(a addresses) (c certificates, err error) {
 	if c.forClients, err = encrypted(a.clients); err != nil {
-		return c, g.wrong("listen-client-urls", "%w", err)
+		return c, g.invalid("listen-client-urls", "%w", err)
 	}
 	if c.forClients {
 		if err := g.clientCertificates(&c); err != nil {
@@ -42,9 +42,9 @@ func (g *given) certificates(a addresses) (c certificates, err error) {
 	case g.on("peer-auto-tls") && !g.has("peer-cert-file") && !g.has("peer-key-file"):
 		c.autoPeers = true
 	case !files:
-		return c, g.wrong("listen-peer-urls", "https:// needs a certificate: give --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or --peer-auto-tls")
+		return c, g.invalid("listen-peer-urls", "https:// needs a certificate: give --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or --peer-auto-tls")
 	case !g.has("peer-trusted-ca-file"):
-		return c, g.wrong("peer-cert-file", "name the authority that all nodes have their certificates from, with --peer-trusted-ca-file")
+		return c, g.invalid("peer-cert-file", "name the authority that issued the nodes' certificates with --peer-trusted-ca-file")
 	}
 	return c, nil
 }
@@ -55,24 +55,24 @@ func (g *given) clientCertificates(c *certificates) error {
 		c.autoClients = true
 		return nil
 	case !g.has("cert-file") || !g.has("key-file"):
-		return g.wrong("listen-client-urls", "https:// needs a certificate: give --cert-file and --key-file, or --auto-tls")
+		return g.invalid("listen-client-urls", "https:// needs a certificate: give --cert-file and --key-file, or --auto-tls")
 	case g.on("client-cert-auth") && !g.has("trusted-ca-file"):
-		return g.wrong("client-cert-auth", "name the authority that clients have their certificates from, with --trusted-ca-file")
+		return g.invalid("client-cert-auth", "name the authority that issued the clients' certificates with --trusted-ca-file")
 	}
 	if _, err := certs.ParseSuites(g.text["cipher-suites"]); err != nil {
-		return g.wrong("cipher-suites", "%w", err)
+		return g.invalid("cipher-suites", "%w", err)
 	}
 	switch g.get("tls-min-version", "TLS1.2") {
 	case "TLS1.2":
 	case "TLS1.3":
-		c.least = tls.VersionTLS13
+		c.minVersion = tls.VersionTLS13
 	default:
-		return g.wrong("tls-min-version", "take TLS1.2 or TLS1.3")
+		return g.invalid("tls-min-version", "use TLS1.2 or TLS1.3")
 	}
 	return nil
 }
 
-// ignore says whether a certificate was given for a port that does not encrypt.
+// ignore reports whether a flag is a TLS option for a port that does not use TLS.
 func (c certificates) ignore(name string) bool {
 	switch name {
 	case "cert-file", "key-file", "trusted-ca-file", "client-cert-auth", "auto-tls", "cipher-suites", "tls-min-version":
@@ -81,18 +81,18 @@ func (c certificates) ignore(name string) bool {
 	return !c.forPeers && strings.HasPrefix(name, "peer-")
 }
 
-// encrypt adds what keyval has no flags for.
+// encrypt applies the TLS settings that keyval has no flags for.
 func (c certificates) encrypt(cfg *server.Config, suites string) {
 	switch {
 	case c.autoClients:
 		cfg.HTTPS = server.HTTPS{Auto: true}
 	case c.forClients:
-		cfg.HTTPS.SharedAuthority, cfg.HTTPS.MinVersion, cfg.HTTPS.CipherSuites = true, c.least, suites
+		cfg.HTTPS.SharedAuthority, cfg.HTTPS.MinVersion, cfg.HTTPS.CipherSuites = true, c.minVersion, suites
 	}
 	if c.autoPeers {
 		cfg.Certs = server.Certs{Auto: true}
 	}
 }
 
-// splitList takes apart a list with commas.
+// splitList splits a comma-separated list.
 func splitList(text string) []string { return strings.Split(strings.ReplaceAll(text, " ", ""), ",") }

@@ -1,7 +1,7 @@
-// Package etcdflags reads what an etcd is started with, flags, environment and configuration file,
-// and makes the settings of a node of keyval of it. It knows every flag of etcd 3.7, and those of
-// earlier releases that scripts still pass.
+// Package etcdflags converts etcd's flags, environment variables and configuration file to the
+// settings of a keyval node. It knows every flag of etcd 3.7, and those of earlier releases
+// that scripts still pass.
 //
-// Each flag is in one of three tables: those that have a meaning here, those whose absence nobody
-// notices, which are named in the log, and those that are refused, with what to do instead.
+// Each flag is in one of three tables: supported flags; flags that are safe to ignore, which
+// are logged; and flags that are rejected with advice on what to do instead.
 package etcdflags

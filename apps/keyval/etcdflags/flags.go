@@ -4,10 +4,10 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 )
 
-// A flag is one that has a meaning here.
+// A flag is a supported flag of etcd.
 type flag struct {
 	name  string
-	arg   string // stands for the value in the help; empty for a switch
+	arg   string // placeholder for the value in the help; empty for a boolean flag
 	usage string
 }
 
@@ -16,74 +16,74 @@ type group struct {
 	flags []flag
 }
 
-// groups are the flags that have a meaning, as the help has them.
+// groups lists the supported flags in the order of the help.
 var groups = []group{
 	{"Member", []flag{
 		{"name", "NAME", "the node's name, as in --initial-cluster (default: default)"},
-		{"data-dir", "DIR", "where it keeps its data (default: NAME.etcd)"},
-		{"listen-client-urls", "URL,...", "where to serve clients, and the other nodes (default: http://localhost:2379)"},
-		{"listen-client-http-urls", "URL,...", "where to serve them as well"},
-		{"advertise-client-urls", "URL,...", "where others reach that: the first that is not this machine's alone is told"},
-		{"host-whitelist", "HOST,...", "more names by which browsers may reach it in plain HTTP, or * for any"},
+		{"data-dir", "DIR", "the data directory (default: NAME.etcd)"},
+		{"listen-client-urls", "URL,...", "where to serve clients and the other nodes (default: http://localhost:2379)"},
+		{"listen-client-http-urls", "URL,...", "additional URLs to serve them on"},
+		{"advertise-client-urls", "URL,...", "client URLs to advertise: the first that other machines can reach is used"},
+		{"host-whitelist", "HOST,...", "additional host names that browsers may use over plain HTTP, or * for any"},
 		{"listen-peer-urls", "URL,...", "where to listen for Raft (default: http://localhost:2380)"},
-		{"initial-advertise-peer-urls", "URL,...", "where the other nodes reach that"},
+		{"initial-advertise-peer-urls", "URL,...", "the peer URL to advertise to the other nodes"},
 	}},
 	{"Cluster", []flag{
-		{"initial-cluster", "NAME=URL,...", "all nodes with their peer URLs (default: this one alone)"},
-		{"initial-cluster-state", "STATE", "new, where these nodes form a cluster together, or existing, where this one joins it (default: new)"},
-		{"initial-cluster-token", "TOKEN", "nodes with another form no cluster with these (default: etcd-cluster)"},
+		{"initial-cluster", "NAME=URL,...", "all nodes with their peer URLs (default: only this node)"},
+		{"initial-cluster-state", "STATE", "new to form a cluster of these nodes, or existing to join one (default: new)"},
+		{"initial-cluster-token", "TOKEN", "only nodes with the same token form a cluster (default: etcd-cluster)"},
 	}},
 	{"Certificates", []flag{
 		{"cert-file", "FILE", "the certificate for https:// at the client URLs"},
 		{"key-file", "FILE", "its private key"},
-		{"trusted-ca-file", "FILE", "let in only clients with a certificate from this authority"},
-		{"client-cert-auth", "", "the same, and needs it"},
-		{"auto-tls", "", "have the node make a certificate that nobody can check"},
+		{"trusted-ca-file", "FILE", "accept only clients with a certificate from this authority"},
+		{"client-cert-auth", "", "require client certificates; needs --trusted-ca-file"},
+		{"auto-tls", "", "generate a certificate that clients cannot verify"},
 		{"peer-cert-file", "FILE", "the certificate for https:// at the peer URLs"},
 		{"peer-key-file", "FILE", "its private key"},
-		{"peer-trusted-ca-file", "FILE", "the authority that all nodes have theirs from"},
+		{"peer-trusted-ca-file", "FILE", "the authority that issued all nodes' certificates"},
 		{"peer-client-cert-auth", "", "nodes always check each other's certificates"},
-		{"peer-auto-tls", "", "encrypt with certificates that nobody can check"},
-		{"tls-min-version", "VERSION", "TLS1.2 or TLS1.3, for clients; nodes have TLS1.3"},
-		{"cipher-suites", "NAME,...", "those that clients may have with TLS1.2"},
+		{"peer-auto-tls", "", "encrypt with generated certificates that cannot be verified"},
+		{"tls-min-version", "VERSION", "TLS1.2 or TLS1.3, for clients; nodes use TLS1.3"},
+		{"cipher-suites", "NAME,...", "the cipher suites that clients may use with TLS1.2"},
 	}},
-	{"Limits, of a cluster that this node founds", []flag{
-		{"quota-backend-bytes", "N", "the size of all keys and values from which the cluster only shrinks (default: 4 GiB)"},
-		{"max-request-bytes", "N", "the size of a value (default: 1572864)"},
-		{"max-txn-ops", "N", "operations in a transaction (default: 128)"},
+	{"Limits of a cluster that this node creates", []flag{
+		{"quota-backend-bytes", "N", "the total size of keys and values at which writes that add data are refused (default: 4 GiB)"},
+		{"max-request-bytes", "N", "the maximum size of a value (default: 1572864)"},
+		{"max-txn-ops", "N", "the maximum number of operations in a transaction (default: 128)"},
 		{"auto-compaction-mode", "MODE", "periodic or revision (default: periodic)"},
-		{"auto-compaction-retention", "N", "in the mode revision, how many revisions to keep"},
+		{"auto-compaction-retention", "N", "in revision mode, how many revisions to keep"},
 	}},
 	{"Timing", []flag{
-		{"election-timeout", "MS", "silence of the leader after which another stands for election (default: 1000)"},
-		{"snapshot-count", "N", "log entries that make a snapshot due, if less than usual"},
-		{"watch-progress-notify-interval", "TIME", "how often quiet watches are told the revision (default: 10m)"},
+		{"election-timeout", "MS", "how long a follower waits for the leader before it starts an election (default: 1000)"},
+		{"snapshot-count", "N", "log entries between snapshots, if below keyval's default"},
+		{"watch-progress-notify-interval", "TIME", "how often idle watches get a progress notification (default: 10m)"},
 	}},
 	{"Logs and metrics", []flag{
 		{"log-level", "LEVEL", "debug, info, warn or error (default: info)"},
 		{"log-format", "FORMAT", "json or console (default: json)"},
 		{"log-outputs", "WHERE,...", "stderr, stdout or files (default: stderr)"},
 		{"listen-metrics-urls", "URL,...", "where to serve /metrics, /health, /livez and /readyz"},
-		{"enable-pprof", "", "serve /debug/pprof there, too"},
+		{"enable-pprof", "", "also serve /debug/pprof there"},
 	}},
 	{"Other", []flag{
-		{"config-file", "FILE", "a file in YAML with flags, in place of all others"},
-		{"version", "", "print the version of etcd whose API this is"},
+		{"config-file", "FILE", "a YAML file of flags, which replaces all other flags"},
+		{"version", "", "print the etcd version whose API is served"},
 	}},
 }
 
-const helpHead = `keyval etcd runs a node with the flags of etcd, as a program of the name etcd does.
+const helpHead = `keyval etcd runs a node with etcd's flags. So does this program when it is named etcd.
 
 Usage:
   keyval etcd [flags]
 
-A flag that is not given takes the value of the environment variable ETCD_ with its name, such as
-ETCD_DATA_DIR. Other flags of etcd are accepted where nobody would miss them, and named in the log.
-What etcd has no flags for, such as the log store, is set with those of keyval serve, before the word
+A flag that is not given is read from the environment variable ETCD_ plus its name, such as
+ETCD_DATA_DIR. Other etcd flags are accepted and logged if they are safe to ignore.
+For settings that etcd lacks, such as the log store, use the flags of keyval serve, before the word
 etcd or in the environment: keyval -log-store wal etcd --name node1.
 `
 
-// Help is what keyval etcd -h prints.
+// Help returns the text that keyval etcd -h prints.
 func Help() string {
 	const column = 34
 	text := helpHead
@@ -100,13 +100,13 @@ func Help() string {
 	return text + cmdline.HelpLine("  -h, --help", "print this text", column)
 }
 
-// These have no meaning here, and nobody misses them: keyval always does what they ask
-// for, or has nothing that they could set.
+// These flags are safe to ignore: keyval always does what they ask for, or has no equivalent
+// to configure.
 var (
 	unusedSwitches = []string{
 		"initial-election-tick-advance", "memory-mlock", "socket-reuse-port", "socket-reuse-address",
 		"enable-grpc-gateway", "strict-reconfig-check", "pre-vote", "peer-skip-client-san-verification",
-		"unsafe-no-fsync", // writes are synced all the same
+		"unsafe-no-fsync", // writes are synced regardless
 		"discovery-insecure-transport", "discovery-insecure-skip-tls-verify",
 
 		// Of earlier releases.
@@ -137,8 +137,8 @@ var (
 	}
 )
 
-// A refusal is of a flag whose absence would surprise, unless it has a value with which it asks for
-// nothing.
+// A refusal rejects a flag that would be surprising to ignore, unless it has its harmless
+// value.
 type refusal struct {
 	isSwitch bool
 	harmless string
@@ -146,13 +146,13 @@ type refusal struct {
 }
 
 const (
-	nameMembers = "name the members with --initial-cluster, or one name that leads to all of them as in keyval -join NAME:2379 -bootstrap-expect 3 etcd"
-	noList      = "keyval lets in whoever has a certificate from the authority: have one that issues them for this cluster alone"
-	noCRL       = "keyval reads no revocation lists: have certificates that end soon, or replace the authority"
+	nameMembers = "name the members with --initial-cluster, or use one name that resolves to all of them, as in keyval -join NAME:2379 -bootstrap-expect 3 etcd"
+	noList      = "keyval accepts any certificate from the authority: use an authority that is dedicated to this cluster"
+	noCRL       = "keyval reads no revocation lists: use short-lived certificates, or replace the authority"
 )
 
 var refused = map[string]refusal{
-	"wal-dir":                      {instead: "keyval has its log in --data-dir: put that on the disk that the log is to be on"},
+	"wal-dir":                      {instead: "keyval keeps its log in --data-dir: put that directory on the disk for the log"},
 	"discovery":                    {instead: nameMembers},
 	"discovery-token":              {instead: nameMembers},
 	"discovery-endpoints":          {instead: nameMembers},
@@ -163,10 +163,10 @@ var refused = map[string]refusal{
 	"peer-cert-allowed-hostname":   {instead: noList},
 	"peer-cert-allowed-cn":         {instead: noList},
 	"tls-max-version":              {harmless: "TLS1.3", instead: "the nodes need TLS 1.3 among themselves"},
-	"force-new-cluster":            {isSwitch: true, instead: "go on with one node of a cluster with keyval recover"},
+	"force-new-cluster":            {isSwitch: true, instead: "use keyval recover to continue with one node of a cluster"},
 	"enable-distributed-tracing":   {isSwitch: true, instead: "name a collector that takes OTLP over HTTP, as in keyval -trace-endpoint http://localhost:4318 etcd"},
-	"enable-log-rotation":          {isSwitch: true, instead: "have the system rotate the file, as logrotate does with copytruncate"},
-	"enable-v2":                    {isSwitch: true, instead: "keyval has no API of the version 2: see docs/api.md for HTTP"},
-	"enable-v2v3":                  {instead: "keyval has no API of the version 2: see docs/api.md for HTTP"},
-	"proxy":                        {harmless: "off", instead: "each node passes on what is not for itself, and needs no proxy"},
+	"enable-log-rotation":          {isSwitch: true, instead: "rotate the file externally, for example with logrotate and copytruncate"},
+	"enable-v2":                    {isSwitch: true, instead: "keyval has no v2 API: see docs/api.md for HTTP"},
+	"enable-v2v3":                  {instead: "keyval has no v2 API: see docs/api.md for HTTP"},
+	"proxy":                        {harmless: "off", instead: "each node forwards requests itself and needs no proxy"},
 }

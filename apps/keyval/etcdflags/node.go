@@ -19,9 +19,9 @@ import (
 // ready is what etcd logs when it serves. Scripts wait for it.
 const ready = "ready to serve client requests"
 
-// A Node is what an etcd was to be started with.
+// A Node is a parsed etcd configuration.
 type Node struct {
-	// Version says that somebody only asks for the version.
+	// Version reports whether the user only asked for the version.
 	Version bool
 	// Outputs are where to log: stderr, stdout or files.
 	Outputs []string
@@ -30,12 +30,12 @@ type Node struct {
 	dir   string
 	self  string
 	addresses
-	company
+	bootstrap
 	certificates
 }
 
-// Read reads flags and the environment, which has NAME=VALUE. It returns [ErrHelp] for who asks for
-// that.
+// Read parses flags and the environment, whose entries are NAME=VALUE. It returns [ErrHelp] if
+// the user asked for help.
 func Read(args, environ []string) (*Node, error) {
 	g, err := read(args, environ)
 	if err != nil {
@@ -53,7 +53,7 @@ func Read(args, environ []string) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	if n.company, err = g.company(n.self, all, datadir.Marked(n.dir)); err != nil {
+	if n.bootstrap, err = g.bootstrap(n.self, all, datadir.Marked(n.dir)); err != nil {
 		return nil, err
 	}
 	remote := slices.ContainsFunc(n.peers, func(addr string) bool { return !address.IsLoopback(addr) })
@@ -67,7 +67,7 @@ func Read(args, environ []string) (*Node, error) {
 	return n, err
 }
 
-// refuse refuses flags whose absence would surprise.
+// refuse rejects flags that would be unsafe or surprising to ignore.
 func (g *given) refuse() error {
 	for _, name := range slices.Sorted(maps.Keys(g.text)) {
 		r, ok := refused[name]
@@ -75,15 +75,15 @@ func (g *given) refuse() error {
 			return cmdline.Usagef("%s: keyval does not have this: %s", g.label[name], r.instead) // some are secrets
 		}
 	}
-	// Without a key to sign with, an etcd takes tokens that others have signed.
+	// Without a signing key, etcd accepts tokens that were signed elsewhere.
 	if kind := g.text["auth-token"]; strings.HasPrefix(kind, "jwt") && !strings.Contains(kind, "priv-key=") {
-		return cmdline.Usagef("%s: keyval takes no tokens but its own: have clients log in with a password", g.label["auth-token"])
+		return cmdline.Usagef("%s: keyval accepts only its own tokens: clients must log in with a password", g.label["auth-token"])
 	}
 	return nil
 }
 
-// Config makes the settings of a node. Keyval's own flags win over those of etcd, and count for what
-// etcd has none for.
+// Config returns the node's settings. keyval's own flags override etcd's, and cover whatever
+// etcd has no flag for.
 func (n *Node) Config(flags *server.Flags, getenv func(string) string) (server.Config, error) {
 	const longest = 50_000 // milliseconds, as with etcd
 	if _, err := n.given.number("election-timeout", longest); err != nil {
@@ -101,7 +101,7 @@ func (n *Node) Config(flags *server.Flags, getenv func(string) string) (server.C
 	for _, p := range n.clients[1:] {
 		cfg.AlsoHTTP = append(cfg.AlsoHTTP, p.addr)
 	}
-	for _, p := range n.told {
+	for _, p := range n.advertised {
 		if p.host() != n.client.host() && !address.IsWildcard(p.addr) && !address.IsLoopback(p.addr) {
 			cfg.AllowedHosts = append(cfg.AllowedHosts, p.host())
 		}
@@ -111,9 +111,9 @@ func (n *Node) Config(flags *server.Flags, getenv func(string) string) (server.C
 			cfg.AlsoMetrics = append(cfg.AlsoMetrics, p.addr)
 		}
 	}
-	if len(cfg.Join) == 0 { // else they are found in another way
-		if n.nobody != nil {
-			return cfg, n.nobody
+	if len(cfg.Join) == 0 { // otherwise -join finds the peers
+		if n.errNoPeers != nil {
+			return cfg, n.errNoPeers
 		}
 		cfg.Peers, cfg.BootstrapExpect = n.peers, n.expect
 	}
@@ -125,7 +125,7 @@ func (n *Node) Config(flags *server.Flags, getenv func(string) string) (server.C
 	return cfg, n.given.progress(&cfg.WatchProgress)
 }
 
-// A preset is one of keyval's flags that one of etcd's sets.
+// A preset is a keyval flag that is set from an etcd flag.
 type preset struct{ flag, from, text string }
 
 func (n *Node) settings() []preset {
@@ -156,7 +156,7 @@ func (n *Node) settings() []preset {
 	return all
 }
 
-// Log tells what of the flags has no effect, or another than it says.
+// Log logs the flags that have no effect, or a different one than in etcd.
 func (n *Node) Log(log *slog.Logger) {
 	g := n.given
 	var without []string
@@ -166,38 +166,39 @@ func (n *Node) Log(log *slog.Logger) {
 		}
 	}
 	if len(without) > 0 {
-		log.Info("some flags of etcd's have no effect here", "flags", without)
+		log.Info("some etcd flags have no effect here", "flags", without)
 	}
-	if len(g.strangers) > 0 {
-		log.Info("variables or entries of the configuration file belong to no flag of etcd's and have no effect", "names", g.strangers)
+	if len(g.unknown) > 0 {
+		log.Info("ignoring variables or configuration file entries that match no etcd flag", "names", g.unknown)
 	}
 	if len(n.addresses.unused) > 0 {
-		log.Warn("a node listens for the others at one peer URL", "listens", n.peer.addr, "not", n.addresses.unused)
+		log.Warn("a node listens on only one peer URL", "listens", n.peer.addr, "not", n.addresses.unused)
 	}
-	if len(n.told) > 0 && !slices.Contains(n.told, n.client) {
-		log.Warn("nobody else could connect to the advertised client URLs: clients and the other nodes are told another address",
+	if len(n.advertised) > 0 && !slices.Contains(n.advertised, n.client) {
+		log.Warn("the advertised client URLs are unreachable for others: advertising another address to clients and nodes",
 			"advertised", g.text["advertise-client-urls"], "told", n.client.addr)
 	}
 }
 
-// usualSnapshotCount is after how many entries keyval looks whether a snapshot is due. It also goes by
-// their size, so more would only make the log longer.
+// usualSnapshotCount is the number of entries after which keyval checks whether a snapshot is
+// due. It also considers their size, so a higher count would only lengthen the log.
 const usualSnapshotCount = 8192
 
-// defaultRequestBytes is the size of a request that etcd takes.
+// defaultRequestBytes is etcd's default request size limit.
 const defaultRequestBytes = 1536 << 10
 
-// number is a whole number that is not negative, or 0 if there is none.
-func (g *given) number(name string, most uint64) (uint64, error) {
+// number parses a flag as an integer from 0 to limit. It returns 0 if the flag is unset.
+func (g *given) number(name string, limit uint64) (uint64, error) {
 	text := g.get(name, "0")
 	n, err := strconv.ParseUint(text, 10, 64)
-	if err != nil || n > most {
-		return 0, g.wrong(name, "take a whole number from 0 to %d", most)
+	if err != nil || n > limit {
+		return 0, g.invalid(name, "use a whole number from 0 to %d", limit)
 	}
 	return n, nil
 }
 
-// limits are what the cluster is set to that this node founds: with etcd each member has its own.
+// limits returns the settings for a cluster that this node creates. In etcd, each member has
+// its own.
 func (g *given) limits() (*commandpb.Settings, error) {
 	const mostValue, mostOperations = 32 << 20, 1 << 16
 	value, err := g.number("max-request-bytes", mostValue)
@@ -217,21 +218,21 @@ func (g *given) limits() (*commandpb.Settings, error) {
 	if quota := g.text["quota-backend-bytes"]; quota != "" && quota != "0" {
 		n, err := strconv.ParseInt(quota, 10, 64)
 		if err != nil {
-			return nil, g.wrong("quota-backend-bytes", "take a number of bytes, or a negative one for no limit")
+			return nil, g.invalid("quota-backend-bytes", "use a number of bytes, or a negative one for no limit")
 		}
 		s.QuotaBytes = new(uint64(max(n, 0)))
 	}
 	return s, g.history(s)
 }
 
-// history is how many revisions are kept. There is always a limit, and none by time.
+// history sets how many revisions are kept. keyval always has a limit, and it is never by age.
 func (g *given) history(s *commandpb.Settings) error {
 	switch mode := g.get("auto-compaction-mode", "periodic"); mode {
 	case "periodic":
 		return nil
 	case "revision":
 	default:
-		return g.wrong("auto-compaction-mode", "take periodic or revision")
+		return g.invalid("auto-compaction-mode", "use periodic or revision")
 	}
 	revisions, err := g.number("auto-compaction-retention", math.MaxInt64)
 	if revisions > 0 {
@@ -240,7 +241,8 @@ func (g *given) history(s *commandpb.Settings) error {
 	return err
 }
 
-// ignores says whether a flag that has a meaning has none with this value, or beside the others.
+// ignores reports whether a supported flag has no effect with its value or with the other
+// flags.
 func (n *Node) ignores(name string) bool {
 	g := n.given
 	switch name {
@@ -255,7 +257,7 @@ func (n *Node) ignores(name string) bool {
 	return n.certificates.ignore(name)
 }
 
-// logging sets how much is logged, in the words of keyval.
+// logging maps etcd's logging flags and --snapshot-count to keyval's flags.
 func (g *given) logging(flags *server.Flags) {
 	level := g.text["log-level"]
 	switch level {
@@ -288,7 +290,7 @@ func (g *given) outputs() (all []string, err error) {
 		case "default", "systemd/journal":
 			where = "stderr"
 		case "":
-			return nil, g.wrong("log-outputs", "take stderr, stdout or names of files, with commas between")
+			return nil, g.invalid("log-outputs", "use stderr, stdout or file names, separated by commas")
 		}
 		all = append(all, where)
 	}
@@ -301,7 +303,7 @@ func (g *given) progress(to *time.Duration) error {
 		return nil
 	}
 	if err := cmdline.DurationOrNone(to, time.Millisecond, 365*24*time.Hour)(g.text[name]); err != nil {
-		return g.wrong(name, "%w", err)
+		return g.invalid(name, "%w", err)
 	}
 	return nil
 }

@@ -16,18 +16,18 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 )
 
-// ErrHelp says that somebody wants to read [Help].
+// ErrHelp means that the user asked for [Help].
 var ErrHelp = stdflag.ErrHelp
 
-// envPrefix is what the variables of etcd begin with. Other programs have some, too.
+// envPrefix is the prefix of etcd's environment variables. Other programs use it too.
 const envPrefix = "ETCD_"
 
-// given is what the user has set, by the names of etcd's flags. What is empty counts as not set.
+// given holds what the user has set, by etcd flag name. An empty value counts as unset.
 type given struct {
 	text  map[string]string
-	label map[string]string // how the user has given it
-	// strangers are variables and names in a file that no flag has.
-	strangers []string
+	label map[string]string // the flag, variable or file key that the user wrote
+	// unknown lists the variables and file keys that match no flag.
+	unknown []string
 }
 
 func (g *given) set(name, label, text string) {
@@ -36,7 +36,7 @@ func (g *given) set(name, label, text string) {
 	}
 }
 
-// get returns what was given, or else what counts then.
+// get returns a flag's value, or otherwise if it is unset.
 func (g *given) get(name, otherwise string) string {
 	if text, ok := g.text[name]; ok {
 		return text
@@ -46,24 +46,24 @@ func (g *given) get(name, otherwise string) string {
 
 func (g *given) has(name string) bool { return g.text[name] != "" }
 
-// on says whether a switch is on. Its text was checked.
+// on reports whether a boolean flag is true. Its value has already been validated.
 func (g *given) on(name string) bool {
 	on, _ := strconv.ParseBool(g.text[name])
 	return on
 }
 
-// wrong is an error about what was given as name.
-func (g *given) wrong(name, format string, args ...any) error {
+// invalid returns a usage error about a flag.
+func (g *given) invalid(name, format string, args ...any) error {
 	if !g.has(name) {
 		return cmdline.Usagef("--%s: "+format, append([]any{name}, args...)...)
 	}
 	return cmdline.Usagef("%s %q: "+format, append([]any{g.label[name], g.text[name]}, args...)...)
 }
 
-// labelOf is how the user knows a flag.
+// labelOf returns a flag's name as the user wrote it.
 func (g *given) labelOf(name string) string { return cmp.Or(g.label[name], "--"+name) }
 
-// read finds out what the user wants. A configuration file is in place of all else, as with etcd.
+// read parses all sources. As in etcd, a configuration file replaces flags and variables.
 func read(args, environ []string) (*given, error) {
 	g := &given{text: map[string]string{}, label: map[string]string{}}
 	g.readEnviron(environ)
@@ -73,13 +73,13 @@ func read(args, environ []string) (*given, error) {
 	if file := g.text["config-file"]; file != "" && !g.on("version") {
 		whole := &given{text: map[string]string{}, label: map[string]string{}}
 		if err := whole.readFile(file); err != nil {
-			return nil, g.wrong("config-file", "%w", err)
+			return nil, g.invalid("config-file", "%w", err)
 		}
 		g = whole
 	}
 	for _, name := range slices.Sorted(maps.Keys(g.text)) {
 		if _, err := strconv.ParseBool(g.text[name]); known[name] && err != nil {
-			return nil, g.wrong(name, "write true or false")
+			return nil, g.invalid(name, "write true or false")
 		}
 	}
 	return g, nil
@@ -92,22 +92,22 @@ func (g *given) readEnviron(environ []string) {
 		if !isOurs {
 			continue
 		}
-		flag = present(strings.ToLower(strings.ReplaceAll(flag, "_", "-")))
+		flag = currentName(strings.ToLower(strings.ReplaceAll(flag, "_", "-")))
 		if _, ok := known[flag]; !ok || flag == "version" {
-			g.strangers = append(g.strangers, name)
+			g.unknown = append(g.unknown, name)
 			continue
 		}
 		g.set(flag, name, text)
 	}
-	slices.Sort(g.strangers)
+	slices.Sort(g.unknown)
 }
 
 func (g *given) readFlags(args []string) error {
 	set := stdflag.NewFlagSet("etcd", stdflag.ContinueOnError)
 	set.SetOutput(io.Discard)
 	for name := range known {
-		set.Var(&word{g, name}, name, "")
-		set.Var(&word{g, name}, experimental+name, "")
+		set.Var(&argument{g, name}, name, "")
+		set.Var(&argument{g, name}, experimental+name, "")
 	}
 	err := set.Parse(args)
 	switch {
@@ -116,14 +116,14 @@ func (g *given) readFlags(args []string) error {
 	case err != nil:
 		return explain(err)
 	case set.NArg() > 0 && (set.Arg(0) == "gateway" || set.Arg(0) == "grpc-proxy"):
-		return cmdline.Usagef("there is no etcd %s here: each node passes on what is not for itself", set.Arg(0))
+		return cmdline.Usagef("there is no etcd %s here: each node forwards requests itself", set.Arg(0))
 	case set.NArg() > 0:
-		return cmdline.Usagef("%q is no flag: keyval etcd takes flags alone, and --data-dir has the directory", set.Arg(0))
+		return cmdline.Usagef("%q is not a flag: keyval etcd takes only flags; set the directory with --data-dir", set.Arg(0))
 	}
 	return nil
 }
 
-// explain says what the flag package could not parse. Its errors have no types, only texts.
+// explain rewords an error of the flag package, whose errors have no types, only texts.
 func explain(err error) error {
 	if name, ok := strings.CutPrefix(err.Error(), "flag provided but not defined: -"); ok {
 		return cmdline.Usagef("there is no flag --%s%s; keyval etcd -h lists them", name, cmdline.DidYouMean(name, slices.Sorted(maps.Keys(known))))
@@ -134,32 +134,32 @@ func explain(err error) error {
 	return cmdline.Usagef("%w", err)
 }
 
-// A word takes what stands behind a flag.
-type word struct {
+// An argument is the flag.Value that stores one flag.
+type argument struct {
 	to   *given
 	name string
 }
 
 // String implements flag.Value.
-func (w *word) String() string { return "" }
+func (w *argument) String() string { return "" }
 
-// Set implements flag.Value. An empty text undoes what a variable says.
-func (w *word) Set(text string) error {
+// Set implements flag.Value. An empty value unsets what a variable has set.
+func (w *argument) Set(text string) error {
 	delete(w.to.text, w.name)
 	w.to.set(w.name, "--"+w.name, text)
 	return nil
 }
 
-// IsBoolFlag says that the flag may stand without a value.
-func (w *word) IsBoolFlag() bool { return known[w.name] }
+// IsBoolFlag reports whether the flag may appear without a value.
+func (w *argument) IsBoolFlag() bool { return known[w.name] }
 
-// experimental is what the names of some flags began with in earlier releases.
+// experimental is the prefix that some flags had in earlier releases.
 const experimental = "experimental-"
 
-// present is the name that a flag has now.
-func present(name string) string { return strings.TrimPrefix(name, experimental) }
+// currentName returns a flag's name without that prefix.
+func currentName(name string) string { return strings.TrimPrefix(name, experimental) }
 
-// known has all flags by their names, and whether each is a switch.
+// known maps the name of every flag to whether it is boolean.
 var known = func() map[string]bool {
 	all := map[string]bool{}
 	for _, g := range groups {
@@ -179,10 +179,10 @@ var known = func() map[string]bool {
 	return all
 }()
 
-// maxFile bounds a configuration file, in bytes.
+// maxFile limits the size of a configuration file, in bytes.
 const maxFile = 1 << 20
 
-// sections are parts of the file whose names the flags have otherwise.
+// sections maps the keys in each section of the file to flag names.
 var sections = map[string]map[string]string{
 	"client-transport-security": {
 		"cert-file": "cert-file", "key-file": "key-file", "trusted-ca-file": "trusted-ca-file",
@@ -201,10 +201,10 @@ var sections = map[string]map[string]string{
 	"socket-options":   {"reuse-port": "socket-reuse-port", "reuse-address": "socket-reuse-address"},
 }
 
-// nanoseconds are times that the file has as bare numbers.
+// nanoseconds lists the durations that the file gives as bare numbers.
 var nanoseconds = map[string]bool{"watch-progress-notify-interval": true}
 
-// readFile takes what a configuration file sets. As with etcd, names that nobody knows do no harm.
+// readFile reads a configuration file. As in etcd, unknown keys are not an error.
 func (g *given) readFile(name string) error {
 	text, err := cmdline.ReadFile(name, maxFile)
 	if err != nil {
@@ -214,16 +214,16 @@ func (g *given) readFile(name string) error {
 	if err := yaml.Unmarshal(text, &all); err != nil {
 		return err
 	}
-	for _, key := range slices.Sorted(maps.Keys(all)) { // so that the same is told each time
+	for _, key := range slices.Sorted(maps.Keys(all)) { // for deterministic messages
 		value := all[key]
 		renamed, isSection := sections[key]
 		if !isSection {
-			g.setFrom(name, key, present(key), value)
+			g.setFrom(name, key, currentName(key), value)
 			continue
 		}
 		part, ok := value.(map[string]any)
 		if !ok && value != nil {
-			return fmt.Errorf("%s is no list of names with values", key)
+			return fmt.Errorf("%s is not a mapping of names to values", key)
 		}
 		for _, inner := range slices.Sorted(maps.Keys(part)) {
 			g.setFrom(name, key+"."+inner, renamed[inner], part[inner])
@@ -234,25 +234,25 @@ func (g *given) readFile(name string) error {
 
 func (g *given) setFrom(file, key, flag string, value any) {
 	if _, ok := known[flag]; !ok {
-		g.strangers = append(g.strangers, key)
+		g.unknown = append(g.unknown, key)
 		return
 	}
-	text := written(value)
+	text := flagValue(value)
 	if _, isNumber := value.(int); isNumber && nanoseconds[flag] {
 		text += "ns"
 	}
 	g.set(flag, key+" in "+file, text)
 }
 
-// written is a value as a flag has it.
-func written(value any) string {
+// flagValue formats a YAML value as the value of a flag.
+func flagValue(value any) string {
 	switch v := value.(type) {
 	case nil:
 		return ""
 	case []any:
 		all := make([]string, len(v))
 		for i := range v {
-			all[i] = written(v[i])
+			all[i] = flagValue(v[i])
 		}
 		return strings.Join(all, ",")
 	}

@@ -91,8 +91,8 @@ func TestConfigFile(t *testing.T) {
 		if got.Raft.SnapshotThreshold != 1000 || got.Raft.HeartbeatTimeout != 2*time.Second || got.WatchProgress != 5*time.Second || got.Settings.GetHistoryRevisions() != 1000 {
 			t.Errorf("got %+v, %v", got.Raft, got.WatchProgress)
 		}
-		if !slices.Equal(n.Outputs, []string{"stderr", "stdout"}) || !slices.Equal(n.given.strangers, []string{"unheard-of"}) {
-			t.Errorf("got outputs %q, strangers %q", n.Outputs, n.given.strangers)
+		if !slices.Equal(n.Outputs, []string{"stderr", "stdout"}) || !slices.Equal(n.given.unknown, []string{"unheard-of"}) {
+			t.Errorf("got outputs %q, strangers %q", n.Outputs, n.given.unknown)
 		}
 	}
 }
@@ -101,9 +101,9 @@ func TestConfigFileThatIsWrong(t *testing.T) {
 	for text, want := range map[string]string{
 		"name: a/b":                                    `name in`,
 		"- name":                                       "cannot unmarshal",
-		"peer-transport-security: x":                   "peer-transport-security is no list of names",
-		"client-transport-security: [a]":               "client-transport-security is no list of names",
-		"initial-cluster-state: sometimes":             "take new or existing",
+		"peer-transport-security: x":                   "peer-transport-security is not a mapping of names",
+		"client-transport-security: [a]":               "client-transport-security is not a mapping of names",
+		"initial-cluster-state: sometimes":             "use new or existing",
 		"discovery: http://x":                          "keyval does not have this",
 		"peer-transport-security:\n  allowed-cn: [x]":  "peer-transport-security.allowed-cn in",
 		strings.Repeat("# why\n", 200_000) + "name: b": "more than 1MiB",
@@ -121,8 +121,8 @@ func TestConfigFileInOrder(t *testing.T) {
 	wrong := write(t, "strict-reconfig-check: x\npre-vote: x\nmemory-mlock: x\nenable-pprof: x")
 	for range 10 {
 		n, _, err := start("--config-file", file)
-		if want := []string{"client-transport-security.v", "client-transport-security.w", "x", "y", "z"}; err != nil || !slices.Equal(n.given.strangers, want) {
-			t.Fatalf("got strangers %q, %v, want %q", n.given.strangers, err, want)
+		if want := []string{"client-transport-security.v", "client-transport-security.w", "x", "y", "z"}; err != nil || !slices.Equal(n.given.unknown, want) {
+			t.Fatalf("got strangers %q, %v, want %q", n.given.unknown, err, want)
 		}
 		if _, _, err = start("--config-file", wrong); err == nil || !strings.HasPrefix(err.Error(), "enable-pprof in") {
 			t.Fatalf("got %v, want the first that is wrong", err)

@@ -2,7 +2,7 @@ package etcdflags
 
 import "regexp"
 
-// names of etcd's flags by those of keyval that stand in its errors.
+// etcdNames maps the keyval flags that appear in errors to etcd's flags.
 var etcdNames = map[string]string{
 	"id": "--name", "join": "--initial-cluster", "bootstrap-expect": "--initial-cluster",
 	"haddr": "--listen-client-urls", "haddr-adv": "--advertise-client-urls",
@@ -13,10 +13,11 @@ var etcdNames = map[string]string{
 	"raft-verify": "keyval -raft-verify", "plain": "keyval -plain etcd",
 }
 
-// ownFlag finds them, and what a sentence has as a command of keyval, which stays.
+// ownFlag matches a keyval flag. It also captures a preceding "keyval ", because a quoted
+// keyval command must stay unchanged.
 var ownFlag = regexp.MustCompile(`(^|[\s(]|keyval )-([a-z]+(?:-[a-z]+)*)`)
 
-// Translate has an error name the flags that the user knows.
+// Translate rewrites an error to name etcd's flags instead of keyval's.
 func Translate(err error) error {
 	if err == nil {
 		return nil

@@ -15,7 +15,7 @@ import (
 // roleRoot may do everything, in etcd as in keyval.
 const roleRoot = "root"
 
-// Access implements [Source]. No server tells passwords.
+// Access implements [Source]. A server does not reveal password hashes.
 func (s *server) Access(ctx context.Context) (a Access, err error) {
 	return a, s.try(ctx, func(ctx context.Context) error {
 		a = Access{}

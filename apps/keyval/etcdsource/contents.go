@@ -19,7 +19,7 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-// contents are those of a server.
+// contents are the keys and leases of a running etcd.
 type contents struct {
 	*server
 	from, to []byte
@@ -27,16 +27,16 @@ type contents struct {
 	revision int64
 	keys     uint64
 
-	early []int64         // leases that there were before the revision
-	ttl   map[int64]int64 // of leases, in seconds; 0 for one that has ended since
+	early []int64         // leases that existed before the revision
+	ttl   map[int64]int64 // by lease, in seconds; 0 if it has ended since
 
-	// Where the reading is.
-	stream   pb.KV_RangeStreamClient // nil between two
-	noStream bool                    // etcd has it since 3.7
+	// The read position.
+	stream   pb.KV_RangeStreamClient // nil while no stream is open
+	noStream bool                    // etcd before 3.7 has no RangeStream
 	limit    int64                   // of the next page
 }
 
-// end stands for the last key and all behind it.
+// end, as a range end, means no upper bound.
 var end = []byte{0}
 
 // Newest implements [Source].
@@ -55,7 +55,7 @@ func (s *server) Newest(ctx context.Context, prefix string) (Contents, error) {
 	})
 }
 
-// rangeOf is what etcd calls the keys with a prefix.
+// rangeOf returns etcd's range for the keys with a prefix.
 func rangeOf(prefix string) (from, to []byte) {
 	if prefix == "" {
 		return end, end
@@ -66,7 +66,7 @@ func rangeOf(prefix string) (from, to []byte) {
 	return []byte(prefix), end
 }
 
-func (c *contents) Revision() uint64 { return kept(c.revision) }
+func (c *contents) Revision() uint64 { return keyvalRevision(c.revision) }
 
 func (c *contents) Keys() uint64 { return c.keys }
 
@@ -97,7 +97,7 @@ func (c *contents) All(ctx context.Context) iter.Seq2[fsm.KeyValue, error] {
 	}
 }
 
-// next returns the keys that follow, a few at a time. After an error it can be called again.
+// next returns the next batch of keys. It can be called again after an error.
 func (c *contents) next(ctx context.Context) (kvs []*mvccpb.KeyValue, more bool, err error) {
 	if c.noStream {
 		kvs, more, err = c.page(ctx)
@@ -114,8 +114,8 @@ func (c *contents) next(ctx context.Context) (kvs []*mvccpb.KeyValue, more bool,
 	return kvs, more, err
 }
 
-// receive has etcd send everything in one stream. Pages cost it a look at all keys that follow,
-// for each.
+// receive reads from a single stream of all keys. With pages, etcd would scan all remaining
+// keys for each page.
 func (c *contents) receive(ctx context.Context) (kvs []*mvccpb.KeyValue, more bool, err error) {
 	if c.stream == nil {
 		if c.stream, err = c.kv.RangeStream(ctx, c.request(), grpc.WaitForReady(false)); err != nil {
@@ -133,12 +133,12 @@ func (c *contents) receive(ctx context.Context) (kvs []*mvccpb.KeyValue, more bo
 }
 
 const (
-	firstPage = 100
-	mostKeys  = 10_000
-	pageBytes = 1 << 20 // that a page should have
+	firstPage   = 100
+	maxPageKeys = 10_000
+	pageBytes   = 1 << 20 // the target size of a page
 )
 
-// page asks for as many keys as make a message of a good size, going by the one before.
+// page reads one page, sized by the keys of the previous one.
 func (c *contents) page(ctx context.Context) (kvs []*mvccpb.KeyValue, more bool, err error) {
 	asked := c.request()
 	asked.Limit = c.limit
@@ -150,7 +150,7 @@ func (c *contents) page(ctx context.Context) (kvs []*mvccpb.KeyValue, more bool,
 	for _, kv := range r.GetKvs() {
 		size += int64(len(kv.GetKey()) + len(kv.GetValue()))
 	}
-	c.limit = max(1, min(pageBytes*int64(len(r.GetKvs()))/size, 4*c.limit, mostKeys))
+	c.limit = max(1, min(pageBytes*int64(len(r.GetKvs()))/size, 4*c.limit, maxPageKeys))
 	return r.GetKvs(), r.GetMore(), nil
 }
 
@@ -158,21 +158,21 @@ func (c *contents) request() *pb.RangeRequest {
 	return &pb.RangeRequest{Key: c.from, RangeEnd: c.to, Revision: c.revision}
 }
 
-// kept is a revision of etcd's as keyval has it.
-func kept(revision int64) uint64 { return uint64(revision - 1) } //nolint:gosec // etcd begins at 1
+// keyvalRevision converts a revision of etcd to keyval's.
+func keyvalRevision(revision int64) uint64 { return uint64(revision - 1) } //nolint:gosec // etcd begins at 1
 
 func keyValue(kv *mvccpb.KeyValue) fsm.KeyValue {
 	return fsm.KeyValue{
 		Key: string(kv.GetKey()), Value: kv.GetValue(),
-		CreateRevision: kept(kv.GetCreateRevision()), ModRevision: kept(kv.GetModRevision()),
+		CreateRevision: keyvalRevision(kv.GetCreateRevision()), ModRevision: keyvalRevision(kv.GetModRevision()),
 		Version: uint64(kv.GetVersion()), Lease: uint64(kv.GetLease()), //nolint:gosec // the same bits
 	}
 }
 
-// atOnce is how many leases are asked for at a time: etcd tells of one in each call.
-const atOnce = 64
+// maxLeaseQueries limits concurrent lease queries. etcd returns one lease per call.
+const maxLeaseQueries = 64
 
-// listLeases notes which leases there are.
+// listLeases records the ids of all leases.
 func (c *contents) listLeases(ctx context.Context) error {
 	return c.try(ctx, func(ctx context.Context) error {
 		all, err := c.lease.LeaseLeases(ctx, &pb.LeaseLeasesRequest{})
@@ -186,7 +186,7 @@ func (c *contents) listLeases(ctx context.Context) error {
 
 // Leases implements [Contents].
 func (c *contents) Leases(ctx context.Context) ([]fsm.Lease, error) {
-	if err := c.askTTL(ctx, c.early); err != nil {
+	if err := c.fetchTTLs(ctx, c.early); err != nil {
 		return nil, err
 	}
 	return leasesOf(c.ttl), nil
@@ -202,8 +202,8 @@ func leasesOf(ttl map[int64]int64) (all []fsm.Lease) {
 	return all
 }
 
-// withLeases finds out how long the leases last that keys go with, and leaves out the keys whose
-// lease has ended since the revision that is read: they are gone.
+// withLeases looks up the TTLs of the keys' leases. It drops keys whose lease has ended since
+// the revision being read, because etcd has deleted them.
 func (c *contents) withLeases(ctx context.Context, kvs []*mvccpb.KeyValue) ([]*mvccpb.KeyValue, error) {
 	var ids []int64
 	for _, kv := range kvs {
@@ -214,28 +214,28 @@ func (c *contents) withLeases(ctx context.Context, kvs []*mvccpb.KeyValue) ([]*m
 	if len(ids) == 0 {
 		return kvs, nil
 	}
-	if err := c.askTTL(ctx, ids); err != nil {
+	if err := c.fetchTTLs(ctx, ids); err != nil {
 		return nil, err
 	}
 	left := kvs[:0]
 	for _, kv := range kvs {
 		if kv.GetLease() != 0 && c.ttl[kv.GetLease()] == 0 {
-			stays, err := c.isThere(ctx, kv)
+			stays, err := c.stillExists(ctx, kv)
 			if err != nil {
 				return nil, err
 			}
 			if !stays {
 				continue
 			}
-			kv.Lease = 0 // etcd has forgotten it, and would keep the key for ever
+			kv.Lease = 0 // etcd has lost the lease and would keep the key forever
 		}
 		left = append(left, kv)
 	}
 	return left, nil
 }
 
-// isThere says whether etcd still has a key as it was.
-func (c *contents) isThere(ctx context.Context, kv *mvccpb.KeyValue) (stays bool, err error) {
+// stillExists reports whether etcd still has the key, unmodified.
+func (c *contents) stillExists(ctx context.Context, kv *mvccpb.KeyValue) (stays bool, err error) {
 	return stays, c.try(ctx, func(ctx context.Context) error {
 		now, err := c.kv.Range(ctx, &pb.RangeRequest{Key: kv.GetKey(), KeysOnly: true})
 		stays = now.GetCount() == 1 && now.GetKvs()[0].GetModRevision() == kv.GetModRevision()
@@ -243,13 +243,13 @@ func (c *contents) isThere(ctx context.Context, kv *mvccpb.KeyValue) (stays bool
 	})
 }
 
-// askTTL asks for the leases that are not known yet.
-func (c *contents) askTTL(ctx context.Context, ids []int64) error {
+// fetchTTLs looks up the leases that are not known yet.
+func (c *contents) fetchTTLs(ctx context.Context, ids []int64) error {
 	slices.Sort(ids)
 	ids = slices.DeleteFunc(slices.Compact(ids), func(id int64) bool { _, known := c.ttl[id]; return known })
 	ttl := make([]int64, len(ids))
 	asking, ctx := errgroup.WithContext(ctx)
-	asking.SetLimit(atOnce)
+	asking.SetLimit(maxLeaseQueries)
 	for i, id := range ids {
 		asking.Go(func() error {
 			return c.try(ctx, func(ctx context.Context) error {

@@ -1,6 +1,7 @@
-// Package etcdsource reads what an etcd has at one revision: from its servers, with [Dial], or
-// from a snapshot that etcdctl has saved, with [Open].
+// Package etcdsource reads the contents of an etcd at one revision: from its servers with
+// [Dial], or with [Open] from a snapshot that etcdctl has saved.
 //
-// Keys come as keyval keeps them. An empty etcd is at revision 1 and an empty keyval at 0, so
-// every revision here is one less than etcd shows. The package knows no cluster of keyval's.
+// Keys are returned in keyval's form. An empty etcd is at revision 1 and an empty keyval at 0,
+// so every revision here is one lower than in etcd. The package does not talk to keyval
+// clusters.
 package etcdsource

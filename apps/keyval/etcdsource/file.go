@@ -23,7 +23,7 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-// Where etcd keeps things in its database, which a snapshot is a copy of.
+// The buckets and keys of etcd's database. A snapshot is a copy of that database.
 var (
 	bucketKeys   = []byte("key")
 	bucketMeta   = []byte("meta")
@@ -32,13 +32,13 @@ var (
 	bucketUsers  = []byte("authUsers")
 	bucketRoles  = []byte("authRoles")
 
-	// What was compacted last, and what was to be.
+	// The last finished and the last scheduled compaction.
 	keysCompacted = [][]byte{[]byte("finishedCompactRev"), []byte("scheduledCompactRev")}
 	keyEnforced   = []byte("authEnabled")
 )
 
-// ErrFile says that a file is no snapshot of etcd's, or a damaged one.
-var ErrFile = errors.New("it is no whole snapshot of etcd's")
+// ErrFile means that a file is not an etcd snapshot, or is damaged.
+var ErrFile = errors.New("not a complete etcd snapshot")
 
 // file is a snapshot.
 type file struct {
@@ -46,8 +46,8 @@ type file struct {
 	tx *bbolt.Tx
 }
 
-// Open opens a file that etcdctl snapshot save has written, and checks each byte of it. Progress
-// is told how many were checked.
+// Open opens a file written by etcdctl snapshot save and verifies its checksum. It calls
+// progress with the number of bytes verified so far.
 func Open(name string, progress func(bytes uint64)) (Source, error) {
 	if err := verify(name, progress); err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func Open(name string, progress func(bytes uint64)) (Source, error) {
 
 func (f *file) Close() error { return errors.Join(f.tx.Rollback(), f.db.Close()) }
 
-// verify compares the hash that etcdctl puts behind the database with what is there.
+// verify checks the hash that etcdctl appends to the database.
 func verify(name string, progress func(bytes uint64)) (err error) {
 	f, err := os.Open(name)
 	if err != nil {
@@ -85,32 +85,32 @@ func verify(name string, progress func(bytes uint64)) (err error) {
 	size := info.Size() - sha256.Size
 	// The database has whole pages.
 	if !info.Mode().IsRegular() || size <= 0 || size%512 != 0 {
-		return fmt.Errorf("%w: there is no checksum at its end. It was cut short, or is from etcd's data directory, where the newest keys may be missing: take one that etcdctl snapshot save has written", ErrFile)
+		return fmt.Errorf("%w: there is no checksum at its end, so it is truncated or comes from etcd's data directory, where the newest keys may be missing: use a file written by etcdctl snapshot save", ErrFile)
 	}
 	hash, want := sha256.New(), make([]byte, sha256.Size)
-	if _, err := io.Copy(hash, &counted{io.LimitReader(f, size), 0, progress}); err != nil {
+	if _, err := io.Copy(hash, &progressReader{io.LimitReader(f, size), 0, progress}); err != nil {
 		return err
 	}
 	if _, err := io.ReadFull(f, want); err != nil {
 		return err
 	}
 	if !bytes.Equal(hash.Sum(nil), want) {
-		return fmt.Errorf("%w: it is damaged, since its checksum is another", ErrFile)
+		return fmt.Errorf("%w: it is damaged: the checksum does not match", ErrFile)
 	}
 	return nil
 }
 
-// counted tells how much was read.
-type counted struct {
+// progressReader reports how many bytes have been read.
+type progressReader struct {
 	io.Reader
-	read uint64
-	tell func(uint64)
+	read   uint64
+	report func(uint64)
 }
 
-func (c *counted) Read(p []byte) (int, error) {
+func (c *progressReader) Read(p []byte) (int, error) {
 	n, err := c.Reader.Read(p)
 	c.read += uint64(n) //nolint:gosec // it is not negative
-	c.tell(c.read)
+	c.report(c.read)
 	return n, err
 }
 
@@ -144,7 +144,7 @@ func (f *file) Access(context.Context) (a Access, err error) {
 	return a, err
 }
 
-// Newest implements [Source]. Of all revisions of a key, the newest counts.
+// Newest implements [Source]. It returns the newest revision of each key.
 func (f *file) Newest(ctx context.Context, prefix string) (Contents, error) {
 	s := &saved{file: f, all: prefix == "", leases: map[int64]int64{}, revision: 1}
 	newest := map[string][]byte{}
@@ -166,7 +166,7 @@ func (f *file) Newest(ctx context.Context, prefix string) (Contents, error) {
 		case deleted:
 			delete(newest, string(key))
 		default:
-			newest[string(key)] = at // which is as long as the transaction
+			newest[string(key)] = at // valid for the life of the transaction
 		}
 		return nil
 	})
@@ -174,9 +174,9 @@ func (f *file) Newest(ctx context.Context, prefix string) (Contents, error) {
 		return nil, err
 	}
 	for key, at := range newest {
-		s.keys = append(s.keys, place{key, at})
+		s.keys = append(s.keys, location{key, at})
 	}
-	slices.SortFunc(s.keys, func(a, b place) int { return strings.Compare(a.key, b.key) })
+	slices.SortFunc(s.keys, func(a, b location) int { return strings.Compare(a.key, b.key) })
 	for _, name := range keysCompacted {
 		if at := f.tx.Bucket(bucketMeta).Get(name); at != nil {
 			main, _, err := parseRevision(at)
@@ -189,18 +189,19 @@ func (f *file) Newest(ctx context.Context, prefix string) (Contents, error) {
 	return s, s.readLeases()
 }
 
-// parseRevision reads a revision as the database has it: two numbers with a _ between them, and a
-// t behind it where a key was deleted. All keys of a transaction have the first in common.
+// parseRevision parses a revision in the database's format: two numbers separated by _,
+// followed by t for a deletion. All keys of a transaction share the first number.
 func parseRevision(b []byte) (main int64, deleted bool, err error) {
 	const size = 8 + 1 + 8
 	deleted = len(b) == size+1 && b[size] == 't'
 	if len(b) != size && !deleted || b[8] != '_' || b[0] >= 0x80 {
-		return 0, false, fmt.Errorf("%w: %x is no revision", ErrFile, b)
+		return 0, false, fmt.Errorf("%w: %x is not a revision", ErrFile, b)
 	}
 	return int64(binary.BigEndian.Uint64(b)), deleted, nil //nolint:gosec // it was compared
 }
 
-// keyIn is the key in a message mvccpb.KeyValue, whose value may be long.
+// keyIn extracts the key from an encoded mvccpb.KeyValue without decoding its value, which may
+// be large.
 func keyIn(message []byte) ([]byte, error) {
 	const fieldKey = 1
 	for len(message) > 0 {
@@ -210,27 +211,27 @@ func keyIn(message []byte) ([]byte, error) {
 		}
 		if field == fieldKey && kind == protowire.BytesType {
 			key, n := protowire.ConsumeBytes(message[n:])
-			return key, wrong(n)
+			return key, parseError(n)
 		}
 		m := protowire.ConsumeFieldValue(field, kind, message[n:])
 		if m < 0 {
-			return nil, wrong(m)
+			return nil, parseError(m)
 		}
 		message = message[n+m:]
 	}
 	return nil, fmt.Errorf("%w: there is a value without a key", ErrFile)
 }
 
-// wrong is the error of a length that protowire gave.
-func wrong(n int) error {
+// parseError returns the error for a length that protowire returned, or nil if it is valid.
+func parseError(n int) error {
 	if n >= 0 {
 		return nil
 	}
 	return fmt.Errorf("%w: %w", ErrFile, protowire.ParseError(n))
 }
 
-// place is where a key's newest version is.
-type place struct {
+// location is where the database stores a key's newest version.
+type location struct {
 	key string
 	at  []byte
 }
@@ -240,12 +241,12 @@ type saved struct {
 	*file
 	all      bool
 	revision int64
-	keys     []place
+	keys     []location
 	leases   map[int64]int64 // seconds
-	used     map[int64]int64 // of them, those that keys go with
+	used     map[int64]int64 // the subset that keys are attached to
 }
 
-func (s *saved) Revision() uint64 { return kept(s.revision) }
+func (s *saved) Revision() uint64 { return keyvalRevision(s.revision) }
 
 func (s *saved) Keys() uint64 { return uint64(len(s.keys)) }
 
@@ -267,7 +268,7 @@ func (s *saved) All(ctx context.Context) iter.Seq2[fsm.KeyValue, error] {
 			if seconds := s.leases[kv.GetLease()]; seconds > 0 {
 				s.used[kv.GetLease()] = seconds
 			} else {
-				kv.Lease = 0 // etcd has forgotten it, and would keep the key for ever
+				kv.Lease = 0 // etcd has lost the lease and would keep the key forever
 			}
 			if !yield(keyValue(&kv), nil) {
 				return

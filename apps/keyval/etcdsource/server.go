@@ -31,20 +31,20 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/address"
 )
 
-// Config says how to reach an etcd.
+// Config describes how to connect to an etcd.
 type Config struct {
-	// Addresses are those of some or all members, as HOST:PORT. One is asked, and the next when
-	// it fails.
+	// Addresses lists some or all members, as HOST:PORT. One is used at a time, with failover
+	// to the next.
 	Addresses []string
 	// TLS is nil where etcd serves plain HTTP.
 	TLS *tls.Config
-	// User and Password are empty where one need not log in, or does so with a certificate.
+	// User and Password are empty if authentication is disabled or uses a client certificate.
 	User, Password string
-	// Patience is for how long a member that has answered may be away.
+	// Patience is how long to retry when a member that has responded becomes unavailable.
 	Patience time.Duration
 }
 
-// server is an etcd that serves.
+// server is a running etcd.
 type server struct {
 	conn     *grpc.ClientConn
 	kv       pb.KVClient
@@ -52,22 +52,22 @@ type server struct {
 	auth     pb.AuthClient
 	patience time.Duration
 
-	anonymous bool // it is reached with TLS, and without a certificate
+	anonymous bool // TLS is used without a client certificate
 
-	answered atomic.Bool // once
-	seen     seen
+	answered   atomic.Bool // it has responded at least once
+	dialErrors dialErrors
 
 	user, password string
 
 	mu    sync.Mutex
-	open  bool   // nobody need log in
-	token string // of the login
+	open  bool   // authentication is disabled
+	token string // from logging in
 }
 
-// dialTimeout is for one member, before the next is tried.
+// dialTimeout applies to each member before the next is tried.
 const dialTimeout = 5 * time.Second
 
-// Dial returns the etcd that serves at some addresses. It is asked only when it is used.
+// Dial returns a source for a running etcd. It connects on first use.
 func Dial(c Config) (Source, error) {
 	s := &server{patience: c.Patience, user: c.User, password: c.Password}
 	members := manual.NewBuilderWithScheme("etcd")
@@ -87,17 +87,17 @@ func Dial(c Config) (Source, error) {
 	}
 	conn, err := grpc.NewClient("etcd:///",
 		grpc.WithResolvers(members),
-		grpc.WithTransportCredentials(&observed{secure, &s.seen}),
+		grpc.WithTransportCredentials(&observed{secure, &s.dialErrors}),
 		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 			conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", addr)
-			s.seen.note(addr, err)
+			s.dialErrors.note(addr, err)
 			return conn, err
 		}),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
 			MinConnectTimeout: dialTimeout,
 		}),
-		// A member that stands still is noticed.
+		// Detect a member that hangs.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 10 * time.Second}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)),
 	)
@@ -110,13 +110,13 @@ func Dial(c Config) (Source, error) {
 
 func (s *server) Close() error { return s.conn.Close() }
 
-// seen is why members could not be reached: gRPC tells it as a text alone.
-type seen struct {
+// dialErrors records why members were unreachable, since gRPC reports that only as text.
+type dialErrors struct {
 	mu     sync.Mutex
 	failed map[string]error // by address
 }
 
-func (s *seen) note(addr string, err error) {
+func (s *dialErrors) note(addr string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failed == nil {
@@ -127,30 +127,30 @@ func (s *seen) note(addr string, err error) {
 	}
 }
 
-// observed are credentials whose errors are seen.
+// observed wraps transport credentials to record their handshake errors.
 type observed struct {
 	credentials.TransportCredentials
-	seen *seen
+	dialErrors *dialErrors
 }
 
 // ClientHandshake implements [credentials.TransportCredentials].
 func (o *observed) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	secured, info, err := o.TransportCredentials.ClientHandshake(ctx, authority, conn)
 	if err != nil {
-		o.seen.note(conn.RemoteAddr().String(), err)
+		o.dialErrors.note(conn.RemoteAddr().String(), err)
 	}
 	return secured, info, err
 }
 
 // Clone implements [credentials.TransportCredentials].
 func (o *observed) Clone() credentials.TransportCredentials {
-	return &observed{o.TransportCredentials.Clone(), o.seen}
+	return &observed{o.TransportCredentials.Clone(), o.dialErrors}
 }
 
-// try asks etcd, and once more where that can help: while members elect a leader or restart, and
-// when the login has ended.
+// try calls etcd, and retries where that can help: during an election or a restart, and when
+// the login has expired.
 func (s *server) try(ctx context.Context, ask func(context.Context) error) error {
-	var end time.Time // of its patience, once something has failed
+	var end time.Time // the retry deadline, set at the first failure
 	for pause := 50 * time.Millisecond; ; pause = min(2*pause, time.Second) {
 		ctx, token, err := s.loggedIn(ctx)
 		if err == nil {
@@ -170,8 +170,8 @@ func (s *server) try(ctx context.Context, ask func(context.Context) error) error
 		}
 		switch about := rpctypes.Error(err); {
 		case token != "" && (errors.Is(about, rpctypes.ErrInvalidAuthToken) || errors.Is(about, rpctypes.ErrAuthOldRevision)):
-			s.forget(token)
-		case status.Code(err) != codes.Unavailable, !s.answered.Load() && !ofServer(err):
+			s.dropToken(token)
+		case status.Code(err) != codes.Unavailable, !s.answered.Load() && !isServerError(err):
 			return s.explain(err)
 		}
 		select {
@@ -182,17 +182,17 @@ func (s *server) try(ctx context.Context, ask func(context.Context) error) error
 	}
 }
 
-// ofServer says whether an error is etcd's own.
-func ofServer(err error) bool { return strings.HasPrefix(rpctypes.ErrorDesc(err), "etcdserver: ") }
+// isServerError reports whether an error comes from etcd itself.
+func isServerError(err error) bool { return strings.HasPrefix(rpctypes.ErrorDesc(err), "etcdserver: ") }
 
-// loginRequired says whether the user had to log in.
+// loginRequired reports whether the user had to log in.
 func (s *server) loginRequired() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.token != ""
 }
 
-// loggedIn returns what to ask with. Where there is a user, it logs in first.
+// loggedIn returns a context that carries the token. If there is a user, it logs in first.
 func (s *server) loggedIn(ctx context.Context) (with context.Context, token string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -213,8 +213,8 @@ func (s *server) loggedIn(ctx context.Context) (with context.Context, token stri
 	return metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, s.token), s.token, nil
 }
 
-// forget gives up a token, unless another was made since.
-func (s *server) forget(token string) {
+// dropToken discards a token, unless it has already been replaced.
+func (s *server) dropToken(token string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.token == token {
@@ -222,19 +222,19 @@ func (s *server) forget(token string) {
 	}
 }
 
-// explain words an error for whoever wants to read etcd.
+// explain rewords an error for the user.
 func (s *server) explain(err error) error {
 	about := rpctypes.Error(err)
 	switch {
 	case errors.Is(about, rpctypes.ErrCompacted):
 		return ErrCompacted
 	case errors.Is(about, rpctypes.ErrUserEmpty), errors.Is(about, rpctypes.ErrInvalidAuthToken):
-		return errors.New("etcd demands a login: say who you are there with -from-user")
+		return errors.New("etcd requires a login: name the user with -from-user")
 	case errors.Is(about, rpctypes.ErrAuthFailed):
 		return fmt.Errorf("etcd does not let %s log in: the name or the password is wrong", s.user)
 	case errors.Is(about, rpctypes.ErrPermissionDenied):
-		return fmt.Errorf("%w to all of this: ask as a user with the role root, or for a -prefix that you may read", ErrDenied)
-	case ofServer(err):
+		return fmt.Errorf("%w to some of this data: log in as a user with the root role, or use a -prefix that you may read", ErrDenied)
+	case isServerError(err):
 		return fmt.Errorf("etcd: %s", strings.TrimPrefix(rpctypes.ErrorDesc(err), "etcdserver: "))
 	case status.Code(err) == codes.Unavailable:
 		return s.unreachable(rpctypes.ErrorDesc(err))
@@ -242,32 +242,32 @@ func (s *server) explain(err error) error {
 	return fmt.Errorf("etcd: %w", err)
 }
 
-// unreachable says why no member could be asked. A member may have taken the connection and
-// then not have understood, which gRPC alone tells.
+// unreachable explains why no member could be reached. If a member accepted the connection but
+// did not understand the protocol, only gRPC's text shows that.
 func (s *server) unreachable(text string) error {
-	s.seen.mu.Lock()
-	defer s.seen.mu.Unlock()
+	s.dialErrors.mu.Lock()
+	defer s.dialErrors.mu.Unlock()
 	var why []string
-	for addr, err := range s.seen.failed {
-		why = append(why, addr+": "+whyNot(err))
+	for addr, err := range s.dialErrors.failed {
+		why = append(why, addr+": "+explainDialError(err))
 	}
 	slices.Sort(why)
 	switch {
 	case len(why) > 0:
 	case s.anonymous:
-		why = []string{"it ended the connection: if it demands a certificate, show one with -from-cert and -from-key"}
+		why = []string{"it closed the connection: if it requires a client certificate, give one with -from-cert and -from-key"}
 	case strings.Contains(text, "server preface"):
-		why = []string{"it took the connection and does not answer in plain HTTP/2: is this etcd's client port, and should it be https://?"}
+		why = []string{"it accepted the connection but does not answer in plain HTTP/2: is this etcd's client port, and should it be https://?"}
 	default:
 		why = []string{text}
 	}
 	return fmt.Errorf("etcd cannot be reached: %s", strings.Join(why, ", "))
 }
 
-func whyNot(err error) string {
+func explainDialError(err error) string {
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return "its certificate is from an authority that is not trusted here: name the file with the right one with -from-ca"
+		return "its certificate is from an authority that is not trusted here: give that authority's certificate with -from-ca"
 	case errors.As(err, new(tls.RecordHeaderError)), errors.Is(err, io.EOF):
 		return "it does not speak TLS: write http:// before its address"
 	}

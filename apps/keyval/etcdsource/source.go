@@ -10,49 +10,50 @@ import (
 )
 
 var (
-	// ErrCompacted says that etcd has given up the revision while it was read: begin anew.
+	// ErrCompacted means that etcd compacted the revision during the read. Start over.
 	ErrCompacted = errors.New("etcd has compacted the revision that was read")
 
-	// ErrDenied says that one may not read this in etcd.
-	ErrDenied = errors.New("etcd gives you no right")
+	// ErrDenied means that etcd denied permission to read.
+	ErrDenied = errors.New("etcd denies access")
 )
 
-// Source is an etcd that serves, or a snapshot of one.
+// Source is a running etcd or a snapshot of one.
 type Source interface {
-	// Newest finds out which keys there are now that begin with a prefix.
+	// Newest returns the keys that begin with prefix, at the newest revision.
 	Newest(ctx context.Context, prefix string) (Contents, error)
 	// Access returns the users and roles.
 	Access(ctx context.Context) (Access, error)
 	Close() error
 }
 
-// Contents are what an etcd had at one revision.
+// Contents are the keys and leases of an etcd at one revision.
 type Contents interface {
 	Revision() uint64
-	// Keys is how many there are.
+	// Keys returns the number of keys.
 	Keys() uint64
-	// All yields the keys in their order. It ends with the first error.
+	// All yields the keys in order. It stops at the first error.
 	All(ctx context.Context) iter.Seq2[fsm.KeyValue, error]
-	// Leases are those that the keys go with, by id, and without a prefix all others, too. They
-	// are known once All has ended.
+	// Leases returns the leases of the keys or, without a prefix, all leases, sorted by id.
+	// Call it after All has finished.
 	Leases(ctx context.Context) ([]fsm.Lease, error)
 }
 
-// Access is who may do what.
+// Access holds etcd's users and roles.
 type Access struct {
-	// Enforced says whether one must log in.
+	// Enforced reports whether authentication is enabled.
 	Enforced bool
-	// Roles are all but root.
+	// Roles lists all roles except root.
 	Roles []api.Role
 	Users []User
 }
 
-// User is one of etcd's.
+// User is an etcd user.
 type User struct {
 	Name  string
 	Roles []string
-	// Hash is that of the password. It is empty if the user has none, or if etcd does not tell.
+	// Hash is the password hash. It is empty if the user has no password or etcd does not
+	// reveal it.
 	Hash string
-	// NoPassword says that the user is meant to have none.
+	// NoPassword reports whether the user was created without a password.
 	NoPassword bool
 }

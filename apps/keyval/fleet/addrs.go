@@ -9,17 +9,16 @@ import (
 	"sync"
 )
 
-// Ports are taken from below those that systems give to outgoing connections (32768 and up
-// on Linux, 49152 elsewhere). A connection could else take the port of a node that is not
-// yet listening, or is down.
+// Ports come from below the ephemeral range (32768 and up on Linux, 49152 elsewhere).
+// Otherwise an outgoing connection could take the port of a node that is down or not yet
+// listening.
 const (
 	firstPort  = 16 << 10
 	rangeSize  = 256
 	portRanges = 64
 )
 
-// portRange is a range of ports that belongs to this process. It is reserved for as long as
-// the process listens at the first of them.
+// portRange is a range of ports that this process reserves by listening on the first of them.
 type portRange struct {
 	reservation net.Listener
 	first       int
@@ -28,7 +27,7 @@ type portRange struct {
 	given int // how many addresses were handed out
 }
 
-// reservePorts finds a range that no other process has.
+// reservePorts reserves a range that no other process has.
 func reservePorts() (*portRange, error) {
 	var err error
 	for _, i := range rand.Perm(portRanges) {
@@ -42,9 +41,8 @@ func reservePorts() (*portRange, error) {
 
 var ownPorts = sync.OnceValues(reservePorts)
 
-// FreeAddrs returns n addresses of the loopback interface that nothing listens at. No other
-// process is given the same ones by FreeAddrs while this one runs, and this process only
-// after all others of its range.
+// FreeAddrs returns n free loopback addresses. While this process runs, FreeAddrs gives them
+// to no other process, and reuses them in this one only after the rest of its range.
 func FreeAddrs(n int) ([]string, error) {
 	ports, err := ownPorts()
 	if err != nil {

@@ -2,8 +2,8 @@ package fleet
 
 import "syscall"
 
-// attributes have a process end with this one, even when that is killed, and keep the
-// Ctrl-C of a terminal from it: whoever started it decides when it ends.
+// attributes makes a child die with this process, even if this one is killed, and shields it
+// from a terminal's Ctrl-C: the parent decides when the child ends.
 func attributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 }

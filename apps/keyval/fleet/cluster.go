@@ -16,19 +16,19 @@ import (
 	"github.com/forkbikash/keyval/client"
 )
 
-// Options say what cluster is started. Program and Nodes are required.
+// Options describes the cluster to start. Program and Nodes are required.
 type Options struct {
-	Program string   // keyval, or a program of one's own that is made of it
+	Program string   // keyval, or a custom program built from it
 	Nodes   int      // how many
-	Flags   []string // of every node, such as -log-store=wal
-	Dir     string   // where the nodes have their directories; empty for a temporary one
+	Flags   []string // for every node, such as -log-store=wal
+	Dir     string   // the parent of the data directories; empty for a temporary one
 }
 
 // Cluster is a cluster of keyval.
 type Cluster struct {
 	nodes  []*node
 	client *client.Client
-	remove string // a directory that is the cluster's own
+	remove string // a temporary directory to remove on Close
 }
 
 type node struct {
@@ -39,8 +39,8 @@ type node struct {
 	*Process
 }
 
-// StartCluster starts a cluster and returns when all its nodes vote. Close it, also to
-// remove a temporary directory.
+// StartCluster starts a cluster and returns once all its nodes are voters. Close the cluster
+// to stop it and remove its temporary directory.
 func StartCluster(ctx context.Context, o Options) (_ *Cluster, err error) {
 	c := new(Cluster)
 	defer func() {
@@ -78,7 +78,7 @@ func StartCluster(ctx context.Context, o Options) (_ *Cluster, err error) {
 	return c, c.await(ctx, c.complete)
 }
 
-// Endpoints are the HTTP addresses of the nodes.
+// Endpoints returns the HTTP addresses of the nodes.
 func (c *Cluster) Endpoints() []string {
 	var all []string
 	for _, n := range c.nodes {
@@ -87,7 +87,7 @@ func (c *Cluster) Endpoints() []string {
 	return all
 }
 
-// CPU is the processor time that the nodes have used, as [Process.CPU] has it.
+// CPU returns the total processor time of the nodes: see [Process.CPU].
 func (c *Cluster) CPU() time.Duration {
 	var all time.Duration
 	for _, n := range c.nodes {
@@ -96,10 +96,10 @@ func (c *Cluster) CPU() time.Duration {
 	return all
 }
 
-// Memory is the most that node i has taken since its start, as [Process.Memory] has it.
+// Memory returns the peak memory use of node i: see [Process.Memory].
 func (c *Cluster) Memory(i int) int64 { return c.nodes[i].Memory() }
 
-// Leader returns which node leads, once one does.
+// Leader waits for a leader and returns its index.
 func (c *Cluster) Leader(ctx context.Context) (i int, err error) {
 	err = c.await(ctx, func(ctx context.Context) error {
 		members, err := c.client.Members(ctx)
@@ -115,22 +115,22 @@ func (c *Cluster) Leader(ctx context.Context) (i int, err error) {
 	return i, err
 }
 
-// Kill ends node i as a crash would.
+// Kill kills node i, as in a crash.
 func (c *Cluster) Kill(i int) {
 	c.nodes[i].killed = true
 	c.nodes[i].Kill()
 }
 
-// Stop ends node i as its service manager would, and waits until it is gone.
+// Stop shuts node i down gracefully, as a service manager would, and waits for it to exit.
 func (c *Cluster) Stop(i int) {
 	c.nodes[i].killed = true
 	c.nodes[i].Process.Stop(stopGrace)
 }
 
-// stopGrace is more than a node allows itself.
+// stopGrace exceeds a node's own shutdown timeout.
 const stopGrace = time.Minute
 
-// Restart starts node i again after its end, and returns when it has caught up.
+// Restart kills node i if it is running, starts it again and waits until it has caught up.
 func (c *Cluster) Restart(ctx context.Context, i int) (err error) {
 	c.Kill(i)
 	n := c.nodes[i]
@@ -151,7 +151,7 @@ func (c *Cluster) Restart(ctx context.Context, i int) (err error) {
 func (c *Cluster) Close() error {
 	var stopping sync.WaitGroup
 	for _, n := range c.nodes {
-		stopping.Go(n.Kill) // nobody needs what an orderly end would save
+		stopping.Go(n.Kill) // a graceful shutdown would save nothing useful
 	}
 	stopping.Wait()
 	if c.client != nil {
@@ -163,7 +163,7 @@ func (c *Cluster) Close() error {
 	return os.RemoveAll(c.remove)
 }
 
-// complete says whether all nodes vote and one leads.
+// complete returns nil once all nodes are voters and there is a leader.
 func (c *Cluster) complete(ctx context.Context) error {
 	members, err := c.client.Members(ctx)
 	if err != nil {
@@ -181,10 +181,10 @@ func (c *Cluster) complete(ctx context.Context) error {
 	return nil
 }
 
-// startTimeout is far beyond what a busy machine needs, also to read ten million keys.
+// startTimeout is far more than a busy machine needs, even to load ten million keys.
 const startTimeout = 10 * time.Minute
 
-// await returns when cond holds. It gives up when a node ends.
+// await polls until cond returns nil. It gives up if a node exits.
 func (c *Cluster) await(ctx context.Context, cond func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -198,19 +198,19 @@ func (c *Cluster) await(ctx context.Context, cond func(context.Context) error) e
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w; at last: %w", ctx.Err(), err)
+			return fmt.Errorf("%w; last error: %w", ctx.Err(), err)
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
 }
 
-// ended is an error when a node has ended by itself.
+// ended returns an error if a node has exited unexpectedly.
 func (c *Cluster) ended() error {
 	for _, n := range c.nodes {
 		select {
 		case <-n.Exited():
 			if !n.killed {
-				return fmt.Errorf("%s has ended: %s", n.id, n.lastWords())
+				return fmt.Errorf("%s has ended: %s", n.id, n.lastLine())
 			}
 		default:
 		}
@@ -218,8 +218,7 @@ func (c *Cluster) ended() error {
 	return nil
 }
 
-// DurableLogStores returns the log stores that program has, which is a keyval, and whose nodes can
-// come back after their end.
+// DurableLogStores returns the log stores of a keyval program that survive a restart.
 func DurableLogStores(ctx context.Context, program string) ([]string, error) {
 	ask := exec.CommandContext(ctx, program, "__complete", "-log-store", "") // as shells do
 	ask.Env = environment()
@@ -229,7 +228,7 @@ func DurableLogStores(ctx context.Context, program string) ([]string, error) {
 	}
 	all := slices.DeleteFunc(strings.Fields(string(names)), func(name string) bool { return name == "inmem" })
 	if len(all) == 0 {
-		return nil, fmt.Errorf("%s names no log store that is durable: %q", ask, names)
+		return nil, fmt.Errorf("%s lists no durable log store: %q", ask, names)
 	}
 	return all, nil
 }

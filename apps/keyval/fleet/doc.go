@@ -1,4 +1,4 @@
-// Package fleet runs clusters of processes on this machine, on free ports of the loopback
-// interface. It is for measurements, which want nodes as they really run and want to know
-// what they cost, and knows other programs than keyval no worse.
+// Package fleet runs clusters of processes on free loopback ports. It is for benchmarks, which
+// need real node processes and their resource usage. It can also run programs other than
+// keyval.
 package fleet

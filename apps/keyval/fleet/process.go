@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// Process is a program that runs. On Linux it ends with the one that started it.
+// Process is a running program. On Linux it dies with its parent.
 type Process struct {
 	cmd    *exec.Cmd
 	log    string
 	exited chan struct{}
 }
 
-// Start runs program. What it prints is added to the file log.
+// Start runs program and appends its output to the file log.
 func Start(log, program string, args ...string) (*Process, error) {
 	to, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -41,7 +41,7 @@ func Start(log, program string, args ...string) (*Process, error) {
 	return p, nil
 }
 
-// environment is this process's, without the settings of a node that it may have.
+// environment returns this process's environment without any node settings.
 func environment() []string {
 	var env []string
 	for _, e := range os.Environ() {
@@ -52,16 +52,16 @@ func environment() []string {
 	return env
 }
 
-// Exited is closed when the process has ended.
+// Exited returns a channel that is closed when the process has exited.
 func (p *Process) Exited() <-chan struct{} { return p.exited }
 
-// Kill ends the process as a crash would, and waits until it is gone.
+// Kill kills the process, as in a crash, and waits for it to exit.
 func (p *Process) Kill() {
-	_ = p.cmd.Process.Kill() // it may have ended by itself
+	_ = p.cmd.Process.Kill() // it may have exited already
 	<-p.exited
 }
 
-// Stop asks the process to end, and kills it when it takes longer than grace.
+// Stop sends SIGTERM, and kills the process if it has not exited after grace.
 func (p *Process) Stop(grace time.Duration) {
 	if p.cmd.Process.Signal(syscall.SIGTERM) == nil {
 		select {
@@ -73,8 +73,8 @@ func (p *Process) Stop(grace time.Duration) {
 	p.Kill()
 }
 
-// lastWords is the last line that the process printed.
-func (p *Process) lastWords() string {
+// lastLine returns the last line that the process printed.
+func (p *Process) lastLine() string {
 	text, err := os.ReadFile(p.log)
 	if err != nil {
 		return err.Error()
@@ -83,8 +83,8 @@ func (p *Process) lastWords() string {
 	return string(lines[len(lines)-1])
 }
 
-// CPU is the processor time that the process has used, in the steps of 10 ms that Linux
-// counts in. Elsewhere it is known only of a process that has ended, and 0 before.
+// CPU returns the processor time that the process has used, in Linux's 10 ms ticks. On other
+// systems it returns 0 until the process has exited.
 func (p *Process) CPU() time.Duration {
 	select {
 	case <-p.exited:
@@ -94,7 +94,7 @@ func (p *Process) CPU() time.Duration {
 	return CPUOf(p.cmd.Process.Pid)
 }
 
-// CPUOf is the processor time that a process has used which runs, as [Process.CPU] has it.
+// CPUOf returns the processor time of a running process: see [Process.CPU].
 func CPUOf(pid int) time.Duration {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -103,8 +103,8 @@ func CPUOf(pid int) time.Duration {
 	return cpuIn(string(stat))
 }
 
-// cpuIn reads proc_pid_stat(5). The name of the program is in parentheses and may have
-// anything in it.
+// cpuIn parses proc_pid_stat(5). The program's name is in parentheses and may contain
+// anything.
 func cpuIn(stat string) time.Duration {
 	const user, system = 11, 12 // counted from what follows the name
 	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:])
@@ -122,8 +122,8 @@ func cpuIn(stat string) time.Duration {
 	return time.Duration(ticks) * 10 * time.Millisecond
 }
 
-// Memory is the most memory that the process has had since its start, in bytes, while it
-// runs and on Linux; 0 else.
+// Memory returns the peak resident memory of a running process on Linux, in bytes, and 0
+// otherwise.
 func (p *Process) Memory() (bytes int64) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
 	if err != nil {
@@ -134,9 +134,9 @@ func (p *Process) Memory() (bytes int64) {
 	return bytes << 10
 }
 
-// Launch starts cmd and tells when it has ended, with what cmd.Wait returned. Where
-// Linux is to end a child with its parent (SysProcAttr.Pdeathsig), it does so as soon
-// as the thread that started it is gone, which therefore waits for the child.
+// Launch starts cmd and returns a channel that receives the result of cmd.Wait. With
+// SysProcAttr.Pdeathsig, Linux kills the child as soon as the thread that started it exits, so
+// that thread waits for the child.
 func Launch(cmd *exec.Cmd) (ended <-chan error, err error) {
 	started, done := make(chan error), make(chan error, 1)
 	go func() {

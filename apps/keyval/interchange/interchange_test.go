@@ -181,7 +181,7 @@ func TestRefusals(t *testing.T) {
 		"no base64":               {`{"kvs":[{"key":"?"}]}`, "", 1, "not in base64"},
 		"an array of texts":       {`["a","b"]`, "", 1, "an object was expected"},
 		"cut short":               {"[{\"key\":\"a\",\"value\":\"1\"}\n", "", 2, "closing bracket"},
-		"a trailing comma":        {"{\"a\":\"1\",\n}", "", 2, "comma behind the last"},
+		"a trailing comma":        {"{\"a\":\"1\",\n}", "", 2, "comma after the last"},
 		"commas between lines":    {"{\"a\":\"1\"},\n{\"b\":\"2\"}", "", 1, "comma between two objects"},
 		"a NUL":                   {"{\"a\":\"1\"}\x00{\"b\":\"2\"}", "", 1, "was expected"},
 		"a comment":               {"// a\n{}", "", 1, "comment"},

@@ -183,7 +183,7 @@ func TestDeletionTakesLocks(t *testing.T) {
 	if deletion.code != 0 || deletion.stdout != "1\n" || !strings.Contains(deletion.stderr, `took the lock "job" from`) {
 		t.Errorf("del: %+v", deletion)
 	}
-	if code := holder.code(t); code != 1 || !strings.Contains(holder.stderr.String(), "somebody deleted its key _locks/job/") {
+	if code := holder.code(t); code != 1 || !strings.Contains(holder.stderr.String(), "its key _locks/job/") || !strings.Contains(holder.stderr.String(), " was deleted") {
 		t.Errorf("the lock's command ended with %d: %s", code, holder.tail())
 	}
 	awaitGone(t, pid)

@@ -83,7 +83,7 @@ func TestLogin(t *testing.T) {
 		t.Fatal(err)
 	}
 	o.does(0, "logged out", "logout")
-	o.does(2, "nobody has logged in", "login", "-list")
+	o.does(2, "not logged in", "login", "-list")
 	o.does(2, "ann is no longer logged in", "get", "-login", kept, "app/1")
 }
 

@@ -17,13 +17,13 @@ import (
 	"github.com/forkbikash/keyval/transport/memtransport"
 )
 
-// Setup is what a cluster runs with.
+// Setup configures a cluster.
 type Setup struct {
 	Nodes int     // 3 or 5
 	Scale float64 // how many times slower than in production: 1, 2, 4 or 8
 }
 
-// Check says what is wrong with a setup.
+// Check returns an error if the setup is invalid.
 func (s Setup) Check() error {
 	if s.Nodes != 3 && s.Nodes != 5 {
 		return fmt.Errorf("a cluster of %d nodes: take 3 or 5", s.Nodes)
@@ -34,33 +34,33 @@ func (s Setup) Check() error {
 	return nil
 }
 
-// Errors of those who change a cluster.
+// Errors returned by the methods that change a cluster.
 var (
 	ErrNoNode  = errors.New("there is no such node")
 	ErrRuns    = errors.New("the node runs already")
 	ErrStopped = errors.New("the node does not run")
 )
 
-// Cluster is all nodes, and what connects them. Its methods may be called from any goroutine.
+// Cluster is the nodes and the network between them. It is safe for concurrent use.
 type Cluster struct {
 	record   *recording.Recorder
 	requests requests
-	news     chan struct{} // has one when the nodes should be looked at
+	news     chan struct{} // signals that the nodes should be polled
 	running  sync.WaitGroup
 	stop     context.CancelFunc
-	looking  sync.Mutex // held by whoever tells of the nodes
+	pollMu   sync.Mutex // held while recording the state of nodes
 
-	// changing is held by whoever starts or stops nodes. It is a channel, since time may pass
-	// meanwhile, and testing/synctest does not know a mutex for waiting.
+	// changing is held while starting or stopping nodes. It is a channel because time may pass
+	// meanwhile, and testing/synctest does not treat waiting for a mutex as durably blocked.
 	changing chan struct{}
 
-	mu       sync.Mutex // of the rest; never held while time passes
+	mu       sync.Mutex // guards the fields below; never held while time passes
 	setup    Setup
 	machines []*machine
 	links    *links
 }
 
-// Open starts the nodes of a new cluster. What happens there goes to record.
+// Open starts a new cluster that records its events in record.
 func Open(s Setup, record *recording.Recorder) (*Cluster, error) {
 	c := &Cluster{record: record, news: make(chan struct{}, 1), changing: make(chan struct{}, 1)}
 	ctx, stop := context.WithCancel(context.Background())
@@ -81,24 +81,24 @@ func (c *Cluster) Close() {
 	c.running.Wait()
 }
 
-// change waits until nobody else starts or stops nodes. What its caller does until done shows in the
-// recording by then.
+// change takes the lock for starting and stopping nodes. Calling done records the caller's
+// changes and releases the lock.
 func (c *Cluster) change() (done func()) {
 	c.changing <- struct{}{}
 	return func() {
-		c.look()
+		c.poll()
 		<-c.changing
 	}
 }
 
-// Setup is what the cluster runs with.
+// Setup returns the cluster's configuration.
 func (c *Cluster) Setup() Setup {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.setup
 }
 
-// Restart ends all nodes at once, and begins another cluster with empty disks.
+// Restart kills all nodes and starts a new cluster with empty disks.
 func (c *Cluster) Restart(s Setup) error {
 	if err := s.Check(); err != nil {
 		return err
@@ -114,7 +114,7 @@ func (c *Cluster) Restart(s Setup) error {
 	return c.startAll(s, machines, members)
 }
 
-// Rescale ends all nodes at once, and starts them on their disks with other times.
+// Rescale kills all nodes and restarts them on their disks with a different timing.
 func (c *Cluster) Rescale(scale float64) error {
 	s := Setup{Nodes: c.Setup().Nodes, Scale: scale}
 	if err := s.Check(); err != nil {
@@ -135,27 +135,28 @@ func (c *Cluster) killAll() {
 	}
 }
 
-// startAll starts machines on a network of their own. Those that are new are told the members.
+// startAll starts machines on a new network. If members is not empty, it bootstraps them
+// first.
 func (c *Cluster) startAll(s Setup, machines []*machine, members raft.Configuration) error {
 	p := pace(s.Scale)
 	l := newLinks(c, p)
-	told := recording.Setup{Scale: s.Scale, Patience: milliseconds(p.patience()), Latency: milliseconds(p.of(latency))}
+	setup := recording.Setup{Scale: s.Scale, Patience: milliseconds(p.patience()), Latency: milliseconds(p.of(latency))}
 	for _, m := range machines {
-		told.Nodes = append(told.Nodes, m.id)
+		setup.Nodes = append(setup.Nodes, m.id)
 	}
-	c.looking.Lock() // or a node of the old cluster could be recorded after the new setup
+	c.pollMu.Lock() // or a node of the old cluster could be recorded after the new setup
 	c.mu.Lock()
 	c.setup, c.machines, c.links = s, machines, l
 	c.mu.Unlock()
-	c.record.Add(told)
-	c.looking.Unlock()
+	c.record.Add(setup)
+	c.pollMu.Unlock()
 	for _, m := range machines {
 		if len(members.Servers) > 0 {
-			if err := m.found(members); err != nil {
+			if err := m.bootstrap(members); err != nil {
 				return err
 			}
 		} else {
-			m.tellLog()
+			m.recordLog()
 		}
 		m.slowDown(false, p)
 	}
@@ -182,14 +183,14 @@ func (c *Cluster) machine(id string) (*machine, error) {
 	return nil, ErrNoNode
 }
 
-// network is what connects the nodes now.
+// network returns the current network.
 func (c *Cluster) network() *links {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.links
 }
 
-// Kill ends a node without a word to the others. What its disk has stays.
+// Kill kills a node without notifying the others. Its disk survives.
 func (c *Cluster) Kill(id string) error {
 	defer c.change()()
 	m, err := c.machine(id)
@@ -220,7 +221,7 @@ func (c *Cluster) SlowDown(id string, slow bool) error {
 	return nil
 }
 
-// Mend takes back all that was done to the links, the disks and the nodes.
+// Mend undoes all faults: it restores the links and disks, and restarts stopped nodes.
 func (c *Cluster) Mend() error {
 	defer c.change()()
 	l := c.network()
@@ -236,14 +237,14 @@ func (c *Cluster) Mend() error {
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// Scales are how many times slower than in production a cluster can run.
+// scales are the supported slowdown factors relative to production.
 var scales = [...]float64{1, 2, 4, 8}
 
-// DefaultScale lets eyes follow: an election takes some seconds.
+// DefaultScale is slow enough to follow by eye: an election takes a few seconds.
 const DefaultScale = 4
 
-// The times of a cluster at scale 1. The timeout is keyval's default, and the latency that of a
-// long way between two data centres, so that messages can be seen.
+// The timing at scale 1. The timeout is keyval's default. The latency is that between distant
+// data centers, so that messages are visible.
 const (
 	patience = time.Second
 	latency  = 60 * time.Millisecond
@@ -251,25 +252,25 @@ const (
 
 const (
 	snapshotEvery = 24 // entries
-	keptBehind    = 8  // entries behind a snapshot
+	keptBehind    = 8  // entries kept after a snapshot
 )
 
-// pace is the timing of a cluster: all of it is scaled together.
+// pace is the factor by which all of a cluster's timing is scaled.
 type pace float64
 
 func (p pace) of(d time.Duration) time.Duration { return time.Duration(float64(d) * float64(p)) }
 
 func (p pace) patience() time.Duration { return p.of(patience) }
 
-// slowWrite is what a write takes on a slow disk.
+// slowWrite is the duration of a write on a slow disk.
 func (p pace) slowWrite() time.Duration { return p.patience() / 2 }
 
 func (p pace) link() memtransport.Link {
 	return memtransport.Link{Latency: p.of(latency), Jitter: p.of(latency / 6)}
 }
 
-// answerWithin is the option of the transport: requests wait for slow disks, too.
-func (p pace) answerWithin() string { return fmt.Sprintf("timeout=%v", p.patience()) }
+// timeoutOption returns the transport's timeout option. It allows for slow disks.
+func (p pace) timeoutOption() string { return fmt.Sprintf("timeout=%v", p.patience()) }
 
 func (p pace) timing() node.Timing {
 	return node.Timing{
@@ -280,24 +281,24 @@ func (p pace) timing() node.Timing {
 }
 
 const (
-	lookEvery = 20 * time.Millisecond
-	keysShown = 6
+	pollInterval = 20 * time.Millisecond
+	keysShown    = 6
 )
 
-// lookSoon has the nodes looked at: something has happened.
-func (c *Cluster) lookSoon() {
+// pollSoon schedules a poll because something has happened.
+func (c *Cluster) pollSoon() {
 	select {
 	case c.news <- struct{}{}:
 	default:
 	}
 }
 
-// watch looks at the nodes until ctx ends.
+// watch polls the nodes until ctx ends.
 func (c *Cluster) watch(ctx context.Context) {
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
-		c.look()
+		c.poll()
 		select {
 		case <-c.news:
 		case <-tick.C:
@@ -307,12 +308,12 @@ func (c *Cluster) watch(ctx context.Context) {
 	}
 }
 
-// look tells of each node what has changed.
-func (c *Cluster) look() {
-	c.looking.Lock()
-	defer c.looking.Unlock()
+// poll records the state of each node that has changed.
+func (c *Cluster) poll() {
+	c.pollMu.Lock()
+	defer c.pollMu.Unlock()
 	for _, m := range c.all() {
-		if now := m.see(); !reflect.DeepEqual(now, m.shown) {
+		if now := m.state(); !reflect.DeepEqual(now, m.shown) {
 			m.shown = now
 			c.record.Add(now)
 		}
@@ -322,12 +323,12 @@ func (c *Cluster) look() {
 // heardLeader notes that a node has acknowledged a leader's request, or voted.
 func (c *Cluster) heardLeader(id string) {
 	if m, err := c.machine(id); err == nil {
-		m.hear()
+		m.noteContact()
 	}
 }
 
-// see is the node as it is now.
-func (m *machine) see() recording.Node {
+// state returns the node's current state.
+func (m *machine) state() recording.Node {
 	m.mu.Lock()
 	p, disk := m.running, m.disk
 	n := recording.Node{ID: m.id, Up: p != nil, SlowDisk: m.slow, Heard: m.heard}
@@ -347,7 +348,7 @@ func (m *machine) see() recording.Node {
 	page, err := p.node.List(fsm.Query{Limit: keysShown})
 	if err == nil {
 		for _, kv := range page.Items {
-			n.Keys = append(n.Keys, recording.KeyValue{Key: shorten(kv.Key, mostKeyShown), Value: shorten(string(kv.Value), mostValueShown)})
+			n.Keys = append(n.Keys, recording.KeyValue{Key: shorten(kv.Key, maxKeyShown), Value: shorten(string(kv.Value), maxValueShown)})
 		}
 	}
 	return n

@@ -85,7 +85,7 @@ func logOf(p *recording.Picture, id string) []recording.Entry {
 	return p.Logs[i].Entries
 }
 
-// holds says whether a node's log has an entry with that text.
+// holds reports whether a node's log has an entry with that text.
 func holds(p *recording.Picture, id, text string) bool {
 	return slices.ContainsFunc(logOf(p, id), func(e recording.Entry) bool { return e.Text == text })
 }

@@ -26,31 +26,31 @@ const (
 	currentTerm   = "CurrentTerm"
 )
 
-// disk is a log store in memory that tells of its log. A process that is killed keeps it, and the
-// next one gets a copy: what the first still writes is not seen.
+// disk is an in-memory log store that reports changes to its log. A killed process keeps its
+// disk and the next process gets a copy, so late writes of the old one are not seen.
 type disk struct {
 	storage.Store
-	tell func(recording.Log) // the node's name is added there
+	report func(recording.Log) // adds the node's name and records the change
 
 	mu      sync.Mutex // held while anything is written
 	killed  bool
 	values  map[string][]byte
 	numbers map[string]uint64
-	before  *uint64 // the term of the last vote, while that of a new one has no candidate yet
+	before  *uint64 // the term of the previous vote, while a new vote has a term but no candidate yet
 }
 
-func newDisk(tell func(recording.Log)) *disk {
-	return &disk{Store: memstore.New(), tell: tell, values: map[string][]byte{}, numbers: map[string]uint64{}}
+func newDisk(report func(recording.Log)) *disk {
+	return &disk{Store: memstore.New(), report: report, values: map[string][]byte{}, numbers: map[string]uint64{}}
 }
 
-// kill returns what a machine has when its process dies now.
+// kill returns the disk as it would be if the process died now.
 func (d *disk) kill() (*disk, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.killed = true
-	next := newDisk(d.tell)
+	next := newDisk(d.report)
 	next.values, next.numbers = maps.Clone(d.values), maps.Clone(d.numbers)
-	if d.before != nil { // half a vote is none
+	if d.before != nil { // a half-written vote does not count
 		next.numbers[voteTerm] = *d.before
 	}
 	for key, value := range next.values {
@@ -82,14 +82,14 @@ func entriesOf(s storage.Store) ([]*raft.Log, error) {
 	var all []*raft.Log
 	for i := first; i <= last; i++ {
 		var l raft.Log
-		if err := s.GetLog(i, &l); err == nil { // behind a snapshot there may be a gap
+		if err := s.GetLog(i, &l); err == nil { // there may be a gap after a snapshot
 			all = append(all, &l)
 		}
 	}
 	return all, nil
 }
 
-// vote is whom this node voted for last, and in which term.
+// vote returns the node's latest vote.
 func (d *disk) vote() (term uint64, candidate string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -136,13 +136,13 @@ func (d *disk) DeleteRange(low, high uint64) error {
 	return nil
 }
 
-// changed tells that all entries from one on are others now. It is called with mu held.
+// changed reports that the entries starting at from were replaced. The caller holds mu.
 func (d *disk) changed(from uint64, entries []recording.Entry) {
 	first, err := d.FirstIndex()
 	if err != nil || d.killed {
 		return
 	}
-	d.tell(recording.Log{First: first, From: from, Entries: entries})
+	d.report(recording.Log{First: first, From: from, Entries: entries})
 }
 
 // Set implements raft.StableStore.
@@ -167,15 +167,15 @@ func (d *disk) SetUint64(key []byte, value uint64) error {
 	return d.Store.SetUint64(key, value)
 }
 
-// term is the newest that was saved.
+// term returns the latest saved term.
 func (d *disk) term() uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.numbers[currentTerm]
 }
 
-// snapshots are those of a machine as one process has them. What it still writes after it was
-// killed is not seen.
+// snapshots is one process's view of its machine's snapshots. What the process writes after it
+// was killed is discarded.
 type snapshots struct {
 	*node.MemorySnapshots
 	killed atomic.Bool
@@ -190,7 +190,7 @@ func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, c r
 	return &snapshotSink{sink, s}, nil
 }
 
-// newest is the last entry that the newest snapshot covers, or 0.
+// newest returns the last index that the newest snapshot covers, or 0.
 func (s *snapshots) newest() uint64 {
 	metas, err := s.List()
 	if err != nil || len(metas) == 0 {
@@ -221,7 +221,7 @@ const (
 	kindInternal = "internal"
 )
 
-// describe says what an entry is, in few words.
+// describe summarizes a log entry.
 func describe(l *raft.Log) recording.Entry {
 	e := recording.Entry{Index: l.Index, Term: l.Term, Kind: kindInternal}
 	switch l.Type {
@@ -247,11 +247,11 @@ func describeCommand(c *pb.Command) (kind, text string) {
 		if len(mutations) == 0 {
 			break
 		}
-		key := shorten(string(mutations[0].GetKey()), mostKeyShown)
+		key := shorten(string(mutations[0].GetKey()), maxKeyShown)
 		if _, deletes := mutations[0].GetAction().(*pb.Mutation_Delete); deletes {
 			return kindDelete, key
 		}
-		return kindWrite, key + " = " + shorten(string(mutations[0].GetPut()), mostValueShown)
+		return kindWrite, key + " = " + shorten(string(mutations[0].GetPut()), maxValueShown)
 	case *pb.Command_Noop:
 		return kindNoop, "leader is ready"
 	case *pb.Command_InitCluster:
@@ -263,20 +263,20 @@ func describeCommand(c *pb.Command) (kind, text string) {
 }
 
 const (
-	mostKeyShown   = 40 // letters
-	mostValueShown = 60
+	maxKeyShown   = 40 // characters
+	maxValueShown = 60
 )
 
-// shorten keeps the beginning of a text, without what would not be seen.
-func shorten(s string, most int) string {
+// shorten truncates s and replaces unprintable characters.
+func shorten(s string, limit int) string {
 	s = strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {
 			return r
 		}
 		return '·'
 	}, s)
-	if letters := []rune(s); len(letters) > most {
-		return string(letters[:most-1]) + "…"
+	if letters := []rune(s); len(letters) > limit {
+		return string(letters[:limit-1]) + "…"
 	}
 	return s
 }

@@ -1,7 +1,7 @@
-// Package cluster runs a whole cluster in one process, for people who want to see Raft at work:
-// the nodes of core/node, on a network and on disks in memory that they may damage. What happens
-// is taken down in a recording.
+// Package cluster runs a whole cluster in one process to show Raft at work: real nodes from
+// core/node, on an in-memory network and disks into which the user can inject faults.
+// Everything that happens is recorded.
 //
-// Nothing in a node knows of this. The recording is made of what a node shows anyway: the trace of
-// its network, the calls of its log store, and its status.
+// The nodes are unaware of the demo. The recording uses only what a node exposes anyway: its
+// network trace, its log store calls and its status.
 package cluster

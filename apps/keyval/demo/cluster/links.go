@@ -12,13 +12,14 @@ import (
 	"github.com/forkbikash/keyval/transport/memtransport"
 )
 
-// links are what connects the nodes, from their common start to their common end.
+// links is the network of one set of nodes, from when they start together until they stop
+// together.
 type links struct {
 	cluster *Cluster
 	net     *memtransport.Network
 	pace    pace
-	left    atomic.Bool // the nodes have ended, and nobody hears of them
-	late    atomic.Bool // requests for votes are
+	left    atomic.Bool // the nodes have stopped, and their messages are no longer recorded
+	late    atomic.Bool // vote requests are delayed
 
 	mu     sync.Mutex
 	cuts   []recording.Cut
@@ -39,9 +40,9 @@ func newLinks(c *Cluster, p pace) *links {
 
 func (l *links) leave() { l.left.Store(true) }
 
-// delayVotes has a request for a vote travel for longer than any candidate waits before it asks again.
-// The link has one latency for all messages, so it is slow from the moment in which a candidate may ask
-// until it has.
+// delayVotes delays a vote request for longer than any candidate waits before it asks again. A
+// link has one latency for all messages, so it is slow from the moment a candidate may ask
+// until it has asked.
 func (l *links) delayVotes(e memtransport.Event) {
 	before, _ := e.Response.(*raft.RequestPreVoteResponse)
 	_, asks := e.Request.(*raft.RequestVoteRequest)
@@ -53,7 +54,7 @@ func (l *links) delayVotes(e memtransport.Event) {
 	}
 }
 
-// cut loses what from sends to to, or delivers it again.
+// cut drops the messages in one direction, or delivers them again.
 func (l *links) cut(from, to string, lost bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -68,11 +69,11 @@ func (l *links) cut(from, to string, lost bool) {
 			l.net.Cut(to, from)
 		}
 	}
-	l.tell(cuts)
+	l.setCuts(cuts)
 }
 
-// tell is called with mu held.
-func (l *links) tell(cuts []recording.Cut) {
+// setCuts stores and records the cuts. The caller holds mu.
+func (l *links) setCuts(cuts []recording.Cut) {
 	l.cuts = cuts
 	l.cluster.record.Add(slices.Clone(cuts))
 }
@@ -82,7 +83,7 @@ func (l *links) heal() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.net.Heal()
-	l.tell(nil)
+	l.setCuts(nil)
 }
 
 func (l *links) isCut(from, to string) bool {
@@ -96,10 +97,10 @@ var kinds = map[string]string{
 	"InstallSnapshot": "snapshot", "TimeoutNow": "transfer",
 }
 
-// trace is told by the network what becomes of each message.
+// trace receives the network's events for each message.
 func (l *links) trace(e memtransport.Event) {
 	kind := kinds[e.Kind()]
-	unanswered := e.Answer && e.Response == nil // nobody was there
+	unanswered := e.Answer && e.Response == nil // the receiver was down
 	if kind == "" || unanswered || l.left.Load() {
 		return
 	}
@@ -129,7 +130,7 @@ func (l *links) trace(e memtransport.Event) {
 			l.cluster.heardLeader(e.From)
 		}
 	}
-	l.cluster.lookSoon()
+	l.cluster.pollSoon()
 }
 
 func messageOf(e memtransport.Event, kind string) recording.Message {
@@ -160,7 +161,7 @@ func messageOf(e memtransport.Event, kind string) recording.Message {
 	return m
 }
 
-// Cut loses what from sends to to, or delivers it again.
+// Cut drops the messages that from sends to to or, if lost is false, delivers them again.
 func (c *Cluster) Cut(from, to string, lost bool) error {
 	defer c.change()()
 	for _, id := range []string{from, to} {
@@ -175,7 +176,7 @@ func (c *Cluster) Cut(from, to string, lost bool) error {
 	return nil
 }
 
-// CutOff loses all that some nodes and the others send each other, or delivers it again.
+// CutOff partitions the given nodes from the others or, if lost is false, reconnects them.
 func (c *Cluster) CutOff(ids []string, lost bool) error {
 	defer c.change()()
 	for _, id := range ids {
@@ -195,8 +196,8 @@ func (c *Cluster) CutOff(ids []string, lost bool) error {
 	return nil
 }
 
-// DelayVotes has requests for votes arrive so late that others ask for votes meanwhile, or as soon as
-// all messages.
+// DelayVotes delays vote requests long enough for other nodes to become candidates too or, if
+// late is false, restores their normal latency.
 func (c *Cluster) DelayVotes(late bool) {
 	l := c.network()
 	l.late.Store(late)

@@ -16,8 +16,8 @@ import (
 
 const clusterID = "demo"
 
-// machine is what a node runs on. It outlives the processes there. Only who holds the cluster's
-// changing starts or ends one.
+// machine hosts a node and outlives its processes. Starting or killing a process requires
+// Cluster.changing.
 type machine struct {
 	cluster *Cluster
 	id      string
@@ -25,22 +25,22 @@ type machine struct {
 	faults  faulty.Script // of the disk
 
 	mu      sync.Mutex // never held while time passes
-	disk    *disk      // of the process, or what the last one left
+	disk    *disk      // the current process's, or what the last one left
 	slow    bool
 	heard   float64  // when it last heard from a leader
 	running *process // nil while the node is down
 
-	shown recording.Node // what was told of it last; of whoever holds the cluster's looking
+	shown recording.Node // the state last recorded; guarded by Cluster.pollMu
 }
 
-// process is a node from its start to its end.
+// process is one run of a node.
 type process struct {
 	id        string
 	node      *node.Node
 	disk      *disk
 	snapshots *snapshots
 	closer    interface{ Close() error }
-	ctx       context.Context // ends with it
+	ctx       context.Context // ends with the process
 	cancel    context.CancelFunc
 }
 
@@ -49,14 +49,14 @@ func newMachine(c *Cluster, id string) *machine {
 	m.disk = newDisk(func(l recording.Log) {
 		l.Node = id
 		c.record.Add(l)
-		c.lookSoon()
+		c.pollSoon()
 	})
 	return m
 }
 
-// found writes to an empty disk that the cluster has these members. So all begin alike, and none as
-// the leader.
-func (m *machine) found(members raft.Configuration) error {
+// bootstrap writes the initial membership to an empty disk, so that all nodes start alike and
+// none as the leader.
+func (m *machine) bootstrap(members raft.Configuration) error {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(m.id)
 	if err := raft.BootstrapCluster(c, m.disk, m.disk, &m.saved, nil, members); err != nil {
@@ -65,8 +65,8 @@ func (m *machine) found(members raft.Configuration) error {
 	return nil
 }
 
-// tellLog tells of the whole log.
-func (m *machine) tellLog() {
+// recordLog records the whole log.
+func (m *machine) recordLog() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	logs, err := entriesOf(m.disk)
@@ -80,12 +80,12 @@ func (m *machine) tellLog() {
 	m.cluster.record.Add(all)
 }
 
-// start runs a process that the links connect.
+// start starts a process on the network l.
 func (m *machine) start(l *links) error {
 	if m.process() != nil {
 		return ErrRuns
 	}
-	wire, err := l.net.Open(transport.Config{ID: m.id, Bind: m.id, ClusterID: clusterID, Arg: l.pace.answerWithin()})
+	wire, err := l.net.Open(transport.Config{ID: m.id, Bind: m.id, ClusterID: clusterID, Arg: l.pace.timeoutOption()})
 	if err != nil {
 		return err
 	}
@@ -104,8 +104,8 @@ func (m *machine) start(l *links) error {
 	return nil
 }
 
-// kill ends the process as a power cut does. What it has begun goes on where nobody sees it, until
-// it is at rest.
+// kill stops the process as a power cut would. Its goroutines wind down in the background,
+// unobserved.
 func (m *machine) kill() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -120,12 +120,12 @@ func (m *machine) kill() error {
 	m.running, m.disk = nil, left
 	p.snapshots.killed.Store(true)
 	p.cancel()
-	_ = p.closer.Close() // nobody is there to tell
+	_ = p.closer.Close() // there is no caller to report to
 	m.cluster.running.Go(func() { _ = p.node.Close() })
 	return nil
 }
 
-// process is the one that runs, or nil.
+// process returns the running process, or nil.
 func (m *machine) process() *process {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -142,8 +142,9 @@ func (m *machine) slowDown(slow bool, p pace) {
 	}
 }
 
-// hear notes that a leader was heard, or voted for: the node is patient anew.
-func (m *machine) hear() {
+// noteContact records that the node heard from a leader or voted, which resets its election
+// timer.
+func (m *machine) noteContact() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.heard = m.cluster.record.Now()

@@ -14,36 +14,36 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// What became of a client's request.
+// States of a client's request.
 const (
 	Waiting = "waiting"
 	Done    = "done"
 	Refused = "refused" // certainly nothing was written
-	Unknown = "unknown" // it may have been written, or may yet be
+	Unknown = "unknown" // it may have been written, or may still be
 )
 
-// requests counts those of clients. They wait for so many times the patience of a node.
+// requests numbers client requests. Each times out after clientPatience election timeouts.
 type requests struct{ last atomic.Uint64 }
 
 const clientPatience = 3
 
-// Write has a node write a key, or delete it if value is nil. Without a name it is the leader. It
-// returns when there is an answer.
+// Write writes a key through the node at, or deletes the key if value is nil. An empty at
+// means the leader. Write blocks until there is a response.
 func (c *Cluster) Write(ctx context.Context, at, key string, value *string) recording.Request {
-	r := recording.Request{Key: shorten(key, mostKeyShown), Delete: value == nil}
+	r := recording.Request{Key: shorten(key, maxKeyShown), Delete: value == nil}
 	mutation := command.Delete([]byte(key))
 	if value != nil {
-		r.Value = shorten(*value, mostValueShown)
+		r.Value = shorten(*value, maxValueShown)
 		mutation = command.Put([]byte(key), []byte(*value))
 	}
-	return c.ask(ctx, at, r, func(ctx context.Context, p *process) (string, error) {
+	return c.recordRequest(ctx, at, r, func(ctx context.Context, p *process) (string, error) {
 		write := func(p *process) (fsm.Result, error) { return p.node.Propose(ctx, command.Write(mutation)) }
 		result, err := write(p)
 		via := ""
 		var elsewhere *node.NotLeaderError
 		if errors.As(err, &elsewhere) {
 			var leader *process
-			if leader, err = c.hop(ctx, p, elsewhere.Leader.ID); err == nil {
+			if leader, err = c.forward(ctx, p, elsewhere.Leader.ID); err == nil {
 				via = fmt.Sprintf(", through %s", leader.id)
 				result, err = write(leader)
 			}
@@ -55,14 +55,14 @@ func (c *Cluster) Write(ctx context.Context, at, key string, value *string) reco
 	})
 }
 
-// Read reads a key at a node, with all that was acknowledged before. Without a name it is the leader.
+// Read does a linearizable read of a key on the node at. An empty at means the leader.
 func (c *Cluster) Read(ctx context.Context, at, key string) recording.Request {
-	r := recording.Request{Key: shorten(key, mostKeyShown), Read: true}
-	return c.ask(ctx, at, r, func(ctx context.Context, p *process) (string, error) {
+	r := recording.Request{Key: shorten(key, maxKeyShown), Read: true}
+	return c.recordRequest(ctx, at, r, func(ctx context.Context, p *process) (string, error) {
 		_, err := p.node.ReadBarrier(ctx, node.ReadOptions{
 			Consistency: node.ReadLinearizable,
 			AskLeader: func(ctx context.Context, peer node.Peer) (uint64, error) {
-				leader, err := c.hop(ctx, p, peer.ID)
+				leader, err := c.forward(ctx, p, peer.ID)
 				if err != nil {
 					return 0, err
 				}
@@ -73,14 +73,14 @@ func (c *Cluster) Read(ctx context.Context, at, key string) recording.Request {
 			return "", err
 		}
 		if got := p.node.Get([]byte(key)); got.Found {
-			return cmp.Or(shorten(string(got.Value), mostValueShown), "an empty value"), nil
+			return cmp.Or(shorten(string(got.Value), maxValueShown), "an empty value"), nil
 		}
 		return "there is no such key", nil
 	})
 }
 
-// ask takes down a request before and after it is served.
-func (c *Cluster) ask(ctx context.Context, at string, r recording.Request, serve func(context.Context, *process) (string, error)) recording.Request {
+// recordRequest serves a request and records it before and after.
+func (c *Cluster) recordRequest(ctx context.Context, at string, r recording.Request, serve func(context.Context, *process) (string, error)) recording.Request {
 	r.ID = c.requests.last.Add(1)
 	p, err := c.find(at)
 	if err != nil {
@@ -96,14 +96,14 @@ func (c *Cluster) ask(ctx context.Context, at string, r recording.Request, serve
 	text, err := serve(ctx, p)
 	r.State, r.Text = Done, text
 	if err != nil {
-		r.State, r.Text = judge(err, p, r.Read)
+		r.State, r.Text = describeError(err, p, r.Read)
 	}
 	c.record.Add(r)
 	return r
 }
 
-// judge says what an error means for whoever asked.
-func judge(err error, p *process, read bool) (state, text string) {
+// describeError returns the state and text that the client sees for an error.
+func describeError(err error, p *process, read bool) (state, text string) {
 	switch {
 	case p.ctx.Err() != nil && read:
 		return Refused, p.id + " has stopped"
@@ -121,7 +121,7 @@ func judge(err error, p *process, read bool) (state, text string) {
 	return Refused, err.Error()
 }
 
-// find returns a node that runs. Without a name that is the leader of the newest term.
+// find returns a running node. An empty id means the leader with the highest term.
 func (c *Cluster) find(id string) (*process, error) {
 	if id != "" {
 		m, err := c.machine(id)
@@ -150,9 +150,9 @@ func (c *Cluster) find(id string) (*process, error) {
 
 var errUnreachable = errors.New("the leader does not answer")
 
-// hop passes a request on to the leader that a node knows, which takes as long as any message.
-// It stands in for the HTTP with which nodes do that.
-func (c *Cluster) hop(ctx context.Context, from *process, to string) (*process, error) {
+// forward simulates the HTTP request with which a node forwards to its leader. It takes as
+// long as any other message.
+func (c *Cluster) forward(ctx context.Context, from *process, to string) (*process, error) {
 	l := c.network()
 	lost := l.isCut(from.id, to) || l.isCut(to, from.id)
 	leader, err := c.find(to)
@@ -169,13 +169,13 @@ func (c *Cluster) hop(ctx context.Context, from *process, to string) (*process, 
 	return leader, nil
 }
 
-// Stored is how many bytes a node keeps at most, with old versions.
-func (c *Cluster) Stored() (most uint64) {
+// Stored returns the size in bytes of the largest state of any node, including old versions.
+func (c *Cluster) Stored() (largest uint64) {
 	for _, m := range c.all() {
 		if p := m.process(); p != nil {
 			s := p.node.Status()
-			most = max(most, s.StateBytes+s.HistoryBytes)
+			largest = max(largest, s.StateBytes+s.HistoryBytes)
 		}
 	}
-	return most
+	return largest
 }

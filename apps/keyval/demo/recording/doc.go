@@ -1,7 +1,7 @@
-// Package recording keeps what happens in a cluster, event by event, for pages that draw it
-// live or step through it again. It knows no Raft and has no goroutine.
+// Package recording records the events of a cluster for pages that draw them live or replay
+// them. It knows nothing about Raft and starts no goroutines.
 //
-// A [Recorder] folds each event into a [Picture] of the whole cluster. Every few hundred events
-// the picture itself is one, a keyframe, so that whoever comes late needs no more than what is
-// still kept.
+// A [Recorder] folds each event into a [Picture] of the whole cluster. Every few hundred
+// events it records the picture itself as a keyframe, so that a late reader needs only the
+// retained events.
 package recording

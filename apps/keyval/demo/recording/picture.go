@@ -2,27 +2,27 @@ package recording
 
 import "slices"
 
-// Picture is the whole cluster at one moment: what all events up to then add up to.
+// Picture is the state of the whole cluster at one moment: the sum of all events so far.
 type Picture struct {
 	Setup    Setup      `json:"setup"`
 	Nodes    []Node     `json:"nodes"`
 	Logs     []Log      `json:"logs"`
 	Cuts     []Cut      `json:"cuts"`
-	Flights  []Message  `json:"flights"`  // messages on their way
-	Requests []Request  `json:"requests"` // the newest of clients
+	Flights  []Message  `json:"flights"`  // messages in flight
+	Requests []Request  `json:"requests"` // the latest client requests
 	Scene    SceneState `json:"scene"`
 }
 
-// Setup is what a cluster runs with. Times are in milliseconds. As an event it begins another
-// cluster.
+// Setup is a cluster's configuration, with times in milliseconds. As an event, it marks the
+// start of a new cluster.
 type Setup struct {
 	Nodes    []string `json:"nodes"`
 	Scale    float64  `json:"scale"`    // how many times slower than in production
-	Patience float64  `json:"patience"` // silence after which a follower may stand for election
+	Patience float64  `json:"patience"` // the election timeout
 	Latency  float64  `json:"latency"`  // of a message
 }
 
-// Node is what a node tells of itself.
+// Node is the state that a node reports.
 type Node struct {
 	ID       string     `json:"id"`
 	Up       bool       `json:"up"`
@@ -44,8 +44,8 @@ type KeyValue struct {
 	Value string `json:"value"`
 }
 
-// Log is a change of a node's log: the entries from From on are replaced by others, and those
-// before First are gone. In a [Picture] it is the whole log.
+// Log is a change to a node's log: the entries starting at From are replaced, and those before
+// First are removed. In a [Picture] it is the whole log.
 type Log struct {
 	Node    string  `json:"node"`
 	First   uint64  `json:"first"`
@@ -61,15 +61,15 @@ type Entry struct {
 	Text  string `json:"text"`
 }
 
-// Cut is a direction in which nothing arrives.
+// Cut is a direction in which all messages are dropped.
 type Cut struct {
 	From string `json:"from"`
 	To   string `json:"to"`
 }
 
-// Message is a request between nodes, or its answer, that was sent just now.
+// Message is a request or response between nodes that was just sent.
 type Message struct {
-	At      float64 `json:"at"` // as of its event
+	At      float64 `json:"at"` // the time of its event
 	Call    uint64  `json:"call"`
 	Answer  bool    `json:"answer"`
 	From    string  `json:"from"`
@@ -78,21 +78,21 @@ type Message struct {
 	Term    uint64  `json:"term"`
 	First   uint64  `json:"first,omitempty"` // of the entries that it carries
 	Last    uint64  `json:"last,omitempty"`
-	Granted bool    `json:"granted"` // an answer that says yes
+	Granted bool    `json:"granted"` // a positive response
 	Travels float64 `json:"travels"` // milliseconds
 	Lost    bool    `json:"lost"`
 }
 
-// Loss is a message that was on its way, and does not arrive.
+// Loss is a message that was dropped in flight.
 type Loss struct {
 	Call   uint64 `json:"call"`
 	Answer bool   `json:"answer"`
 }
 
-// Request is one of a client. Later events with its ID tell what became of it.
+// Request is a client request. Later events with the same ID report its outcome.
 type Request struct {
 	ID     uint64 `json:"id"`
-	Node   string `json:"node"` // that was asked
+	Node   string `json:"node"` // the node that received it
 	Read   bool   `json:"read"`
 	Delete bool   `json:"delete"`
 	Key    string `json:"key"`
@@ -101,21 +101,21 @@ type Request struct {
 	Text   string `json:"text"`
 }
 
-// SceneState is where a guided scene is. The zero value is none.
+// SceneState is the progress of a guided scene. The zero value means no scene.
 type SceneState struct {
 	Name  string   `json:"name"`
-	Said  []string `json:"said"`  // all of its texts up to now
+	Said  []string `json:"said"`  // all of its texts so far
 	Focus []string `json:"focus"` // nodes that the last one is about
 	Over  bool     `json:"over"`
 }
 
 const (
-	mostEntries  = 64 // of a log that are shown
-	mostRequests = 6
-	mostFlights  = 256
+	maxEntries  = 64 // entries shown per log
+	maxRequests = 6
+	maxFlights  = 256
 )
 
-// apply folds what happened at a time into the picture.
+// apply folds an event into the picture.
 func (p *Picture) apply(at float64, what any) {
 	switch e := what.(type) {
 	case Setup:
@@ -127,8 +127,8 @@ func (p *Picture) apply(at float64, what any) {
 	case []Cut:
 		p.Cuts = e
 	case Message:
-		p.land(at)
-		if !e.Lost && len(p.Flights) < mostFlights {
+		p.removeArrived(at)
+		if !e.Lost && len(p.Flights) < maxFlights {
 			p.Flights = append(p.Flights, e)
 		}
 	case Loss:
@@ -136,7 +136,7 @@ func (p *Picture) apply(at float64, what any) {
 	case Request:
 		p.Requests = slices.DeleteFunc(p.Requests, func(r Request) bool { return r.ID == e.ID })
 		p.Requests = append(p.Requests, e)
-		p.Requests = p.Requests[max(0, len(p.Requests)-mostRequests):]
+		p.Requests = p.Requests[max(0, len(p.Requests)-maxRequests):]
 	case SceneState:
 		p.Scene = e
 	}
@@ -151,8 +151,8 @@ func (p *Picture) setNode(n Node) {
 	p.Nodes[i] = n
 }
 
-// land takes out the messages that have arrived.
-func (p *Picture) land(now float64) {
+// removeArrived removes the messages that have arrived.
+func (p *Picture) removeArrived(now float64) {
 	p.Flights = slices.DeleteFunc(p.Flights, func(m Message) bool { return m.At+m.Travels <= now })
 }
 
@@ -166,5 +166,5 @@ func (p *Picture) changeLog(change Log) {
 	kept := slices.DeleteFunc(l.Entries, func(e Entry) bool { return e.Index >= change.From })
 	kept = append(kept, change.Entries...)
 	kept = slices.DeleteFunc(kept, func(e Entry) bool { return e.Index < change.First })
-	l.First, l.Entries = change.First, kept[max(0, len(kept)-mostEntries):]
+	l.First, l.Entries = change.First, kept[max(0, len(kept)-maxEntries):]
 }

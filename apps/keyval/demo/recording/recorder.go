@@ -9,17 +9,17 @@ import (
 
 const (
 	keyframeEvery = 400  // events
-	mostKept      = 8000 // events, about; some minutes of a slow cluster
+	maxKept       = 8000 // roughly; a few minutes of a slow cluster
 )
 
-// Event is something that happened, as a page gets it.
+// Event is a recorded event, encoded for the page.
 type Event struct {
 	Seq  uint64
-	JSON []byte // {"seq", "at", "kind", "data"}; never to be changed
+	JSON []byte // {"seq", "at", "kind", "data"}; must not be modified
 	key  bool
 }
 
-// Recorder takes down what happens. It may be used by several goroutines.
+// Recorder records events. It is safe for concurrent use.
 type Recorder struct {
 	began time.Time
 	run   string
@@ -38,18 +38,18 @@ func New() *Recorder {
 	return &Recorder{began: now, run: strconv.FormatInt(now.UnixNano(), 36), more: make(chan struct{})}
 }
 
-// Run names this recording, to tell its events from those of another.
+// Run returns an id that distinguishes this recording's events from those of others.
 func (r *Recorder) Run() string { return r.run }
 
-// Now is the time of the recording, in milliseconds.
+// Now returns the milliseconds since the recording started.
 func (r *Recorder) Now() float64 { return r.at(time.Now()) }
 
 func (r *Recorder) at(t time.Time) float64 {
 	return float64(t.Sub(r.began)/time.Microsecond) / 1000
 }
 
-// Add takes down one of the types that a [Picture] is made of: a [Setup], [Node], [Log], [Message],
-// [Loss], [Request] or [SceneState], or all cuts. It is the Recorder's from then on.
+// Add records an event: a [Setup], [Node], [Log], [Message], [Loss], [Request] or
+// [SceneState], or a slice of all cuts. The Recorder takes ownership of it.
 func (r *Recorder) Add(what any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -59,7 +59,7 @@ func (r *Recorder) Add(what any) {
 		what = m
 	}
 	if len(r.events) == 0 || r.sinceKey >= keyframeEvery {
-		r.picture.land(now)
+		r.picture.removeArrived(now)
 		r.append(now, r.picture, true)
 	}
 	r.picture.apply(now, what)
@@ -74,18 +74,18 @@ func (r *Recorder) append(now float64, what any, key bool) {
 	r.sinceKey++
 	if key {
 		r.sinceKey = 0
-		r.forget()
+		r.trim()
 	}
 	text, err := json.Marshal(map[string]any{"seq": r.seq, "at": now, "kind": kindOf(what), "data": what})
 	if err != nil {
-		panic(err) // the types above have nothing that JSON lacks
+		panic(err) // all event types can be marshaled
 	}
 	r.events = append(r.events, Event{Seq: r.seq, JSON: text, key: key})
 }
 
-// forget drops the oldest events, up to a keyframe.
-func (r *Recorder) forget() {
-	for len(r.events) > mostKept {
+// trim drops the oldest events, up to a keyframe.
+func (r *Recorder) trim() {
+	for len(r.events) > maxKept {
 		next := 1
 		for next < len(r.events) && !r.events[next].key {
 			next++
@@ -118,8 +118,8 @@ func kindOf(what any) string {
 	panic("recording: no event has this type")
 }
 
-// After returns the events that follow the one of that number, and what is closed when there are
-// more. Whoever has missed some, or has 0, begins with the oldest keyframe.
+// After returns the events after seq, and a channel that is closed when there are more. If seq
+// is 0 or events were missed, the events start at the oldest keyframe.
 func (r *Recorder) After(seq uint64) (events []Event, more <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -133,10 +133,10 @@ func (r *Recorder) After(seq uint64) (events []Event, more <-chan struct{}) {
 	return r.events[seq+1-first : len(r.events) : len(r.events)], r.more
 }
 
-// See has look see the picture as it is now. It must keep nothing of it, and not wait.
-func (r *Recorder) See(look func(p *Picture)) {
+// See calls f with the current picture. The function must not retain any of it, or block.
+func (r *Recorder) See(f func(p *Picture)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.picture.land(r.Now())
-	look(&r.picture)
+	r.picture.removeArrived(r.Now())
+	f(&r.picture)
 }

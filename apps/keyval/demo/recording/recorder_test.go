@@ -39,7 +39,7 @@ func play(r *Recorder, turn int) {
 	time.Sleep(2 * time.Millisecond)
 }
 
-// Whoever comes late, and begins with the oldest event that is kept, must see what the others see.
+// A late reader, which starts at the oldest retained event, must see what the others see.
 func TestLateComersSeeTheSame(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := New()
@@ -48,8 +48,8 @@ func TestLateComersSeeTheSame(t *testing.T) {
 			play(r, turn)
 		}
 		events, _ := r.After(0)
-		if len(events) > mostKept+keyframeEvery || len(events) < mostKept/2 {
-			t.Errorf("%d events are kept, want about %d", len(events), mostKept)
+		if len(events) > maxKept+keyframeEvery || len(events) < maxKept/2 {
+			t.Errorf("%d events are kept, want about %d", len(events), maxKept)
 		}
 		if events[0].Seq == 1 {
 			t.Error("the oldest events were never forgotten")
@@ -62,13 +62,13 @@ func TestLateComersSeeTheSame(t *testing.T) {
 				continue
 			}
 			whole, _ := data.(Picture)
-			seen.land(at)
+			seen.removeArrived(at)
 			if i > 0 && asText(seen) != asText(whole) {
 				t.Fatalf("event %d, a keyframe:\ngot  %s\nwant %s", e.Seq, asText(whole), asText(seen))
 			}
 			seen = whole
 		}
-		seen.land(r.Now())
+		seen.removeArrived(r.Now())
 		r.See(func(p *Picture) {
 			if asText(seen) != asText(*p) {
 				t.Errorf("in the end:\ngot  %s\nwant %s", asText(seen), asText(*p))

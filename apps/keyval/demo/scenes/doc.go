@@ -1,3 +1,4 @@
-// Package scenes has guided tours through Raft. Each tells what it does to a real cluster, and waits
-// for what the nodes do about it: nothing is staged, so a scene that does not come to be fails.
+// Package scenes provides guided tours of Raft. Each scene narrates what it does to a real
+// cluster and waits for the nodes to react. Nothing is staged, so a scene fails if the cluster
+// behaves differently.
 package scenes

@@ -13,7 +13,7 @@ func election() Scene {
 			kill("a", "b", "c"),
 			say("Three nodes, all switched off. When they start, all of them follow. The ring around each is its patience: how long it waits for word from a leader, and a random time more."),
 			start("a", "b", "c"),
-			call("first", asks),
+			call("first", candidate),
 			say("{first} has waited long enough. It asks whether the others would vote for it. Then it begins a new term, votes for itself and asks for their votes."),
 			call("leader", leads),
 			say("{leader} leads: it has two votes of three, a majority. A node votes once in a term, so no other node can have a majority in this one. There is never a second leader of the same term."),
@@ -65,7 +65,7 @@ func twoLosses() Scene {
 			write("next", "color", "blue"),
 			say("Three are left, and that is enough. They have elected {next}, and have written blue. Any three nodes include one that has all that was ever committed, and only such a node gets their votes."),
 			func(g *guide) error {
-				if g.called["third"] == g.called["next"] { // {next} shall see it
+				if g.called["third"] == g.called["next"] { // {next} must stay up to see it
 					g.called["third"] = ""
 					g.called["third"] = another(g, picture(g))
 				}
@@ -115,7 +115,7 @@ func delayVotes(late bool) step {
 	}
 }
 
-// isSplit says whether two nodes have voted for themselves in the same term.
+// isSplit reports whether two nodes have voted for themselves in the same term.
 func isSplit(g *guide, p *recording.Picture) bool {
 	one, two := node(p, g.called["one"]), node(p, g.called["two"])
 	return one.Term == two.Term && one.Vote == one.ID && two.Vote == two.ID && one.Role == "candidate" && two.Role == "candidate"

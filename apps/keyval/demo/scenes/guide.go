@@ -14,8 +14,8 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/demo/recording"
 )
 
-// Scene is a tour. While it runs it has the cluster for itself; a text calls nodes by the names that
-// the scene gave them, in braces.
+// Scene is a guided tour. It has the cluster to itself while it runs. Its texts refer to nodes
+// by the names that the scene gave them, in braces.
 type Scene struct {
 	Name  string `json:"name"`
 	Title string `json:"title"`
@@ -25,28 +25,28 @@ type Scene struct {
 	steps []step
 }
 
-// All are the scenes, in the order in which they build on each other.
+// All returns the scenes in the order in which they build on each other.
 func All() []Scene {
 	return []Scene{election(), splitVote(), minority(), overwritten(), catchUp(), snapshot(), twoLosses()}
 }
 
-// guide leads through one scene.
+// guide runs one scene.
 type guide struct {
 	ctx     context.Context
 	cluster *cluster.Cluster
 	record  *recording.Recorder
 	called  map[string]string // nodes by the names that the scene gave them
 	said    recording.SceneState
-	asking  sync.WaitGroup // clients that nobody waits for
+	asking  sync.WaitGroup // writes running in the background
 }
 
 type step func(g *guide) error
 
 const (
-	readLetter  = 45 * time.Millisecond // that a text stays before the scene goes on
-	readAnyhow  = 1200 * time.Millisecond
-	lookEvery   = 20 * time.Millisecond
-	mostPatient = 40 // times the patience of a node that a scene waits for something
+	readLetter   = 45 * time.Millisecond // reading time per character
+	minReadTime  = 1200 * time.Millisecond
+	pollInterval = 20 * time.Millisecond
+	maxTimeouts  = 40 // how many election timeouts a scene waits for a condition
 )
 
 var errNeverCame = errors.New("what should come did not")
@@ -65,8 +65,8 @@ func (g *guide) run(s Scene) error {
 	return nil
 }
 
-// tell shows a text, and marks the nodes that it names.
-func (g *guide) tell(text string) {
+// show displays a text and highlights the nodes that it names.
+func (g *guide) show(text string) {
 	g.said.Focus = nil
 	for name, id := range g.called {
 		if strings.Contains(text, "{"+name+"}") {
@@ -93,24 +93,24 @@ func (g *guide) patience() time.Duration {
 	return time.Duration(g.cluster.Setup().Scale * float64(time.Second))
 }
 
-// say tells something, and leaves time to read it.
+// say shows a text and pauses for reading.
 func say(text string) step {
 	return func(g *guide) error {
-		g.tell(text)
-		return g.pause(readAnyhow + time.Duration(len(text))*readLetter)
+		g.show(text)
+		return g.pause(minReadTime + time.Duration(len(text))*readLetter)
 	}
 }
 
-// until waits for what is to show.
+// until waits for a condition on the picture.
 func until(shows func(g *guide, p *recording.Picture) bool) step {
 	return func(g *guide) error {
-		for waited := time.Duration(0); waited < mostPatient*g.patience(); waited += lookEvery {
+		for waited := time.Duration(0); waited < maxTimeouts*g.patience(); waited += pollInterval {
 			is := false
 			g.record.See(func(p *recording.Picture) { is = shows(g, p) })
 			if is {
 				return nil
 			}
-			if err := g.pause(lookEvery); err != nil {
+			if err := g.pause(pollInterval); err != nil {
 				return err
 			}
 		}
@@ -118,7 +118,7 @@ func until(shows func(g *guide, p *recording.Picture) bool) step {
 	}
 }
 
-// call gives a node a name, as soon as there is one.
+// call names the node that who selects, as soon as there is one.
 func call(name string, who func(g *guide, p *recording.Picture) string) step {
 	return until(func(g *guide, p *recording.Picture) bool {
 		id := who(g, p)
@@ -129,7 +129,7 @@ func call(name string, who func(g *guide, p *recording.Picture) string) step {
 	})
 }
 
-// kill and start do so with nodes that have names.
+// kill and start act on named nodes.
 func kill(names ...string) step {
 	return each(names, func(g *guide, id string) error { return g.cluster.Kill(id) })
 }
@@ -149,7 +149,7 @@ func each(names []string, do func(g *guide, id string) error) step {
 	}
 }
 
-// cutOff lets some nodes reach each other, and nobody else.
+// cutOff partitions the named nodes from the others.
 func cutOff(names ...string) step {
 	return func(g *guide) error {
 		var ids []string
@@ -162,7 +162,7 @@ func cutOff(names ...string) step {
 
 func mend(g *guide) error { return g.cluster.Mend() }
 
-// write has a client write at a node, and wants it written.
+// write writes a key through a node, and fails unless the write succeeds.
 func write(name, key, value string) step {
 	return func(g *guide) error {
 		if r := g.cluster.Write(g.ctx, g.called[name], key, &value); r.State != cluster.Done {
@@ -172,7 +172,7 @@ func write(name, key, value string) step {
 	}
 }
 
-// ask has clients write at a node, each a key, and goes on without an answer.
+// ask starts a write through a node for each "key=value", without waiting for the responses.
 func ask(name string, values ...string) step {
 	return func(g *guide) error {
 		for _, v := range values {
@@ -184,7 +184,7 @@ func ask(name string, values ...string) step {
 	}
 }
 
-// another is a node that runs and has no name yet.
+// another returns a running node that has no name yet.
 func another(g *guide, p *recording.Picture) string {
 	named := slices.Collect(maps.Values(g.called))
 	for _, n := range p.Nodes {
@@ -195,7 +195,7 @@ func another(g *guide, p *recording.Picture) string {
 	return ""
 }
 
-// picture is the cluster as it is now. Only its nodes may be looked at.
+// picture returns the current picture, with only its nodes filled in.
 func picture(g *guide) *recording.Picture {
 	var is recording.Picture
 	g.record.See(func(p *recording.Picture) { is.Nodes = slices.Clone(p.Nodes) })
@@ -210,7 +210,7 @@ func node(p *recording.Picture, id string) recording.Node {
 	return p.Nodes[i]
 }
 
-// leads is the leader of the newest term, once a majority follows it.
+// leads returns the leader of the newest term, once a majority follows it.
 func leads(_ *guide, p *recording.Picture) string {
 	for _, n := range p.Nodes {
 		newest := !slices.ContainsFunc(p.Nodes, func(o recording.Node) bool { return o.Up && o.Term > n.Term })
@@ -227,7 +227,7 @@ func leads(_ *guide, p *recording.Picture) string {
 	return ""
 }
 
-// leadsAfter is who leads, once it is another than the one of that name.
+// leadsAfter returns the leader once it is a node other than the named one.
 func leadsAfter(name string) func(*guide, *recording.Picture) string {
 	return func(g *guide, p *recording.Picture) string {
 		if id := leads(g, p); id != g.called[name] {
@@ -237,8 +237,8 @@ func leadsAfter(name string) func(*guide, *recording.Picture) string {
 	}
 }
 
-// asks is a node that stands for election.
-func asks(_ *guide, p *recording.Picture) string {
+// candidate returns a node that is a candidate.
+func candidate(_ *guide, p *recording.Picture) string {
 	i := slices.IndexFunc(p.Nodes, func(n recording.Node) bool { return n.Up && n.Role == "candidate" })
 	if i < 0 {
 		return ""
@@ -246,7 +246,7 @@ func asks(_ *guide, p *recording.Picture) string {
 	return p.Nodes[i].ID
 }
 
-// follows says whether a node follows another.
+// follows reports whether a node follows another.
 func follows(name, leader string) func(*guide, *recording.Picture) bool {
 	return func(g *guide, p *recording.Picture) bool {
 		n := node(p, g.called[name])
@@ -262,7 +262,7 @@ func logOf(p *recording.Picture, id string) []recording.Entry {
 	return p.Logs[i].Entries
 }
 
-// has says whether a node's log has an entry with that text.
+// has reports whether a node's log has an entry with that text.
 func has(name, text string) func(*guide, *recording.Picture) bool {
 	return func(g *guide, p *recording.Picture) bool {
 		return slices.ContainsFunc(logOf(p, g.called[name]), func(e recording.Entry) bool { return e.Text == text })
@@ -274,7 +274,7 @@ func hasNot(name, text string) func(*guide, *recording.Picture) bool {
 	return func(g *guide, p *recording.Picture) bool { return !is(g, p) }
 }
 
-// allShow says whether each node has applied that a key has this value.
+// allShow reports whether every node has applied this value for the key.
 func allShow(key, value string) func(*guide, *recording.Picture) bool {
 	return func(_ *guide, p *recording.Picture) bool {
 		return !slices.ContainsFunc(p.Nodes, func(n recording.Node) bool {

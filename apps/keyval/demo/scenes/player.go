@@ -9,14 +9,14 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/demo/recording"
 )
 
-// ErrNoScene is the error of a name that no scene has.
+// ErrNoScene means that no scene has the given name.
 var ErrNoScene = errors.New("there is no such scene")
 
-// Player plays scenes on a cluster, one at a time. It may be used by several goroutines.
+// Player plays scenes on a cluster, one at a time. It is safe for concurrent use.
 type Player struct {
 	cluster *cluster.Cluster
 	record  *recording.Recorder
-	playing chan playing // has the one that plays, or one that is over
+	playing chan playing // holds the current scene, which may be over
 }
 
 type playing struct {
@@ -24,7 +24,7 @@ type playing struct {
 	over   chan struct{}
 }
 
-// NewPlayer returns a Player for a cluster, and the recording of it.
+// NewPlayer returns a Player for a cluster and its recording.
 func NewPlayer(c *cluster.Cluster, record *recording.Recorder) *Player {
 	p := &Player{cluster: c, record: record, playing: make(chan playing, 1)}
 	over := make(chan struct{})
@@ -33,7 +33,7 @@ func NewPlayer(c *cluster.Cluster, record *recording.Recorder) *Player {
 	return p
 }
 
-// Play begins a scene. Without a name there is none.
+// Play stops the current scene and starts the named one. An empty name starts none.
 func (p *Player) Play(name string) error {
 	var scene Scene
 	for _, s := range All() {
@@ -57,12 +57,12 @@ func (p *Player) Play(name string) error {
 	}
 	go func() {
 		defer close(next.over)
-		_ = p.play(ctx, scene) // the page is told
+		_ = p.play(ctx, scene) // play records the error for the page
 	}()
 	return nil
 }
 
-// play leads through a scene, and tells how it ended.
+// play runs a scene and records how it ended.
 func (p *Player) play(ctx context.Context, s Scene) error {
 	asking, cancel := context.WithCancel(ctx)
 	g := &guide{ctx: asking, cluster: p.cluster, record: p.record, called: map[string]string{}}
@@ -75,14 +75,14 @@ func (p *Player) play(ctx context.Context, s Scene) error {
 	}
 	g.said.Over = true
 	if err != nil {
-		g.tell("The cluster did something else than this scene is about. Was something changed meanwhile? Start it again.")
+		g.show("The cluster did something else than this scene is about. Was something changed meanwhile? Start it again.")
 		return err
 	}
 	g.record.Add(g.said)
 	return nil
 }
 
-// Close ends what plays, and waits for it.
+// Close stops the current scene and waits for it.
 func (p *Player) Close() {
 	old := <-p.playing
 	old.cancel()
