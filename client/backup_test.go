@@ -34,7 +34,7 @@ func busyNode(leader string) http.HandlerFunc {
 	}
 }
 
-// A restoration replaces everything, so whoever asks for it learns what came of it, however busy the
+// A restore replaces everything, so the caller learns its outcome, however busy the
 // cluster is.
 func TestRestorationInABusyCluster(t *testing.T) {
 	for _, test := range []struct {

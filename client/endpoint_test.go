@@ -96,7 +96,7 @@ func TestBusyNodeIsLeftAlone(t *testing.T) {
 			t.Errorf("after %d tries: %v", tries, err)
 		}
 
-		// Nobody waits for what cannot come in time.
+		// A call does not wait for a retry that would be too late.
 		free, tries = time.Now().Add(time.Hour), 0
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()

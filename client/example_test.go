@@ -12,8 +12,8 @@ import (
 	"github.com/forkbikash/keyval/client/internal/fake"
 )
 
-// connect returns a client of a store in this process. Of a real cluster, it would
-// be given the nodes: client.New([]string{"localhost:11000", "localhost:11001"}, client.Options{}).
+// connect returns a client for an in-process store. For a real cluster, pass the nodes'
+// addresses: client.New([]string{"localhost:11000", "localhost:11001"}, client.Options{}).
 func connect() (c *client.Client, stop func()) {
 	server := httptest.NewServer(fake.New())
 	c, err := client.New([]string{server.URL}, client.Options{})
@@ -49,7 +49,7 @@ func Example() {
 	// true
 }
 
-// A value is replaced only if nobody else has changed it since it was read.
+// A value is replaced only if it has not changed since it was read.
 func ExampleIfUnchanged() {
 	c, stop := connect()
 	defer stop()
@@ -96,7 +96,7 @@ func ExampleClient_Txn() {
 	// bob is late: it is taken by ann
 }
 
-// A watch goes on where a listing ends, so that nothing is missed between them.
+// A watch starts where a listing ends, so that nothing is missed between them.
 func ExampleClient_Watch() {
 	c, stop := connect()
 	defer stop()
@@ -146,7 +146,7 @@ func ExampleClient_GrantLease() {
 		return
 	}
 	_, _ = c.Put(ctx, "worker/1", []byte("at work"), client.WithLease(lease.ID()))
-	work := lease.Context(ctx) // ends before anybody can take the worker for dead
+	work := lease.Context(ctx) // ends before the lease can expire
 	fmt.Println(work.Err())
 
 	_ = lease.Close()

@@ -90,7 +90,7 @@ func TestLeaseOutlivesElection(t *testing.T) {
 	}
 }
 
-// Whoever holds a lease is told before it can end, whenever and however renewals
+// The holder of a lease is notified before it can end, whenever and however renewals
 // begin to fail, and not much sooner than that.
 func TestLossIsToldInTime(t *testing.T) {
 	for _, ttl := range []time.Duration{time.Second, 10 * time.Second, time.Hour} {

@@ -20,7 +20,7 @@ import (
 	"github.com/forkbikash/keyval/client/internal/fake"
 )
 
-// A program that is told so is whoever has logged in on the command line.
+// A program can reuse the login of the command line.
 func TestReadLogin(t *testing.T) {
 	asked := ""
 	store := fake.New()

@@ -245,7 +245,7 @@ func olderNode(w http.ResponseWriter, r *http.Request) {
 	says("3", api.Keys{Revision: 3, Count: &count})(w, r)
 }
 
-// A lease of the same id in another cluster is somebody else's.
+// A lease with the same id in another cluster is a different lease.
 func TestLeaseOfAReplacedCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{nodes: map[string]http.HandlerFunc{}}

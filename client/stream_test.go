@@ -24,7 +24,7 @@ import (
 type node struct {
 	streams bool   // it has them
 	forget  int    // so many sessions are gone when they are used
-	token   string // of the only one who is served; empty for everybody
+	token   string // the only token accepted; empty accepts any client
 
 	mu       sync.Mutex
 	streamed int

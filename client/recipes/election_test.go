@@ -13,7 +13,7 @@ import (
 	"github.com/forkbikash/keyval/client/recipes"
 )
 
-// Observers see who leads, what the leader says, and when nobody does.
+// Observers see the leader, its value, and when there is no leader.
 func TestElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := fake.New()

@@ -9,8 +9,8 @@ import (
 	"github.com/forkbikash/keyval/client/recipes"
 )
 
-// newClient returns a client of a store in this process. Of a real cluster, it would
-// be given the nodes: client.New([]string{"localhost:11000", "localhost:11001"}, client.Options{}).
+// newClient returns a client for an in-process store. For a real cluster, pass the nodes'
+// addresses: client.New([]string{"localhost:11000", "localhost:11001"}, client.Options{}).
 func newClient() *client.Client {
 	c, err := client.New([]string{"localhost:11000"}, client.Options{Transport: fake.New()})
 	if err != nil {
@@ -19,7 +19,7 @@ func newClient() *client.Client {
 	return c
 }
 
-// One process at a time sends the report, and notes under the lock that it did.
+// One process at a time sends the report, and records that while it holds the lock.
 func ExampleAcquire() {
 	c, ctx := newClient(), context.Background()
 
@@ -28,7 +28,7 @@ func ExampleAcquire() {
 		fmt.Println(err)
 		return
 	}
-	defer lock.Release() //nolint:errcheck // then it runs out
+	defer lock.Release() //nolint:errcheck // its lease expires anyway
 
 	work := lock.Context(ctx) // ends when the lock may be lost
 	done, err := c.Txn().If(lock.Held()).Then(client.OpPut("reported", []byte("today"))).Commit(work)
@@ -48,9 +48,9 @@ func ExampleCampaign() {
 		fmt.Println(err)
 		return
 	}
-	defer leadership.Resign() //nolint:errcheck // then it runs out
+	defer leadership.Resign() //nolint:errcheck // its lease expires anyway
 
-	for leader, err := range recipes.Observe(ctx, c, "scheduler") { // as others do
+	for leader, err := range recipes.Observe(ctx, c, "scheduler") { // as other processes would
 		if err != nil {
 			fmt.Println(err)
 			return

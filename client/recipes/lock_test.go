@@ -171,7 +171,7 @@ func TestGivingUpLeavesNothing(t *testing.T) {
 	})
 }
 
-// A holder is told at once when somebody takes its key away, and not before. The next
+// A holder is notified as soon as its key is deleted, and not before. The next
 // one has the lock from then on, or once the holder has let go.
 func TestLockWhoseKeyIsTaken(t *testing.T) {
 	type taking struct {

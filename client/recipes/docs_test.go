@@ -1,0 +1,30 @@
+package recipes_test
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// The program at the top of docs/go-client.md is Example_quickStart, so it compiles.
+func TestQuickStartMatchesDocs(t *testing.T) {
+	page, err := os.ReadFile("../../docs/go-client.md")
+	if errors.Is(err, fs.ErrNotExist) {
+		t.Skip("the module is outside its repository")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	example, err := os.ReadFile("example_quickstart_test.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := regexp.MustCompile(`(?m)^//.*\n| //nolint.*`).ReplaceAllString(string(example), "")
+	want = strings.NewReplacer("package recipes_test", "package main", "Example_quickStart", "main").Replace(want)
+	if !strings.Contains(string(page), "```go\n"+want+"```") {
+		t.Errorf("docs/go-client.md does not show this program:\n%s", want)
+	}
+}
