@@ -260,7 +260,7 @@ func (ws *watchStream) create(r *pb.WatchCreateRequest) error {
 	}
 	ws.all[w.id], ws.of[w.Watch] = w, w
 	ws.starting++
-	ws.upTo = 0 // the new watch may start after that revision
+	ws.upTo = 0 // the new watch may not start at that revision
 	now := w.At().Revision
 	if r.StartRevision > 0 {
 		now = ws.s.node.Revision()

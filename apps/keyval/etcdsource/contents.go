@@ -36,7 +36,7 @@ type contents struct {
 	limit    int64                   // of the next page
 }
 
-// end, as a range end, means no upper bound.
+// end is the range end that means no upper bound.
 var end = []byte{0}
 
 // Newest implements [Source].
