@@ -11,7 +11,7 @@ import (
 	"unicode"
 )
 
-// Check takes HOST:PORT where HOST may be empty, for every interface.
+// Check validates HOST:PORT. An empty HOST means every interface.
 func Check(s string) error {
 	if strings.Contains(s, "://") {
 		return errors.New("write host:port, without a scheme")
@@ -29,7 +29,7 @@ func Check(s string) error {
 	return checkPort(port)
 }
 
-// CheckHost takes a host name or an IP address.
+// CheckHost validates a host name or an IP address.
 func CheckHost(s string) error {
 	if _, err := netip.ParseAddr(s); err == nil {
 		return nil
@@ -53,12 +53,12 @@ func checkPort(port string) error {
 		return fmt.Errorf("port %q is not a number from 1 to 65535", port)
 	}
 	if n == 0 {
-		return errors.New("port 0 would be another one at each start: give a number from 1 to 65535")
+		return errors.New("port 0 would change at each start: give a number from 1 to 65535")
 	}
 	return nil
 }
 
-// CheckReachable takes HOST:PORT that another node can be told.
+// CheckReachable validates a HOST:PORT that can be advertised to other nodes.
 func CheckReachable(s string) error {
 	if err := Check(s); err != nil {
 		return err
@@ -69,22 +69,22 @@ func CheckReachable(s string) error {
 	return nil
 }
 
-// CheckRaft refuses only what no transport can mean; the form of an address
-// is the transport's.
+// CheckRaft rejects only addresses that no transport could accept. The format is up to the
+// transport.
 func CheckRaft(s string) error {
 	switch {
 	case s == "":
 		return errors.New("write an address, such as localhost:12000")
 	case strings.ContainsFunc(s, unicode.IsControl) || strings.TrimSpace(s) != s:
-		return errors.New("an address has no control characters, and no space around it")
+		return errors.New("an address must not contain control characters or surrounding spaces")
 	case s[0] == '-':
 		return errors.New("an address does not begin with a dash: is the flag's value missing?")
 	}
 	return nil
 }
 
-// URL makes the base URL of a node of HOST:PORT, or of one with http:// before it. The
-// host of :PORT is this one.
+// URL returns a node's base URL, given HOST:PORT with or without http://. An empty host means
+// localhost.
 func URL(e string) (string, error) {
 	addr := e
 	if strings.Contains(e, "://") {
@@ -93,7 +93,7 @@ func URL(e string) (string, error) {
 		case err != nil:
 			return "", fmt.Errorf("%q is not a URL", e)
 		case u.Scheme != "http":
-			return "", fmt.Errorf("%q: only http:// is understood", e)
+			return "", fmt.Errorf("%q: only http:// is supported", e)
 		case u.User != nil || u.RawQuery != "" || u.Fragment != "" || strings.Trim(u.Path, "/") != "":
 			return "", fmt.Errorf("%q: write http://host:port and nothing after it", e)
 		}
@@ -115,7 +115,7 @@ func URL(e string) (string, error) {
 	return "http://" + net.JoinHostPort(host, port), nil
 }
 
-// IsWildcard says whether addr listens on every interface.
+// IsWildcard reports whether addr listens on every interface.
 func IsWildcard(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -125,8 +125,8 @@ func IsWildcard(addr string) bool {
 	return host == "" || err == nil && ip.IsUnspecified()
 }
 
-// IsLoopback says whether addr is certainly of this machine alone. Names other
-// than localhost are not looked up: what they mean may change.
+// IsLoopback reports whether addr is known to be a loopback address. Names other than localhost are
+// not resolved, since the result may change.
 func IsLoopback(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -136,7 +136,7 @@ func IsLoopback(addr string) bool {
 	return strings.EqualFold(strings.TrimSuffix(host, "."), "localhost") || err == nil && ip.Unmap().IsLoopback()
 }
 
-// IsRemote says whether addr is certainly not loopback.
+// IsRemote reports whether addr is known not to be a loopback address.
 func IsRemote(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -146,8 +146,7 @@ func IsRemote(addr string) bool {
 	return err == nil && !ip.Unmap().IsLoopback() && !ip.IsUnspecified()
 }
 
-// PlainError is err without the operation and address, which the message
-// around it tells.
+// PlainError strips the operation and the address from err, for messages that already contain them.
 func PlainError(err error) error {
 	var op *net.OpError
 	if errors.As(err, &op) {

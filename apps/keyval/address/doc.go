@@ -1,3 +1,3 @@
-// Package address checks what people give as the addresses of nodes, and tells what
-// kind they are of. Nothing is looked up or dialed. Its errors say what to write.
+// Package address validates and classifies the node addresses that users give. It never resolves or
+// dials them. Its errors say what to write instead.
 package address

@@ -44,7 +44,7 @@ func TestCertCommands(t *testing.T) {
 		{"cert init -days 0 new", `-days "0": take a whole number from 1 to`},
 		{"cert issue ca", "say where the others dial it, with -host HOST"},
 		{"cert issue -host node1.example ca", "never overwritten"},
-		{"cert issue -host node2 nowhere", "make one with keyval cert init nowhere"},
+		{"cert issue -host node2 nowhere", "create one with keyval cert init nowhere"},
 		{"cert issue -host node2:12000 ca", "write the host without its port"},
 		{"cert issue -host node2,,x ca", `"" is not a host`},
 		{"cert rotate", "no data directory: write keyval cert rotate [flags] DIR"},

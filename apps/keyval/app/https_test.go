@@ -74,16 +74,16 @@ func TestCommandsOverHTTPS(t *testing.T) {
 		{"a URL", nil, "-ca " + good.CA + " -endpoints https://" + node, 0, ""},
 		{"the environment", env, "-endpoints " + node, 0, ""},
 		{"a plain node that is named so", env, "-endpoints http://" + plain, 0, ""},
-		{"no authority", nil, "-endpoints https://" + node, 2, "name the file with the right one with -ca"},
-		{"another authority", nil, "-ca " + other.CA + " -endpoints " + node, 2, "name the file with the right one with -ca"},
+		{"no authority", nil, "-endpoints https://" + node, 2, "give the right CA file with -ca"},
+		{"another authority", nil, "-ca " + other.CA + " -endpoints " + node, 2, "give the right CA file with -ca"},
 		{"another host", nil, "-ca " + misnamed.CA + " -endpoints " + serveKey(t, misnamed), 2, "127.0.0.1"},
-		{"a node's certificate that ended", nil, "-ca " + ended.CA + " -endpoints " + serveKey(t, ended), 1, "the certificate ended on"},
+		{"a node's certificate that ended", nil, "-ca " + ended.CA + " -endpoints " + serveKey(t, ended), 1, "the certificate expired on"},
 		{"a plain node", nil, "-endpoints https://" + plain, 2, "it serves plain HTTP: write http:// before its address"},
 		{"no key", nil, "-cert " + good.Cert, 2, "-cert and -key go together"},
 		{"another's key", nil, "-cert " + good.Cert + " -key " + other.Key, 2, "private key does not match"},
-		{"a certificate that ended", nil, "-cert " + ended.Cert + " -key " + ended.Key, 2, "the certificate ended on"},
+		{"a certificate that ended", nil, "-cert " + ended.Cert + " -key " + ended.Key, 2, "the certificate expired on"},
 		{"a file that is not there", nil, "-ca none.crt", 2, "none.crt"},
-		{"a key for an authority", nil, "-ca " + good.Key, 2, "holds a PRIVATE KEY, want certificates alone"},
+		{"a key for an authority", nil, "-ca " + good.Key, 2, "holds a PRIVATE KEY, want only certificates"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got := invoke(c.env, append(append([]string{"get"}, strings.Fields(c.args)...), "user1")...)

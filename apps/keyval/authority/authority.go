@@ -22,10 +22,10 @@ import (
 )
 
 const (
-	// validity is how long a node's certificate lasts. Nodes renew theirs long before.
+	// validity is the lifetime of a node's certificate. Nodes renew theirs long before it ends.
 	validity = 90 * 24 * time.Hour
 
-	// clockSkew is how far a clock may be behind the one that a certificate was made by.
+	// clockSkew is how far certificates are backdated, to allow for clocks that are behind.
 	clockSkew = time.Hour
 )
 
@@ -34,19 +34,19 @@ type Authority struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 
-	// bridge vouches for the same key, and is from the authority before this one: so clients that know
-	// only that one still find their way. Nil for the first authority.
+	// bridge is the same key cross-signed by the previous CA, so that clients that trust only that
+	// one can still connect. It is nil for the first CA.
 	bridge *x509.Certificate
 }
 
-// New makes an authority that nobody else can make.
+// New creates a CA from a random secret.
 func New() (*Authority, error) { return derive(rand.Text()) }
 
-// secretPrefix makes a secret from which an authority is made recognisable.
+// secretPrefix marks a secret from which a CA is derived.
 const secretPrefix = "kv_authority_"
 
-// NewToken makes the secret that machines get which start together: each makes the same authority
-// of it, before there is a cluster to ask. It never ends.
+// NewToken creates the secret for nodes that start together. Each derives the same CA from it,
+// before there is a cluster to ask. The token never expires.
 func NewToken() (pinned.Token, error) {
 	secret := strings.ToLower(rand.Text())
 	a, err := derive(secret)
@@ -56,8 +56,8 @@ func NewToken() (pinned.Token, error) {
 	return pinned.Token{Authority: a.Fingerprint(), Secret: secretPrefix + secret}, nil
 }
 
-// FromToken makes the authority of what NewToken returned. It is nil for the other kind of token,
-// which a cluster that exists has made.
+// FromToken derives the CA from a token that NewToken returned. It returns nil for a join token
+// issued by an existing cluster.
 func FromToken(t pinned.Token) (*Authority, error) {
 	secret, ok := strings.CutPrefix(t.Secret, secretPrefix)
 	if !ok {
@@ -65,12 +65,12 @@ func FromToken(t pinned.Token) (*Authority, error) {
 	}
 	a, err := derive(secret)
 	if err == nil && a.Fingerprint() != t.Authority {
-		err = errors.New("its fingerprint is not that of its secret: copy the whole line again")
+		err = errors.New("its fingerprint does not match its secret: copy the whole line again")
 	}
 	return a, err
 }
 
-// derive makes the same authority of the same secret, on every machine and in every release.
+// derive returns the same CA for the same secret, on every machine and in every release.
 func derive(secret string) (*Authority, error) {
 	serial, err := hkdf.Key(sha256.New, []byte(secret), nil, "keyval authority serial", 16)
 	if err != nil {
@@ -87,16 +87,16 @@ func derive(secret string) (*Authority, error) {
 	id := sha256.Sum256(public)
 	template := &x509.Certificate{
 		SerialNumber: new(big.Int).SetBytes(serial),
-		// A name of its own, so that two authorities can be told apart.
+		// A unique name tells two CAs apart.
 		Subject:   pkix.Name{CommonName: fmt.Sprintf("keyval cluster %x", id[:4])},
 		NotBefore: time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC),
-		// This stands for no end, by RFC 5280, section 4.1.2.5.
+		// This date means no expiry (RFC 5280, section 4.1.2.5).
 		NotAfter: time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC),
 		IsCA:     true, BasicConstraintsValid: true,
 		KeyUsage:     x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		SubjectKeyId: id[:20],
 	}
-	// Without random numbers the signature is the same each time (RFC 6979).
+	// Without a random source the signature is deterministic (RFC 6979).
 	der, err := x509.CreateCertificate(nil, template, template, key.Public(), key)
 	if err != nil {
 		return nil, err
@@ -118,8 +118,8 @@ func deriveKey(secret string) (*ecdsa.PrivateKey, error) {
 	}
 }
 
-// Meantime returns the settings of a server that has no certificate yet. Nobody can trust them, and
-// whoever only wants to know whether the node lives is answered.
+// Meantime returns the TLS configuration for a server that has no certificate yet. No client can
+// verify it, but liveness probes get an answer.
 func Meantime() (*tls.Config, error) {
 	a, err := New()
 	if err != nil {
@@ -144,11 +144,11 @@ func Meantime() (*tls.Config, error) {
 	return &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}}, err
 }
 
-// Fingerprint is what the authority is known by before anything else is.
+// Fingerprint identifies the CA to a party that knows nothing else about it.
 func (a *Authority) Fingerprint() string { return pinned.Fingerprint(a.cert) }
 
-// sign makes the certificate that a node asks for, and returns it in PEM with the authority's own
-// behind it: those who know no more than the fingerprint find it there.
+// sign issues the requested certificate. It returns it in PEM, followed by the CA's own for peers
+// that know only the fingerprint.
 func (a *Authority) sign(r *x509.CertificateRequest, node nodecert.Node, origin Origin) ([]byte, error) {
 	return a.signUntil(r, node, origin, time.Now().Add(origin.validity()))
 }
@@ -164,7 +164,7 @@ func (a *Authority) signUntil(r *x509.CertificateRequest, node nodecert.Node, or
 		IPAddresses: r.IPAddresses,
 		NotBefore:   end.Add(-origin.validity() - clockSkew), NotAfter: end,
 		KeyUsage: x509.KeyUsageDigitalSignature,
-		// A node both calls its peers and is called by them.
+		// A node is both a client and a server to its peers.
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}, a.cert, r.PublicKey, a.key)
 	if err != nil {
@@ -187,11 +187,11 @@ func encodePEM(kind string, der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})
 }
 
-// certificates are all that text holds, of which there must be one.
+// certificates parses all certificates in text. There must be at least one.
 func certificates(text []byte) (all []*x509.Certificate, err error) {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != blockCert {
-			return nil, fmt.Errorf("it holds a %s, want certificates alone", block.Type)
+			return nil, fmt.Errorf("it holds a %s, want only certificates", block.Type)
 		}
 		cert, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
@@ -224,7 +224,7 @@ func decodeKey(text []byte) (*ecdsa.PrivateKey, error) {
 	}
 	ours, ok := key.(*ecdsa.PrivateKey)
 	if !ok {
-		return nil, errors.New("its private key is not of the kind that keyval makes")
+		return nil, errors.New("its private key is not of the type that keyval creates")
 	}
 	return ours, nil
 }

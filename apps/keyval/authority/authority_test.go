@@ -10,8 +10,8 @@ import (
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
-// Machines that start together make one authority of one secret, whatever release each runs. So this
-// fingerprint never changes.
+// Nodes that start together derive the same CA from one secret, whatever release each runs, so this
+// fingerprint must never change.
 func TestTheSameAuthorityOnEachMachine(t *testing.T) {
 	const want = "vyvphi5h6mxp225aym7mbvwa2bjvy3uhtgwjkhwbynsbqmggeudq"
 	token := pinned.Token{Authority: want, Secret: secretPrefix + "correct horse battery staple"}
@@ -83,7 +83,7 @@ func TestNeeds(t *testing.T) {
 	needs("another authority", self, hosts, NeedsNow)
 }
 
-// An ended certificate is renewed, and one that is about to end before that.
+// A certificate is renewed if it has expired or is about to.
 func TestEnds(t *testing.T) {
 	for name, tt := range map[string]struct {
 		left time.Duration

@@ -16,15 +16,16 @@ import (
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
-// joinValidity is how long a certificate lasts that was issued for a join token.
+// joinValidity is the lifetime of a certificate that was issued for a join token.
 const joinValidity = 10 * time.Minute
 
 // originsVersion is the first format version at which all members record an [Origin] in the
 // certificates that they issue for a join.
 const originsVersion = 6
 
-// An Origin is what a node that is not a member yet got its certificate for. The zero value is that of
-// a member's certificate. It is the organizational unit of the subject, which older releases ignore.
+// An Origin records why a node that is not a member yet got its certificate. A member's certificate
+// has the zero value. It is stored in the subject's organizational unit, which older releases
+// ignore.
 type Origin struct {
 	Token uint64 // the id of a join token
 	Key   bool   // the node has the authority's key, and signed the certificate itself
@@ -101,10 +102,10 @@ const (
 var (
 	ErrRemoved = errors.New("it was removed from the cluster: give it an empty data directory to join again")
 
-	ErrOtherKey = errors.New("its certificate has another key than the cluster has recorded for it: " +
-		"restore its folder security, or join again with an empty data directory")
+	ErrOtherKey = errors.New("its certificate has a different key from the one that the cluster recorded: " +
+		"restore its security directory, or join again with an empty data directory")
 
-	ErrTokenEnded = errors.New("its join token has expired or was revoked: write another with keyval token join")
+	ErrTokenEnded = errors.New("its join token has expired or was revoked: create another with keyval token join")
 )
 
 // Standing checks c against the replicated state. Both ports, renewal and the key exchange all decide by
@@ -122,7 +123,7 @@ func (c Credential) standing(r node.Registry, now time.Time) (Standing, error) {
 		return Ended, ErrRemoved
 	}
 	if m, found := r.Member(c.ID); found && m.GetIncarnation() == c.Incarnation {
-		// The key of another authority is one that a rotation has brought, and that is not recorded yet.
+		// A key from another CA comes from a rotation, and is not recorded yet.
 		if key := m.GetKey(); key.GetAuthority() == c.Key.GetAuthority() && !bytes.Equal(key.GetHash(), c.Key.GetHash()) {
 			return Ended, ErrOtherKey
 		}

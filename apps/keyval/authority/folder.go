@@ -21,18 +21,18 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// A Folder is where a node keeps what it has of its cluster's authority. Nobody else can read it.
+// A Folder is the directory with a node's certificates and keys. Only its owner can read it.
 //
-//	ca.crt      the authorities that nodes have their certificates from; one, but while another takes over
-//	ca.key      the key of one of them; only at voters
-//	node.crt    this node's certificate, with that of its authority behind it
-//	node.key    its key, which it keeps until the authority is replaced
+//	ca.crt      the CAs for node certificates; only one, except during a rotation
+//	ca.key      the key of one of them; only on voters
+//	node.crt    this node's certificate, followed by its CA's
+//	node.key    its key, kept until the CA is rotated
 //	next.key    the key that replaces it then
-//	root.token  what the administrator of a new cluster logs in with
-//	progress    how far the node is on its way from or to an open cluster
-//	unfinished  there until a cluster that is being secured demands credentials
+//	root.token  the administrator's token for a new cluster
+//	progress    the node's step between plaintext and TLS
+//	unfinished  exists until a cluster that is being secured requires authentication
 //
-// Each file is replaced whole. The first is written last: without it the node is not secured yet.
+// Each file is replaced atomically. ca.crt is written last: without it the node is not secured yet.
 type Folder string
 
 const (
@@ -45,22 +45,22 @@ const (
 	unfinished = "unfinished"
 )
 
-// Exists says whether the node is of a secured cluster.
+// Exists reports whether the node belongs to a secured cluster.
 func (f Folder) Exists() bool {
 	_, err := os.Stat(f.CA())
 	return err == nil
 }
 
-// CA is the file with the authorities.
+// CA returns the path of the CA certificates.
 func (f Folder) CA() string { return f.file(caCert) }
 
-// Cert is the file with the node's certificate.
+// Cert returns the path of the node's certificate.
 func (f Folder) Cert() string { return f.file(nodeCert) }
 
-// Key is the file with its key.
+// Key returns the path of the node's key.
 func (f Folder) Key() string { return f.file(nodeKey) }
 
-// RootToken is the file that the administrator logs in with.
+// RootToken returns the path of the administrator's token.
 func (f Folder) RootToken() string { return f.file(rootToken) }
 
 func (f Folder) file(name string) string { return filepath.Join(string(f), name) }
@@ -77,11 +77,10 @@ func (f Folder) write(name string, b []byte) error {
 	return datadir.WriteFile(f.file(name), b)
 }
 
-// Begin notes that the cluster is to be given its first user, and is not before [Folder.Secure] was
-// done.
+// Begin records that the cluster still needs its first user, until [Folder.Secure] completes.
 func (f Folder) Begin() error { return f.write(unfinished, nil) }
 
-// Finished says whether there is nothing that Begin has begun.
+// Finished reports whether no Begin is pending.
 func (f Folder) Finished() bool {
 	_, err := os.Stat(f.file(unfinished))
 	return errors.Is(err, fs.ErrNotExist)
@@ -90,7 +89,7 @@ func (f Folder) Finished() bool {
 // GiveUp undoes Begin, for a node that joins a cluster instead.
 func (f Folder) GiveUp() error { return f.remove(unfinished) }
 
-// remove is done when there is no such file.
+// remove succeeds if the file does not exist.
 func (f Folder) remove(name string) error {
 	err := os.Remove(f.file(name))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -102,7 +101,7 @@ func (f Folder) remove(name string) error {
 	return err
 }
 
-// Keep has the node sign with a, which is the cluster's only authority.
+// Keep stores a as the cluster's only CA, together with its key.
 func (f Folder) Keep(a *Authority) error {
 	key, err := encodeKey(a.key)
 	if err != nil {
@@ -114,7 +113,7 @@ func (f Folder) Keep(a *Authority) error {
 	return f.write(caCert, encodePEM(blockCert, a.cert.Raw))
 }
 
-// Authority is the one that the node signs with; nil if it does not.
+// Authority returns the CA that the node signs with, or nil if it has no key.
 func (f Folder) Authority() (*Authority, error) {
 	text, err := os.ReadFile(f.file(caKey))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -129,7 +128,7 @@ func (f Folder) Authority() (*Authority, error) {
 	}
 	all, err := f.authorities()
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil // the node ended in the middle of [Folder.Keep]
+		return nil, nil // the node crashed during [Folder.Keep]
 	}
 	if err != nil {
 		return nil, err
@@ -162,7 +161,7 @@ func (f Folder) authorities() ([]*x509.Certificate, error) {
 	return all, nil
 }
 
-// Certificate is the node's own; nil if it has none yet.
+// Certificate returns the node's certificate, or nil if it has none yet.
 func (f Folder) Certificate() (*x509.Certificate, error) {
 	chain, err := readChain(f)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -174,7 +173,7 @@ func (f Folder) Certificate() (*x509.Certificate, error) {
 	return chain[0], nil
 }
 
-// readChain is the node's certificate with those that it shows beside it.
+// readChain returns the node's certificate chain.
 func readChain(f Folder) ([]*x509.Certificate, error) {
 	text, err := os.ReadFile(f.Cert())
 	if err != nil {
@@ -187,7 +186,7 @@ func readChain(f Folder) ([]*x509.Certificate, error) {
 	return chain, nil
 }
 
-// nodeKey is the node's own, which is made the first time.
+// nodeKey returns the node's key, which it creates on first use.
 func (f Folder) nodeKey() (*ecdsa.PrivateKey, error) {
 	text, err := os.ReadFile(f.Key())
 	if err == nil {
@@ -215,19 +214,19 @@ func (f Folder) newKey(name string) (*ecdsa.PrivateKey, error) {
 	return key, f.write(name, text)
 }
 
-// Progress is how far a node is with the steps between plain text and TLS. Without a file it is
-// at the end: the cluster was founded there.
+// Progress is a node's position in the steps between plaintext and TLS. A missing file means the
+// last step: the cluster was founded with TLS.
 type Progress struct {
 	Step pb.Encryption `json:"step"`
-	// Change is the last change of the cluster's encryption that the node has carried out.
+	// Change is the last change of the cluster's encryption that the node has applied.
 	Change uint64 `json:"change"`
-	// Enforce says that the cluster is to demand credentials once all nodes are at the end.
+	// Enforce means that authentication is to be enabled once all nodes are at the last step.
 	Enforce bool `json:"enforce,omitempty"`
 }
 
 const progress = "progress"
 
-// Progress returns what [Folder.SetProgress] has kept.
+// Progress returns what [Folder.SetProgress] stored.
 func (f Folder) Progress() (Progress, error) {
 	p := Progress{Step: pb.Encryption_ENCRYPTION_REQUIRED}
 	text, err := os.ReadFile(f.file(progress))
@@ -246,7 +245,7 @@ func (f Folder) Progress() (Progress, error) {
 	return p, nil
 }
 
-// SetProgress notes how far the node is.
+// SetProgress stores the node's progress.
 func (f Folder) SetProgress(p Progress) error {
 	text, err := json.Marshal(p)
 	if err != nil {
@@ -255,7 +254,7 @@ func (f Folder) SetProgress(p Progress) error {
 	return f.write(progress, append(text, '\n'))
 }
 
-// Remove has the node belong to an open cluster again.
+// Remove deletes the folder, which makes the node unsecured again.
 func (f Folder) Remove() error {
 	// Without this file the others mean nothing.
 	if err := os.Remove(f.CA()); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -270,7 +269,8 @@ func (f Folder) Remove() error {
 	return os.RemoveAll(string(f))
 }
 
-// Trusts says whether the cluster's authority is the one with a fingerprint. An empty one is any.
+// Trusts reports whether the node trusts the CA with the given fingerprint. An empty fingerprint
+// matches any CA.
 func (f Folder) Trusts(fingerprint string) bool {
 	all, err := f.authorities()
 	return err == nil && (fingerprint == "" || slices.ContainsFunc(all, func(a *x509.Certificate) bool {
@@ -278,7 +278,7 @@ func (f Folder) Trusts(fingerprint string) bool {
 	}))
 }
 
-// AuthoritiesPEM are those that the cluster's nodes trust, in PEM; empty if the node has none.
+// AuthoritiesPEM returns the trusted CAs in PEM, or "" if the node has none.
 func (f Folder) AuthoritiesPEM() string {
 	text, err := os.ReadFile(f.CA())
 	if err != nil {
@@ -291,14 +291,14 @@ const (
 	temporaryName = "keyval-security-"
 	lockName      = "LOCK"
 
-	// lockedWithin is more than a node needs to lock the folder that it has made.
+	// lockedWithin is longer than a node needs to lock a folder that it has created.
 	lockedWithin = time.Minute
 )
 
-// Temporary makes a folder for a node that keeps everything in memory. Whoever removes it closes lock
-// before. What nodes have left that were killed is removed: there are keys in it.
+// Temporary creates a folder for an in-memory node. The caller must close lock before removing the
+// folder. Temporary also removes the folders of killed nodes, because they contain keys.
 func Temporary() (f Folder, lock *flock.Flock, err error) {
-	removeLeft()
+	removeStale()
 	dir, err := os.MkdirTemp("", temporaryName)
 	if err != nil {
 		return "", nil, err
@@ -307,9 +307,10 @@ func Temporary() (f Folder, lock *flock.Flock, err error) {
 	return Folder(dir), lock, lock.Lock()
 }
 
-// removeLeft removes what it can. Folders of other users are theirs.
-func removeLeft() {
-	all, _ := filepath.Glob(filepath.Join(os.TempDir(), temporaryName+"*")) // the pattern is right
+// removeStale removes the folders of killed nodes where it can. It cannot remove other users'
+// folders.
+func removeStale() {
+	all, _ := filepath.Glob(filepath.Join(os.TempDir(), temporaryName+"*")) // the pattern is valid
 	for _, dir := range all {
 		name := filepath.Join(dir, lockName)
 		info, err := os.Lstat(name)

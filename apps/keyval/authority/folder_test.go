@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Keys of a node that was killed do not stay, and those of one that runs do.
+// The keys of a killed node are removed, and those of a running node are kept.
 func TestLeftFoldersAreRemoved(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	t.Setenv("TMP", os.Getenv("TMPDIR"))

@@ -20,22 +20,22 @@ import (
 
 // A Request is the body of POST /certificate.
 type Request struct {
-	// Request is a certificate request (PKCS #10) in PEM, with the name of the node, which has no
-	// cluster yet, and the hosts at which it is reached.
+	// Request is a PKCS #10 certificate request in PEM. It names the node, without a cluster yet,
+	// and its hosts.
 	Request string `json:"request"`
 }
 
-// An Answer is what a node gets for it.
+// An Answer is the response to a [Request].
 type Answer struct {
 	ClusterID   string `json:"cluster_id"`
-	Certificate string `json:"certificate"` // in PEM, with that of its authority behind it
-	Authorities string `json:"authorities"` // in PEM: all that the cluster's nodes trust
+	Certificate string `json:"certificate"` // in PEM, followed by its CA's
+	Authorities string `json:"authorities"` // in PEM: all CAs that the cluster's nodes trust
 }
 
 // maxHosts bounds the names and addresses in a certificate.
 const maxHosts = 100
 
-// Request asks for a certificate for this node, at the hosts that it has.
+// Request creates a certificate request for this node and its hosts.
 func (f Folder) Request(node nodecert.Node, hosts []string) (Request, error) {
 	r, err := f.request(node, hosts)
 	if err != nil {
@@ -68,11 +68,11 @@ func requestFor(key *ecdsa.PrivateKey, node nodecert.Node, hosts []string) (*x50
 	return x509.ParseCertificateRequest(der)
 }
 
-// parse reads what a node asks for, and who it says that it is.
+// parse returns the certificate request and the identity that it claims.
 func (r Request) parse() (*x509.CertificateRequest, nodecert.Node, error) {
 	block, _ := pem.Decode([]byte(r.Request))
 	if block == nil || block.Type != blockRequest {
-		return nil, nodecert.Node{}, errors.New("request is no certificate request in PEM")
+		return nil, nodecert.Node{}, errors.New("request is not a certificate request in PEM")
 	}
 	asked, err := x509.ParseCertificateRequest(block.Bytes)
 	if err != nil {
@@ -90,7 +90,7 @@ func (r Request) parse() (*x509.CertificateRequest, nodecert.Node, error) {
 	return asked, node, nil
 }
 
-// Issue makes this node's certificate where the authority's key is.
+// Issue signs this node's own certificate with a.
 func (f Folder) Issue(a *Authority, node nodecert.Node, hosts []string) error {
 	return f.IssueFor(a, node, Origin{}, hosts)
 }
@@ -108,7 +108,7 @@ func (f Folder) IssueFor(a *Authority, node nodecert.Node, origin Origin, hosts 
 	return f.write(nodeCert, chain)
 }
 
-// Accept keeps what the cluster answered to a request.
+// Accept stores the certificate and the CAs from the cluster's answer.
 func (f Folder) Accept(answer Answer) error {
 	chain, err := certificates([]byte(answer.Certificate))
 	if err != nil {
@@ -134,15 +134,15 @@ func (f Folder) Accept(answer Answer) error {
 type Need int
 
 const (
-	// NeedsNone is for one that will do.
+	// NeedsNone means that the certificate is fine.
 	NeedsNone Need = iota
-	// NeedsSoon is for one that works, and is about to end, or lacks a host.
+	// NeedsSoon means that the certificate works, but is about to expire or lacks a host.
 	NeedsSoon
-	// NeedsNow is for one with which the node cannot work.
+	// NeedsNow means that the node has no usable certificate.
 	NeedsNow
 )
 
-// Need says whether the node has the certificate that it is to have.
+// Need returns how urgently the node needs a new certificate.
 func (f Folder) Need(node nodecert.Node, hosts []string) (Need, error) {
 	cert, err := f.Certificate()
 	if err != nil || cert == nil {
@@ -163,7 +163,7 @@ func (f Folder) Need(node nodecert.Node, hosts []string) (Need, error) {
 		node.Cluster != "" && has.Cluster != "" && has.Cluster != node.Cluster:
 		return NeedsNow, nil
 	case cert.NotAfter.Sub(now) < OriginOf(cert).validity()/3, node.Cluster != "" && has.Cluster == "",
-		cert.CheckSignatureFrom(authorities[0]) != nil: // which takes over from the others
+		cert.CheckSignatureFrom(authorities[0]) != nil: // the first CA supersedes the others
 		return NeedsSoon, nil
 	}
 	for _, host := range hosts {
@@ -174,7 +174,7 @@ func (f Folder) Need(node nodecert.Node, hosts []string) (Need, error) {
 	return NeedsNone, nil
 }
 
-// Client asks other nodes as [Folder.TLS] says, whatever the URL begins with.
+// Client returns an HTTP client that dials with [Folder.TLS], regardless of the URL's scheme.
 func (f Folder) Client() (*http.Client, error) {
 	conf, err := f.TLS()
 	if err != nil {
@@ -183,8 +183,8 @@ func (f Folder) Client() (*http.Client, error) {
 	return &http.Client{Transport: &http.Transport{DialContext: (&tls.Dialer{Config: conf}).DialContext}}, nil
 }
 
-// TLS returns the settings for asking other nodes for a certificate with the one that this node
-// has, even if it has ended. They must be of the same authority; where they are does not matter.
+// TLS returns the configuration for requesting a certificate from other nodes. It presents this
+// node's certificate even if that has expired, and verifies the peer's CA but not its host name.
 func (f Folder) TLS() (*tls.Config, error) {
 	pair, err := tls.LoadX509KeyPair(f.Cert(), f.Key())
 	if err != nil {

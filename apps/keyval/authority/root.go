@@ -16,17 +16,17 @@ import (
 // RootUser is the first user of a secured cluster.
 const RootUser = "root"
 
-// rootTokenName is what the list of tokens calls the one in the file.
+// rootTokenName is the name of the token in root.token, as the token list shows it.
 const rootTokenName = "root.token"
 
-// A Leader is what [Folder.Secure] needs of a node that leads.
+// A Leader is the part of the leading node that [Folder.Secure] uses.
 type Leader interface {
 	Access() *access.Rules
 	Propose(ctx context.Context, c *pb.Command) (fsm.Result, error)
 }
 
-// Secure has the cluster demand credentials from now on, and writes those of the user root to the
-// folder. If it is cut short it can be done again: no second token stays.
+// Secure enables authentication, and writes a token for the user root to the folder. It can be
+// repeated after an interruption, and leaves only one token.
 func (f Folder) Secure(ctx context.Context, n Leader) error {
 	do := func(c *pb.Command) (id uint64, err error) {
 		r, err := n.Propose(ctx, c)
@@ -83,6 +83,6 @@ func (f Folder) Secure(ctx context.Context, n Leader) error {
 	return f.GiveUp()
 }
 
-// TooEarly says whether an error of [Folder.Secure] is that the cluster does not know yet that all its
-// members know users. Nothing was changed then.
+// TooEarly reports whether [Folder.Secure] failed because the cluster does not know yet that all
+// members support users. In that case nothing was changed.
 func TooEarly(err error) bool { return errors.Is(err, command.ErrTooNew) }

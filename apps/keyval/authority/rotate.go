@@ -12,7 +12,7 @@ import (
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
-// Successor makes the authority that is to replace a.
+// Successor creates the CA that will replace a.
 func (a *Authority) Successor() (*Authority, error) {
 	next, err := New()
 	if err != nil {
@@ -27,10 +27,9 @@ func (a *Authority) Successor() (*Authority, error) {
 	return next, err
 }
 
-// Rotation returns what all voters are to keep, one after the other, for next to replace the authority
-// that signs now: each step only when all have taken the one before. First they trust both, then next
-// signs, and then only next is trusted. Whatever an earlier rotation that was cut short has left is
-// trusted until then.
+// Rotation returns the steps by which next replaces the current CA. All voters must take each step
+// before any takes the following one. First they trust both CAs, then next signs, and finally only
+// next is trusted. CAs left by an interrupted rotation stay trusted until the last step.
 //
 // Members take the authorities of the first step with [Folder.Prepare], and the other steps with
 // [Folder.KeepKey], the second with the certificate of [Authority.Certify].
@@ -63,9 +62,9 @@ func (f Folder) Rotation(next *Authority) ([]Key, error) {
 	return steps, nil
 }
 
-// Prepare begins a rotation at a member. The member trusts the given authorities, too, and asks for a
-// certificate with a new key: a copy of its folder must not fit the certificate that it will show.
-// It goes on with the certificate and the authority that it has.
+// Prepare starts a rotation on a member. The member also trusts the given CAs, and requests a
+// certificate for a new key, so that a stolen copy of its folder does not match its next
+// certificate. It keeps using its current certificate and CA.
 func (f Folder) Prepare(authorities string, node nodecert.Node, hosts []string) (Request, error) {
 	more, err := certificates([]byte(authorities))
 	if err != nil {
@@ -104,15 +103,15 @@ func (a *Authority) Certify(r Request, member nodecert.Node) (string, error) {
 	return string(chain), err
 }
 
-// KeepKey makes the node one that signs, with what another has sent: the key is that of the first
-// authority. Without a key it signs no more, and only trusts the authorities.
+// KeepKey installs the CAs and the key that another node has sent. The key belongs to the first CA.
+// If k has no key, the node stops signing and only trusts the CAs.
 func (f Folder) KeepKey(k Key) error {
 	all, err := certificates([]byte(k.Authorities))
 	if err != nil {
 		return err
 	}
 	if k.Key == "" {
-		err = f.remove(caKey) // which it has if it used to vote
+		err = f.remove(caKey) // present if the node used to vote
 	} else {
 		err = f.writeKey(k.Key, all[0])
 	}
@@ -130,8 +129,8 @@ func (f Folder) KeepKey(k Key) error {
 	return f.repinRoot(all[0])
 }
 
-// writeKey comes before the authority's certificate is written. A rotation has the node trust an
-// authority before it brings the key, so the two always match.
+// writeKey runs before the CA's certificate is written. A rotation makes the node trust a CA before
+// it delivers the key, so the two files always match.
 func (f Folder) writeKey(text string, of *x509.Certificate) error {
 	key, err := decodeKey([]byte(text))
 	if err != nil {
@@ -209,7 +208,7 @@ func (f Folder) nextKeyOf(cert *x509.Certificate) ([]byte, error) {
 	return text, nil
 }
 
-// repinRoot has the file that the administrator logs in with name the authority that signs now.
+// repinRoot updates the administrator's token file with the fingerprint of the current CA.
 func (f Folder) repinRoot(authority *x509.Certificate) error {
 	text, err := os.ReadFile(f.RootToken())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -220,7 +219,7 @@ func (f Folder) repinRoot(authority *x509.Certificate) error {
 	}
 	token, err := pinned.Parse(string(text))
 	if err != nil {
-		return nil //nolint:nilerr // somebody has put something else there
+		return nil //nolint:nilerr // the user has replaced the file
 	}
 	token.Authority = pinned.Fingerprint(authority)
 	return f.write(rootToken, []byte(token.String()+"\n"))

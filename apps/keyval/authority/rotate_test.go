@@ -126,7 +126,7 @@ func rotate(t *testing.T, nodes []Folder, begins, steps, more int) {
 	}
 }
 
-// talk sees that two nodes take each other's certificates.
+// talk checks that two nodes accept each other's certificates.
 func talk(t *testing.T, a, b Folder) {
 	t.Helper()
 	for _, way := range [][2]Folder{{a, b}, {b, a}} {

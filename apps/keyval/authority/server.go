@@ -19,57 +19,57 @@ import (
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
-// Paths that nodes ask each other.
+// Paths for requests between nodes.
 const (
-	// CertificatePath signs certificates. Who has none yet sends a token.
+	// CertificatePath signs certificates. A node that has none yet sends a token.
 	CertificatePath = "/certificate"
-	// KeyPath has the authority's key, for voters.
+	// KeyPath returns the CA key to voters.
 	KeyPath = "/certificate/key"
-	// PreparePath has a member trust another authority, and ask it for a certificate with a new key.
+	// PreparePath makes a member trust a new CA, and request a certificate for a new key.
 	PreparePath = "/certificate/prepare"
-	// TakePath gives a member another authority, and a voter its key.
+	// TakePath gives a member the new CA, and a voter also its key.
 	TakePath = "/certificate/take"
-	// RotatePath replaces the authority of the cluster.
+	// RotatePath replaces the cluster's CA.
 	RotatePath = "/certificate/rotate"
 )
 
 // maxBody bounds a request, in bytes.
 const maxBody = 64 << 10
 
-// A Key answers POST /certificate/key.
+// A Key is the response to POST /certificate/key.
 type Key struct {
-	Key         string `json:"key"`         // in PEM; empty for who does not vote
+	Key         string `json:"key"`         // in PEM; empty for non-voters
 	Authorities string `json:"authorities"` // as in [Answer]
 
 	// Certificate answers the request of [Folder.Prepare]. It is set only in a rotation.
 	Certificate string `json:"certificate,omitempty"`
 }
 
-// Server answers the nodes that ask for certificates.
+// Server handles certificate requests from nodes.
 type Server struct {
 	Folder    Folder
 	ClusterID string
 
-	// Caller is the node whose certificate a request came with, and whether that has expired.
+	// Caller returns the node whose certificate came with r, and whether that has expired.
 	Caller func(r *http.Request) (n nodecert.Node, ended, ok bool)
-	// IsMember says whether a node is one of the cluster as it is now, and whether it votes.
+	// IsMember reports whether a node is currently a member, and whether it votes.
 	IsMember func(n nodecert.Node) (member, voter bool)
-	// IsJoining says whether a member is still catching up. Nil for never.
+	// IsJoining reports whether a member is still catching up. Nil means never.
 	IsJoining func(n nodecert.Node) bool
-	// WasRemoved says whether an incarnation was removed from the cluster.
+	// WasRemoved reports whether an incarnation was removed from the cluster.
 	WasRemoved func(incarnation uint64) bool
-	// Open says whether the cluster takes plain text still. Its members need no token then. Nil
-	// for never.
+	// Open reports whether the cluster still accepts plaintext, in which case members need no
+	// token. Nil means never.
 	Open func() bool
-	// JoinToken checks a token for machines that join. It returns [ErrNotLeading] to leave that to
-	// the leader.
+	// JoinToken checks a join token. It returns [ErrNotLeading] to leave the check to the leader.
 	JoinToken func(text string) error
-	// PassOn has the leader answer instead, unless a node has passed on the request before.
+	// PassOn forwards the request to the leader, unless it has already been forwarded. It reports
+	// whether it wrote a response.
 	PassOn func(w http.ResponseWriter, r *http.Request, body []byte) bool
 
 	// Prepare is [Folder.Prepare] for this node.
 	Prepare func(authorities string) (Request, error)
-	// Take has this node use what it is given.
+	// Take installs k on this node.
 	Take func(k Key) error
 	// Taking is held from the check of the caller until Prepare or Take has returned. Otherwise a
 	// request that was checked before the last step of a rotation could undo it. It may be nil.
@@ -80,7 +80,7 @@ type Server struct {
 	Logger *slog.Logger
 }
 
-// problem is what went wrong, for the one who asked.
+// problem is an error to send to the client.
 type problem struct {
 	status       int
 	code, detail string
@@ -95,12 +95,12 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)
-		answerProblem(w, refuse(http.StatusMethodNotAllowed, "method_not_allowed", "nodes that need a certificate POST here"))
+		writeProblem(w, refuse(http.StatusMethodNotAllowed, "method_not_allowed", "this path accepts only POST, from nodes that need a certificate"))
 		return
 	}
 	var body json.RawMessage
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&body); err != nil {
-		answerProblem(w, refuse(http.StatusBadRequest, "malformed_json", "the body is not JSON, or too large"))
+		writeProblem(w, refuse(http.StatusBadRequest, "malformed_json", "the body is not JSON, or too large"))
 		return
 	}
 	answer, err := s.answer(r, body)
@@ -113,7 +113,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if refused == nil { // refusals are in the audit log
 			s.Logger.Error("a request for certificates failed", "path", r.URL.Path, "error", err)
 		}
-		answerProblem(w, err)
+		writeProblem(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
@@ -137,7 +137,7 @@ func (s *Server) answer(r *http.Request, body []byte) (any, error) {
 		return s.certify(r, body, authority)
 	}
 	if _, voter := s.IsMember(caller); !voter || !isNode || expired {
-		return nil, refuse(http.StatusForbidden, "forbidden", "the key of the cluster's authority is for its voters alone")
+		return nil, refuse(http.StatusForbidden, "forbidden", "only voters may have the cluster's CA key")
 	}
 	switch r.URL.Path {
 	case KeyPath:
@@ -184,7 +184,7 @@ func (s *Server) certify(r *http.Request, body []byte, authority *Authority) (an
 	return s.withAuthorities(func(all string) any { return Answer{s.ClusterID, string(chain), all} })
 }
 
-// ErrNotLeading says that only the leader knows whether a join token is still valid.
+// ErrNotLeading means that only the leader knows whether a join token is still valid.
 var ErrNotLeading = errors.New("only the leader checks join tokens, and it cannot be reached")
 
 var (
@@ -215,7 +215,7 @@ func (s *Server) authorize(r *http.Request, request *x509.CertificateRequest, no
 		leaf != nil && !bytes.Equal(leaf.RawSubjectPublicKeyInfo, request.RawSubjectPublicKeyInfo):
 		return Origin{}, refuse(http.StatusUnauthorized, "unauthorized",
 			"node "+node.ID+" is a member, and renews its certificate only with the certificate and the key that it has: if they are lost, join again with an empty data directory")
-	case isOfOther(leaf, authority):
+	case signedByOther(leaf, authority):
 		return Origin{}, errOtherAuthority
 	case leaf != nil && s.IsJoining != nil && s.IsJoining(node): // the join may still fail
 		return OriginOf(leaf), nil
@@ -226,15 +226,15 @@ func (s *Server) authorize(r *http.Request, request *x509.CertificateRequest, no
 func (s *Server) checkToken(r *http.Request) (Origin, error) {
 	token, sent := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	if !sent {
-		return Origin{}, refuse(http.StatusUnauthorized, "unauthorized", "a machine that joins this cluster needs a token, which keyval token join writes: give it with -join-token-file")
+		return Origin{}, refuse(http.StatusUnauthorized, "unauthorized", "a node that joins this cluster needs a token from keyval token join: pass it with -join-token-file")
 	}
 	switch err := s.JoinToken(token); {
 	case errors.Is(err, ErrNotLeading):
 		return Origin{}, refuse(http.StatusServiceUnavailable, "no_leader", err.Error())
 	case errors.Is(err, credentials.ErrEnded):
-		return Origin{}, refuse(http.StatusUnauthorized, "token_ended", "the token for machines that join has ended: write another with keyval token join")
+		return Origin{}, refuse(http.StatusUnauthorized, "token_ended", "the join token has expired: create another with keyval token join")
 	case err != nil:
-		return Origin{}, refuse(http.StatusUnauthorized, "unauthorized", "the token is none for machines that join this cluster, or was revoked: write another with keyval token join")
+		return Origin{}, refuse(http.StatusUnauthorized, "unauthorized", "the token is not a join token for this cluster, or was revoked: create another with keyval token join")
 	}
 	id, _, _ := credentials.ParseToken(token)
 	return Origin{Token: id}, nil
@@ -248,8 +248,8 @@ func leafOf(r *http.Request) *x509.Certificate {
 	return r.TLS.PeerCertificates[0]
 }
 
-// isOfOther reports whether leaf was signed by another authority than a.
-func isOfOther(leaf *x509.Certificate, a *Authority) bool {
+// signedByOther reports whether leaf was signed by a CA other than a.
+func signedByOther(leaf *x509.Certificate, a *Authority) bool {
 	return leaf != nil && a != nil && leaf.CheckSignatureFrom(a.cert) != nil
 }
 
@@ -267,7 +267,7 @@ func (s *Server) take(body []byte) (any, error) {
 		return nil, refuse(http.StatusBadRequest, "malformed_json", "the body has no key of an authority")
 	}
 	if k.Certificate == "" && !s.Folder.onlyDistrusts(k.Authorities) {
-		return nil, refuse(http.StatusConflict, "not_rotated", "the new authority comes without a certificate for this node, as from an older release: upgrade all nodes first")
+		return nil, refuse(http.StatusConflict, "not_rotated", "the new CA came without a certificate for this node, as older releases send it: upgrade all nodes first")
 	}
 	return struct{}{}, s.Take(k)
 }
@@ -276,7 +276,7 @@ func (s *Server) key(r *http.Request, authority *Authority) (any, error) {
 	if authority == nil {
 		return nil, errNoKey
 	}
-	if isOfOther(leafOf(r), authority) {
+	if signedByOther(leafOf(r), authority) {
 		return nil, errOtherAuthority
 	}
 	key, err := encodeKey(authority.key)
@@ -294,8 +294,8 @@ func (s *Server) withAuthorities(answer func(all string) any) (any, error) {
 	return answer(string(encodeAll(all))), nil
 }
 
-func answerProblem(w http.ResponseWriter, err error) {
-	p := &problem{http.StatusInternalServerError, "internal", "the certificates of this node cannot be read: its log says why"}
+func writeProblem(w http.ResponseWriter, err error) {
+	p := &problem{http.StatusInternalServerError, "internal", "cannot read this node's certificates: see its log"}
 	_ = errors.As(err, &p)
 	w.Header().Set("Content-Type", api.ProblemType)
 	w.WriteHeader(p.status)

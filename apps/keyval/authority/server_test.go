@@ -16,7 +16,7 @@ import (
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
-// A certificate that has ended is good for its own renewal alone, and only while its node is a member.
+// An expired certificate is good only for its own renewal, and only while its node is a member.
 func TestEndedCertificateOnlyRenewsItself(t *testing.T) {
 	a, err := New()
 	if err != nil {

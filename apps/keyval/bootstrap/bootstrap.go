@@ -11,35 +11,33 @@ import (
 	"time"
 )
 
-// Config says who a node is and what it expects.
+// Config describes a node and the cluster that it expects.
 type Config struct {
 	ID          string
 	Incarnation uint64 // of its data directory
 	Expect      int    // how many nodes form the cluster, this one included
-	Token       string // that all of them have; empty for none
+	Token       string // shared by all of them; may be empty
 
-	// Promised is what Keep was last given, in whatever run.
+	// Promised is the last value passed to Keep, in this or an earlier run.
 	Promised string
 
-	// Keep makes it durable that the node is bound to join that cluster, or, when
-	// it is empty, to none.
+	// Keep durably records the node's promise to join cluster. An empty cluster clears the promise.
 	Keep func(cluster string) error
 }
 
-// Meet greets all the others, at the same time, and returns what each address
-// answered.
+// Meet greets all other nodes concurrently, and returns the answer from each address.
 type Meet func(ctx context.Context, g Greeting) []Answer
 
-// A Node has no cluster yet. Its methods may be called from several goroutines.
+// A Node is a node without a cluster. It is safe for concurrent use.
 type Node struct {
 	self Greeting // without a promise
 	keep func(cluster string) error
 
 	mu       sync.Mutex
 	promised string
-	changes  int             // of promised, renewals included
-	met      map[string]bool // by the clusters that they would found
-	settled  bool            // it founds or joins, and promises nothing any more
+	changes  int             // counts updates of promised, including renewals
+	met      map[string]bool // nodes seen, keyed by the cluster that each would found
+	settled  bool            // it is founding or joining, and makes no more promises
 }
 
 // New returns the node that c describes.
@@ -48,8 +46,8 @@ func New(c Config) *Node {
 		self: Greeting{ID: c.ID, Incarnation: fmt.Sprintf("%016x", c.Incarnation), Expect: c.Expect, Token: c.Token},
 		keep: c.Keep,
 	}
-	// A cluster that was not founded here, and one of a directory that this node
-	// has lost, were no promise.
+	// Ignore a cluster that this protocol did not create, and one from a data directory that this
+	// node has lost: neither is a promise.
 	if f := founder(c.Promised); f != "" && f != c.ID || c.Promised == n.self.cluster() {
 		n.promised = c.Promised
 	}
@@ -57,30 +55,30 @@ func New(c Config) *Node {
 }
 
 const (
-	firstPause   = 100 * time.Millisecond
-	longestPause = time.Second
+	firstPause = 100 * time.Millisecond
+	maxPause   = time.Second
 )
 
-// An Outcome is what the node is to do.
+// An Outcome tells the node which cluster to found or join.
 type Outcome struct {
 	Cluster string // the cluster's id
-	Found   bool   // found it, and do not join it
+	Found   bool   // found the cluster instead of joining it
 }
 
-// Run returns once there is a cluster for the node. It tells waits why there is
-// none yet, whenever that changes. An error is that of ctx or of Keep.
+// Run returns once there is a cluster for the node. It calls waits whenever the reason for waiting
+// changes. An error comes from ctx or from Keep.
 func (n *Node) Run(ctx context.Context, meet Meet, waits func(reason string)) (Outcome, error) {
-	said := ""
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+	reported := ""
+	for pause := firstPause; ; pause = min(2*pause, maxPause) {
 		o, why, err := n.round(ctx, meet)
 		if err != nil || o != (Outcome{}) {
 			return o, err
 		}
-		if ctx.Err() == nil && why != said {
+		if ctx.Err() == nil && why != reported {
 			waits(why)
-			said, pause = why, firstPause
+			reported, pause = why, firstPause
 		}
-		// Jitter keeps nodes that start together from asking together.
+		// Jitter keeps nodes that start together from retrying in lockstep.
 		t := time.NewTimer(pause/2 + rand.N(pause/2+1)) //nolint:gosec // spread, not secrecy
 		select {
 		case <-t.C:
@@ -91,14 +89,14 @@ func (n *Node) Run(ctx context.Context, meet Meet, waits func(reason string)) (O
 	}
 }
 
-// round asks everyone once, and says why there is no cluster yet.
+// round greets every node once. If there is no outcome yet, it returns the reason.
 func (n *Node) round(ctx context.Context, meet Meet) (o Outcome, why string, err error) {
 	greeting, before := n.greeting()
 	answers := meet(ctx, greeting)
 	if c := existing(answers); c != "" {
 		return n.join(c), "", nil
 	}
-	all := company(greeting, answers)
+	all := candidates(greeting, answers)
 	if err := n.review(all, before); err != nil {
 		return o, "", err
 	}
@@ -119,7 +117,7 @@ func (n *Node) greeting() (g Greeting, changes int) {
 	return g, n.changes
 }
 
-// join settles that the node joins an existing cluster, and promises nothing more.
+// join commits the node to an existing cluster. It makes no promises after that.
 func (n *Node) join(cluster string) Outcome {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -127,9 +125,9 @@ func (n *Node) join(cluster string) Outcome {
 	return Outcome{Cluster: cluster}
 }
 
-// review notes who is there, and frees the node from a promise that its founder
-// has no use for any more, because it is bound to another or lost its directory.
-// Only what the founder said after the promise counts.
+// review records which nodes are present. It releases the node from a promise whose founder no
+// longer claims it, because that founder has promised another node or lost its directory. Only
+// greetings from after the promise count.
 func (n *Node) review(all []Greeting, before int) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -148,7 +146,7 @@ func (n *Node) review(all []Greeting, before int) error {
 	return n.promise("")
 }
 
-// promise binds the node. The lock is held.
+// promise binds the node to cluster. The caller holds n.mu.
 func (n *Node) promise(cluster string) error {
 	if cluster != n.promised {
 		if err := n.keep(cluster); err != nil {
@@ -160,7 +158,7 @@ func (n *Node) promise(cluster string) error {
 	return nil
 }
 
-// claim asks all others for their promise, and founds the cluster with them.
+// claim asks all other nodes for their promises, and founds the cluster if it gets them.
 func (n *Node) claim(ctx context.Context, meet Meet) (o Outcome, why string, err error) {
 	mine := n.self.cluster()
 	before, err := n.promiseSelf()
@@ -173,7 +171,7 @@ func (n *Node) claim(ctx context.Context, meet Meet) (o Outcome, why string, err
 	if c := existing(answers); c != "" {
 		return n.join(c), "", nil
 	}
-	all := company(greeting, answers)
+	all := candidates(greeting, answers)
 	if why := disagreement(greeting, all, answers); why != "" {
 		return o, why, nil
 	}
@@ -183,21 +181,21 @@ func (n *Node) claim(ctx context.Context, meet Meet) (o Outcome, why string, err
 		case "":
 			return o, "waiting for node " + g.ID + " to agree", nil
 		default:
-			return o, fmt.Sprintf("node %s is bound to join the cluster of node %s, and waits for that one; if it is gone for good, empty the data directory of %s",
+			return o, fmt.Sprintf("node %s is bound to join the cluster of node %s, and is waiting for it; if that node is gone for good, empty the data directory of %s",
 				g.ID, founder(g.Promised), g.ID), nil
 		}
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.promised != mine || n.changes != before {
-		return o, "", nil // it gave way to another meanwhile
+		return o, "", nil // it yielded to another node in the meantime
 	}
 	n.settled = true
 	return Outcome{Cluster: mine, Found: true}, "", nil
 }
 
-// yield gives up the claim that the node made when it had met none of a smaller
-// id, so that those who promised are free for that one.
+// yield withdraws a claim that the node made before it saw a smaller ID, so that the nodes that
+// promised to it are free again.
 func (n *Node) yield() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -217,9 +215,9 @@ func (n *Node) promiseSelf() (changes int, err error) {
 	return n.changes, err
 }
 
-// Greet answers the greeting of another node. It promises what is claimed if it
-// has met the claimant at one of its own addresses, and if it is free, or has a
-// claim of its own that gives way to that of a smaller id.
+// Greet answers another node's greeting. It grants a claim only if it has seen the claimant at one
+// of its own join addresses, and either has not promised another node or can yield its own claim to
+// the smaller ID.
 func (n *Node) Greet(g Greeting) (Greeting, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -235,14 +233,14 @@ func (n *Node) Greet(g Greeting) (Greeting, error) {
 	return answer, nil
 }
 
-// A Greeting is what two nodes without a cluster tell each other.
+// A Greeting is the message that two nodes without a cluster exchange.
 type Greeting struct {
 	ID          string `json:"id"`
 	Incarnation string `json:"incarnation"` // of the data directory, in hexadecimal
 	Expect      int    `json:"expect"`      // nodes, itself included
 
-	// Token keeps apart nodes that are to form different clusters, and are told of each other by
-	// mistake. It is no secret.
+	// Token separates nodes of different clusters that were given each other's addresses by
+	// mistake. It is not a secret.
 	Token string `json:"token,omitempty"`
 
 	// Promised is the cluster that the node is bound to join; empty for none.
@@ -252,31 +250,32 @@ type Greeting struct {
 	Claim bool `json:"claim,omitempty"`
 }
 
-// sameToken says whether both may be to form one cluster. Not all nodes are given a token.
+// sameToken reports whether the tokens allow both nodes in one cluster. A node need not have a
+// token.
 func (g Greeting) sameToken(other Greeting) bool {
 	return g.Token == "" || other.Token == "" || g.Token == other.Token
 }
 
-// cluster is the id of the cluster that the node would found. It names the node,
-// so that whoever promised to join knows whose word frees it.
+// cluster returns the ID of the cluster that the node would found. It contains the node's ID, so a
+// node that promised to join knows who can release it.
 func (g Greeting) cluster() string { return g.ID + "." + g.Incarnation }
 
-// founder is the id of the node that would found the cluster; empty when it was
-// founded otherwise.
+// founder returns the ID of the node that would found cluster, or "" if the cluster was founded in
+// another way.
 func founder(cluster string) string {
 	at := strings.LastIndexByte(cluster, '.')
 	return cluster[:max(at, 0)]
 }
 
-// An Answer is what came of asking one address.
+// An Answer is the result of greeting one address.
 type Answer struct {
 	From     string   // the address
-	Greeting Greeting // of a node that has no cluster either
-	Cluster  string   // of a node that has one
-	Err      error    // of one that said neither
+	Greeting Greeting // set if the node has no cluster either
+	Cluster  string   // set if the node has a cluster
+	Err      error    // set if the request failed
 }
 
-// existing is a cluster that there is already; empty for none.
+// existing returns the ID of an existing cluster, or "".
 func existing(answers []Answer) string {
 	for _, a := range answers {
 		if a.Err == nil && a.Cluster != "" {
@@ -286,16 +285,16 @@ func existing(answers []Answer) string {
 	return ""
 }
 
-// Gone says whether the cluster that a node is about to join is gone: all others
-// answer, and none has one. Its founder lost its data directory before anybody
-// had joined, and the node starts over.
+// Gone reports whether the cluster that a node is about to join is gone: all other nodes answer,
+// and none has a cluster. This happens if the founder loses its data directory before any node
+// joins. The node then starts over.
 func Gone(answers []Answer) bool {
 	return existing(answers) == "" && !slices.ContainsFunc(answers, func(a Answer) bool { return a.Err != nil })
 }
 
-// company is who has no cluster, the asking node included, by their ids. Several
-// addresses may lead to one node.
-func company(self Greeting, answers []Answer) []Greeting {
+// candidates returns the nodes without a cluster, including self, sorted by ID. Several addresses
+// may lead to the same node.
+func candidates(self Greeting, answers []Answer) []Greeting {
 	all := []Greeting{self}
 	for _, a := range answers {
 		if a.Err == nil && a.Cluster == "" && a.Greeting.cluster() != self.cluster() {
@@ -308,8 +307,8 @@ func company(self Greeting, answers []Answer) []Greeting {
 	return slices.CompactFunc(all, func(a, b Greeting) bool { return a.cluster() == b.cluster() })
 }
 
-// disagreement is why the answers are not those of the set that self expects;
-// empty when they are.
+// disagreement returns why the answers do not match the set of nodes that self expects, or "" if
+// they do.
 func disagreement(self Greeting, all []Greeting, answers []Answer) string {
 	for _, a := range answers {
 		if a.Err != nil {
@@ -321,16 +320,16 @@ func disagreement(self Greeting, all []Greeting, answers []Answer) string {
 			return fmt.Sprintf("two nodes have the id %s: give each its own -id", g.ID)
 		}
 		if g.Expect != self.Expect {
-			return fmt.Sprintf("node %s has -bootstrap-expect=%d and this one %d: give all of them the same", g.ID, g.Expect, self.Expect)
+			return fmt.Sprintf("node %s has -bootstrap-expect=%d and this one %d: use the same value on all nodes", g.ID, g.Expect, self.Expect)
 		}
 	}
 	for _, g := range all {
 		if !self.sameToken(g) {
-			return fmt.Sprintf("node %s is to form another cluster: its token is %q and that of this node %q", g.ID, g.Token, self.Token)
+			return fmt.Sprintf("node %s is configured for another cluster: its token is %q and this node's is %q", g.ID, g.Token, self.Token)
 		}
 	}
 	if len(all) < self.Expect {
-		return fmt.Sprintf("-join leads to %d nodes, this one counted, and -bootstrap-expect is %d: name all of them", len(all), self.Expect)
+		return fmt.Sprintf("-join leads to %d nodes, including this one, but -bootstrap-expect is %d: list all of them", len(all), self.Expect)
 	}
 	return ""
 }

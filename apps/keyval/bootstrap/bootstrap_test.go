@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// names are those of n machines, in an order that is not that of their ids.
+// names returns the names of n machines, in a different order from their IDs.
 func names(n int) []string { return []string{"c", "a", "e", "b", "d", "g", "f"}[:n] }
 
-// stories is how many of each kind are played. Whoever changes what nodes promise
-// plays thousands: some mistakes need that many to show.
+// stories is the number of runs of each kind. Run thousands after changing how nodes promise: some
+// bugs need that many to show.
 const stories = 60
 
 // trouble starts and kills machines at random, and empties disks where that is
-// allowed. It says whether there was never more than one cluster.
+// allowed. It reports whether there was never more than one cluster.
 func (w *world) trouble(mayWipe func(*machine) bool) bool {
 	for range 60 {
 		w.delay(150 * time.Millisecond)
@@ -64,8 +64,8 @@ func TestOneClusterInAnyOrder(t *testing.T) {
 	}
 }
 
-// canLose says whether the cluster has a majority without m's disk. If not,
-// nobody can be admitted any more, whatever this package does.
+// canLose reports whether the cluster has a majority without m's disk. If not, no node can be
+// admitted any more, whatever this package does.
 func (w *world) canLose(m *machine) bool {
 	for _, members := range w.clusters() {
 		if slices.Contains(members, m) && len(members) == 2 {
@@ -75,8 +75,7 @@ func (w *world) canLose(m *machine) bool {
 	return true
 }
 
-// A node that is late by minutes is waited for, and one that was not expected
-// joins.
+// The nodes wait for one that is minutes late, and an unexpected node joins.
 func TestLateNodes(t *testing.T) {
 	play(t, 0, func(w *world) {
 		w.calm = true
@@ -101,7 +100,7 @@ func TestLateNodes(t *testing.T) {
 	})
 }
 
-// A name may lead to more nodes than are expected, and to some of them only.
+// A name may resolve to more nodes than expected, or to only some of them.
 func TestOneClusterWhileNamesChange(t *testing.T) {
 	for seed := range uint64(stories) {
 		play(t, seed, func(w *world) {
@@ -147,14 +146,14 @@ func TestOneClusterWhileNamesChange(t *testing.T) {
 	}
 }
 
-// What cannot become a cluster says why, and becomes one once it is mended.
+// Nodes that cannot form a cluster report why, and form one once that is fixed.
 func TestReasons(t *testing.T) {
 	for name, c := range map[string]struct {
 		spoil func(w *world)
 		want  string
 	}{
 		"another number":   {func(w *world) { w.at("b").expect = 2 }, "node b has -bootstrap-expect=2 and this one 3"},
-		"another token":    {func(w *world) { w.at("a").token, w.at("b").token = "x", "y" }, `node b is to form another cluster: its token is "y" and that of this node "x"`},
+		"another token":    {func(w *world) { w.at("a").token, w.at("b").token = "x", "y" }, `node b is configured for another cluster: its token is "y" and this node's is "x"`},
 		"the same id":      {func(w *world) { w.at("b").id = "c" }, "two nodes have the id c"},
 		"too few at -join": {func(w *world) { w.at("a").join = []string{"b"} }, "-join leads to 2 nodes"},
 		"another set":      {func(w *world) { w.at("b").join = []string{"b", "c"} }, "waiting for node b to agree"},

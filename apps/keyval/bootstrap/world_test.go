@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// A world is machines on a network that delays and loses what is sent. Its lock
-// is that of everything in it but the nodes, who may take it.
+// A world is a set of machines on a network that delays and drops messages. Its lock guards
+// everything except the nodes, which may take it.
 type world struct {
 	t        *testing.T
 	machines []*machine
@@ -100,7 +100,7 @@ func (w *world) loses() bool {
 	return lost && !w.calm
 }
 
-// noteLocked is for the story that a failure tells.
+// noteLocked adds to the history that a failure prints.
 func (w *world) noteLocked(format string, args ...any) {
 	w.log = append(w.log, fmt.Sprintf(format, args...))
 }
@@ -129,7 +129,7 @@ func (m *machine) nodeLocked(p *process) *Node {
 	})
 }
 
-// run is what a node does with this package.
+// run uses this package as a node does.
 func (m *machine) run(ctx context.Context, p *process) {
 	o, err := p.node.Run(ctx, m.meet, func(why string) {
 		m.w.mu.Lock()
@@ -208,7 +208,7 @@ func (m *machine) meet(_ context.Context, g Greeting) []Answer {
 	return answers
 }
 
-// answer is what comes back of a greeting. When it is lost, what it did is not.
+// answer returns the response to a greeting. A lost response does not undo the greeting's effect.
 func (m *machine) answer(g Greeting) Answer {
 	lost := Answer{Err: errors.New("timed out")}
 	m.w.delay(20 * time.Millisecond)
@@ -233,7 +233,7 @@ func (m *machine) answer(g Greeting) Answer {
 	return Answer{Greeting: theirs, Err: err}
 }
 
-// clusters are those that any disk has a log of, with their members.
+// clusters returns the clusters that any disk has a log of, with their members.
 func (w *world) clusters() map[string][]*machine {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -246,7 +246,7 @@ func (w *world) clusters() map[string][]*machine {
 	return all
 }
 
-// admits says whether a majority of the cluster's members runs.
+// admits reports whether a majority of the cluster's members runs.
 func (w *world) admits(cluster string) bool {
 	members, up := w.clusters()[cluster], 0
 	w.mu.Lock()
@@ -259,7 +259,7 @@ func (w *world) admits(cluster string) bool {
 	return up > len(members)/2
 }
 
-// waiting are the reasons why machines that run have no cluster.
+// waiting returns the reasons why running machines have no cluster.
 func (w *world) waiting() (all []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

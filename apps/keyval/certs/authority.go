@@ -16,19 +16,18 @@ import (
 	"time"
 )
 
-// The files of an authority, in its directory.
+// The files in a CA's directory.
 const (
 	caCert = "ca.crt"
 	caKey  = "ca.key"
 )
 
-// clockSkew is how far a clock may be behind the one that a certificate was made
-// by: from then on it is valid.
+// clockSkew is how far certificates are backdated, to allow for clocks that are behind.
 const clockSkew = time.Hour
 
-// CreateAuthority makes a certificate authority that is valid for the given time,
-// and writes it to dir, which is made if need be. It never overwrites one. Whoever
-// reads its key can make certificates that its nodes trust.
+// CreateAuthority creates a certificate authority (CA) with the given validity, and writes it to
+// dir, which it creates if necessary. It never overwrites a CA. Anyone who can read the key can
+// issue certificates that the nodes trust.
 func CreateAuthority(dir string, valid time.Duration) (certFile string, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -36,7 +35,7 @@ func CreateAuthority(dir string, valid time.Duration) (certFile string, err erro
 	}
 	now := time.Now()
 	template := &x509.Certificate{
-		// A name of its own, so that two authorities can be told apart.
+		// A unique name tells two CAs apart.
 		Subject:   pkix.Name{CommonName: "keyval CA " + rand.Text()[:8]},
 		NotBefore: now.Add(-clockSkew), NotAfter: now.Add(valid),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true,
@@ -50,7 +49,7 @@ func CreateAuthority(dir string, valid time.Duration) (certFile string, err erro
 	return certFile, writePair(certFile, filepath.Join(dir, caKey), cert, key)
 }
 
-// An Authority makes certificates for nodes and clients.
+// An Authority issues certificates for nodes and clients.
 type Authority struct {
 	cert *x509.Certificate
 	key  crypto.Signer
@@ -62,7 +61,7 @@ func OpenAuthority(dir string) (*Authority, error) {
 	files := Files{CA: certFile, Cert: certFile, Key: keyFile}
 	found, err := read(files)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("there is no certificate authority in %s (%w): make one with keyval cert init %s", dir, err, dir)
+		return nil, fmt.Errorf("there is no certificate authority in %s (%w): create one with keyval cert init %s", dir, err, dir)
 	}
 	if err != nil {
 		return nil, err
@@ -73,29 +72,28 @@ func OpenAuthority(dir string) (*Authority, error) {
 	}
 	key, ok := pair.PrivateKey.(crypto.Signer)
 	if !ok || !pair.Leaf.IsCA {
-		return nil, fmt.Errorf("%s is not the certificate of an authority", certFile)
+		return nil, fmt.Errorf("%s is not a CA certificate", certFile)
 	}
 	if now := time.Now(); now.After(pair.Leaf.NotAfter) {
-		return nil, fmt.Errorf("%s expired on %s: make another authority in another directory", certFile, pair.Leaf.NotAfter.Format(time.DateOnly))
+		return nil, fmt.Errorf("%s expired on %s: create a new CA in another directory", certFile, pair.Leaf.NotAfter.Format(time.DateOnly))
 	}
 	return &Authority{cert: pair.Leaf, key: key}, nil
 }
 
-// Issue makes a certificate for a node that is dialled at hosts, names or IP
-// addresses, and writes it to certFile and its key to keyFile. It never overwrites
-// either. The certificate is valid for the given time, but no longer than the
-// authority's own; Issue returns until when.
+// Issue creates a certificate for a node at hosts, which are names or IP addresses, and writes it
+// to certFile and its key to keyFile. It never overwrites either. The certificate has the given
+// validity, capped at the CA's own; Issue returns its expiry time.
 func (a *Authority) Issue(certFile, keyFile string, valid time.Duration, hosts ...string) (until time.Time, err error) {
 	template := &x509.Certificate{
 		Subject: pkix.Name{CommonName: hosts[0]},
-		// A node both calls its peers and is called by them.
+		// A node is both a client and a server to its peers.
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	nameHosts(template, hosts)
 	return a.issue(template, certFile, keyFile, valid)
 }
 
-// nameHosts has a certificate name hosts, which are names or IP addresses.
+// nameHosts adds hosts, which are names or IP addresses, to the subject alternative names.
 func nameHosts(template *x509.Certificate, hosts []string) {
 	for _, host := range hosts {
 		if ip := net.ParseIP(host); ip != nil {
@@ -106,8 +104,8 @@ func nameHosts(template *x509.Certificate, hosts []string) {
 	}
 }
 
-// IssueClient is like [Authority.Issue], for a client of that name. No node takes the
-// certificate for another node's.
+// IssueClient is like [Authority.Issue], for the named client. Nodes do not accept the certificate
+// as a node's.
 func (a *Authority) IssueClient(certFile, keyFile string, valid time.Duration, name string) (until time.Time, err error) {
 	return a.issue(&x509.Certificate{
 		Subject:     pkix.Name{CommonName: name},
@@ -134,8 +132,7 @@ func (a *Authority) issue(template *x509.Certificate, certFile, keyFile string, 
 	return until, writePair(certFile, keyFile, cert, key)
 }
 
-// writePair writes a certificate and its key, or neither, to files that are not
-// there yet.
+// writePair writes both a certificate and its key, or neither. The files must not exist.
 func writePair(certFile, keyFile string, cert []byte, key any) error {
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {

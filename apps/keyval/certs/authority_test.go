@@ -106,8 +106,8 @@ func TestWhatIsNoAuthority(t *testing.T) {
 		}
 	}
 	for dir, want := range map[string]string{
-		t.TempDir(): "make one with keyval cert init",
-		posing:      "is not the certificate of an authority",
+		t.TempDir(): "create one with keyval cert init",
+		posing:      "is not a CA certificate",
 	} {
 		if _, err := OpenAuthority(dir); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// ForClient returns the settings of a client of nodes that serve HTTPS. Without a CA,
-// nodes are checked against the authorities that the system knows. Without Cert and Key,
-// which go together, the client shows no certificate.
+// ForClient returns the TLS configuration for a client of nodes that serve HTTPS. Without CA, it
+// trusts the system's roots. Without Cert and Key, which go together, the client presents no
+// certificate.
 func ForClient(f Files) (*tls.Config, error) {
 	if (f.Cert == "") != (f.Key == "") {
 		return nil, errors.New("a certificate and its private key go together: give both")
@@ -32,7 +32,7 @@ func ForClient(f Files) (*tls.Config, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := inTime(pair.Leaf); err != nil {
+		if err := checkValidity(pair.Leaf); err != nil {
 			return nil, fmt.Errorf("%s: %w", f.Cert, err)
 		}
 		conf.Certificates = []tls.Certificate{pair}
@@ -40,20 +40,20 @@ func ForClient(f Files) (*tls.Config, error) {
 	return conf, nil
 }
 
-// inTime says in plain words that a certificate has ended, or is not valid yet.
-func inTime(c *x509.Certificate) error {
+// checkValidity returns a readable error if c has expired or is not valid yet.
+func checkValidity(c *x509.Certificate) error {
 	switch now := time.Now(); {
 	case now.After(c.NotAfter):
-		return fmt.Errorf("the certificate ended on %s: issue a new one", c.NotAfter.Format(time.DateTime))
+		return fmt.Errorf("the certificate expired on %s: issue a new one", c.NotAfter.Format(time.DateTime))
 	case now.Before(c.NotBefore):
 		return fmt.Errorf("the certificate is not valid before %s: is the clock of this machine right?", c.NotBefore.Format(time.DateTime))
 	}
 	return nil
 }
 
-// WhyNot says what is wrong when a TLS connection to a node cannot be made, and what to do
-// about it. It is empty for what has nothing to do with certificates. It is the command line's
-// fault where another one would help.
+// WhyNot explains why a TLS connection to a node failed, and how to fix it. It returns "" for
+// errors that have nothing to do with certificates. commandLine reports whether different
+// command-line arguments would help.
 func WhyNot(err error) (words string, commandLine bool) {
 	var header tls.RecordHeaderError
 	var name x509.HostnameError
@@ -64,12 +64,12 @@ func WhyNot(err error) (words string, commandLine bool) {
 	case errors.As(err, &header):
 		return "it does not speak TLS: is this a node's HTTP address?", true
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return "its certificate is from an authority that is not trusted here: name the file with the right one with -ca", true
+		return "its certificate is from an authority that is not trusted here: give the right CA file with -ca", true
 	case errors.As(err, &name):
-		return fmt.Sprintf("%v: use a name that it has, or issue one for this", name), true
+		return fmt.Sprintf("%v: use one of its names, or issue a certificate for this one", name), true
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && invalid.Cert != nil:
-		if err := inTime(invalid.Cert); err != nil {
-			return "of its node, " + err.Error(), false
+		if err := checkValidity(invalid.Cert); err != nil {
+			return "on that node, " + err.Error(), false
 		}
 	}
 	return "", false

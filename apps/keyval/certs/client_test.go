@@ -19,7 +19,7 @@ func TestForClientGoesByTheClock(t *testing.T) {
 			t.Error(err)
 		}
 		time.Sleep(2 * day)
-		if _, err := ForClient(f); err == nil || !strings.Contains(err.Error(), "the certificate ended on 2000-01-0") {
+		if _, err := ForClient(f); err == nil || !strings.Contains(err.Error(), "the certificate expired on 2000-01-0") {
 			t.Errorf("a certificate of before: got %v", err)
 		}
 	})

@@ -1,4 +1,4 @@
-// Package certs is where a node's certificates come from: a small certificate
-// authority for people who have none, and the TLS settings that follow the files
-// which hold them. It knows nothing of the rest of keyval.
+// Package certs provides a node's certificates: a small certificate authority (CA) for users who
+// have none, and TLS configurations that reload when their files change. It does not depend on the
+// rest of keyval.
 package certs

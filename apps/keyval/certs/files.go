@@ -11,14 +11,14 @@ import (
 	"strings"
 )
 
-// Files are where a node finds its certificates, all in PEM.
+// Files are the paths of a node's PEM files.
 type Files struct {
-	CA   string // the authorities that nodes must have their certificates from
-	Cert string // this node's certificate, and those between it and the CA
+	CA   string // the CAs that issue node certificates
+	Cert string // this node's certificate, followed by any intermediates
 	Key  string // its private key
 }
 
-// contents is what Files hold. It can be compared.
+// contents holds the data of Files. It is comparable.
 type contents struct{ ca, cert, key string }
 
 func read(f Files) (contents, error) {
@@ -39,13 +39,13 @@ func read(f Files) (contents, error) {
 	return c, nil
 }
 
-// keyPair is a node's certificate with its key. Errors name the file of f that is wrong.
+// keyPair parses the certificate and its key. Errors name the faulty file in f.
 func (c contents) keyPair(f Files) (tls.Certificate, error) {
-	cert, err := tidy(c.cert)
+	cert, err := normalizePEM(c.cert)
 	if err != nil {
 		return tls.Certificate{}, fmt.Errorf("%s: %w", f.Cert, err)
 	}
-	key, err := tidy(c.key)
+	key, err := normalizePEM(c.key)
 	if err != nil {
 		return tls.Certificate{}, fmt.Errorf("%s: %w", f.Key, err)
 	}
@@ -56,20 +56,20 @@ func (c contents) keyPair(f Files) (tls.Certificate, error) {
 	return pair, err
 }
 
-// ReadPEM reads a file as crypto/tls and crypto/x509 read it whole.
+// ReadPEM reads a PEM file and normalizes it, so that crypto/tls and crypto/x509 skip no block.
 func ReadPEM(name string) ([]byte, error) {
 	b, err := os.ReadFile(name)
 	if err != nil {
 		return nil, err
 	}
-	if b, err = tidy(string(b)); err != nil {
+	if b, err = normalizePEM(string(b)); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return b, nil
 }
 
-// tidy is a file as crypto/tls reads it whole.
-func tidy(file string) ([]byte, error) {
+// normalizePEM re-encodes a PEM file so that crypto/tls skips no block.
+func normalizePEM(file string) ([]byte, error) {
 	all, err := blocks(file)
 	if err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func tidy(file string) ([]byte, error) {
 	var b bytes.Buffer
 	for _, block := range all {
 		if isEncrypted(block) {
-			return nil, errors.New("the key is encrypted, and keyval does not ask for its passphrase: decrypt it with openssl pkey -in KEY -out NEW, and have nobody else read that")
+			return nil, errors.New("the key is encrypted, and keyval does not ask for its passphrase: decrypt it with openssl pkey -in KEY -out NEW, and keep the result private")
 		}
 		if err := pem.Encode(&b, block); err != nil {
 			return nil, err
@@ -86,8 +86,8 @@ func tidy(file string) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// authorities are the certificates in a CA file. One that cannot be read is an
-// error: without it, some peers would be refused for no reason that shows.
+// authorities parses a CA file. An unreadable certificate is an error, since skipping it would
+// reject some peers for no visible reason.
 func authorities(file string) ([]*x509.Certificate, error) {
 	found, err := blocks(file)
 	if err != nil {
@@ -96,13 +96,13 @@ func authorities(file string) ([]*x509.Certificate, error) {
 	all := make([]*x509.Certificate, len(found))
 	for i, block := range found {
 		if block.Type != "CERTIFICATE" {
-			return nil, fmt.Errorf("it holds a %s, want certificates alone", block.Type)
+			return nil, fmt.Errorf("it holds a %s, want only certificates", block.Type)
 		}
 		if all[i], err = x509.ParseCertificate(block.Bytes); err != nil {
 			return nil, err
 		}
 		if !all[i].IsCA {
-			return nil, fmt.Errorf("the certificate of %s is not one of an authority", all[i].Subject)
+			return nil, fmt.Errorf("the certificate of %s is not a CA certificate", all[i].Subject)
 		}
 	}
 	return all, nil
@@ -116,7 +116,7 @@ func poolOf(all ...*x509.Certificate) *x509.CertPool {
 	return pool
 }
 
-// chainOf is a certificate with those that stand behind it in its file.
+// chainOf returns a certificate followed by the others in its file.
 func chainOf(pair tls.Certificate) ([]*x509.Certificate, error) {
 	chain := []*x509.Certificate{pair.Leaf}
 	for _, der := range pair.Certificate[1:] {
@@ -131,16 +131,15 @@ func chainOf(pair tls.Certificate) ([]*x509.Certificate, error) {
 
 const pemBegin = "-----BEGIN "
 
-// blocks are all that a file holds in PEM. encoding/pem skips what it cannot read, so that
-// of several certificates some would be missing and nobody would know. A byte-order mark
-// does no harm here, nor does a line break that is missing between two files that were put
-// together; whatever else is wrong is an error.
+// blocks returns all PEM blocks of a file. encoding/pem silently skips what it cannot parse, which
+// would drop certificates unnoticed. blocks tolerates a byte-order mark and a missing line break
+// between concatenated files; anything else is an error.
 func blocks(file string) (all []*pem.Block, err error) {
 	switch {
 	case strings.HasPrefix(file, "\xff\xfe"), strings.HasPrefix(file, "\xfe\xff"):
 		return nil, errors.New("it is in UTF-16, as PowerShell writes it: save it in UTF-8")
 	case strings.HasPrefix(file, "\x30\x82"):
-		return nil, errors.New("it is in DER: make PEM of it with openssl x509 -inform der, or openssl pkey -inform der")
+		return nil, errors.New("it is in DER: convert it to PEM with openssl x509 -inform der, or openssl pkey -inform der")
 	}
 	file = strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(file)
 	parts := strings.Split(file, pemBegin)
@@ -148,18 +147,18 @@ func blocks(file string) (all []*pem.Block, err error) {
 	for _, part := range parts[1:] {
 		block, _ := pem.Decode([]byte(pemBegin + part))
 		if block == nil {
-			return nil, fmt.Errorf("what begins in line %d is damaged or cut short", line)
+			return nil, fmt.Errorf("the block at line %d is damaged or truncated", line)
 		}
 		all = append(all, block)
 		line += strings.Count(part, "\n")
 	}
 	if len(all) == 0 {
-		return nil, errors.New("it holds nothing in PEM")
+		return nil, errors.New("it holds no PEM data")
 	}
 	return all, nil
 }
 
-// isEncrypted says whether a private key needs a passphrase, in either form of PEM.
+// isEncrypted reports whether a private key needs a passphrase, in either form of PEM.
 func isEncrypted(b *pem.Block) bool {
 	return b.Type == "ENCRYPTED PRIVATE KEY" || strings.Contains(b.Headers["Proc-Type"], "ENCRYPTED")
 }

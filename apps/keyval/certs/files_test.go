@@ -10,7 +10,7 @@ import (
 	"unicode/utf16"
 )
 
-// Of a bundle of authorities, none may be missing because of how the file was saved.
+// The way a CA bundle was saved must not cause any certificate to be skipped.
 func TestBundlesAreReadWhole(t *testing.T) {
 	var certs []string
 	for range 3 {
@@ -29,10 +29,10 @@ func TestBundlesAreReadWhole(t *testing.T) {
 		"with line ends of old Macs": {strings.ReplaceAll(whole, "\n", "\r"), ""},
 		"with comments":              {"# ours\n" + strings.Join(certs, "# theirs\n"), ""},
 		"damaged in the middle":      {damaged, second},
-		"cut short":                  {whole[:len(whole)-40], "damaged or cut short"},
+		"cut short":                  {whole[:len(whole)-40], "damaged or truncated"},
 		"in UTF-16":                  {inUTF16(whole), "UTF-16"},
 		"in DER":                     {"\x30\x82\x01", "DER"},
-		"empty":                      {"", "nothing in PEM"},
+		"empty":                      {"", "no PEM data"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := authorities(tt.bundle)
@@ -69,8 +69,8 @@ func TestKeyPairsAsTheyAreSaved(t *testing.T) {
 		},
 		"an encrypted key":             {cert, encrypted, f.Key + ": the key is encrypted"},
 		"an encrypted key of old":      {cert, older, f.Key + ": the key is encrypted"},
-		"a key that was cut short":     {cert, key[:len(key)-20], f.Key + ": what begins in line 1 is damaged"},
-		"a certificate that is no PEM": {"hello", key, f.Cert + ": it holds nothing in PEM"},
+		"a key that was cut short":     {cert, key[:len(key)-20], f.Key + ": the block at line 1 is damaged"},
+		"a certificate that is no PEM": {"hello", key, f.Cert + ": it holds no PEM data"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			pair, err := contents{cert: tt.cert, key: tt.key}.keyPair(f)

@@ -15,94 +15,93 @@ import (
 	"time"
 )
 
-// HTTPSFiles are where a node finds what it serves HTTPS with, all in PEM.
+// HTTPSFiles are the PEM files and TLS options of a node's HTTP port.
 type HTTPSFiles struct {
-	Cert string // the node's certificate, and those between it and its authority, which may be the last
+	Cert string // the node's certificate, followed by any intermediates and optionally the CA
 	Key  string // its private key
 
-	// Clients are the authorities that clients must have a certificate from. Empty lets
-	// everybody in.
+	// Clients holds the CAs for client certificates. If it is empty, all clients are admitted.
 	Clients string
 
-	// Nodes are the files of Raft, if it has any. Nodes show each other the certificate there.
+	// Nodes are Raft's files, if any. Nodes present that certificate to each other.
 	Nodes Files
 
-	// AnyHost has nodes be known by their authority alone, wherever they are.
+	// AnyHost verifies only the issuer of a node's certificate, not its host name.
 	AnyHost bool
 
-	// SharedAuthority lets clients have certificates from the authority of Nodes, too. Then none
-	// proves that it is a node's.
+	// SharedAuthority allows client certificates from the CA of Nodes. A certificate then no longer
+	// proves that its holder is a node.
 	SharedAuthority bool
 
-	// MinVersion is the least version of TLS that clients may have; 0 is 1.2.
+	// MinVersion is the minimum TLS version for clients; 0 means 1.2.
 	MinVersion uint16
 
-	// CipherSuites are the names of those that they may have with TLS 1.2, with commas between:
-	// see [ParseSuites]. Empty is what Go takes for safe.
+	// CipherSuites is a comma-separated list of the suites allowed with TLS 1.2; see [ParseSuites].
+	// If it is empty, Go's defaults apply.
 	CipherSuites string
 }
 
-// HTTPS follows the certificates that a node serves HTTPS with, as [Source] does for Raft.
+// HTTPS provides and reloads the certificates of a node's HTTP port, as [Source] does for Raft.
 type HTTPS struct {
 	files  HTTPSFiles
 	suites []uint16
 	host   string
-	// unverified says that nodes are not checked at all.
+	// unverified disables all verification of nodes.
 	unverified bool
 	current    atomic.Pointer[httpsSettings]
-	follower   follower[httpsContents]
+	reloader   reloader[httpsContents]
 }
 
 type httpsContents struct {
-	own   contents // whose authorities are those of clients
+	own   contents // its ca holds the client CAs
 	nodes contents
 }
 
 type httpsSettings struct {
 	serve, dial *tls.Config
 	trust       trust
-	nodes       verdicts
+	nodes       verifyCache
 }
 
-// OpenHTTPS reads f and watches it until Close. Host is where clients and other nodes reach
-// this one. A nil logger discards what changes.
+// OpenHTTPS reads f and watches it until Close. host is where clients and other nodes reach this
+// one. A nil log discards messages.
 func OpenHTTPS(f HTTPSFiles, host string, log *slog.Logger) (*HTTPS, error) {
 	suites, err := ParseSuites(f.CipherSuites)
 	if err != nil {
 		return nil, err
 	}
 	h := &HTTPS{files: f, suites: suites, host: host}
-	h.follower = follower[httpsContents]{
-		cert: f.Cert, whose: "the certificate for HTTPS", refuse: "no client talks to this node",
+	h.reloader = reloader[httpsContents]{
+		cert: f.Cert, whose: "the certificate for HTTPS", refuse: "clients will reject this node",
 		read: h.read, use: h.use, log: log,
 	}
-	if err := h.follower.start(); err != nil {
+	if err := h.reloader.start(); err != nil {
 		return nil, err
 	}
 	return h, nil
 }
 
-// Close ends the watch. The settings stay valid.
+// Close stops watching the files. The configurations stay valid.
 func (h *HTTPS) Close() error {
 	if !h.unverified {
-		h.follower.close()
+		h.reloader.close()
 	}
 	return nil
 }
 
-// Refresh is that of [Source].
-func (h *HTTPS) Refresh(ctx context.Context) error { return h.follower.refresh(ctx) }
+// Refresh is like [Source.Refresh].
+func (h *HTTPS) Refresh(ctx context.Context) error { return h.reloader.refresh(ctx) }
 
-// Server returns the settings for those who connect. Its GetConfigForClient returns those of
-// the moment.
+// Server returns the server's TLS configuration. Its GetConfigForClient always returns the current
+// one.
 func (h *HTTPS) Server() *tls.Config {
 	conf := h.current.Load().serve.Clone()
 	conf.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return h.current.Load().serve, nil }
 	return conf
 }
 
-// Client returns the settings of the moment for a connection to another node. Its
-// certificate must have one of these names.
+// Client returns the current TLS configuration for dialing another node, whose certificate must
+// match one of the names.
 func (h *HTTPS) Client(name string, others ...string) *tls.Config {
 	conf := h.current.Load().dial.Clone()
 	conf.ServerName = name
@@ -157,7 +156,7 @@ func (h *HTTPS) use(c httpsContents) (*x509.Certificate, error) {
 			return nil, err
 		}
 	} else if trust.clients != nil && verify(chain, poolOf(trust.clients...), x509.ExtKeyUsageClientAuth) != nil {
-		return nil, fmt.Errorf("%s: the other nodes would not let this one in: without -raft-cert, it must be from an authority in %s and for clients, too", h.files.Cert, h.files.Clients)
+		return nil, fmt.Errorf("%s: the other nodes would reject this one: without -raft-cert, it must be from a CA in %s and valid for clients too", h.files.Cert, h.files.Clients)
 	}
 	h.current.Store(&httpsSettings{
 		serve: serving(pair, trust, h.files.MinVersion, h.suites), trust: trust,
@@ -169,18 +168,18 @@ func (h *HTTPS) use(c httpsContents) (*x509.Certificate, error) {
 	return pair.Leaf, nil
 }
 
-func serving(pair tls.Certificate, t trust, least uint16, suites []uint16) *tls.Config {
+func serving(pair tls.Certificate, t trust, minVersion uint16, suites []uint16) *tls.Config {
 	conf := &tls.Config{
-		MinVersion:   max(tls.VersionTLS12, least),
+		MinVersion:   max(tls.VersionTLS12, minVersion),
 		CipherSuites: suites,
 		Certificates: []tls.Certificate{pair},
 		NextProtos:   []string{"h2", "http/1.1"},
 	}
 	if t.clients != nil {
-		// Whoever shows none is told so in HTTP, which explains more than TLS can.
+		// A client without a certificate gets an HTTP error, which explains more than a TLS alert.
 		conf.ClientAuth = tls.VerifyClientCertIfGiven
 		conf.ClientCAs = poolOf(append(t.nodes[:len(t.nodes):len(t.nodes)], t.clients...)...)
-		// A resumed session would bring back a certificate of before.
+		// A resumed session would bring back an old certificate.
 		conf.SessionTicketsDisabled = true
 	} else if t.nodes != nil {
 		// Nodes prove who they are, and clients may have certificates of their own.
@@ -189,10 +188,10 @@ func serving(pair tls.Certificate, t trust, least uint16, suites []uint16) *tls.
 	return conf
 }
 
-// trust is who vouches for nodes, and who for clients. Nil is nobody.
+// trust holds the CAs for nodes and for clients. A nil list trusts none.
 type trust struct {
 	nodes, clients []*x509.Certificate
-	shared         bool // by some authority
+	shared         bool // a CA is trusted for both
 }
 
 func (h *HTTPS) trust(c httpsContents) (t trust, err error) {
@@ -212,18 +211,18 @@ func (h *HTTPS) trust(c httpsContents) (t trust, err error) {
 			continue
 		}
 		if t.shared = true; !h.files.SharedAuthority {
-			return t, fmt.Errorf("%s has the authority of Raft's certificates, %s, too: each client could pass for a node; give clients an authority of their own, such as one of keyval cert init",
+			return t, fmt.Errorf("%s also contains Raft's CA, %s: any client could pose as a node; give clients their own CA, for example from keyval cert init",
 				h.files.Clients, ca.Subject)
 		}
 	}
 	return t, nil
 }
 
-// check sees that clients and nodes will take this node's certificate. It returns the
-// authorities that nodes check each other against: the first set that knows this one's, since
-// the others have theirs from the same. Nil is the system's.
+// check verifies that clients and nodes will accept this node's certificate. It returns the roots
+// for verifying other nodes: the first set that verifies this one, since all nodes use the same CA.
+// Nil means the system's roots.
 func (h *HTTPS) check(chain []*x509.Certificate, t trust) (roots *x509.CertPool, err error) {
-	if err := inTime(chain[0]); err != nil {
+	if err := checkValidity(chain[0]); err != nil {
 		return nil, err
 	}
 	if h.host != "" {
@@ -246,7 +245,7 @@ func (h *HTTPS) check(chain []*x509.Certificate, t trust) (roots *x509.CertPool,
 		}
 	}
 	if errors.As(err, new(x509.UnknownAuthorityError)) {
-		return nil, errors.New("other nodes could not check it: it is not from the authority in -raft-ca or -http-ca, nor from one that the system trusts; put the certificate of its authority behind it in the same file")
+		return nil, errors.New("other nodes could not verify it: it is not from the CA in -raft-ca or -http-ca, nor from one that the system trusts; append its CA's certificate to the same file")
 	}
 	if invalid := (x509.CertificateInvalidError{}); errors.As(err, &invalid) && invalid.Reason == x509.IncompatibleUsage {
 		return nil, errors.New("it must be for servers (extended key usage serverAuth)")
@@ -254,30 +253,30 @@ func (h *HTTPS) check(chain []*x509.Certificate, t trust) (roots *x509.CertPool,
 	return nil, err
 }
 
-// isSelfSigned says whether a certificate that is no authority's vouches for itself.
+// isSelfSigned reports whether c is signed by its own key, even if it is not a CA.
 func isSelfSigned(c *x509.Certificate) bool {
 	return c.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature) == nil
 }
 
-// verdicts are certificates of nodes that were found right, since a node sends many requests. A
-// connection that was resumed shows its certificate again, so all are checked each time.
-type verdicts struct {
-	mu    sync.Mutex
-	right map[[sha256.Size]byte]struct{}
+// verifyCache caches verified node certificates, since a node sends many requests. A resumed
+// connection presents its old certificate again, so the certificate is checked for every request.
+type verifyCache struct {
+	mu       sync.Mutex
+	verified map[[sha256.Size]byte]struct{}
 
 	issuers map[[sha256.Size]byte]*x509.Certificate
 }
 
-// maxVerdicts bounds how many are remembered: more than there are nodes.
-const maxVerdicts = 1000
+// maxCached limits the cache. It is larger than any cluster.
+const maxCached = 1000
 
-// TellsNodes says whether a certificate proves that it is a node's.
+// TellsNodes reports whether certificates distinguish nodes from clients.
 func (h *HTTPS) TellsNodes() bool { return h.current.Load().tellsNodes() }
 
 func (s *httpsSettings) tellsNodes() bool { return s.trust.nodes != nil && !s.trust.shared }
 
-// Node returns the certificate of the node that has connected. It is nil for who is none: only
-// where Raft has certificates, of an authority of their own, can nodes be told from others.
+// Node returns the peer's certificate if the peer is a node, and nil otherwise. Nodes can be told
+// from clients only if Raft uses certificates from a separate CA.
 func (h *HTTPS) Node(state *tls.ConnectionState) *x509.Certificate {
 	s := h.current.Load()
 	if !s.tellsNodes() || state == nil || len(state.PeerCertificates) == 0 {
@@ -290,21 +289,21 @@ func (h *HTTPS) Node(state *tls.ConnectionState) *x509.Certificate {
 	sum := sha256.Sum256(cert.Raw)
 	s.nodes.mu.Lock()
 	defer s.nodes.mu.Unlock()
-	if _, known := s.nodes.right[sum]; known {
+	if _, known := s.nodes.verified[sum]; known {
 		return cert
 	}
 	if verify(state.PeerCertificates, poolOf(s.trust.nodes...), x509.ExtKeyUsageServerAuth) != nil {
 		return nil
 	}
-	if s.nodes.right == nil || len(s.nodes.right) >= maxVerdicts {
-		s.nodes.right = map[[sha256.Size]byte]struct{}{}
+	if s.nodes.verified == nil || len(s.nodes.verified) >= maxCached {
+		s.nodes.verified = map[[sha256.Size]byte]struct{}{}
 	}
-	s.nodes.right[sum] = struct{}{}
+	s.nodes.verified[sum] = struct{}{}
 	return cert
 }
 
-// Issuer returns the authority of nodes that has signed leaf itself, or nil. It checks nothing else, not
-// even whether leaf has expired.
+// Issuer returns the node CA that directly signed leaf, or nil. It checks nothing else, not even
+// whether leaf has expired.
 func (h *HTTPS) Issuer(leaf *x509.Certificate) *x509.Certificate {
 	s, sum := h.current.Load(), sha256.Sum256(leaf.Raw)
 	s.nodes.mu.Lock()
@@ -313,7 +312,7 @@ func (h *HTTPS) Issuer(leaf *x509.Certificate) *x509.Certificate {
 	if issuer != nil {
 		return issuer
 	}
-	// A cross-signed certificate has the key of an authority, and another fingerprint.
+	// A cross-signed certificate has the same key as a CA, but a different fingerprint.
 	at := slices.IndexFunc(s.trust.nodes, func(a *x509.Certificate) bool {
 		return leaf.CheckSignatureFrom(a) == nil && a.CheckSignatureFrom(a) == nil
 	})
@@ -322,14 +321,14 @@ func (h *HTTPS) Issuer(leaf *x509.Certificate) *x509.Certificate {
 	}
 	s.nodes.mu.Lock()
 	defer s.nodes.mu.Unlock()
-	if s.nodes.issuers == nil || len(s.nodes.issuers) >= maxVerdicts {
+	if s.nodes.issuers == nil || len(s.nodes.issuers) >= maxCached {
 		s.nodes.issuers = map[[sha256.Size]byte]*x509.Certificate{}
 	}
 	s.nodes.issuers[sum] = s.trust.nodes[at]
 	return s.trust.nodes[at]
 }
 
-// EndedNode is [HTTPS.Node] for a certificate that was right until it ended.
+// EndedNode is like [HTTPS.Node], for a certificate that was valid but has expired.
 func (h *HTTPS) EndedNode(state *tls.ConnectionState) *x509.Certificate {
 	s := h.current.Load()
 	if !s.tellsNodes() || state == nil || len(state.PeerCertificates) == 0 {
@@ -342,7 +341,7 @@ func (h *HTTPS) EndedNode(state *tls.ConnectionState) *x509.Certificate {
 	return cert
 }
 
-// User is the common name in the certificate of a client, if there is an authority for clients.
+// User returns the common name in a client's certificate, if a client CA is configured.
 func (h *HTTPS) User(state *tls.ConnectionState) (name string, ok bool) {
 	s := h.current.Load()
 	if s.trust.clients == nil || state == nil || len(state.VerifiedChains) == 0 || h.Node(state) != nil {
@@ -354,8 +353,8 @@ func (h *HTTPS) User(state *tls.ConnectionState) (name string, ok bool) {
 	})
 }
 
-// ParseSuites returns the cipher suites whose names stand in list, with commas between. Those that
-// are not secure any more are left out. An empty list is nil.
+// ParseSuites parses a comma-separated list of cipher suites, and drops the insecure ones. It
+// returns nil for an empty list.
 func ParseSuites(list string) (ids []uint16, err error) {
 	if list == "" {
 		return nil, nil
@@ -366,7 +365,7 @@ func ParseSuites(list string) (ids []uint16, err error) {
 		if i := slices.IndexFunc(secure, named); i >= 0 {
 			ids = append(ids, secure[i].ID)
 		} else if !slices.ContainsFunc(tls.InsecureCipherSuites(), named) {
-			return nil, fmt.Errorf("there is no cipher suite %q: take names such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", name)
+			return nil, fmt.Errorf("there is no cipher suite %q: use names such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", name)
 		}
 	}
 	if ids == nil {

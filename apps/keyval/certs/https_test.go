@@ -41,14 +41,14 @@ func TestOpenHTTPSRefusesWhatOthersWould(t *testing.T) {
 		{"Raft's, and clients of another authority", HTTPSFiles{Cert: raft.Cert, Key: raft.Key, Clients: web.CA, Nodes: raft}, "node.example", ""},
 		{"with its authority behind it", HTTPSFiles{Cert: whole, Key: web.Key}, "node.example", ""},
 		{"of the authority of clients", HTTPSFiles{Cert: web.Cert, Key: web.Key, Clients: web.CA}, "node.example", ""},
-		{"of an authority that nobody knows", HTTPSFiles{Cert: web.Cert, Key: web.Key}, "node.example", "put the certificate of its authority behind it"},
+		{"of an authority that nobody knows", HTTPSFiles{Cert: web.Cert, Key: web.Key}, "node.example", "append its CA's certificate"},
 		{"another host", HTTPSFiles{Cert: raft.Cert, Key: raft.Key, Nodes: raft}, "10.0.0.1", "does not name 10.0.0.1"},
-		{"ended", HTTPSFiles{Cert: ended.Cert, Key: ended.Key, Nodes: raft}, "node.example", "the certificate ended on"},
+		{"ended", HTTPSFiles{Cert: ended.Cert, Key: ended.Key, Nodes: raft}, "node.example", "the certificate expired on"},
 		{"another's key", HTTPSFiles{Cert: raft.Cert, Key: web.Key, Nodes: raft}, "node.example", "private key does not match"},
 		{"a key that is encrypted", HTTPSFiles{Cert: raft.Cert, Key: encrypted, Nodes: raft}, "node.example", "decrypt it with openssl pkey"},
 		{"a client's", HTTPSFiles{Cert: client.Cert, Key: client.Key, Nodes: raft}, "", "it must be for servers"},
-		{"clients that could be nodes", HTTPSFiles{Cert: raft.Cert, Key: raft.Key, Clients: raft.CA, Nodes: raft}, "node.example", "could pass for a node"},
-		{"one that others would not let in", HTTPSFiles{Cert: whole, Key: web.Key, Clients: raft.CA}, "node.example", "the other nodes would not let this one in"},
+		{"clients that could be nodes", HTTPSFiles{Cert: raft.Cert, Key: raft.Key, Clients: raft.CA, Nodes: raft}, "node.example", "could pose as a node"},
+		{"one that others would not let in", HTTPSFiles{Cert: whole, Key: web.Key, Clients: raft.CA}, "node.example", "the other nodes would reject this one"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			h, err := OpenHTTPS(tt.f, tt.host, nil)
@@ -67,7 +67,7 @@ func TestOpenHTTPSRefusesWhatOthersWould(t *testing.T) {
 	}
 }
 
-// A node that was found by its name may have a certificate for that alone.
+// A node that was found by name may have a certificate for that name only.
 func TestHTTPSByOtherNames(t *testing.T) {
 	f := issue(t, newAuthority(t), "node", day, "node.example")
 	h, err := OpenHTTPS(HTTPSFiles{Cert: f.Cert, Key: f.Key, Nodes: f}, "", nil)

@@ -8,29 +8,29 @@ import (
 	"time"
 )
 
-// checkEvery is how often the files are read again, and so how long new ones wait.
+// checkEvery is how often the files are polled for changes.
 const checkEvery = time.Second
 
-// follower takes over files that change while a node runs, for connections that begin from
-// then on. Files that cannot be used are logged, and those before stay in use.
-type follower[C comparable] struct {
+// reloader applies changed files to new connections while a node runs. If the new files are
+// unusable, it logs an error and keeps the previous ones.
+type reloader[C comparable] struct {
 	cert   string // the file of the node's certificate
-	whose  string // in the log: whose certificate that is
-	refuse string // and who takes it no more once it has ended
+	whose  string // describes the certificate in the expiry warning
+	refuse string // describes the effect of its expiry
 	read   func() (C, error)
-	// use makes settings of what the files hold, and has them used. Nothing changes with
-	// an error.
+	// use builds and installs the TLS configuration for the files' contents. On error it changes
+	// nothing.
 	use func(C) (*x509.Certificate, error)
 	log *slog.Logger
 
 	stop    context.CancelFunc
 	running sync.WaitGroup
-	asked   chan chan struct{} // by refresh
+	asked   chan chan struct{} // requests from refresh
 
-	// What follows belongs to the goroutine that watches.
+	// These fields belong to the watch goroutine.
 	own                  *x509.Certificate
 	inUse, seen, refused state[C]
-	reminded             time.Time
+	warnedAt             time.Time
 }
 
 // state is what the files held at one moment, or why they could not be read.
@@ -39,8 +39,8 @@ type state[C comparable] struct {
 	err      string
 }
 
-// start uses the files, and watches them until close.
-func (f *follower[C]) start() error {
+// start loads the files, and watches them until close.
+func (f *reloader[C]) start() error {
 	if f.log == nil {
 		f.log = slog.New(slog.DiscardHandler)
 	}
@@ -52,19 +52,19 @@ func (f *follower[C]) start() error {
 	if err != nil {
 		return err
 	}
-	f.took(state[C]{contents: found}, own)
+	f.markInUse(state[C]{contents: found}, own)
 	ctx, stop := context.WithCancel(context.Background())
 	f.stop, f.asked = stop, make(chan chan struct{})
 	f.running.Go(func() { f.watch(ctx) })
 	return nil
 }
 
-func (f *follower[C]) close() {
+func (f *reloader[C]) close() {
 	f.stop()
 	f.running.Wait()
 }
 
-func (f *follower[C]) watch(ctx context.Context) {
+func (f *reloader[C]) watch(ctx context.Context) {
 	tick := time.NewTicker(checkEvery)
 	defer tick.Stop()
 	for {
@@ -76,13 +76,13 @@ func (f *follower[C]) watch(ctx context.Context) {
 			close(done)
 		case <-tick.C:
 			f.check()
-			f.remind()
+			f.warnExpiry()
 		}
 	}
 }
 
-// refresh returns once the files are in use as they are now, or ctx ends.
-func (f *follower[C]) refresh(ctx context.Context) error {
+// refresh returns once the current files are in use, or ctx is done.
+func (f *reloader[C]) refresh(ctx context.Context) error {
 	done := make(chan struct{})
 	select {
 	case f.asked <- done:
@@ -93,10 +93,9 @@ func (f *follower[C]) refresh(ctx context.Context) error {
 	return nil
 }
 
-// check takes over files that have changed. They are often seen half-written, or
-// the certificate before the key, so only what stayed the same since the check
-// before is complained of.
-func (f *follower[C]) check() {
+// check reloads files that have changed. It often sees them half-written, or the new certificate
+// with the old key, so it logs an error only if nothing has changed since the previous check.
+func (f *reloader[C]) check() {
 	var found state[C]
 	var err error
 	if found.contents, err = f.read(); err != nil {
@@ -113,27 +112,27 @@ func (f *follower[C]) check() {
 		own, err = f.use(found.contents)
 	}
 	if err == nil {
-		f.took(found, own)
+		f.markInUse(found, own)
 		f.log.Info("new certificates are in use for new connections", "cert", f.cert, "expires", own.NotAfter)
 		return
 	}
 	if settled && found != f.refused {
 		f.refused = found
-		f.log.Error("new certificates cannot be used; those before stay in use", "error", err)
+		f.log.Error("new certificates cannot be used; keeping the previous ones", "error", err)
 	}
 }
 
-func (f *follower[C]) took(found state[C], own *x509.Certificate) {
-	f.inUse, f.own, f.reminded = found, own, time.Time{}
+func (f *reloader[C]) markInUse(found state[C], own *x509.Certificate) {
+	f.inUse, f.own, f.warnedAt = found, own, time.Time{}
 }
 
 // remind warns once a day in the last tenth of the certificate's life.
-func (f *follower[C]) remind() {
+func (f *reloader[C]) warnExpiry() {
 	now := time.Now()
 	left := f.own.NotAfter.Sub(now)
-	if left > f.own.NotAfter.Sub(f.own.NotBefore)/10 || now.Sub(f.reminded) < 24*time.Hour {
+	if left > f.own.NotAfter.Sub(f.own.NotBefore)/10 || now.Sub(f.warnedAt) < 24*time.Hour {
 		return
 	}
-	f.reminded = now
-	f.log.Warn(f.whose+" expires soon; from then on "+f.refuse, "cert", f.cert, "expires", f.own.NotAfter)
+	f.warnedAt = now
+	f.log.Warn(f.whose+" expires soon; after that, "+f.refuse, "cert", f.cert, "expires", f.own.NotAfter)
 }

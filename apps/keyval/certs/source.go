@@ -11,35 +11,35 @@ import (
 	"time"
 )
 
-// Source follows the certificates that a node's Raft has. Files that change are taken over
-// while it runs, for connections that begin from then on; files that no peer would accept
-// are logged, and those before stay in use.
+// Source provides the certificates for a node's Raft connections. It applies changed files to new
+// connections while the node runs. If peers would reject the new files, it logs an error and keeps
+// the previous ones.
 type Source struct {
 	files    Files
 	verify   Verify
 	host     string
 	refuse   Refuser
 	current  atomic.Pointer[tls.Config]
-	follower follower[contents]
+	reloader reloader[contents]
 }
 
-// Options are what a Source can do without.
+// Options are the optional settings of a Source.
 type Options struct {
-	// Verify is VerifyName if it is empty.
+	// Verify defaults to VerifyName.
 	Verify Verify
 
-	// Host is where peers dial this node. A certificate that does not name it is
-	// refused, where peers would do so. Empty checks nothing.
+	// Host is where peers dial this node. A certificate that does not match it is rejected if peers
+	// would reject it. If Host is empty, nothing is checked.
 	Host string
 
-	// Refuse keeps out some whose certificates are right. Nil lets in all.
+	// Refuse can reject peers whose certificates are valid. Nil admits all of them.
 	Refuse Refuser
 
-	// Logger receives what changes, and what is wrong with it. Nil discards it.
+	// Logger receives reloads and their errors. Nil discards them.
 	Logger *slog.Logger
 }
 
-// A Refuser says why a peer is not let in whose certificate is right, or nothing.
+// A Refuser returns an error to reject a peer whose certificate is valid, or nil to admit it.
 type Refuser interface {
 	Refuse(cert *x509.Certificate) error
 }
@@ -50,28 +50,28 @@ func Open(f Files, o Options) (*Source, error) {
 	if s.verify == "" {
 		s.verify = VerifyName
 	}
-	s.follower = follower[contents]{
-		cert: f.Cert, whose: "this node's certificate", refuse: "no peer talks to it",
+	s.reloader = reloader[contents]{
+		cert: f.Cert, whose: "this node's certificate", refuse: "peers will reject it",
 		read: func() (contents, error) { return read(f) }, use: s.use, log: o.Logger,
 	}
-	if err := s.follower.start(); err != nil {
+	if err := s.reloader.start(); err != nil {
 		return nil, err
 	}
-	s.follower.log.Info("Raft's connections are encrypted", "cert", f.Cert, "expires", s.current.Load().Certificates[0].Leaf.NotAfter, "verify", s.verify)
+	s.reloader.log.Info("Raft's connections are encrypted", "cert", f.Cert, "expires", s.current.Load().Certificates[0].Leaf.NotAfter, "verify", s.verify)
 	return s, nil
 }
 
-// Close ends the watch. The settings stay valid.
+// Close stops watching the files. The configuration stays valid.
 func (s *Source) Close() error {
-	s.follower.close()
+	s.reloader.close()
 	return nil
 }
 
-// Refresh does not wait for the next look at the files. It returns when they are in use, if they can be.
-func (s *Source) Refresh(ctx context.Context) error { return s.follower.refresh(ctx) }
+// Refresh checks the files now. It returns once they are in use, if they are usable.
+func (s *Source) Refresh(ctx context.Context) error { return s.reloader.refresh(ctx) }
 
-// TLS returns the settings for both ends of a node's connections. Its
-// GetConfigForClient returns those of the moment.
+// TLS returns the configuration for both ends of a node's connections. Its GetConfigForClient
+// always returns the current one.
 func (s *Source) TLS() *tls.Config {
 	conf := s.current.Load().Clone()
 	conf.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return s.current.Load(), nil }
@@ -89,22 +89,21 @@ func (s *Source) use(c contents) (*x509.Certificate, error) {
 	return own, err
 }
 
-// Verify says what a node checks of a peer that it dials, beside that its
-// certificate is from the CA. Of a peer that calls, no more than that is checked:
-// all that is known of it is what it says itself.
+// Verify selects what a node checks when it dials a peer, besides that the certificate is from the
+// CA. For incoming connections only the CA is checked, since there is no expected name.
 type Verify string
 
 const (
-	// VerifyName asks for a certificate that names the host which was dialled, in
-	// its subject alternative names, as HTTPS does.
+	// VerifyName requires the dialed host among the certificate's subject alternative names, as
+	// HTTPS does.
 	VerifyName Verify = "name"
 
-	// VerifyCA takes any certificate of the CA.
+	// VerifyCA accepts any certificate from the CA.
 	VerifyCA Verify = "ca"
 )
 
-// settings are the TLS settings that c makes, for both ends of a connection, and
-// this node's certificate. What peers would refuse is an error here.
+// settings builds the TLS configuration for both ends of a connection from c, and also returns this
+// node's certificate. It fails if peers would reject that certificate.
 func (s *Source) settings(c contents) (*tls.Config, *x509.Certificate, error) {
 	trusted, err := authorities(c.ca)
 	if err != nil {
@@ -124,14 +123,14 @@ func (s *Source) settings(c contents) (*tls.Config, *x509.Certificate, error) {
 		RootCAs:      pool,
 		ClientCAs:    pool,
 		ClientAuth:   tls.RequireAndVerifyClientCert,
-		// A resumed session would bring back a certificate of before.
+		// A resumed session would bring back an old certificate.
 		SessionTicketsDisabled: true,
-		// Shown even to a peer that does not ask for one of this CA, which can then
-		// say what is wrong with it.
+		// Present the certificate even if the peer asks for another CA, so that the peer can report
+		// what is wrong with it.
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil },
 	}
-	// A node's certificate is for servers, too. One that is for clients alone, and was issued
-	// by the same authority, lets nobody pass for a node.
+	// A node's certificate must also be valid for servers, so that a client-only certificate from
+	// the same CA cannot pose as a node.
 	conf.VerifyConnection = func(state tls.ConnectionState) error {
 		if err := verify(state.PeerCertificates, pool, x509.ExtKeyUsageServerAuth); err != nil || s.refuse == nil {
 			return err
@@ -142,13 +141,13 @@ func (s *Source) settings(c contents) (*tls.Config, *x509.Certificate, error) {
 	return conf, pair.Leaf, nil
 }
 
-// checkOwn sees that peers will take this node's certificate.
+// checkOwn verifies that peers will accept this node's certificate.
 func (s *Source) checkOwn(pair tls.Certificate, pool *x509.CertPool) error {
 	chain, err := chainOf(pair)
 	if err != nil {
 		return err
 	}
-	if err := inTime(pair.Leaf); err != nil {
+	if err := checkValidity(pair.Leaf); err != nil {
 		return err
 	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
@@ -165,13 +164,13 @@ func (s *Source) checkOwn(pair tls.Certificate, pool *x509.CertPool) error {
 	}
 	if s.verify == VerifyName && s.host != "" {
 		if err := pair.Leaf.VerifyHostname(s.host); err != nil {
-			return fmt.Errorf("it does not name %s, where peers dial this node: issue one that does, or have every node check the authority alone with -raft-verify=ca (%w)", s.host, err)
+			return fmt.Errorf("it does not name %s, where peers dial this node: issue one that does, or check only the CA with -raft-verify=ca on every node (%w)", s.host, err)
 		}
 	}
 	return nil
 }
 
-// verify checks that the first of chain is from an authority in pool and is for a usage.
+// verify checks that chain[0] is issued by a CA in pool and valid for usage.
 func verify(chain []*x509.Certificate, pool *x509.CertPool, usage x509.ExtKeyUsage) error {
 	return verifyAt(chain, pool, usage, time.Now())
 }
@@ -180,10 +179,10 @@ func verifyAt(chain []*x509.Certificate, pool *x509.CertPool, usage x509.ExtKeyU
 	if len(chain) == 0 {
 		return errors.New("the peer has no certificate")
 	}
-	between := x509.NewCertPool()
+	intermediates := x509.NewCertPool()
 	for _, cert := range chain[1:] {
-		between.AddCert(cert)
+		intermediates.AddCert(cert)
 	}
-	_, err := chain[0].Verify(x509.VerifyOptions{Roots: pool, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{usage}, CurrentTime: at})
+	_, err := chain[0].Verify(x509.VerifyOptions{Roots: pool, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{usage}, CurrentTime: at})
 	return err
 }

@@ -46,7 +46,7 @@ func TestOpenRefusesWhatPeersWould(t *testing.T) {
 		{"expired", expired, Options{}, "expired"},
 		{"another's key", mixed, Options{}, "private key does not match"},
 		{"a key for an authority", garbage, Options{}, "holds a PRIVATE KEY"},
-		{"a node for an authority", leaf, Options{}, "not one of an authority"},
+		{"a node for an authority", leaf, Options{}, "not a CA certificate"},
 		{"a file that is not there", missing, Options{}, "no such file"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -63,8 +63,8 @@ func TestOpenRefusesWhatPeersWould(t *testing.T) {
 	}
 }
 
-// talk has a node with the settings of one call another, at host, and returns what
-// each end says to it.
+// talk makes a node with one configuration dial another at host, and returns the result at each
+// end.
 func talk(from, to *tls.Config, host string) (dialer, acceptor error) {
 	if now, err := from.GetConfigForClient(nil); err == nil {
 		from = now.Clone()
@@ -73,8 +73,8 @@ func talk(from, to *tls.Config, host string) (dialer, acceptor error) {
 	return talkAs(from, to)
 }
 
-// wholeReads takes all that the other end of a pipe writes at once. Else that would still be
-// writing when this end has seen enough, and wants to say so.
+// wholeReads consumes everything that the other end of a pipe writes at once. Otherwise that end
+// would still be writing when this one wants to respond.
 type wholeReads struct {
 	net.Conn
 	in *bufio.Reader
@@ -82,7 +82,7 @@ type wholeReads struct {
 
 func (r wholeReads) Read(p []byte) (int, error) { return r.in.Read(p) }
 
-// talkAs has one end call the other.
+// talkAs makes one end dial the other.
 func talkAs(from, to *tls.Config) (dialer, acceptor error) {
 	a, b := net.Pipe()
 	answered := make(chan error)
@@ -147,9 +147,8 @@ func TestWhoIsTalkedTo(t *testing.T) {
 	}
 }
 
-// TestFilesThatChange renews a node's certificate and then the authority, as one
-// does it: the files one after the other, one of them half-written, while the
-// others go on as before.
+// TestFilesThatChange renews a node's certificate and then the CA as an operator would: one file
+// after another, one of them half-written, while the other nodes keep running.
 func TestFilesThatChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir, next := newAuthority(t), newAuthority(t)

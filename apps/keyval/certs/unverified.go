@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// Unverified returns the settings of a node that makes its own certificate, and takes any that
-// others show, for both ends of Raft's connections. What is sent is encrypted, and nobody has to
-// prove who they are: whoever can get between two nodes can read and change everything.
+// Unverified returns a TLS configuration for both ends of Raft's connections that uses a
+// self-signed certificate and accepts any peer. Traffic is encrypted but not authenticated: an
+// attacker between two nodes can read and change everything.
 func Unverified(hosts ...string) (*tls.Config, error) {
 	pair, err := selfSigned(hosts)
 	return &tls.Config{
@@ -23,7 +23,7 @@ func Unverified(hosts ...string) (*tls.Config, error) {
 	}, err
 }
 
-// UnverifiedHTTPS is [OpenHTTPS] for such a node. It lets in every client.
+// UnverifiedHTTPS is [OpenHTTPS] for such a node. It admits every client.
 func UnverifiedHTTPS(hosts ...string) (*HTTPS, error) {
 	pair, err := selfSigned(hosts)
 	if err != nil {
@@ -37,13 +37,13 @@ func UnverifiedHTTPS(hosts ...string) (*HTTPS, error) {
 	return h, nil
 }
 
-// selfSigned makes a certificate for hosts, which names nobody else as its authority.
+// selfSigned creates a self-signed certificate for hosts.
 func selfSigned(hosts []string) (tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	const years = 10 // a node makes another at each start
+	const years = 10 // a node creates a new one at each start
 	now := time.Now()
 	template := &x509.Certificate{
 		Subject:   pkix.Name{CommonName: "keyval node, not verified"},

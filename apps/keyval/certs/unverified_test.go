@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Nodes that check nobody talk to each other, and clients to them if they check nobody either.
+// Nodes that verify no peers can talk to each other, and to clients that skip verification too.
 func TestUnverified(t *testing.T) {
 	a, errA := Unverified("a.example")
 	b, errB := Unverified("b.example", "::1")
@@ -41,7 +41,7 @@ func TestUnverified(t *testing.T) {
 	}
 }
 
-// With one authority for both, clients are let in, and none passes for a node.
+// With one CA for both, clients are admitted, but none can pose as a node.
 func TestSharedAuthority(t *testing.T) {
 	dir := newAuthority(t)
 	f := issue(t, dir, "node", day, "node.example")

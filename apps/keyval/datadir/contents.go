@@ -19,25 +19,25 @@ const (
 	encryptedName = "encrypted"
 	tempSuffix    = ".tmp"
 
-	// originalLog is where the program that keyval grew out of kept its log.
+	// originalLog is the log file of the program that keyval grew out of.
 	originalLog = "raft.db"
 
 	// etcdMember is where etcd keeps its log and its database.
 	etcdMember = "member"
 )
 
-// Marked says whether dir is a node's data directory.
+// Marked reports whether dir is a node's data directory.
 func Marked(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, markerName))
 	return err == nil
 }
 
-// SecurityDir is where the node at dir keeps its certificates, if its cluster made them. It need not
-// exist.
+// SecurityDir returns the directory for the cluster-issued certificates of the node in dir. It may
+// not exist.
 func SecurityDir(dir string) string { return filepath.Join(dir, securityName) }
 
-// checkContents refuses a directory that has no marker and holds what keyval
-// does not put there before the marker.
+// checkContents rejects a directory that has no marker but contains files that keyval does not
+// create before the marker.
 func (d *Dir) checkContents() error {
 	marked, err := d.listContents()
 	if marked {
@@ -46,19 +46,19 @@ func (d *Dir) checkContents() error {
 	return err
 }
 
-// checkNew is checkContents for a directory whose marker was not found by its
-// name. One that is listed nevertheless, such as a link to a file system that is
-// not mounted, is a marker that cannot be read.
+// checkNew is checkContents for a directory whose marker could not be opened. If the marker is
+// listed anyway, for example as a link into an unmounted file system, it is unreadable.
 func (d *Dir) checkNew() error {
 	marked, err := d.listContents()
 	if marked {
-		return fmt.Errorf("%s is there and cannot be read, and says whose directory this is: restore it, or join again with an empty directory",
+		return fmt.Errorf("%s exists but cannot be read, and it identifies this directory's node: restore it, or join again with an empty directory",
 			d.file(markerName))
 	}
 	return err
 }
 
-// listContents says whether a marker is listed, and what else is wrong.
+// listContents reports whether the directory lists a marker, and returns an error for foreign
+// files.
 func (d *Dir) listContents() (marked bool, err error) {
 	entries, err := os.ReadDir(d.path)
 	if err != nil {
@@ -69,8 +69,8 @@ func (d *Dir) listContents() (marked bool, err error) {
 		switch e.Name() {
 		case markerName:
 			marked = true
-		case lockName, markerName + tempSuffix: // of a start that was cut short
-		case "lost+found": // of a file system's root
+		case lockName, markerName + tempSuffix: // left by an interrupted start
+		case "lost+found": // at the root of a file system
 		case originalLog:
 			err = fmt.Errorf("%s holds data of the original keyval (%s), which this one does not read: "+
 				"use another directory and copy the keys over with GET and POST", d.path, originalLog)
@@ -81,24 +81,24 @@ func (d *Dir) listContents() (marked bool, err error) {
 		}
 	}
 	if foreign != "" && err == nil && holdsEtcd(d.file(etcdMember)) {
-		err = fmt.Errorf("%s holds the data of an etcd (%s), which keyval does not read there: "+
-			"use another directory, and bring the keys over with keyval import -from-etcd", d.path, etcdMember)
+		err = fmt.Errorf("%s holds etcd's data (%s), which keyval cannot use in place: "+
+			"use another directory, and copy the keys with keyval import -from-etcd", d.path, etcdMember)
 	}
 	if foreign != "" && err == nil {
-		err = fmt.Errorf("%s is not keyval's: it has no %s and holds %s: use an empty or a new directory",
+		err = fmt.Errorf("%s is not a keyval data directory: it has no %s and holds %s: use an empty or a new directory",
 			d.path, markerName, foreign)
 	}
 	return marked, err
 }
 
-// holdsEtcd says whether an etcd has written to member.
+// holdsEtcd reports whether member contains etcd's data.
 func holdsEtcd(member string) bool {
 	_, wal := os.Stat(filepath.Join(member, "wal"))
 	_, snap := os.Stat(filepath.Join(member, "snap"))
 	return wal == nil || snap == nil
 }
 
-// anyFile says whether any of dirs holds anything.
+// anyFile reports whether any of dirs holds anything.
 func anyFile(dirs ...string) (bool, error) {
 	for _, dir := range dirs {
 		entries, err := os.ReadDir(dir)
@@ -112,11 +112,11 @@ func anyFile(dirs ...string) (bool, error) {
 	return false, nil
 }
 
-// Encrypted says for what the node at dir had certificates when it last ran, as [Dir.SetEncrypted]
-// noted it. It is nothing for what is no directory, or for one that an older release wrote.
+// Encrypted returns the ports that used certificates when the node in dir last ran, as recorded by
+// [Dir.SetEncrypted]. It returns nil if dir is not a directory or was written by an older release.
 func Encrypted(dir string) ([]string, error) {
 	if info, err := os.Stat(dir); err == nil && !info.IsDir() {
-		return nil, nil // whoever opens it says so
+		return nil, nil // Open reports this
 	}
 	b, err := os.ReadFile(filepath.Join(dir, encryptedName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -125,8 +125,9 @@ func Encrypted(dir string) ([]string, error) {
 	return strings.Fields(string(b)), err
 }
 
-// SetEncrypted notes for what the node has certificates, each a word, so that it does not go on in
-// plain text by mistake. This is not in the marker, which older releases could not read then.
+// SetEncrypted records the ports that use certificates, one word each, so that the node does not
+// fall back to plaintext by mistake. The list is kept outside the marker, which older releases must
+// still be able to read.
 func (d *Dir) SetEncrypted(what ...string) error {
 	before, err := Encrypted(d.path)
 	text := strings.Join(what, "\n")

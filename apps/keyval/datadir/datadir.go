@@ -15,19 +15,18 @@ import (
 )
 
 var (
-	// ErrClosed is what a change of the marker answers after Close.
+	// ErrClosed is returned for a change of the marker after Close.
 	ErrClosed = errors.New("the data directory is closed")
 
-	// ErrReadOnly is what it answers when the directory was opened for reading.
+	// ErrReadOnly is returned for a change to a directory that was opened for reading.
 	ErrReadOnly = errors.New("the data directory is open for reading only")
 )
 
-// Dir is a data directory that this process holds. Its methods may be called
-// from several goroutines; those that change the marker return once the change
-// is durable.
+// Dir is a data directory that this process has locked. It is safe for concurrent use. Methods that
+// change the marker return once the change is durable.
 type Dir struct {
 	path     string
-	made     traces
+	made     createdFiles
 	readOnly bool
 
 	mu     sync.Mutex
@@ -35,32 +34,30 @@ type Dir struct {
 	marker Marker
 }
 
-// Path is the directory's absolute path.
+// Path returns the directory's absolute path.
 func (d *Dir) Path() string { return d.path }
 
-// LogDir is the log store's own directory, the one that the marker names. It
-// exists.
+// LogDir returns the log store's directory, as named in the marker. It exists.
 func (d *Dir) LogDir() string { return d.file(d.Marker().logDir()) }
 
-// ShadowDir is where a log store that is tried beside the one in use may keep
-// its files. Nothing that the node needs is there; it need not exist.
+// ShadowDir returns the directory for the shadow log store. It holds nothing that the node needs,
+// and may not exist.
 func (d *Dir) ShadowDir() string { return d.file(shadowName) }
 
-// SnapshotsDir is where the snapshots are. It need not exist.
+// SnapshotsDir returns the directory of the snapshots. It may not exist.
 func (d *Dir) SnapshotsDir() string { return d.file(snapshotsName) }
 
-// SnapshotBase is what raft.NewFileSnapshotStore takes as its base.
+// SnapshotBase returns the base directory for raft.NewFileSnapshotStore.
 func (d *Dir) SnapshotBase() string { return d.path }
 
-// Marker says whose the directory is.
+// Marker returns the directory's current marker.
 func (d *Dir) Marker() Marker {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.marker
 }
 
-// SetCluster notes the cluster that the node belongs to. A member of one
-// cluster is made one of another by Recover alone.
+// SetCluster records the node's cluster. Only Recover can move a member to another cluster.
 func (d *Dir) SetCluster(id string) error {
 	return d.change(func(m *Marker) error {
 		if m.Member && m.ClusterID != id {
@@ -72,8 +69,8 @@ func (d *Dir) SetCluster(id string) error {
 	})
 }
 
-// Recover makes the directory that of the only member of a new cluster, which its
-// snapshots must already be of.
+// Recover records that the node is the only member of a new cluster. Its snapshots must already
+// belong to that cluster.
 func (d *Dir) Recover(clusterID string) error {
 	return d.change(func(m *Marker) error {
 		m.ClusterID, m.Member, m.Joining = clusterID, true, false
@@ -81,8 +78,7 @@ func (d *Dir) Recover(clusterID string) error {
 	})
 }
 
-// SetMember notes whether the node is a member of its cluster, which must be
-// set.
+// SetMember records whether the node is a member of its cluster, which must be set.
 func (d *Dir) SetMember(member bool) error {
 	return d.change(func(m *Marker) error {
 		if member && m.ClusterID == "" {
@@ -94,7 +90,7 @@ func (d *Dir) SetMember(member bool) error {
 	})
 }
 
-// SetGuard notes how the log store is guarded: on, strict or off.
+// SetGuard records the log store's guard mode: on, strict or off.
 func (d *Dir) SetGuard(guard string) error {
 	return d.change(func(m *Marker) error {
 		if !knownGuard(guard) {
@@ -105,7 +101,7 @@ func (d *Dir) SetGuard(guard string) error {
 	})
 }
 
-// SetSharedSnapshots notes whether snapshots share files, which older releases cannot read.
+// SetSharedSnapshots records whether snapshots share files, which older releases cannot read.
 func (d *Dir) SetSharedSnapshots(shared bool) error {
 	return d.change(func(m *Marker) error {
 		m.SharedSnapshots = shared
@@ -113,10 +109,9 @@ func (d *Dir) SetSharedSnapshots(shared bool) error {
 	})
 }
 
-// Renew makes the directory that of a node that nobody has met and that is about
-// to join a cluster: it draws a new incarnation and is no member. A nodeID other than "" renames the node; the
-// caller has then seen that there is no Raft state, whose votes are the old
-// node's.
+// Renew prepares the directory to join a cluster as a new node: it generates a new incarnation and
+// clears the membership. A non-empty nodeID renames the node; the caller must then have checked
+// that there is no Raft state, whose votes would belong to the old node.
 func (d *Dir) Renew(nodeID string) error {
 	inc, err := newIncarnation()
 	if err != nil {
@@ -134,7 +129,7 @@ func (d *Dir) Renew(nodeID string) error {
 	})
 }
 
-// Close gives the directory back. It is safe to call twice.
+// Close unlocks the directory. It is safe to call twice.
 func (d *Dir) Close() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -169,7 +164,7 @@ func (d *Dir) change(f func(*Marker) error) error {
 	return d.store(m)
 }
 
-// store makes m the marker, in the file and then in memory.
+// store writes m to the marker file, and then updates the copy in memory.
 func (d *Dir) store(m Marker) error {
 	if err := WriteFile(d.file(markerName), encodeMarker(m)); err != nil {
 		return d.explain("cannot write to", err)
@@ -180,7 +175,7 @@ func (d *Dir) store(m Marker) error {
 
 func (d *Dir) file(name string) string { return filepath.Join(d.path, name) }
 
-// explain says what could not be done with the directory, and the usual fix.
+// explain wraps err with the operation that failed and the usual fix.
 func (d *Dir) explain(what string, err error) error {
 	// The operating system's errors repeat the path, which makes the line hard
 	// to read.
@@ -201,7 +196,7 @@ func newIncarnation() (uint64, error) {
 	for {
 		var b [8]byte
 		if _, err := rand.Read(b[:]); err != nil {
-			return 0, fmt.Errorf("draw an incarnation: %w", err)
+			return 0, fmt.Errorf("generate an incarnation: %w", err)
 		}
 		if inc := binary.BigEndian.Uint64(b[:]); inc != 0 {
 			return inc, nil

@@ -114,7 +114,7 @@ func TestConcurrentChanges(t *testing.T) {
 	}
 }
 
-// The file is for operators too: its fields are a promise.
+// Operators read the file too, so its fields are a stable interface.
 func TestMarkerFile(t *testing.T) {
 	d := mustOpen(t, t.TempDir(), node0)
 	b, err := os.ReadFile(filepath.Join(d.Path(), "keyval.json"))

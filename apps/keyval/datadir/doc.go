@@ -1,14 +1,13 @@
-// Package datadir owns a node's data directory: it creates it, locks it against
-// a second process, knows which node it is, and refuses a directory that is not
-// this node's to use.
+// Package datadir manages a node's data directory. It creates the directory, locks it against other
+// processes, records which node owns it, and rejects a directory that this node must not use.
 //
-//	DIR/keyval.json     the marker: whose directory this is
-//	DIR/LOCK            held locked by the process that uses the directory
-//	DIR/log/            the log store's own; DIR/log.2/ and so on once it was migrated
-//	DIR/migration.json  what a migration that is not at its end is making
-//	DIR/snapshots/      made and kept by hashicorp/raft's FileSnapshotStore
+//	DIR/keyval.json     the marker: which node owns this directory
+//	DIR/LOCK            locked by the process that uses the directory
+//	DIR/log/            the log store's files; DIR/log.2/ and so on after a migration
+//	DIR/migration.json  describes an unfinished migration
+//	DIR/snapshots/      managed by hashicorp/raft's FileSnapshotStore
 //	DIR/security/       certificates and keys of a secured cluster's node, see package authority
 //
-// Every error is one line that names the directory and what to do about it.
-// Nodes that keep everything in memory never come here.
+// Every error is one line that names the directory and the fix. In-memory nodes do not use this
+// package.
 package datadir

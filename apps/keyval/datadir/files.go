@@ -10,8 +10,8 @@ import (
 	"slices"
 )
 
-// WriteFile replaces the file name by one that holds b, durably: whenever
-// the machine stops, the file is the old one or the new one, whole. Nobody else may read it.
+// WriteFile replaces the named file with b, atomically and durably: after a crash the file has
+// either its old or its new contents. Only the owner can read it.
 func WriteFile(name string, b []byte) error {
 	temp := name + tempSuffix
 	err := writeSynced(temp, b)
@@ -37,8 +37,8 @@ func writeSynced(name string, b []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// mkdirAllSync is os.MkdirAll that a loss of power does not undo. It returns what
-// it made, from the outermost on, whether it fails or not.
+// mkdirAllSync is a durable os.MkdirAll. It returns the directories that it created, outermost
+// first, even if it fails.
 func mkdirAllSync(dir string) (made []string, err error) {
 	parent := filepath.Dir(dir)
 	if _, err := os.Stat(parent); errors.Is(err, fs.ErrNotExist) && parent != dir {
@@ -55,13 +55,13 @@ func mkdirAllSync(dir string) (made []string, err error) {
 	}
 	err = SyncDir(parent)
 	if errors.Is(err, fs.ErrPermission) {
-		err = nil // a parent that may be written and not read cannot be synced
+		err = nil // a parent that is writable but not readable cannot be synced
 	}
 	return made, err
 }
 
-// SyncDir makes the names in dir durable. Windows has no such call, and keeps
-// them with the journal of the file system.
+// SyncDir makes the entries of dir durable. On Windows, which has no such call, the file system's
+// journal does that.
 func SyncDir(dir string) error {
 	if runtime.GOOS == "windows" {
 		return nil
@@ -73,14 +73,14 @@ func SyncDir(dir string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// syncEvery is how many bytes of a large file may wait for the disk. A file system writes them
-// with the next sync of any file, such as the log's, and whoever waits for that waits for all.
+// syncEvery limits the unsynced bytes of a large file. A file system may flush them with the next
+// sync of any file, such as the log's, which then has to wait for all of them.
 const syncEvery = 4 << 20
 
-// Steady syncs a large file while it is written.
+// Steady syncs a large file periodically while it is written.
 type Steady struct {
-	File   *os.File
-	waited int
+	File     *os.File
+	unsynced int
 }
 
 // Write implements [io.Writer].
@@ -92,17 +92,17 @@ func (s *Steady) Write(b []byte) (int, error) {
 	return n, s.Wrote(n)
 }
 
-// Wrote is told of bytes that came to the file in another way.
+// Wrote accounts for n bytes that were written to the file directly.
 func (s *Steady) Wrote(n int) error {
-	if s.waited += n; s.waited < syncEvery {
+	if s.unsynced += n; s.unsynced < syncEvery {
 		return nil
 	}
-	s.waited = 0
+	s.unsynced = 0
 	return s.File.Sync()
 }
 
-// Empty makes dir, or empties it. The directory itself stays: it may be a link, or where
-// another disk is mounted.
+// Empty creates dir, or removes its contents. It keeps the directory itself, which may be a link or
+// a mount point.
 func Empty(dir string) error {
 	if err := os.Mkdir(dir, 0o700); !errors.Is(err, os.ErrExist) {
 		return err
@@ -112,7 +112,7 @@ func Empty(dir string) error {
 		return err
 	}
 	for _, e := range old {
-		if e.Name() == "lost+found" { // of a file system's root
+		if e.Name() == "lost+found" { // at the root of a file system
 			continue
 		}
 		if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
@@ -122,11 +122,11 @@ func Empty(dir string) error {
 	return nil
 }
 
-// Size is how many bytes the files below dir have, each counted once if it has several
-// names. What is removed meanwhile has none.
+// Size returns the total size of the files below dir. Hard links count once, and files that are
+// removed during the walk are skipped.
 func Size(dir string) (total int64, err error) {
 	if to, err := filepath.EvalSymlinks(dir); err == nil {
-		dir = to // the walk follows no link
+		dir = to // WalkDir does not follow links
 	}
 	seen := make(map[int64][]fs.FileInfo) // by size
 	err = filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error {
@@ -150,10 +150,10 @@ func Size(dir string) (total int64, err error) {
 	return total, err
 }
 
-// leastFree is the room on a disk for the log until a snapshot is made, beside the snapshot
-// itself.
-const leastFree = 256 << 20
+// minFree is the disk space for the log to grow until the next snapshot, not counting that
+// snapshot.
+const minFree = 256 << 20
 
-// Needed is the room that a node should have on its disk, whose snapshots have so many bytes:
-// there are two.
-func Needed(snapshots uint64) uint64 { return leastFree + snapshots/2 }
+// Needed returns the free disk space that a node should have, given the total size of its two
+// snapshots.
+func Needed(snapshots uint64) uint64 { return minFree + snapshots/2 }

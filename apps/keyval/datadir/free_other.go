@@ -2,5 +2,5 @@
 
 package datadir
 
-// Free is not known here.
+// Free returns nil: the free space is unknown on this system.
 func Free(string) *uint64 { return nil }

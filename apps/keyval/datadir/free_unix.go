@@ -4,7 +4,7 @@ package datadir
 
 import "golang.org/x/sys/unix"
 
-// Free is the room that the disk of dir has for this user; nil when it is not known.
+// Free returns the bytes available to this user on the disk that holds dir, or nil if unknown.
 func Free(dir string) *uint64 {
 	var disk unix.Statfs_t
 	if unix.Statfs(dir, &disk) != nil {

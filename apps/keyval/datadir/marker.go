@@ -11,35 +11,35 @@ import (
 	"strconv"
 )
 
-// Format is the newest marker format that this program reads. Whoever adds a
-// field raises it: a program that does not know a field would drop it when it
-// writes the marker again. A marker is written in the oldest format that has
-// what it says, so that an older program goes on to serve the directory.
+// Format is the newest marker format that this program reads. Raise it when adding a field, because
+// a program that does not know the field would drop it when it rewrites the marker. A marker is
+// written in the oldest format that can represent it, so that older programs can still use the
+// directory.
 //
 //   - 1: without log_dir
 //   - 2: with log_dir, once the log was migrated
 //   - 3: with shared_snapshots, while large snapshots share files
 const Format = 3
 
-// ErrNewerFormat says that a newer keyval wrote the directory.
+// ErrNewerFormat means that a newer keyval wrote the directory.
 var ErrNewerFormat = errors.New("written by a newer keyval: upgrade this one")
 
-// A Marker says whose a data directory is.
+// A Marker identifies the node that owns a data directory.
 type Marker struct {
 	ClusterID   string // empty until the node founded or joined a cluster
 	NodeID      string
 	LogStore    string // name of the log store in LogDir
 	LogDir      string // name of the log store's directory in DIR; empty means log
 	Guard       string // how the log store is guarded: on, strict or off
-	Incarnation uint64 // drawn when the directory became this node's; never 0
+	Incarnation uint64 // random, generated when the node took the directory; never 0
 	Member      bool   // the node is, as far as it knows, a member of its cluster
-	Joining     bool   // the node was told to join a cluster and is no member yet
+	Joining     bool   // the node was told to join a cluster and is not a member yet
 
-	// SharedSnapshots says that snapshots may be in the files of others, too.
+	// SharedSnapshots means that a snapshot may share files with others.
 	SharedSnapshots bool
 }
 
-// markerFile is a Marker as it stands in the file.
+// markerFile is the JSON form of a Marker.
 type markerFile struct {
 	Format      int    `json:"format"`
 	ClusterID   string `json:"cluster_id"`
@@ -81,8 +81,8 @@ func encodeMarker(m Marker) []byte {
 	return append(b, '\n')
 }
 
-// decodeMarker is strict: what it does not understand it refuses, because the
-// marker decides whether a directory's votes and log are this node's.
+// decodeMarker rejects anything that it does not understand, because the marker decides whether a
+// directory's votes and log belong to this node.
 func decodeMarker(b []byte) (Marker, error) {
 	var head struct {
 		Format int `json:"format"`
@@ -100,7 +100,7 @@ func decodeMarker(b []byte) (Marker, error) {
 		return Marker{}, err
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return Marker{}, errors.New("there is something after the JSON object")
+		return Marker{}, errors.New("unexpected data after the JSON object")
 	}
 	return f.marker()
 }
@@ -145,7 +145,7 @@ func (f markerFile) marker() (Marker, error) {
 
 func knownGuard(g string) bool { return g == "on" || g == "strict" || g == "off" }
 
-// copyDirName is what a log store's directory is called that a migration made.
+// copyDirName matches the name of a log directory that a migration created.
 var copyDirName = regexp.MustCompile(`^log\.[1-9][0-9]{0,8}$`)
 
 func (m Marker) logDir() string { return cmp.Or(m.LogDir, logName) }

@@ -95,7 +95,7 @@ func TestDecodeMarkerWithLogDir(t *testing.T) {
 	}
 }
 
-// A program that knows format 1 goes on to serve what it can understand.
+// A program that knows only format 1 can still use a directory that needs no more.
 func TestEncodeMarkerInTheOldestFormat(t *testing.T) {
 	m := Marker{NodeID: "n", LogStore: "wal", Guard: "on", Incarnation: 1}
 	if b := string(encodeMarker(m)); !strings.Contains(b, `"format": 1,`) || strings.Contains(b, "log_dir") {

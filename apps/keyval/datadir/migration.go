@@ -13,22 +13,21 @@ import (
 	"strings"
 )
 
-// A log is migrated by making a whole copy in a directory of its own and then
-// having the marker name that one: the rename of the marker is the only moment
-// at which anything changes for the node, and before it and after it the marker
-// names a whole log. migration.json says which copy is being made, for whoever
-// goes on with it; a node that starts meanwhile knows nothing of it.
+// A migration makes a complete copy of the log in a new directory, and then points the marker at
+// it. Renaming the marker is the only change that the node can see, and the marker names a complete
+// log both before and after. migration.json describes the copy in progress so that the migration
+// can resume; a node that starts in the meantime ignores it.
 
 const (
 	migrationName   = "migration.json"
 	migrationFormat = 1
 )
 
-// A Migration is a copy of the log that is being made.
+// A Migration is a copy of the log that is in progress.
 type Migration struct {
 	LogStore string // the name of its log store
-	Arg      string // what that was opened with
-	Resumed  bool   // some of it may be there already
+	Arg      string // the log store's argument
+	Resumed  bool   // part of the copy may already exist
 
 	from Marker // the node, and the log that is copied
 	dir  string // name of the copy's directory in DIR
@@ -44,9 +43,8 @@ type migrationFile struct {
 	ToArg       string `json:"to_arg"`
 }
 
-// BeginMigration returns the copy to make of the log for the log store of that
-// name and settings: the one that was being made, or a new one. A copy of
-// something else is removed.
+// BeginMigration starts a copy of the log for the given log store and argument, or resumes a
+// matching one. An unfinished copy that does not match is removed.
 func (d *Dir) BeginMigration(logStore, arg string) (Migration, error) {
 	if d.readOnly {
 		return Migration{}, ErrReadOnly
@@ -87,13 +85,12 @@ func (m Migration) file() migrationFile {
 	}
 }
 
-// MigrationDir is the copy's own directory. It exists.
+// MigrationDir returns the copy's directory. It exists.
 func (d *Dir) MigrationDir(m Migration) string { return d.file(m.dir) }
 
-// Switch makes the copy, whose store is closed, the node's log. The log that it
-// was made of stays until [Dir.Prune]. When the copy was made by processes of
-// which one was killed, not all that it was seen to hold need be on disk: so it
-// is synced first, whatever the store says of it.
+// Switch makes the copy the node's log. The copy's store must be closed. The old log stays until
+// [Dir.Prune]. If a process was killed while copying, data that was read back may not be on disk
+// yet, so Switch first syncs the copy, whatever the store guarantees.
 func (d *Dir) Switch(m Migration) error {
 	if err := syncTree(d.file(m.dir)); err != nil {
 		return d.explain("cannot sync the copy in", err)
@@ -111,8 +108,7 @@ func (d *Dir) Switch(m Migration) error {
 	return d.forget()
 }
 
-// Unfinished returns the log store that a migration was making a copy for, and
-// whether there is one.
+// Unfinished returns the target log store of an unfinished migration, and whether there is one.
 func (d *Dir) Unfinished() (logStore string, there bool, err error) {
 	known, there, err := d.readMigration()
 	if err != nil || !there || known.To == d.Marker().logDir() {
@@ -121,8 +117,8 @@ func (d *Dir) Unfinished() (logStore string, there bool, err error) {
 	return known.ToStore, true, nil
 }
 
-// OldLogs are the directories of logs that the marker does not name: what was
-// migrated, and what was not migrated to its end.
+// OldLogs returns the log directories that the marker does not name: the sources of finished
+// migrations and the targets of unfinished ones.
 func (d *Dir) OldLogs() ([]string, error) {
 	names, err := d.logDirs()
 	if err != nil {
@@ -135,8 +131,8 @@ func (d *Dir) OldLogs() ([]string, error) {
 	return names, nil
 }
 
-// Prune removes what OldLogs returns, and forgets an unfinished migration. Of a link it
-// removes the link alone: a copy of the directory would lead to the same files.
+// Prune removes what OldLogs returns, and abandons an unfinished migration. It does not follow
+// links, because a copy of the data directory may point to the same files.
 func (d *Dir) Prune() error {
 	if d.readOnly {
 		return ErrReadOnly
@@ -156,7 +152,7 @@ func (d *Dir) Prune() error {
 	return SyncDir(d.path)
 }
 
-// removeLog leaves of a log at most the directory, where another disk is mounted.
+// removeLog removes a log. Only the directory may remain, if it is a mount point.
 func removeLog(dir string) error {
 	if info, err := os.Lstat(dir); err != nil || !info.IsDir() {
 		return errors.Join(err, os.Remove(dir))
@@ -182,13 +178,13 @@ func (d *Dir) readMigration() (f migrationFile, there bool, err error) {
 		return f, false, fmt.Errorf("%s cannot be read: remove it with keyval log migrate -prune %s: %w", name, d.path, err)
 	}
 	if f.Format != migrationFormat || !copyDirName.MatchString(f.To) {
-		return f, false, fmt.Errorf("%s is of format %d, this program knows %d: upgrade it, or remove the copy with keyval log migrate -prune %s",
+		return f, false, fmt.Errorf("%s has format %d, but this program supports %d: upgrade it, or remove the copy with keyval log migrate -prune %s",
 			name, f.Format, migrationFormat, d.path)
 	}
 	return f, true, nil
 }
 
-// Restart gives up what there is of a copy and begins it anew.
+// Restart discards a partial copy and starts a new one.
 func (d *Dir) Restart(m Migration) (Migration, error) {
 	if d.readOnly {
 		return Migration{}, ErrReadOnly
@@ -199,7 +195,7 @@ func (d *Dir) Restart(m Migration) (Migration, error) {
 	return d.BeginMigration(m.LogStore, m.Arg)
 }
 
-// endMigration gives up a copy, unless it is the log that the node has by now.
+// endMigration discards a copy, unless it has become the node's log.
 func (d *Dir) endMigration(f migrationFile) error {
 	if f.To != d.Marker().logDir() {
 		if err := os.RemoveAll(d.file(f.To)); err != nil {
@@ -210,7 +206,7 @@ func (d *Dir) endMigration(f migrationFile) error {
 }
 
 func (d *Dir) forget() error {
-	_ = os.Remove(d.file(migrationName + tempSuffix)) // of a process that was killed; it is never read
+	_ = os.Remove(d.file(migrationName + tempSuffix)) // left by a killed process; never read
 	err := os.Remove(d.file(migrationName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -224,8 +220,8 @@ func (d *Dir) forget() error {
 	return nil
 }
 
-// newLogDir is a name above those of all logs there are: one that is left over
-// from long ago must never be taken for a copy.
+// newLogDir returns a name with a higher number than any existing log, so that an old log is never
+// mistaken for the copy.
 func (d *Dir) newLogDir() (string, error) {
 	names, err := d.logDirs()
 	if err != nil {
@@ -253,9 +249,9 @@ func (d *Dir) logDirs() (names []string, err error) {
 	return names, nil
 }
 
-// syncTree has every file below dir on disk, and their names.
+// syncTree syncs all files and directories below dir.
 func syncTree(dir string) error {
-	dir, err := filepath.EvalSymlinks(dir) // the walk follows no link
+	dir, err := filepath.EvalSymlinks(dir) // WalkDir does not follow links
 	if err != nil {
 		return err
 	}

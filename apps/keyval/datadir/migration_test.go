@@ -97,8 +97,7 @@ func TestMigrationIsTakenUp(t *testing.T) {
 	}
 }
 
-// A copy for another store, of another log or of another node is begun anew,
-// with nothing left of the old one.
+// A copy for another store, of another log or of another node is restarted from scratch.
 func TestMigrationOfSomethingElse(t *testing.T) {
 	begin := func(t *testing.T) *datadir.Dir {
 		d := withLog(t)

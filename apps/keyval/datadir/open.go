@@ -13,31 +13,30 @@ import (
 	"github.com/gofrs/flock"
 )
 
-// Options say which node the directory is opened for.
+// Options describe the node that opens the directory.
 type Options struct {
-	// NodeID is the id that was asked for. Empty takes the marker's, or
-	// DefaultNodeID in a new directory.
+	// NodeID is the requested ID. If it is empty, the marker's is used, or DefaultNodeID in a new
+	// directory.
 	NodeID        string
 	DefaultNodeID string
 
-	// LogStore is the log store that was asked for. Empty takes the marker's, or
-	// DefaultLogStore in a new directory.
+	// LogStore is the requested log store. If it is empty, the marker's is used, or DefaultLogStore
+	// in a new directory.
 	LogStore        string
 	DefaultLogStore string
 
-	// Guard is how the log store of a new directory is guarded; empty means "on". One
-	// that is there keeps its own until SetGuard.
+	// Guard is the guard mode for a new directory; empty means "on". An existing directory keeps
+	// its mode until SetGuard.
 	Guard string
 
-	// HasState says whether the log store and the snapshots of m hold any Raft
-	// state. It is asked, before Open returns, only when another node id or log
-	// store is wanted than the one in the marker and there are files of m's. Nil
-	// takes any such file for state.
+	// HasState reports whether the log store and snapshots of m hold any Raft state. Open calls it
+	// only if the requested node ID or log store differs from the marker's and m has files. If it
+	// is nil, any such file counts as state.
 	HasState func(m Marker, logDir, snapshotBase string) (bool, error)
 }
 
-// Open makes dir the running process's alone, and creates it if need be. Close
-// gives it back, and Discard undoes it. An error leaves dir as it was.
+// Open locks dir for this process, and creates it if necessary. Close unlocks it, and Discard
+// undoes Open. On error, dir is unchanged.
 func Open(dir string, o Options) (*Dir, error) {
 	d, err := at(dir)
 	if err != nil {
@@ -61,8 +60,7 @@ func (d *Dir) open(o Options) error {
 	if err := d.create(); err != nil {
 		return err
 	}
-	// Looked at before the lock file is made, so that nothing is left behind in a
-	// directory that is not ours.
+	// Check before creating the lock file, so that nothing is left in a foreign directory.
 	if err := d.checkContents(); err != nil {
 		return err
 	}
@@ -88,7 +86,7 @@ func (d *Dir) create() error {
 	return nil
 }
 
-// acquire takes the lock, at once or not at all.
+// acquire takes the lock without waiting.
 func (d *Dir) acquire() error {
 	// Some network file systems lock only files that are open for writing.
 	name := d.file(lockName)
@@ -99,7 +97,7 @@ func (d *Dir) acquire() error {
 		return d.explain("cannot lock", err)
 	}
 	if held && !isAt(lock, name) {
-		err, held = lock.Close(), false // the other one has just discarded the directory
+		err, held = lock.Close(), false // another process has just discarded the directory
 	}
 	if !held {
 		return errors.Join(d.inUse(), err)
@@ -109,7 +107,7 @@ func (d *Dir) acquire() error {
 	return nil
 }
 
-// isAt says whether the file of that name is the one that was locked.
+// isAt reports whether name still refers to the locked file.
 func isAt(lock *flock.Flock, name string) bool {
 	locked, err := lock.Stat()
 	if err != nil {
@@ -119,7 +117,7 @@ func isAt(lock *flock.Flock, name string) bool {
 	return err == nil && os.SameFile(locked, there)
 }
 
-// load reads the marker, or writes that of a new directory.
+// load reads the marker, or creates it in a new directory.
 func (d *Dir) load(o Options) error {
 	if err := os.Remove(d.file(markerName + tempSuffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return d.explain("cannot clean up", err)
@@ -127,7 +125,7 @@ func (d *Dir) load(o Options) error {
 	b, err := os.ReadFile(d.file(markerName))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		// The other process may have been a program of another kind.
+		// Check again under the lock: another program may have written here.
 		if err := d.checkNew(); err != nil {
 			return err
 		}
@@ -147,8 +145,8 @@ func (d *Dir) load(o Options) error {
 	return d.hide(d.LogDir(), d.ShadowDir())
 }
 
-// hide lets no other user into dirs, which may have been there before, or be links. One
-// that is somebody else's, such as a volume's, is for its owner to protect.
+// hide denies other users access to dirs, which may be links or have existed before. A directory
+// that another user owns, such as a volume, is left for its owner to protect.
 func (d *Dir) hide(dirs ...string) error {
 	for _, dir := range dirs {
 		info, err := os.Stat(dir)
@@ -178,9 +176,9 @@ func (d *Dir) initialize(o Options) error {
 	return d.store(m)
 }
 
-// adopt takes the directory as the marker b describes it, as far as o lets it.
+// adopt takes over the directory whose marker is b, if o is compatible with it.
 func (d *Dir) adopt(b []byte, o Options) error {
-	m, err := d.understand(b)
+	m, err := d.parseMarker(b)
 	if err != nil {
 		return err
 	}
@@ -196,33 +194,33 @@ func (d *Dir) adopt(b []byte, o Options) error {
 	case err != nil:
 		return fmt.Errorf("%s: %w", d.path, err)
 	case !stateful:
-		return d.become(want)
+		return d.reassign(want)
 	case want.NodeID != m.NodeID:
 		return fmt.Errorf("%s belongs to node %s: start it with -id=%s or without -id, or use an empty directory for %s",
 			d.path, m.NodeID, m.NodeID, want.NodeID)
 	default:
-		return fmt.Errorf("%s was made with -log-store=%s: start without -log-store, or move its log with keyval log migrate -to %s %s",
+		return fmt.Errorf("%s was created with -log-store=%s: start without -log-store, or move its log with keyval log migrate -to %s %s",
 			d.path, m.LogStore, want.LogStore, d.path)
 	}
 }
 
-// understand is the marker that b holds.
-func (d *Dir) understand(b []byte) (Marker, error) {
+// parseMarker decodes b, and adds the file name and the fix to any error.
+func (d *Dir) parseMarker(b []byte) (Marker, error) {
 	m, err := decodeMarker(b)
 	if errors.Is(err, ErrNewerFormat) {
 		return Marker{}, fmt.Errorf("%s: %w", d.file(markerName), err)
 	}
 	if err != nil {
-		return Marker{}, fmt.Errorf("%s cannot be read and says whose directory this is: restore it, or join again with an empty directory: %w",
+		return Marker{}, fmt.Errorf("%s cannot be read, and it identifies this directory's node: restore it, or join again with an empty directory: %w",
 			d.file(markerName), err)
 	}
 	return m, nil
 }
 
-// become makes the directory, which holds no Raft state, that of want.
-func (d *Dir) become(want Marker) error {
+// reassign gives the directory, which holds no Raft state, the marker want.
+func (d *Dir) reassign(want Marker) error {
 	if want.LogStore != d.marker.LogStore {
-		// What an empty store left would confuse the next.
+		// Files left by an empty store would confuse the next one.
 		if err := Empty(d.LogDir()); err != nil {
 			return d.explain("cannot clear the log of", err)
 		}
@@ -236,8 +234,8 @@ func (d *Dir) become(want Marker) error {
 	return d.store(want)
 }
 
-// hasState says whether the directory is bound to its node and log store. A
-// member is, even when its log is gone: it may have voted.
+// hasState reports whether the directory is bound to its node and log store. A member's always is,
+// even if its log is gone, because the node may have voted.
 func (d *Dir) hasState(o Options) (bool, error) {
 	if d.marker.Member {
 		return true, nil
@@ -263,14 +261,14 @@ func (d *Dir) makeDir(name string) error {
 	return nil
 }
 
-// OpenExisting makes dir, which belongs to a node, the running process's alone.
-// Where Open would make something it is an error, and nothing is changed.
+// OpenExisting locks an existing data directory for this process. It fails, and changes nothing,
+// where Open would create something.
 func OpenExisting(dir string) (*Dir, error) {
 	return openExisting(dir, func(d *Dir) error { return d.acquire() })
 }
 
-// OpenForReading is OpenExisting for who changes nothing: others may read the
-// directory meanwhile, and none may use it.
+// OpenForReading is a read-only OpenExisting. Other processes can read the directory at the same
+// time, but no node can use it.
 func OpenForReading(dir string) (*Dir, error) {
 	return openExisting(dir, func(d *Dir) error {
 		d.readOnly = true
@@ -278,8 +276,8 @@ func OpenForReading(dir string) (*Dir, error) {
 	})
 }
 
-// Look is for who only wants to know what is where, also while the node runs. What it sees may
-// change at any time, and there is nothing to close.
+// Look reads the directory's layout without locking it, so it works while the node runs. The result
+// may become stale at any time, and need not be closed.
 func Look(dir string) (*Dir, error) {
 	d, err := at(dir)
 	if err != nil {
@@ -295,14 +293,14 @@ func openExisting(dir string, lock func(*Dir) error) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Before the lock, so that nothing is left behind where no node is.
+	// Check before locking, so that no lock file is left in a directory that is not a node's.
 	if _, err := d.readMarker(); err != nil {
 		return nil, err
 	}
 	if err := lock(d); err != nil {
 		return nil, err
 	}
-	// Once more: the one that had the lock may have changed it.
+	// Read it again: the previous holder of the lock may have changed it.
 	if d.marker, err = d.readMarker(); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
@@ -327,11 +325,11 @@ func (d *Dir) readMarker() (Marker, error) {
 	if err != nil {
 		return Marker{}, d.explain("cannot read", err)
 	}
-	return d.understand(b)
+	return d.parseMarker(b)
 }
 
-// share takes the lock together with other readers. Where there is no lock file,
-// as in a copy that somebody made, nobody can hold it.
+// share takes a shared lock. If there is no lock file, as in a copied directory, no process can
+// hold the lock.
 func (d *Dir) share() error {
 	lock := flock.New(d.file(lockName), flock.SetFlag(os.O_RDONLY))
 	held, err := lock.TryRLock()
@@ -352,19 +350,19 @@ func (d *Dir) inUse() error {
 	return fmt.Errorf("%s is in use by another keyval: stop that one, or use another directory", d.path)
 }
 
-// traces are what Open made and Discard takes away.
-type traces struct {
-	dirs   []string // that were not there, from the outermost on
+// createdFiles records what Open created, so that Discard can remove it.
+type createdFiles struct {
+	dirs   []string // outermost first
 	lock   bool     // the lock file
-	marker bool     // the directory was nobody's; so is whatever is in it now
+	marker bool     // the directory was unclaimed, so everything in it is new
 }
 
-// Discard gives the directory back, and when it was nobody's before Open, also
-// leaves it as Open found it: a start that fails on its first steps must not
-// decide what the next one is. Nothing may use what is in it any more.
+// Discard unlocks the directory. If the directory was unclaimed before Open, Discard also restores
+// it to that state, so that a start that fails early does not constrain the next. Nothing may still
+// be using its contents.
 func (d *Dir) Discard() error {
 	made := d.made
-	d.made = traces{}
+	d.made = createdFiles{}
 	var errs []error
 	remove := func(err error) {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -372,7 +370,7 @@ func (d *Dir) Discard() error {
 		}
 	}
 	if made.marker && d.stillMine() {
-		// The marker goes last: without it the rest would be taken for another program's.
+		// Remove the marker last: without it the rest would look like another program's files.
 		remove(os.RemoveAll(d.LogDir()))
 		remove(os.RemoveAll(d.file(snapshotsName)))
 		remove(os.RemoveAll(d.ShadowDir()))
@@ -380,19 +378,19 @@ func (d *Dir) Discard() error {
 		remove(os.Remove(d.file(markerName)))
 	}
 	if made.lock && isAt(d.lock, d.file(lockName)) {
-		// Before it is unlocked, so that nobody has locked what is removed. Windows
-		// keeps an open file; an empty lock file is no harm there.
+		// Remove the file before unlocking, so that no other process locks a removed file. Windows
+		// cannot remove an open file, but an empty lock file is harmless there.
 		_ = os.Remove(d.file(lockName))
 	}
 	errs = append(errs, d.Close())
 	for _, dir := range slices.Backward(made.dirs) {
-		_ = os.Remove(dir) // fails where others have put something meanwhile
+		_ = os.Remove(dir) // fails if another process has put something there
 	}
 	return errors.Join(errs...)
 }
 
-// stillMine says whether what lies at the path is what this process made there,
-// and nothing that was mounted or put over it since.
+// stillMine reports whether the path still holds what this process created, and nothing has been
+// mounted or moved over it.
 func (d *Dir) stillMine() bool {
 	b, err := os.ReadFile(d.file(markerName))
 	return err == nil && bytes.Equal(b, encodeMarker(d.marker)) && isAt(d.lock, d.file(lockName))

@@ -129,10 +129,10 @@ func TestForeignDirectories(t *testing.T) {
 		{"a start cut short after the lock", []string{"LOCK"}, nil},
 		{"a start cut short within the marker", []string{"LOCK", "keyval.json.tmp"}, nil},
 		{"the original's", []string{"raft.db", "snapshots/1-2-3/state.bin"}, []string{"original keyval", "another directory", "GET and POST"}},
-		{"someone's home", []string{"photos/cat.png"}, []string{"not keyval's", "photos", "empty or a new directory"}},
-		{"an etcd's", []string{"member/wal/0.wal", "member/snap/db"}, []string{"the data of an etcd", "another directory", "keyval import -from-etcd"}},
-		{"something of that name", []string{"member/list.txt"}, []string{"not keyval's", "member"}},
-		{"a log without a marker", []string{"LOCK", "log/raft.db"}, []string{"not keyval's", "log"}},
+		{"someone's home", []string{"photos/cat.png"}, []string{"not a keyval data directory", "photos", "empty or a new directory"}},
+		{"an etcd's", []string{"member/wal/0.wal", "member/snap/db"}, []string{"etcd's data", "another directory", "keyval import -from-etcd"}},
+		{"something of that name", []string{"member/list.txt"}, []string{"not a keyval data directory", "member"}},
+		{"a log without a marker", []string{"LOCK", "log/raft.db"}, []string{"not a keyval data directory", "log"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -185,7 +185,7 @@ func TestAnotherLogStore(t *testing.T) {
 		write(t, d.LogDir(), "raft.db")
 		mustDo(t, d.Close())
 		_, err := datadir.Open(d.Path(), datadir.Options{LogStore: "wal"})
-		wantRefusal(t, err, d.Path(), "was made with -log-store=bolt", "start without -log-store", "keyval log migrate -to wal "+d.Path())
+		wantRefusal(t, err, d.Path(), "was created with -log-store=bolt", "start without -log-store", "keyval log migrate -to wal "+d.Path())
 		if got := listing(t, d.LogDir()); got != "raft.db" {
 			t.Errorf("after the refusal the log directory holds %q", got)
 		}
@@ -196,7 +196,7 @@ func TestAnotherLogStore(t *testing.T) {
 		mustDo(t, d.SetMember(true))
 		mustDo(t, d.Close())
 		_, err := datadir.Open(d.Path(), asWAL)
-		wantRefusal(t, err, "was made with -log-store=bolt")
+		wantRefusal(t, err, "was created with -log-store=bolt")
 	})
 	t.Run("state that cannot be told", func(t *testing.T) {
 		d := mustOpen(t, t.TempDir(), node0)
@@ -324,7 +324,7 @@ func TestDiscardOfAStartCutShort(t *testing.T) {
 	}
 }
 
-// A directory that others have put something into stays.
+// A directory that another process has put something into is kept.
 func TestDiscardLeavesOthersFiles(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "new")
 	d, err := datadir.Open(dir, node0)
@@ -336,7 +336,7 @@ func TestDiscardLeavesOthersFiles(t *testing.T) {
 	}
 }
 
-// What was put over the directory after it was made is not its to take away.
+// Discard does not remove what was put over the directory after it was created.
 func TestDiscardLeavesAnotherDirectoryAtThePath(t *testing.T) {
 	other := mustOpen(t, filepath.Join(t.TempDir(), "other"), node0)
 	write(t, other.LogDir(), "raft.db")
@@ -356,8 +356,7 @@ func TestDiscardLeavesAnotherDirectoryAtThePath(t *testing.T) {
 	}
 }
 
-// A marker that is listed and not found is one that cannot be read: the
-// directory is not new.
+// A marker that is listed but cannot be opened is unreadable: the directory is not new.
 func TestMarkerThatLeadsNowhere(t *testing.T) {
 	d := mustOpen(t, t.TempDir(), node0)
 	write(t, d.LogDir(), "raft.db")

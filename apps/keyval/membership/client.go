@@ -21,19 +21,20 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// Client asks other nodes. Its fields are set before it is used, and it may be used
-// concurrently.
+// Client sends requests to other nodes. Set its fields before the first use; after that it is safe
+// for concurrent use.
 type Client struct {
 	HTTP   *http.Client
 	Log    *slog.Logger
 	Lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
-	Self   []string // HTTP addresses that are this node's own
+	Self   []string // this node's own HTTP addresses
 
-	// Locate asks a node at its Raft address where it serves HTTP. Nil leaves addresses with
-	// [RaftScheme] alone.
+	// Locate asks the node at a Raft address for its HTTP address. If it is nil, addresses with
+	// [RaftScheme] cannot be used.
 	Locate func(ctx context.Context, raftAddr string) (httpAddr string, err error)
 
-	// BeforeTry is called before each round of [Client.Retry], which ends with its error. It may be nil.
+	// BeforeTry is called before each round of [Client.Retry], which returns its error. It may be
+	// nil.
 	BeforeTry func(ctx context.Context) error
 
 	Heartbeat time.Duration // this node's heartbeat timeout
@@ -41,19 +42,19 @@ type Client struct {
 	nodes sync.Map // addresses at which a node has answered
 }
 
-// New returns a client for this machine's network.
+// New returns a client that uses the system's network and resolver.
 func New(log *slog.Logger) *Client {
 	return &Client{HTTP: NewHTTP(nil), Log: log, Lookup: net.DefaultResolver.LookupNetIP}
 }
 
-// NewHTTP returns what nodes ask each other with; nil dials plain TCP. Each question has a
-// connection of its own: at the next one, the name that is asked may lead to another node. One
-// that is kept, and used again before it is idle for long, would go on to lead to the first.
+// NewHTTP returns an HTTP client for requests between nodes. A nil dial uses plain TCP. Every
+// request gets a new connection, because a name may resolve to another node by then, and a reused
+// connection would keep going to the first.
 func NewHTTP(dial func(ctx context.Context, network, addr string) (net.Conn, error)) *http.Client {
 	return &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
 }
 
-// Refusal is an answer that asking again would not change.
+// Refusal is an error response that a retry would not change.
 type Refusal struct {
 	at   string // host:port that answered
 	code string
@@ -63,16 +64,16 @@ type Refusal struct {
 // Error implements error.
 func (r *Refusal) Error() string { return fmt.Sprintf("%s refused the join: %s", r.at, r.why) }
 
-// Why is the reason alone, in the words of the node that refused.
+// Why returns only the reason, as the refusing node gave it.
 func (r *Refusal) Why() string { return r.why }
 
-// WasRemoved says whether err is the cluster's word that this node was removed.
+// WasRemoved reports whether err means that the cluster has removed this node.
 func WasRemoved(err error) bool {
 	var r *Refusal
 	return errors.As(err, &r) && r.code == string(node.RefusedRemoved)
 }
 
-// StrangerError says that something else answers at a join address.
+// StrangerError means that the server at a join address is not a keyval node.
 type StrangerError struct{ at, why string }
 
 // Error implements error.
@@ -80,20 +81,20 @@ func (e *StrangerError) Error() string {
 	return fmt.Sprintf("%s is not a keyval node (%s): check -join", e.at, e.why)
 }
 
-// AskTimeout is for an answer that needs no waiting.
+// AskTimeout limits requests that the other node can answer immediately.
 const AskTimeout = 5 * time.Second
 
 const maxAnswer = 1 << 20
 
-// Status asks the node at an address how it is.
+// Status returns the status of the node at addr.
 func (c *Client) Status(ctx context.Context, addr string) (api.Status, error) {
 	var s api.Status
 	err := c.Call(ctx, AskTimeout, http.MethodGet, addr, "/status", nil, &s)
 	return s, err
 }
 
-// Call does one exchange of JSON. The error is a [Refusal] or a [StrangerError], or one
-// that asking again could change.
+// Call sends one JSON request and decodes the response. An error is a [Refusal], a [StrangerError],
+// or worth retrying.
 func (c *Client) Call(ctx context.Context, timeout time.Duration, method, addr, path string, in, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -139,12 +140,12 @@ func (c *Client) Call(ctx context.Context, timeout time.Duration, method, addr, 
 	return problem(addr, resp, b)
 }
 
-// problem is the error that an answer with an error status stands for.
+// problem converts an error response to an error.
 func problem(addr string, resp *http.Response, body []byte) error {
 	var p api.Problem
 	isProblem := strings.HasPrefix(resp.Header.Get("Content-Type"), api.ProblemType) && json.Unmarshal(body, &p) == nil && p.Code != ""
 	switch {
-	case !isProblem && nobodyBehind(resp.StatusCode):
+	case !isProblem && isGatewayError(resp.StatusCode):
 		return fmt.Errorf("%s answered %s", addr, resp.Status)
 	case !isProblem:
 		return &StrangerError{addr, "it answered " + resp.Status}
@@ -154,18 +155,17 @@ func problem(addr string, resp *http.Response, body []byte) error {
 	return &Refusal{at: addr, code: p.Code, why: p.Detail}
 }
 
-// nobodyBehind says whether a load balancer answers so while no node is up
-// behind it.
-func nobodyBehind(status int) bool {
+// isGatewayError reports whether a load balancer returns this status when no node is up behind it.
+func isGatewayError(status int) bool {
 	return status == http.StatusBadGateway || status == http.StatusServiceUnavailable || status == http.StatusGatewayTimeout
 }
 
-// RaftScheme begins an address at which a node listens for Raft. Where it serves HTTP, it is asked
-// there each time.
+// RaftScheme is the prefix of a Raft address. The node's HTTP address is looked up there for each
+// request.
 const RaftScheme = "raft://"
 
-// httpAddr is where the node at addr serves HTTP. An error is not of the network, even if that is the
-// reason: what is wrong at a Raft address says nothing about HTTP.
+// httpAddr returns the HTTP address of the node at addr. It never returns a network error, even if
+// one was the cause: a failure at a Raft address says nothing about the HTTP port.
 func (c *Client) httpAddr(ctx context.Context, addr string) (string, error) {
 	peer, isRaft := strings.CutPrefix(addr, RaftScheme)
 	if !isRaft {
@@ -179,13 +179,13 @@ func (c *Client) httpAddr(ctx context.Context, addr string) (string, error) {
 		return "", errors.New(address.PlainError(err).Error())
 	}
 	if err := address.CheckReachable(at); err != nil {
-		return "", fmt.Errorf("the node at %s says that it serves HTTP at %q: %w", peer, at, err)
+		return "", fmt.Errorf("the node at %s advertises the HTTP address %q: %w", peer, at, err)
 	}
 	return at, nil
 }
 
-// Resolve has for each name in addrs, which are HOST:PORT, all addresses that it
-// leads to just now, without this node's own. Whoever asks again, resolves again.
+// Resolve expands each HOST:PORT in addrs to its current addresses, without this node's own.
+// Results are not cached.
 func (c *Client) Resolve(ctx context.Context, addrs []string) []string {
 	var all []string
 	for _, addr := range addrs {
@@ -198,9 +198,9 @@ func (c *Client) Resolve(ctx context.Context, addrs []string) []string {
 	return all
 }
 
-// expand is what one address leads to. A name of a single machine, which may have
-// an address of each family, is left to the dialer, which tries both; and so is
-// one that is not found, for a better error.
+// expand resolves one address. The name of a single machine, which may have an IPv4 and an IPv6
+// address, is left to the dialer, which tries both. So is a name that does not resolve, because the
+// dialer's error is clearer.
 func (c *Client) expand(ctx context.Context, addr string) []string {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -233,15 +233,15 @@ func (c *Client) expand(ctx context.Context, addr string) []string {
 	return []string{addr}
 }
 
-// A Report is how the node at an address says that it is.
+// A Report is the status of the node at an address.
 type Report struct {
 	At string
-	// Removed says that it told no more than that this node was removed from its cluster.
+	// Removed means that the only answer was that this node has been removed from its cluster.
 	Removed bool
 	api.Status
 }
 
-// Peek asks all addresses at once, and returns what answers within that time.
+// Peek queries all addresses concurrently, and returns the reports that arrive in time.
 func (c *Client) Peek(ctx context.Context, addrs []string, within time.Duration) (all []Report) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()

@@ -43,7 +43,7 @@ func TestResolve(t *testing.T) {
 	}
 }
 
-// A name is resolved at each try, and all that it leads to is tried.
+// A name is resolved for each attempt, and all its addresses are tried.
 func TestJoinThroughANameThatChanges(t *testing.T) {
 	client := quietClient()
 	lookups := 0

@@ -1,4 +1,4 @@
-// Package membership is what a node and the cluster have to say to each other over HTTP.
-// A [Client] finds the cluster and asks to be admitted, and while the node runs a
-// [Keeper] looks after its place there.
+// Package membership handles a node's membership requests to its cluster over HTTP. A [Client]
+// finds the cluster and asks for admission, and a [Keeper] maintains the membership while the node
+// runs.
 package membership

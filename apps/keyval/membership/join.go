@@ -17,18 +17,18 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// ErrClusterGone says that the cluster which this node was about to join is no
-// more, and that the node is to start over.
+// ErrClusterGone means that the cluster this node was about to join no longer exists, and the node
+// must start over.
 var ErrClusterGone = errors.New("the cluster that this node was about to join is gone")
 
 const (
-	joinTimeout = 90 * time.Second // for an answer that waits until this node has caught up
+	joinTimeout = 90 * time.Second // the response waits until this node has caught up
 	firstPause  = 100 * time.Millisecond
-	longestWait = 5 * time.Second
+	maxPause    = 5 * time.Second
 )
 
-// Find learns which cluster the addresses belong to, as Retry does. One in which nodes
-// have another heartbeat timeout refuses.
+// Find returns the ID of the cluster at addrs, retrying as [Client.Retry] does. It returns a
+// [Refusal] if that cluster uses a different heartbeat timeout.
 func (c *Client) Find(ctx context.Context, addrs []string) (clusterID string, err error) {
 	err = c.Retry(ctx, addrs, func(addr string) error {
 		s, err := c.member(ctx, addr)
@@ -50,15 +50,16 @@ func (c *Client) ClusterID(ctx context.Context, addr string) (string, error) {
 	return s.ClusterID, err
 }
 
-// noProof is why a node cannot join without a certificate where whoever asks must be known.
-const noProof = "it has everybody log in, and this node cannot prove who it is: start it with a certificate as the others have; if they have none, switch the logins off with etcdctl auth disable, and have certificates made with keyval secure"
+// authRequired explains why a node without a certificate cannot join a cluster that requires
+// authentication.
+const authRequired = "it requires authentication, and this node cannot prove who it is: start it with a certificate like the other nodes'; if they have none, disable authentication with etcdctl auth disable, and create certificates with keyval secure"
 
-// member asks a node how it is that has a cluster.
+// member returns the status of a node that belongs to a cluster.
 func (c *Client) member(ctx context.Context, addr string) (api.Status, error) {
 	s, err := c.Status(ctx, addr)
 	var r *Refusal
 	if errors.As(err, &r) && r.code == "unauthorized" {
-		return api.Status{}, &Refusal{at: addr, code: r.code, why: noProof}
+		return api.Status{}, &Refusal{at: addr, code: r.code, why: authRequired}
 	}
 	if err != nil {
 		return api.Status{}, err
@@ -69,20 +70,19 @@ func (c *Client) member(ctx context.Context, addr string) (api.Status, error) {
 	return s, nil
 }
 
-// otherHeartbeat says that a node has another heartbeat timeout than this one. A
-// leader answers reads in the belief that nobody stands for election sooner than it
-// would itself.
+// otherHeartbeat describes a mismatch between the heartbeat timeouts of that node and this one, or
+// returns "". The leader lease assumes that no node starts an election sooner than the leader
+// itself would.
 func (c *Client) otherHeartbeat(s api.Status) string {
 	theirs := time.Duration(s.HeartbeatTimeoutMS) * time.Millisecond
 	if theirs == 0 || theirs == c.Heartbeat.Truncate(time.Millisecond) {
 		return ""
 	}
-	return fmt.Sprintf("%s has -heartbeat-timeout=%v and this node %v: give all nodes the same", s.Node.ID, theirs, c.Heartbeat)
+	return fmt.Sprintf("%s has -heartbeat-timeout=%v and this node %v: use the same value on all nodes", s.Node.ID, theirs, c.Heartbeat)
 }
 
-// badClusterID is what is wrong with an id that another gave as its cluster's,
-// before it is noted for good; empty when nothing is. A node names none only
-// while it starts, and then with a 503.
+// badClusterID validates a cluster ID from another node before it is stored permanently. It returns
+// the problem, or "". A node lacks an ID only while it starts, and then responds with 503.
 func badClusterID(id string) string {
 	switch {
 	case id == "":
@@ -95,8 +95,8 @@ func badClusterID(id string) string {
 	return ""
 }
 
-// Join asks the node at an address once to admit the one that r describes, or to pass
-// that on to the leader. Unless r is an announcement, it returns once that one votes.
+// Join sends one request to addr to admit the node that r describes. A follower forwards it to the
+// leader. Unless r is an announcement, Join returns once the new node votes.
 func (c *Client) Join(ctx context.Context, addr string, r node.JoinRequest) error {
 	timeout := joinTimeout
 	if r.Announce {
@@ -118,22 +118,21 @@ func (c *Client) Join(ctx context.Context, addr string, r node.JoinRequest) erro
 	return err
 }
 
-// JoinVia asks to admit the one that r describes through all that the addresses lead to,
-// as Retry does.
+// JoinVia calls Join on addrs, retrying as [Client.Retry] does.
 func (c *Client) JoinVia(ctx context.Context, addrs []string, r node.JoinRequest) error {
 	return c.Retry(ctx, addrs, func(addr string) error { return c.Join(ctx, addr, r) })
 }
 
-// dropsOfAnotherService is how often in a row an address takes a connection and drops
-// it before it counts as something else than keyval's HTTP. Once may be a node
-// that just ended.
-const dropsOfAnotherService = 3
+// maxDrops is how many connections in a row an address may accept and drop before it is assumed not
+// to be keyval's HTTP port. A single drop may be a node that just stopped.
+const maxDrops = 3
 
-// Retry tries all that the addresses lead to in turn, with growing pauses, until one
-// succeeds, one refuses, all of them are not keyval, the cluster is gone, or ctx ends.
+// Retry calls try for each address that addrs resolve to, with exponential backoff between rounds.
+// It returns when a call succeeds or is refused, no address is a keyval node, the cluster is gone,
+// or ctx is done.
 func (c *Client) Retry(ctx context.Context, addrs []string, try func(addr string) error) error {
 	drops := make(map[string]int)
-	for pause := firstPause; ; pause = min(2*pause, longestWait) {
+	for pause := firstPause; ; pause = min(2*pause, maxPause) {
 		if c.BeforeTry != nil {
 			if err := c.BeforeTry(ctx); err != nil {
 				return err
@@ -141,7 +140,7 @@ func (c *Client) Retry(ctx context.Context, addrs []string, try func(addr string
 		}
 		others, found := 0, c.Resolve(ctx, addrs)
 		if len(found) == 0 {
-			c.Log.Warn("could not join yet, trying again", "via", addrs, "error", "they lead to this node alone")
+			c.Log.Warn("could not join yet, trying again", "via", addrs, "error", "the addresses resolve only to this node")
 		}
 		for _, addr := range found {
 			err := try(addr)
@@ -150,7 +149,7 @@ func (c *Client) Retry(ctx context.Context, addrs []string, try func(addr string
 			}
 			if _, known := c.nodes.Load(addr); known || !dropped(err) {
 				drops[addr] = 0
-			} else if drops[addr]++; drops[addr] >= dropsOfAnotherService {
+			} else if drops[addr]++; drops[addr] >= maxDrops {
 				err = &StrangerError{addr, "it drops HTTP requests; -join takes a node's HTTP address, not its Raft address"}
 			}
 			var r *Refusal
@@ -164,11 +163,11 @@ func (c *Client) Retry(ctx context.Context, addrs []string, try func(addr string
 				}
 			}
 			if ctx.Err() != nil {
-				return ctx.Err() // it was told to stop
+				return ctx.Err() // the node is stopping
 			}
 			c.Log.Warn("could not join yet, trying again", "via", addr, "error", err)
 		}
-		// Full jitter keeps nodes that start together from asking together.
+		// Jitter keeps nodes that start together from retrying in lockstep.
 		wait := pause/2 + rand.N(pause/2+1) //nolint:gosec // spread, not secrecy
 		select {
 		case <-time.After(wait):
@@ -178,7 +177,7 @@ func (c *Client) Retry(ctx context.Context, addrs []string, try func(addr string
 	}
 }
 
-// dropped says whether the other side took the connection and gave no answer.
+// dropped reports whether the peer accepted the connection and closed it without responding.
 func dropped(err error) bool {
 	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, io.EOF)
 }

@@ -19,8 +19,7 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// peer answers what it is asked with the given answers in turn, and then with
-// the last of them.
+// peer serves the given answers in turn, and then repeats the last one.
 func peer(t *testing.T, answers ...http.HandlerFunc) (addr string) {
 	t.Helper()
 	next := make(chan http.HandlerFunc, len(answers))
@@ -83,7 +82,7 @@ func TestClusterIDOfOtherServices(t *testing.T) {
 	}
 }
 
-// What a node or a load balancer answers while nothing is up is asked again.
+// Responses from a node or a load balancer that mean that nothing is up yet are retried.
 func TestClusterIDOfALateNode(t *testing.T) {
 	started := says(200, "application/json", "node0", `{"cluster_id":"c1"}`)
 	starting := says(503, api.ProblemType, "node0", `{"status":503,"code":"starting","detail":"the node is starting"}`)
@@ -102,7 +101,7 @@ func TestClusterIDOfALateNode(t *testing.T) {
 	}
 }
 
-// A node that has answered is one, however often the network breaks its connections.
+// An address that has answered as a node stays one, however often its connections break.
 func TestJoinOverABadNetwork(t *testing.T) {
 	drop := func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
 	answer := says(200, "application/json", "node0", `{"cluster_id":"c1"}`)
@@ -117,12 +116,12 @@ func TestJoinOverABadNetwork(t *testing.T) {
 	}
 }
 
-// A leader trusts that nobody stands for election sooner than it would itself.
+// The leader lease assumes that no node starts an election sooner than the leader would.
 func TestOtherHeartbeatTimeout(t *testing.T) {
 	addr := peer(t, says(200, "application/json", "node0", `{"cluster_id":"c1","heartbeat_timeout_ms":1000,"node":{"id":"node0"}}`))
 	for heartbeat, want := range map[time.Duration]string{
 		time.Second:            "",
-		150 * time.Millisecond: "node0 has -heartbeat-timeout=1s and this node 150ms: give all nodes the same",
+		150 * time.Millisecond: "node0 has -heartbeat-timeout=1s and this node 150ms: use the same value on all nodes",
 	} {
 		client := quietClient()
 		client.Heartbeat = heartbeat

@@ -11,21 +11,20 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// Keeper looks after this node's place in the cluster while it runs: it tells
-// the leader what changed since the last run (an address, the log store), learns
-// how far there is to catch up, and asks the others when it hears nothing, since
-// a removed node is not told.
+// Keeper maintains a running node's membership. It tells the leader what has changed since the last
+// run, such as an address or the log store, and learns how far the node must catch up. If it hears
+// from no leader, it asks the other members, because a removed node is not notified.
 type Keeper struct {
 	Node     *node.Node
 	Client   *Client
-	Addrs    []string      // HTTP addresses of nodes that were named, beside the members'
-	Patience time.Duration // silence after which the others are asked
+	Addrs    []string      // HTTP addresses to try in addition to the members'
+	Patience time.Duration // how long to go without a leader before asking the others
 	Returns  bool          // the node was a member before it started
 }
 
 const keeperInterval = 250 * time.Millisecond
 
-// Run returns when ctx ends or the node was removed.
+// Run returns when ctx is done or the node is removed.
 func (k *Keeper) Run(ctx context.Context) {
 	var asking sync.WaitGroup
 	defer asking.Wait()
@@ -37,7 +36,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	ledAt, caughtUp := time.Now(), false
 	pause := k.Patience
 	var nextAsk time.Time
-	lost := false // it was said that nobody can be found
+	lost := false // the warning that no member answers has been logged
 	tick := time.NewTicker(keeperInterval)
 	defer tick.Stop()
 	for {
@@ -68,8 +67,8 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// locate looks for members at other addresses than the cluster has recorded: if all have
-// moved, there is no leader that could be told. It says once that there are none.
+// locate looks for members at addresses other than the recorded ones: if all have moved, there is
+// no leader to report to. It warns once if it finds none.
 func (k *Keeper) locate(ctx context.Context, lost *bool) {
 	self, found := k.Node.Record(), false
 	for _, r := range k.Client.Peek(ctx, k.addresses(), AskTimeout) {
@@ -80,18 +79,18 @@ func (k *Keeper) locate(ctx context.Context, lost *bool) {
 	}
 	if !found && !*lost && len(k.Node.PeerHTTPAddrs()) > 0 {
 		*lost = true
-		k.Client.Log.Warn("there is no leader, and no other member answers where it was: if all nodes have new addresses, start each with -join and the new HTTP addresses of the others",
+		k.Client.Log.Warn("there is no leader, and no other member answers at its recorded address: if all nodes have new addresses, start each with -join and the new HTTP addresses of the others",
 			"asked", k.addresses())
 	}
 }
 
-// returnWatch is how long a node that came back asks whether it was replaced.
+// returnWatch is how long a restarted node keeps checking whether it was replaced.
 const returnWatch = time.Minute
 
-// askWhetherReplaced finds out whether the cluster was recovered from another
-// member while this one was away, and goes on without it. It asks at once, before
-// members that return together elect a leader of what was given up, and for a
-// while, since the other may be starting too.
+// askWhetherReplaced checks whether the cluster was recovered from another member while this node
+// was down, and now runs without it. It starts immediately, before members that restart together
+// can elect a leader for the abandoned cluster, and keeps trying because the recovered node may
+// also be starting.
 func (k *Keeper) askWhetherReplaced(ctx context.Context) {
 	self := k.Node.Record()
 	self.Announce = true
@@ -110,41 +109,41 @@ func (k *Keeper) askWhetherReplaced(ctx context.Context) {
 	}
 }
 
-// measure learns what the leader has applied, and says whether there is nothing more to
-// learn. Only a leader that has caught up itself knows what was committed.
+// measure fetches the leader's applied index as the catch-up target, and reports whether it is
+// done. Only a leader that has caught up itself knows what is committed.
 func (k *Keeper) measure(ctx context.Context, leader node.Peer) bool {
 	if leader.ID == k.Node.ID() {
-		return k.Node.CaughtUp() // with its first command, unless it leads no more by then
+		return k.Node.CaughtUp() // true after its first command, unless it loses leadership first
 	}
 	if leader.HTTPAddr == "" {
 		return false // its record has not arrived yet
 	}
 	s, err := k.Client.Status(ctx, leader.HTTPAddr)
 	if err != nil {
-		k.Client.Log.Debug("the leader's status is not known", "error", err)
+		k.Client.Log.Debug("cannot get the leader's status", "error", err)
 		return false
 	}
 	if s.ClusterID != k.Node.Record().ClusterID {
-		return false // a node that was there before, and founded another cluster
+		return false // another cluster's node now has that address
 	}
 	if !s.CaughtUp || s.Leader == nil || s.Leader.ID != s.Node.ID {
 		return false
 	}
 	k.Node.MarkCatchUp(s.AppliedIndex)
 	if why := k.Client.otherHeartbeat(s); why != "" {
-		k.Client.Log.Warn("reads of the level leader may miss writes", "reason", why)
+		k.Client.Log.Warn("reads with consistency leader may miss writes", "reason", why)
 	}
 	return true
 }
 
-// ask tells the other members how this node is now, one after the other until
-// one has passed it to the leader.
+// ask announces this node's current record to the other members in turn, until one has passed it to
+// the leader.
 func (k *Keeper) ask(ctx context.Context) {
 	r := k.Node.Record()
 	r.Announce = true
 	addrs := k.Client.Resolve(ctx, k.addresses())
-	if len(addrs) == 0 { // it stopped before the cluster had told it anything
-		k.Client.Log.Warn("this node hears no leader and knows no other node: start it with -join")
+	if len(addrs) == 0 { // the node stopped before it learned of any member
+		k.Client.Log.Warn("this node has no leader and knows no other node: start it with -join")
 	}
 	for _, addr := range addrs {
 		err := k.Client.Join(ctx, addr, r)
@@ -166,15 +165,14 @@ func (k *Keeper) addresses() []string {
 // compareInterval is how often a node compares its state with the other members'.
 const compareInterval = 30 * time.Second
 
-// comparedNode is what comparing needs of a node.
+// comparedNode is the part of a node that CompareStates uses.
 type comparedNode interface {
 	ID() string
 	Cluster() node.Cluster
 	CompareStates(others map[string]map[uint64]uint64)
 }
 
-// CompareStates has n find out whether its state is the other members', until ctx
-// ends.
+// CompareStates periodically compares the state of n with the other members', until ctx is done.
 func CompareStates(ctx context.Context, n comparedNode, c *Client) {
 	tick := time.NewTicker(compareInterval)
 	defer tick.Stop()
@@ -196,7 +194,7 @@ func compareOnce(ctx context.Context, n comparedNode, c *Client) {
 		}
 		var answer api.Checksums
 		if err := c.Call(ctx, AskTimeout, http.MethodGet, m.HTTPAddr, "/checksums", nil, &answer); err != nil {
-			c.Log.Debug("a member's state is not compared", "member", m.ID, "error", err)
+			c.Log.Debug("cannot compare state with a member", "member", m.ID, "error", err)
 			continue
 		}
 		// Another node may have the address by now.

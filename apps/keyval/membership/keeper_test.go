@@ -18,7 +18,7 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// open returns a node that has heard of nobody.
+// open returns a node that knows no other node.
 func open(t *testing.T) *node.Node {
 	t.Helper()
 	_, transport := raft.NewInmemTransport("a")
@@ -38,8 +38,8 @@ func open(t *testing.T) *node.Node {
 	return n
 }
 
-// A node that led for a moment, and lost that before it knew what was committed, has to
-// learn it from the next leader.
+// A node that lost leadership before it knew what was committed must learn that from the next
+// leader.
 func TestBriefLeaderHasNotCaughtUp(t *testing.T) {
 	k := &Keeper{Node: open(t)}
 	if k.measure(t.Context(), node.Peer{ID: k.Node.ID()}) {
@@ -47,8 +47,8 @@ func TestBriefLeaderHasNotCaughtUp(t *testing.T) {
 	}
 }
 
-// A name may lead to another node for a while, as after all have changed their addresses. Who
-// asks it again and again must get to the leader as soon as it leads there.
+// A name may resolve to another node for a while, for example after all addresses have changed.
+// Retries must reach the leader as soon as the name resolves to it.
 func TestNameOfAnotherNode(t *testing.T) {
 	served := func(by string) (addr string) {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -76,7 +76,7 @@ func TestNameOfAnotherNode(t *testing.T) {
 	}
 }
 
-// A node that has nobody to ask says what would help.
+// A node that knows no other node logs what would help.
 func TestNobodyToAsk(t *testing.T) {
 	var said bytes.Buffer
 	k := &Keeper{Node: open(t), Client: New(slog.New(slog.NewTextHandler(&said, nil)))}

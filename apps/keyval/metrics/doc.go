@@ -1,8 +1,7 @@
-// Package metrics has what a node tells Prometheus. Each node has a registry of its own, so
-// that several can live in one process.
+// Package metrics implements a node's Prometheus metrics. Each node has its own registry, so that
+// several can run in one process.
 //
-// What is counted is what the node does in any case: nothing here waits, and a write costs a
-// few atomic additions for the log entry that it shares. All else is looked up when somebody
-// asks. Labels have few values, which no client chooses: names of members, routes, kinds of
-// calls.
+// Instrumentation is cheap: nothing here blocks, and a write costs a few atomic additions per log
+// entry, which it shares with other writes. Everything else is read at scrape time. Labels have low
+// cardinality, and clients cannot choose them: member names, routes and kinds of calls.
 package metrics

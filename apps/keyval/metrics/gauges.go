@@ -14,7 +14,7 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// Source is what the metrics look up when somebody asks for them.
+// Source provides the values that are read at scrape time.
 type Source struct {
 	Node interface {
 		Status() node.Status
@@ -23,19 +23,19 @@ type Source struct {
 		Leases() []node.Lease
 	}
 	Usage   func() *api.Usage
-	Checks  func() []node.Check // beside the node's own
+	Checks  func() []node.Check // in addition to the node's own
 	Version string
 
-	// What follows may be nil.
+	// The following fields may be nil.
 
 	Settings     func() *commandpb.Settings
-	Age          func() (age time.Duration, known bool) // of what the node reads
+	Age          func() (age time.Duration, known bool) // staleness of the node's state
 	Activity     func() httpapi.Activity
 	Certificates func() []api.Certificate
 }
 
-// looked is what there was to see at one moment.
-type looked struct {
+// readings are the values read for one scrape.
+type readings struct {
 	status  node.Status
 	cluster node.Cluster
 	usage   *api.Usage
@@ -48,29 +48,29 @@ type looked struct {
 	activity httpapi.Activity
 }
 
-// gauge is one line of the table below. A nil read means that it is not known now.
+// gauge is one row of gaugeTable. Its read sets nothing if the value is currently unknown.
 type gauge struct {
 	name, help string
 	labels     []string
-	read       func(l *looked, set func(value float64, labels ...string))
+	read       func(l *readings, set func(value float64, labels ...string))
 }
 
-// one is a gauge without labels.
-func one(name, help string, value func(l *looked) float64) gauge {
-	return gauge{name, help, nil, func(l *looked, set func(float64, ...string)) { set(value(l)) }}
+// one returns a gauge without labels.
+func one(name, help string, value func(l *readings) float64) gauge {
+	return gauge{name, help, nil, func(l *readings, set func(float64, ...string)) { set(value(l)) }}
 }
 
-func truth(b bool) float64 {
+func boolValue(b bool) float64 {
 	if b {
 		return 1
 	}
 	return 0
 }
 
-// gaugeTable has all that is looked up. What ends in _total only grows.
+// gaugeTable lists everything that is read at scrape time. Names that end in _total are counters.
 var gaugeTable = slices.Concat(nodeGauges, memberGauges, usageGauges)
 
-// gauges are what is looked up at each scrape.
+// gauges is the collector for gaugeTable.
 type gauges struct {
 	source Source
 	descs  []*prometheus.Desc // as in gaugeTable
@@ -94,7 +94,7 @@ func (g *gauges) Describe(to chan<- *prometheus.Desc) {
 // Collect implements [prometheus.Collector].
 func (g *gauges) Collect(to chan<- prometheus.Metric) {
 	s := &g.source
-	l := &looked{
+	l := &readings{
 		status: s.Node.Status(), cluster: s.Node.Cluster(), usage: s.Usage(), leases: len(s.Node.Leases()),
 		checks: append(s.Node.Ready(), s.Checks()...), now: time.Now(), version: s.Version, source: s,
 	}
@@ -114,39 +114,39 @@ func (g *gauges) Collect(to chan<- prometheus.Metric) {
 
 var nodeGauges = []gauge{
 	{
-		"keyval_node_info", "Always 1. The labels say which node this is, and what it is made of.",
+		"keyval_node_info", "Always 1. The labels identify the node, its version and its backends.",
 		[]string{"node", "cluster", "version", "log_store", "transport"},
-		func(l *looked, set func(float64, ...string)) {
+		func(l *readings, set func(float64, ...string)) {
 			set(1, l.status.Self.ID, l.status.ClusterID, l.version, l.status.LogStore, l.status.Transport)
 		},
 	},
-	one("keyval_leader", "Whether this node leads.", func(l *looked) float64 { return truth(l.status.State == "leader") }),
-	one("keyval_has_leader", "Whether this node knows who leads. Without a leader nobody can write.",
-		func(l *looked) float64 { return truth(l.status.Leader != nil) }),
-	one("keyval_term", "The Raft term. It grows with each election.", func(l *looked) float64 { return float64(l.status.Term) }),
-	one("keyval_commit_index", "The newest log entry that is known here to be on a majority of disks.",
-		func(l *looked) float64 { return float64(l.status.CommitIndex) }),
+	one("keyval_leader", "Whether this node leads.", func(l *readings) float64 { return boolValue(l.status.State == "leader") }),
+	one("keyval_has_leader", "Whether this node knows of a leader. Without one, writes are unavailable.",
+		func(l *readings) float64 { return boolValue(l.status.Leader != nil) }),
+	one("keyval_term", "The Raft term. It grows with each election.", func(l *readings) float64 { return float64(l.status.Term) }),
+	one("keyval_commit_index", "The newest log entry that this node knows to be on a majority of disks.",
+		func(l *readings) float64 { return float64(l.status.CommitIndex) }),
 	one("keyval_applied_index", "The newest log entry that readers of this node see.",
-		func(l *looked) float64 { return float64(l.status.AppliedIndex) }),
-	one("keyval_revision", "The revision of the newest change.", func(l *looked) float64 { return float64(l.status.Revision) }),
-	one("keyval_keys", "How many keys there are.", func(l *looked) float64 { return float64(l.status.Keys) }),
-	one("keyval_leases", "How many leases there are, those of locks included.", func(l *looked) float64 { return float64(l.leases) }),
+		func(l *readings) float64 { return float64(l.status.AppliedIndex) }),
+	one("keyval_revision", "The revision of the newest change.", func(l *readings) float64 { return float64(l.status.Revision) }),
+	one("keyval_keys", "Number of keys.", func(l *readings) float64 { return float64(l.status.Keys) }),
+	one("keyval_leases", "Number of leases, including those of locks.", func(l *readings) float64 { return float64(l.leases) }),
 	{
 		"keyval_ready", "Whether a condition of GET /readyz holds.",
 		[]string{"check"},
-		func(l *looked, set func(float64, ...string)) {
+		func(l *readings, set func(float64, ...string)) {
 			for _, c := range l.checks {
-				set(truth(c.OK), c.Name)
+				set(boolValue(c.OK), c.Name)
 			}
 		},
 	},
-	one("keyval_elections_total", "Elections in which this node stood. One that needs several rounds is one.",
-		func(l *looked) float64 { return float64(l.status.Elections) }),
-	one("keyval_leader_changes_total", "How often a node came to lead, as far as this one learned.",
-		func(l *looked) float64 { return float64(l.status.LeaderChanges) }),
+	one("keyval_elections_total", "Elections in which this node was a candidate. Several rounds count as one.",
+		func(l *readings) float64 { return float64(l.status.Elections) }),
+	one("keyval_leader_changes_total", "Leader changes that this node has seen.",
+		func(l *readings) float64 { return float64(l.status.LeaderChanges) }),
 	{
-		"keyval_state_age_seconds", "How old what this node reads is at most.", nil,
-		func(l *looked, set func(float64, ...string)) {
+		"keyval_state_age_seconds", "Upper bound on the staleness of this node's state.", nil,
+		func(l *readings, set func(float64, ...string)) {
 			if l.source.Age == nil {
 				return
 			}
@@ -156,9 +156,9 @@ var nodeGauges = []gauge{
 		},
 	},
 	{
-		"keyval_certificate_expiry_timestamp_seconds", "When the certificate ends that a port of this node uses, or its authority if that is sooner.",
+		"keyval_certificate_expiry_timestamp_seconds", "When a port's certificate expires, or its CA if that is sooner.",
 		[]string{"port"},
-		func(l *looked, set func(float64, ...string)) {
+		func(l *readings, set func(float64, ...string)) {
 			if l.source.Certificates == nil {
 				return
 			}
@@ -177,16 +177,16 @@ var memberGauges = []gauge{
 	{
 		"keyval_member", "Always 1 for each member of the cluster, as this node knows it.",
 		[]string{"member", "role"},
-		func(l *looked, set func(float64, ...string)) {
+		func(l *readings, set func(float64, ...string)) {
 			for _, m := range l.cluster.Members {
 				set(1, m.ID, string(m.Role))
 			}
 		},
 	},
 	{
-		"keyval_member_silence_seconds", "At the leader: how long ago a member was last heard from.",
+		"keyval_member_silence_seconds", "On the leader: time since a member was last heard from.",
 		[]string{"member"},
-		func(l *looked, set func(float64, ...string)) {
+		func(l *readings, set func(float64, ...string)) {
 			for _, m := range l.cluster.Members {
 				if !m.LastContact.IsZero() {
 					set(max(0, l.now.Sub(m.LastContact).Seconds()), m.ID)
@@ -195,9 +195,9 @@ var memberGauges = []gauge{
 		},
 	},
 	{
-		"keyval_member_lag_entries", "At the leader: how many committed log entries a member did not have when it was last heard from.",
+		"keyval_member_lag_entries", "On the leader: committed log entries that a member lacked when it was last heard from.",
 		[]string{"member"},
-		func(l *looked, set func(float64, ...string)) {
+		func(l *readings, set func(float64, ...string)) {
 			for _, m := range l.cluster.Members {
 				if m.LastIndex != 0 {
 					set(max(0, float64(l.status.CommitIndex)-float64(m.LastIndex)), m.ID)
@@ -205,12 +205,12 @@ var memberGauges = []gauge{
 			}
 		},
 	},
-	one("keyval_diverged_members", "Members whose state was another at the same log entry. Any is a fault of keyval or of a disk.",
-		func(l *looked) float64 { return float64(len(l.status.DivergedFrom)) }),
+	one("keyval_diverged_members", "Members whose state differed at the same log entry. Any indicates a bug in keyval or a faulty disk.",
+		func(l *readings) float64 { return float64(len(l.status.DivergedFrom)) }),
 	{
-		"keyval_member_round_trip_seconds", "At the leader: how long a member took to answer the last heartbeat, for which no disk is waited for.",
+		"keyval_member_round_trip_seconds", "On the leader: round-trip time of the last heartbeat to a member, which involves no disk.",
 		[]string{"member"},
-		func(l *looked, set func(float64, ...string)) {
+		func(l *readings, set func(float64, ...string)) {
 			for _, m := range l.cluster.Members {
 				if m.RoundTrip != 0 {
 					set(m.RoundTrip.Seconds(), m.ID)
@@ -219,9 +219,9 @@ var memberGauges = []gauge{
 		},
 	},
 	{
-		"keyval_member_request_errors_total", "Requests of Raft from this node that a member did not answer.",
+		"keyval_member_request_errors_total", "Raft requests from this node that a member did not answer.",
 		[]string{"member"},
-		func(l *looked, set func(float64, ...string)) {
+		func(l *readings, set func(float64, ...string)) {
 			for _, m := range l.cluster.Members {
 				if m.ID != l.status.Self.ID {
 					set(float64(m.Unanswered), m.ID)
@@ -231,29 +231,29 @@ var memberGauges = []gauge{
 	},
 }
 
-// usageGauges tell what the node holds and serves, and what bounds that.
+// usageGauges report what the node stores and serves, and the limits on that.
 var usageGauges = []gauge{
 	one("keyval_state_bytes", "Keys, values and leases, as they count toward the quota.",
-		func(l *looked) float64 { return float64(l.usage.StateBytes) }),
-	one("keyval_quota_bytes", "The quota, from which writes that add something are refused; 0 is none.",
-		func(l *looked) float64 { return float64(l.usage.QuotaBytes) }),
-	one("keyval_history_bytes", "Replaced values that can still be read.", func(l *looked) float64 { return float64(l.usage.HistoryBytes) }),
-	one("keyval_log_bytes", "The Raft log on disk.", func(l *looked) float64 { return float64(l.usage.LogBytes) }),
-	one("keyval_snapshot_bytes", "Snapshots on disk.", func(l *looked) float64 { return float64(l.usage.SnapshotBytes) }),
+		func(l *readings) float64 { return float64(l.usage.StateBytes) }),
+	one("keyval_quota_bytes", "The quota, above which writes that add data are refused; 0 means no limit.",
+		func(l *readings) float64 { return float64(l.usage.QuotaBytes) }),
+	one("keyval_history_bytes", "Replaced values that can still be read.", func(l *readings) float64 { return float64(l.usage.HistoryBytes) }),
+	one("keyval_log_bytes", "The Raft log on disk.", func(l *readings) float64 { return float64(l.usage.LogBytes) }),
+	one("keyval_snapshot_bytes", "Snapshots on disk.", func(l *readings) float64 { return float64(l.usage.SnapshotBytes) }),
 	{
-		"keyval_disk_free_bytes", "What is left on the disk of the data directory.", nil,
-		func(l *looked, set func(float64, ...string)) {
+		"keyval_disk_free_bytes", "Free space on the disk of the data directory.", nil,
+		func(l *readings, set func(float64, ...string)) {
 			if l.usage.FreeBytes != nil {
 				set(float64(*l.usage.FreeBytes))
 			}
 		},
 	},
-	one("keyval_shortages", "How many things run out: GET /status names each under usage.warnings.",
-		func(l *looked) float64 { return float64(len(l.usage.Warnings)) }),
+	one("keyval_shortages", "Number of resources that are running low. GET /status lists them under usage.warnings.",
+		func(l *readings) float64 { return float64(len(l.usage.Warnings)) }),
 	{
-		"keyval_setting", "The settings that the members share, as GET /settings has them. 0 is often no limit.",
+		"keyval_setting", "The cluster's settings, as in GET /settings. 0 often means no limit.",
 		[]string{"setting"},
-		func(l *looked, set func(float64, ...string)) {
+		func(l *readings, set func(float64, ...string)) {
 			if l.source.Settings == nil {
 				return
 			}
@@ -265,29 +265,29 @@ var usageGauges = []gauge{
 			})
 		},
 	},
-	one("keyval_watches", "Watches that this node serves.", func(l *looked) float64 { return float64(l.activity.Watches) }),
-	one("keyval_watch_lag_revisions", "How many revisions the slowest of them has yet to look through.",
-		func(l *looked) float64 { return float64(l.activity.WatchesBehind) }),
+	one("keyval_watches", "Watches that this node serves.", func(l *readings) float64 { return float64(l.activity.Watches) }),
+	one("keyval_watch_lag_revisions", "Revisions that the slowest watch has yet to process.",
+		func(l *readings) float64 { return float64(l.activity.WatchesBehind) }),
 	{
-		"keyval_stream_operations_total", "Operations on streams that were served together, by kind. The others count as requests over HTTP.",
+		"keyval_stream_operations_total", "Stream operations that were served in batches, by kind. The others count as HTTP requests.",
 		[]string{"kind"},
-		func(l *looked, set func(float64, ...string)) {
+		func(l *readings, set func(float64, ...string)) {
 			set(float64(l.activity.StreamWrites), "write")
 			set(float64(l.activity.StreamReads), "read")
 		},
 	},
 	{
-		"keyval_forwarded_requests_total", "Requests that this node passed on to the leader, by whether that answered.",
+		"keyval_forwarded_requests_total", "Requests that this node forwarded to the leader, by whether the leader answered.",
 		[]string{"result"},
-		func(l *looked, set func(float64, ...string)) {
+		func(l *readings, set func(float64, ...string)) {
 			set(float64(l.activity.Forwarded), "answered")
 			set(float64(l.activity.Unforwarded), "failed")
 		},
 	},
 	{
-		"keyval_last_backup_timestamp_seconds", "When this node last sent a whole backup of its cluster, if it has since its start.",
+		"keyval_last_backup_timestamp_seconds", "When this node last sent a complete backup of its cluster, if it has since it started.",
 		[]string{"cluster"},
-		func(l *looked, set func(float64, ...string)) {
+		func(l *readings, set func(float64, ...string)) {
 			if at := l.activity.BackedUp; !at.IsZero() {
 				set(float64(at.Unix()), l.status.ClusterID)
 			}

@@ -16,10 +16,10 @@ import (
 	"github.com/forkbikash/keyval/storage/measured"
 )
 
-// seconds are the buckets of latencies: from that of memory to that of a disk that fails.
+// seconds are the latency buckets, ranging from memory to a failing disk.
 var seconds = []float64{0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10}
 
-// Metrics are those of one node.
+// Metrics holds the metrics of one node.
 type Metrics struct {
 	registry *prometheus.Registry
 
@@ -32,7 +32,7 @@ type Metrics struct {
 	requests requests
 }
 
-// stages are those of a log entry.
+// stages are the phases of committing a log entry.
 type stages struct{ gathered, followers, disk, replicated, applied, total prometheus.Observer }
 
 func stagesOf(all *prometheus.HistogramVec) stages {
@@ -42,30 +42,30 @@ func stagesOf(all *prometheus.HistogramVec) stages {
 	}
 }
 
-// New returns metrics that know nothing yet but the process.
+// New returns metrics that so far cover only the process.
 func New() *Metrics {
 	m := &Metrics{registry: prometheus.NewRegistry()}
 	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	commits := prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name: "keyval_commit_seconds", Buckets: seconds,
-		Help: "How long log entries took that were proposed here, by stage: gathered until Raft had it, replicated until a quorum had it on disk, applied until the state had it; total is all three. Replicated is followers, until enough of them had it, and disk, how much longer this node's own took.",
+		Help: "Latency of log entries proposed on this node, by stage: gathered until handed to Raft, replicated until a quorum had it on disk, applied until it was in the state; total is all three. Replicated consists of followers, until enough of them had it, and disk, the extra time for this node's own disk.",
 	}, []string{"stage"})
 	m.stages = stagesOf(commits)
 	m.commands = prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "keyval_commands_total", Help: "Writes and other commands that were proposed here and applied. Those of one log entry share its latency.",
+		Name: "keyval_commands_total", Help: "Writes and other commands proposed on this node and applied. Commands in one log entry share its latency.",
 	})
 	m.logCalls = prometheus.NewHistogramVec(prometheus.HistogramOpts{
-		Name: "keyval_log_store_seconds", Buckets: seconds, Help: "How long calls of the log store took, by its name and their kind. An append syncs the disk.",
+		Name: "keyval_log_store_seconds", Buckets: seconds, Help: "Latency of log store calls, by store and kind of call. An append includes a disk sync.",
 	}, []string{"store", "call"})
 	m.logErrors = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "keyval_log_store_errors_total", Help: "Calls of the log store that failed, by its name and their kind. After one that writes the node ends.",
+		Name: "keyval_log_store_errors_total", Help: "Failed log store calls, by store and kind of call. A failed write stops the node.",
 	}, []string{"store", "call"})
 	m.requests.register(m.registry)
 	m.registry.MustRegister(commits, m.commands, m.logCalls, m.logErrors)
 	return m
 }
 
-// Commit counts an entry of the log: see [node.Config].
+// Commit records a committed log entry; see [node.Config].
 func (m *Metrics) Commit(c node.Commit) {
 	s := &m.stages
 	s.gathered.Observe(c.Gathered.Seconds())
@@ -77,7 +77,7 @@ func (m *Metrics) Commit(c node.Commit) {
 	m.commands.Add(float64(c.Commands))
 }
 
-// LogCalls counts the calls of the log store of that name.
+// LogCalls returns a function that records calls to the named log store.
 func (m *Metrics) LogCalls(store string) func(c measured.Call, took time.Duration, err error) {
 	calls, failed := map[measured.Call]prometheus.Observer{}, map[measured.Call]prometheus.Counter{}
 	for _, c := range measured.Calls {
@@ -98,10 +98,10 @@ func (m *Metrics) LogCall(c measured.Call, took time.Duration, err error) {
 	m.LogCalls("")(c, took, err)
 }
 
-// scrapeTimeout is how long one answer may take; Prometheus gives up after ten seconds.
+// scrapeTimeout limits one scrape. Prometheus gives up after ten seconds.
 const scrapeTimeout = 10 * time.Second
 
-// Handler serves the metrics, with those of a node from then on.
+// Handler registers the gauges of s, and returns the handler that serves all metrics.
 func (m *Metrics) Handler(s Source) http.Handler {
 	m.registry.MustRegister(newGauges(s))
 	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{
@@ -109,17 +109,17 @@ func (m *Metrics) Handler(s Source) http.Handler {
 	})
 }
 
-// requests are those over HTTP. What is counted of a route is found without a lock, for each
-// request looks it up.
+// requests counts HTTP requests. Every request looks up its route's series, so the lookup takes no
+// lock.
 type requests struct {
 	total *prometheus.CounterVec
 	took  *prometheus.HistogramVec
 
 	adding sync.Mutex
-	known  atomic.Pointer[map[answered]series]
+	known  atomic.Pointer[map[routeStatus]series]
 }
 
-type answered struct {
+type routeStatus struct {
 	route  string
 	status int
 }
@@ -131,32 +131,31 @@ type series struct {
 
 func (r *requests) register(to *prometheus.Registry) {
 	r.total = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "keyval_http_requests_total", Help: "Requests over HTTP, by route and status. Status 0 is one that broke off.",
+		Name: "keyval_http_requests_total", Help: "HTTP requests, by route and status. Status 0 means that the request was aborted.",
 	}, []string{"route", "status"})
 	r.took = prometheus.NewHistogramVec(prometheus.HistogramOpts{
-		Name: "keyval_http_request_seconds", Buckets: seconds, Help: "How long requests over HTTP took, by route. Watches and streams take as long as their clients like.",
+		Name: "keyval_http_request_seconds", Buckets: seconds, Help: "Latency of HTTP requests, by route. Watches and streams last as long as their clients keep them open.",
 	}, []string{"route"})
 	to.MustRegister(r.total, r.took)
-	r.known.Store(&map[answered]series{})
+	r.known.Store(&map[routeStatus]series{})
 }
 
-// Request counts a request over HTTP. Its route is empty if there is none.
+// Request records an HTTP request. route is empty if none matched.
 func (m *Metrics) Request(route string, status int, took time.Duration) {
-	s, found := (*m.requests.known.Load())[answered{route, status}]
+	s, found := (*m.requests.known.Load())[routeStatus{route, status}]
 	if !found {
-		s = m.requests.add(answered{route, status})
+		s = m.requests.add(routeStatus{route, status})
 	}
 	s.total.Inc()
 	s.took.Observe(took.Seconds())
 }
 
-// Lasting counts a request that went on for as long as its client liked, which is not how long it
-// took.
+// Lasting counts a long-lived request, whose duration is up to the client and is not a latency.
 func (m *Metrics) Lasting(route string, status int) {
 	m.requests.total.WithLabelValues(route, strconv.Itoa(status)).Inc()
 }
 
-func (r *requests) add(a answered) series {
+func (r *requests) add(a routeStatus) series {
 	r.adding.Lock()
 	defer r.adding.Unlock()
 	name := a.route

@@ -98,7 +98,7 @@ func TestMetrics(t *testing.T) {
 	}
 }
 
-// Whoever writes an alert goes by the page, which has each name and no other.
+// Authors of alerts rely on the docs page, so it must list exactly the metrics that exist.
 func TestEveryMetricIsDocumented(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/metrics.md")
 	if err != nil {

@@ -1,3 +1,3 @@
-// Package offline has the commands that work on the data directory of a node that is
-// stopped: keyval log and keyval recover.
+// Package offline implements the commands that work on a stopped node's data directory: keyval log
+// and keyval recover.
 package offline

@@ -19,8 +19,7 @@ import (
 	"github.com/forkbikash/keyval/storage"
 )
 
-// entryView is a log entry as keyval log shows it. The fields' names are what
-// -json prints.
+// entryView is a log entry as keyval log shows it, and the format of -json.
 type entryView struct {
 	Index    uint64        `json:"index"`
 	Term     uint64        `json:"term"`
@@ -38,8 +37,7 @@ type memberView struct {
 	Role    string `json:"role"` // voter or nonvoter
 }
 
-// viewEntry decodes an entry. What cannot be decoded is an error and is shown as
-// far as it goes.
+// viewEntry decodes an entry. On error, it still returns as much as it could decode.
 func viewEntry(e *raft.Log) (entryView, error) {
 	v := entryView{Index: e.Index, Term: e.Term, Type: entryType(e.Type), Bytes: len(e.Data)}
 	if !e.AppendedAt.IsZero() {
@@ -83,7 +81,7 @@ func entryType(t raft.LogType) string {
 	return strconv.Itoa(int(t))
 }
 
-// decodeConfiguration is raft.DecodeConfiguration, which panics.
+// decodeConfiguration calls raft.DecodeConfiguration, and turns its panics into errors.
 func decodeConfiguration(b []byte) (c raft.Configuration, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -101,7 +99,7 @@ func viewMembers(c raft.Configuration) []memberView {
 	return members
 }
 
-// line is the entry on one line.
+// line formats the entry as one line.
 func (v entryView) line() string {
 	var parts []string
 	for _, c := range v.Commands {
@@ -144,7 +142,7 @@ func parseRange(text string) (r entryRange, err error) {
 	return r, nil
 }
 
-// each calls do for those that there are.
+// each calls do for each entry of the range that exists.
 func (r entryRange) each(store storage.Store, in *inspection, do func(entryView) error) error {
 	if r.to == 0 || in.LastIndex == 0 {
 		return nil
@@ -158,7 +156,7 @@ func (r entryRange) each(store storage.Store, in *inspection, do func(entryView)
 		if err != nil {
 			return fmt.Errorf("read log entry %d: %w", index, err)
 		}
-		v, _ := viewEntry(&e) // shows its error itself
+		v, _ := viewEntry(&e) // the view includes the error
 		if err := do(v); err != nil {
 			return err
 		}
@@ -175,7 +173,7 @@ type commandView struct {
 type writeView struct {
 	Op       string `json:"op"` // put, delete or delete_range
 	Key      string `json:"key"`
-	To       string `json:"to,omitempty"` // of a range, which it ends below
+	To       string `json:"to,omitempty"` // exclusive end of a range
 	Value    string `json:"value,omitempty"`
 	Encoding string `json:"encoding,omitempty"` // base64, when key or value is not UTF-8
 	Lease    uint64 `json:"lease,omitempty"`
@@ -241,7 +239,7 @@ func viewCommand(c *pb.Command) commandView {
 	return commandView{Op: "unknown"}
 }
 
-// accessWords say what was changed of whom, and no secret.
+// accessWords describes an access change without revealing secrets.
 func accessWords(c *pb.ChangeAccess) string {
 	m := c.ProtoReflect()
 	f := m.WhichOneof(m.Descriptor().Oneofs().ByName("change"))

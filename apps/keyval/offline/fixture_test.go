@@ -25,7 +25,7 @@ import (
 	"github.com/forkbikash/keyval/storage/wrapped"
 )
 
-// outcome is what became of one run of the command line.
+// outcome is the result of one run of the command line.
 type outcome struct {
 	code           int
 	stdout, stderr string
@@ -38,7 +38,7 @@ func keyvalUntil(ctx context.Context, args ...string) outcome {
 	return run(ctx, plugs.Builtin(), args...)
 }
 
-// keyvalWith is keyval as a program with other plugs has it.
+// keyvalWith is like keyval, for a program with other backends.
 func keyvalWith(table plugs.Table, args ...string) outcome {
 	return run(context.Background(), table, args...)
 }
@@ -176,7 +176,7 @@ func tree(t *testing.T, path string) map[string]string {
 	return files
 }
 
-// untouched runs do and makes sure that nothing in path is another afterwards.
+// untouched runs do, and checks that nothing in path has changed.
 func untouched(t *testing.T, path string, do func()) {
 	t.Helper()
 	before := tree(t, path)

@@ -18,8 +18,7 @@ import (
 	"github.com/forkbikash/keyval/storage/migrate"
 )
 
-// inspection is what keyval log inspect says. The fields' names are what -json
-// prints, and are a promise.
+// inspection is the output of keyval log inspect. Its JSON field names are a stable interface.
 type inspection struct {
 	Dir         string `json:"dir"`
 	NodeID      string `json:"node_id"`
@@ -72,9 +71,9 @@ func (p program) inspectCommand(c *cli.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	var some entryRange
+	var selected entryRange
 	if c.IsSet("entries") {
-		if some, err = parseRange(c.String("entries")); err != nil {
+		if selected, err = parseRange(c.String("entries")); err != nil {
 			return cmdline.Usagef("-entries %q: %w", c.String("entries"), err)
 		}
 	}
@@ -85,7 +84,7 @@ func (p program) inspectCommand(c *cli.Context) (err error) {
 	defer func() { err = errors.Join(err, dir.Close()) }()
 	store, err := p.openLog(dir, given)
 	if err != nil {
-		return fmt.Errorf("%w; keyval log verify %s tells more", err, dir.Path())
+		return fmt.Errorf("%w; run keyval log verify %s for details", err, dir.Path())
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 	in, err := inspect(dir, store)
@@ -93,7 +92,7 @@ func (p program) inspectCommand(c *cli.Context) (err error) {
 		return err
 	}
 	if c.Bool("json") {
-		err = some.each(store, in, func(v entryView) error { in.Entries = append(in.Entries, v); return nil })
+		err = selected.each(store, in, func(v entryView) error { in.Entries = append(in.Entries, v); return nil })
 		if err != nil {
 			return err
 		}
@@ -104,7 +103,7 @@ func (p program) inspectCommand(c *cli.Context) (err error) {
 	if err := p.print(in); err != nil {
 		return err
 	}
-	return some.each(store, in, func(v entryView) error {
+	return selected.each(store, in, func(v entryView) error {
 		_, err := fmt.Fprintln(p.Stdout, v.line())
 		return err
 	})
@@ -177,8 +176,8 @@ func (in *inspection) readLog(store storage.Store) (err error) {
 	return nil
 }
 
-// readMembers takes the newest configuration: that of the log, whether committed
-// or not, as Raft does, or that of the snapshot.
+// readMembers finds the newest configuration as Raft does: in the log, committed or not, or else in
+// the snapshot.
 func (in *inspection) readMembers(store storage.Store, all snapshots.Files) error {
 	for index := in.LastIndex; index >= in.FirstIndex && index > 0; index-- {
 		var e raft.Log
@@ -216,7 +215,7 @@ func (p program) print(in *inspection) error {
 	case in.Member:
 		node += ", a member of cluster " + in.ClusterID
 	case in.ClusterID != "":
-		node += ", no member of cluster " + in.ClusterID + " yet"
+		node += ", not yet a member of cluster " + in.ClusterID
 	}
 	row("node", "%s", node)
 	row("log store", "%s, guard %s, in %s", in.LogStore, in.Guard, in.LogDir)

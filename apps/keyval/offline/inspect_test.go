@@ -81,7 +81,7 @@ func TestInspectEntries(t *testing.T) {
 	}
 }
 
-// A node that was stopped before it came to anything.
+// A node that was stopped before it wrote anything.
 func TestInspectOfNothing(t *testing.T) {
 	path := t.TempDir()
 	d, err := datadir.Open(path, datadir.Options{NodeID: "node7", LogStore: "wal"})
@@ -109,14 +109,14 @@ func TestLogRefuses(t *testing.T) {
 		{[]string{"inspect", "-entries", "9:1", path}, `-entries "9:1": write FROM:TO`},
 		{[]string{"inspect", "-entries", "x", path}, `write FROM:TO`},
 		{[]string{"inspect", "-entries=", path}, `write FROM:TO`},
-		{[]string{"inspect", "-log-store", "wal", path}, "has its log in bolt, and -log-store says wal"},
-		{[]string{"verify", "-log-store", "wal", path}, "has its log in bolt, and -log-store says wal"},
+		{[]string{"inspect", "-log-store", "wal", path}, "has its log in bolt, but -log-store says wal"},
+		{[]string{"verify", "-log-store", "wal", path}, "has its log in bolt, but -log-store says wal"},
 		{[]string{"inspect", "-log-store", "bolt:x=y", path}, "it takes freelist=map|array"},
 		{[]string{"verify", "-log-store", "bolt:x=y", path}, "it takes freelist=map|array"},
 		{[]string{"verify", "-log-store", "blot", path}, "(did you mean bolt?)"},
-		{[]string{"migrate", path}, "where to: write keyval log migrate -to NAME DIR, with one of bolt, pebble, wal"},
+		{[]string{"migrate", path}, "no target log store: write keyval log migrate -to NAME DIR, with one of bolt, pebble, wal"},
 		{[]string{"migrate", "-to", "wall", path}, "(did you mean wal?)"},
-		{[]string{"migrate", "-to", "inmem", path}, "keeps nothing in a directory"},
+		{[]string{"migrate", "-to", "inmem", path}, "stores nothing on disk"},
 		{[]string{"migrate", "-to", "wal:x=y", path}, "it takes segment="},
 	} {
 		t.Run(strings.Join(c.args, " "), func(t *testing.T) {
@@ -138,8 +138,7 @@ func wantUsage(t *testing.T, got outcome, want string) {
 	}
 }
 
-// wantFailed checks that the command ends with 1 and one line that says each of
-// want.
+// wantFailed checks that the command exits with 1 and prints one line that contains each of want.
 func wantFailed(t *testing.T, got outcome, want ...string) {
 	t.Helper()
 	if got.code != cmdline.ExitFailure || !strings.HasPrefix(got.stderr, "keyval: ") || strings.Count(got.stderr, "\n") != 1 {

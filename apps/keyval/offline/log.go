@@ -24,41 +24,41 @@ import (
 	"github.com/forkbikash/keyval/storage/wrapped"
 )
 
-const logHelp = `keyval log looks into the data directory of a node that is stopped, whatever its log store.
+const logHelp = `keyval log works on the data directory of a stopped node, with any log store.
 
 Usage:
-  keyval log inspect [flags] DIR              say what is in it
-  keyval log verify [flags] DIR               read all of it; exit code 1 when it is damaged
+  keyval log inspect [flags] DIR              show its contents
+  keyval log verify [flags] DIR               check all data; exit code 1 if it is damaged
   keyval log migrate [flags] -to NAME[:ARG] DIR
                                               move the log to another log store
-  keyval log migrate -prune DIR               remove what migrations left
+  keyval log migrate -prune DIR               remove logs left by migrations
 
 Flags of inspect:
-  -entries FROM:TO         print these log entries too, decoded; FROM: is all from FROM on,
-                           :TO all up to TO
+  -entries FROM:TO         also print these log entries, decoded; either bound can be
+                           omitted, as in FROM: or :TO
   -json                    print one JSON document
 
 Flags of migrate:
   -to NAME[:ARG]           the log store to move to: %s
-  -prune                   remove the log that the node had before; without it that is kept
+  -prune                   remove the old log, which is kept by default
 
-Flags of each:
-  -log-store NAME[:ARG]    the settings for the log store that is there, where it needs any
+Common flags:
+  -log-store NAME[:ARG]    settings for the existing log store, if it needs any
   -h, -help                print this text
 
 inspect and verify change nothing. migrate copies the log, compares the copy entry by entry,
-and only then makes it the node's log. When it is interrupted, even by kill -9, the node is
-as before, and the same command goes on.
+and only then makes it the node's log. If it is interrupted, even by kill -9, the node is
+unchanged, and running the same command again resumes the migration.
 `
 
-// Commands are those that work on the data directory of a node that is stopped,
-// for a program with these plugs.
+// Commands returns the commands that work on a stopped node's data directory, for a program with
+// the backends in table.
 func Commands(p cmdline.Process, table plugs.Table) []*cli.Command {
 	program := program{p, table}
 	return []*cli.Command{program.logCommand(), program.recoverCommand()}
 }
 
-// program is what the commands are part of.
+// program is the process and the backends that the commands run with.
 type program struct {
 	cmdline.Process
 	plugs plugs.Table
@@ -84,15 +84,15 @@ func (p program) logCommand() *cli.Command {
 			Action: p.migrateCommand,
 		},
 	}
-	return p.Group("log", "look into, check or move a log", fmt.Sprintf(logHelp, p.durableNames()), commands)
+	return p.Group("log", "inspect, verify or migrate a log", fmt.Sprintf(logHelp, p.durableNames()), commands)
 }
 
-// logDir is the data directory that a command of keyval log is for.
+// logDir returns the data directory argument of a keyval log command.
 func (p program) logDir(c *cli.Context) (string, error) {
 	return p.stoppedDir(c, "log "+c.Command.Name)
 }
 
-// stoppedDir is the data directory of a stopped node that the command is for.
+// stoppedDir returns the data directory argument of the named command.
 func (p program) stoppedDir(c *cli.Context, name string) (string, error) {
 	if err := cmdline.NoMoreArgs(c, "data directory"); err != nil {
 		return "", err
@@ -107,7 +107,7 @@ func (p program) stoppedDir(c *cli.Context, name string) (string, error) {
 	return dir, nil
 }
 
-// plugFlag is a flag that names a log store which a directory can have.
+// plugFlag parses a flag that names a durable log store.
 func (p program) plugFlag(c *cli.Context, name string) (plugs.Choice, error) {
 	text := c.String(name)
 	if !c.IsSet(name) {
@@ -118,7 +118,7 @@ func (p program) plugFlag(c *cli.Context, name string) (plugs.Choice, error) {
 		return plugs.Choice{}, cmdline.Usagef("-%s %q: %w", name, text, err)
 	}
 	if to.Name == plugs.InMemory {
-		return plugs.Choice{}, cmdline.Usagef("-%s %q: it keeps nothing in a directory: take one of %s", name, text, p.durableNames())
+		return plugs.Choice{}, cmdline.Usagef("-%s %q: it stores nothing on disk: use one of %s", name, text, p.durableNames())
 	}
 	if err := p.plugs.TrySettings(to); err != nil {
 		return plugs.Choice{}, cmdline.Usagef("-%s %q: %w", name, text, err)
@@ -126,7 +126,7 @@ func (p program) plugFlag(c *cli.Context, name string) (plugs.Choice, error) {
 	return to, nil
 }
 
-// durable are the log stores that a directory can have.
+// durable returns the log stores that write to disk.
 func (p program) durable() map[string]storage.Opener {
 	stores := maps.Clone(p.plugs.LogStores)
 	delete(stores, plugs.InMemory)
@@ -137,26 +137,24 @@ func (p program) durableNames() string {
 	return strings.Join(slices.Sorted(maps.Keys(p.durable())), ", ")
 }
 
-// openLog opens the log that the marker names, for reading. given is what the
-// command line says of it.
+// openLog opens the log that the marker names, read-only. given is the value of -log-store.
 func (p program) openLog(dir *datadir.Dir, given plugs.Choice) (storage.Store, error) {
 	m := dir.Marker()
 	if given.Name != "" && given.Name != m.LogStore {
-		return nil, cmdline.Usagef("%s has its log in %s, and -log-store says %s: leave it out, or give that one's settings",
+		return nil, cmdline.Usagef("%s has its log in %s, but -log-store says %s: omit the flag, or give that store's settings",
 			dir.Path(), m.LogStore, given.Name)
 	}
 	empty, err := isEmpty(dir.LogDir())
 	if err != nil {
 		return nil, err
 	}
-	if empty { // of a node that never came to open it
+	if empty { // the node never opened its log
 		return memstore.New(), nil
 	}
 	return p.openWhole(dir, plugs.Choice{Name: m.LogStore, Arg: given.Arg})
 }
 
-// openStoreIn opens a log store as a node does that serves from it, with the
-// guard that the marker names.
+// openStoreIn opens a log store as a running node does, with the given guard mode.
 func (p program) openStoreIn(dir, mode string, what plugs.Choice, readOnly bool) (storage.Store, error) {
 	open, ok := p.durable()[what.Name]
 	if !ok {
@@ -190,25 +188,24 @@ func isEmpty(dir string) (bool, error) {
 	return false, errors.Join(err, f.Close())
 }
 
-// A log store may open for reading and leave out what its write-ahead log has: some
-// engines take that in only when they are opened for writing. A node that was killed then
-// seems to lack entries that it will have as soon as it starts.
+// Some storage engines replay their write-ahead log only when opened for writing. Opened read-only,
+// the log of a killed node then seems to lack entries that the node will have as soon as it starts.
 
-// openWhole opens the log in dir for reading, as a node would have it that starts. Where
-// the node was not stopped in order, that is seen by opening a copy for writing. The log stores
-// that come along need none, and it takes space and time.
+// openWhole opens the log in dir for reading, with the contents that a starting node would see.
+// After an unclean shutdown it opens a copy for writing. That costs space and time, so it is
+// skipped for the built-in log stores, which do not need it.
 func (p program) openWhole(dir *datadir.Dir, what plugs.Choice) (storage.Store, error) {
 	mode := dir.Marker().Guard
 	read, err := p.openStoreIn(dir.LogDir(), mode, what, true)
 	if p.plugs.ComesAlong(what.Name) || guard.Closed(dir.LogDir()) || err != nil && guard.Mode(mode) == guard.Off {
-		return read, err // a guard alone knows whether what opens is whole
+		return read, err // only a guard can tell whether the opened log is complete
 	}
 	copied, copying := p.openCopy(dir.LogDir(), mode, what)
 	switch {
 	case err != nil && copying != nil:
 		return nil, err
 	case copying != nil:
-		return nil, errors.Join(fmt.Errorf("see what the node will have that was not stopped in order: %w", copying), read.Close())
+		return nil, errors.Join(fmt.Errorf("replay the log after an unclean shutdown: %w", copying), read.Close())
 	case err != nil:
 		p.leftOut(what, "")
 		return copied, nil
@@ -222,7 +219,7 @@ func (p program) openWhole(dir *datadir.Dir, what plugs.Choice) (storage.Store, 
 }
 
 func (p program) leftOut(what plugs.Choice, more string) {
-	// On standard error, for standard output may be JSON. Who does not listen loses nothing.
+	// Use standard error, because standard output may be JSON. The note is only informational.
 	_, _ = fmt.Fprintf(p.Stderr, "note: %s, opened for reading, leaves out what a node that was killed left in its write-ahead log%s: all is read from a copy that was opened for writing\n",
 		what.Name, more)
 }
@@ -235,7 +232,7 @@ type recoveredCopy struct {
 
 func (r recoveredCopy) Close() error { return errors.Join(r.Store.Close(), os.RemoveAll(r.dir)) }
 
-// ownFiles leaves out what the root of a file system has, and only the superuser may read.
+// ownFiles hides lost+found, which only the superuser can read.
 type ownFiles struct{ fs.FS }
 
 func (f ownFiles) ReadDir(name string) ([]fs.DirEntry, error) {
@@ -243,7 +240,7 @@ func (f ownFiles) ReadDir(name string) ([]fs.DirEntry, error) {
 	return slices.DeleteFunc(all, func(e fs.DirEntry) bool { return e.Name() == "lost+found" }), err
 }
 
-// openCopy copies the log to the directory for temporary files, and opens it as a node does.
+// openCopy copies the log to a temporary directory, and opens it as a node does.
 func (p program) openCopy(log, mode string, what plugs.Choice) (storage.Store, error) {
 	tmp, err := os.MkdirTemp("", "keyval-log-")
 	if err != nil {
@@ -251,7 +248,7 @@ func (p program) openCopy(log, mode string, what plugs.Choice) (storage.Store, e
 	}
 	dir := filepath.Join(tmp, "log")
 	if err := os.CopyFS(dir, ownFiles{os.DirFS(log)}); err != nil {
-		return nil, errors.Join(fmt.Errorf("copy the log to %s, of which TMPDIR names another: %w", tmp, err), os.RemoveAll(tmp))
+		return nil, errors.Join(fmt.Errorf("copy the log to %s (set TMPDIR to use another directory): %w", tmp, err), os.RemoveAll(tmp))
 	}
 	s, err := p.openStoreIn(dir, mode, what, false)
 	if err != nil {
@@ -260,7 +257,7 @@ func (p program) openCopy(log, mode string, what plugs.Choice) (storage.Store, e
 	return recoveredCopy{s, tmp}, nil
 }
 
-// hasMore says what of the log or of the votes only copied has, or "".
+// hasMore describes the entries or the vote that copied has and read lacks, or returns "".
 func hasMore(copied, read storage.Store) (string, error) {
 	newest, err := copied.LastIndex()
 	if err != nil {

@@ -32,8 +32,8 @@ func (f checkpointed) GetLog(index uint64, l *raft.Log) error {
 	return f.Store.GetLog(index, l)
 }
 
-// openCheckpointed takes in its write-ahead log, which is there as a file of that name, only
-// when it is opened for writing.
+// openCheckpointed replays its write-ahead log, a file of that name, only when it is opened for
+// writing.
 func openCheckpointed(dir string, o storage.Options) (storage.Store, error) {
 	s, err := boltstore.Open(dir, o)
 	if err != nil {
@@ -74,8 +74,8 @@ func wantNoted(t *testing.T, got outcome, want string) {
 	}
 }
 
-// A store that leaves out its write-ahead log when it is opened for reading makes no node
-// look damaged, and no migration lose entries.
+// A store that skips its write-ahead log when opened read-only must not make a node look damaged,
+// or a migration lose entries.
 func TestKilledNodeIsReadWhole(t *testing.T) {
 	table := plugs.Builtin()
 	table.LogStores["bolt"] = openCheckpointed

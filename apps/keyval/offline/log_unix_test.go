@@ -12,7 +12,7 @@ import (
 	"github.com/forkbikash/keyval/storage/guard"
 )
 
-// A log that has a disk of its own lies beside what nobody may copy.
+// A log on its own disk sits next to lost+found, which cannot be copied.
 func TestKilledNodeOnItsOwnDisk(t *testing.T) {
 	table := plugs.Builtin()
 	table.LogStores["bolt"] = openCheckpointed

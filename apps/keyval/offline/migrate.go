@@ -33,7 +33,7 @@ func (p program) migrateCommand(c *cli.Context) (err error) {
 	}
 	prune := c.Bool("prune")
 	if to.Name == "" && !prune {
-		return cmdline.Usagef("where to: write keyval log migrate -to NAME DIR, with one of %s", p.durableNames())
+		return cmdline.Usagef("no target log store: write keyval log migrate -to NAME DIR, with one of %s", p.durableNames())
 	}
 	dir, err := datadir.OpenExisting(path)
 	if err != nil {
@@ -49,7 +49,7 @@ func (p program) migrateCommand(c *cli.Context) (err error) {
 	return p.prune(dir, prune)
 }
 
-// prune removes the logs that migrations left, or says that they are there.
+// prune removes the logs that migrations left, or lists them if remove is false.
 func (p program) prune(dir *datadir.Dir, remove bool) error {
 	old, err := dir.OldLogs()
 	if err != nil {
@@ -57,14 +57,14 @@ func (p program) prune(dir *datadir.Dir, remove bool) error {
 	}
 	if !remove {
 		for _, o := range old {
-			p.Say("%s is kept: once the node serves well, remove it with keyval log migrate -prune %s", o, dir.Path())
+			p.Say("%s is kept: once the node runs well, remove it with keyval log migrate -prune %s", o, dir.Path())
 		}
 		return nil
 	}
 	linked := make(map[string]string)
 	for _, o := range old {
 		if info, err := os.Lstat(o); err == nil && !info.IsDir() {
-			linked[o], _ = filepath.EvalSymlinks(o) // it may lead nowhere
+			linked[o], _ = filepath.EvalSymlinks(o) // the link may be dangling
 		}
 	}
 	if err := dir.Prune(); err != nil {
@@ -78,21 +78,21 @@ func (p program) prune(dir *datadir.Dir, remove bool) error {
 		p.Say("removed %s", o)
 	}
 	if len(old) == 0 {
-		p.Say("%s has no log but the one that it uses", dir.Path())
+		p.Say("%s has no old logs", dir.Path())
 	}
 	return nil
 }
 
-// migration moves the log of dir to another log store. Up to its last step the
-// node's own log is read and no more, so it can end at any point.
+// migration moves the log of dir to another log store. It only reads the node's log until the last
+// step, so it can be interrupted at any point.
 type migration struct {
 	program
 	dir   *datadir.Dir
 	to    plugs.Choice // the log store to move to
-	given plugs.Choice // what the user says of the one that is there
+	given plugs.Choice // the value of -log-store, for the existing store
 
-	// step is called before each thing that changes the directory. Tests have it
-	// fail; it may be nil.
+	// step, if not nil, is called before each change to the directory. Tests use it to inject
+	// failures.
 	step func(string) error
 }
 
@@ -126,7 +126,7 @@ func (m *migration) run(ctx context.Context) (err error) {
 		return err
 	}
 	if draft.Resumed {
-		m.Say("going on with the copy in %s", m.dir.MigrationDir(draft))
+		m.Say("resuming the copy in %s", m.dir.MigrationDir(draft))
 	}
 	if draft, err = m.copyOnce(ctx, from, draft, span); err != nil {
 		return m.unchanged(err)
@@ -142,20 +142,20 @@ func (m *migration) run(ctx context.Context) (err error) {
 	return nil
 }
 
-// unchanged says what is true of every error before the switch.
+// unchanged wraps an error from before the switch, when the directory is still unchanged.
 func (m *migration) unchanged(err error) error {
 	if errors.Is(err, context.Canceled) {
-		return fmt.Errorf("interrupted: %s is as it was; the same command goes on", m.dir.Path())
+		return fmt.Errorf("interrupted: %s is unchanged; run the same command to resume", m.dir.Path())
 	}
-	return fmt.Errorf("%s is as it was: %w", m.dir.Path(), err)
+	return fmt.Errorf("%s is unchanged: %w", m.dir.Path(), err)
 }
 
-// span is the part of the log to copy: what lies above its last gap, when a
-// snapshot has what lies below.
+// span returns the part of the log to copy: everything after the last gap, provided that a snapshot
+// covers what comes before.
 func (m *migration) span(ctx context.Context, from storage.Store, marker datadir.Marker) (migrate.Span, error) {
 	span, err := migrate.Newest(ctx, from)
 	if err != nil {
-		return span, fmt.Errorf("%w; keyval log verify %s tells more", m.unchanged(err), m.dir.Path())
+		return span, fmt.Errorf("%w; run keyval log verify %s for details", m.unchanged(err), m.dir.Path())
 	}
 	all, err := snapshots.Read(m.dir.SnapshotBase())
 	if err != nil {
@@ -164,32 +164,30 @@ func (m *migration) span(ctx context.Context, from storage.Store, marker datadir
 	newest := all.NewestGood()
 	switch {
 	case span.Len() == 0 && marker.Member && newest == 0:
-		return span, fmt.Errorf("%s belongs to a member of cluster %s and its Raft log is gone: restore it, or let the node join again with an empty directory",
+		return span, fmt.Errorf("%s belongs to a member of cluster %s, but its Raft log is gone: restore it, or let the node join again with an empty directory",
 			m.dir.Path(), marker.ClusterID)
 	case span.Len() > 0 && span.First > newest+1:
-		return span, fmt.Errorf("%s is as it was: entries %d to %d are missing: the log begins at %d and no snapshot that can be read reaches it: restore the snapshots, or let the node join again with an empty directory",
+		return span, fmt.Errorf("%s is unchanged: entries %d to %d are missing: the log begins at %d and no readable snapshot reaches it: restore the snapshots, or let the node join again with an empty directory",
 			m.dir.Path(), newest+1, span.First-1, span.First)
 	}
 	return span, nil
 }
 
-// copyOnce makes the copy, and makes it anew when one that was begun earlier
-// cannot be gone on with. raft-wal, when it is killed as it begins another
-// segment, comes back with one that is sealed and takes no more.
+// copyOnce makes the copy, and starts over if an earlier copy cannot be resumed. If raft-wal is
+// killed while starting a segment, it reopens with a sealed segment that accepts no more entries.
 func (m *migration) copyOnce(ctx context.Context, from storage.Store, draft datadir.Migration, span migrate.Span) (datadir.Migration, error) {
 	err := m.copyTo(ctx, from, draft, span)
 	if err == nil || !draft.Resumed || ctx.Err() != nil {
 		return draft, err
 	}
-	m.Say("the copy cannot be gone on with, so it is made anew: %v", err)
+	m.Say("cannot resume the copy, starting over: %v", err)
 	if draft, err = m.dir.Restart(draft); err != nil {
 		return draft, err
 	}
 	return draft, m.copyTo(ctx, from, draft, span)
 }
 
-// copyTo makes the copy and compares it. The copy's store is opened once more
-// for that, as a node would find it.
+// copyTo makes the copy and verifies it. It reopens the copy's store to verify it, as a node would.
 func (m *migration) copyTo(ctx context.Context, from storage.Store, draft datadir.Migration, span migrate.Span) error {
 	err := m.inCopy(draft, false, func(to storage.Store) error {
 		show := cmdline.NewProgress(m.Stderr, "copying", span.Len(), "entries")
@@ -205,7 +203,7 @@ func (m *migration) copyTo(ctx context.Context, from storage.Store, draft datadi
 		return migrate.Verify(ctx, from, to, span, show.Update)
 	})
 	if errors.Is(err, migrate.ErrDiffers) {
-		return fmt.Errorf("%w: give up the copy with keyval log migrate -prune %s, and start again", err, m.dir.Path())
+		return fmt.Errorf("%w: discard the copy with keyval log migrate -prune %s, and start again", err, m.dir.Path())
 	}
 	return err
 }

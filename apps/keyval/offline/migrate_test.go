@@ -70,7 +70,7 @@ func TestMigrate(t *testing.T) {
 
 				wantRun(t, keyval("log", "migrate", "-to", to, path), "has its log in "+to)
 				wantRun(t, keyval("log", "migrate", "-prune", path), "removed "+filepath.Join(path, "log"))
-				wantRun(t, keyval("log", "migrate", "-prune", path), "has no log but the one that it uses")
+				wantRun(t, keyval("log", "migrate", "-prune", path), "has no old logs")
 				wantRun(t, keyval("log", "migrate", "-prune", "-to", from, path), "removed "+filepath.Join(path, "log.2"))
 				wantLog(t, path, from, 1, 25)
 			})
@@ -78,7 +78,7 @@ func TestMigrate(t *testing.T) {
 	}
 }
 
-// A node that never came to anything, with and without a store that was opened.
+// A node that never wrote anything, with and without an opened store.
 func TestMigrateNothing(t *testing.T) {
 	for _, opened := range []bool{false, true} {
 		for _, to := range []string{"wal", "pebble"} {
@@ -101,7 +101,7 @@ func TestMigrateNothing(t *testing.T) {
 	}
 }
 
-// Where a snapshot has what is missing, only what lies above the gap is copied.
+// If a snapshot covers a gap, only the entries after the gap are copied.
 func TestMigrateGap(t *testing.T) {
 	for _, from := range []string{"bolt", "pebble"} {
 		t.Run(from, func(t *testing.T) {
@@ -112,7 +112,7 @@ func TestMigrateGap(t *testing.T) {
 			}
 			path := member(t, from, gapped)
 			untouched(t, path, func() {
-				wantFailed(t, keyval("log", "migrate", "-to", "wal", path), "entries 1 to 20 are missing", "as it was")
+				wantFailed(t, keyval("log", "migrate", "-to", "wal", path), "entries 1 to 20 are missing", "is unchanged")
 			})
 			addSnapshot(t, path, 20, "c1")
 			wantRun(t, keyval("log", "migrate", "-to", "wal", path), "entries 21 to 30, compared")
@@ -150,7 +150,7 @@ func TestMigrateRefusesDamage(t *testing.T) {
 
 var errKilled = errors.New("killed")
 
-// dying is a log store that writes no more from the n-th write on.
+// dying is a log store that fails from the n-th write on.
 type dying struct {
 	storage.Store
 	left *int
@@ -175,8 +175,8 @@ func (d dying) SetUint64(key []byte, value uint64) error {
 	return d.write(func() error { return d.Store.SetUint64(key, value) })
 }
 
-// plugsWith are the built-in ones and a store of somebody's own, called mine,
-// which is wal under another name and dies after so many writes.
+// plugsWith returns the built-in backends plus a custom store called mine, which is wal under
+// another name and dies after the given number of writes.
 func plugsWith(left *int) plugs.Table {
 	p := plugs.Builtin()
 	p.LogStores["mine"] = func(dir string, o storage.Options) (storage.Store, error) {
@@ -254,7 +254,7 @@ func TestMigrateFailsAtEachStep(t *testing.T) {
 
 func ptr[T any](v T) *T { return &v }
 
-// A store that keeps other things than it was given is found out.
+// A store that returns different data than it was given is detected.
 func TestMigrateToALyingStore(t *testing.T) {
 	table := plugs.Builtin()
 	table.LogStores["mine"] = func(dir string, o storage.Options) (storage.Store, error) {
@@ -263,7 +263,7 @@ func TestMigrateToALyingStore(t *testing.T) {
 	}
 	path := member(t, "bolt", filled(t, 25))
 	err := runMigration(t, path, table, nil)
-	if err == nil || !strings.Contains(err.Error(), "entry 5") || !strings.Contains(err.Error(), "as it was") {
+	if err == nil || !strings.Contains(err.Error(), "entry 5") || !strings.Contains(err.Error(), "is unchanged") {
 		t.Errorf("got %v, want it to name entry 5", err)
 	}
 	wantLog(t, path, "bolt", 1, 25)
@@ -288,11 +288,11 @@ func TestMigrateInterrupted(t *testing.T) {
 	path := member(t, "bolt", filled(t, 25))
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	wantFailed(t, keyvalUntil(ctx, "log", "migrate", "-to", "wal", path), "interrupted: "+path+" is as it was; the same command goes on")
+	wantFailed(t, keyvalUntil(ctx, "log", "migrate", "-to", "wal", path), "interrupted: "+path+" is unchanged; run the same command to resume")
 	wantLog(t, path, "bolt", 1, 25)
 }
 
-// The note and the marker cannot be written: the node is as it was.
+// If migration.json or the marker cannot be written, the node is unchanged.
 func TestMigrateFailsAtItsOwnFiles(t *testing.T) {
 	for file, step := range map[string]string{"migration.json": "begin", "keyval.json": "switch"} {
 		t.Run(file, func(t *testing.T) {
@@ -313,8 +313,7 @@ func TestMigrateFailsAtItsOwnFiles(t *testing.T) {
 	}
 }
 
-// A store that cannot go on with what a killed process left of it gets a new
-// directory.
+// A store that cannot resume what a killed process left gets a new directory.
 func TestMigrateMakesACopyAnew(t *testing.T) {
 	path := member(t, "bolt", filled(t, 1100))
 	if err := runMigration(t, path, plugsWith(ptr(1)), nil); !errors.Is(err, errKilled) {

@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// The process ends at each write of the copy: the node is as it was, and the
-// same command goes on.
+// The process dies at each write of the copy: the node is unchanged, and the same command resumes.
 func TestMigrateFailsAtEachWrite(t *testing.T) {
 	const last = 1100 // three batches
 	finished := 0
@@ -21,7 +20,7 @@ func TestMigrateFailsAtEachWrite(t *testing.T) {
 			finished = n
 			continue
 		}
-		if !errors.Is(err, errKilled) || !strings.Contains(err.Error(), path+" is as it was") {
+		if !errors.Is(err, errKilled) || !strings.Contains(err.Error(), path+" is unchanged") {
 			t.Fatalf("write %d: got %v", n, err)
 		}
 		wantLog(t, path, "bolt", 1, last)

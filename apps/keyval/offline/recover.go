@@ -26,21 +26,21 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-const recoverHelp = `keyval recover makes a new cluster of one node that is left, when so many others are lost for
-good that there is no majority any more.
+const recoverHelp = `keyval recover creates a new cluster from one surviving node, when so many nodes are
+permanently lost that there is no quorum.
 
 Usage:
-  keyval recover -dry-run DIR   say what the node has, and what would be lost
-  keyval recover DIR            do it; the node must be stopped
+  keyval recover -dry-run DIR   show what the node has, and what would be lost
+  keyval recover DIR            recover; the node must be stopped
 
 Flags:
   -dry-run                 change nothing
-  -log-store NAME[:ARG]    the settings for the log store that is there, where it needs any
-  -ca FILE                 the authority of the nodes' HTTPS certificates, where they serve HTTPS
-  -cert FILE, -key FILE    the certificate to show to nodes that demand one
+  -log-store NAME[:ARG]    settings for the existing log store, if it needs any
+  -ca FILE                 CA of the nodes' certificates, if they serve HTTPS
+  -cert FILE, -key FILE    client certificate, for nodes that require one
   -h, -help                print this text
 
-Of several nodes that are left recover one: the one whose newest entry has the highest term,
+If several nodes survive, recover only the one whose newest entry has the highest term,
 and among those the highest index. Start it, and let the others join it with empty directories.
 `
 
@@ -53,7 +53,7 @@ func (p program) recoverCommand() *cli.Command {
 		flags = append(flags, s.Flag())
 	}
 	return &cli.Command{
-		Name: "recover", Usage: "go on with one node when the majority is lost", HideHelp: true,
+		Name: "recover", Usage: "restore service from one node after losing the quorum", HideHelp: true,
 		Flags: flags,
 		Action: func(c *cli.Context) error {
 			for _, s := range settings {
@@ -94,15 +94,15 @@ func (p program) recoverNode(c *cli.Context, peers *membership.Client) (err erro
 	defer func() { err = errors.Join(err, dir.Close()) }()
 	m := dir.Marker()
 	if !m.Member {
-		return fmt.Errorf("%s belongs to no member of a cluster: there is nothing to recover", dir.Path())
+		return fmt.Errorf("%s does not belong to a cluster member: there is nothing to recover", dir.Path())
 	}
 	remains, err := p.readRemains(dir, given)
 	if err != nil {
-		return fmt.Errorf("%s is as it was: %w; keyval log verify %s tells more", dir.Path(), err, dir.Path())
+		return fmt.Errorf("%s is unchanged: %w; run keyval log verify %s for details", dir.Path(), err, dir.Path())
 	}
 	at := slices.IndexFunc(remains.Members, func(other node.Member) bool { return other.ID == m.NodeID })
 	if at < 0 {
-		return fmt.Errorf("%s has nothing that makes %s a member of cluster %s: recover another node, or let this one join with an empty directory",
+		return fmt.Errorf("%s has no record of %s as a member of cluster %s: recover another node, or let this one join with an empty directory",
 			dir.Path(), m.NodeID, m.ClusterID)
 	}
 	self := remains.Members[at]
@@ -110,15 +110,15 @@ func (p program) recoverNode(c *cli.Context, peers *membership.Client) (err erro
 	if err := refuseIfAlive(c.Context, peers, m, self, others); err != nil {
 		return err
 	}
-	p.sayRemains(m, remains, self, others)
+	p.printRemains(m, remains, self, others)
 	if c.Bool("dry-run") {
-		p.Say("\nNothing was changed. keyval recover %s does it.", dir.Path())
+		p.Say("\nNothing was changed. To recover, run keyval recover %s.", dir.Path())
 		return nil
 	}
 	return p.refound(dir, remains, self.Peer)
 }
 
-// readRemains reads all that the node has, without a change.
+// readRemains reads the node's snapshot and log without changing them.
 func (p program) readRemains(dir *datadir.Dir, given plugs.Choice) (r *node.Remains, err error) {
 	store, err := p.openLog(dir, given)
 	if err != nil {
@@ -150,8 +150,8 @@ func (p program) readRemains(dir *datadir.Dir, given plugs.Choice) (r *node.Rema
 	return node.ReadRemains(&all[good].Meta, state, store)
 }
 
-// sayRemains says what the recovery starts from and what it costs.
-func (p program) sayRemains(m datadir.Marker, r *node.Remains, self node.Member, others []node.Member) {
+// printRemains prints the state that the recovery starts from, and its risks.
+func (p program) printRemains(m datadir.Marker, r *node.Remains, self node.Member, others []node.Member) {
 	p.Say("node     %s, %s of cluster %s", m.NodeID, self.Role, m.ClusterID)
 	p.Say("newest   entry %d of term %d", r.Index, r.Term)
 	p.Say("state    %s at revision %d", counted(int(r.Keys), "key", "keys"), r.Revision) //nolint:gosec // they fit in memory
@@ -159,20 +159,20 @@ func (p program) sayRemains(m datadir.Marker, r *node.Remains, self node.Member,
 		p.Say("\nThis node did not vote: it may lack much of what the cluster had.")
 	}
 	p.Say("\nThe recovery makes a new cluster with this state, whose only member is %s.", m.NodeID)
-	p.Say("- Lost is every write that only other nodes have, even if it was acknowledged.")
-	p.Say("- A write that was never acknowledged may be there.")
-	p.Say("- If a majority of the others lives, and is only cut off from here, there will be two clusters.")
+	p.Say("- Every write that only other nodes have is lost, even if it was acknowledged.")
+	p.Say("- A write that was never acknowledged may be present.")
+	p.Say("- If a majority of the others is running, and only unreachable from here, there will be two clusters.")
 	if len(others) > 0 {
 		ids := make([]string, len(others))
 		for i, other := range others {
 			ids[i] = other.ID
 		}
-		p.Say("- %s can join the new cluster with empty data directories, and not with their old ones.", strings.Join(ids, ", "))
+		p.Say("- %s can join the new cluster with empty data directories, but not with their old ones.", strings.Join(ids, ", "))
 	}
 }
 
-// refound does it. The snapshot comes before the marker: interrupted in between,
-// the node does not start, and the same command goes on.
+// refound creates the new cluster. It writes the snapshot before the marker: if it is interrupted
+// in between, the node does not start, and the same command finishes the job.
 func (p program) refound(dir *datadir.Dir, r *node.Remains, survivor node.Peer) error {
 	to, err := snapshots.Open(dir.SnapshotBase(), slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -189,10 +189,10 @@ func (p program) refound(dir *datadir.Dir, r *node.Remains, survivor node.Peer) 
 	return nil
 }
 
-// patience is how long the other members have to answer.
-const patience = 10 * time.Second
+// statusTimeout is how long the other members have to answer.
+const statusTimeout = 10 * time.Second
 
-// peersOver asks nodes over HTTPS if there is anything to do that with.
+// peersOver returns a client that uses HTTPS if any TLS flag is set.
 func peersOver(secure *cmdline.TLS) (*membership.Client, error) {
 	conf, err := secure.Config()
 	if err != nil {
@@ -205,7 +205,7 @@ func peersOver(secure *cmdline.TLS) (*membership.Client, error) {
 	return peers, nil
 }
 
-// askAsNode has peers asked with the certificate of the node in dir, if its cluster gave it one.
+// askAsNode makes peers present the certificate of the node in dir, if its cluster issued one.
 func askAsNode(peers *membership.Client, dir string) (err error) {
 	f := authority.Folder(datadir.SecurityDir(dir))
 	if !f.Exists() {
@@ -215,14 +215,14 @@ func askAsNode(peers *membership.Client, dir string) (err error) {
 	return err
 }
 
-// refuseIfAlive asks the other members whether their cluster has a majority, or
-// would have one with this node: then a second cluster would only take it away. One that is
-// there and cannot be asked may belong to it. Who does not vote adds nothing to a majority.
+// refuseIfAlive fails if the other members have a quorum, or would have one with this node:
+// recovering would then only take the node away from a working cluster. It also fails if a member
+// is up but cannot be queried, since it may be part of a quorum. Non-voters do not count.
 func refuseIfAlive(ctx context.Context, peers *membership.Client, m datadir.Marker, self node.Member, others []node.Member) error {
 	var addrs []string
 	own, counted := 0, ""
 	if self.Role == node.RoleVoter {
-		own, counted = 1, ", this one counted"
+		own, counted = 1, ", including this one"
 	}
 	voters := own
 	for _, other := range others {
@@ -239,14 +239,14 @@ func refuseIfAlive(ctx context.Context, peers *membership.Client, m datadir.Mark
 	var asking sync.WaitGroup
 	for i, addr := range addrs {
 		asking.Go(func() {
-			errs[i] = peers.Call(ctx, patience, http.MethodGet, addr, "/status", nil, &answers[i])
+			errs[i] = peers.Call(ctx, statusTimeout, http.MethodGet, addr, "/status", nil, &answers[i])
 		})
 	}
 	asking.Wait()
 	alive, led := own, false
 	for i, s := range answers {
-		if why := notTold(errs[i]); why != "" {
-			return cmdline.Usagef("the member at %s is there, and does not say how it is: %s", addrs[i], why)
+		if why := tlsAdvice(errs[i]); why != "" {
+			return cmdline.Usagef("the member at %s is up, but its status cannot be read: %s", addrs[i], why)
 		}
 		if errs[i] == nil && s.ClusterID == m.ClusterID {
 			alive++
@@ -254,19 +254,19 @@ func refuseIfAlive(ctx context.Context, peers *membership.Client, m datadir.Mark
 		}
 	}
 	if led || alive > own && alive > voters/2 {
-		return fmt.Errorf("cluster %s is not lost, for %d of its %d voters are there%s: start it, and remove members that are lost with DELETE /cluster/ID",
+		return fmt.Errorf("cluster %s is not lost: %d of its %d voters are available%s: start it, and remove lost members with DELETE /cluster/ID",
 			m.ClusterID, alive, voters, counted)
 	}
 	return nil
 }
 
-// notTold says what to do about a node that would answer if it was asked rightly.
-func notTold(err error) string {
+// tlsAdvice returns how to reach a node that would answer with the right TLS settings, or "".
+func tlsAdvice(err error) string {
 	if errors.As(err, new(*membership.Refusal)) {
-		return "it serves HTTPS, or wants a certificate: name its authority with -ca, and yours with -cert and -key"
+		return "it serves HTTPS or requires a certificate: give its CA with -ca, and your certificate with -cert and -key"
 	}
 	if errors.As(err, new(tls.RecordHeaderError)) {
-		return "it serves plain HTTP: leave out -ca, -cert and -key"
+		return "it serves plain HTTP: omit -ca, -cert and -key"
 	}
 	words, _ := certs.WhyNot(err)
 	return words

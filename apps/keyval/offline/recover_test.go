@@ -24,8 +24,7 @@ import (
 	"github.com/forkbikash/keyval/storage"
 )
 
-// ofThree adds to a log of 25 entries that node0 has two others, and their
-// records.
+// ofThree adds two more members of node0's cluster, and their records, to a log of 25 entries.
 func ofThree(t *testing.T, s storage.Store) {
 	t.Helper()
 	servers := []raft.Server{{ID: "node0", Address: "localhost:12000"}}
@@ -49,7 +48,7 @@ func TestRecover(t *testing.T) {
 				ofThree(t, s)
 			})
 			addSnapshot(t, path, 20, "c1")
-			said := []string{"node0, voter of cluster c1", "entry 29 of term 3", "23 keys", "Lost is every write", "node1, node2 can join"}
+			said := []string{"node0, voter of cluster c1", "entry 29 of term 3", "23 keys", "Every write that only other nodes have is lost", "node1, node2 can join"}
 			untouched(t, path, func() {
 				wantRun(t, keyval("recover", "-dry-run", path), append(said, "Nothing was changed")...)
 			})
@@ -96,7 +95,7 @@ func TestRecoverRefuses(t *testing.T) {
 		d, err := datadir.Open(path, datadir.Options{NodeID: "node0", LogStore: "bolt"})
 		mustDo(t, err)
 		mustDo(t, d.Close())
-		untouched(t, path, func() { wantFailed(t, keyval("recover", path), "no member of a cluster") })
+		untouched(t, path, func() { wantFailed(t, keyval("recover", path), "does not belong to a cluster member") })
 	})
 	t.Run("what has nothing", func(t *testing.T) {
 		path := member(t, "bolt", func(storage.Store) {})
@@ -131,7 +130,7 @@ func TestRecoverRefuses(t *testing.T) {
 	})
 }
 
-// A majority is of those that vote, and a node that does not adds nothing to it.
+// Only voters count toward a majority.
 func TestMajorityThatLives(t *testing.T) {
 	for _, tt := range []struct {
 		self                 node.Role

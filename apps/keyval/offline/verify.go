@@ -20,14 +20,14 @@ import (
 	"github.com/forkbikash/keyval/storage/migrate"
 )
 
-// What can be done about what verify finds.
+// Fixes for the problems that verify finds.
 const (
-	fixRejoin  = "let this node join again with an empty data directory; the other members have what it had"
+	fixRejoin  = "let this node join again with an empty data directory; the other members have its data"
 	fixUpgrade = "upgrade keyval"
 )
 
-// verifyCommand is keyval log verify. What it finds stands on standard output, a
-// line each, and the exit code says whether any of it is damage.
+// verifyCommand is keyval log verify. It prints one finding per line to standard output, and its
+// exit code tells whether any of them is damage.
 func (p program) verifyCommand(c *cli.Context) (err error) {
 	path, err := p.logDir(c)
 	if err != nil {
@@ -42,7 +42,7 @@ func (p program) verifyCommand(c *cli.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
-	v := &checkup{program: p, dir: dir}
+	v := &verifier{program: p, dir: dir}
 	if err := v.run(c.Context, given); err != nil {
 		return err
 	}
@@ -51,39 +51,39 @@ func (p program) verifyCommand(c *cli.Context) (err error) {
 		p.Say("%s is whole: %s", dir.Path(), v.summary())
 		return nil
 	case 1:
-		return fmt.Errorf("%s has a problem, named above", dir.Path())
+		return fmt.Errorf("%s has a problem, listed above", dir.Path())
 	}
-	return fmt.Errorf("%s has %d problems, the first of them named above", dir.Path(), v.problems)
+	return fmt.Errorf("%s has %d problems, the first of them listed above", dir.Path(), v.problems)
 }
 
-// checkup reads all that a data directory holds.
-type checkup struct {
+// verifier checks everything in a data directory.
+type verifier struct {
 	program
 	dir      *datadir.Dir
 	problems int
 
-	covered     uint64 // the newest snapshot that can be read reaches to here
+	covered     uint64 // last index of the newest readable snapshot
 	coveredTerm uint64
 	state       migrate.State
 	first, last uint64
 	lastTerm    uint64
 	read        int // log entries
-	snapshots   int // that are whole
+	snapshots   int // intact snapshots
 }
 
-// mostProblems is how many are named. A log that is damaged all over has more.
-const mostProblems = 100
+// maxProblems limits how many problems are printed. A badly damaged log has more.
+const maxProblems = 100
 
-func (v *checkup) problem(where, what, fix string) {
+func (v *verifier) problem(where, what, fix string) {
 	v.problems++
-	if v.problems <= mostProblems {
+	if v.problems <= maxProblems {
 		v.Say("problem: %s: %s: %s", where, what, fix)
 	}
 }
 
-func (v *checkup) note(where, what string) { v.Say("note: %s: %s", where, what) }
+func (v *verifier) note(where, what string) { v.Say("note: %s: %s", where, what) }
 
-func (v *checkup) summary() string {
+func (v *verifier) summary() string {
 	log := "an empty log"
 	if v.read > 0 {
 		log = fmt.Sprintf("%s, %d to %d", counted(v.read, "log entry", "log entries"), v.first, v.last)
@@ -98,8 +98,8 @@ func counted(n int, one, many string) string {
 	return fmt.Sprintf("%d %s", n, many)
 }
 
-// run checks the snapshots first, since they say what the log may lack.
-func (v *checkup) run(ctx context.Context, given plugs.Choice) (err error) {
+// run checks the snapshots first, since they determine which entries the log may lack.
+func (v *verifier) run(ctx context.Context, given plugs.Choice) (err error) {
 	if err := v.checkSnapshots(); err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func (v *checkup) run(ctx context.Context, given plugs.Choice) (err error) {
 		return nil
 	}
 	var store storage.Store
-	err = v.bearing(func() (err error) {
+	err = v.catchPanic(func() (err error) {
 		store, err = v.openLog(v.dir, given)
 		return err
 	})
@@ -121,12 +121,12 @@ func (v *checkup) run(ctx context.Context, given plugs.Choice) (err error) {
 		return err
 	}
 	if err != nil {
-		v.problem(v.dir.LogDir(), fmt.Sprintf("the marker says that this is a log of %s, and it cannot be opened: %v", m.LogStore, err),
+		v.problem(v.dir.LogDir(), fmt.Sprintf("the marker says that this is a log of %s, but it cannot be opened: %v", m.LogStore, err),
 			"if the marker is another node's, restore its own; otherwise "+fixRejoin)
 		return nil
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	err = v.bearing(func() error {
+	err = v.catchPanic(func() error {
 		if err := v.checkLog(ctx, store); err != nil {
 			return err
 		}
@@ -140,14 +140,14 @@ func (v *checkup) run(ctx context.Context, given plugs.Choice) (err error) {
 	return err
 }
 
-// storePanic is what became of a store over a damaged file.
+// storePanic is a panic that a damaged file caused in a log store.
 type storePanic struct{ what any }
 
 func (p storePanic) Error() string { return fmt.Sprintf("the log store panics: %v", p.what) }
 
-// bearing makes an error of a panic: bbolt believes the pages of its file, and
-// may follow a damaged one to anywhere, out of the file too.
-func (v *checkup) bearing(do func() error) (err error) {
+// catchPanic turns a panic or memory fault into an error. bbolt trusts the pages of its file, and
+// may follow a damaged one anywhere, even out of the file.
+func (v *verifier) catchPanic(do func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
@@ -157,7 +157,7 @@ func (v *checkup) bearing(do func() error) (err error) {
 	return do()
 }
 
-func (v *checkup) checkSnapshots() error {
+func (v *verifier) checkSnapshots() error {
 	all, err := snapshots.Read(v.dir.SnapshotBase())
 	if err != nil {
 		return err
@@ -179,8 +179,8 @@ func (v *checkup) checkSnapshots() error {
 	return nil
 }
 
-// restore reads a snapshot as a node would that starts on it.
-func (v *checkup) restore(s snapshots.File) error {
+// restore loads a snapshot as a starting node would.
+func (v *verifier) restore(s snapshots.File) error {
 	f, err := s.State()
 	if err != nil {
 		return err
@@ -193,22 +193,22 @@ func (v *checkup) restore(s snapshots.File) error {
 	return nil
 }
 
-// checkCluster compares the cluster that something is of with the marker's.
-func (v *checkup) checkCluster(where, id string) {
+// checkCluster compares a cluster ID found in the data with the marker's.
+func (v *verifier) checkCluster(where, id string) {
 	if own := v.dir.Marker().ClusterID; id != "" && id != own {
-		v.problem(where, fmt.Sprintf("it is of cluster %s, and the marker says %q", id, own),
-			"the marker or the data is another node's: restore what belongs here")
+		v.problem(where, fmt.Sprintf("it belongs to cluster %s, but the marker says %q", id, own),
+			"the marker or the data belongs to another node: restore the right one")
 	}
 }
 
-func (v *checkup) checkOldLogs() error {
+func (v *verifier) checkOldLogs() error {
 	store, there, err := v.dir.Unfinished()
 	if err != nil {
 		v.problem("migration.json", err.Error(), "keyval log migrate -prune "+v.dir.Path())
 		return nil
 	}
 	if there {
-		v.note(v.dir.Path(), fmt.Sprintf("a migration to %s is not at its end: keyval log migrate -to %s %s goes on with it, and -prune gives it up",
+		v.note(v.dir.Path(), fmt.Sprintf("a migration to %s is unfinished: keyval log migrate -to %s %s resumes it, and -prune abandons it",
 			store, store, v.dir.Path()))
 		return nil
 	}
@@ -220,7 +220,7 @@ func (v *checkup) checkOldLogs() error {
 }
 
 // checkLog reads every entry.
-func (v *checkup) checkLog(ctx context.Context, store storage.Store) (err error) {
+func (v *verifier) checkLog(ctx context.Context, store storage.Store) (err error) {
 	if v.first, err = store.FirstIndex(); err == nil {
 		v.last, err = store.LastIndex()
 	}
@@ -231,13 +231,13 @@ func (v *checkup) checkLog(ctx context.Context, store storage.Store) (err error)
 	m := v.dir.Marker()
 	if v.last == 0 {
 		if m.Member && v.covered == 0 {
-			v.problem(v.dir.LogDir(), fmt.Sprintf("the marker says that this is a member of cluster %s, and its log is empty", m.ClusterID),
+			v.problem(v.dir.LogDir(), fmt.Sprintf("the marker says that this is a member of cluster %s, but its log is empty", m.ClusterID),
 				"restore the log; otherwise "+fixRejoin)
 		}
 		return nil
 	}
 	v.checkMissing(v.first, 0)
-	before := uint64(0) // the newest index that was there
+	before := uint64(0) // the last index found
 	for index := v.first; index <= v.last; index++ {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -264,27 +264,27 @@ func (v *checkup) checkLog(ctx context.Context, store storage.Store) (err error)
 
 func entryAt(index uint64) string { return fmt.Sprintf("log entry %d", index) }
 
-// checkMissing looks at what is missing below an entry that is there, down to
-// the one before. Where Raft installed a snapshot, nothing need be there.
-func (v *checkup) checkMissing(index, before uint64) {
+// checkMissing checks the gap between the entries before and index. A gap is allowed where Raft
+// installed a snapshot.
+func (v *verifier) checkMissing(index, before uint64) {
 	from := max(before, v.covered)
 	switch {
 	case from+1 < index:
-		v.problem(fmt.Sprintf("log entries %d to %d", from+1, index-1), "they are missing, and no snapshot that can be read has them", fixRejoin)
+		v.problem(fmt.Sprintf("log entries %d to %d", from+1, index-1), "they are missing, and no readable snapshot has them", fixRejoin)
 	case before > 0:
 		v.note(fmt.Sprintf("log entries %d to %d", before+1, index-1), fmt.Sprintf("they are missing, and the snapshot up to %d has them", v.covered))
 	}
 }
 
-func (v *checkup) checkEntry(index uint64, e *raft.Log) {
+func (v *verifier) checkEntry(index uint64, e *raft.Log) {
 	if e.Index != index {
 		v.problem(entryAt(index), fmt.Sprintf("it says that it is entry %d", e.Index), fixRejoin)
 	}
 	if e.Term < v.lastTerm {
-		v.problem(entryAt(index), fmt.Sprintf("its term %d is below that of an entry before it, %d", e.Term, v.lastTerm), fixRejoin)
+		v.problem(entryAt(index), fmt.Sprintf("its term %d is lower than an earlier entry's, %d", e.Term, v.lastTerm), fixRejoin)
 	}
 	if index == v.covered && e.Term != v.coveredTerm || index > v.covered && e.Term < v.coveredTerm {
-		v.problem(entryAt(index), fmt.Sprintf("its term %d does not go with the snapshot up to %d, of term %d", e.Term, v.covered, v.coveredTerm), fixRejoin)
+		v.problem(entryAt(index), fmt.Sprintf("its term %d is inconsistent with the snapshot up to %d, of term %d", e.Term, v.covered, v.coveredTerm), fixRejoin)
 	}
 	v.lastTerm = max(v.lastTerm, e.Term)
 	if _, err := viewEntry(e); err != nil {
@@ -300,10 +300,10 @@ func (v *checkup) checkEntry(index uint64, e *raft.Log) {
 	}
 }
 
-func (v *checkup) checkFounding(index uint64, data []byte) {
+func (v *verifier) checkFounding(index uint64, data []byte) {
 	commands, err := command.Decode(data)
 	if err != nil {
-		return // told by the caller
+		return // the caller reports it
 	}
 	for _, c := range commands {
 		if init, ok := c.GetOp().(*pb.Command_InitCluster); ok {
@@ -312,26 +312,26 @@ func (v *checkup) checkFounding(index uint64, data []byte) {
 	}
 }
 
-func (v *checkup) checkEnd(newest uint64) {
+func (v *verifier) checkEnd(newest uint64) {
 	switch {
 	case newest != v.last:
-		v.problem(entryAt(v.last), "the log says that it ends with it, and it is missing", fixRejoin)
+		v.problem(entryAt(v.last), "it should be the last entry of the log, but it is missing", fixRejoin)
 	case v.last < v.covered:
 		v.note(v.dir.LogDir(), fmt.Sprintf("the log ends with %d, before the snapshot up to %d: the node drops it when it starts", v.last, v.covered))
 	}
 }
 
-// checkState compares what the node remembers of its own with the log.
-func (v *checkup) checkState(store storage.Store) {
+// checkState compares the stored term and vote with the log.
+func (v *verifier) checkState(store storage.Store) {
 	var err error
 	if v.state, err = migrate.ReadState(store); err != nil {
 		v.problem("term and vote", err.Error(), fixRejoin)
 		return
 	}
 	if newest := max(v.lastTerm, v.coveredTerm); v.state.Term < newest {
-		v.problem("term", fmt.Sprintf("it is %d, and the log or a snapshot is of term %d", v.state.Term, newest), fixRejoin)
+		v.problem("term", fmt.Sprintf("it is %d, but the log or a snapshot has term %d", v.state.Term, newest), fixRejoin)
 	}
 	if v.state.Voted && v.state.VoteTerm > v.state.Term {
-		v.problem("vote", fmt.Sprintf("it was given in term %d, and the node knows none above %d", v.state.VoteTerm, v.state.Term), fixRejoin)
+		v.problem("vote", fmt.Sprintf("it was cast in term %d, but the node's current term is %d", v.state.VoteTerm, v.state.Term), fixRejoin)
 	}
 }

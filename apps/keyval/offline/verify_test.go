@@ -26,7 +26,7 @@ func TestVerifyOfWhatIsWhole(t *testing.T) {
 	}
 }
 
-// What is odd and harms nobody is said, and is no damage.
+// Harmless oddities are reported, but not as damage.
 func TestVerifyNotes(t *testing.T) {
 	path := member(t, "bolt", filled(t, 30))
 	addSnapshot(t, path, 20, "c1")
@@ -76,7 +76,7 @@ func TestVerifyFindsDamage(t *testing.T) {
 			"a gap", func(t *testing.T, path string) {
 				inLog(t, path, func(s storage.Store) { mustDo(t, s.DeleteRange(11, 14)) })
 			},
-			[]string{"problem: log entries 11 to 14: they are missing, and no snapshot", "join again with an empty data directory"},
+			[]string{"problem: log entries 11 to 14: they are missing, and no readable snapshot", "join again with an empty data directory"},
 		},
 		{
 			"the head missing", func(t *testing.T, path string) {
@@ -91,7 +91,7 @@ func TestVerifyFindsDamage(t *testing.T) {
 			},
 			[]string{"problem: log entries 13 to 14: they are missing"},
 		},
-		{"a term that goes back", overwrite(15, func(e *raft.Log) { e.Term = 1 }), []string{"problem: log entry 15: its term 1 is below that of an entry before it, 2"}},
+		{"a term that goes back", overwrite(15, func(e *raft.Log) { e.Term = 1 }), []string{"problem: log entry 15: its term 1 is lower than an earlier entry's, 2"}},
 		{"an entry that is no command", overwrite(15, func(e *raft.Log) { e.Data = []byte("\x01nonsense") }), []string{"problem: log entry 15: it cannot be decoded", "not a keyval command"}},
 		{"an entry of a newer version", overwrite(15, func(e *raft.Log) { e.Data = []byte("\x63") }), []string{"problem: log entry 15", "newer version", "upgrade keyval"}},
 		{"an entry of no type", overwrite(15, func(e *raft.Log) { e.Type = 77 }), []string{"problem: log entry 15", "type 77"}},
@@ -99,10 +99,10 @@ func TestVerifyFindsDamage(t *testing.T) {
 		{"a snapshot of another term", func(t *testing.T, path string) {
 			addSnapshot(t, path, 12, "c1")
 			overwrite(12, func(e *raft.Log) { e.Term = 1 })(t, path)
-		}, []string{"problem: log entry 12: its term 1 does not go with the snapshot up to 12, of term 2"}},
+		}, []string{"problem: log entry 12: its term 1 is inconsistent with the snapshot up to 12, of term 2"}},
 		{"a damaged state", func(t *testing.T, path string) {
 			edit(t, filepath.Join(addSnapshot(t, path, 12, "c1"), "state.bin"), flip(60))
-		}, []string{"problem: snapshot 2-12-", "checksum does not fit", "restore it from a backup"}},
+		}, []string{"problem: snapshot 2-12-", "checksum mismatch", "restore it from a backup"}},
 		{"a short state", func(t *testing.T, path string) {
 			edit(t, filepath.Join(addSnapshot(t, path, 12, "c1"), "state.bin"), func(b []byte) []byte { return b[:20] })
 		}, []string{"problem: snapshot 2-12-", "has 20 bytes, not"}},
@@ -111,20 +111,20 @@ func TestVerifyFindsDamage(t *testing.T) {
 				return bytes.Replace(b, []byte(`"Index":12`), []byte(`"Index":13`), 1)
 			})
 		}, []string{"problem: snapshot 2-12-", "meta.json", "index 13"}},
-		{"a snapshot of another cluster", func(t *testing.T, path string) { addSnapshot(t, path, 12, "c2") }, []string{"problem: snapshot 2-12-", `it is of cluster c2, and the marker says "c1"`, "another node's"}},
+		{"a snapshot of another cluster", func(t *testing.T, path string) { addSnapshot(t, path, 12, "c2") }, []string{"problem: snapshot 2-12-", `it belongs to cluster c2, but the marker says "c1"`, "belongs to another node"}},
 		{"the marker of another cluster", func(t *testing.T, path string) {
 			edit(t, filepath.Join(path, "keyval.json"), func(b []byte) []byte { return bytes.Replace(b, []byte("c1"), []byte("c9"), 1) })
-		}, []string{"problem: log entry 2: it is of cluster c1, and the marker says \"c9\"", "restore what belongs here"}},
+		}, []string{"problem: log entry 2: it belongs to cluster c1, but the marker says \"c9\"", "restore the right one"}},
 		{"the marker of another store", func(t *testing.T, path string) {
 			edit(t, filepath.Join(path, "keyval.json"), func(b []byte) []byte { return bytes.Replace(b, []byte("bolt"), []byte("wal"), 1) })
-		}, []string{"problem: ", "log: the marker says that this is a log of wal, and it cannot be opened", "restore its own"}},
+		}, []string{"problem: ", "log: the marker says that this is a log of wal, but it cannot be opened", "restore its own"}},
 		{"the marker of a store that is not here", func(t *testing.T, path string) {
 			edit(t, filepath.Join(path, "keyval.json"), func(b []byte) []byte { return bytes.Replace(b, []byte("bolt"), []byte("rock"), 1) })
 		}, []string{`names a log store "rock", which this binary does not have`, "use the binary that made the directory"}},
-		{"a log that is gone", func(t *testing.T, path string) { mustDo(t, os.RemoveAll(filepath.Join(path, "log"))) }, []string{"a member of cluster c1, and its log is empty"}},
+		{"a log that is gone", func(t *testing.T, path string) { mustDo(t, os.RemoveAll(filepath.Join(path, "log"))) }, []string{"a member of cluster c1, but its log is empty"}},
 		{"a term below the log's", func(t *testing.T, path string) {
 			inLog(t, path, func(s storage.Store) { mustDo(t, s.SetUint64([]byte("CurrentTerm"), 1)) })
-		}, []string{"problem: term: it is 1, and the log or a snapshot is of term 3", "problem: vote: it was given in term 3"}},
+		}, []string{"problem: term: it is 1, but the log or a snapshot has term 3", "problem: vote: it was cast in term 3"}},
 		{"a file cut short", func(t *testing.T, path string) {
 			edit(t, filepath.Join(path, "log", "raft.db"), func(b []byte) []byte { return b[:8192] })
 		}, []string{"problem: "}},

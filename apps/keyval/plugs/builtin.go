@@ -13,7 +13,7 @@ import (
 	"github.com/forkbikash/keyval/transport/tcp"
 )
 
-// Builtin returns the plugs that come with keyval. The caller may add to them.
+// Builtin returns the backends that come with keyval. The caller may add to them.
 func Builtin() Table {
 	return Table{
 		LogStores: map[string]storage.Opener{
@@ -30,8 +30,8 @@ func Builtin() Table {
 	}
 }
 
-// ComesAlong says whether a log store of p is one of those that come with keyval: its tests hold
-// them to every rule.
+// ComesAlong reports whether a log store in p is a built-in one, which keyval's tests check against
+// every rule.
 func (p Table) ComesAlong(logStore string) bool {
 	opener := func(p Table) uintptr { return reflect.ValueOf(p.LogStores[logStore]).Pointer() }
 	return p.LogStores[logStore] != nil && opener(p) == opener(Builtin())

@@ -1,3 +1,3 @@
-// Package plugs is the table of log stores and transports that a program has, by the
-// names that its flags know them under. [Builtin] has those that come with keyval.
+// Package plugs is the table of a program's pluggable backends: log stores and transports, keyed by
+// the names that flags use. [Builtin] returns those that come with keyval.
 package plugs

@@ -13,22 +13,20 @@ import (
 	"github.com/forkbikash/keyval/transport"
 )
 
-// A Table has the parts that a node can be made of, by the names that -log-store and
-// -transport know them under.
+// A Table maps the names that -log-store and -transport accept to backends.
 type Table struct {
 	LogStores  map[string]storage.Opener
 	Transports map[string]transport.Opener
 }
 
-// InMemory is the log store of a node that writes nothing. It takes no data
-// directory, whatever opens it.
+// InMemory names the log store of a node that writes nothing to disk. Such a node has no data
+// directory, whichever opener has this name.
 const InMemory = "inmem"
 
-// A Choice is a name in a [Table], and what follows the colon after it.
+// A Choice is a name in a [Table], and the argument after the colon.
 type Choice struct{ Name, Arg string }
 
-// ParseLogStore returns a parser of NAME[:ARG], whose error says which names there
-// are.
+// ParseLogStore returns a parser for NAME[:ARG]. Its error lists the valid names.
 func (p Table) ParseLogStore(to *Choice) func(string) error {
 	return parse(to, "log store", p.LogStores)
 }
@@ -43,7 +41,7 @@ func parse[O any](to *Choice, kind string, openers map[string]O) func(string) er
 		name, arg, _ := strings.Cut(s, ":")
 		if _, ok := openers[name]; !ok {
 			names := slices.Sorted(maps.Keys(openers))
-			return fmt.Errorf("there is no %s %q: take one of %s%s",
+			return fmt.Errorf("there is no %s %q: use one of %s%s",
 				kind, name, strings.Join(names, ", "), cmdline.DidYouMean(name, names))
 		}
 		*to = Choice{Name: name, Arg: arg}
@@ -51,15 +49,15 @@ func parse[O any](to *Choice, kind string, openers map[string]O) func(string) er
 	}
 }
 
-// TrySettings opens a log store for reading where there is none. That fails, and
-// for a reason of its own when the argument is wrong, which is what it returns.
+// TrySettings validates a log store's argument by opening the store read-only in an empty
+// directory. That is expected to fail, so only an error about the argument is returned.
 func (p Table) TrySettings(logStore Choice) error {
 	if logStore.Arg == "" {
 		return nil
 	}
 	dir, err := os.MkdirTemp("", "keyval-")
 	if err != nil {
-		return nil // where it matters, whoever opens the store will tell
+		return nil // opening the real store will report a bad argument
 	}
 	defer os.RemoveAll(dir) //nolint:errcheck // it is the system's temporary directory
 	store, err := p.LogStores[logStore.Name](dir, storage.Options{Arg: logStore.Arg, ReadOnly: true})

@@ -92,7 +92,7 @@ func TestForeignDirectories(t *testing.T) {
 		words []string
 	}{
 		{original, []string{"original keyval", "another directory", "GET and POST"}},
-		{other, []string{"not keyval's", "thesis.tex", "an empty or a new directory"}},
+		{other, []string{"not a keyval data directory", "thesis.tex", "an empty or a new directory"}},
 		{file, []string{"is a file", "name a directory"}},
 	} {
 		untouched(t, tt.dir)

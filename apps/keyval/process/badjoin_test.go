@@ -70,7 +70,7 @@ func TestNodeThatWasToldToJoinNeverFoundsACluster(t *testing.T) {
 		if err := n.launch(errorsOnly); err != nil {
 			t.Fatal(err)
 		}
-		result{n.code(t), n.stdout.String(), n.stderr.String()}.expect(t, 1, "told to join", "-join")
+		result{n.code(t), n.stdout.String(), n.stderr.String()}.expect(t, 1, "has not finished joining", "-join")
 		c.startAll(others(c.nodes, left, n)...)
 		n.start("-join", left.haddr)
 		c.awaitKey("user1", "batman", n)

@@ -272,7 +272,7 @@ func TestBadCertificatesForHTTPS(t *testing.T) {
 	for _, c := range []struct{ flags, want string }{
 		{"-http-cert=node.crt", "-http-cert and -http-key go together"},
 		{"-http-cert=node.crt -http-key=ca.crt", "ca.crt"},
-		{"-http-cert=node.crt -http-key=node.key -http-ca=ca.crt -raft-ca=ca.crt -raft-cert=node.crt -raft-key=node.key", "could pass for a node"},
+		{"-http-cert=node.crt -http-key=node.key -http-ca=ca.crt -raft-ca=ca.crt -raft-cert=node.crt -raft-key=node.key", "could pose as a node"},
 	} {
 		got := runIn(t, home, append(strings.Fields(c.flags), errorsOnly, "-haddr", n.haddr, "-raddr", n.raddr, n.dir)...)
 		got.expect(t, 2, c.want)

@@ -194,5 +194,5 @@ func TestDirectoryOfAnEtcd(t *testing.T) {
 	_, clients, _ := net.SplitHostPort(freeAddr(t))
 	_, peers, _ := net.SplitHostPort(freeAddr(t))
 	runIn(t, dir, "etcd", "--log-level=error", fmt.Sprintf("--listen-client-urls=http://%s:%s", host(), clients),
-		fmt.Sprintf("--listen-peer-urls=http://%s:%s", host(), peers)).expect(t, 1, "the data of an etcd", "keyval import -from-etcd")
+		fmt.Sprintf("--listen-peer-urls=http://%s:%s", host(), peers)).expect(t, 1, "etcd's data", "keyval import -from-etcd")
 }

@@ -117,7 +117,7 @@ func TestMaintenanceUnderWrites(t *testing.T) {
 	reader.start()
 	c.awaitRole(rest, reader, "voter")
 	await(t, reader.id+" to say that -nonvoter has no effect", func() error {
-		if !strings.Contains(reader.stderr.String(), "this node votes, and goes on to") {
+		if !strings.Contains(reader.stderr.String(), "this node remains a voter") {
 			return errors.New(reader.tail())
 		}
 		return nil

@@ -85,7 +85,7 @@ func TestQuotaRunsOut(t *testing.T) {
 			return nil
 		}
 	}
-	await(t, "a warning in the log", said(`msg="something runs out" what=quota`))
+	await(t, "a warning in the log", said(`msg="a resource is running low" what=quota`))
 	await(t, "the usage in GET /status", func() error {
 		u := n.mustStatus().Usage
 		if u == nil || u.StateBytes < 95_000 || u.LogBytes < 95_000 || len(u.Warnings) != 1 || !strings.Contains(u.Warnings[0], "of the quota") {
@@ -97,7 +97,7 @@ func TestQuotaRunsOut(t *testing.T) {
 		t.Errorf("keyval status does not warn: %s%s", r.stdout, r.stderr)
 	}
 	n.put("key", "x")
-	await(t, "the end of it in the log", said(`msg="there is enough again" what=quota`))
+	await(t, "the end of it in the log", said(`msg="a resource is no longer low" what=quota`))
 }
 
 // All nodes come back at other addresses. The log says what to do, and -join does it.

@@ -337,7 +337,7 @@ func TestAuthorityIsReplacedWhileItServes(t *testing.T) {
 	kill9(away)
 	asked := others(o.nodes, away)[1]
 	rotate := []string{"cert", "rotate", "-endpoints", asked.haddr, asked.dir}
-	run(t, rotate...).expect(t, 1, away.id, "begin again")
+	run(t, rotate...).expect(t, 1, away.id, "try again")
 	away.start()
 	o.members(o.nodes...)
 	// It does not vote any more, so it needs another certificate, and is to have no key.

@@ -80,12 +80,12 @@ func TestWrongJoinTokens(t *testing.T) {
 		want       string
 	}{
 		"empty":                 {"\n", n.haddr, 2, "it is empty"},
-		"without a fingerprint": {good[53:], n.haddr, 2, "no fingerprint"},
-		"another's":             {good[:53] + "kv_9_abcdefghijklmnopqrstuvwxyz", n.haddr, 1, "write another with keyval token join"},
-		"late":                  {late, n.haddr, 1, "has ended"},
+		"without a fingerprint": {good[53:], n.haddr, 2, "fingerprint is missing"},
+		"another's":             {good[:53] + "kv_9_abcdefghijklmnopqrstuvwxyz", n.haddr, 1, "create another with keyval token join"},
+		"late":                  {late, n.haddr, 1, "has expired"},
 		"for another cluster":   {good, other.nodes[0].haddr, 1, "not from the authority that the token is for"},
 		"an open cluster":       {good, plain.nodes[0].haddr, 1, "does not serve HTTPS"},
-		"root's":                {o.root.String(), n.haddr, 1, "is none for machines that join"},
+		"root's":                {o.root.String(), n.haddr, 1, "is not a join token"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "token")

@@ -78,7 +78,7 @@ func TestLeaderWhoseDiskHangs(t *testing.T) {
 		t.Errorf("it ended with %d, want 1", code)
 	}
 	lines := hangs.stderr.lines()
-	want := "keyval: the log store hangs: StoreLogs did not return within 4s: this node ends, so that another leads"
+	want := "keyval: the log store hangs: StoreLogs did not return within 4s: this node is stopping so that another can lead"
 	if len(lines) == 0 || lines[len(lines)-1] != want {
 		t.Errorf("its last words are not %q:\n%s", want, hangs.tail())
 	}

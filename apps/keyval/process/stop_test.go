@@ -21,7 +21,7 @@ func TestTerminatedLeaderHandsOver(t *testing.T) {
 			if c.leader() == leader {
 				t.Error("the stopped node still leads")
 			}
-			if !strings.Contains(leader.stderr.String(), "another node leads, and this one stops") {
+			if !strings.Contains(leader.stderr.String(), "transferred leadership before stopping") {
 				t.Errorf("it stopped before it saw its successor lead:\n%s", leader.tail())
 			}
 			w.awaitMore(t, 20)

@@ -21,18 +21,18 @@ import (
 	"github.com/forkbikash/keyval/core/credentials"
 )
 
-// auditToStderr is the name that stands for standard error, not for a file.
+// auditToStderr is the value of -audit-log that selects standard error instead of a file.
 const auditToStderr = "stderr"
 
-// auditLog is where it goes, and what writes it.
+// auditLog holds the audit log's destination and its writer.
 type auditLog struct {
 	stderr io.Writer
-	file   *audit.File // nil if it goes elsewhere
+	file   *audit.File // nil unless the log goes to a file
 	trail  *audit.Trail
-	opened atomic.Bool // there is a trail
+	opened atomic.Bool // set once trail exists
 }
 
-// AuditFile is the file that the audit log goes to; empty if it goes elsewhere.
+// AuditFile returns the path of the audit log, or "" if the log does not go to a file.
 func (c Config) AuditFile() string {
 	if c.AuditLog == auditToStderr {
 		return ""
@@ -40,7 +40,7 @@ func (c Config) AuditFile() string {
 	return c.AuditLog
 }
 
-// openAudit opens the file of the audit log, if there is one.
+// openAudit opens the audit log file, if one is configured.
 func (s *server) openAudit() error {
 	path := s.cfg.AuditFile()
 	if path == "" {
@@ -67,7 +67,7 @@ func (s *server) openAudit() error {
 		cancel()
 		reopening.Wait()
 		if err := f.Close(); err != nil {
-			s.log.Error("the audit log is not whole", "error", err)
+			s.log.Error("the audit log is incomplete", "error", err)
 		}
 		return nil
 	})
@@ -75,15 +75,15 @@ func (s *server) openAudit() error {
 }
 
 func auditOpenError(path string, err error) error {
-	fix := "name a file that this node may write, or " + auditToStderr
+	fix := "specify a file that this node can write, or " + auditToStderr
 	if errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrPermission) {
-		fix += "; with the systemd unit use /var/log/keyval/audit.log, or add a directory of the user keyval to ReadWritePaths; in a container use a volume"
+		fix += "; with the systemd unit use /var/log/keyval/audit.log, or add a directory owned by the user keyval to ReadWritePaths; in a container use a volume"
 	}
 	return cmdline.Usagef("-audit-log=%s: %w: %s", path, err, fix)
 }
 
-// openTrail begins the audit log of a node that is open. Without -audit-log, it is a part of the
-// node's own log, as soon as there are users.
+// openTrail starts the audit log once the node is open. Without -audit-log, audit events go to the
+// node's own log, and only if the cluster has users.
 func (s *server) openTrail(rules func() *access.Rules) {
 	var h slog.Handler
 	switch {
@@ -105,27 +105,27 @@ func (s *server) openTrail(rules func() *access.Rules) {
 	})
 }
 
-// auditOwn writes down what this node has changed without being asked.
+// auditOwn records a change that this node made on its own initiative.
 func (s *server) auditOwn(what string) {
 	s.audit.trail.Write(audit.Event{Kind: audit.Changed, Node: s.id.nodeID, Details: slog.StringValue(what)})
 }
 
-// auditSilent writes down that this node, as the leader, has removed a member by itself.
+// auditSilent records that this node, as the leader, removed a silent member.
 func (s *server) auditSilent(member string, silent time.Duration) {
-	if s.audit.opened.Load() { // as it is right after the node is open, and long before that can happen
+	if s.audit.opened.Load() { // set right after the node opens, long before it can remove a member
 		s.auditOwn(fmt.Sprintf("removed the member %s, which was silent for %v", member, silent))
 	}
 }
 
-// audited writes down who asks next for certificates, or for the key that they are made with.
+// audited is middleware that records requests for certificates and for the CA key.
 func (s *server) audited(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		n, _, isNode := s.caller(r)
-		if isNode && r.Header.Get(api.HeaderForwardedBy) != "" { // which writes it down
+		if isNode && r.Header.Get(api.HeaderForwardedBy) != "" { // the forwarding node records it
 			next.ServeHTTP(w, r)
 			return
 		}
-		answer := &noted{ResponseWriter: w, status: http.StatusOK}
+		answer := &statusRecorder{ResponseWriter: w, status: http.StatusOK}
 		next.ServeHTTP(answer, r)
 		e := audit.Event{Kind: audit.Changed, From: r.RemoteAddr, Request: r.Method + " " + r.URL.Path, Status: answer.status, Node: n.ID}
 		switch {
@@ -143,18 +143,18 @@ func (s *server) audited(next http.Handler) http.Handler {
 	})
 }
 
-// noted is an answer whose status is kept.
-type noted struct {
+// statusRecorder is a ResponseWriter that remembers the status code.
+type statusRecorder struct {
 	http.ResponseWriter
 	status int
 }
 
-func (w *noted) WriteHeader(status int) {
+func (w *statusRecorder) WriteHeader(status int) {
 	w.status = status
 	w.ResponseWriter.WriteHeader(status)
 }
 
-// withUsers logs nothing in a cluster that has none.
+// withUsers is a handler that logs only while the cluster has users.
 type withUsers struct {
 	slog.Handler
 	rules func() *access.Rules
@@ -164,13 +164,13 @@ func (h withUsers) Enabled(ctx context.Context, l slog.Level) bool {
 	return len(h.rules().Users()) > 0 && h.Handler.Enabled(ctx, l)
 }
 
-// shared lets several loggers write lines to one place.
-type shared struct {
+// syncWriter lets several loggers share one writer.
+type syncWriter struct {
 	mu sync.Mutex
 	to io.Writer
 }
 
-func (w *shared) Write(line []byte) (int, error) {
+func (w *syncWriter) Write(line []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.to.Write(line)

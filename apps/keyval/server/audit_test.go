@@ -18,11 +18,11 @@ import (
 	"github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// auditedBy is a server that writes an event, and what its logs have then.
+// auditedBy makes a server write an audit event, and returns its logs.
 func auditedBy(t *testing.T, where string, rules *access.Rules) (stderr string) {
 	t.Helper()
 	var out bytes.Buffer
-	logs := &shared{to: &out}
+	logs := &syncWriter{to: &out}
 	s := &server{cfg: Config{AuditLog: where}, log: slog.New(slog.NewTextHandler(logs, nil)), audit: auditLog{stderr: logs}}
 	s.id.nodeID = "node0"
 	if err := s.openAudit(); err != nil {

@@ -20,11 +20,11 @@ import (
 	"github.com/forkbikash/keyval/transport"
 )
 
-// bootstrapPath is where nodes that have no cluster greet each other.
+// bootstrapPath is where nodes without a cluster exchange greetings.
 const bootstrapPath = "/bootstrap"
 
-// form waits until there is a cluster, which this node founds or is to join,
-// with the nodes that were started together with it.
+// form runs the bootstrap protocol with the nodes that started together with this one. It returns
+// once there is a cluster for this node to found or join.
 func (s *server) form(ctx context.Context, peers *membership.Client, addrs []string) (bootstrap.Outcome, error) {
 	id := &s.id
 	c := bootstrap.Config{
@@ -32,7 +32,7 @@ func (s *server) form(ctx context.Context, peers *membership.Client, addrs []str
 		Keep: func(string) error { return nil },
 	}
 	if id.dir != nil {
-		// Joining already, it has been here before: what it promised then holds, and
+		// A node that is already joining has run this before. Its promise still holds, and the
 		// others know it by its incarnation.
 		if !id.dir.Marker().Joining {
 			if err := id.dir.Renew(id.nodeID); err != nil {
@@ -51,15 +51,17 @@ func (s *server) form(ctx context.Context, peers *membership.Client, addrs []str
 	}
 	n := bootstrap.New(c)
 	s.gate.form(n)
-	greetAll := func(ctx context.Context, g bootstrap.Greeting) []bootstrap.Answer { return meet(ctx, peers, addrs, g) }
+	greetAll := func(ctx context.Context, g bootstrap.Greeting) []bootstrap.Answer {
+		return greetPeers(ctx, peers, addrs, g)
+	}
 	return n.Run(ctx, greetAll, func(why string) {
 		s.gate.wait(why)
 		s.log.Info("there is no cluster yet", "reason", why)
 	})
 }
 
-// meet greets all nodes at addrs at once.
-func meet(ctx context.Context, peers *membership.Client, addrs []string, g bootstrap.Greeting) []bootstrap.Answer {
+// greetPeers greets all nodes at addrs concurrently.
+func greetPeers(ctx context.Context, peers *membership.Client, addrs []string, g bootstrap.Greeting) []bootstrap.Answer {
 	addrs = peers.Resolve(ctx, addrs)
 	answers := make([]bootstrap.Answer, len(addrs))
 	var asking sync.WaitGroup
@@ -73,7 +75,7 @@ func meet(ctx context.Context, peers *membership.Client, addrs []string, g boots
 func greet(ctx context.Context, peers *membership.Client, addr string, g bootstrap.Greeting) bootstrap.Answer {
 	a := bootstrap.Answer{From: strings.TrimPrefix(addr, membership.RaftScheme)}
 	a.Err = peers.Call(ctx, membership.AskTimeout, http.MethodPost, addr, bootstrapPath, g, &a.Greeting)
-	if errors.As(a.Err, new(*membership.Refusal)) { // it serves, and knows no such path
+	if errors.As(a.Err, new(*membership.Refusal)) { // the node is already serving, so it has no such path
 		a.Cluster, a.Err = peers.ClusterID(ctx, addr)
 	}
 	if u := (*url.Error)(nil); errors.As(a.Err, &u) {
@@ -82,21 +84,21 @@ func greet(ctx context.Context, peers *membership.Client, addr string, g bootstr
 	return a
 }
 
-// askUnlessGone asks to join the cluster that was formed. Its founder may have
-// lost its disk before anybody had joined.
+// askUnlessGone asks to join the cluster that was just formed, and returns
+// [membership.ErrClusterGone] if the founder lost its disk before any node had joined.
 func (s *server) askUnlessGone(ctx context.Context, peers *membership.Client, addr string, r node.JoinRequest) error {
 	err := peers.Join(ctx, addr, r)
 	if err == nil || s.cfg.BootstrapExpect == 0 || errors.As(err, new(*membership.Refusal)) {
 		return err
 	}
-	if bootstrap.Gone(meet(ctx, peers, s.joinAddrs(), bootstrap.Greeting{})) {
+	if bootstrap.Gone(greetPeers(ctx, peers, s.joinAddrs(), bootstrap.Greeting{})) {
 		return membership.ErrClusterGone
 	}
 	return err
 }
 
-// formed is a condition of GET /readyz: a founder alone holds what it is given on
-// one disk. It is about the founding, and not asked again of a restarted node.
+// formed is a readiness check that fails until all expected nodes have joined, because a lone
+// founder stores writes on only one disk. It does not apply after a restart.
 func (s *server) formed() []node.Check {
 	if !s.id.founding || s.cfg.BootstrapExpect < 2 || s.complete.Load() {
 		return nil
@@ -117,21 +119,21 @@ func (s *server) formed() []node.Check {
 // maxGreeting bounds the body of a greeting, in bytes.
 const maxGreeting = 4 << 10
 
-// answerGreeting lets n answer another node, and nothing that a browser sends for
-// another site.
-func answerGreeting(n *bootstrap.Node, w http.ResponseWriter, r *http.Request) {
+// serveGreeting passes another node's greeting to n. It rejects cross-origin requests from
+// browsers.
+func serveGreeting(n *bootstrap.Node, w http.ResponseWriter, r *http.Request) {
 	refuse := func(status int, code, detail string) {
-		answer(w, status, api.ProblemType, api.Problem{
+		writeJSON(w, status, api.ProblemType, api.Problem{
 			Type: "about:blank", Title: http.StatusText(status), Status: status, Code: code, Detail: detail,
 		})
 	}
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)
-		refuse(http.StatusMethodNotAllowed, "method_not_allowed", "nodes that form a cluster POST here")
+		refuse(http.StatusMethodNotAllowed, "method_not_allowed", "this path accepts only POST, from nodes that are forming a cluster")
 		return
 	}
 	if err := http.NewCrossOriginProtection().Check(r); err != nil {
-		refuse(http.StatusForbidden, "cross_origin", "a page of another site sent this")
+		refuse(http.StatusForbidden, "cross_origin", "cross-origin request refused")
 		return
 	}
 	var g bootstrap.Greeting
@@ -144,16 +146,16 @@ func answerGreeting(n *bootstrap.Node, w http.ResponseWriter, r *http.Request) {
 		refuse(http.StatusInternalServerError, "internal", err.Error())
 		return
 	}
-	answer(w, http.StatusOK, "application/json", mine)
+	writeJSON(w, http.StatusOK, "application/json", mine)
 }
 
-// Nodes that know no more of each other than Raft addresses ask there who serves HTTP where.
-// Raft's transport answers, and asks. It needs the id of the cluster, which a node without one
-// only learns from the others. So until then there is one that does nothing else.
+// Nodes that know only each other's Raft addresses look up the HTTP addresses through the Raft
+// transport. The transport needs the cluster ID, which a new node learns only from the others.
+// Until then the node runs an interim transport that does only these lookups.
 
-// listenForPeers opens that one, unless it is there already or nobody asks.
+// listenForPeers opens the interim transport, unless it is already open or not needed.
 func (s *server) listenForPeers() error {
-	if len(s.cfg.Peers) == 0 || s.meantime != nil {
+	if len(s.cfg.Peers) == 0 || s.interim != nil {
 		return nil
 	}
 	c := s.transportConfig()
@@ -164,35 +166,36 @@ func (s *server) listenForPeers() error {
 	}
 	l, ok := t.(transport.Locator)
 	if !ok {
-		return errors.Join(cmdline.Usagef("nodes cannot find each other by the Raft addresses of the transport %s alone: name the HTTP address of one, as in keyval -join=HOST:PORT", s.cfg.Transport.Name), t.Close())
+		return errors.Join(cmdline.Usagef("the transport %s cannot find nodes by Raft address alone: give the HTTP address of a node, as in keyval -join=HOST:PORT", s.cfg.Transport.Name), t.Close())
 	}
-	s.meantime = l
+	s.interim = l
 	return nil
 }
 
-// closeForPeers makes room for the transport that Raft has.
+// closeForPeers closes the interim transport, which frees the address for the real one.
 func (s *server) closeForPeers() error {
-	t := s.meantime
-	s.meantime = nil
+	t := s.interim
+	s.interim = nil
 	if t == nil {
 		return nil
 	}
 	return t.Close()
 }
 
-// locate asks the node that listens for Raft at an address where it serves HTTP.
+// locate asks the node at a Raft address for its HTTP address.
 func (s *server) locate(ctx context.Context, raftAddr string) (string, error) {
-	l := s.meantime
+	l := s.interim
 	if l == nil {
 		l, _ = s.id.transport.(transport.Locator)
 	}
 	if l == nil {
-		return "", errors.New("this node does not listen for the others yet")
+		return "", errors.New("this node is not listening for peers yet")
 	}
 	return l.Locate(ctx, raft.ServerAddress(raftAddr))
 }
 
-// peerAddrs are the Raft addresses, as [membership.Client] takes them, without this node's own.
+// peerAddrs returns the peers' Raft addresses in the form that [membership.Client] takes, without
+// this node's own.
 func (s *server) peerAddrs() (addrs []string) {
 	for _, p := range s.cfg.Peers {
 		if p != s.cfg.RaftAddr && p != s.cfg.peerRaftAddr() {

@@ -20,30 +20,31 @@ import (
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
-// inCert is what the node's certificate is to say.
+// inCert returns the identity that the node's certificate should carry.
 func (id *identity) inCert() nodecert.Node {
 	return nodecert.Node{Cluster: id.clusterID, ID: id.nodeID, Incarnation: id.incarnation}
 }
 
-// certify sees that the node has a certificate for who it is now, and that both ports use it.
+// certify ensures that the node has a certificate for its current identity, and that both ports use
+// it.
 func (s *server) certify(ctx context.Context, peers *membership.Client) error {
 	if s.secured == nil {
 		return nil
 	}
-	if err := s.haveAuthority(); err != nil {
+	if err := s.ensureAuthority(); err != nil {
 		return err
 	}
-	if err := s.haveCertificate(ctx, peers); err != nil {
+	if err := s.ensureCertificate(ctx, peers); err != nil {
 		return err
 	}
-	if s.https != nil { // the node is another incarnation than when it greeted the others, or their founder
+	if s.https != nil { // since greeting the others, the node has a new incarnation or became the founder
 		return s.useFiles(ctx)
 	}
 	return s.useCertificate(peers)
 }
 
-// haveAuthority makes the authority of a new cluster, or of one that is being secured.
-func (s *server) haveAuthority() error {
+// ensureAuthority creates the CA of a new cluster, or of one that is being secured.
+func (s *server) ensureAuthority() error {
 	f, id := s.secured.folder, &s.id
 	if f.Exists() {
 		return nil
@@ -61,9 +62,9 @@ func (s *server) haveAuthority() error {
 			return fmt.Errorf("%s belongs to an open cluster of %d nodes, which cannot be secured one by one: start it as before, and secure all of them with keyval secure", s.cfg.Dir, len(members))
 		}
 	case s.cfg.BootstrapExpect > 0 && !s.secured.isInvited(s.cfg):
-		return cmdline.Usagef("nodes that start together need one secret, which is made beforehand: write it with keyval token new, and give each node the same file with -join-token-file")
+		return cmdline.Usagef("nodes that start together need a shared secret: create it with keyval token new, and give each node the same file with -join-token-file")
 	case !id.founding && s.cfg.JoinToken.Secret == "":
-		return cmdline.Usagef("a node that joins a secured cluster needs a token: write one there with keyval token join, and give it with -join-token-file")
+		return cmdline.Usagef("a node that joins a secured cluster needs a token: create one on that cluster with keyval token join, and pass it with -join-token-file")
 	case !id.founding:
 		return nil // the cluster has one
 	}
@@ -80,7 +81,7 @@ func (s *server) haveAuthority() error {
 	return f.Keep(a)
 }
 
-func (s *server) haveCertificate(ctx context.Context, peers *membership.Client) error {
+func (s *server) ensureCertificate(ctx context.Context, peers *membership.Client) error {
 	f, self := s.secured.folder, s.id.inCert()
 	need, err := f.Need(self, s.secured.hosts)
 	if err != nil || need == authority.NeedsNone {
@@ -94,18 +95,19 @@ func (s *server) haveCertificate(ctx context.Context, peers *membership.Client) 
 		return f.IssueFor(own, self, s.originAtStart(), s.secured.hosts)
 	}
 	if need == authority.NeedsSoon {
-		return nil // others are asked while it runs
+		return nil // renewed in the background once the node runs
 	}
 	return s.askForCertificate(ctx, peers)
 }
 
-// originAtStart is the origin of a certificate that this node signs for itself before Raft runs.
+// originAtStart returns the origin of a certificate that this node signs for itself before Raft
+// runs.
 func (s *server) originAtStart() authority.Origin {
 	member := s.id.founding || s.id.stateful && !s.secured.hasJoinCertificate()
 	return authority.Origin{Key: !member}
 }
 
-// useCertificate has both ports use the files. What changes there later is taken over.
+// useCertificate makes both ports use the certificate files, and reload them when they change.
 func (s *server) useCertificate(peers *membership.Client) error {
 	source, web, err := s.openCertificates()
 	if err != nil {
@@ -122,7 +124,7 @@ func (s *server) useCertificate(peers *membership.Client) error {
 func (s *server) openCertificates() (*certs.Source, *certs.HTTPS, error) {
 	f := s.secured.folder
 	files := certs.Files{CA: f.CA(), Cert: f.Cert(), Key: f.Key()}
-	// Whom a certificate names is checked, so where a node is need not be.
+	// Peers are identified by the node in their certificate, so host names need no check.
 	source, err := certs.Open(files, certs.Options{Verify: certs.VerifyCA, Refuse: s.secured, Logger: s.log})
 	if err != nil {
 		return nil, nil, err
@@ -131,12 +133,12 @@ func (s *server) openCertificates() (*certs.Source, *certs.HTTPS, error) {
 	if err != nil {
 		return nil, nil, errors.Join(err, source.Close())
 	}
-	s.secured.using.Store(&using{source, web})
+	s.secured.certSources.Store(&certSources{source, web})
 	return source, web, nil
 }
 
-// renewJoinCertificate replaces the certificate of a join that is about to expire. A node may wait for
-// its cluster for longer than that lasts.
+// renewJoinCertificate replaces a join certificate that is about to expire. A node may wait for its
+// cluster longer than the certificate is valid.
 func (s *server) renewJoinCertificate(ctx context.Context, peers *membership.Client) error {
 	s.secured.renewing.Lock()
 	defer s.secured.renewing.Unlock()
@@ -149,13 +151,13 @@ func (s *server) renewJoinCertificate(ctx context.Context, peers *membership.Cli
 	return s.useFiles(ctx)
 }
 
-// askForCertificate asks the cluster for one, with the token or, if the node has a certificate of
-// before, with that.
+// askForCertificate requests a certificate from the cluster. It authenticates with the join token
+// or with the node's previous certificate.
 func (s *server) askForCertificate(ctx context.Context, peers *membership.Client) error {
 	f, recorded := s.secured.folder, s.recordedAddrs()
 	addrs := append(s.joinAddrs(), recorded...)
 	if len(addrs) == 0 {
-		return fmt.Errorf("the certificate of %s is no longer valid, and only its cluster can make another: name nodes of it with -join", s.id.nodeID)
+		return fmt.Errorf("the certificate of %s is no longer valid, and only its cluster can issue a new one: list nodes of the cluster with -join", s.id.nodeID)
 	}
 	s.gate.wait("this node is waiting for a certificate from its cluster")
 	asking, err := s.certificateClient(peers)
@@ -167,20 +169,21 @@ func (s *server) askForCertificate(ctx context.Context, peers *membership.Client
 		return err
 	}
 	var final error
-	refused := map[string]bool{} // of the recorded addresses
+	refused := map[string]bool{} // by recorded address
 	err = asking.Retry(ctx, addrs, func(addr string) error {
 		var answer authority.Answer
 		err := asking.Call(ctx, membership.AskTimeout, http.MethodPost, addr, authority.CertificatePath, request, &answer)
 		if err == nil {
 			return f.Accept(answer)
 		}
-		// A member may be too far behind to know this node, or have left its address to another program.
+		// A member may be too far behind to know this node, or another program may have its address
+		// now.
 		if slices.Contains(recorded, addr) && isRefusal(addr, err) && !membership.WasRemoved(err) {
 			if refused[addr] = true; len(refused) < len(recorded) {
-				return errors.New(err.Error()) // without its type, so that Retry goes on
+				return errors.New(err.Error()) // drop the type, so that Retry continues
 			}
 		}
-		if final = hopeless(addr, err); final != nil {
+		if final = permanentError(addr, err); final != nil {
 			return new(membership.Refusal)
 		}
 		return err
@@ -188,15 +191,15 @@ func (s *server) askForCertificate(ctx context.Context, peers *membership.Client
 	return cmp.Or(final, err)
 }
 
-// certificateClient returns a client that shows the join token and the node's old certificate, as
-// far as it has them.
+// certificateClient returns a client that presents the join token and the node's old certificate,
+// whichever of them the node has.
 func (s *server) certificateClient(peers *membership.Client) (*membership.Client, error) {
 	conf, err := s.secured.folder.TLS()
 	token := s.cfg.JoinToken
-	// A member goes by the authorities that it has: that of its token may have been replaced.
+	// A member trusts the CAs on its disk: the one in its token may have been rotated.
 	if token.Secret != "" && (err != nil || !s.id.stateful) {
 		old := conf
-		if conf = token.TLS(); err == nil { // the certificate will do once the node is admitted
+		if conf = token.TLS(); err == nil { // the certificate suffices once the node is admitted
 			conf.GetClientCertificate = old.GetClientCertificate
 		}
 	} else if err != nil {
@@ -209,16 +212,16 @@ func (s *server) certificateClient(peers *membership.Client) (*membership.Client
 	return c, nil
 }
 
-// recordedAddrs returns the HTTP addresses of the other members as the data directory has them,
-// without those of -join. Raft cannot run without a certificate, so this replays the log, which takes
-// about as long as a start.
+// recordedAddrs returns the other members' HTTP addresses from the data directory, except those in
+// -join. Raft cannot run without a certificate, so this replays the log, which takes about as long
+// as a normal start.
 func (s *server) recordedAddrs() (addrs []string) {
 	if !s.id.stateful {
 		return nil
 	}
 	remains, err := s.id.remains()
 	if err != nil {
-		s.log.Warn("the addresses of the other members cannot be read from the data directory", "error", err)
+		s.log.Warn("cannot read the other members' addresses from the data directory", "error", err)
 		return nil
 	}
 	named := s.joinAddrs()
@@ -230,7 +233,7 @@ func (s *server) recordedAddrs() (addrs []string) {
 	return addrs
 }
 
-// remains reads the newest snapshot that is intact, and the log after it.
+// remains reads the newest intact snapshot and the log after it.
 func (id *identity) remains() (*node.Remains, error) {
 	list, err := id.snapshots.List()
 	if err != nil {
@@ -257,16 +260,17 @@ func (id *identity) remains() (*node.Remains, error) {
 
 // isRefusal reports whether asking addr again would have the same result.
 func isRefusal(addr string, err error) bool {
-	return errors.As(err, new(*membership.Refusal)) || hopeless(addr, err) != nil
+	return errors.As(err, new(*membership.Refusal)) || permanentError(addr, err) != nil
 }
 
-// hopeless says what is wrong with a node that no token or certificate of ours will ever suit.
-func hopeless(addr string, err error) error {
+// permanentError explains err if no token or certificate could make the request to addr succeed.
+// Otherwise it returns nil.
+func permanentError(addr string, err error) error {
 	switch {
 	case errors.Is(err, pinned.ErrOtherAuthority):
-		return fmt.Errorf("%s is not to be trusted with the join token: %w", addr, pinned.ErrOtherAuthority)
+		return fmt.Errorf("refusing to send the join token to %s: %w", addr, pinned.ErrOtherAuthority)
 	case errors.Is(err, http.ErrSchemeMismatch), errors.As(err, new(tls.RecordHeaderError)):
-		return fmt.Errorf("%s does not serve HTTPS: its cluster is not secured, or this is no HTTP address of a node", addr)
+		return fmt.Errorf("%s does not serve HTTPS: its cluster is not secured, or this is not a node's HTTP address", addr)
 	}
 	return nil
 }
@@ -286,7 +290,7 @@ func (b *bearer) RoundTrip(r *http.Request) (*http.Response, error) {
 	return b.RoundTripper.RoundTrip(r)
 }
 
-// dialer connects with TLS, whatever the URL begins with.
+// dialer returns a dial function that uses TLS regardless of the URL's scheme.
 func dialer(conf *tls.Config) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	d := &tls.Dialer{NetDialer: &net.Dialer{Timeout: peerTimeout}, Config: conf}
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -297,19 +301,19 @@ func dialer(conf *tls.Config) func(ctx context.Context, network, addr string) (n
 }
 
 const (
-	// renewEvery is how often a node looks whether it needs another certificate.
+	// renewEvery is how often a node checks whether it needs a new certificate.
 	renewEvery = 10 * time.Second
-	// fetchEvery is the same for one that has joined lately, or does not have the authority's key.
+	// fetchEvery replaces renewEvery on a node that has just joined or lacks the CA key.
 	fetchEvery = time.Second
 )
 
-// keepCertificate renews this node's certificate in time, and fetches the authority's key once it
-// votes, until ctx ends.
+// keepCertificate renews this node's certificate before it expires, and fetches the CA key once the
+// node votes. It runs until ctx is done.
 func (s *server) keepCertificate(ctx context.Context, peers *membership.Client) {
 	if s.secured == nil {
 		return
 	}
-	failed := "" // what was said last, so that it is said once
+	failed := "" // the last error logged, to avoid repeating it
 	for {
 		wait := renewEvery
 		if own, err := s.secured.folder.Authority(); own == nil && err == nil || s.secured.hasJoinCertificate() {
@@ -322,7 +326,7 @@ func (s *server) keepCertificate(ctx context.Context, peers *membership.Client) 
 		}
 		err := errors.Join(s.fetchKey(ctx, peers), s.renew(ctx, peers))
 		if err != nil && ctx.Err() == nil && err.Error() != failed {
-			s.log.Warn("the certificates of this node are not as they should be, trying again", "error", err)
+			s.log.Warn("cannot update this node's certificates, retrying", "error", err)
 		}
 		failed = ""
 		if err != nil {
@@ -331,7 +335,7 @@ func (s *server) keepCertificate(ctx context.Context, peers *membership.Client) 
 	}
 }
 
-// fetchKey gets the authority's key from another voter.
+// fetchKey gets the CA key from another voter.
 func (s *server) fetchKey(ctx context.Context, peers *membership.Client) error {
 	own, err := s.secured.folder.Authority()
 	if _, voter := s.isMember(s.id.inCert()); err != nil || own != nil || !voter {
@@ -339,15 +343,15 @@ func (s *server) fetchKey(ctx context.Context, peers *membership.Client) error {
 	}
 	var key authority.Key
 	if err := s.askMembers(ctx, peers, authority.KeyPath, struct{}{}, &key); err != nil {
-		if errors.Is(err, errNobodyToAsk) {
-			return fmt.Errorf("the key of the cluster's authority is lost, without which no node can join and none can renew its certificate: restore ca.key in %s from a copy", s.secured.folder)
+		if errors.Is(err, errNoOtherMember) {
+			return fmt.Errorf("the cluster's CA key is lost, so nodes cannot join or renew their certificates: restore ca.key in %s from a backup", s.secured.folder)
 		}
-		return fmt.Errorf("fetch the key of the cluster's authority: %w", err)
+		return fmt.Errorf("fetch the cluster's CA key: %w", err)
 	}
 	s.secured.changing.Lock()
 	defer s.secured.changing.Unlock()
 	if own, err := s.secured.folder.Authority(); err != nil || own != nil {
-		return err // another took over meanwhile
+		return err // a rotation installed a key in the meantime
 	}
 	return s.secured.folder.KeepKey(key)
 }
@@ -358,17 +362,17 @@ func (c *secured) hasJoinCertificate() bool {
 	return err == nil && cert != nil && authority.OriginOf(cert) != authority.Origin{}
 }
 
-// replaceJoinCertificate gives a node that has just joined the certificate of a member.
+// replaceJoinCertificate gives a node that has just joined a member's certificate.
 func (s *server) replaceJoinCertificate(ctx context.Context, peers *membership.Client) {
 	if s.secured == nil || !s.secured.hasJoinCertificate() {
 		return
 	}
 	if err := s.renew(ctx, peers); err != nil {
-		s.log.Debug("the certificate of the join was not replaced yet", "error", err) // keepCertificate does
+		s.log.Debug("the join certificate was not replaced yet", "error", err) // keepCertificate retries
 	}
 }
 
-// renew replaces a certificate that will not do for long, and has both ports use the new one.
+// renew replaces a certificate that is due for renewal, and makes both ports use the new one.
 func (s *server) renew(ctx context.Context, peers *membership.Client) error {
 	s.secured.renewing.Lock()
 	defer s.secured.renewing.Unlock()
@@ -413,10 +417,10 @@ func (s *server) signOwn(self nodecert.Node) (needed, signed bool, err error) {
 	return true, true, f.IssueFor(own, self, authority.Origin{Key: forJoin && !joined}, s.secured.hosts)
 }
 
-// useFiles returns when both ports use the files of the folder. The stream to the leader is replaced,
-// since it would end with the certificate that opened it.
+// useFiles returns once both ports use the current certificate files. It also reconnects the stream
+// to the leader, which would end when the certificate that opened it does.
 func (s *server) useFiles(ctx context.Context) error {
-	now := s.secured.using.Load()
+	now := s.secured.certSources.Load()
 	err := errors.Join(now.raft.Refresh(ctx), now.web.Refresh(ctx))
 	if h := s.api.Load(); h != nil {
 		h.Reconnect()
@@ -424,11 +428,11 @@ func (s *server) useFiles(ctx context.Context) error {
 	return err
 }
 
-var errNobodyToAsk = errors.New("there is no other member to ask")
+var errNoOtherMember = errors.New("there is no other member to ask")
 
-// askMembers asks one member after the other until one answers.
+// askMembers tries the members in turn until one answers.
 func (s *server) askMembers(ctx context.Context, peers *membership.Client, path string, in, out any) error {
-	err := errNobodyToAsk
+	err := errNoOtherMember
 	for _, addr := range peers.Resolve(ctx, append(s.node.PeerHTTPAddrs(), s.joinAddrs()...)) {
 		if err = peers.Call(ctx, membership.AskTimeout, http.MethodPost, addr, path, in, out); err == nil {
 			return nil

@@ -23,144 +23,142 @@ import (
 	"github.com/forkbikash/keyval/storage/guard"
 )
 
-// What a node has unless told otherwise.
+// Defaults of -log-store and -transport.
 const (
 	defaultLogStore  = "bolt"
 	defaultTransport = "tcp"
 )
 
-// Config is what a node is served with: the flags, checked. Only the plugs'
-// own arguments are not, for only the plugs understand them.
+// Config is a node's configuration, built from validated flags. Only the arguments of the log store
+// and the transport are not validated yet, since only those backends understand them.
 type Config struct {
-	// Dir is the data directory. An in-memory node ignores it, and may have none.
+	// Dir is the data directory. An in-memory node ignores it, so it may be empty.
 	Dir string
 
-	// ID is the id asked for. Empty takes the one in the data directory's marker,
-	// or defaultID where there is none.
+	// ID is the requested node ID. If it is empty, the ID comes from the data directory's marker,
+	// or from defaultID if there is no marker.
 	ID string
 
-	HTTPAddr      string   // to listen on, host:port
-	AlsoHTTP      []string // to listen on as well
-	HTTPAdvertise string   // what others are told; empty means HTTPAddr
-	MetricsAddr   string   // to serve metrics on; empty for nowhere
-	AlsoMetrics   []string // to serve them on as well
-	Profiles      bool     // served there too, even where MetricsAddr is no loopback address
-	RaftAddr      string   // to listen on, in the transport's own form
-	RaftAdvertise string   // what peers are told; empty means RaftAddr
+	HTTPAddr      string   // listen address, host:port
+	AlsoHTTP      []string // additional listen addresses
+	HTTPAdvertise string   // advertised address; empty means HTTPAddr
+	MetricsAddr   string   // listen address for metrics; empty disables it
+	AlsoMetrics   []string // additional listen addresses for metrics
+	Profiles      bool     // serve pprof there even if MetricsAddr is not a loopback address
+	RaftAddr      string   // listen address, in the transport's own format
+	RaftAdvertise string   // advertised address; empty means RaftAddr
 	Join          []string // base URLs of nodes to join through, such as http://localhost:11000
-	Peers         []string // Raft addresses of such nodes, which are asked there where they serve HTTP
-	joinsHTTPS    bool     // one of them was given with https://
+	Peers         []string // Raft addresses of such nodes, used to look up their HTTP addresses
+	joinsHTTPS    bool     // a Join address was given with https://
 
-	// BootstrapExpect is how many nodes form a new cluster together; 0 when they
-	// are not started so.
+	// BootstrapExpect is the number of nodes that form a new cluster together, or 0 if this node is
+	// not started that way.
 	BootstrapExpect int
 
-	// ClusterToken is the same at all of them. Nodes with another do not form one with these.
+	// ClusterToken must be the same on all of them. Nodes with different tokens do not form a
+	// cluster.
 	ClusterToken string
 
-	// Settings are given to a cluster that this node founds. Nil leaves the defaults.
+	// Settings apply to a cluster that this node founds. Nil keeps the defaults.
 	Settings *commandpb.Settings
 
-	// Nonvoter has the node join as one that does not vote.
+	// Nonvoter makes the node join as a non-voter.
 	Nonvoter bool
 
-	// LogStore is the log store asked for. An empty name takes the marker's, or
-	// defaultLogStore where there is none.
+	// LogStore is the requested log store. If its name is empty, the name comes from the marker, or
+	// is defaultLogStore if there is no marker.
 	LogStore  plugs.Choice
 	Transport plugs.Choice
 
-	// Certs encrypt what the transport carries, whichever it is. Without files it is
-	// plain text.
+	// Certs enable TLS for any transport. The zero value means plaintext.
 	Certs Certs
 
-	// Plain lets a node go on without the certificates that it had when it last ran.
+	// Plain lets a node continue without TLS although it used certificates when it last ran.
 	Plain bool
 
-	// HTTPS has the HTTP port encrypt. Without files it is plain text.
+	// HTTPS enables TLS on the HTTP port. The zero value means plaintext.
 	HTTPS HTTPS
 
-	// Secure has the node found a cluster with an authority of its own, that encrypts and demands
-	// credentials, or make that of the directory one.
+	// Secure makes the node found a secured cluster, with its own CA, TLS and authentication, or
+	// secure the existing cluster in Dir.
 	Secure bool
 
-	// JoinToken is what the node joins such a cluster with; zero for none.
+	// JoinToken authorizes the node to join a secured cluster. The zero value means none.
 	JoinToken pinned.Token
 
-	// CertHosts are in the certificate that the node has from such a cluster, beside its own hosts.
+	// CertHosts are added to the node's own hosts in the certificate that a secured cluster issues.
 	CertHosts []string
 
 	// AllowedHosts are the names by which browsers may reach the node in plain HTTP, in addition to
 	// its own hosts and CertHosts.
 	AllowedHosts []string
 
-	// LogGuard is how the log store is to be guarded. Empty takes the marker's, or
-	// guard.On where there is none. It says nothing of a store in memory.
+	// LogGuard is the mode of the log store's guard. If it is empty, the mode comes from the
+	// marker, or is guard.On if there is no marker. An in-memory store ignores it.
 	LogGuard guard.Mode
 
-	// Shadow is the log store that is tried beside the one in use. An empty name
-	// is none.
+	// Shadow is a log store to evaluate alongside the primary one. An empty name means none.
 	Shadow plugs.Choice
 
-	// StallTimeout is how long a call of the log store may take before the node
-	// ends; 0 for any time.
+	// StallTimeout is how long a log store call may take before the node exits; 0 means no limit.
 	StallTimeout time.Duration
 
 	Forward     httpapi.Forward
-	Consistency node.Consistency // of reads that do not say
-	Raft        node.Timing      // each field is set; a LogCache of 0 is none
+	Consistency node.Consistency // default for reads that specify none
+	Raft        node.Timing      // all fields are set; a LogCache of 0 disables the cache
 
-	// WatchProgress is how often a watch of etcd's API that asks for it is told the revision while
-	// nothing changes. 0 is the default, 10 minutes.
+	// WatchProgress is the interval of progress notifications on idle etcd watches that request
+	// them. 0 means the default, 10 minutes.
 	WatchProgress time.Duration
 
 	LogLevel  slog.Level
 	LogFormat string // text or json
 
-	// AuditLog is the file that the audit log goes to, or stderr. Empty is the node's own log,
-	// once there are users.
+	// AuditLog is the audit log's file, or stderr. If it is empty, audit events go to the node's
+	// own log once there are users.
 	AuditLog string
-	// ReopenAudit has the file opened anew. Nil never does; that it was renamed is noticed all
-	// the same.
+	// ReopenAudit signals that the audit log file should be reopened. It may be nil; a renamed file
+	// is detected either way.
 	ReopenAudit <-chan os.Signal
 
-	Trace tracing.Config // off unless told otherwise
+	Trace tracing.Config // off by default
 
-	// Ready is logged once the node serves, instead of a line on standard output. Empty prints that.
+	// Ready, if set, is logged once the node serves, in place of the usual line on standard output.
 	Ready string
 
 	Version string // of the program
 }
 
-// Certs are the files of a node's certificates, and what it checks of its peers'.
+// Certs are a node's certificate files for Raft, and how it verifies its peers.
 type Certs struct {
 	certs.Files
 	Verify certs.Verify
 
-	// Auto has the node make its own certificate and check nobody's: see [certs.Unverified]. Then
-	// there are no files.
+	// Auto makes the node use a self-signed certificate and verify no peers, without any files. See
+	// [certs.Unverified].
 	Auto bool
 }
 
-// HTTPS are the files that a node serves HTTPS with.
+// HTTPS holds the files and TLS options of a node's HTTP port.
 type HTTPS struct {
 	Cert, Key string
-	Clients   string // authorities that clients must have a certificate from; empty for any client
+	Clients   string // CAs for client certificates; empty admits any client
 
-	// SharedAuthority lets one of them be that of the nodes.
+	// SharedAuthority allows the nodes' CA to be one of the client CAs.
 	SharedAuthority bool
 
-	MinVersion   uint16 // of TLS; 0 is 1.2
-	CipherSuites string // their names, with commas between; empty leaves them to Go
+	MinVersion   uint16 // minimum TLS version; 0 means 1.2
+	CipherSuites string // comma-separated names; empty uses Go's defaults
 
-	// Auto is that of [Certs].
+	// Auto is the same as in [Certs].
 	Auto bool
 }
 
-// InMemory says whether the node writes nothing at all.
+// InMemory reports whether the node writes nothing to disk.
 func (c Config) InMemory() bool { return c.LogStore.Name == plugs.InMemory }
 
-// defaultID names a node that was given no id: the Raft address that its peers
-// know, without the brackets of IPv6, which an id in a URL cannot have.
+// defaultID returns the ID of a node that was given none: its advertised Raft address without IPv6
+// brackets, which an ID cannot contain because it appears in URLs.
 func (c Config) defaultID() string {
 	addr := c.peerRaftAddr()
 	if host, port, err := net.SplitHostPort(addr); err == nil {
@@ -172,11 +170,11 @@ func (c Config) defaultID() string {
 func (c Config) peerRaftAddr() string { return cmp.Or(c.RaftAdvertise, c.RaftAddr) }
 func (c Config) peerHTTPAddr() string { return cmp.Or(c.HTTPAdvertise, c.HTTPAddr) }
 
-// check makes sure that the settings, each right by itself, are so together.
+// check validates the combination of settings. Each has already been validated on its own.
 func (c Config) check() error {
 	if c.ID == "" {
 		if err := cmdline.CheckID(c.defaultID()); err != nil {
-			return cmdline.Usagef("the Raft address %s cannot name the node (%w): name it with -id", c.peerRaftAddr(), err)
+			return cmdline.Usagef("the Raft address %s is not a valid node ID (%w): set one with -id", c.peerRaftAddr(), err)
 		}
 	}
 	if c.Raft.ElectionTimeout < c.Raft.HeartbeatTimeout {
@@ -184,34 +182,34 @@ func (c Config) check() error {
 			c.Raft.ElectionTimeout, c.Raft.HeartbeatTimeout)
 	}
 	if c.InMemory() && c.Shadow.Name != "" {
-		return cmdline.Usagef("-shadow-log-store=%s tries a log store beside one on disk, and this node writes nothing: leave one of them out", c.Shadow.Name)
+		return cmdline.Usagef("-shadow-log-store=%s requires a log store on disk, but this node is in memory: omit one of them", c.Shadow.Name)
 	}
 	if c.Nonvoter && c.BootstrapExpect > 0 {
-		return cmdline.Usagef("-nonvoter is for a node that joins a cluster, and those of -bootstrap-expect found one and vote: leave out one of them")
+		return cmdline.Usagef("-nonvoter conflicts with -bootstrap-expect, whose nodes all vote: omit one of them")
 	}
 	if err := c.checkExpected(); err != nil {
 		return err
 	}
 	if c.Certs != (Certs{}) && !c.Certs.Auto && (c.Certs.CA == "" || c.Certs.Cert == "" || c.Certs.Key == "") {
-		return cmdline.Usagef("-raft-ca, -raft-cert and -raft-key go together, and -raft-verify with them: give all three files, or none for plain text")
+		return cmdline.Usagef("-raft-ca, -raft-cert and -raft-key go together, and -raft-verify requires them: give all three files, or none for plaintext")
 	}
 	if h := c.HTTPS; h != (HTTPS{}) && !h.Auto && (h.Cert == "" || h.Key == "") {
-		return cmdline.Usagef("-http-cert and -http-key go together, and -http-ca with them: give both files, or none for plain HTTP")
+		return cmdline.Usagef("-http-cert and -http-key go together, and -http-ca requires them: give both files, or none for plain HTTP")
 	}
 	if c.Profiles && c.MetricsAddr == "" {
-		return cmdline.Usagef("-pprof serves profiles on -metrics-addr: give that, too, or leave it out")
+		return cmdline.Usagef("-pprof serves profiles on -metrics-addr: set -metrics-addr or omit -pprof")
 	}
 	return c.checkAddresses()
 }
 
-// CheckDir makes sure that the settings are right together with what is in Dir.
+// CheckDir validates the settings against the contents of Dir.
 func (c Config) CheckDir() error {
 	secured := c.isSecured()
 	if c.joinsHTTPS && c.HTTPS == (HTTPS{}) && !secured {
-		return cmdline.Usagef("-join names a node that serves HTTPS, and all nodes of a cluster do so or none: give this one certificates with -http-cert and -http-key, or a token with -join-token-file")
+		return cmdline.Usagef("-join names a node that serves HTTPS, so this node must too: give it certificates with -http-cert and -http-key, or a token with -join-token-file")
 	}
 	if secured && (c.Certs != (Certs{}) || c.HTTPS != (HTTPS{})) {
-		return cmdline.Usagef("a node has its certificates from its cluster (-secure, -join-token-file, or a directory that remembers them) or from files (-raft-ca, -http-cert and those beside them): leave out one of them")
+		return cmdline.Usagef("a node gets its certificates either from its cluster (-secure, -join-token-file, or a secured data directory) or from files (-raft-ca, -http-cert and related flags): use only one of them")
 	}
 	if secured || c.Plain || c.InMemory() {
 		return nil
@@ -219,7 +217,7 @@ func (c Config) CheckDir() error {
 	return c.checkPlain()
 }
 
-// checkPlain refuses to go on in plain text where a flag or a variable may just have been lost.
+// checkPlain refuses to fall back to plaintext, since a flag or variable may be missing by mistake.
 func (c Config) checkPlain() error {
 	had, err := datadir.Encrypted(c.Dir)
 	if err != nil {
@@ -229,21 +227,21 @@ func (c Config) checkPlain() error {
 		switch now := c.encrypted(); {
 		case slices.Contains(now, what):
 		case what == encryptedRaft:
-			return cmdline.Usagef("the node in %s encrypted Raft's connections when it last ran: give it -raft-ca, -raft-cert and -raft-key again, or -plain to go on in plain text", c.Dir)
+			return cmdline.Usagef("the node in %s encrypted Raft's connections when it last ran: give it -raft-ca, -raft-cert and -raft-key again, or -plain to continue without TLS", c.Dir)
 		case what == encryptedHTTP:
-			return cmdline.Usagef("the node in %s served HTTPS when it last ran: give it -http-cert and -http-key again, or -plain to go on in plain text", c.Dir)
+			return cmdline.Usagef("the node in %s served HTTPS when it last ran: give it -http-cert and -http-key again, or -plain to continue without TLS", c.Dir)
 		}
 	}
 	return nil
 }
 
-// What a node can have certificates for that are no cluster's own.
+// The ports that can use certificates provided by the operator.
 const (
 	encryptedRaft = "raft"
 	encryptedHTTP = "http"
 )
 
-// encrypted says for what there are certificates from files.
+// encrypted returns the ports that use certificates from files.
 func (c Config) encrypted() (what []string) {
 	if c.Certs != (Certs{}) {
 		what = append(what, encryptedRaft)
@@ -259,7 +257,7 @@ func (c Config) checkAddresses() error {
 		return cmdline.Usagef("-haddr and -raddr are both %s: give them different ports", c.HTTPAddr)
 	}
 	if address.IsWildcard(c.HTTPAddr) && c.HTTPAdvertise == "" {
-		return cmdline.Usagef("-haddr=%s listens on every interface, which other nodes cannot be told: name this host with -haddr-adv=HOST%s",
+		return cmdline.Usagef("-haddr=%s listens on every interface and cannot be advertised to other nodes: name this host with -haddr-adv=HOST%s",
 			c.HTTPAddr, c.HTTPAddr[strings.LastIndexByte(c.HTTPAddr, ':'):])
 	}
 	for _, url := range c.Join {
@@ -282,18 +280,18 @@ func unreachable(addr, peer, kind, flag string) error {
 	if err != nil {
 		return err
 	}
-	return cmdline.Usagef("%s cannot reach this node at its %s address %s: listen on an address of this host with %s=HOST:%s, or name one with %s-adv=HOST:%s",
+	return cmdline.Usagef("%s cannot reach this node at its %s address %s: listen on an address of this host with %s=HOST:%s, or advertise one with %s-adv=HOST:%s",
 		peer, kind, addr, flag, port, flag, port)
 }
 
-// checkExpected refuses what can never be the set that -bootstrap-expect names. A
-// name may lead to many nodes.
+// checkExpected rejects a -join list that is too short for -bootstrap-expect. A host name may
+// resolve to many nodes, so a list with one always passes.
 func (c Config) checkExpected() error {
 	if c.BootstrapExpect < 2 {
 		return nil
 	}
 	if len(c.Join) == 0 {
-		return cmdline.Usagef("-bootstrap-expect=%d needs the addresses of the other nodes: name them with -join", c.BootstrapExpect)
+		return cmdline.Usagef("-bootstrap-expect=%d needs the addresses of the other nodes: list them with -join", c.BootstrapExpect)
 	}
 	others := 0
 	for _, url := range c.Join {
@@ -306,12 +304,12 @@ func (c Config) checkExpected() error {
 		}
 	}
 	if others+1 < c.BootstrapExpect {
-		return cmdline.Usagef("-bootstrap-expect=%d and -join names %d beside this node: name all %d", c.BootstrapExpect, others, c.BootstrapExpect-1)
+		return cmdline.Usagef("-bootstrap-expect=%d, but -join lists %d besides this node: list all %d", c.BootstrapExpect, others, c.BootstrapExpect-1)
 	}
 	return nil
 }
 
-// Logger logs to w as the node does.
+// Logger returns a logger that writes to w with the configured level and format.
 func (c Config) Logger(w io.Writer) *slog.Logger {
 	o := &slog.HandlerOptions{Level: c.LogLevel, ReplaceAttr: renameDuration}
 	if c.LogFormat == "json" {
@@ -320,8 +318,8 @@ func (c Config) Logger(w io.Writer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, o))
 }
 
-// renameDuration keeps the name time for when an event was. hashicorp/raft calls
-// durations so too, and of two equal keys in JSON most readers take the last.
+// renameDuration reserves the key "time" for the timestamp. hashicorp/raft also uses it for
+// durations, and most JSON parsers keep only the last of two equal keys.
 func renameDuration(_ []string, a slog.Attr) slog.Attr {
 	if a.Key == slog.TimeKey && a.Value.Kind() != slog.KindTime {
 		a.Key = "duration"

@@ -24,7 +24,7 @@ func TestDefaultID(t *testing.T) {
 	}
 }
 
-// Clients that check whom they talk to reach a node by names that it does not listen at.
+// Clients that verify certificates may reach a node by names that it does not listen on.
 func TestHostsInTheCertificate(t *testing.T) {
 	f := NewFlags(plugs.Builtin())
 	c, err := f.Config(func(name string) string {
@@ -48,7 +48,7 @@ func TestHostsInTheCertificate(t *testing.T) {
 	}
 }
 
-// hashicorp/raft logs how long it has not heard of a peer as "time".
+// hashicorp/raft logs the time since it last heard from a peer as "time".
 func TestLogKeepsTheTime(t *testing.T) {
 	for _, format := range []string{"text", "json"} {
 		var out bytes.Buffer

@@ -23,7 +23,7 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// diagnose is what GET /diagnostics tells.
+// diagnose builds the response to GET /diagnostics.
 func (s *server) diagnose(context.Context) api.Diagnostics {
 	d := api.Diagnostics{
 		Peers: s.reach.others(s.node), Ports: s.ports(), Certificates: s.certificates(),
@@ -40,7 +40,7 @@ func (s *server) diagnose(context.Context) api.Diagnostics {
 	return d
 }
 
-// ports are those that the node listens on, with who is served there.
+// ports lists the node's ports, and whether each is encrypted and authenticated.
 func (s *server) ports() []api.Port {
 	web := api.Port{Name: "http", Address: s.cfg.HTTPAddr, Encrypted: s.cfg.HTTPS != (HTTPS{}), Authenticated: s.node.Access().Enforced() || s.cfg.HTTPS.Clients != ""}
 	peers := api.Port{Name: "raft", Address: s.cfg.RaftAddr, Encrypted: s.cfg.Certs != (Certs{})}
@@ -58,7 +58,7 @@ func (s *server) ports() []api.Port {
 	return all
 }
 
-// certificates are those that the node shows.
+// certificates lists the certificates that the node presents.
 func (s *server) certificates() (all []api.Certificate) {
 	add := func(port string, conf *tls.Config, roots *x509.CertPool) {
 		if len(conf.Certificates) == 0 || conf.Certificates[0].Leaf == nil {
@@ -76,8 +76,8 @@ func (s *server) certificates() (all []api.Certificate) {
 	if s.steps == nil {
 		web, peers = s.https, s.tls
 	} else if s.steps.now() != plain {
-		if using := s.secured.using.Load(); using != nil {
-			web, peers = s.secured.https.Load(), using.raft.TLS()
+		if certSources := s.secured.certSources.Load(); certSources != nil {
+			web, peers = s.secured.https.Load(), certSources.raft.TLS()
 		}
 	}
 	if web != nil {
@@ -85,7 +85,7 @@ func (s *server) certificates() (all []api.Certificate) {
 			add("http", conf, web.Client("").RootCAs)
 		}
 	}
-	if peers != nil && peers.GetConfigForClient != nil { // else nobody checks it
+	if peers != nil && peers.GetConfigForClient != nil { // otherwise no peer verifies it
 		if conf, err := peers.GetConfigForClient(nil); err == nil {
 			add("raft", conf, conf.RootCAs)
 		}
@@ -93,17 +93,17 @@ func (s *server) certificates() (all []api.Certificate) {
 	return all
 }
 
-// authorityEnd is when the authority ends that a certificate is from.
+// authorityEnd returns when the CA that issued c expires.
 func authorityEnd(c tls.Certificate, roots *x509.CertPool) (end time.Time, known bool) {
-	between := x509.NewCertPool()
+	intermediates := x509.NewCertPool()
 	for _, der := range c.Certificate[1:] {
 		if one, err := x509.ParseCertificate(der); err == nil {
-			between.AddCert(one)
+			intermediates.AddCert(one)
 		}
 	}
 	chains, err := c.Leaf.Verify(x509.VerifyOptions{
-		Roots: roots, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
-		CurrentTime: c.Leaf.NotBefore.Add(time.Second), // it may have ended
+		Roots: roots, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
+		CurrentTime: c.Leaf.NotBefore.Add(time.Second), // the leaf may have expired
 	})
 	if err != nil {
 		return end, false
@@ -111,19 +111,19 @@ func authorityEnd(c tls.Certificate, roots *x509.CertPool) (end time.Time, known
 	return chains[0][len(chains[0])-1].NotAfter, true
 }
 
-// memoryInUse is what Go has of the system, without the files that a log store maps.
+// memoryInUse returns the memory that the Go runtime holds, excluding files that a log store maps.
 func memoryInUse() uint64 {
 	samples := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
 	metrics.Read(samples)
 	return samples[0].Value.Uint64() - samples[1].Value.Uint64()
 }
 
-// memoryLimit is what the process may have, as far as that is known; else 0.
+// memoryLimit returns the memory limit of the process, or 0 if it is unknown.
 func memoryLimit() uint64 {
 	limit := uint64(memoryOfProcess()) //nolint:gosec // it is not negative
 	for _, of := range []func() (uint64, error){memlimit.FromCgroup, memlimit.FromSystem} {
-		if most, err := of(); err == nil && most > 0 {
-			limit = min(limit, most)
+		if ceiling, err := of(); err == nil && ceiling > 0 {
+			limit = min(limit, ceiling)
 		}
 	}
 	if limit >= math.MaxInt64 {
@@ -132,21 +132,21 @@ func memoryLimit() uint64 {
 	return limit
 }
 
-// newestSnapshot is that of the node, and since when another is due.
+// newestSnapshot describes the node's newest snapshot, and since when the next has been due.
 type newestSnapshot struct {
 	*api.Snapshot
 	due time.Time // zero while none is
 }
 
-// seeSnapshots looks which snapshot is the newest, and whether the next is due.
-func (s *server) seeSnapshots() {
+// checkSnapshots records which snapshot is the newest, and whether the next is due.
+func (s *server) checkSnapshots() {
 	list, err := s.id.snapshots.List()
 	if err != nil {
-		return // whoever makes one tells
+		return // the next attempt to take a snapshot reports the error
 	}
 	now := new(newestSnapshot)
 	if len(list) > 0 {
-		now.Snapshot = &api.Snapshot{Index: list[0].Index, At: madeAt(list[0].ID)}
+		now.Snapshot = &api.Snapshot{Index: list[0].Index, At: snapshotTime(list[0].ID)}
 	}
 	covered := uint64(0)
 	if now.Snapshot != nil {
@@ -161,8 +161,8 @@ func (s *server) seeSnapshots() {
 	s.disk.newest.Store(now)
 }
 
-// madeAt is when a snapshot was made: its name ends with the milliseconds since 1970.
-func madeAt(id string) *time.Time {
+// snapshotTime returns when a snapshot was taken. Its ID ends with the Unix time in milliseconds.
+func snapshotTime(id string) *time.Time {
 	ms, err := strconv.ParseInt(id[strings.LastIndexByte(id, '-')+1:], 10, 64)
 	if err != nil || ms <= 0 {
 		return nil
@@ -171,16 +171,16 @@ func madeAt(id string) *time.Time {
 	return &at
 }
 
-// overviewEvery is for how long the answers are good. However many look, the members are asked no
-// more often.
+// overviewEvery is how long results are cached. Members are polled no more often, however many
+// clients ask.
 const overviewEvery = time.Second
 
-// overview asks all members how they are, as keyval doctor does.
+// overview polls the status of all members, as keyval doctor does.
 type overview struct {
 	self string // the URL of this node
 	http http.RoundTripper
 
-	asking sync.Mutex // held while they are asked
+	asking sync.Mutex // held while polling
 	at     time.Time  // when the last examination began
 	ended  time.Time
 	last   *doctor.Examination
@@ -190,40 +190,40 @@ func (s *server) newOverview() *overview {
 	return &overview{self: "http://" + s.cfg.peerHTTPAddr(), http: s.reach.http, last: new(doctor.Examination)}
 }
 
-// RoundTrip sends a request to a node. What encrypts between nodes is the way to connect, as
-// [https] says.
+// RoundTrip sends a request to a node. The scheme is always http, because the dialer adds TLS; see
+// [https].
 func (o *overview) RoundTrip(r *http.Request) (*http.Response, error) {
 	r.URL.Scheme = "http"
 	return o.http.RoundTrip(r)
 }
 
-// look is what GET /overview answers.
-func (o *overview) look(ctx context.Context, all bool) api.Overview {
-	x, at := o.examine(context.WithoutCancel(ctx)) // others wait for it, too
+// build returns the response to GET /overview.
+func (o *overview) build(ctx context.Context, all bool) api.Overview {
+	x, at := o.examine(context.WithoutCancel(ctx)) // other requests share the result
 	if !all {
 		x = x.WithoutMetrics()
 	}
 	report := doctor.NewReport()
 	x.Judge(report)
 	report.Finish(nil)
-	told := api.Overview{At: at, Cluster: x.Cluster, Members: []api.MemberOverview{}, Findings: []api.Finding{}}
-	if told.Cluster.Members == nil {
-		told.Cluster.Members = []api.Member{}
+	result := api.Overview{At: at, Cluster: x.Cluster, Members: []api.MemberOverview{}, Findings: []api.Finding{}}
+	if result.Cluster.Members == nil {
+		result.Cluster.Members = []api.Member{}
 	}
 	for _, m := range x.Members {
 		one := api.MemberOverview{ID: m.ID, Status: m.Status, Readiness: m.Readiness, Appends: m.Appends()}
 		if m.Err != nil {
 			one.Error = doctor.Why(m.Err)
 		}
-		told.Members = append(told.Members, one)
+		result.Members = append(result.Members, one)
 	}
 	for _, f := range report.Findings {
-		told.Findings = append(told.Findings, api.Finding{Severity: string(f.Severity), Code: f.Code, Node: f.Node, Message: f.Message, Remedy: f.Remedy})
+		result.Findings = append(result.Findings, api.Finding{Severity: string(f.Severity), Code: f.Code, Node: f.Node, Message: f.Message, Remedy: f.Remedy})
 	}
-	return told
+	return result
 }
 
-// examine asks them, unless that was just done.
+// examine polls the members, unless the last result is still fresh.
 func (o *overview) examine(ctx context.Context) (*doctor.Examination, time.Time) {
 	o.asking.Lock()
 	defer o.asking.Unlock()
@@ -232,7 +232,7 @@ func (o *overview) examine(ctx context.Context) (*doctor.Examination, time.Time)
 	}
 	began := time.Now()
 	x, err := (&doctor.Asker{Transport: o, Earlier: o.last}).Examine(ctx, []string{o.self})
-	if err != nil { // this node does not even answer itself
+	if err != nil { // this node cannot even reach itself
 		x = new(doctor.Examination)
 	}
 	o.last, o.at, o.ended = x, began, time.Now()
@@ -242,33 +242,33 @@ func (o *overview) examine(ctx context.Context) (*doctor.Examination, time.Time)
 const (
 	// reachTimeout is how long another node has to answer.
 	reachTimeout = 1500 * time.Millisecond
-	// reachEvery is for how long the answers are good. Whoever asks more often costs no more.
+	// reachEvery is how long results are cached, so that frequent requests cause no extra probes.
 	reachEvery = 2 * time.Second
 )
 
-// reaching finds out whether this node reaches the others.
-type reaching struct {
+// peerProber checks whether this node can reach the other members.
+type peerProber struct {
 	http http.RoundTripper
 
-	asking sync.Mutex // held while they are asked
+	asking sync.Mutex // held while probing
 	at     time.Time
 	last   []api.PeerReach
 
 	mu   sync.Mutex
-	busy map[string]bool // members that were asked by Raft's transport, which has a patience of its own
+	busy map[string]bool // members with a Raft probe in flight; the transport has its own timeout
 	over bool
 	work sync.WaitGroup
 }
 
-// reachable is what reaching needs of a node.
+// reachable is the part of a node that peerProber uses.
 type reachable interface {
 	ID() string
 	Cluster() node.Cluster
 	Reach(id string) error
 }
 
-// others says how this node reaches each other member.
-func (r *reaching) others(n reachable) []api.PeerReach {
+// others probes every other member over HTTP and Raft.
+func (r *peerProber) others(n reachable) []api.PeerReach {
 	r.asking.Lock()
 	defer r.asking.Unlock()
 	if r.last != nil && time.Since(r.at) < reachEvery {
@@ -285,15 +285,15 @@ func (r *reaching) others(n reachable) []api.PeerReach {
 	var work sync.WaitGroup
 	for i := range all {
 		p := &all[i]
-		work.Go(func() { p.HTTPError = words(r.byHTTP(ctx, p)) })
-		work.Go(func() { p.RaftError = words(r.byRaft(ctx, n, p.ID)) })
+		work.Go(func() { p.HTTPError = errorText(r.byHTTP(ctx, p)) })
+		work.Go(func() { p.RaftError = errorText(r.byRaft(ctx, n, p.ID)) })
 	}
 	work.Wait()
 	r.last, r.at = all, time.Now()
 	return all
 }
 
-func words(err error) string {
+func errorText(err error) string {
 	switch {
 	case err == nil:
 		return ""
@@ -303,8 +303,8 @@ func words(err error) string {
 	return address.PlainError(err).Error()
 }
 
-// byHTTP asks for what a node answers everybody.
-func (r *reaching) byHTTP(ctx context.Context, p *api.PeerReach) error {
+// byHTTP requests /healthz, which needs no authentication.
+func (r *peerProber) byHTTP(ctx context.Context, p *api.PeerReach) error {
 	if p.HTTPAddr == "" {
 		return errors.New("its HTTP address is not known")
 	}
@@ -316,18 +316,18 @@ func (r *reaching) byHTTP(ctx context.Context, p *api.PeerReach) error {
 	if err != nil {
 		return err
 	}
-	_ = answer.Body.Close() // it is short, and nobody reads it
+	_ = answer.Body.Close() // only the header matters
 	switch id := answer.Header.Get(api.HeaderNode); id {
 	case p.ID:
 		return nil
 	case "":
-		return errors.New("what answers there is no node")
+		return errors.New("the server at that address is not a keyval node")
 	default:
 		return fmt.Errorf("the node %s answers there", id)
 	}
 }
 
-func (r *reaching) byRaft(ctx context.Context, n reachable, id string) error {
+func (r *peerProber) byRaft(ctx context.Context, n reachable, id string) error {
 	answered := make(chan error, 1)
 	if r.begin(id, func() { answered <- n.Reach(id) }) {
 		select {
@@ -339,8 +339,8 @@ func (r *reaching) byRaft(ctx context.Context, n reachable, id string) error {
 	return context.DeadlineExceeded
 }
 
-// begin asks a member, unless it has yet to answer the question before.
-func (r *reaching) begin(id string, ask func()) bool {
+// begin starts probing a member, unless the previous probe is still in flight.
+func (r *peerProber) begin(id string, ask func()) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.over || r.busy[id] {
@@ -359,7 +359,7 @@ func (r *reaching) begin(id string, ask func()) bool {
 	return true
 }
 
-func (r *reaching) close() error {
+func (r *peerProber) close() error {
 	r.mu.Lock()
 	r.over = true
 	r.mu.Unlock()

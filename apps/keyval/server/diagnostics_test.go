@@ -15,7 +15,7 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// slowNode fails each request after longer than an examination is reused.
+// slowNode fails each request, after a delay longer than results are cached.
 type slowNode struct{}
 
 func (slowNode) RoundTrip(*http.Request) (*http.Response, error) {
@@ -33,7 +33,7 @@ func TestSlowExaminationIsReused(t *testing.T) {
 	})
 }
 
-// members are those of a cluster whose first asks. Their names say how they are.
+// members is a cluster that its first node probes. The names describe how each behaves.
 type members struct{ asked atomic.Int32 }
 
 func (m *members) ID() string { return "self" }
@@ -72,11 +72,11 @@ func (m *members) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), nil
 }
 
-// A node says of each other member whether it reaches it, in time and however often it is asked.
+// A node reports whether it can reach each other member, in time, however often it is asked.
 func TestReachOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := new(members)
-		r := reaching{http: m}
+		r := peerProber{http: m}
 		began := time.Now()
 		got := r.others(m)
 		if took := time.Since(began); took != reachTimeout {
@@ -87,7 +87,7 @@ func TestReachOthers(t *testing.T) {
 			{ID: "well"},
 			{ID: "frozen", HTTPError: late, RaftError: late},
 			{ID: "moved", HTTPError: "the node another answers there", RaftError: "connection refused"},
-			{ID: "stranger", HTTPError: "what answers there is no node"},
+			{ID: "stranger", HTTPError: "the server at that address is not a keyval node"},
 		}
 		if len(got) != len(want) {
 			t.Fatalf("got %+v", got)

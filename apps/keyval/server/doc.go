@@ -1,4 +1,4 @@
-// Package server is a node that runs: [Flags] make its [Config], and [Serve] opens the
-// data directory, the log store, the transport and HTTP in the order in which a
-// mistake costs least, finds the cluster, and closes all of it again.
+// Package server runs a node. [Flags] build its [Config]. [Serve] opens the ports, the data
+// directory, the log store and the transport, ordered so that a mistake costs least, finds the
+// cluster, and closes everything again on shutdown.
 package server

@@ -20,7 +20,7 @@ import (
 	"github.com/forkbikash/keyval/storage/guard"
 )
 
-// Flags are the flags of a node, and the [Config] that they make.
+// Flags holds a node's flags and builds a [Config] from them.
 type Flags struct {
 	groups []group
 	cfg    Config
@@ -29,13 +29,13 @@ type Flags struct {
 	inMem, logStore *cmdline.Setting
 }
 
-// A group is what stands under one heading in the help.
+// A group is the flags under one heading in the help.
 type group struct {
 	name     string
 	settings []*cmdline.Setting
 }
 
-// NewFlags returns the flags of a node that may have these plugs.
+// NewFlags returns the flags of a node that can use the backends in p.
 func NewFlags(p plugs.Table) *Flags {
 	f := &Flags{}
 	f.groups = []group{
@@ -56,13 +56,13 @@ func (f *Flags) nodeSettings(p plugs.Table) []*cmdline.Setting {
 	stores := slices.Sorted(maps.Keys(p.LogStores))
 	f.logStore = &cmdline.Setting{
 		Name: "log-store", Arg: "NAME[:ARG]",
-		Usage: "what keeps the Raft log: " + strings.Join(stores, ", ") + "; a directory keeps the one it was made with",
+		Usage: "storage backend for the Raft log: " + strings.Join(stores, ", ") + "; a directory keeps the one it was created with",
 		Shown: defaultLogStore, Words: stores,
 		Parse: p.ParseLogStore(&f.cfg.LogStore),
 	}
 	shadow := &cmdline.Setting{
 		Name: "shadow-log-store", Arg: "NAME[:ARG]",
-		Usage: "another log store to try: it is given all that is written, and what it has is compared and never used",
+		Usage: "a second log store to evaluate: it receives all writes, and its contents are compared but never used",
 		Parse: p.ParseLogStore(&f.cfg.Shadow),
 	}
 	f.inMem = &cmdline.Setting{
@@ -79,17 +79,17 @@ func (f *Flags) nodeSettings(p plugs.Table) []*cmdline.Setting {
 		},
 		{
 			Name: "haddr", Arg: "HOST:PORT",
-			Usage: "where to serve HTTP", Default: "localhost:11000",
+			Usage: "HTTP listen address", Default: "localhost:11000",
 			Parse: cmdline.Text(&f.cfg.HTTPAddr, address.Check),
 		},
 		{
 			Name: "raddr", Arg: "ADDR",
-			Usage: "where to listen for the other nodes", Default: "localhost:12000",
+			Usage: "Raft listen address", Default: "localhost:12000",
 			Parse: cmdline.Text(&f.cfg.RaftAddr, address.CheckRaft),
 		},
 		{
 			Name: "allowed-hosts", Arg: "HOST,...",
-			Usage: "more names by which browsers may reach the node in plain HTTP, such as a proxy's; *.example.com and * are wildcards; " +
+			Usage: "additional host names that browsers may use over plain HTTP, such as a proxy's; *.example.com and * are wildcards; " +
 				"other clients may use any name",
 			Parse: hostList(&f.cfg.AllowedHosts),
 		},
@@ -105,45 +105,45 @@ func (f *Flags) clusterSettings(p plugs.Table) []*cmdline.Setting {
 		{
 			Name: "join", Arg: "ADDR,...",
 			Usage: "join the cluster of these nodes, given by their HTTP addresses, such as :11000 or http://10.0.0.1:11000; " +
-				"a node that is a member already needs it no more",
+				"not needed once the node is a member",
 			Parse: f.joins,
 		},
 		{
 			Name: "bootstrap-expect", Arg: "N",
-			Usage: "form a new cluster with the nodes of -join, this one counted, once all N of them are there; " +
-				"if they have one already, join it",
+			Usage: "form a new cluster with the nodes in -join once N nodes, including this one, are up; " +
+				"if they already have a cluster, join it",
 			Parse: cmdline.Count(&f.cfg.BootstrapExpect, 1, 99),
 		},
 		{
 			Name:  "nonvoter",
-			Usage: "join without a vote: the node receives all that is written and serves reads, and no write waits for it; a member stays what it is",
+			Usage: "join as a non-voter, which replicates all writes and serves reads but does not count toward the quorum; an existing member keeps its role",
 			Parse: cmdline.Bool(&f.cfg.Nonvoter),
 		},
 		{
 			Name: "haddr-adv", Arg: "HOST:PORT",
-			Usage: "the HTTP address that other nodes are told", Shown: "-haddr",
+			Usage: "HTTP address to advertise to other nodes", Shown: "-haddr",
 			Parse: cmdline.Text(&f.cfg.HTTPAdvertise, address.CheckReachable),
 		},
 		{
 			Name: "raddr-adv", Arg: "ADDR",
-			Usage: "the Raft address that other nodes are told", Shown: "-raddr",
+			Usage: "Raft address to advertise to other nodes", Shown: "-raddr",
 			Parse: cmdline.Text(&f.cfg.RaftAdvertise, address.CheckRaft),
 		},
 		{
 			Name: "transport", Arg: "NAME[:ARG]",
-			Usage: "what carries Raft's messages: " + strings.Join(transports, ", "), Default: defaultTransport,
+			Usage: "transport for Raft messages: " + strings.Join(transports, ", "), Default: defaultTransport,
 			Words: transports,
 			Parse: p.ParseTransport(&f.cfg.Transport),
 		},
 		{
 			Name: "forward", Arg: "HOW",
-			Usage:   "what a follower does with a request for the leader: proxy passes it on, redirect answers 307, reject answers 421",
+			Usage:   "how a follower handles a request for the leader: proxy forwards it, redirect returns 307, reject returns 421",
 			Default: httpapi.Proxy.String(),
 			Parse:   forward(&f.cfg.Forward),
 		},
 		{
 			Name: "consistency", Arg: "LEVEL",
-			Usage:   "what a read that does not say it promises: stale, leader, linearizable or strong",
+			Usage:   "default read consistency: stale, leader, linearizable or strong",
 			Default: node.ReadStale.String(), Words: cmdline.ConsistencyLevels(),
 			Parse: cmdline.Consistency(&f.cfg.Consistency),
 		},
@@ -155,8 +155,8 @@ func (f *Flags) certSettings() []*cmdline.Setting {
 	return []*cmdline.Setting{
 		{
 			Name: "raft-ca", Arg: "FILE",
-			Usage: "the authority that nodes have their certificates from; with it and the next two, Raft's connections are encrypted " +
-				"and only nodes with such a certificate are let in; keyval cert makes the files",
+			Usage: "CA certificate for nodes; with -raft-cert and -raft-key, it encrypts Raft connections " +
+				"and admits only nodes with a certificate from this CA; keyval cert creates the files",
 			Parse: cmdline.Text(&c.CA, cmdline.CheckFile),
 		},
 		{
@@ -166,19 +166,19 @@ func (f *Flags) certSettings() []*cmdline.Setting {
 		},
 		{
 			Name: "raft-key", Arg: "FILE",
-			Usage: "its private key",
+			Usage: "private key for -raft-cert",
 			Parse: cmdline.Text(&c.Key, cmdline.CheckFile),
 		},
 		{
 			Name: "raft-verify", Arg: "HOW",
-			Usage: "what a node checks of one that it dials: name, that its certificate names the host of its Raft address; " +
-				"ca, only that it is from the authority",
+			Usage: "how to verify a peer when dialing: name requires its certificate to match the host of its Raft address; " +
+				"ca checks only the issuer",
 			Shown: string(certs.VerifyName),
 			Parse: cmdline.OneOf(&c.Verify, certs.VerifyName, certs.VerifyCA),
 		},
 		{
 			Name:  "plain",
-			Usage: "have a node go on in plain text that had certificates for Raft or HTTPS when it last ran, which is refused otherwise",
+			Usage: "continue without TLS although this node used it for Raft or HTTPS when it last ran; otherwise the node refuses to start",
 			Parse: cmdline.Bool(&f.cfg.Plain),
 		},
 	}
@@ -189,69 +189,69 @@ func (f *Flags) httpsSettings() []*cmdline.Setting {
 	return []*cmdline.Setting{
 		{
 			Name: "http-cert", Arg: "FILE",
-			Usage: "this node's certificate for HTTPS, which may be that of -raft-cert; with it and its key, the HTTP port serves HTTPS alone, " +
-				"and so do those of the other nodes",
+			Usage: "this node's HTTPS certificate, which may be the same as -raft-cert; with it and -http-key, the HTTP port serves only HTTPS, " +
+				"as it must on all other nodes",
 			Parse: cmdline.Text(&h.Cert, cmdline.CheckFile),
 		},
 		{
 			Name: "http-key", Arg: "FILE",
-			Usage: "its private key",
+			Usage: "private key for -http-cert",
 			Parse: cmdline.Text(&h.Key, cmdline.CheckFile),
 		},
 		{
 			Name: "http-ca", Arg: "FILE",
-			Usage: "let in only clients with a certificate from this authority, which must be another than that of -raft-ca",
+			Usage: "require client certificates from this CA, which must differ from -raft-ca",
 			Parse: cmdline.Text(&h.Clients, cmdline.CheckFile),
 		},
 	}
 }
 
 func (f *Flags) logSettings() []*cmdline.Setting {
-	const most = 1 << 40 // entries; far beyond use, and safe to add to
+	const ceiling = 1 << 40 // entries; far more than needed, and sums do not overflow
 	r := &f.cfg.Raft
 	return []*cmdline.Setting{
 		{
 			Name: "log-guard", Arg: "HOW",
-			Usage: "how much the guard of a log store on disk does: on; strict, which is sure of the last entry too and makes an append take about twice as long; " +
-				"or off; a directory keeps what it had last",
+			Usage: "integrity checks for a log store on disk: on; strict, which also protects the last entry but makes appends about twice as slow; " +
+				"or off; a directory keeps its last setting",
 			Shown: string(guard.On),
 			Parse: cmdline.OneOf(&f.cfg.LogGuard, guard.On, guard.Strict, guard.Off),
 		},
 		{
 			Name: "snapshot-interval", Arg: "TIME",
-			Usage: "how often to see whether a snapshot is due", Default: "120s",
+			Usage: "how often to check whether a snapshot is due", Default: "120s",
 			Parse: cmdline.Duration(&r.SnapshotInterval, 5*time.Millisecond, 365*24*time.Hour),
 		},
 		{
 			Name: "snapshot-threshold", Arg: "N",
-			Usage: "log entries since the last snapshot that make one due", Default: strconv.Itoa(defaultThreshold),
-			Parse: cmdline.Count(&r.SnapshotThreshold, 1, most),
+			Usage: "take a snapshot after this many new log entries", Default: strconv.Itoa(defaultThreshold),
+			Parse: cmdline.Count(&r.SnapshotThreshold, 1, ceiling),
 		},
 		{
 			Name: "snapshot-bytes", Arg: "SIZE",
-			Usage: "the size of log since the last snapshot that makes one due at once, and of which at most a quarter more is kept behind it, such as 256MiB; " +
-				"0 to go by the number of entries alone, as where one of the numbers is above its default",
+			Usage: "take a snapshot as soon as the log has grown by this size, such as 256MiB, and keep at most a quarter more than that behind it; " +
+				"0 counts only entries, as does raising -snapshot-threshold or -trailing-logs above its default",
 			Shown: "64MiB and a quarter of the state",
 			Parse: snapshotBytes(&r.SnapshotBytes),
 		},
 		{
 			Name: "trailing-logs", Arg: "N",
-			Usage: "log entries kept behind a snapshot, for followers that lag", Default: strconv.Itoa(defaultTrailing),
-			Parse: cmdline.Count(&r.TrailingLogs, 1, most),
+			Usage: "log entries to keep behind a snapshot, for lagging followers", Default: strconv.Itoa(defaultTrailing),
+			Parse: cmdline.Count(&r.TrailingLogs, 1, ceiling),
 		},
 		{
 			Name: "log-cache", Arg: "N",
-			Usage: "newest log entries held in memory; 0 for none", Default: "512",
+			Usage: "recent log entries to cache in memory; 0 disables the cache", Default: "512",
 			Parse: cmdline.Count(&r.LogCache, 0, 1<<20),
 		},
 		{
 			Name: "entry-commands", Arg: "N",
-			Usage: "writes that may share an entry of the log, and so a sync; 1 for an entry each", Default: "512",
+			Usage: "maximum writes per log entry, which share one sync (group commit); 1 disables batching", Default: "512",
 			Parse: cmdline.Count(&r.EntryCommands, 1, 1<<16),
 		},
 		{
 			Name: "stall-timeout", Arg: "TIME",
-			Usage:   "how long a write to the log or a read may hang before the node ends, so that another leads; 0 for ever",
+			Usage:   "how long a log write or read may hang before the node exits so that another can lead; 0 for no limit",
 			Default: "5s",
 			Parse:   cmdline.DurationOrNone(&f.cfg.StallTimeout, 100*time.Millisecond, time.Hour),
 		},
@@ -263,7 +263,7 @@ func (f *Flags) timingSettings() []*cmdline.Setting {
 	return []*cmdline.Setting{
 		{
 			Name: "heartbeat-timeout", Arg: "TIME",
-			Usage: "silence of the leader after which a follower stands for election", Default: "1s",
+			Usage: "how long a follower waits for the leader before it starts an election", Default: "1s",
 			Parse: cmdline.Duration(&r.HeartbeatTimeout, minHeartbeat, maxTimeout),
 		},
 		{
@@ -278,28 +278,28 @@ func (f *Flags) loggingSettings() []*cmdline.Setting {
 	return []*cmdline.Setting{
 		{
 			Name: "metrics-addr", Arg: "HOST:PORT",
-			Usage: "where to serve GET /metrics, in plain HTTP and to anybody, and on a loopback address /debug/pprof",
+			Usage: "address for GET /metrics, in plain HTTP without authentication; a loopback address also serves /debug/pprof",
 			Parse: cmdline.Text(&f.cfg.MetricsAddr, address.Check),
 		},
 		{
 			Name:  "pprof",
-			Usage: "serve /debug/pprof on any -metrics-addr, to whoever reaches it",
+			Usage: "serve /debug/pprof even if -metrics-addr is not a loopback address, without authentication",
 			Parse: cmdline.Bool(&f.cfg.Profiles),
 		},
 		{
 			Name: "log-level", Arg: "LEVEL",
-			Usage: "the least that is logged: debug, info, warn or error", Default: "info",
+			Usage: "minimum log level: debug, info, warn or error", Default: "info",
 			Parse: level(&f.cfg.LogLevel),
 		},
 		{
 			Name: "log-format", Arg: "FORMAT",
-			Usage: "text or json, on standard error", Default: "text",
+			Usage: "format of the log on standard error: text or json", Default: "text",
 			Parse: cmdline.OneOf(&f.cfg.LogFormat, "text", "json"),
 		},
 		{
 			Name: "audit-log", Arg: "FILE",
-			Usage: "where to write, in lines of JSON, which logins failed, what was refused, and what changed users, roles, tokens, members or settings; " +
-				auditToStderr + " is standard error",
+			Usage: "file that records, as JSON lines, failed logins, denied requests, and changes to users, roles, tokens, members and settings; " +
+				auditToStderr + " means standard error",
 			Shown: "the node's own log, once there are users",
 			Parse: cmdline.Text(&f.cfg.AuditLog, cmdline.CheckFile),
 		},
@@ -311,7 +311,7 @@ const (
 	defaultTrailing  = 10240
 )
 
-// snapshotBytes parses a size, or 0 for any.
+// snapshotBytes parses a size, or 0 for no limit.
 func snapshotBytes(to *int64) func(string) error {
 	parse := cmdline.Size(to, 1<<20, 1<<50)
 	return func(s string) error {
@@ -320,7 +320,7 @@ func snapshotBytes(to *int64) func(string) error {
 			return nil
 		}
 		if err := parse(s); err != nil {
-			return fmt.Errorf("%w, or 0 for any", err)
+			return fmt.Errorf("%w, or 0 for no limit", err)
 		}
 		return nil
 	}
@@ -329,8 +329,7 @@ func snapshotBytes(to *int64) func(string) error {
 const (
 	defaultElectionTimeout = time.Second
 
-	// The leader's lease is half the heartbeat timeout, and hashicorp/raft takes
-	// none below 5 ms.
+	// The leader lease is half the heartbeat timeout, and hashicorp/raft requires at least 5 ms.
 	minHeartbeat = 10 * time.Millisecond
 	maxTimeout   = 10 * time.Minute
 )
@@ -356,7 +355,7 @@ func level(to *slog.Level) func(string) error {
 	}
 }
 
-// Settings are all flags, in the order of the help.
+// Settings returns all flags, in the order of the help.
 func (f *Flags) Settings() []*cmdline.Setting {
 	var all []*cmdline.Setting
 	for _, g := range f.groups {
@@ -365,11 +364,11 @@ func (f *Flags) Settings() []*cmdline.Setting {
 	return all
 }
 
-// Preset gives a flag a text, unless it stands on the command line. It is for who starts a node in
-// other words than keyval's, and knows the flag as label.
+// Preset sets a flag's value unless the command line gives one. It is for callers that start a node
+// from another program's flags; label is the flag's name there.
 func (f *Flags) Preset(name, label, text string) { f.setting(name).Preset(label, text) }
 
-// Fallback gives a flag another default.
+// Fallback changes a flag's default.
 func (f *Flags) Fallback(name, text string) { f.setting(name).Default = text }
 
 func (f *Flags) setting(name string) *cmdline.Setting {
@@ -377,8 +376,7 @@ func (f *Flags) setting(name string) *cmdline.Setting {
 	return all[slices.IndexFunc(all, func(s *cmdline.Setting) bool { return s.Name == name })]
 }
 
-// Config returns what the flags, the environment and the defaults make
-// together.
+// Config builds the configuration from the flags, the environment and the defaults.
 func (f *Flags) Config(getenv func(string) string) (Config, error) {
 	for _, s := range f.Settings() {
 		if err := s.Resolve(getenv); err != nil {
@@ -397,15 +395,15 @@ func (f *Flags) Config(getenv func(string) string) (Config, error) {
 	if r := &f.cfg.Raft; r.ElectionTimeout == 0 {
 		r.ElectionTimeout = max(defaultElectionTimeout, r.HeartbeatTimeout)
 	}
-	// Who asked for more entries than usual has them, however large they are.
+	// Honor entry counts above the defaults, however large the entries are.
 	if r := &f.cfg.Raft; r.SnapshotBytes == 0 && (r.SnapshotThreshold > defaultThreshold || r.TrailingLogs > defaultTrailing) {
 		r.SnapshotBytes = -1
 	}
 	return f.cfg, f.cfg.check()
 }
 
-// chooseMemory makes -inmem and -log-store one. Of a flag and an environment
-// variable the flag wins; of two alike that differ, neither.
+// chooseMemory reconciles -inmem and -log-store. A flag overrides an environment variable; two
+// flags or two variables that disagree are an error.
 func (f *Flags) chooseMemory() error {
 	if !f.inMemory || f.logStore.Overrides(f.inMem) {
 		return nil
@@ -420,8 +418,8 @@ func (f *Flags) chooseMemory() error {
 	return nil
 }
 
-// joins parses a comma-separated list of nodes to join through. They are asked as this node
-// is, whatever the address begins with.
+// joins parses a comma-separated list of nodes to join through. Whether they are contacted over TLS
+// depends on this node's settings, not on the scheme.
 func (f *Flags) joins(s string) error {
 	var urls []string
 	for e := range strings.SplitSeq(s, ",") {
@@ -439,7 +437,8 @@ func (f *Flags) joins(s string) error {
 	return nil
 }
 
-// JoinTokenVariable has what -join-token-file has in a file. It is no flag: others can read those.
+// JoinTokenVariable is the environment variable that can replace -join-token-file. There is no flag
+// for the token itself, because other users can read command lines.
 const JoinTokenVariable = "KEYVAL_JOIN_TOKEN"
 
 // maxTokenFile bounds a file with a token, in bytes.
@@ -449,19 +448,19 @@ func (f *Flags) securedSettings() []*cmdline.Setting {
 	return []*cmdline.Setting{
 		{
 			Name: "secure",
-			Usage: "found a cluster that makes its own certificates, encrypts everything and demands a login, or make one of the node in DIR; " +
-				"a directory remembers it",
+			Usage: "found a secured cluster, which issues its own certificates, encrypts all traffic and requires a login, or secure the node in DIR; " +
+				"the directory remembers this setting",
 			Parse: cmdline.Bool(&f.cfg.Secure),
 		},
 		{
 			Name: "join-token-file", Arg: "FILE",
-			Usage: "what a node joins such a cluster with: keyval token join writes it, or keyval token new, beforehand, for nodes that start together; " +
-				JoinTokenVariable + " may have it instead",
+			Usage: "token for joining a secured cluster, from keyval token join, or from keyval token new for nodes that start together; " +
+				JoinTokenVariable + " can hold the token instead",
 			Parse: f.tokenFile,
 		},
 		{
 			Name: "cert-hosts", Arg: "HOST,...",
-			Usage: "more names that clients reach the node by, such as a load balancer's, for the certificate that it has in such a cluster",
+			Usage: "additional host names, such as a load balancer's, for the node's certificate in a secured cluster",
 			Parse: hostList(&f.cfg.CertHosts),
 		},
 	}
@@ -493,15 +492,16 @@ func (f *Flags) tokenFile(name string) error {
 func joinToken(text string) (pinned.Token, error) {
 	t, err := pinned.Parse(text)
 	if err == nil && t.Authority == "" {
-		err = errors.New("it has no fingerprint of a cluster's authority: give all that keyval token join wrote")
+		err = errors.New("the CA fingerprint is missing: use the complete output of keyval token join")
 	}
 	if err != nil {
-		return pinned.Token{}, fmt.Errorf("no token for a node that joins: %w", err)
+		return pinned.Token{}, fmt.Errorf("not a join token: %w", err)
 	}
 	return t, nil
 }
 
-// readJoinToken takes the token from the environment, unless there is a file. No error repeats it.
+// readJoinToken reads the token from the environment, unless a file gave one. Errors never include
+// the token.
 func (f *Flags) readJoinToken(getenv func(string) string) error {
 	text := getenv(JoinTokenVariable)
 	if text == "" || f.cfg.JoinToken.Secret != "" {
@@ -515,7 +515,8 @@ func (f *Flags) readJoinToken(getenv func(string) string) error {
 	return nil
 }
 
-// WatchProgressVariable is etcd's, which programs set that start one. It has no flag of keyval's.
+// WatchProgressVariable is etcd's variable for [Config.WatchProgress], which programs that start
+// etcd set. keyval has no flag for it.
 const WatchProgressVariable = "ETCD_WATCH_PROGRESS_NOTIFY_INTERVAL"
 
 // readWatchProgress takes the interval from the environment.
@@ -536,9 +537,9 @@ Usage:
   keyval serve [flags] DIR
   keyval [flags] DIR         the same
 
-The node keeps its data in DIR. A flag that is not given takes the value of the environment
-variable in brackets, and DIR that of KEYVAL_DIR, where it is not empty. A TIME is in seconds,
-unless it has a unit as 500ms has.
+The node keeps its data in DIR. Each flag defaults to the environment variable in brackets,
+and DIR to KEYVAL_DIR; empty variables are ignored. A TIME is in seconds unless it has a
+unit, as in 500ms.
 `
 
 const helpTail = `
@@ -546,7 +547,7 @@ Other:
   -h, -help                print this text; keyval -h lists the commands
 `
 
-// Help has the flags by groups. It is what keyval serve -h prints.
+// Help returns the text of keyval serve -h, with the flags in groups.
 func (f *Flags) Help() string {
 	var b strings.Builder
 	b.WriteString(helpHead)

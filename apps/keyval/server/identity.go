@@ -27,20 +27,20 @@ import (
 	"github.com/forkbikash/keyval/transport"
 )
 
-// identity is who the node is, and what it has of earlier runs.
+// identity holds who the node is, and its state from earlier runs.
 type identity struct {
 	nodeID      string
 	logStore    string
 	clusterID   string
 	incarnation uint64
-	dir         *datadir.Dir // nil for a node that writes nothing
+	dir         *datadir.Dir // nil for an in-memory node
 	store       storage.Store
 	monitors    wrapped.Monitors // of the store
 	snapshots   raft.SnapshotStore
 	transport   transport.Transport
-	stateful    bool // ran before, and has its log
-	founding    bool // makes a cluster of itself
-	joining     bool // asks to be admitted
+	stateful    bool // has Raft state from an earlier run
+	founding    bool // is founding a new cluster
+	joining     bool // is joining an existing cluster
 }
 
 // openStorage opens the data directory and the log store in it.
@@ -60,7 +60,7 @@ func (s *server) openStorage() error {
 	opened := false
 	s.onClose(func() error {
 		if !opened {
-			return dir.Discard() // a new directory remembers no log store that it never had
+			return dir.Discard() // a new directory must not record a log store that never opened
 		}
 		return dir.Close()
 	})
@@ -108,7 +108,7 @@ func (s *server) openStore(name, dir string, wrap func(storage.Opener) storage.O
 	return store, nil
 }
 
-// hasState looks into a directory whose marker is not as the flags want it.
+// hasState reports whether a directory whose marker disagrees with the flags holds Raft state.
 func (s *server) hasState(m datadir.Marker, logDir, snapshotBase string) (has bool, err error) {
 	store, err := s.openStore(m.LogStore, logDir, unguarded)
 	if err != nil {
@@ -122,13 +122,12 @@ func (s *server) hasState(m datadir.Marker, logDir, snapshotBase string) (has bo
 	return node.HasState(store, snaps)
 }
 
-// identify decides what the node is: one that comes back, the founder of a
-// cluster, or one that wants to join.
+// identify decides whether the node is restarting, founding a cluster or joining one.
 func (s *server) identify(ctx context.Context, peers *membership.Client) error {
 	id := &s.id
 	if id.stateful {
 		if id.clusterID == "" {
-			return fmt.Errorf("%s holds a Raft log and its marker names no cluster: restore the marker, or join again with an empty directory", s.cfg.Dir)
+			return fmt.Errorf("%s holds a Raft log, but its marker names no cluster: restore the marker, or join again with an empty directory", s.cfg.Dir)
 		}
 		if err := s.certify(ctx, peers); err != nil {
 			return err
@@ -142,7 +141,7 @@ func (s *server) identify(ctx context.Context, peers *membership.Client) error {
 		return s.certify(ctx, peers)
 	}
 	if len(s.cfg.Join) == 0 && s.secured.isInvited(s.cfg) {
-		return cmdline.Usagef("a node that joins a secured cluster has no certificate yet, without which nobody answers at a Raft address: name the HTTP address of a node, as in keyval -join=HOST:PORT")
+		return cmdline.Usagef("a node cannot join a secured cluster through a Raft address, because it has no certificate yet: give the HTTP address of a node, as in keyval -join=HOST:PORT")
 	}
 	addrs := s.joinAddrs()
 	if s.cfg.BootstrapExpect > 0 && !s.secured.isInvited(s.cfg) {
@@ -156,12 +155,12 @@ func (s *server) identify(ctx context.Context, peers *membership.Client) error {
 		}
 	}
 	if len(addrs) == 0 {
-		return fmt.Errorf("-join names only this node itself (%s): leave it out to found a cluster, or name another node", s.cfg.peerHTTPAddr())
+		return fmt.Errorf("-join names only this node (%s): omit it to found a cluster, or name another node", s.cfg.peerHTTPAddr())
 	}
 	s.gate.wait("this node is waiting to join the cluster at " + strings.Join(addrs, ", "))
-	// Without its log it is not the node it was: it may have promised votes and
-	// entries that it no longer knows. And whatever happens next, it was told to
-	// join: it never founds a cluster.
+	// A node without its log needs a new incarnation: it may have granted votes and acknowledged
+	// entries that it has forgotten. Renew also records that it is joining, so that it never founds
+	// a cluster, whatever happens next.
 	if id.dir != nil {
 		if err := id.dir.Renew(id.nodeID); err != nil {
 			return err
@@ -182,28 +181,27 @@ func (s *server) identify(ctx context.Context, peers *membership.Client) error {
 	return id.dir.SetCluster(id.clusterID)
 }
 
-// checkJoinCluster refuses -join when it leads to other clusters only than the
-// one that the directory belongs to. What does not answer is no reason to wait:
-// a node that comes back needs no -join.
+// checkJoinCluster rejects -join if it leads only to clusters other than the directory's. It does
+// not wait for nodes that are down, since a restarting node does not need -join.
 func (s *server) checkJoinCluster(ctx context.Context, peers *membership.Client) error {
 	reports := peers.Peek(ctx, s.joinAddrs(), time.Second)
 	if slices.ContainsFunc(reports, func(r membership.Report) bool { return r.ClusterID == s.id.clusterID }) {
 		return nil
 	}
 	for _, r := range reports {
-		if r.Leader != nil { // else it may be what is left of the one that this was recovered from
-			return fmt.Errorf("%s belongs to cluster %s and -join=%s to cluster %s: leave out -join, or join with an empty directory",
+		if r.Leader != nil { // a leaderless node may be left over from before a recovery
+			return fmt.Errorf("%s belongs to cluster %s and -join=%s to cluster %s: omit -join, or join with an empty directory",
 				s.cfg.Dir, s.id.clusterID, r.At, r.ClusterID)
 		}
 	}
 	return nil
 }
 
-// found makes a new cluster, unless the directory was a member of one.
+// found creates a new cluster, unless the directory has belonged to one.
 func (s *server) found() error {
 	id := &s.id
 	if s.cfg.Nonvoter {
-		return cmdline.Usagef("-nonvoter is for a node that joins, and this one would found a cluster, which needs a voter: name nodes of a cluster with -join, or leave out -nonvoter")
+		return cmdline.Usagef("-nonvoter is for joining, but this node would found a cluster, which needs a voter: list nodes of a cluster with -join, or omit -nonvoter")
 	}
 	id.founding = true
 	if id.dir == nil {
@@ -212,18 +210,18 @@ func (s *server) found() error {
 	}
 	m := id.dir.Marker()
 	if m.Joining {
-		return fmt.Errorf("%s belongs to a node that was told to join a cluster and is no member yet: start it with -join, or use an empty directory to found another cluster", s.cfg.Dir)
+		return fmt.Errorf("%s belongs to a node that has not finished joining a cluster: start it with -join, or use an empty directory to found another cluster", s.cfg.Dir)
 	}
 	if m.Member {
-		return fmt.Errorf("%s was a member of cluster %s and its Raft log is gone: restore it, or start with -join to enter that cluster as a new member, or use an empty directory to found another",
+		return fmt.Errorf("%s was a member of cluster %s, but its Raft log is gone: restore it, start with -join to rejoin as a new member, or use an empty directory to found another cluster",
 			s.cfg.Dir, m.ClusterID)
 	}
 	id.clusterID = rand.Text()
 	return id.dir.SetCluster(id.clusterID)
 }
 
-// announce asks to be admitted before Raft runs here: until the leader has let
-// go of what this id was before, this node must acknowledge nothing.
+// announce asks for admission before Raft runs on this node. The node must not acknowledge anything
+// until the leader has dropped the previous incarnation of its ID.
 func (s *server) announce(ctx context.Context, peers *membership.Client) error {
 	if !s.id.joining {
 		return nil
@@ -233,17 +231,17 @@ func (s *server) announce(ctx context.Context, peers *membership.Client) error {
 	return peers.Retry(ctx, s.joinAddrs(), func(addr string) error { return s.askUnlessGone(ctx, peers, addr, r) })
 }
 
-// settle waits until what this node is asked is answered as by the others: a founder
-// leads, a joining node votes, and it or one that returns has caught up.
+// settle waits until this node answers requests as the others do: a founder leads, a joining node
+// votes, and a joining or restarting node has caught up.
 func (s *server) settle(ctx context.Context, peers *membership.Client) error {
 	switch {
 	case s.id.founding:
 		if !s.await(ctx, s.node.CaughtUp) {
 			return ctx.Err()
 		}
-		what := "founded a cluster of this node alone; start others with -join=" + s.cfg.peerHTTPAddr()
+		what := "founded a single-node cluster; start others with -join=" + s.cfg.peerHTTPAddr()
 		if s.cfg.BootstrapExpect > 1 {
-			what = "founded the cluster, which the other nodes join now"
+			what = "founded the cluster; the other nodes will join it now"
 		}
 		s.log.Info(what, "cluster", s.id.clusterID)
 	case s.id.joining:
@@ -252,7 +250,7 @@ func (s *server) settle(ctx context.Context, peers *membership.Client) error {
 		}
 		s.log.Info("joined the cluster", "cluster", s.id.clusterID)
 	}
-	// Without a majority that would take for ever.
+	// Without a quorum the node would never catch up.
 	ctx, cancel := context.WithTimeout(ctx, 3*(s.cfg.Raft.HeartbeatTimeout+s.cfg.Raft.ElectionTimeout))
 	defer cancel()
 	if s.await(ctx, func() bool { return s.node.CaughtUp() && s.node.Recorded() }) {
@@ -260,13 +258,13 @@ func (s *server) settle(ctx context.Context, peers *membership.Client) error {
 		s.replaceJoinCertificate(ctx, peers)
 	}
 	if _, voter := s.isMember(s.id.inCert()); voter && s.cfg.Nonvoter {
-		s.log.Warn("this node votes, and goes on to: -nonvoter counts when a node joins for the first time; keyval members demote takes its vote", "node", s.id.nodeID)
+		s.log.Warn("this node remains a voter: -nonvoter applies only when a node first joins; use keyval members demote to remove its vote", "node", s.id.nodeID)
 	}
 	return nil
 }
 
-// await waits until cond holds, and says whether it does. It gives up when ctx ends or
-// this node was removed.
+// await polls until cond holds, and reports whether it does. It gives up when ctx is done or this
+// node is removed.
 func (s *server) await(ctx context.Context, cond func() bool) bool {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
@@ -284,8 +282,7 @@ func (s *server) await(ctx context.Context, cond func() bool) bool {
 	}
 }
 
-// markMember notes that the directory belongs to a member from now on, and for what it has
-// certificates.
+// markMember records in the data directory that the node is a member, and which ports use TLS.
 func (id *identity) markMember(encrypted []string) error {
 	if id.dir == nil {
 		return nil
@@ -308,7 +305,7 @@ func (s *server) transportConfig() transport.Config {
 func (s *server) nodeConfig() node.Config {
 	timing := s.cfg.Raft
 	if timing.LogCache == 0 {
-		timing.LogCache = -1 // to the node, 0 is the default
+		timing.LogCache = -1 // package node treats 0 as the default
 	}
 	change := uint64(0)
 	if s.steps != nil {
@@ -331,8 +328,8 @@ func (s *server) nodeConfig() node.Config {
 	return c
 }
 
-// configure gives the cluster that this node founds the settings that the node was told. Nobody is
-// served before.
+// configure applies the configured settings to a cluster that this node founds. No requests are
+// served until it returns.
 func (s *server) configure(ctx context.Context) error {
 	if s.cfg.Settings == nil || !s.id.founding {
 		return nil
@@ -345,21 +342,21 @@ func (s *server) configure(ctx context.Context) error {
 		err = r.Err
 	}
 	if err != nil {
-		return fmt.Errorf("give the new cluster its settings: %w", err)
+		return fmt.Errorf("configure the new cluster: %w", err)
 	}
 	return nil
 }
 
-// compareSettings tells of what the node was told and its cluster has otherwise.
+// compareSettings warns about configured settings that differ from the cluster's.
 func (s *server) compareSettings() {
 	if s.cfg.Settings == nil {
 		return
 	}
 	has := s.node.Settings().ProtoReflect()
-	s.cfg.Settings.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, told protoreflect.Value) bool {
-		if got := has.Get(f); !got.Equal(told) {
-			s.log.Warn("the cluster has another setting than this node was told, which counts only where a node founds a cluster: change it with keyval settings",
-				"setting", f.Name(), "cluster", got.Uint(), "told", told.Uint())
+	s.cfg.Settings.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, want protoreflect.Value) bool {
+		if got := has.Get(f); !got.Equal(want) {
+			s.log.Warn("a configured setting differs from the cluster's, and applies only when founding a cluster: change it with keyval settings",
+				"setting", f.Name(), "cluster", got.Uint(), "told", want.Uint())
 		}
 		return true
 	})

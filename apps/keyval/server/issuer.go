@@ -15,7 +15,7 @@ import (
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
-// web is what the HTTP port has for TLS.
+// web returns the TLS state of the HTTP port.
 func (s *server) web() *https {
 	if s.secured != nil {
 		return s.secured.https.Load()
@@ -23,10 +23,11 @@ func (s *server) web() *https {
 	return s.https
 }
 
-// certificateUser is the user whom the certificate of a client names.
+// certificateUser returns the user named in the client's certificate.
 func (s *server) certificateUser(r *http.Request) (name string, ok bool) { return s.https.User(r.TLS) }
 
-// securedHandler is next in a secured cluster: it issues certificates, and checks those of nodes.
+// securedHandler is the middleware of a secured cluster. It issues certificates and checks those
+// that nodes present.
 func (s *server) securedHandler(next http.Handler, checker *credentials.Checker) http.Handler {
 	certificates := s.audited(s.issuer(checker))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -38,7 +39,7 @@ func (s *server) securedHandler(next http.Handler, checker *credentials.Checker)
 		if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 			if refusal := s.checkNode(r); refusal != nil {
 				w.Header().Set("Connection", "close") // or the answer would wait for the body of a stream
-				refuseWith(w, s.id.nodeID, *refusal)
+				writeProblem(w, s.id.nodeID, *refusal)
 				return
 			}
 		}
@@ -68,7 +69,7 @@ func (s *server) issuer(checker *credentials.Checker) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// Renewal needs no quorum. The key is handed over only by the current membership.
 		if leaf, _ := s.nodeCertificate(r); leaf != nil && !s.catchUp(r.Context()) && r.URL.Path != authority.CertificatePath {
-			refuseWith(w, s.id.nodeID, *noLeader())
+			writeProblem(w, s.id.nodeID, *noLeader())
 			return
 		}
 		issuer.ServeHTTP(w, r)
@@ -84,8 +85,8 @@ func (s *server) checkJoinToken(checker *credentials.Checker, text string) error
 	return err
 }
 
-// mayServe says whether r can be served by a node that has just started. It does not know yet what the
-// cluster demands, if it is behind: only other nodes are let in until it does.
+// mayServe reports whether a node that has just started can serve r. While the node is behind, it
+// cannot know whether authentication is required, so it admits only other nodes and probes.
 func (s *server) mayServe(r *http.Request) bool {
 	if s.node.Access().Enforced() || s.node.CaughtUp() {
 		s.secured.ready.Store(true)
@@ -95,11 +96,11 @@ func (s *server) mayServe(r *http.Request) bool {
 	return isNode || slices.Contains([]string{"/healthz", livePath, "/readyz"}, r.URL.Path)
 }
 
-// maxPassedOn bounds an answer to a node that joins, in bytes.
+// maxPassedOn limits a forwarded response to a joining node, in bytes.
 const maxPassedOn = 1 << 20
 
-// passOn has the leader answer a node that shows a token: the leader knows of every token, and has
-// the authority's key.
+// passOn forwards a request with a join token to the leader, which knows every token and has the CA
+// key. It reports whether it wrote a response.
 func (s *server) passOn(w http.ResponseWriter, r *http.Request, body []byte) bool {
 	leader, known := s.node.Leader()
 	if !known || leader.ID == s.id.nodeID || leader.HTTPAddr == "" || r.Header.Get("Authorization") == "" || r.Header.Get(api.HeaderForwardedBy) != "" {

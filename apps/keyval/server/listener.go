@@ -20,9 +20,9 @@ import (
 	"github.com/forkbikash/keyval/core/httpapi"
 )
 
-// listenAt listens at all of addrs, and accepts what comes in at any.
+// listenAt returns one listener that accepts connections on all of addrs.
 func listenAt(ctx context.Context, addrs ...string) (net.Listener, error) {
-	s := &several{arrived: make(chan arrival), closed: make(chan struct{})}
+	s := &multiListener{arrived: make(chan acceptResult), closed: make(chan struct{})}
 	for _, addr := range addrs {
 		l, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 		if err != nil {
@@ -39,7 +39,7 @@ func listenAt(ctx context.Context, addrs ...string) (net.Listener, error) {
 	return s, nil
 }
 
-// listenError is an error of the system about one address of several.
+// listenError is a system error together with the address that caused it.
 type listenError struct {
 	addr string
 	error
@@ -48,25 +48,25 @@ type listenError struct {
 // Unwrap returns the system's error.
 func (e *listenError) Unwrap() error { return e.error }
 
-// several is some listeners that are served as one.
-type several struct {
+// multiListener combines several listeners into one.
+type multiListener struct {
 	all       []net.Listener
-	arrived   chan arrival
+	arrived   chan acceptResult
 	closing   sync.Once
 	closed    chan struct{}
 	accepting sync.WaitGroup
 }
 
-type arrival struct {
+type acceptResult struct {
 	conn net.Conn
 	err  error
 }
 
-func (s *several) accept(l net.Listener) {
+func (s *multiListener) accept(l net.Listener) {
 	for {
 		c, err := l.Accept()
 		select {
-		case s.arrived <- arrival{c, err}:
+		case s.arrived <- acceptResult{c, err}:
 		case <-s.closed:
 			if err == nil {
 				_ = c.Close()
@@ -77,7 +77,7 @@ func (s *several) accept(l net.Listener) {
 }
 
 // Accept implements net.Listener.
-func (s *several) Accept() (net.Conn, error) {
+func (s *multiListener) Accept() (net.Conn, error) {
 	select {
 	case a := <-s.arrived:
 		return a.conn, a.err
@@ -86,11 +86,11 @@ func (s *several) Accept() (net.Conn, error) {
 	}
 }
 
-// Addr is that of the first.
-func (s *several) Addr() net.Addr { return s.all[0].Addr() }
+// Addr returns the address of the first listener.
+func (s *multiListener) Addr() net.Addr { return s.all[0].Addr() }
 
 // Close implements net.Listener.
-func (s *several) Close() error {
+func (s *multiListener) Close() error {
 	err := net.ErrClosed
 	s.closing.Do(func() {
 		close(s.closed)
@@ -105,37 +105,37 @@ func (s *several) Close() error {
 }
 
 const (
-	// beginLimit is how long a connection may take to begin, where that has to be awaited.
-	beginLimit = 10 * time.Second
+	// firstByteTimeout limits the wait for a connection's first byte, when that byte is needed.
+	firstByteTimeout = 10 * time.Second
 
-	// maxBeginning bounds how many are awaited at a time.
-	maxBeginning = 1024
+	// maxPendingConns limits how many connections may be waiting for their first byte.
+	maxPendingConns = 1024
 )
 
-// door accepts HTTP as it is wanted at the moment: in plain text, with TLS, or both.
-type door struct {
+// modeListener accepts HTTP connections as the current step requires: plaintext, TLS or both.
+type modeListener struct {
 	net.Listener
 	steps *steps
 	node  string
 
-	// Where both are taken, the first byte of a connection tells them apart. Nobody else
-	// waits for it: such connections are served by way of sorted.
-	sorted  *sortedConns
+	// When both are accepted, the first byte tells them apart. So that Accept never waits for that
+	// byte, such connections are delivered through sorted.
+	sorted  *connQueue
 	waiting chan struct{}
 
 	mu    sync.Mutex
-	plain map[net.Conn]struct{} // connections
+	plain map[net.Conn]struct{} // open plaintext connections
 }
 
-func newDoor(l net.Listener, w *steps, node string) *door {
-	d := &door{Listener: l, steps: w, node: node, waiting: make(chan struct{}, maxBeginning), plain: make(map[net.Conn]struct{})}
-	d.sorted = &sortedConns{all: make(chan net.Conn), addr: l.Addr()}
+func newModeListener(l net.Listener, w *steps, node string) *modeListener {
+	d := &modeListener{Listener: l, steps: w, node: node, waiting: make(chan struct{}, maxPendingConns), plain: make(map[net.Conn]struct{})}
+	d.sorted = &connQueue{all: make(chan net.Conn), addr: l.Addr()}
 	d.sorted.ctx, d.sorted.stop = context.WithCancel(context.Background())
 	return d
 }
 
 // Accept implements net.Listener.
-func (d *door) Accept() (net.Conn, error) {
+func (d *modeListener) Accept() (net.Conn, error) {
 	for {
 		c, err := d.Listener.Accept()
 		if err != nil {
@@ -145,7 +145,7 @@ func (d *door) Accept() (net.Conn, error) {
 		case pb.Encryption_ENCRYPTION_UNSPECIFIED:
 			return d.inPlain(c, nil), nil
 		case pb.Encryption_ENCRYPTION_REQUIRED:
-			return tls.Server(&beginning{Conn: c, node: d.node}, d.steps.settings()), nil
+			return tls.Server(&sniffConn{Conn: c, node: d.node}, d.steps.settings()), nil
 		}
 		select {
 		case d.waiting <- struct{}{}:
@@ -156,21 +156,21 @@ func (d *door) Accept() (net.Conn, error) {
 	}
 }
 
-// sort waits for the first byte of a connection.
-func (d *door) sort(c net.Conn) {
+// sort waits for the first byte of c, and queues it as a TLS or a plaintext connection.
+func (d *modeListener) sort(c net.Conn) {
 	defer func() { <-d.waiting }()
 	stop := context.AfterFunc(d.sorted.ctx, func() { _ = c.Close() })
 	defer stop()
 	first := make([]byte, 1)
-	_ = c.SetReadDeadline(time.Now().Add(beginLimit))
+	_ = c.SetReadDeadline(time.Now().Add(firstByteTimeout))
 	if n, _ := c.Read(first); n == 0 {
 		_ = c.Close()
 		return
 	}
 	_ = c.SetReadDeadline(time.Time{})
-	const handshake = 0x16 // how TLS begins, and HTTP does not
+	const handshake = 0x16 // the first byte of TLS, and never of HTTP
 	if first[0] == handshake {
-		c = tls.Server(&begun{Conn: c, first: first}, d.steps.settings())
+		c = tls.Server(&prefixConn{Conn: c, first: first}, d.steps.settings())
 	} else {
 		c = d.inPlain(c, first)
 	}
@@ -181,8 +181,8 @@ func (d *door) sort(c net.Conn) {
 	}
 }
 
-// inPlain returns c for a server in plain text, and remembers it until it is closed.
-func (d *door) inPlain(c net.Conn, first []byte) net.Conn {
+// inPlain wraps c for a plaintext server, and tracks it until it is closed.
+func (d *modeListener) inPlain(c net.Conn, first []byte) net.Conn {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.plain[c] = struct{}{}
@@ -193,8 +193,8 @@ func (d *door) inPlain(c net.Conn, first []byte) net.Conn {
 	})
 }
 
-// closePlain cuts all connections in plain text.
-func (d *door) closePlain() {
+// closePlain closes all plaintext connections.
+func (d *modeListener) closePlain() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for c := range d.plain {
@@ -203,14 +203,14 @@ func (d *door) closePlain() {
 	clear(d.plain)
 }
 
-// begun is a connection of which something was read that others are to read.
-type begun struct {
+// prefixConn is a connection that replays bytes that were already read from it.
+type prefixConn struct {
 	net.Conn
 	first []byte
 }
 
 // Read implements net.Conn.
-func (b *begun) Read(p []byte) (int, error) {
+func (b *prefixConn) Read(p []byte) (int, error) {
 	if len(b.first) == 0 {
 		return b.Conn.Read(p)
 	}
@@ -219,8 +219,8 @@ func (b *begun) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// sortedConns is a listener for connections that another has accepted.
-type sortedConns struct {
+// connQueue is a listener for connections that another listener has accepted.
+type connQueue struct {
 	all  chan net.Conn
 	addr net.Addr
 	ctx  context.Context
@@ -228,7 +228,7 @@ type sortedConns struct {
 }
 
 // Accept implements net.Listener.
-func (l *sortedConns) Accept() (net.Conn, error) {
+func (l *connQueue) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.all:
 		return c, nil
@@ -238,27 +238,28 @@ func (l *sortedConns) Accept() (net.Conn, error) {
 }
 
 // Close implements net.Listener.
-func (l *sortedConns) Close() error {
+func (l *connQueue) Close() error {
 	l.stop()
 	return nil
 }
 
 // Addr implements net.Listener.
-func (l *sortedConns) Addr() net.Addr { return l.addr }
+func (l *connQueue) Addr() net.Addr { return l.addr }
 
-// insistOnTLS refuses what comes on connections that were opened before plain text was.
-func (w *steps) insistOnTLS(next http.Handler) http.Handler {
+// requireTLS is middleware that rejects requests on plaintext connections that were opened before
+// TLS became required.
+func (w *steps) requireTLS(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		if r.TLS == nil && w.now() == pb.Encryption_ENCRYPTION_REQUIRED {
 			rw.Header().Set("Connection", "close")
-			refuseWith(rw, w.s.id.nodeID, httpsRequired(r.Host))
+			writeProblem(rw, w.s.id.nodeID, httpsRequired(r.Host))
 			return
 		}
 		next.ServeHTTP(rw, r)
 	})
 }
 
-// encrypted has all connections of l encrypted. Whoever asks in plain HTTP is told how to ask.
+// encrypted wraps l in TLS. A client that sends plain HTTP gets an error that explains what to do.
 func (s *server) encrypted(l net.Listener) net.Listener {
 	return tlsListener{l, s.https.Server(), s.id.nodeID}
 }
@@ -269,17 +270,17 @@ type tlsListener struct {
 	node string
 }
 
-// Accept returns a *tls.Conn, by which net/http knows that it speaks HTTPS.
+// Accept returns a *tls.Conn, which is how net/http recognizes HTTPS.
 func (l tlsListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	return tls.Server(&beginning{Conn: c, node: l.node}, l.conf), nil
+	return tls.Server(&sniffConn{Conn: c, node: l.node}, l.conf), nil
 }
 
-// beginning looks at the first bytes of a connection.
-type beginning struct {
+// sniffConn detects plain HTTP from the first bytes of a connection.
+type sniffConn struct {
 	net.Conn
 	node string
 	seen bool
@@ -287,8 +288,8 @@ type beginning struct {
 
 var errPlainHTTP = errors.New("the client sent plain HTTP")
 
-// Read implements net.Conn. TLS begins with a byte that is no letter.
-func (c *beginning) Read(p []byte) (int, error) {
+// Read implements net.Conn. HTTP begins with a letter, and TLS does not.
+func (c *sniffConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if c.seen || n == 0 {
 		return n, err
@@ -311,7 +312,7 @@ var (
 	hostHeader = regexp.MustCompile(`(?i)\nHost: *(\S+)\r\n`)
 )
 
-// httpsRequired is the answer to a request in plain HTTP for a host.
+// httpsRequired returns the error for a plain HTTP request to host.
 func httpsRequired(host string) api.Problem {
 	url := "URL"
 	if plainHost.MatchString(host) {
@@ -324,9 +325,9 @@ func httpsRequired(host string) api.Problem {
 	}
 }
 
-// explain answers in plain HTTP, and waits a moment until the client has read it: a
-// connection that is closed with something unread takes the answer with it.
-func (c *beginning) explain(host string) {
+// explain responds in plain HTTP, then drains the connection briefly: closing it with unread data
+// would reset it, and the client would lose the response.
+func (c *sniffConn) explain(host string) {
 	body, err := json.Marshal(httpsRequired(host))
 	if err != nil {
 		return
@@ -339,8 +340,7 @@ func (c *beginning) explain(host string) {
 	}
 }
 
-// handshakeLog says less of clients that do not get to ask anything: many only look
-// whether the port is open.
+// handshakeLog lowers the level of TLS handshake errors, many of which come from port checks.
 type handshakeLog struct{ slog.Handler }
 
 // Handle implements slog.Handler.
@@ -357,8 +357,8 @@ func (h handshakeLog) Handle(ctx context.Context, r slog.Record) error {
 	return h.Handler.Handle(ctx, r)
 }
 
-// refuseWith answers for a node with a problem.
-func refuseWith(w http.ResponseWriter, node string, p api.Problem) {
+// writeProblem writes p as the response of the given node.
+func writeProblem(w http.ResponseWriter, node string, p api.Problem) {
 	w.Header().Set(api.HeaderNode, node)
-	answer(w, p.Status, api.ProblemType, p)
+	writeJSON(w, p.Status, api.ProblemType, p)
 }

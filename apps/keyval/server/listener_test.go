@@ -26,7 +26,7 @@ func TestListenAtSeveral(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	both := l.(*several).all
+	both := l.(*multiListener).all
 	for _, one := range both {
 		there, err := net.Dial("tcp", one.Addr().String())
 		if err != nil {
@@ -78,18 +78,18 @@ func TestListenAtNamesWhatFails(t *testing.T) {
 	}
 }
 
-// At each step the port takes what it should. A client that says nothing keeps nobody waiting.
+// At each step the port accepts the right connections. A silent client blocks no others.
 func TestDoor(t *testing.T) {
 	conf, err := authority.Meantime()
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &steps{s: &server{secured: &secured{meantime: conf}}}
+	w := &steps{s: &server{secured: &secured{interim: conf}}}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := newDoor(l, w, "node0")
+	d := newModeListener(l, w, "node0")
 	web := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		how := "plain"
 		if r.TLS != nil {
@@ -147,14 +147,14 @@ func TestDoor(t *testing.T) {
 	}
 }
 
-// Connections in plain text end when they are to, and others do not.
+// Plaintext connections are closed on demand, and TLS connections stay open.
 func TestDoorClosesPlain(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	d := newDoor(l, &steps{}, "node0")
+	d := newModeListener(l, &steps{}, "node0")
 	var all [2]net.Conn
 	for i := range all {
 		if all[i], err = net.Dial("tcp", l.Addr().String()); err != nil {
@@ -189,7 +189,7 @@ func TestPlainHTTPNamesLogin(t *testing.T) {
 	} {
 		client, server := net.Pipe()
 		go func() {
-			_, _ = (&beginning{Conn: server}).Read(make([]byte, 512))
+			_, _ = (&sniffConn{Conn: server}).Read(make([]byte, 512))
 			_ = server.Close()
 		}()
 		if _, err := io.WriteString(client, "GET /key/a HTTP/1.1\r\n"+header+"\r\n"); err != nil {

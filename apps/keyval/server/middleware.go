@@ -15,15 +15,15 @@ import (
 	"github.com/forkbikash/keyval/core/httpapi"
 )
 
-// gate answers for a node that is still starting: it is alive, not ready, and
-// serves nothing else, so that a supervisor can tell it from a dead one while it
-// waits for its cluster.
+// gate handles requests while the node is starting. It reports the node as live but not ready, and
+// serves nothing else, so that a supervisor can tell a node that waits for its cluster from a dead
+// one.
 type gate struct {
 	node    string
 	waiting atomic.Pointer[string]
 	forming atomic.Pointer[bootstrap.Node]
 	open    atomic.Pointer[http.Handler]
-	greets  func(*http.Request) bool // whether a node sent it; nil for anybody
+	greets  func(*http.Request) bool // reports whether a node sent the request; nil accepts all
 }
 
 func newGate(node string) *gate {
@@ -32,13 +32,13 @@ func newGate(node string) *gate {
 	return g
 }
 
-// wait says what the node is waiting for.
+// wait records what the node is waiting for.
 func (g *gate) wait(reason string) {
 	g.waiting.Store(&reason)
 	notify("STATUS=" + reason)
 }
 
-// form has n answer the nodes that it forms a cluster with.
+// form routes greetings from other bootstrapping nodes to n.
 func (g *gate) form(n *bootstrap.Node) { g.forming.Store(n) }
 
 // serve lets requests through to h.
@@ -52,22 +52,22 @@ func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set(api.HeaderNode, g.node)
 	w.Header().Set("Cache-Control", "no-store")
 	if n := g.forming.Load(); n != nil && r.URL.Path == bootstrapPath && (g.greets == nil || g.greets(r)) {
-		answerGreeting(n, w, r)
+		serveGreeting(n, w, r)
 		return
 	}
 	g.refuse(w, r)
 }
 
-// refuse says why nothing is served yet.
+// refuse responds with the reason why the node is not serving yet.
 func (g *gate) refuse(w http.ResponseWriter, r *http.Request) {
 	reason := *g.waiting.Load()
 	switch r.URL.Path {
 	case "/healthz":
-		answer(w, http.StatusOK, "application/json", api.Liveness{Live: true})
+		writeJSON(w, http.StatusOK, "application/json", api.Liveness{Live: true})
 	case livePath:
-		answerLive(w)
+		writeLive(w)
 	case "/readyz":
-		answer(w, http.StatusServiceUnavailable, "application/json", api.Readiness{
+		writeJSON(w, http.StatusServiceUnavailable, "application/json", api.Readiness{
 			Checks: []api.Check{{Name: "started", Reason: reason}},
 		})
 	default:
@@ -79,11 +79,11 @@ func (g *gate) refuse(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		w.Header().Set("Retry-After", "1")
-		answer(w, http.StatusServiceUnavailable, api.ProblemType, problem)
+		writeJSON(w, http.StatusServiceUnavailable, api.ProblemType, problem)
 	}
 }
 
-func answer(w http.ResponseWriter, status int, mediaType string, body any) {
+func writeJSON(w http.ResponseWriter, status int, mediaType string, body any) {
 	w.Header().Set("Content-Type", mediaType)
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(body) // the client may be gone
@@ -113,7 +113,7 @@ func (c Config) checkHost(next http.Handler) http.Handler {
 		host, _, _ := strings.Cut(r.Host, ":")
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
-		answer(w, http.StatusForbidden, api.ProblemType, api.Problem{
+		writeJSON(w, http.StatusForbidden, api.ProblemType, api.Problem{
 			Type: "about:blank", Title: http.StatusText(http.StatusForbidden), Status: http.StatusForbidden, Code: "unknown_host",
 			Detail: fmt.Sprintf("a browser asked for the unknown host %.255s, which could be DNS rebinding: "+
 				"if the name is yours, add it to the node's -allowed-hosts; otherwise use an IP address or localhost", host),
@@ -121,33 +121,33 @@ func (c Config) checkHost(next http.Handler) http.Handler {
 	})
 }
 
-// demandCertificate lets through who has shown a certificate, which TLS has checked. All
-// others learn only whether the node lives and is ready: probes rarely have a certificate.
-func demandCertificate(next http.Handler) http.Handler {
+// requireClientCert is middleware that admits only clients with a verified certificate. Others can
+// only check liveness and readiness, since probes rarely have a certificate.
+func requireClientCert(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		reads := r.Method == http.MethodGet || r.Method == http.MethodHead
 		switch {
 		case r.TLS != nil && len(r.TLS.VerifiedChains) > 0:
 			next.ServeHTTP(w, r)
 		case reads && r.URL.Path == "/healthz":
-			answer(w, http.StatusOK, "application/json", api.Liveness{Live: true})
+			writeJSON(w, http.StatusOK, "application/json", api.Liveness{Live: true})
 		case reads && r.URL.Path == livePath:
-			answerLive(w)
+			writeLive(w)
 		case reads && r.URL.Path == "/readyz":
 			asked := statusOnly{header: http.Header{}, status: http.StatusOK}
 			next.ServeHTTP(&asked, r)
-			answer(w, asked.status, "application/json", api.Readiness{Ready: asked.status == http.StatusOK, Checks: []api.Check{}})
+			writeJSON(w, asked.status, "application/json", api.Readiness{Ready: asked.status == http.StatusOK, Checks: []api.Check{}})
 		default:
-			w.Header().Set("Connection", "close") // the next may have another certificate
-			answer(w, http.StatusForbidden, api.ProblemType, api.Problem{
+			w.Header().Set("Connection", "close") // the next connection may have a certificate
+			writeJSON(w, http.StatusForbidden, api.ProblemType, api.Problem{
 				Type: "about:blank", Title: http.StatusText(http.StatusForbidden), Status: http.StatusForbidden, Code: "certificate_required",
-				Detail: "this node serves only clients that show a certificate from its authority for clients: name yours with -cert and -key for keyval's commands, or --cert and --key for curl",
+				Detail: "this node requires a client certificate from its client CA: pass yours with -cert and -key to keyval, or --cert and --key to curl",
 			})
 		}
 	})
 }
 
-// statusOnly is an answer of which nothing else is kept.
+// statusOnly is a ResponseWriter that discards the body.
 type statusOnly struct {
 	header http.Header
 	status int

@@ -1,6 +1,6 @@
 package server
 
-// This file decides what the certificate of a node allows, on both ports. The rule itself is
+// This file decides what a node's certificate allows, on both ports. The rule itself is
 // [authority.Credential.Standing].
 
 import (
@@ -26,7 +26,7 @@ const (
 	statusPath = "/status"
 	joinPath   = "/join"
 
-	// catchUpTimeout is how long a request of a node waits for this one to apply what is committed.
+	// catchUpTimeout is how long a peer's request waits for this node to apply committed entries.
 	catchUpTimeout = 4 * time.Second
 
 	// maxJoin bounds the body of a join, in bytes.
@@ -35,7 +35,7 @@ const (
 
 var errOtherIssuer = errors.New("its certificate is not from the cluster's current authority")
 
-// credential reads a certificate that the cluster's authority has signed. It may have expired.
+// credential parses a certificate that the cluster's CA has signed. It may have expired.
 func (c *secured) credential(leaf *x509.Certificate) (authority.Credential, error) {
 	issuer := c.https.Load().Issuer(leaf)
 	if issuer == nil {
@@ -44,8 +44,8 @@ func (c *secured) credential(leaf *x509.Certificate) (authority.Credential, erro
 	return authority.CredentialOf(leaf, issuer)
 }
 
-// Refuse decides for Raft's port. It refuses only what is known to have ended: a follower that comes
-// back does not know newer members, and must still accept the leader.
+// Refuse checks a peer on the Raft port. It rejects only credentials known to be invalid: a
+// restarted follower does not know newer members, and must still accept the leader.
 func (c *secured) Refuse(leaf *x509.Certificate) error {
 	if c.https.Load() == nil {
 		return errors.New("this node has no certificate yet")
@@ -86,7 +86,7 @@ func (c *secured) awaitNode() (*node.Node, error) {
 	}
 }
 
-// useNode has certificates checked against n from now on.
+// useNode makes certificate checks use the state of n from now on.
 func (c *secured) useNode(n *node.Node) error {
 	if err := n.ReadAhead(); err != nil {
 		return err
@@ -134,8 +134,8 @@ func (s *server) peerNode(r *http.Request) (id string, ok bool) {
 	return peer.ID, r.URL.Path == statusPath || r.URL.Path == joinPath && standing == authority.Invited
 }
 
-// operatorNode is peerNode for a certificate that the operator has provided. One that names no node
-// vouches for any.
+// operatorNode is peerNode for a certificate that the operator has provided. A certificate that
+// names no node is valid for any node.
 func (s *server) operatorNode(leaf *x509.Certificate) (id string, ok bool) {
 	peer, named, err := nodecert.Of(leaf)
 	if err != nil || named && (peer.Cluster != "" && peer.Cluster != s.id.clusterID || s.node.WasRemoved(peer.Incarnation)) {
@@ -197,7 +197,7 @@ func (s *server) mayAnswerStale(r *http.Request, standing authority.Standing) bo
 	return isDiagnostic(r) && (standing == authority.Member || r.URL.Path == statusPath)
 }
 
-// isDiagnostic reports whether a node only asks how this one is. Keys are read in the name of a user.
+// isDiagnostic reports whether r only asks for this node's status. Reads of keys carry a user.
 func isDiagnostic(r *http.Request) bool {
 	return (r.Method == http.MethodGet || r.Method == http.MethodHead) && r.Header.Get(api.HeaderUser) == ""
 }

@@ -23,60 +23,58 @@ import (
 )
 
 const (
-	// usualMemory is what bodies and answers under way may take, in bytes.
-	usualMemory = 128 << 20
-	// memoryShare of a limit is what they may take where that is less.
+	// defaultRequestMemory limits in-flight request and response bodies, in bytes.
+	defaultRequestMemory = 128 << 20
+	// Under a memory limit, they get at most 1/memoryShare of it.
 	memoryShare = 8
 
-	// Of a limit on open files, a quarter and some more are for the log, snapshots and the
-	// other nodes.
+	// A quarter of the open file limit, plus filesKept, is reserved for the log, snapshots and
+	// peers.
 	filesKept = 64
 )
 
-// resources are what the process may use, as its surroundings say.
+// resources are the limits that the environment puts on the process.
 type resources struct {
-	memory int64 // for bodies and answers under way
-	conns  int   // of HTTP
+	memory int64 // for in-flight request and response bodies
+	conns  int   // HTTP connections
 }
 
-// findResources also has garbage collected in time to stay below the limit of a container,
-// unless GOMEMLIMIT says something else.
+// findResources determines the limits. Unless GOMEMLIMIT is set, it also sets Go's memory limit to
+// stay below the container's.
 func findResources(log *slog.Logger) resources {
 	limit := debug.SetMemoryLimit(-1)
 	if os.Getenv("GOMEMLIMIT") == "" {
 		if container, err := memlimit.FromCgroup(); err == nil && container < math.MaxInt64 {
-			limit = int64(container) / 10 * 9 // the rest is for what Go does not count
+			limit = int64(container) / 10 * 9 // the rest is for memory that Go does not count
 			debug.SetMemoryLimit(limit)
-			log.Info("garbage is collected in time for the container's limit of memory", "limit_bytes", container)
+			log.Info("set the Go memory limit from the container's limit", "limit_bytes", container)
 		}
 	}
 	limit = min(limit, memoryOfProcess())
-	return resources{memory: min(usualMemory, limit/memoryShare), conns: connsWithin(openFiles())}
+	return resources{memory: min(defaultRequestMemory, limit/memoryShare), conns: connsWithin(openFiles())}
 }
 
-// connsWithin is how many of so many open files may be connections of HTTP.
+// connsWithin returns how many HTTP connections fit within a limit on open files.
 func connsWithin(files uint64) int {
 	files = min(files, math.MaxInt32)
 	return int(max(files/4*3, filesKept+files/8) - filesKept)
 }
 
 const (
-	// usualPercent is Go's own: before it is collected, garbage takes as much memory as
-	// what lives.
-	usualPercent = 100
-	// smallHeap is how much may live until garbage is held to less, in bytes.
+	// defaultGCPercent is Go's default GOGC: garbage may grow as large as the live heap.
+	defaultGCPercent = 100
+	// smallHeap is the live heap size, in bytes, above which less garbage is allowed.
 	smallHeap = 64 << 20
 )
 
-// garbagePercent is how much garbage there may be beside what lives, which is in bytes.
-// Garbage grows with the square root of that, where the time that collections take and
-// the memory that they save are in balance (Kirisame et al., Optimal heap limits for
-// reducing browser memory use, 2022).
+// garbagePercent returns the GC percentage for a live heap of the given size in bytes. Garbage
+// grows with the square root of that size, which balances collection time against memory saved
+// (Kirisame et al., Optimal heap limits for reducing browser memory use, 2022).
 func garbagePercent(live, small float64) int {
-	return int(usualPercent * math.Sqrt(small/max(live, small)))
+	return int(defaultGCPercent * math.Sqrt(small/max(live, small)))
 }
 
-// pacer sets the percentage anew after each collection.
+// pacer updates the GC percentage after each collection.
 type pacer struct {
 	small float64 // see smallHeap
 
@@ -84,8 +82,8 @@ type pacer struct {
 	stopped bool
 }
 
-// paceGarbage bounds the garbage of a large state until stop is called, unless GOGC in
-// the environment says how much there may be.
+// paceGarbage limits the garbage of a large heap until stop is called. It does nothing if GOGC is
+// set.
 func paceGarbage(small float64) (stop func()) {
 	if os.Getenv("GOGC") != "" {
 		return func() {}
@@ -96,7 +94,7 @@ func paceGarbage(small float64) (stop func()) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.stopped = true
-		debug.SetGCPercent(usualPercent)
+		debug.SetGCPercent(defaultGCPercent)
 	}
 }
 
@@ -116,12 +114,12 @@ func (p *pacer) pace() {
 const (
 	usageInterval = 5 * time.Second
 
-	// nearly is the part of a limit, in percent, from which on somebody should know.
-	nearly = 90
+	// warnPercent is the percentage of a limit at which a warning is logged.
+	warnPercent = 90
 )
 
-// diskUse is how many bytes the log and the snapshots take. To know it is to walk their
-// directories, so it is measured once an interval and not at each request.
+// diskUse caches the sizes of the log and the snapshots. Measuring them walks their directories, so
+// it is done once per interval and not for each request.
 type diskUse struct {
 	log, snapshots atomic.Uint64
 	newest         atomic.Pointer[newestSnapshot]
@@ -134,13 +132,14 @@ func (u *diskUse) measure(d *datadir.Dir) {
 	}
 }
 
-// sizeOf is 0 for what cannot be read, which is an error where it is needed.
+// sizeOf returns 0 for an unreadable directory. The code that needs the directory reports the
+// error.
 func sizeOf(dir string) uint64 {
 	size, _ := datadir.Size(dir)
 	return uint64(max(size, 0))
 }
 
-// usage is what GET /status tells of what the node takes.
+// usage returns the resource usage for GET /status.
 func (s *server) usage() *api.Usage {
 	state := s.node.Status()
 	u := &api.Usage{
@@ -148,8 +147,8 @@ func (s *server) usage() *api.Usage {
 		LogBytes: s.disk.log.Load(), SnapshotBytes: s.disk.snapshots.Load(),
 		OpenFiles: filesInUse(),
 	}
-	if most := openFiles(); most < math.MaxInt32 {
-		u.OpenFilesLimit = most
+	if ceiling := openFiles(); ceiling < math.MaxInt32 {
+		u.OpenFilesLimit = ceiling
 	}
 	if d := s.id.dir; d != nil {
 		u.FreeBytes = datadir.Free(d.LogDir())
@@ -161,46 +160,46 @@ func (s *server) usage() *api.Usage {
 	return u
 }
 
-// shortages says what runs out, by what it is.
+// shortages returns a warning for each resource that is running low, keyed by resource.
 func shortages(u *api.Usage) map[string]string {
 	short := make(map[string]string)
 	switch used := 100 * float64(u.StateBytes) / float64(u.QuotaBytes); {
-	case u.QuotaBytes == 0 || used < nearly:
+	case u.QuotaBytes == 0 || used < warnPercent:
 	case used >= 99.9:
-		short["quota"] = fmt.Sprintf("the quota of %s is used up: writes that add something are refused; delete keys, or raise quota_bytes with PATCH /settings",
+		short["quota"] = fmt.Sprintf("the quota of %s is used up: writes that add data are refused; delete keys, or raise quota_bytes with PATCH /settings",
 			sizeText(u.QuotaBytes))
 	default:
-		short["quota"] = fmt.Sprintf("%.0f %% of the quota of %s are used: delete keys, or raise quota_bytes with PATCH /settings", used, sizeText(u.QuotaBytes))
+		short["quota"] = fmt.Sprintf("%.0f %% of the quota of %s is used: delete keys, or raise quota_bytes with PATCH /settings", used, sizeText(u.QuotaBytes))
 	}
 	if needed := datadir.Needed(u.SnapshotBytes); u.FreeBytes != nil && *u.FreeBytes < needed {
-		short["disk"] = fmt.Sprintf("the disk of the data directory has %s left, and the log and the next snapshot may need %s: make room, for a node whose disk is full ends",
+		short["disk"] = fmt.Sprintf("the disk of the data directory has %s left, but the log and the next snapshot may need %s: free some space, because a node stops when its disk is full",
 			sizeText(*u.FreeBytes), sizeText(needed))
 	}
-	if u.OpenFilesLimit > 0 && u.OpenFiles >= u.OpenFilesLimit*nearly/100 {
-		short["files"] = fmt.Sprintf("%d of %d files are open, connections counted: raise the limit (LimitNOFILE, ulimit -n)", u.OpenFiles, u.OpenFilesLimit)
+	if u.OpenFilesLimit > 0 && u.OpenFiles >= u.OpenFilesLimit*warnPercent/100 {
+		short["files"] = fmt.Sprintf("%d of %d files are open, including connections: raise the limit (LimitNOFILE, ulimit -n)", u.OpenFiles, u.OpenFilesLimit)
 	}
 	return short
 }
 
 func sizeText(n uint64) string { return bytesize.Format(int64(min(n, math.MaxInt64))) }
 
-// watchUsage logs once when something runs out, and once when there is enough again.
+// watchUsage logs once when a resource runs low, and once when it recovers.
 func (s *server) watchUsage(ctx context.Context) {
 	var known map[string]string
 	tick := time.NewTicker(usageInterval)
 	defer tick.Stop()
 	for {
 		s.disk.measure(s.id.dir)
-		s.seeSnapshots()
+		s.checkSnapshots()
 		now := shortages(s.usage())
 		for what, why := range now {
 			if known[what] == "" {
-				s.log.Warn("something runs out", "what", what, "reason", why)
+				s.log.Warn("a resource is running low", "what", what, "reason", why)
 			}
 		}
 		for what := range known {
 			if now[what] == "" {
-				s.log.Info("there is enough again", "what", what)
+				s.log.Info("a resource is no longer low", "what", what)
 			}
 		}
 		known = now

@@ -36,7 +36,7 @@ func gcPercent() uint64 {
 	return s[0].Value.Uint64()
 }
 
-// The percentage follows what lives, up and down, until it is the usual one again.
+// The percentage follows the live heap up and down, and returns to the default.
 func TestPaceGarbage(t *testing.T) {
 	t.Setenv("GOGC", "")
 	stop := paceGarbage(16 << 20)
@@ -64,7 +64,7 @@ func TestPaceGarbage(t *testing.T) {
 	runtime.KeepAlive(state)
 }
 
-// Who sets GOGC has it.
+// An explicit GOGC is honored.
 func TestPaceGarbageWithGOGC(t *testing.T) {
 	t.Setenv("GOGC", "100")
 	state := make([]byte, 256<<20)
@@ -85,9 +85,9 @@ func TestShortages(t *testing.T) {
 	}{
 		{"nothing known", api.Usage{StateBytes: 1 << 40, OpenFiles: 9}, ""},
 		{"plenty", api.Usage{StateBytes: 89, QuotaBytes: 100, FreeBytes: &much, OpenFiles: 89, OpenFilesLimit: 100}, ""},
-		{"quota nearly used", api.Usage{StateBytes: 95, QuotaBytes: 100}, "95 % of the quota of 100B are used"},
+		{"quota nearly used", api.Usage{StateBytes: 95, QuotaBytes: 100}, "95 % of the quota of 100B is used"},
 		{"quota used", api.Usage{StateBytes: 4<<30 - 100, QuotaBytes: 4 << 30}, "the quota of 4GiB is used up"},
-		{"disk", api.Usage{FreeBytes: &little, SnapshotBytes: 2 << 30}, "the disk of the data directory has 100MiB left, and the log and the next snapshot may need 1.2GiB"},
+		{"disk", api.Usage{FreeBytes: &little, SnapshotBytes: 2 << 30}, "the disk of the data directory has 100MiB left, but the log and the next snapshot may need 1.2GiB"},
 		{"files", api.Usage{OpenFiles: 930, OpenFilesLimit: 1024}, "930 of 1024 files are open"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

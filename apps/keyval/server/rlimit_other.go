@@ -4,7 +4,7 @@ package server
 
 import "math"
 
-// openFiles is how many files the process may have open: there is no limit.
+// openFiles returns the limit on open files. This system has none.
 func openFiles() uint64 { return math.MaxUint64 }
 
 func memoryOfProcess() int64 { return math.MaxInt64 }

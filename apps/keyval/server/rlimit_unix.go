@@ -8,10 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openFiles is how many files the process may have open.
+// openFiles returns the limit on open files.
 func openFiles() uint64 { return softLimit(unix.RLIMIT_NOFILE) }
 
-// memoryOfProcess is what it may have of memory, whatever a container allows.
+// memoryOfProcess returns the process's memory rlimit, regardless of any container limit.
 func memoryOfProcess() int64 {
 	return int64(min(softLimit(unix.RLIMIT_AS), softLimit(unix.RLIMIT_DATA), math.MaxInt64))
 }

@@ -1,6 +1,6 @@
 package server
 
-// This file binds members to their key pairs, and replaces the authority together with those pairs.
+// This file binds members to their key pairs, and rotates the CA together with those pairs.
 
 import (
 	"context"
@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	// keysVersion is the format version from which on members have a recorded key.
+	// keysVersion is the first format version in which members have a recorded key.
 	keysVersion = 6
 
 	// bindEvery is how often the leader looks for members without a recorded key.
@@ -34,12 +34,12 @@ const (
 	// rotateTimeout is enough for each member to take each step.
 	rotateTimeout = time.Minute
 
-	// rotateGrace is how long requests may take that members have sent with their old certificates.
+	// rotateGrace lets requests finish that members sent with their old certificates.
 	rotateGrace = time.Second
 )
 
-// bindKeys records the key that each member shows at its address, while this node leads and until ctx
-// ends. From then on not even the holder of the authority's key can pass for that member.
+// bindKeys records the key that each member presents at its address, while this node leads and
+// until ctx is done. After that, not even the holder of the CA key can impersonate the member.
 func (s *server) bindKeys(ctx context.Context) {
 	tick := time.NewTicker(bindEvery)
 	defer tick.Stop()
@@ -81,10 +81,10 @@ func (s *server) bindKey(ctx context.Context, m node.Member) error {
 			return err
 		}
 		leaf = shown
-		_ = conn.Close() // the handshake was all
+		_ = conn.Close() // only the handshake was needed
 	}
 	peer, err := s.secured.credential(leaf)
-	// The key that a rotation has brought is recorded once that is complete.
+	// A key from a rotation is recorded only after the rotation is complete.
 	if err != nil || peer.Key.GetAuthority() != current || proto.Equal(peer.Key, record.GetKey()) {
 		return err
 	}
@@ -108,26 +108,27 @@ func (s *server) dialMember(ctx context.Context, m node.Member) (net.Conn, *x509
 	return conn, leaf, nil
 }
 
-// plainly is what another node said, for who did not ask to join.
-func plainly(err error) error {
+// unwrapRefusal reduces a refusal to the peer's reason, for requests that are not joins.
+func unwrapRefusal(err error) error {
 	if refused := (*membership.Refusal)(nil); errors.As(err, &refused) {
 		return errors.New(refused.Why())
 	}
 	return err
 }
 
-// rotateAuthority has all members trust and use another authority, step by step. Each must take each
-// step, so one that does not answer stops it: what is done then keeps working, and it can begin anew.
+// rotateAuthority moves all members to a new CA, step by step. Every member must take every step,
+// so an unreachable member stops the rotation. The cluster then keeps working, and the rotation can
+// be started again.
 func (s *server) rotateAuthority(ctx context.Context) error {
 	leader, known := s.node.Leader()
 	if !known {
 		return node.ErrNoLeader
 	}
 	if leader.ID != s.id.nodeID {
-		return plainly(s.steps.peers.Call(ctx, rotateTimeout, http.MethodPost, leader.HTTPAddr, authority.RotatePath, struct{}{}, &struct{}{}))
+		return unwrapRefusal(s.steps.peers.Call(ctx, rotateTimeout, http.MethodPost, leader.HTTPAddr, authority.RotatePath, struct{}{}, &struct{}{}))
 	}
 	if !s.secured.rotating.TryLock() {
-		return errors.New("the authority is being replaced already")
+		return errors.New("a CA rotation is already in progress")
 	}
 	defer s.secured.rotating.Unlock()
 	r, err := s.newRotation()
@@ -137,15 +138,15 @@ func (s *server) rotateAuthority(ctx context.Context) error {
 	steps := []func(context.Context) error{r.prepare, r.replace, r.distrust, r.finish}
 	for i, step := range steps {
 		if err := step(ctx); err != nil {
-			return fmt.Errorf("%w; of %d steps %d are done, and the cluster keeps working: fix this, or remove that member, and begin again", err, len(steps), i)
+			return fmt.Errorf("%w; of %d steps %d are done, and the cluster keeps working: fix the problem or remove that member, then try again", err, len(steps), i)
 		}
 	}
-	s.log.Info("the cluster has another certificate authority", "fingerprint", r.next.Fingerprint())
+	s.log.Info("rotated the cluster's certificate authority", "fingerprint", r.next.Fingerprint())
 	return nil
 }
 
-// A rotation replaces the authority. The leader takes all that is new to the members at their recorded
-// addresses, and no node hands any of it out in exchange for an old certificate.
+// A rotation replaces the CA. The leader pushes the new keys and certificates to the members at
+// their recorded addresses; no node hands any of them out in exchange for an old certificate.
 type rotation struct {
 	s        *server
 	next     *authority.Authority
@@ -156,7 +157,7 @@ type rotation struct {
 
 func (s *server) newRotation() (*rotation, error) {
 	if !s.steps.Required() {
-		return nil, errors.New("the cluster is on its way between plain text and TLS: wait until it is there")
+		return nil, errors.New("the cluster is switching between plaintext and TLS: wait until it has finished")
 	}
 	if s.node.Registry().MinVersion() < keysVersion {
 		return nil, errors.New("a member runs an older release, which would keep its key: upgrade all nodes first")
@@ -166,7 +167,7 @@ func (s *server) newRotation() (*rotation, error) {
 		return nil, err
 	}
 	if old == nil {
-		return nil, errors.New("the leader does not have the authority's key yet: ask again")
+		return nil, errors.New("the leader does not have the CA key yet: try again")
 	}
 	r := &rotation{s: s, members: s.node.Cluster().Members, requests: map[string]authority.Request{}}
 	if r.next, err = old.Successor(); err != nil {
@@ -176,7 +177,7 @@ func (s *server) newRotation() (*rotation, error) {
 	return r, err
 }
 
-// prepare has the members trust the next authority, and collects their requests for certificates.
+// prepare makes the members trust the next CA, and collects their certificate requests.
 func (r *rotation) prepare(ctx context.Context) error {
 	step := authority.Key{Authorities: r.steps[0].Authorities}
 	return r.each(func(m node.Member) (err error) {
@@ -211,13 +212,13 @@ func (r *rotation) replace(ctx context.Context) error {
 	}
 }
 
-// distrust has the members trust the next authority alone.
+// distrust makes the members trust only the next CA.
 func (r *rotation) distrust(ctx context.Context) error {
 	return r.each(func(m node.Member) error { return r.give(ctx, m, r.steps[2]) })
 }
 
-// finish revokes all join tokens, also those that an old certificate has created meanwhile, and records
-// the authority.
+// finish revokes all join tokens, including any created with an old certificate in the meantime,
+// and records the new CA.
 func (r *rotation) finish(ctx context.Context) error {
 	if err := r.s.readBarrier(ctx); err != nil {
 		return err
@@ -239,20 +240,20 @@ func (r *rotation) finish(ctx context.Context) error {
 	return r.s.steps.propose(ctx, command.EncryptionStep(required, r.next.Fingerprint()))
 }
 
-// each calls take for one member after the other.
+// each calls take for each member in turn.
 func (r *rotation) each(take func(node.Member) error) error {
 	for _, m := range r.members {
 		if err := r.checkMembers(); err != nil {
 			return err
 		}
 		if err := take(m); err != nil {
-			return fmt.Errorf("%s does not take the new authority: %w", m.ID, err)
+			return fmt.Errorf("%s did not accept the new CA: %w", m.ID, err)
 		}
 	}
 	return nil
 }
 
-// checkMembers fails unless the members and their votes are those with which the rotation began.
+// checkMembers fails if the members or their roles have changed since the rotation began.
 func (r *rotation) checkMembers() error {
 	now := r.s.node.Cluster().Members
 	if at := slices.IndexFunc(now, func(m node.Member) bool { return m.Joining }); at >= 0 {
@@ -262,7 +263,7 @@ func (r *rotation) checkMembers() error {
 		return a.Peer == b.Peer && a.Incarnation == b.Incarnation && (a.Role == node.RoleNonvoter) == (b.Role == node.RoleNonvoter)
 	})
 	if !same {
-		return errors.New("the members have changed meanwhile: check them with keyval members")
+		return errors.New("the members changed during the rotation: check them with keyval members")
 	}
 	return nil
 }
@@ -286,10 +287,10 @@ func (r *rotation) call(ctx context.Context, m node.Member, path string, step au
 		conn, _, err := r.s.dialMember(ctx, m)
 		return conn, err
 	})
-	return plainly(c.Call(ctx, 2*membership.AskTimeout, http.MethodPost, m.HTTPAddr, path, step, answer))
+	return unwrapRefusal(c.Call(ctx, 2*membership.AskTimeout, http.MethodPost, m.HTTPAddr, path, step, answer))
 }
 
-// prepareAuthority returns when both ports trust the authorities.
+// prepareAuthority returns once both ports trust the given CAs.
 func (s *server) prepareAuthority(authorities string) (request authority.Request, err error) {
 	err = s.changeFolder(context.Background(), func(f authority.Folder) error {
 		request, err = f.Prepare(authorities, s.id.inCert(), s.secured.hosts)
@@ -298,7 +299,7 @@ func (s *server) prepareAuthority(authorities string) (request authority.Request
 	return request, err
 }
 
-// takeAuthority returns when both ports use what the node was given.
+// takeAuthority installs k, and returns once both ports use it.
 func (s *server) takeAuthority(ctx context.Context, k authority.Key) error {
 	return s.changeFolder(ctx, func(f authority.Folder) error { return f.KeepKey(k) })
 }

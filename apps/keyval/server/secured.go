@@ -20,39 +20,39 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// secured is what a node has of a cluster that made its own authority.
+// secured is a node's state in a cluster that has its own CA.
 type secured struct {
 	folder authority.Folder
-	hosts  []string // at which this node is reached
+	hosts  []string // this node's host names and addresses
 	seed   *authority.Authority
 
-	https    atomic.Pointer[https] // nil until the node has a certificate
-	meantime *tls.Config           // what it shows until then
-	node     atomic.Pointer[node.Node]
-	ready    atomic.Bool  // it has seen whether credentials are demanded
-	founded  bool         // in this run
-	asking   *http.Client // of other nodes
-	using    atomic.Pointer[using]
-	opened   chan struct{} // closed once node is set; nil for a node that starts without state
-	renewing sync.Mutex    // held while the node's certificate is replaced
-	taking   sync.Mutex    // held while a step of a rotation is checked and taken
-	rotating sync.Mutex    // held while the authority is replaced
-	changing sync.Mutex    // held while files in folder are written, once the node runs
+	https       atomic.Pointer[https] // nil until the node has a certificate
+	interim     *tls.Config           // presented until then
+	node        atomic.Pointer[node.Node]
+	ready       atomic.Bool  // the node knows whether authentication is required
+	founded     bool         // the cluster was secured in this run
+	asking      *http.Client // for requests to other nodes
+	certSources atomic.Pointer[certSources]
+	opened      chan struct{} // closed once node is set; nil for a node that starts without state
+	renewing    sync.Mutex    // held while the node's certificate is replaced
+	taking      sync.Mutex    // held while a step of a rotation is checked and taken
+	rotating    sync.Mutex    // held while the authority is replaced
+	changing    sync.Mutex    // held while files in folder are written, once the node runs
 }
 
-// using is what follows the files for both ports.
-type using struct {
+// certSources reload the certificate files of the two ports.
+type certSources struct {
 	raft *certs.Source
 	web  *certs.HTTPS
 }
 
-// isSecured says whether the cluster's own authority is to be used, or is already.
+// isSecured reports whether the node uses, or is about to use, the cluster's own CA.
 func (c Config) isSecured() bool {
 	return c.Secure || c.JoinToken.Secret != "" || !c.InMemory() && authority.Folder(datadir.SecurityDir(c.Dir)).Exists()
 }
 
-// isInvited says whether a cluster has written the token that the node joins with. Then there is one,
-// and none to form, however many nodes are expected.
+// isInvited reports whether an existing cluster issued the node's join token. In that case there is
+// no cluster to form, whatever -bootstrap-expect says.
 func (c *secured) isInvited(cfg Config) bool {
 	return c != nil && c.seed == nil && cfg.JoinToken.Secret != ""
 }
@@ -61,18 +61,18 @@ func (c *secured) isInvited(cfg Config) bool {
 func (s *server) openSecured() error {
 	seed, err := authority.FromToken(s.cfg.JoinToken)
 	if err != nil {
-		return cmdline.Usagef("the join token: %w", err)
+		return cmdline.Usagef("invalid join token: %w", err)
 	}
-	meantime, err := authority.Meantime()
+	interim, err := authority.Meantime()
 	if err != nil {
 		return err
 	}
-	s.secured = &secured{seed: seed, meantime: meantime, hosts: s.cfg.hosts()}
-	s.tls = meantime // until the transport is there to stay
+	s.secured = &secured{seed: seed, interim: interim, hosts: s.cfg.hosts()}
+	s.tls = interim // until the node has its certificate
 	return nil
 }
 
-// hosts are the names and addresses that clients and nodes may know this one by.
+// hosts returns the names and addresses under which clients and peers may reach this node.
 func (c Config) hosts() []string {
 	var all []string
 	add := func(host string) {
@@ -84,7 +84,7 @@ func (c Config) hosts() []string {
 	for _, addr := range []string{c.peerHTTPAddr(), c.HTTPAddr, c.peerRaftAddr(), c.RaftAddr} {
 		host, _, err := net.SplitHostPort(addr)
 		if err != nil {
-			continue // of a transport with addresses of its own
+			continue // a transport with its own address format
 		}
 		local = local || address.IsLoopback(addr) || address.IsWildcard(addr)
 		if !address.IsWildcard(addr) {
@@ -102,7 +102,7 @@ func (c Config) hosts() []string {
 	return all
 }
 
-// settings are those for who connects to the HTTP port.
+// settings returns the server TLS configuration of the HTTP port.
 func (c *secured) settings() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12,
@@ -110,14 +110,14 @@ func (c *secured) settings() *tls.Config {
 			if h := c.https.Load(); h != nil {
 				return h.Server().GetConfigForClient(hello)
 			}
-			return c.meantime, nil
+			return c.interim, nil
 		},
 	}
 }
 
-// demandCredentials gives a cluster that is new, or was open, its first user. Nobody is served
-// before.
-func (s *server) demandCredentials(ctx context.Context) error {
+// enableAuth creates the first user of a new or newly secured cluster. No requests are served until
+// it returns.
+func (s *server) enableAuth(ctx context.Context) error {
 	if s.secured == nil || s.secured.folder.Finished() {
 		return nil
 	}
@@ -135,14 +135,15 @@ func (s *server) demandCredentials(ctx context.Context) error {
 		return ctx.Err()
 	}
 	if err != nil {
-		return fmt.Errorf("give the cluster its first user: %w", err)
+		return fmt.Errorf("create the cluster's first user: %w", err)
 	}
 	s.secured.founded = true
-	s.auditOwn("made the user root, and has everybody log in")
+	s.auditOwn("created the user root and enabled authentication")
 	return nil
 }
 
-// certifyFounder is for the one of several nodes that is to found their cluster, which has a name now.
+// certifyFounder certifies the node that bootstrapping chose as founder, now that the cluster has
+// an ID.
 func (s *server) certifyFounder(ctx context.Context, peers *membership.Client) error {
 	if s.secured == nil {
 		return nil
@@ -153,7 +154,7 @@ func (s *server) certifyFounder(ctx context.Context, peers *membership.Client) e
 	return s.certify(ctx, peers)
 }
 
-// isNode says whether a node sent r, which this one may not have a cluster with yet.
+// isNode reports whether a node sent r. The two nodes need not share a cluster yet.
 func (c *secured) isNode(r *http.Request) bool {
 	h := c.https.Load()
 	if h == nil {
@@ -163,8 +164,8 @@ func (c *secured) isNode(r *http.Request) bool {
 	return leaf != nil && authority.OriginOf(leaf).Token == 0
 }
 
-// sayCredentials tells who has founded a secured cluster how it goes on.
-func (s *server) sayCredentials(stdout io.Writer) {
+// printLoginHints prints the next steps after founding a secured cluster.
+func (s *server) printLoginHints(stdout io.Writer) {
 	if s.secured == nil || !s.secured.founded {
 		return
 	}

@@ -36,11 +36,11 @@ import (
 	"github.com/forkbikash/keyval/transport"
 )
 
-// requestGrace is how long a node that stops waits for requests to finish.
+// requestGrace is how long a graceful shutdown waits for requests to finish.
 const requestGrace = 10 * time.Second
 
-// Serve runs a node until ctx ends, the node fails, or it was removed from its
-// cluster. The last is no error.
+// Serve runs a node until ctx is done, the node fails, or it is removed from its cluster. Removal
+// is not an error.
 func Serve(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io.Writer) error {
 	defer paceGarbage(smallHeap)()
 	timerslack.Relax()
@@ -55,31 +55,31 @@ func Serve(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io.Wri
 func serveOnce(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io.Writer) (err error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	logs := &shared{to: stderr}
+	logs := &syncWriter{to: stderr}
 	s := &server{cfg: cfg, plugs: p, log: cfg.Logger(logs), audit: auditLog{stderr: logs}, stop: fail, hung: make(chan error, 1), metrics: metrics.New(), served: make(chan struct{})}
-	// The client of net/http prints with the standard logger and takes no other.
+	// The net/http client can log only through the standard logger.
 	slog.SetLogLoggerLevel(slog.LevelDebug)
 	slog.SetDefault(s.log)
-	s.may = findResources(s.log)
+	s.limits = findResources(s.log)
 	defer func() {
 		notify("STOPPING=1")
 		err = errors.Join(err, s.closeInTime(err))
 	}()
 	if err := s.openUnlessHung(ctx); err != nil && (ctx.Err() == nil || isStall(err)) {
 		if membership.WasRemoved(err) {
-			return s.sayRemoved()
+			return s.logRemoved()
 		}
 		return err
 	}
 	if ctx.Err() == nil {
 		notify("STATUS=serving")
-		s.sayReady(stdout)
-		s.sayCredentials(stdout)
+		s.logReady(stdout)
+		s.printLoginHints(stdout)
 		close(s.served)
 		select {
 		case <-ctx.Done():
 		case <-s.node.Removed():
-			return s.sayRemoved()
+			return s.logRemoved()
 		}
 	}
 	if cause := context.Cause(ctx); !errors.Is(cause, context.Canceled) {
@@ -89,20 +89,20 @@ func serveOnce(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io
 	return nil
 }
 
-// server is a node with everything it stands on. What it opens it pushes onto
-// closers, and closes in the reverse order.
+// server is a node with all its dependencies. Everything that it opens is pushed onto closers, and
+// closed in reverse order.
 type server struct {
 	cfg       Config
 	plugs     plugs.Table
 	log       *slog.Logger
 	audit     auditLog
-	stop      context.CancelCauseFunc // ends serve; the first cause counts
-	hung      chan error              // why the log store was given up
+	stop      context.CancelCauseFunc // stops Serve; the first cause wins
+	hung      chan error              // receives the error of a stalled log store
 	listeners listeners
-	may       resources
+	limits    resources
 	tls       *tls.Config // for the transport; nil means plain text
 	https     *https      // nil for plain HTTP
-	secured   *secured    // nil unless the cluster has an authority of its own
+	secured   *secured    // nil unless the cluster has its own CA
 	steps     *steps      // nil for a node with certificates from files
 	metrics   *metrics.Metrics
 	traces    *tracing.Tracer                 // nil for none
@@ -110,29 +110,30 @@ type server struct {
 
 	id   identity
 	disk diskUse
-	// meantime tells other nodes where this one serves HTTP until transport does; nil for nobody.
-	meantime transport.Locator
-	reach    reaching
-	node     *node.Node
-	gate     *gate
-	closers  []func() error
+	// interim answers lookups of this node's HTTP address until the real transport is open. It may
+	// be nil.
+	interim transport.Locator
+	reach   peerProber
+	node    *node.Node
+	gate    *gate
+	closers []func() error
 
-	complete atomic.Bool   // all the nodes that this one founded the cluster for are there
-	served   chan struct{} // closed once it was said that the node serves
+	complete atomic.Bool   // all nodes of -bootstrap-expect have joined
+	served   chan struct{} // closed after logReady
 }
 
 func (s *server) onClose(f func() error) { s.closers = append(s.closers, f) }
 
-// A node that stops orderly needs what its parts allow themselves; one that
-// failed may stand on a disk that hangs, and others should lead soon.
+// A graceful shutdown allows for the timeouts of all components. A failed node may have a hung
+// disk, and should make way for another leader quickly.
 const (
 	closeGrace       = 30 * time.Second
 	failedCloseGrace = 3 * time.Second
 )
 
-// closeInTime is the graceful shutdown: it closes everything in the reverse order of
-// opening. It does not wait forever: the process ends anyway, and what is durable is so
-// before it is acknowledged.
+// closeInTime is the graceful shutdown: it closes everything in the reverse order of opening. It
+// can give up after a timeout, because the process exits anyway and writes are durable before they
+// are acknowledged.
 func (s *server) closeInTime(failure error) error {
 	if isStall(failure) {
 		s.listeners.close()
@@ -163,14 +164,14 @@ func (s *server) close() error {
 	return errors.Join(errs...)
 }
 
-// fail ends the process with err. It is what a store calls that cannot go on.
+// fail stops the node with err. A store calls it when it cannot continue.
 func (s *server) fail(err error) {
 	s.log.Error("the node must stop", "error", err)
 	s.stop(err)
 }
 
-// sayReady tells whoever started the node that it serves.
-func (s *server) sayReady(stdout io.Writer) {
+// logReady announces that the node is serving.
+func (s *server) logReady(stdout io.Writer) {
 	url := s.scheme() + "://" + s.cfg.peerHTTPAddr()
 	if s.cfg.Ready != "" {
 		s.log.Info(s.cfg.Ready, "node", s.id.nodeID, "url", url, "raft_addr", s.cfg.peerRaftAddr(), "log_store", s.id.logStore)
@@ -179,13 +180,13 @@ func (s *server) sayReady(stdout io.Writer) {
 	_, _ = fmt.Fprintf(stdout, "keyval node %s serves %s (Raft %s, log store %s)\n", s.id.nodeID, url, s.cfg.peerRaftAddr(), s.id.logStore)
 }
 
-func (s *server) sayRemoved() error {
+func (s *server) logRemoved() error {
 	s.log.Info("this node was removed from the cluster; to join again, give it an empty data directory", "node", s.id.nodeID)
 	return nil
 }
 
-// open starts everything, in the order in which a mistake costs least: the
-// ports and the plugs first, then the directory, the cluster last.
+// open starts everything, ordered so that a mistake costs least: first the ports and the backends,
+// then the data directory, and the cluster last.
 func (s *server) open(ctx context.Context) error {
 	ready := extendStart()
 	defer ready()
@@ -218,7 +219,7 @@ func (s *server) open(ctx context.Context) error {
 	}
 	web := s.serveHTTP(listener)
 	ready()
-	notify("READY=1") // from here on it may wait for others, who wait to be started
+	notify("READY=1") // from here on the node may wait for peers that systemd starts after it
 	peers := membership.New(s.log)
 	if s.steps != nil {
 		s.steps.peers, peers.HTTP = peers, s.steps.client()
@@ -251,17 +252,17 @@ func (s *server) open(ctx context.Context) error {
 		return err
 	}
 	s.openTrail(s.node.Access)
-	if err := s.demandCredentials(ctx); err != nil {
+	if err := s.enableAuth(ctx); err != nil {
 		return err
 	}
 	if err := s.configure(ctx); err != nil {
 		return err
 	}
-	told := s.metricsHandler()
-	if err := s.serveMetrics(ctx, told); err != nil {
+	metricsHandler := s.metricsHandler()
+	if err := s.serveMetrics(ctx, metricsHandler); err != nil {
 		return err
 	}
-	s.publish(web, told)
+	s.publish(web, metricsHandler)
 	s.keep(peers)
 	return s.settle(ctx, peers)
 }
@@ -282,25 +283,24 @@ func (s *server) listen(ctx context.Context) (net.Listener, error) {
 
 func listenAdvice(err error) string {
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return "stop what listens there, or choose another -haddr"
+		return "stop the program that listens there, or choose another -haddr"
 	}
-	return "name an address of this machine, and what others are to use with -haddr-adv"
+	return "listen on an address of this machine, and advertise a different one with -haddr-adv"
 }
 
-// serveHTTP answers from the gate, so that the node can be asked how it is
-// while it starts.
+// serveHTTP serves through the gate, so that the node can report its status while it starts.
 func (s *server) serveHTTP(l net.Listener) *http.Server {
-	h := ui.Handler(s.gate) // the page tells what a node waits for that starts
+	h := ui.Handler(s.gate) // the page shows what a starting node is waiting for
 	if s.cfg.HTTPS.Clients != "" {
-		h = demandCertificate(h)
+		h = requireClientCert(h)
 	}
-	web := httpapi.NewServer(s.cfg.checkHost(h), httpapi.Options{Logger: s.log, MaxConns: s.may.conns})
+	web := httpapi.NewServer(s.cfg.checkHost(h), httpapi.Options{Logger: s.log, MaxConns: s.limits.conns})
 	web.ErrorLog = slog.NewLogLogger(handshakeLog{s.log.Handler()}, slog.LevelWarn)
 	var all []net.Listener
 	switch {
 	case s.steps != nil:
-		s.steps.door = newDoor(l, s.steps, s.id.nodeID)
-		all = []net.Listener{s.steps.door, s.steps.door.sorted}
+		s.steps.modeListener = newModeListener(l, s.steps, s.id.nodeID)
+		all = []net.Listener{s.steps.modeListener, s.steps.modeListener.sorted}
 	case s.https != nil:
 		all = []net.Listener{s.encrypted(l)}
 	default:
@@ -316,7 +316,7 @@ func (s *server) serveHTTP(l net.Listener) *http.Server {
 	}
 	s.listeners.add(web.Close)
 	s.onClose(func() error {
-		err := web.Close() // a node that closed orderly has shut it down before
+		err := web.Close() // a graceful shutdown has already stopped it
 		serving.Wait()
 		return err
 	})
@@ -330,7 +330,7 @@ func (s *server) openTransport() error {
 	}
 	s.id.transport = t
 	s.listeners.add(t.Close)
-	s.onClose(s.reach.close) // once the transport is closed, nobody waits for it
+	s.onClose(s.reach.close) // runs after the transport is closed, which ends its probes
 	s.onClose(t.Close)
 	if s.steps != nil && s.steps.now() != plain && s.steps.now() != required {
 		return s.steps.switchTransport(s.steps.now())
@@ -354,14 +354,14 @@ func (s *server) openNode() error {
 	return s.id.markMember(s.cfg.encrypted())
 }
 
-// publish lets requests through to the node. When it stops, another node leads first, to
-// which it passes on writes. Only then does it take no new requests, and finishes those it has.
-func (s *server) publish(web *http.Server, told http.Handler) {
+// publish opens the gate. On shutdown, the node first transfers leadership and forwards writes to
+// the new leader. Only then does it stop accepting requests and drain those in flight.
+func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
 	s.disk.measure(s.id.dir)
 	o := httpapi.Options{
 		Forward: s.cfg.Forward, Consistency: s.cfg.Consistency, Version: s.cfg.Version, Logger: s.log,
-		Checks: s.checks, Shadow: s.shadowStatus, Usage: s.usage, Memory: s.may.memory,
-		Metrics: told, Observe: s.metrics.Request, Diagnose: s.diagnose, Overview: s.newOverview().look,
+		Checks: s.checks, Shadow: s.shadowStatus, Usage: s.usage, Memory: s.limits.memory,
+		Metrics: metricsHandler, Observe: s.metrics.Request, Diagnose: s.diagnose, Overview: s.newOverview().build,
 		Audit: s.audit.trail,
 	}
 	if s.traces != nil {
@@ -413,7 +413,7 @@ func (s *server) publish(web *http.Server, told http.Handler) {
 	})
 }
 
-// handOver has another node lead, if this one does and there is one.
+// handOver transfers leadership, if this node leads and another can take over.
 func (s *server) handOver() {
 	before, known := s.node.Leader()
 	if !known || before.ID != s.id.nodeID {
@@ -421,11 +421,11 @@ func (s *server) handOver() {
 	}
 	s.node.HandOver()
 	if now, known := s.node.Leader(); known && now.ID != s.id.nodeID {
-		s.log.Info("another node leads, and this one stops", "leader", now.ID)
+		s.log.Info("transferred leadership before stopping", "leader", now.ID)
 	}
 }
 
-// keep looks after the membership in the background.
+// keep starts the background tasks: membership, state comparison, usage and encryption steps.
 func (s *server) keep(peers *membership.Client) {
 	k := &membership.Keeper{
 		Node: s.node, Client: peers, Addrs: s.joinAddrs(),
@@ -456,7 +456,7 @@ func (s *server) keep(peers *membership.Client) {
 	})
 }
 
-// joinAddrs are the addresses to join through, without this node's own.
+// joinAddrs returns the addresses to join through, without this node's own.
 func (s *server) joinAddrs() []string {
 	var addrs []string
 	for _, j := range s.cfg.Join {
@@ -467,11 +467,10 @@ func (s *server) joinAddrs() []string {
 	return append(addrs, s.peerAddrs()...)
 }
 
-// preflight finds out, before anything is made or anyone asked, whether the
-// plugs take what the flags have for them: only they know. Each is opened where
-// that leaves nothing.
+// preflight checks that the backends accept their arguments, which only they can tell, before the
+// node creates anything or contacts a peer. Each backend is opened in a way that leaves no trace.
 func (s *server) preflight() error {
-	if !s.cfg.InMemory() { // that opens before anything else and leaves nothing
+	if !s.cfg.InMemory() { // the in-memory store opens first anyway, and leaves no trace
 		if err := s.tryLogStore("-log-store", s.cfg.LogStore); err != nil {
 			return err
 		}
@@ -489,8 +488,8 @@ func (s *server) tryLogStore(flag string, p plugs.Choice) error {
 	return nil
 }
 
-// tryTransport listens for a moment. Peers that call just then are not answered,
-// as if the node had not started yet.
+// tryTransport listens briefly. Peers that connect just then get no answer, as if the node had not
+// started yet.
 func (s *server) tryTransport() error {
 	c := s.transportConfig()
 	c.ID, c.Logger = cmp.Or(s.cfg.ID, s.cfg.defaultID()), nil
@@ -507,15 +506,15 @@ func (s *server) startTransport(c transport.Config) (transport.Transport, error)
 		return t, nil
 	}
 	err = fmt.Errorf("transport %s: %w", s.cfg.Transport.Name, err)
-	if !ofSystem(err) {
+	if !isSystemError(err) {
 		return nil, cmdline.Usagef("%w", err)
 	}
 	return nil, err
 }
 
-// ofSystem says whether err is the operating system's or the network's. What
-// else a transport finds wrong with its configuration is the user's to mend.
-func ofSystem(err error) bool {
+// isSystemError reports whether err comes from the operating system or the network. Any other error
+// from opening a transport is a usage error.
+func isSystemError(err error) bool {
 	return errors.As(err, new(*net.OpError)) || errors.As(err, new(syscall.Errno))
 }
 
@@ -527,8 +526,8 @@ func logStoreError(flag, name string, err error) error {
 	return err
 }
 
-// notify tells systemd how the service is, as sd_notify(3) has it: READY=1,
-// STOPPING=1, or STATUS= and a line for people. Elsewhere it does nothing.
+// notify sends a state to systemd, as in sd_notify(3): READY=1, STOPPING=1, or STATUS= with a line
+// of text. It does nothing outside systemd.
 func notify(state string) {
 	socket := os.Getenv("NOTIFY_SOCKET")
 	if socket == "" {
@@ -536,22 +535,22 @@ func notify(state string) {
 	}
 	conn, err := net.Dial("unixgram", socket)
 	if err != nil {
-		return // systemd notices by itself what it is not told
+		return // systemd notices missing notifications itself
 	}
 	defer conn.Close()
 	if err := conn.SetWriteDeadline(time.Now().Add(time.Second)); err != nil { // its queue may be full
 		return
 	}
-	state = strings.ReplaceAll(state, "\n", " ") // what others said may be in it
+	state = strings.ReplaceAll(state, "\n", " ") // the state may quote text from other nodes
 	_, _ = conn.Write([]byte(state))             // as above
 }
 
-// startExtension is how long systemd waits for the next word of a node that starts. It
-// gives one that is silent 90 seconds, and a long log on a slow disk may take more.
+// startExtension is how long systemd waits for the next notification from a starting node. The
+// default start timeout is 90 seconds, and a long log on a slow disk may take more.
 const startExtension = time.Minute
 
-// extendStart keeps systemd from ending a node that is still reading what it has, until
-// stop is called. That may be done twice.
+// extendStart keeps systemd from killing a node that is still loading its data, until stop is
+// called. Calling stop twice is safe.
 func extendStart() (stop func()) {
 	quit := make(chan struct{})
 	go func() {

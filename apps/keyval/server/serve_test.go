@@ -13,8 +13,7 @@ import (
 	"github.com/forkbikash/keyval/storage"
 )
 
-// A store that fails for whatever reason must not be what a new directory
-// remembers: the next start may name another.
+// A new directory must not record a store that failed to open: the next start may name another.
 func TestFailedLogStoreLeavesNothing(t *testing.T) {
 	broken := errors.New("the disk is on fire")
 	table := plugs.Builtin()

@@ -27,7 +27,7 @@ import (
 	"github.com/forkbikash/keyval/transport"
 )
 
-// The steps between plain text and TLS, by short names.
+// Short names for the steps between plaintext and TLS.
 const (
 	plain    = pb.Encryption_ENCRYPTION_UNSPECIFIED
 	accepted = pb.Encryption_ENCRYPTION_ACCEPTED
@@ -35,33 +35,33 @@ const (
 	required = pb.Encryption_ENCRYPTION_REQUIRED
 )
 
-// steps takes this node from plain text to TLS and back while it serves, as the cluster
-// decides. A node that has its certificates from files has none.
+// steps moves a running node from plaintext to TLS and back, as the cluster decides. It is not used
+// by a node whose certificates come from files.
 type steps struct {
-	s     *server
-	peers *membership.Client
-	door  *door
-	step  atomic.Int32 // at which connections are made and accepted
+	s            *server
+	peers        *membership.Client
+	modeListener *modeListener
+	step         atomic.Int32 // governs how connections are dialed and accepted
 
-	// What follows belongs to who starts the node, and then to follow.
+	// These fields belong to the goroutine that starts the node, and later to follow.
 	progress authority.Progress
-	fresh    *authority.Authority // made here, and not in use yet
-	files    []func() error       // end the use of the certificates
-	keeping  func()               // ends what keeps them valid; nil if nothing does
-	lock     *flock.Flock         // of the folder of a node in memory; nil for others
+	fresh    *authority.Authority // created here, and not in use yet
+	files    []func() error       // close the certificate sources
+	keeping  func()               // stops certificate renewal; nil if it is not running
+	lock     *flock.Flock         // on an in-memory node's temporary folder; otherwise nil
 
 	// Set by publish.
-	inPlain   http.Handler // what is served while the cluster has no authority
+	inPlain   http.Handler // the handler while the cluster has no CA
 	checker   *credentials.Checker
 	reconnect func()
 }
 
 func (w *steps) now() pb.Encryption { return pb.Encryption(w.step.Load()) }
 
-// settings are those for who connects to the HTTP port with TLS.
+// settings returns the server TLS configuration of the HTTP port.
 func (w *steps) settings() *tls.Config { return w.s.secured.settings() }
 
-// begin finds out at which step a node starts that has certificates of its cluster.
+// begin restores the step at which a node with cluster-issued certificates starts.
 func (w *steps) begin() error {
 	var err error
 	if w.s.secured.folder, err = w.securityFolder(); err != nil {
@@ -77,13 +77,13 @@ func (w *steps) begin() error {
 		return err
 	}
 	if w.progress.Step != required {
-		w.s.secured.ready.Store(true) // nobody is kept out yet
+		w.s.secured.ready.Store(true) // authentication is not required yet
 	}
 	w.step.Store(int32(w.progress.Step))
 	return nil
 }
 
-// encryptionAt is how the transport encrypts at a step.
+// encryptionAt returns the transport's encryption at a step.
 func encryptionAt(step pb.Encryption, conf *tls.Config) transport.Encryption {
 	if step == plain {
 		return transport.Encryption{}
@@ -91,7 +91,7 @@ func encryptionAt(step pb.Encryption, conf *tls.Config) transport.Encryption {
 	return transport.Encryption{TLS: conf, AcceptPlain: step != required, DialPlain: step == accepted}
 }
 
-// switchTransport has Raft's connections made as at a step.
+// switchTransport applies a step to Raft's connections.
 func (w *steps) switchTransport(step pb.Encryption) error {
 	t, ok := w.s.id.transport.(transport.Switchable)
 	if !ok {
@@ -100,7 +100,7 @@ func (w *steps) switchTransport(step pb.Encryption) error {
 	return t.SetEncryption(encryptionAt(step, w.s.tls))
 }
 
-// transportName is what others are told that this node uses.
+// transportName returns the transport name that this node advertises.
 func (w *steps) transportName() string {
 	if w.now() == required && w.s.cfg.Transport.Name == defaultTransport {
 		return "tls"
@@ -127,7 +127,7 @@ func (w *steps) Authorities() string {
 	return w.s.secured.folder.AuthoritiesPEM()
 }
 
-// peerNode says which node sent r, as its certificate proves.
+// peerNode returns the node that sent r, according to its certificate.
 func (w *steps) peerNode(r *http.Request) (id string, ok bool) {
 	if r.TLS == nil || w.now() == plain {
 		return "", false
@@ -135,11 +135,11 @@ func (w *steps) peerNode(r *http.Request) (id string, ok bool) {
 	return w.s.peerNode(r)
 }
 
-// dialWith returns how other nodes are reached over HTTP; d is for plain text.
+// dialWith returns the dial function for HTTP requests to peers. It uses d for plaintext.
 func (w *steps) dialWith(d *net.Dialer) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if w.now() >= sent {
-			if h := w.s.secured.https.Load(); h != nil { // else it has no certificate yet
+			if h := w.s.secured.https.Load(); h != nil { // nil until the node has a certificate
 				return h.dial(ctx, network, addr)
 			}
 		}
@@ -147,13 +147,13 @@ func (w *steps) dialWith(d *net.Dialer) func(ctx context.Context, network, addr 
 	}
 }
 
-// client is for what nodes ask each other.
+// client returns the HTTP client for requests between nodes.
 func (w *steps) client() *http.Client {
 	return membership.NewHTTP(w.dialWith(&net.Dialer{}))
 }
 
-// securityFolder is where the node has its certificates. One in memory has them in a folder that
-// goes when it ends.
+// securityFolder returns the folder for the node's certificates. An in-memory node uses a temporary
+// folder, which is removed when it stops.
 func (w *steps) securityFolder() (authority.Folder, error) {
 	if w.s.id.dir != nil {
 		return authority.Folder(datadir.SecurityDir(w.s.id.dir.Path())), nil
@@ -166,7 +166,7 @@ func (w *steps) securityFolder() (authority.Folder, error) {
 	return f, err
 }
 
-// unlock gives up the folder of a node in memory.
+// unlock releases an in-memory node's temporary folder.
 func (w *steps) unlock() error {
 	if w.lock == nil {
 		return nil
@@ -174,7 +174,7 @@ func (w *steps) unlock() error {
 	return w.lock.Close()
 }
 
-// close ends what runs for the certificates.
+// close stops certificate renewal and reloading.
 func (w *steps) close() error {
 	if w.keeping != nil {
 		w.keeping()
@@ -191,7 +191,7 @@ func (w *steps) close() error {
 	return errors.Join(errs...)
 }
 
-// keep renews the certificates, fetches the authority's key and records those of members, from now on.
+// keep starts renewing certificates, fetching the CA key and recording the members' keys.
 func (w *steps) keep() {
 	if w.keeping != nil {
 		return
@@ -206,7 +206,7 @@ func (w *steps) keep() {
 	}
 }
 
-// serve has requests served as is right at the present step.
+// serve installs the handler for the current step.
 func (w *steps) serve() {
 	if w.inPlain == nil {
 		return // not published yet
@@ -215,22 +215,21 @@ func (w *steps) serve() {
 		w.s.gate.serve(w.inPlain)
 		return
 	}
-	w.s.gate.serve(w.insistOnTLS(w.s.securedHandler(w.inPlain, w.checker)))
+	w.s.gate.serve(w.requireTLS(w.s.securedHandler(w.inPlain, w.checker)))
 }
 
-// followEvery is how often a node looks whether the cluster has taken a step.
+// followEvery is how often a node checks whether the cluster has taken a step.
 const followEvery = 250 * time.Millisecond
 
-// failingFor is how long a step may fail before that is logged.
+// failingFor is how long a step may keep failing before the error is logged.
 const failingFor = 5 * time.Second
 
-// follow carries out the steps that the cluster takes, and takes them where this node leads,
-// until ctx ends.
+// follow applies the cluster's steps until ctx is done. On the leader it also proposes them.
 func (w *steps) follow(ctx context.Context) {
 	tick := time.NewTicker(followEvery)
 	defer tick.Stop()
-	var failing time.Time // since when
-	said := ""            // so that it is said once
+	var failing time.Time // when the failures began
+	reported := ""        // the last error logged, to avoid repeating it
 	for {
 		select {
 		case <-tick.C:
@@ -244,12 +243,12 @@ func (w *steps) follow(ctx context.Context) {
 		err := w.once(ctx, w.s.node.Encryption())
 		switch {
 		case err == nil:
-			failing, said = time.Time{}, ""
-		case failing.IsZero(): // others may be a moment behind
+			failing, reported = time.Time{}, ""
+		case failing.IsZero(): // other nodes may be slightly behind
 			failing = time.Now()
-		case time.Since(failing) > failingFor && err.Error() != said && ctx.Err() == nil:
-			said = err.Error()
-			w.s.log.Warn("this node does not follow the cluster's encryption yet, trying again", "error", err)
+		case time.Since(failing) > failingFor && err.Error() != reported && ctx.Err() == nil:
+			reported = err.Error()
+			w.s.log.Warn("cannot apply the cluster's encryption step yet, retrying", "error", err)
 		}
 	}
 }
@@ -261,10 +260,10 @@ func (w *steps) once(ctx context.Context, to fsm.Encryption) error {
 		return w.takeStep(ctx, accepted)
 	}
 	if to.Changes > w.progress.Change {
-		if err := w.carryOut(ctx, to); err != nil {
+		if err := w.applyStep(ctx, to); err != nil {
 			return fmt.Errorf("step %s: %w", httpapi.EncryptionSteps[to.Step], err)
 		}
-		w.s.log.Info("this node has followed the cluster's encryption", "step", httpapi.EncryptionSteps[to.Step])
+		w.s.log.Info("applied the cluster's encryption step", "step", httpapi.EncryptionSteps[to.Step])
 	}
 	if w.progress.Enforce && w.s.node.Access().Enforced() {
 		w.progress.Enforce = false
@@ -278,18 +277,19 @@ func (w *steps) once(ctx context.Context, to fsm.Encryption) error {
 	return w.lead(ctx, to)
 }
 
-// plainGrace is how long requests in plain text may take that had come before it was refused.
+// plainGrace is how long in-flight plaintext requests may run after TLS becomes required.
 const plainGrace = 2 * time.Second
 
-// carryOut has this node do as the cluster has decided, and says so. It can be repeated.
-func (w *steps) carryOut(ctx context.Context, to fsm.Encryption) error {
+// applyStep brings this node to the cluster's current step and reports that to the leader. It is
+// idempotent.
+func (w *steps) applyStep(ctx context.Context, to fsm.Encryption) error {
 	if to.Step == accepted && to.Goal == plain && w.now() == plain {
-		to.Step = plain // it is on its way back, and who signs may be gone
+		to.Step = plain // the cluster is returning to plaintext, and the signer may be gone
 	}
-	// On the way back the certificates stay, whose authority may have been replaced since.
+	// When returning to plaintext, keep the certificates: the CA may have been rotated since.
 	if to.Step == accepted && (w.now() == plain || w.now() == accepted && !w.s.secured.folder.Trusts(to.Authority)) {
 		leader, _ := w.s.node.Leader()
-		if err := w.haveCertificate(ctx, to, leader.HTTPAddr); err != nil {
+		if err := w.ensureCertificate(ctx, to, leader.HTTPAddr); err != nil {
 			return err
 		}
 	}
@@ -299,7 +299,7 @@ func (w *steps) carryOut(ctx context.Context, to fsm.Encryption) error {
 	}
 	if to.Step >= sent {
 		w.keep()
-		if to.Goal >= sent { // else it may be lost, and nobody needs it
+		if to.Goal >= sent { // otherwise the key is not needed, and may be lost
 			if err := w.s.fetchKey(ctx, w.peers); err != nil {
 				return err
 			}
@@ -311,7 +311,7 @@ func (w *steps) carryOut(ctx context.Context, to fsm.Encryption) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		w.door.closePlain()
+		w.modeListener.closePlain()
 	}
 	w.progress = authority.Progress{Step: to.Step, Change: to.Changes, Enforce: enforce && to.Step == required}
 	if to.Step != plain {
@@ -320,12 +320,12 @@ func (w *steps) carryOut(ctx context.Context, to fsm.Encryption) error {
 		}
 	}
 	w.s.node.NoteEncryption(to.Changes, w.transportName())
-	w.tellLeader(ctx)
+	w.notifyLeader(ctx)
 	return nil
 }
 
-// tellLeader saves the time until the leader would learn it anyway.
-func (w *steps) tellLeader(ctx context.Context) {
+// notifyLeader reports this node's progress now, so that the leader learns of it sooner.
+func (w *steps) notifyLeader(ctx context.Context) {
 	leader, known := w.s.node.Leader()
 	if !known || leader.ID == w.s.id.nodeID || leader.HTTPAddr == "" {
 		return
@@ -333,17 +333,17 @@ func (w *steps) tellLeader(ctx context.Context) {
 	self := w.s.node.Record()
 	self.Announce = true
 	if err := w.peers.Join(ctx, leader.HTTPAddr, self); err != nil {
-		w.s.log.Debug("the leader was not told of a step", "error", err)
+		w.s.log.Debug("cannot report the encryption step to the leader", "error", err)
 	}
 }
 
-// change makes and accepts connections as at a step, and no others.
+// change makes the node dial and accept only the connections that the step allows.
 func (w *steps) change(to fsm.Encryption) error {
 	if to.Step == w.now() {
 		return nil
 	}
 	if to.Step != plain && (w.s.secured == nil || w.s.secured.https.Load() == nil) {
-		return errors.New("this node has no certificate of its cluster's authority: start it with -secure, or with an empty directory, -join and a token")
+		return errors.New("this node has no certificate from the cluster's CA: start it with -secure, or with an empty directory, -join and a token")
 	}
 	if err := w.switchTransport(to.Step); err != nil {
 		return err
@@ -356,15 +356,15 @@ func (w *steps) change(to fsm.Encryption) error {
 	if to.Step != plain {
 		return nil
 	}
-	// Nothing is left that could be mistaken for a secured node's.
+	// Leave nothing behind that would make this node look secured.
 	if err := w.close(); err != nil {
 		return err
 	}
 	return w.s.secured.folder.Remove()
 }
 
-// haveCertificate gets this node a certificate from the cluster's authority, which may be here.
-func (w *steps) haveCertificate(ctx context.Context, to fsm.Encryption, leader string) error {
+// ensureCertificate obtains a certificate from the cluster's CA, which may be on this node.
+func (w *steps) ensureCertificate(ctx context.Context, to fsm.Encryption, leader string) error {
 	if w.s.secured == nil {
 		folder, err := w.securityFolder()
 		if err != nil {
@@ -377,7 +377,7 @@ func (w *steps) haveCertificate(ctx context.Context, to fsm.Encryption, leader s
 	}
 	w.s.secured.ready.Store(true)
 	f, self := w.s.secured.folder, w.s.id.inCert()
-	// A node that ends in the middle begins as one of an open cluster.
+	// If the node crashes midway, it restarts as a member of an unsecured cluster.
 	if err := f.SetProgress(authority.Progress{Step: accepted, Change: w.progress.Change}); err != nil {
 		return err
 	}
@@ -401,7 +401,7 @@ func (w *steps) haveCertificate(ctx context.Context, to fsm.Encryption, leader s
 	return w.useCertificate()
 }
 
-// askLeader gets a certificate over the open cluster.
+// askLeader requests a certificate while the cluster is still unsecured.
 func (w *steps) askLeader(ctx context.Context, to fsm.Encryption, leader string) error {
 	f := w.s.secured.folder
 	request, err := f.Request(w.s.id.inCert(), w.s.secured.hosts)
@@ -416,12 +416,12 @@ func (w *steps) askLeader(ctx context.Context, to fsm.Encryption, leader string)
 		return err
 	}
 	if !f.Trusts(to.Authority) {
-		return errors.New("the leader has signed with another authority than the cluster's")
+		return errors.New("the leader signed the certificate with a CA other than the cluster's")
 	}
 	return nil
 }
 
-// useCertificate begins to use the files anew.
+// useCertificate reopens the certificate files and starts using them.
 func (w *steps) useCertificate() error {
 	for _, end := range w.files {
 		if err := end(); err != nil {
@@ -442,10 +442,10 @@ func (w *steps) useCertificate() error {
 	return w.switchTransport(w.now())
 }
 
-// lead takes the next step once all members have carried out the present one.
+// lead proposes the next step once all members have applied the current one.
 func (w *steps) lead(ctx context.Context, at fsm.Encryption) error {
 	if at.Changes == 0 && w.now() == required {
-		return w.sayFounded(ctx)
+		return w.recordInitialEncryption(ctx)
 	}
 	enforced := w.s.node.Access().Enforced()
 	next, found := at.Next()
@@ -454,11 +454,11 @@ func (w *steps) lead(ctx context.Context, at fsm.Encryption) error {
 	}
 	switch {
 	case found && next < at.Step && enforced:
-		// Passwords and tokens must not be demanded where others can read them.
+		// Stop requiring passwords and tokens before they would travel in plaintext.
 		if err := w.propose(ctx, command.Enforce(false)); err != nil {
 			return err
 		}
-		w.s.auditOwn("has nobody log in any more")
+		w.s.auditOwn("disabled authentication")
 		return nil
 	case found:
 		return w.takeStep(ctx, next)
@@ -466,14 +466,15 @@ func (w *steps) lead(ctx context.Context, at fsm.Encryption) error {
 		if err := w.s.secured.folder.Secure(ctx, w.s.node); err != nil {
 			return err
 		}
-		w.s.auditOwn("made a token of the user root, and has everybody log in")
-		w.s.log.Info("the cluster demands credentials now; this file has those of root", "file", w.s.secured.folder.RootToken())
+		w.s.auditOwn("created a token for the user root and enabled authentication")
+		w.s.log.Info("authentication is enabled; the credentials of root are in this file", "file", w.s.secured.folder.RootToken())
 	}
 	return nil
 }
 
-// sayFounded notes in the state that the cluster has been encrypted from the start.
-func (w *steps) sayFounded(ctx context.Context) error {
+// recordInitialEncryption records in the replicated state that the cluster was encrypted from the
+// start.
+func (w *steps) recordInitialEncryption(ctx context.Context) error {
 	own, err := w.s.secured.folder.Authority()
 	if err != nil || own == nil {
 		return err
@@ -486,7 +487,7 @@ func (w *steps) propose(ctx context.Context, c *pb.Command) error {
 	return errors.Join(err, r.Err)
 }
 
-// signs says whether this node has the key of an authority.
+// signs reports whether this node has the key of the CA with the given fingerprint.
 func (w *steps) signs(fingerprint string) bool {
 	if w.fresh != nil && w.fresh.Fingerprint() == fingerprint {
 		return true
@@ -498,7 +499,7 @@ func (w *steps) signs(fingerprint string) bool {
 	return err == nil && own != nil && own.Fingerprint() == fingerprint
 }
 
-// allDone says whether all members have carried out the present step.
+// allDone reports whether all members have applied the current step.
 func (w *steps) allDone(at fsm.Encryption) bool {
 	for _, change := range w.s.node.EncryptionChanges() {
 		if change != at.Changes {
@@ -508,13 +509,13 @@ func (w *steps) allDone(at fsm.Encryption) bool {
 	return true
 }
 
-// lacksSigner says whether certificates are needed that nobody may be there to sign: the leader
-// that made the authority is gone, and nobody else has its key yet.
+// lacksSigner reports whether certificates are needed but no node may be able to sign them: the
+// leader that created the CA is gone, and no other node has its key yet.
 func (w *steps) lacksSigner(at fsm.Encryption) bool {
 	return at.Step == accepted && at.Goal >= accepted && !w.signs(at.Authority) && (at.Goal > accepted || !w.allDone(at))
 }
 
-// takeStep proposes a step. The one at which certificates come brings an authority.
+// takeStep proposes a step. For the step that introduces certificates, it also creates a CA.
 func (w *steps) takeStep(ctx context.Context, to pb.Encryption) error {
 	if to != accepted || w.now() > accepted {
 		return w.propose(ctx, command.EncryptionStep(to, ""))
@@ -526,14 +527,14 @@ func (w *steps) takeStep(ctx context.Context, to pb.Encryption) error {
 	return w.propose(ctx, command.EncryptionStep(to, w.fresh.Fingerprint()))
 }
 
-// join has a node that joins an open cluster in the middle of the steps do as the others do.
+// join brings a node that joins during a transition to the step that the cluster is at.
 func (w *steps) join(ctx context.Context, addrs []string) error {
 	return w.peers.Retry(ctx, addrs, func(addr string) error {
 		var at api.Encryption
 		err := w.peers.Call(ctx, membership.AskTimeout, http.MethodGet, addr, "/encryption", nil, &at)
 		switch {
 		case errors.As(err, new(*membership.Refusal)):
-			return nil // an older release knows no steps
+			return nil // older releases have no encryption steps
 		case err != nil:
 			return err
 		case at.Step != api.EncryptionAccept && at.Step != api.EncryptionSend:
@@ -544,10 +545,10 @@ func (w *steps) join(ctx context.Context, addrs []string) error {
 			return err
 		}
 		if status.Leader == nil {
-			return fmt.Errorf("%s knows no leader", addr)
+			return fmt.Errorf("%s has no leader", addr)
 		}
 		to := fsm.Encryption{Step: pb.Encryption(slices.Index(httpapi.EncryptionSteps, at.Step)), Changes: at.Change}
-		if err := w.haveCertificate(ctx, to, status.Leader.HTTPAddr); err != nil {
+		if err := w.ensureCertificate(ctx, to, status.Leader.HTTPAddr); err != nil {
 			return err
 		}
 		if err := w.change(to); err != nil {

@@ -19,18 +19,17 @@ import (
 	"github.com/forkbikash/keyval/storage/wrapped"
 )
 
-// unguarded is an opener as it is.
+// unguarded returns open unchanged.
 func unguarded(open storage.Opener) storage.Opener { return open }
 
-// openGuarded opens the log store of dir with all its wrappers. The guard may
-// be changed whenever a node starts. The marker says what the store has: that
-// it is guarded before that begins, and that it is not once it has ended, since
-// a guarded store that is opened unguarded would forget its last vote.
+// openGuarded opens the log store in dir with all its wrappers. The guard mode can change at any
+// start. The marker is updated before the guard is turned on, and after it is turned off, because a
+// guarded store that is opened unguarded would forget its last vote.
 func (s *server) openGuarded(dir *datadir.Dir) (storage.Store, error) {
 	m := dir.Marker()
 	mode := cmp.Or(s.cfg.LogGuard, guard.Mode(m.Guard))
 	if was := guard.Mode(m.Guard); was != mode {
-		s.log.Info("the guard of the log store is changed", "from", was, "to", mode)
+		s.log.Info("changing the log store's guard mode", "from", was, "to", mode)
 	}
 	if mode != guard.Off {
 		if err := dir.SetGuard(string(mode)); err != nil {
@@ -59,7 +58,7 @@ func (s *server) openGuarded(dir *datadir.Dir) (storage.Store, error) {
 	return store, nil
 }
 
-// wrappedBy opens a store with its wrappers, and keeps what tells how it does.
+// wrappedBy returns a function that adds the wrappers to an opener and saves their monitors.
 func (s *server) wrappedBy(wrappers wrapped.Options) func(storage.Opener) storage.Opener {
 	return func(open storage.Opener) storage.Opener {
 		return func(dir string, o storage.Options) (store storage.Store, err error) {
@@ -69,8 +68,7 @@ func (s *server) wrappedBy(wrappers wrapped.Options) func(storage.Opener) storag
 	}
 }
 
-// shadowOptions have the log store that is to be tried follow the node's, from dir. They
-// are nil where none is.
+// shadowOptions returns the options of the shadow log store in dir, or nil if there is none.
 func (s *server) shadowOptions(dir string) *shadow.Options {
 	c := s.cfg.Shadow
 	if c.Name == "" {
@@ -88,7 +86,7 @@ func (s *server) shadowOptions(dir string) *shadow.Options {
 	}
 }
 
-// shadowStatus is nil when no log store is tried.
+// shadowStatus returns nil if there is no shadow log store.
 func (s *server) shadowStatus() *api.Shadow {
 	if s.id.monitors.Shadow == nil {
 		return nil
@@ -115,17 +113,18 @@ func wireLatency(l shadow.Latency) api.Latency {
 	return api.Latency{Count: l.Count, P50: ms(l.P50), P99: ms(l.P99)}
 }
 
-// failHung ends the process whatever waits for the log store, Raft above all.
+// failHung stops the node without waiting for anything that is blocked on the log store, such as
+// Raft.
 func (s *server) failHung(err error) {
-	err = fmt.Errorf("%w: this node ends, so that another leads", err)
+	err = fmt.Errorf("%w: this node is stopping so that another can lead", err)
 	s.hung <- err // it is called once
 	s.fail(err)
 }
 
 func isStall(err error) bool { return errors.As(err, new(*stall.Error)) }
 
-// openUnlessHung is open, which writes to the log and may hang with it. What it
-// then holds is left to the end of the process.
+// openUnlessHung calls open, which writes to the log, and gives up if the log store stalls.
+// Whatever open holds by then is released when the process exits.
 func (s *server) openUnlessHung(ctx context.Context) error {
 	opened := make(chan error, 1)
 	go func() { opened <- s.open(ctx) }()
@@ -137,7 +136,7 @@ func (s *server) openUnlessHung(ctx context.Context) error {
 	}
 }
 
-// checks are the conditions of GET /readyz that the node itself does not know.
+// checks returns the readiness checks that package node does not know about.
 func (s *server) checks() []node.Check {
 	checks := s.formed()
 	detector := s.id.monitors.Stall
@@ -150,14 +149,13 @@ func (s *server) checks() []node.Check {
 	return append(checks, node.Check{Name: "log_store", OK: true})
 }
 
-// listenersGrace bounds how long a node whose log store hangs still talks to others.
+// listenersGrace limits how long a node with a stalled log store waits for its listeners to close.
 const listenersGrace = time.Second
 
-// listeners are the servers through which others reach the node. A node whose log store
-// hangs closes these and nothing else, since everything else waits for Raft, and Raft for
-// the log store. It does not leave them to the end of the process, which itself may have
-// to wait in the kernel for the disk: the sockets would stay open, and clients
-// and peers hang on them.
+// listeners are the servers through which others reach the node. If the log store stalls, the node
+// closes only these: everything else waits for Raft, which waits for the log store. Exiting is not
+// enough, because the process may block on the disk in the kernel. Its sockets would stay open, and
+// clients and peers would hang on them.
 type listeners struct {
 	mu  sync.Mutex
 	all []func() error
@@ -169,13 +167,13 @@ func (l *listeners) add(closeOne func() error) {
 	l.all = append(l.all, closeOne)
 }
 
-// close returns when all are closed, or after a while.
+// close returns when all listeners are closed, or after listenersGrace.
 func (l *listeners) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var closing sync.WaitGroup
 	for _, closeOne := range l.all {
-		closing.Go(func() { _ = closeOne() }) // the node fails for a better reason
+		closing.Go(func() { _ = closeOne() }) // the stall is the error to report
 	}
 	done := make(chan struct{})
 	go func() {

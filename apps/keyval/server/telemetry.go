@@ -25,7 +25,7 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// etcdCall counts a call of etcd's API.
+// etcdCall records a call to the etcd API in the metrics.
 func (s *server) etcdCall(method string, status int, took time.Duration) {
 	if etcdapi.Lasts(method) {
 		s.metrics.Lasting(method, status)
@@ -34,7 +34,7 @@ func (s *server) etcdCall(method string, status int, took time.Duration) {
 	s.metrics.Request(method, status, took)
 }
 
-// metricsHandler serves the metrics of a node that is open.
+// metricsHandler returns the metrics handler. The node must be open.
 func (s *server) metricsHandler() http.Handler {
 	return s.metrics.Handler(metrics.Source{
 		Node: s.node, Usage: s.usage, Checks: s.checks, Version: s.cfg.Version,
@@ -42,9 +42,9 @@ func (s *server) metricsHandler() http.Handler {
 	})
 }
 
-// stateAge is how old the state is at most that this node reads; false if that is not known.
+// stateAge returns an upper bound on the staleness of this node's state, if one is known.
 func (s *server) stateAge() (age time.Duration, known bool) {
-	age, err := s.node.ReadBarrier(context.Background(), node.ReadOptions{}) // which does not wait
+	age, err := s.node.ReadBarrier(context.Background(), node.ReadOptions{}) // does not block
 	return age, err == nil && age != node.UnknownAge
 }
 
@@ -55,7 +55,7 @@ func (s *server) activity() httpapi.Activity {
 	return httpapi.Activity{}
 }
 
-// metricsAddrs are the addresses where metrics are served.
+// metricsAddrs returns the listen addresses for metrics.
 func (c Config) metricsAddrs() []string {
 	if c.MetricsAddr == "" {
 		return nil
@@ -63,7 +63,7 @@ func (c Config) metricsAddrs() []string {
 	return append([]string{c.MetricsAddr}, c.AlsoMetrics...)
 }
 
-// serveMetrics serves them on an address of their own, where there is one.
+// serveMetrics serves h on the metrics addresses, if there are any.
 func (s *server) serveMetrics(ctx context.Context, h http.Handler) error {
 	if s.cfg.MetricsAddr == "" {
 		return nil
@@ -83,10 +83,10 @@ func (s *server) serveMetrics(ctx context.Context, h http.Handler) error {
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		if err := web.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			s.log.Error("metrics are not served any more", "error", err)
+			s.log.Error("the metrics server stopped", "error", err)
 		}
 	})
-	s.log.Info("metrics are served", "url", "http://"+l.Addr().String()+"/metrics")
+	s.log.Info("serving metrics", "url", "http://"+l.Addr().String()+"/metrics")
 	s.onClose(func() error {
 		defer serving.Wait()
 		return web.Close()
@@ -94,28 +94,28 @@ func (s *server) serveMetrics(ctx context.Context, h http.Handler) error {
 	return nil
 }
 
-// livePath is where probes that were made for an etcd ask whether the process lives.
+// livePath is etcd's liveness endpoint.
 const livePath = "/livez"
 
-func answerLive(w http.ResponseWriter) {
+func writeLive(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	_, _ = io.WriteString(w, "ok\n") // the client may have left
 }
 
-// addHealth serves what probes ask that were written for an etcd, beside its metrics.
+// addHealth adds etcd's health endpoints, which probes expect next to the metrics.
 func (s *server) addHealth(mux *http.ServeMux) {
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, r *http.Request) {
 		why := ""
-		if r.URL.Query().Get("serializable") != "true" { // else they ask of this node alone
+		if r.URL.Query().Get("serializable") != "true" { // a serializable probe checks only this node
 			why = s.unready()
 		}
 		status, health := http.StatusOK, "true"
 		if why != "" {
 			status, health = http.StatusServiceUnavailable, "false"
 		}
-		answer(w, status, "application/json", map[string]string{"health": health, "reason": why})
+		writeJSON(w, status, "application/json", map[string]string{"health": health, "reason": why})
 	})
-	mux.HandleFunc("GET "+livePath, func(w http.ResponseWriter, _ *http.Request) { answerLive(w) })
+	mux.HandleFunc("GET "+livePath, func(w http.ResponseWriter, _ *http.Request) { writeLive(w) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		if why := s.unready(); why != "" {
 			http.Error(w, why, http.StatusServiceUnavailable)
@@ -125,25 +125,25 @@ func (s *server) addHealth(mux *http.ServeMux) {
 	})
 }
 
-// unready is why GET /readyz of the API says that the node is not ready; empty if it is.
+// unready returns why the API's GET /readyz fails, or "" if the node is ready.
 func (s *server) unready() string {
 	h := s.api.Load()
 	if h == nil {
 		return "the node is starting"
 	}
-	r, err := http.NewRequest(http.MethodGet, "/readyz", nil) //nolint:noctx // it is served here, and at once
+	r, err := http.NewRequest(http.MethodGet, "/readyz", nil) //nolint:noctx // served in process, without blocking
 	if err != nil {
 		return err.Error()
 	}
-	asked := recorded{statusOnly: statusOnly{header: http.Header{}, status: http.StatusOK}}
+	asked := bodyRecorder{statusOnly: statusOnly{header: http.Header{}, status: http.StatusOK}}
 	h.ServeHTTP(&asked, r)
 	if asked.status == http.StatusOK {
 		return ""
 	}
-	var said api.Readiness
-	_ = json.Unmarshal(asked.body.Bytes(), &said) // it may have no reasons
+	var reported api.Readiness
+	_ = json.Unmarshal(asked.body.Bytes(), &reported) // it may have no reasons
 	var why []string
-	for _, c := range said.Checks {
+	for _, c := range reported.Checks {
 		if !c.OK {
 			why = append(why, c.Reason)
 		}
@@ -154,24 +154,24 @@ func (s *server) unready() string {
 	return strings.Join(why, "; ")
 }
 
-// recorded is an answer that is kept.
-type recorded struct {
+// bodyRecorder is a ResponseWriter that keeps the status and the body.
+type bodyRecorder struct {
 	statusOnly
 	body bytes.Buffer
 }
 
-func (r *recorded) Write(b []byte) (int, error) { return r.body.Write(b) }
+func (r *bodyRecorder) Write(b []byte) (int, error) { return r.body.Write(b) }
 
-// longestProfile is how long a profile or a trace may take.
-const longestProfile = time.Minute
+// maxProfileDuration limits the duration of a profile or a trace.
+const maxProfileDuration = time.Minute
 
-// profiles serves /debug/pprof, which tells what the program does, and never what is stored.
-// Whoever asks also has the node work for it, so only this machine may, unless told otherwise.
+// profiles serves /debug/pprof, which never reveals stored data. Profiling puts load on the node,
+// so it is limited to loopback addresses unless -pprof is set.
 func (c Config) profiles() http.Handler {
 	remote := func(addr string) bool { return !address.IsLoopback(addr) }
 	if !c.Profiles && slices.ContainsFunc(c.metricsAddrs(), remote) {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			http.Error(w, "profiles are served where -metrics-addr is a loopback address, or with -pprof", http.StatusForbidden)
+			http.Error(w, "profiles are served only if -metrics-addr is a loopback address, or with -pprof", http.StatusForbidden)
 		})
 	}
 	mux := http.NewServeMux()
@@ -182,28 +182,28 @@ func (c Config) profiles() http.Handler {
 	return boundProfiles(mux)
 }
 
-// boundProfiles refuses what would take too long, any second one at a time that takes time, and
-// what a web page of another site has a browser ask for.
+// boundProfiles is middleware that rejects profiles that are too long, concurrent timed profiles,
+// and cross-site requests from browsers.
 func boundProfiles(h http.Handler) http.Handler {
-	underWay := make(chan struct{}, 1)
+	inFlight := make(chan struct{}, 1)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
-			http.Error(w, "a browser asks this for a web page of another site", http.StatusForbidden)
+			http.Error(w, "cross-site request refused", http.StatusForbidden)
 			return
 		}
 		given := r.URL.Query()["seconds"]
 		for _, text := range given {
-			if seconds, err := strconv.ParseFloat(text, 64); err != nil || !(seconds > 0 && seconds <= longestProfile.Seconds()) {
-				http.Error(w, fmt.Sprintf("seconds=%.20q is no number above 0 and up to %v", text, longestProfile.Seconds()), http.StatusBadRequest)
+			if seconds, err := strconv.ParseFloat(text, 64); err != nil || !(seconds > 0 && seconds <= maxProfileDuration.Seconds()) {
+				http.Error(w, fmt.Sprintf("seconds=%.20q must be a number above 0 and at most %v", text, maxProfileDuration.Seconds()), http.StatusBadRequest)
 				return
 			}
 		}
 		if given != nil || r.URL.Path == "/debug/pprof/profile" || r.URL.Path == "/debug/pprof/trace" {
 			select {
-			case underWay <- struct{}{}:
-				defer func() { <-underWay }()
+			case inFlight <- struct{}{}:
+				defer func() { <-inFlight }()
 			default:
-				http.Error(w, "another profile is being made: try again once it is there", http.StatusServiceUnavailable)
+				http.Error(w, "another profile is in progress: try again when it has finished", http.StatusServiceUnavailable)
 				return
 			}
 		}
@@ -211,14 +211,14 @@ func boundProfiles(h http.Handler) http.Handler {
 	})
 }
 
-// traceSettings are flags of which each has the node send traces. A variable of OpenTelemetry
-// alone does not: it may be there for other programs.
+// traceSettings returns the tracing flags, each of which enables tracing. OpenTelemetry's
+// environment variables alone do not, since they may be meant for other programs.
 func (f *Flags) traceSettings() []*cmdline.Setting {
 	c := &f.cfg.Trace
 	return []*cmdline.Setting{
 		{
 			Name: "trace-endpoint", Arg: "URL",
-			Usage: "send traces of requests to the OpenTelemetry collector at this URL, with OTLP over HTTP, such as http://localhost:4318",
+			Usage: "send request traces with OTLP over HTTP to the OpenTelemetry collector at this URL, such as http://localhost:4318",
 			Parse: func(s string) (err error) {
 				c.On = true
 				c.Endpoint, err = tracing.ParseEndpoint(s)
@@ -227,8 +227,8 @@ func (f *Flags) traceSettings() []*cmdline.Setting {
 		},
 		{
 			Name: "trace-ratio", Arg: "PART",
-			Usage: "which part of the requests to trace, from 0 to 1, beside those that belong to a trace already; " +
-				"without -trace-endpoint, traces go where the variables of OpenTelemetry say",
+			Usage: "fraction of requests to trace, from 0 to 1, in addition to those that are already part of a trace; " +
+				"without -trace-endpoint, OpenTelemetry's environment variables select the collector",
 			Shown: "1",
 			Parse: func(s string) error {
 				ratio, err := tracing.ParseRatio(s)
@@ -239,7 +239,7 @@ func (f *Flags) traceSettings() []*cmdline.Setting {
 	}
 }
 
-// openTraces has the node send traces if it was told to. It runs without them if it cannot.
+// openTraces starts tracing if it is enabled. If that fails, the node runs without it.
 func (s *server) openTraces() {
 	if !s.cfg.Trace.On {
 		return
@@ -248,10 +248,10 @@ func (s *server) openTraces() {
 		ID: s.id.nodeID, Version: s.cfg.Version, LogStore: s.id.logStore, Transport: s.cfg.Transport.Name,
 	}, s.log)
 	if err != nil {
-		s.log.Error("no traces are sent", "error", err)
+		s.log.Error("cannot start tracing", "error", err)
 		return
 	}
-	s.log.Info("traces are sent", "url", endpoint)
+	s.log.Info("sending traces", "url", endpoint)
 	s.traces = t
 	s.onClose(t.Close)
 }

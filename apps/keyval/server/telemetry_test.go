@@ -22,9 +22,9 @@ func TestProfiles(t *testing.T) {
 		{Config{MetricsAddr: ":9000"}, "heap", 403, "-pprof"},
 		{Config{MetricsAddr: "10.0.0.1:9000"}, "profile?seconds=1", 403, "-pprof"},
 		{Config{MetricsAddr: "10.0.0.1:9000", Profiles: true}, "heap", 200, ""},
-		{Config{MetricsAddr: "localhost:9000"}, "profile?seconds=61", 400, "up to 60"},
-		{Config{MetricsAddr: "localhost:9000"}, "trace?seconds=NaN", 400, "up to 60"},
-		{Config{MetricsAddr: "localhost:9000"}, "heap?seconds=1e99", 400, "up to 60"},
+		{Config{MetricsAddr: "localhost:9000"}, "profile?seconds=61", 400, "at most 60"},
+		{Config{MetricsAddr: "localhost:9000"}, "trace?seconds=NaN", 400, "at most 60"},
+		{Config{MetricsAddr: "localhost:9000"}, "heap?seconds=1e99", 400, "at most 60"},
 		{Config{MetricsAddr: "localhost:9000"}, "nothing", 404, ""},
 	} {
 		w := httptest.NewRecorder()

@@ -17,8 +17,8 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 )
 
-// transportName is what others are told that this node uses. TCP with certificates
-// is what -transport=tls stands for, whichever way it was asked for.
+// transportName returns the transport name that this node advertises. TCP with certificates is
+// called tls, whether or not -transport=tls selected it.
 func (s *server) transportName() string {
 	if s.steps != nil {
 		return s.steps.transportName()
@@ -29,7 +29,7 @@ func (s *server) transportName() string {
 	return s.cfg.Transport.Name
 }
 
-// openEncryption finds out what both ports encrypt with.
+// openEncryption sets up TLS for both ports.
 func (s *server) openEncryption() error {
 	if s.cfg.isSecured() {
 		return s.openSecured()
@@ -40,22 +40,22 @@ func (s *server) openEncryption() error {
 	return s.openHTTPS()
 }
 
-// openCerts has the transport encrypt, if there are certificates.
+// openCerts sets up TLS for the transport, if certificates are configured.
 func (s *server) openCerts() error {
 	if s.cfg.Certs == (Certs{}) {
 		if address.IsRemote(s.cfg.peerRaftAddr()) {
-			s.log.Warn("Raft's connections are not encrypted, and whoever reaches this address can pose as a node: keep it to a trusted network, or give certificates with -raft-ca, -raft-cert and -raft-key",
+			s.log.Warn("Raft's connections are not encrypted, and anyone who can reach this address can pose as a node: restrict it to a trusted network, or give certificates with -raft-ca, -raft-cert and -raft-key",
 				"raft_addr", s.cfg.peerRaftAddr())
 		}
 		return nil
 	}
 	if s.cfg.Certs.Auto {
-		s.log.Warn("Raft's connections are encrypted, and no node has to prove that it is one: keep them to a trusted network, or give certificates", "raft_addr", s.cfg.peerRaftAddr())
+		s.log.Warn("Raft's connections are encrypted, but peers are not authenticated: restrict them to a trusted network, or give certificates", "raft_addr", s.cfg.peerRaftAddr())
 		conf, err := certs.Unverified(s.cfg.hosts()...)
 		s.tls = conf
 		return err
 	}
-	// What is no host and port, a transport of one's own dials in its own way.
+	// A custom transport may use addresses that are not host:port. Then there is no host to check.
 	host, _, _ := net.SplitHostPort(s.cfg.peerRaftAddr())
 	source, err := certs.Open(s.cfg.Certs.Files, certs.Options{Verify: s.cfg.Certs.Verify, Host: host, Logger: s.log})
 	if err != nil {
@@ -66,20 +66,20 @@ func (s *server) openCerts() error {
 	return nil
 }
 
-// https is how a node that serves HTTPS reaches the others, which do so too. To the code that
-// asks them it is a way to connect, so their URLs begin with http:// all the same.
+// https connects a node that serves HTTPS to its peers, which do too. TLS is added by the dialer,
+// so URLs of peers still begin with http://.
 type https struct {
 	*certs.HTTPS
 	net   net.Dialer
-	names sync.Map // by IP address, the name that has led there
+	names sync.Map // maps an IP address to the host name that resolved to it
 }
 
-// openHTTPS has the HTTP port encrypt, if there are certificates.
+// openHTTPS sets up TLS for the HTTP port, if certificates are configured.
 func (s *server) openHTTPS() error {
 	addr := s.cfg.peerHTTPAddr()
 	if s.cfg.HTTPS == (HTTPS{}) {
 		if address.IsRemote(addr) {
-			s.log.Warn("HTTP is not encrypted, and whoever reaches this address can read and write everything: keep it to a trusted network, or give certificates with -http-cert, -http-key and -http-ca",
+			s.log.Warn("HTTP is not encrypted, and anyone who can reach this address can read and write everything: restrict it to a trusted network, or give certificates with -http-cert, -http-key and -http-ca",
 				"http_addr", addr)
 		}
 		return nil
@@ -89,7 +89,7 @@ func (s *server) openHTTPS() error {
 		return cmdline.Usagef("HTTPS: %w", err)
 	}
 	if s.cfg.HTTPS.Clients == "" && address.IsRemote(addr) {
-		s.log.Warn("whoever reaches this address can read and write everything: keep it to a trusted network, or let in only clients with a certificate, with -http-ca",
+		s.log.Warn("anyone who can reach this address can read and write everything: restrict it to a trusted network, or require client certificates with -http-ca",
 			"http_addr", addr)
 	}
 	s.https = newHTTPS(source)
@@ -97,7 +97,7 @@ func (s *server) openHTTPS() error {
 	return nil
 }
 
-// openHTTPSFiles reads the certificates for HTTPS at addr, or makes one.
+// openHTTPSFiles loads the HTTPS certificates for addr, or creates a self-signed one.
 func (s *server) openHTTPSFiles(addr string) (*certs.HTTPS, error) {
 	c := s.cfg.HTTPS
 	if c.Auto {
@@ -124,15 +124,16 @@ func (s *server) scheme() string {
 	return "http"
 }
 
-// client is for what nodes ask each other.
+// client returns the HTTP client for requests between nodes.
 func (h *https) client() *http.Client {
 	return membership.NewHTTP(h.dial)
 }
 
-// peerTimeout is for a connection to a node that is busy.
+// peerTimeout limits connecting to a peer, which may be busy.
 const peerTimeout = 4 * time.Second
 
-// dial connects to another node, whose certificate must name it as this one knows it.
+// dial connects to a peer. Its certificate must match the host in addr, or the name that resolved
+// to it.
 func (h *https) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -146,13 +147,13 @@ func (h *https) dial(ctx context.Context, network, addr string) (net.Conn, error
 	defer cancel()
 	conn, err := (&tls.Dialer{NetDialer: &h.net, Config: h.Client(host, others...)}).DialContext(ctx, network, addr)
 	if errors.As(err, new(tls.RecordHeaderError)) {
-		return nil, fmt.Errorf("%s does not serve HTTPS, as this node does: start all nodes of a cluster with -http-cert and -http-key", addr)
+		return nil, fmt.Errorf("%s does not serve HTTPS, but this node does: start all nodes of a cluster with -http-cert and -http-key", addr)
 	}
 	return conn, err
 }
 
-// lookup finds the addresses of a name. A certificate may have the name alone, and the
-// machines behind it are asked by their addresses.
+// lookup resolves host and remembers the result: peers are dialed by IP address, but their
+// certificates may contain only the name.
 func (h *https) lookup(ctx context.Context, network, host string) ([]netip.Addr, error) {
 	ips, err := net.DefaultResolver.LookupNetIP(ctx, network, host)
 	for _, ip := range ips {

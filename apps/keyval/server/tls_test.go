@@ -11,7 +11,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/certs"
 )
 
-// A node that strangers may reach says in one line what they could do.
+// A node that strangers can reach logs one warning about what they could do.
 func TestOpenPortIsWarnedOf(t *testing.T) {
 	dir := t.TempDir()
 	ca, err := certs.CreateAuthority(dir, time.Hour)

@@ -2,5 +2,5 @@
 
 package server
 
-// filesInUse is not known here.
+// filesInUse returns 0: the number is unknown on this system.
 func filesInUse() uint64 { return 0 }

@@ -4,7 +4,7 @@ package server
 
 import "os"
 
-// filesInUse is how many files and connections the process has open.
+// filesInUse returns how many files and connections the process has open.
 func filesInUse() uint64 {
 	open, err := os.ReadDir("/dev/fd")
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// The longer it goes on, the more moments are met at which a node can die.
+// A longer run covers more of the moments at which a node can die.
 func TestKilledOftenWhileSnapshotsAreWritten(t *testing.T) {
 	if killWriters(t, 100) == 0 {
 		t.Error("no snapshot shared a file")
@@ -23,8 +23,8 @@ func TestKilledOftenWhileSnapshotsAreWritten(t *testing.T) {
 // fullEnv names the directory at which the test, run by itself, mounts a small disk.
 const fullEnv = "KEYVAL_TEST_FULL_DISK"
 
-// A snapshot for which the disk has no room is gone, and those before it are whole. The
-// next is written as soon as there is room.
+// A snapshot that does not fit on the disk is removed, and the earlier ones stay intact. The next
+// is written as soon as there is space.
 func TestDiskIsFullWhileSnapshotsAreWritten(t *testing.T) {
 	if base := os.Getenv(fullEnv); base != "" {
 		if err := fillDisk(base); err != nil {

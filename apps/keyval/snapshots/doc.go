@@ -1,4 +1,4 @@
-// Package snapshots keeps the snapshots of a data directory as hashicorp/raft does,
-// and notices where their metadata is damaged, which raft does not. [Open] is for a
-// node that runs, [Read] for one that is stopped: it writes nothing.
+// Package snapshots stores a data directory's snapshots in hashicorp/raft's layout, and also
+// detects damaged metadata, which raft does not. [Open] is for a running node. [Read] is for a
+// stopped one, and writes nothing.
 package snapshots

@@ -16,24 +16,23 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// File is one snapshot in a data directory, as hashicorp/raft keeps it. Its own store
-// cannot read one without writing: it makes the directory, and a file to see whether
-// it may.
+// File is one snapshot in a data directory, in hashicorp/raft's layout. Raft's own store cannot
+// read a snapshot without writing: it creates the directory and a test file.
 type File struct {
 	ID    string
-	Index uint64 // that of the directory's name, as Open has it
+	Index uint64 // from the directory's name, as in Open
 	Term  uint64
 	Size  int64
-	Meta  raft.SnapshotMeta // without Err
+	Meta  raft.SnapshotMeta // valid if Err is nil
 	Err   error             // why it cannot be read
 	dir   string
 	parts *parts // if it shares files with another
 }
 
-// Files are those of a directory, the newest first.
+// Files are the snapshots of a directory, newest first.
 type Files []File
 
-// NewestGood is the index of the newest one that can be read, or 0.
+// NewestGood returns the index of the newest readable snapshot, or 0.
 func (s Files) NewestGood() uint64 {
 	for _, f := range s {
 		if f.Err == nil {
@@ -43,7 +42,7 @@ func (s Files) NewestGood() uint64 {
 	return 0
 }
 
-// Read reads the snapshots below base to their ends.
+// Read reads and verifies all snapshots below base.
 func Read(base string) (all Files, err error) {
 	dir := filepath.Join(base, "snapshots")
 	entries, err := os.ReadDir(dir)
@@ -95,7 +94,7 @@ func (f *File) read() error {
 	case f.Size != f.Meta.Size:
 		return fmt.Errorf("%s has %d bytes, not %d", r.Name(), f.Size, f.Meta.Size)
 	case !bytes.Equal(hash.Sum(nil), sum):
-		return fmt.Errorf("%s is damaged: its checksum does not fit", r.Name())
+		return fmt.Errorf("%s is damaged: checksum mismatch", r.Name())
 	}
 	return nil
 }
@@ -108,7 +107,7 @@ func (f *File) State() (io.ReadCloser, error) {
 	return openState(f.dir, f.parts)
 }
 
-// Open opens the state as a file, which is a pipe if it is in several.
+// Open opens the state as a file, or as a pipe if it spans several files.
 //
 // Deprecated: use [File.State].
 func (f *File) Open() (*os.File, error) {
@@ -121,13 +120,13 @@ func (f *File) Open() (*os.File, error) {
 		return nil, errors.Join(err, state.Close())
 	}
 	go func() {
-		_, _ = io.Copy(w, state) // who reads notices that the end is missing
+		_, _ = io.Copy(w, state) // the reader notices a truncated state
 		_, _ = w.Close(), state.Close()
 	}()
 	return r, nil
 }
 
-// readMeta reads what belongs to the state, and returns its checksum.
+// readMeta reads the metadata, and returns the state's checksum.
 func (f *File) readMeta() ([]byte, error) {
 	b, err := os.ReadFile(filepath.Join(f.dir, "meta.json"))
 	if err != nil {

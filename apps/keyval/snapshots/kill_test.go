@@ -65,8 +65,8 @@ func writeForEver(base string) error {
 	}
 }
 
-// A node is killed while it writes snapshots, links their files and removes old ones.
-// Whatever is there afterwards is whole, and nothing is missing that was finished.
+// A node is killed while it writes snapshots, links their files and removes old ones. Every
+// remaining snapshot is intact, and no finished one is missing.
 func TestKilledWhileSnapshotsAreWritten(t *testing.T) { killWriters(t, 5) }
 
 // killWriters kills one process after the other, and returns how many left a newest snapshot that
@@ -120,7 +120,7 @@ func killWriter(t *testing.T, base string) (finished uint64) {
 	return finished
 }
 
-// checkStates reads all snapshots, of which each must be whole.
+// checkStates reads all snapshots, each of which must be intact.
 func checkStates(all Files) error {
 	for _, f := range all {
 		state, err := f.State()

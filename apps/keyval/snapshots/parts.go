@@ -15,10 +15,10 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// A large snapshot does not write again what the one before it has. Its directory has the
-// new pieces in state.bin, links to the files that hold the others, and a list of all
-// pieces in their order. So each directory is whole by itself: it can be copied, and the
-// file system keeps a file until the last snapshot that needs it is removed.
+// A large snapshot does not rewrite data that the previous one has. Its directory holds the new
+// pieces in state.bin, hard links to the files with the other pieces, and an ordered list of all
+// pieces. Each directory is therefore self-contained: it can be copied, and the file system keeps a
+// file until the last snapshot that needs it is removed.
 //
 // The list is
 //
@@ -29,20 +29,20 @@ import (
 // first file is state.bin. A piece has the number of its file in one byte, its offset in
 // 8, its size in 4 and its hash in 8.
 const (
-	listFile  = "state.parts"
-	indexFile = "state.index" // is what the list is called when state.bin is the state
-	listMagic = "keyvalP\x01"
-	stateFile = "state.bin"
-	linkEnd   = ".part" // ends the name of a link, which begins with the snapshot that wrote the file
+	listFile   = "state.parts"
+	indexFile  = "state.index" // the list's name if state.bin holds the whole state
+	listMagic  = "keyvalP\x01"
+	stateFile  = "state.bin"
+	linkSuffix = ".part" // suffix of a link, which is named after the snapshot that wrote the file
 
 	pieceBytes = 1 + 8 + 4 + 8
-	// mostPiece is more than anybody writes at once.
-	mostPiece = 64 << 20
+	// maxPieceSize is larger than any single write.
+	maxPieceSize = 64 << 20
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// piece is a part of a state, and where it is.
+// piece is the location of one part of a state.
 type piece struct {
 	file   uint8
 	offset int64
@@ -57,8 +57,8 @@ type parts struct {
 	pieces []piece
 }
 
-// scattered says whether state.bin alone is not the state: some of it is in other files, or
-// was copied from them to the end.
+// scattered reports whether state.bin alone is not the state: some pieces are in other files, or
+// were copied from them to its end.
 func (p *parts) scattered() bool {
 	end := int64(0)
 	for _, at := range p.pieces {
@@ -118,7 +118,7 @@ func decodeParts(b []byte) (*parts, error) {
 	p.pieces = make([]piece, 0, len(b)/pieceBytes)
 	for ; len(b) > 0; b = b[pieceBytes:] {
 		at := piece{b[0], int64(binary.LittleEndian.Uint64(b[1:])), binary.LittleEndian.Uint32(b[9:]), binary.LittleEndian.Uint64(b[13:])}
-		if int(at.file) >= files || at.size > mostPiece {
+		if int(at.file) >= files || at.size > maxPieceSize {
 			return nil, errList
 		}
 		p.pieces = append(p.pieces, at)
@@ -126,7 +126,8 @@ func decodeParts(b []byte) (*parts, error) {
 	return p, nil
 }
 
-// readParts reads the list of a snapshot whose state is scattered, and is nil for another.
+// readParts reads the list of a snapshot whose state is scattered. It returns nil for other
+// snapshots.
 func readParts(dir string) (*parts, error) { return readList(filepath.Join(dir, listFile)) }
 
 func readList(name string) (*parts, error) {
@@ -144,7 +145,7 @@ func readList(name string) (*parts, error) {
 	return p, nil
 }
 
-// A state is a snapshot's, open for reading.
+// A state is a snapshot's state, open for reading.
 type state struct {
 	parts
 	open []*os.File
@@ -166,7 +167,7 @@ func openState(dir string, p *parts) (*state, error) {
 	return s, nil
 }
 
-// check reads all of it.
+// check reads and verifies the whole state, then rewinds it.
 func (s *state) check() error {
 	n, err := io.Copy(io.Discard, s)
 	if err == nil && n != s.size {
@@ -192,7 +193,7 @@ func (s *state) Read(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// read reads a piece, which the next call overwrites.
+// read returns a piece. The next call overwrites the result.
 func (s *state) read(at piece) ([]byte, error) {
 	if int(at.size) > cap(s.buf) {
 		s.buf = make([]byte, at.size)
@@ -202,7 +203,7 @@ func (s *state) read(at piece) ([]byte, error) {
 		return nil, fmt.Errorf("%s is damaged at byte %d: %w", f.Name(), at.offset, err)
 	}
 	if xxhash.Sum64(b) != at.hash {
-		return nil, fmt.Errorf("%s is damaged at byte %d: its checksum does not fit", f.Name(), at.offset)
+		return nil, fmt.Errorf("%s is damaged at byte %d: checksum mismatch", f.Name(), at.offset)
 	}
 	return b, nil
 }
@@ -216,10 +217,10 @@ func (s *state) Close() (err error) {
 	return err
 }
 
-// linkName is what a file of the snapshot is called in others.
+// linkName returns the name under which other snapshots link to a file of snapshot id.
 func linkName(id, file string) string {
-	if strings.HasSuffix(file, linkEnd) {
+	if strings.HasSuffix(file, linkSuffix) {
 		return file
 	}
-	return id + linkEnd
+	return id + linkSuffix
 }

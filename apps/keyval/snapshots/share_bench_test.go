@@ -22,9 +22,8 @@ const (
 	benchValue = 1000
 )
 
-// BenchmarkSharedSnapshots changes some of the keys and writes a snapshot, into a
-// directory where they share files and into one where they do not, in turns. It reports
-// what the first takes as a part of the second, and how long a start does.
+// BenchmarkSharedSnapshots changes some keys and writes a snapshot, alternately with and without
+// shared files. It reports the cost of sharing relative to not sharing, and the time to start.
 func BenchmarkSharedSnapshots(b *testing.B) {
 	for _, random := range []bool{false, true} {
 		for _, permille := range []int{1, 10, 100} {
@@ -110,7 +109,7 @@ func benchShared(b *testing.B, random bool, permille int) {
 	b.ReportMetric(0, "ns/op")
 }
 
-// restoreNewest does what a node does that starts.
+// restoreNewest restores the newest snapshot, as a starting node does.
 func restoreNewest(b *testing.B, s raft.SnapshotStore) time.Duration {
 	b.Helper()
 	start := time.Now()

@@ -17,12 +17,12 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 )
 
-// partial ends the name of a snapshot's directory until the snapshot is whole.
+// partial is the suffix of a snapshot's directory until the snapshot is complete.
 const partial = ".tmp"
 
-// sink is a snapshot that is being written to dir. When the disk is full hashicorp/raft
-// leaves what there is of it, or removes it and keeps the file open (Cancel and Close in
-// its file_snapshot.go): the disk would stay full.
+// sink is a snapshot that is being written to dir. When the disk is full, hashicorp/raft leaves the
+// partial snapshot, or removes it but keeps the file open (Cancel and Close in its
+// file_snapshot.go), so the disk would stay full.
 type sink struct {
 	raft.SnapshotSink
 	*sharing
@@ -42,7 +42,7 @@ func newSink(begun raft.SnapshotSink, store store, dir string) (*sink, error) {
 	return s, nil
 }
 
-// Close implements [raft.SnapshotSink]. Raft closes what the state machine has closed.
+// Close implements [raft.SnapshotSink]. Raft calls it again after the state machine has.
 func (s *sink) Close() error {
 	if s.ended {
 		return s.SnapshotSink.Close()
@@ -53,16 +53,16 @@ func (s *sink) Close() error {
 	s.ended = true
 	_ = s.release() // it was only read
 	if err := s.SnapshotSink.Close(); err != nil {
-		// It may have its name already.
+		// The directory may already have its final name.
 		return errors.Join(err, s.remove(), os.RemoveAll(strings.TrimSuffix(s.dir, partial)))
 	}
 	_ = s.state.File.Close() // nothing was written to it
-	s.store.tried(s.store.reap(retained))
-	s.store.tried(s.store.noteShared())
+	s.store.logCleanupError(s.store.reap(retained))
+	s.store.logCleanupError(s.store.noteShared())
 	return nil
 }
 
-// Cancel implements [raft.SnapshotSink]. That it could not be finished matters no more.
+// Cancel implements [raft.SnapshotSink]. It ignores errors from the abandoned snapshot.
 func (s *sink) Cancel() error {
 	s.ended = true
 	_ = s.release() // it was only read
@@ -70,7 +70,7 @@ func (s *sink) Cancel() error {
 	return s.remove()
 }
 
-// remove gives the space back, whoever has the file open. It can be called again.
+// remove frees the space even if the file is still open elsewhere. It is idempotent.
 func (s *sink) remove() error {
 	if s.state.File != nil {
 		_ = s.state.File.Truncate(0) // it may be closed
@@ -79,8 +79,8 @@ func (s *sink) remove() error {
 	return os.RemoveAll(s.dir)
 }
 
-// tidy removes what a node that was killed had begun to write below dir, and keeps other
-// users from the rest: hashicorp/raft leaves that to the directory that it is given.
+// tidy removes partial snapshots that a killed node left below dir, and makes the rest private.
+// hashicorp/raft relies on the permissions of the parent directory.
 func tidy(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -89,22 +89,22 @@ func tidy(dir string) error {
 	for _, e := range entries {
 		if _, _, ok := parseName(strings.TrimSuffix(e.Name(), partial)); ok && strings.HasSuffix(e.Name(), partial) {
 			if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
-				return fmt.Errorf("remove a snapshot that is not whole: %w", err)
+				return fmt.Errorf("remove a partial snapshot: %w", err)
 			}
 		}
 	}
 	return makePrivate(dir)
 }
 
-// makePrivate lets no other user into dir, nor into what is below it.
+// makePrivate denies other users access to dir and everything below it.
 func makePrivate(dir string) error {
-	dir, err := filepath.EvalSymlinks(dir) // the walk follows no link
+	dir, err := filepath.EvalSymlinks(dir) // WalkDir does not follow links
 	if err != nil {
 		return err
 	}
 	return filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil && e != nil && e.Name() == "lost+found" {
-			return fs.SkipDir // of a file system's root, which is the system's
+			return fs.SkipDir // belongs to the file system
 		}
 		if err != nil {
 			return err
@@ -116,35 +116,35 @@ func makePrivate(dir string) error {
 		if err := os.Chmod(path, info.Mode().Perm()&^0o077); !errors.Is(err, fs.ErrPermission) {
 			return err
 		}
-		return nil // a volume is for its owner to protect
+		return nil // a volume's owner must protect it
 	})
 }
 
 const (
-	// shareFrom is the size from which on a snapshot may share files with the one before
-	// it. Releases that know no shared files refuse the data directory then.
+	// shareFrom is the minimum size at which a snapshot may share files with the previous one.
+	// Releases without shared files then refuse the data directory.
 	shareFrom = 64 << 20
 
-	// mostFiles bounds what a snapshot consists of.
-	mostFiles = 16
+	// maxFiles limits the number of files in a snapshot.
+	maxFiles = 16
 
-	// A file of which less than four fifths are needed is not kept for it: so the files of
-	// a snapshot have at most a quarter more than its state.
+	// A file is shared only if at least four fifths of it are needed, so a snapshot's files are at
+	// most a quarter larger than its state.
 	neededOf, needed = 5, 4
 )
 
-// pieceKey finds a piece again, whose bytes are compared then.
+// pieceKey looks up a candidate piece, whose bytes are then compared.
 type pieceKey struct {
 	hash uint64
 	size uint32
 }
 
-// sharing is how a snapshot is written that shares pieces with the one before it. In its
-// pieces the files of that one count from 1 on, since the first is its own.
+// sharing is the state of writing a snapshot that shares pieces with the previous one. In its
+// pieces, file 0 is its own, and the previous snapshot's files are numbered from 1.
 type sharing struct {
 	parts
 	own    int64  // bytes in its own file
-	baseID string // the snapshot before
+	baseID string // the previous snapshot
 	base   *state // nil if there is none to share with
 	known  map[pieceKey]piece
 }
@@ -162,7 +162,7 @@ func (s store) shareWithNewest() *sharing {
 		p, err = readList(filepath.Join(dir, indexFile))
 	}
 	if err != nil || p == nil || p.size < s.shareFrom {
-		return sh // its state is written anew
+		return sh // write the whole state again
 	}
 	if sh.base, err = openState(dir, p); err != nil {
 		sh.base = nil
@@ -175,8 +175,8 @@ func (s store) shareWithNewest() *sharing {
 	return sh
 }
 
-// has says whether the snapshot before has b, and notes where. What is there is read, so
-// that a damaged file is not relied upon again.
+// has reports whether the previous snapshot contains b, and records where. It compares the bytes on
+// disk, so that a damaged file is not reused.
 func (sh *sharing) has(b []byte, hash uint64) bool {
 	at, ok := sh.known[pieceKey{hash, uint32(len(b))}]
 	if !ok {
@@ -190,15 +190,15 @@ func (sh *sharing) has(b []byte, hash uint64) bool {
 	return true
 }
 
-// Write implements [raft.SnapshotSink]. It writes p, or notes where that is already. The
-// state machine hands over a block at a time, and equal ones as long as nothing in them
-// changes. What comes over the network is cut anywhere, and so written anew.
+// Write implements [raft.SnapshotSink]. It writes p, or records where p is already stored. The
+// state machine writes one block at a time, and unchanged blocks are identical. A snapshot from the
+// network is split arbitrarily, so it is written in full.
 func (s *sink) Write(p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
-	if len(p) > mostPiece {
-		return 0, fmt.Errorf("%d bytes of a snapshot came at once", len(p))
+	if len(p) > maxPieceSize {
+		return 0, fmt.Errorf("snapshot write of %d bytes is too large", len(p))
 	}
 	hash := xxhash.Sum64(p)
 	s.size += int64(len(p))
@@ -213,7 +213,7 @@ func (s *sink) writeOwn(p []byte) (int, error) {
 	before := s.own
 	s.own += int64(len(p))
 	if before < s.store.roomFrom && s.own >= s.store.roomFrom {
-		s.store.tried(s.store.makeRoom())
+		s.store.logCleanupError(s.store.makeRoom())
 	}
 	n, err := s.SnapshotSink.Write(p)
 	if err != nil {
@@ -245,8 +245,8 @@ func (s *sink) finish() error {
 	return s.store.note(true)
 }
 
-// linkFiles links those files of the snapshot before of which enough is needed, and
-// copies what is needed of the others.
+// linkFiles links the previous snapshot's files that are mostly still needed, and copies the needed
+// pieces from the others.
 func (s *sink) linkFiles() error {
 	used := make([]int64, len(s.base.files))
 	for _, at := range s.pieces {
@@ -259,9 +259,9 @@ func (s *sink) linkFiles() error {
 		largest[i] = i
 	}
 	slices.SortStableFunc(largest, func(a, b int) int { return cmp.Compare(used[b], used[a]) })
-	number := make([]uint8, len(used)) // of each here, 0 for those to copy
+	number := make([]uint8, len(used)) // each file's number in this snapshot; 0 means copy
 	for _, i := range largest {
-		if used[i] == 0 || s.size < s.store.shareFrom || len(s.files) == mostFiles {
+		if used[i] == 0 || s.size < s.store.shareFrom || len(s.files) == maxFiles {
 			break
 		}
 		info, err := s.base.open[i].Stat()
@@ -270,7 +270,7 @@ func (s *sink) linkFiles() error {
 		}
 		name := linkName(s.baseID, s.base.files[i])
 		if os.Link(s.base.open[i].Name(), filepath.Join(s.dir, name)) != nil {
-			continue // not every file system can
+			continue // not every file system has hard links
 		}
 		number[i] = uint8(len(s.files))
 		s.files = append(s.files, name)
@@ -278,7 +278,7 @@ func (s *sink) linkFiles() error {
 	return s.copyPieces(number)
 }
 
-// copyPieces copies what is in files without a number.
+// copyPieces copies the pieces whose files were not linked.
 func (s *sink) copyPieces(number []uint8) error {
 	for i, at := range s.pieces {
 		if at.file == 0 {
@@ -300,7 +300,7 @@ func (s *sink) copyPieces(number []uint8) error {
 	return nil
 }
 
-// release closes what was shared with.
+// release closes the previous snapshot.
 func (sh *sharing) release() error {
 	if sh.base == nil {
 		return nil
@@ -310,7 +310,7 @@ func (sh *sharing) release() error {
 	return base.Close()
 }
 
-// writeSynced makes a file.
+// writeSynced creates a file with the contents b, and syncs it.
 func writeSynced(name string, b []byte) error {
 	f, err := os.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {

@@ -65,7 +65,7 @@ func TestPartialSnapshots(t *testing.T) {
 	}
 }
 
-// Snapshots hold all keys and values, which the log keeps to its owner too.
+// Snapshots hold all keys and values, so like the log they are private to their owner.
 func TestSnapshotsArePrivate(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("files have no such modes on Windows")
@@ -95,7 +95,7 @@ func TestSnapshotsArePrivate(t *testing.T) {
 	check("of an older release")
 }
 
-// mustOpenSharing opens snapshots that share files from so many bytes on.
+// mustOpenSharing opens snapshots that share files from the given size on.
 func mustOpenSharing(t *testing.T, base string, from int64, note func(bool) error) store {
 	t.Helper()
 	opened, err := OpenShared(base, slog.New(slog.DiscardHandler), note)
@@ -112,7 +112,7 @@ type aState [][]byte
 
 func (s aState) bytes() []byte { return bytes.Join(s, nil) }
 
-// newBlock is one that no other equals.
+// newBlock returns a unique block.
 func newBlock(r *rand.Rand) []byte {
 	b := make([]byte, 100+r.IntN(900))
 	for i := range b {
@@ -135,7 +135,7 @@ func writeState(s raft.SnapshotStore, index uint64, state aState) (string, error
 	return sink.ID(), sink.Close()
 }
 
-// expectState reads a snapshot as a node that runs, and as one that is stopped.
+// expectState reads a snapshot both as a running node and as a stopped one.
 func expectState(t *testing.T, s store, base, id string, want []byte) {
 	t.Helper()
 	meta, rc, err := s.Open(id)
@@ -172,7 +172,7 @@ func expectState(t *testing.T, s store, base, id string, want []byte) {
 	t.Fatalf("%s is not there", id)
 }
 
-// sizes are what the files below dir have, each counted once, and how many there are.
+// sizes returns the total size of the files below dir, each counted once, and their number.
 func sizes(t *testing.T, dir string) (total int64, files int) {
 	t.Helper()
 	var seen []os.FileInfo
@@ -197,8 +197,8 @@ next:
 	return total, len(seen)
 }
 
-// States that change a little or much, grow and shrink, are read as they were written, and
-// their files have a bounded part of what nobody needs.
+// States that change a little or a lot, grow and shrink, are read back as written, and the unused
+// part of their files is bounded.
 func TestSharedSnapshots(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
@@ -226,7 +226,7 @@ func TestSharedSnapshots(t *testing.T) {
 				}
 				size := int64(len(state.bytes()))
 				all, files := sizes(t, filepath.Join(base, "snapshots"))
-				if most := (size+int64(len(before)))*neededOf/needed + 40_000; all > most || files > 2*mostFiles+8 {
+				if most := (size+int64(len(before)))*neededOf/needed + 40_000; all > most || files > 2*maxFiles+8 {
 					t.Errorf("a state of %d bytes takes %d in %d files, want at most %d", size, all, files, most)
 				}
 				last, before = id, state.bytes()
@@ -238,7 +238,7 @@ func TestSharedSnapshots(t *testing.T) {
 	}
 }
 
-// changed is a state of which a part is another.
+// changed returns the state with part of it replaced.
 func changed(r *rand.Rand, s aState) aState {
 	next := append(aState(nil), s...)
 	switch r.IntN(8) {

@@ -19,13 +19,13 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// Open opens the snapshots below base, and makes their directory.
+// Open opens the snapshots below base, and creates their directory if necessary.
 func Open(base string, log *slog.Logger) (raft.SnapshotStore, error) {
 	return OpenShared(base, log, nil)
 }
 
-// OpenShared is Open for a node whose large snapshots share files. Before one does, and
-// when none does any longer, it calls note, since other releases must learn of it.
+// OpenShared is like Open, but lets large snapshots share files. Other releases need to know that,
+// so it calls note before a snapshot shares files, and again when none does any more.
 func OpenShared(base string, log *slog.Logger, note func(shared bool) error) (raft.SnapshotStore, error) {
 	files, err := raft.NewFileSnapshotStoreWithLogger(base, keepAll, node.RaftLogger(log))
 	if err != nil {
@@ -38,21 +38,20 @@ func OpenShared(base string, log *slog.Logger, note func(shared bool) error) (ra
 	return store{files, dir, log, note, roomFrom, shareFrom}, nil
 }
 
-// store believes the name of a snapshot's directory, which has its term
-// and index. hashicorp/raft passes over a snapshot whose meta.json it cannot
-// read, as if it had never been, and that file has no checksum: a digit that
-// flipped would label the state with another index.
+// store trusts the term and index in the name of a snapshot's directory. hashicorp/raft silently
+// skips a snapshot whose meta.json it cannot read, and that file has no checksum, so a flipped
+// digit would give the state the wrong index.
 type store struct {
 	*raft.FileSnapshotStore
 	dir  string
 	log  *slog.Logger
-	note func(shared bool) error // nil shares nothing
+	note func(shared bool) error // nil disables sharing
 
-	roomFrom, shareFrom int64 // as the constants
+	roomFrom, shareFrom int64 // default to the constants of the same names
 }
 
-// List lists, beside those that can be read, whatever is newer. To open that is
-// an error, so whoever starts on these snapshots learns what is missing.
+// List returns the readable snapshots and any newer unreadable ones. Opening the latter fails, so a
+// starting node learns what is missing.
 func (s store) List() ([]*raft.SnapshotMeta, error) {
 	metas, err := s.FileSnapshotStore.List()
 	if err != nil {
@@ -102,7 +101,7 @@ func (s store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return meta, rc, nil
 }
 
-// open reads a snapshot to its end, and opens it.
+// open verifies a whole snapshot, and then opens it.
 func (s store) open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	dir := filepath.Join(s.dir, id)
 	p, err := readParts(dir)
@@ -131,8 +130,7 @@ func (s store) open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return all[at], state, nil
 }
 
-// Newest is the index of the newest snapshot below base, 0 without one. It
-// may be damaged.
+// Newest returns the index of the newest snapshot below base, or 0. That snapshot may be damaged.
 func Newest(base string) (newest uint64, err error) {
 	entries, err := os.ReadDir(filepath.Join(base, "snapshots"))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -146,21 +144,19 @@ func Newest(base string) (newest uint64, err error) {
 	return newest, err
 }
 
-// parseName reads TERM-INDEX-MILLISECONDS, as hashicorp/raft names a
-// snapshot that is whole.
+// parseName parses TERM-INDEX-MILLISECONDS, hashicorp/raft's name for a complete snapshot.
 func parseName(name string) (term, index uint64, ok bool) {
 	var at uint64
 	n, err := fmt.Sscanf(name, "%d-%d-%d", &term, &index, &at)
 	return term, index, n == 3 && err == nil && !strings.HasSuffix(name, partial)
 }
 
-// sumFile has the checksum of what a snapshot says about itself. hashicorp/raft has
-// one for the state alone, and takes the members of the cluster from meta.json as
-// they stand there.
+// sumFile holds the checksum of a snapshot's metadata. hashicorp/raft checksums only the state, and
+// trusts the cluster's members in meta.json.
 const sumFile = "meta.sum"
 
-// sumMeta is the checksum of what Raft goes by when it starts from a snapshot. It is
-// of the values and not of the file, which raft writes anew when the state is whole.
+// sumMeta returns the checksum of the metadata that Raft uses when it starts from a snapshot. It
+// covers the values, not the file, which raft rewrites when the state is complete.
 func sumMeta(m *raft.SnapshotMeta) string {
 	text := fmt.Appendf(nil, "%d %d %d %d\n", m.Version, m.Index, m.Term, m.ConfigurationIndex)
 	for _, s := range m.Configuration.Servers {
@@ -169,8 +165,8 @@ func sumMeta(m *raft.SnapshotMeta) string {
 	return fmt.Sprintf("%x\n", sha256.Sum256(text))
 }
 
-// Create begins a snapshot, whose directory gets its name when it is whole: the
-// checksum is there from the beginning.
+// Create starts a snapshot. It writes the checksum first, so the checksum exists by the time the
+// directory gets its final name.
 func (s store) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration,
 	membersIndex uint64, trans raft.Transport,
 ) (raft.SnapshotSink, error) {
@@ -190,15 +186,15 @@ func (s store) Create(version raft.SnapshotVersion, index, term uint64, members 
 	return sink, nil
 }
 
-// checkSum compares a snapshot's metadata with its checksum. One that was made before
-// there were any has none.
+// checkSum verifies a snapshot's metadata. Snapshots from older releases have no checksum, and
+// pass.
 func checkSum(dir string, m *raft.SnapshotMeta) error {
 	b, err := os.ReadFile(filepath.Join(dir, sumFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err == nil && string(b) != sumMeta(m) {
-		err = fmt.Errorf("%s is damaged: its checksum in %s does not fit", filepath.Join(dir, "meta.json"), sumFile)
+		err = fmt.Errorf("%s is damaged: it does not match its checksum in %s", filepath.Join(dir, "meta.json"), sumFile)
 	}
 	return err
 }
@@ -208,16 +204,16 @@ const (
 	// before it in case that one is damaged.
 	retained = 2
 
-	// keepAll leaves it to this package to remove snapshots. hashicorp/raft removes the
-	// files of one by one, and a crash in between leaves a snapshot that looks damaged.
+	// keepAll leaves the removal of snapshots to this package. hashicorp/raft removes a snapshot's
+	// files one by one, so a crash could leave one that looks damaged.
 	keepAll = math.MaxInt
 
-	// roomFrom is how much of a snapshot is written beside two others. Three copies of a
-	// large state would need too much of the disk.
+	// roomFrom is how much of a new snapshot is written before the oldest is removed. Three copies
+	// of a large state would take too much disk space.
 	roomFrom = 64 << 20
 )
 
-// remove removes a snapshot in one step, after which [tidy] does the rest if need be.
+// remove removes a snapshot atomically, by renaming it. After a crash, [tidy] deletes the rest.
 func (s store) remove(id string) error {
 	dir := filepath.Join(s.dir, id)
 	if err := os.Rename(dir, dir+partial); err != nil {
@@ -229,8 +225,8 @@ func (s store) remove(id string) error {
 	return nil
 }
 
-// removeUnbegun removes what hashicorp/raft leaves of a snapshot that the disk had no room
-// to begin.
+// removeUnbegun removes what hashicorp/raft leaves behind if the disk is too full to start a
+// snapshot.
 func (s store) removeUnbegun() error {
 	entries, err := os.ReadDir(s.dir)
 	for _, e := range entries {
@@ -245,8 +241,8 @@ func (s store) removeUnbegun() error {
 	return err
 }
 
-// reap removes the snapshots that newer ones have replaced. One whose metadata cannot be
-// read replaces none.
+// reap removes snapshots that newer ones have replaced. A snapshot with unreadable metadata
+// replaces none.
 func (s store) reap(keep int) error {
 	good, err := s.FileSnapshotStore.List()
 	if err != nil || len(good) == 0 {
@@ -268,28 +264,28 @@ func (s store) reap(keep int) error {
 	return err
 }
 
-// makeRoom removes the older snapshots while another is written, if the newest is whole.
+// makeRoom removes the older snapshots while a new one is written, if the newest is intact.
 func (s store) makeRoom() error {
 	all, err := s.List()
 	if err != nil || len(all) < retained {
 		return err
 	}
-	_, state, err := s.Open(all[0].ID) // which reads it to its end
+	_, state, err := s.Open(all[0].ID) // verifies the whole snapshot
 	if err != nil {
 		return nil //nolint:nilerr // the older ones are needed
 	}
 	return errors.Join(state.Close(), s.reap(1))
 }
 
-// tried logs that old snapshots are still there. The next snapshot tries it
-// again, so the one that is being written does not fail by it.
-func (s store) tried(err error) {
+// logCleanupError logs a failure to remove old snapshots. The current snapshot does not fail
+// because of it, since the next one tries again.
+func (s store) logCleanupError(err error) {
 	if err != nil {
-		s.log.Warn("old snapshots take room", "error", err)
+		s.log.Warn("cannot remove old snapshots", "error", err)
 	}
 }
 
-// noteShared notes when no snapshot shares files any longer.
+// noteShared records that no snapshot shares files any more, if that is so.
 func (s store) noteShared() error {
 	if s.note == nil {
 		return nil

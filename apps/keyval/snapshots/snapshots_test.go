@@ -89,7 +89,7 @@ func TestSnapshotWithDamagedMetadata(t *testing.T) {
 	}
 }
 
-// What is not a snapshot, or one that was never whole, is not listed.
+// Foreign files and incomplete snapshots are not listed.
 func TestSnapshotsThatNeverWere(t *testing.T) {
 	base, ids := snapshotDir(t)
 	for _, name := range []string{"2-99-1700000000000.tmp", "lost+found"} {
@@ -103,8 +103,8 @@ func TestSnapshotsThatNeverWere(t *testing.T) {
 	}
 }
 
-// A large snapshot is written beside one other, which was read before the last but one
-// went. If that one is damaged the older stays until there is a whole one again.
+// While a large snapshot is written, only the newest one is kept, and it is verified before the
+// older one is removed. If it is damaged, the older one stays until there is an intact one again.
 func TestRoomForLargeSnapshots(t *testing.T) {
 	for _, tt := range []struct {
 		name       string
@@ -151,8 +151,8 @@ func equalSets(a, b []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
-// What a crash leaves of a snapshot that was being removed is no damaged snapshot, and
-// goes at the next start. One with damaged metadata goes when a newer one is whole.
+// A snapshot that was being removed during a crash does not count as damaged, and is deleted at the
+// next start. One with damaged metadata is deleted once a newer one is complete.
 func TestRemovalIsCutShort(t *testing.T) {
 	base, ids := snapshotDir(t)
 	dir := filepath.Join(base, "snapshots", ids[0])
@@ -204,7 +204,7 @@ func sharingPair(t *testing.T) (s store, base string, ids []string, state aState
 	return s, base, ids, state
 }
 
-// What did not change is not written again.
+// Unchanged data is not written again.
 func TestSharedIsNotWritten(t *testing.T) {
 	s, base, _, state := sharingPair(t)
 	id, err := writeState(s, 3, state)
@@ -217,8 +217,8 @@ func TestSharedIsNotWritten(t *testing.T) {
 	}
 }
 
-// A damaged file that snapshots share costs all that share it, and says so. The next
-// snapshot does not rely on it.
+// A damaged shared file makes every snapshot that shares it fail with an error. The next snapshot
+// does not use it.
 func TestSharedFileIsDamaged(t *testing.T) {
 	s, base, ids, state := sharingPair(t)
 	file := filepath.Join(base, "snapshots", ids[0], stateFile)
@@ -236,7 +236,7 @@ func TestSharedFileIsDamaged(t *testing.T) {
 		}
 	}
 	all, err := Read(base)
-	if err != nil || len(all) != 2 || all[0].Err == nil || all[1].Err == nil || !strings.Contains(all[0].Err.Error(), linkEnd) {
+	if err != nil || len(all) != 2 || all[0].Err == nil || all[1].Err == nil || !strings.Contains(all[0].Err.Error(), linkSuffix) {
 		t.Errorf("got %+v, %v; want two that are damaged, and the newest names the shared file", all, err)
 	}
 	id, err := writeState(s, 3, state)
@@ -246,7 +246,7 @@ func TestSharedFileIsDamaged(t *testing.T) {
 	expectState(t, s, base, id, state.bytes())
 }
 
-// What says where a state is may be damaged, too.
+// The list of parts may be damaged too.
 func TestListOfPartsIsDamaged(t *testing.T) {
 	for name, damage := range map[string]func([]byte) []byte{
 		"a bit":   func(b []byte) []byte { b[len(b)/2] ^= 1; return b },

@@ -9,30 +9,30 @@ import (
 	"strings"
 )
 
-// Config says what to trace, and where that goes.
+// Config selects what to trace, and where to send it.
 type Config struct {
 	On       bool
-	Endpoint string   // URL of the collector; empty takes that of the environment
-	Ratio    *float64 // of requests without a trace of their own; nil takes that of the environment
+	Endpoint string   // URL of the collector; empty uses the environment
+	Ratio    *float64 // for requests that are not part of a trace; nil uses the environment
 }
 
-// tracesPath is where a collector takes traces, below its URL.
+// tracesPath is the path of a collector's traces endpoint.
 const tracesPath = "/v1/traces"
 
-// local is where a collector on this machine listens.
+// local is the default URL of a collector on this machine.
 const local = "http://localhost:4318"
 
-// complete returns c with what the standard variables say where c says nothing.
+// complete fills in the unset fields of c from the standard environment variables.
 func (c Config) complete(getenv func(string) string) (Config, error) {
 	if c.Endpoint == "" {
-		endpoint, err := endpointIn(getenv)
+		endpoint, err := endpointFromEnv(getenv)
 		if err != nil {
 			return c, err
 		}
 		c.Endpoint = endpoint
 	}
 	if c.Ratio == nil {
-		ratio, err := ratioIn(getenv)
+		ratio, err := ratioFromEnv(getenv)
 		if err != nil {
 			return c, err
 		}
@@ -41,17 +41,17 @@ func (c Config) complete(getenv func(string) string) (Config, error) {
 	return c, nil
 }
 
-func endpointIn(getenv func(string) string) (string, error) {
+func endpointFromEnv(getenv func(string) string) (string, error) {
 	const ofTraces, ofAll = "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_EXPORTER_OTLP_ENDPOINT"
 	if p := cmp.Or(getenv("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"), getenv("OTEL_EXPORTER_OTLP_PROTOCOL")); p == "grpc" {
-		return "", errors.New("the variables of OpenTelemetry name a collector for gRPC, and keyval sends traces over HTTP: name one for HTTP with -trace-endpoint")
+		return "", errors.New("OpenTelemetry's variables select a gRPC collector, but keyval sends traces over HTTP: give an HTTP collector with -trace-endpoint")
 	}
 	for _, name := range []string{ofTraces, ofAll} {
 		given := getenv(name)
 		if given == "" {
 			continue
 		}
-		if name == ofAll { // the path is that of all signals
+		if name == ofAll { // a base URL for all signals
 			given = strings.TrimRight(given, "/") + tracesPath
 		}
 		endpoint, err := ParseEndpoint(given)
@@ -63,16 +63,16 @@ func endpointIn(getenv func(string) string) (string, error) {
 	return local + tracesPath, nil
 }
 
-// ParseEndpoint reads the URL of a collector. Without a path it is completed.
+// ParseEndpoint parses the URL of a collector, and adds the default path if it has none.
 func ParseEndpoint(s string) (string, error) {
 	u, err := url.Parse(s)
 	switch {
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
 		return "", errors.New("not the URL of a collector that takes OTLP over HTTP, such as " + local)
 	case u.User != nil:
-		return "", errors.New("a URL is no place for a password: give the collector its header with OTEL_EXPORTER_OTLP_HEADERS")
+		return "", errors.New("the URL must not contain a password: set the collector's header with OTEL_EXPORTER_OTLP_HEADERS")
 	case u.RawQuery != "" || u.Fragment != "":
-		return "", errors.New("the URL of a collector ends with its path: leave out what follows")
+		return "", errors.New("the URL of a collector ends with its path: remove the query and fragment")
 	}
 	if u.Path == "" || u.Path == "/" {
 		u.Path = tracesPath
@@ -80,9 +80,9 @@ func ParseEndpoint(s string) (string, error) {
 	return u.String(), nil
 }
 
-func ratioIn(getenv func(string) string) (float64, error) {
+func ratioFromEnv(getenv func(string) string) (float64, error) {
 	const sampler, arg = "OTEL_TRACES_SAMPLER", "OTEL_TRACES_SAMPLER_ARG"
-	// A parent's decision counts in any case.
+	// The parent's sampling decision is always honored.
 	kind := strings.TrimPrefix(strings.ToLower(strings.TrimSpace(getenv(sampler))), "parentbased_")
 	given := strings.TrimSpace(getenv(arg))
 	switch {
@@ -102,11 +102,11 @@ func ratioIn(getenv func(string) string) (float64, error) {
 	return ratio, nil
 }
 
-// ParseRatio reads which part of requests is to be traced.
+// ParseRatio parses the fraction of requests to trace.
 func ParseRatio(s string) (float64, error) {
 	ratio, err := strconv.ParseFloat(s, 64)
-	if err != nil || !(ratio >= 0 && ratio <= 1) { // not a number is neither
-		return 0, errors.New("not a part of all from 0 to 1, such as 0.01")
+	if err != nil || !(ratio >= 0 && ratio <= 1) { // also rejects NaN
+		return 0, errors.New("not a fraction from 0 to 1, such as 0.01")
 	}
 	return ratio, nil
 }

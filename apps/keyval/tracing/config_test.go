@@ -17,7 +17,7 @@ func TestParseEndpoint(t *testing.T) {
 		{given: "http://:4318", err: "not the URL"},
 		{given: "grpc://localhost:4317", err: "not the URL"},
 		{given: "http://me:secret@localhost:4318", err: "OTEL_EXPORTER_OTLP_HEADERS"},
-		{given: "http://localhost:4318?key=secret", err: "leave out what follows"},
+		{given: "http://localhost:4318?key=secret", err: "remove the query and fragment"},
 	} {
 		got, err := ParseEndpoint(c.given)
 		if got != c.want || (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {

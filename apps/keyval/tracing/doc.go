@@ -1,11 +1,10 @@
-// Package tracing sends traces of requests to a collector of OpenTelemetry: what a node did
-// for one request, and for how long, as spans that hang together across nodes.
+// Package tracing sends request traces to an OpenTelemetry collector. Spans show what a node did
+// for a request and how long it took, and are linked across nodes.
 //
-// Core tells what happens with functions that are nil where nobody wants to know
-// ([httpapi.Trace], and two in [node.Config]). This package has the SDK of OpenTelemetry, and
-// nothing else of keyval has. It sets nothing global, so that several nodes can live in one
-// process.
+// Core reports events through hooks that are nil when tracing is off ([httpapi.Trace], and two in
+// [node.Config]). This is the only package of keyval that imports the OpenTelemetry SDK. It sets no
+// globals, so that several nodes can run in one process.
 //
-// Nobody waits for a collector. What it does not take in time is dropped. Spans have no
-// values, no names of keys and no addresses of clients.
+// Requests never wait for the collector; spans that it does not accept in time are dropped. Spans
+// contain no values, key names or client addresses.
 package tracing

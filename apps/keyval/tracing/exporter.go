@@ -24,13 +24,13 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// exporter says once that the collector does not take spans, and once that it does again.
-// The SDK would say so each time, to a logger of the whole process.
+// exporter logs once when the collector stops accepting spans, and once when it recovers. The SDK
+// would log every failure, to a process-wide logger.
 type exporter struct {
 	sdk.SpanExporter
 	log     *slog.Logger
-	stopped context.Context // in which nothing is sent any more
-	lost    atomic.Int64    // spans, since the collector took some
+	stopped context.Context // done once nothing more should be sent
+	lost    atomic.Int64    // spans dropped since the last successful export
 }
 
 // ExportSpans implements [sdk.SpanExporter]. It is called by one goroutine at a time.
@@ -42,19 +42,18 @@ func (e *exporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) er
 	switch {
 	case err == nil:
 		if lost := e.lost.Swap(0); lost > 0 {
-			e.log.Info("the collector takes traces again", "lost_spans", lost)
+			e.log.Info("the collector accepts traces again", "lost_spans", lost)
 		}
 	case e.stopped.Err() != nil: // the node does not wait for it
 	case e.lost.Add(int64(len(spans))) == int64(len(spans)):
-		e.log.Warn("the collector does not take traces: they are dropped until it does", "error", err)
+		e.log.Warn("the collector does not accept traces: dropping them until it does", "error", err)
 	}
 	return nil
 }
 
-// collector sends spans with OTLP over HTTP, for the exporter of OpenTelemetry's package
-// otlptrace. Its package otlptracehttp would do so, too. But that needs grpc-gateway, whose
-// requirements contradict those of pebble: programs that have keyval as a library could not
-// be built until they knew how to settle that.
+// collector is an otlptrace client that sends spans with OTLP over HTTP. OpenTelemetry's
+// otlptracehttp does the same, but depends on grpc-gateway, whose requirements conflict with
+// pebble's: programs that use keyval as a library would not build until they resolved that.
 type collector struct {
 	url    string
 	header http.Header
@@ -64,41 +63,42 @@ type collector struct {
 
 const (
 	sendTimeout = 10 * time.Second
-	// longestComplaint is how much of an answer is read, in bytes.
-	longestComplaint = 64 << 10
+	// maxResponseBytes limits how much of a response is read.
+	maxResponseBytes = 64 << 10
 )
 
-// newCollector returns the collector at a URL. How to talk to it the standard variables say.
+// newCollector returns a client for the collector at endpoint, configured by the standard
+// environment variables.
 func newCollector(endpoint string, getenv func(string) string) (*collector, error) {
 	lookup := func(name string) string {
 		return cmp.Or(getenv("OTEL_EXPORTER_OTLP_TRACES_"+name), getenv("OTEL_EXPORTER_OTLP_"+name))
 	}
 	c := &collector{url: endpoint, gzip: lookup("COMPRESSION") == "gzip", client: &http.Client{
 		Timeout: sendTimeout,
-		// A header with a password is for the collector alone.
+		// Headers may hold secrets that only the collector should see.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
 	var err error
-	if c.header, err = headerIn(lookup("HEADERS")); err != nil {
+	if c.header, err = parseHeaders(lookup("HEADERS")); err != nil {
 		return nil, err
 	}
 	if ms := lookup("TIMEOUT"); ms != "" {
 		n, err := strconv.ParseUint(ms, 10, 31)
 		if err != nil || n == 0 {
-			return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_TIMEOUT=%q is no number of milliseconds", ms)
+			return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_TIMEOUT=%q is not a number of milliseconds", ms)
 		}
 		c.client.Timeout = time.Duration(n) * time.Millisecond
 	}
 	transport := http.DefaultTransport.(*http.Transport).Clone()
-	if transport.TLSClientConfig, err = tlsIn(lookup); err != nil {
+	if transport.TLSClientConfig, err = tlsFromEnv(lookup); err != nil {
 		return nil, err
 	}
 	c.client.Transport = transport
 	return c, nil
 }
 
-// headerIn reads a list such as api-key=a,tenant=b%20c. An error does not tell the values.
-func headerIn(list string) (http.Header, error) {
+// parseHeaders parses a list such as api-key=a,tenant=b%20c. Errors do not include the values.
+func parseHeaders(list string) (http.Header, error) {
 	header := http.Header{}
 	for one := range strings.SplitSeq(list, ",") {
 		if strings.TrimSpace(one) == "" {
@@ -107,14 +107,14 @@ func headerIn(list string) (http.Header, error) {
 		name, value, ok := strings.Cut(one, "=")
 		value, err := url.PathUnescape(strings.TrimSpace(value))
 		if name = strings.TrimSpace(name); !ok || name == "" || err != nil {
-			return nil, errors.New("OTEL_EXPORTER_OTLP_HEADERS is no list such as api-key=secret,tenant=a")
+			return nil, errors.New("OTEL_EXPORTER_OTLP_HEADERS is not a list such as api-key=secret,tenant=a")
 		}
 		header.Set(name, value)
 	}
 	return header, nil
 }
 
-func tlsIn(lookup func(string) string) (*tls.Config, error) {
+func tlsFromEnv(lookup func(string) string) (*tls.Config, error) {
 	conf := &tls.Config{}
 	if file := lookup("CERTIFICATE"); file != "" {
 		authorities, err := os.ReadFile(file)
@@ -147,7 +147,7 @@ func (c *collector) Stop(context.Context) error {
 
 // UploadTraces implements otlptrace.Client.
 func (c *collector) UploadTraces(ctx context.Context, all []*spans.ResourceSpans) error {
-	body, err := proto.Marshal(&spans.TracesData{ResourceSpans: all}) // the same as a request for them
+	body, err := proto.Marshal(&spans.TracesData{ResourceSpans: all}) // same wire format as an export request
 	if err != nil {
 		return err
 	}
@@ -167,13 +167,13 @@ func (c *collector) UploadTraces(ctx context.Context, all []*spans.ResourceSpans
 	if c.gzip {
 		r.Header.Set("Content-Encoding", "gzip")
 	}
-	r.Header["Idempotency-Key"] = nil // net/http may send it again, and sends no such header
+	r.Header["Idempotency-Key"] = nil // lets net/http retry, without sending the header
 	resp, err := c.client.Do(r)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was only read
-	answer, _ := io.ReadAll(io.LimitReader(resp.Body, longestComplaint))
+	answer, _ := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	if resp.StatusCode/100 != 2 {
 		return fmt.Errorf("%s answered %s %.200q", c.url, resp.Status, answer)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/forkbikash/keyval/core/httpapi"
 )
 
-// A collector that takes nothing is told of once, and once more when it is back.
+// A failing collector is logged once, and once more when it recovers.
 func TestCollectorIsAway(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_HEADERS", "api-key=the%20secret")
 	t.Setenv("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip")
@@ -53,7 +53,7 @@ func TestCollectorIsAway(t *testing.T) {
 	status.Store(http.StatusOK)
 	send()
 	send()
-	if n := strings.Count(log.String(), "takes traces again"); n != 1 || !strings.Contains(log.String(), "lost_spans=2") {
+	if n := strings.Count(log.String(), "accepts traces again"); n != 1 || !strings.Contains(log.String(), "lost_spans=2") {
 		t.Errorf("the log says that it is back %d times:\n%s", n, &log)
 	}
 	if err := tracer.Close(); err != nil {

@@ -11,9 +11,9 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// Proposal adds to a trace what its write waited for. The stages are those of the metric
-// keyval_commit_seconds: but for the first, they are those of the log entry, which the write
-// may share with others. So each trace has them, and says of how many writes they are.
+// Proposal adds the stages of a write to its trace. They match the metric keyval_commit_seconds.
+// All but the first belong to the log entry, which several writes may share, so each trace gets a
+// copy along with the number of writes.
 func (t *Tracer) Proposal(ctx context.Context, p node.Proposal) {
 	if !trace.SpanFromContext(ctx).IsRecording() {
 		return
@@ -52,26 +52,26 @@ func (t *Tracer) Proposal(ctx context.Context, p node.Proposal) {
 }
 
 const (
-	// remembered is how many times each disk is remembered. A write is followed as soon as it
-	// is applied, so those of the last moment are enough.
-	remembered = 64
-	// mostFollowed bounds the log entries that some disk does not have yet.
-	mostFollowed = 1024
-	// patience is after when a disk's answer tells nothing more of a write.
-	patience = time.Minute
+	// historySize is how many acknowledgments are kept per disk. A write is looked up as soon as it
+	// is applied, so recent ones are enough.
+	historySize = 64
+	// maxFollowed limits the entries that are waiting for some disk.
+	maxFollowed = 1024
+	// followTimeout is how long an entry waits for a disk.
+	followTimeout = time.Minute
 )
 
-// disks know when the log entries of writes that are traced reached the disk of each member.
-// The zero value is ready.
+// disks tracks when the log entries of traced writes reach each member's disk. The zero value is
+// ready to use.
 type disks struct {
 	mu        sync.Mutex
 	of        map[string]*disk
 	following []followed
 }
 
-// disk has up to which index a member had the log, and since when, in a ring.
+// disk is a ring buffer of the indexes that a member has stored, and when.
 type disk struct {
-	stored [remembered]struct {
+	stored [historySize]struct {
 		index uint64
 		at    time.Time
 	}
@@ -82,10 +82,10 @@ type followed struct {
 	index  uint64
 	member string
 	since  time.Time
-	tell   func(member string, at time.Time)
+	notify func(member string, at time.Time)
 }
 
-// Stored notes that the disk of a member has the log up to an index.
+// Stored records that a member has the log on disk up to index.
 func (t *Tracer) Stored(member string, index uint64) { t.disks.note(member, index, time.Now()) }
 
 func (d *disks) note(member string, index uint64, at time.Time) {
@@ -99,14 +99,14 @@ func (d *disks) note(member string, index uint64, at time.Time) {
 		m = new(disk)
 		d.of[member] = m
 	}
-	m.stored[m.next%remembered].index, m.stored[m.next%remembered].at = index, at
+	m.stored[m.next%historySize].index, m.stored[m.next%historySize].at = index, at
 	m.next++
 	left := d.following[:0]
 	for _, f := range d.following {
 		switch {
-		case at.Sub(f.since) > patience:
+		case at.Sub(f.since) > followTimeout:
 		case f.member == member && f.index <= index:
-			f.tell(member, at)
+			f.notify(member, at)
 		default:
 			left = append(left, f)
 		}
@@ -115,32 +115,32 @@ func (d *disks) note(member string, index uint64, at time.Time) {
 	d.following = left
 }
 
-// follow tells when each disk had an entry, at once or later. Of one that does not answer
-// within a minute it tells nothing.
-func (d *disks) follow(index uint64, tell func(member string, at time.Time)) {
+// follow calls notify, now or later, with the time at which each disk stored an entry. It skips a
+// disk that does not answer within a minute.
+func (d *disks) follow(index uint64, notify func(member string, at time.Time)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for member, m := range d.of {
 		switch at, known := m.since(index); {
 		case known && !at.IsZero():
-			tell(member, at)
-		case !known && len(d.following) < mostFollowed:
-			d.following = append(d.following, followed{index, member, time.Now(), tell})
+			notify(member, at)
+		case !known && len(d.following) < maxFollowed:
+			d.following = append(d.following, followed{index, member, time.Now(), notify})
 		}
 	}
 }
 
-// since is when the disk had an index. It is not known while the disk does not have it, and
-// zero if that was too long ago.
+// since returns when the disk stored index. known is false if it has not yet, and at is zero if
+// that was too long ago.
 func (m *disk) since(index uint64) (at time.Time, known bool) {
-	for i := m.next - 1; i >= max(0, m.next-remembered); i-- {
-		s := m.stored[i%remembered]
+	for i := m.next - 1; i >= max(0, m.next-historySize); i-- {
+		s := m.stored[i%historySize]
 		if s.index < index {
 			return at, known
 		}
 		at, known = s.at, true
 	}
-	if m.next > remembered {
+	if m.next > historySize {
 		return time.Time{}, known
 	}
 	return at, known

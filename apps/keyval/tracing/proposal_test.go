@@ -13,7 +13,7 @@ func TestDisks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		told := map[string]time.Duration{}
-		tell := func(member string, at time.Time) { told[member] = at.Sub(began) }
+		notify := func(member string, at time.Time) { told[member] = at.Sub(began) }
 		expect := func(want map[string]time.Duration) {
 			t.Helper()
 			if !maps.Equal(told, want) {
@@ -29,21 +29,21 @@ func TestDisks(t *testing.T) {
 				tracer.Stored("b", i+1)
 			}
 		}
-		tracer.disks.follow(99, tell)
+		tracer.disks.follow(99, notify)
 		expect(map[string]time.Duration{"a": 99 * time.Millisecond})
 		time.Sleep(time.Second)
 		tracer.Stored("b", 100) // both at once
 		expect(map[string]time.Duration{"b": 1100 * time.Millisecond})
 
-		// What was too long ago is not told wrongly.
-		tracer.disks.follow(1, tell)
+		// An entry that is too old gets no time, instead of a wrong one.
+		tracer.disks.follow(1, notify)
 		expect(nil)
 
-		// A member that is gone holds nothing up for ever.
-		tracer.disks.follow(101, tell)
+		// A member that is gone does not hold entries forever.
+		tracer.disks.follow(101, notify)
 		tracer.Stored("a", 101)
 		expect(map[string]time.Duration{"a": 1100 * time.Millisecond})
-		time.Sleep(patience + time.Second)
+		time.Sleep(followTimeout + time.Second)
 		tracer.Stored("a", 102)
 		if left := len(tracer.disks.following); left != 0 {
 			t.Errorf("%d are followed still", left)

@@ -18,7 +18,7 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// Requests is for the handler of requests.
+// Requests returns the tracing hooks for the HTTP handler.
 func (t *Tracer) Requests() *httpapi.Trace {
 	return &httpapi.Trace{Begin: t.begin, Choose: t.choose, PassOn: t.passOn, Wait: t.wait}
 }
@@ -27,39 +27,38 @@ const (
 	traceparent = "Traceparent"
 	tracestate  = "Tracestate"
 
-	// longestState is what everybody must pass on of a tracestate, in bytes. It waits in
-	// memory with each span.
-	longestState = 512
+	// maxTracestate is the tracestate size, in bytes, that every system must propagate. Each queued
+	// span holds a copy.
+	maxTracestate = 512
 )
 
-// untraced are routes whose requests last as long as their clients like, or that are asked
-// again and again by machines.
+// untraced lists the routes that are long-lived or polled by machines.
 var untraced = map[string]bool{
 	"/watch": true, "/stream": true, "/healthz": true, "/readyz": true, "/metrics": true,
 }
 
-// methods are those that some route has.
+// methods lists the HTTP methods that routes use.
 var methods = map[string]bool{
 	http.MethodGet: true, http.MethodHead: true, http.MethodPut: true, http.MethodPost: true,
 	http.MethodPatch: true, http.MethodDelete: true, http.MethodOptions: true,
 }
 
-// parentOf is the span that a request belongs to. What is no traceparent counts as none, as
-// W3C's Trace Context has it.
+// parentOf returns a request's parent span. An invalid traceparent is ignored, as W3C Trace Context
+// specifies.
 func parentOf(h http.Header) trace.SpanContext {
 	if h[traceparent] == nil {
 		return trace.SpanContext{}
 	}
 	given := http.Header{traceparent: h[traceparent]}
-	if state := strings.Join(h[tracestate], ","); state != "" && len(state) <= longestState {
+	if state := strings.Join(h[tracestate], ","); state != "" && len(state) <= maxTracestate {
 		given[tracestate] = []string{state}
 	}
 	ctx := propagation.TraceContext{}.Extract(context.Background(), propagation.HeaderCarrier(given))
 	return trace.SpanContextFromContext(ctx)
 }
 
-// isTraced says whether to trace a request with a parent. That decides, if there is one: a
-// node that passes on a request has decided, too.
+// isTraced reports whether to trace r. A valid parent decides. A forwarded request without one is
+// not traced, because the forwarding node has already decided against it.
 func (t *Tracer) isTraced(r *http.Request, parent trace.SpanContext) bool {
 	passedOn := r.Header[api.HeaderForwardedBy] != nil
 	wanted := parent.IsSampled()
@@ -69,12 +68,11 @@ func (t *Tracer) isTraced(r *http.Request, parent trace.SpanContext) bool {
 	return wanted && t.bounds.allow(r.Method, passedOn)
 }
 
-// choose says whether to trace an operation of a stream, of which most clients have many under
-// way.
+// choose reports whether to trace a stream operation. Most clients have many of those in flight.
 func (t *Tracer) choose(method, given string) bool {
 	if given != "" {
 		if parent := parentOf(http.Header{traceparent: {given}}); parent.IsValid() {
-			return parent.IsSampled() // begin bounds it
+			return parent.IsSampled() // begin applies the rate limit
 		}
 	}
 	return chance(t.ratio) && t.bounds.allow(method, false)
@@ -139,7 +137,7 @@ func (t *Tracer) wait(ctx context.Context, o node.ReadOptions) func(error) {
 	return func(err error) { end(span, err) }
 }
 
-// end ends a span. An error is told by its kind: its text may have more than is to be told.
+// end ends a span. It records only the kind of an error, since the text may reveal too much.
 func end(span trace.Span, err error, o ...trace.SpanEndOption) {
 	if err != nil {
 		span.SetStatus(codes.Error, "")
@@ -161,19 +159,19 @@ func kindOf(err error) string {
 }
 
 const (
-	// most is how many traces of reads begin in a second, and as many of writes, whoever
-	// asks for them.
-	most = 100
-	// mostPassedOn is the same for what other nodes pass on, which they have bounded.
-	mostPassedOn = 10 * most
+	// maxRate limits the traces started per second, for reads and for writes separately, even if
+	// clients ask for more.
+	maxRate = 100
+	// maxForwardedRate is the limit for forwarded requests, which other nodes have already limited.
+	maxForwardedRate = 10 * maxRate
 )
 
-// bounds keep clients from having a node send without limit. Reads are quick and many: they
-// have a bound of their own, so that writes are seen beside them.
+// bounds rate-limit tracing, so that clients cannot make a node send unlimited spans. Reads have
+// their own limit, so that they do not crowd out writes.
 type bounds struct{ reads, writes, passedOn *rate.Limiter }
 
 func newBounds() bounds {
-	return bounds{rate.NewLimiter(most, most), rate.NewLimiter(most, most), rate.NewLimiter(mostPassedOn, mostPassedOn)}
+	return bounds{rate.NewLimiter(maxRate, maxRate), rate.NewLimiter(maxRate, maxRate), rate.NewLimiter(maxForwardedRate, maxForwardedRate)}
 }
 
 func (b *bounds) allow(method string, passedOn bool) bool {
@@ -186,5 +184,5 @@ func (b *bounds) allow(method string, passedOn bool) bool {
 	return b.writes.Allow()
 }
 
-// chance is true for a part of all.
+// chance returns true with probability ratio.
 func chance(ratio float64) bool { return ratio > 0 && rand.Float64() < ratio }

@@ -15,7 +15,7 @@ const (
 	spanID  = "00f067aa0ba902b7"
 )
 
-// What is no traceparent counts as none: the request is served, and is a trace of its own.
+// An invalid traceparent is ignored: the request is served, and starts its own trace.
 func TestTraceparent(t *testing.T) {
 	for _, c := range []struct {
 		given   string
@@ -94,7 +94,7 @@ func TestWhatIsTraced(t *testing.T) {
 	}
 }
 
-// Clients cannot have a node send without limit, and reads leave room for writes.
+// Clients cannot make a node send unlimited spans, and reads do not crowd out writes.
 func TestTracesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tracer := &Tracer{bounds: newBounds()}
@@ -103,7 +103,7 @@ func TestTracesAreBounded(t *testing.T) {
 			r := &http.Request{Method: method, Header: http.Header{}}
 			r.Header.Set("traceparent", "00-"+traceID+"-"+spanID+"-01")
 			traced := 0
-			for range 5 * most {
+			for range 5 * maxRate {
 				if tracer.isTraced(r, parentOf(r.Header)) {
 					traced++
 				}
@@ -112,10 +112,10 @@ func TestTracesAreBounded(t *testing.T) {
 				t.Errorf("%d of %s were traced, want %d", traced, method, want)
 			}
 		}
-		expect(http.MethodGet, most)
-		expect(http.MethodPut, most)
+		expect(http.MethodGet, maxRate)
+		expect(http.MethodPut, maxRate)
 		expect(http.MethodGet, 0)
 		time.Sleep(time.Second)
-		expect(http.MethodGet, most)
+		expect(http.MethodGet, maxRate)
 	})
 }

@@ -13,7 +13,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// Source is the node that is traced.
+// Source identifies the traced node.
 type Source struct {
 	ID, Version, LogStore, Transport string
 }
@@ -29,7 +29,7 @@ type Tracer struct {
 	stop     context.CancelFunc
 }
 
-// New returns a tracer, and where its traces go. Close it when the node is closed.
+// New returns a tracer and the endpoint that it sends to. Close it after the node is closed.
 func New(c Config, s Source, log *slog.Logger) (t *Tracer, endpoint string, err error) {
 	if c, err = c.complete(os.Getenv); err != nil {
 		return nil, "", err
@@ -56,25 +56,25 @@ func New(c Config, s Source, log *slog.Logger) (t *Tracer, endpoint string, err 
 	t.exporter.stopped, t.stop = context.WithCancel(ctx)
 	var batches []sdk.BatchSpanProcessorOption
 	if os.Getenv("OTEL_BSP_SCHEDULE_DELAY") == "" {
-		batches = append(batches, sdk.WithBatchTimeout(time.Second)) // somebody may be waiting to see them
+		batches = append(batches, sdk.WithBatchTimeout(time.Second)) // a user may be waiting to see them
 	}
-	// What is traced is decided before a span begins.
+	// Sampling is decided before a span starts.
 	t.provider = sdk.NewTracerProvider(sdk.WithBatcher(t.exporter, batches...), sdk.WithResource(of), sdk.WithSampler(sdk.AlwaysSample()))
 	t.spans = t.provider.Tracer("github.com/forkbikash/keyval/apps/keyval/tracing")
 	return t, c.Endpoint, nil
 }
 
-// flushTimeout is how long a node that ends waits for its collector.
+// flushTimeout is how long a stopping node waits for its collector.
 const flushTimeout = time.Second
 
-// Close sends what there is, if the collector takes it soon.
+// Close flushes the remaining spans, if the collector accepts them in time.
 func (t *Tracer) Close() error {
-	if t.exporter.lost.Load() > 0 { // it took nothing last time
+	if t.exporter.lost.Load() > 0 { // the last export failed
 		t.stop()
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
 	defer cancel()
 	defer t.stop()
-	_ = t.provider.Shutdown(ctx) // the node ends without traces, too
+	_ = t.provider.Shutdown(ctx) // lost spans must not fail the shutdown
 	return nil
 }
