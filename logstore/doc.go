@@ -1,10 +1,11 @@
-// Package logstore is the contract of a log store for hashicorp/raft.
+// Package logstore defines the contract of a log store for hashicorp/raft.
 //
-// hashicorp/raft has interfaces for a log and for a vote, and says little about what it
-// relies on. [Store] says it, and [Opener] is how a program opens one. A store written
-// against this package works in any program built on hashicorp/raft; package
-// logstoretest holds it to the contract, and takes the power away from it.
+// hashicorp/raft has interfaces for the log and for stable storage, but documents little
+// of the behavior it relies on. [Store] spells that behavior out, and [Opener] is how a
+// program opens a store. A store written against this package works in any program built
+// on hashicorp/raft. Package logstoretest checks a store against the contract, including
+// under simulated power loss.
 //
-// The module needs hashicorp/raft and little else. keyval's own stores, and the wrappers
-// that mend the stores of others, are in the module github.com/forkbikash/keyval/storage.
+// The module depends on hashicorp/raft and little else. keyval's own stores, and the
+// wrappers that harden any store, are in the module github.com/forkbikash/keyval/storage.
 package logstore

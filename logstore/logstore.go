@@ -9,24 +9,24 @@ import (
 
 // Store is a Raft log store: the log, the vote, and a way to close both.
 //
-// What hashicorp/raft relies on, and every Store must keep:
+// Every Store must provide these guarantees, which hashicorp/raft relies on:
 //   - A StoreLogs, DeleteRange, Set or SetUint64 that returned nil is durable:
 //     it survives a crash of the process and a loss of power.
-//   - GetLog of an index that is not there returns exactly [raft.ErrLogNotFound].
-//     Get and GetUint64 of a key that is not there return an error whose text is
-//     exactly "not found". Neither is ever wrapped.
+//   - GetLog of an index that does not exist returns exactly [raft.ErrLogNotFound]. Get
+//     and GetUint64 of a key that does not exist return an error whose text is exactly
+//     "not found". Neither is ever wrapped.
 //   - An empty store has FirstIndex and LastIndex 0, with no error.
 //   - DeleteRange is inclusive at both ends.
-//   - A *raft.Log passed to StoreLogs is shared with Raft: it is never changed,
-//     nor are its slices kept.
-//   - Methods may be called from several goroutines. One of them writes the end of
-//     the log; another may cut the beginning meanwhile, as Raft's snapshots do.
+//   - A *raft.Log passed to StoreLogs is shared with Raft: the store must not modify it
+//     or retain its slices.
+//   - Methods may be called concurrently. One goroutine writes the tail of the log while
+//     another may truncate its head, as Raft does after a snapshot.
 //   - Close releases the directory and is safe to call twice; every other method
 //     returns an error after it.
 //
 // A Store may also implement the optional interfaces of hashicorp/raft, such as
-// [raft.MonotonicLogStore]. A wrapper forwards those of what it wraps. The package
-// logstoretest checks all of it.
+// [raft.MonotonicLogStore]. A wrapper forwards those of the store it wraps. Package
+// logstoretest checks all of this.
 type Store interface {
 	raft.LogStore
 	raft.StableStore
@@ -35,21 +35,21 @@ type Store interface {
 
 // Options are the settings that every log store takes. The zero value works.
 type Options struct {
-	// Arg is what follows the colon in -log-store=name:arg. Its form belongs to
-	// the store; one that it does not understand is an [ArgError], before anything
-	// in the directory is looked at.
+	// Arg is the text after the colon in -log-store=name:arg. The store defines its
+	// syntax, and must reject an invalid value with an [ArgError] before it touches the
+	// directory.
 	Arg string
 
 	// ReadOnly opens an existing store for reading: nothing in the directory
 	// changes, and every write returns an error.
 	ReadOnly bool
 
-	// Logger receives what the store has to say. Nil discards it.
+	// Logger receives the store's log messages. Nil discards them.
 	Logger *slog.Logger
 }
 
-// An ArgError says what is wrong with Options.Arg, and what would be understood.
-// It is how a program knows a mistake of the user from one of the disk.
+// An ArgError describes what is wrong with Options.Arg and which values are accepted. It
+// lets a program tell a user error from a disk error.
 type ArgError struct{ Reason string }
 
 func (e *ArgError) Error() string { return e.Reason }

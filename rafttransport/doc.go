@@ -1,7 +1,7 @@
-// Package rafttransport is the contract between a program that is built on
-// hashicorp/raft and the wire that its nodes talk over.
+// Package rafttransport defines the contract between a program built on hashicorp/raft
+// and the transport that connects its nodes.
 //
-// Its module needs hashicorp/raft and little else. Package transporttest holds a
-// transport to the contract, and memtransport is one within a process, whose network
-// tests can damage.
+// The module depends on hashicorp/raft and little else. Package transporttest checks a
+// transport against the contract, and package memtransport is an in-process transport
+// with fault injection.
 package rafttransport

@@ -8,7 +8,8 @@ import (
 
 const module = "github.com/forkbikash/keyval/rafttransport"
 
-// Who imports the contract or the kit meets hashicorp/raft, what that needs, and these.
+// Importing the contract or the kit pulls in only hashicorp/raft, its dependencies, and
+// these.
 func TestImports(t *testing.T) {
 	allowed := []string{module, "github.com/hashicorp/", "github.com/google/go-cmp"}
 	of := func(path string) []string {

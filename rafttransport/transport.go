@@ -12,32 +12,32 @@ import (
 
 // Transport carries Raft RPCs between nodes.
 //
-// What hashicorp/raft relies on, and every Transport must keep:
-//   - A request reaches the node that it names by id, or none: two addresses may
-//     lead to one node, and one address to another node than it used to.
-//   - Heartbeats reach the handler of SetHeartbeatHandler without waiting behind
-//     other requests: an AppendEntries with a term and a leader but no previous
-//     entry, no entries and no commit index.
-//   - A request to a peer that does not answer ends with an error within a minute; a
-//     snapshot may take longer, by its size.
-//   - A pipeline delivers in order, lets the sender wait when too many requests are
-//     without an answer, but never because nobody takes the answers. A transport
-//     that has none returns exactly [raft.ErrPipelineReplicationNotSupported].
+// Every Transport must provide these guarantees, which hashicorp/raft relies on:
+//   - A request reaches the node that it names by id, or no node at all. Two addresses
+//     may lead to the same node, and an address may be taken over by another node.
+//   - Heartbeats reach the handler given to SetHeartbeatHandler without queuing behind
+//     other requests. A heartbeat is an AppendEntries with a term and a leader but no
+//     previous entry, no entries and no commit index.
+//   - A request to an unresponsive peer fails within a minute. A snapshot may take
+//     longer, in proportion to its size.
+//   - A pipeline delivers in order. It blocks the sender when too many requests are in
+//     flight, but never because responses are not being read. A transport without
+//     pipelines returns exactly [raft.ErrPipelineReplicationNotSupported].
 //   - InstallSnapshot consumes no more of the reader than the request's size, and
 //     does not touch it after it has returned.
-//   - A request shares no memory with the one that arrives, nor does an answer.
-//   - Responding to a request never waits, even if who asked is gone.
+//   - Requests and responses share no memory between sender and receiver.
+//   - Responding to a request never blocks, even if the caller is gone.
 //   - Close unblocks every call, releases the address and is safe to call twice.
-//   - RequestPreVote of [raft.WithPreVote] is there: without it hashicorp/raft
+//   - RequestPreVote of [raft.WithPreVote] is implemented: without it hashicorp/raft
 //     silently runs elections without pre-vote.
 //
-// Package transporttest holds a transport to this.
+// Package transporttest checks all of this.
 type Transport interface {
 	raft.Transport
 	io.Closer
 }
 
-// Config is what a transport is opened with. ID, Bind and ClusterID are set by
+// Config holds the settings for opening a transport. ID, Bind and ClusterID are set by
 // keyval; the rest may be zero.
 type Config struct {
 	// ID is this node's Raft server id.
@@ -46,82 +46,83 @@ type Config struct {
 	// Bind is the address to listen on, in the transport's own form.
 	Bind string
 
-	// Advertise is the address that peers are told. Empty means Bind. The
-	// transport says which addresses others can reach: one that it knows they
-	// cannot, such as a wildcard, is an error.
+	// Advertise is the address that peers dial. Empty means Bind. The transport rejects
+	// an address that it knows peers cannot reach, such as a wildcard.
 	Advertise string
 
-	// ClusterID is the cluster that this node belongs to. A peer that names
-	// another is refused when it connects, and both sides log it in one line that
-	// names the other's cluster. Empty checks nothing.
+	// ClusterID identifies this node's cluster. A peer from another cluster is refused
+	// when it connects, and each side logs one line that names the other's cluster. Empty
+	// disables the check.
 	ClusterID string
 
-	// HTTPAddr is where other nodes reach this one over HTTP. A [Locator] tells it to those that
-	// ask. Empty tells them nothing.
+	// HTTPAddr is the address at which other nodes reach this one over HTTP. A [Locator]
+	// reports it to peers that ask. If it is empty, no address is reported.
 	HTTPAddr string
 
-	// TLS secures the connections, both ways: it is for tls.Server and tls.Client
-	// alike. Nil means plain text. A transport that cannot encrypt refuses a Config
-	// that has it, so that nobody believes to be encrypted who is not.
+	// TLS secures connections in both directions: it is used for both tls.Server and
+	// tls.Client. Nil means plain text. A transport that cannot encrypt must reject a
+	// Config that sets TLS, so that traffic is never unencrypted by surprise.
 	//
-	// Certificates and authorities may be renewed while it is in use. Where
-	// GetConfigForClient is set, what it returns are the settings of the moment, with
-	// RootCAs for dialing too; a transport that dials with TLS itself goes on with
-	// the authorities of the start.
+	// Certificates and CAs may be rotated while the transport is in use. If
+	// GetConfigForClient is set, it returns the current settings, including the RootCAs
+	// for dialing; a transport that dials with TLS directly keeps using the CAs it
+	// started with.
 	TLS *tls.Config
 
-	// Peers says when the certificate of a peer is no longer accepted. TLS checks a certificate
-	// only during the handshake, so a transport asks Peers several times a second for each open
-	// connection, and stops using those that it refuses. Nil checks nothing.
+	// Peers decides when a peer's certificate is no longer accepted. TLS verifies a
+	// certificate only during the handshake, so a transport calls Peers several times a
+	// second for each open connection and stops using those that it rejects. Nil disables
+	// the check.
 	Peers PeerChecker
 
-	// Arg is what follows the colon in -transport=name:arg.
+	// Arg is the text after the colon in -transport=name:arg.
 	Arg string
 
-	// Logger receives what the transport has to say. Nil discards it.
+	// Logger receives the transport's log messages. Nil discards them.
 	Logger *slog.Logger
 }
 
 // A PeerChecker checks the certificates of open connections. It is safe for concurrent use.
 type PeerChecker interface {
-	// CheckPeer returns an error if the peer that showed leaf must be disconnected.
+	// CheckPeer returns an error if the peer that presented leaf must be disconnected.
 	CheckPeer(leaf *x509.Certificate) error
 }
 
-// Opener opens a transport and starts to listen.
+// Opener opens a transport and starts listening.
 type Opener func(c Config) (Transport, error)
 
-// Encryption is how a transport encrypts that is [Switchable]. The zero value is plain
-// text; with TLS alone it is what Config.TLS asks for.
+// Encryption configures how a [Switchable] transport encrypts. The zero value is plain
+// text; setting only TLS is equivalent to Config.TLS.
 type Encryption struct {
-	// TLS is as in [Config]. Nil means plain text, both ways.
+	// TLS is as in [Config]. Nil means plain text in both directions.
 	TLS *tls.Config
 
-	// AcceptPlain lets in peers that speak plain text, beside those that encrypt.
+	// AcceptPlain accepts plain-text connections in addition to encrypted ones.
 	AcceptPlain bool
 
-	// DialPlain calls peers in plain text, while they may call with TLS.
+	// DialPlain dials peers in plain text while still accepting TLS.
 	DialPlain bool
 }
 
-// Switchable is a [Transport] whose encryption can change while it is in use. Not every
-// transport is: ask for it by type assertion.
+// Switchable is a [Transport] whose encryption can change while it is in use. It is
+// optional: detect it with a type assertion.
 type Switchable interface {
 	Transport
 
-	// SetEncryption has all connections from now on made as e says. Those that this
-	// node made otherwise are replaced once what is under way on them is answered, so
-	// that no request fails. Those that peers made otherwise are closed before it
-	// returns: have the peers switch first.
+	// SetEncryption applies e to all new connections. Outgoing connections that do not
+	// match e are replaced once their in-flight requests complete, so no request fails.
+	// Incoming connections that do not match are closed before it returns, so switch the
+	// peers first.
 	SetEncryption(e Encryption) error
 }
 
-// Locator is a [Transport] over which nodes find each other that know no more than each other's
-// Raft addresses. Not every transport is: ask for it by type assertion.
+// Locator is a [Transport] that lets nodes discover each other from their Raft addresses
+// alone. It is optional: detect it with a type assertion.
 type Locator interface {
 	Transport
 
-	// Locate returns the [Config.HTTPAddr] of the node at target. Neither has to belong to a
-	// cluster, and it is no request of Raft's: nobody has to take those from Consumer.
+	// Locate returns the [Config.HTTPAddr] of the node at target. Neither node has to
+	// belong to a cluster. It is not a Raft RPC, so it works even if Consumer is not
+	// being read.
 	Locate(ctx context.Context, target raft.ServerAddress) (httpAddr string, err error)
 }

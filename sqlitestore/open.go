@@ -23,16 +23,17 @@ import (
 
 const (
 	fileName  = "log.db"
-	draftName = "new.db" // one that is being made
+	draftName = "new.db" // a database under construction
 
-	// busyTimeout is how long a write waits for another program that has the database.
+	// busyTimeout is how long a write waits for another program that has locked the
+	// database.
 	busyTimeout = 5 * time.Second
 
 	// formatVersion is the user_version of the database.
 	formatVersion = 1
 )
 
-// schema is what a new database gets. Free pages are given back only when asked for.
+// schema is the schema of a new database. Free pages are released only on request.
 const schema = `
 CREATE TABLE log (
 	"index"     INTEGER PRIMARY KEY,
@@ -71,7 +72,7 @@ func Open(dir string, o logstore.Options) (logstore.Store, error) {
 }
 
 func (s *Store) openForWriting(dir string, checkpoint int64) error {
-	// Other platforms have only the settings that SQLite begins with.
+	// Where these are unsupported, SQLite keeps its defaults.
 	_, _ = sqlite.OFDLocking(true)
 	_, _ = sqlite.Fdatasync(true)
 	path := filepath.Join(dir, fileName)
@@ -82,7 +83,7 @@ func (s *Store) openForWriting(dir string, checkpoint int64) error {
 	} else if err != nil {
 		return err
 	}
-	// What a process that was killed had not synced is read from memory otherwise.
+	// Otherwise we could read data that a killed process left only in the page cache.
 	if err := syncFiles(dir, path, path+"-wal"); err != nil {
 		return err
 	}
@@ -92,12 +93,12 @@ func (s *Store) openForWriting(dir string, checkpoint int64) error {
 		return err
 	}
 	if mode != "wal" {
-		return fmt.Errorf("this file system cannot have a write-ahead log: journal_mode is %s", mode)
+		return fmt.Errorf("this file system does not support a write-ahead log: journal_mode is %s", mode)
 	}
 	return nil
 }
 
-// connect returns a database with one connection, which lives as long as it does.
+// connect returns a database with a single, permanent connection.
 func connect(path string, checkpoint int64) *sql.DB {
 	const pageSize = 4096
 	return open(path, url.Values{
@@ -122,13 +123,14 @@ func open(path string, settings url.Values) *sql.DB {
 	name := (&url.URL{Path: path}).EscapedPath()
 	db, err := sql.Open("sqlite", "file:"+name+"?"+settings.Encode())
 	if err != nil {
-		panic(err) // the driver is not there: this package imports it
+		panic(err) // the driver is missing, although this package imports it
 	}
 	db.SetMaxOpenConns(1)
 	return db
 }
 
-// create makes an empty database beside its final name: cut short, there is none.
+// create builds an empty database under a temporary name and renames it, so that a crash
+// leaves no partial database.
 func create(dir string) error {
 	draft := filepath.Join(dir, draftName)
 	for _, suffix := range []string{"", "-wal", "-shm", "-journal"} {
@@ -136,14 +138,15 @@ func create(dir string) error {
 			return err
 		}
 	}
-	// SQLite would let everybody read it. Its other files get the permissions of this one.
+	// SQLite would make the file world-readable. Its other files inherit these
+	// permissions.
 	if err := os.WriteFile(draft, nil, 0o600); err != nil {
 		return err
 	}
 	db := connect(draft, 0)
 	_, err := db.Exec(schema)
 	if err == nil {
-		// Close would do it too, and leave the write-ahead log behind where that fails.
+		// Close also checkpoints, but leaves the write-ahead log behind if that fails.
 		_, err = db.Exec("PRAGMA wal_checkpoint(TRUNCATE)")
 	}
 	if err := errors.Join(err, db.Close()); err != nil {
@@ -158,18 +161,18 @@ func create(dir string) error {
 	return syncFiles(dir)
 }
 
-// load reads what the store keeps in memory.
+// load checks the format version and caches the bounds of the log.
 func (s *Store) load() error {
 	var version int
 	if err := s.db.QueryRow("PRAGMA user_version").Scan(&version); err != nil {
 		return err
 	}
 	if version != formatVersion {
-		return fmt.Errorf("%s is no log of this store, or of a later version: its user_version is %d, want %d", fileName, version, formatVersion)
+		return fmt.Errorf("%s is not a log of this store, or is from a later version: its user_version is %d, want %d", fileName, version, formatVersion)
 	}
 	var first, last sql.NullInt64
 	err := s.db.QueryRow(`SELECT (SELECT min("index") FROM log), (SELECT max("index") FROM log)`).Scan(&first, &last)
-	s.first, s.last = uint64(first.Int64), uint64(last.Int64) //nolint:gosec // StoreLogs takes no others
+	s.first, s.last = uint64(first.Int64), uint64(last.Int64) //nolint:gosec // StoreLogs accepts only positive indexes
 	return err
 }
 
@@ -178,25 +181,25 @@ const (
 	maxCheckpoint     = 1024
 )
 
-// parseArg returns how many bytes the write-ahead log may get.
+// parseArg returns the checkpoint threshold in bytes.
 func parseArg(arg string) (int64, error) {
 	if arg == "" {
 		return defaultCheckpoint << 20, nil
 	}
-	why := "is not known"
+	why := "is unknown"
 	if size, ok := strings.CutPrefix(arg, "checkpoint="); ok {
 		digits, hasUnit := strings.CutSuffix(size, "MiB")
 		n, err := strconv.ParseUint(digits, 10, 64)
 		if hasUnit && err == nil && n >= 1 && n <= maxCheckpoint {
 			return int64(n) << 20, nil
 		}
-		why = "is out of range, or no whole number of MiB"
+		why = "is out of range or not a whole number of MiB"
 	}
 	return 0, &logstore.ArgError{Reason: fmt.Sprintf("sqlite setting %q %s; it takes checkpoint=SIZE (1MiB to %dMiB)", arg, why, maxCheckpoint)}
 }
 
-// openForReading has SQLite read the database together with its write-ahead log, through a
-// file system that cannot write.
+// openForReading opens the database and its write-ahead log through a read-only file
+// system.
 func (s *Store) openForReading(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, fileName)); err != nil {
 		return err
@@ -207,13 +210,13 @@ func (s *Store) openForReading(dir string) error {
 	}
 	lock := s.release
 	s.release = func() error { return errors.Join(files.Close(), lock()) }
-	// Without a writer beside it, the index of the write-ahead log can be in memory.
+	// With no concurrent writer, the write-ahead log's index can stay in memory.
 	s.db = open(fileName, url.Values{"vfs": {name}, "mode": {"ro"}, "_pragma": {"locking_mode(EXCLUSIVE)", "cell_size_check(1)"}})
 	return nil
 }
 
-// readOnlyFS is a directory in which each database has a write-ahead log: SQLite makes one
-// where there is none.
+// readOnlyFS is a directory in which the write-ahead log always appears to exist, because
+// SQLite would otherwise create it.
 type readOnlyFS string
 
 func (dir readOnlyFS) Open(name string) (fs.File, error) {
@@ -242,12 +245,13 @@ func (emptyFile) ModTime() time.Time { return time.Time{} }
 func (emptyFile) IsDir() bool        { return false }
 func (emptyFile) Sys() any           { return nil }
 
-// lockName is the file that carries the lock. It is never removed: a removed lock file is
-// one that two can hold.
+// lockName is the lock file. It is never removed, because two processes could then each
+// hold a lock on a different file.
 const lockName = "store.lock"
 
-// acquire takes dir for one writer or for readers, and never waits. SQLite's own locks let
-// other programs read beside a writer. The lock goes with the process.
+// acquire locks dir for one writer or several readers, without blocking. SQLite's own
+// locks still let other programs read alongside a writer. The lock is released when the
+// process exits.
 func acquire(dir string, readOnly bool) (*flock.Flock, error) {
 	info, err := os.Stat(dir)
 	if err != nil {
@@ -267,7 +271,7 @@ func acquire(dir string, readOnly bool) (*flock.Flock, error) {
 	}
 	ok, err := try()
 	if readOnly && errors.Is(err, fs.ErrNotExist) {
-		return lock, nil // nobody writes, or there is no store
+		return lock, nil // there is no writer, or no store
 	}
 	if err == nil && !ok {
 		err = fmt.Errorf("log store in %s is already open, here or in another process", dir)
@@ -278,7 +282,7 @@ func acquire(dir string, readOnly bool) (*flock.Flock, error) {
 	return lock, nil
 }
 
-// syncFiles makes those files that are there durable, then the names in dir.
+// syncFiles syncs the paths that exist, and then dir.
 func syncFiles(dir string, paths ...string) error {
 	for _, path := range paths {
 		f, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -293,7 +297,7 @@ func syncFiles(dir string, paths ...string) error {
 		}
 	}
 	if runtime.GOOS == "windows" {
-		return nil // a directory cannot be synced there
+		return nil // Windows cannot sync a directory
 	}
 	d, err := os.Open(dir)
 	if err != nil {

@@ -26,34 +26,34 @@ var (
 
 var (
 	errClosed   = errors.New("log store is closed")
-	errReadOnly = errors.New("log store is open for reading only")
+	errReadOnly = errors.New("log store is read-only")
 
-	// errNotFound has the text that Raft compares with.
+	// errNotFound has the exact text that Raft checks for.
 	errNotFound = errors.New("not found")
 )
 
 // Store is a log store in an SQLite database. Its log is contiguous.
 type Store struct {
 	readOnly bool
-	release  func() error // gives the directory back
+	release  func() error // releases the directory
 
 	mu          sync.Mutex
 	db          *sql.DB // nil once closed
-	first, last uint64  // of the log; 0 when it is empty
-	failed      error   // the first write that failed: what of it is on disk, nobody knows
+	first, last uint64  // bounds of the log; 0 if it is empty
+	failed      error   // the first write error; the state of the disk is unknown after it
 }
 
 // IsMonotonic tells Raft that the log must not have gaps.
 func (s *Store) IsMonotonic() bool { return true }
 
-// FirstIndex returns the lowest index, 0 if there is none.
+// FirstIndex returns the lowest index, or 0 if the log is empty.
 func (s *Store) FirstIndex() (uint64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.first, s.readable()
 }
 
-// LastIndex returns the highest index, 0 if there is none.
+// LastIndex returns the highest index, or 0 if the log is empty.
 func (s *Store) LastIndex() (uint64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,8 +82,8 @@ func (s *Store) GetLog(index uint64, log *raft.Log) error {
 // StoreLog stores one entry.
 func (s *Store) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs appends entries in one transaction. The first follows the last one there,
-// unless the log is empty.
+// StoreLogs appends entries in one transaction. The first must follow the last stored
+// entry, unless the log is empty.
 func (s *Store) StoreLogs(logs []*raft.Log) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,10 +93,10 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	last := s.last
 	for _, l := range logs {
 		if last != 0 && l.Index != last+1 {
-			return fmt.Errorf("log entry %d is behind %d: this log has no gaps", l.Index, last)
+			return fmt.Errorf("log entry %d cannot follow %d: this log does not allow gaps", l.Index, last)
 		}
 		if l.Index == 0 || l.Index > math.MaxInt64 {
-			return fmt.Errorf("log entry %d: SQLite has indexes from 1 to %d", l.Index, int64(math.MaxInt64))
+			return fmt.Errorf("log entry %d: SQLite supports indexes from 1 to %d", l.Index, int64(math.MaxInt64))
 		}
 		last = l.Index
 	}
@@ -122,8 +122,8 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
-// DeleteRange removes the entries from low to high, both included. They must be the
-// beginning or the end of the log.
+// DeleteRange removes the entries from low to high, inclusive. The range must be a prefix
+// or a suffix of the log.
 func (s *Store) DeleteRange(low, high uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,7 +134,7 @@ func (s *Store) DeleteRange(low, high uint64) error {
 		return nil
 	}
 	if low > s.first && high < s.last {
-		return fmt.Errorf("delete log entries %d to %d: that leaves a gap between %d and %d", low, high, s.first, s.last)
+		return fmt.Errorf("delete log entries %d to %d: that would leave a gap between %d and %d", low, high, s.first, s.last)
 	}
 	low, high = max(low, s.first), min(high, s.last)
 	err := s.write(func(tx *sql.Tx) error {
@@ -177,7 +177,7 @@ func (s *Store) set(key []byte, value any) error {
 	})
 }
 
-// Get returns a value. One that is empty is there: it is not nil.
+// Get returns the value of key. An empty value is returned as a non-nil slice.
 func (s *Store) Get(key []byte) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -206,12 +206,12 @@ func (s *Store) GetUint64(key []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(value) != 8 {
-		return 0, fmt.Errorf("value of %q is %d bytes long, a number has 8", key, len(value))
+		return 0, fmt.Errorf("value of %q is %d bytes long, want 8 for a number", key, len(value))
 	}
 	return binary.BigEndian.Uint64(value), nil
 }
 
-// Close closes the database and gives the directory back.
+// Close closes the database and releases the directory.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -247,7 +247,7 @@ func (s *Store) writable() error {
 	return s.failed
 }
 
-// write commits what change does, all or nothing.
+// write runs change in a transaction.
 func (s *Store) write(change func(*sql.Tx) error) error {
 	tx, err := s.db.Begin()
 	if err != nil {
@@ -267,19 +267,19 @@ func (s *Store) fail(err error) error {
 	return nil
 }
 
-// shrinkLeast is how many free pages, of 4 KiB each, are worth the work.
-const shrinkLeast = 1024
+// minFreePages is the minimum number of free 4 KiB pages worth releasing.
+const minFreePages = 1024
 
-// shrink gives free pages back to the file system when they are more than those in use.
+// shrink returns free pages to the file system once they outnumber the pages in use.
 func (s *Store) shrink() error {
 	var free, all int
 	if err := s.db.QueryRow("SELECT * FROM pragma_freelist_count, pragma_page_count").Scan(&free, &all); err != nil {
 		return err
 	}
-	if free < shrinkLeast || free < all/2 {
+	if free < minFreePages || free < all/2 {
 		return nil
 	}
-	pages, err := s.db.Query("PRAGMA incremental_vacuum") // each row is a page that was given back
+	pages, err := s.db.Query("PRAGMA incremental_vacuum") // each row is one released page
 	if err != nil {
 		return err
 	}
@@ -288,11 +288,12 @@ func (s *Store) shrink() error {
 	if err := errors.Join(pages.Err(), pages.Close()); err != nil {
 		return err
 	}
-	_, err = s.db.Exec("PRAGMA wal_checkpoint(PASSIVE)") // it does not wait for who reads
+	_, err = s.db.Exec("PRAGMA wal_checkpoint(PASSIVE)") // does not wait for readers
 	return err
 }
 
-// types are the names of raft.LogType in the database, in its order. Others are numbers.
+// types are the database's names for the raft.LogType values, in order. Other types are
+// stored as numbers.
 var types = []string{"command", "noop", "add peer", "remove peer", "barrier", "configuration"}
 
 // fieldsOf returns the columns of an entry, in the order of the table.
@@ -308,7 +309,7 @@ func fieldsOf(l *raft.Log) []any {
 	return []any{int64(l.Index), int64(l.Term), kind, l.Data, l.Extensions, at} //nolint:gosec // read back as it was
 }
 
-// scanEntry reads the columns behind the index.
+// scanEntry reads the columns after the index.
 func scanEntry(index uint64, row *sql.Row) (raft.Log, error) {
 	l := raft.Log{Index: index}
 	var term int64
@@ -324,7 +325,7 @@ func scanEntry(index uint64, row *sql.Row) (raft.Log, error) {
 	} else {
 		n, err := strconv.ParseUint(kind, 10, 8)
 		if err != nil {
-			return l, fmt.Errorf("it has the type %q", kind)
+			return l, fmt.Errorf("unknown type %q", kind)
 		}
 		l.Type = raft.LogType(n)
 	}
@@ -334,7 +335,7 @@ func scanEntry(index uint64, row *sql.Row) (raft.Log, error) {
 	return l, err
 }
 
-// keyOf returns key as text if it is any, so that a query can name it.
+// keyOf returns key as a string if it is valid text, so that queries can refer to it.
 func keyOf(key []byte) any {
 	if s := string(key); utf8.ValidString(s) && !strings.Contains(s, "\x00") {
 		return s
@@ -342,7 +343,8 @@ func keyOf(key []byte) any {
 	return key
 }
 
-// bytesOf returns a value of the table stable as Get does: a number has eight bytes.
+// bytesOf converts a value from the stable table to the form Get returns. A number
+// becomes eight bytes.
 func bytesOf(value any) ([]byte, error) {
 	switch v := value.(type) {
 	case []byte:

@@ -114,7 +114,7 @@ func TestReadOnlyAfterAKill(t *testing.T) {
 	}
 }
 
-// The beginning of the log goes behind a snapshot, and the file gets smaller at once.
+// Truncating the head of the log, as after a snapshot, shrinks the file immediately.
 func TestTruncationShrinksTheFile(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, logstore.Options{Arg: "checkpoint=1MiB"})
@@ -141,7 +141,7 @@ func TestSettings(t *testing.T) {
 		{"checkpoint=1024MiB", ""},
 		{"checkpoint=0MiB", "out of range"},
 		{"checkpoint=1025MiB", "out of range"},
-		{"checkpoint=64", "no whole number of MiB"},
+		{"checkpoint=64", "not a whole number of MiB"},
 		{"synchronous=off", "it takes checkpoint=SIZE (1MiB to 1024MiB)"},
 	} {
 		t.Run(tc.arg, func(t *testing.T) {
@@ -175,7 +175,7 @@ func TestRefusalsSayWhereAndWhy(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, readOnly := range []bool{true, false} {
-		if _, err := sqlitestore.Open(other, logstore.Options{ReadOnly: readOnly}); err == nil || !strings.Contains(err.Error(), "is no log of this store") {
+		if _, err := sqlitestore.Open(other, logstore.Options{ReadOnly: readOnly}); err == nil || !strings.Contains(err.Error(), "is not a log of this store") {
 			t.Errorf("read-only %v: got %v, want it to say that the database is another", readOnly, err)
 		}
 	}

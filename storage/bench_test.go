@@ -15,11 +15,10 @@ import (
 	"github.com/forkbikash/keyval/storage/walstore"
 )
 
-// BenchmarkAppend is one synced entry of 256 B at a time, what a lone write to
-// an idle cluster waits for. The stores take turns, so that whatever else the
-// disk does meets them all alike, and each is reported against bolt as raft-
-// boltdb opens it. Every thousand entries the head is cut, so that free pages
-// come to be, as they do behind a snapshot.
+// BenchmarkAppend is one synced entry of 256 B at a time, what a lone write to an idle
+// cluster waits for. The stores take turns, so that background disk load affects them
+// equally, and each is reported against bolt as raft-boltdb opens it. Every thousand
+// entries the head is cut, to create free pages, as happens after a snapshot.
 func BenchmarkAppend(b *testing.B) {
 	compareAppends(b, []contestant{
 		{"bolt-upstream", set(boltstore.Open, "freelist=array,nofreelistsync=false")},
@@ -38,9 +37,9 @@ type contestant struct {
 	open storage.Opener
 }
 
-// compareAppends stores one synced entry of 256 B at a time in each. They take
-// turns, and turns at being first, so that whatever else the disk does meets them
-// all alike; ratios are of medians, to the first of all.
+// compareAppends stores one synced entry of 256 B at a time in each. They take turns, in
+// rotating order, so that background disk load affects them equally; ratios are of
+// medians, to the first of all.
 func compareAppends(b *testing.B, all []contestant) {
 	b.Helper()
 	stores := make([]storage.Store, len(all))

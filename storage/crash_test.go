@@ -19,7 +19,7 @@ func strictly(open storage.Opener) storage.Opener {
 	return guard.Opener(open, guard.Options{Mode: guard.Strict, OnFail: end})
 }
 
-// TestCrash takes the power away from every store that is durable.
+// TestCrash simulates power loss for every durable store.
 func TestCrash(t *testing.T) {
 	for _, tc := range durable {
 		t.Run(tc.name, func(t *testing.T) {

@@ -40,7 +40,7 @@ func TestImportsOfKeyval(t *testing.T) {
 	}
 }
 
-// Whoever takes one log store does not get another's engine with it.
+// Importing one log store does not pull in another's engine.
 func TestImportsOneEngine(t *testing.T) {
 	engines := map[string][]string{
 		"github.com/cockroachdb/pebble":    {"pebblestore"},

@@ -15,13 +15,13 @@ import (
 	"github.com/forkbikash/keyval/storage/walstore"
 )
 
-// matrixEnv, set to "full", has every engine held to all rules in every mode of the
+// matrixEnv, set to "full", checks every engine against all rules in every mode of the
 // guard, as make certify does.
 const matrixEnv = "KEYVAL_TEST_MATRIX"
 
-// TestRulesInAllModes holds every engine to all rules, unguarded and as users have it. The other
-// modes of the guard know nothing of the engine, except whether its log may have gaps, so they
-// have one of each kind.
+// TestRulesInAllModes checks every engine against all rules, unguarded and as users have
+// it. The other modes of the guard know nothing of the engine, except whether its log may
+// have gaps, so they have one of each kind.
 func TestRulesInAllModes(t *testing.T) {
 	t.Run("mem/unguarded", func(t *testing.T) { storagetest.RunVolatile(t, memstore.Open) })
 	t.Run("mem/guarded", func(t *testing.T) { storagetest.RunVolatile(t, guardedMem) })
@@ -49,7 +49,7 @@ func TestRulesInAllModes(t *testing.T) {
 	}
 }
 
-// Wrappers change none of what a store promises.
+// Wrappers preserve all of a store's guarantees.
 func TestRulesOfWrappedStores(t *testing.T) {
 	t.Run("mem/faulty without faults", func(t *testing.T) { storagetest.RunVolatile(t, withoutFaults(memstore.Open)) })
 	for _, backend := range []struct {

@@ -35,7 +35,7 @@ func set(open storage.Opener, arg string) storage.Opener {
 
 func guarded(open storage.Opener) storage.Opener { return guard.Opener(open, guard.Options{}) }
 
-// Whoever reads what our stores refuse knows where, and what would do.
+// Our stores' errors name the directory or the accepted settings.
 func TestRefusalsSayWhere(t *testing.T) {
 	for name, open := range map[string]storage.Opener{"bolt": boltstore.Open, "wal": walstore.Open, "pebble": pebblestore.Open} {
 		t.Run(name, func(t *testing.T) {
@@ -63,8 +63,8 @@ func TestRefusalsSayWhere(t *testing.T) {
 	}
 }
 
-// TestRules holds every engine, guarded as users have it, to all rules that need no large log.
-// TestRulesInAllModes has those, other settings and other modes.
+// TestRules checks every engine, with the default guard, against all rules that need no
+// large log. TestRulesInAllModes has those, other settings and other modes.
 func TestRules(t *testing.T) {
 	t.Run("mem", func(t *testing.T) { checkRules(t, guardedMem, true) })
 	for _, tc := range durable {

@@ -2,8 +2,8 @@ package storage
 
 import "github.com/forkbikash/keyval/logstore"
 
-// The contract is that of package logstore, a module with few dependencies. These are
-// the same types.
+// These are aliases for the types of package logstore, which defines the contract in a
+// module with few dependencies.
 type (
 	// Store is a Raft log store: the log, the vote, and a way to close both.
 	Store = logstore.Store
@@ -11,7 +11,7 @@ type (
 	// Options are the settings that every log store takes. The zero value works.
 	Options = logstore.Options
 
-	// An ArgError says what is wrong with Options.Arg, and what would be understood.
+	// An ArgError describes what is wrong with Options.Arg and which values are accepted.
 	ArgError = logstore.ArgError
 
 	// Opener opens the log store in dir, creating it there unless o.ReadOnly is set.

@@ -62,7 +62,7 @@ func inAll(t *testing.T, open, candidate storage.Opener) storage.Opener {
 	}
 }
 
-// Wrappers change none of what a store promises. TestRulesOfWrappedStores has them around
+// Wrappers preserve all of a store's guarantees. TestRulesOfWrappedStores has them around
 // durable stores.
 func TestRulesOfWrappers(t *testing.T) {
 	t.Run("all", func(t *testing.T) { checkRules(t, inAll(t, memstore.Open, memstore.Open), true) })

@@ -1,8 +1,8 @@
-// Package transport is the contract between keyval and the wire that its nodes
-// talk over.
+// Package transport is the contract between keyval and the transport that connects its
+// nodes.
 //
-// The built-in transports are in tcp and grpctransport, each with an Open of type
-// [Opener]. The contract itself is package rafttransport, in a module that needs
-// hashicorp/raft and little else: a transport that is written against it works in any
-// program built on hashicorp/raft. What is here are other names for the same types.
+// The built-in transports are tcp and grpctransport, each with an Open function of type
+// [Opener]. The types here are aliases for those of package rafttransport, whose module
+// depends on hashicorp/raft and little else. A transport written against it works in any
+// program built on hashicorp/raft.
 package transport

@@ -28,7 +28,7 @@ func TestImportsOfKeyval(t *testing.T) {
 	}
 }
 
-// Whoever takes another transport does not get gRPC with it.
+// Importing another transport does not pull in gRPC.
 func TestImportsOfGRPC(t *testing.T) {
 	const its = keyval + "transport/grpctransport"
 	var others []string

@@ -6,13 +6,13 @@ type (
 	// Transport carries Raft RPCs between nodes.
 	Transport = rafttransport.Transport
 
-	// Config is what a transport is opened with.
+	// Config holds the settings for opening a transport.
 	Config = rafttransport.Config
 
-	// Opener opens a transport and starts to listen.
+	// Opener opens a transport and starts listening.
 	Opener = rafttransport.Opener
 
-	// Encryption is how a transport encrypts that is [Switchable].
+	// Encryption configures how a [Switchable] transport encrypts.
 	Encryption = rafttransport.Encryption
 
 	// A PeerChecker checks the certificates of open connections.
@@ -21,7 +21,7 @@ type (
 	// Switchable is a [Transport] whose encryption can change while it is in use.
 	Switchable = rafttransport.Switchable
 
-	// Locator is a [Transport] over which nodes find each other that know no more than
-	// each other's Raft addresses.
+	// Locator is a [Transport] that lets nodes discover each other from their Raft
+	// addresses alone.
 	Locator = rafttransport.Locator
 )

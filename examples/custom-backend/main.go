@@ -1,5 +1,5 @@
-// Command custom-backend is keyval, with every flag and command that it has, and
-// one log store more: filelog, by the name mine.
+// Command custom-backend is keyval with all its flags and commands, plus one more log
+// store: filelog, registered as "mine".
 package main
 
 import (

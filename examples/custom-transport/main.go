@@ -1,5 +1,5 @@
-// Command custom-transport is keyval, with every flag and command that it has, and
-// one transport more: Unix sockets, by the name unix.
+// Command custom-transport is keyval with all its flags and commands, plus one more
+// transport: Unix sockets, registered as "unix".
 package main
 
 import (

@@ -12,7 +12,7 @@ import (
 	"github.com/forkbikash/keyval/examples/guarded"
 )
 
-// printer is a state machine that says what is applied.
+// printer is a state machine that prints what is applied.
 type printer struct{}
 
 func (printer) Apply(l *raft.Log) any {

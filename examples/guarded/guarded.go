@@ -1,5 +1,5 @@
-// Package guarded starts hashicorp/raft with the guards of keyval around its log store and
-// its transport, for a program that has nothing else of keyval.
+// Package guarded starts hashicorp/raft with keyval's guards around its log store and
+// its transport, for a program that uses no other part of keyval.
 package guarded
 
 import (
@@ -14,8 +14,8 @@ import (
 	wireguard "github.com/forkbikash/keyval/transport/guard"
 )
 
-// Start is raft.NewRaft with a log in dir. Whoever shuts Raft down closes the store then.
-// When the log cannot be written any more, onFail is to end the process.
+// Start is raft.NewRaft with a log in dir. The caller must close the store after it shuts
+// Raft down. onFail is called when the log can no longer be written, and should exit.
 func Start(c *raft.Config, fsm raft.FSM, snapshots raft.SnapshotStore, t raft.Transport, dir string, onFail func(error)) (*raft.Raft, storage.Store, error) {
 	store, err := logguard.Opener(openBolt, logguard.Options{OnFail: onFail})(dir, storage.Options{})
 	if err != nil {

@@ -14,28 +14,28 @@ import (
 	"github.com/forkbikash/keyval/logstore/logstoretest"
 )
 
-// Store is one to judge.
+// Store is a log store to evaluate.
 type Store = logstoretest.Contestant
 
 const usage = `Judges log stores for hashicorp/raft: %s
 
 Usage: %s [flags]
 
-  -stores A,B    judge these alone
-  -seeds N       how many different runs the power is taken from, 5 if not set
-  -seed N        the first seed, 1 if not set
-  -cuts N        how often the power goes in each run, 100 if not set
-  -limit TIME    how long a store may take for one rule, 30s if not set
-  -speed TIME    how long each store is measured at each operation, 500ms if not set; 0 for
-                 not at all
-  -dir DIR       write scorecard.json, index.html, speed.svg and NAME.svg there: scorecard if
-                 not set
-  -require       end with exit code 1 unless every store keeps all that Raft relies on
+  -stores A,B    check only these
+  -seeds N       number of power-loss runs (default 5)
+  -seed N        first seed (default 1)
+  -cuts N        power cuts per run (default 100)
+  -limit TIME    time limit per store and rule (default 30s)
+  -speed TIME    benchmark time per store and operation (default 500ms); 0 turns
+                 benchmarks off
+  -dir DIR       directory for scorecard.json, index.html, speed.svg and NAME.svg
+                 (default scorecard)
+  -require       exit with code 1 unless every store passes all checks that Raft relies on
 `
 
-// Main judges the stores as the command line says, and ends the process.
+// Main evaluates the stores according to the command line, and exits.
 func Main(stores ...Store) {
-	os.Exit(run(os.Args, os.Stdout, os.Stderr, stores)) //nolint:revive // it is the whole of a main
+	os.Exit(run(os.Args, os.Stdout, os.Stderr, stores)) //nolint:revive // Main is the program's entire main
 }
 
 // The exit codes.
@@ -95,11 +95,11 @@ func parse(args []string, stdout io.Writer, stores []Store) (s settings, err err
 		_, _ = fmt.Fprintf(stdout, usage, names(stores), filepath.Base(args[0]))
 	case err != nil:
 	case f.NArg() > 0:
-		err = fmt.Errorf("%q is no flag: -h lists them", f.Arg(0))
+		err = fmt.Errorf("unexpected argument %q: -h lists the flags", f.Arg(0))
 	case s.Seeds < 1 || s.Cuts < 1 || s.Limit <= 0 || s.First < 1:
 		err = errors.New("-seeds, -seed, -cuts and -limit must be above 0")
 	case s.Speed == 0:
-		s.Speed = -1 // which is not at all
+		s.Speed = -1 // disables benchmarks
 	}
 	return s, err
 }
@@ -119,7 +119,7 @@ func choose(stores []Store, only string) (chosen []Store, err error) {
 	for name := range strings.SplitSeq(only, ",") {
 		i := slices.IndexFunc(stores, func(s Store) bool { return s.Name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("-stores: there is no %q, but %s", name, names(stores))
+			return nil, fmt.Errorf("-stores: unknown store %q: want one of %s", name, names(stores))
 		}
 		chosen = append(chosen, stores[i])
 	}

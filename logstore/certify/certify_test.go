@@ -89,10 +89,10 @@ func read(t *testing.T, dir, name string) []byte {
 
 func TestUsage(t *testing.T) {
 	for args, want := range map[string]string{
-		"-stores nobody": `there is no "nobody"`,
+		"-stores nobody": `unknown store "nobody"`,
 		"-seeds 0":       "must be above 0",
 		"-cuts x":        "invalid value",
-		"more":           `"more" is no flag`,
+		"more":           `unexpected argument "more"`,
 	} {
 		var stdout, stderr bytes.Buffer
 		if code := run(append([]string{"certify"}, strings.Fields(args)...), &stdout, &stderr, stores()); code != exitUsage || !strings.Contains(stderr.String(), want) || strings.Count(stderr.String(), "\n") != 1 {

@@ -1,10 +1,11 @@
-// Package certify makes a program that judges log stores for hashicorp/raft. All of it is
+// Package certify builds a program that evaluates log stores for hashicorp/raft. The
+// whole program is:
 //
 //	func main() {
 //		certify.Main(certify.Store{Name: "mine", Open: mystore.Open})
 //	}
 //
-// It holds each store to every rule of package logstoretest, takes the power away from it,
-// damages its files, and writes a table, a page, a badge and JSON. It needs no test code, and
-// nothing that a store does ends it.
+// It checks each store against every rule of package logstoretest, simulates power loss,
+// corrupts its files, and writes a table, a web page, a badge and JSON. It needs no test
+// code, and survives anything a store does.
 package certify

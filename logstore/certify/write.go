@@ -21,10 +21,10 @@ var pageText string
 //go:embed badge.svg
 var badgeText string
 
-// Write writes a card to the directory dir: scorecard.json, index.html, which needs no other
-// file, speed.svg, the picture of how fast they are, and a badge for each store, NAME.svg.
+// Write writes a card to the directory dir: scorecard.json, a self-contained index.html,
+// the benchmark chart speed.svg, and a badge NAME.svg for each store.
 func Write(c *logstoretest.Card, dir string) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // it is to be published
+	if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // meant to be public
 		return err
 	}
 	var doc bytes.Buffer
@@ -60,7 +60,7 @@ func Write(c *logstoretest.Card, dir string) error {
 }
 
 func write(dir, name string, b []byte) error {
-	return os.WriteFile(filepath.Join(dir, name), b, 0o644) //nolint:gosec // it is to be published
+	return os.WriteFile(filepath.Join(dir, name), b, 0o644) //nolint:gosec // meant to be public
 }
 
 func fill(text string, with any) ([]byte, error) {
@@ -80,7 +80,7 @@ type page struct {
 	Speeds template.HTML // a picture
 }
 
-// ruleRow is a rule and what became of it with each store.
+// ruleRow is a rule and its result for each store.
 type ruleRow struct {
 	logstoretest.Rule
 	Cells []logstoretest.RuleResult
@@ -116,18 +116,18 @@ func badgeOf(v logstoretest.Verdict) badge {
 		b = badge{Says: "faults found", Color: "#b3261e"}
 	}
 	const left, character = 76, 7
-	room := character*len(b.Says) + 10
-	b.Width, b.Middle = left+room, left+room/2
+	textWidth := character*len(b.Says) + 10
+	b.Width, b.Middle = left+textWidth, left+textWidth/2
 	return b
 }
 
-// chartHead also suits a page that is dark.
+// chartHead supports both light and dark pages.
 const chartHead = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%[1]d" height="%[2]d" role="img" aria-label="How long each log store takes for each operation">
 <style>text{font:12px system-ui,sans-serif;fill:#222}.operation{font-weight:600}rect{fill:#4a7ebb}@media(prefers-color-scheme:dark){text{fill:#ddd}}</style>
 `
 
-// chart draws a bar for each store and operation, as long as the store takes. It is empty
-// where nothing was measured.
+// chart draws a bar for each store and operation, proportional to its time. It returns ""
+// if nothing was measured.
 func chart(c *logstoretest.Card) string {
 	const (
 		width, names, values = 720, 130, 130

@@ -20,36 +20,35 @@ type Contestant struct {
 	Name string
 	Open logstore.Opener
 
-	// Module is the one whose version a scorecard shows beside the name, if any.
+	// Module is the module whose version a scorecard shows next to the name. It may be
+	// empty.
 	Module string
 
-	// Volatile is for a store that forgets everything when it is closed.
+	// Volatile marks a store that loses its data on Close.
 	Volatile bool
 
-	// Lacks has the beginnings of the names of rules about what the store does not have,
-	// such as read-only.
+	// Lacks lists the name prefixes of rules for features the store lacks, such as
+	// read-only.
 	Lacks []string
 }
 
-// Bench measures what Raft does with a durable store: synced appends of 1, 8 and 64
-// entries of 128 B, 1 KiB and 16 KiB, reads in order and of any entry, cutting
-// off the first half of the log, and opening a log. Each is a sub-benchmark
-// that reports p50-µs and p99-µs of the operation alone, for the batch where
-// there is one; what comes between operations, such as filling the log again,
-// is not in it.
+// Bench benchmarks the operations Raft performs on a durable store: synced appends of 1,
+// 8 and 64 entries of 128 B, 1 KiB and 16 KiB, sequential and random reads, truncating
+// the first half of the log, and opening a log. Each is a sub-benchmark that reports
+// p50-µs and p99-µs for the operation alone, per batch where there is one. Work between
+// operations, such as refilling the log, is excluded.
 //
-// The logs that are read and opened have 10,000 entries, 1,000 with -short, and
-// as many as the environment variable STORAGETEST_ENTRIES says if it is set:
-// 1000000 takes minutes with some stores.
+// The logs that are read and opened have 10,000 entries, or 1,000 with -short. The
+// environment variable STORAGETEST_ENTRIES overrides that; 1000000 takes minutes with
+// some stores.
 func Bench(b *testing.B, open logstore.Opener) {
 	b.Helper()
 	compare(b, []Contestant{{Open: open}})
 }
 
-// BenchCompare is Bench for several stores in one run. They take turns at every
-// operation, so that whatever else the machine does meets them alike. Metrics
-// begin with the contestant's name, and name-ratio is its p50 over that of the
-// first.
+// BenchCompare is Bench for several stores in one run. They take turns at each operation,
+// so that background load affects them equally. Metric names start with the contestant's
+// name, and name-ratio is its p50 divided by that of the first.
 func BenchCompare(b *testing.B, first Contestant, others ...Contestant) {
 	b.Helper()
 	compare(b, append([]Contestant{first}, others...))
@@ -107,7 +106,7 @@ func measure(b *testing.B, c benchCase, contestants []Contestant) {
 
 func report(b *testing.B, contestants []Contestant, took [][]time.Duration) {
 	b.Helper()
-	b.ReportMetric(0, "ns/op") // it has what comes between operations
+	b.ReportMetric(0, "ns/op") // it would include the work between operations
 	for i, c := range contestants {
 		prefix := ""
 		if c.Name != "" {
@@ -122,12 +121,12 @@ func report(b *testing.B, contestants []Contestant, took [][]time.Duration) {
 	}
 }
 
-// microseconds is a percentile of what is sorted.
+// microseconds returns a percentile of sorted, in microseconds.
 func microseconds(sorted []time.Duration, percent int) float64 {
 	return max(float64(sorted[(len(sorted)-1)*percent/100].Nanoseconds()), 1) / 1000
 }
 
-// A runner is a store that a case is run on, and where the case is in its log.
+// A runner holds a store under benchmark and the current position in its log.
 type runner struct {
 	open  logstore.Opener
 	dir   string
@@ -191,16 +190,16 @@ func benchCases(length uint64) []benchCase {
 
 func batchAt(from, n uint64, size int) []*raft.Log {
 	logs := make([]*raft.Log, n)
-	random := rand.NewChaCha8([32]byte{byte(from), byte(from >> 8), byte(from >> 16)}) // what cannot be compressed
+	random := rand.NewChaCha8([32]byte{byte(from), byte(from >> 8), byte(from >> 16)}) // incompressible data
 	for i := range logs {
 		data := make([]byte, size)
-		_, _ = random.Read(data) // it has no errors
+		_, _ = random.Read(data) // never fails
 		logs[i] = &raft.Log{Index: from + uint64(i), Term: 1, Data: data, AppendedAt: time.Now()}
 	}
 	return logs
 }
 
-// append cuts the head now and then, as Raft does behind a snapshot.
+// append occasionally truncates the head, as Raft does after a snapshot.
 func (r *runner) append(n uint64, size int) (time.Duration, error) {
 	const most = 16 << 20 // bytes of log
 	if held := r.next - r.first; held*uint64(size) > most {

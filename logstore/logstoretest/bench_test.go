@@ -6,8 +6,7 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 )
 
-// The operations of every case go on for as long as they are asked for, and
-// leave a log without gaps.
+// Every case can be repeated indefinitely, and leaves a log without gaps.
 func TestBenchCases(t *testing.T) {
 	for _, c := range benchCases(100) {
 		t.Run(c.name, func(t *testing.T) {

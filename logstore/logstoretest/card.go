@@ -8,17 +8,17 @@ import (
 	"text/tabwriter"
 )
 
-// Card is what [Scorecard] found, as it is written to JSON.
+// Card holds the results of [Scorecard], in the form written to JSON.
 type Card struct {
 	Measured  string    `json:"measured"` // date
 	On        string    `json:"on"`       // operating system and processor
 	Seeds     int       `json:"seeds"`
 	Cuts      int       `json:"cuts"`
-	NoCrashes string    `json:"no_crashes,omitempty"` // why none could be made
+	NoCrashes string    `json:"no_crashes,omitempty"` // why crashes could not be simulated
 	Stores    []Verdict `json:"stores"`
 }
 
-// Verdict is what was found of one store.
+// Verdict holds the results for one store.
 type Verdict struct {
 	Name     string        `json:"name"`
 	Version  string        `json:"version,omitempty"`
@@ -29,41 +29,41 @@ type Verdict struct {
 	Speeds   []Speed       `json:"speeds,omitempty"`
 }
 
-// Outcome says what became of a rule.
+// Outcome is the result of checking a rule.
 type Outcome string
 
 // The outcomes.
 const (
 	Kept   Outcome = "kept"
 	Broken Outcome = "broken"
-	Lacks  Outcome = "lacks" // it is about something that the store does not have
+	Lacks  Outcome = "lacks" // the rule covers a feature that the store lacks
 )
 
-// RuleResult is how a store kept one rule.
+// RuleResult is a store's result for one rule.
 type RuleResult struct {
 	Rule    string  `json:"rule"`
 	Outcome Outcome `json:"outcome"`
 	Why     string  `json:"why,omitempty"`
 }
 
-// CrashResult is how a store bore one kind of fault, over all seeds.
+// CrashResult is a store's result for one kind of fault, over all seeds.
 type CrashResult struct {
 	Part     string   `json:"part"`
 	Checks   int      `json:"checks"`
 	Failures int      `json:"failures"`
-	Seeds    []uint64 `json:"seeds,omitempty"` // with which it failed
-	First    string   `json:"first,omitempty"` // failure, with its cause where that is known
+	Seeds    []uint64 `json:"seeds,omitempty"` // the seeds that failed
+	First    string   `json:"first,omitempty"` // the first failure, with its cause if known
 }
 
-// Passed is how many checks found nothing wrong.
+// Passed returns the number of checks that passed.
 func (c CrashResult) Passed() int { return c.Checks - c.Failures }
 
-// Keeps says whether the store keeps all that hashicorp/raft relies on: its rules, and what
-// was acknowledged through power cuts, torn writes, disk errors and full disks. Damage of
-// files is no part of it.
+// Keeps reports whether the store provides everything that hashicorp/raft relies on: it
+// passes Raft's rules, and retains acknowledged data through power cuts, torn writes,
+// disk errors and full disks. File corruption is not included.
 func (v Verdict) Keeps() bool { return len(v.loses()) == 0 && v.count(true, Broken) == 0 }
 
-// loses are the kinds of fault after which something was lost or the store did not open.
+// loses returns the kinds of fault after which data was lost or the store did not open.
 func (v Verdict) loses() (parts []string) {
 	for _, c := range v.Crashes {
 		if c.Failures > 0 && c.Part != damagePart {
@@ -88,7 +88,7 @@ func (v Verdict) count(ofRaft bool, outcomes ...Outcome) (n int) {
 	return n
 }
 
-// Summary is the verdict in a line, the worst first.
+// Summary returns the verdict in one line, worst finding first.
 func (v Verdict) Summary() string {
 	var said []string
 	if lost := v.loses(); len(lost) > 0 {
@@ -106,8 +106,8 @@ func (v Verdict) Summary() string {
 	return strings.Join(said, "; ")
 }
 
-// Findings are what is wrong with the store, the most telling first: what is lost in a
-// crash, then the rules that Raft relies on, then the others.
+// Findings returns the store's failures, most important first: data lost in crashes, then
+// broken rules that Raft relies on, then the others.
 func (v Verdict) Findings() (all []Finding) {
 	for _, c := range v.Crashes {
 		if c.Failures > 0 {
@@ -124,7 +124,7 @@ func (v Verdict) Findings() (all []Finding) {
 	return all
 }
 
-// Finding is one thing that is wrong with a store.
+// Finding is one failure of a store.
 type Finding struct{ Name, Text string }
 
 // JSON writes the card as one document.
@@ -135,7 +135,7 @@ func (c *Card) JSON(w io.Writer) error {
 	return e.Encode(c)
 }
 
-// Text writes a table of all stores, and below it what is wrong with each.
+// Text writes a table of all stores, and then the findings for each.
 func (c *Card) Text(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	line := func(cells ...string) { _, _ = fmt.Fprintln(t, strings.Join(cells, "\t")) } // Flush has the error
@@ -174,7 +174,7 @@ func crashNames() []string {
 	return []string{"cuts", "torn writes", "disk errors", "full disk", damagePart}
 }
 
-// survived has a cell for each of crashNames.
+// survived returns a table cell for each of crashNames.
 func (v Verdict) survived() (cells []string) {
 	for _, name := range crashNames() {
 		cell := "–"

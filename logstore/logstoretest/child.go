@@ -15,45 +15,45 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 )
 
-// crashChildEnv names the test whose child this process is. Orders come on
-// descriptor 3 and news goes to descriptor 4.
+// crashChildEnv names the test whose child this process is. The child reads orders from
+// descriptor 3 and writes reports to descriptor 4.
 const crashChildEnv = "KEYVAL_CRASH_CHILD"
 
-// crashOrder is what a child is told to do.
+// crashOrder is a command for a child.
 type crashOrder struct {
-	Check    bool // the store that a crash left; else run the script
+	Check    bool // check the store that a crash left, instead of running the script
 	Dir      string
 	Seed     uint64
 	Promises CrashPromise
 
-	// Rule names the one to check.
+	// Rule names the rule to check.
 	Rule     string
 	Volatile bool
 
-	// Speed names the case to measure some operations of.
+	// Speed names the benchmark case to run one turn of.
 	Speed string
 
 	// Limit is how long the store may take for one call, or for one rule.
 	Limit time.Duration
 
-	Ops          int // of a run: how many at most
-	Acked, Begun int // of a check: how far the run had come
+	Ops          int // for a run: the maximum number of operations
+	Acked, Begun int // for a check: how far the run had got
 
-	// Damaged is of a check of a store that may say so.
+	// Damaged marks a check in which the store may report corruption.
 	Damaged bool
 
-	// Want is, of a check after a second crash, what is there.
+	// Want is the expected state, for a check after a second crash.
 	Want string
 }
 
-// crashNews is what a child tells. It waits for an answer each time, so what it
-// tells of has an order with what happens to the disk.
-type crashNews struct {
+// crashReport is a report from a child. The child waits for a reply to each one, which
+// orders its reports relative to disk operations.
+type crashReport struct {
 	Event crashEvent
 	Op    int
 	Err   string
-	Has   string // of a store that recovered: what is there
-	Said  bool   // of a store that is damaged: that it says so
+	Has   string // the state of a recovered store
+	Said  bool   // whether a damaged store reported the damage
 	Took  []time.Duration
 }
 
@@ -68,20 +68,20 @@ const (
 	crashDone     crashEvent = "done"
 )
 
-// crashAnswer to news ends a run where it is, or lets it go on.
+// crashAnswer is the reply to a report. It stops the run or lets it continue.
 type crashAnswer struct{ Stop bool }
 
-// crashPhone is the child's end.
-type crashPhone struct {
+// parentConn is the child's connection to its parent.
+type parentConn struct {
 	in    *json.Decoder
 	out   *json.Encoder
 	watch watchdog
 }
 
-// crashChild obeys orders until there are none, and ends the process.
+// crashChild executes orders until there are no more, and then exits.
 func crashChild(open logstore.Opener) {
 	var measured *runner
-	p := &crashPhone{in: json.NewDecoder(os.NewFile(3, "orders")), out: json.NewEncoder(os.NewFile(4, "news"))}
+	p := &parentConn{in: json.NewDecoder(os.NewFile(3, "orders")), out: json.NewEncoder(os.NewFile(4, "news"))}
 	for {
 		var o crashOrder
 		if err := p.in.Decode(&o); err == io.EOF {
@@ -91,7 +91,7 @@ func crashChild(open logstore.Opener) {
 		}
 		p.watch.limit = o.Limit
 		p.watch.begin()
-		news := crashNews{Event: crashDone}
+		news := crashReport{Event: crashDone}
 		var err error
 		switch {
 		case o.Rule != "":
@@ -103,19 +103,19 @@ func crashChild(open logstore.Opener) {
 		case o.Damaged:
 			news.Said, err = crashInspect(open, o)
 		case o.Check:
-			err = crashCheck(open, o, func(has string) { p.tell(crashNews{Event: crashRecovers, Has: has}) })
+			err = crashCheck(open, o, func(has string) { p.sendReport(crashReport{Event: crashRecovers, Has: has}) })
 		default:
 			crashRun(open, o, p)
 		}
 		if err != nil {
 			news.Err = err.Error()
 		}
-		p.tell(news)
+		p.sendReport(news)
 	}
 }
 
-// tell returns whether to go on.
-func (p *crashPhone) tell(n crashNews) bool {
+// sendReport sends a report and returns whether to continue.
+func (p *parentConn) sendReport(n crashReport) bool {
 	p.watch.end() // the parent may take its time
 	defer p.watch.begin()
 	if err := p.out.Encode(n); err != nil {
@@ -129,24 +129,24 @@ func (p *crashPhone) tell(n crashNews) bool {
 }
 
 // broken ends a child whose parent is gone.
-func (*crashPhone) broken(err error) {
+func (*parentConn) broken(err error) {
 	fmt.Fprintln(os.Stderr, "crash kit:", err)
-	os.Exit(2) //nolint:revive // there is nobody left to tell
+	os.Exit(2) //nolint:revive // the parent is gone
 }
 
 // crashRun works through the script until it is told to stop or an operation
 // fails.
-func crashRun(open logstore.Opener, o crashOrder, p *crashPhone) {
+func crashRun(open logstore.Opener, o crashOrder, p *parentConn) {
 	script := newCrashScript(o.Seed)
 	var s logstore.Store
 	defer func() {
 		if s != nil {
-			_ = s.Close() // whatever it does is after the crash
+			_ = s.Close() // anything Close does happens after the crash
 		}
 	}()
 	for i := range o.Ops {
 		op := script.next()
-		if !p.tell(crashNews{Event: crashBegins, Op: i}) {
+		if !p.sendReport(crashReport{Event: crashBegins, Op: i}) {
 			return
 		}
 		var err error
@@ -157,14 +157,14 @@ func crashRun(open logstore.Opener, o crashOrder, p *crashPhone) {
 		}
 		if err != nil {
 			if s != nil && op.do != nil && o.Promises&FailStop != 0 {
-				for _, accepted := range crashInsist(s, script.state) {
-					p.tell(crashNews{Event: crashAccepted, Op: i, Err: accepted})
+				for _, accepted := range writeAfterFailure(s, script.state) {
+					p.sendReport(crashReport{Event: crashAccepted, Op: i, Err: accepted})
 				}
 			}
-			p.tell(crashNews{Event: crashFails, Op: i, Err: err.Error()})
+			p.sendReport(crashReport{Event: crashFails, Op: i, Err: err.Error()})
 			return
 		}
-		if !p.tell(crashNews{Event: crashAcks, Op: i}) {
+		if !p.sendReport(crashReport{Event: crashAcks, Op: i}) {
 			return
 		}
 	}
@@ -179,8 +179,8 @@ func crashReopen(open logstore.Opener, dir string, s logstore.Store) (logstore.S
 	return open(dir, logstore.Options{})
 }
 
-// crashInsist writes to a store that has failed, and returns what it accepted.
-func crashInsist(s logstore.Store, state *crashState) (accepted []string) {
+// writeAfterFailure writes to a failed store and returns the calls that it accepted.
+func writeAfterFailure(s logstore.Store, state *crashState) (accepted []string) {
 	last := max(state.last, 1)
 	for name, err := range map[string]error{
 		"StoreLog":    s.StoreLog(&raft.Log{Index: last + 1, Term: 1 << 40}),
@@ -195,27 +195,28 @@ func crashInsist(s logstore.Store, state *crashState) (accepted []string) {
 	return accepted
 }
 
-// hangCode is how a child ends whose store does not answer.
+// hangCode is the exit code of a child whose store hangs.
 const hangCode = 4
 
-// watchdog ends a child whose store does not answer in time, and says where it is.
-// The child does that itself, for from outside nobody sees the stack of a loop.
+// watchdog ends a child whose store does not respond in time, and reports where it is
+// stuck. It runs in the child, because the parent cannot see the child's stacks.
 type watchdog struct {
 	limit time.Duration
 	done  chan struct{}
 }
 
-// mostTurns is how often a store gets its limit that goes on, and is slow because of others.
-const mostTurns = 4
+// maxTurns is how many time limits a store gets if it makes progress but is slowed by
+// other load.
+const maxTurns = 4
 
 func (w *watchdog) begin() {
 	w.end()
 	w.done = make(chan struct{})
-	go bark(w.limit, w.done)
+	go watchForHang(w.limit, w.done)
 }
 
-func bark(limit time.Duration, done <-chan struct{}) {
-	for range mostTurns {
+func watchForHang(limit time.Duration, done <-chan struct{}) {
+	for range maxTurns {
 		before := effortSoFar()
 		if within(limit, done) {
 			return
@@ -241,18 +242,18 @@ func within(limit time.Duration, done <-chan struct{}) bool {
 	}
 }
 
-// effort is what a process has done.
+// effort is the resource usage of a process.
 type effort struct {
-	worked time.Duration // on a processor
-	wrote  int64         // blocks to the disk
+	worked time.Duration // CPU time
+	wrote  int64         // blocks written to disk
 }
 
 func (e effort) since(before effort) effort {
 	return effort{e.worked - before.worked, e.wrote - before.wrote}
 }
 
-// heldUp says whether a process that did this within limit has to share the machine with
-// others. One that loops works all the time, and one that waits for ever does nothing.
+// heldUp reports whether this usage within limit suggests a process slowed by other load.
+// A looping process uses the CPU all the time, and a deadlocked one not at all.
 func (e effort) heldUp(limit time.Duration) bool {
 	const least, most = 20, 2 // parts of the limit
 	return e.worked < limit/most && (e.worked > limit/least || e.wrote > 0)
@@ -265,9 +266,9 @@ func (w *watchdog) end() {
 	}
 }
 
-// inStore says which function of the store a call of the kit has come to, by the stacks
-// of all goroutines: the innermost that is neither Go's nor the kit's. Where no call of the
-// kit is in the store, it is the one of the first goroutine.
+// inStore finds the store function that the kit is blocked in, given the stacks of all
+// goroutines: the innermost one that belongs to neither Go nor the kit. If no kit call is
+// inside the store, it uses the first goroutine.
 func inStore(stacks string) string {
 	goroutines := strings.Split(stacks, "\n\n")
 	slices.SortStableFunc(goroutines, func(a, b string) int {
@@ -295,7 +296,7 @@ func calledIn(line string) string {
 	name := line[:end]
 	first, _, _ := strings.Cut(name, "/")
 	if !strings.Contains(first, ".") || !strings.Contains(name, "/") && !strings.HasPrefix(name, "main.") {
-		return "" // of Go's library, whose paths have no host
+		return "" // the standard library, whose paths have no host
 	}
 	if strings.HasPrefix(name, "golang.org/x/sys") {
 		return ""
@@ -303,7 +304,7 @@ func calledIn(line string) string {
 	return name
 }
 
-// endedBy says in a few words why a process ended that said this.
+// endedBy summarizes why a process ended, given its output.
 func endedBy(output string) string {
 	for _, line := range strings.Split(output, "\n") {
 		switch {

@@ -14,72 +14,70 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 )
 
-// CrashPromise is something that a store promises beyond [logstore.Store], and
-// that Crash then holds it to.
+// CrashPromise is a guarantee beyond [logstore.Store] that a store offers and Crash
+// verifies.
 type CrashPromise uint
 
 const (
-	// AtomicVote says that LastVoteTerm and LastVoteCand, set one after the other
-	// as Raft does, are after a crash the old pair or the new one. The contract
-	// of a Store allows the new term beside the old candidate.
+	// AtomicVote guarantees that a crash leaves LastVoteTerm and LastVoteCand, set in
+	// sequence as Raft does, as either the old pair or the new one. The Store contract
+	// alone allows the new term with the old candidate.
 	AtomicVote CrashPromise = 1 << iota
 
-	// FailStop says that after a write returned an error no write is accepted.
+	// FailStop guarantees that no write is accepted after one has failed.
 	FailStop
 )
 
-// The environment of Crash.
+// Environment variables that configure Crash.
 const (
-	// CrashCutsEnv is how many cuts each call of Crash makes, 100 if it is not set.
-	// The number of torn writes, disk errors and full disks follows it.
+	// CrashCutsEnv sets the number of power cuts per call to Crash; the default is 100.
+	// The numbers of torn writes, disk errors and full disks scale with it.
 	CrashCutsEnv = "KEYVAL_CRASH_CUTS"
 
-	// CrashSeedEnv is the seed that a failure names. It repeats the operations and
-	// what chance decides; when a store syncs in the background is its own.
+	// CrashSeedEnv sets the seed, which every failure prints. It reproduces the
+	// operations and random choices, but not the timing of a store's background syncs.
 	CrashSeedEnv = "KEYVAL_CRASH_SEED"
 
-	// CrashFiguresEnv names a file that is told how many crashes were made, a line of
-	// JSON for some of them: what, on (the test), outcome and n. Several processes may
-	// add to one, and a run that is stopped loses little.
+	// CrashFiguresEnv names a file to which crash counts are appended in batches, as JSON
+	// lines with the fields what, on (the test), outcome and n. Several processes may
+	// share the file, and an interrupted run loses little.
 	CrashFiguresEnv = "KEYVAL_FIGURES"
 )
 
-// Crash takes the power away from a store, tears its writes, fails its disk and
-// fills it, and looks what is left.
+// Crash subjects a store to power cuts, torn writes, disk errors and a full disk, and
+// checks what survives.
 //
-// The store runs in a child process, which is this test binary started again
-// with -test.run for this one test, on a FUSE file system that keeps what was
-// not synced in memory and knows what a loss of power would leave at any moment.
-// The store needs to know nothing of it. The child comes to this same call of
-// Crash and goes no further; what the test does before it happens in both
-// processes. So each call needs a test or subtest of its own:
+// The store runs in a child process, which is this test binary re-executed with -test.run
+// for this one test. Its files are on a FUSE file system that keeps unsynced data in
+// memory and can compute what a power loss would leave at any moment. The store needs no
+// special support. The child runs the test up to this call to Crash and no further, so
+// any code before the call runs in both processes. Each call therefore needs its own test
+// or subtest:
 //
 //	func TestCrash(t *testing.T) {
 //		t.Run("mine", func(t *testing.T) { logstoretest.Crash(t, mystore.Open) })
 //	}
 //
-// In the child a sequence of appends, truncations of either end, votes and
-// reopenings tells of each operation when it begins and when it is acknowledged.
-// The subtests are:
+// The child runs a sequence of appends, truncations at either end, votes and reopens, and
+// reports when each operation starts and when it is acknowledged. The subtests are:
 //
-//   - cuts: at every sync, after every acknowledgement and at random writes in
-//     between. At each nothing survives that was not synced, and at some all of
-//     it, or by chance any sectors of it.
-//   - torn writes: of what was not synced the last write is cut at any byte.
+//   - cuts: at every sync, after every acknowledgement and at random writes in between.
+//     Each cut is checked with all unsynced data lost, and some also with all of it, or
+//     random sectors of it, surviving.
+//   - torn writes: the last unsynced write is cut off at an arbitrary byte.
 //   - disk errors: the n-th write or sync fails once. What a failed sync should
 //     have written is lost, though it can still be read and the next sync succeeds.
 //   - full disk: no more than n bytes fit.
 //
-// After each the store is opened again and must have all that was acknowledged:
-// each entry's index, term, type, data and extensions, CurrentTerm and the vote.
-// What was in flight may have happened, or not, or, where it was an append or a
-// deletion, in part, so long as the log has no hole. Then it must take writes,
-// and have them after reopening, and also if the power goes once more. A store
-// answers an I/O error with an error or by ending the process; it may also bear
-// it, if nothing is lost.
+// After each fault the store is reopened and must have everything that was acknowledged:
+// each entry's index, term, type, data and extensions, CurrentTerm and the vote. An
+// in-flight operation may or may not have taken effect; an append or a deletion may also
+// be partial, as long as the log has no hole. The store must then accept writes, and
+// retain them across a reopen and another power cut. A store may respond to an I/O error
+// by returning an error or ending the process, or may tolerate it if nothing is lost.
 //
-// Crash needs Linux, /dev/fuse, and root or fusermount. Where one is missing it
-// says so and skips.
+// Crash needs Linux, /dev/fuse, and root or fusermount. If any is missing, it skips the
+// test and says why.
 func Crash(t *testing.T, open logstore.Opener, promises ...CrashPromise) {
 	t.Helper()
 	if k := startCrash(t, open, promises...); k != nil {
@@ -87,7 +85,7 @@ func Crash(t *testing.T, open logstore.Opener, promises ...CrashPromise) {
 	}
 }
 
-// crashPart is one of the things that are done to a store.
+// crashPart is one kind of fault to inject.
 type crashPart struct {
 	name string
 	run  func() []error
@@ -109,29 +107,30 @@ func (k *crashKit) runParts(t *testing.T, parts []crashPart) {
 	}
 }
 
-// crashKit is what one call of Crash works with. Its parts return what they
-// find, so that they can be tried on stores that are wrong.
+// crashKit holds the state of one call to Crash. Its parts return their failures, so that
+// they can be tested against faulty stores.
 type crashKit struct {
 	child    launch
 	logf     func(format string, args ...any)
-	titled   string // in the figures
-	tmp      string // where it mounts; "" is where temporary files are
+	label    string // name used in the figures
+	tmp      string // parent of the mount points; "" means the temporary directory
 	promises CrashPromise
 	cutCount int
 	seed     uint64
-	limit    time.Duration // of the store, for one call
+	limit    time.Duration // time limit for one call to the store
 	made     int           // checks
 	hangs    int
-	causes   int // that were looked for
+	causes   int // failures whose cause was analyzed
 }
 
-// startCrash does not return in its child, and returns nil in one of [Run].
+// startCrash does not return in its own child process, and returns nil in a child of
+// [Run].
 func startCrash(t *testing.T, open logstore.Opener, promises ...CrashPromise) *crashKit {
 	t.Helper()
 	if child := os.Getenv(crashChildEnv); child == t.Name() {
 		crashChild(open)
 	} else if strings.HasPrefix(child, t.Name()+"/") {
-		return nil // the call that it is for may come later in this test
+		return nil // the child's call may come later in this test
 	} else if child != "" {
 		t.Skip("another test's crashes are being made")
 	}
@@ -139,7 +138,7 @@ func startCrash(t *testing.T, open logstore.Opener, promises ...CrashPromise) *c
 		t.Skipf("a crash cannot be made here: %v", why)
 	}
 	k := &crashKit{
-		child: launchTest(t.Name()), logf: t.Logf, titled: t.Name(), limit: crashPatience,
+		child: launchTest(t.Name()), logf: t.Logf, label: t.Name(), limit: crashPatience,
 		cutCount: int(crashNumber(t, CrashCutsEnv, 100)),
 		seed:     crashNumber(t, CrashSeedEnv, uint64(time.Now().UnixNano())>>10&0xffffffff),
 	}
@@ -163,7 +162,7 @@ func crashNumber(t *testing.T, name string, otherwise uint64) uint64 {
 	return n
 }
 
-// shownFailures is how many of one part are printed. The rest looks alike.
+// shownFailures is how many failures of one part are printed. The rest are similar.
 const shownFailures = 5
 
 func (k *crashKit) run(t *testing.T, name string, part func() []error) {
@@ -173,7 +172,7 @@ func (k *crashKit) run(t *testing.T, name string, part func() []error) {
 		if t.Name() != k.child.id+"/"+strings.ReplaceAll(name, " ", "_") {
 			t.Fatal("Crash was called before in this test: each call needs a test or subtest of its own")
 		}
-		k.logf, k.titled, k.made, k.causes = t.Logf, t.Name(), 0, 0
+		k.logf, k.label, k.made, k.causes = t.Logf, t.Name(), 0, 0
 		failures := part()
 		for i, err := range failures {
 			if i == shownFailures {
@@ -185,17 +184,16 @@ func (k *crashKit) run(t *testing.T, name string, part func() []error) {
 	})
 }
 
-// CrashPart is what one part of [Crash], or [CrashDamage], found wrong.
+// CrashPart holds the failures found by one part of [Crash] or by [CrashDamage].
 type CrashPart struct {
 	Name     string // as in the names of Crash's subtests
 	Checks   int
 	Failures []error
 }
 
-// CrashSurvey does to a store all that [Crash] and [CrashDamage] do, and returns
-// what they find instead of failing the test: for stores that are known to fail.
-// What holds for a call of Crash holds for one of CrashSurvey, and the test must
-// not call anything else of the kind.
+// CrashSurvey runs everything that [Crash] and [CrashDamage] do, and returns the results
+// instead of failing the test. Use it for stores that are known to fail. The requirements
+// of Crash apply, and the test must make no other crash call.
 func CrashSurvey(t *testing.T, open logstore.Opener, promises ...CrashPromise) []CrashPart {
 	t.Helper()
 	k := startCrash(t, open, promises...)
@@ -222,13 +220,13 @@ type crashFigure struct {
 	N       int    `json:"n"`
 }
 
-// figure notes crashes that were made, and how many of them went wrong.
+// figure records how many crashes were simulated and how many failed.
 func (k *crashKit) figure(made, failed int) error {
 	file := os.Getenv(CrashFiguresEnv)
 	if file == "" {
 		return nil
 	}
-	test, part := path.Split(k.titled)
+	test, part := path.Split(k.label)
 	var lines []byte
 	for outcome, n := range map[string]int{"good": made - failed, "wrong": failed} {
 		if n == 0 {
@@ -240,10 +238,10 @@ func (k *crashKit) figure(made, failed int) error {
 		}
 		lines = append(append(lines, line...), '\n')
 	}
-	f, err := os.OpenFile(file, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644) //nolint:gosec // it is to be read by all
+	f, err := os.OpenFile(file, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644) //nolint:gosec // meant to be world-readable
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(lines) // at once, for others may write too
+	_, err = f.Write(lines) // a single write, because other processes may append too
 	return errors.Join(err, f.Close())
 }

@@ -31,7 +31,7 @@ func crashEntry(index uint64, data string) *raft.Log {
 	return &raft.Log{Index: index, Term: 1, Data: []byte(data)}
 }
 
-// What may be there when an operation was cut short.
+// The legal states after an interrupted operation.
 func TestCrashLegal(t *testing.T) {
 	one, two, three := crashEntry(1, "a"), crashEntry(2, "b"), crashEntry(3, "c")
 	voted := func(term uint64, cand string) *crashState {

@@ -10,8 +10,8 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 )
 
-// crashCheck opens the store that a crash left and returns what is wrong with
-// it. Once it has written to it, it calls recovered with what is there.
+// crashCheck opens and checks the store that a crash left. After writing to it, it calls
+// recovered with the resulting state.
 func crashCheck(open logstore.Opener, o crashOrder, recovered func(string)) error {
 	before, after, _ := crashStates(o.Seed, o.Acked, o.Begun)
 	s, err := open(o.Dir, logstore.Options{})
@@ -38,7 +38,7 @@ func crashCheck(open logstore.Opener, o crashOrder, recovered func(string)) erro
 	return nil
 }
 
-// crashCompare opens the store and says whether it has just what it should.
+// crashCompare opens the store and checks that its state equals want.
 func crashCompare(open logstore.Opener, dir, want string) error {
 	s, err := open(dir, logstore.Options{})
 	if err != nil {
@@ -51,11 +51,11 @@ func crashCompare(open logstore.Opener, dir, want string) error {
 	return errors.Join(err, s.Close())
 }
 
-// errCrashBounds is that the bounds of a log make no sense.
+// errCrashBounds indicates that the bounds of a log are inconsistent.
 var errCrashBounds = errors.New("bounds that make no sense")
 
-// readCrashState reads all that is there. A hole is an error, and so is an entry
-// beside the bounds.
+// readCrashState reads the whole store. A hole is an error, and so is an entry outside
+// the bounds.
 func readCrashState(s logstore.Store) (*crashState, error) {
 	got := &crashState{logs: make(map[uint64]*raft.Log)}
 	var err error
@@ -84,7 +84,7 @@ func readCrashState(s logstore.Store) (*crashState, error) {
 }
 
 func (s *crashState) readVote(store logstore.Store) (err error) {
-	// Its text is a rule's affair.
+	// The text of the error is checked by a separate rule.
 	_, unset := store.Get([]byte("NeverSet"))
 	missing := func(err error) bool {
 		return err != nil && (err.Error() == "not found" || unset != nil && err.Error() == unset.Error())
@@ -103,10 +103,10 @@ func (s *crashState) readVote(store logstore.Store) (err error) {
 	return nil
 }
 
-// legal says whether s can be what a crash left between before and after.
+// legal returns an error unless a crash between before and after could have left s.
 func (s *crashState) legal(before, after *crashState, atomicVote bool) error {
 	for i, want := range before.logs {
-		// Gone or other only if the operation in flight did it.
+		// An entry may be missing or different only because of the operation in flight.
 		if s.logs[i] == nil && after.logs[i] != nil {
 			return fmt.Errorf("acknowledged entry %d (term %d) is lost: the log goes from %d to %d, acknowledged were %d to %d",
 				i, want.Term, s.first, s.last, before.first, before.last)
@@ -139,8 +139,8 @@ func (s *crashState) legalVote(before, after *crashState, atomic bool) error {
 	return nil
 }
 
-// writeOn writes to a store that was opened after a crash. s becomes what it
-// should have then; index is where an empty log goes on.
+// writeOn writes to a store that was reopened after a crash, and updates s to match.
+// index is where an empty log continues.
 func (s *crashState) writeOn(store logstore.Store, index uint64) error {
 	if s.last > 0 {
 		index = s.last + 1

@@ -9,7 +9,7 @@ import (
 	"github.com/forkbikash/keyval/logstore/logstoretest/internal/crashfs"
 )
 
-// crashMoment is one at which the power could go.
+// crashMoment is a point at which the power could fail.
 type crashMoment struct {
 	image        *crashfs.Image
 	acked, begun int
@@ -19,13 +19,13 @@ type crashMoment struct {
 type momentKind string
 
 const (
-	beforeSync momentKind = "cut before a sync"
-	afterAck   momentKind = "cut after an acknowledgement"
-	beforeSome momentKind = "cut before a write"
+	beforeSync  momentKind = "cut before a sync"
+	afterAck    momentKind = "cut after an acknowledgement"
+	beforeWrite momentKind = "cut before a write"
 )
 
-// crashRecorder takes the moments of a run. How far the run has come is read
-// while the disk is locked, so neither can move on without the other.
+// crashRecorder records the moments of a run. It reads the run's progress while the disk
+// is locked, so the two stay consistent.
 type crashRecorder struct {
 	disk *crashfs.Disk
 	rng  *rand.Rand
@@ -44,7 +44,7 @@ func (r *crashRecorder) watch(op crashfs.Op) syscall.Errno {
 	case op == crashfs.OpSync:
 		r.take(beforeSync, r.disk.ImageLocked)
 	case r.rng.IntN(6) == 0:
-		r.take(beforeSome, r.disk.ImageLocked)
+		r.take(beforeWrite, r.disk.ImageLocked)
 	}
 	return 0
 }
@@ -55,12 +55,12 @@ func (r *crashRecorder) take(why momentKind, image func() *crashfs.Image) {
 	}
 }
 
-// hear returns whether there are enough.
-func (r *crashRecorder) hear(n crashNews) bool {
+// receive handles a report and returns whether enough moments are recorded.
+func (r *crashRecorder) receive(n crashReport) bool {
 	r.note(n)
 	if n.Event == crashAcks {
-		// Not with r.mu held, which whoever has the disk waits for. The child waits
-		// for its answer, and what else syncs in it only adds to the image.
+		// Don't hold r.mu here: the holder of the disk lock may be waiting for it. The
+		// child is waiting for our reply, and any background sync only adds to the image.
 		image := r.disk.Image()
 		r.mu.Lock()
 		r.take(afterAck, func() *crashfs.Image { return image })
@@ -71,7 +71,7 @@ func (r *crashRecorder) hear(n crashNews) bool {
 	return len(r.moments) >= r.want
 }
 
-func (r *crashRecorder) note(n crashNews) {
+func (r *crashRecorder) note(n crashReport) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch n.Event {
@@ -89,12 +89,12 @@ func (k *crashKit) record(seed uint64, want int, only momentKind) ([]crashMoment
 	disk.Watch(r.watch)
 	err := k.session(func(s *crashSession) error {
 		var failed error
-		_, err := s.order(disk, crashOrder{Seed: seed, Ops: 20 * want, Promises: k.promises}, func(n crashNews) bool {
+		_, err := s.order(disk, crashOrder{Seed: seed, Ops: 20 * want, Promises: k.promises}, func(n crashReport) bool {
 			if n.Event == crashFails {
 				_, _, doing := crashStates(seed, n.Op, n.Op+1)
 				failed = fmt.Errorf("on a healthy disk, %s (operation %d of script %d): %s", doing, n.Op+1, seed, n.Err)
 			}
-			return r.hear(n)
+			return r.receive(n)
 		})
 		if err != nil {
 			return fmt.Errorf("on a healthy disk (script %d): %w", seed, err)
@@ -109,8 +109,7 @@ func (k *crashKit) record(seed uint64, want int, only momentKind) ([]crashMoment
 // roundCuts bounds the cuts of one run, so that its images fit in memory.
 const roundCuts = 100
 
-// cuts takes the power away at every sync, after every acknowledgement and at
-// some writes.
+// cuts cuts the power at every sync, after every acknowledgement and at some writes.
 func (k *crashKit) cuts() (failures []error) {
 	for round := 0; round*roundCuts < k.cutCount; round++ {
 		seed := k.seed + uint64(round)
@@ -128,20 +127,20 @@ func (k *crashKit) cuts() (failures []error) {
 	return failures
 }
 
-// trials are what may be left when the power goes at m: what was synced, and
-// now and then more. Between two syncs what is synced stays the same, so at a
-// write only more is worth a look.
+// trials returns the states a power cut at m may leave: the synced data, and sometimes
+// more. The synced data does not change between syncs, so at a write only the larger
+// states are worth checking.
 func (m crashMoment) trials(seed uint64, rng *rand.Rand) (all []crashTrial) {
 	add := func(left string, keep crashfs.Keep) {
 		all = append(all, crashTrial{
 			image: m.image, keep: keep,
-			order:  crashOrder{Seed: seed, Acked: m.acked, Begun: m.begun},
-			titled: fmt.Sprintf("%s, %s survived", m.why, left),
+			order: crashOrder{Seed: seed, Acked: m.acked, Begun: m.begun},
+			label: fmt.Sprintf("%s, %s survived", m.why, left),
 		})
 	}
-	some := crashfs.Keep{Some: rand.New(rand.NewPCG(rng.Uint64(), 5))}
-	if m.why == beforeSome {
-		add("any part of what was not synced", some)
+	partial := crashfs.Keep{Some: rand.New(rand.NewPCG(rng.Uint64(), 5))}
+	if m.why == beforeWrite {
+		add("any part of what was not synced", partial)
 		return all
 	}
 	add("nothing that was not synced", crashfs.Keep{})
@@ -152,7 +151,7 @@ func (m crashMoment) trials(seed uint64, rng *rand.Rand) (all []crashTrial) {
 	case 0:
 		add("everything", crashfs.Everything)
 	case 1:
-		add("any part of what was not synced", some)
+		add("any part of what was not synced", partial)
 	}
 	return all
 }
@@ -178,8 +177,8 @@ func (k *crashKit) tornWrites() (failures []error) {
 		for _, torn := range tornAt(rng, last.Bytes, places) {
 			trials = append(trials, crashTrial{
 				image: m.image, keep: crashfs.Keep{Until: last.Seq - 1, Torn: torn},
-				order:  crashOrder{Seed: seed, Acked: m.acked, Begun: m.begun},
-				titled: fmt.Sprintf("last write torn at %d of %d bytes", torn, last.Bytes),
+				order: crashOrder{Seed: seed, Acked: m.acked, Begun: m.begun},
+				label: fmt.Sprintf("last write torn at %d of %d bytes", torn, last.Bytes),
 			})
 		}
 	}

@@ -15,19 +15,19 @@ import (
 	"github.com/forkbikash/keyval/logstore/logstoretest/internal/crashfs"
 )
 
-// faultOps is how many operations a run has whose disk fails.
+// faultOps is the number of operations in a run with a failing disk.
 const faultOps = 60
 
 // crashFault makes a disk fail.
 type crashFault struct {
-	titled string
-	errno  syscall.Errno
-	op     crashfs.Op
-	nth    int   // of op, from 1; 0 for none
-	limit  int64 // bytes that fit; 0 for any
+	label string
+	errno syscall.Errno
+	op    crashfs.Op
+	nth   int   // of op, from 1; 0 for none
+	limit int64 // bytes that fit; 0 for any
 }
 
-// crashCount is what a run does to its disk.
+// crashCount counts a run's disk operations.
 type crashCount struct {
 	mu   sync.Mutex
 	ops  map[crashfs.Op]int
@@ -57,8 +57,8 @@ func (k *crashKit) diskErrors() []error {
 		}
 		for _, nth := range spread(tries, count.ops[op]) {
 			faults = append(faults, crashFault{
-				titled: fmt.Sprintf("EIO at %s %d of %d", name, nth, count.ops[op]),
-				errno:  syscall.EIO, op: op, nth: nth,
+				label: fmt.Sprintf("EIO at %s %d of %d", name, nth, count.ops[op]),
+				errno: syscall.EIO, op: op, nth: nth,
 			})
 		}
 	}
@@ -75,8 +75,8 @@ func (k *crashKit) fullDisk() []error {
 	var faults []crashFault
 	for _, blocks := range spread(max(4, k.cutCount/12), int(count.most/4096)) {
 		faults = append(faults, crashFault{
-			titled: fmt.Sprintf("disk full at %d of %d blocks", blocks, count.most/4096),
-			limit:  int64(blocks) * 4096,
+			label: fmt.Sprintf("disk full at %d of %d blocks", blocks, count.most/4096),
+			limit: int64(blocks) * 4096,
 		})
 	}
 	return k.withFaults(seed, faults)
@@ -101,7 +101,7 @@ func (k *crashKit) count(seed uint64) (*crashCount, error) {
 	})
 	var failed error
 	err := k.session(func(s *crashSession) error {
-		_, err := s.order(disk, crashOrder{Seed: seed, Ops: faultOps}, func(n crashNews) bool {
+		_, err := s.order(disk, crashOrder{Seed: seed, Ops: faultOps}, func(n crashReport) bool {
 			if n.Event == crashFails {
 				failed = errors.New(n.Err)
 			}
@@ -118,8 +118,8 @@ func (k *crashKit) count(seed uint64) (*crashCount, error) {
 	return c, nil
 }
 
-// withFaults runs the script on a disk with each fault, and looks at what it
-// leaves on a healthy one.
+// withFaults runs the script on a disk with each fault, and checks the result on a
+// healthy one.
 func (k *crashKit) withFaults(seed uint64, faults []crashFault) (failures []error) {
 	var trials []crashTrial
 	err := k.session(func(s *crashSession) error {
@@ -127,7 +127,7 @@ func (k *crashKit) withFaults(seed uint64, faults []crashFault) (failures []erro
 			trial, err := k.withFault(s, seed, f)
 			if err != nil {
 				k.made++
-				failures = append(failures, fmt.Errorf("%s: %w", f.titled, err))
+				failures = append(failures, fmt.Errorf("%s: %w", f.label, err))
 				if err := k.hung(err); err != nil {
 					return err
 				}
@@ -137,11 +137,11 @@ func (k *crashKit) withFaults(seed uint64, faults []crashFault) (failures []erro
 		}
 		return nil
 	})
-	if k.hangs >= mostHangs {
+	if k.hangs >= maxHangs {
 		return append(failures, err)
 	}
 	if err != nil {
-		// How a store closes after a fault is its own affair.
+		// The contract does not cover how a store closes after a fault.
 		k.logf("after the last fault: %v", err)
 	}
 	return append(failures, k.try(trials)...)
@@ -154,7 +154,7 @@ func (k *crashKit) withFault(s *crashSession, seed uint64, f crashFault) (crashT
 	var image *crashfs.Image
 	var accepted []string
 	ended := "the store bore it"
-	_, err := s.order(disk, crashOrder{Seed: seed, Ops: faultOps, Promises: k.promises}, func(n crashNews) bool {
+	_, err := s.order(disk, crashOrder{Seed: seed, Ops: faultOps, Promises: k.promises}, func(n crashReport) bool {
 		r.note(n)
 		switch n.Event {
 		case crashAccepted:
@@ -164,7 +164,7 @@ func (k *crashKit) withFault(s *crashSession, seed uint64, f crashFault) (crashT
 		case crashDone:
 			return true
 		}
-		image = disk.Image() // the last is of before the store is closed
+		image = disk.Image() // the last image is taken before the store is closed
 		if n.Event == crashFails {
 			disk.Watch(nil)
 			disk.Limit(0)
@@ -181,9 +181,9 @@ func (k *crashKit) withFault(s *crashSession, seed uint64, f crashFault) (crashT
 		return crashTrial{}, fmt.Errorf("%s, and accepted afterwards: %v", ended, accepted)
 	}
 	return crashTrial{
-		image:  image,
-		order:  crashOrder{Seed: seed, Acked: r.acked, Begun: r.begun},
-		titled: fmt.Sprintf("%s (%s)", f.titled, ended),
+		image: image,
+		order: crashOrder{Seed: seed, Acked: r.acked, Begun: r.begun},
+		label: fmt.Sprintf("%s (%s)", f.label, ended),
 	}, nil
 }
 
@@ -201,16 +201,15 @@ func (f crashFault) arm(disk *crashfs.Disk) {
 	})
 }
 
-// CrashDamage flips a bit anywhere in the files of a store that was closed by a
-// loss of power, and opens it again. Either the store says so, with an error when
-// it is opened or read, or by ending the process, or nothing is different: all
-// that was acknowledged is there. An entry that differs, is lost, or reads as not
-// found is a failure. Entries that were deleted may be back: Raft deletes before
-// it acknowledges anything in their place, so to it that is a deletion that has
-// not happened yet.
+// CrashDamage flips a random bit in the files of a store that lost power, and reopens it.
+// The store must either report the damage, by failing an open or a read or by ending the
+// process, or still have everything that was acknowledged. An entry that differs, is
+// lost, or reads as not found is a failure. Deleted entries may reappear: Raft deletes
+// before it acknowledges anything in their place, so to Raft that is just a deletion that
+// has not happened yet.
 //
-// [logstore.Store] does not promise this, and a store without checksums fails.
-// How often and with what seed is set as for [Crash], and so is where it runs.
+// [logstore.Store] does not promise this, and a store without checksums fails. The count,
+// the seed and the system requirements are the same as for [Crash].
 func CrashDamage(t *testing.T, open logstore.Opener) {
 	t.Helper()
 	if k := startCrash(t, open); k != nil {
@@ -275,28 +274,29 @@ func (k *crashKit) flippedBits() (failures []error) {
 	return failures
 }
 
-// damaged returns whether the store said that it is, or what is wrong without a
-// word.
+// damaged returns whether the store reported the damage, or else what it silently got
+// wrong.
 func (*crashKit) damaged(s *crashSession, flipped func() *crashfs.Disk, o crashOrder) (said bool, silent string, err error) {
 	o.Damaged = true
-	hear := func(crashNews) bool { return false }
+	receive := func(crashReport) bool { return false }
 	used := s.on != nil
-	news, err := s.order(flipped(), o, hear)
+	news, err := s.order(flipped(), o, receive)
 	if used && errors.Is(err, errCrashDeath) {
-		// A store may find damage in the background, and have died of that before.
-		news, err = s.order(flipped(), o, hear)
+		// The store may have died from damage it found in the background during the
+		// previous check.
+		news, err = s.order(flipped(), o, receive)
 	}
 	switch {
 	case news.Event == crashDone:
-		return news.Said, news.Err, nil // what it dies of afterwards is of no interest
+		return news.Said, news.Err, nil // a later death doesn't matter
 	case errors.Is(err, errCrashDeath):
 		return true, "", nil
 	}
 	return false, "", err
 }
 
-// crashInspect opens a store that may be damaged. It returns whether the store
-// says so, and else what is wrong.
+// crashInspect opens a possibly damaged store. It returns whether the store reported the
+// damage, or else what is wrong with its contents.
 func crashInspect(open logstore.Opener, o crashOrder) (said bool, wrong error) {
 	before, after, _ := crashStates(o.Seed, o.Acked, o.Begun)
 	s, err := open(o.Dir, logstore.Options{})
@@ -304,10 +304,10 @@ func crashInspect(open logstore.Opener, o crashOrder) (said bool, wrong error) {
 		return true, nil
 	}
 	got, err := readCrashState(s)
-	_ = s.Close() // what it says now, nobody asked
+	_ = s.Close() // errors from Close don't matter here
 	switch {
 	case errors.Is(err, raft.ErrLogNotFound) || errors.Is(err, errCrashBounds):
-		return false, err // to raft that is no damage
+		return false, err // Raft would not recognize this as damage
 	case err != nil:
 		return true, nil
 	}
@@ -330,7 +330,7 @@ func crashEverStored(o crashOrder) map[uint64][]*raft.Log {
 	return ever
 }
 
-// forget removes what was deleted and is back as it was.
+// forget removes deleted entries that have reappeared unchanged.
 func (s *crashState) forget(ever map[uint64][]*raft.Log, before, after *crashState) {
 	for i, got := range s.logs {
 		same := func(l *raft.Log) bool { return sameCrashEntry(got, l) }

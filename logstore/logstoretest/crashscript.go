@@ -57,7 +57,7 @@ func (s *crashState) remove(low, high uint64) {
 	}
 }
 
-// String says it all, the entries as a sum.
+// String describes the whole state, with the entries as a checksum.
 func (s *crashState) String() string {
 	var all []byte
 	for i := s.first; i <= s.last; i++ {
@@ -83,7 +83,7 @@ type crashScript struct {
 	rng   *rand.Rand
 	state *crashState // after all that next has returned
 	count int
-	next1 uint64 // the index to go on with when the log is empty
+	next1 uint64 // the next index if the log is empty
 	term  uint64 // of new entries
 }
 
@@ -96,8 +96,8 @@ func newCrashScript(seed uint64) *crashScript {
 	}
 }
 
-// crashStates returns what a store should have after acked operations, and
-// after begun, and what the last of these is.
+// crashStates returns the expected states after acked and after begun operations, and a
+// description of the operation in flight.
 func crashStates(seed uint64, acked, begun int) (before, after *crashState, inFlight string) {
 	script := newCrashScript(seed)
 	before = script.state.clone()

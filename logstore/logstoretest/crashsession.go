@@ -11,7 +11,7 @@ import (
 	"github.com/forkbikash/keyval/logstore/logstoretest/internal/crashfs"
 )
 
-// crashImpossible returns why no crash can be made here, or nil.
+// crashImpossible returns an error if crashes cannot be simulated here.
 func crashImpossible() error {
 	dir, err := os.MkdirTemp("", "crash")
 	if err != nil {
@@ -24,8 +24,7 @@ func crashImpossible() error {
 	return errors.Join(err, os.Remove(dir))
 }
 
-// crashSession is a mount with a child that works on it. A child that dies is
-// followed by another.
+// crashSession is a mount with a child that works on it. A child that dies is replaced.
 type crashSession struct {
 	child launch
 	limit time.Duration
@@ -35,7 +34,7 @@ type crashSession struct {
 	on    *crashProcess
 }
 
-// session hands one to do.
+// session runs do with a new session.
 func (k *crashKit) session(do func(*crashSession) error) error {
 	dir, err := os.MkdirTemp(k.tmp, "crash")
 	if err != nil {
@@ -53,10 +52,10 @@ func (k *crashKit) session(do func(*crashSession) error) error {
 	return errors.Join(err, m.Unmount(), os.Remove(dir))
 }
 
-// order has the child do o on disk, and hear called for all that it tells until
-// it is done. What hear returns is whether the run shall end there. The last
-// news is returned, and how the child ended if it did.
-func (s *crashSession) order(disk *crashfs.Disk, o crashOrder, hear func(crashNews) bool) (last crashNews, err error) {
+// order makes the child execute o on disk, and calls receive for each report until the child
+// is done. receive returns whether to stop the run. order returns the last report, and an
+// error if the child ended.
+func (s *crashSession) order(disk *crashfs.Disk, o crashOrder, receive func(crashReport) bool) (last crashReport, err error) {
 	s.disks++
 	name := fmt.Sprintf("disk%d", s.disks)
 	s.mount.Attach(name, disk)
@@ -69,14 +68,14 @@ func (s *crashSession) order(disk *crashfs.Disk, o crashOrder, hear func(crashNe
 	}
 	var send any = o
 	for {
-		_ = s.on.enc.Encode(send) // fails when the child has died, and hear knows how
-		news, err := s.on.hear(s.limit)
+		_ = s.on.enc.Encode(send) // fails if the child has died; receive reports the cause
+		news, err := s.on.receive(s.limit)
 		if err != nil {
 			s.on = nil
 			return last, err
 		}
 		last = news
-		stop := hear(news)
+		stop := receive(news)
 		send = crashAnswer{Stop: stop}
 		if news.Event == crashDone {
 			return last, s.on.enc.Encode(send)
@@ -86,10 +85,10 @@ func (s *crashSession) order(disk *crashfs.Disk, o crashOrder, hear func(crashNe
 
 // crashTrial is a disk as a crash left it, and what should be on it.
 type crashTrial struct {
-	image  *crashfs.Image
-	keep   crashfs.Keep
-	order  crashOrder
-	titled string
+	image *crashfs.Image
+	keep  crashfs.Keep
+	order crashOrder
+	label string
 }
 
 // sessionTrials bounds how many disks are held by one mount.
@@ -98,11 +97,11 @@ const sessionTrials = 50
 // try checks each trial and returns what failed.
 func (k *crashKit) try(trials []crashTrial) (failures []error) {
 	for len(trials) > 0 {
-		some := trials[:min(len(trials), sessionTrials)]
-		trials = trials[len(some):]
+		batch := trials[:min(len(trials), sessionTrials)]
+		trials = trials[len(batch):]
 		before := len(failures)
 		err := k.session(func(s *crashSession) error {
-			for _, trial := range some {
+			for _, trial := range batch {
 				k.made++
 				err := trial.run(s, k)
 				if err != nil {
@@ -117,22 +116,22 @@ func (k *crashKit) try(trials []crashTrial) (failures []error) {
 		if err != nil {
 			return append(failures, err)
 		}
-		if err := k.figure(len(some), len(failures)-before); err != nil {
+		if err := k.figure(len(batch), len(failures)-before); err != nil {
 			return append(failures, err)
 		}
 	}
 	return failures
 }
 
-// mostHangs is how often a store may not answer before a part gives up.
-const mostHangs = 2
+// maxHangs is the number of hangs after which a part gives up.
+const maxHangs = 2
 
-// hung returns an error when that was once too often.
+// hung counts a hang, and returns an error once there have been too many.
 func (k *crashKit) hung(err error) error {
 	if !errors.Is(err, errCrashHang) {
 		return nil
 	}
-	if k.hangs++; k.hangs < mostHangs {
+	if k.hangs++; k.hangs < maxHangs {
 		return nil
 	}
 	return fmt.Errorf("given up after %d checks, since the store hung %d times", k.made, k.hangs)
@@ -158,11 +157,11 @@ func (c crashTrial) run(s *crashSession, k *crashKit) error {
 	return nil
 }
 
-// check has a child look at what is left of the trial's image, and tells recovered, if it
-// is not nil, what the store had once it was written to.
+// check makes a child verify the trial's image. If recovered is not nil, it receives the
+// store's state after the follow-up writes.
 func (c crashTrial) check(s *crashSession, keep crashfs.Keep, recovered func(*crashfs.Disk, string)) error {
 	disk := c.image.Disk(keep)
-	news, err := s.order(disk, c.order, func(n crashNews) bool {
+	news, err := s.order(disk, c.order, func(n crashReport) bool {
 		if n.Event == crashRecovers && recovered != nil {
 			recovered(disk, n.Has)
 		}
@@ -177,16 +176,16 @@ func (c crashTrial) check(s *crashSession, keep crashfs.Keep, recovered func(*cr
 func (k *crashKit) explain(c crashTrial, err error) error {
 	_, _, inFlight := crashStates(c.order.Seed, c.order.Acked, c.order.Begun)
 	return fmt.Errorf("%s, after %d operations, in flight %s: %w\n(%s=%d, script %d)",
-		c.titled, c.order.Acked, inFlight, err, CrashSeedEnv, k.seed, c.order.Seed)
+		c.label, c.order.Acked, inFlight, err, CrashSeedEnv, k.seed, c.order.Seed)
 }
 
-// mostCauses is how many failures of one part are looked into. Most have the same cause.
-const mostCauses = 10
+// maxCauses bounds how many failures of one part are analyzed. Most share a cause.
+const maxCauses = 10
 
-// caused adds to err, where it can be found out, what the store should have synced and did
-// not: it looks what would have been there if all names had survived, and if all data had.
+// caused tries to add to err what the store failed to sync. It rechecks the image once
+// with all directory entries surviving, and once with all data surviving.
 func (k *crashKit) caused(s *crashSession, c crashTrial, err error) error {
-	if c.keep != (crashfs.Keep{}) || errors.Is(err, errCrashHang) || k.causes == mostCauses {
+	if c.keep != (crashfs.Keep{}) || errors.Is(err, errCrashHang) || k.causes == maxCauses {
 		return err
 	}
 	k.causes++

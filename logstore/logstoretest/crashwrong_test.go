@@ -18,18 +18,17 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 )
 
-// TestCrash is the control that the kit finds nothing wrong where nothing is.
+// TestCrash is the control: the kit reports nothing for a correct store.
 func TestCrash(t *testing.T) {
 	Crash(t, openDiary(honest), AtomicVote, FailStop)
 }
 
-// TestCrashDamage is the control for damage: a store that refuses whatever is
-// not whole.
+// TestCrashDamage is the control for damage: a store that rejects any damaged record.
 func TestCrashDamage(t *testing.T) {
 	CrashDamage(t, openDiary(opensOnlyWhole))
 }
 
-// TestCrashCatches gives each part of the kit stores that are wrong.
+// TestCrashCatches runs each part of the kit against faulty stores.
 func TestCrashCatches(t *testing.T) {
 	for _, tc := range []struct {
 		mistake crashMistake
@@ -48,14 +47,14 @@ func TestCrashCatches(t *testing.T) {
 		{triesAgain, (*crashKit).diskErrors, "is lost"},
 		{goesOn, (*crashKit).diskErrors, "accepted afterwards"},
 		{exitsClean, (*crashKit).fullDisk, "as if all was well"},
-		// An honest diary takes damage for the end.
+		// A correct diary mistakes damage for the end of the file.
 		{honest, (*crashKit).flippedBits, "is lost"},
 	} {
 		t.Run(string(tc.mistake), func(t *testing.T) {
 			t.Parallel()
 			k := startCrash(t, openDiary(tc.mistake), AtomicVote, FailStop)
 			k.cutCount = 60
-			k.seed = 1 // which every mistake shows with; a diary leaves nothing to chance
+			k.seed = 1 // exposes every mistake; a diary is deterministic
 			failures := tc.part(k)
 			for _, err := range failures {
 				if strings.Contains(err.Error(), tc.says) {

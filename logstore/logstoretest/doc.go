@@ -1,20 +1,20 @@
-// Package logstoretest holds a Raft log store to what hashicorp/raft relies on.
+// Package logstoretest checks a Raft log store against the behavior that hashicorp/raft
+// relies on.
 //
-// It takes a [logstore.Opener], and asks nothing of the store but what package
-// storage promises for it. One test function is all that an author writes:
+// It takes a [logstore.Opener] and requires only the contract of package logstore. An
+// author writes one test function:
 //
 //	func TestStore(t *testing.T) { logstoretest.Run(t, mystore.Open) }
 //
-// [Run] checks a table of rules, each in a directory of its own and, where the
-// store is durable, once more after the store was closed and opened again. A
-// rule has a name, says in words what must hold, and names the function that
-// goes wrong when it does not. [RunVolatile] is for a store that forgets
-// everything when it is closed, and [RunWrapper] for what is put around stores.
-// [Crash] takes the power away from a durable store, and [CrashDamage] damages
-// its files. [Bench] measures a store, and [BenchCompare] several in turns.
+// [Run] checks a table of rules, each in its own directory and, for a durable store,
+// again after reopening it. Each rule has a name, a description, and the function that
+// misbehaves if the rule is broken. [RunVolatile] is for stores that lose their data on
+// Close, and [RunWrapper] is for wrappers. [Crash] simulates power loss for a durable
+// store, and [CrashDamage] corrupts its files. [Bench] benchmarks one store, and
+// [BenchCompare] several side by side.
 //
-// A rule is in the table only if there is a deliberately wrong store that passes
-// all rules before it and breaks this one; the tests of this package have them.
+// Every rule is backed by a deliberately faulty store, in this package's tests, that
+// passes all earlier rules and fails this one.
 //
-// The kit is for tests. It may be imported by those of any module.
+// The kit is for tests, and any module's tests may import it.
 package logstoretest

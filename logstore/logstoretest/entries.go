@@ -11,7 +11,7 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 )
 
-// entry makes one that differs from those of other indexes and terms.
+// entry returns an entry that is unique to its index and term.
 func entry(index, term uint64) *raft.Log {
 	return &raft.Log{
 		Index: index, Term: term, Type: raft.LogCommand,
@@ -35,8 +35,8 @@ func cloneEntry(l *raft.Log) *raft.Log {
 	return &c
 }
 
-// sameCore leaves out the fields that have rules of their own: a store that
-// drops one of them should hear so from its rule.
+// sameCore ignores the fields that have their own rules, so that a store that drops one
+// fails only that rule.
 func sameCore(got, want *raft.Log) error {
 	if got.Index != want.Index || got.Term != want.Term || got.Type != want.Type {
 		return fmt.Errorf("got index %d, term %d, %v; want %d, %d, %v", got.Index, got.Term, got.Type, want.Index, want.Term, want.Type)
@@ -125,8 +125,8 @@ func absent(s logstore.Store, indexes ...uint64) error {
 	return nil
 }
 
-// storing stores copies, so that what is compared later is not the store's to
-// change.
+// storing stores copies, so that the store cannot modify the entries that are compared
+// later.
 func storing(logs ...*raft.Log) func(logstore.Store) error {
 	return func(s logstore.Store) error {
 		copies := make([]*raft.Log, len(logs))

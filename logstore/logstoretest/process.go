@@ -17,14 +17,14 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 )
 
-// crashPatience is how long a store may take for one call, where nothing else is said.
-// One that takes this long hangs: both processes may have been stopped for a while together.
+// crashPatience is the default time limit for one call to a store. It is generous because
+// both processes may be suspended together for a while.
 const crashPatience = 5 * time.Minute
 
-// childGrace is how much longer a child is waited for that should have ended itself.
+// childGrace is the extra time a child gets after it should have exited by itself.
 const childGrace = 10 * time.Second
 
-// launch says how a child comes to the call of the kit that started it.
+// launch describes how to start a child so that it reaches the kit call that spawned it.
 type launch struct {
 	id   string // which call
 	args []string
@@ -46,10 +46,10 @@ type crashProcess struct {
 }
 
 var (
-	// errCrashDeath is that a child ended before it had done what it was told.
+	// errCrashDeath indicates that a child exited before it finished its order.
 	errCrashDeath = errors.New("the process ended")
 
-	// errCrashHang is that its store did not answer.
+	// errCrashHang indicates that the child's store did not respond.
 	errCrashHang = errors.New("it hangs")
 )
 
@@ -91,11 +91,11 @@ func crashPattern(test string) string {
 	return strings.Join(parts, "/")
 }
 
-// hear returns the next news of a store that has limit for an answer. An error says how
+// receive returns the next report, allowing the store limit per call. An error describes how
 // the child ended.
-func (p *crashProcess) hear(limit time.Duration) (crashNews, error) {
-	var n crashNews
-	if err := p.news.SetReadDeadline(time.Now().Add(mostTurns*limit + childGrace)); err != nil {
+func (p *crashProcess) receive(limit time.Duration) (crashReport, error) {
+	var n crashReport
+	if err := p.news.SetReadDeadline(time.Now().Add(maxTurns*limit + childGrace)); err != nil {
 		return n, err
 	}
 	err := p.dec.Decode(&n)
@@ -116,8 +116,8 @@ func (p *crashProcess) hear(limit time.Duration) (crashNews, error) {
 	return n, fmt.Errorf("%w: %w", errCrashDeath, err)
 }
 
-// end waits for the child, killed or with nothing more to do. An error has what
-// it said, in one line and then whole.
+// end waits for the child to exit, killing it first if kill is set. An error includes its
+// output, first summarized in one line and then in full.
 func (p *crashProcess) end(kill bool) error {
 	if kill {
 		_ = p.cmd.Process.Kill() // it may have ended
@@ -130,7 +130,8 @@ func (p *crashProcess) end(kill bool) error {
 	return fmt.Errorf("%s (%w)\n%s", endedBy(said), err, said)
 }
 
-// crashOutput keeps the beginning of what a child says, where the reason stands.
+// crashOutput keeps the start of a child's output, which is where the cause of a crash
+// appears.
 type crashOutput struct {
 	mu   sync.Mutex
 	text []byte
@@ -141,8 +142,8 @@ const crashOutputKept = 16 << 10
 func (o *crashOutput) Write(p []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	room := max(0, crashOutputKept-len(o.text))
-	o.text = append(o.text, p[:min(room, len(p))]...)
+	remaining := max(0, crashOutputKept-len(o.text))
+	o.text = append(o.text, p[:min(remaining, len(p))]...)
 	return len(p), nil
 }
 
@@ -152,15 +153,15 @@ func (o *crashOutput) String() string {
 	return string(o.text)
 }
 
-// childPool has children that check rules, one at a time each. A child in which a rule
-// was broken is not used again: what is left of the store there might break the next.
+// childPool is a pool of child processes that each check one rule at a time. A child is
+// not reused after a failure, because leftover state could break the next rule.
 type childPool struct {
 	mu   sync.Mutex
 	idle []*crashProcess
 }
 
-// check holds the store to the rule of o in a child, which l starts if none is idle. open
-// is for where there can be none.
+// check checks the rule that o names in a child, starting one with l if none is idle.
+// Where child processes are unavailable, it checks in-process using open.
 func (c *childPool) check(l launch, open logstore.Opener, o crashOrder) error {
 	if runtime.GOOS == "windows" || testing.CoverMode() != "" {
 		return checkOrdered(open, o)
@@ -172,18 +173,18 @@ func (c *childPool) check(l launch, open logstore.Opener, o crashOrder) error {
 			return err
 		}
 	}
-	_ = p.enc.Encode(o) // fails when the child has died, and hear knows how
-	news, err := p.hear(o.Limit)
+	_ = p.enc.Encode(o) // fails if the child has died; receive reports the cause
+	news, err := p.receive(o.Limit)
 	if err != nil {
 		return err
 	}
 	_ = p.enc.Encode(crashAnswer{})
 	if race := p.output.String(); strings.Contains(race, "WARNING: DATA RACE") {
-		_ = p.end(false) // it says the same again
+		_ = p.end(false) // its error would repeat the race report
 		return errors.New(race)
 	}
 	if news.Err != "" {
-		_ = p.end(true) // whatever it still does
+		_ = p.end(true) // kill it, whatever it is doing
 		return errors.New(news.Err)
 	}
 	c.mu.Lock()
@@ -210,7 +211,7 @@ func (c *childPool) close() (err error) {
 	return err
 }
 
-// checkOrdered holds the store to the rule that o names.
+// checkOrdered checks the rule that o names.
 func checkOrdered(open logstore.Opener, o crashOrder) error {
 	rules := Rules()
 	i := slices.IndexFunc(rules, func(r Rule) bool { return r.Name == o.Rule })

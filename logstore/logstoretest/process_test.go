@@ -12,8 +12,8 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 )
 
-// A store that ends its process, loops or waits costs the rule at which it does so, and
-// the one line that is left of it says what happened and where.
+// A store that exits, loops or blocks fails only the current rule, and the one-line
+// summary says what happened and where.
 func TestRuleCostsOnlyItself(t *testing.T) {
 	for name, tc := range map[string]struct {
 		do   func()
@@ -95,7 +95,7 @@ main.main()
 	}
 }
 
-// A busy machine is no fault of a store.
+// A busy machine is not blamed on the store.
 func TestHeldUp(t *testing.T) {
 	for did, want := range map[effort]bool{
 		{}:                      false,
@@ -118,7 +118,7 @@ func loopForEver() {
 	}
 }
 
-// A program that does not come to the kit again is no fault of a store.
+// A program that does not reach the kit when re-executed is not blamed on the store.
 func TestScorecardThatIsNotReached(t *testing.T) {
 	err := reach(launch{"nobody", []string{"-test.run=^$", "-test.no-such-flag"}})
 	if err == nil || !strings.Contains(err.Error(), "no-such-flag") {

@@ -15,22 +15,21 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 )
 
-// Rule is one thing that a store must do.
+// Rule is one requirement on a store.
 type Rule struct {
 	// Name is unique and may be used to select the rule with go test -run.
 	Name string
 
-	// Says is the rule in words.
+	// Says describes the rule.
 	Says string
 
-	// Relies is where the rule comes from, as file:function. A bare file is one
-	// of hashicorp/raft v1.7.3, the function there goes wrong with a store that
-	// breaks the rule. What Raft never sees, such as opening, is of a file of
-	// this module and begins with "logstore/".
+	// Relies is the source of the rule, as file:function. A bare file name refers to
+	// hashicorp/raft v1.7.3, where that function misbehaves if a store breaks the rule.
+	// Rules for things Raft never sees, such as opening, refer to this module and start
+	// with "logstore/".
 	Relies string
 
-	// Durable marks a rule that means nothing for a store that forgets
-	// everything when it is closed.
+	// Durable marks a rule that does not apply to stores that lose their data on Close.
 	Durable bool
 
 	// Large marks a rule that needs a large log, and so takes seconds on a slow disk.
@@ -39,21 +38,21 @@ type Rule struct {
 	check func(*lab) error
 }
 
-// Rules returns the table, the simple rules first. A store that breaks a simple
-// rule often breaks later ones too, so the first one broken says the most.
+// Rules returns the table, the simple rules first. A store that breaks a simple rule
+// often breaks later ones too, so the first failure is the most informative.
 func Rules() []Rule {
 	return slices.Concat(
-		logRules(), fieldRules(), gapRules(), optionalRules(), deleteRules(), againRules(), stableRules(),
+		logRules(), fieldRules(), gapRules(), optionalRules(), deleteRules(), reappendRules(), stableRules(),
 		bufferRules(), closeRules(), openRules(), readOnlyRules(), concurrencyRules(), largeRules())
 }
 
-// OfRaft says whether hashicorp/raft goes wrong without the rule. The others are of this
-// module's contract, on which a program may or may not rely.
+// OfRaft reports whether hashicorp/raft depends on the rule. The other rules belong to
+// this module's contract, which a program may or may not rely on.
 func (r Rule) OfRaft() bool { return !strings.HasPrefix(r.Relies, "logstore/") }
 
-// Check holds a store to the rule and returns what is wrong. The directory must
-// be empty; the store, which may do what it likes in it, is closed afterwards. A
-// volatile store is never opened a second time. A panic of the store is an error.
+// Check checks a store against the rule and returns any violation. The directory must be
+// empty, and the store may use it freely; the store is closed afterwards. A volatile
+// store is never reopened. A panic in the store is returned as an error.
 func (r Rule) Check(open logstore.Opener, dir string, volatile bool) error {
 	return r.checkWithin(open, dir, volatile, patience)
 }
@@ -74,11 +73,10 @@ func panicError(p any) error {
 	return fmt.Errorf("the store panicked: %v\n%s", p, debug.Stack())
 }
 
-// patience is how long something may take that never takes long unless it
-// hangs, or unless it is never done.
+// patience is the timeout for operations that are fast unless they hang.
 const patience = 2 * time.Minute
 
-// lab is where one check happens: an opener and a directory that is its own.
+// lab is the environment of one check: an opener and its own directory.
 type lab struct {
 	open     logstore.Opener
 	dir      string
@@ -104,7 +102,7 @@ func (l *lab) with(o logstore.Options, do func(logstore.Store) error) (err error
 	return do(s)
 }
 
-// lasting runs do, then holds twice: at once, and after reopening.
+// lasting runs do, and then runs holds twice: immediately and after reopening.
 func (l *lab) lasting(do, holds func(logstore.Store) error) error {
 	err := l.with(logstore.Options{}, func(s logstore.Store) error {
 		if err := do(s); err != nil {
@@ -141,29 +139,29 @@ func (l *lab) steps(steps ...func(logstore.Store) error) error {
 	return nil
 }
 
-// Run holds a durable store to every rule, each in a subtest of the rule's name
-// with an empty directory of its own. Subtests run in parallel: most of the time
-// goes to waiting for the disk.
+// Run checks a durable store against every rule, each in a subtest named after the rule
+// and with its own empty directory. Subtests run in parallel, because they mostly wait
+// for the disk.
 //
-// The store runs in child processes, which are this test binary started again with
-// -test.run for one subtest. So one that crashes, loops or waits for ever breaks the rule
-// at which it does so, and the others are still checked. What the test does before Run
-// happens in each child as well. With -cover, and on Windows, all stays in one process.
+// The store runs in child processes, which are this test binary re-executed with
+// -test.run for one subtest. A store that crashes, loops or deadlocks therefore fails
+// only that rule, and the others are still checked. Any code before Run also runs in each
+// child. With -cover, and on Windows, everything runs in one process.
 func Run(t *testing.T, open logstore.Opener) {
 	t.Helper()
 	runAll(t, open, false)
 }
 
-// RunVolatile is Run for a store that forgets everything when it is closed, such
-// as one in memory. It skips the rules that are about what lasts. It is a
-// function of its own so that no store that loses data passes for volatile.
+// RunVolatile is Run for a store that loses its data on Close, such as one in memory. It
+// skips the durability rules. It is a separate function so that a store that loses data
+// by mistake cannot pass as volatile.
 func RunVolatile(t *testing.T, open logstore.Opener) {
 	t.Helper()
 	runAll(t, open, true)
 }
 
-// RuleLimitEnv is how long a store may take for one rule, as 30s, two minutes if it is
-// not set. None takes more than some seconds where nothing else is going on.
+// RuleLimitEnv sets the time limit for one rule, such as 30s; the default is two minutes.
+// On an idle machine no rule takes more than a few seconds.
 const RuleLimitEnv = "KEYVAL_RULE_LIMIT"
 
 func ruleLimit(t *testing.T) time.Duration {
@@ -197,7 +195,7 @@ func runAll(t *testing.T, open logstore.Opener, volatile bool) {
 				if child == t.Name() {
 					crashChild(open)
 				}
-				return // another call is meant, or another test
+				return // this child is for another call or test
 			}
 			t.Parallel()
 			o := crashOrder{Rule: r.Name, Dir: t.TempDir(), Volatile: volatile, Limit: limit}
@@ -208,12 +206,12 @@ func runAll(t *testing.T, open logstore.Opener, volatile bool) {
 	}
 }
 
-// RunWrapper checks that a wrapper forwards the optional interfaces of
-// hashicorp/raft: what it returns has each that the wrapped store has, gives its
-// answers, and has no other. Raft asks for them with a type assertion, so that a
-// method which is there and answers false is not the same as no method.
+// RunWrapper checks that a wrapper forwards the optional interfaces of hashicorp/raft:
+// the result must implement exactly those of the wrapped store, and return its results.
+// Raft detects them by type assertion, so a method that returns false is not the same as
+// a missing one.
 //
-// It says nothing about the rest: give Run an opener that wraps.
+// It checks nothing else; for that, pass Run an opener that applies the wrapper.
 func RunWrapper(t *testing.T, wrap func(logstore.Store) logstore.Store) {
 	t.Helper()
 	if err := checkWrapper(wrap); err != nil {
@@ -221,7 +219,7 @@ func RunWrapper(t *testing.T, wrap func(logstore.Store) logstore.Store) {
 	}
 }
 
-// blank is a store that is never asked for anything but what it embeds it for.
+// blank is a stub store whose embedded methods are never called.
 type blank struct{ logstore.Store }
 
 func (blank) Close() error { return nil }

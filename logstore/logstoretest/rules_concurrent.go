@@ -10,7 +10,7 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 )
 
-// Run these with -race as well: it finds what a check can only meet by chance.
+// Run these with -race too: it finds races that the checks hit only by chance.
 func concurrencyRules() []Rule {
 	const replicates = "replication.go:setNewLogs"
 	return []Rule{
@@ -183,7 +183,7 @@ func stableWhileAppending(l *lab) error {
 		})
 }
 
-// closeWhileReading takes any error for an answer once the store is closing.
+// closeWhileReading accepts any error once the store is closing.
 func closeWhileReading(l *lab) error {
 	s, err := l.open(l.dir, logstore.Options{})
 	if err != nil {

@@ -40,7 +40,8 @@ func deleteEmpty(l *lab) error {
 	return l.lasting(func(s logstore.Store) error { return s.DeleteRange(0, 0) }, having())
 }
 
-// deleting removes low to high of entries 1 to 10, and wants from to to left.
+// deleting removes low to high of entries 1 to 10, and expects the range [from, to] to
+// remain.
 func deleting(low, high, from, to uint64) func(*lab) error {
 	return func(l *lab) error {
 		return l.lasting(
@@ -62,7 +63,7 @@ func deleting(low, high, from, to uint64) func(*lab) error {
 	}
 }
 
-// deletingInverted does not say whether it is an error.
+// deletingInverted accepts either an error or success.
 func deletingInverted(l *lab) error {
 	return l.lasting(
 		func(s logstore.Store) error {
@@ -73,8 +74,8 @@ func deletingInverted(l *lab) error {
 		having(entries(1, 10, 1)...))
 }
 
-// cutAcross cuts a log of 640 KiB, which is several of whatever a store has,
-// and wants from to to left.
+// cutAcross cuts a log of 640 KiB, which spans several segments, blocks or pages in any
+// store, and expects the range [from, to] to remain.
 func cutAcross(cut func(logstore.Store) error, from, to uint64) func(*lab) error {
 	return func(l *lab) error {
 		var logs []*raft.Log
@@ -143,8 +144,8 @@ func deleteStepwise(l *lab) error {
 		having(entries(16, 25, 1)...))
 }
 
-// againRules are about a log that goes on after a part of it was removed.
-func againRules() []Rule {
+// reappendRules cover appending to a log after part of it was removed.
+func reappendRules() []Rule {
 	const diverges, snapshot = "raft.go:appendEntries", "raft.go:installSnapshot"
 	return []Rule{
 		{Name: "append-after-prefix", Says: "a log whose beginning was cut is appended to at its end, reopened or not", Relies: diverges, check: appendAfterPrefix},

@@ -63,22 +63,22 @@ func present(s logstore.Store, i uint64, want bool) error {
 	return sameEntry(&got, entry(i, 1))
 }
 
-// spaceGivenBack writes 128 MiB and keeps less than 2 of them. A store may
-// preallocate, and clean up behind; a quarter of what was written must go.
+// spaceGivenBack writes 128 MiB and keeps less than 2 MiB. A store may preallocate and
+// clean up lazily, but must free at least a quarter of what was written.
 func spaceGivenBack(l *lab) error {
 	const (
 		size, batch, n = 64 << 10, 16, 2048
 		keep           = 16
 		written        = size * n
 	)
-	random := rand.NewChaCha8([32]byte{1}) // what cannot be compressed
+	random := rand.NewChaCha8([32]byte{1}) // incompressible data
 	return l.with(logstore.Options{}, func(s logstore.Store) error {
 		first := uint64(1)
 		for i := uint64(1); i <= n; i += batch {
 			var logs []*raft.Log
 			for j := range uint64(batch) {
 				data := make([]byte, size)
-				_, _ = random.Read(data) // it has no errors
+				_, _ = random.Read(data) // never fails
 				logs = append(logs, &raft.Log{Index: i + j, Term: 1, Data: data})
 			}
 			if err := s.StoreLogs(logs); err != nil {
@@ -107,8 +107,8 @@ func (l *lab) shrinksTo(most int64) error {
 	}
 }
 
-// usage is how much space the files take, which is less than their size where parts of
-// them were never written or given back.
+// usage returns the disk space that the files use, which is less than their size if they
+// are sparse.
 func usage(dir string) (used int64, err error) {
 	err = filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error {
 		if err != nil {
@@ -119,7 +119,7 @@ func usage(dir string) (used int64, err error) {
 			return nil // it was removed meanwhile
 		}
 		if err == nil && info.Mode().IsRegular() {
-			used += takes(info)
+			used += diskUsage(info)
 		}
 		return err
 	})

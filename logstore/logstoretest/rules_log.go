@@ -323,8 +323,8 @@ func monotonicSteady(l *lab) error {
 	return nil
 }
 
-// commitTracker is raft.CommitTrackingLogStore of hashicorp/raft v1.8.0. A store
-// may have it already: what is built with v1.8.0 finds it by its methods.
+// commitTracker is raft.CommitTrackingLogStore of hashicorp/raft v1.8.0. A store may
+// implement it already, for programs built with v1.8.0.
 type commitTracker interface {
 	StageCommitIndex(uint64) error
 	GetCommitIndex() (uint64, error)
@@ -352,7 +352,7 @@ func optionalRules() []Rule {
 
 func exactly(want uint64) func(uint64) bool { return func(got uint64) bool { return got == want } }
 
-// tracking judges the commit index after do, of a store that has one.
+// tracking checks the commit index after do, if the store tracks one.
 func tracking(do func(logstore.Store, commitTracker) error, right func(uint64) bool) func(*lab) error {
 	return func(l *lab) error {
 		return l.lasting(

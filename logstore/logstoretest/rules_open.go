@@ -233,7 +233,7 @@ func readOnlyChangesNothing(l *lab) error {
 	if err := l.with(logstore.Options{}, fill); err != nil {
 		return err
 	}
-	before, err := picture(l.dir)
+	before, err := dirState(l.dir)
 	if err != nil {
 		return err
 	}
@@ -244,7 +244,7 @@ func readOnlyChangesNothing(l *lab) error {
 	if err != nil {
 		return err
 	}
-	after, err := picture(l.dir)
+	after, err := dirState(l.dir)
 	if err != nil {
 		return err
 	}
@@ -263,8 +263,8 @@ func writeAfterReadOnly(l *lab) error {
 		having(entries(1, 11, 1)...))
 }
 
-// readOnlyAfterCrash copies the files of a store that is open: that is what a process
-// leaves that is killed.
+// readOnlyAfterCrash copies the files of an open store, which is what a killed process
+// leaves behind.
 func readOnlyAfterCrash(l *lab) error {
 	live, left := filepath.Join(l.dir, "live"), filepath.Join(l.dir, "left")
 	if err := os.Mkdir(live, 0o700); err != nil {
@@ -281,8 +281,8 @@ func readOnlyAfterCrash(l *lab) error {
 	return killed.with(logstore.Options{ReadOnly: true}, filled)
 }
 
-// copyFiles begins again when the store removes a file meanwhile, as some do behind the
-// back of who uses them.
+// copyFiles starts over if the store removes a file during the copy, as some do in the
+// background.
 func copyFiles(to, from string) (err error) {
 	for range 10 {
 		if err = os.CopyFS(to, os.DirFS(from)); !errors.Is(err, os.ErrNotExist) {
@@ -295,8 +295,8 @@ func copyFiles(to, from string) (err error) {
 	return err
 }
 
-// picture is what a directory holds, to tell whether anything changed.
-func picture(dir string) (map[string]string, error) {
+// dirState returns a snapshot of a directory's contents, for detecting changes.
+func dirState(dir string) (map[string]string, error) {
 	files := make(map[string]string)
 	err := filepath.WalkDir(dir, func(path string, entry os.DirEntry, err error) error {
 		if err != nil {

@@ -43,8 +43,8 @@ func firstBroken(t *testing.T, open logstore.Opener) (string, error) {
 	return "none", nil
 }
 
-// Every rule is the first that some store breaks, which passes all before it.
-// In a bubble, waiting takes no time and one who waits is met by all others.
+// For every rule, some store passes all earlier rules and fails that one. In a bubble,
+// waiting takes no time and lets all other goroutines catch up.
 func TestEachRuleCatchesItsWrongStore(t *testing.T) {
 	all := wrongStores(t)
 	for _, r := range Rules() {
@@ -86,8 +86,8 @@ func TestVolatileStoreIsCaught(t *testing.T) {
 	}
 }
 
-// A second open that waits for the first one to be closed is no answer. In a
-// bubble the kit's patience takes no time.
+// A second open that waits for the first one to be closed is a failure. In a bubble the
+// kit's patience takes no time.
 func TestOpenThatWaitsIsCaught(t *testing.T) {
 	for _, r := range Rules() {
 		if r.Name != "two-opens" {

@@ -6,8 +6,8 @@ import (
 	"io/fs"
 )
 
-// effortSoFar is not known here: who does not answer within the limit hangs.
+// effortSoFar is unavailable here, so any store that exceeds the limit counts as hung.
 func effortSoFar() effort { return effort{} }
 
-// takes is the space that a file takes on its disk, or its size where that is not known.
-func takes(file fs.FileInfo) int64 { return file.Size() }
+// diskUsage returns the file's size, because its disk usage is unavailable here.
+func diskUsage(file fs.FileInfo) int64 { return file.Size() }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// effortSoFar is that of this process.
+// effortSoFar returns the resource usage of this process.
 func effortSoFar() effort {
 	var used syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &used) != nil {
@@ -17,8 +17,8 @@ func effortSoFar() effort {
 	return effort{time.Duration(used.Utime.Nano() + used.Stime.Nano()), int64(used.Oublock)} //nolint:unconvert // it is shorter on some systems
 }
 
-// takes is the space that a file takes on its disk.
-func takes(file fs.FileInfo) int64 {
+// diskUsage returns the disk space that a file uses.
+func diskUsage(file fs.FileInfo) int64 {
 	if stat, ok := file.Sys().(*syscall.Stat_t); ok {
 		return stat.Blocks * 512
 	}

@@ -17,38 +17,39 @@ import (
 	"github.com/forkbikash/keyval/logstore/logstoretest/internal/crashfs"
 )
 
-// ScorecardOptions say how thoroughly [Scorecard] looks. The zero value works.
+// ScorecardOptions control how thorough [Scorecard] is. The zero value works.
 type ScorecardOptions struct {
-	// Seeds is how many different runs the power is taken from, 5 if it is 0. One proves
-	// little: some stores lose entries with one seed in five.
+	// Seeds is the number of power-loss runs; 0 means 5. A single run proves little: some
+	// stores lose entries with only one seed in five.
 	Seeds int
 
-	// First is the first seed, 1 if it is 0.
+	// First is the first seed; 0 means 1.
 	First uint64
 
-	// Cuts is how often the power goes in each run, 100 if it is 0.
+	// Cuts is the number of power cuts per run; 0 means 100.
 	Cuts int
 
-	// Limit is how long a store may take for one rule, or for one call after a crash, 30
-	// seconds if it is 0.
+	// Limit is the time limit for one rule, or for one call after a crash; 0 means 30
+	// seconds.
 	Limit time.Duration
 
-	// Speed is how long each durable store is measured at each operation, half a second if it
-	// is 0. Below 0 none is.
+	// Speed is the benchmark time per durable store and operation; 0 means half a second.
+	// A negative value disables benchmarks.
 	Speed time.Duration
 
-	// Progress is told what was found, if it is not nil, by one goroutine at a time.
+	// Progress, if not nil, receives progress messages, from one goroutine at a time.
 	Progress func(string)
 
 	tmp string
 }
 
-// Scorecard holds each store to every rule, takes the power away from it, damages its
-// files, measures it beside the others, and returns what it found. Nothing that a store does ends the run.
+// Scorecard checks each store against every rule, simulates power loss, corrupts its
+// files, benchmarks it against the others, and returns the results. Nothing a store does
+// can abort the run.
 //
-// It works in any program, and needs no test. The stores run in child processes, which are
-// this program started again with the same arguments: what the program does before it
-// calls Scorecard, it does in each of them. A child does not return from the call.
+// It works in any program, not only in tests. The stores run in child processes, which
+// re-execute this program with the same arguments, so any code before the call to
+// Scorecard runs in each of them. In a child, the call does not return.
 func Scorecard(stores []Contestant, o ScorecardOptions) (*Card, error) {
 	if child := os.Getenv(crashChildEnv); child != "" {
 		return nil, serveScorecard(stores, child)
@@ -111,15 +112,16 @@ func serveScorecard(stores []Contestant, child string) error {
 
 func scorecardChild(s Contestant) string { return "scorecard of " + s.Name }
 
-// launchAgain starts this program again, but without what go test adds for itself alone.
+// launchAgain re-executes this program, without the flags that go test adds for its own
+// use.
 func launchAgain(id string) launch {
 	return launch{id, slices.DeleteFunc(slices.Clone(os.Args[1:]), func(arg string) bool {
 		return strings.HasPrefix(arg, "-test.paniconexit0") || strings.HasPrefix(arg, "-test.testlogfile") || strings.HasPrefix(arg, "-test.coverprofile")
 	})}
 }
 
-// reachAll starts a child for each store that is told to do nothing. What is wrong with the
-// program must not count against a store.
+// reachAll starts a child with an empty order for each store, so that a problem with the
+// program is not blamed on a store.
 func reachAll(stores []Contestant) error {
 	for _, s := range stores {
 		if err := reach(launchAgain(scorecardChild(s))); err != nil {
@@ -134,15 +136,15 @@ func reach(l launch) error {
 	if err != nil {
 		return err
 	}
-	_ = p.enc.Encode(crashOrder{Limit: patience}) // fails when the child has died, and hear knows how
-	if _, err := p.hear(patience); err != nil {
+	_ = p.enc.Encode(crashOrder{Limit: patience}) // fails if the child has died; receive reports the cause
+	if _, err := p.receive(patience); err != nil {
 		return err
 	}
 	_ = p.enc.Encode(crashAnswer{})
 	return p.end(false)
 }
 
-// versionOf is the version of a module that this program was built with.
+// versionOf returns the version of module in this build, or "" if it is unknown.
 func versionOf(module string) string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok || module == "" {
@@ -156,8 +158,8 @@ func versionOf(module string) string {
 	return ""
 }
 
-// judge looks at all stores, several things at a time: the rules wait for the disk, and a
-// store that hangs keeps nobody from looking at the next.
+// judge evaluates all stores concurrently, because the rules mostly wait for the disk and
+// a hung store must not delay the others.
 func (o ScorecardOptions) judge(stores []Contestant, crashes bool) ([]Verdict, error) {
 	var mu sync.Mutex
 	told := o.Progress
@@ -172,7 +174,7 @@ func (o ScorecardOptions) judge(stores []Contestant, crashes bool) ([]Verdict, e
 		all[i] = o.begin(s)
 		todo = append(todo, all[i].parts(crashes)...)
 	}
-	workOff(todo, atOnce())
+	runTasks(todo, atOnce())
 	verdicts := make([]Verdict, len(stores))
 	for i, j := range all {
 		if j.err != nil {
@@ -183,12 +185,12 @@ func (o ScorecardOptions) judge(stores []Contestant, crashes bool) ([]Verdict, e
 	return verdicts, nil
 }
 
-// atOnce is how much is done at a time. Most of the time goes to waiting, for the disk and
-// for the child or its file system.
+// atOnce returns the number of workers. They mostly wait for the disk, a child or its
+// file system.
 func atOnce() int { return max(4, 3*runtime.NumCPU()) }
 
-// workOff does all of todo, in its order, several at once.
-func workOff(todo []func(), atOnce int) {
+// runTasks runs the tasks in todo in order, several at a time.
+func runTasks(todo []func(), atOnce int) {
 	next := make(chan func())
 	var working sync.WaitGroup
 	for range atOnce {
@@ -205,7 +207,7 @@ func workOff(todo []func(), atOnce int) {
 	working.Wait()
 }
 
-// judgement is that of one store, while it is made.
+// judgement is the evaluation of one store in progress.
 type judgement struct {
 	ScorecardOptions
 	store    Contestant
@@ -216,14 +218,14 @@ type judgement struct {
 	left    int       // parts
 	seeds   [][]CrashPart
 	verdict Verdict
-	err     error // of the kit, not of the store
+	err     error // a failure of the kit, not of the store
 }
 
 func (o ScorecardOptions) begin(s Contestant) *judgement {
 	return &judgement{ScorecardOptions: o, store: s, verdict: Verdict{Name: s.Name, Version: versionOf(s.Module), Volatile: s.Volatile}}
 }
 
-// parts are what there is to do, the longest first.
+// parts returns the tasks to run, longest first.
 func (j *judgement) parts(crashes bool) (all []func()) {
 	if crashes && !j.store.Volatile {
 		j.seeds = make([][]CrashPart, j.Seeds)
@@ -259,14 +261,14 @@ func (j *judgement) start() {
 	}
 }
 
-// done puts the verdict together once nothing is left.
+// done assembles the verdict after the last part.
 func (j *judgement) done() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.left--; j.left > 0 {
 		return
 	}
-	_ = j.children.close() // how a store ends its process that broke nothing is its own affair
+	_ = j.children.close() // the exit status doesn't matter once all rules have passed
 	for i, found := range j.seeds {
 		j.verdict.add(j.First+uint64(i), found) //nolint:gosec // it is an index
 	}
@@ -276,7 +278,7 @@ func (j *judgement) done() {
 
 func (j *judgement) crash(i int) {
 	k := &crashKit{
-		child: launchAgain(scorecardChild(j.store)), logf: func(string, ...any) {}, titled: j.store.Name + "/scorecard", tmp: j.tmp,
+		child: launchAgain(scorecardChild(j.store)), logf: func(string, ...any) {}, label: j.store.Name + "/scorecard", tmp: j.tmp,
 		cutCount: j.Cuts, seed: j.First + uint64(i), limit: j.Limit, //nolint:gosec // it is an index
 	}
 	j.seeds[i] = k.survey()
@@ -304,7 +306,7 @@ func (j *judgement) fail(err error) {
 	j.err = errors.Join(j.err, err)
 }
 
-// add takes in what the crashes of one seed found.
+// add merges the crash results of one seed.
 func (v *Verdict) add(seed uint64, parts []CrashPart) {
 	for _, p := range parts {
 		i := slices.IndexFunc(v.Crashes, func(c CrashResult) bool { return c.Part == p.Name })
@@ -320,17 +322,17 @@ func (v *Verdict) add(seed uint64, parts []CrashPart) {
 		}
 		c.Seeds = append(c.Seeds, seed)
 		if c.First == "" {
-			c.First = told(p.Failures)
+			c.First = bestFailure(p.Failures)
 		}
 	}
 }
 
-// servedBelow is where the disk of a crash is mounted, which says nothing to anybody.
+// servedBelow matches the mount path of a crash disk, which is noise in messages.
 var servedBelow = regexp.MustCompile(`[^\s"]*/crash\d+/disk\d+/`)
 
-// told is the most telling failure, in a line: one that lost an entry, and whose cause is
-// known, before others whose cause is known.
-func told(failures []error) string {
+// bestFailure returns the most informative failure in one line. It prefers failures with a known
+// cause, and among those, ones that lost an entry.
+func bestFailure(failures []error) string {
 	best, most := "", -1
 	for _, err := range failures {
 		text := servedBelow.ReplaceAllString(err.Error(), "")
@@ -349,11 +351,11 @@ func told(failures []error) string {
 	return best
 }
 
-// interruptedCode is how a shell names a program that Ctrl-C ended.
+// interruptedCode is the shell's exit code for a program ended by Ctrl-C.
 const interruptedCode = 130
 
-// cleanWhenInterrupted leaves no file system mounted below dir, and no file, when the
-// process is told to end before stop is called.
+// cleanWhenInterrupted unmounts and removes everything below dir if the process is
+// interrupted before stop is called.
 func cleanWhenInterrupted(dir string) (stop func()) {
 	told := make(chan os.Signal, 1)
 	signal.Notify(told, os.Interrupt, syscall.SIGTERM)
@@ -364,7 +366,7 @@ func cleanWhenInterrupted(dir string) (stop func()) {
 		if crashfs.Detach(dir) == nil {
 			_ = os.RemoveAll(dir) // a child may still write there
 		}
-		os.Exit(interruptedCode) //nolint:revive // as it would have ended without this
+		os.Exit(interruptedCode) //nolint:revive // as the signal would have done
 	}()
 	return func() {
 		signal.Stop(told)

@@ -12,7 +12,7 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 )
 
-// A shelf is the honest store that wrong ones are made from. It keeps what its
+// A shelf is the correct store from which the faulty ones are derived. It keeps what its
 // stores hold by directory, as a disk would, and makes no file.
 type shelf struct {
 	mu    sync.Mutex
@@ -89,7 +89,7 @@ func (sh *shelf) open(dir string, o logstore.Options) (logstore.Store, error) {
 	return &session{shelf: sh, disk: d, readOnly: o.ReadOnly}, nil
 }
 
-// origin is the only file of a shelf's store: it says which disk it is of. In another
+// origin is the only file of a shelf's store: it names the store's disk. In another
 // directory it makes a copy of that disk, as copied files would.
 const origin = "origin"
 

@@ -12,16 +12,18 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 )
 
-// Speed is how long a store took for one operation, in turns with the others of its card.
+// Speed is a store's time for one operation, measured in turns with the other stores on
+// its card.
 type Speed struct {
 	Operation string  `json:"operation"`
 	Median    float64 `json:"median_us"`
 
-	// Ratio is the median over that of the quickest store.
+	// Ratio is the median divided by that of the fastest store.
 	Ratio float64 `json:"ratio"`
 }
 
-// speedCase is one of the cases of [BenchCompare] that a scorecard has, in words.
+// speedCase is a case of [BenchCompare] that appears on a scorecard, with its
+// description.
 type speedCase struct {
 	says string
 	benchCase
@@ -45,13 +47,13 @@ func speedCases() []speedCase {
 }
 
 const (
-	turnOps   = 10 // a store has until it is the next one's turn
-	leastTurn = 3
+	turnOps  = 10 // operations per store and turn
+	minTurns = 3
 )
 
-// race measures the durable stores side by side: each is in a child of its own, and they take turns,
-// so that whatever else the machine does meets them alike. One that fails at an operation
-// has no figure for it.
+// race benchmarks the durable stores side by side. Each runs in its own child, and they
+// take turns so that background load affects them equally. A store that fails an
+// operation gets no result for it.
 func (o ScorecardOptions) race(stores []Contestant, verdicts []Verdict) error {
 	for _, c := range speedCases() {
 		if o.Speed < 0 {
@@ -90,7 +92,7 @@ func (o ScorecardOptions) raceOnce(c speedCase, stores []Contestant, dir string)
 		}
 	}
 	running := true
-	for turn, began := 0, time.Now(); running && (turn < leastTurn || time.Since(began) < o.Speed*time.Duration(len(stores))); turn++ {
+	for turn, began := 0, time.Now(); running && (turn < minTurns || time.Since(began) < o.Speed*time.Duration(len(stores))); turn++ {
 		running = false
 		for i := range racers {
 			racers[i].turn()
@@ -111,7 +113,7 @@ type racer struct {
 	took  []time.Duration
 }
 
-// start has the store do what comes before the first turn, too.
+// start starts the child and runs an untimed turn, which includes the setup.
 func (r *racer) start(s Contestant, o crashOrder, in string) {
 	dir, err := os.MkdirTemp(in, "store")
 	if err != nil {
@@ -130,8 +132,8 @@ func (r *racer) turn() {
 	if r.on == nil {
 		return
 	}
-	_ = r.on.enc.Encode(r.order) // fails when the child has died, and hear knows how
-	news, err := r.on.hear(r.order.Limit)
+	_ = r.on.enc.Encode(r.order) // fails if the child has died; receive reports the cause
+	news, err := r.on.receive(r.order.Limit)
 	if err != nil {
 		r.on = nil
 		return
@@ -145,7 +147,7 @@ func (r *racer) turn() {
 }
 
 func (r *racer) drop() {
-	_ = r.on.end(true) // whatever it still does
+	_ = r.on.end(true) // kill it, whatever it is doing
 	r.on = nil
 }
 
@@ -178,7 +180,7 @@ func speedTurn(open logstore.Opener, o crashOrder, on **runner) (took []time.Dur
 	return took, nil
 }
 
-// Operations are those that the stores were measured at, in their order.
+// Operations returns the benchmarked operations, in order.
 func (c *Card) Operations() (all []string) {
 	for _, s := range speedCases() {
 		for _, v := range c.Stores {
@@ -201,7 +203,7 @@ func (v Verdict) SpeedOf(operation string) (Speed, bool) {
 	return Speed{}, false
 }
 
-// String is the ratio, and the median with a unit that suits it.
+// String formats the ratio and the median, in a suitable unit.
 func (s Speed) String() string {
 	took, unit := s.Median, "µs"
 	if took >= 1000 {

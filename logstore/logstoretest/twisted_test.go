@@ -6,7 +6,7 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 )
 
-// twisted is a session some of whose methods are wrong: those that are not nil.
+// twisted is a session whose non-nil fields replace its methods with faulty ones.
 type twisted struct {
 	*session
 	first, last func() (uint64, error)

@@ -167,10 +167,10 @@ var wrongLogs = map[string]wrong{
 	}),
 }
 
-// mute is monotonic and does not say so.
+// mute is monotonic but does not report it.
 type mute struct{ logstore.Store }
 
-// boast says that it is monotonic and is not.
+// boast claims to be monotonic but is not.
 type boast struct{ *session }
 
 func (boast) IsMonotonic() bool { return true }

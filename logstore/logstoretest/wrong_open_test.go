@@ -221,10 +221,10 @@ func leave(dir, name string) error {
 	return f.Close()
 }
 
-// busy is a part of a store that only one may use at a time.
+// busy is a part of a store that only one goroutine may use at a time.
 type busy struct{ users atomic.Int32 }
 
-// alone uses it, for long enough that another meets it.
+// alone uses it, for long enough that another goroutine collides with it.
 func (b *busy) alone() error {
 	defer b.users.Add(-1)
 	if b.users.Add(1) > 1 {
@@ -242,8 +242,8 @@ func (b *busy) unless(err error) error {
 	return err
 }
 
-// yield lets everybody else go on until they wait too: in the bubble that wrong
-// stores are tried in, time passes only when all do.
+// yield lets all other goroutines run until they block: in a bubble, time advances only
+// then.
 func yield() { time.Sleep(time.Millisecond) }
 
 // slowly is a right GetLog for a store whose writes wait: readers that never

@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// wrongStables break the rules about values, numbers and votes, and those about
-// whose a buffer is.
+// wrongStables break the rules about values, numbers and votes, and those about buffer
+// ownership.
 var wrongStables = map[string]wrong{
 	"value-miss": twist(func(t *twisted) {
 		t.get = func(key []byte) ([]byte, error) {

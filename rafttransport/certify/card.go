@@ -13,7 +13,7 @@ import (
 	"github.com/forkbikash/keyval/rafttransport/transporttest"
 )
 
-// Card is what was found of some transports, as scorecard.json has it.
+// Card holds the results for a set of transports, as stored in scorecard.json.
 type Card struct {
 	Measured   string   `json:"measured"` // date
 	On         string   `json:"on"`       // operating system and processor
@@ -21,7 +21,7 @@ type Card struct {
 	Transports []Result `json:"transports"`
 }
 
-// Result is what was found of one.
+// Result holds the results for one transport.
 type Result struct {
 	Name    string       `json:"name"`
 	Version string       `json:"version,omitempty"`
@@ -29,24 +29,24 @@ type Result struct {
 	Rules   []RuleResult `json:"rules"`
 }
 
-// RuleResult is how a transport kept one rule.
+// RuleResult is a transport's result for one rule.
 type RuleResult struct {
 	Rule    string  `json:"rule"`
 	Outcome Outcome `json:"outcome"`
 	Why     string  `json:"why,omitempty"`
 }
 
-// Outcome says what became of a rule.
+// Outcome is the result of checking a rule.
 type Outcome string
 
 // The outcomes.
 const (
 	Kept   Outcome = "kept"
 	Broken Outcome = "broken"
-	Lacks  Outcome = "lacks" // it is about something that the transport does not have
+	Lacks  Outcome = "lacks" // the rule covers a feature that the transport lacks
 )
 
-// of is what became of a rule.
+// of returns the result for rule.
 func (r Result) of(rule transporttest.Rule) RuleResult {
 	for _, found := range r.Rules {
 		if found.Rule == rule.Name {
@@ -56,8 +56,8 @@ func (r Result) of(rule transporttest.Rule) RuleResult {
 	return RuleResult{Rule: rule.Name, Outcome: Lacks}
 }
 
-// kept counts the rules that r keeps, and those that it was held to: of hashicorp/raft, or
-// of keyval's own contract.
+// kept counts the passed and the applicable rules, either those of hashicorp/raft or
+// those of keyval's own contract.
 func (r Result) kept(ofRaft bool) (kept, asked int) {
 	for _, rule := range transporttest.Rules() {
 		if rule.OfRaft() != ofRaft {
@@ -74,7 +74,7 @@ func (r Result) kept(ofRaft bool) (kept, asked int) {
 	return kept, asked
 }
 
-// keeps reports whether r keeps all that hashicorp/raft relies on.
+// keeps reports whether r passes every rule that hashicorp/raft relies on.
 func (r Result) keeps() bool {
 	kept, asked := r.kept(true)
 	return kept == asked && asked > 0
@@ -94,7 +94,8 @@ type finding struct {
 	Wrong     string
 }
 
-// findings are those that hashicorp/raft relies on, or those that it does without.
+// findings returns the broken rules that hashicorp/raft relies on if ofRaft is set, and
+// the others if not.
 func (c Card) findings(ofRaft bool) (all []finding) {
 	for _, r := range c.Transports {
 		for _, rule := range transporttest.Rules() {
@@ -106,7 +107,7 @@ func (c Card) findings(ofRaft bool) (all []finding) {
 	return all
 }
 
-// text is the table that is printed.
+// text returns the table that is printed.
 func (c Card) text() string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 3, ' ', 0)
@@ -114,7 +115,7 @@ func (c Card) text() string {
 	for _, r := range c.Transports {
 		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\n", r.title(), r.score(true), r.score(false))
 	}
-	_ = w.Flush() // a builder takes everything, here and below
+	_ = w.Flush() // writes to a strings.Builder never fail, here and below
 	for _, part := range []struct {
 		ofRaft bool
 		title  string
@@ -129,10 +130,10 @@ func (c Card) text() string {
 	return b.String()
 }
 
-// Write makes dir and puts the scorecard there: scorecard.json, index.html, and a badge
-// for each transport, NAME.svg.
+// Write creates dir and writes the scorecard there: scorecard.json, index.html, and a
+// badge for each transport, NAME.svg.
 func (c Card) Write(dir string) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // it is to be published
+	if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // meant to be public
 		return err
 	}
 	data, err := json.MarshalIndent(c, "", "\t")
@@ -151,10 +152,10 @@ func (c Card) Write(dir string) error {
 }
 
 func write(dir, name, text string) error {
-	return os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644) //nolint:gosec // it is to be published
+	return os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644) //nolint:gosec // meant to be public
 }
 
-// fileName is name with only what every file system and URL takes.
+// fileName replaces the characters of name that are unsafe in file names or URLs.
 func fileName(name string) string {
 	return strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '_' {
@@ -164,8 +165,7 @@ func fileName(name string) string {
 	}, name)
 }
 
-// versionOf is the version of a module that this program was built with; empty if that is
-// not known.
+// versionOf returns the version of module in this build, or "" if it is unknown.
 func versionOf(module string) string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {

@@ -124,10 +124,10 @@ func TestCommandLine(t *testing.T) {
 	}{
 		"help":              {[]string{"-h"}, contestants(), 0, "whole"},
 		"unknown flag":      {[]string{"-x"}, contestants(), exitUsage, "-x"},
-		"an argument":       {[]string{"x"}, contestants(), exitUsage, `"x" is no flag`},
+		"an argument":       {[]string{"x"}, contestants(), exitUsage, `unexpected argument "x"`},
 		"no time":           {[]string{"-limit", "0s"}, contestants(), exitUsage, "-limit must be above 0"},
-		"unknown transport": {[]string{"-transports", "whole,other"}, contestants(), exitUsage, `there is no "other", but whole`},
-		"one name twice":    {nil, twice, exitUsage, "name of its own"},
+		"unknown transport": {[]string{"-transports", "whole,other"}, contestants(), exitUsage, `unknown transport "other": want one of whole`},
+		"one name twice":    {nil, twice, exitUsage, "unique name"},
 		"no place in docs":  {[]string{"-docs", plain}, contestants(), exitUsage, "it needs the lines " + docsBegin},
 		"no docs":           {[]string{"-docs", plain + "x"}, contestants(), exitUsage, "no such file"},
 	} {

@@ -1,5 +1,5 @@
-// Package certify makes a program that holds transports to every rule of package
-// transporttest and writes a scorecard of them: a table, JSON, a web page and badges.
+// Package certify builds a program that checks transports against every rule of package
+// transporttest and writes a scorecard: a table, JSON, a web page and badges.
 //
 //	func main() {
 //		certify.Main(
@@ -7,6 +7,6 @@
 //		)
 //	}
 //
-// Rules that hashicorp/raft relies on are told apart from those of keyval's own contract,
-// which a transport for another program may do without.
+// Rules that hashicorp/raft relies on are reported separately from those of keyval's own
+// contract, which transports for other programs may not need.
 package certify

@@ -15,28 +15,28 @@ import (
 	"github.com/forkbikash/keyval/rafttransport/transporttest"
 )
 
-// Transport is one in a scorecard. Its name must be unique.
+// Transport is a transport to evaluate. Its name must be unique.
 type Transport = transporttest.Contestant
 
 const usage = `Judges transports for hashicorp/raft: %s
 
 Usage: %s [flags]
 
-  -transports A,B  judge these alone
-  -limit TIME      how long a transport may take for one rule, 20s if not set; a minute at
-                   least where a rule is about the transport's own deadline
-  -dir DIR         write scorecard.json, index.html and NAME.svg there: scorecard if not set
+  -transports A,B  check only these
+  -limit TIME      time limit per transport and rule (default 20s); rules that wait for the
+                   transport's own deadline get at least a minute
+  -dir DIR         directory for scorecard.json, index.html and NAME.svg (default scorecard)
   -docs FILE       write the tables into this Markdown file as well, between the lines
                    ` + docsBegin + ` and ` + docsEnd + `
-  -require         end with exit code 1 unless every transport keeps all that Raft relies on
+  -require         exit with code 1 unless every transport passes all rules that Raft relies on
 `
 
-// Main judges the transports as the command line says, and ends the process.
+// Main evaluates the transports according to the command line, and exits.
 //
-// Each transport runs in child processes, which are this program started again. What it
-// does before Main happens in each of them as well.
+// Each transport runs in child processes, which re-execute this program. Any code before
+// Main runs in each of them too.
 func Main(transports ...Transport) {
-	os.Exit(run(os.Args, os.Stdout, os.Stderr, transports)) //nolint:revive // it is the whole of a main
+	os.Exit(run(os.Args, os.Stdout, os.Stderr, transports)) //nolint:revive // Main is the program's entire main
 }
 
 // The exit codes.
@@ -60,7 +60,7 @@ func run(args []string, stdout, stderr io.Writer, transports []Transport) int {
 	}
 	chosen, choosing := choose(transports, s.only)
 	var page string
-	if s.docs != "" { // before minutes are spent
+	if s.docs != "" { // fail before the long run
 		var reading error
 		page, reading = readDocs(s.docs)
 		choosing = errors.Join(choosing, reading)
@@ -99,7 +99,7 @@ func parse(args []string) (s settings, err error) {
 	switch err = f.Parse(args[1:]); {
 	case err != nil:
 	case f.NArg() > 0:
-		err = fmt.Errorf("%q is no flag: -h lists them", f.Arg(0))
+		err = fmt.Errorf("unexpected argument %q: -h lists the flags", f.Arg(0))
 	case s.limit <= 0:
 		err = errors.New("-limit must be above 0, such as 20s")
 	case s.dir == "":
@@ -120,7 +120,7 @@ func choose(all []Transport, only string) (chosen []Transport, err error) {
 	known := names(all)
 	for i, name := range known {
 		if name == "" || slices.Contains(known[:i], name) {
-			return nil, fmt.Errorf("each transport needs a name of its own, and %q is none", name)
+			return nil, fmt.Errorf("each transport needs a unique name: %q is empty or a duplicate", name)
 		}
 	}
 	if only == "" {
@@ -129,7 +129,7 @@ func choose(all []Transport, only string) (chosen []Transport, err error) {
 	for name := range strings.SplitSeq(only, ",") {
 		i := slices.Index(known, name)
 		if i < 0 {
-			return nil, fmt.Errorf("-transports: there is no %q, but %s", name, strings.Join(known, ", "))
+			return nil, fmt.Errorf("-transports: unknown transport %q: want one of %s", name, strings.Join(known, ", "))
 		}
 		chosen = append(chosen, all[i])
 	}
@@ -151,7 +151,7 @@ func judge(transports []Transport, limit time.Duration, progress io.Writer) (Car
 	return c, nil
 }
 
-// survey holds t to all rules, and tells of each that is broken as soon as it is known.
+// survey checks t against all rules, and reports each broken one immediately.
 func survey(t Transport, limit time.Duration, progress io.Writer) (Result, error) {
 	began := time.Now()
 	checked, rules := 0, len(transporttest.Rules())
@@ -164,7 +164,7 @@ func survey(t Transport, limit time.Duration, progress io.Writer) (Result, error
 			tell(", " + v.Rule.Name + " is broken")
 		}
 	})
-	if checked > 0 { // else this is a child, of another transport
+	if checked > 0 { // otherwise this is a child process for another transport
 		tell("")
 	}
 	r := Result{Name: t.Name, Version: versionOf(t.Module), Seconds: int(time.Since(began).Seconds())}

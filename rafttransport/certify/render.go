@@ -17,7 +17,7 @@ var pageHTML string
 
 var pageTemplate = template.Must(template.New("page").Parse(pageHTML))
 
-// page is index.html, which needs no other file.
+// page returns the self-contained index.html.
 func (c Card) page() (string, error) {
 	type row struct {
 		Rule  transporttest.Rule
@@ -68,8 +68,8 @@ const badgeSVG = `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="
 </svg>
 `
 
-// badge is a picture for a README: how many of the rules that hashicorp/raft relies on
-// are kept.
+// badge returns a README badge that shows how many of the rules that hashicorp/raft
+// relies on pass.
 func (r Result) badge() string {
 	const good, bad = "#2a7d2e", "#b3372b"
 	colour := good
@@ -82,19 +82,19 @@ func (r Result) badge() string {
 	return fmt.Sprintf(badgeSVG, left+right, left, right-corner, colour, html.EscapeString(label), html.EscapeString(says), left+corner+corner)
 }
 
-// textWidth is about how wide text is at 11 pixels, with a margin on both sides.
+// textWidth estimates the width of text at 11 pixels, with a margin on both sides.
 func textWidth(text string) int {
 	const letter, margins = 7, 12
 	return letter*utf8.RuneCountInString(text) + margins
 }
 
-// The lines of a Markdown file between which the tables are.
+// The marker lines that enclose the tables in a Markdown file.
 const (
 	docsBegin = "<!-- scorecard -->"
 	docsEnd   = "<!-- /scorecard -->"
 )
 
-// readDocs returns what file has, and an error unless it has a place for the tables.
+// readDocs returns the contents of file, or an error if it lacks the markers.
 func readDocs(file string) (string, error) {
 	text, err := os.ReadFile(file) //nolint:gosec // it is the user's
 	if err != nil {
@@ -107,14 +107,14 @@ func readDocs(file string) (string, error) {
 	return string(text), nil
 }
 
-// writeDocs puts the tables into file, which has text.
+// writeDocs inserts the tables into text and writes the result to file.
 func writeDocs(file, text string, c Card) error {
 	before, rest, _ := strings.Cut(text, docsBegin)
 	_, after, _ := strings.Cut(rest, docsEnd)
 	return os.WriteFile(file, []byte(before+docsBegin+"\n"+c.markdown()+docsEnd+after), 0o644) //nolint:gosec // docs are public
 }
 
-// markdown has a table of all transports, and one of what they break.
+// markdown returns a table of all transports and tables of the rules they break.
 func (c Card) markdown() string {
 	var b strings.Builder
 	row(&b, "transport", "what Raft needs", "keyval's own contract")

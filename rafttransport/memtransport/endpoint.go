@@ -24,23 +24,23 @@ var (
 
 const defaultTimeout = 500 * time.Millisecond
 
-// Open is a [rafttransport.Opener]. Any text is an address, and a node is reached at
-// Bind as well as at Advertise.
+// Open is a [rafttransport.Opener]. Any string is a valid address, and a node is
+// reachable at both Bind and Advertise.
 func (n *Network) Open(c rafttransport.Config) (rafttransport.Transport, error) {
 	timeout, err := parseTimeout(c.Arg)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("memory transport: %w", err)
 	case c.Bind == "":
-		return nil, errors.New("memory transport: an address is needed; any text will do")
+		return nil, errors.New("memory transport: an address is needed; any string is valid")
 	case c.TLS != nil:
-		return nil, errors.New("memory transport: there is no TLS within a process: leave it out")
+		return nil, errors.New("memory transport: TLS is not supported within a process: leave it out")
 	}
 	e := &endpoint{
 		network: n, timeout: timeout, log: c.Logger,
 		name: cmp.Or(c.ID, c.Bind), id: c.ID, cluster: c.ClusterID,
 		addresses: []string{cmp.Or(c.Advertise, c.Bind), c.Bind},
-		consumer:  make(chan raft.RPC), told: map[string]bool{},
+		consumer:  make(chan raft.RPC), warned: map[string]bool{},
 	}
 	if e.log == nil {
 		e.log = slog.New(slog.DiscardHandler)
@@ -59,7 +59,7 @@ func parseTimeout(arg string) (time.Duration, error) {
 	value, ok := strings.CutPrefix(arg, "timeout=")
 	d, err := time.ParseDuration(value)
 	if !ok || err != nil || d <= 0 {
-		return 0, fmt.Errorf("%q is not understood: the only option is timeout=DURATION, such as timeout=500ms", arg)
+		return 0, fmt.Errorf("invalid option %q: the only option is timeout=DURATION, such as timeout=500ms", arg)
 	}
 	return d, nil
 }
@@ -69,7 +69,7 @@ type endpoint struct {
 	network   *Network
 	timeout   time.Duration
 	log       *slog.Logger
-	name      string // to the network
+	name      string // the node's name on the network
 	id        string // may be empty
 	cluster   string // may be empty
 	addresses []string
@@ -82,10 +82,10 @@ type endpoint struct {
 	mu        sync.Mutex
 	closed    bool
 	heartbeat func(raft.RPC)
-	told      map[string]bool // what was logged: each thing once
+	warned    map[string]bool // warnings already logged
 }
 
-// Close implements io.Closer. What was sent before still arrives.
+// Close implements io.Closer. Messages already sent still arrive.
 func (e *endpoint) Close() error {
 	e.network.remove(e)
 	e.mu.Lock()
@@ -96,7 +96,7 @@ func (e *endpoint) Close() error {
 	return nil
 }
 
-// begin reports whether there may be one more to wait for when closing.
+// begin registers work that Close must wait for. It returns false if e is closed.
 func (e *endpoint) begin() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -157,7 +157,7 @@ func ask[Response any](e *endpoint, id raft.ServerID, target raft.ServerAddress,
 	return take(r.wait(ctx), resp)
 }
 
-// take copies an answer to where the caller wants it.
+// take copies the response in a to resp.
 func take[Response any](a answer, resp *Response) error {
 	if got, ok := a.response.(*Response); ok && got != nil {
 		*resp = *got
@@ -165,23 +165,23 @@ func take[Response any](a answer, resp *Response) error {
 	return a.err
 }
 
-// tellOnce warns of something, unless it did before.
-func (e *endpoint) tellOnce(msg, peer string, reason error) {
+// warnOnce logs each distinct warning once.
+func (e *endpoint) warnOnce(msg, peer string, reason error) {
 	e.mu.Lock()
 	key := peer + " " + reason.Error()
-	told := e.told[key]
-	e.told[key] = true
+	warned := e.warned[key]
+	e.warned[key] = true
 	e.mu.Unlock()
-	if !told {
+	if !warned {
 		e.log.Warn(msg, "peer", peer, "reason", reason.Error())
 	}
 }
 
 var errCutOff = errors.New("connection lost: the peer has closed")
 
-// meet says why r does not belong here, in the words of its sender, and logs it in
-// those of this node. Ids that are empty are not compared.
-func (e *endpoint) meet(r *request) error {
+// admit refuses r if it is meant for another node or cluster. It logs the reason from this
+// node's point of view and returns it from the sender's. Empty ids are not compared.
+func (e *endpoint) admit(r *request) error {
 	from := r.sender
 	var here, there string
 	switch {
@@ -189,26 +189,26 @@ func (e *endpoint) meet(r *request) error {
 		here = fmt.Sprintf("belongs to cluster %s, this node to %s", from.cluster, e.cluster)
 		there = fmt.Sprintf("belongs to cluster %s, this node to %s", e.cluster, from.cluster)
 	case e.id != "" && from.id == e.id:
-		here = fmt.Sprintf("says that it is node %s, which this node is", e.id)
-		there = fmt.Sprintf("is node %s: the address leads to this node itself, or to one of the same id", e.id)
+		here = fmt.Sprintf("claims to be node %s, which is this node's id", e.id)
+		there = fmt.Sprintf("is node %s: the address leads to this node itself, or to one with the same id", e.id)
 	case e.id != "" && r.wanted != "" && r.wanted != e.id:
-		here = fmt.Sprintf("looks for node %s, this is node %s", r.wanted, e.id)
+		here = fmt.Sprintf("wants node %s, but this is node %s", r.wanted, e.id)
 		there = fmt.Sprintf("is node %s, not %s", e.id, r.wanted)
 	default:
 		return nil
 	}
-	e.tellOnce("refused a connection", string(from.LocalAddr()), errors.New(here))
+	e.warnOnce("refused a connection", string(from.LocalAddr()), errors.New(here))
 	return errors.New(there)
 }
 
-// handle has Raft answer r. The answer shares no memory with Raft's.
+// handle passes r to Raft and returns a copy of the response.
 func (e *endpoint) handle(r *request) answer {
-	if r.Request == nil { // it only asks whether this node is there
+	if r.Request == nil { // a connection probe
 		return answer{}
 	}
 	answers := make(chan raft.RPCResponse, 1)
 	rpc := raft.RPC{Command: r.Request, RespChan: answers}
-	if r.shared || e.network.Trace != nil { // somebody may still look at it
+	if r.shared || e.network.Trace != nil { // a duplicate or the trace may still read it
 		rpc.Command = deepCopy(r.Request)
 	}
 	if r.body != nil {

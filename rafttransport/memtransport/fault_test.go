@@ -218,8 +218,8 @@ func TestRefuse(t *testing.T) {
 	})
 }
 
-// TestCutWhileOnTheWay: a partition takes what has not arrived.
-func TestCutWhileOnTheWay(t *testing.T) {
+// TestCutInTransit: a partition drops messages in transit.
+func TestCutInTransit(t *testing.T) {
 	bubble(t, func(t *testing.T, net *lab) {
 		a, b := net.open("a"), net.open("b")
 		net.SetLink("a", "b", memtransport.Link{Latency: 100 * time.Millisecond})
@@ -390,7 +390,7 @@ func TestSeed(t *testing.T) {
 	}
 }
 
-// TestTraceHasResponses has an answer on its way say what Raft said.
+// TestTraceHasResponses checks that a traced response carries Raft's answer.
 func TestTraceHasResponses(t *testing.T) {
 	bubble(t, func(t *testing.T, net *lab) {
 		var mu sync.Mutex

@@ -12,28 +12,28 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Message is a request or an answer on its way.
+// Message is a request or a response in transit.
 type Message struct {
-	// Call numbers the requests of a network. An answer and a second copy have the
-	// number of their request.
+	// Call is the request's sequence number on the network. Its response and any
+	// duplicate have the same number.
 	Call uint64
 
 	// From and To are the names of the nodes.
 	From, To string
 
-	// Request is a pointer to one of hashicorp/raft's requests, in an answer too.
-	// It is nil where a pipeline connects.
+	// Request points to a hashicorp/raft request, in responses too. It is nil when a
+	// pipeline connects.
 	Request any
 
-	// Answer is true on the way back.
+	// Answer is true for a response.
 	Answer bool
 
-	// Response is a pointer to Raft's answer, on the way back. It is nil where Raft gave
-	// none. Like the request it must not be changed.
+	// Response points to Raft's response, or is nil if Raft gave none. Like Request, it
+	// must not be modified.
 	Response any
 }
 
-// Kind names what the request is: Heartbeat, AppendEntries, RequestVote,
+// Kind returns the type of the request: Heartbeat, AppendEntries, RequestVote,
 // RequestPreVote, InstallSnapshot, TimeoutNow or Connect.
 func (m Message) Kind() string {
 	switch {
@@ -48,15 +48,15 @@ func (m Message) Kind() string {
 // Fate is what happens to a message.
 type Fate string
 
-// What can happen to a message. After Sent, Held and Copied one more follows.
+// What can happen to a message. Sent, Held and Copied are each followed by another event.
 const (
 	Sent    Fate = "sent"    // it arrives after the event's Delay
-	Held    Fate = "held"    // likewise, and others may pass it
+	Held    Fate = "held"    // likewise, and others may overtake it
 	Copied  Fate = "copied"  // a second copy of a request was sent
 	Dropped Fate = "dropped" // lost, by the Link's Drop
 	Cut     Fate = "cut"     // lost, since the link is cut
 	Arrived Fate = "arrived" // the other end has it
-	Refused Fate = "refused" // nobody is there, or not the node that is meant
+	Refused Fate = "refused" // nothing is listening, or the wrong node is
 )
 
 // Event is something that happens to a message.
@@ -67,7 +67,7 @@ type Event struct {
 	Delay time.Duration
 }
 
-// String is a line for a trace.
+// String formats e as a trace line.
 func (e Event) String() string {
 	arrow := "->"
 	if e.Answer {
@@ -80,7 +80,7 @@ func (e Event) String() string {
 	return s
 }
 
-// isHeartbeat is the test of hashicorp/raft's network transport (handleCommand in
+// isHeartbeat uses the same test as hashicorp/raft's network transport (handleCommand in
 // net_transport.go).
 func isHeartbeat(request any) bool {
 	a, ok := request.(*raft.AppendEntriesRequest)
@@ -95,8 +95,8 @@ func isHeartbeat(request any) bool {
 		len(a.Entries) == 0 && a.LeaderCommitIndex == 0
 }
 
-// deepCopy returns a copy of a request or an answer that shares no memory with it.
-// It finds the fields by itself, also those that a later hashicorp/raft adds.
+// deepCopy returns a copy of a request or response that shares no memory with it. It uses
+// reflection, so it also covers fields that a later hashicorp/raft adds.
 func deepCopy(message any) any {
 	if message == nil {
 		return nil
@@ -107,7 +107,7 @@ func deepCopy(message any) any {
 	return v.Interface()
 }
 
-// detach puts copies in the place of all that v refers to.
+// detach replaces everything that v refers to with a copy.
 func detach(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -132,7 +132,7 @@ func detach(v reflect.Value) {
 		}
 	case reflect.Struct:
 		if t, ok := v.Addr().Interface().(*time.Time); ok {
-			*t = t.Round(0) // no wire carries the reading of the monotonic clock
+			*t = t.Round(0) // a real network drops the monotonic clock reading
 			return
 		}
 		for i := range v.NumField() {
@@ -143,14 +143,14 @@ func detach(v reflect.Value) {
 	}
 }
 
-// request is a request on its way, with all that it needs to arrive and be
-// answered, whatever becomes of its sender.
+// request is a request in transit. It holds everything needed to deliver and answer it,
+// even if its sender is gone.
 type request struct {
 	Message
 	sender *endpoint
 	wanted string // id of the node that it is for; may be empty
 	target string // address
-	body   *body  // of a snapshot, else nil
+	body   *body  // snapshot data; nil for other requests
 	shared bool   // it arrives twice
 
 	reply *reply
@@ -159,11 +159,11 @@ type request struct {
 type answer struct {
 	response  any
 	err       error
-	ofRaft    bool // else err is of the network
-	untrusted bool // err says that the two do not belong together
+	ofRaft    bool // Raft responded; otherwise err is a network error
+	untrusted bool // err is an id or cluster mismatch
 }
 
-// reply is the first answer to a request, once it is there.
+// reply holds the first response to a request.
 type reply struct {
 	once   sync.Once
 	answer answer
@@ -197,9 +197,9 @@ func (r *request) link() pair { return pair{r.From, r.To} }
 
 var errNoRoute = errors.New("no route to host")
 
-// send lets the network decide over r. With a fifo it arrives after all that went
-// there before, unless it is held back. A second copy is left to the caller when
-// there is a body, which is not whole yet.
+// send applies the link's faults to r and sends it. With a fifo, r arrives after earlier
+// requests in that fifo, unless it is held back. If r has a body, the caller must send
+// any duplicate, because the body is not complete yet.
 func (r *request) send(in *fifo) passage {
 	n := r.sender.network
 	l, w := n.between(r.link())
@@ -209,17 +209,17 @@ func (r *request) send(in *fifo) passage {
 	switch {
 	case cut != whole:
 		p.lost = true
-		n.tell(r.Message, Cut, 0)
+		n.trace(r.Message, Cut, 0)
 		if cut == refused {
 			time.AfterFunc(MinLatency, func() { r.reply.set(answer{err: errNoRoute}) })
 		}
 	case p.lost:
-		n.tell(r.Message, Dropped, 0)
+		n.trace(r.Message, Dropped, 0)
 	case p.held:
-		n.tell(r.Message, Held, p.delay)
+		n.trace(r.Message, Held, p.delay)
 		time.AfterFunc(p.delay, r.arrive)
 	default:
-		n.tell(r.Message, Sent, p.delay)
+		n.trace(r.Message, Sent, p.delay)
 		if in != nil {
 			in.add(r, p.delay)
 		} else {
@@ -232,38 +232,38 @@ func (r *request) send(in *fifo) passage {
 	return p
 }
 
-// sendCopy lets r arrive once more. The answer to it counts if it comes first.
+// sendCopy delivers a duplicate of r. Whichever response arrives first is used.
 func (r *request) sendCopy(b *body, delay time.Duration) {
 	c := *r
 	c.body = b
-	r.sender.network.tell(c.Message, Copied, delay)
+	r.sender.network.trace(c.Message, Copied, delay)
 	time.AfterFunc(delay, c.arrive)
 }
 
-// arrive hands r to who is at its address now, and sends the answer back.
+// arrive delivers r to the node now at its address, and sends back the response.
 func (r *request) arrive() {
 	n := r.sender.network
 	if n.isCut(r.link()) {
-		n.tell(r.Message, Cut, 0)
+		n.trace(r.Message, Cut, 0)
 		return
 	}
 	peer := n.at(r.target)
 	if peer == nil || !peer.begin() {
-		n.tell(r.Message, Refused, 0)
+		n.trace(r.Message, Refused, 0)
 		r.answer(answer{err: errors.New("connection refused: nobody is there")})
 		return
 	}
 	defer peer.work.Done()
-	if err := peer.meet(r); err != nil {
-		n.tell(r.Message, Refused, 0)
+	if err := peer.admit(r); err != nil {
+		n.trace(r.Message, Refused, 0)
 		r.answer(answer{err: err, untrusted: true})
 		return
 	}
-	n.tell(r.Message, Arrived, 0)
+	n.trace(r.Message, Arrived, 0)
 	r.answer(peer.handle(r))
 }
 
-// answer sends a back to whoever waits for it, if anyone still does.
+// answer sends a back to the caller, which may no longer be waiting.
 func (r *request) answer(a answer) {
 	n := r.sender.network
 	back := Message{Call: r.Call, From: r.To, To: r.From, Request: r.Request, Answer: true, Response: a.response}
@@ -272,22 +272,22 @@ func (r *request) answer(a answer) {
 	p := w.draw(l, back, sizeOf(nil))
 	switch {
 	case n.isCut(link):
-		n.tell(back, Cut, 0)
+		n.trace(back, Cut, 0)
 		return
 	case p.lost:
-		n.tell(back, Dropped, 0)
+		n.trace(back, Dropped, 0)
 		return
 	case p.held:
-		n.tell(back, Held, p.delay)
+		n.trace(back, Held, p.delay)
 	default:
-		n.tell(back, Sent, p.delay)
+		n.trace(back, Sent, p.delay)
 	}
 	time.AfterFunc(p.delay, func() {
 		if n.isCut(link) {
-			n.tell(back, Cut, 0)
+			n.trace(back, Cut, 0)
 			return
 		}
-		n.tell(back, Arrived, 0)
+		n.trace(back, Arrived, 0)
 		r.reply.set(a)
 	})
 }
@@ -297,26 +297,26 @@ func (r *request) within(parent context.Context, limit time.Duration) (context.C
 	return context.WithTimeoutCause(parent, limit, fmt.Errorf("%s: no answer within %v", r.target, r.sender.timeout))
 }
 
-// wait returns the answer, or why there is none when ctx is done.
+// wait returns the response, or an error once ctx is done.
 func (r *request) wait(ctx context.Context) answer {
 	select {
 	case <-r.reply.there:
 	case <-ctx.Done():
 		select {
-		case <-r.reply.there: // it was first
+		case <-r.reply.there: // the response came first
 		default:
 			return answer{err: context.Cause(ctx)}
 		}
 	}
 	a := r.reply.answer
 	if a.untrusted {
-		r.sender.tellOnce("cannot talk to a peer", r.target, a.err)
+		r.sender.warnOnce("cannot talk to a peer", r.target, a.err)
 		a.err = fmt.Errorf("%s %w", r.target, a.err)
 	}
 	return a
 }
 
-// sizeOf is about how many bytes a request has on a wire.
+// sizeOf estimates the size of a request on the wire.
 func sizeOf(request any) int {
 	const rest = 100
 	size := rest

@@ -9,23 +9,21 @@ import (
 	"time"
 )
 
-// Any stands for every node, in place of the name of one.
+// Any matches every node, in place of a node name.
 const Any = "*"
 
-// Network is what the transports that it opens reach each other through, and
-// nobody else. Its zero value has no faults. A node's name is its id, or its
-// address if it has none.
+// Network connects the transports that it opens, and no others. The zero value has no
+// faults. A node's name is its id, or its address if it has no id.
 //
-// All methods may be called at any time, from any goroutine, and count for what is
-// on its way too. A Network must not be copied once it is in use.
+// All methods are safe for concurrent use, and also affect messages in transit. A Network
+// must not be copied after first use.
 type Network struct {
-	// Seed chooses the faults of links that have any.
+	// Seed seeds the random faults of all links.
 	Seed uint64
 
-	// Trace is told what happens to each message, unless it is nil. Several
-	// goroutines may call it at once. It may call the network's methods, to cut a
-	// link at just that message, for instance. It must not wait, nor change the
-	// request.
+	// Trace, if not nil, is called for each event, possibly concurrently. It may call the
+	// network's methods, for example to cut a link at a specific message. It must not
+	// block or modify the request.
 	Trace func(Event)
 
 	mu        sync.Mutex
@@ -36,24 +34,24 @@ type Network struct {
 	wires     map[pair]*wire
 }
 
-// Cut loses all that from sends to to. Either may be [Any].
+// Cut drops all messages that the node from sends to the node to. Either may be [Any].
 func (n *Network) Cut(from, to string) { n.setCut(lost, pair{from, to}) }
 
-// Refuse is a [Network.Cut] of which from is told: its requests fail at once, as where
-// there is no route, and not when it has waited for an answer.
+// Refuse is like [Network.Cut], but requests fail immediately, as if there were no route,
+// instead of timing out.
 func (n *Network) Refuse(from, to string) { n.setCut(refused, pair{from, to}) }
 
 // Partition cuts both directions between a and b. With [Any] as one of them it
 // isolates the other.
 func (n *Network) Partition(a, b string) { n.setCut(lost, pair{a, b}, pair{b, a}) }
 
-// Reconnect joins a and b again, both ways. Either may be [Any].
+// Reconnect restores both directions between a and b. Either may be [Any].
 func (n *Network) Reconnect(a, b string) { n.setCut(whole, pair{a, b}, pair{b, a}) }
 
-// Heal takes back every Cut, Refuse and Partition. Links stay as SetLink made them.
+// Heal undoes every Cut, Refuse and Partition. It does not affect SetLink.
 func (n *Network) Heal() { n.setCut(whole, pair{Any, Any}) }
 
-// cut is whether a link is, and how its sender notices.
+// cut is the state of a link: intact, silently dropping, or refusing.
 type cut int
 
 const (
@@ -70,9 +68,9 @@ func (n *Network) setCut(is cut, pairs ...pair) {
 	}
 }
 
-// SetLink says how messages travel from from to to. Either may be [Any], which
-// takes back what was said of single nodes before. It panics if a share in l is not
-// between 0 and 1, or anything else is negative.
+// SetLink configures the link from one node to another. Either may be [Any], which
+// overrides earlier settings for individual nodes. It panics if a probability in l is
+// outside 0 to 1, or another field is negative.
 func (n *Network) SetLink(from, to string, l Link) {
 	l.check()
 	n.mu.Lock()
@@ -88,7 +86,7 @@ func (n *Network) cut(p pair) cut {
 
 func (n *Network) isCut(p pair) bool { return n.cut(p) != whole }
 
-// between returns how messages travel along p at the moment, and what along.
+// between returns the current settings and the state of the link p.
 func (n *Network) between(p pair) (Link, *wire) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -103,7 +101,7 @@ func (n *Network) between(p pair) (Link, *wire) {
 	return n.links.get(p), w
 }
 
-// add makes e the one that is reached at its addresses.
+// add registers e at its addresses.
 func (n *Network) add(e *endpoint) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -144,7 +142,7 @@ func (n *Network) nextCall() uint64 {
 	return n.calls
 }
 
-func (n *Network) tell(m Message, what Fate, delay time.Duration) {
+func (n *Network) trace(m Message, what Fate, delay time.Duration) {
 	if n.Trace != nil {
 		n.Trace(Event{At: time.Now(), Message: m, Fate: what, Delay: delay})
 	}
@@ -157,7 +155,7 @@ func (p pair) covers(q pair) bool {
 	return (p.from == Any || p.from == q.from) && (p.to == Any || p.to == q.to)
 }
 
-// rules are what was said of directions. The last word counts.
+// rules holds per-direction settings. The last matching rule wins.
 type rules[T any] []rule[T]
 
 type rule[T any] struct {
@@ -170,7 +168,7 @@ func (rs *rules[T]) set(of pair, says T) {
 	*rs = append(*rs, rule[T]{of, says})
 }
 
-// get returns what holds between two nodes; the zero value if nothing was said.
+// get returns the setting for p, or the zero value if there is none.
 func (rs rules[T]) get(p pair) T {
 	for _, r := range slices.Backward(rs) {
 		if r.of.covers(p) {
@@ -181,82 +179,81 @@ func (rs rules[T]) get(p pair) T {
 	return nothing
 }
 
-// MinLatency is the least time that a message travels.
+// MinLatency is the minimum delivery time of a message.
 const MinLatency = 100 * time.Microsecond
 
-// defaultLate is what a Link's Late is when it is not set.
+// defaultLate is the default for Link.Late.
 const defaultLate = time.Second
 
-// Link is how messages travel in one direction. The zero value is a perfect link:
-// all arrive, after MinLatency. Shares are from 0 to 1.
+// Link describes how messages travel in one direction. The zero value is a perfect link
+// that delivers every message after MinLatency. Probabilities range from 0 to 1.
 type Link struct {
-	// Latency is how long a message travels, if that is more than MinLatency.
+	// Latency is the delivery time of a message, if it exceeds MinLatency.
 	Latency time.Duration
 
-	// Jitter is how much longer at most, at random. It lets requests overtake each
-	// other, but for those of one pipeline.
+	// Jitter is the maximum random extra delay. It lets requests overtake each other,
+	// except within a pipeline.
 	Jitter time.Duration
 
-	// BytesPerSecond is what passes at most, one message behind the other; 0 is
-	// no limit.
+	// BytesPerSecond limits the bandwidth, with messages queuing behind each other; 0
+	// means no limit.
 	BytesPerSecond int
 
-	// Drop is the share of messages that are lost.
+	// Drop is the probability that a message is lost.
 	Drop float64
 
-	// Duplicate is the share of requests that arrive a second time, up to Late
-	// after the first.
+	// Duplicate is the probability that a request arrives a second time, up to Late after
+	// the first.
 	Duplicate float64
 
-	// Reorder is the share of messages that are held back for up to Late, while
-	// others pass, also those of the same pipeline.
+	// Reorder is the probability that a message is held back for up to Late while others
+	// overtake it, even within a pipeline.
 	Reorder float64
 
-	// Late is the longest time for Duplicate and Reorder; 0 means one second.
-	// With more than the timeout of the sender, a message may arrive after it has
-	// given up.
+	// Late is the maximum delay for Duplicate and Reorder; 0 means one second. If it
+	// exceeds the sender's timeout, a message may arrive after the sender has given up.
 	Late time.Duration
 
-	// Only, unless nil, chooses the messages that Drop, Duplicate and Reorder are
-	// for. It must not wait, nor change the request.
+	// Only, if not nil, selects the messages that Drop, Duplicate and Reorder apply to.
+	// It must not block or modify the request.
 	Only func(Message) bool
 }
 
 func (l Link) check() {
 	for _, share := range []float64{l.Drop, l.Duplicate, l.Reorder} {
 		if !(share >= 0 && share <= 1) {
-			panic(fmt.Sprintf("memtransport: %v is not a share: want 0 to 1", share))
+			panic(fmt.Sprintf("memtransport: %v is not a probability: want 0 to 1", share))
 		}
 	}
 	if l.Latency < 0 || l.Jitter < 0 || l.Late < 0 || l.BytesPerSecond < 0 {
-		panic(fmt.Sprintf("memtransport: a link cannot have less than nothing: %+v", l))
+		panic(fmt.Sprintf("memtransport: link settings must not be negative: %+v", l))
 	}
 }
 
-// wire is a direction between two nodes, and what is random about it.
+// wire holds the state of one direction between two nodes.
 type wire struct {
 	mu   sync.Mutex
 	rand *rand.Rand
-	free time.Time // when all that was sent has passed
+	free time.Time // when the link becomes idle
 }
 
 func newWire(seed uint64, p pair) *wire {
 	h := fnv.New64a()
-	_, _ = fmt.Fprintf(h, "%q%q", p.from, p.to) // a hash takes everything
+	_, _ = fmt.Fprintf(h, "%q%q", p.from, p.to) // writing to a hash never fails
 	return &wire{rand: rand.New(rand.NewPCG(seed, h.Sum64()))}
 }
 
-// passage is what becomes of one message.
+// passage is the fate of one message.
 type passage struct {
 	lost   bool
-	held   bool          // others pass it
+	held   bool          // others may overtake it
 	delay  time.Duration // until it arrives
 	copied bool
-	after  time.Duration // from then until the copy does
+	after  time.Duration // further delay until the duplicate arrives
 }
 
-// draw decides over m. It takes as many random numbers for each message, so that
-// changing a link does not change what becomes of later ones.
+// draw decides the fate of m. It consumes the same count of random numbers for every
+// message, so that changing a link does not affect the fate of later messages.
 func (w *wire) draw(l Link, m Message, size int) passage {
 	faulty := l.Only == nil || l.Only(m)
 	queued := w.pass(l, size)
@@ -277,7 +274,7 @@ func (w *wire) draw(l Link, m Message, size int) passage {
 	return p
 }
 
-// pass returns how long it takes until so many bytes are through.
+// pass returns how long it takes to transmit size bytes, including queuing.
 func (w *wire) pass(l Link, size int) time.Duration {
 	if l.BytesPerSecond == 0 {
 		return 0

@@ -9,27 +9,27 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxInFlight is how many requests a pipeline has sent and not handed back yet.
-// One more waits.
+// maxInFlight is how many requests a pipeline holds that it has not handed back. Further
+// sends block.
 const maxInFlight = 16
 
-// pipeline sends requests that arrive and are handled one after the other. Like a
-// connection it breaks at the first that is not answered.
+// pipeline sends requests that arrive and are handled in order. Like a real connection,
+// it breaks at the first request that gets no response.
 type pipeline struct {
 	owner  *endpoint
 	id     raft.ServerID
 	target raft.ServerAddress
 	fifo   fifo
 
-	ctx    context.Context // done once it or its transport is closed
-	cancel context.CancelCauseFunc
-	whole  context.Context // done once it is broken, too
-	tear   context.CancelCauseFunc
+	ctx       context.Context // done once it or its transport is closed
+	cancel    context.CancelCauseFunc
+	whole     context.Context // done once it is broken, too
+	breakConn context.CancelCauseFunc
 
 	slots chan struct{} // one is taken for each request in flight
 	done  chan raft.AppendFuture
 
-	mu   sync.Mutex // of closing and sending
+	mu   sync.Mutex // orders sending and closing
 	sent chan *future
 }
 
@@ -48,7 +48,7 @@ func (e *endpoint) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAdd
 		done:  make(chan raft.AppendFuture),
 	}
 	p.ctx, p.cancel = context.WithCancelCause(e.ctx)
-	p.whole, p.tear = context.WithCancelCause(p.ctx)
+	p.whole, p.breakConn = context.WithCancelCause(p.ctx)
 	go func() {
 		defer e.work.Done()
 		p.collect()
@@ -56,12 +56,12 @@ func (e *endpoint) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAdd
 	return p, nil
 }
 
-var errDeserted = errors.New("nobody takes the answers of the pipeline")
+var errResponsesUnread = errors.New("pipeline responses are not being read")
 
-// AppendEntries implements raft.AppendPipeline. It waits for room, but not for
-// ever: raft stops to take answers while it may be in the middle of a request.
+// AppendEntries implements raft.AppendPipeline. It waits for a free slot, but with a
+// timeout, because Raft may stop reading responses in the middle of a request.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	ctx, cancel := context.WithTimeoutCause(p.whole, p.owner.timeout, errDeserted)
+	ctx, cancel := context.WithTimeoutCause(p.whole, p.owner.timeout, errResponsesUnread)
 	defer cancel()
 	select {
 	case p.slots <- struct{}{}:
@@ -78,14 +78,14 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 		args: args, resp: resp, over: make(chan struct{}),
 	}
 	f.request.send(&p.fifo)
-	p.sent <- f // there is room for as many as there are slots
+	p.sent <- f // never blocks: sent has the same capacity as slots
 	return f, nil
 }
 
 // Consumer implements raft.AppendPipeline.
 func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.done }
 
-// Close implements raft.AppendPipeline. What is in flight ends with an error.
+// Close implements raft.AppendPipeline. In-flight requests fail.
 func (p *pipeline) Close() error {
 	p.cancel(raft.ErrPipelineShutdown)
 	return nil
@@ -100,7 +100,7 @@ func (p *pipeline) collect() {
 		case <-p.ctx.Done():
 		}
 	}
-	p.mu.Lock() // from here on nobody sends
+	p.mu.Lock() // no more sends after this
 	defer p.mu.Unlock()
 	for len(p.sent) > 0 {
 		(<-p.sent).finish(answer{err: context.Cause(p.ctx)})
@@ -112,7 +112,7 @@ func (p *pipeline) await(f *future) {
 	defer cancel()
 	a := f.request.wait(ctx)
 	if !a.ofRaft {
-		p.tear(a.err)
+		p.breakConn(a.err)
 	}
 	f.finish(a)
 	select {
@@ -122,7 +122,7 @@ func (p *pipeline) await(f *future) {
 	}
 }
 
-// future is a request of a pipeline, for its caller.
+// future is the caller's handle on a pipelined request.
 type future struct {
 	request *request
 	start   time.Time
@@ -159,7 +159,7 @@ type fifo struct {
 	last    time.Time  // when the last of them arrives
 	coming  []*request // on their way
 	arrived []*request
-	busy    bool // somebody hands over what has arrived
+	busy    bool // a goroutine is delivering arrived requests
 }
 
 func (l *fifo) add(r *request, delay time.Duration) {
@@ -171,11 +171,11 @@ func (l *fifo) add(r *request, delay time.Duration) {
 	}
 	l.last = at
 	l.coming = append(l.coming, r)
-	// Timers of one moment go off in any order; whichever it is takes the first.
+	// Timers for the same instant fire in any order, so each delivers the oldest request.
 	time.AfterFunc(time.Until(at), l.next)
 }
 
-// next lets the first of those that are coming arrive.
+// next delivers the oldest request in transit.
 func (l *fifo) next() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -12,15 +12,15 @@ import (
 
 const (
 	chunkSize = 64 << 10
-	window    = 16 // chunks that are sent and not read
+	window    = 16 // chunks sent but not yet read
 
 	// perTimeout is how much of a snapshot must pass in one timeout, as with
 	// raft's network transport.
 	perTimeout = 256 << 10
 )
 
-// InstallSnapshot implements raft.Transport. What was sent in time arrives, even if
-// the answer does not: a whole snapshot may come late, or twice.
+// InstallSnapshot implements raft.Transport. Data sent before the timeout is delivered
+// even if the response is lost, so a complete snapshot may arrive late or twice.
 func (e *endpoint) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	if e.ctx.Err() != nil {
 		return context.Cause(e.ctx)
@@ -41,8 +41,8 @@ func (e *endpoint) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, 
 	return take(r.wait(ctx), resp)
 }
 
-// feed sends size bytes of data behind r, or fewer when there is an answer before
-// or ctx is done. It returns them if they are to be kept.
+// feed sends size bytes of data after r, stopping early if a response arrives or ctx is
+// done. If keep is set, it returns the chunks.
 func (r *request) feed(ctx context.Context, delay time.Duration, data io.Reader, size int64, keep bool) (sent []chunk, whole bool, err error) {
 	buf := make([]byte, min(size, chunkSize))
 	for left := size; left > 0; {
@@ -67,8 +67,8 @@ func (r *request) feed(ctx context.Context, delay time.Duration, data io.Reader,
 	return sent, true, nil
 }
 
-// push sends one chunk, and waits while the reader has too many. It reports
-// whether more may follow. A link that is cut stalls it.
+// push sends one chunk, and blocks while the window is full. It reports whether more may
+// follow. A link that is cut stalls it.
 func (r *request) push(ctx context.Context, c chunk, delay time.Duration) bool {
 	n := r.sender.network
 	l, w := n.between(r.link())
@@ -86,7 +86,7 @@ func (r *request) push(ctx context.Context, c chunk, delay time.Duration) bool {
 	return false
 }
 
-// body is what follows an InstallSnapshot request, for the one who reads it.
+// body is the receiver's view of the data after an InstallSnapshot request.
 type body struct {
 	chunks chan chunk // closed when no more will come
 	left   int64
@@ -99,7 +99,7 @@ type chunk struct {
 	at   time.Time // when it arrives
 }
 
-// bodyOf is a body that is there as a whole.
+// bodyOf returns a body whose chunks have all arrived.
 func bodyOf(chunks []chunk) *body {
 	b := &body{chunks: make(chan chunk, len(chunks))}
 	for _, c := range chunks {

@@ -18,30 +18,29 @@ type Contestant struct {
 	Name string
 	Open rafttransport.Opener
 
-	// Module is where the transport comes from, as github.com/hashicorp/raft. A scorecard
-	// names the version of it that the program has. It may be empty.
+	// Module is the transport's module, such as github.com/hashicorp/raft. A scorecard
+	// shows its version. It may be empty.
 	Module string
 
-	// Bind makes up addresses, as for [RunAt]. Nil means ports of 127.0.0.1.
+	// Bind generates addresses, as for [RunAt]. Nil means ports of 127.0.0.1.
 	Bind func() string
 }
 
-// Bench measures what Raft does with a transport, between two nodes on this machine:
-// a heartbeat and a request with one entry and their answers, a pipeline of requests
-// of 1 and 64 entries, and a snapshot of 64 MiB. Entries have 128 B or 16 KiB.
+// Bench benchmarks the operations Raft performs on a transport, between two nodes on this
+// machine: round trips of a heartbeat and of a request with one entry, a pipeline of
+// requests with 1 and 64 entries, and a 64 MiB snapshot. Entries are 128 B or 16 KiB.
 //
-// Each is a sub-benchmark that reports p50-µs and p99-µs of a round trip, or
-// entries/s or MB/s in the median; and allocs/entry, or allocs for what has no
-// entries, of both nodes together.
+// Each is a sub-benchmark that reports either p50-µs and p99-µs of a round trip, or the
+// median entries/s or MB/s. It also reports allocs/entry, or allocs if there are no
+// entries, for both nodes together.
 func Bench(b *testing.B, open rafttransport.Opener) {
 	b.Helper()
 	compare(b, []Contestant{{Open: open}})
 }
 
-// BenchCompare is Bench for several transports in one run. They take turns at every
-// operation, so that whatever else the machine does meets them alike. Metrics begin
-// with the contestant's name, and name-ratio is the median time that it takes over
-// that of the first.
+// BenchCompare is Bench for several transports in one run. They take turns at each
+// operation, so that background load affects them equally. Metric names start with the
+// contestant's name, and name-ratio is its median time divided by that of the first.
 func BenchCompare(b *testing.B, first Contestant, others ...Contestant) {
 	b.Helper()
 	compare(b, append([]Contestant{first}, others...))
@@ -90,7 +89,7 @@ func measure(b *testing.B, c benchCase, contestants []Contestant) {
 	report(b, c, contestants, took, allocs)
 }
 
-// countAllocs is how many an operation makes, once it has been done before.
+// countAllocs returns the allocations per call of op, after one warm-up call.
 func countAllocs(op func() error) (float64, error) {
 	const times = 5
 	if err := op(); err != nil {
@@ -109,7 +108,7 @@ func countAllocs(op func() error) (float64, error) {
 
 func report(b *testing.B, c benchCase, contestants []Contestant, took [][]time.Duration, allocs []float64) {
 	b.Helper()
-	b.ReportMetric(0, "ns/op") // it has all contestants together
+	b.ReportMetric(0, "ns/op") // it would sum all contestants
 	for i, contestant := range contestants {
 		prefix := ""
 		if contestant.Name != "" {
@@ -134,7 +133,7 @@ func report(b *testing.B, c benchCase, contestants []Contestant, took [][]time.D
 	}
 }
 
-// percentile is in seconds, of what is sorted.
+// percentile returns a percentile of sorted, in seconds.
 func percentile(sorted []time.Duration, percent int) float64 {
 	return max(sorted[(len(sorted)-1)*percent/100], 1).Seconds()
 }
@@ -142,9 +141,9 @@ func percentile(sorted []time.Duration, percent int) float64 {
 // A benchCase is one operation that is timed.
 type benchCase struct {
 	name    string
-	entries int     // of one operation
-	amount  float64 // that it moves, in
-	unit    string  // a second; empty for a round trip
+	entries int     // entries per operation
+	amount  float64 // amount moved per operation
+	unit    string  // throughput unit; empty for a round trip
 	prepare func(*lab) (op func() error, err error)
 }
 

@@ -1,18 +1,18 @@
-// Package transporttest holds a Raft transport to what hashicorp/raft relies on.
+// Package transporttest checks a Raft transport against the behavior that hashicorp/raft
+// relies on.
 //
-// It takes a [rafttransport.Opener], and asks nothing of the transport but what
-// package rafttransport promises for it. One test function is all that an author
-// writes:
+// It takes a [rafttransport.Opener] and requires only the contract of package
+// rafttransport. An author writes one test function:
 //
 //	func TestTransport(t *testing.T) { transporttest.Run(t, mytransport.Open) }
 //
-// [Run] checks a table of rules, each between nodes of its own on this machine. A
-// rule has a name, says in words what must hold, and names the function that goes
-// wrong when it does not. [RunAt] is for transports whose addresses are not
-// HOST:PORT. [Bench] measures a transport, and [BenchCompare] several in turns.
+// [Run] checks a table of rules, each with its own nodes on this machine. Each rule has a
+// name, a description, and the function that misbehaves if the rule is broken. [RunAt] is
+// for transports whose addresses are not HOST:PORT. [Bench] benchmarks one transport, and
+// [BenchCompare] several side by side.
 //
-// What a transport needs beside an address, such as certificates or settings, the
-// author's Opener adds to the [rafttransport.Config] that it is given.
+// If a transport needs more than an address, such as certificates or settings, the
+// author's Opener adds them to the [rafttransport.Config] it receives.
 //
-// The kit is for tests. It may be imported by those of any module.
+// The kit is for tests, and any module's tests may import it.
 package transporttest

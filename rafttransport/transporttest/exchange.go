@@ -22,8 +22,8 @@ type exchange struct {
 	takes, sends string // the functions of raft's that rely on them
 }
 
-// exchangesOf are those that t has methods for: one without pre-vote breaks the rule
-// about that, and no other.
+// exchangesOf returns the exchanges that t supports, so that a transport without pre-vote
+// fails only that rule.
 func exchangesOf(t rafttransport.Transport) []exchange {
 	return slices.DeleteFunc(exchanges(), func(e exchange) bool {
 		_, votes := e.req.(*raft.RequestPreVoteRequest)
@@ -36,7 +36,7 @@ func hasPreVote(t rafttransport.Transport) bool {
 	return ok
 }
 
-// exchanges are all that there are. Each call returns new ones.
+// exchanges returns fresh values for every kind of exchange.
 func exchanges() []exchange {
 	return []exchange{
 		{"append-entries", new(raft.AppendEntriesRequest), new(raft.AppendEntriesResponse), "raft.go:appendEntries", "replication.go:replicateTo"},
@@ -73,7 +73,7 @@ func ask(t rafttransport.Transport, id raft.ServerID, addr raft.ServerAddress, r
 	return fmt.Errorf("the kit does not know how to send %T", req)
 }
 
-// bareAnswer is what belongs to a request, with every field zero.
+// bareAnswer returns the zero response for req.
 func bareAnswer(req any) any {
 	for _, e := range exchanges() {
 		if reflect.TypeOf(e.req) == reflect.TypeOf(req) {
@@ -85,7 +85,7 @@ func bareAnswer(req any) any {
 
 func fullAnswer(req any) any { return filled(bareAnswer(req)) }
 
-// answer takes a snapshot to its end, as Raft always does, and answers with every
+// answer reads any snapshot to its end, as Raft always does, and responds with every
 // field set.
 func answer(rpc raft.RPC) { respond(rpc, fullAnswer(rpc.Command), nil) }
 
@@ -103,10 +103,9 @@ func respond(rpc raft.RPC, resp any, err error) {
 	rpc.Respond(resp, err)
 }
 
-// filled sets every field of the struct that v points to, each to a value of its
-// own, so that one which is left out, cut short or taken for another is seen. It
-// finds the fields by reflection: none that is added to raft is forgotten. It
-// returns v.
+// filled sets every field of the struct that v points to to a distinct value, so that a
+// dropped, truncated or swapped field is detected. It uses reflection, so it also covers
+// fields added to Raft later. It returns v.
 func filled[T any](v T) T {
 	n := 0
 	fill(reflect.ValueOf(v).Elem(), &n)
@@ -160,8 +159,8 @@ func fill(v reflect.Value, n *int) {
 	}
 }
 
-// same says where two structs differ. What is empty may be nil, and a time may be
-// told in another zone.
+// same returns an error that describes how two structs differ. It treats empty as equal
+// to nil, and ignores time zones.
 func same(what string, got, want any) error {
 	var first firstDifference
 	if !cmp.Equal(want, got, cmpopts.EquateEmpty(), cmp.Reporter(&first)) {

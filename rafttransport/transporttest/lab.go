@@ -18,15 +18,15 @@ import (
 	"github.com/forkbikash/keyval/rafttransport"
 )
 
-// lab is where one check happens. What is opened in it is closed when it ends.
+// lab is the environment of one check. It closes its nodes when it ends.
 type lab struct {
 	open rafttransport.Opener
 	bind func() string
-	over chan struct{} // closed when the check ends, for whoever holds a request
+	over chan struct{} // closed when the check ends, to release blocked handlers
 
-	patience time.Duration // how long it may take to end, too
-	lacks    atomic.Bool   // what the rule is about, as [Rule.optional] says
-	panicked chan error    // has what answering a request panicked with
+	patience time.Duration // time limit for the check, and again for cleanup
+	lacks    atomic.Bool   // the transport lacks the feature; see [Rule.optional]
+	panicked chan error    // receives a panic from a request handler
 
 	mu    sync.Mutex
 	ended bool
@@ -57,15 +57,14 @@ type node struct {
 	closed atomic.Bool // Close has returned
 }
 
-// Nodes are of the first cluster where nothing else is said. No address has such
-// a word in it.
+// Nodes belong to homeCluster by default. Neither name can occur in an address.
 const (
 	homeCluster = "cluster-red"
 	awayCluster = "cluster-blue"
 )
 
-// start opens a node whose requests handle answers. Nobody takes them if it is
-// nil. An empty Bind becomes a new address.
+// start opens a node that passes its requests to handle. If handle is nil, requests are
+// not consumed. An empty Bind gets a new address.
 func (l *lab) start(c rafttransport.Config, handle func(raft.RPC)) (*node, error) {
 	n := &node{lab: l, id: raft.ServerID(c.ID), log: &logbook{}, quit: make(chan struct{})}
 	c.Logger = n.log.logger()
@@ -84,7 +83,7 @@ func (l *lab) start(c rafttransport.Config, handle func(raft.RPC)) (*node, error
 	return n, nil
 }
 
-// listen tries again: another process may just be looking whether the port is free.
+// listen retries, because another process may be probing the port.
 func (n *node) listen(l *lab, c rafttransport.Config) error {
 	const tries, pause = 20, 50 * time.Millisecond
 	given := c.Bind
@@ -109,7 +108,7 @@ func (n *node) listen(l *lab, c rafttransport.Config) error {
 	}
 }
 
-// address is one that no other node has.
+// address returns an address that no other node has.
 func (l *lab) address() (string, error) {
 	addr := l.bind()
 	l.mu.Lock()
@@ -124,8 +123,8 @@ func (l *lab) address() (string, error) {
 	return addr, nil
 }
 
-// stillTaken is the address of a node that was closed and listens on; empty if there is
-// none, or only the transport could tell.
+// stillTaken returns the address of a closed node that is still listening. It returns ""
+// if there is none, or if the address is not a TCP address.
 func (l *lab) stillTaken() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -178,8 +177,8 @@ func (l *lab) await(c <-chan struct{}) {
 	}
 }
 
-// poll waits until done returns true. It gives up before the check does, which then
-// can say what is wrong.
+// poll waits until done returns true. It times out before the check does, so that the
+// check can report what is wrong.
 func (l *lab) poll(done func() bool) {
 	const longest = 100 * time.Millisecond
 	limit := time.NewTimer(l.patience / 2)
@@ -195,7 +194,7 @@ func (l *lab) poll(done func() bool) {
 	}
 }
 
-// signal is given once or more often, and taken once.
+// signal is a notification that may be sent many times and is received once.
 type signal chan struct{}
 
 func newSignal() signal { return make(signal, 1) }
@@ -207,8 +206,7 @@ func (s signal) give() {
 	}
 }
 
-// guarded has the check end when handle panics, as it does over a request that it was
-// not to be given.
+// guarded ends the check if handle panics, as it does on an unexpected request.
 func (l *lab) guarded(handle func(raft.RPC)) func(raft.RPC) {
 	return func(rpc raft.RPC) {
 		defer func() {
@@ -247,7 +245,7 @@ func (n *node) requests() []any {
 	return append([]any(nil), n.taken...)
 }
 
-// stop closes the node, unless somebody did. Its requests must not be held any more.
+// stop closes the node, unless it is already stopped. No handler may still be blocked.
 func (n *node) stop() error {
 	n.mu.Lock()
 	stopped := n.stopped
@@ -292,8 +290,8 @@ func (l *lab) end() error {
 	return err
 }
 
-// ask sends req to to, has the answer put into resp, and data sent when it is a
-// snapshot. Both are pointers to a pair of structs in [exchanges].
+// ask sends req to the node to, with data if it is a snapshot, and stores the response in
+// resp. req and resp point to a pair of structs from [exchanges].
 func (n *node) ask(to *node, req, resp any, data io.Reader) error {
 	return ask(n.Transport, to.id, to.LocalAddr(), req, resp, data)
 }
@@ -328,9 +326,8 @@ func (b *logbook) having(word string) (found []string) {
 	return found
 }
 
-// Ports are taken from below those that systems give to outgoing connections
-// (32768 and up on Linux, 49152 elsewhere): the port of a node that is down must
-// still be free when it comes back.
+// Ports come from below the ephemeral range (32768 and up on Linux, 49152 elsewhere), so
+// that a stopped node's port is still free when it restarts.
 const (
 	firstPort = 15000
 	lastPort  = 32000
@@ -342,7 +339,7 @@ type ports struct {
 	given map[int]bool
 }
 
-// next is a loopback address that nobody listened at a moment ago.
+// next returns a loopback address that was free a moment ago.
 func (p *ports) next() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -360,7 +357,7 @@ func (p *ports) next() string {
 		if err == nil {
 			l.Close()
 		}
-		// When most are taken, whoever listens there will say what is wrong.
+		// If most ports are taken, give up and let the caller's Listen report the error.
 		if err == nil || len(p.given) > (lastPort-firstPort)/2 {
 			return addr
 		}

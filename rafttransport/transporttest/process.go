@@ -17,24 +17,24 @@ import (
 	"github.com/forkbikash/keyval/rafttransport"
 )
 
-// childEnv names the call of the kit that this process is a child of. Orders come on
-// descriptor 3 and verdicts go to descriptor 4.
+// childEnv names the kit call that this child process serves. The child reads orders from
+// descriptor 3 and writes verdicts to descriptor 4.
 const childEnv = "KEYVAL_TRANSPORT_CHILD"
 
-// order is what a child is told to check.
+// order tells a child which rule to check.
 type order struct {
 	Rule      string
 	Limit     time.Duration
 	Addresses []string // for its nodes
 }
 
-// verdict is what it tells.
+// verdict is a child's reply to an order.
 type verdict struct {
 	Wrong string
 	Lacks bool // what the rule is about
 }
 
-// launch says how a child comes to the call of the kit that started it.
+// launch describes how to start a child so that it reaches the kit call that spawned it.
 type launch struct {
 	id   string   // for childEnv
 	args []string // of the command line
@@ -46,8 +46,7 @@ type subject struct {
 	open rafttransport.Opener
 }
 
-// serve checks what it is told to and ends the process. Nothing else of the program may
-// run in a child.
+// serve executes orders and then exits. No other part of the program may run in a child.
 func (s subject) serve() {
 	orders, verdicts := json.NewDecoder(os.NewFile(3, "orders")), json.NewEncoder(os.NewFile(4, "verdicts"))
 	for {
@@ -62,12 +61,12 @@ func (s subject) serve() {
 			v.Wrong = err.Error()
 		}
 		if err := verdicts.Encode(v); err != nil {
-			os.Exit(1) //nolint:revive // there is nobody left to tell
+			os.Exit(1) //nolint:revive // the parent is gone
 		}
 	}
 }
 
-// check is in this process.
+// check checks a rule in this process.
 func (s subject) check(o order) error {
 	rules := Rules()
 	i := slices.IndexFunc(rules, func(r Rule) bool { return r.Name == o.Rule })
@@ -88,27 +87,28 @@ func (s subject) check(o order) error {
 	return rules[i].within(o.Limit, bind, s.open)
 }
 
-// children check rules, each one at a time. A child in which a rule was broken is not
-// used again: what is left of the transport there might break the next.
+// children is a pool of child processes that each check one rule at a time. A child is
+// not reused after a failure, because leftover state could break the next rule.
 type children struct {
 	subject
 	mu   sync.Mutex
 	idle []*child
-	temp string // where children have temporary files, once there is one
+	temp string // the children's temporary directory, created on demand
 }
 
-// enoughAddresses is more than a rule needs, unless some cannot be listened at.
+// enoughAddresses is more than any rule needs, unless some are in use.
 const enoughAddresses = 10
 
-// apart reports whether there can be children. Coverage is counted in this process alone.
-func apart() bool { return runtime.GOOS != "windows" && testing.CoverMode() == "" }
+// canUseChildren reports whether child processes can be used. Coverage is counted only in this
+// process.
+func canUseChildren() bool { return runtime.GOOS != "windows" && testing.CoverMode() == "" }
 
-// check holds the transport to the rule of o, in a child if there can be one.
+// check checks the rule that o names, in a child if possible.
 func (c *children) check(l launch, o order) error {
-	if !apart() {
+	if !canUseChildren() {
 		return c.subject.check(o)
 	}
-	for range enoughAddresses { // children that count would all count alike
+	for range enoughAddresses { // a counter-based bind would repeat itself in each child
 		o.Addresses = append(o.Addresses, c.bind())
 	}
 	p := c.take()
@@ -117,7 +117,7 @@ func (c *children) check(l launch, o order) error {
 	}
 	err := c.ask(p, o)
 	if errors.Is(err, errDied) {
-		// It may be what an earlier rule left behind that ended the process.
+		// Leftovers from an earlier rule may have ended the process.
 		if again := c.checkAnew(l, o); again != nil && !errors.Is(again, errLacks) {
 			return again
 		}
@@ -126,7 +126,7 @@ func (c *children) check(l launch, o order) error {
 	return err
 }
 
-// checkAnew has a new child check the rule of o.
+// checkAnew checks the rule that o names in a new child.
 func (c *children) checkAnew(l launch, o order) error {
 	temp, err := c.directory()
 	if err != nil {
@@ -139,9 +139,9 @@ func (c *children) checkAnew(l launch, o order) error {
 	return c.ask(p, o)
 }
 
-// ask has p check the rule of o.
+// ask checks the rule that o names in p.
 func (c *children) ask(p *child, o order) error {
-	v, err := p.hear(o)
+	v, err := p.execute(o)
 	if err != nil {
 		return err
 	}
@@ -174,8 +174,8 @@ func (c *children) take() *child {
 	return p
 }
 
-// directory is for the temporary files of children, which end before they could remove
-// any. Its name is short enough for a Unix socket.
+// directory returns the temporary directory for children, which exit before they can
+// clean up. Its name is short enough for a Unix socket path.
 func (c *children) directory() (string, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -186,7 +186,7 @@ func (c *children) directory() (string, error) {
 	return c.temp, err
 }
 
-// close ends those that are idle. None may be in use.
+// close kills the idle children. None may be in use.
 func (c *children) close() error {
 	for p := c.take(); p != nil; p = c.take() {
 		p.kill()
@@ -232,13 +232,13 @@ func startChild(l launch, env ...string) (*child, error) {
 	return p, nil
 }
 
-// errDied is that a child ended before it had said what it found.
+// errDied indicates that a child exited before it reported a verdict.
 var errDied = errors.New("it ended the process")
 
-// grace is how much longer a child is waited for that should have said that it hangs.
+// grace is the extra time a child gets after it should have reported a hang.
 const grace = 10 * time.Second
 
-func (p *child) hear(o order) (v verdict, err error) {
+func (p *child) execute(o order) (v verdict, err error) {
 	_ = json.NewEncoder(p.orders).Encode(o) // fails when the child has ended, which shows below
 	const endings = 2                       // of the check, and of closing what it opened
 	if err := p.verdicts.SetReadDeadline(time.Now().Add(endings*o.Limit + grace)); err != nil {
@@ -254,7 +254,7 @@ func (p *child) hear(o order) (v verdict, err error) {
 	}
 	ended := p.wait()
 	said := p.output.String()
-	return v, fmt.Errorf("%w: %s\n%v\n%s", errDied, lastWords(said), ended, said)
+	return v, fmt.Errorf("%w: %s\n%v\n%s", errDied, exitReason(said), ended, said)
 }
 
 func (p *child) kill() {
@@ -266,7 +266,8 @@ func (p *child) wait() error {
 	return errors.Join(p.orders.Close(), p.cmd.Wait(), p.verdicts.Close())
 }
 
-// transcript keeps the beginning of what a child writes, where the reason stands.
+// transcript keeps the start of a child's output, which is where the cause of a crash
+// appears.
 type transcript struct {
 	mu   sync.Mutex
 	text []byte

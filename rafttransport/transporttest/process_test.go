@@ -14,8 +14,8 @@ import (
 	"github.com/forkbikash/keyval/rafttransport/memtransport"
 )
 
-// A transport that ends its process or waits for ever costs the rule at which it does so,
-// and the first line that is left of it says what happened.
+// A transport that exits or blocks forever fails only the current rule, and the first
+// line of the error says what happened.
 func TestRuleCostsOnlyItself(t *testing.T) {
 	var late atomic.Bool
 	for name, tc := range map[string]struct {
@@ -110,7 +110,7 @@ func TestAddressIsNamed(t *testing.T) {
 // noPreVote hides what a transport has beside its interface.
 type noPreVote struct{ rafttransport.Transport }
 
-// What a transport lacks breaks the rule about that, and leaves the others alone.
+// A missing feature fails only the rule for that feature.
 func TestLackBreaksOneRule(t *testing.T) {
 	for want, lacking := range map[string]wrong{
 		"pipeline": twist(func(t *twisted) { t.pipeline = func(*queue) error { return errors.New("no pipelines") } }),

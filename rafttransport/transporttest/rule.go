@@ -14,18 +14,18 @@ import (
 	"github.com/forkbikash/keyval/rafttransport"
 )
 
-// Rule is one thing that a transport must do.
+// Rule is one requirement on a transport.
 type Rule struct {
 	// Name is unique and may be used to select the rule with go test -run.
 	Name string
 
-	// Says is the rule in words.
+	// Says describes the rule.
 	Says string
 
-	// Relies is where the rule comes from, as file:function. A bare file is one
-	// of hashicorp/raft v1.7.3, the function there goes wrong with a transport
-	// that breaks the rule. What Raft does without or never sees, such as untrusted
-	// peers, is of a file of this module and begins with "rafttransport/".
+	// Relies is the source of the rule, as file:function. A bare file name refers to
+	// hashicorp/raft v1.7.3, where that function misbehaves if a transport breaks the
+	// rule. Rules that Raft does not need or never sees, such as those on untrusted
+	// peers, refer to this module and start with "rafttransport/".
 	Relies string
 
 	// waits marks a check that waits for a deadline of the transport's, and does
@@ -38,11 +38,11 @@ type Rule struct {
 	check func(*lab) error
 }
 
-// OfRaft reports whether hashicorp/raft goes wrong without the rule, in any program. The
-// others are keyval's own contract: a transport for another program may do without them.
+// OfRaft reports whether hashicorp/raft depends on the rule in any program. The other
+// rules are keyval's own contract, which transports for other programs may not need.
 func (r Rule) OfRaft() bool { return !strings.HasPrefix(r.Relies, "rafttransport/") }
 
-// broken is what a test says of a transport that breaks the rule.
+// broken returns the test failure message for the rule.
 func (r Rule) broken(err error) string {
 	if r.OfRaft() {
 		return fmt.Sprintf("%s (%s relies on it): %v", r.Says, r.Relies, err)
@@ -50,22 +50,21 @@ func (r Rule) broken(err error) string {
 	return fmt.Sprintf("%s (keyval's own contract, %s): %v", r.Says, r.Relies, err)
 }
 
-// Rules returns the table, the simple rules first. A transport that breaks a
-// simple rule often breaks later ones too, so the first one broken says the most.
+// Rules returns the table, the simple rules first. A transport that breaks a simple rule
+// often breaks later ones too, so the first failure is the most informative.
 func Rules() []Rule {
 	return slices.Concat(
 		fieldRules(), callRules(), identityRules(), clusterRules(), pipelineRules(), heartbeatRules(),
 		snapshotRules(), bufferRules(), peerRules(), closeRules(), untrustedPeerRules(), largeRules())
 }
 
-// patience is how long a check may take. Only what hangs comes near it, and a
-// transport whose deadline for a peer that does not answer is far too long.
+// patience is the time limit for a check. Only a hang, or a transport whose timeout for
+// unresponsive peers is far too long, comes near it.
 const patience = time.Minute
 
-// Check holds a transport to the rule and returns what is wrong. Each node that
-// it opens listens at another address, which bind makes up; all are closed
-// afterwards. A panic is an error, and so is a check that hangs: the error has the
-// stacks of what it waits for.
+// Check checks a transport against the rule and returns any violation. Each node listens
+// on a new address from bind, and all are closed afterwards. A panic is returned as an
+// error. So is a hang, with the stacks of the blocked goroutines.
 func (r Rule) Check(bind func() string, open rafttransport.Opener) error {
 	err := r.within(patience, bind, open)
 	if errors.Is(err, errLacks) {
@@ -74,10 +73,10 @@ func (r Rule) Check(bind func() string, open rafttransport.Opener) error {
 	return err
 }
 
-// errLacks is that the rule is about something that the transport does not have.
+// errLacks indicates that the rule covers a feature the transport lacks.
 var errLacks = errors.New("the transport has no such thing")
 
-// limit is how long a check may take of which others may take usual.
+// limit returns the time limit for this rule, given the usual one.
 func (r Rule) limit(usual time.Duration) time.Duration {
 	if r.waits {
 		return max(usual, patience)
@@ -127,22 +126,22 @@ func hangError(patience time.Duration, stacks string) error {
 	return fmt.Errorf("it hangs: something still waits after %v%s\n%s", patience, inside(stacks), stacks)
 }
 
-// Run holds a transport to every rule, each in a subtest of the rule's name.
-// Nodes listen at ports of 127.0.0.1. Subtests run in parallel, and those
-// that only wait for the transport's own deadline all at once.
+// Run checks a transport against every rule, each in a subtest named after the rule.
+// Nodes listen on 127.0.0.1. Subtests run in parallel, and those that only wait for the
+// transport's own deadline all start at once.
 //
-// The transport runs in child processes, which are this test binary started again with
-// -test.run for one subtest. So one that panics or waits for ever breaks the rule at
-// which it does so, and the others are still checked. What the test does before Run
-// happens in each child as well. With -cover, and on Windows, all stays in one process.
+// The transport runs in child processes, which are this test binary re-executed with
+// -test.run for one subtest. A transport that panics or deadlocks therefore fails only
+// that rule, and the others are still checked. Any code before Run also runs in each
+// child. With -cover, and on Windows, everything runs in one process.
 func Run(t *testing.T, open rafttransport.Opener) {
 	t.Helper()
 	RunAt(t, new(ports).next, open)
 }
 
-// RuleLimitEnv is how long a transport may take for one rule, as 10s; 30s if it is not
-// set. None takes more than some seconds where nothing else is going on. Rules that wait
-// for the transport's own deadline have a minute and more in any case.
+// RuleLimitEnv sets the time limit for one rule, such as 10s; the default is 30s. On an
+// idle machine no rule takes more than a few seconds. Rules that wait for the transport's
+// own deadline always get at least a minute.
 const RuleLimitEnv = "KEYVAL_RULE_LIMIT"
 
 const usualLimit = 30 * time.Second
@@ -160,9 +159,9 @@ func ruleLimit(t *testing.T) time.Duration {
 	return limit
 }
 
-// RunAt is Run for a transport whose addresses are not HOST:PORT. For each node,
-// bind makes up an address that no other has, as [rafttransport.Config.Bind] takes it.
-// It is called from several goroutines at once.
+// RunAt is Run for a transport whose addresses are not HOST:PORT. For each node, bind
+// generates an address that no other has, as [rafttransport.Config.Bind] takes it. It is
+// called from several goroutines at once.
 func RunAt(t *testing.T, bind func() string, open rafttransport.Opener) {
 	t.Helper()
 	limit := ruleLimit(t)
@@ -179,7 +178,7 @@ func RunAt(t *testing.T, bind func() string, open rafttransport.Opener) {
 				if parent == t.Name() {
 					s.serve()
 				}
-				return // another call is meant, or another test
+				return // this child is for another call or test
 			}
 			checked := make(chan error, 1)
 			check := func() {
@@ -199,7 +198,7 @@ func RunAt(t *testing.T, bind func() string, open rafttransport.Opener) {
 	}
 }
 
-// Verdict is what came of a rule.
+// Verdict is the result of checking one rule.
 type Verdict struct {
 	Rule Rule
 
@@ -211,13 +210,13 @@ type Verdict struct {
 	Broken string
 }
 
-// Survey holds a transport to every rule without a test, and returns what came of each in
-// the order of [Rules]. Each may take limit. Told, unless it is nil, is given every verdict
-// as soon as it is there, one at a time.
+// Survey checks a transport against every rule outside a test, and returns the verdicts
+// in the order of [Rules]. Each rule may take up to limit. If told is not nil, it
+// receives each verdict as soon as it is known, one at a time.
 //
-// The transport runs in child processes: this program, started again with the same
-// arguments. It must come to the call for a contestant of the same name, and this is as
-// far as it gets there.
+// The transport runs in child processes, which re-execute this program with the same
+// arguments. Each child must reach the call for the contestant of the same name, and does
+// not return from it.
 func Survey(c Contestant, limit time.Duration, told func(Verdict)) ([]Verdict, error) {
 	s := subject{bind: c.Bind, open: c.Open}
 	if s.bind == nil {
@@ -233,7 +232,7 @@ func Survey(c Contestant, limit time.Duration, told func(Verdict)) ([]Verdict, e
 	verdicts := make([]Verdict, len(Rules()))
 	var telling sync.Mutex
 	var all sync.WaitGroup
-	const together = 6 // what hangs needs no processor
+	const together = 6 // a hung check uses no CPU
 	slots := make(chan struct{}, together)
 	for i, r := range Rules() {
 		all.Go(func() {

@@ -9,8 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// bufferRules are about whose memory is whose. A transport within one process
-// breaks them most easily.
+// bufferRules cover memory ownership. In-process transports break them most easily.
 func bufferRules() []Rule {
 	return []Rule{
 		{Name: "request-not-kept", Says: "a request that arrived does not change when its sender reuses it", Relies: "replication.go:replicateTo", check: requestNotKept},
@@ -96,7 +95,7 @@ func answerNotLent(l *lab) error {
 	return nil
 }
 
-// snapshotReleased has the other side go away in the middle.
+// snapshotReleased stops the receiver in the middle of a snapshot.
 func snapshotReleased(l *lab) error {
 	const size = 64 << 20
 	begun := newSignal()

@@ -137,7 +137,7 @@ func errorArrives(l *lab) error {
 	return nil
 }
 
-// afterError has each request answered by its own term, every second with an error.
+// afterError answers each request with its own term, and every other one with an error.
 func afterError(l *lab) error {
 	a, b, err := l.pair(func(rpc raft.RPC) {
 		term := rpc.Command.(*raft.RequestVoteRequest).Term

@@ -37,7 +37,7 @@ func afterClose(l *lab) error {
 	if err := errors.Join(a.pipe(b, pipelineOne), a.Close()); err != nil {
 		return err
 	}
-	return wantNobody(a, b, b.id)
+	return wantUnreachable(a, b, b.id)
 }
 
 // closeEnds closes the two nodes while one waits for the other in every way. The

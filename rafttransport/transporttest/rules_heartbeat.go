@@ -33,8 +33,8 @@ func answerBeat(rpc raft.RPC) {
 	rpc.Respond(&raft.AppendEntriesResponse{Term: beatTerm, Success: true}, nil)
 }
 
-// wantBeat sends req, which is what, and says with an error that the handler of heartbeats
-// did not answer it, or did when it should not.
+// wantBeat sends req, described by what, and checks that the heartbeat handler answers it
+// if and only if want is set.
 func wantBeat(from, to *node, what string, req *raft.AppendEntriesRequest, want bool) error {
 	var resp raft.AppendEntriesResponse
 	if err := from.ask(to, req, &resp, nil); err != nil {
@@ -77,8 +77,8 @@ func heartbeatOnly(l *lab) error {
 	return nil
 }
 
-// heartbeatPassesAppend has one request in the hands of the node while others,
-// one of them in a pipeline, queue behind it.
+// heartbeatPassesAppend blocks the node on one request while others, one of them
+// pipelined, queue behind it.
 func heartbeatPassesAppend(l *lab) error {
 	busy, release := make(chan struct{}), make(chan struct{})
 	var first sync.Once

@@ -15,8 +15,8 @@ import (
 
 func contains(err error, text string) bool { return strings.Contains(err.Error(), text) }
 
-// identityRules are about whom a request reaches: Raft names a node and says where
-// it was last. One that reaches another does harm: one disk may be counted as two.
+// identityRules cover which node a request reaches. Raft names a node and its last known
+// address. Reaching another node is harmful: one disk could count as two.
 func identityRules() []Rule {
 	return []Rule{
 		{Name: "other-node", Says: "a request reaches the node that it names, not another at its address", Relies: promised, check: otherNode},
@@ -25,9 +25,9 @@ func identityRules() []Rule {
 	}
 }
 
-// wantNobody sends each kind of request, and pipelines one, to a node that is not
+// wantUnreachable sends each kind of request, and pipelines one, to a node that is not
 // at to's address.
-func wantNobody(from, to *node, id raft.ServerID) error {
+func wantUnreachable(from, to *node, id raft.ServerID) error {
 	before := len(to.requests())
 	for _, e := range exchangesOf(from.Transport) {
 		if err := ask(from.Transport, id, to.LocalAddr(), filled(e.req), e.resp, nil); err == nil {
@@ -48,7 +48,7 @@ func otherNode(l *lab) error {
 	if err != nil {
 		return err
 	}
-	return wantNobody(a, b, "c")
+	return wantUnreachable(a, b, "c")
 }
 
 func otherNodeConnected(l *lab) error {
@@ -62,7 +62,7 @@ func otherNodeConnected(l *lab) error {
 				return fmt.Errorf("%s: %w", e.name, err)
 			}
 		}
-		if err := wantNobody(a, b, "c"); err != nil {
+		if err := wantUnreachable(a, b, "c"); err != nil {
 			return err
 		}
 	}
@@ -116,7 +116,7 @@ func otherCluster(l *lab) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(wantNobody(home, away, away.id), wantNobody(away, home, home.id))
+	return errors.Join(wantUnreachable(home, away, away.id), wantUnreachable(away, home, home.id))
 }
 
 func otherClusterLogged(l *lab) error {
@@ -156,7 +156,7 @@ func noCluster(l *lab) error {
 	return errors.Join(wantEcho(home, fresh, 1), wantEcho(fresh, home, 2))
 }
 
-// peerRules are about nodes that go and come.
+// peerRules cover nodes that stop and restart.
 func peerRules() []Rule {
 	const sends = "replication.go:replicateTo"
 	return []Rule{
@@ -250,8 +250,8 @@ func deadline(l *lab) error {
 	return err
 }
 
-// untrustedPeerRules are for transports whose addresses anybody can connect to: those
-// that are HOST:PORT, or the path of a Unix socket.
+// untrustedPeerRules apply to transports that any client can connect to: those whose
+// addresses are HOST:PORT or a Unix socket path.
 func untrustedPeerRules() []Rule {
 	return []Rule{
 		{Name: "strangers", Says: "who does not speak the protocol is hung up on, and disturbs nobody", Relies: promised, optional: true, check: untrustedPeers},
@@ -260,7 +260,7 @@ func untrustedPeerRules() []Rule {
 	}
 }
 
-// network is how addr may be connected to; empty if only the transport knows.
+// network returns the network for dialing addr, or "" if only the transport can dial it.
 func network(addr string) string {
 	if _, _, err := net.SplitHostPort(addr); err == nil {
 		return "tcp"
@@ -271,7 +271,7 @@ func network(addr string) string {
 	return ""
 }
 
-// reachable reports whether anybody can connect to n.
+// reachable reports whether arbitrary clients can connect to n.
 func (n *node) reachable() bool {
 	yes := network(string(n.LocalAddr())) != ""
 	if !yes {

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// pipelineRules do not hold a transport that has no pipelines and says so.
+// pipelineRules do not apply to a transport that reports that it has no pipelines.
 func pipelineRules() []Rule {
 	const decodes, sends = "replication.go:pipelineDecode", "replication.go:pipelineSend"
 	return []Rule{
@@ -26,8 +26,8 @@ func pipelineRules() []Rule {
 	}
 }
 
-// pipe opens a pipeline, hands it to do and closes it. What cannot pipeline has
-// nothing to do.
+// pipe opens a pipeline, hands it to do and closes it. It does nothing if the transport
+// has no pipelines.
 func (n *node) pipe(to *node, do func(raft.AppendPipeline) error) error {
 	p, err := n.AppendEntriesPipeline(to.id, to.LocalAddr())
 	if err == raft.ErrPipelineReplicationNotSupported { //nolint:errorlint // as Raft does
@@ -44,7 +44,7 @@ func (n *node) pipe(to *node, do func(raft.AppendPipeline) error) error {
 	return errors.Join(do(p), p.Close())
 }
 
-// pipelines reports whether one opens where nothing else has happened.
+// pipelines reports whether a pipeline opens between two fresh nodes.
 func (l *lab) pipelines() bool {
 	a, b, err := l.pair(answer)
 	if err != nil {
@@ -195,7 +195,7 @@ func pipelineError(l *lab) error {
 	})
 }
 
-// most is far more than a pipeline should ever hold: that is memory.
+// most is far more requests than a pipeline should ever keep in memory.
 const most = 4096
 
 // flood sends requests until one fails, there were that many, or stop is set. It
@@ -213,8 +213,8 @@ func flood(p raft.AppendPipeline, many int64, taken *atomic.Int64, stop *atomic.
 	return nil
 }
 
-// settled waits until n stays as it is for a while. On a busy machine it may give
-// up too early, and find less than there would be.
+// settled waits until n stops changing. On a busy machine it may give up too early, and
+// find less than there would be.
 func settled(n *atomic.Int64) int64 {
 	const ticks, tick = 20, 10 * time.Millisecond
 	before := int64(-1)
@@ -275,7 +275,7 @@ func pipelineDeserted(l *lab) error {
 		return err
 	}
 	return a.pipe(b, func(p raft.AppendPipeline) error {
-		_ = flood(p, manyRequests, new(atomic.Int64), new(atomic.Bool)) // it may fail, but not wait for ever
+		_ = flood(p, manyRequests, new(atomic.Int64), new(atomic.Bool)) // it may fail, but not wait forever
 		return nil
 	})
 }

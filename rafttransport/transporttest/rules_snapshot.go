@@ -31,13 +31,13 @@ func snapshotRules() []Rule {
 
 func plain(r io.Reader) io.Reader { return r }
 
-// A tape is a snapshot of any size that takes no memory: it repeats itself, in a
-// length that no buffer has.
+// A tape is a snapshot of any size that uses no memory. It repeats with a period that
+// matches no buffer size.
 type tape struct{ at, end int64 }
 
 var loop = sync.OnceValue(func() []byte {
 	b := make([]byte, 65_537)
-	_, _ = rand.NewChaCha8([32]byte{}).Read(b) // it has no errors
+	_, _ = rand.NewChaCha8([32]byte{}).Read(b) // never fails
 	return b
 })
 

@@ -35,7 +35,7 @@ func wrongTransports(t *testing.T) map[string]wrong {
 	return all
 }
 
-// names makes up addresses.
+// names generates addresses.
 func names() func() string {
 	var n atomic.Int64
 	return func() string { return "node" + strconv.FormatInt(n.Add(1), 10) }
@@ -52,8 +52,8 @@ func firstBroken(open rafttransport.Opener) (string, error) {
 	return "none", nil
 }
 
-// Every rule is the first that some transport breaks, which passes all before it.
-// In a bubble, waiting takes no time.
+// For every rule, some transport passes all earlier rules and fails that one. In a
+// bubble, waiting takes no time.
 func TestEachRuleCatchesItsWrongTransport(t *testing.T) {
 	all := wrongTransports(t)
 	for _, r := range Rules() {

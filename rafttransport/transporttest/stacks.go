@@ -10,15 +10,15 @@ import (
 	"sync/atomic"
 )
 
-// family is a set of goroutines: those that were started by one function, by
-// those that it started, and so on. Checks run in parallel, so how many
-// goroutines there are in all says nothing about one of them.
+// family is the set of goroutines started, directly or indirectly, by one function.
+// Checks run in parallel, so the total goroutine count says nothing about any one of
+// them.
 type family struct{ label string }
 
 // families numbers them.
 var families atomic.Uint64
 
-// track calls do and returns the family that it founds.
+// track calls do and returns the family of goroutines it starts.
 func track(do func()) family {
 	const key = "transporttest"
 	name := strconv.FormatUint(families.Add(1), 10)
@@ -26,7 +26,7 @@ func track(do func()) family {
 	return family{strconv.Quote(key) + ":" + strconv.Quote(name)}
 }
 
-// stacks says where the goroutines of the family are; empty if none is left.
+// stacks returns the stacks of the family's goroutines, or "" if none is left.
 func (f family) stacks() string {
 	var all bytes.Buffer
 	if err := pprof.Lookup("goroutine").WriteTo(&all, 1); err != nil {
@@ -43,8 +43,9 @@ func (f family) stacks() string {
 
 const kitPath = "keyval/rafttransport/transporttest."
 
-// inside says which function of the transport goroutines are in, by their stacks: the
-// innermost that is neither Go's nor the kit's, where the kit waits for it if it does. It is empty when there is none.
+// inside finds the transport function that goroutines are in, given their stacks: the
+// innermost one that belongs to neither Go nor the kit, preferring goroutines where the
+// kit is waiting. It returns "" if there is none.
 func inside(stacks string) string {
 	goroutines := strings.Split(stacks, "\n\n")
 	slices.SortStableFunc(goroutines, func(a, b string) int { return strings.Count(b, kitPath) - strings.Count(a, kitPath) })
@@ -74,8 +75,8 @@ func calledIn(line string) string {
 	return strings.TrimSpace(name)
 }
 
-// lastWords says in one line why a process ended that wrote this.
-func lastWords(output string) string {
+// exitReason summarizes why a process ended, given its output.
+func exitReason(output string) string {
 	for line := range strings.SplitSeq(output, "\n") {
 		switch {
 		case strings.HasPrefix(line, "[signal "):

@@ -12,7 +12,7 @@ import (
 	"github.com/forkbikash/keyval/rafttransport/memtransport"
 )
 
-// honest is the transport that wrong ones are made from.
+// honest is the correct transport from which the faulty ones are derived.
 type honest interface {
 	rafttransport.Transport
 	raft.WithPreVote
@@ -30,8 +30,8 @@ type call struct {
 
 func (c call) send() error { return ask(c.honest, c.id, c.addr, c.req, c.resp, c.data) }
 
-// twisted is an honest transport some of whose methods are wrong: those that are
-// not nil.
+// twisted is an honest transport whose non-nil fields replace its methods with faulty
+// ones.
 type twisted struct {
 	honest
 	config rafttransport.Config
@@ -174,8 +174,8 @@ func sends(do func(t *twisted, c call) error) wrong {
 	return twist(func(t *twisted) { t.send = func(c call) error { return do(t, c) } })
 }
 
-// forever is longer than any check waits. A bubble can end only when nobody in it
-// waits any more.
+// forever is longer than any check waits. A bubble can end only when none of its
+// goroutines is waiting.
 const forever = 100 * time.Hour
 
 // notes are what a wrong transport remembers.

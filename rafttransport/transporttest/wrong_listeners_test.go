@@ -39,8 +39,8 @@ var wrongListeners = map[string]wrong{
 	}),
 }
 
-// listening has a transport in memory listen at its address for real, and meet whoever
-// connects there.
+// listening has a transport in memory listen at its address for real, and passes each
+// incoming connection to meet.
 func listening(meet func(*twisted, net.Conn)) wrong {
 	// Its deadline must not pass on a busy machine.
 	patient := func(c *rafttransport.Config) { c.Arg = "timeout=1m" }

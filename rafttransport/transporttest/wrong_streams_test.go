@@ -230,7 +230,7 @@ func installs(do func(c call, size int64) error) wrong {
 	})
 }
 
-// wrongMemory break the rules about whose memory is whose.
+// wrongMemory break the rules about memory ownership.
 var wrongMemory = map[string]wrong{
 	"request-not-kept": shares(func(arrived, sent *raft.AppendEntriesRequest) { arrived.Entries = sent.Entries }, nil),
 	"request-not-lent": shares(nil, func(arrived, sent *raft.AppendEntriesRequest) {

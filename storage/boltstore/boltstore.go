@@ -34,7 +34,7 @@ type Store struct {
 	db   *raftboltdb.BoltStore
 }
 
-// FirstIndex returns the lowest index, 0 if there is none.
+// FirstIndex returns the lowest index, or 0 if the log is empty.
 func (s *Store) FirstIndex() (uint64, error) {
 	if err := s.gate.Enter(); err != nil {
 		return 0, err
@@ -43,7 +43,7 @@ func (s *Store) FirstIndex() (uint64, error) {
 	return s.db.FirstIndex()
 }
 
-// LastIndex returns the highest index, 0 if there is none.
+// LastIndex returns the highest index, or 0 if the log is empty.
 func (s *Store) LastIndex() (uint64, error) {
 	if err := s.gate.Enter(); err != nil {
 		return 0, err
@@ -58,8 +58,8 @@ func (s *Store) GetLog(index uint64, log *raft.Log) error {
 		return err
 	}
 	defer s.gate.Leave()
-	// Into a fresh entry: the decoder fills the slices that it finds, and those
-	// of *log may have been handed on.
+	// Decode into a fresh entry: the decoder reuses existing slices, and those of *log
+	// may still be in use.
 	var fresh raft.Log
 	if err := s.db.GetLog(index, &fresh); err != nil {
 		return err
@@ -71,8 +71,7 @@ func (s *Store) GetLog(index uint64, log *raft.Log) error {
 // StoreLog stores one entry.
 func (s *Store) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs stores entries in one transaction, replacing those of the same
-// index.
+// StoreLogs stores entries in one transaction, replacing any with the same index.
 func (s *Store) StoreLogs(logs []*raft.Log) error {
 	if err := s.gate.EnterWrite(); err != nil {
 		return err
@@ -81,7 +80,7 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	return s.db.StoreLogs(logs)
 }
 
-// DeleteRange removes the entries from low to high, both included.
+// DeleteRange removes the entries from low to high, inclusive.
 func (s *Store) DeleteRange(low, high uint64) error {
 	if err := s.gate.EnterWrite(); err != nil {
 		return err
@@ -102,7 +101,7 @@ func (s *Store) Set(key, value []byte) error {
 	return s.db.Set(key, value)
 }
 
-// Get returns a value. One that is empty is there: it is not nil.
+// Get returns the value of key. An empty value is returned as a non-nil slice.
 func (s *Store) Get(key []byte) ([]byte, error) {
 	if err := s.gate.Enter(); err != nil {
 		return nil, err
@@ -133,7 +132,7 @@ func (s *Store) GetUint64(key []byte) (uint64, error) {
 	return stable.Uint64(binary.BigEndian, key, value)
 }
 
-// Close closes the file and gives the directory back.
+// Close closes the file and releases the directory.
 func (s *Store) Close() error {
 	return s.gate.Close(func() error {
 		return errors.Join(s.db.Close(), s.lock.Release())
@@ -160,7 +159,7 @@ func Open(dir string, o storage.Options) (storage.Store, error) {
 		return nil, err
 	}
 	db, err := openFile(dir, bolt)
-	if errors.Is(err, bolterrors.ErrTimeout) { // held by a program that knows nothing of our lock
+	if errors.Is(err, bolterrors.ErrTimeout) { // held by a program that does not use our lock file
 		return nil, errors.Join(dirlock.InUse(dir), lock.Release())
 	}
 	if err != nil {
@@ -171,7 +170,7 @@ func Open(dir string, o storage.Options) (storage.Store, error) {
 
 func boltOptions(o storage.Options) (*bbolt.Options, error) {
 	bolt := &bbolt.Options{
-		// bbolt tries for as long as this; it must not be zero, which is for ever.
+		// How long bbolt waits for its file lock. Zero would wait forever.
 		Timeout:        time.Millisecond,
 		ReadOnly:       o.ReadOnly,
 		FreelistType:   bbolt.FreelistMapType,
@@ -209,9 +208,9 @@ func openFile(dir string, bolt *bbolt.Options) (*raftboltdb.BoltStore, error) {
 	return raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: bolt})
 }
 
-// create builds an empty store beside its final name. bbolt writes a new file
-// in place and syncs no directory: cut short, that is a file nothing opens, or
-// none at all where entries had been acknowledged.
+// create builds an empty store under a temporary name and renames it. bbolt initializes a
+// new file in place and does not sync the directory, so a crash could leave an unreadable
+// file, or no file even though entries were acknowledged.
 func create(dir string, bolt *bbolt.Options) error {
 	draft := filepath.Join(dir, draftName)
 	if err := os.RemoveAll(draft); err != nil {

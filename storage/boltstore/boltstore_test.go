@@ -98,8 +98,8 @@ func TestNumberOfAnotherLengthIsAnError(t *testing.T) {
 	}
 }
 
-// A damaged page is an error, whatever it is and whoever comes upon it: bbolt looks
-// at all of them on a goroutine whose panics nobody can catch.
+// Any damaged page must be reported as an error, because bbolt scans all pages on a
+// goroutine whose panics cannot be recovered.
 func TestDamagedPage(t *testing.T) {
 	dir := t.TempDir()
 	s, err := boltstore.Open(dir, storage.Options{})

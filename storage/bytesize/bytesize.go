@@ -1,5 +1,5 @@
-// Package bytesize reads and writes numbers of bytes as users give them in flags and in
-// the settings of log stores, such as 64MiB.
+// Package bytesize parses and formats byte sizes such as 64MiB, as used in flags and log
+// store settings.
 package bytesize
 
 import (
@@ -14,8 +14,8 @@ var units = []struct {
 	bytes int64
 }{{"TiB", 1 << 40}, {"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}, {"B", 1}}
 
-// Parse reads a whole number with a unit from B to TiB, or without one. What is too
-// large for an int64 is [math.MaxInt64], so that a check of bounds refuses it.
+// Parse parses a whole number with an optional unit from B to TiB. A value that overflows
+// an int64 yields [math.MaxInt64], so that range checks reject it.
 func Parse(s string) (int64, error) {
 	number, unit := s, int64(1)
 	for _, u := range units {
@@ -29,12 +29,12 @@ func Parse(s string) (int64, error) {
 	case errors.Is(err, strconv.ErrRange) || err == nil && n > math.MaxInt64/uint64(unit):
 		return math.MaxInt64, nil
 	case err != nil:
-		return 0, errors.New("write a whole number and a unit, such as 64MiB or 1GiB")
+		return 0, errors.New("want a whole number and a unit, such as 64MiB or 1GiB")
 	}
 	return int64(n) * unit, nil
 }
 
-// Format writes n in its largest unit, with one decimal at most.
+// Format formats n in the largest unit that fits, with at most one decimal.
 func Format(n int64) string {
 	for _, u := range units {
 		if n >= u.bytes {
@@ -44,7 +44,7 @@ func Format(n int64) string {
 	return strconv.FormatInt(n, 10) + "B"
 }
 
-// Exact writes n as [Parse] reads it again, in the largest unit that goes.
+// Exact formats n in the largest unit that divides it, so that [Parse] returns n again.
 func Exact(n int64) string {
 	for _, u := range units {
 		if n != 0 && n%u.bytes == 0 {

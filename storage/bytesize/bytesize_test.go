@@ -31,7 +31,7 @@ func TestFormat(t *testing.T) {
 	}
 }
 
-// A bound that users are told must not be one that is refused.
+// A bound shown to users must itself be accepted.
 func TestExact(t *testing.T) {
 	for n, want := range map[int64]string{
 		0: "0B", 1023: "1023B", 1536: "1536B", 64 << 20: "64MiB", 2047 << 20: "2047MiB", 1 << 31: "2GiB",

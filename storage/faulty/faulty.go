@@ -11,10 +11,10 @@ import (
 	"github.com/forkbikash/keyval/storage/internal/optional"
 )
 
-// Op is a set of the calls of a store.
+// Op is a set of store operations.
 type Op uint
 
-// The calls. StoreLog counts as StoreLogs of one entry.
+// The operations. StoreLog counts as StoreLogs with one entry.
 const (
 	FirstIndex Op = 1 << iota
 	LastIndex
@@ -28,34 +28,34 @@ const (
 	Close
 )
 
-// Sets of calls, to be used as a Fault's On.
+// Sets of operations, for use in Fault.On.
 const (
 	Reads  = FirstIndex | LastIndex | GetLog | Get | GetUint64
 	Writes = StoreLogs | DeleteRange | Set | SetUint64
 )
 
-// All is what Fault.Lands is for a write that is done in full before it fails.
+// All is the value of Fault.Lands for a write that completes in full before it fails.
 const All = -1
 
-// Fault is what goes wrong, and when. Its parts happen in the order in which
-// they stand here.
+// Fault describes a failure and when it occurs. Its effects apply in the order of the
+// fields.
 type Fault struct {
-	On    Op  // the calls that it concerns
-	After int // how many of these it leaves alone first
-	Times int // how many it then spoils; 0 for all
+	On    Op  // the operations it applies to
+	After int // number of matching calls to let through first
+	Times int // number of calls to fail after that; 0 for all
 
-	// Delay holds the call up.
+	// Delay delays the call.
 	Delay time.Duration
 
-	// Hang holds the call up until it is closed. What the call does comes after
-	// that, as with a disk that wakes up: a late write lands.
+	// Hang blocks the call until the channel is closed. The call then proceeds, as on a
+	// disk that recovers: a late write still lands.
 	Hang <-chan struct{}
 
-	// Panic is what the call panics with; nil for none.
+	// Panic, if not nil, is the value the call panics with.
 	Panic any
 
-	// Err is what the call returns. Reads and Close do nothing else then, and
-	// writes as much as Lands says.
+	// Err is the error the call returns. Reads and Close then do nothing else; writes
+	// store as much as Lands specifies.
 	Err error
 
 	// Lands is how many entries of a batch are stored before Err is returned; All
@@ -66,9 +66,8 @@ type Fault struct {
 	Alter func(*raft.Log)
 }
 
-// Script says what goes wrong. The zero value lets everything through. It may be
-// used by several goroutines and followed by several stores, whose calls it
-// counts together.
+// Script is a list of faults. The zero value injects none. It is safe for concurrent use
+// and may be shared by several stores, whose calls it counts together.
 type Script struct {
 	mu      sync.Mutex
 	faults  []*rule
@@ -82,22 +81,22 @@ type rule struct {
 	seen int
 }
 
-// Inject adds f. It counts calls from now on. Of several faults that concern one
-// call, the one that was injected first happens.
+// Inject adds f, which counts calls from now on. If several faults match a call, the one
+// injected first applies.
 func (s *Script) Inject(f Fault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.faults = append(s.faults, &rule{Fault: f})
 }
 
-// Clear takes all faults back. Calls that a fault holds up stay so.
+// Clear removes all faults. Calls that are already blocked stay blocked.
 func (s *Script) Clear() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.faults = nil
 }
 
-// Calls is how many calls of ops have begun.
+// Calls returns the number of calls to ops that have started.
 func (s *Script) Calls(ops Op) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -110,15 +109,15 @@ func (s *Script) Calls(ops Op) int {
 	return n
 }
 
-// Hanging is how many calls wait for their Hang now.
+// Hanging returns the number of calls currently blocked on a Hang channel.
 func (s *Script) Hanging() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.hanging
 }
 
-// begin counts a call of op and does what delays it. It returns what else is to
-// happen to it.
+// begin counts a call to op and applies any delay, hang or panic. It returns the fault so
+// that the caller can apply the rest.
 func (s *Script) begin(op Op) Fault {
 	f := s.next(op)
 	if f.Delay > 0 {
@@ -168,9 +167,9 @@ func (s *Script) count(n int) {
 
 var _ storage.Store = (*store)(nil)
 
-// Wrap has s follow script. What it returns has the optional interfaces of
-// hashicorp/raft that s has, and owns s: closing it closes s, unless script says
-// otherwise.
+// Wrap applies script to s. The returned store implements the same optional
+// hashicorp/raft interfaces as s, and owns s: closing it closes s, unless script injects
+// a fault into Close.
 func Wrap(s storage.Store, script *Script) storage.Store {
 	return optional.Forward(&store{inner: s, script: script}, s)
 }
@@ -244,7 +243,8 @@ func (s *store) SetUint64(key []byte, value uint64) error {
 	return f.write(func() error { return s.inner.SetUint64(key, value) })
 }
 
-// write does the write, if it lands, and returns what it shall look like.
+// write performs the write if the fault lets it land, and returns the error the caller
+// should see.
 func (f *Fault) write(do func() error) error {
 	if f.Err == nil {
 		return do()

@@ -74,18 +74,18 @@ func TestEveryFieldIsInTheChecksum(t *testing.T) {
 }
 
 func TestDamagedTrailerIsAnError(t *testing.T) {
-	whole := seal([]*raft.Log{fullEntry()})[0]
-	for i := range whole.Extensions {
+	valid := seal([]*raft.Log{fullEntry()})[0]
+	for i := range valid.Extensions {
 		for bit := range 8 {
-			l := copied(whole)
+			l := copied(valid)
 			l.Extensions[i] ^= 1 << bit
 			if err := unseal(l); err == nil {
 				t.Errorf("bit %d of byte %d of the extensions damaged: got no error", bit, i)
 			}
 		}
 	}
-	for n := range whole.Extensions {
-		l := copied(whole)
+	for n := range valid.Extensions {
+		l := copied(valid)
 		l.Extensions = l.Extensions[n+1:]
 		if err := unseal(l); err == nil {
 			t.Errorf("%d bytes cut off the front of the extensions: got no error", n+1)

@@ -159,9 +159,9 @@ func live(t *testing.T, life []step, disk storage.Store, d *fakeDisk) (steps int
 	return steps
 }
 
-// TestCrashAtEveryWrite stops the machine in every write of the log store and of
-// the mark: whatever was acknowledged is there, and the guard takes nothing for
-// gone or damaged that is not.
+// TestCrashAtEveryWrite stops the machine in every write of the log store and of the
+// mark: whatever was acknowledged is there, and the guard reports no false loss or
+// damage.
 func TestCrashAtEveryWrite(t *testing.T) {
 	life := aLife
 	after := expected(t, life)
@@ -212,7 +212,7 @@ func checkAfterCrash(t *testing.T, life []step, disk storage.Store, d *fakeDisk,
 	}
 }
 
-// TestCrashInRandomLives does the same with lives of which nobody thought.
+// TestCrashInRandomLives does the same with randomly generated lives.
 func TestCrashInRandomLives(t *testing.T) {
 	for seed := range uint64(400) {
 		r := rand.New(rand.NewPCG(seed, 1)) //nolint:gosec // to be repeatable

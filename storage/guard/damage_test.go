@@ -116,9 +116,9 @@ func TestMissingEntryRefusesToOpen(t *testing.T) {
 	}
 }
 
-// TestGapsAreNoDamage: a gap is allowed where entries were stored so, and where
+// TestGapsAreNotDamage: a gap is allowed where entries were stored so, and where
 // some were removed.
-func TestGapsAreNoDamage(t *testing.T) {
+func TestGapsAreNotDamage(t *testing.T) {
 	disk, d := used(t)
 	g := mustOpen(t, disk, d, On)
 	gappy := append(logs(100, 102, 2), logs(200, 203, 2)...)
@@ -183,9 +183,9 @@ func (s *interrupted) GetLog(index uint64, l *raft.Log) error {
 	return s.Store.GetLog(index, l)
 }
 
-// TestOnlyWhatANodeNeedsIsReadAtTheStart: what a snapshot covers is checked when
+// TestOpenReadsOnlyNeededEntries: what a snapshot covers is checked when
 // Raft asks for it, and once it is found damaged the store does not open again.
-func TestOnlyWhatANodeNeedsIsReadAtTheStart(t *testing.T) {
+func TestOpenReadsOnlyNeededEntries(t *testing.T) {
 	for index, opens := range map[uint64]bool{2: true, 3: true, 4: false} {
 		disk, d := used(t)
 		damage(t, disk, index)

@@ -10,20 +10,20 @@ import (
 	"github.com/forkbikash/keyval/storage/internal/dirlock"
 )
 
-// Disk is what the guard asks of a file system. That of the operating system is the
-// default; tests have one that loses what was not synced.
+// Disk is the file system interface the guard needs. The default uses the operating
+// system; tests use one that loses unsynced data.
 type Disk interface {
 	// ReadFile returns a whole file.
 	ReadFile(path string) ([]byte, error)
 
-	// Create makes a file with that content appear durably, whole or not at all.
+	// Create atomically and durably creates a file with the given content.
 	Create(path string, content []byte) error
 
 	// OpenFile opens a file for writing in place.
 	OpenFile(path string) (File, error)
 
-	// SyncTree makes all files and directories in and below dir durable. A dir
-	// that is not there is no error.
+	// SyncTree makes all files and directories in and below dir durable. A missing dir is
+	// not an error.
 	SyncTree(dir string) error
 }
 
@@ -34,7 +34,7 @@ type File interface {
 	Close() error
 }
 
-// osDisk is that of the operating system.
+// osDisk implements Disk with the operating system's file system.
 type osDisk struct{}
 
 func (osDisk) ReadFile(path string) ([]byte, error) { return os.ReadFile(path) }
@@ -63,14 +63,13 @@ func (osDisk) OpenFile(path string) (File, error) {
 	return dataFile{f}, nil
 }
 
-// dataFile syncs its content and not its times: its size never changes, so
-// that is all it takes.
+// dataFile syncs data but not timestamps, which is enough because its size never changes.
 type dataFile struct{ *os.File }
 
 func (f dataFile) Sync() error { return syncData(f.File) }
 
 func (osDisk) SyncTree(dir string) error {
-	// The walk follows no link, and the directory may be one to another disk.
+	// WalkDir does not follow symlinks, and dir may be a symlink to another disk.
 	if to, err := filepath.EvalSymlinks(dir); err == nil {
 		dir = to
 	}
@@ -84,10 +83,10 @@ func (osDisk) SyncTree(dir string) error {
 			}
 		}
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil // removed meanwhile, or never there
+			return nil // removed concurrently, or never existed
 		}
 		if errors.Is(err, fs.ErrPermission) && entry != nil && entry.Name() == "lost+found" {
-			return fs.SkipDir // of a file system's root, which is the system's
+			return fs.SkipDir // belongs to the file system, not to the store
 		}
 		return err
 	})
@@ -96,7 +95,7 @@ func (osDisk) SyncTree(dir string) error {
 func syncFile(path string) error {
 	flag := os.O_RDONLY
 	if runtime.GOOS == "windows" {
-		flag = os.O_RDWR // it syncs no file that is open for reading
+		flag = os.O_RDWR // Windows cannot sync a read-only handle
 	}
 	f, err := os.OpenFile(path, flag, 0)
 	if err != nil {
@@ -105,8 +104,8 @@ func syncFile(path string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// diskMutex is a mutex that is held while the disk is busy. It is a channel and no
-// sync.Mutex, since virtual time stands still while somebody waits for one of those.
+// diskMutex is a mutex that is held during disk I/O. It is a channel because virtual time
+// does not advance while a goroutine waits for a sync.Mutex.
 type diskMutex chan struct{}
 
 func newDiskMutex() diskMutex { return make(diskMutex, 1) }

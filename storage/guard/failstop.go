@@ -25,18 +25,18 @@ func newFailStop(onFail func(error)) *failStop {
 	return &failStop{onFail: onFail}
 }
 
-// write runs do unless an earlier write failed. A write that was already
-// running when another failed is not acknowledged either.
+// write runs do unless an earlier write failed. A write that was in progress when another
+// failed is not acknowledged either.
 func (f *failStop) write(what string, do func() error) error {
-	if err := f.refusal(what); err != nil {
+	if err := f.checkWritable(what); err != nil {
 		return err
 	}
 	err := do()
 	if err == nil {
-		return f.refusalAfter(what)
+		return f.checkNotFailed(what)
 	}
 	err = fmt.Errorf("%s: %w", what, err)
-	if !goesOn() {
+	if !continueAfterFailure() {
 		f.fail(err)
 	}
 	return err
@@ -44,19 +44,19 @@ func (f *failStop) write(what string, do func() error) error {
 
 // fail stops writes because of err, and reports it if it is the first.
 func (f *failStop) fail(err error) {
-	if first := f.note(err); first != nil {
+	if first := f.recordFailure(err); first != nil {
 		f.report.Do(func() { f.onFail(first) }) // a second failure waits for the report of the first
 	}
 }
 
-// failed says whether writes are stopped.
+// failed reports whether writes are stopped.
 func (f *failStop) failed() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.first != nil
 }
 
-func (f *failStop) refusal(what string) error {
+func (f *failStop) checkWritable(what string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.closed {
@@ -65,9 +65,9 @@ func (f *failStop) refusal(what string) error {
 	return f.stopped(what)
 }
 
-// refusalAfter does not mind a Close that came meanwhile: what was written
-// before it is written.
-func (f *failStop) refusalAfter(what string) error {
+// checkNotFailed ignores a concurrent Close: a write that finished before it is still
+// valid.
+func (f *failStop) checkNotFailed(what string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.stopped(what)
@@ -77,12 +77,12 @@ func (f *failStop) stopped(what string) error {
 	if f.first == nil {
 		return nil
 	}
-	return fmt.Errorf("%s: log store takes no writes since one failed: %w", what, f.first)
+	return fmt.Errorf("%s: log store refuses writes after an earlier failure: %w", what, f.first)
 }
 
-// note keeps err if it is the first, and returns the first, which is to be
-// reported. What fails because the store was closed is no fault of the disk.
-func (f *failStop) note(err error) error {
+// recordFailure stores err if it is the first failure, and returns the first failure for
+// reporting. It ignores errors after Close, which are not disk faults.
+func (f *failStop) recordFailure(err error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.closed {

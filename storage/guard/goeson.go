@@ -2,5 +2,5 @@
 
 package guard
 
-// goesOn says whether writes go on after one that failed.
-func goesOn() bool { return false }
+// continueAfterFailure reports whether writes continue after a failed write.
+func continueAfterFailure() bool { return false }

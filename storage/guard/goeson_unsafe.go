@@ -4,6 +4,6 @@ package guard
 
 import "os"
 
-// goesOn lets the simulation prove that it would notice a missing fail-stop. The tag is
-// for that test alone.
-func goesOn() bool { return os.Getenv("KEYVAL_UNSAFE") == "fail-stop" }
+// continueAfterFailure lets the simulation prove that it would notice a missing fail-stop. The build
+// tag exists only for that test.
+func continueAfterFailure() bool { return os.Getenv("KEYVAL_UNSAFE") == "fail-stop" }

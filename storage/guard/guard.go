@@ -9,21 +9,21 @@ import (
 	"github.com/forkbikash/keyval/storage/internal/optional"
 )
 
-// Mode says how much of the guard a store has. The zero value is [On].
+// Mode selects which parts of the guard are enabled. The zero value is [On].
 type Mode string
 
 const (
-	// On has all of the guard. The mark of what was acknowledged is written beside
-	// the appends, at most 100 ms behind them.
+	// On enables everything. The high-water mark is written in the background, at most
+	// 100 ms behind the appends.
 	On Mode = "on"
 
 	// Strict writes the mark with each append, before it is acknowledged. That
 	// about doubles the cost of an append.
 	Strict Mode = "strict"
 
-	// Off has the fail-stop alone, since Raft is wrong without it. Entries that were
-	// stored with a checksum keep it, and are read through it; new ones get none.
-	// There is no mark, no sync after an unclean stop, and votes are in two writes.
+	// Off keeps only the fail-stop, because Raft is unsafe without it. Existing checksums
+	// are still verified and stripped, but new entries get none. There is no mark and no
+	// sync after an unclean stop, and a vote takes two writes.
 	Off Mode = "off"
 )
 
@@ -35,16 +35,15 @@ func ParseMode(s string) (Mode, error) {
 	case Strict, Off:
 		return m, nil
 	}
-	return "", fmt.Errorf("guard is %q: take one of %s, %s, %s", s, On, Strict, Off)
+	return "", fmt.Errorf("invalid guard mode %q: want one of %s, %s, %s", s, On, Strict, Off)
 }
 
 var _ storage.Store = (*guarded)(nil)
 
-// Wrap gives s the vote and the fail-stop, which need no directory: it is for a
-// store in memory, and [Opener] for one on disk. The first write that fails
-// calls onFail, once and before the write returns; nil is allowed. What Wrap
-// returns has the optional interfaces of hashicorp/raft that s has, and owns s:
-// closing it closes s.
+// Wrap adds atomic votes and fail-stop to s, neither of which needs a directory. Use it
+// for a store in memory, and [Opener] for one on disk. The first failed write calls
+// onFail once, before the write returns; onFail may be nil. The returned store implements
+// the same optional hashicorp/raft interfaces as s, and owns s: closing it closes s.
 func Wrap(s storage.Store, onFail func(error)) storage.Store {
 	return optional.Forward(&guarded{inner: s, stop: newFailStop(onFail), vote: voteKeeper{mu: newDiskMutex(), inner: s}}, s)
 }
@@ -106,7 +105,7 @@ func (g *guarded) Get(key []byte) ([]byte, error) {
 func (g *guarded) GetUint64(key []byte) (uint64, error) {
 	switch {
 	case g.vote.plain:
-	case string(key) == voteTermKey: // never a held one: that is not saved
+	case string(key) == voteTermKey: // never the buffered term, which is not saved yet
 		return lastVote.term(g.inner)
 	case string(key) == currentTermKey:
 		return currentTerm.term(g.inner)

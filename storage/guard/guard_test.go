@@ -51,7 +51,7 @@ func TestFailStop(t *testing.T) {
 			if len(reported) != 1 || !errors.Is(reported[0], errDisk) {
 				t.Fatalf("got reports %v when the write returned, want one of the error of the disk", reported)
 			}
-			disk.err = nil // a disk that feels better is not to be believed
+			disk.err = nil // a disk that recovers must not be trusted
 			disk.writes = 0
 			for later, write := range writes {
 				if err := write(s); !errors.Is(err, errDisk) {

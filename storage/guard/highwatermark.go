@@ -6,35 +6,35 @@ import (
 )
 
 const (
-	// window is how far the mark may be behind: no entry is acknowledged while it
-	// lacks one that was acknowledged longer ago.
+	// window bounds how far the mark may lag: no entry is acknowledged while the mark
+	// lacks one that was acknowledged longer ago than this.
 	window = 100 * time.Millisecond
 
-	// lag is when the mark is written at the latest under unbroken appends. What
-	// is left of the window is the disk's.
-	lag = window / 2
+	// maxLag is the longest the mark goes unwritten under continuous appends. The rest of
+	// the window is left for the disk.
+	maxLag = window / 2
 
-	// quiet is how long no entry must have come for the log to be idle, and the
-	// mark to be written at once. Shorter, and it would be written between any two
-	// appends, and they would wait for each other's syncs.
-	quiet = 5 * time.Millisecond
+	// idleAfter is how long after the last append the log counts as idle and the mark is
+	// written. With a shorter value the mark would be written between any two appends,
+	// and their syncs would delay each other.
+	idleAfter = 5 * time.Millisecond
 )
 
-// highWaterMark keeps the high-water mark of a log: the index up to which entries have
-// been acknowledged. Raising it is no work on the path of an append, except in strict
-// mode; every other change of the record is durable before it returns.
+// highWaterMark tracks the highest acknowledged index of a log. Except in strict mode,
+// raising it does no I/O on the append path. Every other change to the record is durable
+// before it returns.
 type highWaterMark struct {
 	strict bool
-	fail   func(error) // told when the mark cannot be written in the background
+	fail   func(error) // called if a background write of the mark fails
 
-	writing diskMutex // of the file; taken before mu
+	writing diskMutex // serializes writes to the file; acquired before mu
 	mark    *mark
 
 	mu      sync.Mutex
-	rec     record    // what the file should say
-	pending time.Time // when the oldest acknowledged index was that no write has taken up; zero if none
-	writes  time.Time // pending of the write that is under way; zero if none is
-	touched time.Time // when the newest was acknowledged
+	rec     record    // what the file should contain
+	pending time.Time // time of the oldest acknowledgement not covered by a write; zero if none
+	writes  time.Time // value of pending for the write in progress; zero if none
+	touched time.Time // time of the latest acknowledgement
 
 	wake chan struct{}
 	quit chan struct{}
@@ -53,7 +53,7 @@ func newHighWaterMark(m *mark, rec record, strict bool, fail func(error)) *highW
 func (w *highWaterMark) start() {
 	go func() {
 		err := w.run()
-		close(w.done) // before fail, which may close the store, and that waits for this
+		close(w.done) // before fail, which may close the store and so wait for done
 		if err != nil {
 			w.fail(err)
 		}
@@ -65,8 +65,8 @@ func (w *highWaterMark) stop() {
 	<-w.done
 }
 
-// raise notes that entries from first to last are about to be acknowledged, the
-// last of them of that term.
+// raise records that the entries from first to last are about to be acknowledged. term is
+// the term of the last one.
 func (w *highWaterMark) raise(first, last, term uint64) error {
 	w.mu.Lock()
 	if last <= w.rec.high {
@@ -75,11 +75,11 @@ func (w *highWaterMark) raise(first, last, term uint64) error {
 	}
 	if w.strict {
 		w.mu.Unlock()
-		return w.set(func(r *record) { r.reach(first, last, term) })
+		return w.set(func(r *record) { r.extend(first, last, term) })
 	}
 	now := time.Now()
 	overdue := tooOld(w.writes, now) || tooOld(w.pending, now)
-	w.rec.reach(first, last, term)
+	w.rec.extend(first, last, term)
 	w.touched = now
 	if w.pending.IsZero() {
 		w.pending = now
@@ -97,14 +97,14 @@ func (w *highWaterMark) raise(first, last, term uint64) error {
 
 func tooOld(since, now time.Time) bool { return !since.IsZero() && now.Sub(since) >= window }
 
-// record returns what the file says, or will in a moment.
+// record returns the current record, which may not have reached the file yet.
 func (w *highWaterMark) record() record {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.rec
 }
 
-// set changes the record and has it in the file before it returns.
+// set changes the record and writes it durably before returning.
 func (w *highWaterMark) set(change func(*record)) error {
 	w.writing.Lock()
 	defer w.writing.Unlock()
@@ -116,8 +116,7 @@ func (w *highWaterMark) set(change func(*record)) error {
 	return w.mark.write(rec)
 }
 
-// flush brings the file up to date, which may mean to wait for a write that is
-// under way.
+// flush brings the file up to date, waiting for any write in progress.
 func (w *highWaterMark) flush() error {
 	w.writing.Lock()
 	defer w.writing.Unlock()
@@ -162,7 +161,7 @@ func (w *highWaterMark) run() error {
 	}
 }
 
-// due says in how long the mark is to be written, if it is behind.
+// due reports whether the mark is behind and, if so, how long until it must be written.
 func (w *highWaterMark) due() (wait time.Duration, behind bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -170,5 +169,5 @@ func (w *highWaterMark) due() (wait time.Duration, behind bool) {
 		return 0, false
 	}
 	now := time.Now()
-	return min(w.touched.Add(quiet).Sub(now), w.pending.Add(lag).Sub(now)), true
+	return min(w.touched.Add(idleAfter).Sub(now), w.pending.Add(maxLag).Sub(now)), true
 }

@@ -18,7 +18,7 @@ type clockedFile struct {
 
 	mu      sync.Mutex
 	content []byte
-	began   time.Time
+	start   time.Time
 	syncs   []time.Duration // since began
 	durable uint64
 }
@@ -46,7 +46,7 @@ func (f *clockedFile) Sync() error {
 	}
 	found, err := decodeMark(content)
 	f.durable = found.rec.high
-	f.syncs = append(f.syncs, time.Since(f.began))
+	f.syncs = append(f.syncs, time.Since(f.start))
 	return err
 }
 
@@ -61,7 +61,7 @@ func (f *clockedFile) seen() (durable uint64, syncs []time.Duration) {
 func inBubble(t *testing.T, f *clockedFile, strict bool, do func(*testing.T, *highWaterMark)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		f.content, f.began = encodeMark(record{}), time.Now()
+		f.content, f.start = encodeMark(record{}), time.Now()
 		w := newHighWaterMark(&mark{file: f}, record{}, strict, func(err error) { t.Errorf("reported: %v", err) })
 		w.start()
 		defer w.stop()
@@ -84,8 +84,8 @@ func TestMarkIsWrittenAtOnceWhenIdle(t *testing.T) {
 			t.Errorf("got a sync in the path of the append")
 		}
 		time.Sleep(time.Second)
-		if durable, syncs := f.seen(); durable != 7 || len(syncs) != 1 || syncs[0] != quiet {
-			t.Errorf("got a mark of %d after syncs at %v, want 7 after one at %v", durable, syncs, quiet)
+		if durable, syncs := f.seen(); durable != 7 || len(syncs) != 1 || syncs[0] != idleAfter {
+			t.Errorf("got a mark of %d after syncs at %v, want 7 after one at %v", durable, syncs, idleAfter)
 		}
 		raise(t, w, 8)
 		time.Sleep(time.Second)
@@ -105,12 +105,12 @@ func TestMarkIsNeverBehindTheWindow(t *testing.T) {
 			waited := false
 			for index := uint64(1); index <= 3000; index++ {
 				time.Sleep(time.Millisecond)
-				began := time.Now()
+				start := time.Now()
 				raise(t, w, index)
-				waited = waited || time.Since(began) > 0
+				waited = waited || time.Since(start) > 0
 				durable, _ := f.seen()
 				if durable+1 < index {
-					if behind := began.Sub(acknowledged[durable+1]); behind >= window && time.Since(began) == 0 {
+					if behind := start.Sub(acknowledged[durable+1]); behind >= window && time.Since(start) == 0 {
 						t.Fatalf("syncs of %v: %d was acknowledged while the mark was at %d, %v behind", takes, index, durable, behind)
 					}
 				}
@@ -119,8 +119,8 @@ func TestMarkIsNeverBehindTheWindow(t *testing.T) {
 			if slow := takes > window; waited != slow {
 				t.Errorf("syncs of %v: an append had to wait for one: %v, want %v", takes, waited, slow)
 			}
-			if _, syncs := f.seen(); takes == 0 && len(syncs) > 3000/int(lag/time.Millisecond)+1 {
-				t.Errorf("got %d syncs in 3 s of unbroken appends, want one in %v", len(syncs), lag)
+			if _, syncs := f.seen(); takes == 0 && len(syncs) > 3000/int(maxLag/time.Millisecond)+1 {
+				t.Errorf("got %d syncs in 3 s of unbroken appends, want one in %v", len(syncs), maxLag)
 			}
 		})
 	}
@@ -143,7 +143,7 @@ func TestLoweringWaitsForAWriteUnderWay(t *testing.T) {
 	f := &clockedFile{held: 20 * time.Millisecond}
 	inBubble(t, f, false, func(t *testing.T, w *highWaterMark) {
 		raise(t, w, 9)
-		time.Sleep(quiet + time.Millisecond) // the write of 9 has begun
+		time.Sleep(idleAfter + time.Millisecond) // the write of 9 has begun
 		if err := w.set(func(r *record) { r.high = 4 }); err != nil {
 			t.Fatal(err)
 		}
@@ -165,7 +165,7 @@ func TestMarkThatCannotBeWrittenIsReported(t *testing.T) {
 		var reported error
 		w = newHighWaterMark(&mark{file: f}, record{}, false, func(err error) {
 			reported = err
-			w.stop() // as who ends the process does; it must not hang
+			w.stop() // as a shutdown handler would; it must not hang
 		})
 		w.start()
 		raise(t, w, 1)

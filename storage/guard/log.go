@@ -12,8 +12,7 @@ import (
 	"github.com/forkbikash/keyval/storage"
 )
 
-// checkedLog is a store whose entries carry checksums and whose acknowledged
-// end is kept in a mark.
+// checkedLog is a store with checksummed entries and a high-water mark.
 type checkedLog struct {
 	storage.Store
 	dir    string
@@ -21,25 +20,25 @@ type checkedLog struct {
 	seal   bool // entries are stored with a checksum
 	stop   *failStop
 
-	// sums is replaced before what it says of an entry can change, so that who has
-	// read an entry and finds it amiss asks whether it was replaced meanwhile.
+	// sums is replaced before any entry it describes can change. A reader that finds a
+	// bad entry checks whether sums was replaced in the meantime.
 	sums atomic.Pointer[spans]
 
-	mu        diskMutex      // one write of the end of the log at a time
-	last      uint64         // the end of the log, where entries are stored with a checksum
+	mu        diskMutex      // serializes writes to the tail of the log
+	last      uint64         // last index; maintained only if seal is set
 	highWater *highWaterMark // nil without a mark
 
 	closing sync.Once
 	closed  error
 }
 
-// GetLog reads the entry at index. One that is not as it was stored is reported
-// to the fail-stop: Raft would panic over it, or take it for a gap.
+// GetLog reads the entry at index. A damaged entry triggers the fail-stop, because Raft
+// would panic on it or mistake it for a gap.
 func (l *checkedLog) GetLog(index uint64, log *raft.Log) error {
 	err := l.read(index, log)
 	if damaged := (*damageError)(nil); errors.As(err, &damaged) {
 		if l.highWater != nil && l.seal && !l.stop.failed() {
-			// The next opening may have no other reason to read it.
+			// Record the index, or the next open might not read this entry.
 			err = errors.Join(err, l.highWater.set(func(r *record) { r.damaged = index }))
 		}
 		l.stop.fail(err)
@@ -47,10 +46,10 @@ func (l *checkedLog) GetLog(index uint64, log *raft.Log) error {
 	return err
 }
 
-// remedy is what helps against a log that lost something.
-const remedy = "restore the directory from before, or join again as a new member with an empty one"
+// remedy tells the operator how to recover from a log that lost data.
+const remedy = "restore an earlier copy of the directory, or join again as a new member with an empty directory"
 
-// damageError is an entry that is not what was stored.
+// damageError reports an entry that differs from what was stored.
 type damageError struct {
 	index  uint64
 	dir    string
@@ -80,18 +79,17 @@ func (l *checkedLog) read(index uint64, log *raft.Log) error {
 	}
 }
 
-// check takes the checksum off an entry, and says whether the entry is whole.
-// Where none is due there may be one all the same, of a guard that was in use
-// before; only one that fits is taken for that.
+// check verifies and strips an entry's checksum. An entry that needs none may still have
+// one from an earlier guarded period; it is stripped only if it is valid.
 func (l *checkedLog) check(due bool, index uint64, log *raft.Log) error {
 	if err := unseal(log); err != nil && due {
 		if errors.Is(err, errNoTrailer) {
-			err = fmt.Errorf("%w though it was stored with one; or the log was written without its guard", err)
+			err = fmt.Errorf("%w: either the checksum was lost or the log was written without its guard", err)
 		}
 		return err
 	}
 	if due && log.Index != index {
-		return fmt.Errorf("it is entry %d", log.Index)
+		return fmt.Errorf("it has index %d", log.Index)
 	}
 	return nil
 }
@@ -118,7 +116,7 @@ func (l *checkedLog) append(logs []*raft.Log, store func([]*raft.Log) error) err
 		}
 	}
 	if !l.seal {
-		if err := l.disclaim(lowest); err != nil {
+		if err := l.waiveChecksums(lowest); err != nil {
 			return err
 		}
 		return store(logs)
@@ -127,8 +125,9 @@ func (l *checkedLog) append(logs []*raft.Log, store func([]*raft.Log) error) err
 		return err
 	}
 	if lowest <= l.last {
-		// Raft cuts off what it replaces. Who does not may be interrupted between the
-		// entry and the mark, which must not name the old one's term then.
+		// Raft truncates before it replaces entries. A caller that overwrites them
+		// directly may crash between writing the entry and the mark, so the mark must not
+		// keep the old entry's term.
 		if err := l.change(func(r *record) { r.highTerm = 0 }); err != nil {
 			return err
 		}
@@ -140,13 +139,13 @@ func (l *checkedLog) append(logs []*raft.Log, store func([]*raft.Log) error) err
 	return l.highWater.raise(lowest, newest.Index, newest.Term)
 }
 
-// allowGaps has the mark say which indexes the log will not have, before logs
-// are stored that leave some out, as after a snapshot was installed.
+// allowGaps records in the mark which indexes logs will skip, as happens after a snapshot
+// is installed. It must run before logs are stored.
 func (l *checkedLog) allowGaps(logs []*raft.Log) error {
 	sums, last := *l.sums.Load(), l.last
 	if last != 0 && logs[0].Index <= last {
-		// Raft appends at the end. Who puts entries in front of the log may leave a
-		// gap there, and forgoes what is known of those that follow.
+		// Raft only appends. A caller that inserts entries before the first index may
+		// leave a gap, so forget what is known about the existing entries.
 		first, err := l.Store.FirstIndex()
 		if err != nil {
 			return err
@@ -167,8 +166,8 @@ func (l *checkedLog) allowGaps(logs []*raft.Log) error {
 	return l.change(func(r *record) { r.sums = sums })
 }
 
-// disclaim readies the entries from index on for being stored without checksum.
-func (l *checkedLog) disclaim(index uint64) error {
+// waiveChecksums records that the entries from index on need no checksum.
+func (l *checkedLog) waiveChecksums(index uint64) error {
 	sums := l.sums.Load().below(index)
 	if sums.same(*l.sums.Load()) {
 		return nil
@@ -176,7 +175,7 @@ func (l *checkedLog) disclaim(index uint64) error {
 	return l.change(func(r *record) { r.sums = sums })
 }
 
-// change has the record changed durably, and readers know.
+// change updates the record durably and publishes its spans to readers.
 func (l *checkedLog) change(change func(*record)) error {
 	return l.highWater.set(func(r *record) {
 		change(r)
@@ -185,8 +184,8 @@ func (l *checkedLog) change(change func(*record)) error {
 	})
 }
 
-// DeleteRange has the mark expect no more than what will be left, before it
-// removes anything.
+// DeleteRange first updates the mark to expect only the entries that will remain, and
+// then deletes the rest.
 func (l *checkedLog) DeleteRange(low, high uint64) error {
 	if l.highWater == nil || low > high {
 		return l.Store.DeleteRange(low, high)
@@ -195,13 +194,13 @@ func (l *checkedLog) DeleteRange(low, high uint64) error {
 	first, last, err := bounds(l.Store)
 	if err == nil && low <= last && high >= last {
 		defer l.mu.Unlock()
-		return l.cutEnd(low, high, first)
+		return l.truncateTail(low, high, first)
 	}
 	if err == nil && high >= first && high < last {
-		err = l.cutBefore(low, high, first)
+		err = l.prepareDelete(low, high, first)
 	}
-	// Entries may be appended meanwhile, which is why the lock is not held: Raft
-	// cuts the head in the background.
+	// Release the lock so that appends can continue: Raft truncates the head in the
+	// background.
 	l.mu.Unlock()
 	if err != nil {
 		return err
@@ -209,9 +208,9 @@ func (l *checkedLog) DeleteRange(low, high uint64) error {
 	return l.Store.DeleteRange(low, high)
 }
 
-// cutBefore readies the mark for the removal of the entries from low to high,
-// after which there are more.
-func (l *checkedLog) cutBefore(low, high, first uint64) error {
+// prepareDelete prepares the mark for removing the entries from low to high, when later
+// entries remain.
+func (l *checkedLog) prepareDelete(low, high, first uint64) error {
 	if low > first {
 		sums := append(l.sums.Load().below(low), l.sums.Load().above(high)...)
 		return l.change(func(r *record) { r.sums = sums })
@@ -222,12 +221,12 @@ func (l *checkedLog) cutBefore(low, high, first uint64) error {
 	return l.change(func(r *record) { r.low = max(r.low, high+1) })
 }
 
-// cutEnd removes the entries from low on. What the mark says holds at each
-// moment: it is lowered first, and only when the entries are gone that carry no
-// checksum is one due at their indexes.
-func (l *checkedLog) cutEnd(low, high, first uint64) error {
+// truncateTail removes the entries from low on. The mark stays accurate throughout: it is
+// lowered first, and requires checksums at those indexes only after the entries without
+// one are gone.
+func (l *checkedLog) truncateTail(low, high, first uint64) error {
 	if !l.seal {
-		if err := l.disclaim(low); err != nil {
+		if err := l.waiveChecksums(low); err != nil {
 			return err
 		}
 		return l.Store.DeleteRange(low, high)
@@ -239,8 +238,8 @@ func (l *checkedLog) cutEnd(low, high, first uint64) error {
 	then := l.sums.Load().below(low).opened(low)
 	err = l.change(func(r *record) {
 		r.high, r.highTerm = end, term
-		if low <= first { // nothing is left, and the log may go on lower
-			r.low, then = 0, spans{{0, unending}}
+		if low <= first { // nothing is left, and the log may restart at a lower index
+			r.low, then = 0, spans{{0, openEnded}}
 		}
 	})
 	if err != nil {
@@ -261,8 +260,8 @@ func (l *checkedLog) cutEnd(low, high, first uint64) error {
 	return l.change(func(r *record) { r.high, r.highTerm, r.sums = l.last, term, then })
 }
 
-// endBelow is where the log will end when it is cut at low, and in which term, or
-// 0 where only a search could tell, because there is a gap.
+// endBelow returns the index and term at which the log will end once it is truncated at
+// low. It returns 0 if there is a gap, where finding the end would need a search.
 func (l *checkedLog) endBelow(low, first uint64) (index, term uint64, err error) {
 	if low <= first {
 		return 0, 0, nil
@@ -275,8 +274,8 @@ func (l *checkedLog) endBelow(low, first uint64) (index, term uint64, err error)
 	return low - 1, end.Term, err
 }
 
-// Close closes the store and notes that it was closed, unless a write failed:
-// then nobody knows what is on disk.
+// Close closes the store and records a clean shutdown, unless a failed write has left the
+// state of the disk unknown.
 func (l *checkedLog) Close() error {
 	l.closing.Do(func() {
 		l.mu.Lock()

@@ -8,52 +8,50 @@ import (
 	"slices"
 )
 
-// FileName is the guard's own file, in the directory of the store.
+// FileName is the name of the guard's file in the store's directory.
 const FileName = "guard.mark"
 
-// The file: a head, and two slots for a record, each in a block of its own. A
-// record goes to the slot that holds the older one, so that a write that is cut
-// short leaves the newer whole.
+// The file has a header and two record slots, each in its own block. A new record
+// overwrites the older slot, so a torn write leaves the newer record intact.
 const (
 	markMagic   = "keyvalgd"
 	markVersion = 2
-	blockSize   = 4096 // what file systems and disks write at once
+	blockSize   = 4096 // the unit that file systems and disks write
 	markSize    = 3 * blockSize
 	headSize    = len(markMagic) + 4 + 4
 
-	// maxSpans is how many are kept, of which a log that is always guarded and has
-	// no gap has one. The oldest go first.
+	// maxSpans bounds the number of spans; the oldest are dropped first. A log without
+	// gaps that was always guarded has one.
 	maxSpans = 64
 
 	recordSize = 8 + 1 + 6*8 + 2 // without spans and checksum
 )
 
-// record is what the guard knows of a log beside the log.
+// record is the guard's metadata about a log.
 type record struct {
-	clean bool   // the store was closed, and nothing came after
-	low   uint64 // entries were acknowledged, and not cut since, from here on,
-	high  uint64 // up to here; 0 if that is not known
-	sums  spans  // which of them the log must have, each with a checksum
+	clean bool   // the store was closed cleanly and not used since
+	low   uint64 // first acknowledged index that has not been truncated
+	high  uint64 // last acknowledged index; 0 if unknown
+	sums  spans  // the indexes that must be present, each with a checksum
 
-	// highTerm is the term of the entry at high, 0 if that is not known. In Raft an
-	// index and a term stand for one entry and all before it.
+	// highTerm is the term of the entry at high, or 0 if unknown. In Raft, an index and a
+	// term identify an entry and all entries before it.
 	highTerm uint64
 
-	// What Raft saved last is of these terms, or of later ones.
+	// Lower bounds for the current term and the vote term that Raft has saved.
 	current, vote uint64
 
-	// damaged is an entry that once was not as it was stored, and is looked at
-	// whenever the store is opened; 0 if there was none.
+	// damaged is the index of an entry that was once found damaged and is rechecked on
+	// every open; 0 if none.
 	damaged uint64
 
-	// owned says that terms and votes are where the guard keeps them, and nowhere
-	// else.
+	// owned indicates that terms and votes are stored only under the guard's keys.
 	owned bool
 }
 
-// reach takes in the entries from first to last, which were appended, the last of
-// them in that term.
-func (r *record) reach(first, last, term uint64) {
+// extend extends the record to the appended entries from first to last. term is the term
+// of the last one.
+func (r *record) extend(first, last, term uint64) {
 	if r.low == 0 {
 		r.low = first
 	}
@@ -101,7 +99,7 @@ func encodeRecord(r record, number uint64) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// decodeRecord reads a record that has so many numbers after its flags.
+// decodeRecord decodes a record that has the given count of numbers after its flags.
 func decodeRecord(b []byte, numbers int) (r record, number uint64, ok bool) {
 	count := 9 + 8*numbers
 	n := int(binary.BigEndian.Uint16(b[count:]))
@@ -123,26 +121,25 @@ func decodeRecord(b []byte, numbers int) (r record, number uint64, ok bool) {
 	return r, binary.BigEndian.Uint64(b), true
 }
 
-// damagedMark says what can be done about a mark that cannot be read.
+// damagedMark returns the error for an unreadable mark, including the remedy.
 func damagedMark(what string) error {
-	return fmt.Errorf("is damaged: %s: restore it, or remove it and open the store once with the guard off, to go on without knowing what the log must have", what)
+	return fmt.Errorf("is damaged: %s: restore it, or remove it and open the store once with the guard off to continue without checking for lost entries", what)
 }
 
-// foundMark is what a file had.
+// foundMark is the decoded content of a mark file.
 type foundMark struct {
-	version uint32 // 0 where there is no file
-	rec     record // the newest that is whole
-	number  uint64 // of rec
+	version uint32 // 0 if there is no file
+	rec     record // the newest valid record
+	number  uint64 // sequence number of rec
 }
 
-// recordNumbers is how many numbers the records of each version have after their
-// flags.
+// recordNumbers maps each format version to the count of numbers after a record's flags.
 var recordNumbers = map[uint32]int{1: 2, 2: 6}
 
 func decodeMark(b []byte) (foundMark, error) {
 	if len(b) < headSize || string(b[:len(markMagic)]) != markMagic ||
 		crc32.Checksum(b[:headSize-4], castagnoli) != binary.BigEndian.Uint32(b[headSize-4:]) {
-		return foundMark{}, damagedMark("its head is not whole")
+		return foundMark{}, damagedMark("its header is invalid")
 	}
 	found := foundMark{version: binary.BigEndian.Uint32(b[len(markMagic):])}
 	numbers, known := recordNumbers[found.version]
@@ -152,15 +149,15 @@ func decodeMark(b []byte) (foundMark, error) {
 	if len(b) != markSize {
 		return foundMark{}, damagedMark(fmt.Sprintf("it has %d bytes, not %d", len(b), markSize))
 	}
-	whole := false
+	valid := false
 	for slot := range uint64(2) {
 		r, n, ok := decodeRecord(b[slotAt(slot):], numbers)
-		if ok && n%2 == slot && (!whole || n > found.number) {
-			found.rec, found.number, whole = r, n, true
+		if ok && n%2 == slot && (!valid || n > found.number) {
+			found.rec, found.number, valid = r, n, true
 		}
 	}
-	if !whole {
-		return foundMark{}, damagedMark("neither of its two records is whole")
+	if !valid {
+		return foundMark{}, damagedMark("neither of its two records is valid")
 	}
 	return found, nil
 }
@@ -174,8 +171,8 @@ type mark struct {
 	broken error
 }
 
-// write makes r durable. After an error nothing is tried again: what a failed
-// sync left on disk is not known.
+// write makes r durable. It never retries after an error, because a failed sync leaves
+// the file in an unknown state.
 func (m *mark) write(r record) error {
 	if m.broken != nil {
 		return m.broken
@@ -191,15 +188,15 @@ func (m *mark) write(r record) error {
 	return m.broken
 }
 
-// A span is a range of indexes, both ends in it. As far as the log reaches, it
-// has an entry with a checksum at each of them.
+// A span is an inclusive range of indexes. Each of its indexes within the log's bounds
+// must have an entry with a checksum.
 type span struct{ from, to uint64 }
 
-// unending is the end of a span that entries are still appended to.
-const unending = math.MaxUint64
+// openEnded is the end of a span that entries are still appended to.
+const openEnded = math.MaxUint64
 
-// spans are in ascending order and do not touch. They are never changed in
-// place: readers have them.
+// spans are in ascending order and do not touch. They are shared with readers and never
+// modified in place.
 type spans []span
 
 func (s spans) has(index uint64) bool {
@@ -211,7 +208,7 @@ func (s spans) has(index uint64) bool {
 	return false
 }
 
-// below returns what s says of indexes lower than index.
+// below returns the part of s below index.
 func (s spans) below(index uint64) spans {
 	var kept spans
 	for _, r := range s {
@@ -223,12 +220,12 @@ func (s spans) below(index uint64) spans {
 	return kept
 }
 
-// since returns s without what is wholly below first, where nothing is.
+// since returns s without the spans that lie entirely below first.
 func (s spans) since(first uint64) spans {
 	return slices.DeleteFunc(slices.Clone(s), func(r span) bool { return r.to < first })
 }
 
-// above returns what s says of indexes higher than index.
+// above returns the part of s above index.
 func (s spans) above(index uint64) spans {
 	var kept spans
 	for _, r := range s {
@@ -239,14 +236,15 @@ func (s spans) above(index uint64) spans {
 	return kept
 }
 
-// opened returns s with all indexes from index on. Nothing in s may begin above.
+// opened returns s extended with all indexes from index on. No span in s may start above
+// index.
 func (s spans) opened(index uint64) spans {
 	if n := len(s); n > 0 && s[n-1].to >= index-1 {
-		last := span{s[n-1].from, unending}
+		last := span{s[n-1].from, openEnded}
 		return append(slices.Clone(s[:n-1]), last)
 	}
 	kept := s[max(0, len(s)+1-maxSpans):]
-	return append(slices.Clone(kept), span{index, unending})
+	return append(slices.Clone(kept), span{index, openEnded})
 }
 
 func (s spans) same(other spans) bool { return slices.Equal(s, other) }

@@ -11,7 +11,7 @@ import (
 )
 
 func someRecord() record {
-	return record{low: 4, high: 1 << 40, highTerm: 7, current: 9, vote: 8, damaged: 5, owned: true, sums: spans{{3, 9}, {20, unending}}}
+	return record{low: 4, high: 1 << 40, highTerm: 7, current: 9, vote: 8, damaged: 5, owned: true, sums: spans{{3, 9}, {20, openEnded}}}
 }
 
 // memFile is a file that is its content.
@@ -56,12 +56,12 @@ func TestMarkKeepsTheNewestRecord(t *testing.T) {
 }
 
 func TestTornRecordLeavesTheOneBefore(t *testing.T) {
-	old, replaced, next := someRecord(), record{high: 5}, record{high: 1<<40 + 1, sums: spans{{1, 2}, {4, unending}}, clean: true}
+	old, replaced, next := someRecord(), record{high: 5}, record{high: 1<<40 + 1, sums: spans{{1, 2}, {4, openEnded}}, clean: true}
 	before := written(t, replaced, old) // next goes where replaced is
-	whole := encodeRecord(next, 2)
-	for n := range whole {
+	valid := encodeRecord(next, 2)
+	for n := range valid {
 		torn := bytes.Clone(before)
-		copy(torn[slotAt(2):], whole[:n])
+		copy(torn[slotAt(2):], valid[:n])
 		got, err := decodeMark(torn)
 		if err != nil || !reflect.DeepEqual(got.rec, old) {
 			t.Errorf("%d bytes of the next record written: got %+v, error %v; want %+v", n, got, err, old)
@@ -70,10 +70,10 @@ func TestTornRecordLeavesTheOneBefore(t *testing.T) {
 }
 
 func TestDamagedMarkIsAnErrorOrTheOtherRecord(t *testing.T) {
-	first, second := record{high: 5, sums: spans{{0, unending}}}, someRecord()
-	whole := written(t, first, second)
-	for i := range whole {
-		damaged := bytes.Clone(whole)
+	first, second := record{high: 5, sums: spans{{0, openEnded}}}, someRecord()
+	valid := written(t, first, second)
+	for i := range valid {
+		damaged := bytes.Clone(valid)
 		damaged[i] ^= 0x04
 		got, err := decodeMark(damaged)
 		if err == nil && !reflect.DeepEqual(got.rec, first) && !reflect.DeepEqual(got.rec, second) {
@@ -83,10 +83,10 @@ func TestDamagedMarkIsAnErrorOrTheOtherRecord(t *testing.T) {
 			t.Errorf("byte %d of the head damaged: got no error", i)
 		}
 	}
-	both := bytes.Clone(whole)
+	both := bytes.Clone(valid)
 	both[slotAt(0)+3] ^= 1
 	both[slotAt(1)+3] ^= 1
-	for name, b := range map[string][]byte{"both records": both, "cut short": whole[:markSize-1], "empty": nil} {
+	for name, b := range map[string][]byte{"both records": both, "cut short": valid[:markSize-1], "empty": nil} {
 		if _, err := decodeMark(b); err == nil || !strings.Contains(err.Error(), "is damaged") {
 			t.Errorf("%s: got %v, want an error that says damaged", name, err)
 		}
@@ -147,7 +147,7 @@ func FuzzDecodeMark(f *testing.F) {
 }
 
 func TestSpans(t *testing.T) {
-	s := spans{{3, 9}, {20, unending}}
+	s := spans{{3, 9}, {20, openEnded}}
 	for _, tc := range []struct {
 		name      string
 		got, want spans
@@ -157,13 +157,13 @@ func TestSpans(t *testing.T) {
 		{"below the end of a span", s.below(9), spans{{3, 8}}},
 		{"below everything", s.below(0), nil},
 		{"since within a span", s.since(9), s},
-		{"since past a span", s.since(10), spans{{20, unending}}},
-		{"above within a span", s.above(5), spans{{6, 9}, {20, unending}}},
-		{"above a span", s.above(9), spans{{20, unending}}},
+		{"since past a span", s.since(10), spans{{20, openEnded}}},
+		{"above within a span", s.above(5), spans{{6, 9}, {20, openEnded}}},
+		{"above a span", s.above(9), spans{{20, openEnded}}},
 		{"opened where it is open", s.opened(30), s},
-		{"opened next to the end", spans{{3, 9}}.opened(10), spans{{3, unending}}},
-		{"opened apart", spans{{3, 9}}.opened(12), spans{{3, 9}, {12, unending}}},
-		{"opened at the very beginning", spans(nil).opened(0), spans{{0, unending}}},
+		{"opened next to the end", spans{{3, 9}}.opened(10), spans{{3, openEnded}}},
+		{"opened apart", spans{{3, 9}}.opened(12), spans{{3, 9}, {12, openEnded}}},
+		{"opened at the very beginning", spans(nil).opened(0), spans{{0, openEnded}}},
 	} {
 		if !tc.got.same(tc.want) {
 			t.Errorf("%s: got %v, want %v", tc.name, tc.got, tc.want)
@@ -174,7 +174,7 @@ func TestSpans(t *testing.T) {
 			t.Errorf("has(%d): got %v, want %v", index, got, want)
 		}
 	}
-	if !s.same(spans{{3, 9}, {20, unending}}) {
+	if !s.same(spans{{3, 9}, {20, openEnded}}) {
 		t.Errorf("got %v, changed in place", s)
 	}
 }

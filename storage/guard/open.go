@@ -15,37 +15,36 @@ import (
 	"github.com/forkbikash/keyval/storage/internal/optional"
 )
 
-// Options say how a store is guarded. The zero value works.
+// Options configure the guard. The zero value works.
 type Options struct {
-	// Mode is how much of the guard is in use; empty means [On].
+	// Mode selects which parts of the guard are enabled; empty means [On].
 	Mode Mode
 
-	// OnFail is told, once, of the first error after which the store takes no more
-	// writes: a write that failed, an entry that is damaged. It is called before
-	// the call that met the error returns, and on a goroutine of the guard's own
-	// when the mark cannot be written in the background. It is to end the process.
+	// OnFail is called once, with the first error that stops writes: a failed write or a
+	// damaged entry. It runs before the failing call returns, or on one of the guard's
+	// goroutines if a background write of the mark fails. It should end the process.
 	OnFail func(error)
 
-	// AlsoSync are further directories that are synced together with the store's
-	// after an unclean stop, such as the one with Raft's snapshots.
+	// AlsoSync lists additional directories to sync after an unclean stop, such as Raft's
+	// snapshot directory.
 	AlsoSync []string
 
-	// Snapshot is the index of the newest snapshot that the node has, 0 without one.
-	// The node needs what comes after it to start, so that is read when the store is
-	// opened, and entries up to it only when Raft asks for them.
+	// Snapshot is the index of the node's newest snapshot, or 0 if it has none. The node
+	// needs all later entries to start, so they are verified on open. Earlier entries are
+	// verified only when Raft reads them.
 	Snapshot uint64
 
-	// Disk holds the mark; nil is that of the operating system.
+	// Disk stores the mark; nil means the operating system's file system.
 	Disk Disk
 }
 
-// Opener returns an opener of the stores that open opens, guarded. It keeps a
-// file of its own, [FileName], in the store's directory. What it returns has the
-// optional interfaces of hashicorp/raft that the store has (at v1.7.3 there is
-// one, MonotonicLogStore).
+// Opener returns an opener that calls open and guards the resulting store. The guard
+// keeps its own file, [FileName], in the store's directory. The guarded store implements
+// the same optional hashicorp/raft interfaces as the underlying one (v1.7.3 has only
+// MonotonicLogStore).
 //
-// Opened for reading, nothing changes, and a store that has no mark is read as
-// it is; the mode counts for nothing.
+// A read-only open ignores the mode and changes nothing. A store without a mark is read
+// unchecked.
 func Opener(open storage.Opener, o Options) storage.Opener {
 	return func(dir string, so storage.Options) (storage.Store, error) {
 		mode, err := ParseMode(string(o.Mode))
@@ -67,7 +66,7 @@ func Opener(open storage.Opener, o Options) storage.Opener {
 			return nil, err
 		}
 		var s storage.Store
-		err = guarding(op.logger, func() (err error) {
+		err = catchPanic(op.logger, func() (err error) {
 			s, err = open(dir, so)
 			return err
 		})
@@ -78,7 +77,7 @@ func Opener(open storage.Opener, o Options) storage.Opener {
 	}
 }
 
-// opening is one opening of one store.
+// opening holds the state of one attempt to open a store.
 type opening struct {
 	Options
 	dir, path string
@@ -87,12 +86,11 @@ type opening struct {
 	stop      *failStop
 }
 
-// syncAfterCrash makes durable whatever is in the directory, unless the store
-// was closed: after a kill files may hold what only the page cache has, and a
-// node must not answer from that. It comes before the store looks at its files
-// and draws conclusions that it does sync. The store's lock is not held yet, so
-// what the mark says otherwise is not looked at, and to sync the files of a
-// store that another process has open does no harm.
+// syncAfterCrash syncs the directory unless the store was closed cleanly. After a kill,
+// files may hold data that exists only in the page cache, and a node must not respond
+// based on that. It runs before the store's own recovery, which may persist conclusions
+// drawn from such data. The store's lock is not held yet, so only the clean flag of the
+// mark is used; syncing a store that another process has open is harmless.
 func (o *opening) syncAfterCrash() error {
 	if o.readOnly || o.Mode == Off {
 		return nil
@@ -101,21 +99,21 @@ func (o *opening) syncAfterCrash() error {
 		if found, err := decodeMark(b); err == nil && found.rec.clean {
 			return nil
 		}
-		o.logger.Info("the log store was not closed: syncing its files before it is used")
+		o.logger.Info("the log store was not closed cleanly: syncing its files before use")
 	}
 	for _, dir := range append([]string{o.dir}, o.AlsoSync...) {
 		if err := o.Disk.SyncTree(dir); err != nil {
-			return fmt.Errorf("sync what an unclean stop may have left in memory: %w", err)
+			return fmt.Errorf("sync files after an unclean shutdown: %w", err)
 		}
 	}
 	return nil
 }
 
-// wrap puts the guard around s, and closes it if that fails.
+// wrap guards s, and closes s if that fails.
 func (o *opening) wrap(s storage.Store) (storage.Store, error) {
 	l := &checkedLog{mu: newDiskMutex(), Store: s, dir: o.dir, logger: o.logger, stop: o.stop}
 	l.sums.Store(&spans{})
-	err := guarding(o.logger, func() error { return o.prepare(l) })
+	err := catchPanic(o.logger, func() error { return o.prepare(l) })
 	if err == nil {
 		g := &guarded{inner: l, stop: o.stop, vote: voteKeeper{mu: newDiskMutex(), inner: s, plain: o.Mode == Off && !o.readOnly, highWater: l.highWater}}
 		return optional.Forward(g, s), nil
@@ -129,7 +127,7 @@ func (o *opening) wrap(s storage.Store) (storage.Store, error) {
 	return nil, errors.Join(err, s.Close())
 }
 
-// explain says what a panic is about that no entry explains.
+// explain reports a panic that is not tied to an entry as damage to the store.
 func (o *opening) explain(err error) error {
 	if !errors.As(err, new(*panicError)) || errors.As(err, new(*damageError)) {
 		return err
@@ -147,7 +145,7 @@ func (o *opening) prepare(l *checkedLog) error {
 		return err
 	}
 	l.sums.Store(&found.rec.sums)
-	if err := l.complete(found.rec, first, last); err != nil {
+	if err := l.checkBounds(found.rec, first, last); err != nil {
 		return err
 	}
 	if err := checkTerms(o.dir, l.Store, found.rec); err != nil {
@@ -157,34 +155,34 @@ func (o *opening) prepare(l *checkedLog) error {
 	case o.readOnly:
 		return nil
 	case o.Mode == Off:
-		return o.takeOff(l, found, last)
+		return o.disable(l, found, last)
 	}
 	wasGuarded, err := isGuarded(l.Store)
 	if err != nil {
 		return err
 	}
 	if wasGuarded && found.version == 0 {
-		return fmt.Errorf("%s is gone, which knows what the log in %s must have: restore it, "+
-			"or open the store once with the guard off to go on without that knowledge", o.path, o.dir)
+		return fmt.Errorf("%s is missing; it records which entries the log in %s must have: restore it, "+
+			"or open the store once with the guard off to continue without checking for lost entries", o.path, o.dir)
 	}
-	return o.putOn(l, found, first, last)
+	return o.enable(l, found, first, last)
 }
 
-// putOn begins to keep the mark. Entries that are there are taken for
-// acknowledged: after an unclean stop they were just synced.
-func (o *opening) putOn(l *checkedLog, found foundMark, first, last uint64) error {
+// enable starts maintaining the mark. Existing entries count as acknowledged: after an
+// unclean stop they have just been synced.
+func (o *opening) enable(l *checkedLog, found foundMark, first, last uint64) error {
 	next := record{low: first, high: last, sums: found.rec.sums.since(first), damaged: found.rec.damaged}
 	if last == 0 {
-		next.sums = spans{{0, unending}}
+		next.sums = spans{{0, openEnded}}
 	} else {
-		next.sums = next.sums.below(last + 1).opened(last + 1) // a crash may have left it past an end that was cut
+		next.sums = next.sums.below(last + 1).opened(last + 1) // a crash may have left it beyond a truncated tail
 		var end raft.Log
-		if err := l.readDue(last, &end); err != nil {
+		if err := l.readRequired(last, &end); err != nil {
 			return err
 		}
 		next.highTerm = end.Term
 	}
-	if err := takeTerms(l.Store, &next); err != nil {
+	if err := importTerms(l.Store, &next); err != nil {
 		return err
 	}
 	if err := o.open(l, next, found); err != nil {
@@ -201,9 +199,9 @@ func (o *opening) putOn(l *checkedLog, found foundMark, first, last uint64) erro
 	return nil
 }
 
-// takeOff ends the keeping of the mark, and writes the vote back. A store that
-// never had a mark gets none.
-func (o *opening) takeOff(l *checkedLog, found foundMark, last uint64) error {
+// disable stops maintaining the mark and writes the vote back to Raft's keys. It does not
+// create a mark for a store that never had one.
+func (o *opening) disable(l *checkedLog, found foundMark, last uint64) error {
 	if found.version != 0 {
 		if err := o.open(l, record{sums: found.rec.sums.below(last + 1)}, found); err != nil {
 			return err
@@ -215,7 +213,7 @@ func (o *opening) takeOff(l *checkedLog, found foundMark, last uint64) error {
 	return setGuarded(l.Store, false)
 }
 
-// open writes rec to the mark, a new one if there is none of this version.
+// open writes rec to the mark, creating a new file if none of the current version exists.
 func (o *opening) open(l *checkedLog, rec record, found foundMark) error {
 	reuse := found.version == markVersion
 	if !reuse {
@@ -259,8 +257,8 @@ func bounds(s storage.Store) (first, last uint64, err error) {
 	return first, last, err
 }
 
-// Closed says whether the store in dir is guarded, and was closed after its last use. One
-// whose process was killed was not.
+// Closed reports whether the store in dir is guarded and was closed cleanly after its
+// last use. It returns false if the process was killed.
 func Closed(dir string) bool {
 	b, err := os.ReadFile(filepath.Join(dir, FileName))
 	if err != nil {
@@ -270,18 +268,18 @@ func Closed(dir string) bool {
 	return err == nil && found.rec.clean
 }
 
-// guardedKey is where a store has noted that there is a mark beside it, so that a
-// mark that is gone is missed.
+// guardedKey is the key under which a store records that it has a mark, so that a missing
+// mark is detected.
 const guardedKey = "keyval/Guard"
 
-var noteGuarded, noteUnguarded = []byte{1}, []byte{0}
+var valueGuarded, valueUnguarded = []byte{1}, []byte{0}
 
 func isGuarded(s raft.StableStore) (bool, error) {
 	v, err := s.Get([]byte(guardedKey))
 	if isMiss(err) {
 		return false, nil
 	}
-	return err == nil && string(v) == string(noteGuarded), err
+	return err == nil && string(v) == string(valueGuarded), err
 }
 
 func setGuarded(s raft.StableStore, on bool) error {
@@ -289,14 +287,14 @@ func setGuarded(s raft.StableStore, on bool) error {
 		return err
 	}
 	if on {
-		return s.Set([]byte(guardedKey), noteGuarded)
+		return s.Set([]byte(guardedKey), valueGuarded)
 	}
-	return s.Set([]byte(guardedKey), noteUnguarded)
+	return s.Set([]byte(guardedKey), valueUnguarded)
 }
 
-// verify reads every entry above snapshot that the log must have, so that a damaged
-// or missing one is found before a node begins rather than when Raft panics over
-// it. It also reads one that was found damaged before, 0 for none.
+// verify reads every required entry above snapshot, so that a damaged or missing one is
+// found at startup rather than through a panic in Raft. It also rereads the entry at
+// damaged, if that is not 0.
 func (l *checkedLog) verify(snapshot, damaged uint64) error {
 	first, last, err := bounds(l.Store)
 	if err != nil || last == 0 {
@@ -304,13 +302,13 @@ func (l *checkedLog) verify(snapshot, damaged uint64) error {
 	}
 	var entry raft.Log
 	if first <= damaged && damaged <= last && l.sums.Load().has(damaged) {
-		if err := l.readDue(damaged, &entry); err != nil {
+		if err := l.readRequired(damaged, &entry); err != nil {
 			return err
 		}
 	}
 	for _, s := range *l.sums.Load() {
 		for i := max(first, s.from, snapshot+1); i <= min(last, s.to); i++ {
-			if err := l.readDue(i, &entry); err != nil {
+			if err := l.readRequired(i, &entry); err != nil {
 				return err
 			}
 		}
@@ -318,9 +316,9 @@ func (l *checkedLog) verify(snapshot, damaged uint64) error {
 	return nil
 }
 
-// readDue reads an entry that must be there.
-func (l *checkedLog) readDue(index uint64, entry *raft.Log) error {
-	err := guarding(l.logger, func() error { return l.read(index, entry) })
+// readRequired reads an entry that must be there.
+func (l *checkedLog) readRequired(index uint64, entry *raft.Log) error {
+	err := catchPanic(l.logger, func() error { return l.read(index, entry) })
 	if errors.Is(err, raft.ErrLogNotFound) {
 		err = errors.New("it is missing")
 	}
@@ -330,15 +328,15 @@ func (l *checkedLog) readDue(index uint64, entry *raft.Log) error {
 	return err
 }
 
-// panicError is what a store panicked with: bbolt trusts its pages, and goes
-// where they point. Such a store is not to be closed: it may hold locks that it
-// waits for.
+// panicError holds the value a store panicked with; bbolt, for example, follows corrupt
+// page pointers. Such a store must not be closed, because it may still hold locks that
+// Close needs.
 type panicError struct{ reason any }
 
 func (e *panicError) Error() string { return fmt.Sprintf("the store cannot read it: %v", e.reason) }
 
-// guarding runs do, and makes an error of a panic in it.
-func guarding(logger *slog.Logger, do func() error) (err error) {
+// catchPanic runs do and converts a panic into an error.
+func catchPanic(logger *slog.Logger, do func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
@@ -349,15 +347,16 @@ func guarding(logger *slog.Logger, do func() error) (err error) {
 	return do()
 }
 
-// complete says which acknowledged entries are missing at the ends of the log.
-func (l *checkedLog) complete(rec record, first, last uint64) error {
+// checkBounds returns an error if acknowledged entries are missing from either end of the
+// log.
+func (l *checkedLog) checkBounds(rec record, first, last uint64) error {
 	from, to, end := last+1, rec.high, fmt.Sprintf("ends at %d", last)
 	switch {
 	case rec.high > last && last == 0:
 		from, end = max(rec.low, 1), "is empty"
 	case rec.high > last:
 	case rec.low == 0 || first <= rec.low || len(rec.sums.since(rec.low).below(first)) == 0:
-		return l.reaches(rec)
+		return l.checkLastTerm(rec)
 	default:
 		from, to, end = rec.low, first-1, fmt.Sprintf("begins at %d", first)
 	}
@@ -365,22 +364,21 @@ func (l *checkedLog) complete(rec record, first, last uint64) error {
 	if from == to {
 		gone = fmt.Sprintf("log entry %d", from)
 	}
-	return fmt.Errorf("%s had been acknowledged, and the log in %s %s: %s", gone, l.dir, end, remedy)
+	return fmt.Errorf("%s had been acknowledged, but the log in %s %s: %s", gone, l.dir, end, remedy)
 }
 
-// reaches says whether the newest acknowledged entry is the one that is there. A
-// store that forgets the newest of what it was told forgets that entries were
-// replaced, and has the old ones.
-func (l *checkedLog) reaches(rec record) error {
+// checkLastTerm returns an error unless the last acknowledged entry has the recorded term. A
+// store that lost its latest writes may still hold entries that were since replaced.
+func (l *checkedLog) checkLastTerm(rec record) error {
 	if rec.highTerm == 0 {
 		return nil
 	}
 	var end raft.Log
-	if err := l.readDue(rec.high, &end); err != nil {
+	if err := l.readRequired(rec.high, &end); err != nil {
 		return err
 	}
 	if end.Term != rec.highTerm {
-		return &damageError{rec.high, l.dir, fmt.Errorf("one of term %d had been acknowledged, and it is of term %d", rec.highTerm, end.Term)}
+		return &damageError{rec.high, l.dir, fmt.Errorf("an entry of term %d had been acknowledged, but the stored one has term %d", rec.highTerm, end.Term)}
 	}
 	return nil
 }

@@ -74,7 +74,7 @@ func TestSyncAfterAnUncleanStopOnly(t *testing.T) {
 func TestMarkThatIsGoneIsMissed(t *testing.T) {
 	disk, d := used(t)
 	delete(d.files, "dir/"+FileName)
-	if _, err := open(disk, d, On); !contains(err, FileName, "gone", "off") {
+	if _, err := open(disk, d, On); !contains(err, FileName, "missing", "off") {
 		t.Fatalf("got %v, want an error that names the mark and what to do", err)
 	}
 	if err := mustOpen(t, disk, d, Off).Close(); err != nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/forkbikash/keyval/storage/memstore"
 )
 
-// TestWhatIsSavedAndForgotten has a store forget the newest that it was told, or
-// say what nobody told it.
-func TestWhatIsSavedAndForgotten(t *testing.T) {
+// TestLostWritesAreDetected makes a store lose its latest writes, or return values that
+// were never written.
+func TestLostWritesAreDetected(t *testing.T) {
 	const term, vote = "keyval/CurrentTerm", "keyval/LastVote"
 	for name, tc := range map[string]struct {
 		forget func(storage.Store) error
@@ -36,7 +36,7 @@ func TestWhatIsSavedAndForgotten(t *testing.T) {
 		},
 		"that an entry was replaced": {
 			func(s storage.Store) error { return s.StoreLogs(seal(logs(5, 5, 1))) },
-			[]string{"log entry 5", "one of term 2 had been acknowledged", "term 1"},
+			[]string{"log entry 5", "an entry of term 2 had been acknowledged", "term 1"},
 		},
 	} {
 		for _, mode := range []Mode{On, Strict} {
@@ -81,16 +81,16 @@ func TestTermsOfABareStore(t *testing.T) {
 	}
 }
 
-// TestMarkOfVersion1 is one beside a store that was guarded by the program of then:
-// the term is where Raft keeps it, and so is a vote that was cast with the guard off.
+// TestMarkOfVersion1 is one beside a store that was guarded by that version: the term is
+// where Raft keeps it, and so is a vote that was cast with the guard off.
 func TestMarkOfVersion1(t *testing.T) {
 	disk, d := memstore.New(), newFakeDisk()
-	err := errors.Join(disk.StoreLogs(seal(logs(1, 5, 1))), disk.Set([]byte(guardedKey), noteGuarded),
+	err := errors.Join(disk.StoreLogs(seal(logs(1, 5, 1))), disk.Set([]byte(guardedKey), valueGuarded),
 		disk.Set([]byte("keyval/LastVote"), pair{term: 2, candidate: []byte("A")}.encode()), voteIn(3)(disk), seeTerm(3)(disk))
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.files["dir/"+FileName] = version1(record{low: 1, high: 5, sums: spans{{0, unending}}})
+	d.files["dir/"+FileName] = version1(record{low: 1, high: 5, sums: spans{{0, openEnded}}})
 	const want = "1:1/1 2:2/1 3:3/1 4:4/1 5:5/1 CurrentTerm 3 LastVoteTerm 3 node3"
 	for range 2 {
 		g := mustOpen(t, disk, d, On)
@@ -107,7 +107,7 @@ func TestMarkOfVersion1(t *testing.T) {
 	if err := disk.DeleteRange(5, 5); err != nil {
 		t.Fatal(err)
 	}
-	d.files["dir/"+FileName] = version1(record{low: 1, high: 5, sums: spans{{0, unending}}})
+	d.files["dir/"+FileName] = version1(record{low: 1, high: 5, sums: spans{{0, openEnded}}})
 	if _, err := open(disk, d, On); !contains(err, "log entry 5 had been acknowledged") {
 		t.Errorf("got %v, want entry 5 missed", err)
 	}

@@ -10,11 +10,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// notFound is what hashicorp/raft compares the text of a miss with.
+// notFound is the error text by which hashicorp/raft recognizes a missing key.
 const notFound = "not found"
 
-// pair is one vote, or a term without candidate. Its form: version 1 (1 byte), term
-// (8 bytes, big endian), candidate, CRC-32C of all that (4 bytes).
+// pair is one vote, or a term without a candidate. Its encoding is: version 1 (1 byte),
+// term (8 bytes, big endian), candidate, CRC-32C of all that (4 bytes).
 type pair struct {
 	term      uint64
 	candidate []byte
@@ -37,11 +37,11 @@ func decodePair(b []byte) (pair, error) {
 		return pair{}, fmt.Errorf("it has version %d, this program reads version %d", b[0], pairVersion)
 	}
 	if len(b) < pairMinSize {
-		return pair{}, errors.New("it is cut short")
+		return pair{}, errors.New("it is truncated")
 	}
 	body, sum := b[:len(b)-4], binary.BigEndian.Uint32(b[len(b)-4:])
 	if crc32.Checksum(body, castagnoli) != sum {
-		return pair{}, errors.New("its checksum does not fit")
+		return pair{}, errors.New("its checksum does not match")
 	}
 	return pair{term: binary.BigEndian.Uint64(body[1:]), candidate: append([]byte{}, body[9:]...)}, nil
 }
@@ -51,11 +51,11 @@ func isMiss(err error) bool { return err != nil && err.Error() == notFound }
 // voteKeeper saves terms and votes as pairs.
 type voteKeeper struct {
 	inner     raft.StableStore
-	plain     bool           // they go to the keys that Raft names, as without a guard
+	plain     bool           // use Raft's own keys, as an unguarded store does
 	highWater *highWaterMark // nil without a mark
 
 	mu   diskMutex
-	held *uint64 // a term whose candidate has not come yet
+	held *uint64 // a vote term waiting for its candidate
 }
 
 func (v *voteKeeper) holdTerm(term uint64) {
@@ -70,8 +70,8 @@ func (v *voteKeeper) setCurrentTerm(term uint64) error {
 	return v.save(currentTerm, pair{term: term})
 }
 
-// setCandidate saves the pair. Where no term is held, as Raft never does it,
-// the candidate replaces that of the term already there.
+// setCandidate saves the pair. If no term is buffered, which never happens with Raft, it
+// replaces the candidate of the stored vote.
 func (v *voteKeeper) setCandidate(candidate []byte) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -92,17 +92,17 @@ func (v *voteKeeper) setCandidate(candidate []byte) error {
 	return nil
 }
 
-// save stores p, and has the mark know its term. At no moment does the mark name a
-// later term than the store.
+// save stores p and records its term in the mark, in an order that never leaves the mark
+// with a later term than the store.
 func (v *voteKeeper) save(at termKey, p pair) error {
 	store := func() error { return v.inner.Set([]byte(at.guarded), p.encode()) }
 	if v.highWater == nil {
 		return store()
 	}
 	steps := []func() error{store, func() error {
-		return v.highWater.set(func(r *record) { *at.noted(r) = p.term })
+		return v.highWater.set(func(r *record) { *at.markField(r) = p.term })
 	}}
-	if rec := v.highWater.record(); p.term < *at.noted(&rec) {
+	if rec := v.highWater.record(); p.term < *at.markField(&rec) {
 		slices.Reverse(steps)
 	}
 	for _, step := range steps {
@@ -114,11 +114,11 @@ func (v *voteKeeper) save(at termKey, p pair) error {
 }
 
 func (v *voteKeeper) candidate() ([]byte, error) {
-	p, counts, err := lastVote.read(v.inner)
+	p, authoritative, err := lastVote.read(v.inner)
 	if err != nil {
 		return nil, err
 	}
-	if !counts {
+	if !authoritative {
 		return v.inner.Get([]byte(voteCandKey))
 	}
 	return p.candidate, nil
@@ -132,11 +132,11 @@ const (
 	voteCandKey    = "LastVoteCand"
 )
 
-// A termKey is where a guarded store has a term, with a checksum, and where
-// Raft thinks that it is.
+// A termKey pairs the key under which the guard stores a checksummed term with the key
+// that Raft uses for it.
 type termKey struct {
 	guarded, plain string
-	noted          func(*record) *uint64 // in the mark
+	markField      func(*record) *uint64 // in the mark
 }
 
 var (
@@ -145,9 +145,9 @@ var (
 	termKeys    = []termKey{currentTerm, lastVote}
 )
 
-// read returns the pair of s and whether it counts: it does not where there is
-// none, or where Raft's own key names a later term.
-func (k termKey) read(s raft.StableStore) (p pair, counts bool, err error) {
+// read returns the guard's pair and whether it is authoritative. It is not if it is
+// absent, or if Raft's own key holds a later term.
+func (k termKey) read(s raft.StableStore) (p pair, authoritative bool, err error) {
 	raw, err := s.Get([]byte(k.guarded))
 	if isMiss(err) {
 		return pair{}, false, nil
@@ -165,24 +165,24 @@ func (k termKey) read(s raft.StableStore) (p pair, counts bool, err error) {
 	return p, err != nil || plain <= p.term, nil
 }
 
-// term returns the term that counts.
+// term returns the authoritative term.
 func (k termKey) term(s raft.StableStore) (uint64, error) {
-	p, counts, err := k.read(s)
+	p, authoritative, err := k.read(s)
 	if err != nil {
 		return 0, err
 	}
-	if !counts {
+	if !authoritative {
 		return s.GetUint64([]byte(k.plain))
 	}
 	return p.term, nil
 }
 
-// checkTerms says whether a term or a vote that was saved is gone. What was
-// saved beside the guard's keys while the guard was on, nobody saved: it is
-// damage, or the store was used without its guard.
+// checkTerms returns an error if a saved term or vote was lost. A newer value under
+// Raft's own keys while the guard is on means that the store is damaged or was used
+// without its guard.
 func checkTerms(dir string, s raft.StableStore, rec record) error {
 	for _, k := range termKeys {
-		_, counts, err := k.read(s)
+		_, authoritative, err := k.read(s)
 		if err != nil {
 			return fmt.Errorf("log store in %s is damaged: %w: %s", dir, err, remedy)
 		}
@@ -190,10 +190,10 @@ func checkTerms(dir string, s raft.StableStore, rec record) error {
 		if err != nil && !isMiss(err) {
 			return err
 		}
-		if want := *k.noted(&rec); got < want {
-			return fmt.Errorf("%s %d had been saved, and the log store in %s has %d: %s", k.plain, want, dir, got, remedy)
+		if want := *k.markField(&rec); got < want {
+			return fmt.Errorf("%s %d had been saved, but the log store in %s has %d: %s", k.plain, want, dir, got, remedy)
 		}
-		if rec.owned && !counts && err == nil {
+		if rec.owned && !authoritative && err == nil {
 			return fmt.Errorf("%s is %d in %s, which the guard did not save: the store is damaged, or was written without its guard: %s",
 				k.plain, got, dir, remedy)
 		}
@@ -201,15 +201,15 @@ func checkTerms(dir string, s raft.StableStore, rec record) error {
 	return nil
 }
 
-// takeTerms moves terms and votes to the guard's keys that a store without guard
-// has saved, and notes in rec what there is.
-func takeTerms(s raft.StableStore, rec *record) error {
+// importTerms copies the term and vote that an unguarded store saved to the guard's keys,
+// and records them in rec.
+func importTerms(s raft.StableStore, rec *record) error {
 	for _, k := range termKeys {
-		p, counts, err := k.read(s)
+		p, authoritative, err := k.read(s)
 		if err != nil {
 			return err
 		}
-		if !counts {
+		if !authoritative {
 			if p.term, err = s.GetUint64([]byte(k.plain)); isMiss(err) {
 				continue
 			} else if err != nil {
@@ -222,13 +222,14 @@ func takeTerms(s raft.StableStore, rec *record) error {
 				return err
 			}
 		}
-		*k.noted(rec) = p.term
+		*k.markField(rec) = p.term
 	}
 	rec.owned = true
 	return nil
 }
 
-// plainCandidate returns whom Raft voted for without a guard. A term has none.
+// plainCandidate returns the candidate stored under Raft's own key. The current term has
+// no candidate.
 func (k termKey) plainCandidate(s raft.StableStore) ([]byte, error) {
 	if k.plain != voteTermKey {
 		return nil, nil
@@ -240,30 +241,29 @@ func (k termKey) plainCandidate(s raft.StableStore) ([]byte, error) {
 	return candidate, err
 }
 
-// TakeOff readies a store that was guarded for use without: it writes the term
-// and the vote back to the keys that Raft reads. s is the store itself, not what
-// [Wrap] returned. A crash within it leaves them where the guard has them, so the
-// caller counts the store as guarded until TakeOff has returned nil; it can be
-// repeated. What the guard had stays, and counts for nothing once the unguarded store
-// has saved a later term.
+// TakeOff prepares a guarded store for unguarded use by writing the term and vote back to
+// Raft's own keys. s is the underlying store, not the result of [Wrap]. After a crash
+// during TakeOff the guard's keys are still authoritative, so the caller must treat the
+// store as guarded until TakeOff returns nil. It is idempotent. The guard's keys remain,
+// and are ignored once the unguarded store has saved a later term.
 func TakeOff(s raft.StableStore) error {
 	for _, k := range termKeys {
-		if err := k.takeOff(s); err != nil {
-			return fmt.Errorf("take the guard off: %w", err)
+		if err := k.writeBack(s); err != nil {
+			return fmt.Errorf("remove the guard: %w", err)
 		}
 	}
 	return nil
 }
 
-func (k termKey) takeOff(s raft.StableStore) error {
-	p, counts, err := k.read(s)
-	if err != nil || !counts {
+func (k termKey) writeBack(s raft.StableStore) error {
+	p, authoritative, err := k.read(s)
+	if err != nil || !authoritative {
 		return err
 	}
 	if k.plain == voteTermKey {
-		// The candidate first. The term is what makes these keys count: written
-		// first, a crash would leave it beside an older candidate, which is the very
-		// tear that the guard is there to prevent.
+		// Write the candidate first, because the term is what makes these keys
+		// authoritative. Otherwise a crash could pair the term with an older candidate,
+		// which is exactly the torn vote that the guard prevents.
 		if err := s.Set([]byte(voteCandKey), p.candidate); err != nil {
 			return err
 		}

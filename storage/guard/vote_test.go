@@ -21,14 +21,14 @@ var errCrashed = errors.New("the process is gone")
 // numbers reach it, later ones do not.
 type crashing struct {
 	storage.Store
-	reach int
+	writes int
 }
 
 func (c *crashing) passes() error {
-	if c.reach == 0 {
+	if c.writes == 0 {
 		return errCrashed
 	}
-	c.reach--
+	c.writes--
 	return nil
 }
 
@@ -71,12 +71,12 @@ func savedVote(t *testing.T, s storage.Store) string {
 	return fmt.Sprintf("%d %s", term, candidate)
 }
 
-// TestVoteIsWhole crashes after every number of writes.
-func TestVoteIsWhole(t *testing.T) {
+// TestVoteIsAtomic crashes after every number of writes.
+func TestVoteIsAtomic(t *testing.T) {
 	for _, tc := range []struct {
 		name         string
 		before, wrap func(storage.Store) storage.Store // at the first vote, and from the second on
-		reach        int
+		writes       int
 		want         string
 	}{
 		{"unguarded, nothing written", unguarded, unguarded, 0, "3 B"},
@@ -92,7 +92,7 @@ func TestVoteIsWhole(t *testing.T) {
 			if err := saveVote(tc.before(disk), 3, "B"); err != nil {
 				t.Fatal(err)
 			}
-			err := saveVote(tc.wrap(&crashing{disk, tc.reach}), 9, "V")
+			err := saveVote(tc.wrap(&crashing{disk, tc.writes}), 9, "V")
 			if err != nil && !errors.Is(err, errCrashed) {
 				t.Fatal(err)
 			}
@@ -117,8 +117,8 @@ func TestHeldTermIsNotRead(t *testing.T) {
 }
 
 func TestTakeOff(t *testing.T) {
-	for reach := range 3 {
-		t.Run(fmt.Sprintf("after %d writes", reach), func(t *testing.T) {
+	for writes := range 3 {
+		t.Run(fmt.Sprintf("after %d writes", writes), func(t *testing.T) {
 			disk := memstore.New()
 			if err := saveVote(disk, 3, "B"); err != nil {
 				t.Fatal(err)
@@ -126,8 +126,8 @@ func TestTakeOff(t *testing.T) {
 			if err := saveVote(guarded(disk), 9, "V"); err != nil {
 				t.Fatal(err)
 			}
-			err := guard.TakeOff(&crashing{disk, reach})
-			if done := err == nil; done != (reach == 2) {
+			err := guard.TakeOff(&crashing{disk, writes})
+			if done := err == nil; done != (writes == 2) {
 				t.Fatalf("take off: got %v", err)
 			}
 			if got := savedVote(t, guarded(disk)); got != "9 V" {
@@ -247,7 +247,7 @@ func askForVote(t *testing.T, s storage.Store) (granted bool) {
 	return answer.Granted
 }
 
-// ignorant is a state machine that nothing matters to.
+// ignorant is a state machine that ignores everything.
 type ignorant struct{}
 
 func (ignorant) Apply(*raft.Log) any                 { return nil }

@@ -1,4 +1,4 @@
-// Package measured tells how long the calls of a log store take.
+// Package measured reports the latency of log store calls.
 package measured
 
 import (
@@ -13,20 +13,20 @@ import (
 // Call is a kind of call.
 type Call string
 
-// The kinds. Only the first has Raft wait for the disk in the way of each write.
+// The kinds of call. Only Append is on the critical path of every write.
 const (
 	Append   Call = "append"
 	Read     Call = "read"
 	Truncate Call = "truncate"
-	Save     Call = "save" // of a term, a vote or whatever else has a key
+	Save     Call = "save" // a term, a vote or any other key
 )
 
-// Calls are all kinds.
+// Calls lists all kinds.
 var Calls = []Call{Append, Read, Truncate, Save}
 
-// Wrap has observe told of each call of s that waits for the disk, once it has returned. The
-// store that it returns has the optional interfaces of hashicorp/raft that s has, and owns s:
-// closing it closes s.
+// Wrap calls observe after each call to s that waits for the disk. The returned store
+// implements the same optional hashicorp/raft interfaces as s, and owns s: closing it
+// closes s.
 func Wrap(s storage.Store, observe func(c Call, took time.Duration, err error)) storage.Store {
 	return optional.Forward(&store{Store: s, observe: observe}, s)
 }
@@ -55,7 +55,7 @@ func (s *store) GetLog(index uint64, l *raft.Log) error {
 	began := time.Now()
 	err := s.Store.GetLog(index, l)
 	took := time.Since(began)
-	if err == raft.ErrLogNotFound { //nolint:errorlint // an answer, which stores return as it is
+	if err == raft.ErrLogNotFound { //nolint:errorlint // not a failure; stores return it unwrapped
 		s.observe(Read, took, nil)
 		return err
 	}

@@ -24,7 +24,7 @@ type Store struct {
 	gate lifecycle.Gate
 
 	mu      sync.RWMutex
-	log     []raft.Log // by index, none twice
+	log     []raft.Log // sorted by index, without duplicates
 	values  map[string][]byte
 	numbers map[string]uint64
 }
@@ -34,14 +34,14 @@ func New() *Store {
 	return &Store{values: make(map[string][]byte), numbers: make(map[string]uint64)}
 }
 
-// Open returns an empty store. The directory is not looked at. Nothing can be
-// there to be read, so o.ReadOnly is refused.
+// Open returns an empty store and ignores the directory. It rejects o.ReadOnly, because
+// there is nothing to read.
 func Open(dir string, o storage.Options) (storage.Store, error) {
 	if err := settings.Parse("inmem", o.Arg); err != nil {
 		return nil, err
 	}
 	if o.ReadOnly {
-		return nil, fmt.Errorf("open log store for reading: a store in memory leaves nothing in %s", dir)
+		return nil, fmt.Errorf("open log store for reading: an in-memory store keeps no files in %s", dir)
 	}
 	return New(), nil
 }
@@ -51,12 +51,12 @@ func (s *Store) at(index uint64) int {
 	return sort.Search(len(s.log), func(i int) bool { return s.log[i].Index >= index })
 }
 
-// FirstIndex returns the lowest index, 0 if there is none.
+// FirstIndex returns the lowest index, or 0 if the log is empty.
 func (s *Store) FirstIndex() (uint64, error) {
 	return s.bound(func(log []raft.Log) uint64 { return log[0].Index })
 }
 
-// LastIndex returns the highest index, 0 if there is none.
+// LastIndex returns the highest index, or 0 if the log is empty.
 func (s *Store) LastIndex() (uint64, error) {
 	return s.bound(func(log []raft.Log) uint64 { return log[len(log)-1].Index })
 }
@@ -93,7 +93,7 @@ func (s *Store) GetLog(index uint64, log *raft.Log) error {
 // StoreLog stores one entry.
 func (s *Store) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs stores entries, replacing those of the same index.
+// StoreLogs stores entries, replacing any with the same index.
 func (s *Store) StoreLogs(logs []*raft.Log) error {
 	if err := s.gate.EnterWrite(); err != nil {
 		return err
@@ -112,7 +112,7 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
-// DeleteRange removes the entries from low to high, both included.
+// DeleteRange removes the entries from low to high, inclusive.
 func (s *Store) DeleteRange(low, high uint64) error {
 	if err := s.gate.EnterWrite(); err != nil {
 		return err
@@ -165,7 +165,7 @@ func (s *Store) Get(key []byte) ([]byte, error) {
 	return append([]byte{}, value...), nil
 }
 
-// SetUint64 stores a number. Numbers and values have keys of their own.
+// SetUint64 stores a number. Numbers and values have separate key spaces.
 func (s *Store) SetUint64(key []byte, value uint64) error {
 	if err := s.gate.EnterWrite(); err != nil {
 		return err
@@ -192,7 +192,7 @@ func (s *Store) GetUint64(key []byte) (uint64, error) {
 	return value, nil
 }
 
-// Close forgets everything.
+// Close discards the contents.
 func (s *Store) Close() error {
 	return s.gate.Close(func() error {
 		s.log, s.values, s.numbers = nil, nil, nil

@@ -1,25 +1,24 @@
-// Package migrate copies what one Raft log store holds to another, of whatever
-// kind, and proves that the copy is the same.
+// Package migrate copies one Raft log store to another of any kind, and verifies the
+// copy.
 //
-// It is for stores that nobody else writes to meanwhile. A copy that was cut
-// short, by an error or by the end of the process, is taken up by the next
-// [Copy] where it ended: what is in the target already is compared with the
-// source, and what differs is cut off and copied anew. [Copy] alone proves
-// nothing about what a disk did; [Verify] reads both stores from end to end.
+// Neither store may have another writer during the copy. If a copy is interrupted by an
+// error or a crash, the next [Copy] resumes it: it compares the target's contents with
+// the source, truncates what differs, and copies the rest. [Copy] alone does not prove
+// what reached the disk; [Verify] reads both stores in full.
 //
 // # What is copied
 //
-// Of the log a [Span], which has no gap. A store whose log may have gaps has one
-// where Raft installed a snapshot, and [Newest] returns what lies above the last
-// one. What lies below is behind the snapshot and of no use to anybody; the
-// caller makes sure that there is such a snapshot.
+// From the log, a [Span] without gaps is copied. A store that allows gaps has one
+// wherever Raft installed a snapshot, and [Newest] returns the entries above the last
+// gap. Entries below it are covered by the snapshot and no longer needed; the caller must
+// make sure that the snapshot exists.
 //
-// Of the rest the values that hashicorp/raft keeps, by their names, since a
-// raft.StableStore cannot list its keys: the current term, and the last vote
-// with its term. The vote is copied as Raft would save it, the term and then the
-// candidate, so that a store with the wrapper of package guard keeps it as one record.
-// Both stores must therefore have the wrappers that they are used with.
+// A raft.StableStore cannot list its keys, so the values that hashicorp/raft keeps are
+// copied by name: the current term, and the last vote with its term. The vote is written
+// as Raft would write it, term first, so that a store wrapped by package guard saves it
+// as one record. Both stores must therefore be opened with the wrappers they normally
+// use.
 //
-// The package knows no log store: any storage.Store will do. It is used by
-// programs offline; nobody else needs it.
+// The package works with any storage.Store and imports none. It is meant for offline
+// tools only.
 package migrate

@@ -11,11 +11,10 @@ import (
 	"github.com/forkbikash/keyval/storage"
 )
 
-// Span is the entries of a log from First to Last, both included. The zero Span
-// has none.
+// Span is the range of log entries from First to Last, inclusive. The zero Span is empty.
 type Span struct{ First, Last uint64 }
 
-// Len is the number of entries.
+// Len returns the number of entries.
 func (s Span) Len() uint64 {
 	if s.Last == 0 {
 		return 0
@@ -23,13 +22,12 @@ func (s Span) Len() uint64 {
 	return s.Last - s.First + 1
 }
 
-// ErrOrder says that a log is not one that Raft wrote: an entry has another
-// index than its place, or a lower term than one before it.
+// ErrOrder indicates a log that Raft cannot have written: an entry is stored under the
+// wrong index, or has a lower term than an earlier entry.
 var ErrOrder = errors.New("log is out of order")
 
-// Newest returns the newest entries of log that follow each other without a
-// gap. It reads them all, and its error wraps [ErrOrder] where they cannot be
-// Raft's.
+// Newest returns the last contiguous run of entries in log. It reads all of them, and
+// returns an error wrapping [ErrOrder] if Raft cannot have written them.
 func Newest(ctx context.Context, log raft.LogStore) (Span, error) {
 	first, last, err := bounds(log)
 	if err != nil || last == 0 {
@@ -49,7 +47,7 @@ func Newest(ctx context.Context, log raft.LogStore) (Span, error) {
 		case err != nil:
 			return Span{}, fmt.Errorf("read log entry %d: %w", index, err)
 		case e.Index != index:
-			return Span{}, fmt.Errorf("%w: entry %d says that it is %d", ErrOrder, index, e.Index)
+			return Span{}, fmt.Errorf("%w: entry %d has index %d", ErrOrder, index, e.Index)
 		case index < last && e.Term > above.Term:
 			return Span{}, fmt.Errorf("%w: entry %d has term %d and the one after it %d", ErrOrder, index, e.Term, above.Term)
 		}
@@ -68,35 +66,33 @@ func bounds(log raft.LogStore) (first, last uint64, err error) {
 	return first, last, nil
 }
 
-// A batch is what one write to the target holds: large enough that the syncs do
-// not count, small enough for every store.
+// A batch is one write to the target. It is large enough to amortize the sync and small
+// enough for every store.
 const (
 	batchEntries = 512
 	batchBytes   = 1 << 20
 )
 
-// Progress is told after each step how many entries of the span are done. It
-// may be nil.
+// Progress is called after each step with the number of entries done. It may be nil.
 type Progress func(done uint64)
 
-func (p Progress) tell(done uint64) {
+func (p Progress) report(done uint64) {
 	if p != nil {
 		p(done)
 	}
 }
 
-// Copy makes to hold the entries of span, which from has without a gap, and the
-// values that Raft keeps. What to has of an earlier Copy stays where it is the
-// same; everything else in its log is deleted. When Copy returns nil, all of it
-// is as durable as to makes its writes. It ends early, with ctx's error, when
-// ctx does.
+// Copy copies the entries of span, which must be contiguous in from, and Raft's term and
+// vote into to. It keeps matching entries from an earlier Copy and deletes everything
+// else in the target's log. When Copy returns nil, the copy is as durable as the target's
+// writes. If ctx is canceled, it stops and returns ctx's error.
 func Copy(ctx context.Context, from, to storage.Store, span Span, progress Progress) error {
 	next, err := resume(ctx, from, to, span)
 	if err != nil {
 		return err
 	}
 	for next <= span.Last && span.Len() > 0 {
-		progress.tell(next - span.First)
+		progress.report(next - span.First)
 		batch, err := read(ctx, from, next, span.Last)
 		if err != nil {
 			return err
@@ -106,12 +102,12 @@ func Copy(ctx context.Context, from, to storage.Store, span Span, progress Progr
 		}
 		next += uint64(len(batch))
 	}
-	progress.tell(span.Len())
+	progress.report(span.Len())
 	return copyValues(from, to)
 }
 
-// resume returns the first entry of span that to lacks, after cutting off what
-// is not as from has it.
+// resume truncates the target where it differs from the source, and returns the first
+// index of span that the target lacks.
 func resume(ctx context.Context, from, to storage.Store, span Span) (uint64, error) {
 	first, last, err := bounds(to)
 	if err != nil {
@@ -131,7 +127,7 @@ func resume(ctx context.Context, from, to storage.Store, span Span) (uint64, err
 		if err := ctx.Err(); err != nil {
 			return 0, err
 		}
-		if err := same(from, to, next); errors.Is(err, ErrDiffers) {
+		if err := compareEntry(from, to, next); errors.Is(err, ErrDiffers) {
 			break
 		} else if err != nil {
 			return 0, err
@@ -139,7 +135,7 @@ func resume(ctx context.Context, from, to storage.Store, span Span) (uint64, err
 	}
 	if next <= last {
 		if err := to.DeleteRange(next, last); err != nil {
-			return 0, fmt.Errorf("cut the target at entry %d: %w", next, err)
+			return 0, fmt.Errorf("truncate the target at entry %d: %w", next, err)
 		}
 	}
 	return next, nil
@@ -157,7 +153,7 @@ func read(ctx context.Context, from raft.LogStore, low, high uint64) (batch []*r
 			return nil, fmt.Errorf("read log entry %d: %w", index, err)
 		}
 		if e.Index != index {
-			return nil, fmt.Errorf("%w: entry %d says that it is %d", ErrOrder, index, e.Index)
+			return nil, fmt.Errorf("%w: entry %d has index %d", ErrOrder, index, e.Index)
 		}
 		size += len(e.Data) + len(e.Extensions)
 		batch = append(batch, e)
@@ -165,8 +161,8 @@ func read(ctx context.Context, from raft.LogStore, low, high uint64) (batch []*r
 	return batch, nil
 }
 
-// same compares one entry. Its error wraps ErrDiffers when it is another.
-func same(from, to raft.LogStore, index uint64) error {
+// compareEntry compares one entry. Its error wraps ErrDiffers if the entry differs.
+func compareEntry(from, to raft.LogStore, index uint64) error {
 	var want, got raft.Log
 	if err := from.GetLog(index, &want); err != nil {
 		return fmt.Errorf("read log entry %d: %w", index, err)
@@ -181,17 +177,17 @@ func same(from, to raft.LogStore, index uint64) error {
 	if got.Index != want.Index || got.Term != want.Term || got.Type != want.Type ||
 		!bytes.Equal(got.Data, want.Data) || !bytes.Equal(got.Extensions, want.Extensions) ||
 		!got.AppendedAt.Equal(want.AppendedAt) {
-		return fmt.Errorf("%w: entry %d is another one", ErrDiffers, index)
+		return fmt.Errorf("%w: entry %d does not match", ErrDiffers, index)
 	}
 	return nil
 }
 
-// ErrDiffers says that a copy is not the same as what it was made of.
+// ErrDiffers indicates that a copy differs from its source.
 var ErrDiffers = errors.New("copy differs")
 
-// Verify makes sure that copied holds the entries of span exactly as from has
-// them, no others, and the same term and vote. It reads all of it. Its error
-// wraps [ErrDiffers] when something is not the same.
+// Verify checks that copied holds exactly the entries of span as they are in from, and
+// the same term and vote. It reads everything, and returns an error wrapping [ErrDiffers]
+// on any mismatch.
 func Verify(ctx context.Context, from, copied storage.Store, span Span, progress Progress) error {
 	first, last, err := bounds(copied)
 	if err != nil {
@@ -204,10 +200,10 @@ func Verify(ctx context.Context, from, copied storage.Store, span Span, progress
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if err := same(from, copied, index); err != nil {
+		if err := compareEntry(from, copied, index); err != nil {
 			return err
 		}
-		progress.tell(index - span.First + 1)
+		progress.report(index - span.First + 1)
 	}
 	want, err := ReadState(from)
 	if err != nil {
@@ -223,7 +219,7 @@ func Verify(ctx context.Context, from, copied storage.Store, span Span, progress
 	return nil
 }
 
-// String says it in words.
+// String describes the state in words.
 func (st State) String() string {
 	if !st.Voted {
 		return fmt.Sprintf("term %d and no vote", st.Term)
@@ -238,17 +234,17 @@ const (
 	keyVoteCand    = "LastVoteCand"
 )
 
-// State is what a node remembers of its own beside the log.
+// State is what a node persists besides its log.
 type State struct {
-	Term  uint64 // the newest term that it has seen; 0 when it has seen none
+	Term  uint64 // the latest term it has seen; 0 if none
 	Voted bool   // it has voted, for Candidate in VoteTerm
 
 	VoteTerm  uint64
 	Candidate string
 }
 
-// ReadState reads the values that Raft keeps in s. A vote counts when it is
-// whole: of one whose candidate never came nobody was told.
+// ReadState reads the values that Raft keeps in s. It ignores a vote term without a
+// candidate, because that vote was never sent.
 func ReadState(s raft.StableStore) (st State, err error) {
 	if st.Term, _, err = number(s, keyCurrentTerm); err != nil {
 		return State{}, err
@@ -299,7 +295,7 @@ func copyValues(from, to storage.Store) error {
 		}
 	}
 	if !want.Voted {
-		return nil // a vote that the target has too many cannot be deleted; Verify finds it
+		return nil // an extra vote in the target cannot be deleted; Verify reports it
 	}
 	err = to.SetUint64([]byte(keyVoteTerm), want.VoteTerm)
 	if err == nil {

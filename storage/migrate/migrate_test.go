@@ -85,13 +85,13 @@ func mustCopy(t *testing.T, from, to storage.Store) {
 	t.Helper()
 	span := mustNewest(t, from)
 	var told uint64
-	tell := func(done uint64) {
+	report := func(done uint64) {
 		if done < told || done > span.Len() {
 			t.Errorf("told of %d entries after %d, of %d", done, told, span.Len())
 		}
 		told = done
 	}
-	mustDo(t, migrate.Copy(t.Context(), from, to, span, tell))
+	mustDo(t, migrate.Copy(t.Context(), from, to, span, report))
 	if told != span.Len() {
 		t.Errorf("told of %d entries in the end, of %d", told, span.Len())
 	}
@@ -203,7 +203,7 @@ func TestVoteThroughTheGuard(t *testing.T) {
 }
 
 // An unguarded store that was cut short while it voted for the first time has a term
-// without a candidate; nobody was told of that vote.
+// without a candidate; that vote was never sent.
 func TestVoteWithoutACandidate(t *testing.T) {
 	from, to := memstore.New(), guard.Wrap(memstore.New(), nil)
 	mustDo(t, from.SetUint64([]byte("CurrentTerm"), 3))
@@ -237,7 +237,8 @@ func TestNewest(t *testing.T) {
 	}
 }
 
-// A log with a gap goes to a store that takes none: what is above the gap does.
+// A log with a gap can be copied to a monotonic store: the entries above the gap are
+// copied.
 func TestGapToContiguousStore(t *testing.T) {
 	for _, name := range []string{"bolt", "pebble"} {
 		t.Run(name, func(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The form of an entry, version 1:
+// The encoding of an entry, version 1:
 //
 //	version    1 byte
 //	present    1 byte   which of the three that follow are there
@@ -20,7 +20,7 @@ import (
 //	data       uvarint length, bytes
 //	extensions uvarint length, bytes
 //
-// What is not present takes no room, and nil is told from empty.
+// Absent fields take no space, and nil is distinguished from empty.
 const (
 	entryVersion = 1
 
@@ -64,7 +64,7 @@ func appendBytes(b, field []byte) []byte {
 	return append(b, field...)
 }
 
-// decodeEntry copies what it takes from b: pebble owns b.
+// decodeEntry copies data out of b, which pebble owns.
 func decodeEntry(b []byte) (raft.Log, error) {
 	if len(b) < 3 {
 		return raft.Log{}, errDamagedEntry

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// pebble's files have a directory of their own, so that it can appear whole.
+	// pebble's files live in a subdirectory, so that it can be created atomically.
 	treeName  = "pebble"
 	draftName = "pebble.new"
 
@@ -64,14 +64,13 @@ func Open(dir string, o storage.Options) (storage.Store, error) {
 func treeOptions(o storage.Options, memtable, cache int64) *pebble.Options {
 	logger := slogLogger{o.Logger}
 	opts := &pebble.Options{
-		// Named, not FormatNewest: moving the format is a decision, since an older
-		// program cannot open what a newer format was given to. This one includes
-		// FormatWALSyncChunks and checksums the footers of tables.
+		// Pinned rather than FormatNewest, because older programs cannot open a newer
+		// format. This one includes FormatWALSyncChunks and checksums table footers.
 		FormatMajorVersion: pebble.FormatTableFormatV6,
 		MemTableSize:       uint64(memtable),
 		CacheSize:          cache,
 		Logger:             logger,
-		EventListener:      &pebble.EventListener{BackgroundError: endOnError(logger)},
+		EventListener:      &pebble.EventListener{BackgroundError: fatalOnError(logger)},
 		ReadOnly:           o.ReadOnly,
 	}
 	if o.ReadOnly {
@@ -90,8 +89,8 @@ func openTree(dir string, readOnly bool, options func() *pebble.Options) (*pebbl
 	return pebble.Open(path, options())
 }
 
-// create builds an empty tree beside its final name: pebble refuses one whose
-// first opening was cut short.
+// create builds an empty tree under a temporary name and renames it, because pebble
+// rejects a tree whose first open was interrupted.
 func create(dir string, opts *pebble.Options) error {
 	draft := filepath.Join(dir, draftName)
 	if err := os.RemoveAll(draft); err != nil {
@@ -125,17 +124,17 @@ func (l slogLogger) Errorf(format string, args ...interface{}) {
 	l.to.Error("pebble", "event", fmt.Sprintf(format, args...))
 }
 
-// Fatalf must not return, since pebble goes on as if all were well; and only
-// main may exit. See the package documentation.
+// Fatalf must not return, because pebble would continue as if nothing had failed. It
+// panics because only main may exit. See the package documentation.
 func (l slogLogger) Fatalf(format string, args ...interface{}) {
 	reason := fmt.Sprintf(format, args...)
-	l.to.Error("pebble cannot go on; the process ends", "reason", reason)
-	panic("pebblestore: cannot go on: " + reason)
+	l.to.Error("fatal pebble error: terminating the process", "reason", reason)
+	panic("pebblestore: fatal error: " + reason)
 }
 
-// endOnError ends the process when pebble fails to write a table. It would try
-// again at once and for ever, and take no writes meanwhile, nor be closed.
-func endOnError(l slogLogger) func(error) {
+// fatalOnError ends the process when pebble fails to write a table. Otherwise pebble would
+// retry forever, blocking writes and Close.
+func fatalOnError(l slogLogger) func(error) {
 	return func(err error) {
 		if !errors.Is(err, pebble.ErrClosed) {
 			l.Fatalf("background work: %v", err)

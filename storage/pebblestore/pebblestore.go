@@ -29,18 +29,17 @@ type Store struct {
 
 	reclaimer *reclaimer // nil when open for reading
 
-	writing sync.Mutex // one writer of the log at a time, so that bounds fit it
+	writing sync.Mutex // serializes log writes, to keep bounds consistent
 
 	mu     sync.RWMutex
 	bounds bounds
 }
 
-// bounds are the lowest and highest index, kept because to find the first one
-// in a tree means stepping over what was deleted before it. Both are 0 when
-// the log is empty.
+// bounds are the lowest and highest index, both 0 for an empty log. They are cached
+// because finding the first index in the tree means skipping over all deleted entries.
 type bounds struct{ first, last uint64 }
 
-// Keys: the prefix, then for an entry its index in the order of numbers.
+// A key starts with a prefix. For a log entry, the big-endian index follows.
 const (
 	logPrefix    = 'l'
 	stablePrefix = 's'
@@ -55,13 +54,13 @@ func afterLogKey(index uint64) []byte { return append(logKey(index), 0) }
 
 func stableKey(key []byte) []byte { return append([]byte{stablePrefix}, key...) }
 
-// FirstIndex returns the lowest index, 0 if there is none.
+// FirstIndex returns the lowest index, or 0 if the log is empty.
 func (s *Store) FirstIndex() (uint64, error) {
 	b, err := s.currentBounds()
 	return b.first, err
 }
 
-// LastIndex returns the highest index, 0 if there is none.
+// LastIndex returns the highest index, or 0 if the log is empty.
 func (s *Store) LastIndex() (uint64, error) {
 	b, err := s.currentBounds()
 	return b.last, err
@@ -102,7 +101,7 @@ func (s *Store) GetLog(index uint64, log *raft.Log) error {
 	}
 	entry, err := decodeEntry(value)
 	if err == nil && entry.Index != index {
-		err = fmt.Errorf("it says that it is %d", entry.Index)
+		err = fmt.Errorf("it has index %d", entry.Index)
 	}
 	if err := errors.Join(err, closer.Close()); err != nil {
 		return fmt.Errorf("read log entry %d: %w", index, err)
@@ -114,8 +113,7 @@ func (s *Store) GetLog(index uint64, log *raft.Log) error {
 // StoreLog stores one entry.
 func (s *Store) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs stores entries in one synced commit, replacing those of the same
-// index.
+// StoreLogs stores entries in one synced commit, replacing any with the same index.
 func (s *Store) StoreLogs(logs []*raft.Log) error {
 	if err := s.gate.EnterWrite(); err != nil {
 		return err
@@ -146,7 +144,7 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
-// DeleteRange removes the entries from low to high, both included.
+// DeleteRange removes the entries from low to high, inclusive.
 func (s *Store) DeleteRange(low, high uint64) error {
 	if err := s.gate.EnterWrite(); err != nil {
 		return err
@@ -171,7 +169,7 @@ func (s *Store) DeleteRange(low, high uint64) error {
 		return err
 	}
 	s.setBounds(b)
-	s.reclaimer.look()
+	s.reclaimer.notify()
 	return nil
 }
 
@@ -215,7 +213,7 @@ func (s *Store) boundsIn(from, to []byte) (b bounds, err error) {
 
 func indexOf(key []byte) (uint64, error) {
 	if len(key) != 9 {
-		return 0, fmt.Errorf("key %x is not one of a log entry", key)
+		return 0, fmt.Errorf("key %x is not a log entry key", key)
 	}
 	return binary.BigEndian.Uint64(key[1:]), nil
 }
@@ -229,7 +227,7 @@ func (s *Store) Set(key, value []byte) error {
 	return s.db.Set(stableKey(key), value, pebble.Sync)
 }
 
-// Get returns a value. One that is empty is there: it is not nil.
+// Get returns the value of key. An empty value is returned as a non-nil slice.
 func (s *Store) Get(key []byte) ([]byte, error) {
 	if err := s.gate.Enter(); err != nil {
 		return nil, err
@@ -242,7 +240,7 @@ func (s *Store) Get(key []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read %q: %w", key, err)
 	}
-	own := append([]byte{}, value...) // value is gone with its closer
+	own := append([]byte{}, value...) // value is invalid once closer is closed
 	return own, closer.Close()
 }
 
@@ -260,7 +258,7 @@ func (s *Store) GetUint64(key []byte) (uint64, error) {
 	return stable.Uint64(binary.BigEndian, key, value)
 }
 
-// Close closes the tree and gives the directory back.
+// Close closes the tree and releases the directory.
 func (s *Store) Close() error {
 	return s.gate.Close(func() error {
 		if s.reclaimer != nil {

@@ -128,7 +128,7 @@ func TestSettings(t *testing.T) {
 	}
 }
 
-// pebble would try for ever to write a table to a disk that is full.
+// pebble would retry forever to write a table to a disk that is full.
 func TestFailedBackgroundWorkEndsTheProcess(t *testing.T) {
 	mem := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") {

@@ -9,17 +9,17 @@ import (
 )
 
 const (
-	// reclaimPause comes after each time that something was given back, so that many
-	// cuts in a row cost as much as a few.
+	// reclaimPause is the pause after each compaction, so that many truncations in a row
+	// cost no more than a few.
 	reclaimPause = 10 * time.Second
 
-	// reclaimLeast is how many bytes of tables are worth the work.
-	reclaimLeast = 1 << 20
+	// minReclaimBytes is the minimum number of table bytes worth compacting.
+	minReclaimBytes = 1 << 20
 )
 
-// reclaimer gives back the disk space of entries that were cut off. pebble itself
-// keeps them until enough else is written, and a log that Raft has cut may not
-// grow for long. It works beside the appends.
+// reclaimer frees the disk space of truncated entries in the background. pebble would
+// keep them until enough new data is written, which can take a long time after Raft
+// truncates the log.
 type reclaimer struct {
 	store *Store
 	wake  chan struct{}
@@ -30,7 +30,7 @@ type reclaimer struct {
 func startReclaimer(s *Store) *reclaimer {
 	ctx, stop := context.WithCancel(context.Background())
 	r := &reclaimer{store: s, wake: make(chan struct{}, 1), stop: stop, done: make(chan struct{})}
-	r.look() // a crash may have come before the last was done
+	r.notify() // a crash may have interrupted the last compaction
 	go func() {
 		defer close(r.done)
 		r.run(ctx)
@@ -38,15 +38,15 @@ func startReclaimer(s *Store) *reclaimer {
 	return r
 }
 
-// look has it see whether there is something to give back.
-func (r *reclaimer) look() {
+// notify wakes the reclaimer to check for reclaimable space.
+func (r *reclaimer) notify() {
 	select {
 	case r.wake <- struct{}{}:
 	default:
 	}
 }
 
-// close returns when nothing uses the tree any more.
+// close stops the reclaimer and waits until it no longer uses the tree.
 func (r *reclaimer) close() {
 	r.stop()
 	<-r.done
@@ -63,7 +63,7 @@ func (r *reclaimer) run(ctx context.Context) {
 		for _, dead := range r.store.loadBounds().outside() {
 			did, err := reclaim(ctx, r.store.db, dead)
 			if err != nil && !errors.Is(err, context.Canceled) {
-				r.store.logger.Errorf("give back the space of truncated entries: %v", err)
+				r.store.logger.Errorf("reclaim the space of truncated entries: %v", err)
 			}
 			worked = worked || did
 		}
@@ -78,10 +78,10 @@ func (r *reclaimer) run(ctx context.Context) {
 	}
 }
 
-// keyRange is from one key up to, and without, another.
+// keyRange is the half-open range [from, to).
 type keyRange struct{ from, to []byte }
 
-// outside returns where no entry is.
+// outside returns the key ranges outside the log's bounds.
 func (b bounds) outside() []keyRange {
 	lowest, end := []byte{logPrefix}, []byte{logPrefix + 1}
 	if b.first == 0 {
@@ -90,10 +90,10 @@ func (b bounds) outside() []keyRange {
 	return []keyRange{{lowest, logKey(b.first)}, {afterLogKey(b.last), end}}
 }
 
-// reclaim returns whether there was enough to give back.
+// reclaim compacts dead if it holds enough data, and reports whether it did.
 func reclaim(ctx context.Context, db *pebble.DB, dead keyRange) (bool, error) {
 	held, err := db.EstimateDiskUsage(dead.from, dead.to)
-	if err != nil || held < reclaimLeast {
+	if err != nil || held < minReclaimBytes {
 		return false, err
 	}
 	return true, db.Compact(ctx, dead.from, dead.to, false)

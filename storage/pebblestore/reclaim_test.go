@@ -13,8 +13,8 @@ import (
 	"github.com/forkbikash/keyval/storage"
 )
 
-// TestSpaceIsGivenBack cuts a log and writes nothing more.
-func TestSpaceIsGivenBack(t *testing.T) {
+// TestSpaceIsReclaimed cuts a log and writes nothing more.
+func TestSpaceIsReclaimed(t *testing.T) {
 	const size, most, live = 8 << 10, 3000, 1000
 	for name, cut := range map[string]struct{ low, high uint64 }{
 		"head": {1, most - live},

@@ -1,5 +1,5 @@
-// Package scorecard has nothing in it.
+// Package scorecard is empty.
 //
-// Deprecated: the command stores, in robustness/stores, judges log stores now, and certify.Main does so
-// for any program.
+// Deprecated: use the stores command in robustness/stores, or certify.Main in your own
+// program, to evaluate log stores.
 package scorecard

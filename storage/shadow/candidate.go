@@ -14,22 +14,21 @@ import (
 // closeGrace bounds how long Close waits for the candidate.
 const closeGrace = 2 * time.Second
 
-// Shadow is a candidate at work. Its methods may be called from several
-// goroutines.
+// Shadow is a running candidate. It is safe for concurrent use.
 type Shadow struct {
 	o       Options
 	latency latencies
 	queue   chan item
-	stop    chan struct{} // closed when the candidate is off, or the store closed
+	stop    chan struct{} // closed when the candidate is disabled, or the store closed
 	stopped chan struct{} // closed when the candidate's goroutine has ended
 
 	gone atomic.Bool // stop is closed; set with mu held
 
-	mu          sync.Mutex // held for moments, never while a store is called
-	active      []*pending // writes of the primary that are under way
+	mu          sync.Mutex // held briefly, never during a call to a store
+	active      []*pending // primary writes in progress
 	written     uint64
-	waiting     int   // calls that are queued, and the one that the candidate is in
-	bytes       int64 // that these take
+	waiting     int   // queued calls, plus the one in progress
+	bytes       int64 // memory used by those calls
 	off         string
 	writes      uint64
 	reads       uint64
@@ -45,10 +44,11 @@ func newShadow(o Options) *Shadow {
 	}
 }
 
-// ended says that nothing is queued any more.
+// ended reports whether the queue has stopped accepting calls.
 func (s *Shadow) ended() bool { return s.gone.Load() }
 
-// start begins with what primary holds now; nobody uses it yet.
+// start starts the candidate from the current state of primary, which must not be in use
+// yet.
 func (s *Shadow) start(primary storage.Store) {
 	f := &follower{shadow: s, keys: make(map[string]bool)}
 	oldest, err := primary.FirstIndex()
@@ -80,29 +80,30 @@ func (f *follower) run() {
 		return
 	}
 	f.contiguous = optional.IsMonotonic(opened)
-	// What hangs is off at once, and closed if it ever returns.
+	// A candidate that hangs is disabled immediately, and closed if the call ever
+	// returns.
 	f.candidate, _ = stall.Wrap(opened, s.o.Patience, func(error) {
 		s.fail(fmt.Sprintf("it hangs: a call took more than %v", s.o.Patience))
 	})
 	f.follow()
-	// It is off or the store is closed, whatever this does.
-	if err := survive(opened.Close); err != nil {
-		s.o.Logger.Warn("the shadow log store does not close", "error", err)
+	// The candidate is already disabled or the store closed, so a failure is only logged.
+	if err := catchPanic(opened.Close); err != nil {
+		s.o.Logger.Warn("the shadow log store failed to close", "error", err)
 	}
 }
 
 func (f *follower) open() (opened storage.Store, err error) {
 	o := f.shadow.o
-	late := time.AfterFunc(o.Patience, func() { f.shadow.fail(fmt.Sprintf("it was not open within %v", o.Patience)) })
+	late := time.AfterFunc(o.Patience, func() { f.shadow.fail(fmt.Sprintf("it did not open within %v", o.Patience)) })
 	defer late.Stop()
-	err = survive(func() (err error) {
+	err = catchPanic(func() (err error) {
 		opened, err = o.Open()
 		return err
 	})
 	return opened, err
 }
 
-// follow repeats calls until the candidate is off or the store closed.
+// follow replays calls until the candidate is disabled or the store closed.
 func (f *follower) follow() {
 	for {
 		select {
@@ -118,16 +119,16 @@ func (f *follower) follow() {
 	}
 }
 
-// call runs one of the candidate's and times it.
+// call runs and times one call to the candidate.
 func (f *follower) call(k kind, do func() error) error {
 	began := time.Now()
-	err := survive(do)
+	err := catchPanic(do)
 	f.shadow.latency.add(k, ofCandidate, time.Since(began))
 	return err
 }
 
-// survive makes a panic an error.
-func survive(do func() error) (err error) {
+// catchPanic runs do and converts a panic into an error.
+func catchPanic(do func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("it panicked: %v", p)
@@ -148,21 +149,21 @@ func (s *Shadow) took(it item) {
 	}
 }
 
-// Stop switches the candidate off, for a reason that is logged and reported. Closing the
-// store does it too; Stop is for one that cannot be closed, since it hangs.
+// Stop disables the candidate, and logs and reports the reason. Closing the store also
+// stops the candidate; use Stop when the store hangs and cannot be closed.
 func (s *Shadow) Stop(reason string) { s.fail(reason) }
 
-// fail ends the candidate.
+// fail disables the candidate.
 func (s *Shadow) fail(reason string) {
 	s.mu.Lock()
-	reason = s.switchOff(reason)
+	reason = s.disable(reason)
 	s.mu.Unlock()
-	s.logOff(reason)
+	s.logDisabled(reason)
 }
 
-// switchOff ends the candidate, unless it has ended. It returns the reason if it
-// is the one that counts. The caller holds mu, and logs when it does not.
-func (s *Shadow) switchOff(reason string) string {
+// disable disables the candidate and returns reason, or "" if it was already disabled.
+// The caller must hold mu, and logs the reason after releasing it.
+func (s *Shadow) disable(reason string) string {
 	if s.ended() {
 		return ""
 	}
@@ -171,7 +172,7 @@ func (s *Shadow) switchOff(reason string) string {
 	return reason
 }
 
-// end drops what waits: nobody will take it.
+// end stops the queue and discards its contents.
 func (s *Shadow) end() {
 	s.gone.Store(true)
 	close(s.stop)
@@ -184,9 +185,9 @@ func (s *Shadow) end() {
 	s.waiting, s.bytes = 0, 0
 }
 
-func (s *Shadow) logOff(reason string) {
+func (s *Shadow) logDisabled(reason string) {
 	if reason != "" {
-		s.o.Logger.Warn("the shadow log store is off from now on", "reason", reason)
+		s.o.Logger.Warn("the shadow log store has been disabled", "reason", reason)
 	}
 }
 
@@ -201,7 +202,7 @@ func (s *Shadow) close() {
 	select {
 	case <-s.stopped:
 	case <-late.C:
-		s.o.Logger.Warn("the shadow log store does not close")
+		s.o.Logger.Warn("the shadow log store failed to close")
 	}
 }
 
@@ -211,11 +212,11 @@ func (s *Shadow) countSkipped() {
 	s.skipped++
 }
 
-// Of differences, the first few are kept, and logged; after that each time that
-// there are ten times as many.
+// The first maxExamples differences are kept and logged. After that, only counts that are
+// a power of ten are logged.
 const maxExamples = 10
 
-// compared counts a read of what, and the difference if there was one.
+// compared counts a compared read and records the difference, if any.
 func (s *Shadow) compared(what, difference string) {
 	if n := s.countCompared(what, difference); n > 0 && (n <= maxExamples || isPowerOfTen(n)) {
 		s.o.Logger.Error("the shadow log store differs", "what", what, "how", difference, "differences", n)

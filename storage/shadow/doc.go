@@ -1,38 +1,33 @@
-// Package shadow tries a log store in production without trusting it: a
-// candidate is given every write of the store that is in use, the primary, and
-// every read is compared.
+// Package shadow evaluates a log store in production without trusting it. A candidate
+// store receives every write made to the primary store, and every read is compared.
 //
-// The candidate never answers, and what it does never hurts. Its part is played
-// by one goroutine behind a bounded queue: a call of the primary returns as soon
-// as the primary has, with what the primary said, and what the candidate has not
-// done yet is lost when the process dies. So durability is that of the primary
-// alone, and so is latency, but for a copy of what is written and for the disk,
-// if they share one. A candidate is switched off for good, with a reason that is
-// logged and reported, at its first error, when it panics, when a call of its
-// takes longer than Options.Patience, and when more waits for it than the queue
-// takes. It does not save a process from a candidate that ends it, or that
-// panics in a goroutine of its own, as pebble does when it cannot write.
+// The candidate never serves a call and cannot affect its result. One goroutine drives it
+// from a bounded queue: each call returns the primary's result as soon as the primary
+// returns, and queued work is lost if the process dies. So durability depends only on the
+// primary. So does latency, apart from copying each write and contention on a shared
+// disk. The candidate is disabled permanently, with a logged and reported reason, when it
+// returns an error, panics, takes longer than Options.Patience for a call, or overflows
+// the queue. The package cannot protect against a candidate that exits the process or
+// panics on one of its own goroutines, as pebble does when it cannot write.
 //
 // # What is compared
 //
-// The candidate starts empty and is not given what the primary had before: to
-// copy a long log would be work for the disk that both may share. It is compared
-// from where it started: entries from the first index that was written since,
-// keys that were written since, and that what the primary lacks is lacking. All
-// of the log is compared once the primary's head has been cut beyond that point,
-// as it is behind snapshots. So it starts each time that the primary is opened.
-// What a store keeps over a restart or a loss of power is for the conformance
-// kit to find out, which can cut a store's power at leisure.
+// The candidate starts empty and does not receive the primary's existing data, because
+// copying a long log would load a disk that both may share. Only newer data is compared:
+// entries from the first index written since the start, keys written since then, and the
+// absence of whatever the primary lacks. The whole log is compared once the primary's
+// head has been truncated past that point, as happens after snapshots. The candidate
+// starts over each time the primary is opened. To test what a store retains across
+// restarts and power loss, use the conformance kit.
 //
-// A read is compared with the candidate at the same point in the order of
-// writes. One that a write overlapped, of which it may have seen either side, is
-// not compared but counted as skipped, as are reads while the queue is half full.
+// A read is compared with the candidate at the same point in the write order. A read that
+// overlapped a write may have seen either state, so it is counted as skipped. So are
+// reads made while the queue is half full.
 //
 // # Gaps
 //
-// Raft leaves a gap in the log after it was sent a snapshot, unless its store
-// says that it is monotonic; then it empties the log first. So it goes by the
-// primary, whose IsMonotonic is the one that it is shown. A candidate that is
-// monotonic below a primary that is not has its log emptied at a gap, as Raft
-// would have done, and is compared from there on.
+// After installing a snapshot, Raft leaves a gap in the log, unless the store is
+// monotonic, in which case it empties the log first. Raft sees only the primary's
+// IsMonotonic. If the candidate is monotonic and the primary is not, the candidate's log
+// is emptied at a gap, as Raft would have done, and compared from there on.
 package shadow

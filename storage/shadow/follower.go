@@ -9,66 +9,65 @@ import (
 	"github.com/forkbikash/keyval/storage"
 )
 
-// isMiss says whether a read found nothing, in the one way that Raft takes for
-// that.
+// isMiss reports whether err means "not found", using the same test as Raft.
 func isMiss(err error) bool {
-	return err == raft.ErrLogNotFound || err != nil && err.Error() == "not found" //nolint:errorlint // Raft compares so
+	return err == raft.ErrLogNotFound || err != nil && err.Error() == "not found" //nolint:errorlint // Raft compares the same way
 }
 
-// follower repeats on the candidate what the primary did. It knows what the
-// candidate should hold: of the primary's log, as it is at this point of the
-// queue, what has an index of at least floor.
+// follower replays the primary's calls on the candidate. It tracks what the candidate
+// should hold: the primary's entries from floor on, as of the current position in the
+// queue.
 type follower struct {
 	shadow     *Shadow
 	candidate  storage.Store
-	contiguous bool // the candidate takes no gaps
+	contiguous bool // the candidate does not allow gaps
 
-	floor             uint64
-	oldest, newest    uint64 // bounds of the primary's log: no entry is outside; 0 and 0 when it is empty
-	candFirst, candTo uint64 // what the candidate was given and not told to delete; 0 and 0 for nothing
-	keys              map[string]bool
+	floor               uint64
+	oldest, newest      uint64 // bounds of the primary's log; both 0 if it is empty
+	candFirst, candLast uint64 // bounds of the entries the candidate should hold; both 0 if none
+	keys                map[string]bool
 }
 
-// errUnshowable ends a candidate through no fault of its own.
-var errUnshowable = errors.New("the primary was written in a way that no Raft does, and that a store without gaps cannot repeat")
+// errNotReplayable disables a candidate that is not itself at fault.
+var errNotReplayable = errors.New("the primary received a write that Raft never makes and that a store without gaps cannot replay")
 
 func (i stored) do(f *follower) error {
 	if len(i.logs) == 0 {
 		return nil
 	}
 	t := span(i.logs)
-	if f.contiguous && f.candTo != 0 && t.low != f.candTo+1 {
-		if err := f.makeRoom(t); err != nil {
+	if f.contiguous && f.candLast != 0 && t.low != f.candLast+1 {
+		if err := f.prepareAppend(t); err != nil {
 			return err
 		}
 	}
 	if err := f.call(appends, func() error { return f.candidate.StoreLogs(i.logs) }); err != nil {
 		return fmt.Errorf("StoreLogs of %d to %d: %w", t.low, t.high, err)
 	}
-	f.candFirst, f.candTo = extend(f.candFirst, f.candTo, t)
+	f.candFirst, f.candLast = extend(f.candFirst, f.candLast, t)
 	f.oldest, f.newest = extend(f.oldest, f.newest, t)
 	return nil
 }
 
-func extend(low, high uint64, t touch) (uint64, uint64) {
+func extend(low, high uint64, t access) (uint64, uint64) {
 	if high == 0 {
 		return t.low, t.high
 	}
 	return min(low, t.low), max(high, t.high)
 }
 
-// makeRoom readies a candidate without gaps for entries that do not follow its
-// last: after a gap it starts anew, as Raft does with such a store, and what is
-// replaced is cut off first.
-func (f *follower) makeRoom(t touch) error {
+// prepareAppend prepares a monotonic candidate for entries that do not follow its last one.
+// After a gap it empties the log, as Raft does with such a store; before an overwrite it
+// truncates the tail.
+func (f *follower) prepareAppend(t access) error {
 	from := t.low
 	switch {
-	case t.low > f.candTo+1:
+	case t.low > f.candLast+1:
 		from, f.floor = f.candFirst, t.low
-	case t.high < f.candTo || t.low < f.candFirst:
-		return errUnshowable
+	case t.high < f.candLast || t.low < f.candFirst:
+		return errNotReplayable
 	}
-	return f.cut(from, f.candTo)
+	return f.cut(from, f.candLast)
 }
 
 func (i deleted) do(f *follower) error {
@@ -82,7 +81,7 @@ func (i deleted) do(f *follower) error {
 	switch {
 	case f.newest == 0:
 	case head && tail:
-		f.oldest, f.newest, f.floor = 0, 0, 0 // nothing is left that the candidate was not given
+		f.oldest, f.newest, f.floor = 0, 0, 0 // the candidate has seen every entry from here on
 	case head:
 		f.oldest = max(f.oldest, i.high+1)
 	case tail:
@@ -94,23 +93,23 @@ func (i deleted) do(f *follower) error {
 
 // cut deletes entries of the candidate, if it has any of them.
 func (f *follower) cut(low, high uint64) error {
-	if f.candTo == 0 || low > f.candTo || high < f.candFirst {
+	if f.candLast == 0 || low > f.candLast || high < f.candFirst {
 		return nil
 	}
-	head, tail := low <= f.candFirst, high >= f.candTo
+	head, tail := low <= f.candFirst, high >= f.candLast
 	if f.contiguous && !head && !tail {
-		return errUnshowable
+		return errNotReplayable
 	}
 	if err := f.call(truncations, func() error { return f.candidate.DeleteRange(low, high) }); err != nil {
 		return fmt.Errorf("DeleteRange from %d to %d: %w", low, high, err)
 	}
 	switch {
 	case head && tail:
-		f.candFirst, f.candTo = 0, 0
+		f.candFirst, f.candLast = 0, 0
 	case head:
 		f.candFirst = high + 1
 	case tail:
-		f.candTo = min(f.candTo, low-1)
+		f.candLast = min(f.candLast, low-1)
 	}
 	return nil
 }
@@ -132,7 +131,8 @@ func (i wrote[V]) do(f *follower) error {
 	return nil
 }
 
-// keyOf tells values from numbers: stores differ in whether a key may be both.
+// keyOf keeps values and numbers apart, because stores differ in whether they share a key
+// space.
 func keyOf[V string | uint64](key string) string {
 	var v V
 	return fmt.Sprintf("%T %s", v, key)
@@ -153,7 +153,7 @@ func (i sawEntry) do(f *follower) error {
 	case err != nil && !i.missing:
 		difference = "it is missing"
 	case err == nil && i.missing:
-		difference = "it is there, and should not be"
+		difference = "it is present but should not be"
 	case err == nil:
 		difference = i.entry.differs(digestOf(&got))
 	}
@@ -213,16 +213,16 @@ func (i saw[V]) do(f *follower) error {
 	case err != nil && !i.missing:
 		difference = "it is missing"
 	case err == nil && i.missing:
-		difference = "it is there, and should not be"
+		difference = "it is present but should not be"
 	case err == nil && got != i.value:
-		difference = show(got) + ", want " + show(i.value)
+		difference = formatValue(got) + ", want " + formatValue(i.value)
 	}
 	f.shadow.compared(fmt.Sprintf("key %q", i.key), difference)
 	return nil
 }
 
-// show is a value for people to read.
-func show(v any) string {
+// formatValue formats a value for display.
+func formatValue(v any) string {
 	if s, ok := v.(string); ok {
 		return fmt.Sprintf("%.64q", s)
 	}

@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// kind is what calls are timed apart by.
+// kind is a category of calls whose latency is tracked separately.
 type kind int
 
 const (
 	appends kind = iota
 	truncations
-	votes // and whatever else has a key
+	votes // and any other key
 	reads
 	kinds
 )
@@ -25,7 +25,7 @@ const (
 	sides
 )
 
-// Latency is what calls took, to within a sixteenth.
+// Latency summarizes call durations, accurate to within one sixteenth.
 type Latency struct {
 	Count    uint64
 	P50, P99 time.Duration
@@ -81,7 +81,7 @@ func (h *histogram) latency() Latency {
 	return l
 }
 
-// percentile is the duration of the call of that rank, from 1.
+// percentile returns the duration with the given 1-based rank.
 func percentile(counts *[64 * perOctave]uint64, rank uint64) time.Duration {
 	for i, n := range counts {
 		if rank <= n {

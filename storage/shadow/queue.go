@@ -9,18 +9,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// item is one call that the candidate is to repeat or be compared with.
+// item is one call to replay on the candidate or compare with it.
 type item interface {
 	kind() kind
-	size() int64 // in memory, about
+	size() int64 // approximate memory use
 	do(*follower) error
 }
 
-// itemSize is what an item takes without what it points to.
+// itemSize is the size of an item, excluding the data it points to.
 const itemSize = 96
 
 type (
-	// stored are entries, which belong to the item.
+	// stored is a batch of entries owned by the item.
 	stored struct {
 		logs  []*raft.Log
 		bytes int64
@@ -67,7 +67,7 @@ func length(v any) int {
 	return len(s)
 }
 
-// copyEntries copies, since Raft shares entries with the store only until it
+// copyEntries copies logs, because a store may use Raft's entries only until the call
 // returns.
 func copyEntries(logs []*raft.Log) item {
 	it := stored{logs: make([]*raft.Log, len(logs))}
@@ -89,7 +89,7 @@ func clone(b []byte) []byte {
 	return append(make([]byte, 0, len(b)), b...)
 }
 
-// digest is what an entry is compared by, so that a read need not be copied.
+// digest summarizes an entry for comparison, so that reads need not be copied.
 type digest struct {
 	index, term      uint64
 	kind             raft.LogType
@@ -113,7 +113,7 @@ func digestOf(l *raft.Log) digest {
 
 func contentOf(b []byte) content { return content{len(b), maphash.Bytes(seed, b)} }
 
-// differs says in which field candidate is not as primary; "" for none.
+// differs describes the first field in which candidate differs from d, or returns "".
 func (d digest) differs(candidate digest) string {
 	switch {
 	case d.index != candidate.index:
@@ -134,58 +134,57 @@ func (d digest) differs(candidate digest) string {
 
 const everything = math.MaxUint64
 
-// touch is what a call reads or writes: entries from low to high, or a key. Keys
-// are not told apart, as they are written seldom.
-type touch struct {
+// access is the data a call accesses: the entries from low to high, or a key. All keys are
+// treated as one, because they are rarely written.
+type access struct {
 	stable    bool
 	low, high uint64
 }
 
-func span(logs []*raft.Log) touch {
-	t := touch{low: everything}
+func span(logs []*raft.Log) access {
+	t := access{low: everything}
 	for _, l := range logs {
 		t.low, t.high = min(t.low, l.Index), max(t.high, l.Index)
 	}
 	return t
 }
 
-func (t touch) meets(o touch) bool {
+func (t access) conflicts(o access) bool {
 	return t.stable == o.stable && (t.stable || t.low <= o.high && o.low <= t.high)
 }
 
-// pending is a call of the primary that is under way.
+// pending is a call to the primary that is in progress.
 type pending struct {
-	shadow  *Shadow // nil when the candidate is off
-	touch   touch
+	shadow  *Shadow // nil when the candidate is disabled
+	access  access
 	read    bool
 	written uint64 // how many writes had been queued when a read began
 	began   time.Time
 }
 
-func (s *Shadow) writing(t touch) *pending {
+func (s *Shadow) writing(t access) *pending {
 	if s.ended() {
 		return &pending{}
 	}
-	p := &pending{shadow: s, touch: t, began: time.Now()}
+	p := &pending{shadow: s, access: t, began: time.Now()}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.active = append(s.active, p)
 	return p
 }
 
-func (s *Shadow) reading(t touch) *pending {
+func (s *Shadow) reading(t access) *pending {
 	if s.ended() {
 		return &pending{}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &pending{shadow: s, touch: t, read: true, written: s.written, began: time.Now()}
+	return &pending{shadow: s, access: t, read: true, written: s.written, began: time.Now()}
 }
 
-// done puts what the call did in the queue, in an order that the candidate can
-// repeat: writes as they returned, since those that overlap touch other things
-// or have no order; and a read where no write of what it read came between it
-// and its place. err is the primary's.
+// done enqueues the call in an order the candidate can replay. Writes are queued as they
+// return, since concurrent writes are either disjoint or unordered. A read is queued only
+// if no write could have affected it in the meantime. err is the primary's error.
 func (p *pending) done(err error, what func() item) {
 	s := p.shadow
 	if s == nil {
@@ -193,17 +192,17 @@ func (p *pending) done(err error, what func() item) {
 	}
 	took := time.Since(p.began)
 	if p.read && isMiss(err) {
-		err = nil // an answer like another
+		err = nil // a miss is a normal result
 	}
 	var it item
 	if err == nil && !s.ended() {
 		it = what()
 		s.latency.add(it.kind(), ofPrimary, took)
 	}
-	s.logOff(s.enqueue(p, it, err))
+	s.logDisabled(s.enqueue(p, it, err))
 }
 
-// enqueue returns why the candidate was switched off, if it just was.
+// enqueue returns why the candidate was disabled, if this call disabled it.
 func (s *Shadow) enqueue(p *pending, it item, err error) (off string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -212,16 +211,16 @@ func (s *Shadow) enqueue(p *pending, it item, err error) (off string) {
 		s.written++
 	}
 	switch {
-	case s.ended(): // and does not begin again, so below there is an item
+	case s.ended(): // this is permanent, so the cases below have an item
 	case err != nil && p.read: // there is nothing to compare
 	case err != nil:
-		return s.switchOff("the primary failed, and what it holds is not known: " + err.Error())
+		return s.disable("the primary failed and its contents are unknown: " + err.Error())
 	case !p.read:
 		if len(s.queue) == cap(s.queue) || s.bytes+it.size() > s.o.MaxBytes {
-			return s.switchOff(fmt.Sprintf("it fell behind: %d calls with %d bytes wait for it", s.waiting, s.bytes))
+			return s.disable(fmt.Sprintf("it fell behind: %d calls (%d bytes) are queued", s.waiting, s.bytes))
 		}
 		s.put(it)
-	case p.written != s.written || s.overlaps(p.touch) || len(s.queue) >= cap(s.queue)/2 || s.bytes >= s.o.MaxBytes/2:
+	case p.written != s.written || s.overlaps(p.access) || len(s.queue) >= cap(s.queue)/2 || s.bytes >= s.o.MaxBytes/2:
 		s.skipped++
 	default:
 		s.put(it)
@@ -229,7 +228,7 @@ func (s *Shadow) enqueue(p *pending, it item, err error) (off string) {
 	return ""
 }
 
-// put does not wait: others only take from the queue, and mu is held.
+// put never blocks: mu is held, and other goroutines only receive from the queue.
 func (s *Shadow) put(it item) {
 	s.queue <- it
 	s.waiting++
@@ -245,9 +244,9 @@ func (s *Shadow) leave(p *pending) {
 	}
 }
 
-func (s *Shadow) overlaps(t touch) bool {
+func (s *Shadow) overlaps(t access) bool {
 	for _, a := range s.active {
-		if a.touch.meets(t) {
+		if a.access.conflicts(t) {
 			return true
 		}
 	}

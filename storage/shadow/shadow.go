@@ -14,23 +14,22 @@ import (
 
 var _ storage.Store = (*store)(nil)
 
-// Options are those of [Wrap]. Open is required; what else is zero takes its
-// default.
+// Options configure [Wrap]. Open is required; other fields have defaults.
 type Options struct {
 	// Open opens the candidate, which must be empty. It is called once, from the
 	// candidate's goroutine.
 	Open func() (storage.Store, error)
 
-	// MaxCalls and MaxBytes bound what may wait for the candidate; default 8192
-	// calls and 64 MiB.
+	// MaxCalls and MaxBytes bound the candidate's queue; default 8192 calls and 64 MiB.
 	MaxCalls int
 	MaxBytes int64
 
-	// Patience is how long a call of the candidate, Open too, may take; default
+	// Patience is the timeout for each call to the candidate, including Open; default
 	// 30 s.
 	Patience time.Duration
 
-	// Logger is told of differences and of the candidate's end. Nil discards it.
+	// Logger receives differences and the reason the candidate was disabled. Nil discards
+	// them.
 	Logger *slog.Logger
 }
 
@@ -50,10 +49,10 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Wrap has a candidate follow primary. The store that it returns does what
-// primary does, has the optional interfaces of hashicorp/raft that primary has,
-// and owns both: its Close closes primary, and then gives the candidate two
-// seconds to end. The Shadow tells how the candidate does.
+// Wrap mirrors primary to a candidate. The returned store behaves like primary,
+// implements the same optional hashicorp/raft interfaces, and owns both stores: its Close
+// closes primary and then waits up to two seconds for the candidate. The Shadow reports
+// the candidate's results.
 func Wrap(primary storage.Store, o Options) (storage.Store, *Shadow) {
 	sh := newShadow(o.withDefaults())
 	sh.start(primary)
@@ -68,7 +67,7 @@ type store struct {
 }
 
 func (s *store) StoreLog(log *raft.Log) error {
-	w := s.shadow.writing(touch{low: log.Index, high: log.Index})
+	w := s.shadow.writing(access{low: log.Index, high: log.Index})
 	err := s.primary.StoreLog(log)
 	w.done(err, func() item { return copyEntries([]*raft.Log{log}) })
 	return err
@@ -82,42 +81,42 @@ func (s *store) StoreLogs(logs []*raft.Log) error {
 }
 
 func (s *store) DeleteRange(low, high uint64) error {
-	w := s.shadow.writing(touch{low: low, high: high})
+	w := s.shadow.writing(access{low: low, high: high})
 	err := s.primary.DeleteRange(low, high)
 	w.done(err, func() item { return deleted{low, high} })
 	return err
 }
 
 func (s *store) Set(key, value []byte) error {
-	w := s.shadow.writing(touch{stable: true})
+	w := s.shadow.writing(access{stable: true})
 	err := s.primary.Set(key, value)
 	w.done(err, func() item { return wrote[string]{key: string(key), value: string(value)} })
 	return err
 }
 
 func (s *store) SetUint64(key []byte, value uint64) error {
-	w := s.shadow.writing(touch{stable: true})
+	w := s.shadow.writing(access{stable: true})
 	err := s.primary.SetUint64(key, value)
 	w.done(err, func() item { return wrote[uint64]{key: string(key), value: value} })
 	return err
 }
 
 func (s *store) FirstIndex() (uint64, error) {
-	r := s.shadow.reading(touch{high: everything})
+	r := s.shadow.reading(access{high: everything})
 	first, err := s.primary.FirstIndex()
 	r.done(err, func() item { return sawBound{first: true, index: first} })
 	return first, err
 }
 
 func (s *store) LastIndex() (uint64, error) {
-	r := s.shadow.reading(touch{high: everything})
+	r := s.shadow.reading(access{high: everything})
 	last, err := s.primary.LastIndex()
 	r.done(err, func() item { return sawBound{index: last} })
 	return last, err
 }
 
 func (s *store) GetLog(index uint64, log *raft.Log) error {
-	r := s.shadow.reading(touch{low: index, high: index})
+	r := s.shadow.reading(access{low: index, high: index})
 	err := s.primary.GetLog(index, log)
 	r.done(err, func() item {
 		if err != nil {
@@ -129,14 +128,14 @@ func (s *store) GetLog(index uint64, log *raft.Log) error {
 }
 
 func (s *store) Get(key []byte) ([]byte, error) {
-	r := s.shadow.reading(touch{stable: true})
+	r := s.shadow.reading(access{stable: true})
 	value, err := s.primary.Get(key)
 	r.done(err, func() item { return saw[string]{key: string(key), value: string(value), missing: err != nil} })
 	return value, err
 }
 
 func (s *store) GetUint64(key []byte) (uint64, error) {
-	r := s.shadow.reading(touch{stable: true})
+	r := s.shadow.reading(access{stable: true})
 	value, err := s.primary.GetUint64(key)
 	r.done(err, func() item { return saw[uint64]{key: string(key), value: value, missing: err != nil} })
 	return value, err
@@ -150,26 +149,26 @@ func (s *store) Close() error {
 	return s.err
 }
 
-// Report is how a candidate has done so far.
+// Report describes the candidate's results so far.
 type Report struct {
-	// Off is why it was switched off; empty while it is at work.
+	// Off is the reason the candidate was disabled, or empty while it is running.
 	Off string
 
-	Writes      uint64 // that it repeated
-	Reads       uint64 // that were compared
+	Writes      uint64 // writes replayed
+	Reads       uint64 // reads compared
 	Skipped     uint64 // reads that could not be compared
 	Differences uint64
 	Examples    []string // the first few differences
-	Waiting     int      // calls that wait for it
+	Waiting     int      // calls in the queue
 
 	Appends, Truncations, Votes, ReadTimes Pair
 }
 
-// Pair compares the primary's latency with the candidate's, in calls of one
-// kind. The candidate's do not include the time in the queue.
+// Pair compares the latency of the primary and the candidate for one kind of call. The
+// candidate's excludes time spent in the queue.
 type Pair struct{ Primary, Candidate Latency }
 
-// Report tells how the candidate has done.
+// Report returns the candidate's results so far.
 func (s *Shadow) Report() Report {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -90,7 +90,7 @@ func TestCandidateComesLater(t *testing.T) {
 	})
 }
 
-// Every lie is noticed, and the primary's answer is what is given.
+// Every wrong answer is detected, and the caller gets the primary's answer.
 func TestLyingCandidate(t *testing.T) {
 	for name, tc := range map[string]struct {
 		alter func(*raft.Log)
@@ -106,10 +106,10 @@ func TestLyingCandidate(t *testing.T) {
 		"lost entry":    {spoil: func(s storage.Store) error { return s.DeleteRange(3, 3) }, says: "entry 3: it is missing"},
 		"lost tail":     {spoil: func(s storage.Store) error { return s.DeleteRange(5, 9) }, says: "LastIndex: 4, want 9"},
 		"lost head":     {spoil: func(s storage.Store) error { return s.DeleteRange(1, 1) }, says: "FirstIndex: 2, want 1"},
-		"ghost":         {spoil: func(s storage.Store) error { return s.StoreLogs(batch(12, 12, 1)) }, says: "entry 12: it is there"},
+		"ghost":         {spoil: func(s storage.Store) error { return s.StoreLogs(batch(12, 12, 1)) }, says: "entry 12: it is present"},
 		"wrong value":   {spoil: func(s storage.Store) error { return s.Set([]byte("k"), []byte("w")) }, says: `key "k": "w", want "v"`},
 		"wrong number":  {spoil: func(s storage.Store) error { return s.SetUint64([]byte("n"), 9) }, says: `key "n": 9, want 7`},
-		"kept a prefix": {spoil: func(s storage.Store) error { return s.StoreLogs(batch(0, 0, 1)) }, says: "entry 0: it is there"},
+		"kept a prefix": {spoil: func(s storage.Store) error { return s.StoreLogs(batch(0, 0, 1)) }, says: "entry 0: it is present"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(r *rig) {
@@ -140,7 +140,7 @@ func TestLyingCandidate(t *testing.T) {
 	}
 }
 
-// Differences beyond the first few are counted, and logged ever more seldom.
+// Differences beyond the first few are counted, and logged less and less often.
 func TestManyDifferences(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		r.start()
@@ -160,8 +160,8 @@ func TestManyDifferences(t *testing.T) {
 	})
 }
 
-// Whatever a candidate does wrong, the primary is none the worse, and none the
-// slower: in the bubble nothing may have waited for the candidate.
+// Whatever a candidate does wrong, the primary is neither affected nor slowed: in the
+// bubble nothing may have waited for the candidate.
 func TestCandidateFails(t *testing.T) {
 	for name, tc := range map[string]struct {
 		fault   faulty.Fault
@@ -188,7 +188,7 @@ func TestCandidateFails(t *testing.T) {
 		"opening hangs": {options: shadow.Options{Open: func() (storage.Store, error) {
 			time.Sleep(time.Hour)
 			return memstore.New(), nil
-		}}, says: "it was not open within 30s"},
+		}}, says: "it did not open within 30s"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(r *rig) {
@@ -208,7 +208,7 @@ func TestCandidateFails(t *testing.T) {
 				if (rep.Off != "") != (tc.says != "") || !strings.Contains(rep.Off, tc.says) || rep.Differences != 0 {
 					t.Errorf("got %+v, want it off with %q", rep, tc.says)
 				}
-				if off := strings.Count(r.log.String(), "is off from now on"); (off == 1) != (tc.says != "") || off > 1 {
+				if off := strings.Count(r.log.String(), "has been disabled"); (off == 1) != (tc.says != "") || off > 1 {
 					t.Errorf("the log has %d lines of it:\n%s", off, r.log.String())
 				}
 				// It goes on as if nothing had been.
@@ -311,7 +311,7 @@ func TestWhatAGaplessCandidateCannotFollow(t *testing.T) {
 				r.start()
 				r.must(r.store.StoreLogs(batch(2, 9, 1)), write(r.store))
 				r.readAll(0, 13)
-				if rep := r.settled(); !strings.Contains(rep.Off, "in a way that no Raft does") || rep.Differences != 0 {
+				if rep := r.settled(); !strings.Contains(rep.Off, "a write that Raft never makes") || rep.Differences != 0 {
 					t.Errorf("got %+v", rep)
 				}
 			})

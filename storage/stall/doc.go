@@ -1,31 +1,29 @@
-// Package stall ends a node whose disk hangs, so that another leads.
+// Package stall stops a node whose disk hangs, so that another node can take over as
+// leader.
 //
-// hashicorp/raft has no bound for a write to the log store: its own loop waits,
-// and the heartbeats, which come from elsewhere, go on. So a leader whose disk
-// neither works nor fails keeps its followers and answers no write, for as long
-// as it hangs (hashicorp/raft#503). [Wrap] times every call of a store, with
-// one timer for all of them, and asks nothing of Raft.
+// hashicorp/raft has no timeout for log store writes. Its main loop blocks while
+// heartbeats continue from other goroutines. So a leader whose disk neither works nor
+// fails keeps its followers but completes no writes for as long as the disk hangs
+// (hashicorp/raft#503). [Wrap] times every call to a store with one shared timer, and
+// needs no support from Raft.
 //
 // # When a call hangs
 //
-// A call that has not returned for the timeout, and at most an eighth of it
-// more, hangs. Then, in this order: the store is poisoned, so that no call
-// returns success any more, neither those under way nor later ones; onFail is
-// told, once, with an [Error]; and only then may the call that hangs return, if
-// its disk ever lets it. What it wrote may be on disk, then or later: the write
-// was not acknowledged, and Raft copes with entries that nobody was told of, as
-// after a crash. Ending the process is up to onFail, which must not wait for
-// Raft or for the store.
+// A call counts as hung once it has run for the timeout (plus at most one eighth of it).
+// Three things then happen in order: the store is poisoned, so that no current or future
+// call succeeds; onFail is called once with an [Error]; and only then may the hung call
+// return, if the disk ever lets it. Its data may reach the disk then or later. That is
+// safe, because the write was not acknowledged and Raft handles unacknowledged entries as
+// it does after a crash. onFail is responsible for ending the process, and must not wait
+// for Raft or the store.
 //
-// Reads are timed as writes are: Raft's loop reads too, and hangs as well. So
-// is DeleteRange, which takes as long as its engine needs; the timeout must be
-// longer than the longest honest call.
+// Reads are timed too, because they also block Raft's main loop. So is DeleteRange, whose
+// duration depends on the engine; the timeout must exceed the longest healthy call.
 //
 // # What does not count
 //
-// Time in which this process does not run: it may be stopped, or its machine may
-// be asleep, in the middle of a write. So the [Detector] counts its own ticks, and a
-// call hangs when it was there at eight of them. Open and Close are not timed:
-// while the one runs nothing leads here yet, and whoever calls the other bounds
-// it.
+// Time during which the process is not running does not count: it may be stopped, or the
+// machine suspended, in the middle of a write. So the [Detector] counts its own ticks,
+// and a call is hung once it has spanned eight of them. Open and Close are not timed: the
+// node cannot be leader yet during Open, and the caller of Close sets its own deadline.
 package stall

@@ -13,15 +13,13 @@ import (
 
 var _ storage.Store = (*store)(nil)
 
-// Wrap times the calls of s, which must return within timeout. One that does
-// not calls onFail, once and from another goroutine; nil is allowed. See the
-// package documentation for all that happens then. timeout is at least a
-// millisecond.
+// Wrap requires every call to s to return within timeout, which is at least a
+// millisecond. If a call does not, onFail is called once, from another goroutine; it may
+// be nil. See the package documentation for details.
 //
-// The store that Wrap returns has the optional interfaces of hashicorp/raft that
-// s has, and owns s: closing it closes s, unless a call has hung. Then Close
-// returns that error at once, and leaves s as it is: to close it would be to
-// wait for the call.
+// The returned store implements the same optional hashicorp/raft interfaces as s, and
+// owns s: closing it closes s. If a call has hung, Close instead returns that error
+// immediately and leaves s open, because closing it would wait for the call.
 func Wrap(s storage.Store, timeout time.Duration, onFail func(error)) (storage.Store, *Detector) {
 	d := newDetector(timeout, onFail)
 	return optional.Forward(&store{inner: s, detector: d}, s), d
@@ -87,8 +85,7 @@ func (s *store) Close() error {
 	return s.inner.Close()
 }
 
-// Error is what a call of the store, and every later one, returns once one has
-// hung.
+// Error is returned by a call that hung and by every later call.
 type Error struct {
 	Call  string        // the method that did not return
 	After time.Duration // the timeout
@@ -98,22 +95,20 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("the log store hangs: %s did not return within %v", e.Call, e.After)
 }
 
-// A call hangs when it was under way at hungTicks ticks in a row, and is worth a
-// warning at half of them.
+// A call is hung after hungTicks consecutive ticks, and slow after half as many.
 const (
 	hungTicks = 8
 	slowTicks = hungTicks / 2
 )
 
-// Detector knows which calls of a store are under way. Its methods may be called
-// from several goroutines.
+// Detector tracks the calls in progress on a store. It is safe for concurrent use.
 type Detector struct {
 	timeout time.Duration
 	onFail  func(error)
-	report  sync.Once // onFail; whoever comes second waits until it has returned
+	report  sync.Once // runs onFail; later callers wait until it returns
 
 	mu      sync.Mutex
-	calls   []call // as many as ever ran at once
+	calls   []call // grows to the peak number of concurrent calls
 	timer   *time.Timer
 	ticking bool
 	closed  bool
@@ -125,10 +120,10 @@ type Detector struct {
 // Deprecated: use [Detector].
 type Watch = Detector
 
-// call is one that is under way; its name is empty while there is none.
+// call is a slot for a call in progress. Its name is empty while the slot is free.
 type call struct {
 	name  string
-	ticks int // that it saw, each a full interval after the one before
+	ticks int // full tick intervals elapsed
 }
 
 func newDetector(timeout time.Duration, onFail func(error)) *Detector {
@@ -141,8 +136,8 @@ func newDetector(timeout time.Duration, onFail func(error)) *Detector {
 	return d
 }
 
-// Err is nil while all is well. Otherwise the node should be given no traffic:
-// a call takes long, at least half of the timeout, or one has hung.
+// Err returns an error if a call has hung or has been running for at least half the
+// timeout. The node should then receive no traffic.
 func (d *Detector) Err() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -158,7 +153,7 @@ func (d *Detector) Err() error {
 	return nil
 }
 
-// do runs a call, and notes how long it takes.
+// do runs a call and tracks its duration.
 func (d *Detector) do(name string, run func() error) (err error) {
 	slot, err := d.begin(name)
 	if err != nil {
@@ -172,7 +167,7 @@ func (d *Detector) do(name string, run func() error) (err error) {
 	return run()
 }
 
-// begin notes a call, unless one has hung.
+// begin registers a call, or fails if an earlier one has hung.
 func (d *Detector) begin(name string) (slot int, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -204,11 +199,11 @@ func (d *Detector) end(slot int) *Error {
 	return d.hung
 }
 
-// tick ages the calls that are under way. It goes on for as long as there are
-// any, so a store that is not used costs nothing.
+// tick ages the calls in progress. The timer runs only while there are any, so an idle
+// store costs nothing.
 func (d *Detector) tick() {
 	if hung := d.age(); hung != nil {
-		_ = d.fail(hung) // it is reported; there is nobody to return it to
+		_ = d.fail(hung) // reported through onFail; there is no caller to return it to
 	}
 }
 
@@ -238,13 +233,13 @@ func (d *Detector) age() *Error {
 	return d.hung
 }
 
-// fail returns once onFail was told.
+// fail calls onFail once, and returns only after onFail has.
 func (d *Detector) fail(hung *Error) error {
 	d.report.Do(func() { d.onFail(hung) })
 	return hung
 }
 
-// stop ends the detector. It returns the error of a call that has hung.
+// stop stops the detector. It returns an error if a call has hung.
 func (d *Detector) stop() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

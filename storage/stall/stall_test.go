@@ -125,7 +125,7 @@ func TestCallThatHangs(t *testing.T) {
 	}
 }
 
-// A write that was given up lands, and still nobody is told of success.
+// A write that was given up lands, but is still not acknowledged.
 func TestLateWriteLands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)

@@ -1,3 +1,4 @@
-// Package storagetest is package logstoretest under its earlier path, for tests that
-// were written for it. New ones import github.com/forkbikash/keyval/logstore/logstoretest.
+// Package storagetest is the former import path of package logstoretest, kept for
+// existing tests. New tests should import
+// github.com/forkbikash/keyval/logstore/logstoretest.
 package storagetest

@@ -7,28 +7,28 @@ import (
 	"github.com/forkbikash/keyval/storage"
 )
 
-// These are the same types.
+// Aliases for the types of logstoretest.
 type (
-	// Rule is one thing that a store must do.
+	// Rule is one requirement on a store.
 	Rule = logstoretest.Rule
 
 	// CrashPromise is something that a store promises beyond [storage.Store].
 	CrashPromise = logstoretest.CrashPromise
 
-	// CrashPart is what one part of [Crash], or [CrashDamage], found wrong.
+	// CrashPart holds the failures found by one part of [Crash] or by [CrashDamage].
 	CrashPart = logstoretest.CrashPart
 
 	// A Contestant is a store in a comparison.
 	Contestant = logstoretest.Contestant
 )
 
-// What a store may promise beyond the contract.
+// Guarantees a store may offer beyond the contract.
 const (
 	AtomicVote = logstoretest.AtomicVote
 	FailStop   = logstoretest.FailStop
 )
 
-// The environment of Crash.
+// Environment variables that configure Crash.
 const (
 	CrashCutsEnv    = logstoretest.CrashCutsEnv
 	CrashSeedEnv    = logstoretest.CrashSeedEnv
@@ -38,7 +38,7 @@ const (
 // Rules returns the table of rules.
 func Rules() []Rule { return logstoretest.Rules() }
 
-// Run holds a durable store to every rule.
+// Run checks a durable store against every rule.
 func Run(t *testing.T, open storage.Opener) {
 	t.Helper()
 	logstoretest.Run(t, open)
@@ -56,7 +56,7 @@ func RunWrapper(t *testing.T, wrap func(storage.Store) storage.Store) {
 	logstoretest.RunWrapper(t, wrap)
 }
 
-// Crash takes the power away from a store, tears its writes, fails its disk and fills it.
+// Crash subjects a store to power cuts, torn writes, disk errors and a full disk.
 func Crash(t *testing.T, open storage.Opener, promises ...CrashPromise) {
 	t.Helper()
 	logstoretest.Crash(t, open, promises...)
@@ -74,7 +74,7 @@ func CrashSurvey(t *testing.T, open storage.Opener, promises ...CrashPromise) []
 	return logstoretest.CrashSurvey(t, open, promises...)
 }
 
-// Bench measures what Raft does with a durable store.
+// Bench benchmarks the operations Raft performs on a durable store.
 func Bench(b *testing.B, open storage.Opener) {
 	b.Helper()
 	logstoretest.Bench(b, open)

@@ -1,26 +1,23 @@
-// Package walstore is a Raft log store on hashicorp's raft-wal: segment files
-// that are appended to, with their list and Raft's votes in a small bbolt file.
+// Package walstore is a Raft log store on hashicorp's raft-wal: append-only segment
+// files, with the segment list and Raft's votes in a small bbolt file.
 //
-// Take it for write speed: an append is one write and one sync. Prefer another
-// where indexes may have gaps (its log is contiguous, and it says so through
-// IsMonotonic), where an entry may exceed 64 MiB, or on Windows (raft-wal syncs
-// directories, which Windows refuses).
+// Choose it for write speed: an append is one write and one sync. Prefer another store if
+// indexes may have gaps (its log is contiguous, as IsMonotonic reports), if an entry may
+// exceed 64 MiB, or on Windows (raft-wal syncs directories, which Windows refuses).
 //
 // Settings, as in -log-store=wal:segment=16MiB:
 //
-//   - segment=SIZE (default 64MiB): how large a segment file grows. Each is
-//     allocated whole when it is begun, and space is given back by the file, so
-//     smaller ones suit small disks and short logs; larger ones mean fewer
-//     rotations. It holds for segments begun from then on.
+//   - segment=SIZE (default 64MiB): how large a segment file grows. Segments are
+//     preallocated, and space is freed a file at a time, so smaller ones suit small disks
+//     and short logs; larger ones mean fewer rotations. It applies to new segments only.
 //
-// Opened for reading, nothing in the directory changes: raft-wal would begin a
-// segment that is missing after a crash and remove those that are left over;
-// here it is given a file system that has the new one in memory and shows it
-// nothing to remove. A lock that a writer holds is respected.
+// A read-only open changes nothing in the directory. After a crash, raft-wal would create
+// a missing segment and remove leftover ones; here it gets a file system that keeps the
+// new segment in memory and lists nothing to remove. A writer's lock is respected.
 //
-// Three things differ from raft-wal with its own metadata store, in the same
-// files: a key that was never set is an error ("not found"), where raft-wal
-// says it is empty; the metadata file is never waited for; and a log that lost
-// power while a segment was sealed goes on, where raft-wal opens it and takes no
-// entry any more.
+// The files are the same as with raft-wal's own metadata store, but three behaviors
+// differ. A key that was never set is an error ("not found") rather than an empty value.
+// Opening never waits for the metadata file's lock. And a log that lost power while
+// sealing a segment is repaired, whereas raft-wal would open it and then reject all
+// appends.
 package walstore

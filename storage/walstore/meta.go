@@ -21,12 +21,12 @@ var _ types.MetaStore = (*metaStore)(nil)
 
 const metaDraft = metadb.FileName + ".new"
 
-// metaStore keeps raft-wal's list of segments and Raft's votes in the file and
-// form of raft-wal's own metadb, which opens it for writing only, waits for its
-// lock for ever, and takes setting a key to nothing for removing it.
+// metaStore stores raft-wal's segment list and Raft's votes in the same file and format
+// as raft-wal's metadb. It replaces metadb, which has no read-only mode, waits forever
+// for its lock, and treats setting a key to nil as deleting it.
 type metaStore struct {
 	readOnly bool
-	vfs      types.VFS // of the segments
+	vfs      types.VFS // holds the segment files
 	db       *bbolt.DB
 }
 
@@ -36,8 +36,8 @@ var (
 	stateKey     = []byte(metadb.MetaKey)
 )
 
-// Load opens the file, making it first if there is none, and reads the list. It
-// leaves no segment half sealed.
+// Load opens the file, creating it if necessary, and reads the segment list. It repairs a
+// half-sealed segment.
 func (m *metaStore) Load(dir string) (types.PersistentState, error) {
 	var state types.PersistentState
 	path := filepath.Join(dir, metadb.FileName)
@@ -66,7 +66,7 @@ func (m *metaStore) Load(dir string) (types.PersistentState, error) {
 	if err != nil || m.readOnly {
 		return state, err
 	}
-	settled, err := settleSeal(m.vfs, dir, state)
+	settled, err := repairSeal(m.vfs, dir, state)
 	if err == nil && len(settled.Segments) != len(state.Segments) {
 		err = m.CommitState(settled)
 	}
@@ -74,12 +74,12 @@ func (m *metaStore) Load(dir string) (types.PersistentState, error) {
 }
 
 func openBolt(path string, readOnly bool) (*bbolt.DB, error) {
-	// Zero would wait for the lock for ever.
+	// Zero would wait for the lock forever.
 	return bbolt.Open(path, 0o600, &bbolt.Options{Timeout: time.Millisecond, ReadOnly: readOnly, NoFreelistSync: true})
 }
 
-// createMeta builds the file beside its final name, since bbolt cut short while
-// it initialises one leaves a file that nothing opens.
+// createMeta builds the file under a temporary name and renames it, because an
+// interrupted bbolt initialization leaves an unreadable file.
 func createMeta(dir string) error {
 	draft := filepath.Join(dir, metaDraft)
 	if err := os.RemoveAll(draft); err != nil {
@@ -103,7 +103,7 @@ func createMeta(dir string) error {
 // CommitState replaces the list of segments, durably.
 func (m *metaStore) CommitState(state types.PersistentState) error {
 	if m.readOnly {
-		// Comes while opening only, to list the segment that is begun in memory.
+		// Called only during open, to list the segment that was created in memory.
 		return nil
 	}
 	raw, err := json.Marshal(state)

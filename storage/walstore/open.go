@@ -41,7 +41,7 @@ func Open(dir string, o storage.Options) (storage.Store, error) {
 	return openOn(walfs.New(), dir, o, segmentSize)
 }
 
-// openOn opens the store in dir, whose segment files are reached through vfs.
+// openOn opens the store in dir, accessing its segment files through vfs.
 func openOn(vfs types.VFS, dir string, o storage.Options, segmentSize int64) (storage.Store, error) {
 	acquire := dirlock.Acquire
 	if o.ReadOnly {
@@ -58,13 +58,13 @@ func openOn(vfs types.VFS, dir string, o storage.Options, segmentSize int64) (st
 		wal.WithMetaStore(meta),
 		wal.WithSegmentFiler(segment.NewFiler(dir, vfs)),
 	)
-	if errors.Is(err, bolterrors.ErrTimeout) { // held by a program that knows nothing of our lock
+	if errors.Is(err, bolterrors.ErrTimeout) { // held by a program that does not use our lock file
 		err = dirlock.InUse(dir)
 	}
 	if err == nil && !o.ReadOnly {
-		// raft-wal syncs the directory with the first append to a segment that it
-		// made, not to one that it found; a process killed in between leaves a
-		// segment whose name only the page cache has.
+		// raft-wal syncs the directory on the first append to a segment it created, but
+		// not to one it found. A process killed in between leaves a segment whose
+		// directory entry is only in the page cache.
 		if err = dirlock.SyncDir(dir); err != nil {
 			err = errors.Join(err, w.Close())
 		}
@@ -75,13 +75,14 @@ func openOn(vfs types.VFS, dir string, o storage.Options, segmentSize int64) (st
 	return &Store{gate: lifecycle.Gate{ReadOnly: o.ReadOnly}, lock: lock, wal: w}, nil
 }
 
-// hclogOf passes what raft-wal logs to l; nil discards it.
+// hclogOf returns a logger that forwards raft-wal's messages to l, or discards them if l
+// is nil.
 func hclogOf(l *slog.Logger) hclog.Logger {
 	if l == nil {
 		return hclog.NewNullLogger()
 	}
-	// The logger itself writes nowhere; the sink gets each event, with its level
-	// and arguments still apart.
+	// The logger's own output is discarded. The sink receives each event with its level
+	// and arguments unformatted.
 	logger := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard, Level: hclog.Off})
 	logger.RegisterSink(slogSink{l})
 	return logger
@@ -109,17 +110,17 @@ var (
 	_ types.WritableFile = emptyFile{}
 )
 
-var errReadOnlyFS = errors.New("segment file is open for reading only")
+var errReadOnlyFS = errors.New("segment file is read-only")
 
-// readOnlyFS shows raft-wal the files of a directory and changes none.
+// readOnlyFS gives raft-wal read-only access to a directory.
 type readOnlyFS struct{}
 
-// ListDir shows nothing: raft-wal lists files only to remove those that its
-// metadata does not name.
+// ListDir returns nothing: raft-wal lists files only to remove those that its metadata
+// does not name.
 func (readOnlyFS) ListDir(string) ([]string, error) { return nil, nil }
 
-// Create is called where the newest segment was listed but not yet made when
-// its writer stopped; no entry was ever in it.
+// Create is called if the writer stopped after listing the newest segment but before
+// creating it. That segment never held an entry.
 func (readOnlyFS) Create(_, _ string, _ uint64) (types.WritableFile, error) {
 	return emptyFile{}, nil
 }

@@ -11,20 +11,20 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// A segment is sealed in two steps: an index is written at its end, and then it
-// is listed as sealed together with the next one. raft-wal does not look for a
-// segment that has its index and is not listed as sealed. It opens such a log,
-// and takes no entry from then on. There are two ways to it:
+// A segment is sealed in two steps: an index is written at its end, and then it is listed
+// as sealed together with its successor. raft-wal does not handle a segment that has an
+// index but is not listed as sealed: it opens the log and then rejects all appends. This
+// can happen in two ways:
 //
-//   - The process ends between the steps: while the end of the log is cut, or
-//     just after the append that filled the segment. The index belongs to what
-//     was acknowledged, or changes nothing of it.
-//   - The write that holds the index is torn, and never was acknowledged.
-//     raft-wal drops the entries, and still takes the index for good.
+//   - The process dies between the two steps, while truncating the tail or just after the
+//     append that filled the segment. The index then either belongs to acknowledged
+//     entries or does not affect them.
+//   - The write that contains the index is torn and was never acknowledged. raft-wal
+//     drops its entries but still treats the index as valid.
 
-// settleSeal mends the newest segment of state, and returns the list to go on
-// with, which differs if the segment had to be listed as sealed.
-func settleSeal(vfs types.VFS, dir string, state types.PersistentState) (types.PersistentState, error) {
+// repairSeal repairs the newest segment of state and returns the segment list to use,
+// which differs from state if the segment had to be listed as sealed.
+func repairSeal(vfs types.VFS, dir string, state types.PersistentState) (types.PersistentState, error) {
 	if len(state.Segments) == 0 {
 		return state, nil
 	}
@@ -32,7 +32,7 @@ func settleSeal(vfs types.VFS, dir string, state types.PersistentState) (types.P
 	if !newest.SealTime.IsZero() {
 		return state, nil
 	}
-	last, indexStart, err := lookAtTail(vfs, dir, newest)
+	last, indexStart, err := recoverTail(vfs, dir, newest)
 	if errors.Is(err, os.ErrNotExist) || (err == nil && indexStart == 0) {
 		return state, nil
 	}
@@ -40,23 +40,25 @@ func settleSeal(vfs types.VFS, dir string, state types.PersistentState) (types.P
 		return state, err
 	}
 	beforeIndex := int64(indexStart) - frameHeader
-	without, _, err := lookAtTail(shortFS{vfs, beforeIndex}, dir, newest)
+	without, _, err := recoverTail(shortFS{vfs, beforeIndex}, dir, newest)
 	if err != nil {
 		return state, err
 	}
 	if without == last {
-		// No entry needs what is there from the index on.
+		// No entry depends on the data from the index on.
 		return state, zeroFrom(vfs, dir, segment.FileName(newest), beforeIndex)
 	}
-	// The index came with entries, in one write, and raft-wal has checked its sum.
+	// The index was written together with entries, and raft-wal has verified that write's
+	// checksum.
 	return listSealed(state, last, indexStart), nil
 }
 
-// frameHeader is how far before an index its frame begins.
+// frameHeader is the size of the frame header that precedes an index.
 const frameHeader = 8
 
-// lookAtTail has raft-wal recover the segment, and says what it made of it.
-func lookAtTail(vfs types.VFS, dir string, info types.SegmentInfo) (last, indexStart uint64, err error) {
+// recoverTail runs raft-wal's recovery on the segment and returns its last index and the
+// offset of its index block.
+func recoverTail(vfs types.VFS, dir string, info types.SegmentInfo) (last, indexStart uint64, err error) {
 	w, err := segment.NewFiler(dir, vfs).RecoverTail(info)
 	if err != nil {
 		return 0, 0, err
@@ -65,7 +67,7 @@ func lookAtTail(vfs types.VFS, dir string, info types.SegmentInfo) (last, indexS
 	return w.LastIndex(), indexStart, errors.Join(err, w.Close())
 }
 
-// listSealed does to the list what raft-wal does when a segment is full.
+// listSealed updates the segment list as raft-wal does when a segment is full.
 func listSealed(state types.PersistentState, last, indexStart uint64) types.PersistentState {
 	sealed := state.Segments[len(state.Segments)-1]
 	next := types.SegmentInfo{
@@ -84,8 +86,8 @@ func listSealed(state types.PersistentState, last, indexStart uint64) types.Pers
 	}
 }
 
-// zeroFrom makes the rest of a file zero, durably, and writes only where it is
-// not: a segment is mostly empty.
+// zeroFrom durably zeroes a file from off to its end. It skips blocks that are already
+// zero, as most of a segment is.
 func zeroFrom(vfs types.VFS, dir, name string, off int64) error {
 	f, err := vfs.OpenWriter(dir, name)
 	if err != nil {
@@ -121,7 +123,7 @@ func zeroFileFrom(f types.WritableFile, off int64) error {
 	}
 }
 
-// shortFS shows files as if they ended at a place.
+// shortFS presents files as if they were truncated at end.
 type shortFS struct {
 	types.VFS
 	end int64
@@ -144,8 +146,8 @@ func (s shortFile) ReadAt(p []byte, off int64) (int, error) {
 	if off >= s.end {
 		return 0, io.EOF
 	}
-	if room := s.end - off; int64(len(p)) > room {
-		n, err := s.WritableFile.ReadAt(p[:room], off)
+	if remaining := s.end - off; int64(len(p)) > remaining {
+		n, err := s.WritableFile.ReadAt(p[:remaining], off)
 		if err == nil {
 			err = io.EOF
 		}

@@ -22,9 +22,9 @@ var (
 	_ raft.MonotonicLogStore = (*Store)(nil)
 )
 
-// maxEntry is the largest Data and Extensions together. raft-wal stores a
-// larger frame than it reads back, so the bound is kept here; the rest of an
-// entry takes less than 128 bytes.
+// maxEntry is the largest combined size of Data and Extensions. It is enforced here
+// because raft-wal accepts frames larger than it can read back. The rest of an entry
+// takes less than 128 bytes.
 const maxEntry = segment.MaxEntrySize - 128
 
 // Store is a log store in segment files. Its log is contiguous.
@@ -37,7 +37,7 @@ type Store struct {
 // IsMonotonic tells Raft that the log must not have gaps.
 func (s *Store) IsMonotonic() bool { return true }
 
-// FirstIndex returns the lowest index, 0 if there is none.
+// FirstIndex returns the lowest index, or 0 if the log is empty.
 func (s *Store) FirstIndex() (uint64, error) {
 	if err := s.gate.Enter(); err != nil {
 		return 0, err
@@ -46,7 +46,7 @@ func (s *Store) FirstIndex() (uint64, error) {
 	return s.wal.FirstIndex()
 }
 
-// LastIndex returns the highest index, 0 if there is none.
+// LastIndex returns the highest index, or 0 if the log is empty.
 func (s *Store) LastIndex() (uint64, error) {
 	if err := s.gate.Enter(); err != nil {
 		return 0, err
@@ -61,12 +61,11 @@ func (s *Store) GetLog(index uint64, log *raft.Log) error {
 		return err
 	}
 	defer s.gate.Leave()
-	// raft-wal counts the readers of a list of segments, but looks the list up
-	// first and counts itself in after. A segment that was cut off in between is
-	// closed under the reader, who then looks again, in the list of now. To fail
-	// a second time takes a second cut.
+	// raft-wal reference-counts its segment list, but loads the list before taking the
+	// reference. A segment truncated in between is closed under the reader, which then
+	// retries with the current list. Each further failure requires another truncation.
 	var err error
-	for range maxLooks {
+	for range maxReadAttempts {
 		if err = s.read(index, log); !errors.Is(err, os.ErrClosed) {
 			break
 		}
@@ -74,12 +73,12 @@ func (s *Store) GetLog(index uint64, log *raft.Log) error {
 	return err
 }
 
-// maxLooks is how often an entry is looked for whose segment was cut off.
-const maxLooks = 10
+// maxReadAttempts bounds the attempts to read an entry while segments are being truncated.
+const maxReadAttempts = 10
 
 func (s *Store) read(index uint64, log *raft.Log) error {
-	// raft-wal goes on to serve entries cut from the head of the segment that it
-	// appends to, until it is reopened.
+	// Until it is reopened, raft-wal keeps serving entries that were truncated from the
+	// head of the active segment.
 	first, err := s.wal.FirstIndex()
 	if err != nil {
 		return err
@@ -93,8 +92,8 @@ func (s *Store) read(index uint64, log *raft.Log) error {
 // StoreLog stores one entry.
 func (s *Store) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs appends entries. The first follows the last one there, unless the
-// log is empty; one that does not is an error, and nothing is stored.
+// StoreLogs appends entries. The first must follow the last stored entry, unless the log
+// is empty; otherwise it returns an error and stores nothing.
 func (s *Store) StoreLogs(logs []*raft.Log) error {
 	if err := s.gate.EnterWrite(); err != nil {
 		return err
@@ -102,14 +101,14 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	defer s.gate.Leave()
 	for _, l := range logs {
 		if size := len(l.Data) + len(l.Extensions); size > maxEntry {
-			return fmt.Errorf("log entry %d has %d bytes, this store takes %d", l.Index, size, maxEntry)
+			return fmt.Errorf("log entry %d has %d bytes, over this store's limit of %d", l.Index, size, maxEntry)
 		}
 	}
 	return s.wal.StoreLogs(logs)
 }
 
-// DeleteRange removes the entries from low to high, both included. They must be
-// the beginning or the end of the log.
+// DeleteRange removes the entries from low to high, inclusive. The range must be a prefix
+// or a suffix of the log.
 func (s *Store) DeleteRange(low, high uint64) error {
 	if err := s.gate.EnterWrite(); err != nil {
 		return err
@@ -132,7 +131,7 @@ func (s *Store) Set(key, value []byte) error {
 	return s.wal.Set(key, value)
 }
 
-// Get returns a value. One that is empty is there: it is not nil.
+// Get returns the value of key. An empty value is returned as a non-nil slice.
 func (s *Store) Get(key []byte) ([]byte, error) {
 	if err := s.gate.Enter(); err != nil {
 		return nil, err
@@ -163,7 +162,7 @@ func (s *Store) GetUint64(key []byte) (uint64, error) {
 	return stable.Uint64(binary.LittleEndian, key, value) // as raft-wal writes it
 }
 
-// Close closes the files and gives the directory back.
+// Close closes the files and releases the directory.
 func (s *Store) Close() error {
 	return s.gate.Close(func() error {
 		return errors.Join(s.wal.Close(), s.lock.Release())

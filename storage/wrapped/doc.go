@@ -1,15 +1,15 @@
-// Package wrapped opens a Raft log store with its wrappers, which are middleware around
-// it: a guard, a stall detector and, when another store is tried, a shadow. [Open] is
-// the one place that stacks them; a node puts three more on top, between Raft and these.
-// Their order, from Raft to the disk, and its reasons:
+// Package wrapped opens a Raft log store with its middleware: a guard, a stall detector
+// and, when another store is being evaluated, a shadow. [Open] is the only place that
+// stacks them; a node adds three more wrappers between Raft and these. From Raft down to
+// the disk, the order is:
 //
-//   - The guard (package guard) comes first. It changes what is stored, so all below it
-//     see the same.
-//   - The stall detector (package stall) is below the guard, where a call is one call of
-//     the engine. When one hangs, the detector's error is a failed write to the guard,
-//     after which nothing more is written.
-//   - The shadow (package shadow) is next to the store. Its candidate is given what it
-//     would be given in the store's place, and both latencies are of the engines alone.
+//   - The guard (package guard) comes first. It changes what is stored, so every layer
+//     below it sees the same data.
+//   - The stall detector (package stall) is below the guard, where each call is a single
+//     engine call. When one hangs, the guard sees the detector's error as a failed write
+//     and stops all further writes.
+//   - The shadow (package shadow) is next to the store. Its candidate receives exactly
+//     what the store receives, and both latencies measure the engines alone.
 //
 // It imports no engine, so it works with any [storage.Opener].
 package wrapped

@@ -10,34 +10,34 @@ import (
 	"github.com/forkbikash/keyval/storage/stall"
 )
 
-// Options say which wrappers a store gets. The zero value has the guard alone.
+// Options select the wrappers of a store. The zero value adds only the guard.
 type Options struct {
-	// Guard is how the store is guarded. With [guard.Off] the fail-stop stays.
+	// Guard configures the guard. Even [guard.Off] keeps the fail-stop.
 	Guard guard.Options
 
-	// StallTimeout is how long a call of the store may take; 0 is without a limit.
+	// StallTimeout is the time limit for each call to the store; 0 means no limit.
 	StallTimeout time.Duration
 
-	// OnStall is told of the first call that hangs, and is to end the process. It must
-	// not wait for Raft or for the store.
+	// OnStall is called when the first call hangs, and should end the process. It must
+	// not wait for Raft or the store.
 	OnStall func(error)
 
-	// Shadow has a candidate follow the store; nil is without one.
+	// Shadow, if not nil, mirrors the store to a candidate.
 	Shadow *shadow.Options
 
-	// Observe is told how long each call of the engine took; nil is nobody.
+	// Observe, if not nil, is called with the duration of each engine call.
 	Observe func(c measured.Call, took time.Duration, err error)
 }
 
-// Monitors tell how a store does.
+// Monitors report on the health of a store.
 type Monitors struct {
 	Stall  *stall.Detector // nil without a StallTimeout
 	Shadow *shadow.Shadow  // nil without a Shadow
 }
 
-// Open opens the log store in dir with its wrappers. The store that it returns has the
-// optional interfaces of hashicorp/raft that the opened one has, and closing it closes
-// all.
+// Open opens the log store in dir with its wrappers. The returned store implements the
+// same optional hashicorp/raft interfaces as the underlying one, and closing it closes
+// every layer.
 func Open(open storage.Opener, dir string, so storage.Options, o Options) (storage.Store, Monitors, error) {
 	var m Monitors
 	below := func(dir string, so storage.Options) (storage.Store, error) {
@@ -56,7 +56,7 @@ func Open(open storage.Opener, dir string, so storage.Options, o Options) (stora
 				if o.OnStall != nil {
 					o.OnStall(err)
 				}
-				if m.Shadow != nil { // a store that hangs is never closed, and would leave it running
+				if m.Shadow != nil { // a hung store is never closed, so the shadow would keep running
 					m.Shadow.Stop("the primary hangs")
 				}
 			})

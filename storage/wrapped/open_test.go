@@ -20,7 +20,7 @@ import (
 func inMemory() (storage.Store, error) { return memstore.New(), nil }
 
 // A call that hangs passes each wrapper on its way up: the stall detector reports it, the
-// guard takes it for a failed write, and nobody waits for the candidate.
+// guard treats it as a failed write, and nothing waits for the candidate.
 func TestStoreThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var script faulty.Script

@@ -25,43 +25,42 @@ import (
 )
 
 const (
-	// connectLimit bounds how long a connection may take to become one, at both
-	// ends. A peer in reach needs a few round trips.
+	// connectLimit bounds connection setup at both ends. A reachable peer needs only a
+	// few round trips.
 	connectLimit = 5 * time.Second
 
-	// retryPause is how long a peer that could not be reached is left alone. It is
-	// far below any election timeout, and every peer that raft talks to is asked
-	// much more often.
+	// retryPause is the delay before redialing an unreachable peer. It is far below any
+	// election timeout, and Raft calls each of its peers much more often than that.
 	retryPause = 50 * time.Millisecond
 
-	// idleLimit ends the connections, and the tries to connect, to a peer that
-	// nothing is sent to any more, such as one that was removed.
+	// idleLimit is how long connections and connection attempts to an unused peer, such
+	// as a removed one, are kept up.
 	idleLimit = time.Minute
 
-	// A machine that vanished without a word is found within half a minute.
+	// Keepalive pings detect a dead machine within half a minute.
 	pingAfter, pingLimit = 15 * time.Second, 15 * time.Second
 )
 
-// remote is a node at an address, as this node calls it.
+// remote is the client for one node at one address.
 type remote struct {
 	owner   *network
 	id      string
 	address string
-	ctx     context.Context // of all calls: says who calls whom
+	ctx     context.Context // parent of all calls; carries the caller's and callee's ids
 
 	// Two connections, so that heartbeats and votes never wait behind entries and
-	// snapshots that fill the socket's buffer on a slow line.
+	// snapshots that fill the socket's buffer on a slow link.
 	urgent, bulk connection
 }
 
-// connection is made again whenever it is needed and lost.
+// connection is a gRPC connection, which reconnects on demand.
 type connection struct {
 	raftpb.RaftServiceClient
 	conn *grpc.ClientConn
 }
 
-// remote returns the node id at target. A node is at one address: its calls to another
-// end, for it has moved.
+// remote returns the client for the node id at target. A node has one address at a time,
+// so a new address ends the calls to its old one.
 func (n *network) remote(id raft.ServerID, target raft.ServerAddress) (*remote, error) {
 	var moved *remote
 	defer func() {
@@ -91,9 +90,9 @@ func (n *network) newRemote(id, address string) (*remote, error) {
 		return nil, err
 	}
 	options := []grpc.DialOption{
-		grpc.WithTransportCredentials(n.wire.to(identity.Node{Cluster: n.self.Cluster, ID: id})),
-		// The system looks up the name for each connection, and no proxy of the
-		// environment is asked.
+		grpc.WithTransportCredentials(n.creds.to(identity.Node{Cluster: n.self.Cluster, ID: id})),
+		// Resolve the name through the system for each connection, and ignore proxy
+		// settings in the environment.
 		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", address)
 		}),
@@ -103,7 +102,7 @@ func (n *network) newRemote(id, address string) (*remote, error) {
 		}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingLimit}),
 		grpc.WithIdleTimeout(idleLimit),
-		grpc.WithStaticStreamWindowSize(window), // spares the pings here too
+		grpc.WithStaticStreamWindowSize(window), // avoids window-sizing pings here too
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(newCodec())),
 	}
 	p := &remote{owner: n, id: id, address: address, ctx: introduce(n.ctx, n.self, id)}
@@ -118,8 +117,9 @@ func (n *network) newRemote(id, address string) (*remote, error) {
 	return p, nil
 }
 
-// forget has the next call of p connect anew. Another node has answered: the name may have led
-// there for a moment only, and gRPC keeps its connections for as long as they are used.
+// forget makes the next call to p reconnect, after a different node answered. The name
+// may have resolved to that node only briefly, and gRPC keeps connections for as long as
+// they are used.
 func (n *network) forget(p *remote) {
 	n.mu.Lock()
 	known := !n.closed && n.peers[raft.ServerID(p.id)] == p
@@ -140,7 +140,7 @@ func (p *remote) close() {
 	}
 }
 
-// The metadata of every call; raftpb/raft.proto says what it means.
+// The metadata of every call; see raftpb/raft.proto.
 const (
 	clusterKey = "keyval-cluster-bin"
 	nodeKey    = "keyval-node-bin"
@@ -151,7 +151,7 @@ func introduce(ctx context.Context, self identity.Node, want string) context.Con
 	return metadata.AppendToOutgoingContext(ctx, clusterKey, self.Cluster, nodeKey, self.ID, wantKey, want)
 }
 
-// explain makes of what grpc says about a call what raft's log should.
+// explain converts the gRPC error of a call into one suitable for Raft's log.
 func (p *remote) explain(err error) error {
 	if err == nil {
 		return nil
@@ -161,7 +161,7 @@ func (p *remote) explain(err error) error {
 	}
 	s := status.Convert(err)
 	if s.Code() == codes.Unknown {
-		return errors.New(s.Message()) // raft's, over there
+		return errors.New(s.Message()) // an error from the peer's Raft
 	}
 	for _, detail := range s.Details() {
 		if by, ok := detail.(*raftpb.Refusal); ok {
@@ -171,8 +171,8 @@ func (p *remote) explain(err error) error {
 	return fmt.Errorf("%s: %s", p.address, plain(s.Message()))
 }
 
-// refused says why peer is not whom this node means; the peer's own words are about
-// the caller.
+// refused returns the error for a refused call. It describes the peer if that is the
+// wrong node; says is the peer's own reason, which describes the caller.
 func (p *remote) refused(by identity.Node, says string) error {
 	reason := "refuses this node, which " + says
 	if err := p.owner.self.Reach(by, p.id); err != nil {
@@ -183,14 +183,14 @@ func (p *remote) refused(by identity.Node, says string) error {
 	return fmt.Errorf("%s %s", p.address, reason)
 }
 
-// plain takes off what grpc wraps around the error of a connection.
+// plain strips the prefixes that gRPC adds to a connection error.
 func plain(message string) string {
 	message = strings.TrimPrefix(message, "connection error: desc = ")
 	message = strings.TrimPrefix(strings.Trim(message, `"`), "transport: ")
 	return strings.TrimPrefix(message, "Error while dialing: ")
 }
 
-// unary calls method, one of [raftpb.RaftServiceClient]'s, of the node id at target.
+// unary calls a method of [raftpb.RaftServiceClient] on the node id at target.
 func unary[Req, Resp any](
 	n *network, id raft.ServerID, target raft.ServerAddress, req *Req,
 	method func(raftpb.RaftServiceClient, context.Context, *Req, ...grpc.CallOption) (*Resp, error),
@@ -240,11 +240,11 @@ func (n *network) AppendEntries(id raft.ServerID, target raft.ServerAddress, arg
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, n.settings.timeout)
 	defer cancel()
-	way := p.urgent
+	client := p.urgent
 	if len(args.Entries) > 0 {
-		way = p.bulk
+		client = p.bulk
 	}
-	stream, err := way.AppendEntries(ctx)
+	stream, err := client.AppendEntries(ctx)
 	if err != nil {
 		return p.explain(err)
 	}
@@ -255,15 +255,15 @@ func (n *network) AppendEntries(id raft.ServerID, target raft.ServerAddress, arg
 	if err := stream.RecvMsg(resp); err != nil {
 		return p.explain(err)
 	}
-	_, _ = stream.Recv() // the end, without which the stream would be broken off
+	_, _ = stream.Recv() // read to the end, or gRPC would reset the stream
 	return nil
 }
 
-// chunk is how much of a snapshot is in a message.
+// chunk is the number of snapshot bytes per message.
 const chunk = 128 << 10
 
-// InstallSnapshot implements raft.Transport. It reads exactly args.Size bytes of
-// data, and nothing after it has returned.
+// InstallSnapshot implements raft.Transport. It reads exactly args.Size bytes of data,
+// and never reads after it has returned.
 func (n *network) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	p, err := n.remote(id, target)
 	if err != nil {
@@ -287,7 +287,7 @@ func (n *network) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, a
 		}
 		err = stream.SendMsg(&part{data: buf})
 	}
-	// io.EOF says that the answer came before all was sent.
+	// io.EOF means that the response arrived before everything was sent.
 	if err != nil && !errors.Is(err, io.EOF) {
 		return p.explain(err)
 	}
@@ -299,8 +299,8 @@ func (n *network) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, a
 	return nil
 }
 
-// snapshotLimit is as long as raft's own transport gives a snapshot, which the peer
-// has to write, read and restore before it answers.
+// snapshotLimit returns the same snapshot timeout as Raft's own transport. The peer has
+// to write, read and restore the snapshot before it responds.
 func snapshotLimit(timeout time.Duration, size int64) time.Duration {
 	times := max(1, size/raft.DefaultTimeoutScale)
 	if int64(timeout) > math.MaxInt64/times {

@@ -29,8 +29,8 @@ func TestNameOfAnother(t *testing.T) {
 	}
 }
 
-// relay passes connections on to where an address leads when they are made. It has to be there
-// before those whom it connects, for it waits until they are closed.
+// relay passes connections on to where an address leads when they are made. It has to be
+// there before those whom it connects, because it waits until they are closed.
 func relay(t *testing.T, leadsTo func() string) raft.ServerAddress {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

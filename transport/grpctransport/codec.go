@@ -13,10 +13,10 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// codec writes and reads what there is most of, entries and snapshots, without the
-// structs of package raftpb between the wire and raft's own: those would take more
-// memory than the entries. The bytes are as raftpb/raft.proto defines them. All else
-// is left to the generated code.
+// codec encodes the bulk of the traffic, entries and snapshots, directly from and to
+// Raft's structs. Going through the structs of package raftpb would allocate more than
+// the entries themselves. The wire format is that of raftpb/raft.proto. All other
+// messages use the generated code.
 type codec struct{ encoding.CodecV2 }
 
 func newCodec() codec { return codec{encoding.GetCodecV2(proto.Name)} }
@@ -34,7 +34,7 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	return c.CodecV2.Marshal(v)
 }
 
-// Unmarshal implements encoding.CodecV2. What raft gets shares no memory with data.
+// Unmarshal implements encoding.CodecV2. The result shares no memory with data.
 func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	switch v := v.(type) {
 	case *raft.AppendEntriesRequest:
@@ -47,7 +47,8 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	return c.CodecV2.Unmarshal(data, v)
 }
 
-// buffer has fill append up to size bytes to a buffer that gRPC gives back.
+// buffer returns a buffer to which fill has appended up to size bytes. gRPC returns large
+// buffers to its pool.
 func buffer(size int, fill func([]byte) []byte) mem.BufferSlice {
 	if mem.IsBelowBufferPoolingThreshold(size) {
 		return mem.BufferSlice{mem.SliceBuffer(fill(make([]byte, 0, size)))}
@@ -58,10 +59,10 @@ func buffer(size int, fill func([]byte) []byte) mem.BufferSlice {
 	return mem.BufferSlice{mem.NewBuffer(b, pool)}
 }
 
-// part is a message of a snapshot after the first: its field data, and nothing else.
+// part is a snapshot message after the first. It has only the data field.
 type part struct {
-	data   *[]byte    // to send; from gRPC's pool, to which it goes back
-	reader mem.Reader // of what came
+	data   *[]byte    // outgoing data; taken from and returned to gRPC's pool
+	reader mem.Reader // incoming data
 }
 
 const partField = 11 // InstallSnapshotRequest.data
@@ -83,15 +84,16 @@ func (p *part) unmarshal(data mem.BufferSlice) error {
 		return errMalformed
 	}
 	if tag != protowire.EncodeTag(partField, protowire.BytesType) || size != uint64(p.reader.Remaining()) {
-		return fmt.Errorf("a message of %d bytes in a snapshot is no part of it", data.Len())
+		return fmt.Errorf("a message of %d bytes is not a valid snapshot chunk", data.Len())
 	}
 	return nil
 }
 
-// The messages AppendEntriesRequest and AppendEntriesResponse of raftpb/raft.proto,
-// from and to raft's structs. The numbers are those of their fields.
+// Hand-written encoding of the AppendEntriesRequest and AppendEntriesResponse messages of
+// raftpb/raft.proto. The numeric literals are their field numbers.
 
-// maxNumbers is more than the numbers, tags and lengths of one message take.
+// maxNumbers is an upper bound on the bytes that one message's integers, tags and lengths
+// take.
 const maxNumbers = 100
 
 func maxRequestSize(r *raft.AppendEntriesRequest) int {
@@ -127,8 +129,8 @@ func appendRequest(b []byte, r *raft.AppendEntriesRequest) []byte {
 	return b
 }
 
-// readRequest sets r to what b says. All entries share b and one array, and keep
-// both in memory as long as raft has any of them: it drops them together too.
+// readRequest decodes b into r. All entries share b and one backing array, so both stay
+// in memory while Raft holds any of them; Raft drops them together anyway.
 func readRequest(b []byte, r *raft.AppendEntriesRequest) error {
 	*r = raft.AppendEntriesRequest{}
 	entries := 0
@@ -244,10 +246,10 @@ func readHeader(b []byte, h *raft.RPCHeader) error {
 	})
 }
 
-var errMalformed = errors.New("the message is no protocol buffer")
+var errMalformed = errors.New("the message is not a valid protocol buffer")
 
-// fields calls set with each field of the message b: with s, which is never nil, for
-// bytes and messages, and with n for numbers. Fields of other types are none of ours.
+// fields calls set for each field of the message b, passing a non-nil s for bytes and
+// messages and n for integers. Our messages use no other wire types.
 func fields(b []byte, set func(num protowire.Number, n uint64, s []byte) error) error {
 	for len(b) > 0 {
 		num, kind, size := protowire.ConsumeTag(b)
@@ -269,7 +271,7 @@ func fields(b []byte, set func(num protowire.Number, n uint64, s []byte) error) 
 			return errMalformed
 		}
 		b = b[size:]
-		// What is appended to s must not run into what follows.
+		// Cap s so that appending to it cannot overwrite the next field.
 		if err := set(num, n, s[:len(s):len(s)]); err != nil {
 			return err
 		}
@@ -277,7 +279,7 @@ func fields(b []byte, set func(num protowire.Number, n uint64, s []byte) error) 
 	return nil
 }
 
-// A field that is zero or empty is left out. All our numbers have tags of one byte.
+// Zero and empty fields are omitted. All our field numbers have one-byte tags.
 
 func appendNumber(b []byte, num protowire.Number, n uint64) []byte {
 	if n == 0 {

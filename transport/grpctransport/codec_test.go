@@ -24,8 +24,8 @@ func someEntries() *raft.AppendEntriesRequest {
 	}
 }
 
-// FuzzRequest holds the reader of entries to the generated code: what one reads, the
-// other does, and what is no message to one is none to the other.
+// FuzzRequest compares the entry decoder with the generated code: both must accept the
+// same inputs and decode them alike.
 func FuzzRequest(f *testing.F) {
 	f.Add(appendRequest(nil, someEntries()))
 	f.Add(appendRequest(nil, &raft.AppendEntriesRequest{}))

@@ -6,8 +6,8 @@ import (
 	"github.com/forkbikash/keyval/transport/grpctransport/raftpb"
 )
 
-// From raft's structs to the messages on the wire, and back. The deprecated fields
-// are carried too: nodes of older protocol versions read them.
+// Conversions between Raft's structs and the wire messages. Deprecated fields are carried
+// too, because nodes with older protocol versions read them.
 
 func headerToWire(h raft.RPCHeader) *raftpb.Header {
 	return &raftpb.Header{ProtocolVersion: int64(h.ProtocolVersion), Id: h.ID, Addr: h.Addr}

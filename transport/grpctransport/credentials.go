@@ -15,31 +15,32 @@ import (
 	"github.com/forkbikash/keyval/transport/internal/secure"
 )
 
-// wire is how connections are encrypted: with conf as it is at that moment, or not
-// at all.
-type wire struct {
+// creds holds the transport credentials: TLS with the current state of conf, or plain
+// text.
+type creds struct {
 	credentials.TransportCredentials
 	conf *tls.Config   // nil means plain text
-	peer identity.Node // who is to answer; empty for anybody
+	peer identity.Node // the expected peer; empty accepts any
 
-	checker transport.PeerChecker // of open connections; may be nil
+	checker transport.PeerChecker // rechecks open connections; may be nil
 }
 
-// to is w for calling a node: another one, as its certificate says, is not called.
-func (w wire) to(peer identity.Node) wire {
+// to returns w for dialing peer. The handshake fails if the certificate names another
+// node.
+func (w creds) to(peer identity.Node) creds {
 	w.peer = peer
 	return w
 }
 
-func newWire(conf *tls.Config, checker transport.PeerChecker) wire {
+func newCreds(conf *tls.Config, checker transport.PeerChecker) creds {
 	if conf == nil {
-		return wire{TransportCredentials: insecure.NewCredentials()}
+		return creds{TransportCredentials: insecure.NewCredentials()}
 	}
-	return wire{TransportCredentials: credentials.NewTLS(conf), conf: conf, checker: checker}
+	return creds{TransportCredentials: credentials.NewTLS(conf), conf: conf, checker: checker}
 }
 
 // ClientHandshake implements credentials.TransportCredentials.
-func (w wire) ClientHandshake(ctx context.Context, address string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (w creds) ClientHandshake(ctx context.Context, address string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	if w.conf == nil {
 		return w.TransportCredentials.ClientHandshake(ctx, address, raw)
 	}
@@ -48,12 +49,12 @@ func (w wire) ClientHandshake(ctx context.Context, address string, raw net.Conn)
 	if err != nil || w.peer.ID == "" {
 		return c, info, err
 	}
-	if other := w.peer.Proven(shownIn(info)); other != nil {
+	if other := w.peer.Proven(peerCertificate(info)); other != nil {
 		_ = c.Close()
-		return nil, nil, fmt.Errorf("is to be node %s: %w", w.peer.ID, other)
+		return nil, nil, fmt.Errorf("expected node %s: %w", w.peer.ID, other)
 	}
 	out := &outbound{Conn: c}
-	out.recheck.Start(w.checker, shownIn(info), func(error) { _ = raw.Close() })
+	out.recheck.Start(w.checker, peerCertificate(info), func(error) { _ = raw.Close() })
 	return out, info, nil
 }
 
@@ -69,8 +70,8 @@ func (o *outbound) Close() error {
 	return o.Conn.Close()
 }
 
-// shownIn is the certificate that the peer has shown; nil for none.
-func shownIn(info credentials.AuthInfo) *x509.Certificate {
+// peerCertificate returns the peer's certificate, or nil if it presented none.
+func peerCertificate(info credentials.AuthInfo) *x509.Certificate {
 	over, ok := info.(credentials.TLSInfo)
 	if !ok || len(over.State.PeerCertificates) == 0 {
 		return nil

@@ -1,19 +1,19 @@
-// Package grpctransport carries Raft RPCs over gRPC: one service, which
-// raftpb/raft.proto defines, over plain HTTP/2. So what passes HTTP/2 on, such as a
-// proxy or a service mesh, may stand between the nodes.
+// Package grpctransport carries Raft RPCs over gRPC. It is one service, defined in
+// raftpb/raft.proto, over plain HTTP/2, so nodes can be connected through a proxy or a
+// service mesh.
 //
-// Every call says which cluster and node it is from and which node it is for, and is
-// answered by that node or refused. A connection on which no call comes is closed.
-// With [transport.Config.TLS] all goes through TLS 1.3.
+// Every call names the caller's cluster and node and the intended recipient, and is
+// either answered by that node or refused. A connection that carries no calls is closed.
+// With [transport.Config.TLS], all traffic uses TLS 1.3.
 //
-// [transport.Config.Arg] takes comma-separated options, all of them optional:
+// [transport.Config.Arg] accepts these optional, comma-separated settings:
 //
 //	timeout=DUR  how long a peer may take to answer; default 10s
 //	inflight=N   requests in one pipeline before the sender waits; default 2
-//	message=SIZE the largest request that is taken, the snapshot that may follow it
-//	             not counted; default 1GiB. Raft sends up to 64 entries in one, and a
-//	             follower that takes no such request cannot catch up.
+//	message=SIZE the largest request accepted, not counting any snapshot that follows
+//	             it; default 1GiB. Raft sends up to 64 entries per request, and a
+//	             follower that rejects such a request cannot catch up.
 //
-// Every node of a cluster should have the same options, though nothing breaks
-// while they differ.
+// All nodes of a cluster should use the same options, although nothing breaks while they
+// differ.
 package grpctransport

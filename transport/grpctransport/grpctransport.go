@@ -26,12 +26,12 @@ var (
 	_ raft.WithClose   = (*network)(nil)
 )
 
-// closeLimit bounds how long Close waits for the handler of heartbeats, which runs in
-// raft: that may sit on a disk that hangs, and a process that ends must not.
+// closeLimit bounds how long Close waits for the heartbeat handler. The handler runs in
+// Raft and may be blocked on a hung disk, which must not block shutdown.
 const closeLimit = 10 * time.Second
 
-// Open listens on c.Bind and returns once peers can connect. Closing what it
-// returns cuts every connection, and waits for all that it started.
+// Open listens on c.Bind and returns once peers can connect. Closing the transport closes
+// every connection and waits for its goroutines.
 func Open(c transport.Config) (transport.Transport, error) {
 	s, err := parse(c.Arg)
 	if err != nil {
@@ -56,7 +56,7 @@ func Open(c transport.Config) (transport.Transport, error) {
 		settings: s,
 		addr:     raft.ServerAddress(addr),
 		self:     identity.Node{Cluster: c.ClusterID, ID: c.ID},
-		wire:     newWire(conf, c.Peers),
+		creds:    newCreds(conf, c.Peers),
 		warnings: throttle.New(log),
 		requests: make(chan raft.RPC),
 		peers:    map[raft.ServerID]*remote{},
@@ -68,13 +68,13 @@ func Open(c transport.Config) (transport.Transport, error) {
 	return n, nil
 }
 
-// network is a node's end of all connections, the server of those that peers open
-// and the client of its own.
+// network is a node's transport: the server for incoming connections and the client for
+// outgoing ones.
 type network struct {
 	settings settings
 	addr     raft.ServerAddress
 	self     identity.Node
-	wire     wire
+	creds    creds
 	warnings *throttle.Warnings
 
 	requests  chan raft.RPC
@@ -130,13 +130,13 @@ func (n *network) Close() error {
 		select {
 		case <-stopped:
 		case <-limit.C:
-			n.closeErr = fmt.Errorf("requests of peers are still being handled after %v", closeLimit)
+			n.closeErr = fmt.Errorf("peer requests are still being handled after %v", closeLimit)
 		}
 	})
 	return n.closeErr
 }
 
-// run has loop run until it ends, which Close waits for.
+// run starts loop on a goroutine that Close waits for.
 func (n *network) run(loop func()) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -147,7 +147,7 @@ func (n *network) run(loop func()) error {
 	return nil
 }
 
-// settings are what transport.Config.Arg says.
+// settings are the parsed options of transport.Config.Arg.
 type settings struct {
 	timeout  time.Duration
 	inflight int
@@ -156,7 +156,7 @@ type settings struct {
 
 const usage = "timeout=DURATION (such as 10s), inflight=N (1 to 1024; 1 turns pipelining off), message=SIZE (64MiB to 1GiB)"
 
-// parse begins with what package tcp has, for the same reasons.
+// parse uses the same defaults as package tcp, for the same reasons.
 func parse(arg string) (settings, error) {
 	s := settings{timeout: 10 * time.Second, inflight: raft.DefaultMaxRPCsInFlight, message: 1 << 30}
 	err := options.Parse(arg, usage, map[string]options.Set{

@@ -19,21 +19,21 @@ import (
 	"github.com/forkbikash/keyval/transport/internal/untrusted"
 )
 
-// maxWaiting bounds the connections on which no call was let in yet. One more closes
-// the oldest of them: an honest peer calls in milliseconds.
+// maxWaiting bounds the connections that have not had a call admitted yet. Beyond it the
+// oldest is closed: a legitimate peer calls within milliseconds.
 const maxWaiting = 64
 
-// listener accepts the connections of other nodes, and is the credentials that gRPC asks
-// about each. It turns away what does not begin as HTTP/2 does, within the
-// ConnectionTimeout of the server.
+// listener accepts connections from other nodes, and also serves as gRPC's transport
+// credentials for them. It rejects any that do not start with the HTTP/2 preface within
+// the server's ConnectionTimeout.
 type listener struct {
 	net.Listener
-	wire
+	creds
 	warnings *throttle.Warnings
 
 	mu      sync.Mutex
 	closed  bool
-	waiting []*inbound // no call was let in yet, oldest first
+	waiting []*inbound // no call admitted yet, oldest first
 }
 
 // Accept implements net.Listener.
@@ -58,7 +58,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	return in, nil
 }
 
-// close stops listening and cuts the connections that gRPC does not know of yet.
+// close stops listening and closes the connections that gRPC does not track yet.
 func (l *listener) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -76,7 +76,7 @@ func (l *listener) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo
 	if err != nil {
 		l.mu.Lock()
 		if in.evicted {
-			err = fmt.Errorf("had to make room: %d newer connections were waiting to make a call", maxWaiting)
+			err = fmt.Errorf("was evicted: %d newer connections were waiting to make a call", maxWaiting)
 		}
 		l.mu.Unlock()
 		l.refused(in.RemoteAddr(), identity.Node{}, err)
@@ -87,7 +87,7 @@ func (l *listener) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo
 
 func (l *listener) handshake(in *inbound) (net.Conn, error) {
 	if l.conf == nil {
-		return opening(in)
+		return readPreface(in)
 	}
 	c, info, err := l.TransportCredentials.ServerHandshake(in)
 	if err != nil {
@@ -99,23 +99,24 @@ func (l *listener) handshake(in *inbound) (net.Conn, error) {
 	if err := secure.CheckVersion(info.(credentials.TLSInfo).State); err != nil {
 		return nil, err
 	}
-	in.shown = shownIn(info)
-	in.recheck.Start(l.checker, in.shown, func(err error) {
+	in.peerCert = peerCertificate(info)
+	in.recheck.Start(l.checker, in.peerCert, func(err error) {
 		l.refused(in.RemoteAddr(), identity.Node{}, err)
 		_ = in.Conn.Close()
 	})
-	return opening(c)
+	return readPreface(c)
 }
 
-// opening reads what every HTTP/2 client sends first, and returns the connection with
-// all of it still to be read.
-func opening(c net.Conn) (net.Conn, error) {
+// readPreface reads and checks the HTTP/2 client preface, and returns a connection that
+// replays it.
+func readPreface(c net.Conn) (net.Conn, error) {
 	var seen bytes.Buffer
 	r := io.TeeReader(c, &seen)
-	// The first bytes alone tell most untrusted peers, who may wait for an answer now.
+	// The first bytes identify most foreign clients, which may already be waiting for a
+	// response.
 	for _, size := range []int{8, len(http2.ClientPreface) - 8} {
 		if _, err := io.ReadFull(r, make([]byte, size)); err != nil {
-			return nil, silence(err, seen.Len())
+			return nil, describeReadError(err, seen.Len())
 		}
 		if !bytes.HasPrefix([]byte(http2.ClientPreface), seen.Bytes()) {
 			return nil, errors.New(untrusted.Speaks(seen.Bytes()))
@@ -123,22 +124,22 @@ func opening(c net.Conn) (net.Conn, error) {
 	}
 	first, err := http2.NewFramer(io.Discard, r).ReadFrame()
 	if err != nil {
-		return nil, silence(err, seen.Len())
+		return nil, describeReadError(err, seen.Len())
 	}
 	if _, ok := first.(*http2.SettingsFrame); !ok {
-		return nil, errors.New("breaks the rules of HTTP/2: its first frame has no settings")
+		return nil, errors.New("violates HTTP/2: its first frame is not SETTINGS")
 	}
 	return &opened{Conn: c, r: io.MultiReader(&seen, c)}, nil
 }
 
-func silence(err error, got int) error {
+func describeReadError(err error, got int) error {
 	if reason := untrusted.Silent(err, got); reason != "" {
 		return errors.New(reason)
 	}
 	return err
 }
 
-// refused logs who was turned away, and why, unless the listener is closed.
+// refused logs a rejected peer and the reason, unless the listener is closed.
 func (l *listener) refused(addr net.Addr, peer identity.Node, reason error) {
 	l.mu.Lock()
 	closed := l.closed
@@ -148,7 +149,7 @@ func (l *listener) refused(addr net.Addr, peer identity.Node, reason error) {
 	}
 }
 
-// opened is a connection of which something was read already.
+// opened is a connection that replays bytes already read from it.
 type opened struct {
 	net.Conn
 	r io.Reader
@@ -156,11 +157,11 @@ type opened struct {
 
 func (o *opened) Read(p []byte) (int, error) { return o.r.Read(p) }
 
-// inbound is an accepted connection, and what gRPC says of it in the context of a call.
+// inbound is an accepted connection. It is also the AuthInfo in the context of its calls.
 type inbound struct {
 	net.Conn
 	listener *listener
-	shown    *x509.Certificate // by the peer; nil for none
+	peerCert *x509.Certificate // the peer's certificate; nil if none
 	evicted  bool              // guarded by listener.mu
 	recheck  secure.Recheck
 }
@@ -168,7 +169,7 @@ type inbound struct {
 // AuthType implements credentials.AuthInfo.
 func (in *inbound) AuthType() string { return in.listener.Info().SecurityProtocol }
 
-// settle ends the wait of in: a call was let in, or it is over.
+// settle removes in from the waiting list, once a call is admitted or it is closed.
 func (in *inbound) settle() {
 	in.listener.mu.Lock()
 	defer in.listener.mu.Unlock()

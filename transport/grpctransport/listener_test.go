@@ -33,15 +33,15 @@ func TestUntrustedPeersAreRefused(t *testing.T) {
 		encrypted  bool
 		want       string
 	}{
-		{"silent", "", false, "did not introduce itself in time (0 bytes came)"},
-		{"slow", "PRI * H", false, "did not introduce itself in time (7 bytes came)"},
-		{"without settings", http2.ClientPreface + settings[:5], false, "did not introduce itself in time (29 bytes came)"},
-		{"another first frame", http2.ClientPreface + "\x00\x00\x08\x06\x00\x00\x00\x00\x0012345678", false, "its first frame has no settings"},
+		{"silent", "", false, "did not introduce itself in time (received 0 bytes)"},
+		{"slow", "PRI * H", false, "did not introduce itself in time (received 7 bytes)"},
+		{"without settings", http2.ClientPreface + settings[:5], false, "did not introduce itself in time (received 29 bytes)"},
+		{"another first frame", http2.ClientPreface + "\x00\x00\x08\x06\x00\x00\x00\x00\x0012345678", false, "its first frame is not SETTINGS"},
 		{"a frame of 16 MiB", http2.ClientPreface + "\xff\xff\xff\x04\x00\x00\x00\x00\x00", false, "in time"},
 		{"HTTP/1", "GET / HTTP/1.1\r\n\r\n", false, "speaks HTTP"},
-		{"TLS", "\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", false, "speaks TLS, this node plain text"},
+		{"TLS", "\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", false, "speaks TLS, but this node uses plain text"},
 		{"the tcp transport", "\xc1keyval\x02", false, "does not speak keyval's protocol"},
-		{"plain text", http2.ClientPreface + settings, true, "speaks plain text, this node TLS"},
+		{"plain text", http2.ClientPreface + settings, true, "speaks plain text, but this node uses TLS"},
 		{"silent before TLS", "", true, "did not set up TLS in time"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -83,9 +83,9 @@ func TestCallsThatDoNotIntroduceThemselves(t *testing.T) {
 	book.Wait(t, "refused a connection", "does not introduce itself as a node")
 }
 
-// TestStallingPeersMakeRoom opens more silent connections than may wait; the oldest
+// TestStallingPeersAreEvicted opens more silent connections than may wait; the oldest
 // go, and a good peer gets through before any deadline has passed.
-func TestStallingPeersMakeRoom(t *testing.T) {
+func TestStallingPeersAreEvicted(t *testing.T) {
 	var book testbed.Book
 	n := open(t, transport.Config{ID: "n", Logger: book.Logger()})
 	testbed.Serve(t, n, testbed.GrantVotes)
@@ -94,7 +94,7 @@ func TestStallingPeersMakeRoom(t *testing.T) {
 		testbed.Dial(t, n)
 	}
 	_, _ = io.Copy(io.Discard, first)
-	book.Wait(t, "refused a connection", "had to make room")
+	book.Wait(t, "refused a connection", "was evicted")
 	peer := open(t, transport.Config{ID: "peer"})
 	if err := testbed.Vote(peer, n.LocalAddr()); err != nil {
 		t.Errorf("a good peer beside them: %v", err)

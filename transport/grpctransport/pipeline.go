@@ -11,23 +11,23 @@ import (
 	"github.com/forkbikash/keyval/transport/grpctransport/raftpb"
 )
 
-// untaken is how many answers a pipeline keeps that nobody has taken. raft stops to
-// take them at one that is no success, while its sender may be in the middle of a
-// request: to let that one wait would be to let it wait for ever.
-const untaken = 1024
+// maxUnread is how many unread responses a pipeline buffers. Raft stops reading at the
+// first unsuccessful response, possibly while its sender is in the middle of a request.
+// Blocking that sender would block it forever.
+const maxUnread = 1024
 
-var errDeserted = errors.New("nobody takes the answers of the append pipeline")
+var errResponsesUnread = errors.New("pipeline responses are not being read")
 
-// pipeline is one stream of requests and one of their answers, in the same order.
+// pipeline is a stream of requests and a stream of their responses, in the same order.
 type pipeline struct {
-	peer    *remote
-	stream  raftpb.RaftService_AppendEntriesClient
-	ctx     context.Context
-	end     context.CancelCauseFunc
-	sent    chan *future // not answered yet, beside the one that read waits for
-	answers chan raft.AppendFuture
-	over    chan struct{} // closed when read has ended, after ctx
-	late    *time.Timer   // ends the pipeline if the peer takes too long
+	peer      *remote
+	stream    raftpb.RaftService_AppendEntriesClient
+	ctx       context.Context
+	end       context.CancelCauseFunc
+	sent      chan *future // in flight, excluding the one read is waiting for
+	answers   chan raft.AppendFuture
+	over      chan struct{} // closed when read has ended, after ctx
+	lateTimer *time.Timer   // ends the pipeline if the peer takes too long
 }
 
 // AppendEntriesPipeline implements raft.Transport.
@@ -42,25 +42,25 @@ func (n *network) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddr
 	p := &pipeline{
 		peer:    peer,
 		sent:    make(chan *future, n.settings.inflight-1),
-		answers: make(chan raft.AppendFuture, untaken),
+		answers: make(chan raft.AppendFuture, maxUnread),
 		over:    make(chan struct{}),
 	}
 	p.ctx, p.end = context.WithCancelCause(peer.ctx)
 	timeout := n.settings.timeout
-	p.late = time.AfterFunc(timeout, func() { p.end(fmt.Errorf("%s: no answer within %v", peer.address, timeout)) })
+	p.lateTimer = time.AfterFunc(timeout, func() { p.end(fmt.Errorf("%s: no answer within %v", peer.address, timeout)) })
 	if p.stream, err = peer.bulk.AppendEntries(p.ctx); err == nil {
 		err = n.run(p.read)
 	}
 	if err != nil {
-		p.late.Stop()
+		p.lateTimer.Stop()
 		p.end(err)
 		return nil, peer.explain(err)
 	}
 	return p, nil
 }
 
-// AppendEntries implements raft.AppendPipeline. It waits while as many requests as
-// the settings allow are not answered. It is not for several goroutines at once.
+// AppendEntries implements raft.AppendPipeline. It blocks while the maximum number of
+// requests is in flight. It is not safe for concurrent use.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	f := &future{pipeline: p, start: time.Now(), req: args, resp: resp, done: make(chan struct{})}
 	select {
@@ -69,7 +69,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 		return nil, context.Cause(p.ctx)
 	}
 	if p.stream.SendMsg(args) != nil {
-		return nil, f.Error() // read knows why
+		return nil, f.Error() // read has the actual error
 	}
 	return f, nil
 }
@@ -83,15 +83,15 @@ func (p *pipeline) Close() error {
 	return nil
 }
 
-// read takes the answers until one fails, and with it the pipeline.
+// read reads responses until an error ends the pipeline.
 func (p *pipeline) read() {
 	defer close(p.over)
-	defer p.late.Stop()
+	defer p.lateTimer.Stop()
 	for {
-		p.late.Stop()
+		p.lateTimer.Stop()
 		select {
 		case f := <-p.sent:
-			p.late.Reset(p.peer.owner.settings.timeout)
+			p.lateTimer.Reset(p.peer.owner.settings.timeout)
 			if err := p.stream.RecvMsg(f.resp); err != nil {
 				p.end(p.peer.explain(err))
 				f.err = context.Cause(p.ctx)
@@ -100,7 +100,7 @@ func (p *pipeline) read() {
 			select {
 			case p.answers <- f:
 			default:
-				p.end(errDeserted)
+				p.end(errResponsesUnread)
 			}
 		case <-p.ctx.Done():
 			return
@@ -108,7 +108,7 @@ func (p *pipeline) read() {
 	}
 }
 
-// future is a request that was sent, and its answer.
+// future is a sent request and its response.
 type future struct {
 	pipeline *pipeline
 	start    time.Time
@@ -118,7 +118,7 @@ type future struct {
 	err      error
 }
 
-// Error implements raft.Future. It waits for the answer or the end of the pipeline.
+// Error implements raft.Future. It waits for the response or the end of the pipeline.
 func (f *future) Error() error {
 	select {
 	case <-f.done:

@@ -47,10 +47,10 @@ func TestNoPipelineWithOneInFlight(t *testing.T) {
 
 func TestConfigThatCannotWork(t *testing.T) {
 	for want, c := range map[string]transport.Config{
-		`grpc transport: unknown option "pool": understood are timeout=`: {Arg: "pool=3"},
-		"it is a wildcard, which peers cannot dial":                      {Bind: ":12000"},
-		"the node id \"\\n\" is not printable text":                      {ID: "\n"},
-		"without a certificate to show to peers":                         {TLS: new(tls.Config)},
+		`grpc transport: unknown option "pool": want timeout=`: {Arg: "pool=3"},
+		"it is a wildcard, which peers cannot dial":            {Bind: ":12000"},
+		"the node id \"\\n\" is not printable text":            {ID: "\n"},
+		"no certificate to present to peers":                   {TLS: new(tls.Config)},
 	} {
 		if c.Bind == "" {
 			c.Bind = "localhost:12000"

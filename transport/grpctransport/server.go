@@ -24,16 +24,16 @@ import (
 )
 
 const (
-	// maxStreams bounds the calls under way on one connection. raft has a few, and
-	// further ones wait at the caller.
+	// maxStreams bounds the concurrent calls on one connection. Raft needs only a few;
+	// any more wait at the caller.
 	maxStreams = 32
 
-	// window is how much of a call may come before it is read. It lets a snapshot
-	// fill a line of 80 MB/s and 50 ms; with maxStreams it bounds what a connection
-	// can take. A fixed one also spares the pings by which gRPC finds its own.
+	// window is the flow-control window of a call. It lets a snapshot saturate a link of
+	// 80 MB/s and 50 ms, and with maxStreams it bounds a connection's memory. A fixed
+	// window also avoids the pings that gRPC uses to size it dynamically.
 	window = 4 << 20
 
-	// maxHeaders holds the three ids, each encoded in a third more.
+	// maxHeaders fits the three ids, which base64 makes a third longer.
 	maxHeaders = 8 << 10
 )
 
@@ -43,7 +43,7 @@ func (n *network) listen(bind string) error {
 		return hostport.ListenError(bind, err)
 	}
 	limit := min(n.settings.timeout, connectLimit)
-	n.listener = &listener{Listener: l, wire: n.wire, warnings: n.warnings}
+	n.listener = &listener{Listener: l, creds: n.creds, warnings: n.warnings}
 	n.server = grpc.NewServer(
 		grpc.Creds(n.listener),
 		grpc.ConnectionTimeout(limit),
@@ -54,7 +54,7 @@ func (n *network) listen(bind string) error {
 		grpc.StaticStreamWindowSize(window),
 		grpc.StaticConnWindowSize(window),
 		grpc.MaxHeaderListSize(maxHeaders),
-		// Twice what peers allow themselves: theirs end first.
+		// Twice the clients' idle limit, so that clients close first.
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingAfter, Timeout: pingLimit, MaxConnectionIdle: 2 * idleLimit}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingAfter / 2}),
 		grpc.WaitForHandlers(true),
@@ -64,7 +64,7 @@ func (n *network) listen(bind string) error {
 	return nil
 }
 
-// admit lets a call in, or says why not, before a byte of its message is read.
+// admit accepts or rejects a call before any of its message is read.
 func (n *network) admit(ctx context.Context, call *tap.Info) (context.Context, error) {
 	from, _ := peer.FromContext(ctx)
 	caller, want, err := introduced(call.Header)
@@ -72,7 +72,7 @@ func (n *network) admit(ctx context.Context, call *tap.Info) (context.Context, e
 		err = n.self.Receive(caller, want)
 	}
 	if err == nil {
-		err = caller.Proven(from.AuthInfo.(*inbound).shown)
+		err = caller.Proven(from.AuthInfo.(*inbound).peerCert)
 	}
 	if err == nil {
 		from.AuthInfo.(*inbound).settle()
@@ -96,7 +96,7 @@ func introduced(md metadata.MD) (caller identity.Node, want string, err error) {
 			return ""
 		}
 		if identity.Check(what, values[0]) != nil && err == nil {
-			err = fmt.Errorf("sent a %s id that is too long or no printable text", what)
+			err = fmt.Errorf("sent a %s id that is too long or not printable text", what)
 		}
 		return values[0]
 	}
@@ -114,9 +114,9 @@ type service struct {
 	network *network
 }
 
-// ask has raft answer command, through a channel that has room for the answer: raft
-// must not wait, even if the caller is gone. The error may be raft's, of which the
-// caller gets the text.
+// ask passes command to Raft and waits for the response. answer must be buffered, so that
+// Raft never blocks even if the caller is gone. If Raft returns an error, the caller
+// receives its text.
 func ask[Resp any](ctx context.Context, n *network, answer chan raft.RPCResponse, command any, data io.Reader) (*Resp, error) {
 	rpc := raft.RPC{Command: command, Reader: data, RespChan: answer}
 	if handle := n.heartbeat.Load(); handle != nil && *handle != nil && isHeartbeat(command) {
@@ -143,7 +143,7 @@ func ask[Resp any](ctx context.Context, n *network, answer chan raft.RPCResponse
 	}
 }
 
-// isHeartbeat decides as handleCommand in raft's net_transport.go does.
+// isHeartbeat uses the same test as handleCommand in Raft's net_transport.go.
 func isHeartbeat(command any) bool {
 	req, ok := command.(*raft.AppendEntriesRequest)
 	if !ok {
@@ -157,10 +157,10 @@ func isHeartbeat(command any) bool {
 		len(req.Entries) == 0 && req.LeaderCommitIndex == 0
 }
 
-func room() chan raft.RPCResponse { return make(chan raft.RPCResponse, 1) }
+func newResponseChan() chan raft.RPCResponse { return make(chan raft.RPCResponse, 1) }
 
 func (s *service) AppendEntries(stream raftpb.RaftService_AppendEntriesServer) error {
-	answer := room()
+	answer := newResponseChan()
 	for {
 		req := new(raft.AppendEntriesRequest)
 		if err := stream.RecvMsg(req); errors.Is(err, io.EOF) {
@@ -179,7 +179,7 @@ func (s *service) AppendEntries(stream raftpb.RaftService_AppendEntriesServer) e
 }
 
 func (s *service) RequestVote(ctx context.Context, m *raftpb.RequestVoteRequest) (*raftpb.RequestVoteResponse, error) {
-	resp, err := ask[raft.RequestVoteResponse](ctx, s.network, room(), voteFromWire(m), nil)
+	resp, err := ask[raft.RequestVoteResponse](ctx, s.network, newResponseChan(), voteFromWire(m), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -187,7 +187,7 @@ func (s *service) RequestVote(ctx context.Context, m *raftpb.RequestVoteRequest)
 }
 
 func (s *service) RequestPreVote(ctx context.Context, m *raftpb.RequestPreVoteRequest) (*raftpb.RequestPreVoteResponse, error) {
-	resp, err := ask[raft.RequestPreVoteResponse](ctx, s.network, room(), preVoteFromWire(m), nil)
+	resp, err := ask[raft.RequestPreVoteResponse](ctx, s.network, newResponseChan(), preVoteFromWire(m), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -195,7 +195,7 @@ func (s *service) RequestPreVote(ctx context.Context, m *raftpb.RequestPreVoteRe
 }
 
 func (s *service) TimeoutNow(ctx context.Context, m *raftpb.TimeoutNowRequest) (*raftpb.TimeoutNowResponse, error) {
-	resp, err := ask[raft.TimeoutNowResponse](ctx, s.network, room(), &raft.TimeoutNowRequest{RPCHeader: headerFromWire(m.GetHeader())}, nil)
+	resp, err := ask[raft.TimeoutNowResponse](ctx, s.network, newResponseChan(), &raft.TimeoutNowRequest{RPCHeader: headerFromWire(m.GetHeader())}, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -208,26 +208,26 @@ func (s *service) InstallSnapshot(stream raftpb.RaftService_InstallSnapshotServe
 		return err
 	}
 	req := snapshotFromWire(m)
-	data := &snapshotReader{stream: stream, left: req.Size, patience: s.network.settings.timeout}
+	data := &snapshotReader{stream: stream, left: req.Size, readTimeout: s.network.settings.timeout}
 	from, _ := peer.FromContext(stream.Context())
-	data.late = time.AfterFunc(data.patience, func() {
+	data.lateTimer = time.AfterFunc(data.readTimeout, func() {
 		s.network.listener.refused(from.Addr, identity.Node{}, errors.New("stopped in the middle of a snapshot"))
 		_ = from.AuthInfo.(*inbound).Conn.Close()
 	})
-	data.late.Stop()
+	data.lateTimer.Stop()
 	defer data.release()
-	resp, err := ask[raft.InstallSnapshotResponse](stream.Context(), s.network, room(), req, data)
+	resp, err := ask[raft.InstallSnapshotResponse](stream.Context(), s.network, newResponseChan(), req, data)
 	if err != nil {
 		return err
 	}
 	return stream.SendAndClose(installedToWire(resp))
 }
 
-// snapshotReader is the snapshot that a stream brings. raft's main loop is what reads
-// it, so a peer that stops in the middle is hung up on.
+// snapshotReader reads a snapshot from a stream. Raft's main loop blocks on it, so a peer
+// that stalls midway is disconnected.
 type snapshotReader struct {
-	patience time.Duration
-	late     *time.Timer // hangs up
+	readTimeout time.Duration
+	lateTimer   *time.Timer // disconnects the peer
 
 	mu       sync.Mutex
 	stream   raftpb.RaftService_InstallSnapshotServer
@@ -246,9 +246,9 @@ func (r *snapshotReader) Read(p []byte) (int, error) {
 		if r.released {
 			return 0, fmt.Errorf("the snapshot is cut off %d bytes early: %w", r.left, io.ErrUnexpectedEOF)
 		}
-		r.late.Reset(r.patience)
+		r.lateTimer.Reset(r.readTimeout)
 		err := r.stream.RecvMsg(&r.part)
-		r.late.Stop()
+		r.lateTimer.Stop()
 		if errors.Is(err, io.EOF) {
 			return 0, fmt.Errorf("the snapshot ends %d bytes early: %w", r.left, io.ErrUnexpectedEOF)
 		} else if err != nil {
@@ -260,7 +260,7 @@ func (r *snapshotReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// release keeps raft, which may go on reading when the call is over, off the stream.
+// release detaches the stream, because Raft may keep reading after the call has ended.
 func (r *snapshotReader) release() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

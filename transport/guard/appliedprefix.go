@@ -2,20 +2,22 @@ package guard
 
 import "github.com/hashicorp/raft"
 
-// What a node has applied was committed, so every leader has the same there, and it need
-// not be compared. hashicorp/raft looks in the log for the entry before the new ones
-// (appendEntries in its raft.go), where a snapshot may stand in its place, and refuses the
-// request: a follower whose answer to the first entries behind a snapshot was lost is sent
-// that snapshot again and again. So a request reaches Raft without what is applied.
+// Applied entries are committed, so they match every leader's log and need no comparison.
+// But hashicorp/raft looks up the entry before the new ones in its log (appendEntries in
+// its raft.go), and refuses the request if a snapshot has replaced that entry. A follower
+// whose response to the first entries after a snapshot was lost is then sent that
+// snapshot again and again. So the guard strips applied entries from a request before
+// Raft sees it.
 //
-// This file may go when appendEntries takes a request that begins below the commit index.
+// This file can be deleted once appendEntries accepts a request that begins below the
+// commit index.
 
-// withoutApplied is the rest of request.
+// withoutApplied returns request without the entries that are already applied.
 func withoutApplied(r replica, request *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	if !r.hasApplied(request.PrevLogEntry) {
 		return request
 	}
-	rest := *request // a transport within the process may share it with the sender
+	rest := *request // an in-process transport may share it with the sender
 	rest.PrevLogEntry, rest.PrevLogTerm = 0, 0
 	for len(rest.Entries) > 0 && r.hasApplied(rest.Entries[0].Index) {
 		rest.Entries = rest.Entries[1:]

@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The answer to the first entries behind a snapshot is lost, so they are sent again.
+// The answer to the first entries after a snapshot is lost, so they are sent again.
 func TestEntriesBehindSnapshotSentTwice(t *testing.T) {
 	fault(t, receiver, func(l *lab) bool {
 		l.start(setup{}, "a")

@@ -7,7 +7,7 @@ import (
 	"github.com/forkbikash/keyval/transport/transporttest"
 )
 
-// BenchmarkGuard tells what the guard costs on top of a transport.
+// BenchmarkGuard measures the guard's overhead on top of a transport.
 func BenchmarkGuard(b *testing.B) {
 	transporttest.BenchCompare(b,
 		transporttest.Contestant{Name: "tcp", Open: tcp.Open},

@@ -138,7 +138,7 @@ func mixedCluster(t *testing.T, open opener) {
 	}
 }
 
-// lead has whoever leads hand over to one of the members.
+// lead transfers leadership to one of the members.
 func lead(t *testing.T, members []member, i int) {
 	t.Helper()
 	next := members[i]

@@ -2,20 +2,20 @@ package guard
 
 import "github.com/hashicorp/raft"
 
-// A follower may commit what the same request proves to match the leader's log, and no
-// more (Raft thesis, figure 3.1: the index of the last new entry). hashicorp/raft has it
-// commit all that its log holds up to the leader's commit index (appendEntries in its
-// raft.go), and a leader chooses the entries of a request before others raise that index.
-// So a deposed leader that returns would commit, and apply, entries that nobody else has.
+// A follower may commit only the entries that the same request proves to match the
+// leader's log (Raft thesis, figure 3.1: the index of the last new entry). hashicorp/raft
+// commits everything in its log up to the leader's commit index (appendEntries in its
+// raft.go), and a leader may advance that index after it has chosen a request's entries.
+// So a deposed leader that rejoins could commit and apply entries that no other node has.
 //
-// The bound is kept where requests are sent, for followers without this guard, and where
-// they arrive, for leaders without it. This file may go when appendEntries keeps the bound
-// in every node of a cluster.
+// The bound is enforced when sending, for followers without this guard, and when
+// receiving, for leaders without it. This file can be deleted once appendEntries enforces
+// the bound on every node of a cluster.
 
-// ProvenCommit is how far request may have its receiver commit. Beyond it the guard cuts
-// the commit index.
+// ProvenCommit returns the highest index that the receiver of request may commit. The
+// guard caps the commit index at this value.
 func ProvenCommit(request *raft.AppendEntriesRequest) uint64 {
-	if leftOut("commit-bound") {
+	if fixDisabled("commit-bound") {
 		return request.LeaderCommitIndex
 	}
 	proven := request.PrevLogEntry
@@ -25,23 +25,23 @@ func ProvenCommit(request *raft.AppendEntriesRequest) uint64 {
 	return min(request.LeaderCommitIndex, proven)
 }
 
-// boundCommit keeps the bound in a request that is about to be sent. hashicorp/raft makes
-// each for one receiver, so it may be changed, but for heartbeats: those are sent again
-// while the receiver may still have them. One that proves nothing would become a heartbeat,
-// and stays as it is.
+// boundCommit enforces the bound on an outgoing request. hashicorp/raft builds each
+// request for one receiver, so it can be modified, except for heartbeats, which are
+// resent while the receiver may still hold them. A request that proves nothing is left
+// unchanged, because it would turn into a heartbeat.
 func boundCommit(request *raft.AppendEntriesRequest) {
-	if most := ProvenCommit(request); 0 < most && most < request.LeaderCommitIndex {
-		request.LeaderCommitIndex = most
+	if bound := ProvenCommit(request); 0 < bound && bound < request.LeaderCommitIndex {
+		request.LeaderCommitIndex = bound
 	}
 }
 
-// withinProof is request with the bound kept.
+// withinProof returns request with the bound enforced.
 func withinProof(request *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
-	most := ProvenCommit(request)
-	if request.LeaderCommitIndex == most {
+	bound := ProvenCommit(request)
+	if request.LeaderCommitIndex == bound {
 		return request
 	}
-	bounded := *request // a transport within the process may share it with the sender
-	bounded.LeaderCommitIndex = most
+	bounded := *request // an in-process transport may share it with the sender
+	bounded.LeaderCommitIndex = bound
 	return &bounded
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A deposed leader returns with an entry that nobody else has. The next leader, whose own
-// entry at that index is committed, sends it a request without entries.
+// A deposed leader returns with an entry that no other node has. The next leader, whose
+// own entry at that index is committed, sends it a request without entries.
 func TestCommitBound(t *testing.T) {
 	fault(t, ways{"guarded where it arrives": {guarded: true}, "guarded where it is sent": {sender: true}}, func(l *lab) bool {
 		n := l.start(setup{}, "a", "b")

@@ -1,6 +1,6 @@
-// Package guard mends what hashicorp/raft v1.7.3 does wrong with messages, for any
-// program and any transport. [Wrap] puts it around a raft.Transport, and
-// [Guard.Attach] gives it the Raft that uses the transport:
+// Package guard fixes message-handling faults of hashicorp/raft v1.7.3, for any program
+// and any transport. [Wrap] wraps a raft.Transport, and [Guard.Attach] connects the guard
+// to the Raft that uses it:
 //
 //	guarded, g := guard.Wrap(transport)
 //	r, err := raft.NewRaft(config, fsm, logs, g.StableStore(stable), snapshots, guarded)
@@ -9,34 +9,33 @@
 //	}
 //	g.Attach(r)
 //
-// Until then requests of other nodes wait, and Raft's own fail with an error that says
-// so. A guard is for one Raft. Raft closes the transport when it is shut down, and the
-// guard with it.
+// Until Attach is called, incoming requests wait and outgoing ones fail with an error
+// that names the cause. A guard serves one Raft. Raft closes the transport, and with it
+// the guard, on shutdown.
 //
-// Each fault has a file, which says what goes wrong without it and when the file may be
-// deleted:
+// Each fault has its own file, which explains what goes wrong without the fix and when
+// the file can be deleted:
 //
 //   - commitbound.go: a follower commits entries that its leader does not have
 //   - formerleader.go: a deposed leader sends a mix of its log and the next leader's
-//   - latesnapshot.go: a snapshot that comes late takes the state back
-//   - appliedprefix.go: a follower refuses the entries right behind a snapshot
-//   - latetransfer.go: a late request to take over deposes a later leader
-//   - heartbeatterm.go: a heartbeat takes a node back to a term that is over
-//   - unknowncandidate.go: a voter refuses a candidate that it has yet to hear of
+//   - latesnapshot.go: a delayed snapshot rolls the state back
+//   - appliedprefix.go: a follower refuses the entries that directly follow a snapshot
+//   - latetransfer.go: a delayed leadership transfer deposes a later leader
+//   - heartbeatterm.go: a heartbeat returns a node to an earlier term
+//   - unknowncandidate.go: a voter refuses a candidate that it does not know yet
 //
 // # Clusters in which not every node is guarded
 //
-// A guarded node understands all others, and they understand it. What is mended where
-// requests are sent protects nodes without the guard, and what is mended where they
-// arrive protects this one from such nodes. The table in docs/raft-guards.md says which
-// is which.
+// Guarded and unguarded nodes interoperate. Fixes on the sending side protect unguarded
+// nodes, and fixes on the receiving side protect this node from unguarded ones. The table
+// in docs/raft-guards.md lists which is which.
 //
-// # What it leaves to others
+// # Limits
 //
-// Without [Guard.StableStore], a heartbeat may still take a node back in one case: it is
-// being answered in the moment in which the node stands for election by itself, or
-// learns of a later term from the answer to a request of its own.
+// Without [Guard.StableStore], a heartbeat can still return a node to an earlier term in
+// one case: when it is handled just as the node starts an election on its own, or learns
+// of a later term from a response.
 //
-// A request has been read and decoded when the wrapper of a transport sees it. So what a
-// peer can make a node allocate is for the transport to bound, as transport/tcp does.
+// A request is already read and decoded when the guard sees it. So the transport itself
+// must bound how much memory a peer can make a node allocate, as transport/tcp does.
 package guard

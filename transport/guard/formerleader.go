@@ -6,17 +6,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// hashicorp/raft reads what it sends to a follower entry by entry, beside its own loop
-// (setupAppendEntries in its replication.go). When the node no longer leads, the next
-// leader's entries may take the place of others meanwhile, and a follower that has not
-// heard of that leader would get some of each, and keep them. So a request is not sent
-// unless the node still leads in its term after the entries were read.
+// hashicorp/raft reads the entries for a follower one by one, outside its main loop
+// (setupAppendEntries in its replication.go). If the node loses leadership meanwhile, the
+// next leader's entries may replace some of them, and a follower that has not heard from
+// that leader would receive and keep a mix of both logs. So a request is sent only if the
+// node is still leader in its term after the entries were read.
 //
-// This file may go when setupAppendEntries reads under the protection of Raft's loop, or
-// checks the term itself.
+// This file can be deleted once setupAppendEntries reads under the protection of Raft's
+// loop, or checks the term itself.
 
-// mayLead is an error once this node leads no more in term.
-func mayLead(r replica, term uint64) error {
+// checkLeader returns an error if this node is no longer leader in term.
+func checkLeader(r replica, term uint64) error {
 	if r.leadsIn(term) {
 		return nil
 	}

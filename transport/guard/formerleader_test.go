@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// slowLog holds up who reads an entry while the node leads: whoever sends it to others.
+// slowLog delays reads of an entry while the node is leader, which stalls replication.
 type slowLog struct {
 	raft.LogStore
 	slow   *atomic.Uint64 // its index
@@ -24,7 +24,7 @@ func (s slowLog) GetLog(index uint64, l *raft.Log) error {
 	return s.LogStore.GetLog(index, l)
 }
 
-// follower votes for everybody and takes every entry.
+// follower grants every vote and accepts every entry.
 type follower struct {
 	mu   sync.Mutex
 	took []*raft.AppendEntriesRequest

@@ -6,27 +6,27 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// hashicorp/raft takes a heartbeat on whichever goroutine brings it (processHeartbeat in
-// its raft.go, hashicorp/raft#695), and with it a new term, while its own loop may be
-// voting in a later one. The node would go back to a term that is over and acknowledge
-// entries of its leader, or prove to the old leader that it still leads. So a heartbeat
-// passes by Raft's loop only if it can change nothing but when the leader was last heard:
-// in the present term, while the node follows, and while nothing changes the term. All
-// others wait in the queue.
+// hashicorp/raft handles a heartbeat, including any new term in it, on the goroutine that
+// delivers it (processHeartbeat in its raft.go, hashicorp/raft#695), while its main loop
+// may be voting in a later term. The node could then return to an earlier term and
+// acknowledge that leader's entries, or confirm the old leader's leadership. So a
+// heartbeat bypasses the main loop only if it can change nothing but the time of last
+// contact: it is for the current term, the node is a follower, and no term change is in
+// progress. All other heartbeats are queued.
 //
-// The guard knows what changes the term on behalf of another node, since it hands Raft
-// that request. What Raft does by itself only a wrapper of its StableStore sees.
+// The guard sees term changes caused by other nodes, because it delivers their requests.
+// Changes that Raft makes on its own are visible only to a wrapper of its StableStore.
 //
-// This file may go when processHeartbeat changes neither term nor state.
+// This file can be deleted once processHeartbeat changes neither term nor state.
 
-// SetHeartbeatHandler lets only harmless heartbeats pass.
+// SetHeartbeatHandler lets only harmless heartbeats bypass the main loop.
 func (t guarded) SetHeartbeatHandler(pass func(raft.RPC)) {
 	if pass == nil {
 		t.Transport.SetHeartbeatHandler(nil)
 		return
 	}
 	g := t.guard
-	if leftOut("heartbeat-term") {
+	if fixDisabled("heartbeat-term") {
 		t.Transport.SetHeartbeatHandler(pass)
 		return
 	}
@@ -43,33 +43,35 @@ func (t guarded) SetHeartbeatHandler(pass func(raft.RPC)) {
 	})
 }
 
-// toTerm has Raft follow whoever leads in a later term before it gets more of that leader,
-// which may take long, and which heartbeats may pass then.
-func (g *Guard) toTerm(r replica, leader raft.RPCHeader, term uint64) {
+// advanceTerm advances Raft to the leader's term before that leader's request is delivered.
+// The request may take long, and heartbeats can then bypass it.
+func (g *Guard) advanceTerm(r replica, leader raft.RPCHeader, term uint64) {
 	if term > r.term() {
 		g.changeTerm(r, func() { r.ask(&raft.AppendEntriesRequest{RPCHeader: leader, Term: term}) })
 	}
 }
 
-// changeTerm has no heartbeat pass while Raft deals with what change hands it. Before that
-// it waits until Raft has time.
+// changeTerm waits until Raft is idle, and then runs change while no heartbeat can bypass
+// the main loop.
 func (g *Guard) changeTerm(r replica, change func()) {
 	settle(r)
 	defer g.terms.begin()()
 	change()
 }
 
-// termGate keeps heartbeats that pass by Raft's loop and changes of the term apart.
+// termGate makes term changes and heartbeats that bypass the main loop mutually
+// exclusive.
 type termGate struct {
 	mu       sync.Mutex
-	changing int           // changes under way: one that Raft was handed, and one that it saves
-	passing  int           // heartbeats that are being answered
-	empty    chan struct{} // closed when there are none
-	stored   bool          // whether the gate sees what is saved
-	saved    uint64        // the newest term, then
+	changing int           // changes in progress: one delivered to Raft, and one that it is saving
+	passing  int           // heartbeats being handled
+	empty    chan struct{} // closed when passing drops to zero
+	stored   bool          // whether the gate observes saved terms
+	saved    uint64        // the last saved term, if stored is set
 }
 
-// enter says whether a heartbeat of term may pass now. Then leave must be called.
+// enter reports whether a heartbeat for term may bypass the main loop now. If so, the
+// caller must call leave.
 func (g *termGate) enter(r replica, term uint64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -91,7 +93,8 @@ func (g *termGate) leave() {
 	}
 }
 
-// begin has no heartbeat pass until end is called. It waits for those that do.
+// begin keeps heartbeats from bypassing the main loop until end is called. It waits for
+// those in progress.
 func (g *termGate) begin() (end func()) {
 	g.mu.Lock()
 	g.changing++
@@ -107,10 +110,10 @@ func (g *termGate) begin() (end func()) {
 	}
 }
 
-// StableStore returns s as Raft should get it, for the part of the fault in
-// heartbeatterm.go that messages do not show: a term that Raft begins by itself is saved
-// when no heartbeat of an earlier one is being answered. It is optional. What s holds
-// stays as it is, with and without this.
+// StableStore wraps s for use by Raft. It covers the part of the fault in
+// heartbeatterm.go that is not visible in messages: a term that Raft starts on its own is
+// saved only when no heartbeat of an earlier term is being handled. It is optional, and
+// does not change what s stores.
 func (g *Guard) StableStore(s raft.StableStore) raft.StableStore {
 	return termStore{s, &g.terms}
 }
@@ -129,7 +132,7 @@ func (s termStore) SetUint64(key []byte, value uint64) error {
 	if string(key) != currentTerm {
 		return s.StableStore.SetUint64(key, value)
 	}
-	if s.gate.isSaved(value) { // a heartbeat that passes may do that, and must not wait for itself
+	if s.gate.isSaved(value) { // a bypassing heartbeat may do this, and must not wait for itself
 		return nil
 	}
 	defer s.gate.begin()()

@@ -25,7 +25,7 @@ func slowly(takes map[uint64]time.Duration) func(raft.StableStore) raft.StableSt
 	return func(s raft.StableStore) raft.StableStore { return slowTerms{s, takes} }
 }
 
-// vote asks for one in term, as somebody does whom the leader asked to take over.
+// vote requests a vote in term, as the target of a leadership transfer does.
 func (p peer) vote(term uint64) bool {
 	p.Helper()
 	request := &raft.RequestVoteRequest{RPCHeader: p.header(), Term: term, LastLogIndex: 100, LastLogTerm: term - 1, LeadershipTransfer: true}
@@ -113,7 +113,7 @@ func TestVoteWithinAHeartbeat(t *testing.T) {
 }
 
 // The node stands for election by itself while it deals with a heartbeat, and votes for
-// itself. Of that only its StableStore tells.
+// itself. Only its StableStore reveals that.
 func TestElectionWithinAHeartbeat(t *testing.T) {
 	fault(t, ways{"with StableStore": {guarded: true, stable: true}}, func(l *lab) bool {
 		wire := newSlowWire()

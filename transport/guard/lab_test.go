@@ -63,7 +63,7 @@ var (
 	sender   = ways{"guarded": {sender: true}}
 )
 
-// node runs Raft. It votes, and stands for election when it hears from nobody.
+// node runs Raft. It votes, and stands for election when it hears from no leader.
 type node struct {
 	*raft.Raft
 	state *testbed.Register
@@ -71,7 +71,7 @@ type node struct {
 	guard *Guard // nil if there is none
 }
 
-// setup is what a scenario may want otherwise.
+// setup holds a scenario's overrides.
 type setup struct {
 	config func(*raft.Config)
 	wire   func(raft.Transport) raft.Transport
@@ -152,14 +152,14 @@ type peer struct {
 func (l *lab) peer(id string, answer func(raft.RPC)) peer {
 	l.Helper()
 	wire := l.open(id)
-	over := make(chan struct{})
+	done := make(chan struct{})
 	if answer != nil {
 		go func() {
 			for {
 				select {
 				case rpc := <-wire.Consumer():
 					answer(rpc)
-				case <-over:
+				case <-done:
 					return
 				}
 			}
@@ -172,7 +172,7 @@ func (l *lab) peer(id string, answer func(raft.RPC)) peer {
 		g.attach(agreeable{})
 	}
 	l.Cleanup(func() {
-		close(over)
+		close(done)
 		if err := p.Transport.(raft.WithClose).Close(); err != nil {
 			l.Error(err)
 		}

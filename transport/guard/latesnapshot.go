@@ -6,43 +6,45 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A snapshot that the network delivers late or twice holds nothing new. hashicorp/raft
-// installs it if its term is the current one (installSnapshot in its raft.go): the state
-// goes back, and a log store without gaps is emptied, with entries that were acknowledged.
-// So one whose last entry this node has is read to its end, and answered as if it were
-// installed: its sender may have missed the first answer, and goes on from there.
+// A snapshot that arrives late or twice holds nothing new. hashicorp/raft still installs
+// it if its term is current (installSnapshot in its raft.go): the state rolls back, and a
+// monotonic log store is emptied, losing acknowledged entries. So if this node already
+// has the snapshot's last entry, the guard discards the snapshot and responds as if it
+// had been installed. The sender may have missed the first response, and continues from
+// there.
 //
-// Raft is asked whether it has that entry, in the name of the sender. So a node that
-// stands for election follows the sender before it installs a snapshot, which
-// installSnapshot forgets: until the end, heartbeats would have to wait (heartbeatterm.go).
+// The guard asks Raft whether it has that entry, with a request in the sender's name. As
+// a side effect, a candidate becomes the sender's follower before it installs a snapshot.
+// installSnapshot omits that step, so heartbeats would be queued until the installation
+// ended (heartbeatterm.go).
 //
-// This file may go when installSnapshot drops a snapshot that is not newer than the log,
-// and turns a candidate into a follower.
+// This file can be deleted once installSnapshot drops a snapshot that is not newer than
+// the log, and turns a candidate into a follower.
 
-// isLate says whether this node has what a snapshot holds.
-func (g *Guard) isLate(r replica, request *raft.InstallSnapshotRequest) bool {
-	if leftOut("stale-snapshot") {
+// isStale reports whether this node already has the contents of a snapshot.
+func (g *Guard) isStale(r replica, request *raft.InstallSnapshotRequest) bool {
+	if fixDisabled("stale-snapshot") {
 		return false
 	}
-	g.toTerm(r, request.RPCHeader, request.Term)
-	question := raft.AppendEntriesRequest{RPCHeader: request.RPCHeader, Term: request.Term}
-	if _, ok := r.ask(&question); !ok {
+	g.advanceTerm(r, request.RPCHeader, request.Term)
+	probe := raft.AppendEntriesRequest{RPCHeader: request.RPCHeader, Term: request.Term}
+	if _, ok := r.ask(&probe); !ok {
 		return false
 	}
 	if r.hasApplied(request.LastLogIndex) {
 		return true
 	}
 	if request.LastLogIndex > r.lastIndex() {
-		return false // asked for the entry, Raft would log each time that it has none
+		return false // don't ask: Raft would log the missing entry every time
 	}
-	question.PrevLogEntry, question.PrevLogTerm = request.LastLogIndex, request.LastLogTerm
-	answer, _ := r.ask(&question)
-	matches, ok := answer.(*raft.AppendEntriesResponse) // with the last entry, all before it are the same
+	probe.PrevLogEntry, probe.PrevLogTerm = request.LastLogIndex, request.LastLogTerm
+	answer, _ := r.ask(&probe)
+	matches, ok := answer.(*raft.AppendEntriesResponse) // if the last entry matches, so do all earlier ones
 	return ok && matches.Success
 }
 
-// skipSnapshot takes the place of Raft for a snapshot that is late. It ends with the
-// snapshot, or with the connection that it comes by.
+// skipSnapshot discards a stale snapshot and responds in Raft's place. It finishes when
+// the snapshot or its connection ends.
 func (g *Guard) skipSnapshot(r replica, rpc raft.RPC) {
 	request := rpc.Command.(*raft.InstallSnapshotRequest)
 	skip := func() {

@@ -44,7 +44,7 @@ func TestLateSnapshotOfWhatIsInTheLog(t *testing.T) {
 	})
 }
 
-// contiguous is a log store without gaps, which hashicorp/raft empties behind a snapshot.
+// contiguous is a log store without gaps, which hashicorp/raft empties after a snapshot.
 type contiguous struct{ raft.LogStore }
 
 func (contiguous) IsMonotonic() bool { return true }

@@ -7,35 +7,35 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A leader that gives up its place asks another node to stand for election at once, and
-// voters grant that though they follow a leader (Raft thesis, section 3.10). That is a
-// message of a term, as all are. hashicorp/raft's has none, and counts whoever asks and
-// whenever it comes (timeoutNow in its raft.go): a request that the network held back
-// deposes a later leader. So the sender names its term, and the request counts only from
-// the leader that the node follows, in that term. Where the sender has no guard, and names
-// none, the leader must be the present one.
+// To transfer leadership, a leader asks another node to start an election immediately,
+// and voters grant their votes even though they have a leader (Raft thesis, section
+// 3.10). Like every message, that request should carry a term. In hashicorp/raft it does
+// not, and it is honored from any sender at any time (timeoutNow in its raft.go), so a
+// delayed request deposes a later leader. The guard adds the sender's term, and honors
+// the request only from the node's current leader in that term. An unguarded sender
+// includes no term, and must simply be the current leader.
 //
-// This file may go when TimeoutNowRequest has a term that timeoutNow compares.
+// This file can be deleted once TimeoutNowRequest has a term that timeoutNow compares.
 
-var errNotItsLeader = errors.New("only the present leader can have a node stand for election")
+var errNotItsLeader = errors.New("only the current leader can ask a node to start an election")
 
-// TimeoutNow adds the term in which this node leads.
+// TimeoutNow adds the term in which this node is leader.
 func (t guarded) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	r, err := t.guard.attached()
 	if err != nil {
 		return err
 	}
 	term := r.term()
-	if err := mayLead(r, term); err != nil {
+	if err := checkLeader(r, term); err != nil {
 		return err
 	}
-	args.Addr = stamp(term) // hashicorp/raft makes one for each call
+	args.Addr = stamp(term) // hashicorp/raft allocates args for each call
 	return t.Transport.TimeoutNow(id, target, args, resp)
 }
 
-// mayTakeOver says whether the leader that this node follows asks it to stand for election.
-func mayTakeOver(r replica, request *raft.TimeoutNowRequest) bool {
-	if leftOut("transfer-term") {
+// fromCurrentLeader reports whether request comes from this node's current leader.
+func fromCurrentLeader(r replica, request *raft.TimeoutNowRequest) bool {
+	if fixDisabled("transfer-term") {
 		return true
 	}
 	if !settle(r) {
@@ -45,8 +45,8 @@ func mayTakeOver(r replica, request *raft.TimeoutNowRequest) bool {
 	return r.follows(request.ID) && (!named || term == r.term())
 }
 
-// The address in the header of a TimeoutNowRequest is read by nobody. The term stands
-// there, behind a byte with which no address begins.
+// Raft never reads the address in the header of a TimeoutNowRequest, so the term is
+// stored there, after a byte that no address starts with.
 
 func stamp(term uint64) []byte { return binary.BigEndian.AppendUint64([]byte{0}, term) }
 

@@ -7,7 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A request to take over arrives when another node leads, or the same in a later term.
+// A leadership transfer request arrives when another node leads, or the same in a later
+// term.
 func TestLateTransfer(t *testing.T) {
 	for name, from := range map[string]func(a, b peer) raft.RPCHeader{
 		"of a former leader": func(_, b peer) raft.RPCHeader { return b.header() },
@@ -30,7 +31,7 @@ func TestLateTransfer(t *testing.T) {
 	}
 }
 
-// The present leader's request counts, with a term or without.
+// The current leader's request is honored, with or without a term.
 func TestTransfer(t *testing.T) {
 	each(t, ways{"receiver": {guarded: true}, "both": {guarded: true, sender: true}, "sender": {sender: true}}, func(l *lab) {
 		n, a := l.start(setup{}, "a"), l.peer("a", nil)

@@ -2,5 +2,5 @@
 
 package guard
 
-// leftOut says whether a fault is not mended.
-func leftOut(string) bool { return false }
+// fixDisabled reports whether the fix for a fault is disabled.
+func fixDisabled(string) bool { return false }

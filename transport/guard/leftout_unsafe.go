@@ -4,6 +4,6 @@ package guard
 
 import "os"
 
-// leftOut lets the simulation prove that it would notice if a fault were not mended. The
-// tag is for that test alone.
-func leftOut(rule string) bool { return os.Getenv("KEYVAL_UNSAFE") == rule }
+// fixDisabled lets the simulation prove that it would detect a missing fix. The build tag
+// exists only for that test.
+func fixDisabled(rule string) bool { return os.Getenv("KEYVAL_UNSAFE") == rule }

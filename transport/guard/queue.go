@@ -4,18 +4,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// pass hands to Raft what other nodes ask of it, in order, until the transport is closed.
-// Nothing else does, so what it finds out about Raft holds until Raft has the request, but
-// for an election of this node's own.
+// pass delivers incoming requests to Raft in order until the transport is closed. It is
+// the only goroutine that does so. What it learns about Raft's state therefore holds
+// until Raft receives the request, unless the node starts an election itself.
 func (g *Guard) pass(r replica) {
 	requests := g.inner.Consumer()
 	for {
 		select {
 		case rpc := <-g.queued:
-			g.hand(r, rpc)
+			g.deliver(r, rpc)
 		case rpc := <-requests:
-			if g.pick(&rpc) && g.judge(r, &rpc) {
-				g.hand(r, rpc)
+			if g.accept(&rpc) && g.filter(r, &rpc) {
+				g.deliver(r, rpc)
 			}
 		case <-g.closed:
 			return
@@ -23,19 +23,19 @@ func (g *Guard) pass(r replica) {
 	}
 }
 
-// judge makes a request such that Raft can take it, and says whether it may. One that it
-// may not is answered.
-func (g *Guard) judge(r replica, rpc *raft.RPC) bool {
+// filter adjusts a request so that it is safe for Raft, and reports whether to deliver it.
+// If not, judge responds to it.
+func (g *Guard) filter(r replica, rpc *raft.RPC) bool {
 	switch request := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		rpc.Command = withoutApplied(r, withinProof(request))
 	case *raft.InstallSnapshotRequest:
-		if g.isLate(r, request) {
+		if g.isStale(r, request) {
 			g.skipSnapshot(r, *rpc)
 			return false
 		}
 	case *raft.TimeoutNowRequest:
-		if !mayTakeOver(r, request) {
+		if !fromCurrentLeader(r, request) {
 			refuse(*rpc, errNotItsLeader)
 			return false
 		}
@@ -43,11 +43,11 @@ func (g *Guard) judge(r replica, rpc *raft.RPC) bool {
 	return true
 }
 
-// hand has Raft take a request.
-func (g *Guard) hand(r replica, rpc raft.RPC) {
+// deliver delivers a request to Raft.
+func (g *Guard) deliver(r replica, rpc raft.RPC) {
 	switch request := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
-		g.toTerm(r, request.RPCHeader, request.Term)
+		g.advanceTerm(r, request.RPCHeader, request.Term)
 		g.send(rpc)
 	case *raft.RequestVoteRequest, *raft.TimeoutNowRequest:
 		g.changeTerm(r, func() {
@@ -56,7 +56,7 @@ func (g *Guard) hand(r replica, rpc raft.RPC) {
 		})
 	case *raft.InstallSnapshotRequest:
 		g.send(rpc)
-		settle(r) // what comes next is judged by what is applied then
+		settle(r) // later requests are checked against the state after the snapshot
 	default:
 		g.send(rpc)
 	}
@@ -70,8 +70,8 @@ func (g *Guard) send(rpc raft.RPC) {
 	}
 }
 
-// refuse answers a request that Raft does not get. raft.InmemTransport panics over an error
-// without a response to entries that came by a pipeline (decodeResponses in its
+// refuse responds to a request that is not delivered to Raft. raft.InmemTransport panics
+// if a pipelined AppendEntries gets an error without a response (decodeResponses in its
 // inmem_transport.go).
 func refuse(rpc raft.RPC, err error) {
 	if _, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
@@ -81,7 +81,7 @@ func refuse(rpc raft.RPC, err error) {
 	rpc.Respond(nil, err)
 }
 
-// replica is what the guards ask of the Raft behind them.
+// replica is the guard's view of the Raft behind it.
 type replica interface {
 	term() uint64
 	leadsIn(term uint64) bool
@@ -90,12 +90,12 @@ type replica interface {
 	hasApplied(index uint64) bool
 	lastIndex() uint64
 
-	// ask has Raft answer a request that comes from nobody, in its turn: all that it was
-	// handed before is dealt with then. It is false when the transport was closed.
+	// ask sends Raft a synthetic request and waits for the response, by which time Raft
+	// has processed all earlier requests. ok is false if the transport was closed.
 	ask(command any) (answer any, ok bool)
 }
 
-// live is the replica that a program has.
+// live implements replica with a real Raft.
 type live struct {
 	*raft.Raft
 	requests chan<- raft.RPC
@@ -117,8 +117,8 @@ func (l live) follows(leader []byte) bool {
 	return address != "" && string(id) == string(leader)
 }
 
-// hasApplied counts what was handed to the state machine, as hashicorp/raft does. That is
-// committed, and the state machine takes it before anything that comes later.
+// hasApplied counts entries handed to the state machine, as hashicorp/raft does. They are
+// committed, and the state machine applies them before anything later.
 func (l live) hasApplied(index uint64) bool { return index <= l.AppliedIndex() }
 
 func (l live) lastIndex() uint64 { return l.LastIndex() }
@@ -138,8 +138,8 @@ func (l live) ask(command any) (any, bool) {
 	}
 }
 
-// settle returns once r has dealt with all that it was handed, and false when the
-// transport was closed. Raft refuses a request without a command, and changes nothing
+// settle waits until r has processed every request delivered so far. It returns false if
+// the transport was closed. Raft rejects a request without a command and changes nothing
 // (checkRPCHeader in its raft.go).
 func settle(r replica) bool {
 	_, ok := r.ask(nil)

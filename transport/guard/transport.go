@@ -2,7 +2,7 @@ package guard
 
 import "github.com/hashicorp/raft"
 
-// guarded is the transport that Raft gets.
+// guarded is the transport that Raft uses.
 type guarded struct {
 	raft.Transport
 	guard *Guard
@@ -10,8 +10,8 @@ type guarded struct {
 
 var _ raft.WithClose = guarded{}
 
-// transport has the optional interfaces of the one that is wrapped: hashicorp/raft looks
-// for them by the methods that a transport has.
+// transport returns a transport with the same optional interfaces as the wrapped one,
+// because hashicorp/raft detects them by type assertion.
 func (g *Guard) transport() raft.Transport {
 	base := guarded{g.inner, g}
 	voter, votes := g.inner.(raft.WithPreVote)
@@ -37,7 +37,7 @@ func (g *Guard) transport() raft.Transport {
 	return base
 }
 
-// Consumer is where Raft takes requests from.
+// Consumer returns the channel from which Raft receives requests.
 func (t guarded) Consumer() <-chan raft.RPC { return t.guard.requests }
 
 // Close implements raft.WithClose, which Raft's shutdown looks for.
@@ -72,14 +72,14 @@ func (p pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.Appe
 	return p.AppendPipeline.AppendEntries(args, resp)
 }
 
-// beforeSending makes a request such that its receiver can go by it, or is why it must
-// not be sent.
+// beforeSending adjusts an outgoing request so that its receiver can trust it, or returns
+// an error if it must not be sent.
 func (g *Guard) beforeSending(request *raft.AppendEntriesRequest) error {
 	r, err := g.attached()
 	if err != nil {
 		return err
 	}
-	if err := mayLead(r, request.Term); err != nil {
+	if err := checkLeader(r, request.Term); err != nil {
 		return err
 	}
 	if g.hooks.Sending != nil {
@@ -89,7 +89,7 @@ func (g *Guard) beforeSending(request *raft.AppendEntriesRequest) error {
 	return nil
 }
 
-// peers connects transports within a process, which look for their own kind.
+// peers connects in-process transports, which expect the unwrapped type.
 type peers struct{ raft.WithPeers }
 
 // Connect implements raft.WithPeers.

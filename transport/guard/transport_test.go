@@ -50,7 +50,7 @@ func TestOptionalInterfaces(t *testing.T) {
 	}
 }
 
-// Whoever forgets Attach reads why nobody is elected.
+// If Attach is forgotten, the error explains why no leader is elected.
 func TestNotAttached(t *testing.T) {
 	_, inmem := raft.NewInmemTransport("")
 	wrapped, g := Wrap(inmem)

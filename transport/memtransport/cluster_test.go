@@ -124,8 +124,8 @@ func startCluster(t *testing.T, net *memtransport.Network, size int, guarded boo
 	return all
 }
 
-// apply proposes entry to whoever thinks that it leads, and reports whether it was
-// acknowledged soon.
+// apply proposes entry to any node that considers itself leader, and reports whether it
+// was acknowledged soon.
 func (c cluster) apply(entry string) bool {
 	const patience = 10 * time.Second
 	for _, m := range c {
@@ -156,7 +156,7 @@ func lossyForRaft() memtransport.Link {
 	return l
 }
 
-// hazards breaks and mends something at random.
+// hazards breaks and repairs something at random.
 func hazards(t *testing.T, net *memtransport.Network, all cluster, usual memtransport.Link, rng *rand.Rand) {
 	t.Helper()
 	a, b := all[rng.IntN(len(all))], all[rng.IntN(len(all))]

@@ -1,24 +1,23 @@
-// Package memtransport is the package of the same name in the module rafttransport: a
-// network within a process, which tests can damage. What is here are other names for
-// the same things.
+// Package memtransport provides aliases for the package of the same name in the
+// rafttransport module: an in-process network with fault injection for tests.
 package memtransport
 
 import "github.com/forkbikash/keyval/rafttransport/memtransport"
 
-// Any stands for every node, in place of the name of one.
+// Any matches every node, in place of a node name.
 const Any = memtransport.Any
 
-// MinLatency is the least time that a message travels.
+// MinLatency is the minimum delivery time of a message.
 const MinLatency = memtransport.MinLatency
 
 type (
-	// Network is what the transports that it opens reach each other through.
+	// Network connects the transports that it opens.
 	Network = memtransport.Network
 
-	// Link is how messages travel in one direction.
+	// Link describes how messages travel in one direction.
 	Link = memtransport.Link
 
-	// Message is a request or an answer on its way.
+	// Message is a request or a response in transit.
 	Message = memtransport.Message
 
 	// Fate is what happens to a message.

@@ -1,6 +1,6 @@
-// Package nodecert has the name of a node in a certificate, by which transports and the HTTP
-// interface know that a peer is who it says that it is. Certificates without such a name vouch
-// for any node of their authority.
+// Package nodecert encodes a node's identity in a certificate, so that transports and the
+// HTTP API can verify a peer's claimed identity. A certificate without such a name is
+// valid for any node of its authority.
 package nodecert
 
 import (
@@ -11,9 +11,9 @@ import (
 	"strconv"
 )
 
-// A Node is whom a certificate was issued to.
+// A Node is the identity that a certificate was issued to.
 type Node struct {
-	Cluster     string // empty if the certificate was issued before there was one
+	Cluster     string // empty if the certificate predates the cluster
 	ID          string
 	Incarnation uint64 // of its data directory
 }
@@ -23,19 +23,19 @@ const (
 	kind   = "node"
 )
 
-// URI is the subject alternative name that has n:
-// keyval:node?cluster=CLUSTER&id=ID&incarnation=HEX. Cluster and id may be any text, which the
-// host and the path of a URI may not.
+// URI returns the subject alternative name for n:
+// keyval:node?cluster=CLUSTER&id=ID&incarnation=HEX. It uses a query because the cluster
+// and id may contain any text, which a URI's host and path may not.
 func (n Node) URI() *url.URL {
 	values := url.Values{"cluster": {n.Cluster}, "id": {n.ID}, "incarnation": {strconv.FormatUint(n.Incarnation, 16)}}
 	return &url.URL{Scheme: scheme, Opaque: kind, RawQuery: values.Encode()}
 }
 
-// Of returns whom a certificate names. That is nobody, without an error, if it was not issued to
-// a certain node.
+// Of returns the node that cert names. If cert was not issued to a specific node, named
+// is false and err is nil.
 func Of(cert *x509.Certificate) (n Node, named bool, err error) { return In(cert.URIs) }
 
-// In is [Of] for the URIs of a certificate, or of a request for one.
+// In is [Of] for the URIs of a certificate, or of a certificate request.
 func In(uris []*url.URL) (n Node, named bool, err error) {
 	for _, uri := range uris {
 		if uri.Scheme != scheme {
@@ -49,7 +49,7 @@ func In(uris []*url.URL) (n Node, named bool, err error) {
 			n.Incarnation, err = strconv.ParseUint(values.Get("incarnation"), 16, 64)
 		}
 		if n.Cluster, n.ID = values.Get("cluster"), values.Get("id"); err != nil || uri.Opaque != kind || n.ID == "" {
-			return Node{}, false, fmt.Errorf("its certificate names a node in a way that this release does not know: %s", uri)
+			return Node{}, false, fmt.Errorf("its certificate names a node in a format unknown to this release: %s", uri)
 		}
 		named = true
 	}

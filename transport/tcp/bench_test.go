@@ -17,10 +17,10 @@ import (
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
 
-// BenchmarkOptions commits entries of 128 B in clusters of three nodes that differ
-// in the transport's options alone, or in TLS, and sync each write to the log. They
-// take turns, so that whatever else the machine does meets them alike. For each it
-// reports the median of a commit, and that over the one of the defaults.
+// BenchmarkOptions commits entries of 128 B in clusters of three nodes that differ in the
+// transport's options alone, or in TLS, and sync each write to the log. They take turns,
+// so that background load affects them equally. For each it reports the median of a
+// commit, and that over the one of the defaults.
 func BenchmarkOptions(b *testing.B) {
 	names := []string{"default", "TLS", "inflight=1", "inflight=4", "inflight=16", "inflight=64", "pool=1", "pool=16"}
 	certified := testbed.NewAuthority(b).Mutual(b, "127.0.0.1", time.Now().Add(time.Hour))

@@ -26,11 +26,11 @@ import (
 //	node     likewise
 //	want     likewise: the node that the dialer means to reach; empty in a reply
 //
-// A dialer may ask instead where the node serves HTTP, and gets that in want. The connection
-// ends with the answer. Releases that do not know the question hang up.
+// A dialer may instead ask for the node's HTTP address, which is returned in want. The
+// connection then closes. Releases that predate this request just close the connection.
 //
-// Magic and version stay as they are in every version, so that two versions can
-// at least tell each other apart.
+// The magic and version fields are the same in every version, so that different versions
+// can at least recognize each other.
 const (
 	magic   = "\xc1keyval"
 	version = 2
@@ -50,15 +50,15 @@ const (
 	kindHere
 )
 
-// untrustedError says why a peer does not belong here, as the rest of a sentence
-// that begins with its address. It is the peer's doing, not the network's.
+// untrustedError explains why a peer was rejected, completing a sentence that begins with
+// its address. It is caused by the peer, not by the network.
 type untrustedError struct {
 	reason string
 
-	// otherVersion is for a peer whose magic is right: it can read a reply.
+	// otherVersion marks a peer that sent the right magic, and so can read a reply.
 	otherVersion bool
 
-	hungUp, silent bool // instead of an answer
+	hungUp, silent bool // the peer closed the connection or timed out instead of replying
 }
 
 func (e *untrustedError) Error() string { return e.reason }
@@ -84,26 +84,26 @@ func (f frame) encode() []byte {
 	return b
 }
 
-// readFrame reads one frame and not a byte more, and allocates no more than a
-// frame can hold, whatever the other end claims.
+// readFrame reads exactly one frame. It never allocates more than the maximum frame size,
+// whatever the peer claims.
 func readFrame(r io.Reader) (frame, error) {
 	var head [prefixLen]byte
 	if n, err := io.ReadFull(r, head[:]); err != nil {
-		return frame{}, silence(err, n)
+		return frame{}, describeReadError(err, n)
 	}
 	if string(head[:len(magic)]) != magic {
 		return frame{}, &untrustedError{reason: untrusted.Speaks(head[:])}
 	}
 	if v := head[len(magic)]; v != version {
 		return frame{}, &untrustedError{
-			reason:       fmt.Sprintf("speaks version %d of the handshake, this node version %d: run the same release of keyval on both", v, version),
+			reason:       fmt.Sprintf("speaks version %d of the handshake, but this node speaks version %d: run the same release of keyval on both", v, version),
 			otherVersion: true,
 		}
 	}
 	var f frame
 	var kind [1]byte
 	if n, err := io.ReadFull(r, kind[:]); err != nil {
-		return frame{}, silence(err, prefixLen+n)
+		return frame{}, describeReadError(err, prefixLen+n)
 	}
 	f.kind = kind[0]
 	var err error
@@ -122,7 +122,7 @@ func readFrame(r io.Reader) (frame, error) {
 func readID(r io.Reader, what string) (string, error) {
 	var size [2]byte
 	if _, err := io.ReadFull(r, size[:]); err != nil {
-		return "", silence(err, prefixLen)
+		return "", describeReadError(err, prefixLen)
 	}
 	n := int(binary.BigEndian.Uint16(size[:]))
 	if n > identity.MaxLen {
@@ -130,7 +130,7 @@ func readID(r io.Reader, what string) (string, error) {
 	}
 	id := make([]byte, n)
 	if _, err := io.ReadFull(r, id); err != nil {
-		return "", silence(err, prefixLen)
+		return "", describeReadError(err, prefixLen)
 	}
 	if identity.Check(what, string(id)) != nil {
 		return "", untrustedf("sent a %s id that is not printable text", what)
@@ -138,8 +138,8 @@ func readID(r io.Reader, what string) (string, error) {
 	return string(id), nil
 }
 
-// silence turns the end of the stream into words; got is how much came before it.
-func silence(err error, got int) error {
+// describeReadError describes an EOF or timeout that came after got bytes.
+func describeReadError(err error, got int) error {
 	if reason := untrusted.Silent(err, got); reason != "" {
 		silent := errors.Is(err, os.ErrDeadlineExceeded)
 		return &untrustedError{reason: reason, hungUp: !silent, silent: silent}
@@ -167,13 +167,14 @@ func introduce(c io.ReadWriter, self identity.Node, want string) error {
 		return &untrustedError{reason: err.Error()}
 	}
 	if reply.kind != kindAccepted {
-		return untrustedf("refuses this node and does not say why")
+		return untrustedf("refuses this node without giving a reason")
 	}
 	return nil
 }
 
-// receive is the acceptor's half. It answers only a peer that speaks the
-// protocol; anything else learns nothing about this node. HTTP is where this node serves it.
+// receive is the acceptor's half of the handshake. It replies only to a peer that speaks
+// the protocol, so other clients learn nothing about this node. http is this node's HTTP
+// address.
 func receive(c io.ReadWriter, self identity.Node, http string) (identity.Node, error) {
 	hello, err := readFrame(c)
 	verdict := kindAccepted
@@ -206,9 +207,8 @@ func receive(c io.ReadWriter, self identity.Node, http string) (identity.Node, e
 		return hello.from, werr
 	}
 	if err != nil {
-		// Closing on bytes that were not read resets the connection and may
-		// take the reply with it, so let the peer hang up first. The caller's
-		// deadline bounds how long that may take.
+		// Closing with unread data resets the connection and may discard the reply, so
+		// wait for the peer to close first. The caller's deadline bounds the wait.
 		_, _ = io.CopyN(io.Discard, c, int64(maxFrameLen))
 	}
 	return hello.from, err
@@ -216,7 +216,7 @@ func receive(c io.ReadWriter, self identity.Node, http string) (identity.Node, e
 
 var _ transport.Locator = (*network)(nil)
 
-// errLocated ends a connection whose peer only wanted to know where this node serves HTTP.
+// errLocated ends a connection whose peer asked only for this node's HTTP address.
 var errLocated = errors.New("the peer was told where this node serves HTTP")
 
 // Locate implements transport.Locator.
@@ -236,28 +236,28 @@ func (l *layer) locate(ctx context.Context, address string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer c.Close() //nolint:errcheck // all is said
+	defer c.Close() //nolint:errcheck // the exchange is complete
 	defer context.AfterFunc(ctx, func() { _ = raw.Close() })()
 	if err := l.call(c, address, deadline); err != nil {
-		return "", said(address, err)
+		return "", peerError(address, err)
 	}
-	http, err := where(c, l.self)
+	http, err := queryHTTPAddr(c, l.self)
 	if err != nil {
-		return "", said(address, err)
+		return "", peerError(address, err)
 	}
 	return http, nil
 }
 
-// said is what is wrong with the node at address.
-func said(address string, err error) error {
+// peerError prefixes err with the peer's address.
+func peerError(address string, err error) error {
 	if errors.As(err, new(*untrustedError)) {
 		return fmt.Errorf("%s %w", address, err)
 	}
 	return fmt.Errorf("%s: %w", address, err)
 }
 
-// where asks the node at the other end of c for its HTTP address.
-func where(c io.ReadWriter, self identity.Node) (string, error) {
+// queryHTTPAddr asks the node at the other end of c for its HTTP address.
+func queryHTTPAddr(c io.ReadWriter, self identity.Node) (string, error) {
 	if _, err := c.Write((frame{kindWhere, self, ""}).encode()); err != nil {
 		return "", err
 	}
@@ -265,15 +265,15 @@ func where(c io.ReadWriter, self identity.Node) (string, error) {
 	refused := (*untrustedError)(nil)
 	switch {
 	case errors.As(err, &refused) && refused.silent:
-		return "", untrustedf("did not answer in time: a node of keyval would, and one of etcd waits for HTTP there")
+		return "", untrustedf("did not answer in time: it is not a keyval node and may be an etcd node waiting for HTTP")
 	case errors.As(err, &refused) && refused.hungUp:
-		return "", untrustedf("hung up when it was asked where it serves HTTP: if it is a node of keyval, it encrypts and this one does not, or it runs an older release")
+		return "", untrustedf("hung up when asked for its HTTP address: if it is a keyval node, it uses TLS while this node does not, or it runs an older release")
 	case err != nil:
 		return "", err
 	case reply.kind != kindHere:
 		return "", untrustedf("sent a reply of unknown kind %d", reply.kind)
 	case reply.want == "":
-		return "", untrustedf("does not say where it serves HTTP")
+		return "", untrustedf("did not report an HTTP address")
 	}
 	return reply.want, nil
 }

@@ -63,10 +63,10 @@ func TestReadFrameRefuses(t *testing.T) {
 		{"HTTP/1", []byte("GET /status HTTP/1.1\r\n\r\n"), "speaks HTTP"},
 		{"HTTP/2", []byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), "speaks HTTP"},
 		{"HTTP answer", []byte("HTTP/1.1 400 Bad Request\r\n"), "speaks HTTP"},
-		{"TLS", []byte("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03"), "speaks TLS, this node plain text"},
+		{"TLS", []byte("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03"), "speaks TLS, but this node uses plain text"},
 		{"bare Raft", []byte("\x01\x89\xa4Term\x05\xa9Cand"), "does not speak keyval's protocol (it began with \"\\x01"},
-		{"another version", append([]byte(magic), 9, 0, 0, 0), "speaks version 9 of the handshake, this node version 2"},
-		{"the version before", append([]byte(magic), 1, 0, 0, 0), "speaks version 1 of the handshake, this node version 2"},
+		{"another version", append([]byte(magic), 9, 0, 0, 0), "speaks version 9 of the handshake, but this node speaks version 2"},
+		{"the version before", append([]byte(magic), 1, 0, 0, 0), "speaks version 1 of the handshake, but this node speaks version 2"},
 		{"long cluster id", wire(identity.MaxLen+1, "", 0, ""), "claims a cluster id of 513 bytes, the limit is 512"},
 		{"long node id", wire(1, "c", 0xffff, ""), "claims a node id of 65535 bytes"},
 		{"control character", wire(2, "a\n", 0, ""), "cluster id that is not printable"},
@@ -178,8 +178,8 @@ func FuzzReadFrame(f *testing.F) {
 
 const inTime = "did not introduce itself in time"
 
-// timeoutFor is a short timeout only where the test waits for it to pass; one that
-// is in nobody's way elsewhere.
+// timeoutFor is a short timeout only where the test waits for it to pass; elsewhere it is
+// long enough not to interfere.
 func timeoutFor(want string) string {
 	if strings.Contains(want, "in time") {
 		return "timeout=300ms"
@@ -195,13 +195,13 @@ func TestUntrustedPeersAreRefused(t *testing.T) {
 		halfClose bool
 		want      string
 	}{
-		{"silent", "", false, inTime + " (0 bytes came)"},
-		{"slow", magic[:2], false, inTime + " (2 bytes came)"},
+		{"silent", "", false, inTime + " (received 0 bytes)"},
+		{"slow", magic[:2], false, inTime + " (received 2 bytes)"},
 		{"stops within an id", string(wire(9, "half", 0, "")[:prefixLen+4]), false, inTime},
 		{"half-closed", "", true, "closed the connection before it had introduced itself"},
 		{"half-closed midway", magic, true, "closed the connection before it had introduced itself"},
 		{"HTTP", "GET / HTTP/1.1\r\nHost: x\r\n\r\n", false, "speaks HTTP"},
-		{"TLS", "\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", false, "speaks TLS, this node plain text"},
+		{"TLS", "\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", false, "speaks TLS, but this node uses plain text"},
 		{"garbage", strings.Repeat("\xde\xad", 500), false, "does not speak keyval's protocol"},
 		{"bare Raft", "\x00\x8a\xa4Term\x01\xa6Leader", false, "does not speak keyval's protocol"},
 		{"id too long", string(wire(0xffff, strings.Repeat("x", 4096), 0, "")), false, "claims a cluster id of 65535 bytes"},
@@ -224,7 +224,7 @@ func TestUntrustedPeersAreRefused(t *testing.T) {
 			peer := open(t, transport.Config{ID: "peer", ClusterID: "c"})
 			// On a busy machine a short timeout may be too short for it too.
 			testbed.Until(t, "a vote for a good peer beside it", func() bool { return testbed.Vote(peer, n.LocalAddr()) == nil })
-			// Nothing is told to an untrusted peer, and it is hung up on: EOF, or a reset.
+			// An untrusted peer receives nothing and is disconnected: EOF, or a reset.
 			if got, _ := io.ReadAll(c); len(got) != 0 {
 				t.Errorf("it was answered %q", got)
 			}
@@ -248,12 +248,12 @@ func TestOtherVersionIsTold(t *testing.T) {
 		t.Errorf("reply: got %+v, %v", reply, err)
 	}
 	_ = c.Close()
-	book.Wait(t, "refused a connection", "speaks version 3 of the handshake, this node version 2")
+	book.Wait(t, "refused a connection", "speaks version 3 of the handshake, but this node speaks version 2")
 }
 
-// TestStallingPeersMakeRoom opens more silent connections than may wait; the
+// TestStallingPeersAreEvicted opens more silent connections than may wait; the
 // oldest go, and a good peer gets through before any deadline has passed.
-func TestStallingPeersMakeRoom(t *testing.T) {
+func TestStallingPeersAreEvicted(t *testing.T) {
 	var book testbed.Book
 	n := open(t, transport.Config{ID: "n", Logger: book.Logger()})
 	testbed.Serve(t, n, testbed.GrantVotes)
@@ -264,7 +264,7 @@ func TestStallingPeersMakeRoom(t *testing.T) {
 	if got, err := io.ReadAll(first); len(got) != 0 {
 		t.Errorf("the oldest got %q, %v", got, err)
 	}
-	book.Wait(t, "refused a connection", "had to make room")
+	book.Wait(t, "refused a connection", "was evicted")
 	peer := open(t, transport.Config{ID: "peer"})
 	if err := testbed.Vote(peer, n.LocalAddr()); err != nil {
 		t.Errorf("a good peer beside them: %v", err)
@@ -287,7 +287,7 @@ func TestDialingOtherServices(t *testing.T) {
 		{"silent", "", true, inTime},
 		{"HTTP", "HTTP/1.1 400 Bad Request\r\n\r\n", true, "speaks HTTP"},
 		{"SSH", "SSH-2.0-OpenSSH_9.6\r\n", true, "does not speak keyval's protocol"},
-		{"newer release", magic + "\x03", true, "speaks version 3 of the handshake, this node version 2"},
+		{"newer release", magic + "\x03", true, "speaks version 3 of the handshake, but this node speaks version 2"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -351,17 +351,17 @@ func TestLocateFindsNone(t *testing.T) {
 	defer other.Close()
 	conf := testbed.NewAuthority(t).Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))
 	for _, tt := range []struct{ name, at, want string }{
-		{"a node without HTTP", string(open(t, transport.Config{ID: "b"}).LocalAddr()), "does not say where it serves HTTP"},
-		{"a node that encrypts", string(open(t, transport.Config{ID: "b", TLS: conf}).LocalAddr()), "it encrypts and this one does not"},
+		{"a node without HTTP", string(open(t, transport.Config{ID: "b"}).LocalAddr()), "did not report an HTTP address"},
+		{"a node that encrypts", string(open(t, transport.Config{ID: "b", TLS: conf}).LocalAddr()), "it uses TLS while this node does not"},
 		{"an older node", answers(t, ""), "or it runs an older release"},
-		{"an HTTP server", strings.TrimPrefix(other.URL, "http://"), "one of etcd waits for HTTP there"},
+		{"an HTTP server", strings.TrimPrefix(other.URL, "http://"), "an etcd node waiting for HTTP"},
 		{"another reply", answers(t, string(frame{kindAccepted, identity.Node{}, someHTTP}.encode())), "sent a reply of unknown kind 1"},
 		{"garbage", answers(t, "\xde\xad\xbe\xef\xde\xad\xbe\xef"), "does not speak keyval's protocol"},
 		{"nobody", testbed.FreeAddr(t), "refused"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			c := transport.Config{ID: "a"}
-			if strings.Contains(tt.want, "waits for HTTP") {
+			if strings.Contains(tt.want, "waiting for HTTP") {
 				c.Arg = "timeout=300ms" // which passes
 			}
 			a := open(t, c)

@@ -23,35 +23,33 @@ import (
 var _ raft.StreamLayer = (*layer)(nil)
 
 const (
-	// introductionLimit bounds how long a connection may take to become one,
-	// TLS and handshake included, at both ends. A peer in reach needs a few
-	// round trips.
-	introductionLimit = 5 * time.Second
+	// handshakeTimeout bounds connection setup, including TLS and the handshake, at both
+	// ends. A reachable peer needs only a few round trips.
+	handshakeTimeout = 5 * time.Second
 
-	// maxWaiting bounds the connections that have not introduced themselves
-	// yet. One more closes the oldest of them: an honest peer is through in
-	// milliseconds, so the oldest is the one that stalls.
+	// maxWaiting bounds the connections that have not completed the handshake. Beyond it
+	// the oldest is closed: a legitimate peer finishes in milliseconds, so the oldest is
+	// the one that is stalling.
 	maxWaiting = 64
 )
 
-// keepAlive finds a machine that vanished without a word within half a minute:
-// raft waits for the next request on an accepted connection without a deadline.
+// keepAlive detects a dead machine within half a minute. Raft itself waits without a
+// deadline for the next request on an accepted connection.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3}
 
-// layer is the stream layer under raft's network transport. Its Accept and Dial
-// return only connections whose peer has introduced itself and may talk to this
-// node. Go sets TCP_NODELAY on both.
+// layer is the stream layer under raft's network transport. Its Accept and Dial return
+// only connections whose peer has passed the handshake. Go sets TCP_NODELAY on both.
 type layer struct {
 	listener net.Listener
 	addr     advertised
 	self     identity.Node
-	http     string // where this node serves HTTP
+	http     string // this node's HTTP address
 	settings settings
-	limit    time.Duration // of introductions
+	limit    time.Duration // handshake timeout
 	dialer   net.Dialer
 	warnings *throttle.Warnings
 
-	checker transport.PeerChecker // of open connections; may be nil
+	checker transport.PeerChecker // rechecks open connections; may be nil
 
 	ready chan *conn      // introduced, for Accept
 	ctx   context.Context // done once Close has begun
@@ -63,8 +61,8 @@ type layer struct {
 	conns   map[*conn]struct{}
 	waiting []*conn       // inbound, not introduced yet, oldest first
 	inbound int           // in conns, introduced or not
-	idle    chan struct{} // closed when closed and no inbound is left
-	// Of connections from now on.
+	idle    chan struct{} // closed once the layer is closed and no inbound connection is left
+	// Applies to new connections.
 	encryption transport.Encryption
 }
 
@@ -80,7 +78,7 @@ func listen(c transport.Config, addr advertised, s settings, encryption transpor
 		self:     identity.Node{Cluster: c.ClusterID, ID: c.ID},
 		http:     c.HTTPAddr,
 		settings: s,
-		limit:    min(s.timeout, introductionLimit),
+		limit:    min(s.timeout, handshakeTimeout),
 		dialer:   net.Dialer{KeepAliveConfig: keepAlive},
 		warnings: throttle.New(log),
 		ready:    make(chan *conn),
@@ -95,17 +93,17 @@ func listen(c transport.Config, addr advertised, s settings, encryption transpor
 	return l, nil
 }
 
-// advertised is the address that peers are told.
+// advertised is the address that peers dial.
 type advertised string
 
 func (advertised) Network() string  { return "tcp" }
 func (a advertised) String() string { return string(a) }
 
-// Addr implements raft.StreamLayer; raft tells it to its peers.
+// Addr implements raft.StreamLayer; Raft advertises it to peers.
 func (l *layer) Addr() net.Addr { return l.addr }
 
-// Accept returns the next peer that has introduced itself. It fails only when
-// the layer is closed, for raft would log and retry.
+// Accept returns the next peer that has introduced itself. It fails only when the layer
+// is closed, because Raft would log any other error and retry.
 func (l *layer) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.ready:
@@ -115,7 +113,8 @@ func (l *layer) Accept() (net.Conn, error) {
 	}
 }
 
-// acceptLoop never waits for a peer, only for the system.
+// acceptLoop accepts connections. Handshakes run on their own goroutines, so it never
+// waits for a peer.
 func (l *layer) acceptLoop() {
 	const shortest, longest = 5 * time.Millisecond, time.Second
 	delay := shortest
@@ -131,7 +130,7 @@ func (l *layer) acceptLoop() {
 		if l.ctx.Err() != nil {
 			return
 		}
-		// Most likely out of file descriptors, which passes.
+		// Most likely out of file descriptors, which is temporary.
 		l.warnings.Warn("accept: "+err.Error(), "cannot accept connections", "err", err)
 		select {
 		case <-l.ctx.Done():
@@ -146,7 +145,7 @@ func (l *layer) acceptLoop() {
 func (l *layer) admit(c *conn) {
 	peer, err := l.answer(c)
 	if !l.settle(c) && l.ctx.Err() == nil {
-		err = untrustedf("had to make room: %d newer connections were waiting to introduce themselves", maxWaiting)
+		err = untrustedf("was evicted: %d newer connections were waiting to introduce themselves", maxWaiting)
 	}
 	if err == nil {
 		select {
@@ -166,7 +165,7 @@ func (l *layer) answer(c *conn) (identity.Node, error) {
 	if err := c.raw.SetDeadline(time.Now().Add(l.limit)); err != nil {
 		return identity.Node{}, err
 	}
-	if err := l.meet(c); err != nil {
+	if err := l.acceptTLS(c); err != nil {
 		return identity.Node{}, err
 	}
 	peer, err := receive(c, l.self, l.http)
@@ -177,14 +176,14 @@ func (l *layer) answer(c *conn) (identity.Node, error) {
 		l.warnings.Refused(c.raw.RemoteAddr(), peer.ID, err)
 		c.raw.Close()
 	})
-	c.Conn = &incoming{Conn: c.Conn, requests: requests{limit: l.settings.message}, patience: l.settings.timeout}
+	c.Conn = &incoming{Conn: c.Conn, requests: requests{limit: l.settings.message}, readTimeout: l.settings.timeout}
 	if err := l.introduced(c); err != nil {
 		return peer, err
 	}
 	return peer, c.raw.SetDeadline(time.Time{})
 }
 
-// track makes raw a connection of this layer, or closes it when it is too late.
+// track registers raw with the layer, or closes it if the layer is closed.
 func (l *layer) track(raw net.Conn, inbound bool) (*conn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -205,7 +204,7 @@ func (l *layer) track(raw net.Conn, inbound bool) (*conn, error) {
 	return c, nil
 }
 
-// settle ends the wait of c and reports whether it was still allowed to wait.
+// settle removes c from the waiting list. It returns false if c had been evicted.
 func (l *layer) settle(c *conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -235,8 +234,8 @@ func (l *layer) signalIdle() {
 	}
 }
 
-// Close stops listening, cuts every connection and waits for the handshakes. It
-// does not wait for raft's handlers of accepted connections: drain does.
+// Close stops listening, closes every connection and waits for the handshakes. It does
+// not wait for raft's handlers of accepted connections: drain does.
 func (l *layer) Close() error {
 	l.mu.Lock()
 	if l.closed {
@@ -255,7 +254,7 @@ func (l *layer) Close() error {
 	return err
 }
 
-// drain waits until raft has let go of all accepted connections.
+// drain waits until Raft has closed all accepted connections.
 func (l *layer) drain(limit time.Duration) error {
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
@@ -265,30 +264,30 @@ func (l *layer) drain(limit time.Duration) error {
 	case <-timer.C:
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		return fmt.Errorf("%d requests of peers are still being handled after %v", l.inbound, limit)
+		return fmt.Errorf("%d peer requests are still being handled after %v", l.inbound, limit)
 	}
 }
 
-// conn is a connection that its layer knows of until it is closed, so that
-// closing the layer cuts it whoever holds it: raft keeps accepted and pooled
-// connections open when it closes.
+// conn is a connection that its layer tracks until it is closed, so that closing the
+// layer closes it too. Raft leaves accepted and pooled connections open when it closes.
 type conn struct {
-	net.Conn // raw; later with TLS over it, and then with bounds
+	net.Conn // raw at first, then wrapped in TLS and limits
 
-	// raw is what the layer closes: closing TLS waits to say goodbye.
+	// raw is what the layer closes, because closing a TLS connection can block on its
+	// close alert.
 	raw     net.Conn
 	owner   *layer
 	inbound bool
-	out     *outgoing // nil for an inbound one
+	out     *outgoing // nil if inbound
 	forget  sync.Once
 	recheck secure.Recheck
 
 	encrypted  bool
-	introduced bool // guarded by the layer's mu; what is above changes no more then
+	introduced bool // guarded by the layer's mu; once set, the fields above are fixed
 }
 
-// Close may be called more than once. For an inbound connection it is the last
-// thing that raft's handler does, which is how the layer knows that it ended.
+// Close may be called more than once. For an inbound connection it is the last thing that
+// raft's handler does, which tells the layer that the handler has ended.
 func (c *conn) Close() error {
 	c.recheck.Stop()
 	err := c.Conn.Close()
@@ -296,8 +295,8 @@ func (c *conn) Close() error {
 	return err
 }
 
-// Dial connects to the node that target names, as withID does, and introduces this
-// node, within timeout.
+// Dial connects to target, which has the form that withID returns, and completes the
+// handshake within timeout.
 func (l *layer) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	want, address := splitID(target)
 	if err := identity.Check("node", want); err != nil {
@@ -332,7 +331,7 @@ func (l *layer) connect(ctx context.Context, want, address string, deadline time
 	if err != nil {
 		return nil, err
 	}
-	if err := l.greet(c, want, address, deadline); err != nil {
+	if err := l.dialHandshake(c, want, address, deadline); err != nil {
 		_ = c.Close()
 		if refused := (*untrustedError)(nil); errors.As(err, &refused) {
 			l.warnings.Warn(address+" "+err.Error(), "cannot talk to a peer", "peer", address, "reason", err.Error())
@@ -343,8 +342,8 @@ func (l *layer) connect(ctx context.Context, want, address string, deadline time
 	return c, nil
 }
 
-// greet is the dialing side of TLS and handshake, under one deadline.
-func (l *layer) greet(c *conn, want, address string, deadline time.Time) error {
+// dialHandshake is the dialing side of TLS and handshake, under one deadline.
+func (l *layer) dialHandshake(c *conn, want, address string, deadline time.Time) error {
 	if err := l.call(c, address, deadline); err != nil {
 		return err
 	}
@@ -361,12 +360,12 @@ func (l *layer) greet(c *conn, want, address string, deadline time.Time) error {
 	return c.raw.SetDeadline(time.Time{})
 }
 
-// call sets up TLS on a connection to address, if that is wanted.
+// call sets up TLS on a connection to address, if TLS is enabled for dialing.
 func (l *layer) call(c *conn, address string, deadline time.Time) error {
 	if err := c.raw.SetDeadline(deadline); err != nil {
 		return err
 	}
-	e := l.encryptsNow()
+	e := l.currentEncryption()
 	if e.TLS == nil || e.DialPlain {
 		return nil
 	}

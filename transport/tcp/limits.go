@@ -9,27 +9,27 @@ import (
 	"time"
 )
 
-// incoming is a connection that a peer's requests come in on. raft reads them
-// without a limit or a deadline.
+// incoming is a connection that carries a peer's requests. It adds the size limit and
+// deadline that Raft's reader lacks.
 type incoming struct {
 	net.Conn
-	requests requests
-	patience time.Duration
-	timed    bool
+	requests    requests
+	readTimeout time.Duration
+	timed       bool
 }
 
-// Read waits for ever for a request to begin, but not for its rest: raft's main
-// loop may be what waits for that of a snapshot.
+// Read waits indefinitely for a request to start, but applies a deadline to the rest,
+// because Raft's main loop may be blocked reading a snapshot.
 func (c *incoming) Read(p []byte) (int, error) {
-	if amid := c.requests.amid(); amid || c.timed {
+	if midRequest := c.requests.midRequest(); midRequest || c.timed {
 		var deadline time.Time
-		if amid {
-			deadline = time.Now().Add(c.patience)
+		if midRequest {
+			deadline = time.Now().Add(c.readTimeout)
 		}
 		if err := c.SetReadDeadline(deadline); err != nil {
 			return 0, err
 		}
-		c.timed = amid
+		c.timed = midRequest
 	}
 	n, err := c.Conn.Read(p)
 	if bad := c.requests.follow(p[:n]); bad != nil {
@@ -38,21 +38,22 @@ func (c *incoming) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// maxAnswer is far more than the answers to all requests that are in flight.
-const maxAnswer = 1 << 20
+// maxResponseBytes is far larger than the responses to all in-flight requests together.
+const maxResponseBytes = 1 << 20
 
-// outgoing is a connection that a peer's answers come back on.
+// outgoing is a dialed connection, which carries a peer's responses.
 type outgoing struct {
 	net.Conn
-	got atomic.Int64 // bytes since the last that were sent
+	got atomic.Int64 // bytes read since the last write
 
-	// retired says that no request may begin here any more. A pipeline looks by itself.
+	// retired indicates that no new request may start on this connection. A pipeline
+	// checks it itself.
 	retired   atomic.Bool
 	pipelined bool
 }
 
-// Write refuses only what begins a request: on a connection of raft's pool that is what
-// follows an answer.
+// Write fails on a retired connection only at the start of a request. On a pooled
+// connection, that is the first write after a response.
 func (c *outgoing) Write(p []byte) (int, error) {
 	if c.retired.Load() && !c.pipelined && c.got.Load() > 0 {
 		return 0, errRetired
@@ -63,40 +64,39 @@ func (c *outgoing) Write(p []byte) (int, error) {
 
 func (c *outgoing) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if c.got.Add(int64(n)) > maxAnswer {
-		return 0, fmt.Errorf("%s sent an answer of more than %d bytes", c.RemoteAddr(), maxAnswer)
+	if c.got.Add(int64(n)) > maxResponseBytes {
+		return 0, fmt.Errorf("%s sent an answer of more than %d bytes", c.RemoteAddr(), maxResponseBytes)
 	}
 	return n, err
 }
 
-// requests follows what an introduced peer sends, as raft reads it: a byte that
-// says of what kind a request is, then a map in MessagePack from the names of its
-// fields to their values, and after that of a snapshot as many bytes as its field
-// Size says. raft's decoder takes memory for whatever comes, and for a time even for
-// what does not: it believes any length. Here a request has an end, so that a member
-// that went mad cannot take all that there is.
+// requests tracks the framing of the stream that Raft reads from a peer: one byte for the
+// request type, then a MessagePack map from field names to values, and for a snapshot as
+// many more bytes as its Size field specifies. Raft's decoder trusts any length and
+// allocates for it, even before the data arrives. requests bounds each request, so that a
+// misbehaving member cannot exhaust memory.
 type requests struct {
-	limit int64 // bytes of one request, without the snapshot
+	limit int64 // maximum size of a request, excluding any snapshot
 
-	size   int64 // of this request so far; 0 between two
+	size   int64 // bytes of the current request so far; 0 between requests
 	kind   byte
-	values int // that have begun in it
+	values int // values started in the current request
 
-	// The request's map: how many of its names and values have not begun, or -1
-	// before it has; and how many have not within the one that has.
+	// fields counts the keys and values of the request's map that have not started, and
+	// is -1 before the map starts. within counts those nested in the current one.
 	fields int64
 	within uint64
 
-	head   []byte // of the value that begins, as far as it came
-	rest   uint64 // bytes of a value that are still to come
-	text   []byte // the last value, if it was one and could be the name of a field
-	naming bool   // the rest is such a text
-	stream int64  // bytes of a snapshot that follow the request, or are still to come
+	head   []byte // the header of the next value, as far as received
+	rest   uint64 // remaining bytes of the current value
+	text   []byte // the last value, if it was a string that could be a field name
+	naming bool   // the current value is such a string
+	stream int64  // remaining snapshot bytes after the request
 }
 
 const (
-	// maxValues is what a request holds at most. Each may take a hundred times the
-	// memory that it has bytes. The largest that raft sends has 1,024 entries of 7
+	// maxValues bounds the values in a request, because each may decode to a hundred
+	// times its encoded size. The largest request Raft sends has 1,024 entries of 7
 	// fields.
 	maxValues = 1 << 17
 
@@ -110,12 +110,12 @@ const (
 	maxTime   = 32
 )
 
-var errNoRequest = errors.New("sent what is no request of Raft")
+var errNoRequest = errors.New("sent data that is not a Raft request")
 
-// amid says whether more has to come before the peer is done.
-func (r *requests) amid() bool { return r.size > 0 || r.stream > 0 }
+// midRequest reports whether the peer is in the middle of a request or snapshot.
+func (r *requests) midRequest() bool { return r.size > 0 || r.stream > 0 }
 
-// follow takes the next bytes.
+// follow consumes the next bytes of the stream.
 func (r *requests) follow(p []byte) error {
 	for len(p) > 0 {
 		var n int
@@ -146,7 +146,7 @@ func (r *requests) follow(p []byte) error {
 		}
 		p = p[n:]
 		if r.size += int64(n); r.size > r.limit {
-			return fmt.Errorf("sent a request of more than %d bytes, the limit of the option message", r.limit)
+			return fmt.Errorf("sent a request of more than %d bytes, the limit set by the message option", r.limit)
 		}
 		if r.fields == 0 && r.within == 0 && r.rest == 0 && len(r.head) == 0 {
 			r.size = 0
@@ -167,7 +167,7 @@ func (r *requests) begin(v value) error {
 		r.fields = int64(v.children)
 		return nil
 	}
-	if r.odd(v) {
+	if r.unexpected(v) {
 		return errNoRequest
 	}
 	if r.within > 0 {
@@ -182,10 +182,10 @@ func (r *requests) begin(v value) error {
 	return nil
 }
 
-// odd says whether v is what raft's decoder takes and raft never sends. Lists are
-// among it where they could stand for a name or an entry, which would be hidden from
-// here.
-func (r *requests) odd(v value) bool {
+// unexpected reports whether v is something that Raft's decoder accepts but Raft never sends.
+// That includes a list in place of a name or an entry, which would hide its contents from
+// these checks.
+func (r *requests) unexpected(v value) bool {
 	isName := r.within == 0 && r.fields%2 == 0
 	switch {
 	case v.isExtension && v.rest > maxTime:
@@ -198,7 +198,7 @@ func (r *requests) odd(v value) bool {
 	return string(r.text) == sizeField && !v.isNumber
 }
 
-// value is what the head of a MessagePack value says of it.
+// value is the decoded header of a MessagePack value.
 type value struct {
 	rest     uint64 // bytes that follow the head
 	children uint64 // values that follow it

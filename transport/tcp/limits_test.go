@@ -43,19 +43,19 @@ func TestRequestsThatAreNone(t *testing.T) {
 	tests := []struct {
 		name, sends, want string
 	}{
-		{"a list for a map", "\x00\x91\x01", "no request of Raft"},
-		{"a number for a name", "\x00" + fixmap + "\x01\x01", "no request of Raft"},
-		{"a list for a name", "\x00" + fixmap + "\x94Size", "no request of Raft"},
-		{"no number for a size", "\x02" + fixmap + text + "Size\xc0", "no request of Raft"},
+		{"a list for a map", "\x00\x91\x01", "not a Raft request"},
+		{"a number for a name", "\x00" + fixmap + "\x01\x01", "not a Raft request"},
+		{"a list for a name", "\x00" + fixmap + "\x94Size", "not a Raft request"},
+		{"no number for a size", "\x02" + fixmap + text + "Size\xc0", "not a Raft request"},
 		{"4 GiB of bytes", "\x00" + fixmap + text + "Data" + bin32 + most + strings.Repeat("x", 1000), "more than 1000 bytes"},
 		{"a list of 4 Gi", "\x00" + fixmap + text + "Data" + array32 + most + strings.Repeat("\x80", 1000), "more than 1000 bytes"},
 		{"a map of 4 Gi", "\x00" + map32 + most + strings.Repeat("\xa0\xc0", 1000), "more than 1000 bytes"},
-		{"a time of 4 GiB", "\x00" + fixmap + "\xa7Entries\x91" + fixmap + "\xaaAppendedAt" + bin32 + most, "no request of Raft"},
-		{"a time of 4 GiB under a name in a list", "\x00" + fixmap + "\xa7Entries\x91" + fixmap + "\x9aAppendedAt" + bin32 + most, "no request of Raft"},
-		{"an entry in a list", "\x00" + fixmap + "\xa7Entries\x91\x91" + bin32 + most, "no request of Raft"},
-		{"an extension of 4 GiB", "\x00" + fixmap + text + "Data\xc9" + most + "\xff", "no request of Raft"},
-		{"a size elsewhere", "\x00" + fixmap + text + "Size" + "\xce" + most + "\x07\x90", "no request of Raft"},
-		{"a size within", "\x02" + fixmap + text + "Data" + fixmap + text + "Size" + "\xce" + most + "\x07\x90", "no request of Raft"},
+		{"a time of 4 GiB", "\x00" + fixmap + "\xa7Entries\x91" + fixmap + "\xaaAppendedAt" + bin32 + most, "not a Raft request"},
+		{"a time of 4 GiB under a name in a list", "\x00" + fixmap + "\xa7Entries\x91" + fixmap + "\x9aAppendedAt" + bin32 + most, "not a Raft request"},
+		{"an entry in a list", "\x00" + fixmap + "\xa7Entries\x91\x91" + bin32 + most, "not a Raft request"},
+		{"an extension of 4 GiB", "\x00" + fixmap + text + "Data\xc9" + most + "\xff", "not a Raft request"},
+		{"a size elsewhere", "\x00" + fixmap + text + "Size" + "\xce" + most + "\x07\x90", "not a Raft request"},
+		{"a size within", "\x02" + fixmap + text + "Data" + fixmap + text + "Size" + "\xce" + most + "\x07\x90", "not a Raft request"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -91,7 +91,7 @@ func FuzzRequests(f *testing.F) {
 		followed := requests{limit: 1 << 20}
 		for at := 0; at < len(in) && int(in[at]) < len(kinds()); {
 			end, err := at, error(nil)
-			for amid := true; amid && err == nil && end < len(in); amid = followed.size > 0 {
+			for midRequest := true; midRequest && err == nil && end < len(in); midRequest = followed.size > 0 {
 				err = followed.follow(in[end : end+1])
 				end++
 			}
@@ -122,8 +122,8 @@ func FuzzRequests(f *testing.F) {
 	})
 }
 
-// TestMemberThatWentMad sends, once it is let in, what would take all memory.
-func TestMemberThatWentMad(t *testing.T) {
+// TestMisbehavingMember sends, once it is let in, what would take all memory.
+func TestMisbehavingMember(t *testing.T) {
 	for name, sends := range map[string]string{
 		"stops within bytes": "\x00\x81\xa4Data\xc6\xff\xff\xff\xffx",
 		"a time of 4 GiB":    "\x00\x81\xa7Entries\x91\x81\xaaAppendedAt\xc6\xff\xff\xff\xff",
@@ -152,8 +152,8 @@ func TestMemberThatWentMad(t *testing.T) {
 	}
 }
 
-// TestPeerThatAnswersWithoutEnd is the other direction.
-func TestPeerThatAnswersWithoutEnd(t *testing.T) {
+// TestPeerWithEndlessResponse is the other direction.
+func TestPeerWithEndlessResponse(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -182,17 +182,17 @@ func TestPeerThatAnswersWithoutEnd(t *testing.T) {
 	<-ended
 }
 
-// TestOnlyTheRestIsHurried: a connection may be idle for as long as it likes, and a
+// TestDeadlineAppliesOnlyMidRequest: a connection may be idle for as long as it likes, and a
 // request may take its time, but not without any progress.
-func TestOnlyTheRestIsHurried(t *testing.T) {
+func TestDeadlineAppliesOnlyMidRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const patience = 10 * time.Second
+		const readTimeout = 10 * time.Second
 		here, there := net.Pipe()
-		c := &incoming{Conn: here, requests: requests{limit: 1000}, patience: patience}
+		c := &incoming{Conn: here, requests: requests{limit: 1000}, readTimeout: readTimeout}
 		go func() {
 			snapshot := encoded(installSnapshot, &raft.InstallSnapshotRequest{Size: 100})
 			vote := encoded(1, &raft.RequestVoteRequest{})
-			const idle, slow = time.Hour, patience - time.Second
+			const idle, slow = time.Hour, readTimeout - time.Second
 			for _, part := range []struct {
 				after time.Duration
 				sends []byte

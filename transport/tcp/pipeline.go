@@ -13,37 +13,36 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// untaken is how many answers a pipeline keeps that nobody has taken. raft stops to
-// take them at one that is no success, while its sender may be in the middle of a
-// request: to let that one wait would be to let it wait for ever, and with it the
-// shutdown of raft.
-const untaken = 1024
+// maxUnread is how many unread responses a pipeline buffers. Raft stops reading at the
+// first unsuccessful response, possibly while its sender is in the middle of a request.
+// Blocking that sender would block it, and Raft's shutdown, forever.
+const maxUnread = 1024
 
-var errDeserted = errors.New("nobody takes the answers of the append pipeline")
+var errResponsesUnread = errors.New("pipeline responses are not being read")
 
-// pipeline sends requests without waiting for the answers to those before. It speaks as
-// raft's own pipeline does (newNetPipeline in its net_transport.go), which hands each
-// answer through three goroutines: here the one that reads it gives it to raft. That
-// matters, since every log entry passes here once for each follower.
+// pipeline sends requests without waiting for earlier responses. It uses the same wire
+// format as Raft's own pipeline (newNetPipeline in its net_transport.go), which passes
+// each response through three goroutines; here the reader hands it directly to Raft. That
+// matters because every log entry passes through here once per follower.
 type pipeline struct {
-	owner   *network
-	dial    func() (net.Conn, error) // again, to the same peer
-	out     *outgoing                // nil for a connection that is not replaced
-	to      *bufio.Writer
-	encoder *codec.Encoder
-	room    chan struct{} // has as many as there are requests under way
-	answers chan raft.AppendFuture
-	late    *time.Timer
+	owner     *network
+	dial      func() (net.Conn, error) // redials the same peer
+	out       *outgoing                // nil if the connection cannot be replaced
+	to        *bufio.Writer
+	encoder   *codec.Encoder
+	slots     chan struct{} // semaphore with one token per request in flight
+	answers   chan raft.AppendFuture
+	lateTimer *time.Timer
 
 	mu       sync.Mutex
 	conn     net.Conn
-	sent     []*future // and not answered
-	answered time.Time // when the last one was
+	sent     []*future // awaiting a response
+	answered time.Time // time of the last response
 	ended    error
-	over     chan struct{} // closed when ended is set
+	done     chan struct{} // closed when ended is set
 }
 
-// future is a request that was sent, and its answer.
+// future is a sent request and its response.
 type future struct {
 	start time.Time
 	req   *raft.AppendEntriesRequest
@@ -52,8 +51,8 @@ type future struct {
 	err   error
 }
 
-// AppendEntriesPipeline implements raft.Transport. It returns raft's errors as
-// they are: raft compares with [raft.ErrPipelineReplicationNotSupported].
+// AppendEntriesPipeline implements raft.Transport. It returns Raft's errors unwrapped,
+// because Raft compares them with [raft.ErrPipelineReplicationNotSupported].
 func (n *network) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
 	s := n.layer.settings
 	if s.inflight == 1 {
@@ -79,11 +78,11 @@ func (n *network) pipelineOn(conn net.Conn) (*pipeline, error) {
 		conn:    conn,
 		out:     pipelined(conn),
 		to:      bufio.NewWriterSize(conn, writeBuffer),
-		room:    make(chan struct{}, s.inflight),
-		answers: make(chan raft.AppendFuture, untaken),
-		over:    make(chan struct{}),
+		slots:   make(chan struct{}, s.inflight),
+		answers: make(chan raft.AppendFuture, maxUnread),
+		done:    make(chan struct{}),
 	}
-	p.encoder = codec.NewEncoder(p.to, messages())
+	p.encoder = codec.NewEncoder(p.to, msgpackHandle())
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.closed {
@@ -93,17 +92,17 @@ func (n *network) pipelineOn(conn net.Conn) (*pipeline, error) {
 	n.pipelines[p] = struct{}{}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.late = time.AfterFunc(s.timeout/4, p.checkTime)
+	p.lateTimer = time.AfterFunc(s.timeout/4, p.checkTimeout)
 	n.readers.Go(p.read)
 	return p, nil
 }
 
-// AppendEntries implements raft.AppendPipeline. It waits while as many requests as
-// the settings allow are not answered. It is not for several goroutines at once.
+// AppendEntries implements raft.AppendPipeline. It blocks while the maximum number of
+// requests is in flight. It is not safe for concurrent use.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	select {
-	case p.room <- struct{}{}:
-	case <-p.over:
+	case p.slots <- struct{}{}:
+	case <-p.done:
 		return nil, p.ended
 	}
 	if p.out != nil && p.out.retired.Load() {
@@ -150,51 +149,51 @@ func (p *pipeline) Close() error {
 	return nil
 }
 
-// end ends the pipeline for the first reason that it is given.
+// end ends the pipeline. Only the first error is kept.
 func (p *pipeline) end(err error) {
 	p.mu.Lock()
 	first, conn := p.ended == nil, p.conn
 	if first {
 		p.ended = err
-		close(p.over)
-		p.late.Stop()
+		close(p.done)
+		p.lateTimer.Stop()
 	}
 	p.mu.Unlock()
 	if first {
-		_ = conn.Close() // read fails, and tells those that wait
+		_ = conn.Close() // read then fails and notifies the waiters
 	}
 }
 
-// checkTime ends the pipeline when an answer takes too long. The peer handles one request
-// after the other, so the time for each begins with the answer before. This looks now and
-// then: a deadline for each request would be one more timer for each.
-func (p *pipeline) checkTime() {
+// checkTimeout ends the pipeline if a response is overdue. The peer handles requests one at
+// a time, so each timeout starts at the previous response. Checking periodically avoids a
+// timer per request.
+func (p *pipeline) checkTimeout() {
 	timeout := p.owner.layer.settings.timeout
 	p.mu.Lock()
-	late := len(p.sent) > 0 && time.Since(p.sent[0].start) > timeout && time.Since(p.answered) > timeout
-	if !late && p.ended == nil {
-		p.late.Reset(timeout / 4)
+	overdue := len(p.sent) > 0 && time.Since(p.sent[0].start) > timeout && time.Since(p.answered) > timeout
+	if !overdue && p.ended == nil {
+		p.lateTimer.Reset(timeout / 4)
 	}
 	p.mu.Unlock()
-	if late {
+	if overdue {
 		p.end(fmt.Errorf("%s: no answer within %v", p.current().RemoteAddr(), timeout))
 	}
 }
 
-// read takes the answers until one fails, and with it the pipeline.
+// read reads responses until an error ends the pipeline.
 func (p *pipeline) read() {
 	conn := p.current()
-	decoder := codec.NewDecoder(bufio.NewReader(conn), messages())
+	decoder := codec.NewDecoder(bufio.NewReader(conn), msgpackHandle())
 	for {
 		var refused string
 		err := decoder.Decode(&refused)
 		if now := p.current(); err != nil && now != conn {
-			conn, decoder = now, codec.NewDecoder(bufio.NewReader(now), messages())
+			conn, decoder = now, codec.NewDecoder(bufio.NewReader(now), msgpackHandle())
 			continue
 		}
 		f := p.first()
 		if f == nil {
-			err = errors.Join(err, errUnasked)
+			err = errors.Join(err, errUnexpectedResponse)
 		} else if err == nil {
 			err = decoder.Decode(f.resp)
 		}
@@ -208,14 +207,14 @@ func (p *pipeline) read() {
 		}
 		p.drop()
 		if !p.answer(f) {
-			p.end(errDeserted)
+			p.end(errResponsesUnread)
 		}
 	}
 }
 
-var errUnasked = errors.New("the peer answers what was not asked, or has closed the connection")
+var errUnexpectedResponse = errors.New("the peer sent an unexpected response or closed the connection")
 
-// first is the request that was sent first of those without an answer, nil if there is none.
+// first returns the oldest request that awaits a response, or nil.
 func (p *pipeline) first() *future {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -225,7 +224,7 @@ func (p *pipeline) first() *future {
 	return p.sent[0]
 }
 
-// drop forgets the first request.
+// drop removes the oldest request.
 func (p *pipeline) drop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -233,10 +232,11 @@ func (p *pipeline) drop() {
 	p.answered = time.Now()
 }
 
-// answer hands f out, unless too many answers wait.
+// answer completes f and delivers it to the consumer. It returns false if too many
+// responses are unread.
 func (p *pipeline) answer(f *future) bool {
 	f.done.Done()
-	<-p.room
+	<-p.slots
 	select {
 	case p.answers <- f:
 		return true
@@ -245,8 +245,8 @@ func (p *pipeline) answer(f *future) bool {
 	}
 }
 
-// abandon fails all requests without an answer. No more are sent once the pipeline has
-// ended. Raft looks at no error, only at whether an answer says success.
+// abandon fails all outstanding requests; none are added once the pipeline has ended. It
+// also clears their responses, because Raft checks only Success and ignores the error.
 func (p *pipeline) abandon() {
 	for f := p.first(); f != nil; f = p.first() {
 		p.drop()
@@ -256,7 +256,7 @@ func (p *pipeline) abandon() {
 	}
 }
 
-// closePipelines ends all pipelines and lets no further one begin.
+// closePipelines ends all pipelines and prevents new ones.
 func (n *network) closePipelines() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -267,7 +267,7 @@ func (n *network) closePipelines() {
 	clear(n.pipelines)
 }
 
-// Error implements raft.Future. It waits for the answer or the end of the pipeline.
+// Error implements raft.Future. It waits for the response or the end of the pipeline.
 func (f *future) Error() error {
 	f.done.Wait()
 	return f.err
@@ -277,22 +277,22 @@ func (f *future) Start() time.Time                      { return f.start }
 func (f *future) Request() *raft.AppendEntriesRequest   { return f.req }
 func (f *future) Response() *raft.AppendEntriesResponse { return f.resp }
 
-// What follows is as in raft's net_transport.go.
+// These must match Raft's net_transport.go.
 
 const (
 	appendEntries = 0       // rpcAppendEntries
 	writeBuffer   = 1 << 18 // connSendBufferSize
 )
 
-// messages is how raft's network transport encodes them.
-func messages() *codec.MsgpackHandle {
+// msgpackHandle returns the MessagePack settings of Raft's network transport.
+func msgpackHandle() *codec.MsgpackHandle {
 	h := new(codec.MsgpackHandle)
 	h.TimeNotBuiltin = true
 	return h
 }
 
-// pipelined returns what replaces a connection of a pipeline once its encryption is not
-// wanted any more; nil where that cannot happen.
+// pipelined marks c as belonging to a pipeline, and returns its outgoing side, which
+// signals when c must be replaced. It returns nil if c cannot be replaced.
 func pipelined(c net.Conn) *outgoing {
 	own, ok := c.(*conn)
 	if !ok {
@@ -308,21 +308,21 @@ func (p *pipeline) current() net.Conn {
 	return p.conn
 }
 
-// renew goes on with another connection to the peer, once all is answered that was sent.
-// To end the pipeline instead would cost raft up to two commit timeouts, in which writes
-// wait. The caller, who is about to send, has a place in room already.
+// renew switches to a new connection once all in-flight requests have been answered.
+// Ending the pipeline instead would stall writes for up to two commit timeouts. The
+// caller, which is about to send, already holds one slot.
 func (p *pipeline) renew() error {
 	taken := 1
 	defer func() {
 		for range taken - 1 {
-			<-p.room
+			<-p.slots
 		}
 	}()
-	for taken < cap(p.room) {
+	for taken < cap(p.slots) {
 		select {
-		case p.room <- struct{}{}:
+		case p.slots <- struct{}{}:
 			taken++
-		case <-p.over:
+		case <-p.done:
 			return p.ended
 		}
 	}
@@ -339,6 +339,6 @@ func (p *pipeline) renew() error {
 	before := p.conn
 	p.conn, p.out = conn, pipelined(conn)
 	p.to.Reset(conn)
-	_ = before.Close() // so read goes on with the new one
+	_ = before.Close() // makes read switch to the new connection
 	return nil
 }

@@ -36,11 +36,11 @@ func TestPipelineToSlowPeer(t *testing.T) {
 		s.inflight = 8
 		p, peer := pipelineTo(t, s)
 		go func() {
-			in, out := bufio.NewReaderSize(peer, 1<<20), codec.NewEncoder(peer, messages())
+			in, out := bufio.NewReaderSize(peer, 1<<20), codec.NewEncoder(peer, msgpackHandle())
 			requests := make(chan struct{}, s.inflight)
 			go func() {
 				defer close(requests)
-				decoder := codec.NewDecoder(in, messages())
+				decoder := codec.NewDecoder(in, msgpackHandle())
 				for {
 					if _, err := in.ReadByte(); err != nil || decoder.Decode(new(raft.AppendEntriesRequest)) != nil {
 						return
@@ -73,7 +73,7 @@ func TestPipelineWithHalfAnAnswer(t *testing.T) {
 		p, peer := pipelineTo(t, defaults())
 		go func() {
 			_, _ = io.CopyN(io.Discard, peer, 1)
-			_ = codec.NewEncoder(peer, messages()).Encode("")
+			_ = codec.NewEncoder(peer, msgpackHandle()).Encode("")
 			_, _ = io.Copy(io.Discard, peer)
 		}()
 		f, err := p.AppendEntries(&raft.AppendEntriesRequest{Term: 1}, new(raft.AppendEntriesResponse))

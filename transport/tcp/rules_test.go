@@ -27,7 +27,7 @@ func TestRules(t *testing.T) {
 	}
 }
 
-// TestRulesOfLongPipelines has room where the default has none.
+// TestRulesOfLongPipelines allows more requests in flight than the default.
 func TestRulesOfLongPipelines(t *testing.T) {
 	t.Parallel()
 	checkRules(t, "pipeline", func(c transport.Config) (transport.Transport, error) {

@@ -28,12 +28,12 @@ var (
 	_ raft.WithClose   = (*network)(nil)
 )
 
-// closeLimit bounds how long Close waits for handlers of peers' requests. They
-// run in raft, which may sit on a disk that hangs; a process that ends must not.
+// closeLimit bounds how long Close waits for request handlers. They run in Raft and may
+// be blocked on a hung disk, which must not block shutdown.
 const closeLimit = 10 * time.Second
 
-// Open listens on c.Bind and returns once peers can connect. Closing what it
-// returns cuts every connection, and waits for all that it started.
+// Open listens on c.Bind and returns once peers can connect. Closing the transport closes
+// every connection and waits for its goroutines.
 func Open(c transport.Config) (transport.Transport, error) {
 	o, err := parse(c.Arg)
 	if err != nil {
@@ -69,8 +69,8 @@ func Open(c transport.Config) (transport.Transport, error) {
 	return n, nil
 }
 
-// OpenTLS is Open for those who must not send plain text by mistake: it refuses to
-// without certificates. With them there is no difference.
+// OpenTLS is like Open, but fails without certificates, so that plain text is never sent
+// by mistake.
 func OpenTLS(c transport.Config) (transport.Transport, error) {
 	if c.TLS == nil {
 		return nil, errors.New("there are no certificates to encrypt with: give them with -raft-ca, -raft-cert and -raft-key; keyval cert makes them")
@@ -78,8 +78,8 @@ func OpenTLS(c transport.Config) (transport.Transport, error) {
 	return Open(c)
 }
 
-// network is raft's network transport, mended where it falls short of what
-// [transport.Transport] promises.
+// network is Raft's network transport, fixed where it falls short of the
+// [transport.Transport] contract.
 type network struct {
 	*raft.NetworkTransport
 	layer  *layer
@@ -99,8 +99,8 @@ type network struct {
 func (n *network) Close() error {
 	n.close.Do(func() {
 		n.bridge.closing.Store(true)
-		// raft tells its handlers to stop, then closes the layer, which cuts
-		// whatever they wait for. Only after that can the rest be waited for.
+		// Raft tells its handlers to stop and then closes the layer, which unblocks them.
+		// Only then is it safe to wait for the rest.
 		err := n.NetworkTransport.Close()
 		n.closePipelines()
 		n.readers.Wait()
@@ -110,13 +110,13 @@ func (n *network) Close() error {
 	return n.closeErr
 }
 
-// exactly reads left more bytes of r; an earlier end is an error.
-type exactly struct {
+// exactReader reads left more bytes of r; an earlier end is an error.
+type exactReader struct {
 	r    io.Reader
 	left int64
 }
 
-func (e *exactly) Read(p []byte) (int, error) {
+func (e *exactReader) Read(p []byte) (int, error) {
 	if e.left <= 0 {
 		return 0, io.EOF
 	}
@@ -131,7 +131,7 @@ func (e *exactly) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// settings are what transport.Config.Arg says.
+// settings are the parsed options of transport.Config.Arg.
 type settings struct {
 	pool     int
 	timeout  time.Duration
@@ -139,15 +139,14 @@ type settings struct {
 	message  int64
 }
 
-// defaults are those that hashicorp/raft's users run with. Three pooled
-// connections cover what one peer needs at once: heartbeat, vote, and the request
-// that follows a pipeline. Ten seconds outlasts a slow disk sync of the peer, and
-// heartbeats, not this, detect a dead one. Two requests in flight overlap sending
-// with waiting; more only queue, and were measured to slow commits under load
-// (hashicorp/raft#541). BenchmarkOptions finds no others that are quicker, though one
-// in flight is as quick where a round trip costs nothing. A request has at most 64
-// entries, and 1 GiB is twice what those could be of the largest write that keyval
-// takes.
+// defaults returns the values that hashicorp/raft's users commonly run with. Three pooled
+// connections cover what one peer needs at once: a heartbeat, a vote, and the request
+// that follows a pipeline. Ten seconds outlasts a slow disk sync on the peer; heartbeats,
+// not this timeout, detect a dead one. Two requests in flight overlap sending with
+// waiting; more only queue up, and were measured to slow commits under load
+// (hashicorp/raft#541). BenchmarkOptions finds no faster values, although one in flight
+// is as fast when round trips are free. A request has at most 64 entries, and 1 GiB is
+// twice the size of 64 of the largest writes that keyval accepts.
 func defaults() settings {
 	return settings{pool: 3, timeout: 10 * time.Second, inflight: raft.DefaultMaxRPCsInFlight, message: 1 << 30}
 }
@@ -165,20 +164,19 @@ func parse(arg string) (settings, error) {
 	return s, err
 }
 
-// raft says with each request which node it is for and where that node is. Its
-// network transport goes by the address alone, to dial and to find a connection
-// in its pool, but one address may lead to a node that has another, or belong to
-// another node tomorrow. A request that reaches the wrong node does harm: one
-// disk would be counted as two, and a leader would take its own heartbeat for
-// another leader's. So the address that raft's transport gets here begins with
-// the id. Dial takes the two apart and checks who answers, and a connection is
-// pooled for that node at that address only.
+// Raft passes both the node id and the address with each request. Its network transport
+// uses only the address, both to dial and to find a pooled connection. But an address may
+// be an alias of another node, or be reassigned later. A request that reaches the wrong
+// node is harmful: one disk could count as two, and a leader could mistake its own
+// heartbeat for another leader's. So the address passed to Raft's transport is prefixed
+// with the id. Dial splits the two and verifies the peer, and connections are pooled per
+// node and address.
 
-// idEnd is between the two: no id has it, see identity.Check.
+// idEnd separates the id from the address. No valid id contains it; see identity.Check.
 const idEnd = "\x00"
 
-// withID is the address under which raft's transport knows the node id at target.
-// Without an id it is whoever answers there.
+// withID returns the address that Raft's transport uses for the node id at target. An
+// empty id matches any node.
 func withID(id raft.ServerID, target raft.ServerAddress) raft.ServerAddress {
 	if id == "" {
 		return target
@@ -186,7 +184,8 @@ func withID(id raft.ServerID, target raft.ServerAddress) raft.ServerAddress {
 	return raft.ServerAddress(id) + idEnd + target
 }
 
-// splitID undoes withID. An id that has idEnd stays in one piece, for identity.Check.
+// splitID undoes withID. An id that contains idEnd is kept intact, so that identity.Check
+// rejects it.
 func splitID(joined raft.ServerAddress) (id, address string) {
 	s := string(joined)
 	if i := strings.LastIndex(s, idEnd); i >= 0 {
@@ -197,51 +196,51 @@ func splitID(joined raft.ServerAddress) (id, address string) {
 
 // AppendEntries implements raft.Transport. Heartbeats go through it too.
 func (n *network) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	return renewed(func() error {
+	return retryRetired(func() error {
 		return n.NetworkTransport.AppendEntries(id, withID(id, target), args, resp)
 	})
 }
 
 // RequestVote implements raft.Transport.
 func (n *network) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return renewed(func() error {
+	return retryRetired(func() error {
 		return n.NetworkTransport.RequestVote(id, withID(id, target), args, resp)
 	})
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (n *network) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return renewed(func() error {
+	return retryRetired(func() error {
 		return n.NetworkTransport.RequestPreVote(id, withID(id, target), args, resp)
 	})
 }
 
 // TimeoutNow implements raft.Transport.
 func (n *network) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return renewed(func() error {
+	return retryRetired(func() error {
 		return n.NetworkTransport.TimeoutNow(id, withID(id, target), args, resp)
 	})
 }
 
-// InstallSnapshot sends exactly args.Size bytes of data. raft's own sends all
-// that data has, which the peer would take for the next request, and waits for
-// an answer that cannot come when data ends early.
+// InstallSnapshot sends exactly args.Size bytes of data. Raft's own version sends
+// everything in data, so the peer would parse any excess as the next request; and if data
+// ends early, it waits for a response that cannot come.
 func (n *network) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	return renewed(func() error {
-		return n.NetworkTransport.InstallSnapshot(id, withID(id, target), args, resp, &exactly{data, args.Size})
+	return retryRetired(func() error {
+		return n.NetworkTransport.InstallSnapshot(id, withID(id, target), args, resp, &exactReader{data, args.Size})
 	})
 }
 
-// bridge hands what raft's network transport logs to slog.
+// bridge forwards the log messages of Raft's network transport to slog.
 type bridge struct {
 	log *slog.Logger
 
-	// closing turns everything to debug: the transport reports each connection
-	// that Close cuts as an error.
+	// closing demotes all messages to debug, because the transport logs an error for each
+	// connection that Close closes.
 	closing atomic.Bool
 }
 
-// logger returns the hclog face of b.
+// logger returns an hclog.Logger that writes to b.
 func (b *bridge) logger() hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Level: hclog.Off, Output: io.Discard})
 	l.RegisterSink(b)

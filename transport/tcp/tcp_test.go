@@ -89,14 +89,14 @@ func TestOptions(t *testing.T) {
 		{arg: "message=1MiB", wantErr: `option message: "1MiB" is not a size in that range; want pool=N`},
 		{arg: "message=2147483647GiB", wantErr: "is not a size in that range"},
 		{arg: "message=100000000", wantErr: "is not a size in that range"},
-		{arg: "pol=7", wantErr: `unknown option "pol": understood are pool=N`},
+		{arg: "pol=7", wantErr: `unknown option "pol": want pool=N`},
 		{arg: "pool=7,", wantErr: `unknown option ""`},
 		{arg: "pool=7,pool=8", wantErr: `option "pool" is given twice`},
 		{arg: "pool=0", wantErr: "option pool: 0 is not between 1 and 256"},
 		{arg: "pool=many", wantErr: `option pool: "many" is not a number`},
 		{arg: "inflight", wantErr: `option inflight: "" is not a number`},
 		{arg: "inflight=-1", wantErr: "option inflight: -1 is not between"},
-		{arg: "timeout=0", wantErr: `option timeout: "0" is not above zero`},
+		{arg: "timeout=0", wantErr: `option timeout: "0" is not positive`},
 		{arg: "timeout=10", wantErr: "option timeout: time: missing unit"},
 	}
 	for _, tt := range tests {
@@ -131,7 +131,8 @@ func TestSplitID(t *testing.T) {
 	}
 }
 
-// TestPeerUnderAnotherID: a pooled connection to b is none to c at that address.
+// TestPeerUnderAnotherID: a pooled connection to b is not reused for c at the same
+// address.
 func TestPeerUnderAnotherID(t *testing.T) {
 	var logA, logB testbed.Book
 	a := open(t, transport.Config{ID: "a", Logger: logA.Logger()})
@@ -147,7 +148,7 @@ func TestPeerUnderAnotherID(t *testing.T) {
 		}
 	}
 	logA.Wait(t, "level=WARN", "cannot talk to a peer", "peer="+string(b.LocalAddr()), "is node b, not c")
-	logB.Wait(t, "level=WARN", "refused a connection", "node=a", "looks for node c, this is node b")
+	logB.Wait(t, "level=WARN", "refused a connection", "node=a", "wants node c, but this is node b")
 	if lines := logA.Having("cannot talk to a peer"); len(lines) != 1 {
 		t.Errorf("three tries made %d lines: %q", len(lines), lines)
 	}
@@ -172,7 +173,7 @@ func TestAliasOfThisNode(t *testing.T) {
 			t.Errorf("looking for %q: got %v, want %s", want, err, says)
 		}
 	}
-	book.Wait(t, "level=WARN", "refused a connection", "says that it is node n, which this node is")
+	book.Wait(t, "level=WARN", "refused a connection", "claims to be node n, which is this node's id")
 }
 
 // TestNoIDsToCompare is how a program without ids in its transports goes on.

@@ -14,30 +14,30 @@ import (
 )
 
 // encrypt sets up TLS and puts c on top of it.
-func encrypt(c *conn, over *tls.Conn) error {
-	if err := over.Handshake(); err != nil {
+func encrypt(c *conn, tlsConn *tls.Conn) error {
+	if err := tlsConn.Handshake(); err != nil {
 		if reason := untrusted.Unencrypted(err, magic); reason != "" {
 			return &untrustedError{reason: reason}
 		}
 		return fmt.Errorf("set up TLS: %w", err)
 	}
-	if err := secure.CheckVersion(over.ConnectionState()); err != nil {
+	if err := secure.CheckVersion(tlsConn.ConnectionState()); err != nil {
 		return untrustedf("%v", err)
 	}
-	c.Conn, c.encrypted = over, true
+	c.Conn, c.encrypted = tlsConn, true
 	return nil
 }
 
-// certificate is what the peer at the other end of c has shown; nil if c is not encrypted.
+// certificate returns the certificate of c's peer, or nil if there is none.
 func certificate(c io.ReadWriter) *x509.Certificate {
 	if ours, ok := c.(*conn); ok {
 		c = ours.Conn
 	}
-	over, ok := c.(*tls.Conn)
+	tlsConn, ok := c.(*tls.Conn)
 	if !ok {
 		return nil
 	}
-	if chain := over.ConnectionState().PeerCertificates; len(chain) > 0 {
+	if chain := tlsConn.ConnectionState().PeerCertificates; len(chain) > 0 {
 		return chain[0]
 	}
 	return nil
@@ -51,18 +51,18 @@ func (n *network) SetEncryption(e transport.Encryption) error {
 	if e.TLS, err = secure.Config(e.TLS); err != nil {
 		return fmt.Errorf("tcp transport: %w", err)
 	}
-	n.layer.encryptAs(e)
+	n.layer.setEncryption(e)
 	return nil
 }
 
-// encryptAs has connections end that would be made otherwise from now on.
-func (l *layer) encryptAs(e transport.Encryption) {
+// setEncryption switches to e and ends the connections that do not match it.
+func (l *layer) setEncryption(e transport.Encryption) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.encryption = e
 	for c := range l.conns {
 		switch {
-		case !c.introduced || l.wants(c): // settle looks again at those that are not introduced
+		case !c.introduced || l.wants(c): // introduced rechecks those still in the handshake
 		case c.inbound:
 			c.raw.Close()
 		default:
@@ -71,13 +71,13 @@ func (l *layer) encryptAs(e transport.Encryption) {
 	}
 }
 
-func (l *layer) encryptsNow() transport.Encryption {
+func (l *layer) currentEncryption() transport.Encryption {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.encryption
 }
 
-// wants says whether c would be made as it is now. It is called with mu held.
+// wants reports whether c matches the current encryption. The caller must hold mu.
 func (l *layer) wants(c *conn) bool {
 	e := l.encryption
 	if c.inbound {
@@ -86,10 +86,10 @@ func (l *layer) wants(c *conn) bool {
 	return c.encrypted == (e.TLS != nil && !e.DialPlain)
 }
 
-// errSwitched is for a connection that was being set up while the encryption changed.
-var errSwitched = errors.New("the encryption of this node has changed meanwhile")
+// errSwitched indicates that the encryption changed during connection setup.
+var errSwitched = errors.New("this node's encryption changed during the handshake")
 
-// introduced notes that c can be used, unless its encryption is not wanted any more.
+// introduced marks c as usable, unless it no longer matches the current encryption.
 func (l *layer) introduced(c *conn) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -100,36 +100,36 @@ func (l *layer) introduced(c *conn) error {
 	return nil
 }
 
-// meet sets up TLS on an accepted connection, if that is wanted. Where plain text is
-// taken too, the first byte tells the two apart.
-func (l *layer) meet(c *conn) error {
-	e := l.encryptsNow()
+// acceptTLS sets up TLS on an accepted connection, if TLS is enabled. If plain text is
+// accepted too, the first byte tells the two apart.
+func (l *layer) acceptTLS(c *conn) error {
+	e := l.currentEncryption()
 	switch {
 	case e.TLS == nil:
 		return nil
 	case !e.AcceptPlain:
 		return encrypt(c, tls.Server(c.raw, e.TLS))
 	}
-	const tlsHandshake = 0x16 // how TLS begins, and no greeting in plain text does
-	begun := &begun{Conn: c.raw, first: make([]byte, 1)}
-	if n, err := c.raw.Read(begun.first); err != nil {
-		return silence(err, n)
+	const tlsHandshake = 0x16 // first byte of TLS, never of a plain-text hello
+	replayConn := &replayConn{Conn: c.raw, first: make([]byte, 1)}
+	if n, err := c.raw.Read(replayConn.first); err != nil {
+		return describeReadError(err, n)
 	}
-	if begun.first[0] == tlsHandshake {
-		return encrypt(c, tls.Server(begun, e.TLS))
+	if replayConn.first[0] == tlsHandshake {
+		return encrypt(c, tls.Server(replayConn, e.TLS))
 	}
-	c.Conn = begun
+	c.Conn = replayConn
 	return nil
 }
 
-// begun is a connection of which something was read that others are to read.
-type begun struct {
+// replayConn is a connection that replays bytes already read from it.
+type replayConn struct {
 	net.Conn
 	first []byte
 }
 
 // Read implements net.Conn.
-func (b *begun) Read(p []byte) (int, error) {
+func (b *replayConn) Read(p []byte) (int, error) {
 	if len(b.first) == 0 {
 		return b.Conn.Read(p)
 	}
@@ -138,12 +138,13 @@ func (b *begun) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// errRetired says that nothing was sent, and that another connection is to be taken.
-var errRetired = errors.New("the connection is from before the encryption changed")
+// errRetired indicates that nothing was sent and that the caller should use another
+// connection.
+var errRetired = errors.New("the connection predates an encryption change")
 
-// renewed repeats a call of raft's transport that has found such a connection in its pool.
-// The pool forgets each that fails, so that ends.
-func renewed(call func() error) error {
+// retryRetired retries a call to Raft's transport that got a retired connection from the pool.
+// The pool drops each connection that fails, so the loop terminates.
+func retryRetired(call func() error) error {
 	for {
 		if err := call(); !errors.Is(err, errRetired) {
 			return err

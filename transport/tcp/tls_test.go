@@ -37,8 +37,8 @@ func TestTLS(t *testing.T) {
 		{"client with an expired one", ca.Mutual(t, here, past), ca.Mutual(t, here, soon), "tls:", "expired"},
 		{"server of another CA", ca.Mutual(t, here, soon), otherCA.Mutual(t, here, soon), "x509: certificate signed by unknown authority", "bad certificate"},
 		{"server with another host's", ca.Mutual(t, here, soon), ca.Mutual(t, elsewhere, soon), "127.0.0.9, not 127.0.0.1", "bad certificate"},
-		{"plain to TLS", nil, ca.Mutual(t, here, soon), "closed the connection before it had introduced itself", "speaks plain text, this node TLS"},
-		{"TLS to plain", ca.Mutual(t, here, soon), nil, "hung up while TLS was set up", "speaks TLS, this node plain text"},
+		{"plain to TLS", nil, ca.Mutual(t, here, soon), "closed the connection before it had introduced itself", "speaks plain text, but this node uses TLS"},
+		{"TLS to plain", ca.Mutual(t, here, soon), nil, "hung up during the TLS handshake", "speaks TLS, but this node uses plain text"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -101,7 +101,7 @@ func TestTLSRefusesOldVersions(t *testing.T) {
 	if got, _ := io.ReadAll(c); len(got) != 0 {
 		t.Errorf("TLS 1.2 was answered with %q", got)
 	}
-	book.Wait(t, "refused a connection", "settled on TLS 1.2, this node requires TLS 1.3")
+	book.Wait(t, "refused a connection", "negotiated TLS 1.2, but this node requires TLS 1.3")
 }
 
 func TestUntrustedTLSPeersMeetTheDeadline(t *testing.T) {
@@ -110,7 +110,7 @@ func TestUntrustedTLSPeersMeetTheDeadline(t *testing.T) {
 	for send, want := range map[string]string{
 		"":                   "did not set up TLS in time",
 		"\x16\x03\x01":       "did not set up TLS in time",
-		"GET / HTTP/1.1\r\n": "does not speak TLS, this node does",
+		"GET / HTTP/1.1\r\n": "does not speak TLS, but this node requires it",
 	} {
 		t.Run(want, func(t *testing.T) {
 			var book testbed.Book
@@ -142,8 +142,8 @@ func TestTLSConfigThatCannotWork(t *testing.T) {
 	old := ca.Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))
 	old.MaxVersion = tls.VersionTLS12
 	for want, conf := range map[string]*tls.Config{
-		"without a certificate":            {},
-		"limited to less than version 1.3": old,
+		"no certificate to present":        {},
+		"maximum TLS version is below 1.3": old,
 	} {
 		if _, err := Open(transport.Config{Bind: testbed.FreeAddr(t), TLS: conf}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)
@@ -174,8 +174,8 @@ func TestRulesWhileBothAreAccepted(t *testing.T) {
 	})
 }
 
-// steps lead from plain text to TLS. Each is understood by a peer at the one before and at
-// the one behind.
+// steps lead from plain text to TLS. Each is understood by a peer at the one before and
+// at the one after.
 func steps(conf *tls.Config) []transport.Encryption {
 	return []transport.Encryption{
 		{},
@@ -301,7 +301,7 @@ func TestPlainConnectionsEndWhenTLSIsRequired(t *testing.T) {
 
 func TestSetEncryptionRefusesWhatCannotWork(t *testing.T) {
 	a, b := open(t, transport.Config{ID: "a"}), open(t, transport.Config{ID: "b"})
-	if err := a.SetEncryption(transport.Encryption{TLS: &tls.Config{}}); err == nil || !strings.Contains(err.Error(), "without a certificate") {
+	if err := a.SetEncryption(transport.Encryption{TLS: &tls.Config{}}); err == nil || !strings.Contains(err.Error(), "no certificate to present") {
 		t.Errorf("got %v", err)
 	}
 	testbed.Serve(t, b, testbed.GrantVotes)

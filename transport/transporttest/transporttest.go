@@ -1,6 +1,5 @@
-// Package transporttest is the package of the same name in the module rafttransport,
-// which holds a transport to what hashicorp/raft relies on. What is here are other names
-// for the same things.
+// Package transporttest provides aliases for the package of the same name in the
+// rafttransport module, which checks a transport against what hashicorp/raft relies on.
 package transporttest
 
 import (
@@ -11,7 +10,7 @@ import (
 )
 
 type (
-	// Rule is one thing that a transport must do.
+	// Rule is one requirement on a transport.
 	Rule = transporttest.Rule
 
 	// Contestant is a transport in a comparison.
@@ -21,19 +20,19 @@ type (
 // Rules returns the table, the simple rules first.
 func Rules() []Rule { return transporttest.Rules() }
 
-// Run holds a transport to every rule, each in a subtest of the rule's name.
+// Run checks a transport against every rule, each in a subtest named after the rule.
 func Run(t *testing.T, open rafttransport.Opener) {
 	t.Helper()
 	transporttest.Run(t, open)
 }
 
-// RunAt is Run for a transport whose addresses are not HOST:PORT: bind makes them up.
+// RunAt is Run for a transport whose addresses are not HOST:PORT: bind generates them.
 func RunAt(t *testing.T, bind func() string, open rafttransport.Opener) {
 	t.Helper()
 	transporttest.RunAt(t, bind, open)
 }
 
-// Bench measures what Raft does with a transport.
+// Bench benchmarks the operations Raft performs on a transport.
 func Bench(b *testing.B, open rafttransport.Opener) {
 	b.Helper()
 	transporttest.Bench(b, open)

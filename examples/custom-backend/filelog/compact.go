@@ -6,10 +6,10 @@ import (
 	"fmt"
 )
 
-// slack is how much may be removed entries before it is worth the copying.
+// slack is how much garbage may accumulate before compaction is worthwhile.
 const slack = 8 << 20
 
-// compact writes what is left to a new file, when that is less than half of it.
+// compact rewrites the live data to a new file once it is less than half of the old one.
 func (s *Store) compact() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -33,8 +33,8 @@ func (s *Store) compact() error {
 	return nil
 }
 
-// remains is a file with what there is: the values, then the entries, in
-// records of a megabyte or so.
+// remains returns the contents of a compacted file: the values, then the entries in
+// records of about a megabyte.
 func (s *Store) remains() ([]byte, error) {
 	file := []byte(magic)
 	add := func(payload []byte) { file = appendRecord(file, int64(len(file)), payload) }

@@ -1,17 +1,15 @@
-// Package filelog is a Raft log store in one file: small, whole, and as honest
-// as it is simple.
+// Package filelog is a small but complete Raft log store in a single file.
 //
-// Everything that Raft writes is a record at the end of the file, synced before
-// the write returns: a batch of entries, a range removed, a value. Opening reads
-// them all. A batch is one record, so that a crash leaves all of it or nothing.
-// When most of the file is about what was removed, what is left is written to a
-// new file, which then takes the place of the old one.
+// Every write appends one record to the file and syncs it before returning: a batch of
+// entries, a deleted range, or a value. Opening replays all records. A batch is one
+// record, so a crash leaves all of it or none. When most of the file is garbage, the live
+// data is written to a new file that replaces the old one.
 //
-// A record has a checksum, and so has each entry in it. One that is damaged and
-// has a whole one behind it was acknowledged, and the store does not open. The
-// last one may be what a crash tore: it is cut off. Damage to a last record
-// that was acknowledged cannot be told from that.
+// Each record has a checksum, as does each entry in it. A damaged record that is followed
+// by a valid one was acknowledged, so the store refuses to open. A damaged last record
+// may be a torn write, and is truncated; damage to an acknowledged last record is
+// indistinguishable from that.
 //
-// It keeps a position of every entry in memory, and readers wait while a write
-// is synced: take one of keyval's own stores where that matters.
+// The store keeps every entry's position in memory, and reads block while a write is
+// synced. Use one of keyval's own stores if that matters.
 package filelog

@@ -15,14 +15,14 @@ import (
 
 const (
 	logName  = "log"
-	newName  = "log.new" // one that is being made: nobody reads it
+	newName  = "log.new" // a file under construction; never read
 	lockName = "lock"
 )
 
 // Open is a storage.Opener. There are no settings.
 func Open(dir string, o storage.Options) (storage.Store, error) {
 	if o.Arg != "" {
-		return nil, &storage.ArgError{Reason: fmt.Sprintf("%q is no setting of this log store: it takes none", o.Arg)}
+		return nil, &storage.ArgError{Reason: fmt.Sprintf("unknown setting %q: this log store takes none", o.Arg)}
 	}
 	lock, err := acquire(dir, o.ReadOnly)
 	if err != nil {
@@ -38,8 +38,8 @@ func Open(dir string, o storage.Options) (storage.Store, error) {
 	return s, nil
 }
 
-// acquire takes the directory for this store alone, or together with others
-// that only read, and never waits. The lock goes with the process.
+// acquire locks the directory exclusively, or shared if readOnly, without blocking. The
+// lock is released when the process exits.
 func acquire(dir string, readOnly bool) (*flock.Flock, error) {
 	if _, err := os.Stat(filepath.Join(dir, logName)); err != nil && readOnly {
 		return nil, err // there is nothing to read, and nothing to lock
@@ -63,7 +63,7 @@ func acquire(dir string, readOnly bool) (*flock.Flock, error) {
 	return lock, nil
 }
 
-// load reads the file, which it makes if it is not there.
+// load reads the file, creating it if necessary.
 func (s *Store) load() error {
 	s.state = newState()
 	path := filepath.Join(s.dir, logName)
@@ -96,11 +96,10 @@ func (s *Store) load() error {
 	return s.file.Sync()
 }
 
-// replay applies the records of a file and sets size to where the whole ones
-// end.
+// replay applies the records of a file and sets size to the end of the last valid one.
 func (s *Store) replay(content []byte) error {
 	if !bytes.HasPrefix(content, []byte(magic)) {
-		return errors.New("the file log is none of this store, or of another version")
+		return errors.New("the log file does not belong to this store, or has another version")
 	}
 	for s.size = int64(len(magic)); s.size < int64(len(content)); {
 		payload, ok := recordAt(content, s.size)
@@ -115,19 +114,18 @@ func (s *Store) replay(content []byte) error {
 	return nil
 }
 
-// tornAt returns nil if the record that is not whole can be what a crash left.
-// Every write waits for the one before it, so none that is whole follows then.
+// tornAt returns nil if the invalid record at the given offset could be a torn write.
+// Writes are sequential, so no valid record can follow a torn one.
 func tornAt(content []byte, at int64) error {
 	for next := at + 1; next+headerSize <= int64(len(content)); next++ {
 		if _, ok := recordAt(content, next); ok {
-			return fmt.Errorf("the record at %d is damaged, for one at %d is whole", at, next)
+			return fmt.Errorf("the record at %d is damaged: a valid record follows at %d", at, next)
 		}
 	}
 	return nil
 }
 
-// publish makes a file with the content take the place of log, durably: after a
-// crash there is the one before or this one.
+// publish atomically and durably replaces the log file with content.
 func (s *Store) publish(content []byte) error {
 	path := filepath.Join(s.dir, newName)
 	f, err := os.Create(path)
@@ -146,7 +144,7 @@ func (s *Store) publish(content []byte) error {
 
 func syncDir(dir string) error {
 	if runtime.GOOS == "windows" {
-		return nil // a directory cannot be synced there
+		return nil // Windows cannot sync a directory
 	}
 	d, err := os.Open(dir)
 	if err != nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A file is the magic, then records. A record is its own position in the file,
-// the length of its payload, the checksum of all else, and the payload. The
-// position makes sure that no data of an entry passes for a record.
+// A file is the magic, then records. A record is its own position in the file, the length
+// of its payload, the checksum of all else, and the payload. The position makes sure that
+// no data of an entry can be mistaken for a record.
 const (
 	magic      = "keyval-example-filelog 1\n" // the number is the version of the format
 	headerSize = 8 + 4 + 4
@@ -75,7 +75,7 @@ func appendEntry(b []byte, l *raft.Log) ([]byte, error) {
 	return append(b, fields...), nil
 }
 
-// cutEntry returns the first entry of b and its size. The entry has slices of b.
+// cutEntry returns the first entry of b and its size. The entry aliases b.
 func cutEntry(b []byte) (l raft.Log, size int, err error) {
 	if len(b) < 8 || uint64(binary.BigEndian.Uint32(b)) > uint64(len(b)-8) {
 		return l, 0, errDamaged

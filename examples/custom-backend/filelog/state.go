@@ -25,7 +25,7 @@ func newState() state {
 	return state{values: make(map[string][]byte), numbers: make(map[string]uint64)}
 }
 
-// last is the highest index, 0 if there is none.
+// last is the highest index, or 0 if the log is empty.
 func (s *state) last() uint64 {
 	if len(s.entries) == 0 {
 		return 0

@@ -22,9 +22,9 @@ var (
 
 var (
 	errClosed   = errors.New("log store is closed")
-	errReadOnly = errors.New("log store is open for reading only")
+	errReadOnly = errors.New("log store is read-only")
 
-	// errNotFound has the text that Raft compares with.
+	// errNotFound has the exact text that Raft checks for.
 	errNotFound = errors.New("not found")
 )
 
@@ -37,14 +37,14 @@ type Store struct {
 	mu   sync.RWMutex
 	file *os.File // nil once closed
 	size int64    // where the next record goes
-	err  error    // of the first write that failed: what is behind size is unknown since
+	err  error    // the first write error; data past size is unknown after it
 	state
 }
 
 // IsMonotonic tells Raft that the log must not have gaps.
 func (s *Store) IsMonotonic() bool { return true }
 
-// FirstIndex returns the lowest index, 0 if there is none.
+// FirstIndex returns the lowest index, or 0 if the log is empty.
 func (s *Store) FirstIndex() (uint64, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -57,7 +57,7 @@ func (s *Store) FirstIndex() (uint64, error) {
 	return s.first, nil
 }
 
-// LastIndex returns the highest index, 0 if there is none.
+// LastIndex returns the highest index, or 0 if the log is empty.
 func (s *Store) LastIndex() (uint64, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -100,13 +100,13 @@ func (s *Store) readEntry(p position) (raft.Log, error) {
 // StoreLog stores one entry.
 func (s *Store) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs appends entries, all or none. The first follows the last one there,
+// StoreLogs appends entries, all or none. The first must follow the last stored entry,
 // unless the log is empty.
 func (s *Store) StoreLogs(logs []*raft.Log) error {
 	payload := []byte{kindEntries}
 	for i, l := range logs {
 		if l.Index != logs[0].Index+uint64(i) {
-			return fmt.Errorf("log entry %d is behind %d: this log has no gaps", l.Index, logs[i-1].Index)
+			return fmt.Errorf("log entry %d cannot follow %d: this log does not allow gaps", l.Index, logs[i-1].Index)
 		}
 		var err error
 		if payload, err = appendEntry(payload, l); err != nil {
@@ -118,14 +118,14 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 			return nil, nil
 		}
 		if last := s.last(); len(s.entries) > 0 && logs[0].Index != last+1 {
-			return nil, fmt.Errorf("log entry %d is behind %d: this log has no gaps", logs[0].Index, last)
+			return nil, fmt.Errorf("log entry %d cannot follow %d: this log does not allow gaps", logs[0].Index, last)
 		}
 		return payload, nil
 	})
 }
 
-// DeleteRange removes the entries from low to high, both included. They must be
-// the beginning or the end of the log.
+// DeleteRange removes the entries from low to high, inclusive. The range must be a prefix
+// or a suffix of the log.
 func (s *Store) DeleteRange(low, high uint64) error {
 	err := s.write(func() ([]byte, error) {
 		last := s.last()
@@ -133,7 +133,7 @@ func (s *Store) DeleteRange(low, high uint64) error {
 			return nil, nil
 		}
 		if low > s.first && high < last {
-			return nil, fmt.Errorf("delete log entries %d to %d: that leaves a gap between %d and %d", low, high, s.first, last)
+			return nil, fmt.Errorf("delete log entries %d to %d: that would leave a gap between %d and %d", low, high, s.first, last)
 		}
 		payload := binary.BigEndian.AppendUint64([]byte{kindDelete}, max(low, s.first))
 		return binary.BigEndian.AppendUint64(payload, min(high, last)), nil
@@ -184,9 +184,8 @@ func (s *Store) GetUint64(key []byte) (uint64, error) {
 	return n, nil
 }
 
-// write appends the payload that record returns, unless it is nil, and syncs
-// it. After a write that failed there is no other: whether a part of it is on
-// disk, nobody knows.
+// write appends the payload that record returns, unless it is nil, and syncs it. After a
+// failed write all writes fail, because part of it may be on disk.
 func (s *Store) write(record func() ([]byte, error)) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -226,7 +225,7 @@ func (s *Store) fail(err error) error {
 	return s.err
 }
 
-// Close closes the file and gives the directory back.
+// Close closes the file and releases the directory.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

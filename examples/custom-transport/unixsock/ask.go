@@ -15,7 +15,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, at raft.ServerAddress, args 
 	return ask(t, id, at, args, resp, nil)
 }
 
-// AppendEntriesPipeline tells Raft to do without.
+// AppendEntriesPipeline reports that pipelines are not supported.
 func (t *Transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
@@ -25,8 +25,8 @@ func (t *Transport) RequestVote(id raft.ServerID, at raft.ServerAddress, args *r
 	return ask(t, id, at, args, resp, nil)
 }
 
-// RequestPreVote asks a node whether it would vote. Raft leaves pre-vote out, and
-// says nothing, if a transport lacks this method.
+// RequestPreVote asks a node whether it would vote. Raft silently skips pre-vote if a
+// transport lacks this method.
 func (t *Transport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	return ask(t, id, at, args, resp, nil)
 }
@@ -41,7 +41,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, arg
 	return ask(t, id, at, args, resp, data)
 }
 
-// ask has the node id, at that address, answer a request. Data is of a snapshot.
+// ask sends a request to the node id at the given address. data is the snapshot, if any.
 func ask[Response any](t *Transport, id raft.ServerID, at raft.ServerAddress, request any, resp *Response, data io.Reader) error {
 	raw, err := net.DialTimeout("unix", string(at), patience)
 	if err != nil {
@@ -62,13 +62,13 @@ func ask[Response any](t *Transport, id raft.ServerID, at raft.ServerAddress, re
 		if _, err := io.CopyN(c, data, s.Size); err != nil {
 			return fmt.Errorf("send a snapshot of %d bytes: %w", s.Size, err)
 		}
-		// It is answered once it is restored, for which each MiB has a second.
+		// The response comes after the restore, so allow a second per MiB.
 		c.patience += time.Duration(s.Size>>20) * time.Second
 	}
 	if err := c.verdict(); err != nil {
 		return err
 	}
-	answer := new(Response) // gob leaves a field as it is when it was sent as zero
+	answer := new(Response) // gob does not overwrite fields that were sent as zero
 	if err := c.dec.Decode(answer); err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (t *Transport) introduce(c *conn, h hello) error {
 	return err
 }
 
-// refusal is what the other end said, not the connection.
+// refusal is an error reported by the peer, not by the connection.
 type refusal struct{ why string }
 
 func (r *refusal) Error() string { return r.why }

@@ -43,7 +43,7 @@ func Open(c rafttransport.Config) (rafttransport.Transport, error) {
 	advertise := cmp.Or(c.Advertise, c.Bind)
 	switch {
 	case c.Arg != "":
-		return nil, fmt.Errorf("%q is no setting of this transport: it takes none", c.Arg)
+		return nil, fmt.Errorf("unknown setting %q: this transport takes none", c.Arg)
 	case c.TLS != nil:
 		return nil, errors.New("a Unix socket needs no TLS: leave the certificates out")
 	}
@@ -69,8 +69,8 @@ func Open(c rafttransport.Config) (rafttransport.Transport, error) {
 	return t, nil
 }
 
-// checkPath says what is wrong with an address. Peers may run in other directories,
-// and no system takes more bytes.
+// checkPath validates an address. It must be absolute, because peers may run in other
+// directories, and short enough for every system.
 func checkPath(path string) error {
 	const longest = 103
 	switch {
@@ -82,7 +82,7 @@ func checkPath(path string) error {
 	return nil
 }
 
-// listen takes the place of a socket that a process left when it was killed.
+// listen listens on path, replacing a socket left by a killed process.
 func listen(path string) (net.Listener, error) {
 	l, err := net.Listen("unix", path)
 	if errors.Is(err, syscall.EADDRINUSE) && deserted(path) {
@@ -100,7 +100,7 @@ func listen(path string) (net.Listener, error) {
 	return l, nil
 }
 
-// deserted says whether path is a socket that nobody listens at.
+// deserted reports whether path is a socket without a listener.
 func deserted(path string) bool {
 	info, err := os.Lstat(path)
 	if err != nil || info.Mode()&os.ModeSocket == 0 {
@@ -113,7 +113,7 @@ func deserted(path string) bool {
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// Close cuts every connection, which ends all that waits for one.
+// Close closes every connection, which unblocks all calls.
 func (t *Transport) Close() error {
 	t.mu.Lock()
 	conns := t.conns
@@ -131,7 +131,7 @@ func (t *Transport) Close() error {
 	return err
 }
 
-// keep makes a connection that Close knows of.
+// keep wraps raw and registers it for Close.
 func (t *Transport) keep(raw net.Conn) (*conn, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -151,11 +151,11 @@ func (t *Transport) drop(c *conn) {
 	delete(t.conns, c)
 }
 
-// refused logs why two nodes do not talk: once, for they go on trying.
+// refused logs each reason for a refusal once, because peers keep retrying.
 func (t *Transport) refused(why string) {
 	t.mu.Lock()
 	told := t.told[why]
-	if len(t.told) == 1000 { // somebody makes them up
+	if len(t.told) == 1000 { // a peer is generating distinct reasons
 		clear(t.told)
 	}
 	t.told[why] = true
@@ -168,7 +168,7 @@ func (t *Transport) refused(why string) {
 // Consumer returns the channel of requests that Raft takes.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.consumer }
 
-// LocalAddr returns the path that peers are told.
+// LocalAddr returns the path that peers dial.
 func (t *Transport) LocalAddr() raft.ServerAddress { return t.addr }
 
 // EncodePeer returns an address as Raft stores it.

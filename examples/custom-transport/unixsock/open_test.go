@@ -18,7 +18,7 @@ func TestOpenRefuses(t *testing.T) {
 	for want, c := range map[string]rafttransport.Config{
 		"want the absolute path": {Bind: "localhost:12000"},
 		"at most 103 bytes":      {Bind: "/" + strings.Repeat("x", 103)},
-		"it takes none":          {Bind: "/tmp/node0.sock", Arg: "fast"},
+		"takes none":             {Bind: "/tmp/node0.sock", Arg: "fast"},
 		"address already in use": {Bind: file},
 	} {
 		if _, err := unixsock.Open(c); err == nil || !strings.Contains(err.Error(), want) {

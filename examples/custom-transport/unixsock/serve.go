@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// SetHeartbeatHandler has f take heartbeats, which must not wait for what Raft is
-// doing, such as writing to a slow disk.
+// SetHeartbeatHandler sets f to handle heartbeats, which must not wait for Raft's other
+// work, such as a write to a slow disk.
 func (t *Transport) SetHeartbeatHandler(f func(raft.RPC)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -49,7 +49,7 @@ func (t *Transport) serve(c *conn) error {
 		return err
 	}
 	if string(first) != magic {
-		return fmt.Errorf("somebody who speaks another protocol began with %q", first)
+		return fmt.Errorf("peer speaks another protocol: it began with %q", first)
 	}
 	var h hello
 	if err := c.dec.Decode(&h); err != nil {
@@ -77,9 +77,9 @@ func (t *Transport) serve(c *conn) error {
 	return errors.Join(c.enc.Encode(verdict{}), c.enc.Encode(answer.Response))
 }
 
-// objection says why the caller must not be answered. The address that it has may
-// have been another node's before, and what the wrong node answers harms Raft: one
-// disk may be counted as two.
+// objection returns the reason to refuse the caller, if any. The address may have
+// belonged to another node, and a response from the wrong node is harmful: one disk could
+// count as two.
 func (t *Transport) objection(h hello) string {
 	switch {
 	case h.Cluster != "" && t.cluster != "" && h.Cluster != t.cluster:

@@ -12,8 +12,8 @@ import (
 	"github.com/forkbikash/keyval/examples/custom-transport/unixsock"
 )
 
-// sockets returns a function that makes up addresses. The directory that a test
-// gets by itself has too long a name for a socket.
+// sockets returns a function that generates addresses. The name of t.TempDir is too long
+// for a socket path.
 func sockets(t *testing.T) func() string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "raft")

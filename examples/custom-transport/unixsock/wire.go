@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// magic is what a caller sends first. Whoever sends anything else is hung up on
-// before a byte of it is decoded. The number is the version of the protocol.
+// magic is what a caller sends first. A client that sends anything else is disconnected
+// before any decoding. The number is the version of the protocol.
 const magic = "keyval-example-unixsock 1\n"
 
 type hello struct {
@@ -20,7 +20,7 @@ type hello struct {
 	Kind          string // of what it will ask
 }
 
-// verdict is empty when there is nothing to say against it.
+// verdict is empty on success.
 type verdict struct{ Error string }
 
 func kindOf(request any) string { return fmt.Sprintf("%T", request) }

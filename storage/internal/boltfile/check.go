@@ -1,10 +1,9 @@
-// Package boltfile keeps a damaged file of bbolt's from ending the process. bbolt has no
-// checksums and believes its pages, and looks at all of them when it opens a file for
-// writing, to learn which are free: on a goroutine of its own, whose panics nobody can
-// catch.
+// Package boltfile keeps a damaged bbolt file from crashing the process. bbolt has no
+// checksums and trusts its pages. When it opens a file for writing, it scans all pages to
+// find the free ones, on a goroutine whose panics cannot be recovered.
 //
-// So a store calls [Check] first, and opens the file with NoFreelistSync: a list of
-// free pages that was saved and is damaged has bbolt write over others.
+// So a store calls [Check] first and opens the file with NoFreelistSync, because a
+// damaged freelist on disk would make bbolt overwrite live pages.
 package boltfile
 
 import (
@@ -22,10 +21,10 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// Check looks at every page of an existing file that is in use, and says what is
-// damaged or which of the buckets is missing. The errors of bbolt are wrapped.
+// Check validates every page in use in an existing file, and returns an error that
+// describes the damage or names a missing bucket. It wraps bbolt's errors.
 func Check(path string, buckets ...string) (err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // the file may be shorter than it says
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // the file may be shorter than its header claims
 	var db *bbolt.DB
 	defer func() {
 		if p := recover(); p != nil {
@@ -36,7 +35,8 @@ func Check(path string, buckets ...string) (err error) {
 		}
 	}()
 	readAhead(path)
-	// A timeout of zero would be for ever. For reading, bbolt looks at the first two pages.
+	// A zero timeout would wait forever. In read-only mode, bbolt reads only the first
+	// two pages.
 	if db, err = bbolt.Open(path, 0o600, &bbolt.Options{Timeout: time.Millisecond, ReadOnly: true}); err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func checkPages(path string, tx *bbolt.Tx) error {
 		return err
 	}
 	info := tx.DB().Info()
-	mapped := *(*unsafe.Pointer)(unsafe.Pointer(&info.Data)) //nolint:gosec // where bbolt has the file in memory
+	mapped := *(*unsafe.Pointer)(unsafe.Pointer(&info.Data)) //nolint:gosec // bbolt's memory mapping of the file
 	p := pages{
 		data: unsafe.Slice((*byte)(mapped), min(tx.Size(), file.Size())),
 		size: uint64(info.PageSize),
@@ -68,51 +68,51 @@ func checkPages(path string, tx *bbolt.Tx) error {
 	return p.bucket(uint64(tx.Cursor().Bucket().Root()))
 }
 
-// mostAhead bounds how much of a file is read ahead: of a longer one most may be free.
-const mostAhead = 1 << 30
+// maxReadAhead bounds read-ahead, because a larger file may consist mostly of free pages.
+const maxReadAhead = 1 << 30
 
-// readAhead has the kernel read the file into memory from front to back. bbolt forbids it
-// to read more than the page that is asked for (madvise in its bolt_unix.go), and a node
-// that starts needs most of them: of a log with entries of 1 MiB after a loss of power it
-// would wait for each 4 KiB.
+// readAhead reads the file sequentially to warm the page cache. bbolt disables the
+// kernel's read-ahead (madvise in its bolt_unix.go), yet a starting node needs most
+// pages: after a power loss, a log with 1 MiB entries would be faulted in 4 KiB at a
+// time.
 func readAhead(path string) {
 	f, err := os.Open(path)
 	if err != nil {
-		return // who opens it next says why
+		return // the next open reports the error
 	}
 	defer f.Close() //nolint:errcheck // it was only read
-	_, _ = io.CopyBuffer(struct{ io.Writer }{io.Discard}, io.LimitReader(f, mostAhead), make([]byte, 1<<20))
+	_, _ = io.CopyBuffer(struct{ io.Writer }{io.Discard}, io.LimitReader(f, maxReadAhead), make([]byte, 1<<20))
 }
 
-// pages are those of a file, which are trees in trees: a bucket is one, and its leaves
-// have keys with values or with further buckets. See internal/common of bbolt.
+// pages holds the pages of a file, which form nested trees: a bucket is a tree whose
+// leaves map keys to values or to nested buckets. See bbolt's internal/common.
 type pages struct {
-	data []byte // of the file
-	size uint64 // of a page
-	used []bool // pages that were seen
+	data []byte // file contents
+	size uint64 // page size
+	used []bool // pages already visited
 }
 
 const (
-	headSize  = 16 // of a page: its number, kind, entries and further pages
-	entrySize = 16 // of an entry, in front of the keys and values
+	headSize  = 16 // page header: id, flags, entry count and overflow count
+	entrySize = 16 // entry header; the headers precede the keys and values
 
 	branchPage = 1
 	leafPage   = 2
 
-	bucketEntry      = 1
-	bucketHeadSize   = 16
-	greatestKeyBytes = math.MaxUint16
+	bucketEntry    = 1
+	bucketHeadSize = 16
+	maxKeySize     = math.MaxUint16
 )
 
-// order is what the keys of a bucket must obey, from one page to the next.
+// order tracks the ordering constraint on a bucket's keys across pages.
 type order struct {
-	last  []byte // key that was seen
-	least []byte // that the next key may be
+	last  []byte // last key seen
+	least []byte // lower bound for the next key
 }
 
-// key returns the key of an entry, which has so many bytes of value behind it.
+// key returns the key of an entry. value is the length of the value that follows the key.
 func (o *order) key(entry []byte, at, length, value uint64) ([]byte, error) {
-	if length > greatestKeyBytes || at+length+value > uint64(len(entry)) {
+	if length > maxKeySize || at+length+value > uint64(len(entry)) {
 		return nil, errLong
 	}
 	key := entry[at : at+length]
@@ -129,19 +129,19 @@ func (p *pages) page(id uint64, o *order) error {
 	if id < 2 || id >= count {
 		return fmt.Errorf("it has no page %d", id)
 	}
-	further := uint64(binary.NativeEndian.Uint32(p.data[id*p.size+12:]))
-	if further >= count-id {
+	overflow := uint64(binary.NativeEndian.Uint32(p.data[id*p.size+12:]))
+	if overflow >= count-id {
 		return fmt.Errorf("page %d is longer than the file", id)
 	}
-	for i := id; i <= id+further; i++ {
+	for i := id; i <= id+overflow; i++ {
 		if p.used[i] {
-			return fmt.Errorf("page %d is in two places", i)
+			return fmt.Errorf("page %d is referenced twice", i)
 		}
 		p.used[i] = true
 	}
-	page := p.data[id*p.size : (id+further+1)*p.size]
+	page := p.data[id*p.size : (id+overflow+1)*p.size]
 	if binary.NativeEndian.Uint64(page) != id {
-		return fmt.Errorf("page %d is another's", id)
+		return fmt.Errorf("page %d has the wrong page number", id)
 	}
 	if err := p.entries(page, o); err != nil {
 		return fmt.Errorf("page %d: %w", id, err)
@@ -174,8 +174,8 @@ var (
 	errOrder = errors.New("its keys are out of order")
 )
 
-// branch checks an entry that leads to a page, and that page. A slice that begins with an
-// entry goes on to the end of its page.
+// branch checks a branch entry and the page it points to. The entry slice extends to the
+// end of its page.
 func (p *pages) branch(entry []byte, o *order) error {
 	at, length := uint64(binary.NativeEndian.Uint32(entry)), uint64(binary.NativeEndian.Uint32(entry[4:]))
 	key, err := o.key(entry, at, length, 0)
@@ -186,7 +186,7 @@ func (p *pages) branch(entry []byte, o *order) error {
 	return p.page(binary.NativeEndian.Uint64(entry[8:]), o)
 }
 
-// leaf checks an entry with a value, and the bucket that it may be.
+// leaf checks a leaf entry and, if it is a bucket, the bucket's contents.
 func (p *pages) leaf(entry []byte, o *order) error {
 	at := uint64(binary.NativeEndian.Uint32(entry[4:]))
 	length, value := uint64(binary.NativeEndian.Uint32(entry[8:])), uint64(binary.NativeEndian.Uint32(entry[12:]))
@@ -205,7 +205,7 @@ func (p *pages) leaf(entry []byte, o *order) error {
 	if root := binary.NativeEndian.Uint64(bucket); root != 0 {
 		return p.bucket(root)
 	}
-	// A small one lies in the value itself.
+	// A small bucket is stored inline in the value.
 	if value < bucketHeadSize+headSize {
 		return errLong
 	}

@@ -1,9 +1,9 @@
-// Package dirlock lets one store at a time have a directory.
+// Package dirlock gives a store exclusive use of a directory.
 //
-// The engines lock as well, but each in its own way: one waits for ever, one
-// holds a POSIX lock that a second open of the same process would drop. This
-// lock belongs to the open file, so it counts within a process too, is never
-// waited for, and goes when the process dies.
+// The engines also lock, but inconsistently: one waits forever, and one holds a POSIX
+// lock that a second open in the same process would release. This lock belongs to the
+// open file, so it also works within a process. It never blocks, and it is released when
+// the process dies.
 package dirlock
 
 import (
@@ -17,15 +17,14 @@ import (
 	"github.com/gofrs/flock"
 )
 
-// FileName is the file in a store's directory that carries the lock. It is
-// never removed: a removed lock file is one that two can hold.
+// FileName is the lock file in a store's directory. It is never removed, because two
+// processes could then each hold a lock on a different file.
 const FileName = "store.lock"
 
-// Lock is a directory held. The nil Lock holds nothing and releases nothing.
+// Lock is a lock on a directory. A nil Lock holds nothing, and releasing it does nothing.
 type Lock struct{ file *flock.Flock }
 
-// Acquire takes dir for reading and writing, or says at once that somebody
-// else has it.
+// Acquire locks dir for reading and writing. It fails immediately if dir is in use.
 func Acquire(dir string) (*Lock, error) {
 	if err := checkDir(dir); err != nil {
 		return nil, err
@@ -35,8 +34,8 @@ func Acquire(dir string) (*Lock, error) {
 	return try(dir, file, file.TryLock)
 }
 
-// AcquireShared takes dir together with other readers and changes nothing in
-// it: where no lock file is, it returns nil, and the engine's own lock is left.
+// AcquireShared takes a shared lock on dir without modifying it. If there is no lock file
+// it returns nil, and only the engine's own lock applies.
 func AcquireShared(dir string) (*Lock, error) {
 	if err := checkDir(dir); err != nil {
 		return nil, err
@@ -71,12 +70,12 @@ func try(dir string, file *flock.Flock, lock func() (bool, error)) (*Lock, error
 	return &Lock{file: file}, nil
 }
 
-// InUse is the error for a directory that somebody else has.
+// InUse returns the error for a directory that is already locked.
 func InUse(dir string) error {
 	return fmt.Errorf("log store in %s is already open, here or in another process", dir)
 }
 
-// Release gives the directory back.
+// Release unlocks the directory.
 func (l *Lock) Release() error {
 	if l == nil {
 		return nil
@@ -84,10 +83,9 @@ func (l *Lock) Release() error {
 	return l.file.Close()
 }
 
-// Publish makes what was built under the name draft appear in dir as final,
-// and has the directory on disk before it returns. A crash leaves either no
-// final or a whole one, where an engine that creates in place can leave half a
-// store that nothing opens any more.
+// Publish renames draft to final within dir and syncs the directory. A crash leaves final
+// either absent or complete, whereas an engine that initializes in place can leave a
+// partial store that never opens again.
 func Publish(dir, draft, final string) error {
 	if err := os.Rename(filepath.Join(dir, draft), filepath.Join(dir, final)); err != nil {
 		return err
@@ -98,7 +96,7 @@ func Publish(dir, draft, final string) error {
 // SyncDir makes the names in dir durable.
 func SyncDir(dir string) error {
 	if runtime.GOOS == "windows" {
-		return nil // a directory cannot be synced there; NTFS journals its names
+		return nil // Windows cannot sync a directory; NTFS journals its names
 	}
 	d, err := os.Open(dir)
 	if err != nil {

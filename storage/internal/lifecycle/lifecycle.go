@@ -1,8 +1,8 @@
-// Package lifecycle keeps the methods of a log store apart from its Close.
+// Package lifecycle synchronizes a log store's methods with its Close.
 //
-// The engines below the stores differ in what a call after Close does: an
-// error, a panic, a nil dereference when the two race. A [Gate] makes it one
-// answer. Every store of this module passes through one.
+// The storage engines handle a call after Close differently: with an error, a panic, or a
+// nil dereference when the two race. A [Gate] makes them behave alike. Every store in
+// this module uses one.
 package lifecycle
 
 import (
@@ -11,15 +11,15 @@ import (
 )
 
 var (
-	// ErrClosed is the answer of every method after Close.
+	// ErrClosed is returned by every method after Close.
 	ErrClosed = errors.New("log store is closed")
 
-	// ErrReadOnly is the answer of every write to a store opened for reading.
-	ErrReadOnly = errors.New("log store is open for reading only")
+	// ErrReadOnly is returned by every write to a store opened for reading.
+	ErrReadOnly = errors.New("log store is read-only")
 )
 
-// Gate lets calls in while the store is open. The zero value is open for
-// reading and writing.
+// Gate admits calls while the store is open. The zero value is open for reading and
+// writing.
 type Gate struct {
 	// ReadOnly is set before the first call and never changed.
 	ReadOnly bool
@@ -51,11 +51,11 @@ func (g *Gate) EnterWrite() error {
 	return nil
 }
 
-// Leave ends what Enter or EnterWrite admitted.
+// Leave ends a call admitted by Enter or EnterWrite.
 func (g *Gate) Leave() { g.mu.RUnlock() }
 
-// Close waits until nobody is inside, then runs release, the first time only.
-// Every call returns what release did.
+// Close waits for calls in progress and then runs release, the first time only. Every
+// call returns the result of release.
 func (g *Gate) Close(release func() error) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()

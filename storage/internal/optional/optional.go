@@ -1,5 +1,5 @@
-// Package optional gives a wrapper the optional interfaces of hashicorp/raft
-// that the store it wraps has, and no others.
+// Package optional gives a wrapper exactly the optional hashicorp/raft interfaces of the
+// store it wraps.
 package optional
 
 import (
@@ -8,9 +8,9 @@ import (
 	"github.com/forkbikash/keyval/storage"
 )
 
-// Forward returns wrapper, with IsMonotonic when inner has it; at v1.7.3 that is
-// the only optional interface. A method that is always there and sometimes
-// answers false would not do: having it is what Raft asks about.
+// Forward returns wrapper, adding IsMonotonic if inner has it; in v1.7.3 that is the only
+// optional interface. Always providing the method and sometimes returning false is not
+// equivalent, because Raft checks for the method itself.
 func Forward(wrapper, inner storage.Store) storage.Store {
 	if m, ok := inner.(raft.MonotonicLogStore); ok {
 		return &monotonic{Store: wrapper, inner: m}
@@ -25,7 +25,7 @@ type monotonic struct {
 
 func (m *monotonic) IsMonotonic() bool { return m.inner.IsMonotonic() }
 
-// IsMonotonic says whether s refuses a log with gaps.
+// IsMonotonic reports whether s rejects gaps in the log.
 func IsMonotonic(s storage.Store) bool {
 	m, ok := s.(raft.MonotonicLogStore)
 	return ok && m.IsMonotonic()

@@ -1,4 +1,4 @@
-// Package settings reads what follows the colon in -log-store=name:arg: a
+// Package settings parses the text after the colon in -log-store=name:arg: a
 // comma-separated list of key=value.
 package settings
 
@@ -13,13 +13,12 @@ import (
 // Setting is one key that a store understands.
 type Setting struct {
 	Key  string
-	Form string // what may follow the equals sign, as shown to the user
+	Form string // the accepted values, as shown to the user
 	Set  func(value string) error
 }
 
-// Parse gives each key=value of arg to its setting. An error is a
-// [storage.ArgError] that says all that the store named by store would have
-// understood.
+// Parse passes each key=value in arg to its setting. Any error is a [storage.ArgError]
+// that lists all settings the named store accepts.
 func Parse(store, arg string, known ...Setting) error {
 	if arg == "" {
 		return nil
@@ -33,9 +32,9 @@ func Parse(store, arg string, known ...Setting) error {
 		setting := find(known, key)
 		switch {
 		case setting == nil:
-			return refuse(store, pair, "is not known", known)
+			return refuse(store, pair, "is unknown", known)
 		case seen[key]:
-			return refuse(store, pair, "comes twice", known)
+			return refuse(store, pair, "is given twice", known)
 		}
 		seen[key] = true
 		if err := setting.Set(value); err != nil {
@@ -90,7 +89,7 @@ func Size(key string, low, high int64, to *int64) Setting {
 	return Setting{Key: key, Form: form, Set: func(value string) error {
 		n, err := bytesize.Parse(value)
 		if err != nil {
-			return fmt.Errorf("is no size: %w", err)
+			return fmt.Errorf("is not a size: %w", err)
 		}
 		if n < low || n > high {
 			return fmt.Errorf("is out of range")

@@ -1,5 +1,5 @@
-// Package stable is what the log stores' sides as raft.StableStore share: the
-// answer to a miss, and numbers kept as values.
+// Package stable holds what the log stores' raft.StableStore implementations share: the
+// error for a missing key, and the encoding of numbers.
 package stable
 
 import (
@@ -8,14 +8,13 @@ import (
 	"fmt"
 )
 
-// ErrNotFound has the text that hashicorp/raft compares with. It is never
-// wrapped.
+// ErrNotFound has the exact text that hashicorp/raft checks for. It is never wrapped.
 var ErrNotFound = errors.New("not found")
 
-// Uint64 reads the number that value, found under key, is kept as.
+// Uint64 decodes value, stored under key, as a number.
 func Uint64(order binary.ByteOrder, key, value []byte) (uint64, error) {
 	if len(value) != 8 {
-		return 0, fmt.Errorf("value of %q is %d bytes long, a number has 8", key, len(value))
+		return 0, fmt.Errorf("value of %q is %d bytes long, want 8 for a number", key, len(value))
 	}
 	return order.Uint64(value), nil
 }

@@ -1,5 +1,4 @@
-// Package hostport says which addresses a transport over TCP can listen on, and
-// which of them it can tell its peers.
+// Package hostport validates the listen and advertised addresses of TCP-based transports.
 package hostport
 
 import (
@@ -12,10 +11,9 @@ import (
 	"syscall"
 )
 
-// Advertised says what peers are told when a node listens on bind and advertises
-// advertise, which may be empty, or why they could not use it. It is the address
-// exactly as it was given: a host name stays a name, so that it can move to another
-// IP address.
+// Advertised returns the address that peers should dial, given bind and the optional
+// advertise, or an error if peers could not use it. The address is returned verbatim: a
+// host name is not resolved, so that it can move to another IP address.
 func Advertised(bind, advertise string) (string, error) {
 	host, port, err := split(bind)
 	if err != nil {
@@ -36,8 +34,8 @@ func Advertised(bind, advertise string) (string, error) {
 	return bind, nil
 }
 
-// split takes HOST:PORT apart. The host may be empty and the port 0, as
-// is right for listening.
+// split splits HOST:PORT. It allows an empty host and port 0, which are valid for
+// listening.
 func split(addr string) (host string, port int, err error) {
 	const want = "want HOST:PORT, such as localhost:12000 or [::1]:12000"
 	host, service, err := net.SplitHostPort(addr)
@@ -57,8 +55,8 @@ func split(addr string) (host string, port int, err error) {
 	return host, port, nil
 }
 
-// isHost keeps out what no resolver would find, so that a slip such as a pasted
-// URL is told at start and not by a lookup that fails for ever.
+// isHost reports whether host could be a name or an IP address, so that a mistake such as
+// a pasted URL is reported at startup rather than by endless failed lookups.
 func isHost(host string) bool {
 	if _, err := netip.ParseAddr(host); err == nil || host == "" {
 		return true
@@ -74,7 +72,7 @@ func isHost(host string) bool {
 	return !stray && len(host) <= maxName
 }
 
-// reachable refuses what no peer could ever dial.
+// reachable rejects addresses that no peer could dial.
 func reachable(host string, port int) error {
 	if port == 0 {
 		return errors.New("peers cannot dial port 0")
@@ -90,12 +88,12 @@ func reachable(host string, port int) error {
 	case ip.IsUnspecified():
 		return errors.New("it is a wildcard, which peers cannot dial")
 	case ip.IsMulticast(), ip == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
-		return errors.New("it names many machines, not this one")
+		return errors.New("it is a multicast or broadcast address")
 	}
 	return nil
 }
 
-// ListenError makes one line of what the system says about listening on bind.
+// ListenError turns an error from listening on bind into a one-line message.
 func ListenError(bind string, err error) error {
 	if addressInUse(err) {
 		return fmt.Errorf("raft address %s: address already in use: stop the process that listens there or choose another -raddr (%w)", bind, err)

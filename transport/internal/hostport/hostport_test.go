@@ -24,8 +24,8 @@ func TestAdvertised(t *testing.T) {
 		{name: "wildcard mapped", bind: "[::ffff:0.0.0.0]:12000", wantErr: []string{"wildcard", adv}},
 		{name: "wildcard advertised", bind: ":12000", advertise: "0.0.0.0:12000", wantErr: []string{"advertised", "wildcard", adv}},
 		{name: "nothing but a port advertised", bind: ":12000", advertise: ":12000", wantErr: []string{"advertised", "wildcard"}},
-		{name: "multicast advertised", bind: ":12000", advertise: "224.0.0.1:12000", wantErr: []string{"many machines"}},
-		{name: "broadcast", bind: "255.255.255.255:12000", wantErr: []string{"many machines"}},
+		{name: "multicast advertised", bind: ":12000", advertise: "224.0.0.1:12000", wantErr: []string{"multicast or broadcast"}},
+		{name: "broadcast", bind: "255.255.255.255:12000", wantErr: []string{"multicast or broadcast"}},
 		{name: "port 0", bind: "localhost:0", wantErr: []string{"port 0", adv}},
 		{name: "port 0 advertised", bind: "localhost:12000", advertise: "node0:0", wantErr: []string{"advertised", "port 0"}},
 

@@ -1,5 +1,5 @@
-// Package identity says which nodes may talk Raft to each other, whatever wire they
-// introduce themselves over.
+// Package identity decides which nodes may exchange Raft messages, independently of the
+// transport.
 package identity
 
 import (
@@ -13,15 +13,15 @@ import (
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
-// Node is what a node says about itself when it connects. What is empty is not
-// known yet, and not compared.
+// Node is the identity a node claims when it connects. Empty fields are not known yet and
+// are not compared.
 type Node struct{ Cluster, ID string }
 
-// MaxLen bounds an id, in bytes. It holds a host name and a port, which is what a
-// node is called by default, with room to spare.
+// MaxLen bounds an id, in bytes. It comfortably fits a host name and port, which is a
+// node's default id.
 const MaxLen = 512
 
-// Check says why no node could introduce itself with id. What names it in the error.
+// Check returns an error if id is not a valid id. what names the id in the error.
 func Check(what, id string) error {
 	switch {
 	case len(id) > MaxLen:
@@ -32,26 +32,26 @@ func Check(what, id string) error {
 	return nil
 }
 
-// SameCluster reports whether both may be of one cluster. A node that names none has
-// not joined any yet.
+// SameCluster reports whether the two nodes can belong to the same cluster. A node
+// without a cluster id has not joined one yet.
 func (n Node) SameCluster(peer Node) bool { return agree(n.Cluster, peer.Cluster) }
 
-// Receive says why n has nothing to do with a caller that wants the node want, or
-// any if want is empty. The errors of Receive and Reach go on where a sentence begins
+// Receive returns an error if n must refuse caller, which wants the node want, or any
+// node if want is empty. The errors of Receive and Reach complete a sentence that begins
 // with the peer's address.
 func (n Node) Receive(caller Node, want string) error {
 	switch {
 	case !n.SameCluster(caller):
 		return n.otherCluster(caller)
 	case n.ID != "" && n.ID == caller.ID:
-		return fmt.Errorf("says that it is node %s, which this node is", n.ID)
+		return fmt.Errorf("claims to be node %s, which is this node's id", n.ID)
 	case !agree(want, n.ID):
-		return fmt.Errorf("looks for node %s, this is node %s", want, n.ID)
+		return fmt.Errorf("wants node %s, but this is node %s", want, n.ID)
 	}
 	return nil
 }
 
-// Reach says why peer is not the node want that n looks for.
+// Reach returns an error if peer is not the node want that n meant to dial.
 func (n Node) Reach(peer Node, want string) error {
 	if !n.SameCluster(peer) {
 		return n.otherCluster(peer)
@@ -65,7 +65,7 @@ func (n Node) Reach(peer Node, want string) error {
 		is += ", not " + want
 	}
 	if itself {
-		is += ": the address leads to this node itself, or to one of the same id"
+		is += ": the address leads to this node itself, or to one with the same id"
 	}
 	return errors.New(is)
 }
@@ -76,22 +76,22 @@ func (n Node) otherCluster(peer Node) error {
 
 func agree(a, b string) bool { return a == "" || b == "" || a == b }
 
-// Proven says why n is not who it says that it is, by the certificate that it has shown. Without
-// one, or with one that was not issued to a certain node, its word counts.
-func (n Node) Proven(shown *x509.Certificate) error {
-	if shown == nil {
+// Proven returns an error if n's certificate contradicts its claimed identity. If there
+// is no certificate, or it names no specific node, the claim is accepted.
+func (n Node) Proven(cert *x509.Certificate) error {
+	if cert == nil {
 		return nil
 	}
-	proven, named, err := nodecert.Of(shown)
+	proven, named, err := nodecert.Of(cert)
 	switch {
 	case err != nil:
 		return err
 	case !named:
 		return nil
 	case n.ID != proven.ID:
-		return fmt.Errorf("says that it is node %s, and its certificate is that of node %s", n.ID, proven.ID)
+		return fmt.Errorf("claims to be node %s, but its certificate is for node %s", n.ID, proven.ID)
 	case !agree(n.Cluster, proven.Cluster):
-		return fmt.Errorf("says that it belongs to cluster %s, and its certificate is for cluster %s", n.Cluster, proven.Cluster)
+		return fmt.Errorf("claims to belong to cluster %s, but its certificate is for cluster %s", n.Cluster, proven.Cluster)
 	}
 	return nil
 }

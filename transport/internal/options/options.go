@@ -1,5 +1,4 @@
-// Package options reads the settings of a transport, key=value with commas between
-// them, as they stand in transport.Config.Arg.
+// Package options parses the comma-separated key=value settings in transport.Config.Arg.
 package options
 
 import (
@@ -9,11 +8,11 @@ import (
 	"time"
 )
 
-// A Set reads the value of one option. Its errors begin with the value.
+// A Set parses the value of one option. Its errors begin with the value.
 type Set func(value string) error
 
-// Parse hands each option of arg to the Set of its key. Usage is what the errors say
-// is understood.
+// Parse passes each option in arg to the Set for its key. Errors include usage, which
+// lists the valid options.
 func Parse(arg, usage string, keys map[string]Set) error {
 	if arg == "" {
 		return nil
@@ -24,7 +23,7 @@ func Parse(arg, usage string, keys map[string]Set) error {
 		set := keys[key]
 		switch {
 		case set == nil:
-			return fmt.Errorf("unknown option %q: understood are %s", key, usage)
+			return fmt.Errorf("unknown option %q: want %s", key, usage)
 		case seen[key]:
 			return fmt.Errorf("option %q is given twice", key)
 		}
@@ -36,7 +35,7 @@ func Parse(arg, usage string, keys map[string]Set) error {
 	return nil
 }
 
-// Int reads a number from low to high.
+// Int parses a number from low to high.
 func Int(into *int, low, high int) Set {
 	return func(value string) error {
 		n, err := strconv.Atoi(value)
@@ -51,13 +50,13 @@ func Int(into *int, low, high int) Set {
 	}
 }
 
-// Duration reads a duration above zero. Zero would mean no deadline at all to many
-// who take one, and a peer that never answers would hold its caller for ever.
+// Duration parses a positive duration. Many APIs treat zero as no deadline, which would
+// let an unresponsive peer block its caller forever.
 func Duration(into *time.Duration) Set {
 	return func(value string) error {
 		d, err := time.ParseDuration(value)
 		if err == nil && d <= 0 {
-			err = fmt.Errorf("%q is not above zero", value)
+			err = fmt.Errorf("%q is not positive", value)
 		}
 		if err != nil {
 			return err
@@ -67,7 +66,7 @@ func Duration(into *time.Duration) Set {
 	}
 }
 
-// Size reads a number of MiB or GiB, from low to high bytes.
+// Size parses a number of MiB or GiB, from low to high bytes.
 func Size(into *int64, low, high int64) Set {
 	return func(value string) error {
 		for unit, bytes := range map[string]int64{"MiB": 1 << 20, "GiB": 1 << 30} {

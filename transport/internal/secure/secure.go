@@ -1,5 +1,4 @@
-// Package secure makes the TLS settings that a transport is opened with fit for its
-// connections.
+// Package secure adapts a transport's TLS configuration for its connections.
 package secure
 
 import (
@@ -14,25 +13,27 @@ import (
 	"github.com/forkbikash/keyval/transport"
 )
 
-// Config is c made fit for both ends of Raft's connections: TLS 1.3 only. Whether
-// peers must show certificates, and whose, is c's to say. Nil stays nil.
+// Config returns a copy of c for both ends of Raft connections, restricted to TLS 1.3. c
+// still decides whether peers must present certificates and which CAs are trusted. If c
+// is nil, it returns nil.
 func Config(c *tls.Config) (*tls.Config, error) {
 	if c == nil {
 		return nil, nil
 	}
 	if len(c.Certificates) == 0 && c.GetCertificate == nil && c.GetConfigForClient == nil {
-		return nil, errors.New("TLS is asked for, but without a certificate to show to peers")
+		return nil, errors.New("TLS is enabled, but there is no certificate to present to peers")
 	}
 	if c.MaxVersion != 0 && c.MaxVersion < tls.VersionTLS13 {
-		return nil, errors.New("TLS is limited to less than version 1.3, which peers require")
+		return nil, errors.New("the maximum TLS version is below 1.3, which peers require")
 	}
 	c = c.Clone()
 	c.MinVersion = tls.VersionTLS13
 	return c, nil
 }
 
-// ForPeer is c for dialing address, whose host the peer's certificate must name
-// unless c says otherwise. It is as new as c has it, so call it for each connection.
+// ForPeer returns the configuration for dialing address. The peer's certificate must name
+// that host unless c sets ServerName. The result reflects the current state of c, so call
+// it for each connection.
 func ForPeer(c *tls.Config, address string) *tls.Config {
 	name := c.ServerName
 	if name == "" {
@@ -43,7 +44,7 @@ func ForPeer(c *tls.Config, address string) *tls.Config {
 	}
 	if c.GetConfigForClient != nil {
 		now, err := c.GetConfigForClient(&tls.ClientHelloInfo{SupportedVersions: []uint16{tls.VersionTLS13}})
-		if err == nil && now != nil && now.RootCAs != nil { // else it is for accepting alone
+		if err == nil && now != nil && now.RootCAs != nil { // otherwise it is only for accepting
 			c = now
 		}
 	}
@@ -52,11 +53,11 @@ func ForPeer(c *tls.Config, address string) *tls.Config {
 	return c
 }
 
-// CheckVersion refuses what an accepted connection settled on if it is less than
-// TLS 1.3: GetConfigForClient may have brought settings of its own.
+// CheckVersion rejects a connection that negotiated less than TLS 1.3, which is possible
+// if GetConfigForClient supplied its own settings.
 func CheckVersion(s tls.ConnectionState) error {
 	if s.Version < tls.VersionTLS13 {
-		return fmt.Errorf("settled on %s, this node requires TLS 1.3", tls.VersionName(s.Version))
+		return fmt.Errorf("negotiated %s, but this node requires TLS 1.3", tls.VersionName(s.Version))
 	}
 	return nil
 }

@@ -17,8 +17,8 @@ func TestConfig(t *testing.T) {
 		t.Errorf("got %+v, %v, want at least TLS 1.3", c, err)
 	}
 	for want, c := range map[string]*tls.Config{
-		"without a certificate":            {},
-		"limited to less than version 1.3": {Certificates: own, MaxVersion: tls.VersionTLS12},
+		"no certificate to present":        {},
+		"maximum TLS version is below 1.3": {Certificates: own, MaxVersion: tls.VersionTLS12},
 	} {
 		if _, err := Config(c); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)

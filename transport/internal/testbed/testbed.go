@@ -1,5 +1,5 @@
-// Package testbed is what the tests of several transports have in common: peers,
-// untrusted peers, certificates and a log to look into.
+// Package testbed holds test helpers shared by the transports: peers, untrusted peers,
+// certificates and a captured log.
 package testbed
 
 import (
@@ -22,9 +22,9 @@ import (
 	"github.com/forkbikash/keyval/transport"
 )
 
-// Ports are taken from below those that systems give to outgoing connections. A process
-// reserves a range of them by listening at its first port. The ranges end where those of
-// apps/keyval/fleet begin, whose tests run at the same time.
+// Ports come from below the ephemeral range. A process reserves a range of them by
+// listening at its first port. The ranges end where those of apps/keyval/fleet begin,
+// whose tests run at the same time.
 const (
 	firstPort  = 12<<10 + 512 // above the default ports of keyval
 	rangeSize  = 512
@@ -47,8 +47,8 @@ func listenAt(port int) (net.Listener, error) {
 	return net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 }
 
-// FreeAddr is a loopback address at which nothing listens. No other process is given it, and
-// this one only after all others of its range.
+// FreeAddr returns an unused loopback address. No other process gets it, and this process
+// reuses it only after all others in its range.
 func FreeAddr(t *testing.T) string {
 	t.Helper()
 	reserved, err := reservation()
@@ -67,8 +67,9 @@ func FreeAddr(t *testing.T) string {
 	return ""
 }
 
-// CheckRule runs the check of a rule, beside those of others, and returns what is wrong. A rule
-// that waits for a timeout of the transport has a short one, and does so while others run.
+// CheckRule runs a rule's check in parallel with others and returns its error. A rule
+// that waits for a transport timeout gets a short one, and starts immediately so that it
+// waits while others run.
 func CheckRule(t *testing.T, name string, open transport.Opener, check func(bind func() string, open transport.Opener) error) error {
 	t.Helper()
 	checked := make(chan error, 1)
@@ -89,7 +90,7 @@ func CheckRule(t *testing.T, name string, open transport.Opener, check func(bind
 	return <-checked
 }
 
-// Open opens a transport that ends with the test. An empty Bind is filled in.
+// Open opens a transport that is closed when the test ends. An empty Bind is filled in.
 func Open(t *testing.T, open transport.Opener, c transport.Config) transport.Transport {
 	t.Helper()
 	if c.Bind == "" {
@@ -125,8 +126,8 @@ func Serve(t *testing.T, n transport.Transport, handle func(raft.RPC)) {
 	t.Cleanup(func() { close(done); loop.Wait() })
 }
 
-// Vote asks whoever is at target for a vote that the handler of GrantVotes
-// gives: the shortest proof that two transports talk.
+// Vote requests a vote from any node at target. With GrantVotes as the handler, it is the
+// simplest proof that two transports can communicate.
 func Vote(from transport.Transport, target raft.ServerAddress) error { return VoteOf("", from, target) }
 
 // VoteOf asks the node id at target.
@@ -138,7 +139,8 @@ func VoteOf(id raft.ServerID, from transport.Transport, target raft.ServerAddres
 // GrantVotes handles requests for votes, and no others.
 func GrantVotes(rpc raft.RPC) { rpc.Respond(&raft.RequestVoteResponse{Granted: true}, nil) }
 
-// Until waits for what is bound to happen; the limit only ends a broken test.
+// Until waits for a condition that must eventually hold. The timeout only ends a broken
+// test.
 func Until(t *testing.T, what string, happened func() bool) {
 	t.Helper()
 	limit := time.After(30 * time.Second)
@@ -148,7 +150,7 @@ func Until(t *testing.T, what string, happened func() bool) {
 		select {
 		case <-tick.C:
 		case <-limit:
-			t.Fatalf("waited in vain: %s", what)
+			t.Fatalf("timed out waiting: %s", what)
 		}
 	}
 }
@@ -164,7 +166,7 @@ func Dial(t *testing.T, n transport.Transport) *net.TCPConn {
 	return c.(*net.TCPConn)
 }
 
-// Book keeps what a transport logs.
+// Book captures a transport's log.
 type Book struct {
 	mu    sync.Mutex
 	lines []string
@@ -178,10 +180,10 @@ func (b *Book) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Logger is what a transport is to log with.
+// Logger returns a logger that writes to b.
 func (b *Book) Logger() *slog.Logger { return b.LoggerFrom(slog.LevelDebug) }
 
-// LoggerFrom drops what is below level.
+// LoggerFrom is like Logger, but drops messages below level.
 func (b *Book) LoggerFrom(level slog.Level) *slog.Logger {
 	return slog.New(slog.NewTextHandler(b, &slog.HandlerOptions{Level: level}))
 }
@@ -209,7 +211,7 @@ func (b *Book) Wait(t *testing.T, parts ...string) {
 	Until(t, "a log line with "+strings.Join(parts, ", "), func() bool { return len(b.Having(parts...)) > 0 })
 }
 
-// Register is a state machine that remembers what was applied.
+// Register is a state machine that records applied entries.
 type Register struct {
 	mu       sync.Mutex
 	entries  []string
@@ -247,7 +249,7 @@ func (s *Register) All() []string {
 	return slices.Clone(s.entries)
 }
 
-// WentBack counts the snapshots with which entries were lost.
+// WentBack returns the number of restores that lost entries.
 func (s *Register) WentBack() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -28,7 +28,7 @@ type Authority struct {
 	key  *ecdsa.PrivateKey
 }
 
-// NewAuthority returns one whose certificate is good for an hour.
+// NewAuthority returns an Authority whose certificate is valid for an hour.
 func NewAuthority(t testing.TB) *Authority {
 	t.Helper()
 	a := &Authority{}
@@ -62,14 +62,13 @@ func certify(t testing.TB, template *x509.Certificate, by *Authority) (*x509.Cer
 	return cert, key
 }
 
-// Mutual is the configuration of a node for host that asks peers for their
-// certificates too.
+// Mutual returns a mutual TLS configuration for a node on host.
 func (a *Authority) Mutual(t testing.TB, host string, expires time.Time) *tls.Config {
 	t.Helper()
 	return a.mutual(t, host, expires)
 }
 
-// Named is Mutual with a certificate that is for a certain node.
+// Named is like Mutual, with a certificate issued to a specific node.
 func (a *Authority) Named(t testing.TB, host string, node nodecert.Node) *tls.Config {
 	t.Helper()
 	return a.mutual(t, host, time.Now().Add(time.Hour), node.URI())
@@ -91,21 +90,21 @@ func (a *Authority) mutual(t testing.TB, host string, expires time.Time, names .
 	}
 }
 
-// Impostors sees that a node is taken for no other than its certificate says, whichever end it
-// is at.
+// Impostors checks that a node cannot claim an identity other than the one in its
+// certificate, at either end of a connection.
 func Impostors(t *testing.T, open transport.Opener) {
 	const host = "127.0.0.1"
 	ca := NewAuthority(t)
 	cert := func(cluster, id string) nodecert.Node { return nodecert.Node{Cluster: cluster, ID: id, Incarnation: 1} }
 	for name, tt := range map[string]struct {
 		caller, answers nodecert.Node // the caller says that it is a of c, the other b of c
-		logged, says    string        // at the one that is called, and at the caller; empty: they talk
+		logged, says    string        // the callee's log and the caller's error; both empty if they connect
 	}{
 		"as they say":             {cert("c", "a"), cert("c", "b"), "", ""},
 		"before it had a cluster": {cert("", "a"), cert("", "b"), "", ""},
-		"another's certificate":   {cert("c", "x"), cert("c", "b"), "says that it is node a, and its certificate is that of node x", ""},
+		"another's certificate":   {cert("c", "x"), cert("c", "b"), "claims to be node a, but its certificate is for node x", ""},
 		"of another cluster":      {cert("d", "a"), cert("c", "b"), "its certificate is for cluster d", ""},
-		"another answers":         {cert("c", "a"), cert("c", "x"), "", "its certificate is that of node x"},
+		"another answers":         {cert("c", "a"), cert("c", "x"), "", "its certificate is for node x"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var book Book

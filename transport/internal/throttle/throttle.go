@@ -1,5 +1,5 @@
-// Package throttle keeps a peer that retries, or one that floods, from filling the
-// disk with log lines.
+// Package throttle rate-limits warnings, so that a retrying or flooding peer cannot fill
+// the disk with log lines.
 package throttle
 
 import (
@@ -10,9 +10,8 @@ import (
 	"time"
 )
 
-// Warnings logs a repeated event once a minute. Its memory is bounded: when it
-// already watches maxKinds kinds of event, all further kinds count as one. It is
-// safe for concurrent use.
+// Warnings logs a repeated event once a minute. Its memory is bounded: once it tracks
+// maxKinds kinds of event, all further kinds count as one. It is safe for concurrent use.
 type Warnings struct {
 	log *slog.Logger
 	now func() time.Time
@@ -21,7 +20,8 @@ type Warnings struct {
 	last map[string]event
 }
 
-// event is one kind of event: when it was logged, and how often since then not.
+// event records when one kind of event was last logged, and how many were suppressed
+// since.
 type event struct {
 	at      time.Time
 	skipped int
@@ -30,7 +30,7 @@ type event struct {
 const (
 	quiet    = time.Minute
 	maxKinds = 256
-	overflow = "" // no kind of event is called this
+	overflow = "" // not a valid kind
 )
 
 // New returns Warnings that go to log.
@@ -38,8 +38,8 @@ func New(log *slog.Logger) *Warnings {
 	return &Warnings{log: log, now: time.Now, last: map[string]event{}}
 }
 
-// Warn logs msg unless an event of this kind was logged less than a minute ago. The
-// next line of its kind says how often that happened.
+// Warn logs msg unless an event of this kind was logged less than a minute ago. The next
+// line of that kind reports how many were suppressed.
 func (w *Warnings) Warn(kind, msg string, args ...any) {
 	skipped, due := w.due(kind)
 	if !due {
@@ -51,7 +51,7 @@ func (w *Warnings) Warn(kind, msg string, args ...any) {
 	w.log.Warn(msg, args...)
 }
 
-// Refused logs that the peer at addr was turned away. Its node id may be empty.
+// Refused logs that the peer at addr was refused. Its node id may be empty.
 func (w *Warnings) Refused(addr net.Addr, node string, reason error) {
 	host, _, err := net.SplitHostPort(addr.String())
 	if err != nil {
@@ -61,7 +61,7 @@ func (w *Warnings) Refused(addr net.Addr, node string, reason error) {
 	if node != "" {
 		args = append(args, "node", node)
 	}
-	// A peer that tries again comes from another port, which net.OpError names.
+	// A retrying peer uses a new port each time, and net.OpError includes the port.
 	cause := reason
 	if op := (*net.OpError)(nil); errors.As(reason, &op) {
 		cause = op.Err

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Op is what is about to happen to a disk.
+// Op is a kind of disk operation.
 type Op int
 
 // The kinds of operation.
@@ -29,17 +29,17 @@ type Disk struct {
 	limit int64
 }
 
-// NewDisk returns an empty one.
+// NewDisk returns an empty disk.
 func NewDisk() *Disk {
 	d := &Disk{}
 	d.root = d.newNode(true, 0o755)
 	return d
 }
 
-// Watch has f called before each operation that changes the disk or syncs, with
-// the disk locked. An error that it returns is what the operation returns, and
-// then nothing is written; a sync that fails so loses what it should have
-// written. Watch(nil) ends it.
+// Watch arranges for f to be called, with the disk locked, before each operation that
+// modifies or syncs the disk. If f returns an error, the operation returns it and writes
+// nothing; a sync that fails this way loses the data it should have written. Watch(nil)
+// removes the hook.
 func (d *Disk) Watch(f func(Op) syscall.Errno) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -61,14 +61,14 @@ func (d *Disk) Used() int64 {
 	return d.used()
 }
 
-// Image returns what the disk is at this moment.
+// Image returns a snapshot of the disk.
 func (d *Disk) Image() *Image {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.ImageLocked()
 }
 
-// ImageLocked is Image for the function given to Watch, while it is called.
+// ImageLocked is Image for use within the function passed to Watch.
 func (d *Disk) ImageLocked() *Image {
 	c := copier{made: make(map[*node]*node)}
 	return &Image{root: c.copy(d.root)}
@@ -82,7 +82,7 @@ func (d *Disk) newNode(dir bool, perm uint32) *node {
 	return n
 }
 
-func (d *Disk) about(op Op) syscall.Errno {
+func (d *Disk) callWatcher(op Op) syscall.Errno {
 	if d.watch == nil {
 		return 0
 	}
@@ -111,7 +111,7 @@ func (d *Disk) used() (bytes int64) {
 	return bytes
 }
 
-// fits says whether n can get the blocks that it lacks between off and end.
+// fits reports whether n can get the blocks that it lacks between off and end.
 func (d *Disk) fits(n *node, off, end int64) bool {
 	if d.limit == 0 {
 		return true
@@ -126,7 +126,7 @@ func (d *Disk) fits(n *node, off, end int64) bool {
 }
 
 func (d *Disk) write(n *node, data []byte, off int64) syscall.Errno {
-	if errno := d.about(OpWrite); errno != 0 {
+	if errno := d.callWatcher(OpWrite); errno != 0 {
 		return errno
 	}
 	if !d.fits(n, off, off+int64(len(data))) {
@@ -137,7 +137,7 @@ func (d *Disk) write(n *node, data []byte, off int64) syscall.Errno {
 }
 
 func (d *Disk) resize(n *node, size int64) syscall.Errno {
-	if errno := d.about(OpWrite); errno != 0 {
+	if errno := d.callWatcher(OpWrite); errno != 0 {
 		return errno
 	}
 	d.change(n, write{off: size, resize: true})
@@ -146,7 +146,7 @@ func (d *Disk) resize(n *node, size int64) syscall.Errno {
 
 // allocate is fallocate: the blocks are there from now on, though zero.
 func (d *Disk) allocate(n *node, off, end int64, keepSize bool) syscall.Errno {
-	if errno := d.about(OpWrite); errno != 0 {
+	if errno := d.callWatcher(OpWrite); errno != 0 {
 		return errno
 	}
 	if !d.fits(n, off, end) {
@@ -175,7 +175,7 @@ func (d *Disk) nameAt(seq uint64, dir *node, sets ...binding) {
 }
 
 func (d *Disk) sync(n *node) syscall.Errno {
-	if errno := d.about(OpSync); errno != 0 {
+	if errno := d.callWatcher(OpSync); errno != 0 {
 		n.lose()
 		return errno
 	}
@@ -187,7 +187,7 @@ func (d *Disk) create(dir *node, name string, isDir bool, perm uint32) (*node, s
 	if dir.names[name] != nil {
 		return nil, syscall.EEXIST
 	}
-	if errno := d.about(OpName); errno != 0 {
+	if errno := d.callWatcher(OpName); errno != 0 {
 		return nil, errno
 	}
 	n := d.newNode(isDir, perm)
@@ -203,7 +203,7 @@ func (d *Disk) link(n, dir *node, name string) syscall.Errno {
 	if dir.names[name] != nil {
 		return syscall.EEXIST
 	}
-	if errno := d.about(OpName); errno != 0 {
+	if errno := d.callWatcher(OpName); errno != 0 {
 		return errno
 	}
 	n.links++
@@ -223,7 +223,7 @@ func (d *Disk) remove(dir *node, name string, wantDir bool) syscall.Errno {
 	case len(n.names) > 0:
 		return syscall.ENOTEMPTY
 	}
-	if errno := d.about(OpName); errno != 0 {
+	if errno := d.callWatcher(OpName); errno != 0 {
 		return errno
 	}
 	n.links--
@@ -247,7 +247,7 @@ func (d *Disk) rename(from *node, oldName string, to *node, newName string, noRe
 	case replaced != nil && len(replaced.names) > 0:
 		return syscall.ENOTEMPTY
 	}
-	if errno := d.about(OpName); errno != 0 {
+	if errno := d.callWatcher(OpName); errno != 0 {
 		return errno
 	}
 	if replaced != nil {
@@ -257,7 +257,7 @@ func (d *Disk) rename(from *node, oldName string, to *node, newName string, noRe
 		d.name(from, binding{oldName, nil}, binding{newName, n})
 		return 0
 	}
-	// One change in two directories, which no cut comes between.
+	// One atomic change across two directories.
 	seq := d.nextSeq()
 	d.nameAt(seq, to, binding{newName, n})
 	d.nameAt(seq, from, binding{oldName, nil})
@@ -273,11 +273,11 @@ func (n *node) tie(other *node) {
 	n.tied[other] = true
 }
 
-// flipTries is how often Flip looks for a byte that is not zero. Most of a file
-// that was allocated beforehand is, and damage there says little.
+// flipTries is how many times Flip tries to find a nonzero byte. Preallocated files are
+// mostly zeros, and damage there proves little.
 const flipTries = 20
 
-// Flip changes one bit somewhere in the files, durably, and says where. On a
+// Flip changes one bit somewhere in the files, durably, and returns its location. On a
 // disk without files it changes nothing.
 func (d *Disk) Flip(rng *rand.Rand) (where string) {
 	d.mu.Lock()

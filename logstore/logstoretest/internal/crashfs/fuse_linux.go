@@ -10,11 +10,11 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// cacheSeconds is how long the kernel may keep what it was told of a file: for
-// good, since nobody else changes any.
+// cacheSeconds is how long the kernel may cache attributes and names: effectively
+// forever, because all changes go through it.
 const cacheSeconds = 3600
 
-// tree is what FUSE asks: nodes by number, and the listings that are open.
+// tree is the FUSE file system. It holds the nodes by id and the open directory listings.
 type tree struct {
 	fuse.RawFileSystem
 
@@ -26,7 +26,7 @@ type tree struct {
 	next  uint64
 }
 
-// known is a node that the kernel knows, as often as it was told.
+// known is a node that the kernel has looked up, with its lookup count.
 type known struct {
 	node    *node
 	lookups uint64
@@ -51,8 +51,7 @@ func (t *tree) attach(name string, d *Disk) {
 	t.disks[name] = d
 }
 
-// at returns the node and locks its disk; of the mount point itself there is
-// none.
+// at returns the node and locks its disk. It returns nil for the mount point.
 func (t *tree) at(id uint64) (*node, func()) {
 	t.mu.Lock()
 	k := t.nodes[id]
@@ -74,8 +73,8 @@ func (t *tree) peek(id uint64) *node {
 	return nil
 }
 
-// tell lets the kernel know n.
-func (t *tree) tell(n *node, out *fuse.EntryOut) {
+// register registers n with the kernel.
+func (t *tree) register(n *node, out *fuse.EntryOut) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	id, ok := t.ids[n]
@@ -125,7 +124,7 @@ func (t *tree) Lookup(_ <-chan struct{}, header *fuse.InHeader, name string, out
 		}
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		t.tell(d.root, out)
+		t.register(d.root, out)
 		return fuse.OK
 	}
 	dir, unlock := t.at(header.NodeId)
@@ -134,10 +133,10 @@ func (t *tree) Lookup(_ <-chan struct{}, header *fuse.InHeader, name string, out
 		return fuse.ENOENT
 	}
 	if dir.names[name] == nil {
-		out.EntryValid = cacheSeconds // without a node it says that there is none
+		out.EntryValid = cacheSeconds // an entry without a node is a cached miss
 		return fuse.OK
 	}
-	t.tell(dir.names[name], out)
+	t.register(dir.names[name], out)
 	return fuse.OK
 }
 
@@ -172,8 +171,8 @@ func (t *tree) StatFs(_ <-chan struct{}, in *fuse.InHeader, out *fuse.StatfsOut)
 	return fuse.OK
 }
 
-// A listing is of the moment when the directory was opened, so that whoever
-// removes what it reads misses nothing.
+// OpenDir snapshots the listing, so that a caller that removes entries while reading
+// misses none.
 func (t *tree) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	var list []fuse.DirEntry
 	dir, unlock := t.at(in.NodeId)
@@ -241,7 +240,7 @@ func (t *tree) make(parent uint64, name string, isDir bool, mode uint32, out *fu
 	}
 	n, errno := dir.disk.create(dir, name, isDir, mode&0o777)
 	if errno == 0 {
-		t.tell(n, out)
+		t.register(n, out)
 	}
 	return fuse.Status(errno)
 }
@@ -255,7 +254,7 @@ func (t *tree) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.E
 	}
 	errno := dir.disk.link(n, dir, name)
 	if errno == 0 {
-		t.tell(n, out)
+		t.register(n, out)
 	}
 	return fuse.Status(errno)
 }
@@ -314,11 +313,11 @@ func (t *tree) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut)
 	return fuse.OK
 }
 
-// Open is asked once. From then on the kernel opens and closes files by itself, and keeps
-// what it has read of them.
+// Open is called only once. After ENOSYS the kernel opens and closes files by itself, and
+// keeps its cache of them.
 func (*tree) Open(<-chan struct{}, *fuse.OpenIn, *fuse.OpenOut) fuse.Status { return fuse.ENOSYS }
 
-// Flush is asked once, too: closing a file writes nothing that was not written.
+// Flush is also called only once: closing a file has nothing to write.
 func (*tree) Flush(<-chan struct{}, *fuse.FlushIn) fuse.Status { return fuse.ENOSYS }
 
 func (*tree) Release(<-chan struct{}, *fuse.ReleaseIn) {}

@@ -11,12 +11,10 @@ import (
 // sectorSize is what a disk writes whole.
 const sectorSize = 512
 
-// Image is what a disk is at one moment: what is durable, and what was written
-// since. It never changes.
+// Image is an immutable snapshot of a disk: its durable state and the changes since.
 type Image struct{ root *node }
 
-// Keep says what of that which was not synced survives. The zero value keeps
-// nothing.
+// Keep selects which unsynced changes survive. The zero value keeps none.
 type Keep struct {
 	// Until keeps what was written up to this number, see [Image.Pending].
 	Until uint64
@@ -27,8 +25,8 @@ type Keep struct {
 	// Names keeps all names, and Data all that was written to files.
 	Names, Data bool
 
-	// Some lets chance decide: of the names as many as it likes, in their order,
-	// and of the data any sector.
+	// Some, if set, keeps a random prefix of the name changes and a random subset of the
+	// data sectors.
 	Some *rand.Rand
 }
 
@@ -41,7 +39,7 @@ type Pending struct {
 	Bytes int // 0 for a change of size or of names
 }
 
-// Pending returns them in their order.
+// Pending returns the unsynced changes in order.
 func (i *Image) Pending() []Pending {
 	var all []Pending
 	i.visit(func(n *node) {
@@ -56,7 +54,7 @@ func (i *Image) Pending() []Pending {
 	return all
 }
 
-// Disk returns a disk as the image's was found after the power came back.
+// Disk returns the disk as it would be found after a power loss.
 func (i *Image) Disk(k Keep) *Disk {
 	d := &Disk{}
 	c := copier{made: make(map[*node]*node), disk: d}
@@ -66,7 +64,7 @@ func (i *Image) Disk(k Keep) *Disk {
 			k.Until = pending[k.Some.IntN(len(pending))].Seq
 		}
 	}
-	// In the order in which they are reached, so that chance repeats itself.
+	// Visit in a fixed order, so that the random choices are reproducible.
 	(&Image{d.root}).visit(func(n *node) { k.settle(n) })
 	(&Image{d.root}).visit(func(n *node) {
 		for _, child := range n.names {
@@ -76,7 +74,7 @@ func (i *Image) Disk(k Keep) *Disk {
 	return d
 }
 
-// settle leaves of n what survives, as if nothing had happened since.
+// settle reduces n to what survives the power loss.
 func (k Keep) settle(n *node) {
 	for _, w := range n.writes {
 		switch {
@@ -132,7 +130,7 @@ func (i *Image) visit(f func(*node)) {
 			return
 		}
 		seen[n] = true
-		// Before f, which may forget what leads further.
+		// Collect the children first, because f may drop them.
 		next := append(ordered(n.keptNames), ordered(n.names)...)
 		for _, change := range n.namings {
 			for _, s := range change.sets {
@@ -160,8 +158,8 @@ func ordered(names map[string]*node) []*node {
 	return nodes
 }
 
-// Unsynced returns the files whose names no sync of their directory has made durable, and
-// those with data that no sync of their own has, by their paths.
+// Unsynced returns the paths of files whose directory entries are not durable, and of
+// files with unsynced data.
 func (i *Image) Unsynced() (names, data []string) {
 	var visit func(dir *node, at string)
 	visit = func(dir *node, at string) {

@@ -15,9 +15,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// Mounted serves disks, each in the directory of its name below the mount
-// point. Names and disks can be many, but are never taken away: for that,
-// unmount.
+// Mounted serves disks, each in the directory of its name below the mount point. Disks
+// can be added but not removed, except by unmounting.
 type Mounted struct {
 	server *fuse.Server
 	tree   *tree
@@ -38,7 +37,7 @@ func Mount(dir string) (*Mounted, error) {
 		MaxWrite:                 1 << 20,
 		DisableXAttrs:            true,
 		DisableReadDirPlus:       true,
-		Logger:                   slog.NewLogLogger(slog.DiscardHandler, 0), // it tells of every process that was killed
+		Logger:                   slog.NewLogLogger(slog.DiscardHandler, 0), // go-fuse logs every killed process
 		ExplicitDataCacheControl: true,                                      // all changes come through the kernel, which knows what it has
 	})
 	if err != nil {
@@ -52,9 +51,9 @@ func Mount(dir string) (*Mounted, error) {
 	return &Mounted{server: server, tree: t}, nil
 }
 
-// keepFromChildren has no child inherit the connection to the kernel, which go-fuse
-// opens so that it would. The kernel gives up a file system once nobody holds that:
-// a child that waits for a file of a process that died could never be killed.
+// keepFromChildren marks the FUSE descriptor close-on-exec, which go-fuse does not. The
+// kernel aborts a file system only when that descriptor is closed everywhere, so a child
+// that inherited it and waits for a dead server could never be killed.
 func keepFromChildren() {
 	const open = "/proc/self/fd"
 	fds, err := os.ReadDir(open)
@@ -76,7 +75,7 @@ func (m *Mounted) Attach(name string, d *Disk) { m.tree.attach(name, d) }
 // unmountPatience is for another process that has a file open, such as a search of all files.
 const unmountPatience = 10 * time.Second
 
-// Unmount ends it. No file may be open.
+// Unmount unmounts the file system. No file may be open.
 func (m *Mounted) Unmount() error {
 	for begun := time.Now(); ; {
 		err := m.server.Unmount() // tries for a moment
@@ -86,8 +85,8 @@ func (m *Mounted) Unmount() error {
 	}
 }
 
-// Detach takes away what [Mount] mounted below the directory dir, in use or not, for a
-// process that must end at once.
+// Detach force-unmounts everything that [Mount] mounted below dir, for a process that
+// must exit immediately.
 func Detach(dir string) error {
 	mounts, err := os.ReadFile("/proc/self/mounts")
 	if err != nil {
@@ -98,7 +97,7 @@ func Detach(dir string) error {
 		if len(fields) < 2 || fields[0] != fsName || filepath.Dir(fields[1]) != dir {
 			continue
 		}
-		if syscall.Unmount(fields[1], syscall.MNT_DETACH) != nil { // it takes root
+		if syscall.Unmount(fields[1], syscall.MNT_DETACH) != nil { // requires root
 			err = errors.Join(err, exec.Command("fusermount", "-u", "-z", fields[1]).Run()) //nolint:gosec // a directory of ours
 		}
 	}

@@ -354,7 +354,7 @@ func TestLocks(t *testing.T) {
 	}
 }
 
-// Whoever else looks into the file system is given time to leave.
+// Unmount waits for other users of the file system to leave.
 func TestUnmountWhileBusy(t *testing.T) {
 	dir := t.TempDir()
 	m, err := crashfs.Mount(dir)

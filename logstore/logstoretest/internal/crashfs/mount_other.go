@@ -14,10 +14,10 @@ func Mount(string) (*Mounted, error) {
 	return nil, errors.New("it needs FUSE as Linux has it")
 }
 
-// Attach is never called, for nothing is mounted.
+// Attach is never called, because nothing is mounted.
 func (*Mounted) Attach(string, *Disk) {}
 
-// Unmount is never called, for nothing is mounted.
+// Unmount is never called, because nothing is mounted.
 func (*Mounted) Unmount() error { return nil }
 
 // Detach has nothing to do where nothing can be mounted.

@@ -5,9 +5,8 @@ import (
 	"time"
 )
 
-// node is a file or a directory. What is at hand (now, names) is what was kept
-// (kept, keptNames) with all that came since applied to it, except after a sync
-// that failed.
+// node is a file or a directory. Its visible state (now, names) is its durable state
+// (kept, keptNames) plus all later changes, except after a failed sync.
 type node struct {
 	disk     *Disk
 	dir      bool
@@ -60,7 +59,7 @@ func (n naming) apply(names map[string]*node) {
 	}
 }
 
-// sync makes what came since durable.
+// sync makes the pending changes durable.
 func (n *node) sync() {
 	for _, w := range n.writes {
 		w.apply(&n.kept)
@@ -77,12 +76,12 @@ func (n *node) sync() {
 	}
 }
 
-// lose is what a failed sync does: what it should have written is never written.
+// lose models a failed sync: the pending writes never reach the disk.
 func (n *node) lose() {
 	n.writes = nil
 }
 
-// copier copies what hangs together, each node once.
+// copier deep-copies a graph of nodes, each node once.
 type copier struct {
 	made map[*node]*node
 	disk *Disk
@@ -120,9 +119,8 @@ func (c *copier) copyNames(names map[string]*node) map[string]*node {
 
 const blockSize = 4096
 
-// content is the bytes of a file. A block is never changed once it is in the
-// map: whoever writes puts another in its place, so that a copy costs one map.
-// A block that is missing is zero.
+// content holds the bytes of a file. Blocks in the map are immutable and writes replace
+// them, so a copy only needs to clone the map. A missing block reads as zeros.
 type content struct {
 	size   int64
 	blocks map[int64][]byte
