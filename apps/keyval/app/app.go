@@ -141,7 +141,7 @@ func (p program) plain(c plainCommand) *cli.Command {
 	cmd.Action = func(given *cli.Context) error {
 		if given.Args().Present() {
 			arg := given.Args().First()
-			return cmdline.Usagef("%s takes no arguments, and there is %q: %s", c.name, arg, c.instead(arg))
+			return cmdline.Usagef("%s takes no arguments, got %q: %s", c.name, arg, c.instead(arg))
 		}
 		for _, s := range c.settings {
 			if err := s.Resolve(p.Getenv); err != nil {

@@ -22,38 +22,37 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 )
 
-const certHelp = `keyval cert makes certificates: for nodes, with which Raft and HTTP are encrypted, and for clients
-that are let in. It is for those who have no certificate authority of their own.
+const certHelp = `keyval cert creates certificates: for nodes, to encrypt Raft and HTTP, and for clients, to
+authenticate them. Use it if you have no certificate authority (CA) of your own.
 
 Usage:
-  keyval cert init [flags] DIR                make a certificate authority in DIR: ca.crt
+  keyval cert init [flags] DIR                create a CA in DIR: ca.crt
                                               and its key ca.key
-  keyval cert issue [flags] -host HOST DIR    make a certificate for a node, by the authority
+  keyval cert issue [flags] -host HOST DIR    issue a node certificate from the CA
                                               in DIR: HOST.crt and its key HOST.key
-  keyval cert issue [flags] -client NAME DIR  make one for a client: NAME.crt and NAME.key
-  keyval cert rotate [flags] DIR              have a secured cluster make itself another authority,
-                                              while it serves; DIR is the data directory of a member
+  keyval cert issue [flags] -client NAME DIR  issue a client certificate: NAME.crt and NAME.key
+  keyval cert rotate [flags] DIR              replace the CA of a secured cluster without
+                                              downtime; DIR is a member's data directory
 
 Flags of issue:
-  -host HOST[,NAME...]     where the others dial the node: the host of its Raft address; then
-                           other names that it has, such as that of its HTTP address. Once for
-                           each node
-  -client NAME             who the client is. Once for each client
-  -out DIR                 where to write the files (default: beside the authority)
+  -host HOST[,NAME...]     the host of the node's Raft address, followed by its other names,
+                           such as the host of its HTTP address. Repeat for each node
+  -client NAME             the client's name. Repeat for each client
+  -out DIR                 where to write the files (default: the CA's directory)
 
 Flags of rotate:
-  -endpoints ADDR,...      HTTP addresses of nodes of the cluster (default: localhost:11000)
+  -endpoints ADDR,...      HTTP addresses of the cluster's nodes (default: localhost:11000)
 
 Flags of init and issue:
-  -days N                  how long the certificate is valid (default: 3650 for an authority,
-                           365 for others)
+  -days N                  how long the certificate is valid (default: 3650 for a CA,
+                           otherwise 365)
   -h, -help                print this text
 
-No file is ever overwritten. A node is given ca.crt and its own two files with -raft-ca,
--raft-cert and -raft-key, serves HTTPS with the same two as -http-cert and -http-key, and takes
-over what changes in them while it runs. Clients have another authority than nodes, in another
-directory, whose ca.crt nodes are given with -http-ca. Keep each ca.key to yourself: whoever has
-it can make what is trusted.
+Existing files are never overwritten. Pass ca.crt and a node's two files to the node with -raft-ca,
+-raft-cert and -raft-key. To serve HTTPS, pass the same two files as -http-cert and -http-key. A
+running node reloads the files when they change. Use a separate CA for clients, in another
+directory, and pass its ca.crt to the nodes with -http-ca. Keep each ca.key secret: anyone who has
+it can issue trusted certificates.
 `
 
 const (
@@ -65,7 +64,7 @@ const (
 // certCommand is keyval cert.
 func (p program) certCommand() *cli.Command {
 	days := func(n int) cli.Flag { return &cli.StringFlag{Name: "days", Value: strconv.Itoa(n)} }
-	return p.Group("cert", "make certificates for Raft and HTTPS", certHelp, []*cli.Command{
+	return p.Group("cert", "create certificates for Raft and HTTPS", certHelp, []*cli.Command{
 		{
 			Name:   "init",
 			Flags:  []cli.Flag{days(authorityDays)},
@@ -109,11 +108,11 @@ func (p program) certIssue(c *cli.Context) error {
 	}
 	nodes, clients := *c.Generic("host").(*nodeHosts), c.StringSlice("client")
 	if len(nodes)+len(clients) == 0 {
-		return cmdline.Usagef("for which node? say where the others dial it, with -host HOST; or for which client, with -client NAME")
+		return cmdline.Usagef("no node or client given: use -host HOST with the host of the node's Raft address, or -client NAME")
 	}
 	for _, name := range clients {
 		if err := cmdline.CheckID(name); err != nil || name == "ca" || strings.Contains(name, ":") {
-			return cmdline.Usagef("-client %q cannot name files: take letters, digits, dots and dashes, and not ca", name)
+			return cmdline.Usagef("-client %q is not a valid file name: use letters, digits, dots and dashes, and a name other than ca", name)
 		}
 	}
 	authority, err := certs.OpenAuthority(dir)
@@ -154,7 +153,7 @@ func certArgs(c *cli.Context) (dir string, valid time.Duration, err error) {
 		return "", 0, err
 	}
 	if dir = c.Args().First(); dir == "" {
-		return "", 0, cmdline.Usagef("no directory: write keyval cert %s [flags] DIR", c.Command.Name)
+		return "", 0, cmdline.Usagef("no directory: use keyval cert %s [flags] DIR", c.Command.Name)
 	}
 	var days int
 	if err := cmdline.Count(&days, 1, mostDays)(c.String("days")); err != nil {
@@ -202,11 +201,11 @@ func (p program) certRotate(c *cli.Context) error {
 	}
 	dir := c.Args().First()
 	if dir == "" {
-		return cmdline.Usagef("no data directory: write keyval cert rotate [flags] DIR, with that of a member")
+		return cmdline.Usagef("no data directory: use keyval cert rotate [flags] DIR with a member's data directory")
 	}
 	f := authority.Folder(datadir.SecurityDir(dir))
 	if !f.Exists() {
-		return cmdline.Usagef("%s has no certificates of a secured cluster: name the data directory of one of its members", dir)
+		return cmdline.Usagef("%s has no certificates of a secured cluster: specify the data directory of one of its members", dir)
 	}
 	peers := membership.New(slog.New(slog.DiscardHandler))
 	var err error
@@ -226,7 +225,7 @@ func (p program) certRotate(c *cli.Context) error {
 			return err
 		}
 		if refused := (*membership.Refusal)(nil); errors.As(err, &refused) {
-			return fmt.Errorf("the authority is not replaced: %s", refused.Why())
+			return fmt.Errorf("the certificate authority was not replaced: %s", refused.Why())
 		}
 		err = fmt.Errorf("%s: %w", addr, address.PlainError(err))
 	}

@@ -18,13 +18,13 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-const completionHelp = `keyval completion prints a script that has a shell complete commands, flags, and the keys of the
-cluster that -endpoints or KEYVAL_ENDPOINTS name.
+const completionHelp = `keyval completion prints a shell script that completes commands, flags, and the keys of the
+cluster in -endpoints or KEYVAL_ENDPOINTS.
 
 Usage:
   keyval completion SHELL    SHELL is bash, zsh or fish
 
-To have it in each new shell:
+To load it in every new shell:
   bash   echo 'source <(keyval completion bash)' >> ~/.bashrc
   zsh    echo 'source <(keyval completion zsh)' >> ~/.zshrc    after the line with compinit
   fish   keyval completion fish > ~/.config/fish/completions/keyval.fish
@@ -85,13 +85,13 @@ complete -c keyval -f -a '(__keyval_complete)'
 // completionCommand is keyval completion.
 func (p program) completionCommand() *cli.Command {
 	return &cli.Command{
-		Name: "completion", Usage: "print a script for a shell", HideHelp: true,
+		Name: "completion", Usage: "print a shell completion script", HideHelp: true,
 		OnUsageError: p.ExplainUsage("keyval completion -h", completionHelp),
 		Action: func(c *cli.Context) error {
 			shells := slices.Sorted(maps.Keys(completionScripts))
 			script, ok := completionScripts[c.Args().First()]
 			if !ok || c.NArg() > 1 {
-				return cmdline.Usagef("for which shell? write keyval completion SHELL, with one of %s", strings.Join(shells, ", "))
+				return cmdline.Usagef("expected one shell: use keyval completion SHELL with one of %s", strings.Join(shells, ", "))
 			}
 			_, err := io.WriteString(p.Stdout, script)
 			return err

@@ -15,9 +15,9 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/demo/cluster"
 )
 
-const demoHead = `keyval demo shows Raft at work. It runs a whole cluster in this process, and serves a page that
-draws it: who leads, each node's log, and the messages between them. There one can write, stop
-nodes, cut links and slow disks down, step through what has happened, and be guided. Nothing is
+const demoHead = `keyval demo shows Raft at work. It runs a whole cluster in this process and serves a web page that
+shows the leader, each node's log, and the messages between nodes. On the page you can write keys,
+stop nodes, cut links, slow down disks, step through past events, and take a guided tour. Nothing is
 written to disk.
 
 Usage:
@@ -32,15 +32,15 @@ func (p program) demoCommand() *cli.Command {
 	settings := []*cmdline.Setting{
 		{
 			Name: "addr", Arg: "HOST:PORT", NoEnv: true, Default: demo.DefaultAddr,
-			Usage: "where to serve the page. Whoever reaches it may do there what you may; port 0 is any that is free",
+			Usage: "address to serve the page on; anyone who can reach it controls the demo. Port 0 picks a free port",
 			Parse: cmdline.Text(&cfg.Addr, checkDemoAddr),
 		},
 		{
 			Name: "nodes", Arg: "NUMBER", NoEnv: true, Default: "3", Words: []string{"3", "5"},
-			Usage: "how many nodes the cluster has, 3 or 5",
+			Usage: "number of nodes, 3 or 5",
 			Parse: func(s string) error {
 				if s != "3" && s != "5" {
-					return errors.New("take 3 or 5")
+					return errors.New("must be 3 or 5")
 				}
 				cfg.Setup.Nodes = int(s[0] - '0')
 				return nil
@@ -48,11 +48,11 @@ func (p program) demoCommand() *cli.Command {
 		},
 	}
 	return p.plain(plainCommand{
-		name: "demo", does: "show Raft at work, on a page", head: demoHead, settings: settings,
-		instead: func(arg string) string { return "to serve a directory write keyval serve " + arg },
+		name: "demo", does: "show Raft at work in a browser", head: demoHead, settings: settings,
+		instead: func(arg string) string { return "to serve a directory, use keyval serve " + arg },
 		run: func(ctx context.Context) error {
 			return demo.Serve(ctx, cfg, slog.New(slog.NewTextHandler(p.Stderr, nil)), func(url string) {
-				p.Say("The cluster runs. Open %s in a browser, and end it here with Ctrl-C.", url)
+				p.Say("The cluster is running. Open %s in a browser. Press Ctrl-C to stop.", url)
 			})
 		},
 	})

@@ -29,7 +29,7 @@ func calledEtcd(program string) bool {
 // etcdCommand is keyval etcd. The flags behind it are etcd's, and those before it keyval's.
 func (p program) etcdCommand(flags *server.Flags) *cli.Command {
 	return &cli.Command{
-		Name: etcdName, Usage: "run a node with the flags of etcd", HideHelp: true, SkipFlagParsing: true,
+		Name: etcdName, Usage: "run a node with etcd's flags", HideHelp: true, SkipFlagParsing: true,
 		Action: func(c *cli.Context) error { return p.serveEtcd(c.Context, flags, c.Args().Slice()) },
 	}
 }
@@ -88,7 +88,7 @@ func (p program) openLogs(outputs []string) (to io.Writer, done func() error, er
 			f, err := os.OpenFile(where, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 			if err != nil {
 				_ = done() // nothing was written
-				return nil, nil, cmdline.Usagef("--log-outputs: %w: name a file that this node may write, or stderr", err)
+				return nil, nil, cmdline.Usagef("--log-outputs: %w: specify a writable file, or stderr", err)
 			}
 			all, files = append(all, f), append(files, f)
 		}

@@ -12,37 +12,37 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/manual"
 )
 
-const helpHead = `keyval keeps keys and values on several machines, in agreement through Raft.
+const helpHead = `keyval is a key-value store that is replicated across machines with Raft.
 
 Nodes:
-  keyval [flags] DIR         run a node whose data is in DIR
-  keyval serve [flags] DIR   the same; keyval serve -h lists the flags
-  keyval etcd [flags]        run a node with the flags of etcd
-  keyval ready               say whether the node of this machine is ready, for probes
-  keyval log COMMAND DIR     look into, check or move the log of a stopped node
-  keyval recover DIR         go on with one node if the majority is lost
-  keyval cert COMMAND DIR    make certificates, for Raft over TLS
+  keyval [flags] DIR         run a node with the data directory DIR
+  keyval serve [flags] DIR   same as above; keyval serve -h lists the flags
+  keyval etcd [flags]        run a node with etcd's flags
+  keyval ready               check whether the local node is ready, for probes
+  keyval log COMMAND DIR     inspect, verify or migrate a stopped node's log
+  keyval recover DIR         recover from one node after losing the majority
+  keyval cert COMMAND DIR    create TLS certificates
 `
 
 const helpTail = `
 Other:
-  keyval demo                show a cluster at work, in a browser
-  keyval completion SHELL    have bash, zsh or fish complete what you type
-  keyval help [COMMAND]      print this text, or what keyval COMMAND -h does
+  keyval demo                watch a cluster at work in a browser
+  keyval completion SHELL    print a completion script for bash, zsh or fish
+  keyval help [COMMAND]      print this text, or the help for COMMAND
   keyval -version            print the version
 
 Examples:
-  # A node by itself, with HTTP on localhost:11000, and another that joins it.
+  # Start a node with HTTP on localhost:11000, and a second one that joins it.
   keyval -id node0 ~/node0
   keyval -id node1 -haddr localhost:11001 -raddr localhost:12001 \
     -join :11000 ~/node1
 
-  # What is stored through one is read through the other.
+  # Write through one node and read through the other.
   keyval put greeting hello
   keyval get -endpoints :11001 greeting
 
-Flags go before all else, with one dash or two. Commands talk to localhost:11000, or to the nodes
-of -endpoints or KEYVAL_ENDPOINTS. A TIME is in seconds, unless it has a unit as 500ms has.
+Flags go before arguments and take one dash or two. Commands connect to localhost:11000, or to the
+nodes in -endpoints or KEYVAL_ENDPOINTS. A TIME is in seconds unless it has a unit, as in 500ms.
 `
 
 // help is what keyval -h prints.

@@ -43,7 +43,7 @@ func (p program) serveNode(c *cli.Context, flags *server.Flags, args []string) e
 		if c.Command.Name != "serve" && c.NumFlags() == 0 { // just keyval, to see what it does
 			_, _ = fmt.Fprintln(p.Stderr, help())
 		}
-		return cmdline.Usagef("no data directory: write keyval [flags] DIR, or -inmem for a node that writes nothing; keyval serve -h tells more")
+		return cmdline.Usagef("no data directory: use keyval [flags] DIR, or -inmem for an in-memory node; see keyval serve -h")
 	}
 	if err := cfg.CheckDir(); err != nil {
 		return err
@@ -68,13 +68,13 @@ func (p program) runNode(ctx context.Context, cfg server.Config, logs io.Writer)
 func (p program) warn(cfg server.Config, logs io.Writer) {
 	log := cfg.Logger(logs)
 	for name, meant := range p.Misspelt() {
-		log.Warn("an environment variable is not known and has no effect", "name", name, "did_you_mean", meant)
+		log.Warn("ignoring unknown environment variable", "name", name, "did_you_mean", meant)
 	}
 	if cfg.InMemory() && cfg.Dir != "" {
-		log.Warn("a node in memory writes nothing: the data directory is not used", "dir", cfg.Dir)
+		log.Warn("an in-memory node writes nothing: the data directory is not used", "dir", cfg.Dir)
 	}
 	if cfg.InMemory() && cfg.LogGuard != "" {
-		log.Warn("a node in memory has no log on disk to guard: -log-guard has no effect", "log_guard", cfg.LogGuard)
+		log.Warn("an in-memory node has no log on disk: -log-guard has no effect", "log_guard", cfg.LogGuard)
 	}
 }
 
@@ -85,7 +85,7 @@ func (p program) checkArgs(c *cli.Context, args []string) error {
 	}
 	dir := args[0]
 	if dir == "" {
-		return cmdline.Usagef("the data directory is an empty string: name one")
+		return cmdline.Usagef("the data directory is an empty string: specify a directory")
 	}
 	// After serve a word can only be a directory.
 	commands := []string{"-version"}
@@ -95,7 +95,7 @@ func (p program) checkArgs(c *cli.Context, args []string) error {
 		}
 	}
 	if c.Command.Name != "serve" && !isDir(dir, cmdline.IsElsewhere(dir), len(args) > 1) {
-		return cmdline.Usagef("there is no command %q%s; to serve a directory of that name write ./%s", dir, cmdline.CommandMeant(dir, commands), dir)
+		return cmdline.Usagef("unknown command %q%s; to serve a directory of that name, use ./%s", dir, cmdline.CommandMeant(dir, commands), dir)
 	}
 	return cmdline.NoMoreArgs(c, "data directory")
 }
@@ -136,7 +136,7 @@ func (p program) preferNodes(commands []*cli.Command, flags *server.Flags) {
 				return run(c)
 			}
 			if cfg, err := flags.Config(p.Getenv); err == nil { // else serveNode tells
-				cfg.Logger(p.Stderr).Warn("keyval "+cmd.Name+" is a command by now, and serves this directory as it did before: write ./"+cmd.Name+" for it", "dir", cmd.Name)
+				cfg.Logger(p.Stderr).Warn("keyval "+cmd.Name+" is now a command, but still serves the directory of that name: use ./"+cmd.Name+" instead", "dir", cmd.Name)
 			}
 			return p.serveNode(c, flags, []string{cmd.Name})
 		}

@@ -18,8 +18,8 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-const readyHead = `keyval ready ends with 0 if the node of this machine is ready, and with 1 if it is not. It is a
-probe for containers and service managers, which needs no shell and no login.
+const readyHead = `keyval ready exits with 0 if the local node is ready, and with 1 if it is not. Use it as a
+probe for containers and service managers: it needs no shell and no login.
 
 Usage:
   keyval ready [flags]
@@ -40,18 +40,18 @@ func (p program) readyCommand() *cli.Command {
 	settings := []*cmdline.Setting{
 		{
 			Name: "haddr", Arg: "HOST:PORT",
-			Usage: "where the node serves HTTP, as it was told itself", Default: "localhost:11000",
+			Usage: "the node's HTTP address, as passed to the node", Default: "localhost:11000",
 			Parse: cmdline.Text(&ask.addr, address.Check),
 		},
-		{Name: "live", NoEnv: true, Usage: "ask only whether it lives, as it does while it waits for its cluster", Parse: cmdline.Bool(&ask.live)},
+		{Name: "live", NoEnv: true, Usage: "check only liveness; a node that is waiting for its cluster is live", Parse: cmdline.Bool(&ask.live)},
 		{
 			Name: "timeout", Arg: "TIME", NoEnv: true, Usage: "how long to wait for an answer", Default: "5s",
 			Parse: cmdline.Duration(&ask.patience, time.Millisecond, time.Hour),
 		},
 	}
 	return p.plain(plainCommand{
-		name: "ready", does: "say whether the node of this machine is ready", head: readyHead, settings: settings,
-		instead: func(string) string { return "-haddr names the node" },
+		name: "ready", does: "check whether the local node is ready", head: readyHead, settings: settings,
+		instead: func(string) string { return "use -haddr to specify the node" },
 		run: func(ctx context.Context) error {
 			said, err := ask.run(ctx)
 			if err == nil {
@@ -75,7 +75,7 @@ func (a probe) run(ctx context.Context) (string, error) {
 	case errors.Is(err, context.DeadlineExceeded):
 		return "", fmt.Errorf("the node at %s did not answer within %v", a.addr, a.patience)
 	case err != nil:
-		return "", fmt.Errorf("no node answers at %s: %w: -haddr or KEYVAL_HADDR says where it serves HTTP", a.addr, address.PlainError(err))
+		return "", fmt.Errorf("no node answers at %s: %w: set -haddr or KEYVAL_HADDR to its HTTP address", a.addr, address.PlainError(err))
 	case status == http.StatusOK:
 		return state, nil
 	}
@@ -88,7 +88,7 @@ func (a probe) run(ctx context.Context) (string, error) {
 		}
 	}
 	if len(why) == 0 {
-		why = []string{fmt.Sprintf("GET %s answers %d", path, status)}
+		why = []string{fmt.Sprintf("GET %s returned %d", path, status)}
 	}
 	return "", fmt.Errorf("the node at %s is not %s: %s", a.addr, state, strings.Join(why, "; "))
 }

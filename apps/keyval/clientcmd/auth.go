@@ -20,18 +20,18 @@ func accessCommands() []*command {
 	formats := []format{formatTable, formatJSON}
 	return []*command{
 		{
-			name: "access enable", does: "have everybody log in, and do only what they have a right to", formats: formats,
+			name: "access enable", does: "enable authentication and enforce permissions", formats: formats,
 			settings: []*cmdline.Setting{yesSetting(&yes)},
 			run:      func(ctx context.Context, s *session) error { return s.enforce(ctx, true, yes) },
-			about:    "It takes a user with the role root, and nodes that prove to each other who they are: a cluster\nthat was started with -secure, or has certificates of its own.\n",
+			about:    "Requires a user with the root role, and nodes that authenticate each other: a cluster that\nwas started with -secure or with your own certificates.\n",
 		},
 		{
-			name: "access disable", does: "have nobody log in, and let everybody do everything", formats: formats,
+			name: "access disable", does: "disable authentication and allow all requests", formats: formats,
 			settings: []*cmdline.Setting{yesSetting(&yes)},
 			run:      func(ctx context.Context, s *session) error { return s.enforce(ctx, false, yes) },
 		},
 		{
-			name: "access status", does: "tell whether one has to log in", formats: formats,
+			name: "access status", does: "show whether authentication is enabled", formats: formats,
 			run: func(ctx context.Context, s *session) error {
 				a, err := s.Access(ctx)
 				if err != nil {
@@ -101,8 +101,8 @@ func (s *session) access(a api.Access) error {
 	return s.line("nobody has to log in, and everybody may do everything")
 }
 
-const passwordAbout = `You are asked for the password, or it is a line of standard input. It is never an argument, which
-others could read.
+const passwordAbout = `Prompts for the password, or reads it as a line from standard input. It is never an argument, which
+other users could read.
 `
 
 // roleRoot is the role that may do everything.
@@ -114,7 +114,7 @@ func userCommands() []*command {
 	return []*command{
 		addUserCommand(),
 		{
-			name: "user delete", args: "NAME", does: "delete a user, with all tokens",
+			name: "user delete", args: "NAME", does: "delete a user and their tokens",
 			run: func(ctx context.Context, s *session) error {
 				return s.done(s.DeleteUser(ctx, s.args[0]), "deleted user", s.args[0])
 			},
@@ -130,7 +130,7 @@ func userCommands() []*command {
 			},
 		},
 		{
-			name: "user get", args: "NAME", does: "tell which roles a user has", formats: views,
+			name: "user get", args: "NAME", does: "show a user's roles", formats: views,
 			run: func(ctx context.Context, s *session) error {
 				u, err := s.User(ctx, s.args[0])
 				if err != nil {
@@ -141,13 +141,13 @@ func userCommands() []*command {
 		},
 		passwdCommand(),
 		{
-			name: "user grant-role", args: "NAME ROLE", does: "give a user a role",
+			name: "user grant-role", args: "NAME ROLE", does: "grant a role to a user",
 			run: func(ctx context.Context, s *session) error {
 				return s.done(s.GrantRole(ctx, s.args[0], s.args[1]), "user", s.args[0], "has the role", s.args[1])
 			},
 		},
 		{
-			name: "user revoke-role", args: "NAME ROLE", does: "take a role from a user",
+			name: "user revoke-role", args: "NAME ROLE", does: "revoke a role from a user",
 			run: func(ctx context.Context, s *session) error {
 				return s.done(s.RevokeRole(ctx, s.args[0], s.args[1]), "user", s.args[0], "no longer has the role", s.args[1])
 			},
@@ -157,7 +157,7 @@ func userCommands() []*command {
 
 func passwordFileSetting(to *string) *cmdline.Setting {
 	return &cmdline.Setting{
-		Name: "password-file", Arg: "FILE", NoEnv: true, Usage: "a file with nothing but the password", Shown: "you are asked",
+		Name: "password-file", Arg: "FILE", NoEnv: true, Usage: "file that contains only the password", Shown: "prompt",
 		Parse: cmdline.Text(to, cmdline.CheckFile),
 	}
 }
@@ -170,9 +170,9 @@ func addUserCommand() *command {
 		name: "user add", args: "NAME", does: "add a user", about: passwordAbout,
 		settings: []*cmdline.Setting{
 			passwordFileSetting(&file),
-			{Name: "no-password", NoEnv: true, Usage: "the user has tokens or a certificate alone", Parse: cmdline.Bool(&without)},
+			{Name: "no-password", NoEnv: true, Usage: "the user authenticates only with tokens or a certificate", Parse: cmdline.Bool(&without)},
 			{
-				Name: "roles", Arg: "ROLE,...", NoEnv: true, Usage: "what the user may do from the start", Shown: "none",
+				Name: "roles", Arg: "ROLE,...", NoEnv: true, Usage: "initial roles of the user", Shown: "none",
 				Parse: func(text string) error { roles = strings.Split(text, ","); return nil },
 			},
 		},
@@ -180,9 +180,9 @@ func addUserCommand() *command {
 			u := api.NewUser{Name: s.args[0], Roles: roles}
 			switch {
 			case strings.Contains(u.Name, ":") && !without && file == "": // etcdctl takes NAME:PASSWORD
-				return cmdline.Usagef("a password does not go behind the name, where others could read it: if the colon is part of the name, give -password-file or -no-password")
+				return cmdline.Usagef("do not put a password after the name, where other users could read it: if the colon is part of the name, use -password-file or -no-password")
 			case without && file != "":
-				return cmdline.Usagef("-no-password and -password-file contradict each other: give one of them")
+				return cmdline.Usagef("-no-password and -password-file are mutually exclusive")
 			case !without:
 				if u.Password, err = s.newPassword(ctx, file); err != nil {
 					return err
@@ -203,8 +203,8 @@ func (s *session) newPassword(ctx context.Context, file string) (string, error) 
 func passwdCommand() *command {
 	var file string
 	return &command{
-		name: "user passwd", args: "[NAME]", does: "change a password, one's own without a NAME",
-		about: passwordAbout + "Whoever changes their own gives the present one first.\n", settings: []*cmdline.Setting{passwordFileSetting(&file)},
+		name: "user passwd", args: "[NAME]", does: "change a user's password, by default your own",
+		about: passwordAbout + "To change your own password, enter the current one first.\n", settings: []*cmdline.Setting{passwordFileSetting(&file)},
 		run: func(ctx context.Context, s *session) error {
 			self, err := s.Self(ctx)
 			if err != nil {
@@ -215,10 +215,10 @@ func passwdCommand() *command {
 				name = s.args[0]
 			}
 			if name == "" {
-				return cmdline.Usagef("access is not enforced, so you are nobody in particular: write keyval user passwd NAME")
+				return cmdline.Usagef("not logged in, since authentication is disabled: use keyval user passwd NAME")
 			}
 			if self.Name == name && !slices.Contains(self.Roles, roleRoot) {
-				if p.Current, err = s.questions.Secret(ctx, "present password"); err != nil {
+				if p.Current, err = s.questions.Secret(ctx, "current password"); err != nil {
 					return err
 				}
 			}
@@ -227,7 +227,7 @@ func passwdCommand() *command {
 			}
 			err = s.SetPassword(ctx, name, p)
 			if p.Current != "" && errors.Is(err, client.ErrForbidden) {
-				return cmdline.Usagef("that is not your present password: nothing was changed")
+				return cmdline.Usagef("wrong current password: nothing was changed")
 			}
 			if err == nil && name == self.Name {
 				err = s.logInAgain(ctx, name, p.Password)
@@ -259,7 +259,7 @@ func (s *session) logInAgain(ctx context.Context, name, password string) error {
 		_, err = logins.Keep(s.loginFile, again)
 	}
 	if err != nil {
-		return fmt.Errorf("the password was changed, and you are logged out: %w", err)
+		return fmt.Errorf("the password was changed, but you are now logged out: %w", err)
 	}
 	return nil
 }
@@ -316,8 +316,8 @@ func (s *session) done(err error, words ...any) error {
 	return s.line(words...)
 }
 
-const grantAbout = `ACCESS is read, write or readwrite. Without END, KEY is a single key; with it, the permission is for
-all keys from KEY to below END.
+const grantAbout = `ACCESS is read, write or readwrite. Without END, the permission covers the single key KEY. With END,
+it covers all keys from KEY up to, but not including, END.
 
   keyval role grant-permission -prefix app readwrite app/
   keyval role grant-permission -right backup night
@@ -329,19 +329,19 @@ func roleCommands() []*command {
 	grant, revoke := new(grantFlags), new(grantFlags)
 	return []*command{
 		{
-			name: "role add", args: "NAME", does: "add a role, which may do nothing yet",
+			name: "role add", args: "NAME", does: "add a role with no permissions",
 			run: func(ctx context.Context, s *session) error {
 				return s.done(s.AddRole(ctx, api.Role{Name: s.args[0], Permissions: []api.Permission{}, Rights: []string{}}), "added role", s.args[0])
 			},
 		},
 		{
-			name: "role delete", args: "NAME", does: "delete a role, and take it from those who have it",
+			name: "role delete", args: "NAME", does: "delete a role and revoke it from all users",
 			run: func(ctx context.Context, s *session) error {
 				return s.done(s.DeleteRole(ctx, s.args[0]), "deleted role", s.args[0])
 			},
 		},
 		{
-			name: "role list", does: "list the roles, and what they allow", formats: views,
+			name: "role list", does: "list the roles and their permissions", formats: views,
 			run: func(ctx context.Context, s *session) error {
 				all, err := s.Roles(ctx)
 				if err != nil {
@@ -351,7 +351,7 @@ func roleCommands() []*command {
 			},
 		},
 		{
-			name: "role get", args: "NAME", does: "tell what a role allows", formats: views,
+			name: "role get", args: "NAME", does: "show a role's permissions", formats: views,
 			run: func(ctx context.Context, s *session) error {
 				r, err := s.Role(ctx, s.args[0])
 				if err != nil {
@@ -361,7 +361,7 @@ func roleCommands() []*command {
 			},
 		},
 		{
-			name: "role grant-permission", args: "ROLE [ACCESS] [KEY] [END]", does: "let a role do more", about: grantAbout, settings: grant.settings(),
+			name: "role grant-permission", args: "ROLE [ACCESS] [KEY] [END]", does: "grant a permission to a role", about: grantAbout, settings: grant.settings(),
 			run: func(ctx context.Context, s *session) error {
 				g, err := grant.parse(s.args[1:], true)
 				if err != nil {
@@ -371,8 +371,8 @@ func roleCommands() []*command {
 			},
 		},
 		{
-			name: "role revoke-permission", args: "ROLE [KEY] [END]", does: "let a role do less",
-			about: "The keys are those of a permission that the role has: keyval role get lists them.\n", settings: revoke.settings(),
+			name: "role revoke-permission", args: "ROLE [KEY] [END]", does: "revoke a permission from a role",
+			about: "The keys must match one of the role's permissions, which keyval role get lists.\n", settings: revoke.settings(),
 			run: func(ctx context.Context, s *session) error {
 				g, err := revoke.parse(s.args[1:], false)
 				if err != nil {
@@ -393,10 +393,10 @@ type grantFlags struct {
 func (f *grantFlags) settings() []*cmdline.Setting {
 	rights := []string{api.RightMembers, api.RightSettings, api.RightBackup, api.RightMetrics}
 	return []*cmdline.Setting{
-		{Name: "prefix", NoEnv: true, Usage: "for all keys that begin with KEY, which may be empty", Parse: cmdline.Bool(&f.prefix)},
-		{Name: "from-key", NoEnv: true, Usage: "for KEY and all keys after it", Parse: cmdline.Bool(&f.fromKey)},
+		{Name: "prefix", NoEnv: true, Usage: "apply to all keys with the prefix KEY, which may be empty", Parse: cmdline.Bool(&f.prefix)},
+		{Name: "from-key", NoEnv: true, Usage: "apply to KEY and all keys after it", Parse: cmdline.Bool(&f.fromKey)},
 		{
-			Name: "right", Arg: "RIGHT", NoEnv: true, Usage: "for what is no key: " + strings.Join(rights, ", "), Words: rights,
+			Name: "right", Arg: "RIGHT", NoEnv: true, Usage: "an administrative right instead of keys: " + strings.Join(rights, ", "), Words: rights,
 			Parse: cmdline.OneOf(&f.right, rights...),
 		},
 	}
@@ -406,14 +406,14 @@ func (f *grantFlags) settings() []*cmdline.Setting {
 func (f *grantFlags) parse(args []string, withAccess bool) (g api.Grant, err error) {
 	if g.Right = f.right; f.right != "" {
 		if len(args) > 0 || f.prefix || f.fromKey {
-			return g, cmdline.Usagef("-right is for what is no key: write -right %s ROLE and nothing else", f.right)
+			return g, cmdline.Usagef("-right takes no keys: use only -right %s ROLE", f.right)
 		}
 		return g, nil
 	}
 	access := api.AccessReadWrite // which does not matter to revoke
 	if withAccess {
 		if len(args) == 0 {
-			return g, cmdline.Usagef("which permission? write keyval role grant-permission ROLE read|write|readwrite KEY [END], or -right RIGHT ROLE")
+			return g, cmdline.Usagef("no permission given: use keyval role grant-permission ROLE read|write|readwrite KEY [END], or -right RIGHT ROLE")
 		}
 		if err := cmdline.OneOf(&access, api.AccessRead, api.AccessWrite, api.AccessReadWrite)(args[0]); err != nil {
 			return g, cmdline.Usagef("ACCESS %q: %w", args[0], err)
@@ -429,20 +429,20 @@ func (f *grantFlags) permission(access string, args []string) (p api.Permission,
 	alone := f.prefix || f.fromKey
 	switch {
 	case len(args) == 0:
-		return p, cmdline.Usagef("for which keys? write a KEY, or -prefix before the role and '' behind for all")
+		return p, cmdline.Usagef("no keys given: specify a KEY, or for all keys put -prefix before the role and use '' as KEY")
 	case f.prefix && f.fromKey, alone && len(args) > 1:
-		return p, cmdline.Usagef("give one of -prefix, -from-key and END")
+		return p, cmdline.Usagef("-prefix, -from-key and END are mutually exclusive")
 	case f.prefix:
 		return api.WithPrefix(access, args[0]), nil
 	case f.fromKey:
 		return api.Permission{Access: access, From: args[0]}, nil
 	case len(args) > 1:
 		if args[1] <= args[0] {
-			return p, cmdline.Usagef("there are no keys from %s to below %s: END comes after KEY", cell(args[0], cmdline.MaxShown), cell(args[1], cmdline.MaxShown))
+			return p, cmdline.Usagef("the range from %s to %s is empty: END must sort after KEY", cell(args[0], cmdline.MaxShown), cell(args[1], cmdline.MaxShown))
 		}
 		return api.Permission{Access: access, From: args[0], To: args[1]}, nil
 	case args[0] == "":
-		return p, cmdline.Usagef("KEY is an empty string: a key has at least one byte; -prefix with it means all keys")
+		return p, cmdline.Usagef("KEY is an empty string: a key must have at least one byte; add -prefix to mean all keys")
 	}
 	return api.OneKey(access, args[0]), nil
 }

@@ -15,12 +15,12 @@ import (
 	"github.com/forkbikash/keyval/storage/bytesize"
 )
 
-const backupAbout = `FILE has everything at one revision: keys, leases, settings, users and their roles, while others
-write. It is there once it is whole, and only you can read it; - is standard output, for a pipe.
-Without FILE its name is made of the time. keyval restore FILE brings it back.
+const backupAbout = `The backup holds keys, leases, settings, users and roles at a single revision; clients can keep
+writing meanwhile. FILE appears only when it is complete, and only you can read it. Use - to write to
+standard output. The default name contains the current time. Restore it with keyval restore FILE.
 
-It has the hashes of passwords and tokens, too. With -passphrase-file or -recipient it is
-encrypted, in the format of age.
+A backup includes the hashes of passwords and tokens. Use -passphrase-file or -recipient to
+encrypt it in the age format.
 `
 
 // backupCommands are keyval backup and backup verify.
@@ -30,10 +30,10 @@ func backupCommands() []*command {
 	var from seal
 	return []*command{
 		{
-			name: "backup", args: "[FILE]", does: "write everything that the cluster has to a file",
+			name: "backup", args: "[FILE]", does: "write a backup of the cluster to a file",
 			about: backupAbout,
 			settings: append([]*cmdline.Setting{{
-				Name: "stale", NoEnv: true, Usage: "take what a node has, also one that is cut off", Parse: cmdline.Bool(&stale),
+				Name: "stale", NoEnv: true, Usage: "back up a node's local state, even if it is cut off from the cluster", Parse: cmdline.Bool(&stale),
 			}}, to.encryptSettings()...),
 			run: func(ctx context.Context, s *session) error {
 				file := "keyval-" + time.Now().Format("20060102-150405") + ".backup"
@@ -48,8 +48,8 @@ func backupCommands() []*command {
 			},
 		},
 		{
-			name: "backup verify", args: "FILE", does: "read every byte of a backup, and say what it has",
-			about: "No cluster is asked. A file that is damaged, or cut short, is exit code 1.\n", anyNodes: true, logsIn: true,
+			name: "backup verify", args: "FILE", does: "verify a backup and print a summary",
+			about: "Needs no cluster. The exit code is 1 if the file is corrupt or truncated.\n", anyNodes: true, logsIn: true,
 			formats: []format{formatTable, formatJSON}, settings: from.decryptSettings(),
 			run: func(ctx context.Context, s *session) error {
 				f, err := s.open(s.args[0])
@@ -138,11 +138,11 @@ func (s *session) printBackup(d fsm.Description) error {
 	)
 }
 
-const restoreAbout = `The cluster then has exactly the keys, leases and settings of the backup, all at once; until then it
-serves what it has. It keeps its nodes, and its own users unless -access is given. A new cluster is
-a node with an empty directory, into which the backup is restored.
+const restoreAbout = `Atomically replaces the cluster's keys, leases and settings with those of the backup; until then the
+cluster serves its current data. It keeps its members, and its users unless you pass -access. To
+create a new cluster from a backup, start a node with an empty directory and restore into it.
 
-Revisions go on above all that there were. Watches are told that they have missed something, and
+Revisions continue above all earlier ones. Watchers are told that they have missed events, and
 sessions end.
 `
 
@@ -151,11 +151,11 @@ func restoreCommand() *command {
 	var from seal
 	var dryRun, access bool
 	return &command{
-		name: "restore", args: "FILE", does: "bring back a backup",
+		name: "restore", args: "FILE", does: "restore a backup",
 		about: restoreAbout,
 		settings: append([]*cmdline.Setting{
-			{Name: "dry-run", NoEnv: true, Usage: "say what would come, change and go, and change nothing", Parse: cmdline.Bool(&dryRun)},
-			{Name: "access", NoEnv: true, Usage: "take the users, roles and tokens of the backup, too", Parse: cmdline.Bool(&access)},
+			{Name: "dry-run", NoEnv: true, Usage: "change nothing; count the keys that would be added, changed and deleted", Parse: cmdline.Bool(&dryRun)},
+			{Name: "access", NoEnv: true, Usage: "also restore the backup's users, roles and tokens", Parse: cmdline.Bool(&access)},
 		}, from.decryptSettings()...),
 		run: func(ctx context.Context, s *session) error {
 			f, err := s.openTwice(s.args[0])
@@ -210,7 +210,7 @@ func unsure(err error, remedy string) error {
 		return err
 	}
 	return cmdline.ExitError{Code: exitUnknown, Err: fmt.Errorf(
-		"the cluster has received everything, and did not say whether that took the place of what it had: %s; when it serves, %s", cause(err), remedy)}
+		"the cluster received all the data, but did not confirm that it replaced its state: %s; when it is available, %s", cause(err), remedy)}
 }
 
 // compareBackup says how the cluster would change.

@@ -23,11 +23,12 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-const benchAbout = `Each client has one operation under way at a time. Without -rate it sends the next one as soon as
-that is answered, which shows how much the cluster can do. With -rate, operations fall due evenly,
-and latency counts from then: one that waited behind a slow one has waited, as a user would have.
+const benchAbout = `Each client has one operation in flight at a time. Without -rate, it sends the next one as soon as
+the last is answered, which measures maximum throughput. With -rate, operations are scheduled at even
+intervals and latency is measured from the scheduled time, so it includes time spent waiting behind a
+slow operation.
 
-The keys are the command's own, and are deleted in the end. Ctrl-C ends a measurement early.
+The command uses its own keys and deletes them afterwards. Ctrl-C ends a run early.
 
   # How long do writes take at 2,000 a second?
   keyval bench -rate 2000
@@ -61,7 +62,7 @@ const (
 func benchCommand() *command {
 	f := new(benchFlags)
 	return &command{
-		name: "bench", does: "measure how fast a cluster answers",
+		name: "bench", does: "measure a cluster's throughput and latency",
 		about:    benchAbout,
 		formats:  []format{formatTable, formatJSON},
 		settings: append(f.workSettings(), f.comparisonSettings()...),
@@ -76,34 +77,34 @@ func (f *benchFlags) workSettings() []*cmdline.Setting {
 			Parse: cmdline.Duration(&f.Duration, 100*time.Millisecond, 24*time.Hour),
 		},
 		{
-			Name: "clients", Arg: "N", NoEnv: true, Usage: "how many there are at once", Default: "64",
+			Name: "clients", Arg: "N", NoEnv: true, Usage: "number of concurrent clients", Default: "64",
 			Parse: cmdline.Count(&f.clients, 1, 10_000),
 		},
 		{
-			Name: "rate", Arg: "N", NoEnv: true, Shown: "as many as are answered",
-			Usage: "operations a second, of all clients together",
+			Name: "rate", Arg: "N", NoEnv: true, Shown: "unlimited",
+			Usage: "operations per second across all clients",
 			Parse: cmdline.Count(&f.rate, 1, 10_000_000),
 		},
 		{
-			Name: "value-size", Arg: "BYTES", NoEnv: true, Usage: "how long values are", Default: "128",
+			Name: "value-size", Arg: "BYTES", NoEnv: true, Usage: "size of each value", Default: "128",
 			Parse: cmdline.Count(&f.ValueSize, 0, 4<<20),
 		},
 		{
-			Name: "keys", Arg: "N", NoEnv: true, Usage: "how many different keys, taken at random", Default: "10000",
+			Name: "keys", Arg: "N", NoEnv: true, Usage: "number of distinct keys, chosen at random", Default: "10000",
 			Parse: cmdline.Count(&f.Keys, 1, 100_000_000),
 		},
 		{
-			Name: "read-ratio", Arg: "PART", NoEnv: true, Usage: "how many of the operations read: 0 for none, 1 for all", Default: "0",
+			Name: "read-ratio", Arg: "PART", NoEnv: true, Usage: "fraction of operations that are reads, from 0 to 1", Default: "0",
 			Parse: part(&f.ReadRatio),
 		},
 		{
 			Name: "consistency", Arg: "LEVEL", NoEnv: true,
-			Usage: "what reads promise: stale, leader, linearizable or strong", Default: node.ReadLinearizable.String(),
+			Usage: "consistency of reads: stale, leader, linearizable or strong", Default: node.ReadLinearizable.String(),
 			Parse: cmdline.Consistency(&f.level),
 		},
 		{
 			Name: "client", Arg: "KIND", NoEnv: true,
-			Usage:   "http, each with a connection of its own, as separate programs have; or go, all of them goroutines that share one Go client",
+			Usage:   "http for one connection per client, like separate programs; or go for goroutines that share one Go client",
 			Default: viaHTTP,
 			Parse:   cmdline.OneOf(&f.via, viaHTTP, viaGo),
 		},
@@ -114,24 +115,24 @@ func (f *benchFlags) comparisonSettings() []*cmdline.Setting {
 	return []*cmdline.Setting{
 		{
 			Name: "compare", Arg: "ADDR,...", NoEnv: true,
-			Usage: "HTTP addresses of another cluster, which is measured in turns with this one",
+			Usage: "HTTP addresses of a second cluster to measure, alternating with this one",
 			Parse: endpoints(&f.other),
 		},
 		{
 			Name: "log-stores", Arg: "NAME,...", NoEnv: true,
-			Usage: "measure no cluster that is there, but, in turns, one with each of these log stores, which is started on this machine and removed again",
+			Usage: "instead of an existing cluster, measure a temporary local cluster with each of these log stores in turn",
 			Parse: func(s string) error { f.stores = strings.Split(s, ","); return nil },
 		},
 		{
-			Name: "nodes", Arg: "N", NoEnv: true, Usage: "how many nodes each of those clusters has", Default: "3",
+			Name: "nodes", Arg: "N", NoEnv: true, Usage: "number of nodes in each temporary cluster", Default: "3",
 			Parse: cmdline.Count(&f.nodes, 1, 9),
 		},
 		{
-			Name: "dir", Arg: "DIR", NoEnv: true, Usage: "where they have their data meanwhile: on the disk that is to be measured", Default: ".",
+			Name: "dir", Arg: "DIR", NoEnv: true, Usage: "where temporary clusters keep their data; choose the disk you want to measure", Default: ".",
 			Parse: cmdline.Text(&f.dir, cmdline.CheckFile),
 		},
 		{
-			Name: "turns", Arg: "N", NoEnv: true, Usage: "how many turns each cluster has; that of the middle counts", Shown: "3 in a comparison, else 1",
+			Name: "turns", Arg: "N", NoEnv: true, Usage: "number of runs per cluster; the median run is reported", Shown: "3 in a comparison, otherwise 1",
 			Parse: cmdline.Count(&f.turns, 1, 1000),
 		},
 	}
@@ -142,7 +143,7 @@ func part(to *float64) func(string) error {
 	return func(s string) error {
 		n, err := strconv.ParseFloat(s, 64)
 		if err != nil || !(n >= 0 && n <= 1) {
-			return errors.New("write a number from 0 to 1, such as 0.9")
+			return errors.New("must be a number from 0 to 1, such as 0.9")
 		}
 		*to = n
 		return nil
@@ -209,7 +210,7 @@ func (s *session) contestants(f *benchFlags) ([]*contestant, error) {
 		return all, nil
 	}
 	if f.other != nil {
-		return nil, cmdline.Usagef("-compare and -log-stores contradict each other: give one of them")
+		return nil, cmdline.Usagef("-compare and -log-stores are mutually exclusive")
 	}
 	program, err := os.Executable()
 	if err != nil {
@@ -247,7 +248,7 @@ func (s *session) running(f *benchFlags, endpoints []string) *contestant {
 				ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.timeout)
 				defer cancel()
 				if _, err := cli.DeleteRange(ctx, client.Prefix(f.Prefix)); err != nil {
-					return fmt.Errorf("the keys that begin with %s are left: %w", f.Prefix, err)
+					return fmt.Errorf("cannot delete the keys with the prefix %s: %w", f.Prefix, err)
 				}
 				return nil
 			}, nil
@@ -313,7 +314,7 @@ func (s *session) benchTurn(ctx context.Context, f *benchFlags, c *contestant, l
 	if ctx.Err() != nil {
 		return r, ctx.Err()
 	}
-	return r, fmt.Errorf("nothing was answered: %s", failureWords(r))
+	return r, fmt.Errorf("no operation succeeded: %s", failureWords(r))
 }
 
 func (f *benchFlags) connect(to way) ([]load.Conn, error) {

@@ -116,14 +116,14 @@ func (s *session) settings(formats []format) []*cmdline.Setting {
 		},
 		{
 			Name: "timeout", Arg: "TIME", NoEnv: true,
-			Usage: "how long to try, such as while a new leader is elected; a TIME is in seconds, unless it has a unit as 500ms has", Default: defaultPatience,
+			Usage: "how long to keep retrying, for example during a leader election; a TIME is in seconds unless it has a unit, as in 500ms", Default: defaultPatience,
 			Parse: cmdline.Duration(&s.timeout, time.Millisecond, 24*time.Hour),
 		},
 	}
 	all = append(all, s.tls.Settings()...)
 	all = append(all, &cmdline.Setting{
-		Name: "login", Arg: "FILE", Shown: "in your configuration folder",
-		Usage: "what keyval login has kept: without -endpoints, the newest of it says which cluster is meant",
+		Name: "login", Arg: "FILE", Shown: "in your configuration directory",
+		Usage: "file of logins saved by keyval login; without -endpoints, the latest login selects the cluster",
 		Parse: cmdline.Text(&s.loginFile, cmdline.CheckFile),
 	})
 	if len(formats) > 0 {
@@ -224,7 +224,7 @@ func (s *session) useTLS(cmd *command) (err error) {
 func (p program) warnOfEndpoints() {
 	for name, meant := range p.Misspelt() {
 		if meant == cmdline.EndpointsVariable {
-			_, _ = fmt.Fprintf(p.Stderr, "keyval: the environment variable %s is not known and has no effect (did you mean %s?)\n", name, meant)
+			_, _ = fmt.Fprintf(p.Stderr, "keyval: ignoring unknown environment variable %s (did you mean %s?)\n", name, meant)
 		}
 	}
 }
@@ -234,7 +234,7 @@ func (p program) warnOfEndpoints() {
 func misplacedNodeFlag(c *cli.Context, cmd *command) error {
 	for _, before := range c.Lineage()[1:] {
 		if names := before.LocalFlagNames(); before.Command != nil && len(names) > 0 {
-			return cmdline.Usagef("-%s is a flag of a node and not of %s: keyval %s -h lists those", names[0], cmd.name, cmd.name)
+			return cmdline.Usagef("-%s is a node flag, not a flag of %s: see keyval %s -h", names[0], cmd.name, cmd.name)
 		}
 	}
 	return nil
@@ -245,7 +245,7 @@ func misplacedNodeFlag(c *cli.Context, cmd *command) error {
 func (cmd *command) parseArgs(args []string) ([]string, error) {
 	words := strings.Fields(cmd.args)
 	if len(words) == 0 && len(args) > 0 {
-		return nil, cmdline.Usagef("%s takes no arguments, and there is %q; keyval %s -h tells more", cmd.name, args[0], cmd.name)
+		return nil, cmdline.Usagef("%s takes no arguments, got %q; see keyval %s -h", cmd.name, args[0], cmd.name)
 	}
 	needed := 0
 	for _, w := range words {
@@ -266,16 +266,16 @@ func (cmd *command) parseArgs(args []string) ([]string, error) {
 			if f.Arg != "" && !strings.Contains(arg, "=") && i+1 < len(args) {
 				arg += " " + args[i+1]
 			}
-			return nil, cmdline.Usagef("flags go before %s: write %s before %s; what is no flag goes behind --", strings.Trim(words[0], "[]"), arg, args[0])
+			return nil, cmdline.Usagef("flags go before %s: put %s before %s, or after -- if it is not a flag", strings.Trim(words[0], "[]"), arg, args[0])
 		}
 	}
 	switch {
 	case len(args) > 0 && args[0] == "" && strings.Trim(words[0], "[]") == "KEY":
-		return nil, cmdline.Usagef("KEY is an empty string: a key has at least one byte")
+		return nil, cmdline.Usagef("KEY is an empty string: a key must have at least one byte")
 	case len(args) < needed:
-		return nil, cmdline.Usagef("%s needs %s: write keyval %s [flags] %s", cmd.name, words[len(args)], cmd.name, cmd.args)
+		return nil, cmdline.Usagef("%s needs %s: use keyval %s [flags] %s", cmd.name, words[len(args)], cmd.name, cmd.args)
 	case len(args) > len(words) && !repeated:
-		return nil, cmdline.Usagef("%s takes %s and nothing after it: there is %s", cmd.name, cmd.args, strings.Join(args[len(words):], " "))
+		return nil, cmdline.Usagef("%s takes only %s, got extra arguments: %s", cmd.name, cmd.args, strings.Join(args[len(words):], " "))
 	}
 	return args, nil
 }

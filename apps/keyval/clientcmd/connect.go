@@ -66,7 +66,7 @@ func (s *session) useLogins(ctx context.Context, cmd *command) (err error) {
 			return nil
 		}
 		if missing {
-			return cmdline.Usagef("there is no login in %s: keyval login puts one there", s.loginFile)
+			return cmdline.Usagef("no login in %s: create one with keyval login", s.loginFile)
 		}
 		return cmdline.Usagef("%s", cause(err))
 	}
@@ -187,7 +187,7 @@ func endpointURL(e string) (string, error) {
 	}
 	u, err := url.Parse(e)
 	if err != nil || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
-		return "", fmt.Errorf("%q: write https://host:port and nothing after it but a path", e)
+		return "", fmt.Errorf("%q: use https://host:port, optionally followed by a path", e)
 	}
 	return strings.TrimSuffix(e, "/"), nil
 }
@@ -222,7 +222,7 @@ type reach struct {
 type unreachableError struct{ why []string }
 
 func (e *unreachableError) Error() string {
-	return fmt.Sprintf("no node answers: %s: is it running, and is this its HTTP address? Name others with -endpoints", strings.Join(e.why, ", "))
+	return fmt.Sprintf("no node answers: %s: is it running, and is this its HTTP address? Use -endpoints to specify other nodes", strings.Join(e.why, ", "))
 }
 
 // insecureError says that nodes took a connection, and none could be trusted or asked in
@@ -233,7 +233,7 @@ type insecureError struct {
 }
 
 func (e *insecureError) Error() string {
-	return "no node can be asked: " + strings.Join(e.why, "; ")
+	return "cannot connect to any node: " + strings.Join(e.why, "; ")
 }
 
 func newReach(w way, give context.CancelCauseFunc) *reach {
@@ -324,11 +324,11 @@ func (r *reach) whyNot(addr string, err error) (words string, commandLine bool) 
 	var plain tls.RecordHeaderError
 	switch {
 	case r.login && (other || !r.withCA && errors.As(err, new(x509.UnknownAuthorityError))):
-		return "its certificate is from another authority than at the login, so it was told nothing: if the cluster was made anew, or has replaced its authority, log in again with keyval login; else somebody may be in its place", true
+		return "its certificate is from a different CA than at login, so nothing was sent: if the cluster was recreated or has rotated its CA, log in again with keyval login; otherwise the node may be an impostor", true
 	case other:
-		return "its certificate is not from the authority with that fingerprint, so it was told nothing: it is a node of another cluster, or somebody is in its place", true
+		return "its certificate is not from the CA with that fingerprint, so nothing was sent: it belongs to another cluster or is an impostor", true
 	case r.login && errors.As(err, &plain) && string(plain.RecordHeader[:4]) == "HTTP":
-		return "it serves plain HTTP, where nobody has to log in, and nobody can: keyval logout forgets a login", true
+		return "it serves plain HTTP, where logging in is neither needed nor possible: remove the saved login with keyval logout", true
 	}
 	words, commandLine = certs.WhyNot(err)
 	if errors.As(err, new(x509.UnknownAuthorityError)) {
@@ -392,7 +392,7 @@ func (s *session) checkEndpoints(ctx context.Context) error {
 			case first.from == "":
 				first, late = a, time.After(max(leastPatience, patienceFactor*time.Since(began)))
 			case a.status.ClusterID != first.status.ClusterID:
-				return cmdline.Usagef("the endpoints belong to different clusters, %s to %s and %s to %s: name nodes of one",
+				return cmdline.Usagef("the endpoints belong to different clusters, %s to %s and %s to %s: specify nodes of one cluster",
 					first.from, first.status.ClusterID, a.from, a.status.ClusterID)
 			}
 		case <-late:

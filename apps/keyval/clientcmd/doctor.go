@@ -17,22 +17,24 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/doctor"
 )
 
-const doctorAbout = `It finds what will be wrong soon, too. It asks every member of the cluster, and those which of the others they reach. With DIR, the data
-directory of a node or the place for one, it also looks at this machine: how fast each log store
-writes there, free space, who may read the data, and the clock. The node may run meanwhile.
+const doctorAbout = `Queries every member of the cluster, including which other members it can reach, and reports current
+and upcoming problems. With DIR, a node's existing or future data directory, it also checks this
+machine: the write latency of each log store, free space, file permissions, and the clock. The node
+can keep running.
 
-The gravest comes first, each with what to do. The exit code is 1 if something needs somebody, and
-0 if there is nothing, or no more than notes. Where one must log in, it takes the right metrics.
+Findings are listed most severe first, each with a remedy. The exit code is 1 if something needs
+attention, and 0 if there are only notes or no findings. If authentication is enabled, the command
+needs the metrics right.
 `
 
 // doctorCommand is keyval doctor.
 func doctorCommand() *command {
 	var ignored []string
 	cmd := &command{
-		name: "doctor", args: "[DIR]", does: "find what is wrong, and say what to do",
+		name: "doctor", args: "[DIR]", does: "diagnose problems and suggest fixes",
 		about: doctorAbout, formats: []format{formatTable, formatJSON}, anyNodes: true,
 		settings: []*cmdline.Setting{{
-			Name: "ignore", Arg: "CODE,...", NoEnv: true, Usage: "leave out what you know and accept, such as open-port", Parse: conditions(&ignored),
+			Name: "ignore", Arg: "CODE,...", NoEnv: true, Usage: "findings to ignore, such as open-port", Parse: conditions(&ignored),
 		}},
 	}
 	cmd.run = func(ctx context.Context, s *session) error {
@@ -66,7 +68,7 @@ func conditions(to *[]string) func(string) error {
 		}
 		for code := range strings.SplitSeq(s, ",") {
 			if code = strings.TrimSpace(code); !slices.Contains(known, code) {
-				return fmt.Errorf("there is no finding %q%s", code, cmdline.DidYouMean(code, known))
+				return fmt.Errorf("unknown finding %q%s", code, cmdline.DidYouMean(code, known))
 			}
 			*to = append(*to, code)
 		}
@@ -92,7 +94,7 @@ func (s *session) examine(ctx context.Context, dir string, chosen bool) (*doctor
 	}
 	r := doctor.NewReport()
 	if x.Cluster.ClusterID == "" && dir != "" && !chosen {
-		r.Unknown = append(r.Unknown, doctor.Unknown{What: "how the cluster is", Why: "no node answers at " + strings.Join(s.endpoints, ", ") + ": name one with -endpoints"})
+		r.Unknown = append(r.Unknown, doctor.Unknown{What: "cluster health", Why: "no node answers at " + strings.Join(s.endpoints, ", ") + ": specify one with -endpoints"})
 	} else {
 		x.Judge(r)
 	}
@@ -172,10 +174,11 @@ func (s *session) printReport(r *doctor.Report) error {
 	return s.line(words)
 }
 
-const debugAbout = `FILE is a tar.gz with what each node tells of itself: state, members, metrics, settings, and what
-keyval doctor finds. It has no keys, no values and no secrets; README.txt in it says what it has.
-It is there once it is whole, and only you can read it; - is standard output, for a pipe. Without
-FILE its name is made of the time.
+const debugAbout = `FILE is a tar.gz with each node's status, members, metrics and settings, and the findings of
+keyval doctor. It contains no keys, values or secrets; its README.txt lists the contents.
+
+FILE appears only when it is complete, and only you can read it. Use - to write to standard output.
+The default name contains the current time.
 `
 
 // debugCommand is keyval debug.
@@ -183,15 +186,15 @@ func debugCommand() *command {
 	var dir string
 	var profiled []string
 	cmd := &command{
-		name: "debug", args: "[FILE]", does: "write an archive for whoever is to help",
+		name: "debug", args: "[FILE]", does: "write a diagnostics archive",
 		about: debugAbout, anyNodes: true,
 		settings: []*cmdline.Setting{
 			{
-				Name: "dir", Arg: "DIR", NoEnv: true, Usage: "the data directory of a node on this machine, of whose files names and sizes are noted",
+				Name: "dir", Arg: "DIR", NoEnv: true, Usage: "data directory of a local node; the archive lists its file names and sizes",
 				Parse: cmdline.Text(&dir, cmdline.CheckFile),
 			},
 			{
-				Name: "metrics-addr", Arg: "ADDR,...", NoEnv: true, Usage: "where nodes serve metrics, as they were started with: profiles are there",
+				Name: "metrics-addr", Arg: "ADDR,...", NoEnv: true, Usage: "the nodes' -metrics-addr addresses, to fetch profiles from",
 				Parse: endpoints(&profiled),
 			},
 		},
@@ -215,7 +218,7 @@ func debugCommand() *command {
 		if err := s.writeFile(ctx, file, write); err != nil {
 			return err
 		}
-		return s.line("wrote", file+": README.txt in it says what it has")
+		return s.line("wrote", file+": its README.txt lists the contents")
 	}
 	return cmd
 }

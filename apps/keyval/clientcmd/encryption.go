@@ -30,9 +30,9 @@ func (e *seal) passphraseSetting(usage string) *cmdline.Setting {
 
 func (e *seal) encryptSettings() []*cmdline.Setting {
 	return []*cmdline.Setting{
-		e.passphraseSetting("encrypt it with the passphrase in this file"),
+		e.passphraseSetting("encrypt the backup with the passphrase in this file"),
 		{
-			Name: "recipient", Arg: "KEY", NoEnv: true, Usage: "encrypt it to a public key, age1..., which age-keygen makes",
+			Name: "recipient", Arg: "KEY", NoEnv: true, Usage: "encrypt the backup to a public key from age-keygen (age1...)",
 			Parse: func(text string) error {
 				e.recipient = text
 				_, err := age.ParseX25519Recipient(text)
@@ -44,9 +44,9 @@ func (e *seal) encryptSettings() []*cmdline.Setting {
 
 func (e *seal) decryptSettings() []*cmdline.Setting {
 	return []*cmdline.Setting{
-		e.passphraseSetting("the passphrase of a file that is encrypted with one"),
+		e.passphraseSetting("decrypt the backup with the passphrase in this file"),
 		{
-			Name: "identity", Arg: "FILE", NoEnv: true, Usage: "the private key of a file that is encrypted to a public one",
+			Name: "identity", Arg: "FILE", NoEnv: true, Usage: "decrypt the backup with the private key in this file",
 			Parse: cmdline.Text(&e.identity, cmdline.CheckFile),
 		},
 	}
@@ -68,7 +68,7 @@ func (e *seal) secret(ctx context.Context, s *session) (string, error) {
 func (e *seal) encrypt(ctx context.Context, s *session, to io.Writer) (io.WriteCloser, error) {
 	switch {
 	case e.passphrase != "" && e.recipient != "":
-		return nil, cmdline.Usagef("-passphrase-file and -recipient contradict each other: give one of them")
+		return nil, cmdline.Usagef("-passphrase-file and -recipient are mutually exclusive")
 	case e.recipient != "":
 		r, err := age.ParseX25519Recipient(e.recipient)
 		if err != nil {
@@ -108,7 +108,7 @@ func (e *seal) decrypt(ctx context.Context, s *session, f io.Reader) (io.Reader,
 	}
 	opened, err := age.Decrypt(from, identities...)
 	if errors.As(err, new(*age.NoIdentityMatchError)) {
-		return nil, errors.New("it is encrypted, and not with this passphrase or key")
+		return nil, errors.New("the backup is encrypted with a different passphrase or key")
 	}
 	return opened, err
 }
@@ -122,12 +122,12 @@ func (e *seal) identities(ctx context.Context, s *session) ([]age.Identity, erro
 		text = bytes.TrimPrefix(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), []byte("\ufeff"))
 		found, err := age.ParseIdentities(strings.NewReader(string(text)))
 		if err != nil {
-			return nil, cmdline.Usagef("-identity %s: it has no private key as age-keygen makes them", e.identity)
+			return nil, cmdline.Usagef("-identity %s: no private key in age-keygen's format found", e.identity)
 		}
 		return found, nil
 	}
 	if e.passphrase == "" && !s.questions.OnTerminal() {
-		return nil, fmt.Errorf("it is encrypted: name the file with the passphrase with -passphrase-file, or with the private key with -identity")
+		return nil, fmt.Errorf("the backup is encrypted: pass its passphrase with -passphrase-file, or its private key with -identity")
 	}
 	secret, err := e.secret(ctx, s)
 	if err != nil {

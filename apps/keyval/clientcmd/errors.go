@@ -36,7 +36,7 @@ func failure(ctx context.Context, err error) error {
 	case whyUnreachable(ctx) != nil:
 		return whyUnreachable(ctx)
 	case errors.Is(err, client.ErrUnknownOutcome):
-		return cmdline.ExitError{Code: exitUnknown, Err: fmt.Errorf("it is not known whether this was written: %s%s", cause(err), otherPort(err))}
+		return cmdline.ExitError{Code: exitUnknown, Err: fmt.Errorf("the write may or may not have been applied: %s%s", cause(err), otherPort(err))}
 	case ctx.Err() != nil:
 		return cmdline.ExitError{Code: cmdline.ExitFailure, Err: errors.New("interrupted")}
 	case errors.Is(err, client.ErrNotFound), errors.Is(err, client.ErrLeaseNotFound), errors.Is(err, client.ErrConflict):
@@ -59,7 +59,7 @@ func unauthorized(cmd *command, to way, err error) error {
 	case cmd.logsIn:
 		return cmdline.Usagef("%s: you are not logged in", words)
 	case to.login != nil:
-		return cmdline.Usagef("%s is no longer logged in, since the login has ended or was revoked: write keyval login %s", cmp.Or(to.login.User, "its user"), to.endpoints[0])
+		return cmdline.Usagef("%s is no longer logged in: the login expired or was revoked; run keyval login %s", cmp.Or(to.login.User, "the user"), to.endpoints[0])
 	}
 	return cmdline.Usagef("%s: log in with keyval login %s", words, to.endpoints[0])
 }
@@ -68,7 +68,7 @@ func unauthorized(cmd *command, to way, err error) error {
 // answer in HTTP, as a node's Raft port does. A node that was killed just then looks alike.
 func otherPort(err error) string {
 	if errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF) || strings.Contains(err.Error(), "malformed HTTP response") {
-		return ": is this a node's HTTP address, and not that of Raft?"
+		return ": is this the node's HTTP address, not its Raft address?"
 	}
 	return ""
 }

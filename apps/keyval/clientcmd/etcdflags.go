@@ -27,18 +27,18 @@ type etcdFlags struct {
 func (f *etcdFlags) settings() []*cmdline.Setting {
 	f.source = &cmdline.Setting{
 		Name: "from-etcd", Arg: "URL,...|FILE", NoEnv: true,
-		Usage: "import everything that an etcd has: one that serves, as http://host:2379, or a file of etcdctl snapshot save",
+		Usage: "import all data from etcd: a running server, such as http://host:2379, or a file from etcdctl snapshot save",
 		Parse: cmdline.Text(&f.from, cmdline.AnyText),
 	}
 	f.others = []*cmdline.Setting{
-		{Name: "prefix", Arg: "PREFIX", NoEnv: true, Usage: "from etcd: only the keys that begin with this", Parse: cmdline.Text(&f.prefix, cmdline.AnyText)},
-		{Name: "replace", NoEnv: true, Usage: "from etcd: into a cluster that has keys, which go", Parse: cmdline.Bool(&f.replace)},
-		{Name: "merge", NoEnv: true, Usage: "from etcd: beside the keys that the cluster has, at new revisions and without leases", Parse: cmdline.Bool(&f.merge)},
-		{Name: "from-user", Arg: "NAME", NoEnv: true, Usage: "who you are in etcd; you are asked for the password", Parse: cmdline.Text(&f.user, cmdline.AnyText)},
-		{Name: "from-password-file", Arg: "FILE", NoEnv: true, Usage: "a file with nothing but that password", Parse: cmdline.Text(&f.passwordFile, cmdline.CheckFile)},
-		{Name: "from-ca", Arg: "FILE", NoEnv: true, Usage: "the authority that etcd has its certificates from", Shown: "those that the system trusts", Parse: cmdline.Text(&f.files.CA, cmdline.CheckFile)},
-		{Name: "from-cert", Arg: "FILE", NoEnv: true, Usage: "the certificate to show to etcd", Parse: cmdline.Text(&f.files.Cert, cmdline.CheckFile)},
-		{Name: "from-key", Arg: "FILE", NoEnv: true, Usage: "its private key", Parse: cmdline.Text(&f.files.Key, cmdline.CheckFile)},
+		{Name: "prefix", Arg: "PREFIX", NoEnv: true, Usage: "with -from-etcd, import only keys with this prefix", Parse: cmdline.Text(&f.prefix, cmdline.AnyText)},
+		{Name: "replace", NoEnv: true, Usage: "with -from-etcd, replace the cluster's existing keys", Parse: cmdline.Bool(&f.replace)},
+		{Name: "merge", NoEnv: true, Usage: "with -from-etcd, add to the existing keys, at new revisions and without leases", Parse: cmdline.Bool(&f.merge)},
+		{Name: "from-user", Arg: "NAME", NoEnv: true, Usage: "etcd user name; prompts for the password", Parse: cmdline.Text(&f.user, cmdline.AnyText)},
+		{Name: "from-password-file", Arg: "FILE", NoEnv: true, Usage: "file that contains only the etcd password", Parse: cmdline.Text(&f.passwordFile, cmdline.CheckFile)},
+		{Name: "from-ca", Arg: "FILE", NoEnv: true, Usage: "CA certificate that signed etcd's certificates", Shown: "the system's CAs", Parse: cmdline.Text(&f.files.CA, cmdline.CheckFile)},
+		{Name: "from-cert", Arg: "FILE", NoEnv: true, Usage: "client certificate for etcd", Parse: cmdline.Text(&f.files.Cert, cmdline.CheckFile)},
+		{Name: "from-key", Arg: "FILE", NoEnv: true, Usage: "private key for -from-cert", Parse: cmdline.Text(&f.files.Key, cmdline.CheckFile)},
 	}
 	return append([]*cmdline.Setting{f.source}, f.others...)
 }
@@ -48,23 +48,23 @@ func (f *etcdFlags) check(args []string, ofFiles ...*cmdline.Setting) error {
 	if !f.source.Given() {
 		for _, o := range f.others {
 			if o.Given() {
-				return cmdline.Usagef("-%s is for an import from etcd: say which with -from-etcd", o.Name)
+				return cmdline.Usagef("-%s applies only to an import from etcd: add -from-etcd", o.Name)
 			}
 		}
 		return nil
 	}
 	for _, o := range ofFiles {
 		if o.Given() {
-			return cmdline.Usagef("-%s is for files of keys and values, and not for -from-etcd", o.Name)
+			return cmdline.Usagef("-%s applies only to files of keys and values, not to -from-etcd", o.Name)
 		}
 	}
 	switch {
 	case len(args) > 0:
-		return cmdline.Usagef("give either %s or -from-etcd, not both", args[0])
+		return cmdline.Usagef("specify either %s or -from-etcd, not both", args[0])
 	case f.replace && f.merge:
-		return cmdline.Usagef("-replace and -merge contradict each other: give one of them")
+		return cmdline.Usagef("-replace and -merge are mutually exclusive")
 	case strings.Contains(f.user, ":") && f.passwordFile == "":
-		return cmdline.Usagef("a password does not go behind the name, where others could read it: you are asked for it, or give -from-password-file")
+		return cmdline.Usagef("do not put a password after the name, where other users could read it: enter it at the prompt, or use -from-password-file")
 	case f.passwordFile != "" && f.user == "":
 		return cmdline.Usagef("-from-password-file needs -from-user")
 	}
@@ -107,7 +107,7 @@ func (f *etcdFlags) openFile(s *session) (etcdsource.Source, error) {
 		return nil, cmdline.Usagef("-from-etcd %s: %w", f.from, withoutPath(err))
 	}
 	if info.IsDir() {
-		return nil, cmdline.Usagef("-from-etcd %s: it is a directory: name a file that etcdctl snapshot save has written", f.from)
+		return nil, cmdline.Usagef("-from-etcd %s: is a directory: specify a file written by etcdctl snapshot save", f.from)
 	}
 	show := cmdline.NewProgress(s.stderr, "checking", uint64(info.Size()), "bytes") //nolint:gosec // a size
 	defer show.End()
@@ -131,20 +131,20 @@ func (f *etcdFlags) servers() (addresses []string, secure bool, err error) {
 		case !given:
 			addr = text
 		case scheme != "http" && scheme != "https", i > 0 && secure != (scheme == "https"):
-			return nil, false, cmdline.Usagef("-from-etcd %s: write http:// or https://, and the same before each address", f.from)
+			return nil, false, cmdline.Usagef("-from-etcd %s: use http:// or https://, the same for every address", f.from)
 		default:
 			secure = scheme == "https"
 		}
 		if err := address.CheckReachable(addr); err != nil {
 			if !given {
-				return nil, false, cmdline.Usagef("-from-etcd %s: there is no such file, and an etcd that serves is written as http://host:2379", f.from)
+				return nil, false, cmdline.Usagef("-from-etcd %s: no such file; for a running etcd, use the form http://host:2379", f.from)
 			}
 			return nil, false, cmdline.Usagef("-from-etcd %s: %w", text, err)
 		}
 		addresses = append(addresses, addr)
 	}
 	if !secure && f.files != (certs.Files{}) {
-		return nil, false, cmdline.Usagef("-from-ca, -from-cert and -from-key are for https://, and -from-etcd says http://")
+		return nil, false, cmdline.Usagef("-from-ca, -from-cert and -from-key need https://, but -from-etcd uses http://")
 	}
 	return addresses, secure, nil
 }

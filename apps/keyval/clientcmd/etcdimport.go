@@ -63,7 +63,7 @@ func (s *session) importEtcd(ctx context.Context, f *etcdFlags, dry bool) (err e
 			err = bring(ctx, contents)
 		}
 		if errors.Is(err, etcdsource.ErrCompacted) && attempt < mostAttempts {
-			s.note("%v: beginning anew", err)
+			s.note("%v: starting over", err)
 			continue
 		}
 		if err != nil || dry {
@@ -80,7 +80,7 @@ func (i *etcdImport) checkRoom(ctx context.Context) error {
 	}
 	count, _, err := i.Count(ctx, client.Prefix(""), client.Linearizable())
 	if err == nil && count > 0 {
-		err = cmdline.Usagef("the cluster has %s, which would go: say -replace if that is meant, or -merge to keep them; nothing was changed", keyCount(count))
+		err = cmdline.Usagef("the cluster has %s, which would be deleted: use -replace to confirm, or -merge to keep them; nothing was changed", keyCount(count))
 	}
 	return err
 }
@@ -109,14 +109,14 @@ func (i *etcdImport) restore(ctx context.Context, from etcdsource.Contents) erro
 	}
 	is, err := i.readBack(ctx, revision, was.keys)
 	if err != nil {
-		return fmt.Errorf("all was imported at revision %d, and could not be read again to compare it: %w", revision, err)
+		return fmt.Errorf("the import completed at revision %d, but the keys could not be read back for comparison: %w", revision, err)
 	}
 	missing, err := i.missingLeases(ctx, was.leases, restored)
 	if err != nil {
-		return fmt.Errorf("all was imported at revision %d, and its leases could not be read again to compare them: %w", revision, err)
+		return fmt.Errorf("the import completed at revision %d, but the leases could not be read back for comparison: %w", revision, err)
 	}
 	if !is.equals(was.digest) || missing > 0 {
-		return fmt.Errorf("what was imported at revision %d is not what etcd has: %s with checksum %016x there, %s with %016x here, and %s missing",
+		return fmt.Errorf("the data imported at revision %d differs from etcd: %s with checksum %016x there, %s with %016x here, and %s missing",
 			revision, keyCount(was.keys), was.sum.Sum64(), keyCount(is.keys), is.sum.Sum64(), counted(missing, "lease"))
 	}
 	return i.line(fmt.Sprintf("imported %s and %s at revision %d; compared with etcd: equal, checksum %016x",
@@ -155,7 +155,7 @@ func (i *etcdImport) compose(ctx context.Context, to io.Writer, from etcdsource.
 		return nil, err
 	}
 	if show.End(); uint64(longest) > settings.GetMaxValueBytes() {
-		i.note("the longest value has %d bytes, and new ones can have %d: keyval settings max_value_bytes=%d lets it be written again", longest, settings.GetMaxValueBytes(), longest)
+		i.note("the longest value has %d bytes, but new values are limited to %d: run keyval settings max_value_bytes=%d to allow rewriting it", longest, settings.GetMaxValueBytes(), longest)
 	}
 	if err := i.checkSettings(ctx, settings); err != nil {
 		return nil, err
@@ -227,10 +227,10 @@ func (i *etcdImport) missingLeases(ctx context.Context, want []fsm.Lease, since 
 func (i *etcdImport) tellChanges(ctx context.Context, revision uint64) error {
 	now, err := i.source.Newest(ctx, i.prefix)
 	if err != nil {
-		return fmt.Errorf("all was imported, and it is not known whether etcd has changed since: %w", err)
+		return fmt.Errorf("the import completed, but checking etcd for later changes failed: %w", err)
 	}
 	if since := now.Revision() - revision; since > 0 {
-		i.note("etcd has changed %d times since it was read: when nobody writes to it any more, import again", since)
+		i.note("etcd has changed %d times since it was read: stop writing to it, then import again", since)
 	}
 	return nil
 }
@@ -254,7 +254,7 @@ func (i *etcdImport) mergeKeys(ctx context.Context, from etcdsource.Contents) er
 		show.Update(done)
 	}
 	if err := to.store(ctx); err != nil {
-		return fmt.Errorf("%w; %s stored until then: start again to go on", failure(ctx, err), keyCount(to.stored))
+		return fmt.Errorf("%w; %s stored so far: run the command again to finish", failure(ctx, err), keyCount(to.stored))
 	}
 	show.End()
 	if leased > 0 {
@@ -372,11 +372,11 @@ func (i *etcdImport) listed(ctx context.Context) iter.Seq2[api.KeyValue, error] 
 func (i *etcdImport) bringAccess(ctx context.Context) error {
 	there, err := i.source.Access(ctx)
 	if errors.Is(err, etcdsource.ErrDenied) {
-		i.note("the users and roles of etcd were left out: only its root may read them")
+		i.note("skipped etcd's users and roles: only its root user can read them")
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("the keys were imported, and the users of etcd could not be read: %w", err)
+		return fmt.Errorf("the keys were imported, but etcd's users could not be read: %w", err)
 	}
 	if len(there.Users)+len(there.Roles) == 0 {
 		return nil
@@ -386,10 +386,10 @@ func (i *etcdImport) bringAccess(ctx context.Context) error {
 		err = i.addAccess(ctx, there, roles, users)
 	}
 	if err != nil {
-		return fmt.Errorf("the keys were imported, and not all users of etcd: %w", err)
+		return fmt.Errorf("the keys were imported, but not all of etcd's users: %w", err)
 	}
 	if here, err := i.Access(ctx); there.Enforced && err == nil && !here.Enforced {
-		i.note("etcd demands a login, and this cluster does not: whoever reaches it may do everything until keyval access enable")
+		i.note("etcd requires authentication, but this cluster does not: any client can do anything until you run keyval access enable")
 	}
 	return nil
 }
@@ -500,7 +500,7 @@ func (i *etcdImport) tellAccess(r *accessReport) error {
 		i.note("these already exist with other permissions than in etcd, and were not changed: %s", strings.Join(r.other, ", "))
 	}
 	if len(r.without) > 0 {
-		i.note("these have no password here, since only a snapshot file tells: %s. Give them one with keyval user passwd NAME", strings.Join(r.without, ", "))
+		i.note("these have no password here, since only a snapshot file contains passwords: %s. Set one with keyval user passwd NAME", strings.Join(r.without, ", "))
 	}
 	if len(r.invalid) > 0 {
 		i.note("these were not imported: %s. Rename them in etcd, or create them here under other names (%s)", strings.Join(r.invalid, ", "), r.refusal)

@@ -10,16 +10,15 @@ import (
 	"github.com/forkbikash/keyval/client"
 )
 
-const exportAbout = `All keys show one revision of the store, and keyval import reads every format:
-
+const exportAbout = `All keys are read at a single revision. keyval import reads every one of these formats:
   keyval    JSON lines, each with a key, its value and its revisions, as in GET /keys
-  json      an object of keys and values, which have to be text
-  csv, tsv  a table of key, value and encoding; that is base64 for rows that are not text
-  env       NAME='VALUE', for keys that can be names of variables
-  consul    what consul kv import reads
+  json      an object of keys and values, which must be text
+  csv, tsv  a table of key, value and encoding; the encoding is base64 for rows that are not text
+  env       NAME='VALUE', for keys that are valid variable names
+  consul    the input format of consul kv import
 
-Only the first has keys with a lease: in the others they would outlive what they stand for. A FILE
-is only there once it is whole; into a pipe or a device it is written as it comes.
+Only the keyval format includes keys with a lease, since the other formats would make them permanent.
+FILE appears only when it is complete; output to a pipe or a device is streamed.
 `
 
 // exportCommand is keyval export.
@@ -40,7 +39,7 @@ func exportCommand() *command {
 			},
 			{
 				Name: "format", Arg: "FORMAT", NoEnv: true,
-				Usage: "how to write them", Default: string(writable[0]), Words: cmdline.Words(writable),
+				Usage: "output format", Default: string(writable[0]), Words: cmdline.Words(writable),
 				Parse: cmdline.OneOf(&format, writable...),
 			},
 		}, keys.settings()...), read.settings()...),

@@ -80,7 +80,7 @@ func (s *session) readAll(name string) (b []byte, err error) {
 	defer func() { err = errors.Join(err, f.Close()) }()
 	b, err = io.ReadAll(io.LimitReader(f, maxInput+1))
 	if err == nil && len(b) > maxInput {
-		err = fmt.Errorf("%s has more than %d MiB, which no cluster takes at once", name, maxInput>>20)
+		err = fmt.Errorf("%s is larger than %d MiB, more than any cluster accepts in one request", name, maxInput>>20)
 	}
 	return b, err
 }
@@ -191,7 +191,7 @@ func linkTarget(file string) (string, error) {
 		}
 		file = to
 	}
-	return "", errors.New("too many links lead to it")
+	return "", errors.New("too many levels of symbolic links")
 }
 
 // withoutPath is an error about a file whose name is not the user's.

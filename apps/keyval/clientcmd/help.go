@@ -17,11 +17,11 @@ func groups() []group {
 			getCommand(), putCommand(), delCommand(), listCommand(), txnCommand(), watchCommand(), exportCommand(), importCommand(),
 		}},
 		{name: "Coordination", commands: append(leaseCommands(), lockCommand(), electCommand())},
-		{name: "Cluster", brief: map[string]string{"members": "have a member lead, not lead, vote, not vote, or leave"}, commands: slices.Concat(
+		{name: "Cluster", brief: map[string]string{"members": "transfer leadership; drain, promote, demote or remove a member"}, commands: slices.Concat(
 			[]*command{statusCommand(), membersCommand()}, memberCommands(), []*command{settingsCommand(), secureCommand(), benchCommand(), doctorCommand(), debugCommand()}, backupCommands(), []*command{restoreCommand()})},
 		{name: "Access", brief: map[string]string{
-			"user": "add, list and delete users, change passwords, grant roles", "role": "say what users with a role may do",
-			"token": "make tokens for programs, and for machines that join", "access": "say whether one must log in",
+			"user": "manage users, their passwords and their roles", "role": "manage roles and their permissions",
+			"token": "manage tokens for programs and joining nodes", "access": "enable or disable authentication",
 		}, commands: slices.Concat([]*command{loginCommand(), logoutCommand(), whoamiCommand()}, userCommands(), roleCommands(), tokenCommands(), accessCommands())},
 	}
 }
@@ -87,8 +87,8 @@ func Summary() string {
 
 // ExitCodes is part of the help of each command that talks to a cluster.
 const ExitCodes = `
-Exit codes: 0 done, 1 failed, 2 wrong command line, 3 there is no such key or lease, or it is not
-as demanded, 4 a write without an answer, which may have been applied.
+Exit codes: 0 success, 1 failure, 2 usage error, 3 key or lease not found, or condition not met,
+4 a write got no answer and may have been applied.
 `
 
 // help is what keyval NAME -h prints.
@@ -124,5 +124,5 @@ func groupHelp(group string) string {
 			}
 		}
 	}
-	return text + "keyval " + group + " COMMAND -h tells more of each.\n"
+	return text + "keyval " + group + " COMMAND -h prints the help for a command.\n"
 }

@@ -14,24 +14,23 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-const importAbout = `FILE, or standard input without one, has keys in one of these formats. It shows in the file which it
-is; where two fit, import asks. The file may be packed with gzip or zstd, and be in UTF-8 or UTF-16.
-
-  keyval    objects with "key" and "value", as keyval export, list -o json and GET /keys have them
+const importAbout = `Reads keys from FILE, or from standard input, in one of these formats. The format is detected; if two
+fit, import asks for -format. The input may be compressed with gzip or zstd, and be UTF-8 or UTF-16.
+  keyval    objects with "key" and "value", as from keyval export, list -o json and GET /keys
   json      an object of keys and values: {"user/ann": "admin"}
   csv, tsv  a table whose header names the columns key and value, or with two columns and no header;
-            what is known of it can follow, as in csv:no-header,semicolon,trim
+            options can follow, as in csv:no-header,semicolon,trim
   env       NAME=VALUE
-  etcd      what etcdctl get --prefix "" -w json prints
-  consul    what consul kv export prints
-  redis     what redis-cli --csv HGETALL prints
+  etcd      the output of etcdctl get --prefix "" -w json
+  consul    the output of consul kv export
+  redis     the output of redis-cli --csv HGETALL
 
-A key that is there already is replaced. Keys with a lease are left out: they would outlive what
-they stand for. A file is read through before anything is stored, standard input is stored as it
-comes. When an import fails or is interrupted, the same command does the rest.
+Existing keys are overwritten. Keys with a lease are skipped, since they would become permanent. A
+file is validated in full before anything is stored; standard input is stored as it arrives. If an
+import fails or is interrupted, run the same command again to finish it.
 
-With -from-etcd, an empty cluster gets all that an etcd has, at once: keys with their revisions and
-leases, users and roles. Then it is compared. docs/etcd.md tells how to move.
+With -from-etcd, an empty cluster receives all of etcd's data in one step: keys with their revisions
+and leases, users and roles. The result is then compared with etcd. See docs/etcd.md for how to migrate.
 `
 
 // importCommand is keyval import.
@@ -42,12 +41,12 @@ func importCommand() *command {
 	var etcd etcdFlags
 	size := &cmdline.Setting{
 		Name: "batch", Arg: "N", NoEnv: true,
-		Usage: "keys that are stored together, or not at all", Default: fmt.Sprint(batchKeys),
+		Usage: "number of keys to store per transaction", Default: fmt.Sprint(batchKeys),
 		Parse: cmdline.Count(&most, 1, 1<<20),
 	}
 	format := &cmdline.Setting{
 		Name: "format", Arg: "FORMAT", NoEnv: true,
-		Usage: "what the file is", Default: string(interchange.FormatAuto), Words: cmdline.Words(interchange.Readable()),
+		Usage: "input format", Default: string(interchange.FormatAuto), Words: cmdline.Words(interchange.Readable()),
 		Parse: func(text string) error {
 			from.Format = interchange.Format(text)
 			return interchange.CheckReadable(from.Format)
@@ -55,13 +54,13 @@ func importCommand() *command {
 	}
 	encoding := encodingSetting(&from.Encoding)
 	return &command{
-		name: "import", args: "[FILE]", does: "store keys from a file, or all of an etcd",
+		name: "import", args: "[FILE]", does: "import keys from a file or from etcd",
 		about: importAbout,
 		settings: append([]*cmdline.Setting{
 			format, encoding,
 			{
 				Name: "dry-run", NoEnv: true,
-				Usage: "store nothing, and show the first keys and how many there are; from etcd, what would change", Parse: cmdline.Bool(&dry),
+				Usage: "store nothing; show the first keys and the total, or with -from-etcd what would change", Parse: cmdline.Bool(&dry),
 			},
 			size,
 		}, etcd.settings()...),
@@ -90,7 +89,7 @@ func encodingSetting(to *interchange.Encoding) *cmdline.Setting {
 	all := interchange.Encodings()
 	return &cmdline.Setting{
 		Name: "encoding", Arg: "NAME", NoEnv: true,
-		Usage: "how the file has its characters: " + strings.Join(cmdline.Words(all), ", "), Default: string(all[0]), Words: cmdline.Words(all),
+		Usage: "character encoding of the input: " + strings.Join(cmdline.Words(all), ", "), Default: string(all[0]), Words: cmdline.Words(all),
 		Parse: cmdline.OneOf(to, all...),
 	}
 }
@@ -116,7 +115,7 @@ func (i *importer) run(ctx context.Context) error {
 		err = i.batch.store(ctx)
 	}
 	if err != nil {
-		return fmt.Errorf("%w; %s stored until then: start again to go on", failure(ctx, err), keyCount(i.batch.stored))
+		return fmt.Errorf("%w; %s stored so far: run the command again to finish", failure(ctx, err), keyCount(i.batch.stored))
 	}
 	return i.report("stored", i.batch.stored)
 }
@@ -132,7 +131,7 @@ func (i *importer) check(ctx context.Context) (checked bool, err error) {
 		return false, cmdline.Usagef("open %s: %w", i.name, withoutPath(err))
 	}
 	if info.IsDir() {
-		return false, cmdline.Usagef("%s is a directory: name a file", i.name)
+		return false, cmdline.Usagef("%s is a directory: specify a file", i.name)
 	}
 	if !info.Mode().IsRegular() {
 		return false, nil

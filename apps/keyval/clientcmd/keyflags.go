@@ -21,17 +21,17 @@ type rangeFlags struct {
 func (f *rangeFlags) settings() []*cmdline.Setting {
 	f.byPrefix = &cmdline.Setting{
 		Name: "prefix", Arg: "PREFIX", NoEnv: true,
-		Usage: "all keys that begin with this",
+		Usage: "all keys with this prefix",
 		Parse: cmdline.Text(&f.prefix, cmdline.AnyText),
 	}
 	f.byFrom = &cmdline.Setting{
 		Name: "from", Arg: "KEY", NoEnv: true,
-		Usage: "the keys from this one on, in the order of their bytes",
+		Usage: "start of the range (inclusive), in byte order",
 		Parse: cmdline.Text(&f.from, cmdline.AnyText),
 	}
 	f.byTo = &cmdline.Setting{
 		Name: "to", Arg: "KEY", NoEnv: true,
-		Usage: "the keys below this one",
+		Usage: "end of the range (exclusive)",
 		Parse: cmdline.Text(&f.to, cmdline.AnyText),
 	}
 	return []*cmdline.Setting{f.byPrefix, f.byFrom, f.byTo}
@@ -42,7 +42,7 @@ func (f *rangeFlags) keys() (r client.Range, named bool, err error) {
 	between := f.byFrom.Given() || f.byTo.Given()
 	switch {
 	case f.byPrefix.Given() && between:
-		return r, false, cmdline.Usagef("-prefix and -from or -to contradict each other: give either")
+		return r, false, cmdline.Usagef("-prefix cannot be combined with -from or -to")
 	case f.byPrefix.Given():
 		return client.Prefix(f.prefix), true, nil
 	case between:
@@ -59,7 +59,7 @@ func (f *rangeFlags) keysOr(s *session, of func(string) client.Range) (r client.
 		return r, named, err
 	}
 	if named {
-		return r, false, cmdline.Usagef("give either %q or a range by its flags, not both", s.args[0])
+		return r, false, cmdline.Usagef("specify either %q or range flags, not both", s.args[0])
 	}
 	return of(s.args[0]), true, nil
 }
@@ -86,8 +86,8 @@ type readFlags struct {
 func (f *readFlags) settings() []*cmdline.Setting {
 	f.levelFlag = &cmdline.Setting{
 		Name: "consistency", Arg: "LEVEL", NoEnv: true,
-		Usage: "what the answer shows: linearizable, every write that was acknowledged before; strong, the same through the log; " +
-			"leader, the same while clocks run alike; stale, what a node has, even without a majority",
+		Usage: "read consistency: linearizable sees every acknowledged write; strong does too, by going through the log; " +
+			"leader does too, as long as clocks run at the same rate; stale reads a node's local state, even without a majority",
 		Default: node.ReadLinearizable.String(), Words: cmdline.ConsistencyLevels(),
 		Parse: cmdline.Consistency(&f.level),
 	}
@@ -95,12 +95,12 @@ func (f *readFlags) settings() []*cmdline.Setting {
 		f.levelFlag,
 		{
 			Name: "max-stale", Arg: "TIME", NoEnv: true,
-			Usage: "read stale, but nothing older than this",
+			Usage: "allow a stale read, at most this old",
 			Parse: cmdline.Duration(&f.maxStale, time.Millisecond, 24*time.Hour),
 		},
 		{
 			Name: "min-revision", Arg: "N", NoEnv: true,
-			Usage: "wait until the node that answers has this revision",
+			Usage: "wait until the serving node has reached this revision",
 			Parse: cmdline.Count(&f.minRevision, 1, math.MaxInt64),
 		},
 		{
@@ -115,7 +115,7 @@ func (f *readFlags) options() ([]client.ReadOption, error) {
 	var options []client.ReadOption
 	switch {
 	case f.maxStale > 0 && f.levelFlag.Given() && f.level != node.ReadStale:
-		return nil, cmdline.Usagef("-max-stale and -consistency=%v contradict each other: give one of them", f.level)
+		return nil, cmdline.Usagef("-max-stale and -consistency=%v are mutually exclusive", f.level)
 	case f.maxStale > 0 || f.level == node.ReadStale:
 		options = append(options, client.Stale(f.maxStale))
 	case f.level == node.ReadLeader:
@@ -153,6 +153,6 @@ func orStale(cmd *command, asked, told error) error {
 	}
 	exit := cmdline.ExitError{Code: cmdline.ExitFailure}
 	errors.As(told, &exit)
-	exit.Err = fmt.Errorf("%w: with -consistency stale, a node answers what it has without asking the others", told)
+	exit.Err = fmt.Errorf("%w: use -consistency stale to read a node's local state without contacting the others", told)
 	return exit
 }

@@ -18,7 +18,7 @@ func getCommand() *command {
 	var read readFlags
 	return &command{
 		name: "get", args: "KEY", does: "print the value of a key",
-		about:   "The value is printed as it is, byte by byte; a line end follows only on a terminal.\n",
+		about:   "Prints the value byte for byte. A newline is added only on a terminal.\n",
 		formats: []format{formatRaw, formatTable, formatJSON}, settings: read.settings(),
 		run: func(ctx context.Context, s *session) error {
 			options, err := read.options()
@@ -59,11 +59,11 @@ func (s *session) getItem(ctx context.Context, key string, options []client.Read
 			return page.Items[0], nil
 		}
 	}
-	return api.KeyValue{}, cmdline.ExitError{Code: exitRefuted, Err: fmt.Errorf("there is no key %s", cmdline.Shortened(key))}
+	return api.KeyValue{}, cmdline.ExitError{Code: exitRefuted, Err: fmt.Errorf("key %s not found", cmdline.Shortened(key))}
 }
 
-const putAbout = `VALUE may be any text. "-" reads it from standard input and -file from a file, byte by byte.
-Text that looks like a flag goes behind --, as in keyval put KEY -- -5.
+const putAbout = `VALUE can be any text. Use "-" to read it from standard input, or -file to read it from a file, byte
+for byte. Put text that looks like a flag after --, as in keyval put KEY -- -5.
 `
 
 // putCommand is keyval put.
@@ -77,12 +77,12 @@ func putCommand() *command {
 		settings: append([]*cmdline.Setting{
 			{
 				Name: "file", Arg: "FILE", NoEnv: true,
-				Usage: "take the value from a file",
+				Usage: "read the value from a file",
 				Parse: cmdline.Text(&file, cmdline.CheckFile),
 			},
 			{
 				Name: "lease", Arg: "ID", NoEnv: true,
-				Usage: "have the key go when this lease ends",
+				Usage: "delete the key when this lease ends",
 				Parse: cmdline.Text(&lease, cmdline.AnyText),
 			},
 		}, demand.settings()...),
@@ -111,11 +111,11 @@ func putCommand() *command {
 func (s *session) value(file string) ([]byte, error) {
 	switch {
 	case file != "" && len(s.args) > 1:
-		return nil, cmdline.Usagef("give either a value or -file, not both")
+		return nil, cmdline.Usagef("specify either a value or -file, not both")
 	case file != "":
 		return s.readAll(file)
 	case len(s.args) < 2:
-		return nil, cmdline.Usagef(`no value: write it after the key, "-" to read it from standard input, or -file FILE before the key`)
+		return nil, cmdline.Usagef(`no value: put it after the key, use "-" to read standard input, or put -file FILE before the key`)
 	case s.args[1] == stdinName:
 		return s.readAll(stdinName)
 	}
@@ -145,11 +145,11 @@ func (f *conditionFlags) settings() []*cmdline.Setting {
 	return []*cmdline.Setting{
 		{
 			Name: "if-absent", NoEnv: true,
-			Usage: "only if there is no such key", Parse: cmdline.Bool(&f.absent),
+			Usage: "only if the key does not exist", Parse: cmdline.Bool(&f.absent),
 		},
 		{
 			Name: "if-present", NoEnv: true,
-			Usage: "only if there is such a key", Parse: cmdline.Bool(&f.present),
+			Usage: "only if the key exists", Parse: cmdline.Bool(&f.present),
 		},
 		{
 			Name: "if-revision", Arg: "N", NoEnv: true,
@@ -171,16 +171,16 @@ func (f *conditionFlags) conditions() ([]client.Condition, error) {
 		all = append(all, client.IfUnchanged(f.revision))
 	}
 	if len(all) > 1 {
-		return nil, cmdline.Usagef("give one of -if-absent, -if-present and -if-revision")
+		return nil, cmdline.Usagef("-if-absent, -if-present and -if-revision are mutually exclusive")
 	}
 	return all, nil
 }
 
-const delAbout = `A key that does not exist is no error, unless -if-present demands it. With -prefix, or -from
-and -to, all keys of the range go, at one revision; -from '' -to '' are all there are.
+const delAbout = `Deleting a missing key is not an error unless you pass -if-present. With -prefix, or -from
+and -to, all keys in the range are deleted at one revision; -from '' -to '' deletes every key.
 
-The keys of locks begin with _locks/, and those of elections with _elections/. Whoever holds one
-that is deleted loses it at once, and standard error says who that was.
+Lock keys begin with _locks/ and election keys with _elections/. Deleting one takes the lock or
+leadership from its holder immediately, and the holder is named on standard error.
 `
 
 // delCommand is keyval del.
@@ -189,7 +189,7 @@ func delCommand() *command {
 	var demand conditionFlags
 	flags := demand.settings()[1:] // without -if-absent
 	return &command{
-		name: "del", args: "[KEY]", does: "delete a key, or a range of them",
+		name: "del", args: "[KEY]", does: "delete a key or a range of keys",
 		about:   delAbout,
 		formats: []format{formatTable, formatJSON, formatRaw}, settings: append(several.settings(), flags...),
 		run: func(ctx context.Context, s *session) error {
@@ -207,11 +207,11 @@ func delCommand() *command {
 			case !named:
 				return cmdline.Usagef("del needs a KEY, -prefix PREFIX, or -from KEY -to KEY")
 			case len(conditions) > 0:
-				return cmdline.Usagef("-if-present and -if-revision are for a single key")
+				return cmdline.Usagef("-if-present and -if-revision apply only to a single key")
 			case several.byFrom.Given() != several.byTo.Given():
-				return cmdline.Usagef("give both -from and -to: '' stands for the first key, and for the end")
+				return cmdline.Usagef("specify both -from and -to: '' stands for the start or the end of the key space")
 			case several.byPrefix.Given() && several.prefix == "":
-				return cmdline.Usagef("an empty prefix would delete all keys: if that is meant, write -from '' -to ''")
+				return cmdline.Usagef("an empty prefix would delete all keys: to do that, use -from '' -to ''")
 			}
 			holders := s.holders(ctx, keys)
 			var done client.Written
@@ -245,14 +245,14 @@ func (s *session) tellTaken(holders []recipes.Holder) {
 	const most = 10
 	for i, h := range holders {
 		if i == most {
-			_, _ = fmt.Fprintf(s.stderr, "keyval: and %d more lost a lock or the lead\n", len(holders)-most)
+			_, _ = fmt.Fprintf(s.stderr, "keyval: and %d more lost a lock or leadership\n", len(holders)-most)
 			return
 		}
 		what := "the lock"
 		if h.Leads {
-			what = "the lead of"
+			what = "the leadership of"
 		}
-		_, _ = fmt.Fprintf(s.stderr, "keyval: this took %s %q from %s, who is told to stop\n", what, h.Name, cell(string(h.Value), cmdline.MaxShown))
+		_, _ = fmt.Fprintf(s.stderr, "keyval: this took %s %q from %s, which is being told to stop\n", what, h.Name, cell(string(h.Value), cmdline.MaxShown))
 	}
 }
 
@@ -269,8 +269,8 @@ func (s *session) deleted(done client.Written, err error) error {
 	return s.line("deleted", keyCount(done.Deleted)+", revision", done.Revision)
 }
 
-const listAbout = `Without PREFIX, all keys. The table cuts long values; -o json has all there is to a key, one on
-a line, and -o raw only the keys, one on a line. All that is listed is of one revision.
+const listAbout = `Without PREFIX, lists all keys. The table truncates long values; -o json prints each key in full, one
+per line, and -o raw prints only the keys, one per line. The listing is from a single revision.
 `
 
 // listFlags say what to list, and how much of it.
@@ -285,9 +285,9 @@ type listFlags struct {
 func listCommand() *command {
 	f := &listFlags{}
 	settings := append(f.rangeFlags.settings(), []*cmdline.Setting{
-		{Name: "limit", Arg: "N", NoEnv: true, Usage: "list at most so many keys", Parse: cmdline.Count(&f.limit, 1, math.MaxInt64)},
-		{Name: "keys-only", NoEnv: true, Usage: "leave the values out", Parse: cmdline.Bool(&f.keysOnly)},
-		{Name: "count", NoEnv: true, Usage: "print only how many keys there are", Parse: cmdline.Bool(&f.count)},
+		{Name: "limit", Arg: "N", NoEnv: true, Usage: "list at most N keys", Parse: cmdline.Count(&f.limit, 1, math.MaxInt64)},
+		{Name: "keys-only", NoEnv: true, Usage: "omit the values", Parse: cmdline.Bool(&f.keysOnly)},
+		{Name: "count", NoEnv: true, Usage: "print only the number of keys", Parse: cmdline.Bool(&f.count)},
 	}...)
 	return &command{
 		name: "list", args: "[PREFIX]", does: "list the keys that begin with PREFIX",
@@ -363,7 +363,7 @@ const pageSize = 1000
 
 func (s *session) countKeys(ctx context.Context, keys client.Range, f *listFlags, options []client.ReadOption) error {
 	if f.limit > 0 || f.keysOnly {
-		return cmdline.Usagef("-count counts all keys: leave out -limit and -keys-only")
+		return cmdline.Usagef("-count counts all keys: remove -limit and -keys-only")
 	}
 	n, revision, err := s.Count(ctx, keys, options...)
 	if err != nil {

@@ -14,21 +14,21 @@ import (
 func leaseCommands() []*command {
 	return []*command{
 		{
-			name: "lease grant", args: "TTL", does: "grant a lease, and print its id",
-			about: `TTL is a time such as 30s or 10m, or a number of seconds. Keys that are put with -lease ID go when
-the lease ends: when nobody has renewed it for that time, or with keyval lease revoke.
+			name: "lease grant", args: "TTL", does: "grant a lease and print its ID",
+			about: `TTL is a duration such as 30s or 10m, or a number of seconds. Keys stored with -lease ID are deleted
+when the lease ends: when it is not renewed within TTL, or with keyval lease revoke.
 `,
 			formats: []format{formatRaw, formatJSON}, run: grantLease,
 		},
 		{
 			name: "lease keep", args: "ID", does: "renew a lease until Ctrl-C",
-			about: `The lease lasts for its time after that. Exit code 1 says that it may be lost: no node could be
-reached for most of its time, or somebody revoked it.
+			about: `After Ctrl-C, the lease lasts for one more TTL. Exit code 1 means that the lease may be lost: no node
+was reachable for most of its TTL, or it was revoked.
 `,
 			run: keepLease,
 		},
 		{
-			name: "lease revoke", args: "ID", does: "end a lease and delete its keys",
+			name: "lease revoke", args: "ID", does: "revoke a lease and delete its keys",
 			formats: []format{formatTable, formatJSON, formatRaw},
 			run: func(ctx context.Context, s *session) error {
 				return s.deleted(s.RevokeLease(ctx, s.args[0]))
@@ -44,7 +44,7 @@ reached for most of its time, or somebody revoked it.
 func grantLease(ctx context.Context, s *session) error {
 	ttl, err := cmdline.Time(s.args[0])
 	if err != nil || ttl < time.Second || ttl%time.Second != 0 {
-		return cmdline.Usagef("%q is no time for a lease: write whole seconds, at least 1, such as 30, 30s or 10m", s.args[0])
+		return cmdline.Usagef("invalid TTL %q: use whole seconds, at least 1, such as 30, 30s or 10m", s.args[0])
 	}
 	l, err := s.GrantLease(ctx, ttl)
 	if err != nil {

@@ -17,20 +17,20 @@ import (
 	"github.com/forkbikash/keyval/client/recipes"
 )
 
-const lockAbout = `Waits for the lock of this name, in the order in which others asked for it, and releases it when
-COMMAND ends. Signals go to COMMAND, and its exit code becomes that of keyval.
+const lockAbout = `Waits for the lock NAME, in order of arrival, runs COMMAND, and releases the lock when COMMAND exits.
+Signals are forwarded to COMMAND, and keyval exits with its exit code.
 
-If the lock may be lost, because no node can be reached for most of -ttl, COMMAND is sent SIGTERM,
-and SIGKILL before anybody else can have the lock. So is all that it has started, which also ends
-when COMMAND has: it has 10 seconds for that.
+If the lock may be lost because no node is reachable for most of -ttl, COMMAND and all processes it
+started get SIGTERM, and then SIGKILL before another client can acquire the lock. Processes that are
+still running when COMMAND exits are also terminated, and have 10 seconds to exit.
 ` + fencingHelp
 
 const fencingHelp = `
-COMMAND finds in its environment:
-  KEYVAL_FENCING_TOKEN       a number that is higher than that of all who were there before. What is
-                             shared can refuse whoever comes with a lower one than it has seen
-  KEYVAL_FENCING_KEY         the key that stands for this holder. As long as it is there, its
-                             create_revision is the token, which a keyval transaction can demand
+COMMAND gets these environment variables:
+  KEYVAL_FENCING_TOKEN       a number higher than that of every earlier holder. A shared resource
+                             can reject a token lower than the highest it has seen
+  KEYVAL_FENCING_KEY         the key that represents this holder. While it exists, its
+                             create_revision equals the token, which a keyval transaction can check
 `
 
 // lockCommand is keyval lock.
@@ -38,7 +38,7 @@ func lockCommand() *command {
 	var ttl time.Duration
 	var wait waitFlag
 	return &command{
-		name: "lock", args: "NAME COMMAND [ARG]...", does: "run a command that no other may run meanwhile",
+		name: "lock", args: "NAME COMMAND [ARG]...", does: "run a command while holding a lock",
 		about:       lockAbout,
 		settings:    []*cmdline.Setting{ttlSetting(&ttl), wait.setting("0 does not wait", cmdline.DurationOrNone)},
 		runsCommand: func([]string) bool { return true },
@@ -57,7 +57,7 @@ func lockCommand() *command {
 				lock, err = recipes.Acquire(waiting, s.Client, s.args[0], o)
 			}
 			if err != nil {
-				return wait.failure(ctx, err, "somebody else holds the lock")
+				return wait.failure(ctx, err, "another client holds the lock")
 			}
 			defer lock.Release() //nolint:errcheck // then it runs out
 			return s.runHolding(ctx, lock, command)
@@ -68,7 +68,7 @@ func lockCommand() *command {
 func ttlSetting(to *time.Duration) *cmdline.Setting {
 	return &cmdline.Setting{
 		Name: "ttl", Arg: "TIME", NoEnv: true,
-		Usage: "how long others wait after this process died, in whole seconds. With less than 10s, it may be lost while the cluster elects a leader",
+		Usage: "how long the lock outlives this process if it dies, in whole seconds. Below 10s, the lock may be lost during a leader election",
 		// Years of it would be a mistake that nobody can wait for.
 		Default: recipes.DefaultTTL.String(), Parse: cmdline.Duration(to, time.Second, 24*time.Hour),
 	}
@@ -83,7 +83,7 @@ type waitFlag struct {
 func (w *waitFlag) setting(more string, parser func(to *time.Duration, least, most time.Duration) func(string) error) *cmdline.Setting {
 	w.flag = &cmdline.Setting{
 		Name: "wait", Arg: "TIME", NoEnv: true,
-		Usage: "how long to wait for others, with exit code 3 if that was not enough; " + more, Shown: "for ever",
+		Usage: "how long to wait for other holders before exiting with code 3; " + more, Shown: "forever",
 		Parse: parser(&w.longest, time.Millisecond, 365*24*time.Hour),
 	}
 	return w.flag
@@ -110,7 +110,7 @@ func (w *waitFlag) failure(ctx context.Context, err error, held string) error {
 func (s *session) thisProcess() string {
 	host, err := os.Hostname()
 	if err != nil {
-		host = "a host without a name"
+		host = "unknown host"
 	}
 	pid := os.Getpid()
 	if s.front != nil {
@@ -131,17 +131,17 @@ func findCommand(command []string) ([]string, error) {
 	path, err := exec.LookPath(command[0])
 	switch {
 	case errors.Is(err, exec.ErrNotFound), errors.Is(err, os.ErrNotExist):
-		return nil, cmdline.ExitError{Code: exitNotFound, Err: fmt.Errorf("there is no program %q", command[0])}
+		return nil, cmdline.ExitError{Code: exitNotFound, Err: fmt.Errorf("program %q not found", command[0])}
 	case err != nil:
 		return nil, cmdline.ExitError{Code: exitNotRun, Err: err}
 	}
 	return append([]string{path}, command[1:]...), nil
 }
 
-const electAbout = `With NAME alone, prints who leads whenever that changes, until Ctrl-C.
+const electAbout = `With only NAME, prints the leader whenever it changes, until Ctrl-C.
 
-With a VALUE, such as an address, stands for election, prints a line once it leads, and leads until
-Ctrl-C. Others see VALUE. With -- COMMAND, runs that while it leads, as keyval lock does.
+With a VALUE, such as an address, campaigns for leadership, prints a line once elected, and leads until
+Ctrl-C. Observers see VALUE. With -- COMMAND, runs COMMAND while it leads, like keyval lock.
 ` + fencingHelp
 
 // electCommand is keyval elect.
@@ -150,13 +150,13 @@ func electCommand() *command {
 	var wait waitFlag
 	var once bool
 	return &command{
-		name: "elect", args: "NAME [VALUE] [--] [COMMAND]...", does: "lead where one of several must, or see who does",
+		name: "elect", args: "NAME [VALUE] [--] [COMMAND]...", does: "campaign in an election, or observe it",
 		about:   electAbout,
 		formats: []format{formatTable, formatJSON, formatRaw},
 		settings: []*cmdline.Setting{
 			{
 				Name: "once", NoEnv: true, Parse: cmdline.Bool(&once),
-				Usage: "print who leads now, with exit code 3 if nobody does",
+				Usage: "print the current leader and exit; the exit code is 3 if there is none",
 			},
 			ttlSetting(&ttl), wait.setting("an election takes a moment", cmdline.Duration),
 		},
@@ -169,13 +169,13 @@ func electCommand() *command {
 			case value == "":
 				return s.observe(ctx, s.args[0], once)
 			case once:
-				return cmdline.Usagef("-once is for who only looks: leave out what follows %s", s.args[0])
+				return cmdline.Usagef("-once only observes: remove the arguments after %s", s.args[0])
 			}
 			waiting, cancel := wait.bound(ctx)
 			defer cancel()
 			l, err := recipes.Campaign(waiting, s.Client, s.args[0], recipes.Options{TTL: ttl, Value: []byte(value)})
 			if err != nil {
-				return wait.failure(ctx, err, "somebody else leads")
+				return wait.failure(ctx, err, "another candidate is the leader")
 			}
 			defer l.Resign() //nolint:errcheck // then it runs out
 			if command != nil {
@@ -191,7 +191,7 @@ func electCommand() *command {
 func (s *session) candidate(args []string) (value string, command []string, err error) {
 	if i := slices.Index(args, "--"); i >= 0 {
 		if i+1 == len(args) {
-			return "", nil, cmdline.Usagef("no command: write it after --")
+			return "", nil, cmdline.Usagef("no command: put it after --")
 		}
 		if command, err = findCommand(args[i+1:]); err != nil {
 			return "", nil, err
@@ -200,9 +200,9 @@ func (s *session) candidate(args []string) (value string, command []string, err 
 	}
 	switch {
 	case len(args) > 1:
-		return "", nil, cmdline.Usagef("elect takes one VALUE, and there is %q after it: write -- before a command", args[1])
+		return "", nil, cmdline.Usagef("elect takes one VALUE, got %q after it: put -- before a command", args[1])
 	case len(args) == 1 && args[0] == "":
-		return "", nil, cmdline.Usagef("VALUE is an empty string: others could not tell who leads")
+		return "", nil, cmdline.Usagef("VALUE is an empty string: observers could not identify the leader")
 	case len(args) == 1:
 		value = args[0]
 	}

@@ -20,12 +20,12 @@ import (
 	"github.com/forkbikash/keyval/client/api/pinned"
 )
 
-const loginAbout = `It asks for a name and a password, and keeps a token in their place: from then on every command
-talks to this cluster, as this user. Where nobody sits at a terminal, standard input has the name
-and the password in a line each.
+const loginAbout = `Prompts for a user name and password, and saves a token instead of them. Later commands connect to
+this cluster as this user. Without a terminal, the name and password are read from standard input,
+one per line.
 
-Before anything secret is sent, the nodes must prove that they are of the cluster. A token file
-from there says how; else -fingerprint or -ca does, or you are asked once.
+Before any secret is sent, the nodes must prove that they belong to the cluster. They are verified
+against the fingerprint in a token file, or -fingerprint or -ca; otherwise you are asked once to confirm.
 
   # As the first user of a cluster that was started with -secure.
   keyval login -token-file ~/node0/security/root.token https://node0:11000
@@ -44,24 +44,24 @@ type loginFlags struct {
 func loginCommand() *command {
 	f := new(loginFlags)
 	return &command{
-		name: "login", args: "[ADDR,...]", does: "log in to a cluster with users", about: loginAbout,
+		name: "login", args: "[ADDR,...]", does: "log in to a cluster", about: loginAbout,
 		formats: []format{formatTable, formatJSON}, anyNodes: true, logsIn: true,
 		settings: []*cmdline.Setting{
-			{Name: "user", Arg: "NAME", NoEnv: true, Usage: "who logs in", Shown: "you are asked", Parse: cmdline.Text(&f.user, cmdline.AnyText)},
+			{Name: "user", Arg: "NAME", NoEnv: true, Usage: "user name", Shown: "prompt", Parse: cmdline.Text(&f.user, cmdline.AnyText)},
 			passwordFileSetting(&f.passwordFile),
 			{
 				Name: "token-file", Arg: "FILE", NoEnv: true, Usage: "log in with the token in this file instead; - is standard input",
 				Parse: cmdline.Text(&f.tokenFile, cmdline.CheckFile),
 			},
 			{
-				Name: "fingerprint", Arg: "TEXT", NoEnv: true, Usage: "by which the cluster's own authority is known: what stands before the point in its token files",
+				Name: "fingerprint", Arg: "TEXT", NoEnv: true, Usage: "fingerprint of the cluster's own CA: the part before the dot in its token files",
 				Parse: fingerprint(&f.fingerprint),
 			},
 			{
 				Name: "ttl", Arg: "TIME", NoEnv: true, Usage: "how long the login lasts", Shown: "30 days",
 				Parse: cmdline.Duration(&f.ttl, time.Second, 10*365*24*time.Hour),
 			},
-			{Name: "list", NoEnv: true, Usage: "list the clusters that you are logged in to, the one that is meant first", Parse: cmdline.Bool(&f.list)},
+			{Name: "list", NoEnv: true, Usage: "list the clusters that you are logged in to, the default first", Parse: cmdline.Bool(&f.list)},
 		},
 		run: func(ctx context.Context, s *session) error {
 			if f.list {
@@ -76,7 +76,7 @@ func fingerprint(to *string) func(string) error {
 	return func(text string) error {
 		t, err := pinned.Parse(strings.TrimSpace(text) + ".x") // of any token
 		if err != nil {
-			return errors.New("it is no fingerprint: copy what stands before the point in a token file of the cluster")
+			return errors.New("not a fingerprint: copy the part before the dot in one of the cluster's token files")
 		}
 		*to = t.Authority
 		return nil
@@ -92,7 +92,7 @@ func (s *session) logIn(ctx context.Context, f *loginFlags) error {
 	}
 	for _, e := range l.Endpoints {
 		if strings.HasPrefix(e, "http://") {
-			return cmdline.Usagef("%s is asked in plain HTTP, where a password could be read on the way: write https:// if it serves that; a node that has people log in all the same, as after etcdctl auth enable, is secured with etcdctl auth disable and then keyval secure", e)
+			return cmdline.Usagef("%s uses plain HTTP, which would expose the password: use https:// if the node serves it; if the node requires a login over plain HTTP, as after etcdctl auth enable, secure it with etcdctl auth disable and then keyval secure", e)
 		}
 	}
 	token, err := s.loginToken(f)
@@ -112,7 +112,7 @@ func (s *session) logIn(ctx context.Context, f *loginFlags) error {
 		return err
 	}
 	if !enforced {
-		_, _ = fmt.Fprintln(s.stderr, "keyval: nobody has to log in to this cluster yet: keyval access enable changes that")
+		_, _ = fmt.Fprintln(s.stderr, "keyval: this cluster does not require a login yet: run keyval access enable to require one")
 	}
 	if err := s.keepLogin(ctx, l); err != nil {
 		return err
@@ -139,7 +139,7 @@ func (s *session) loginToken(f *loginFlags) (t pinned.Token, err error) {
 		return t, nil
 	}
 	if f.user != "" || f.passwordFile != "" {
-		return t, cmdline.Usagef("-token-file says who logs in: give it without -user and -password-file")
+		return t, cmdline.Usagef("-token-file identifies the user: remove -user and -password-file")
 	}
 	text, err := s.readAll(f.tokenFile)
 	if err != nil {
@@ -280,14 +280,14 @@ func date(t *time.Time) string {
 // logoutCommand is keyval logout.
 func logoutCommand() *command {
 	return &command{
-		name: "logout", does: "revoke the token of a login, and forget it",
-		about: "-endpoints names the cluster, else it is the one that is meant without them. A token that was given\n" +
-			"with -token-file stays valid for others: keyval token revoke ends it.\n",
+		name: "logout", does: "log out and revoke the login's token",
+		about: "Logs out of the cluster in -endpoints, or of the default cluster. A token that was passed\n" +
+			"with -token-file stays valid: revoke it with keyval token revoke.\n",
 		anyNodes: true,
 		run: func(ctx context.Context, s *session) error {
 			l := logins.Of(s.logins, s.endpoints)
 			if l == nil {
-				return cmdline.Usagef("nobody is logged in there: keyval login -list tells where")
+				return cmdline.Usagef("not logged in to that cluster: see keyval login -list")
 			}
 			ended := s.end(ctx, *l)
 			if err := logins.Remove(s.loginFile, *l); err != nil {
@@ -316,20 +316,20 @@ func (s *session) end(ctx context.Context, l client.Login) error {
 	if err == nil || errors.Is(err, client.ErrUnauthorized) || errors.As(err, &refused) && refused.Code == codeNoLogin {
 		return nil
 	}
-	until := "until somebody revokes it"
+	until := "until it is revoked"
 	if l.Ends != nil {
 		until = "until " + date(l.Ends)
 	}
 	return cmdline.ExitError{
 		Code: cmdline.ExitFailure,
-		Err:  fmt.Errorf("the login is forgotten here, but its token stays valid %s, since the cluster was not told: %s", until, cause(failure(ctx, err))),
+		Err:  fmt.Errorf("the login was removed locally, but its token stays valid %s because revoking it failed: %s", until, cause(failure(ctx, err))),
 	}
 }
 
 // whoamiCommand is keyval whoami.
 func whoamiCommand() *command {
 	return &command{
-		name: "whoami", does: "tell who you are to the cluster", formats: []format{formatTable, formatJSON, formatRaw},
+		name: "whoami", does: "show the current user", formats: []format{formatTable, formatJSON, formatRaw},
 		run: func(ctx context.Context, s *session) error {
 			self, err := s.Self(ctx)
 			switch {
@@ -351,7 +351,7 @@ func whoamiCommand() *command {
 // counts first, then the command line, a login from before, the system, and whoever sits there.
 func (s *session) trust(ctx context.Context, l *client.Login, ofToken, named string) (err error) {
 	if ofToken != "" && named != "" && ofToken != named {
-		return cmdline.Usagef("-fingerprint is of another cluster than the token in -token-file: leave it out")
+		return cmdline.Usagef("-fingerprint and the token in -token-file belong to different clusters: remove -fingerprint")
 	}
 	if l.Authority = cmp.Or(ofToken, named); l.Authority != "" {
 		return nil
@@ -395,14 +395,14 @@ func options(shown tls.ConnectionState, roots *x509.CertPool) x509.VerifyOptions
 func (s *session) askAuthority(ctx context.Context, l *client.Login, shown tls.ConnectionState, changed bool) error {
 	authority := ownAuthority(shown)
 	if authority == "" {
-		return cmdline.Usagef("%s shows a certificate from an authority that is not trusted here: name the file with the right one with -ca", l.Endpoints[0])
+		return cmdline.Usagef("%s presents a certificate from an untrusted CA: pass the CA certificate with -ca", l.Endpoints[0])
 	}
 	what := "is not known here yet"
 	if changed {
-		what = "is another than at the last login: the cluster was made anew, or somebody is in its place"
+		what = "has changed since the last login: the cluster was recreated, or the node is an impostor"
 	}
 	if !s.questions.OnTerminal() {
-		return cmdline.Usagef("the authority of %s %s: if it is the right one, say so with -fingerprint %s, or log in with a token file of the cluster", l.Endpoints[0], what, authority)
+		return cmdline.Usagef("the authority of %s %s: if it is the right one, confirm it with -fingerprint %s, or log in with one of the cluster's token files", l.Endpoints[0], what, authority)
 	}
 	_, _ = fmt.Fprintf(s.stderr, "The authority of %s %s.\nIts fingerprint is %s,\nwhich every token file of the cluster begins with.\n", l.Endpoints[0], what, authority)
 	answer, err := s.questions.Text(ctx, "Is that right (yes/no)")

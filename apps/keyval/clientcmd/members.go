@@ -9,13 +9,13 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-const membersAbout = `ROLE is leader, voter or nonvoter; a drained member leaves it to others to lead,
-and a joining one still catches up. STATE is what each member says when it is
-asked, and LAST CONTACT how long ago the leader heard from it, which only the
-leader knows.
+const membersAbout = `ROLE is leader, voter or nonvoter; a drained member avoids being the leader, and
+a joining member is still catching up. STATE is the state that each member
+reports. LAST CONTACT is how long ago the leader heard from the member, which
+only the leader knows.
 
 keyval members COMMAND NODE changes a member: lead, drain, undrain, promote,
-demote or remove. With -h each tells more.
+demote or remove. Add -h to a command for details.
 `
 
 // membersCommand is keyval members.
@@ -27,20 +27,20 @@ func membersCommand() *command {
 		about:   membersAbout,
 		formats: []format{formatTable, formatJSON},
 		settings: []*cmdline.Setting{
-			{Name: "remove", Arg: "NODE", NoEnv: true, Usage: "the same as keyval members remove NODE", Parse: cmdline.Text(&remove, cmdline.CheckID)},
-			{Name: "lead", Arg: "NODE", NoEnv: true, Usage: "the same as keyval members lead NODE", Parse: cmdline.Text(&lead, checkHeir)},
-			{Name: "force", NoEnv: true, Usage: "with -remove, do it even if too few of the others answer", Parse: cmdline.Bool(&force)},
+			{Name: "remove", Arg: "NODE", NoEnv: true, Usage: "same as keyval members remove NODE", Parse: cmdline.Text(&remove, cmdline.CheckID)},
+			{Name: "lead", Arg: "NODE", NoEnv: true, Usage: "same as keyval members lead NODE", Parse: cmdline.Text(&lead, checkHeir)},
+			{Name: "force", NoEnv: true, Usage: "with -remove, proceed even if too few other members respond", Parse: cmdline.Bool(&force)},
 		},
 		run: func(ctx context.Context, s *session) error {
 			switch {
 			case remove != "" && lead != "":
-				return cmdline.Usagef("-remove and -lead are two things: do one after the other")
+				return cmdline.Usagef("-remove and -lead are mutually exclusive: run one after the other")
 			case lead != "":
 				return s.moveLeadership(ctx, lead)
 			case remove != "":
 				return s.removeMember(ctx, remove, force)
 			case force:
-				return cmdline.Usagef("-force is for -remove NODE")
+				return cmdline.Usagef("-force needs -remove NODE")
 			}
 			c, err := s.Members(ctx)
 			if err != nil {
@@ -109,8 +109,8 @@ func memberCommands() []*command {
 	formats := []format{formatTable, formatJSON}
 	return []*command{
 		{
-			name: "members lead", args: "[NODE]", does: "have a member lead, or any but the present leader", formats: formats,
-			about: "No write is lost, and those of a client that tries again do not fail. A drained\nmember is refused.\n",
+			name: "members lead", args: "[NODE]", does: "transfer leadership to NODE, or to any other member", formats: formats,
+			about: "No write is lost, and clients that retry see no failures. Leadership cannot be\ntransferred to a drained member.\n",
 			run: func(ctx context.Context, s *session) error {
 				if len(s.args) == 0 {
 					return s.moveLeadership(ctx, anyOther)
@@ -121,15 +121,15 @@ func memberCommands() []*command {
 				return s.moveLeadership(ctx, s.args[0])
 			},
 		},
-		changeCommand("drain", "have a member leave it to others to lead", drainAbout, api.MemberChange{Drained: new(true)}),
-		changeCommand("undrain", "let a drained member lead again", "It does so when it is elected next, or with keyval members lead NODE.\n",
+		changeCommand("drain", "keep a member from being the leader", drainAbout, api.MemberChange{Drained: new(true)}),
+		changeCommand("undrain", "let a drained member be the leader again", "The member becomes leader when it is next elected, or with keyval members lead NODE.\n",
 			api.MemberChange{Drained: new(false)}),
-		changeCommand("promote", "have a member vote that did not", "It must run and keep up with the leader.\n", api.MemberChange{Votes: new(true)}),
-		changeCommand("demote", "have a member vote no more", demoteAbout, api.MemberChange{Votes: new(false)}),
+		changeCommand("promote", "make a nonvoter a voter", "The member must be running and keeping up with the leader.\n", api.MemberChange{Votes: new(true)}),
+		changeCommand("demote", "make a voter a nonvoter", demoteAbout, api.MemberChange{Votes: new(false)}),
 		{
-			name: "members remove", args: "NODE", does: "take a member out of the cluster", formats: formats,
-			about:    "It ends by itself, and may join again with an empty directory.\n",
-			settings: []*cmdline.Setting{{Name: "force", NoEnv: true, Usage: "do it even if too few of the others answer", Parse: cmdline.Bool(&force)}},
+			name: "members remove", args: "NODE", does: "remove a member from the cluster", formats: formats,
+			about:    "The node shuts down by itself. It can rejoin with an empty data directory.\n",
+			settings: []*cmdline.Setting{{Name: "force", NoEnv: true, Usage: "remove the member even if too few other members respond", Parse: cmdline.Bool(&force)}},
 			run: func(ctx context.Context, s *session) error {
 				if err := cmdline.CheckID(s.args[0]); err != nil {
 					return badNode(s.args[0], err)
@@ -141,13 +141,13 @@ func memberCommands() []*command {
 }
 
 const (
-	drainAbout = `The member votes and serves as before. If it leads, another takes over first. It
-leads again only while nobody else can, also after restarts, until
-keyval members undrain NODE.
+	drainAbout = `The member still votes and serves requests. If it is the leader, it transfers
+leadership first. Until keyval members undrain NODE, even across restarts, it
+leads only when no other member can.
 `
-	demoteAbout = `It still receives all that is written, and serves reads. No write waits for it,
-and it does not count toward a majority. That is refused where too few of the
-other voters answer.
+	demoteAbout = `The member still receives all writes and serves reads. Writes do not wait for
+it, and it does not count toward a majority. The command is refused if too few
+of the other voters respond.
 `
 )
 

@@ -27,7 +27,7 @@ const (
 func formatSetting(to *format, formats []format) *cmdline.Setting {
 	return &cmdline.Setting{
 		Name: "o", Arg: "FORMAT", NoEnv: true,
-		Usage: "how to print it: " + strings.Join(cmdline.Words(formats), ", "), Default: string(formats[0]), Words: cmdline.Words(formats),
+		Usage: "output format: " + strings.Join(cmdline.Words(formats), ", "), Default: string(formats[0]), Words: cmdline.Words(formats),
 		Parse: cmdline.OneOf(to, formats...),
 	}
 }

@@ -17,15 +17,15 @@ import (
 	"github.com/forkbikash/keyval/client/api/pinned"
 )
 
-const secureAbout = `The nodes get certificates from an authority that the cluster makes, take TLS beside plain text,
-call each other with TLS, and then refuse plain text and demand a login. Each step waits until all
-nodes have taken the one before. They go on serving, and need no restart. You are logged in as
-root in the end. If it is interrupted, call it again.
+const secureAbout = `The cluster creates a certificate authority and issues certificates to its nodes. The nodes then accept
+TLS alongside plain text, switch to TLS between themselves, and finally refuse plain text and require
+a login. Each step waits until all nodes have completed the previous one. The nodes keep serving and
+need no restart. At the end you are logged in as root. If the command is interrupted, run it again.
 
 At a terminal it asks before it changes how clients must connect. In a script it prints a warning
 on standard error and continues.
 
-  # Have nodes take both, move the clients to https://, then refuse plain text.
+  # Accept both, move the clients to https://, then refuse plain text.
   keyval secure -prepare
   keyval secure
 `
@@ -34,11 +34,11 @@ on standard error and continues.
 func secureCommand() *command {
 	var off, prepare, yes bool
 	return &command{
-		name: "secure", does: "have an open cluster encrypt everything and demand a login, while it serves", about: secureAbout,
+		name: "secure", does: "enable TLS and authentication on a running cluster", about: secureAbout,
 		formats: []format{formatTable},
 		settings: []*cmdline.Setting{
-			{Name: "off", NoEnv: true, Usage: "make it an open cluster again", Parse: cmdline.Bool(&off)},
-			{Name: "prepare", NoEnv: true, Usage: "stop where plain text and TLS are both taken, so that clients can be moved", Parse: cmdline.Bool(&prepare)},
+			{Name: "off", NoEnv: true, Usage: "disable TLS and authentication again", Parse: cmdline.Bool(&off)},
+			{Name: "prepare", NoEnv: true, Usage: "stop when nodes accept both plain text and TLS, so that you can move clients over", Parse: cmdline.Bool(&prepare)},
 			yesSetting(&yes),
 		},
 		run: func(ctx context.Context, s *session) error {
@@ -179,7 +179,7 @@ func (s *session) becomeRoot(ctx context.Context, e api.Encryption) (l client.Lo
 func authorityIn(text string) (fingerprint string, err error) {
 	block, _ := pem.Decode([]byte(text))
 	if block == nil {
-		return "", errors.New("the cluster shows no authority: call keyval secure again in a moment")
+		return "", errors.New("the cluster has no certificate authority yet: run keyval secure again in a moment")
 	}
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
@@ -257,7 +257,7 @@ func (s *session) goTo(ctx context.Context, c *client.Client, goal string) (e ap
 		}
 		if len(missing) > 0 && !warned && time.Since(since) > patienceWithNode {
 			warned = true
-			_, _ = fmt.Fprintf(s.stderr, "keyval: waiting for %s: does it run? Its log says what keeps it; a member that is gone for good holds this up until it is removed\n", strings.Join(missing, ", "))
+			_, _ = fmt.Fprintf(s.stderr, "keyval: waiting for %s: is it running? Check its log; a member that is permanently gone blocks this step until you remove it\n", strings.Join(missing, ", "))
 		}
 		if err := pause(ctx); err != nil {
 			return e, err

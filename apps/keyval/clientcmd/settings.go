@@ -16,17 +16,17 @@ import (
 	"github.com/forkbikash/keyval/storage/bytesize"
 )
 
-const settingsAbout = `All members share them. A size or a time may have a unit:
+const settingsAbout = `Settings apply to all members. Sizes and durations can have a unit:
 
   keyval settings max_value_bytes=4MiB remove_silent_after_seconds=12h
 
-keyval settings get NAME shows one, and keyval settings set NAME=VALUE is the same as without set.
+keyval settings get NAME shows one setting. In keyval settings set NAME=VALUE, set is optional.
 `
 
 // settingsCommand is keyval settings.
 func settingsCommand() *command {
 	return &command{
-		name: "settings", args: "[NAME=VALUE]...", does: "show the settings of the cluster, or change some",
+		name: "settings", args: "[NAME=VALUE]...", does: "show or change the cluster's settings",
 		about: settingsAbout, formats: []format{formatTable, formatJSON},
 		run: func(ctx context.Context, s *session) error {
 			shown, changes, err := settingsAsked(s.args)
@@ -56,13 +56,13 @@ func settingsCommand() *command {
 func settingsAsked(args []string) (shown, changes []string, err error) {
 	all := settingNames()
 	if i := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }); i >= 0 {
-		return nil, nil, cmdline.Usagef("flags go before %s: write %s before it", args[0], strings.Join(args[i:], " "))
+		return nil, nil, cmdline.Usagef("flags go before %s: put %s before it", args[0], strings.Join(args[i:], " "))
 	}
 	switch {
 	case len(args) == 0, args[0] != "get" && args[0] != "set":
 		return all, args, nil
 	case args[0] == "set" && len(args) == 1:
-		return nil, nil, cmdline.Usagef("nothing is to be set: write keyval settings set NAME=VALUE")
+		return nil, nil, cmdline.Usagef("nothing to set: use keyval settings set NAME=VALUE")
 	case args[0] == "set":
 		return all, args[1:], nil
 	case len(args) == 1:
@@ -77,7 +77,7 @@ func settingsAsked(args []string) (shown, changes []string, err error) {
 }
 
 func noSetting(name string, all []string) error {
-	return cmdline.Usagef("there is no setting %s%s: it is one of %s", name, cmdline.DidYouMean(name, all), strings.Join(all, ", "))
+	return cmdline.Usagef("unknown setting %s%s: must be one of %s", name, cmdline.DidYouMean(name, all), strings.Join(all, ", "))
 }
 
 func (s *session) showSettings(known api.Settings, names []string) error {
@@ -127,14 +127,14 @@ func parseSettings(args []string) (changed api.Settings, err error) {
 	for _, arg := range args {
 		name, text, ok := strings.Cut(arg, "=")
 		if !ok {
-			return changed, cmdline.Usagef("%q changes nothing: write NAME=VALUE", arg)
+			return changed, cmdline.Usagef("%q has no value: use NAME=VALUE", arg)
 		}
 		if !slices.Contains(names, name) {
 			return changed, noSetting(name, names)
 		}
 		value, err := settingValue(name, text)
 		if err != nil {
-			return changed, cmdline.Usagef("%s=%s: write a whole number", name, text)
+			return changed, cmdline.Usagef("%s=%s: must be a whole number", name, text)
 		}
 		values[name] = value
 	}
@@ -157,7 +157,7 @@ func settingValue(name, text string) (uint64, error) {
 	case strings.HasSuffix(name, "_seconds"):
 		var t time.Duration
 		if t, err = cmdline.Time(text); t < 0 || t%time.Second != 0 {
-			err = errors.New("no whole seconds")
+			err = errors.New("not whole seconds")
 		}
 		value = uint64(t / time.Second) //nolint:gosec // nothing below 0 is taken
 	}

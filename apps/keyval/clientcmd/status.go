@@ -20,13 +20,13 @@ import (
 func statusCommand() *command {
 	var everyone bool
 	return &command{
-		name: "status", does: "tell how nodes are",
-		about: "Each node of -endpoints is asked by itself. The exit code is 1 if one does not answer,\n" +
-			"or if the states of two differ at the same place of the log.\n",
+		name: "status", does: "show the status of nodes",
+		about: "Queries each node in -endpoints separately. The exit code is 1 if a node does not answer,\n" +
+			"or if two nodes have different states at the same log index.\n",
 		formats: []format{formatTable, formatJSON}, anyNodes: true,
 		settings: []*cmdline.Setting{{
 			Name: "all", NoEnv: true,
-			Usage: "ask all members of the cluster, at the HTTP addresses that they tell each other",
+			Usage: "query all members of the cluster at their advertised HTTP addresses",
 			Parse: cmdline.Bool(&everyone),
 		}},
 		run: func(ctx context.Context, s *session) error {
@@ -113,7 +113,7 @@ func (s *session) status(ctx context.Context, asked []string, members []api.Memb
 		wrong = append(wrong, "no answer from "+strings.Join(silent, ", "))
 	}
 	if len(diverged) > 0 {
-		wrong = append(wrong, "states differ: "+strings.Join(diverged, ", ")+": GET /readyz of each tells which to stop")
+		wrong = append(wrong, "states differ: "+strings.Join(diverged, ", ")+": GET /readyz on each node shows which one to stop")
 	}
 	if len(wrong) > 0 {
 		return errors.New(strings.Join(wrong, "; "))

@@ -20,16 +20,16 @@ func tokenCommands() []*command {
 	return []*command{
 		addTokenCommand(), listTokensCommand(),
 		{
-			name: "token revoke", args: "ID", does: "end a token",
+			name: "token revoke", args: "ID", does: "revoke a token",
 			run: func(ctx context.Context, s *session) error {
 				return s.done(s.RevokeToken(ctx, s.args[0]), "revoked token", s.args[0])
 			},
 		},
 		joinTokenCommand(),
 		{
-			name: "token new", does: "make a token for nodes that are to found a cluster together, and print it",
-			about: "No cluster is asked, for there is none yet. Give each node the same file, with -secure,\n" +
-				"-bootstrap-expect and -join-token-file. Whoever has it can become a node.\n",
+			name: "token new", does: "print a new token for nodes that bootstrap a cluster together",
+			about: "Needs no cluster. Pass the same token file to each node, with -secure,\n" +
+				"-bootstrap-expect and -join-token-file. Anyone who has the token can join as a node.\n",
 			anyNodes: true, logsIn: true,
 			run: func(_ context.Context, s *session) error {
 				t, err := authority.NewToken()
@@ -45,16 +45,16 @@ func addTokenCommand() *command {
 	var user string
 	var ttl time.Duration
 	return &command{
-		name: "token add", args: "[NAME]", does: "make a token for a program, and print it",
-		about: `NAME reminds you of what it is for. Nobody can read the token again:
+		name: "token add", args: "[NAME]", does: "create and print a token for a program",
+		about: `NAME is a label for your own reference. The token is shown only once:
 
   keyval token add -user app -ttl 720h report > token
   keyval login -token-file token https://node0:11000
 `,
 		formats: []format{formatRaw, formatJSON},
 		settings: []*cmdline.Setting{
-			{Name: "user", Arg: "NAME", NoEnv: true, Usage: "as whom the program asks", Shown: "as you", Parse: cmdline.Text(&user, cmdline.AnyText)},
-			{Name: "ttl", Arg: "TIME", NoEnv: true, Usage: "how long it is valid", Shown: "until it is revoked", Parse: cmdline.Duration(&ttl, time.Second, longestToken)},
+			{Name: "user", Arg: "NAME", NoEnv: true, Usage: "user that the token authenticates as", Shown: "you", Parse: cmdline.Text(&user, cmdline.AnyText)},
+			{Name: "ttl", Arg: "TIME", NoEnv: true, Usage: "how long the token is valid", Shown: "until it is revoked", Parse: cmdline.Duration(&ttl, time.Second, longestToken)},
 		},
 		run: func(ctx context.Context, s *session) error {
 			asked := api.NewToken{User: user, TTL: uint64(ttl / time.Second)}
@@ -69,14 +69,14 @@ func addTokenCommand() *command {
 func joinTokenCommand() *command {
 	var ttl time.Duration
 	return &command{
-		name: "token join", does: "make a token with which machines can join, and print it",
-		about: `Whoever has it can become a node, and so read everything. On the machine that joins:
+		name: "token join", does: "create and print a token for joining nodes",
+		about: `Anyone who has the token can join as a node and read all data. On the joining machine, run:
 
   keyval -id node1 -join node0:11000 -join-token-file FILE DIR
 `,
 		formats: []format{formatRaw, formatJSON},
 		settings: []*cmdline.Setting{{
-			Name: "ttl", Arg: "TIME", NoEnv: true, Usage: "how long machines can join with it", Default: "1h",
+			Name: "ttl", Arg: "TIME", NoEnv: true, Usage: "how long nodes can join with the token", Default: "1h",
 			Parse: cmdline.Duration(&ttl, time.Second, longestToken),
 		}},
 		run: func(ctx context.Context, s *session) error {
@@ -91,7 +91,7 @@ func (s *session) makeToken(ctx context.Context, asked api.NewToken) error {
 	t, err := s.AddToken(ctx, asked)
 	var refused *client.Error
 	if errors.As(err, &refused) && refused.Code == "missing_field" {
-		return cmdline.Usagef("access is not enforced, so you are nobody in particular: say with -user whom the token is for")
+		return cmdline.Usagef("not logged in, since authentication is disabled: specify the token's user with -user")
 	}
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func (s *session) makeToken(ctx context.Context, asked api.NewToken) error {
 		return s.json(t)
 	}
 	if s.onTerminal && t.Ends != nil {
-		_, _ = fmt.Fprintf(s.stderr, "keyval: it is valid until %s, and nobody can read it again\n", date(t.Ends))
+		_, _ = fmt.Fprintf(s.stderr, "keyval: the token is valid until %s and cannot be shown again\n", date(t.Ends))
 	}
 	return s.line(t.Secret)
 }
@@ -125,7 +125,7 @@ func listTokensCommand() *command {
 	var all bool
 	return &command{
 		name: "token list", does: "list your tokens, without their secrets", formats: []format{formatTable, formatJSON, formatRaw},
-		settings: []*cmdline.Setting{{Name: "all", NoEnv: true, Usage: "list those of all users", Parse: cmdline.Bool(&all)}},
+		settings: []*cmdline.Setting{{Name: "all", NoEnv: true, Usage: "list the tokens of all users", Parse: cmdline.Bool(&all)}},
 		run: func(ctx context.Context, s *session) error {
 			tokens, err := s.Tokens(ctx, all)
 			if err != nil {

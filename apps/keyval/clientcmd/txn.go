@@ -15,21 +15,21 @@ import (
 	"github.com/forkbikash/keyval/client/api/strictjson"
 )
 
-const txnAbout = `FILE, or standard input without one, has a transaction as POST /txn takes it:
+const txnAbout = `Reads a transaction from FILE, or from standard input, in the format of POST /txn:
 
   {"compare": [{"key": "seats", "target": "value", "op": "=", "value": "2"}],
    "success": [{"op": "put", "key": "seats", "value": "1"}],
    "failure": [{"op": "get", "key": "seats"}]}
 
-If all comparisons hold, what success lists is done, and else what failure lists: atomically,
-and at one revision. The answer is JSON. The exit code is 3 if a comparison does not hold.
+If all comparisons hold, the success operations run, and otherwise the failure operations: atomically
+and at one revision. The output is JSON. The exit code is 3 if a comparison fails.
 `
 
 // txnCommand is keyval txn.
 func txnCommand() *command {
 	var encoding interchange.Encoding
 	return &command{
-		name: "txn", args: "[FILE]", does: "compare keys, then change several at once",
+		name: "txn", args: "[FILE]", does: "compare and change several keys atomically",
 		about:    txnAbout,
 		settings: []*cmdline.Setting{encodingSetting(&encoding)},
 		run: func(ctx context.Context, s *session) error {
@@ -59,7 +59,7 @@ func (s *session) readTxn(encoding interchange.Encoding) (request api.TxnRequest
 		return request, err
 	}
 	if request, err = parseTxn(file, encoding); err != nil {
-		return request, cmdline.Usagef("this is no transaction: %w; keyval txn -h shows one", err)
+		return request, cmdline.Usagef("invalid transaction: %w; see keyval txn -h for an example", err)
 	}
 	return request, nil
 }
@@ -113,7 +113,7 @@ func parseSteps[S any](text []byte, list strictjson.Field, to *[]S) error {
 		return nil
 	})
 	if errors.As(err, new(*strictjson.SyntaxError)) {
-		return fmt.Errorf("line %d: %s is no array", strictjson.Line(text, list.At), list.Name)
+		return fmt.Errorf("line %d: %s is not an array", strictjson.Line(text, list.At), list.Name)
 	}
 	return err
 }

@@ -14,12 +14,12 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-const watchAbout = `Without KEY or a range, all keys. Each change comes once and in order, also when nodes fail, with
-the id that -since goes on after. Ctrl-C ends the watch, with exit code 0. While no node serves it,
-it says so on standard error and waits for one, for ever or for the -timeout that you give.
+const watchAbout = `Without KEY or a range, watches all keys. Each change is printed once and in order, even when nodes
+fail, with an ID that you can pass to -since to resume. Ctrl-C ends the watch with exit code 0. While no
+node serves the watch, it says so on standard error and waits, forever or for an explicit -timeout.
 
-When the cluster was replaced or restored, it says so on standard error, prints the keys as they are
-now, and goes on with what changes.
+If the cluster is replaced or restored, it says so on standard error, prints the current keys, and
+continues with their changes.
 `
 
 // watchCommand is keyval watch.
@@ -28,16 +28,16 @@ func watchCommand() *command {
 	var since string
 	var limit uint64
 	return &command{
-		name: "watch", args: "[KEY]", does: "print what changes, as it happens",
+		name: "watch", args: "[KEY]", does: "print changes as they happen",
 		about:   watchAbout,
 		formats: []format{formatTable, formatJSON},
 		settings: append(keys.settings(), []*cmdline.Setting{
 			{
 				Name: "since", Arg: "ID", NoEnv: true,
-				Usage: "begin after this event or revision, as far back as the cluster's history goes", Shown: "now",
+				Usage: "start after this event or revision, which must still be in the cluster's history", Shown: "now",
 				Parse: cmdline.Text(&since, checkEventID),
 			},
-			{Name: "limit", Arg: "N", NoEnv: true, Usage: "end after so many changes", Parse: cmdline.Count(&limit, 1, math.MaxInt64)},
+			{Name: "limit", Arg: "N", NoEnv: true, Usage: "exit after N changes", Parse: cmdline.Count(&limit, 1, math.MaxInt64)},
 		}...),
 		run: func(ctx context.Context, s *session) error {
 			r, err := keys.keysOrAll(s, client.Key)
@@ -53,7 +53,7 @@ var eventID = regexp.MustCompile(`^[0-9]+(\.[0-9]+)?$`)
 
 func checkEventID(s string) error {
 	if !eventID.MatchString(s) {
-		return errors.New("take a revision or the id of an event, such as 12 or 12.1")
+		return errors.New("expected a revision or an event ID, such as 12 or 12.1")
 	}
 	return nil
 }
@@ -74,7 +74,7 @@ func (s *session) watch(ctx context.Context, r client.Range, since string, limit
 	}
 	err := w.follow(ctx, begin)
 	for errors.Is(err, client.ErrReplaced) {
-		_, _ = fmt.Fprintln(s.stderr, "keyval: the cluster was replaced or restored, and what was known of it is void: its keys follow as they are now, then what changes")
+		_, _ = fmt.Fprintln(s.stderr, "keyval: the cluster was replaced or restored, so earlier events no longer apply: printing the current keys, then their changes")
 		if begin, err = w.anew(ctx); err == nil {
 			err = w.follow(ctx, begin)
 		}
@@ -88,10 +88,10 @@ func (s *session) watch(ctx context.Context, r client.Range, since string, limit
 // tellInterruption says why nothing comes, and that it does again.
 func (s *session) tellInterruption(why error) {
 	if why == nil {
-		_, _ = fmt.Fprintln(s.stderr, "keyval: a node serves the watch again, which has missed nothing")
+		_, _ = fmt.Fprintln(s.stderr, "keyval: a node serves the watch again; no events were missed")
 		return
 	}
-	_, _ = fmt.Fprintf(s.stderr, "keyval: no node serves the watch, which waits for one: %s\n", cause(address.PlainError(why)))
+	_, _ = fmt.Fprintf(s.stderr, "keyval: no node serves the watch, waiting for one: %s\n", cause(address.PlainError(why)))
 }
 
 // watcher prints what changes in a range.
@@ -103,7 +103,7 @@ type watcher struct {
 }
 
 // errLimit ends a watch that has told enough.
-var errLimit = errors.New("there were as many changes as were asked for")
+var errLimit = errors.New("reached the limit of changes")
 
 func (w *watcher) follow(ctx context.Context, begin client.WatchOption) error {
 	for e, err := range w.Watch(ctx, w.keys, begin) {

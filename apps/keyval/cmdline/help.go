@@ -64,10 +64,10 @@ func (p Process) ExplainUsage(ask, help string) cli.OnUsageErrorFunc {
 			return err
 		}
 		if name, ok := strings.CutPrefix(err.Error(), "flag provided but not defined: -"); ok {
-			return Usagef("there is no flag -%s%s; %s lists them", name, DidYouMean("-"+name, flagNames(c)), ask)
+			return Usagef("unknown flag -%s%s; see %s", name, DidYouMean("-"+name, flagNames(c)), ask)
 		}
 		if name, ok := strings.CutPrefix(err.Error(), "flag needs an argument: -"); ok {
-			return Usagef("-%s needs a value: write -%s=VALUE", name, name)
+			return Usagef("-%s needs a value: use -%s=VALUE", name, name)
 		}
 		return Usagef("%w", err)
 	}
@@ -101,9 +101,9 @@ func NoCommandOf(group, word string, commands []*cli.Command) error {
 		known = append(known, cmd.Name)
 	}
 	if word == "" {
-		return Usagef("%s needs a command: %s; keyval %s -h tells more", group, strings.Join(known, ", "), group)
+		return Usagef("%s needs a command: %s; see keyval %s -h", group, strings.Join(known, ", "), group)
 	}
-	return Usagef("there is no command \"%s %s\"%s; keyval %s -h lists them", group, word, CommandMeant(word, known), group)
+	return Usagef("unknown command \"%s %s\"%s; see keyval %s -h", group, word, CommandMeant(word, known), group)
 }
 
 // NoMoreArgs refuses what stands after the one argument of a command, which is a
@@ -114,9 +114,9 @@ func NoMoreArgs(c *cli.Context, what string) error {
 	case len(args) < 2:
 		return nil
 	case strings.HasPrefix(args[1], "-"):
-		return Usagef("flags go before the %s: write %s before %s", what, strings.Join(args[1:], " "), args[0])
+		return Usagef("flags go before the %s: put %s before %s", what, strings.Join(args[1:], " "), args[0])
 	}
-	return Usagef("there is something after the %s %s, which comes last: %s", what, args[0], strings.Join(args[1:], " "))
+	return Usagef("unexpected arguments after the %s %s: %s", what, args[0], strings.Join(args[1:], " "))
 }
 
 // Wrap fits a text of help into the width of a terminal. Paragraphs are filled, and so are the

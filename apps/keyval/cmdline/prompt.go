@@ -68,9 +68,9 @@ func (q *Questions) NewSecret(ctx context.Context, what string) (string, error) 
 	if err != nil || q.terminal == nil {
 		return first, err
 	}
-	second, err := q.Secret(ctx, "the same again")
+	second, err := q.Secret(ctx, "repeat it")
 	if err == nil && first != second {
-		err = Usagef("these were two different passwords: nothing was changed")
+		err = Usagef("the passwords do not match: nothing was changed")
 	}
 	return first, err
 }
@@ -97,11 +97,11 @@ func (q *Questions) ask(ctx context.Context, what string, read func() (string, e
 		case a.err != nil && !errors.Is(a.err, io.EOF):
 			return "", a.err
 		case a.text == "" && q.terminal != nil:
-			return "", Usagef("nothing was typed as %s", what)
+			return "", Usagef("no %s entered", what)
 		case a.text == "":
 			return "", Usagef("standard input has no line for the %s", what)
 		case !utf8.ValidString(a.text) || strings.Contains(a.text, "\x00"):
-			return "", Usagef("what was given as %s is not in UTF-8", what)
+			return "", Usagef("the %s is not valid UTF-8", what)
 		}
 		return a.text, nil
 	}
@@ -141,9 +141,9 @@ func SecretFile(name string) (string, error) {
 	secret := strings.TrimSuffix(strings.TrimSuffix(string(b), "\n"), "\r")
 	switch {
 	case secret == "":
-		return "", Usagef("%s is empty, and a password is not", name)
+		return "", Usagef("%s is empty: expected a password", name)
 	case strings.ContainsAny(secret, "\r\n"):
-		return "", Usagef("%s has several lines, and a password is one", name)
+		return "", Usagef("%s has several lines: expected a password on one line", name)
 	}
 	return secret, nil
 }
@@ -160,7 +160,7 @@ func ReadFile(name string, most int64) ([]byte, error) {
 		return nil, err
 	}
 	if int64(len(text)) > most {
-		return nil, fmt.Errorf("%s has more than %s: is it the right file?", name, bytesize.Format(most))
+		return nil, fmt.Errorf("%s is larger than %s: is it the right file?", name, bytesize.Format(most))
 	}
 	return text, nil
 }

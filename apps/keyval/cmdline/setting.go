@@ -113,18 +113,18 @@ func (t *TLS) Settings() []*Setting {
 	return []*Setting{
 		{
 			Name: "ca", Arg: "FILE",
-			Usage: "the authority that the nodes have their HTTPS certificates from; addresses without http:// mean https:// then",
-			Shown: "those that the system trusts",
+			Usage: "CA certificate that signed the nodes' HTTPS certificates; with it, addresses default to https://",
+			Shown: "the system's CAs",
 			Parse: Text(&t.files.CA, CheckFile),
 		},
 		{
 			Name: "cert", Arg: "FILE",
-			Usage: "the certificate to show to nodes that demand one",
+			Usage: "client certificate, for nodes that require one",
 			Parse: Text(&t.files.Cert, CheckFile),
 		},
 		{
 			Name: "key", Arg: "FILE",
-			Usage: "its private key",
+			Usage: "private key for -cert",
 			Parse: Text(&t.files.Key, CheckFile),
 		},
 	}
@@ -144,7 +144,7 @@ func (t *TLS) Config() (*tls.Config, error) {
 		return nil, nil
 	}
 	if (t.files.Cert == "") != (t.files.Key == "") {
-		return nil, Usagef("-cert and -key go together: give both, or none")
+		return nil, Usagef("-cert and -key go together: specify both or neither")
 	}
 	conf, err := certs.ForClient(t.files)
 	if err != nil {

@@ -32,7 +32,7 @@ func AnyText(string) error { return nil }
 // CheckFile is the check of a file's name.
 func CheckFile(s string) error {
 	if s == "" || strings.ContainsFunc(s, unicode.IsControl) {
-		return errors.New("name a file")
+		return errors.New("expected a file name")
 	}
 	return nil
 }
@@ -41,7 +41,7 @@ func CheckFile(s string) error {
 func Bool(to *bool) func(string) error {
 	return func(s string) (err error) {
 		if *to, err = strconv.ParseBool(s); err != nil {
-			return errors.New("write true or false")
+			return errors.New("must be true or false")
 		}
 		return nil
 	}
@@ -55,7 +55,7 @@ func OneOf[S ~string](to *S, allowed ...S) func(string) error {
 			return nil
 		}
 		words := Words(allowed)
-		return fmt.Errorf("take one of %s%s", strings.Join(words, ", "), DidYouMean(s, words))
+		return fmt.Errorf("must be one of %s%s", strings.Join(words, ", "), DidYouMean(s, words))
 	}
 }
 
@@ -76,7 +76,7 @@ func Time(s string) (time.Duration, error) {
 	const most = uint64(math.MaxInt64 / time.Second)
 	n, err := strconv.ParseUint(s, 10, 64)
 	if err != nil && !errors.Is(err, strconv.ErrRange) {
-		return 0, errors.New("write a number and a unit, such as 500ms, 1s or 2m, or whole seconds")
+		return 0, errors.New("expected a number and a unit, such as 500ms, 1s or 2m, or whole seconds")
 	}
 	return time.Duration(min(n, most)) * time.Second, nil //nolint:gosec // most fits
 }
@@ -89,7 +89,7 @@ func Duration(to *time.Duration, least, most time.Duration) func(string) error {
 			return err
 		}
 		if d < least || d > most {
-			return fmt.Errorf("take one from %v to %v", least, most)
+			return fmt.Errorf("must be from %v to %v", least, most)
 		}
 		*to = d
 		return nil
@@ -116,7 +116,7 @@ func Count[N int | uint64](to *N, least, most N) func(string) error {
 	return func(s string) error {
 		n, err := strconv.ParseUint(s, 10, 63)
 		if err != nil || N(n) < least || N(n) > most {
-			return fmt.Errorf("take a whole number from %d to %d", least, most)
+			return fmt.Errorf("must be a whole number from %d to %d", least, most)
 		}
 		*to = N(n)
 		return nil
@@ -131,7 +131,7 @@ func Size(to *int64, least, most int64) func(string) error {
 			return err
 		}
 		if n < least || n > most {
-			return fmt.Errorf("take one from %s to %s", bytesize.Exact(least), bytesize.Exact(most))
+			return fmt.Errorf("must be from %s to %s", bytesize.Exact(least), bytesize.Exact(most))
 		}
 		*to = n
 		return nil

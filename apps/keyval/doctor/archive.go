@@ -31,27 +31,27 @@ type Archive struct {
 }
 
 // archiveHead begins the file that tells what the archive has.
-const archiveHead = `This is what keyval debug has found out, for whoever is to help.
+const archiveHead = `This is a diagnostics archive written by keyval debug.
 
-It has ids, addresses and versions of nodes, counts, sizes, times and settings.
-It has no keys and no values, no names of users, no passwords, tokens or
-private keys, neither whole nor as hashes.
+It contains node IDs, addresses and versions, counts, sizes, times and settings.
+It contains no keys, values, user names, passwords, tokens or private keys,
+neither in plain text nor as hashes.
 
 `
 
 // descriptions are the files that an archive can have, in their order.
 var descriptions = []struct{ pattern, has string }{
-	{"report.json", "what keyval doctor finds"},
-	{"program.json", "the keyval that wrote this, and its machine"},
+	{"report.json", "the findings of keyval doctor"},
+	{"program.json", "the program that wrote this archive, and its machine"},
 	{"cluster.json", "the members"},
-	{"settings.json", "the limits that they share"},
-	{"nodes/*/status.json", "how each node is"},
-	{"nodes/*/readiness.json", "why one is not ready"},
-	{"nodes/*/diagnostics.json", "whom it reaches, its ports, certificates and memory"},
+	{"settings.json", "the cluster's settings"},
+	{"nodes/*/status.json", "each node's status"},
+	{"nodes/*/readiness.json", "its readiness checks"},
+	{"nodes/*/diagnostics.json", "its connectivity, ports, certificates and memory"},
 	{"nodes/*/metrics.txt", "its metrics"},
-	{"profiles/*/goroutine.txt", "what its goroutines do"},
-	{"profiles/*/heap.pb.gz", "which functions hold its memory, for go tool pprof"},
-	{"directory/marker.json", "whose data directory it is"},
+	{"profiles/*/goroutine.txt", "its goroutine stacks"},
+	{"profiles/*/heap.pb.gz", "its heap profile, for go tool pprof"},
+	{"directory/marker.json", "which node the data directory belongs to"},
 	{"directory/files.txt", "names, sizes and modes of its files"},
 }
 
@@ -184,7 +184,7 @@ func (a *Archive) AddDirectory(dir string) error {
 			return err
 		}
 	} else {
-		a.missing = append(a.missing, Unknown{ThisMachine, "whose data directory it is", err.Error()})
+		a.missing = append(a.missing, Unknown{ThisMachine, "which node the data directory belongs to", err.Error()})
 	}
 	var list bytes.Buffer
 	table := tabwriter.NewWriter(&list, 0, 0, 2, ' ', 0)
@@ -223,7 +223,7 @@ func (a *Archive) readme() []byte {
 	}
 	_ = table.Flush() // the same
 	if len(a.missing) > 0 {
-		b.WriteString("\nThis could not be found out:\n\n")
+		b.WriteString("\nThis could not be determined:\n\n")
 	}
 	for _, u := range a.missing {
 		fmt.Fprintln(&b, strings.TrimPrefix(u.Node+": "+u.What+": "+u.Why, ": "))

@@ -51,19 +51,19 @@ func heard(m *Member) bool {
 func (x *Examination) judgeSilence(r *Report, m *Member) {
 	switch {
 	case m.Err != nil && isUnavailable(m.Err):
-		r.add("not-ready", m.ID, "it does not serve yet: %s", why(m.Err))
+		r.add("not-ready", m.ID, "it is not serving yet: %s", why(m.Err))
 	case m.Err != nil && heard(m):
-		r.add("http-unreachable", m.ID, "%s is not reached from here, though the leader hears it: %s", m.URL, why(m.Err))
+		r.add("http-unreachable", m.ID, "%s is unreachable from here, although the leader is in contact with it: %s", m.URL, why(m.Err))
 	case m.Err != nil:
 		r.add("no-answer", m.ID, "it does not answer at %s: %s", m.URL, why(m.Err))
 		if x.Cluster.ClusterID == "" {
-			r.Findings[len(r.Findings)-1].Remedy = "start it, or name nodes that answer with -endpoints"
+			r.Findings[len(r.Findings)-1].Remedy = "start it, or specify running nodes with -endpoints"
 		}
 		if errors.As(m.Err, new(x509.UnknownAuthorityError)) {
 			r.Findings[len(r.Findings)-1].Remedy = "log in with keyval login " + m.URL
 		}
 	case m.LastContactMS != nil && !heard(m):
-		r.add("unheard", m.ID, "the leader has not heard it by Raft for %v", (time.Duration(*m.LastContactMS) * time.Millisecond).Round(time.Second))
+		r.add("unheard", m.ID, "the leader has had no Raft contact with it for %v", (time.Duration(*m.LastContactMS) * time.Millisecond).Round(time.Second))
 	}
 }
 
@@ -81,7 +81,7 @@ func (x *Examination) judgeVoters(r *Report) {
 	voters, answering, led := 0, 0, false
 	for _, m := range x.Members {
 		if m.Drained {
-			r.add("drained", m.ID, "it is drained, and leads only while no other can")
+			r.add("drained", m.ID, "it is drained, and leads only when no other member can")
 		}
 		led = led || m.Status != nil && m.Status.Leader != nil
 		if m.Role != "leader" && m.Role != "voter" {
@@ -96,9 +96,9 @@ func (x *Examination) judgeVoters(r *Report) {
 	quorum := voters/2 + 1
 	switch {
 	case !led:
-		r.add("no-leader", "", "no member knows of a leader; %d of %d voters answer, and it takes %d", answering, voters, quorum)
+		r.add("no-leader", "", "no member knows of a leader; %d of %d voters answer, and a majority is %d", answering, voters, quorum)
 	case voters > 2 && answering <= quorum:
-		r.add("no-majority-to-spare", "", "%d of %d voters answer: if one more is lost, nobody can write", answering, voters)
+		r.add("no-majority-to-spare", "", "%d of %d voters answer: losing one more stops all writes", answering, voters)
 	}
 	switch {
 	case voters == 1:
@@ -106,7 +106,7 @@ func (x *Examination) judgeVoters(r *Report) {
 	case voters == 2:
 		r.add("two-voters", "", "the cluster has two voters, and needs both")
 	case voters%2 == 0:
-		r.add("even-voters", "", "%d voters survive the loss of %d, as %d do", voters, voters-quorum, voters-1)
+		r.add("even-voters", "", "%d voters tolerate the loss of %d, the same as %d", voters, voters-quorum, voters-1)
 	}
 }
 
@@ -115,7 +115,7 @@ func (x *Examination) judgeJoining(r *Report, m *Member) {
 		return // its silence is told already
 	}
 	if up := time.Duration(m.Status.UptimeSeconds) * time.Second; up > joiningFor {
-		r.add("joining", m.ID, "it was started %v ago, and still joins", up)
+		r.add("joining", m.ID, "it started %v ago and is still joining", up)
 	}
 }
 
@@ -132,10 +132,10 @@ func (x *Examination) judgeReach(r *Report) {
 				continue
 			}
 			if p.HTTPError != "" {
-				r.add("http-unreachable", p.ID, "%s does not reach it at its HTTP address %s: %s", from.ID, p.HTTPAddr, p.HTTPError)
+				r.add("http-unreachable", p.ID, "%s cannot reach it at its HTTP address %s: %s", from.ID, p.HTTPAddr, p.HTTPError)
 			}
 			if p.RaftError != "" {
-				r.add("raft-unreachable", p.ID, "%s does not reach it at its Raft address %s: %s", from.ID, p.RaftAddr, p.RaftError)
+				r.add("raft-unreachable", p.ID, "%s cannot reach it at its Raft address %s: %s", from.ID, p.RaftAddr, p.RaftError)
 			}
 		}
 	}
@@ -169,9 +169,9 @@ func judgeClock(r *Report, whose string, c clock, reference *Member) {
 	}
 	switch ahead := c.ahead(reference.clock); {
 	case ahead > clocksDiffer:
-		r.add("clock", whose, "its clock is %v ahead of that of %s", ahead.Round(100*time.Millisecond), reference.ID)
+		r.add("clock", whose, "its clock is %v ahead of %s", ahead.Round(100*time.Millisecond), reference.ID)
 	case -ahead > clocksDiffer:
-		r.add("clock", whose, "its clock is %v behind that of %s", (-ahead).Round(100*time.Millisecond), reference.ID)
+		r.add("clock", whose, "its clock is %v behind %s", (-ahead).Round(100*time.Millisecond), reference.ID)
 	}
 }
 

@@ -130,7 +130,7 @@ func (a *Asker) members(ctx context.Context, endpoints []string) (x *Examination
 		}
 		// Nodes that nobody leads do not count: a recovery may have left them over.
 		if best != nil && best.ClusterID != v.cluster.ClusterID && best.Leader != "" && v.cluster.Leader != "" {
-			return nil, nil, fmt.Errorf("%w: name nodes of one", ErrSeveralClusters)
+			return nil, nil, fmt.Errorf("%w: specify nodes of one cluster", ErrSeveralClusters)
 		}
 		if best == nil || best.Leader == "" && v.cluster.Leader != "" || !toldByLeader(best) && toldByLeader(v.cluster) {
 			best = v.cluster
@@ -171,7 +171,7 @@ func (a *Asker) question(ctx context.Context, m *Member) {
 		return
 	}
 	if m.Status.Node.ID != m.ID {
-		m.Err, m.Status = fmt.Errorf("the node %s answers there", m.Status.Node.ID), nil
+		m.Err, m.Status = fmt.Errorf("a different node, %s, answers at that address", m.Status.Node.ID), nil
 		return
 	}
 	m.clock = clockOf(got)
@@ -194,7 +194,7 @@ func (a *Asker) question(ctx context.Context, m *Member) {
 		err  error
 	}{
 		{"whether it is ready", readiness},
-		{"whom it reaches, and when its certificates end", diagnostics},
+		{"its connectivity and certificate expiry", diagnostics},
 		{"how fast its log store is", metrics},
 	} {
 		if one.err != nil {
@@ -304,7 +304,7 @@ func (a *Asker) get(ctx context.Context, base, path string) (*answer, error) {
 	}
 	refused := new(client.Error)
 	if json.Unmarshal(got.body, &refused.Problem) != nil || refused.Code == "" {
-		refused.Problem = api.Problem{Code: "no_node", Detail: "what answers there is no node: " + resp.Status}
+		refused.Problem = api.Problem{Code: "no_node", Detail: "the server is not a keyval node: " + resp.Status}
 	}
 	refused.Status = resp.StatusCode
 	return nil, refused
@@ -317,7 +317,7 @@ func decode[T any](a *answer, err error) (*T, error) {
 	}
 	v := new(T)
 	if err := json.Unmarshal(a.body, v); err != nil {
-		return nil, errors.New("what answers there is no node: its answer is not JSON")
+		return nil, errors.New("the server is not a keyval node: its response is not JSON")
 	}
 	return v, nil
 }
@@ -340,9 +340,9 @@ func why(err error) string {
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Sprintf("nothing within %v", patience)
 	case errors.As(err, &refused) && refused.Status == http.StatusForbidden:
-		return "it needs a user with the right metrics"
+		return "requires a user with the metrics right"
 	case errors.As(err, &refused) && refused.Status == http.StatusNotFound:
-		return "its release does not tell"
+		return "its release does not report this"
 	case errors.As(err, &refused):
 		words, _, _ := strings.Cut(refused.Detail, "; log in with ")
 		return words

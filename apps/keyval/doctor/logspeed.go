@@ -55,7 +55,7 @@ func beside(dir, logDir string) (string, error) {
 			return place, nil
 		}
 	}
-	return "", fmt.Errorf("the log in %s has a disk of its own, which only its log store writes to", logDir)
+	return "", fmt.Errorf("the log in %s is on a separate disk that only its log store writes to", logDir)
 }
 
 // measure tries the log stores one after the other. Where a step hangs, it is left behind.
@@ -95,7 +95,7 @@ func measure(ctx context.Context, place string, stores map[string]storage.Opener
 			last = now
 			continue
 		}
-		return nil, fmt.Errorf("%w: a write of %v has not come back for %v", errHangs, at.Load(), hangs)
+		return nil, fmt.Errorf("%w: a write to %v has not returned for %v", errHangs, at.Load(), hangs)
 	}
 }
 

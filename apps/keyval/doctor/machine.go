@@ -24,7 +24,7 @@ type Machine struct {
 }
 
 // ErrNoDirectory says that there is nothing to look at.
-var ErrNoDirectory = errors.New("there is no such directory")
+var ErrNoDirectory = errors.New("no such directory")
 
 // Examine adds what is wrong there. A node may run on it meanwhile.
 func (m Machine) Examine(ctx context.Context, r *Report) error {
@@ -56,7 +56,7 @@ func (m Machine) Examine(ctx context.Context, r *Report) error {
 func (m Machine) look(r *Report) (logDir string, err error) {
 	info, err := os.Stat(m.Dir)
 	if err != nil || !info.IsDir() {
-		return "", fmt.Errorf("%s: %w: name a node's data directory, or the empty one that it is to have", m.Dir, ErrNoDirectory)
+		return "", fmt.Errorf("%s: %w: specify a node's data directory, or the empty directory that it will use", m.Dir, ErrNoDirectory)
 	}
 	logDir = m.Dir
 	var snapshots int64
@@ -71,7 +71,7 @@ func (m Machine) look(r *Report) (logDir string, err error) {
 		}
 		snapshots, _ = datadir.Size(d.SnapshotsDir()) // which may not be there yet
 	} else if datadir.Marked(m.Dir) {
-		r.missing("whose data directory it is", err.Error())
+		r.missing("which node the data directory belongs to", err.Error())
 	}
 	judgeFiles(r, m.Dir, info)
 	surroundingsOf(logDir, uint64(max(snapshots, 0))).judge(r, logDir)
@@ -99,13 +99,13 @@ func surroundingsOf(logDir string, snapshots uint64) surroundings {
 func (s surroundings) judge(r *Report, logDir string) {
 	if s.free < s.needed {
 		r.add("shortage", ThisMachine, "the disk of %s has %s left, and the log and the next snapshot may need %s", logDir, size(s.free), size(s.needed))
-		r.Findings[len(r.Findings)-1].Remedy = "make room: a node whose disk is full ends"
+		r.Findings[len(r.Findings)-1].Remedy = "free up disk space: a node exits when its disk is full"
 	}
 	if s.fileSystem.code != "" {
 		r.add(s.fileSystem.code, ThisMachine, "%s is on %s", logDir, s.fileSystem.name)
 	}
 	if s.clockIsFree {
-		r.add("clock-free", ThisMachine, "no time service keeps its clock right")
+		r.add("clock-free", ThisMachine, "no time service synchronizes its clock")
 	}
 }
 
@@ -116,7 +116,7 @@ const maxFiles = 10_000
 func judgeFiles(r *Report, dir string, info fs.FileInfo) {
 	l := fileLook{r: r, owner: ownerOf(info), left: maxFiles, told: make(map[string]bool)}
 	if err := l.walk(dir, mayEnter(info)); err != nil {
-		r.missing("who may read the data", err.Error()+": ask as the user that runs keyval")
+		r.missing("who may read the data", err.Error()+": run this as the user that runs keyval")
 	}
 }
 
@@ -178,7 +178,7 @@ func (m Machine) judgeLogStores(ctx context.Context, r *Report, logDir string) {
 		m.LogStore = d.Marker().LogStore
 	}
 	if free := datadir.Free(logDir); free != nil && *free < leastToTry {
-		r.missing(what, "it has too little room to try")
+		r.missing(what, "not enough free space to measure it")
 		return
 	}
 	place, err := beside(m.Dir, logDir)
@@ -210,10 +210,10 @@ func (m Machine) judgeLogStores(ctx context.Context, r *Report, logDir string) {
 		return
 	}
 	if own.median() > slow {
-		r.add("slow-disk", ThisMachine, "%s takes %v for a write", own.LogStore, own.median())
+		r.add("slow-disk", ThisMachine, "%s takes %v per write", own.LogStore, own.median())
 	}
 	if own.median() > worthIt && 2*best.MedianMS <= own.MedianMS {
-		r.add("faster-store", ThisMachine, "%s takes %v for a write, and %s %v", own.LogStore, own.median(), best.LogStore, best.median())
+		r.add("faster-store", ThisMachine, "%s takes %v per write, and %s %v", own.LogStore, own.median(), best.LogStore, best.median())
 	}
 }
 

@@ -27,7 +27,7 @@ func (m *Member) judge(r *Report) {
 	m.judgeReadiness(r)
 	m.judgeUsage(r)
 	if mean := m.log.mean(); mean > slow {
-		r.add("slow-log", m.ID, "%s takes %v for a write", m.Status.LogStore, mean.Round(time.Millisecond))
+		r.add("slow-log", m.ID, "%s takes %v per write", m.Status.LogStore, mean.Round(time.Millisecond))
 	}
 	if m.Diagnostics != nil {
 		m.judgeDiagnostics(r)
@@ -70,10 +70,10 @@ func (m *Member) judgeUsage(r *Report) {
 		}
 	}
 	if u.OpenFilesLimit > 0 && u.OpenFilesLimit < fewFiles {
-		r.add("few-files", m.ID, "it may open %d files, connections counted", u.OpenFilesLimit)
+		r.add("few-files", m.ID, "its open file limit is %d, including connections", u.OpenFilesLimit)
 	}
 	if d := m.Diagnostics; d != nil && d.MemoryLimitBytes > 0 && u.QuotaBytes > d.MemoryLimitBytes {
-		r.add("quota-over-memory", m.ID, "the quota is %s, and it may have %s of memory", size(u.QuotaBytes), size(d.MemoryLimitBytes))
+		r.add("quota-over-memory", m.ID, "the quota is %s, but its memory limit is %s", size(u.QuotaBytes), size(d.MemoryLimitBytes))
 	}
 }
 
@@ -87,10 +87,10 @@ func (m *Member) judgeDiagnostics(r *Report) {
 		if d.Snapshot != nil && d.Snapshot.At != nil {
 			last = fmt.Sprintf("the last is %v old", d.AnsweredAt.Sub(*d.Snapshot.At).Round(time.Minute))
 		}
-		r.add("snapshot-overdue", m.ID, "a snapshot is due for %v; %s", time.Duration(d.SnapshotDueSeconds)*time.Second, last)
+		r.add("snapshot-overdue", m.ID, "a snapshot has been due for %v; %s", time.Duration(d.SnapshotDueSeconds)*time.Second, last)
 	}
 	if d.MemoryLimitBytes > 0 && d.MemoryBytes > d.MemoryLimitBytes/10*9 {
-		r.add("memory", m.ID, "it has %s of the %s of memory that it may have", size(d.MemoryBytes), size(d.MemoryLimitBytes))
+		r.add("memory", m.ID, "it uses %s of its %s memory limit", size(d.MemoryBytes), size(d.MemoryLimitBytes))
 	}
 	for _, c := range d.Certificates {
 		judgeCertificate(r, m.ID, c, d.AnsweredAt)
@@ -102,9 +102,9 @@ func (m *Member) judgeDiagnostics(r *Report) {
 		}
 	}
 	if len(open) > 0 {
-		r.add("open-port", m.ID, "whoever reaches it is served: %s", strings.Join(open, ", "))
+		r.add("open-port", m.ID, "open without authentication: %s", strings.Join(open, ", "))
 		if len(open) == 1 && strings.HasPrefix(open[0], "metrics") {
-			r.Findings[len(r.Findings)-1].Remedy = "keep it to the network of whoever collects them, or have them ask the HTTP port as a user with the right metrics"
+			r.Findings[len(r.Findings)-1].Remedy = "restrict it to the network of your metrics collector, or scrape the HTTP port as a user with the metrics right"
 		}
 	}
 }
@@ -118,14 +118,14 @@ func judgeCertificate(r *Report, whose string, c api.Certificate, now time.Time)
 	switch left := end.Sub(now); {
 	case left <= 0:
 		code = "certificate-ended"
-		r.add(code, whose, "%s for %s has ended on %s", what, c.Port, end.Format(time.DateOnly))
+		r.add(code, whose, "%s for %s expired on %s", what, c.Port, end.Format(time.DateOnly))
 	case left < end.Sub(c.NotBefore)/10:
-		r.add(code, whose, "%s for %s ends on %s", what, c.Port, end.Format(time.DateOnly))
+		r.add(code, whose, "%s for %s expires on %s", what, c.Port, end.Format(time.DateOnly))
 	default:
 		return
 	}
 	if c.Renewed {
-		r.Findings[len(r.Findings)-1].Remedy = "the cluster renews it by itself, and has not: look for the reason in the log of " + whose
+		r.Findings[len(r.Findings)-1].Remedy = "automatic renewal has not happened: check the log of " + whose
 	}
 }
 

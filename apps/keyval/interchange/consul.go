@@ -32,14 +32,14 @@ func consulItem(fields []strictjson.Field, n *notes) (item Item, err error) {
 			}
 		case "flags":
 			if !isZero(f.Value) {
-				n.add("left out the flags of Consul, which keyval does not have")
+				n.add("left out Consul's flags, which keyval does not support")
 			}
 		case "session":
 			item.Leased = !isZero(f.Value)
 		}
 	}
 	if item.Key == "" {
-		return Item{}, errors.New(`there is no "key"`)
+		return Item{}, errors.New(`missing "key"`)
 	}
 	return item, nil
 }
@@ -55,7 +55,7 @@ func consulOrKeyval(has map[string]json.RawMessage) (Format, error) {
 	if err != nil || value == "" || !plain(string(decoded)) {
 		return FormatKeyval, nil
 	}
-	return "", fmt.Errorf("it is not clear whether %s is a value or, as in an export of Consul, one in base64: say -format keyval or -format consul", shortened(value))
+	return "", fmt.Errorf("%s could be a plain value or base64, as in a Consul export: use -format keyval or -format consul", shortened(value))
 }
 
 // consulWriter writes what consul kv import reads.

@@ -95,7 +95,7 @@ type columnsError struct {
 func (e columnsError) Error() string {
 	text := fmt.Sprintf(`there are %d columns, and no header names two of them "key" and "value"`, e.columns)
 	if e.pairs {
-		text += "; if they are from Redis, they have lost their quotes: bring what " + askRedis + " prints, as it is"
+		text += "; if they are from Redis, they have lost their quotes: import the output of " + askRedis + " unmodified"
 	}
 	return text
 }
@@ -209,15 +209,15 @@ func (t *table) item(row []cell, n *notes) (item Item, err error) {
 		return item, fmt.Errorf("there are more cells than columns: put a value that has %s in quotes", separatorWords[t.separator])
 	}
 	if len(row) <= max(t.key, t.value) {
-		return item, fmt.Errorf("there is no value: the row has too few cells")
+		return item, fmt.Errorf("missing value: the row has too few cells")
 	}
 	if t.header && t.repeats(row) {
-		return item, fmt.Errorf("the header stands there again: if these are several files in one, import them one by one")
+		return item, fmt.Errorf("repeated header: if these are concatenated files, import them one by one")
 	}
 	for i, c := range row {
 		if i != t.key && i != t.value && i != t.encoding && filled(row[i:i+1]) > 0 {
 			if name := strings.TrimSpace(t.names[i].text); name == "" {
-				return item, fmt.Errorf("%s stands in a column without a name", shortened(c.text))
+				return item, fmt.Errorf("%s is in an unnamed column", shortened(c.text))
 			}
 			n.add("left out the column " + shortened(t.names[i].text))
 		}
@@ -231,7 +231,7 @@ func (t *table) item(row []cell, n *notes) (item Item, err error) {
 		return item, err
 	}
 	if strings.HasPrefix(key, "\ufeff") && !row[t.key].quoted {
-		return item, fmt.Errorf("a byte-order mark stands there: if these are several files in one, import them one by one")
+		return item, fmt.Errorf("unexpected byte-order mark: if these are concatenated files, import them one by one")
 	}
 	encoding := ""
 	if t.encoding >= 0 && t.encoding < len(row) {
@@ -249,7 +249,7 @@ func (t *table) text(c cell) (string, error) {
 		return trimmed, nil
 	default:
 		name := cmp.Or(map[byte]string{'\t': "tsv"}[t.separator], "csv")
-		return "", fmt.Errorf("it is not clear whether the spaces around %s belong to it: say -format %s:trim or %s:keep-spaces, or put it in quotes", shortened(trimmed), name, name)
+		return "", fmt.Errorf("the spaces around %s may or may not be part of it: use -format %s:trim or %s:keep-spaces, or put it in quotes", shortened(trimmed), name, name)
 	}
 }
 
@@ -288,7 +288,7 @@ func (in cellInput) row() (cells []cell, line int, err error) {
 		}
 		cells = append(cells, c)
 		if size += len(c.text) + 1; size > maxItem {
-			return nil, 0, refusef(line, "a row that begins there is larger than any that a cluster can keep")
+			return nil, 0, refusef(line, "the row is larger than any cluster can store")
 		}
 		if last != in.separator {
 			return cells, line, in.endLine(last)
@@ -317,7 +317,7 @@ func (in cellInput) cell(row int) (c cell, last byte, err error) {
 		case c.quoted && (b == ' ' || b == '\t'):
 			c.padded = true
 		case c.quoted:
-			return c, 0, refusef(in.lines.now(), "there is something after a closing quote: within quotes, write a quote twice")
+			return c, 0, refusef(in.lines.now(), "unexpected text after a closing quote: inside quotes, write a quote twice")
 		case b == '"' && strings.Trim(text.String(), " \t") == "":
 			c.quoted = true
 			if c.text, err = in.quotedText(row); err != nil {
@@ -325,7 +325,7 @@ func (in cellInput) cell(row int) (c cell, last byte, err error) {
 			}
 		default:
 			if text.WriteByte(b); text.Len() > maxItem {
-				return c, 0, refusef(row, "a row that begins there is larger than any that a cluster can keep")
+				return c, 0, refusef(row, "the row is larger than any cluster can store")
 			}
 		}
 	}
@@ -341,9 +341,9 @@ func (in cellInput) quotedText(row int) (string, error) {
 		case err != nil:
 			return "", err
 		case !ok:
-			return "", refusef(begun, "a quote that opens there is never closed")
+			return "", refusef(begun, "unterminated quote")
 		case text.Len() > maxItem:
-			return "", refusef(row, "a row that begins there is larger than any that a cluster can keep")
+			return "", refusef(row, "the row is larger than any cluster can store")
 		case b != '"':
 			text.WriteByte(b)
 			continue
@@ -366,15 +366,15 @@ func decoded(key, value, encoding string) (Item, error) {
 	case api.Base64:
 		k, err := base64.StdEncoding.Strict().DecodeString(key)
 		if err != nil {
-			return Item{}, fmt.Errorf("%s is not in base64", shortened(key))
+			return Item{}, fmt.Errorf("%s is not valid base64", shortened(key))
 		}
 		v, err := base64.StdEncoding.Strict().DecodeString(value)
 		if err != nil {
-			return Item{}, fmt.Errorf("%s is not in base64", shortened(value))
+			return Item{}, fmt.Errorf("%s is not valid base64", shortened(value))
 		}
 		return Item{Key: string(k), Value: v}, nil
 	}
-	return Item{}, fmt.Errorf("encoding %s is unknown: it is %q, or none for text", shortened(encoding), api.Base64)
+	return Item{}, fmt.Errorf("unknown encoding %s: use %q, or none for text", shortened(encoding), api.Base64)
 }
 
 // tableWriter writes CSV or TSV with the columns key, value and encoding.

@@ -50,15 +50,15 @@ func recognise(in *input, o Options) (reading, error) {
 	case len(begin) == 0 && len(sample) < sampleSize:
 		return reading{what: named("an empty file"), once: always, read: func(*input, *notes, func(Item, int) error) error { return nil }}, nil
 	case bytes.HasPrefix(begin, []byte("```")):
-		return reading{}, refusef(1, "the text stands between lines of ```, as in a chat: leave those out")
+		return reading{}, refusef(1, "the text is wrapped in ``` lines: remove them")
 	case bytes.HasPrefix(begin, []byte("//")), bytes.HasPrefix(begin, []byte("/*")):
-		return reading{}, refusef(1, "the text begins with a comment, which JSON does not have: leave it out")
+		return reading{}, refusef(1, "the text begins with a comment, which JSON does not allow: remove it")
 	case name == FormatAuto && section.Match(begin):
-		return reading{}, refusef(1, "the text has sections, as INI and TOML do, and their names are not known: bring lines of NAME=VALUE without them")
+		return reading{}, refusef(1, "INI and TOML sections are not supported: use NAME=VALUE lines without sections")
 	case (name == FormatAuto || name == FormatRedis) && redisScreen.Match(begin):
-		return reading{}, refusef(1, "this is how redis-cli shows an answer on a terminal: bring what %s prints", askRedis)
+		return reading{}, refusef(1, "this is redis-cli's terminal output: import the output of %s instead", askRedis)
 	case name == FormatAuto && redisError.Match(begin):
-		return reading{}, refusef(1, "this is an error that Redis answered with, and no data")
+		return reading{}, refusef(1, "this is a Redis error, not data")
 	case slices.Contains([]Format{FormatJSON, FormatKeyval, FormatEtcd, FormatConsul}, name),
 		name == FormatAuto && len(begin) > 0 && (begin[0] == '{' || begin[0] == '['):
 		return jsonReading(name), nil
@@ -104,7 +104,7 @@ func attempts(name Format, known tableHints, sample []byte) (all []attempt) {
 	}
 	if name == FormatAuto || name == FormatRedis {
 		r := reading{
-			format: string(FormatRedis), what: named("what redis-cli --csv prints, names and values in turns"), once: always,
+			format: string(FormatRedis), what: named("redis-cli --csv output, alternating names and values"), once: always,
 			read: func(in *input, _ *notes, item func(Item, int) error) error { return readRedis(in, item) },
 		}
 		all = append(all, try(r, sample, name == FormatRedis || bytes.HasPrefix(bytes.TrimSpace(sample), []byte{'"'})))
@@ -135,10 +135,10 @@ func choose(all []attempt, name Format, file string) (reading, error) {
 	case 1:
 		a := perfect[0]
 		if slices.ContainsFunc(all, func(b attempt) bool { return b.splitsKey(a) }) {
-			return reading{}, refusef(0, "%v; if %s is a key, say -format %s", unrecognised(all, name, file), shortened(a.key), a.format)
+			return reading{}, refusef(0, "%v; if %s is a key, use -format %s", unrecognised(all, name, file), shortened(a.key), a.format)
 		}
 		if a.question != "" {
-			return reading{}, refusef(0, "%s: say -format %s:header or %s:no-header", a.question, a.base(), a.base())
+			return reading{}, refusef(0, "%s: use -format %s:header or %s:no-header", a.question, a.base(), a.base())
 		}
 		return a.reading, nil
 	}
@@ -146,7 +146,7 @@ func choose(all []attempt, name Format, file string) (reading, error) {
 	for _, a := range perfect {
 		ways = append(ways, "-format "+a.format)
 	}
-	return reading{}, refusef(0, "it can be read in several ways: say %s", joined(ways, " or "))
+	return reading{}, refusef(0, "the format is ambiguous: use %s", joined(ways, " or "))
 }
 
 // unrecognised says what comes closest.
@@ -156,7 +156,7 @@ func unrecognised(all []attempt, name Format, file string) error {
 			return refusef(0, "as %s: %v", a.what(), a.err)
 		}
 	}
-	return refusef(0, "it is none of the formats that can be read: keyval's lines, JSON, CSV, TSV, .env, exports of etcd and Consul, what %s prints", askRedis)
+	return refusef(0, "unrecognized format: expected keyval's JSON lines, JSON, CSV, TSV, .env, an etcd or Consul export, or the output of %s", askRedis)
 }
 
 // An attempt is a reading that was tried on the beginning of a file.

@@ -42,7 +42,7 @@ func Text(r io.Reader, e Encoding) (io.Reader, error) {
 	mark := 0
 	switch {
 	case bytes.HasPrefix(head, []byte("\xff\xfe\x00\x00")), bytes.Equal(head, []byte("\x00\x00\xfe\xff")):
-		return nil, refusef(0, "it is in UTF-32: save it in UTF-8")
+		return nil, refusef(0, "the file is UTF-32: save it as UTF-8")
 	case bytes.HasPrefix(head, []byte("\xef\xbb\xbf")):
 		e, mark = EncodingUTF8, 3
 	case bytes.HasPrefix(head, []byte("\xff\xfe")):
@@ -114,10 +114,10 @@ func (t *checkedText) check() error {
 	}
 	t.binary = t.binary || bytes.IndexByte(b, 0) >= 0
 	if t.valid == 0 && t.binary {
-		return refusef(0, "it is binary, and in none of the formats that can be read")
+		return refusef(0, "the file is binary, and not in a supported format")
 	}
 	if t.valid == 0 {
-		return refusef(t.lines.now(), "the text is not valid UTF-8: if it is in another encoding, name that with -encoding, such as cp1252 or latin1")
+		return refusef(t.lines.now(), "the text is not valid UTF-8: specify its encoding with -encoding, such as cp1252 or latin1")
 	}
 	t.lines.pass(b[:t.valid])
 	return nil
@@ -169,7 +169,7 @@ type wide struct {
 func (w wide) unit() (rune, string, error) {
 	b, err := w.from.Peek(2)
 	if len(b) == 1 && atEnd(err) == nil {
-		return 0, "the text ends within a character of UTF-16", nil
+		return 0, "the text ends in the middle of a UTF-16 character", nil
 	}
 	if err != nil {
 		return 0, "", err
@@ -208,7 +208,7 @@ func (n narrow) next() (rune, string, error) {
 	r := n.page.DecodeByte(b)
 	if r == utf8.RuneError || 0x80 <= r && r < 0xa0 { // control characters, which nobody types
 		return 0, "the byte " + string("0123456789abcdef"[b>>4]) + string("0123456789abcdef"[b&15]) +
-			" (hexadecimal) is no character of " + n.page.String() + ": the text is in another encoding", nil
+			" (hexadecimal) is not a character in " + n.page.String() + ": the text is in another encoding", nil
 	}
 	return r, "", nil
 }
@@ -227,22 +227,22 @@ func unpacked(r *bufio.Reader) (text io.Reader, packed string, err error) {
 	case bytes.HasPrefix(head, []byte("\x1f\x8b")):
 		z, err := gzip.NewReader(r)
 		if err != nil {
-			return nil, "", refusef(0, "it is damaged: %v", err)
+			return nil, "", refusef(0, "the file is damaged: %v", err)
 		}
 		return damaged{z}, "gzip", nil
 	case bytes.HasPrefix(head, []byte("\x28\xb5\x2f\xfd")):
 		z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(maxWindow))
 		if err != nil {
-			return nil, "", refusef(0, "it is damaged: %v", err)
+			return nil, "", refusef(0, "the file is damaged: %v", err)
 		}
 		return damaged{z}, "zstd", nil
 	}
 	for _, other := range []struct{ magic, what string }{
 		{"PK\x03\x04", "a ZIP archive or a spreadsheet: unpack it, or save the sheet as CSV"},
 		{"\xd0\xcf\x11\xe0", "a spreadsheet: save it as CSV"},
-		{"BZh", "packed with bzip2: unpack it"},
-		{"\xfd7zXZ", "packed with xz: unpack it"},
-		{"REDIS0", "a snapshot of Redis: bring what redis-cli --csv HGETALL prints"},
+		{"BZh", "compressed with bzip2: decompress it"},
+		{"\xfd7zXZ", "compressed with xz: decompress it"},
+		{"REDIS0", "a Redis snapshot: import the output of redis-cli --csv HGETALL instead"},
 		{"SQLite format 3", "an SQLite database: export a table as CSV"},
 	} {
 		if bytes.HasPrefix(head, []byte(other.magic)) {
@@ -258,7 +258,7 @@ type damaged struct{ io.Reader }
 func (d damaged) Read(p []byte) (int, error) {
 	n, err := d.Reader.Read(p)
 	if atEnd(err) != nil {
-		err = refusef(0, "it is damaged or was cut short: %v", err)
+		err = refusef(0, "the file is damaged or truncated: %v", err)
 	}
 	return n, err
 }

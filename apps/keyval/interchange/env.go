@@ -43,7 +43,7 @@ func readEnv(in *input, item func(Item, int) error) error {
 			name = words[1]
 		}
 		if last != '=' || !envName.MatchString(name) {
-			return refusef(line, "NAME=VALUE was expected, not %s", shortened(name))
+			return refusef(line, "expected NAME=VALUE, not %s", shortened(name))
 		}
 		value, err := envValue(in, line)
 		if err != nil {
@@ -68,7 +68,7 @@ func (in *input) until(ends string) (text string, last byte, err error) {
 			return b.String(), c, nil
 		}
 		if b.WriteByte(c); b.Len() > maxItem {
-			return "", 0, refusef(in.lines.now(), "a value is larger than any that a cluster can keep")
+			return "", 0, refusef(in.lines.now(), "the value is larger than any cluster can store")
 		}
 	}
 }
@@ -100,7 +100,7 @@ func envValue(in *input, line int) (string, error) {
 		}
 	}
 	if text = strings.TrimSpace(text); strings.HasPrefix(text, "`") {
-		return "", refusef(line, "some tools take ` for a quote, and others for a part of the value: put the value in single quotes")
+		return "", refusef(line, "some tools treat ` as a quote, others as part of the value: put the value in single quotes")
 	}
 	return text, expands(text, line)
 }
@@ -111,7 +111,7 @@ var variable = regexp.MustCompile(`\$[A-Za-z_{($]`)
 
 func expands(text string, line int) error {
 	if found := variable.FindString(text); found != "" {
-		return refusef(line, "some tools replace what begins with %s, and others do not: put the value in single quotes to keep it as it is", found)
+		return refusef(line, "some tools expand %s and others do not: put the value in single quotes to keep it literal", found)
 	}
 	return nil
 }
@@ -134,7 +134,7 @@ func envQuoted(in *input, line int) (string, error) {
 		}
 		value, plain = value+part, plain+part
 		if last == 0 {
-			return "", refusef(line, "a quote that opens there is never closed")
+			return "", refusef(line, "unterminated quote")
 		}
 		if last == quote {
 			break
@@ -145,7 +145,7 @@ func envQuoted(in *input, line int) (string, error) {
 		}
 		escaped, ok := map[byte]string{'n': "\n", 'r': "\r", '"': `"`, '\\': `\`, '$': "$"}[c]
 		if !ok {
-			return "", refusef(line, `tools differ in what \%c is in double quotes: put the value in single quotes`, c)
+			return "", refusef(line, `tools disagree on the meaning of \%c in double quotes: put the value in single quotes`, c)
 		}
 		value, plain = value+escaped, plain+" "
 	}
@@ -155,10 +155,10 @@ func envQuoted(in *input, line int) (string, error) {
 	}
 	rest = strings.TrimSpace(rest)
 	if rest != "" && quote == '\'' && strings.HasSuffix(value, `\`) {
-		return "", refusef(line, `some tools take \' for a quote within the value, and others for its end: put the value in double quotes`)
+		return "", refusef(line, `some tools treat \' as an escaped quote, others as the end of the value: put the value in double quotes`)
 	}
 	if rest != "" && rest[0] != '#' {
-		return "", refusef(line, "there is %s after the closing quote", shortened(rest))
+		return "", refusef(line, "unexpected %s after the closing quote", shortened(rest))
 	}
 	if quote == '\'' {
 		return value, nil
@@ -171,7 +171,7 @@ type envWriter struct{ to io.Writer }
 
 func (w envWriter) Write(kv api.KeyValue) error {
 	if !envName.MatchString(kv.Key) {
-		return refusef(0, "the key %s cannot be the name of a variable: choose other keys, or another -format", shortened(kv.Key))
+		return refusef(0, "the key %s is not a valid variable name: choose other keys, or another -format", shortened(kv.Key))
 	}
 	value := string(kv.Value)
 	if !plain(strings.ReplaceAll(value, "\r", "")) {

@@ -33,7 +33,7 @@ func etcdItem(fields []strictjson.Field) (item Item, err error) {
 		}
 	}
 	if item.Key == "" {
-		return Item{}, errors.New(`there is no "key"`)
+		return Item{}, errors.New(`missing "key"`)
 	}
 	return item, nil
 }
@@ -74,7 +74,7 @@ func (e *emptyKeys) refusal() error {
 	if len(e.items) == 0 {
 		return nil
 	}
-	return refusef(e.lines[0], "the keys have no values: export them without --keys-only, or say -format etcd to store empty values")
+	return refusef(e.lines[0], "the keys have no values: export them without --keys-only, or use -format etcd to store empty values")
 }
 
 func fromBase64(f strictjson.Field) ([]byte, error) {
@@ -84,7 +84,7 @@ func fromBase64(f strictjson.Field) ([]byte, error) {
 	}
 	b, err := base64.StdEncoding.Strict().DecodeString(*text)
 	if err != nil {
-		return nil, &fieldError{f.Offset, fmt.Sprintf("%q is not in base64: %s", f.Name, shortened(*text))}
+		return nil, &fieldError{f.Offset, fmt.Sprintf("%q is not valid base64: %s", f.Name, shortened(*text))}
 	}
 	return b, nil
 }
@@ -117,7 +117,7 @@ func etcdOrKeyval(has map[string]json.RawMessage) (Format, error) {
 		return FormatKeyval, nil
 	}
 	if !utf8.Valid(decoded) || strings.ContainsFunc(string(decoded), func(r rune) bool { return !unicode.IsPrint(r) }) {
-		return "", fmt.Errorf("it is not clear whether %s is a key or, as in an export of etcd, one in base64: say -format keyval or -format etcd", shortened(key))
+		return "", fmt.Errorf("%s could be a plain key or base64, as in an etcd export: use -format keyval or -format etcd", shortened(key))
 	}
 	return FormatEtcd, nil
 }

@@ -63,7 +63,7 @@ func splitFormat(f Format) (name Format, known tableHints, err error) {
 		name = FormatAuto
 	}
 	if !slices.Contains(Readable(), name) {
-		return "", known, fmt.Errorf("take one of %s", joined(Readable(), ", "))
+		return "", known, fmt.Errorf("must be one of %s", joined(Readable(), ", "))
 	}
 	if name == FormatTSV {
 		known.separator = '\t'
@@ -72,7 +72,7 @@ func splitFormat(f Format) (name Format, known tableHints, err error) {
 		return name, known, nil
 	}
 	if name != FormatCSV && name != FormatTSV {
-		return "", known, fmt.Errorf("nothing can follow %s", name)
+		return "", known, fmt.Errorf("the format %s takes no options", name)
 	}
 	for word := range strings.SplitSeq(words, ",") {
 		switch word {
@@ -87,7 +87,7 @@ func splitFormat(f Format) (name Format, known tableHints, err error) {
 		default:
 			separator, ok := separators[word]
 			if !ok || name == FormatTSV {
-				return "", known, fmt.Errorf("%q is unknown: behind %s: there can be header or no-header, trim or keep-spaces, and for csv comma, semicolon or tab", word, name)
+				return "", known, fmt.Errorf("unknown option %q: %s takes header or no-header, trim or keep-spaces, and for csv comma, semicolon or tab", word, name)
 			}
 			known.separator = separator
 		}

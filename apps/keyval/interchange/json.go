@@ -27,9 +27,9 @@ func (d *document) String() string {
 	case FormatKeyval:
 		return "JSON objects with a key and a value"
 	case FormatEtcd:
-		return "an export of etcd"
+		return "an etcd export"
 	case FormatConsul:
-		return "an export of Consul"
+		return "a Consul export"
 	case FormatJSON:
 		return "a JSON object of keys and values"
 	}
@@ -51,12 +51,12 @@ func (d *document) read() error {
 		case '{':
 			err = d.object()
 		case ',':
-			err = refusef(d.in.lines.now(), "there is a comma between two objects: leave it out, or put them all in brackets")
+			err = refusef(d.in.lines.now(), "unexpected comma between two objects: remove it, or put all objects in brackets")
 		default:
 			var text []byte
 			var line int
 			if text, line, err = d.in.value(); err == nil {
-				err = refusef(line, "a JSON object or array was expected, not %s", shortened(string(text)))
+				err = refusef(line, "expected a JSON object or array, not %s", shortened(string(text)))
 			}
 		}
 		if err != nil {
@@ -152,7 +152,7 @@ func (d *document) object() error {
 			return d.pair(name, line, &seen)
 		}
 		if slices.Contains(seen, name) {
-			return refusef(line, "the field %q stands twice in one object", name)
+			return refusef(line, "duplicate field %q", name)
 		}
 		seen = append(seen, name)
 		return d.envelope(name, c, line)
@@ -162,12 +162,12 @@ func (d *document) object() error {
 // pair reads the value of a key in an object of them.
 func (d *document) pair(key string, line int, recordFields *[]string) error {
 	if d.format != FormatAuto && d.format != FormatJSON {
-		return refusef(line, "there is no %s in the objects of %s", shortened(key), d)
+		return refusef(line, "unexpected field %s in %s", shortened(key), d)
 	}
 	d.format = FormatJSON
 	if folded := strings.ToLower(key); d.asked != FormatJSON && (folded == "key" || folded == "value") {
 		if *recordFields = append(*recordFields, folded); len(*recordFields) == 2 {
-			return refusef(line, `it is not clear whether "key" and "value" are two keys or name one: say -format json or -format keyval`)
+			return refusef(line, `"key" and "value" could be two keys or one record: use -format json or -format keyval`)
 		}
 	}
 	text, at, err := d.in.value()
@@ -216,7 +216,7 @@ func (d *document) envelope(name string, c byte, line int) error {
 	}
 	if format != FormatAuto && c == '[' {
 		if d.format != FormatAuto && d.format != format {
-			return refusef(line, "%q is for %s, and not for %s as before or as -format says", name, format, d.format)
+			return refusef(line, "%q belongs to the format %s, but earlier input or -format selects %s", name, format, d.format)
 		}
 		d.format = format
 		return d.in.list(']', d.record)
@@ -232,7 +232,7 @@ func (d *document) envelope(name string, c byte, line int) error {
 		return jsonError(text, line, err)
 	}
 	if name == "more" && string(text) == "true" || name == "cursor" && string(text) != `""` {
-		d.notes.add("the listing in the file is a part: others follow it where it comes from")
+		d.notes.add("the file holds a partial listing: the source has more keys")
 	}
 	return nil
 }
@@ -272,7 +272,7 @@ func (in jsonInput) value() (text []byte, line int, err error) {
 		n := v.find(chunk)
 		text = append(text, chunk[:n]...)
 		if len(text) > maxItem {
-			return nil, 0, refusef(line, "a value that begins there is larger than any that a cluster can keep")
+			return nil, 0, refusef(line, "the value is larger than any cluster can store")
 		}
 		if err := in.pass(n); err != nil {
 			return nil, 0, err
@@ -353,7 +353,7 @@ func (in jsonInput) list(end byte, one func() error) error {
 			return err
 		}
 		if c == end {
-			return refusef(in.lines.now(), "there is a comma behind the last value: leave it out")
+			return refusef(in.lines.now(), "trailing comma after the last value: remove it")
 		}
 	}
 	_, _, err := in.next()

@@ -53,7 +53,7 @@ func (r *Reader) Each(take func(Item) error) error {
 	seed := maphash.MakeSeed()
 	return r.reading.read(r.in, &r.notes, func(item Item, line int) error {
 		if item.Key == "" {
-			return refusef(line, "there is no key, or an empty one")
+			return refusef(line, "missing or empty key")
 		}
 		if r.reading.once() {
 			// A few bytes a key are kept. Two keys have the same hash once in a million files
@@ -63,7 +63,7 @@ func (r *Reader) Each(take func(Item) error) error {
 			}
 			hash := maphash.String(seed, item.Key)
 			if _, again := r.seen[hash]; again {
-				return refusef(line, "the key %s stands there a second time: keep the one that counts", shortened(item.Key))
+				return refusef(line, "duplicate key %s: keep only one", shortened(item.Key))
 			}
 			r.seen[hash] = struct{}{}
 		}
@@ -75,7 +75,7 @@ func (r *Reader) Each(take func(Item) error) error {
 func (r *Reader) String() string {
 	text := r.reading.what()
 	if r.packed != "" {
-		text += ", packed with " + r.packed
+		text += ", compressed with " + r.packed
 	}
 	return text
 }

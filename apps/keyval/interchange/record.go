@@ -113,9 +113,9 @@ func keyvalItem(fields []strictjson.Field) (Item, error) {
 	const other = "; if this is an object of keys and values, say -format json"
 	switch {
 	case texts["key"] == nil || *texts["key"] == "":
-		return Item{}, errors.New(`there is no "key"` + other)
+		return Item{}, errors.New(`missing "key"` + other)
 	case texts["value"] == nil:
-		return Item{}, errors.New(`there is no "value"` + other)
+		return Item{}, errors.New(`missing "value"` + other)
 	}
 	encoding, lease := texts["encoding"], texts["lease"]
 	if encoding == nil {
@@ -137,7 +137,7 @@ func stringOf(f strictjson.Field) (*string, error) {
 		s := string(text)
 		return &s, err
 	default:
-		return nil, &fieldError{f.Offset, fmt.Sprintf("%q is %s: write a string, in double quotes", f.Name, kind)}
+		return nil, &fieldError{f.Offset, fmt.Sprintf("%q is %s: expected a string in double quotes", f.Name, kind)}
 	}
 }
 

@@ -23,11 +23,11 @@ func readRedis(in *input, item func(Item, int) error) error {
 		switch {
 		case empty && !named: // an empty line
 		case empty:
-			return refusef(line, "a value was expected behind %s", shortened(name))
+			return refusef(line, "expected a value after %s", shortened(name))
 		case bare && text == "ERROR":
-			return refusef(line, "this is an error that Redis answered with")
+			return refusef(line, "this is a Redis error")
 		case bare && (text == "NULL" || text == "NIL" || text == ""):
-			return refusef(line, "there is no value: Redis did not have it")
+			return refusef(line, "missing value: Redis did not have it")
 		case !named:
 			name, named = text, true
 		default:
@@ -37,7 +37,7 @@ func readRedis(in *input, item func(Item, int) error) error {
 			}
 		}
 		if named && last != ',' {
-			return refusef(line, "names and values were expected in turns, as redis-cli --csv HGETALL prints them, and %s has no value", shortened(name))
+			return refusef(line, "expected alternating names and values, as redis-cli --csv HGETALL prints them, but %s has no value", shortened(name))
 		}
 		if err := in.endLine(last); err != nil {
 			return err
@@ -54,7 +54,7 @@ func redisText(in *input, line int) (text string, bare bool, last byte, err erro
 		text, last, err = in.until(",\r\n")
 		text = strings.TrimSpace(text)
 		if err == nil && !redisBare.MatchString(text) {
-			err = refusef(line, "%s is not in quotes: bring what %s prints, as it is", shortened(text), askRedis)
+			err = refusef(line, "%s is not in quotes: import the unmodified output of %s", shortened(text), askRedis)
 		}
 		return text, true, last, err
 	}
@@ -71,7 +71,7 @@ func redisText(in *input, line int) (text string, bare bool, last byte, err erro
 			break
 		}
 		if end == 0 {
-			return "", false, 0, refusef(line, "a quote that opens there is never closed")
+			return "", false, 0, refusef(line, "unterminated quote")
 		}
 		c, err := redisEscape(in, line)
 		if err != nil {
@@ -81,7 +81,7 @@ func redisText(in *input, line int) (text string, bare bool, last byte, err erro
 	}
 	after, last, err := in.until(",\r\n")
 	if err == nil && after != "" {
-		err = refusef(line, "there is %s after a closing quote", shortened(after))
+		err = refusef(line, "unexpected %s after a closing quote", shortened(after))
 	}
 	return b.String(), false, last, err
 }
@@ -103,5 +103,5 @@ func redisEscape(in *input, line int) (byte, error) {
 			return byte(n), in.pass(2)
 		}
 	}
-	return 0, refusef(line, `\%c is no escape of redis-cli`, c)
+	return 0, refusef(line, `\%c is not a redis-cli escape sequence`, c)
 }

@@ -31,12 +31,12 @@ func NewWriter(to io.Writer, f Format) (Writer, error) {
 	case FormatConsul:
 		return &consulWriter{jsonWriter{to: to, brackets: "[]"}}, nil
 	}
-	return nil, fmt.Errorf("take one of %s", joined(Writable(), ", "))
+	return nil, fmt.Errorf("must be one of %s", joined(Writable(), ", "))
 }
 
 // notText is the error of a key or value that a format has no place for.
 func notText(key, part, format string) error {
-	return refusef(0, "%s %s is not text, which %s needs: take -format keyval or csv", part, shortened(key), format)
+	return refusef(0, "%s %s is not text, which %s requires: use -format keyval or csv", part, shortened(key), format)
 }
 
 // jsonWriter writes an array or an object of which each element has a line.

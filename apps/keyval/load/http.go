@@ -269,7 +269,7 @@ func newEndpoint(text string, config *tls.Config) (*endpoint, error) {
 	}
 	u, err := url.Parse(text)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, fmt.Errorf("%q is no endpoint: give the HTTP address of a node, such as http://localhost:11000", text)
+		return nil, fmt.Errorf("invalid endpoint %q: use the HTTP address of a node, such as http://localhost:11000", text)
 	}
 	e := &endpoint{url: text, host: u.Host, address: u.Host, path: strings.TrimSuffix(u.EscapedPath(), "/")}
 	if u.Port() == "" {

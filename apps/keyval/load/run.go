@@ -39,7 +39,7 @@ func (w Work) check(conns []Conn) error {
 	case len(conns) == 0:
 		return errors.New("load: no clients")
 	case w.Duration <= 0 || w.Keys <= 0 || w.ValueSize < 0 || w.Rate < 0:
-		return errors.New("load: Duration and Keys must be more than 0, and nothing less")
+		return errors.New("load: Duration and Keys must be positive, and ValueSize and Rate must not be negative")
 	case !(w.ReadRatio >= 0 && w.ReadRatio <= 1):
 		return errors.New("load: ReadRatio must be from 0 to 1")
 	}

@@ -64,7 +64,7 @@ func change(path string, to func([]client.Login) []client.Login) (err error) {
 	}
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("the login cannot be kept: %w: name another file with -login or %s", err, client.LoginVariable)
+			err = fmt.Errorf("cannot save the login: %w: choose another file with -login or %s", err, client.LoginVariable)
 		}
 	}()
 	if real, err := filepath.EvalSymlinks(path); err == nil {

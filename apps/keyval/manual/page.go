@@ -34,7 +34,7 @@ func (p Page) Roff() string {
 		fmt.Fprintf(&b, ".SS %s\n", escape(h.name))
 		write(&b, without(h.blocks, common))
 	}
-	b.WriteString(".SH COMMON FLAGS\nCommands that talk to a cluster have these, too.\n")
+	b.WriteString(".SH COMMON FLAGS\nCommands that connect to a cluster also accept these flags.\n")
 	all.write(&b)
 	return b.String()
 }
