@@ -57,7 +57,7 @@ func TestClusterDies(t *testing.T) {
 	p.sees("All 3 members are well")
 	c.Kill(leader)
 	p.sees(fmt.Sprintf("node%d needs attention", leader))
-	p.sees("look at the machine and the log of node") // what to do
+	p.sees("check the machine and the log of node") // what to do
 	p.until("another node leads", "[...document.querySelectorAll('.member')].some((m) => /Leader/.test(m.innerText) && /Well/.test(m.innerText))")
 	p.checkAccess("a dead member")
 	p.picture("dead member")

@@ -36,18 +36,18 @@ func TestCertCommands(t *testing.T) {
 		t.Errorf("got the files %q, want %q", files, want)
 	}
 	for _, c := range []struct{ line, want string }{
-		{"cert", "cert needs a command: init, issue, rotate; keyval cert -h tells more"},
-		{"cert isue ca", `there is no command "cert isue" (did you mean issue?)`},
-		{"cert init", "no directory: write keyval cert init [flags] DIR"},
+		{"cert", "cert needs a command: init, issue, rotate; see keyval cert -h"},
+		{"cert isue ca", `unknown command "cert isue" (did you mean issue?)`},
+		{"cert init", "no directory: use keyval cert init [flags] DIR"},
 		{"cert init ca", "never overwritten"},
-		{"cert init ca -days 1", "flags go before the directory: write -days 1 before ca"},
-		{"cert init -days 0 new", `-days "0": take a whole number from 1 to`},
-		{"cert issue ca", "say where the others dial it, with -host HOST"},
+		{"cert init ca -days 1", "flags go before the directory: put -days 1 before ca"},
+		{"cert init -days 0 new", `-days "0": must be a whole number from 1 to`},
+		{"cert issue ca", "use -host HOST"},
 		{"cert issue -host node1.example ca", "never overwritten"},
 		{"cert issue -host node2 nowhere", "create one with keyval cert init nowhere"},
 		{"cert issue -host node2:12000 ca", "write the host without its port"},
 		{"cert issue -host node2,,x ca", `"" is not a host`},
-		{"cert rotate", "no data directory: write keyval cert rotate [flags] DIR"},
+		{"cert rotate", "no data directory: use keyval cert rotate [flags] DIR"},
 		{"cert rotate ca", "has no certificates of a secured cluster"},
 	} {
 		t.Run(c.line, func(t *testing.T) { wantRefused(t, invoke(nil, strings.Fields(c.line)...), c.want) })

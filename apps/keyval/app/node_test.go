@@ -26,7 +26,7 @@ func TestNewCommandOrDirectory(t *testing.T) {
 		if got.code != 0 || got.cfg.Dir != "lock" || got.cfg.ID != "node0" {
 			t.Errorf("keyval %s ended with %d and served %q as %q: %s", line, got.code, got.cfg.Dir, got.cfg.ID, got.stderr)
 		}
-		if !strings.Contains(got.stderr, "write ./lock") {
+		if !strings.Contains(got.stderr, "use ./lock") {
 			t.Errorf("keyval %s does not say how to avoid this: %s", line, got.stderr)
 		}
 		return true

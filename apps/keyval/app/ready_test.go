@@ -66,9 +66,9 @@ func TestReady(t *testing.T) {
 		{"lives without a leader, over HTTPS", "-live", secure, 0, "live\n"},
 		{"no node", "", freeAddr(t), 1, "connection refused"},
 		{"hangs", "-timeout 50ms", mute, 1, "did not answer within 50ms"},
-		{"another program", "", wall, 1, "GET /readyz answers 404"},
+		{"another program", "", wall, 1, "GET /readyz returned 404"},
 		{"no address", "", "localhost", 2, "KEYVAL_HADDR"},
-		{"a flag of others", "-endpoints :1", node, 2, "there is no flag -endpoints"},
+		{"a flag of others", "-endpoints :1", node, 2, "unknown flag -endpoints"},
 		{"an argument", node, node, 2, "ready takes no arguments"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

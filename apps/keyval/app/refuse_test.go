@@ -13,31 +13,31 @@ func TestRefuses(t *testing.T) {
 		// Where to keep data.
 		{line: "serve", want: "no data directory"},
 		{line: "-log-store wal", want: "no data directory"},
-		{line: "./d -id node0 -inmem", want: "flags go before the data directory: write -id node0 -inmem before ./d"},
-		{line: "serve d -id node0", want: "flags go before the data directory: write -id node0 before d"},
-		{line: "./d ./e", want: "something after the data directory ./d, which comes last: ./e"},
-		{line: "stauts", want: `there is no command "stauts" (did you mean status?); to serve a directory of that name write ./stauts`},
-		{line: "sevre", want: `there is no command "sevre" (did you mean serve?)`},
-		{line: "sevre ./d", want: `there is no command "sevre" (did you mean serve?)`},
+		{line: "./d -id node0 -inmem", want: "flags go before the data directory: put -id node0 -inmem before ./d"},
+		{line: "serve d -id node0", want: "flags go before the data directory: put -id node0 before d"},
+		{line: "./d ./e", want: "unexpected arguments after the data directory ./d: ./e"},
+		{line: "stauts", want: `unknown command "stauts" (did you mean status?); to serve a directory of that name, use ./stauts`},
+		{line: "sevre", want: `unknown command "sevre" (did you mean serve?)`},
+		{line: "sevre ./d", want: `unknown command "sevre" (did you mean serve?)`},
 		{line: "-id node0 hlep", want: "(did you mean help?)"},
 		{line: "version", want: "(did you mean -version?)"},
-		{line: "set a b", want: `there is no command "set" (did you mean put?)`},
-		{line: "ls", want: `there is no command "ls" (did you mean list?)`},
-		{line: "rm a", want: `there is no command "rm" (did you mean del?)`},
-		{line: "delete a", want: `there is no command "delete" (did you mean del?)`},
-		{line: "user rm a", want: `there is no command "user rm" (did you mean delete?)`},
-		{line: "lease ls", want: `there is no command "lease ls" (did you mean list?)`},
-		{line: "token create a", want: `there is no command "token create" (did you mean add?)`},
-		{line: "-inmem node0", want: `there is no command "node0"; to serve a directory of that name write ./node0`},
-		{line: "-forward nowhere stauts", want: `there is no command "stauts"`},
-		{line: "go.mod", want: `there is no command "go.mod"`},
+		{line: "set a b", want: `unknown command "set" (did you mean put?)`},
+		{line: "ls", want: `unknown command "ls" (did you mean list?)`},
+		{line: "rm a", want: `unknown command "rm" (did you mean del?)`},
+		{line: "delete a", want: `unknown command "delete" (did you mean del?)`},
+		{line: "user rm a", want: `unknown command "user rm" (did you mean delete?)`},
+		{line: "lease ls", want: `unknown command "lease ls" (did you mean list?)`},
+		{line: "token create a", want: `unknown command "token create" (did you mean add?)`},
+		{line: "-inmem node0", want: `unknown command "node0"; to serve a directory of that name, use ./node0`},
+		{line: "-forward nowhere stauts", want: `unknown command "stauts"`},
+		{line: "go.mod", want: `unknown command "go.mod"`},
 
 		// Flags.
-		{line: "-idd x ./d", want: "there is no flag -idd (did you mean -id?); keyval serve -h lists them"},
-		{line: "--log-stor wal ./d", want: "there is no flag -log-stor (did you mean -log-store?)"},
-		{line: "-xyzzy ./d", want: "there is no flag -xyzzy; keyval serve -h lists them"},
-		{line: "serve -idd x ./d", want: "there is no flag -idd (did you mean -id?)"},
-		{line: "-id", want: "-id needs a value: write -id=VALUE"},
+		{line: "-idd x ./d", want: "unknown flag -idd (did you mean -id?); see keyval serve -h"},
+		{line: "--log-stor wal ./d", want: "unknown flag -log-stor (did you mean -log-store?)"},
+		{line: "-xyzzy ./d", want: "unknown flag -xyzzy; see keyval serve -h"},
+		{line: "serve -idd x ./d", want: "unknown flag -idd (did you mean -id?)"},
+		{line: "-id", want: "-id needs a value: use -id=VALUE"},
 		{line: "-version=perhaps", want: "perhaps"},
 
 		// The node's name.
@@ -52,7 +52,7 @@ func TestRefuses(t *testing.T) {
 
 		// Log stores and transports.
 		{line: "-log-store blot ./d", want: `there is no log store "blot": use one of bolt, inmem, pebble, wal (did you mean bolt?)`},
-		{line: "-log-guard stric ./d", want: "take one of on, strict, off (did you mean strict?)"},
+		{line: "-log-guard stric ./d", want: "must be one of on, strict, off (did you mean strict?)"},
 		{line: "-log-store rocks ./d", want: `there is no log store "rocks": use one of bolt, inmem, pebble, wal` + "\n"},
 		{line: "-log-store= ./d", want: `there is no log store ""`},
 		{line: "./d", env: "KEYVAL_LOG_STORE=blot", want: `KEYVAL_LOG_STORE "blot": there is no log store`},
@@ -60,17 +60,17 @@ func TestRefuses(t *testing.T) {
 		{line: "-raft-ca ca.crt ./d", want: "-raft-ca, -raft-cert and -raft-key go together"},
 		{line: "./d", env: "KEYVAL_RAFT_CERT=x KEYVAL_RAFT_KEY=y", want: "give all three files, or none for plaintext"},
 		{line: "-raft-verify ca ./d", want: "-raft-verify requires them"},
-		{line: "-raft-verify cn ./d", want: "take one of name, ca"},
-		{line: "-raft-key= ./d", want: "name a file"},
+		{line: "-raft-verify cn ./d", want: "must be one of name, ca"},
+		{line: "-raft-key= ./d", want: "expected a file name"},
 		{line: "-inmem -log-store bolt ./d", want: "-inmem and -log-store=bolt contradict each other"},
 		{line: "./d", env: "KEYVAL_INMEM=1 KEYVAL_LOG_STORE=wal", want: "KEYVAL_INMEM and KEYVAL_LOG_STORE=wal contradict each other"},
 		{line: "-shadow-log-store pebbel ./d", want: `-shadow-log-store "pebbel": there is no log store "pebbel": use one of bolt, inmem, pebble, wal (did you mean pebble?)`},
 		{line: "-inmem -shadow-log-store wal", want: "-shadow-log-store=wal requires a log store on disk, but this node is in memory"},
-		{line: "-stall-timeout 5x ./d", want: `-stall-timeout "5x": write a number and a unit, such as 500ms, 1s or 2m, or whole seconds, or 0 for none`},
-		{line: "-stall-timeout 99999999999999999999 ./d", want: "take one from 100ms to 1h0m0s, or 0 for none"},
-		{line: "-stall-timeout 1ms ./d", want: `-stall-timeout "1ms": take one from 100ms to 1h0m0s, or 0 for none`},
-		{line: "./d", env: "ETCD_WATCH_PROGRESS_NOTIFY_INTERVAL=often", want: `ETCD_WATCH_PROGRESS_NOTIFY_INTERVAL "often": write a number and a unit`},
-		{line: "-inmem=perhaps ./d", want: `-inmem "perhaps": write true or false`},
+		{line: "-stall-timeout 5x ./d", want: `-stall-timeout "5x": expected a number and a unit, such as 500ms, 1s or 2m, or whole seconds, or 0 for none`},
+		{line: "-stall-timeout 99999999999999999999 ./d", want: "must be from 100ms to 1h0m0s, or 0 for none"},
+		{line: "-stall-timeout 1ms ./d", want: `-stall-timeout "1ms": must be from 100ms to 1h0m0s, or 0 for none`},
+		{line: "./d", env: "ETCD_WATCH_PROGRESS_NOTIFY_INTERVAL=often", want: `ETCD_WATCH_PROGRESS_NOTIFY_INTERVAL "often": expected a number and a unit`},
+		{line: "-inmem=perhaps ./d", want: `-inmem "perhaps": must be true or false`},
 
 		// Addresses.
 		{line: "-haddr localhost ./d", want: `-haddr "localhost": write host:port, such as localhost:11000`},
@@ -88,7 +88,7 @@ func TestRefuses(t *testing.T) {
 		{line: "-raddr -id ./d", want: "an address does not begin with a dash"},
 
 		// Joining.
-		{line: "-bootstrap-expect 0 ./d", want: `-bootstrap-expect "0": take a whole number from 1 to 99`},
+		{line: "-bootstrap-expect 0 ./d", want: `-bootstrap-expect "0": must be a whole number from 1 to 99`},
 		{line: "-nonvoter -bootstrap-expect 3 -join :11000,:11001,:11002 ./d", want: "-nonvoter conflicts with -bootstrap-expect, whose nodes all vote: omit one of them"},
 		{line: "-bootstrap-expect 3 ./d", want: "-bootstrap-expect=3 needs the addresses of the other nodes: list them with -join"},
 		{line: "-bootstrap-expect 3 -join :11000,:11001 ./d", want: "-bootstrap-expect=3, but -join lists 1 besides this node: list all 2"},
@@ -107,23 +107,23 @@ func TestRefuses(t *testing.T) {
 		{line: "-raddr 10.0.0.2:12000 -join 10.0.0.1:11000 ./d", want: "HTTP address localhost:11000: listen on an address of this host with -haddr=HOST:11000, or advertise one with -haddr-adv"},
 
 		// Raft, logging.
-		{line: "-heartbeat-timeout 1.5 ./d", want: `-heartbeat-timeout "1.5": write a number and a unit, such as 500ms, 1s or 2m, or whole seconds`},
-		{line: "-heartbeat-timeout 900 ./d", want: "take one from 10ms to 10m0s"},
-		{line: "-heartbeat-timeout 9ms ./d", want: "take one from 10ms to 10m0s"},
-		{line: "-heartbeat-timeout -1s ./d", want: "take one from 10ms to 10m0s"},
+		{line: "-heartbeat-timeout 1.5 ./d", want: `-heartbeat-timeout "1.5": expected a number and a unit, such as 500ms, 1s or 2m, or whole seconds`},
+		{line: "-heartbeat-timeout 900 ./d", want: "must be from 10ms to 10m0s"},
+		{line: "-heartbeat-timeout 9ms ./d", want: "must be from 10ms to 10m0s"},
+		{line: "-heartbeat-timeout -1s ./d", want: "must be from 10ms to 10m0s"},
 		{line: "-heartbeat-timeout 2s -election-timeout 1s ./d", want: "-election-timeout=1s is shorter than -heartbeat-timeout=2s: make it at least as long"},
-		{line: "-stall-timeout 1ms ./d", want: "take one from 100ms to 1h0m0s, or 0 for none"},
-		{line: "-snapshot-threshold 0 ./d", want: "take a whole number from 1 to"},
-		{line: "-trailing-logs -5 ./d", want: "take a whole number from 1 to"},
-		{line: "-trailing-logs 99999999999999999999 ./d", want: "take a whole number from 1 to"},
-		{line: "-log-cache many ./d", want: "take a whole number from 0 to 1048576"},
-		{line: "-consistency strict ./d", want: `-consistency "strict": take one of stale, leader, linearizable, strong`},
-		{line: "-forward proxi ./d", want: `-forward "proxi": take one of proxy, redirect, reject (did you mean proxy?)`},
-		{line: "-log-level loud ./d", want: `take one of debug, info, warn, error` + "\n"},
-		{line: "-log-format xml ./d", want: "take one of text, json"},
+		{line: "-stall-timeout 1ms ./d", want: "must be from 100ms to 1h0m0s, or 0 for none"},
+		{line: "-snapshot-threshold 0 ./d", want: "must be a whole number from 1 to"},
+		{line: "-trailing-logs -5 ./d", want: "must be a whole number from 1 to"},
+		{line: "-trailing-logs 99999999999999999999 ./d", want: "must be a whole number from 1 to"},
+		{line: "-log-cache many ./d", want: "must be a whole number from 0 to 1048576"},
+		{line: "-consistency strict ./d", want: `-consistency "strict": must be one of stale, leader, linearizable, strong`},
+		{line: "-forward proxi ./d", want: `-forward "proxi": must be one of proxy, redirect, reject (did you mean proxy?)`},
+		{line: "-log-level loud ./d", want: `must be one of debug, info, warn, error` + "\n"},
+		{line: "-log-format xml ./d", want: "must be one of text, json"},
 		{line: "-trace-endpoint localhost:4318 ./d", want: `-trace-endpoint "localhost:4318": not the URL of a collector`},
 		{line: "-trace-ratio 2 ./d", want: `-trace-ratio "2": not a fraction from 0 to 1, such as 0.01`},
-		{line: "etcd --log-outputs stderr,./no/such", want: "--log-outputs: open ./no/such: no such file or directory: name a file"},
+		{line: "etcd --log-outputs stderr,./no/such", want: "--log-outputs: open ./no/such: no such file or directory: specify a writable file"},
 	} {
 		t.Run(strings.TrimSpace(c.env+" keyval "+c.line), func(t *testing.T) {
 			wantRefused(t, invoke(environment(c.env), strings.Fields(c.line)...), c.want)
@@ -151,7 +151,7 @@ func TestRefusesOddArguments(t *testing.T) {
 		{"an empty directory name", []string{"-id", "x", ""}, "the data directory is an empty string"},
 		{"a space in the id", []string{"-id", "my node", "./d"}, `-id "my node"`},
 		{"a line break in the id", []string{"-id", "a\nb", "./d"}, `-id "a\nb"`},
-		{"a line break in a flag", []string{"-a\nb", "./d"}, "there is no flag"},
+		{"a line break in a flag", []string{"-a\nb", "./d"}, "unknown flag"},
 		{"a space around the address", []string{"-raddr", " localhost:1", "./d"}, "surrounding spaces"},
 		{"a space in -join", []string{"-join", "a:1, b:2", "./d"}, `" b" is not a host`},
 	} {
@@ -176,7 +176,7 @@ func TestNothingToDo(t *testing.T) {
 // never makes one.
 func TestPlainNames(t *testing.T) {
 	t.Chdir(t.TempDir())
-	wantRefused(t, invoke(nil, "node0"), "write ./node0")
+	wantRefused(t, invoke(nil, "node0"), "use ./node0")
 	if err := os.Mkdir("node0", 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -194,7 +194,7 @@ func TestPlainNames(t *testing.T) {
 	if got := invoke(nil, "set"); got.cfg == nil || got.cfg.Dir != "set" {
 		t.Errorf("with a data directory of that name there, got %+v", got)
 	}
-	wantRefused(t, invoke(nil, "set", "a", "b"), "there is something after the data directory set")
+	wantRefused(t, invoke(nil, "set", "a", "b"), "unexpected arguments after the data directory set")
 	if err := os.Mkdir("run", 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,7 @@ func TestReadsWithoutMajority(t *testing.T) {
 		_, _ = w.Write([]byte(`{"status":503,"code":"no_leader","detail":"no leader is known"}`))
 	}))
 	t.Cleanup(node.Close)
-	const names = "with -consistency stale, "
+	const names = "use -consistency stale "
 	for _, tt := range []struct {
 		line  string
 		named bool

@@ -29,8 +29,8 @@ func TestSettingsAsked(t *testing.T) {
 		{"get quota_bytes max_sessions", "quota_bytes max_sessions", "", ""},
 		{"quota_bytes=1 max_sessions=2", all, "quota_bytes=1 max_sessions=2", ""},
 		{"set quota_bytes=1", all, "quota_bytes=1", ""},
-		{"set", "", "", "nothing is to be set"},
-		{"get -o json", "", "", "flags go before get: write -o json before it"},
+		{"set", "", "", "nothing to set"},
+		{"get -o json", "", "", "flags go before get: put -o json before it"},
 		{"get quota_byte", "", "", "did you mean quota_bytes"},
 	} {
 		shown, changes, err := settingsAsked(strings.Fields(tt.args))

@@ -64,7 +64,7 @@ func TestOtherPort(t *testing.T) {
 			}
 			defer c.Close()
 			s := &session{Client: c, format: formatTable, stdout: bufio.NewWriter(io.Discard)}
-			if err := s.status(t.Context(), []string{at}, nil); err == nil || !strings.Contains(err.Error(), "not that of Raft") {
+			if err := s.status(t.Context(), []string{at}, nil); err == nil || !strings.Contains(err.Error(), "not its Raft address") {
 				t.Errorf("got %v, want it to ask about the port", err)
 			}
 		})

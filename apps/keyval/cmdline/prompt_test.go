@@ -20,7 +20,7 @@ func TestSecretFile(t *testing.T) {
 		{text: "\n", refused: "is empty"},
 		{text: "geheim\ngeheim\n", refused: "several lines"},
 		{text: "geheim\xe9", refused: "line 1"},
-		{text: strings.Repeat("geheim", 20_000), refused: "more than 64KiB"},
+		{text: strings.Repeat("geheim", 20_000), refused: "larger than 64KiB"},
 	} {
 		if err := os.WriteFile(file, []byte(tt.text), 0o600); err != nil {
 			t.Fatal(err)
@@ -43,7 +43,7 @@ func TestQuestionsWithoutTerminal(t *testing.T) {
 	var said bytes.Buffer
 	p := Process{Stderr: &said}
 	q := p.Ask(strings.NewReader("\ufeffann\r\nПароль 1\n\nx\xff\nlast"))
-	for _, want := range []string{"ann", "Пароль 1", "no line", "not in UTF-8", "last", "no line"} {
+	for _, want := range []string{"ann", "Пароль 1", "no line", "not valid UTF-8", "last", "no line"} {
 		got, err := q.Secret(t.Context(), "password")
 		if err != nil {
 			got = err.Error()

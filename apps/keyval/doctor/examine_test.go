@@ -145,7 +145,7 @@ func TestUnknown(t *testing.T) {
 		if got := codes(r); !slices.Equal(got, []string{"not-ready", "clock"}) { // by the Date of another answer
 			t.Errorf("got %+v", r.Findings)
 		}
-		if len(r.Unknown) != 6 || r.Unknown[0].Why != "its release does not tell" || r.Unknown[1].Why != "it needs a user with the right metrics" {
+		if len(r.Unknown) != 6 || r.Unknown[0].Why != "its release does not report this" || r.Unknown[1].Why != "requires a user with the metrics right" {
 			t.Errorf("got %+v", r.Unknown)
 		}
 

@@ -66,7 +66,7 @@ func faults() []fault {
 			for _, m := range x.Members {
 				m.Status.Leader, m.Status.Node.State = nil, "candidate"
 			}
-		}, "3 of 3 voters answer, and it takes 2"},
+		}, "3 of 3 voters answer, and a majority is 2"},
 		{"state", 3, func(x *Examination) {
 			x.Members[1].Readiness = check("this node's state differs from that of the majority (node0, node2): stop it", "state")
 		}, "from that of the majority (node0, node2)"},
@@ -79,11 +79,11 @@ func faults() []fault {
 		{"quota-full", 3, func(x *Examination) {
 			x.Members[0].Status.Usage = &api.Usage{StateBytes: 900, QuotaBytes: 900, Warnings: []string{"the quota of 900B is used up: delete keys"}}
 		}, "the quota of 900B is used up"},
-		{"certificate-ended", 3, func(x *Examination) { x.Members[0].Diagnostics.Certificates[0].NotAfter = time.Now().AddDate(0, 0, -1) }, "has ended"},
+		{"certificate-ended", 3, func(x *Examination) { x.Members[0].Diagnostics.Certificates[0].NotAfter = time.Now().AddDate(0, 0, -1) }, "expired on"},
 		{"certificate-ends", 3, func(x *Examination) {
 			soon := time.Now().AddDate(0, 0, 2)
 			x.Members[0].Diagnostics.Certificates[0].AuthorityNotAfter = &soon
-		}, "the authority of the certificate for http ends on"},
+		}, "the authority of the certificate for http expires on"},
 		{"shortage", 3, func(x *Examination) {
 			x.Members[0].Status.Usage.Warnings = []string{"the disk has 3MiB left: make room"}
 		}, "the disk has 3MiB left"},
@@ -95,31 +95,31 @@ func faults() []fault {
 		{"unheard", 3, func(x *Examination) { x.Members[1].LastContactMS = &long }, "for 5m0s"},
 		{"http-unreachable", 3, func(x *Examination) {
 			x.Members[1].Err, x.Members[1].Status, x.Members[1].Diagnostics = errors.New("refused"), nil, nil
-		}, "not reached from here, though the leader hears it"},
+		}, "unreachable from here, although the leader is in contact with it"},
 		{"http-unreachable raft-unreachable", 3, func(x *Examination) {
 			x.Members[1].Diagnostics.Peers = []api.PeerReach{{ID: "node2", HTTPAddr: "a", RaftAddr: "b", HTTPError: "x", RaftError: "y"}}
-		}, "node1 does not reach it at its HTTP address a: x"},
+		}, "node1 cannot reach it at its HTTP address a: x"},
 		{"joining", 4, func(x *Examination) {
 			m := x.Members[3]
 			m.Role, m.Joining, m.Status.UptimeSeconds, m.Readiness = "nonvoter", true, 3600, check("it joins", "member")
 		}, "1h0m0s ago"},
 		{"behind", 3, func(x *Examination) { x.Members[1].Status.AppliedIndex = 10 }, "49990 log entries"},
 		{"two-voters", 2, func(*Examination) {}, "needs both"},
-		{"clock", 3, func(x *Examination) { x.Members[1].clock = clock{true, 4 * time.Second, 5 * time.Second} }, "4s ahead of that of node0"},
-		{"clock", 3, func(x *Examination) { x.Members[2].clock = clock{true, -5 * time.Second, -4 * time.Second} }, "4s behind that of node0"},
+		{"clock", 3, func(x *Examination) { x.Members[1].clock = clock{true, 4 * time.Second, 5 * time.Second} }, "4s ahead of node0"},
+		{"clock", 3, func(x *Examination) { x.Members[2].clock = clock{true, -5 * time.Second, -4 * time.Second} }, "4s behind node0"},
 		{"slow-log", 3, func(x *Examination) { x.Members[1].log = appends{count: 10, seconds: 0.5} }, "bolt takes 50ms"},
 		{"snapshot-overdue", 3, func(x *Examination) {
 			d, at := x.Members[1].Diagnostics, time.Now().Add(-3*time.Hour)
 			d.SnapshotDueSeconds, d.Snapshot = 3600, &api.Snapshot{At: &at}
 		}, "due for 1h0m0s; the last is 3h0m0s old"},
-		{"memory", 3, func(x *Examination) { x.Members[1].Diagnostics.MemoryBytes = 999 }, "999B of the 1000B"},
+		{"memory", 3, func(x *Examination) { x.Members[1].Diagnostics.MemoryBytes = 999 }, "999B of its 1000B"},
 		{"heartbeats", 3, func(x *Examination) { x.Members[1].Status.HeartbeatTimeoutMS = 500 }, "1s (node0, node2) and 500ms (node1)"},
 		{"open-port", 3, func(x *Examination) { x.Members[1].Diagnostics.Ports[0].Address = ":11000" }, "http at :11000"},
 		{"one-voter", 1, func(*Examination) {}, "one voter"},
-		{"even-voters", 4, func(*Examination) {}, "4 voters survive the loss of 1, as 3 do"},
+		{"even-voters", 4, func(*Examination) {}, "4 voters tolerate the loss of 1, the same as 3"},
 		{"drained", 3, func(x *Examination) { x.Members[1].Drained = true }, "it is drained"},
 		{"versions", 3, func(x *Examination) { x.Members[2].Status.Version = "v2" }, "v1 (node0, node1) and v2 (node2)"},
-		{"few-files", 3, func(x *Examination) { x.Members[2].Status.Usage.OpenFilesLimit = 1024 }, "1024 files"},
+		{"few-files", 3, func(x *Examination) { x.Members[2].Status.Usage.OpenFilesLimit = 1024 }, "file limit is 1024"},
 		{"quota-over-memory", 3, func(x *Examination) { x.Members[2].Status.Usage.QuotaBytes = 4 << 30 }, "the quota is 4GiB"},
 	}
 }

@@ -65,7 +65,7 @@ func recordFormat(fields []strictjson.Field, listed bool) (Format, error) {
 	if has["key"] == nil || has["value"] == nil {
 		for _, f := range fields {
 			if !slices.Contains(recordFields[FormatKeyval], strings.ToLower(f.Name)) {
-				return "", &fieldError{f.Offset, "unknown field " + strconv.Quote(f.Name) + `; if this is an object of keys and values, say -format json`}
+				return "", &fieldError{f.Offset, "unknown field " + strconv.Quote(f.Name) + `; if this is an object of keys and values, use -format json`}
 			}
 		}
 	}
@@ -110,7 +110,7 @@ func keyvalItem(fields []strictjson.Field) (Item, error) {
 		}
 		texts[name] = text
 	}
-	const other = "; if this is an object of keys and values, say -format json"
+	const other = "; if this is an object of keys and values, use -format json"
 	switch {
 	case texts["key"] == nil || *texts["key"] == "":
 		return Item{}, errors.New(`missing "key"` + other)

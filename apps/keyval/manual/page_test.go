@@ -78,7 +78,7 @@ how to print it
 .PP
 keyval put: store a value.
 .SH COMMON FLAGS
-Commands that talk to a cluster have these, too.
+Commands that connect to a cluster also accept these flags.
 .TP
 \fB\-timeout TIME\fR
 how long to try (default: 10s)

@@ -100,12 +100,12 @@ func TestLogRefuses(t *testing.T) {
 		want string
 	}{
 		{[]string{}, "log needs a command: inspect, verify, migrate"},
-		{[]string{"inspekt", path}, `there is no command "log inspekt" (did you mean inspect?); keyval log -h lists them`},
-		{[]string{path}, "there is no command"},
+		{[]string{"inspekt", path}, `unknown command "log inspekt" (did you mean inspect?); see keyval log -h`},
+		{[]string{path}, "unknown command"},
 		{[]string{"inspect"}, "no data directory: write keyval log inspect [flags] DIR"},
-		{[]string{"inspect", "-jsno", path}, "there is no flag -jsno (did you mean -json?); keyval log -h lists them"},
-		{[]string{"inspect", path, "-json"}, "flags go before the data directory: write -json before " + path},
-		{[]string{"verify", path, path}, "there is something after the data directory"},
+		{[]string{"inspect", "-jsno", path}, "unknown flag -jsno (did you mean -json?); see keyval log -h"},
+		{[]string{"inspect", path, "-json"}, "flags go before the data directory: put -json before " + path},
+		{[]string{"verify", path, path}, "unexpected arguments after the data directory"},
 		{[]string{"inspect", "-entries", "9:1", path}, `-entries "9:1": write FROM:TO`},
 		{[]string{"inspect", "-entries", "x", path}, `write FROM:TO`},
 		{[]string{"inspect", "-entries=", path}, `write FROM:TO`},

@@ -132,7 +132,7 @@ func TestDebugHasNoSecrets(t *testing.T) {
 			t.Errorf("it lacks %s:\n%s", want, readme)
 		}
 	}
-	if strings.Contains(readme, "could not be found out") {
+	if strings.Contains(readme, "could not be determined") {
 		t.Error(readme)
 	}
 	for name, content := range files {

@@ -109,8 +109,8 @@ func TestLoginAfterTheClusterWasMadeAnew(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.start("-secure")
-	o.does(2, "from another authority than at the login", "get", "k")
-	o.does(2, "is another than at the last login", "login", "-user=root", n.haddr)
+	o.does(2, "from a different CA than at login", "get", "k")
+	o.does(2, "has changed since the last login", "login", "-user=root", n.haddr)
 	o.does(0, "as root", "login", "-token-file", own.Folder(n.security()).RootToken(), n.haddr)
 	o.does(0, "revision", "put", "k", "v")
 }
