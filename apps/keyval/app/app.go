@@ -21,33 +21,33 @@ import (
 	"github.com/forkbikash/keyval/client"
 )
 
-// Plugs are the parts that a node can be made of.
+// Plugs is the table of pluggable backends that a node can use.
 type Plugs = plugs.Table
 
-// Builtin returns the plugs that come with keyval. The caller may add to them.
+// Builtin returns the backends that ship with keyval. The caller may add to them.
 func Builtin() Plugs { return plugs.Builtin() }
 
-// Main runs the program with the process's arguments and ends the process.
+// Main runs the program with the process's arguments, and then exits.
 func Main(p Plugs) {
 	ctx, stop := signal.NotifyContext(context.Background(), cmdline.StopSignals()...)
-	context.AfterFunc(ctx, stop) // so that a second signal ends a shutdown that hangs
+	context.AfterFunc(ctx, stop) // so that a second signal kills a shutdown that hangs
 	main := newProgram(p, os.Stdout, os.Stderr)
 	main.Restartable = true
-	os.Exit(main.run(ctx, os.Args)) //nolint:revive // Main stands in for main, also in programs with plugs of their own
+	os.Exit(main.run(ctx, os.Args)) //nolint:revive // Main acts as main, also in programs with custom backends
 }
 
-// Run runs the program until it ends or ctx does, and returns its exit code. args[0]
-// is its name. Unlike [Main] it may be called many times, also at once.
+// Run runs the program until it finishes or ctx is done, and returns its exit code. args[0] is the
+// program name. Unlike [Main], Run can be called repeatedly and concurrently.
 func Run(ctx context.Context, p Plugs, args []string, stdout, stderr io.Writer) int {
 	return newProgram(p, stdout, stderr).run(ctx, args)
 }
 
-// program is the command line with what it may reach.
+// program is the command line together with its dependencies.
 type program struct {
 	cmdline.Process
 	plugs  Plugs
 	serve  func(ctx context.Context, cfg server.Config, p Plugs, stdout, stderr io.Writer) error
-	isEtcd bool // by the name that it was started under
+	isEtcd bool // the program was invoked as etcd
 }
 
 func newProgram(p Plugs, stdout, stderr io.Writer) program {
@@ -63,11 +63,11 @@ func (p program) run(ctx context.Context, args []string) int {
 	return p.Run(ctx, p.app(), args)
 }
 
-// app is the command line. Without a subcommand it serves, as the original did.
+// app builds the command line. Without a subcommand it runs a node, as the original keyval did.
 func (p program) app() *cli.App {
 	node := server.NewFlags(p.plugs)
 	p.Variables = append([]string{cmdline.DirVariable, cmdline.EndpointsVariable, client.LoginVariable, server.JoinTokenVariable}, new(cmdline.TLS).Variables()...)
-	var flags []cli.Flag // wherever one of them stands, it counts
+	var flags []cli.Flag // accepted both before and after "serve"
 	for _, s := range node.Settings() {
 		flags, p.Variables = append(flags, s.Flag()), append(p.Variables, s.Env())
 	}
@@ -89,11 +89,11 @@ func (p program) app() *cli.App {
 	}, clientcmd.Commands(p.Process, p.plugs), offline.Commands(p.Process, p.plugs), []*cli.Command{
 		p.etcdCommand(node), p.readyCommand(), p.certCommand(), p.demoCommand(), p.completionCommand(), p.completeCommand(), p.manualCommand(),
 	})
-	p.preferNodes(app.Commands, node)
+	p.preferDataDirs(app.Commands, node)
 	return app
 }
 
-// helpCommand is keyval help, of which keyval help COMMAND is a part.
+// helpCommand implements keyval help and keyval help COMMAND.
 func (p program) helpCommand(c *cli.Context) error {
 	if !c.Args().Present() {
 		_, err := io.WriteString(p.Stdout, help())
@@ -105,8 +105,8 @@ func (p program) helpCommand(c *cli.Context) error {
 // serveHelpCommand lists the flags of a node.
 const serveHelpCommand = "keyval serve -h"
 
-// explainRootUsage is for what stands before any command. There are the flags of a
-// node, and one of a command is told its place.
+// explainRootUsage handles flag errors before the command name, where only node flags are valid.
+// For a command's flag, it says where the flag belongs.
 func (p program) explainRootUsage() cli.OnUsageErrorFunc {
 	explain := p.ExplainUsage(serveHelpCommand, help())
 	return func(c *cli.Context, err error, isSubcommand bool) error {
@@ -120,17 +120,17 @@ func (p program) explainRootUsage() cli.OnUsageErrorFunc {
 	}
 }
 
-// plainCommand is a command with flags of its own, and without arguments.
+// plainCommand is a command that has its own flags and takes no arguments.
 type plainCommand struct {
-	name, does string
-	head       string // of its help, up to the flags
-	settings   []*cmdline.Setting
-	instead    func(arg string) string // what whoever gives an argument should do
-	run        func(context.Context) error
+	name, summary string
+	head          string // the help text before the flags
+	settings      []*cmdline.Setting
+	argHint       func(arg string) string // advice for a user who passes an argument
+	run           func(context.Context) error
 }
 
 func (p program) plain(c plainCommand) *cli.Command {
-	cmd := &cli.Command{Name: c.name, Usage: c.does, HideHelp: true}
+	cmd := &cli.Command{Name: c.name, Usage: c.summary, HideHelp: true}
 	help := c.head
 	for _, s := range c.settings {
 		help += s.Help()
@@ -141,7 +141,7 @@ func (p program) plain(c plainCommand) *cli.Command {
 	cmd.Action = func(given *cli.Context) error {
 		if given.Args().Present() {
 			arg := given.Args().First()
-			return cmdline.Usagef("%s takes no arguments, got %q: %s", c.name, arg, c.instead(arg))
+			return cmdline.Usagef("%s takes no arguments, got %q: %s", c.name, arg, c.argHint(arg))
 		}
 		for _, s := range c.settings {
 			if err := s.Resolve(p.Getenv); err != nil {
@@ -153,13 +153,12 @@ func (p program) plain(c plainCommand) *cli.Command {
 	return cmd
 }
 
-// version is set by the linker in a release; `go install` needs no such help.
+// version is set by the linker in release builds. `go install` does not need it.
 var version string
 
 const modulePath = "github.com/forkbikash/keyval/apps/keyval"
 
-// buildVersion is the version of keyval in this program, which may be another's
-// main module.
+// buildVersion returns the version of keyval, which may be a dependency of another main module.
 func buildVersion() string {
 	if version != "" {
 		return version

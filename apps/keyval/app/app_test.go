@@ -28,7 +28,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files")
 
-// invocation is what became of one run of the command line.
+// invocation is the outcome of one run of the command line.
 type invocation struct {
 	code           int
 	stdout, stderr string
@@ -221,7 +221,7 @@ func TestHomeDirectory(t *testing.T) {
 	}
 }
 
-// Every flag has its environment variable, and a default that it accepts itself.
+// Every flag has an environment variable, and accepts its own default.
 func TestEverySetting(t *testing.T) {
 	for _, s := range server.NewFlags(plugs.Builtin()).Settings() {
 		got := invoke(map[string]string{s.Env(): "\x00"}, "./d")
@@ -263,7 +263,7 @@ func TestHelp(t *testing.T) {
 	}
 }
 
-// Each command explains itself.
+// Each command has a help text.
 func TestCommandHelp(t *testing.T) {
 	var explain func(before string, commands []*cli.Command)
 	explain = func(before string, commands []*cli.Command) {
@@ -321,7 +321,7 @@ func TestFailureToServe(t *testing.T) {
 	}
 }
 
-// What has no effect is said, and does not keep the node from starting.
+// A setting without effect causes a warning, but the node still starts.
 func TestWarnings(t *testing.T) {
 	for _, tt := range []struct {
 		env  map[string]string

@@ -58,7 +58,7 @@ it can issue trusted certificates.
 const (
 	authorityDays = 10 * 365
 	nodeDays      = 365
-	mostDays      = 100 * 365
+	maxDays       = 100 * 365
 )
 
 // certCommand is keyval cert.
@@ -147,7 +147,7 @@ func (p program) certIssue(c *cli.Context) error {
 	return nil
 }
 
-// certArgs are the authority's directory and how long the certificate is valid.
+// certArgs returns the CA's directory and the certificate's lifetime.
 func certArgs(c *cli.Context) (dir string, valid time.Duration, err error) {
 	if err := cmdline.NoMoreArgs(c, "directory"); err != nil {
 		return "", 0, err
@@ -156,13 +156,13 @@ func certArgs(c *cli.Context) (dir string, valid time.Duration, err error) {
 		return "", 0, cmdline.Usagef("no directory: use keyval cert %s [flags] DIR", c.Command.Name)
 	}
 	var days int
-	if err := cmdline.Count(&days, 1, mostDays)(c.String("days")); err != nil {
+	if err := cmdline.Count(&days, 1, maxDays)(c.String("days")); err != nil {
 		return "", 0, cmdline.Usagef("-days %q: %w", c.String("days"), err)
 	}
 	return dir, time.Duration(days) * 24 * time.Hour, nil
 }
 
-// certError makes what the user can mend by other arguments a usage error.
+// certError turns errors that different arguments would fix into usage errors.
 func certError(err error) error {
 	if errors.Is(err, os.ErrExist) || errors.Is(err, os.ErrNotExist) {
 		return cmdline.Usagef("%w", err)
@@ -170,12 +170,12 @@ func certError(err error) error {
 	return err
 }
 
-// nodeHosts are the hosts of each node that -host was given for.
+// nodeHosts holds the host names of each node, one entry per -host flag.
 type nodeHosts [][]string
 
 func (n *nodeHosts) String() string { return "" }
 
-// Set takes the hosts of one node, separated by commas.
+// Set adds one node's comma-separated host names.
 func (n *nodeHosts) Set(text string) error {
 	hosts := strings.Split(text, ",")
 	for _, host := range hosts {
@@ -187,14 +187,15 @@ func (n *nodeHosts) Set(text string) error {
 	return nil
 }
 
-// fileName is host without the colons of IPv6, which not every system and
-// program takes in a file's name.
+// fileName replaces the colons of an IPv6 address, which some systems and programs do not allow in
+// file names.
 func fileName(host string) string { return strings.ReplaceAll(host, ":", "_") }
 
-// rotatePatience is for a cluster whose members all answer.
-const rotatePatience = time.Minute
+// rotateTimeout is enough for a cluster whose members all respond.
+const rotateTimeout = time.Minute
 
-// certRotate asks as the node whose directory it is given: who can read that has the authority's key.
+// certRotate authenticates as the node whose data directory it is given. Anyone who can read that
+// directory already has the CA's key.
 func (p program) certRotate(c *cli.Context) error {
 	if err := cmdline.NoMoreArgs(c, "data directory"); err != nil {
 		return err
@@ -218,7 +219,7 @@ func (p program) certRotate(c *cli.Context) error {
 			return cmdline.Usagef("-endpoints %q: %w", e, bad)
 		}
 		addr := strings.TrimPrefix(url, "http://")
-		err = peers.Call(c.Context, rotatePatience, http.MethodPost, addr, authority.RotatePath, struct{}{}, &struct{}{})
+		err = peers.Call(c.Context, rotateTimeout, http.MethodPost, addr, authority.RotatePath, struct{}{}, &struct{}{})
 		if err == nil {
 			_, err = fmt.Fprintln(p.Stdout, "the cluster has another certificate authority: log in again with keyval login, and write new join tokens\n"+
 				"passwords and other tokens stay valid: if a copy of the founder's directory was lost, revoke the token root.token, too")

@@ -30,13 +30,13 @@ To load it in every new shell:
   fish   keyval completion fish > ~/.config/fish/completions/keyval.fish
 `
 
-// completeName is the command that the scripts ask. It is in no help.
+// completeName is the hidden command that the scripts call.
 const completeName = "__complete"
 
-// The scripts give all words up to the cursor, the last of which may be empty, and
-// let the shell complete files where there is no answer.
+// The scripts pass all words up to the cursor, the last of which may be empty. If there are no
+// candidates, they let the shell complete file names.
 var completionScripts = map[string]string{
-	// Bash takes : and = for ends of words, and wants only what follows them.
+	// Bash splits words at : and =, and expects only the part after them.
 	"bash": `_keyval() {
   local line=${COMP_LINE:0:COMP_POINT} words current= ended word
   read -ra words <<< "$line"
@@ -99,7 +99,7 @@ func (p program) completionCommand() *cli.Command {
 	}
 }
 
-// completeCommand answers the scripts.
+// completeCommand prints the candidates for the scripts.
 func (p program) completeCommand() *cli.Command {
 	return &cli.Command{
 		Name: completeName, Hidden: true, HideHelp: true, SkipFlagParsing: true,
@@ -114,39 +114,39 @@ func (p program) completeCommand() *cli.Command {
 	}
 }
 
-// completion is a command line that ends in the middle of a word.
+// completion is the parse state of a command line whose last word is incomplete.
 type completion struct {
-	commands  []*cli.Command   // that can come next
-	flags     []cli.Flag       // that can
-	command   string           // the name of the last, or ""
-	takes     string           // what arguments that takes
-	arguments int              // that came after it
-	value     *cmdline.Setting // what the word is the value of, or nil
-	reach     []string         // flags that say how to ask the cluster, as given
+	commands  []*cli.Command   // commands that can come next
+	flags     []cli.Flag       // flags that can come next
+	command   string           // the name of the last command, or ""
+	synopsis  string           // that command's argument synopsis
+	arguments int              // number of arguments after it
+	value     *cmdline.Setting // the flag whose value is being completed, or nil
+	connFlags []string         // the connection flags seen so far
 }
 
-// complete returns what the last word can be. Where it returns nothing, it may be
-// a file.
+// complete returns the candidates for the last word. If there are none, the shell completes file
+// names.
 func (p program) complete(ctx context.Context, app *cli.App, words []string) []string {
 	if len(words) == 0 {
 		return nil
 	}
 	at := &completion{commands: app.Commands, flags: app.Flags}
 	for _, w := range words[:len(words)-1] {
-		at.pass(w)
+		at.consume(w)
 	}
 	word := words[len(words)-1]
 	switch {
 	case at.value != nil:
-		return p.valuesOf(ctx, at.value, at.reach, word)
+		return p.valuesOf(ctx, at.value, at.connFlags, word)
 	case strings.HasPrefix(word, "-") && at.arguments == 0:
 		return p.completeFlag(ctx, at, word)
 	case at.arguments > 0:
 		return nil
 	case at.command == "completion":
 		return startingWith(word, slices.Sorted(maps.Keys(completionScripts)))
-	case p.asks(at.next()) != nil:
-		return p.asks(at.next())(ctx, at.reach, word)
+	case p.completerFor(at.next()) != nil:
+		return p.completerFor(at.next())(ctx, at.connFlags, word)
 	}
 	var names []string
 	for _, c := range at.commands {
@@ -157,7 +157,7 @@ func (p program) complete(ctx context.Context, app *cli.App, words []string) []s
 	return startingWith(word, names)
 }
 
-// completeFlag completes a flag's name, or what stands after the = behind it.
+// completeFlag completes a flag's name, or its value after "=".
 func (p program) completeFlag(ctx context.Context, at *completion, word string) (all []string) {
 	name, value, valued := strings.Cut(word, "=")
 	if !valued {
@@ -167,15 +167,15 @@ func (p program) completeFlag(ctx context.Context, at *completion, word string) 
 		return startingWith("-"+strings.TrimLeft(word, "-"), all)
 	}
 	if f := at.flag(name); f != nil {
-		for _, v := range p.valuesOf(ctx, f, at.reach, value) {
+		for _, v := range p.valuesOf(ctx, f, at.connFlags, value) {
 			all = append(all, name+"="+v)
 		}
 	}
 	return all
 }
 
-// pass takes a whole word.
-func (at *completion) pass(word string) {
+// consume advances the state past a complete word.
+func (at *completion) consume(word string) {
 	if at.value != nil {
 		at.note(at.value, word)
 		at.value = nil
@@ -198,21 +198,21 @@ func (at *completion) pass(word string) {
 		at.arguments++
 		return
 	}
-	if c := at.commands[i]; c.Name != "help" { // after which a command comes
-		at.commands, at.flags, at.command, at.takes = c.Subcommands, c.Flags, c.Name, c.ArgsUsage
+	if c := at.commands[i]; c.Name != "help" { // help is followed by a command
+		at.commands, at.flags, at.command, at.synopsis = c.Subcommands, c.Flags, c.Name, c.ArgsUsage
 	}
 }
 
-// note keeps a flag that says how to ask the cluster.
+// note records f if it is a connection flag.
 func (at *completion) note(f *cmdline.Setting, value string) {
 	switch f.Name {
 	case "endpoints", "ca", "cert", "key", "login":
-		at.reach = append(at.reach, "-"+f.Name+"="+value)
+		at.connFlags = append(at.connFlags, "-"+f.Name+"="+value)
 	}
 }
 
-// flag is the flag of this name. One that no setting stands for has only a name
-// and perhaps a value.
+// flag returns the flag that word names, or nil. For a flag that is not backed by a Setting, only
+// Name and Arg are set.
 func (at *completion) flag(word string) *cmdline.Setting {
 	name := strings.TrimLeft(word, "-")
 	for _, f := range at.flags {
@@ -233,36 +233,37 @@ func (at *completion) flag(word string) *cmdline.Setting {
 	return nil
 }
 
-// next is what the next argument is, such as KEY.
+// next returns the placeholder of the next argument, such as KEY.
 func (at *completion) next() string {
-	first, _, _ := strings.Cut(at.takes, " ")
+	first, _, _ := strings.Cut(at.synopsis, " ")
 	return strings.Trim(first, "[]")
 }
 
-// asks returns how to ask the cluster for what an argument can be; nil where it does not know.
-func (p program) asks(arg string) func(ctx context.Context, reach []string, prefix string) []string {
+// completerFor returns the function that completes arg by querying the cluster, or nil if there is none.
+func (p program) completerFor(arg string) func(ctx context.Context, connFlags []string, prefix string) []string {
 	switch arg {
 	case "KEY", "PREFIX":
-		return p.keysWith
+		return p.completeKeys
 	case "NODE":
-		return p.membersWith
+		return p.completeMembers
 	}
 	return nil
 }
 
-func (p program) valuesOf(ctx context.Context, s *cmdline.Setting, reach []string, word string) []string {
-	if ask := p.asks(s.Arg); ask != nil {
-		return ask(ctx, reach, word)
+func (p program) valuesOf(ctx context.Context, s *cmdline.Setting, connFlags []string, word string) []string {
+	if ask := p.completerFor(s.Arg); ask != nil {
+		return ask(ctx, connFlags, word)
 	}
 	return startingWith(word, s.Words)
 }
 
-// membersWith asks the cluster for its members, the dead ones too: those are what one removes.
-func (p program) membersWith(ctx context.Context, reach []string, prefix string) (ids []string) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second) // each is asked how it is
+// completeMembers returns the member IDs that start with prefix. It includes members that are down,
+// since those are the ones that get removed.
+func (p program) completeMembers(ctx context.Context, connFlags []string, prefix string) (ids []string) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // keyval members also queries each member
 	defer cancel()
 	var c api.Cluster
-	if text := p.printed(ctx, []string{"members", "-o=json", "-timeout=500ms"}, reach); json.Unmarshal([]byte(text), &c) != nil {
+	if text := p.captureOutput(ctx, []string{"members", "-o=json", "-timeout=500ms"}, connFlags); json.Unmarshal([]byte(text), &c) != nil {
 		return nil
 	}
 	for _, m := range c.Members {
@@ -271,19 +272,20 @@ func (p program) membersWith(ctx context.Context, reach []string, prefix string)
 	return startingWith(prefix, ids)
 }
 
-// printed is what a command prints; nothing if it fails.
-func (p program) printed(ctx context.Context, command, reach []string) string {
+// captureOutput returns the standard output of a command, or "" if it fails.
+func (p program) captureOutput(ctx context.Context, command, connFlags []string) string {
 	var text, ignored bytes.Buffer
 	p.Stdout, p.Stderr = &text, &ignored
-	if p.run(ctx, slices.Concat([]string{"keyval"}, command, reach)) != 0 {
+	if p.run(ctx, slices.Concat([]string{"keyval"}, command, connFlags)) != 0 {
 		return ""
 	}
 	return text.String()
 }
 
-// keysWith asks the cluster, for a moment, for keys that need no quotes in a shell.
-func (p program) keysWith(ctx context.Context, reach []string, prefix string) []string {
-	keys := p.printed(ctx, []string{"list", "-o=raw", "-limit=100", "-timeout=500ms", "-consistency=stale", "-prefix=" + prefix}, reach)
+// completeKeys queries the cluster, with a short timeout, for keys that start with prefix and need no
+// shell quoting.
+func (p program) completeKeys(ctx context.Context, connFlags []string, prefix string) []string {
+	keys := p.captureOutput(ctx, []string{"list", "-o=raw", "-limit=100", "-timeout=500ms", "-consistency=stale", "-prefix=" + prefix}, connFlags)
 	return slices.DeleteFunc(strings.Split(strings.TrimSpace(keys), "\n"), func(key string) bool {
 		return key == "" || strings.ContainsFunc(key, func(r rune) bool {
 			return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("/._-:=,+@%", r)

@@ -2,5 +2,5 @@
 
 package app
 
-// leaveNoCore has nothing to do where systems leave none unless they are told to.
-func leaveNoCore() {}
+// disableCoreDumps does nothing: other systems write no core dumps by default.
+func disableCoreDumps() {}

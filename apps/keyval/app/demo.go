@@ -48,8 +48,8 @@ func (p program) demoCommand() *cli.Command {
 		},
 	}
 	return p.plain(plainCommand{
-		name: "demo", does: "show Raft at work in a browser", head: demoHead, settings: settings,
-		instead: func(arg string) string { return "to serve a directory, use keyval serve " + arg },
+		name: "demo", summary: "show Raft at work in a browser", head: demoHead, settings: settings,
+		argHint: func(arg string) string { return "to serve a directory, use keyval serve " + arg },
 		run: func(ctx context.Context) error {
 			return demo.Serve(ctx, cfg, slog.New(slog.NewTextHandler(p.Stderr, nil)), func(url string) {
 				p.Say("The cluster is running. Open %s in a browser. Press Ctrl-C to stop.", url)
@@ -58,7 +58,7 @@ func (p program) demoCommand() *cli.Command {
 	})
 }
 
-// checkDemoAddr takes HOST:PORT, where the port may be 0.
+// checkDemoAddr accepts HOST:PORT, where the port can be 0.
 func checkDemoAddr(s string) error {
 	host, port, err := net.SplitHostPort(s)
 	if err == nil && strings.Trim(port, "0") == "" && port != "" {

@@ -1,7 +1,7 @@
-// Package app is the keyval program. It puts together the command line: the node of
-// package server, the commands of clientcmd and offline, and a few of its own.
+// Package app is the keyval program. It assembles the command line from the node in package server,
+// the commands in clientcmd and offline, and a few commands of its own.
 //
-// A program with plugs of its own is three lines:
+// A program with a custom backend takes three lines:
 //
 //	p := app.Builtin()
 //	p.LogStores["mine"] = mystore.Open

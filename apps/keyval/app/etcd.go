@@ -18,15 +18,15 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/server"
 )
 
-// etcdName is the command, and the name under which the program is that command alone.
+// etcdName is the name of the etcd command. A program invoked under this name runs that command.
 const etcdName = "etcd"
 
-// calledEtcd says whether the program was started under the name of etcd.
+// calledEtcd reports whether the program was invoked as etcd.
 func calledEtcd(program string) bool {
 	return strings.TrimSuffix(filepath.Base(program), ".exe") == etcdName
 }
 
-// etcdCommand is keyval etcd. The flags behind it are etcd's, and those before it keyval's.
+// etcdCommand is keyval etcd. The flags after it are etcd's, and those before it are keyval's.
 func (p program) etcdCommand(flags *server.Flags) *cli.Command {
 	return &cli.Command{
 		Name: etcdName, Usage: "run a node with etcd's flags", HideHelp: true, SkipFlagParsing: true,
@@ -60,14 +60,14 @@ func (p program) serveEtcd(ctx context.Context, flags *server.Flags, args []stri
 	return errors.Join(etcdflags.Translate(p.runNode(ctx, cfg, logs)), done())
 }
 
-// etcdVersion prints what scripts read the version from, in the first line.
+// etcdVersion prints the versions. Scripts parse the first line.
 func (p program) etcdVersion() error {
 	_, err := fmt.Fprintf(p.Stdout, "etcd Version: %s\nkeyval Version: %s\nGo Version: %s\nGo OS/Arch: %s/%s\n",
 		etcdapi.Version, buildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 	return err
 }
 
-// openLogs returns where all of outputs are written.
+// openLogs returns a writer that writes to all outputs, and a function that closes them.
 func (p program) openLogs(outputs []string) (to io.Writer, done func() error, err error) {
 	var all []io.Writer
 	var files []*os.File

@@ -45,15 +45,15 @@ Flags go before arguments and take one dash or two. Commands connect to localhos
 nodes in -endpoints or KEYVAL_ENDPOINTS. A TIME is in seconds unless it has a unit, as in 500ms.
 `
 
-// help is what keyval -h prints.
+// help returns the output of keyval -h.
 func help() string {
 	return cmdline.Wrap(helpHead + clientcmd.Summary() + helpTail + clientcmd.ExitCodes)
 }
 
-// manualName is the command that packages are made with. It is in no help.
+// manualName is the hidden command that generates the manual page for packages.
 const manualName = "__manual"
 
-// manualCommand prints keyval(1), which is made of the help of each command.
+// manualCommand prints keyval(1), which is generated from the commands' help.
 func (p program) manualCommand() *cli.Command {
 	return &cli.Command{
 		Name: manualName, Hidden: true, HideHelp: true,
@@ -68,7 +68,8 @@ func (p program) manualCommand() *cli.Command {
 	}
 }
 
-// commandNames are those that have a help of their own: a group may have one for all in it.
+// commandNames returns the names of all visible commands and subcommands. The commands of a group
+// may share one help text.
 func commandNames(all []*cli.Command) (names []string) {
 	for _, c := range all {
 		if c.Hidden || c.Name == "help" {
@@ -83,5 +84,5 @@ func commandNames(all []*cli.Command) (names []string) {
 }
 
 func (p program) helpOf(ctx context.Context, command ...string) string {
-	return p.printed(ctx, strings.Fields(strings.Join(command, " ")), []string{"-h"})
+	return p.captureOutput(ctx, strings.Fields(strings.Join(command, " ")), []string{"-h"})
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// Whatever the program has is in its manual page.
+// The manual page lists every command and flag.
 func TestManual(t *testing.T) {
 	page := strings.ReplaceAll(invoke(nil, manualName).stdout, `\-`, "-")
 	told := map[string]bool{}

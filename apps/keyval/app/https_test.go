@@ -57,7 +57,7 @@ func serveKey(t *testing.T, f certs.Files) (addr string) {
 	return s.Listener.Addr().String()
 }
 
-// Whatever is wrong with certificates is told at once, in one line.
+// Certificate errors are reported immediately, in one line.
 func TestCommandsOverHTTPS(t *testing.T) {
 	good, other := issued(t, time.Hour, "127.0.0.1"), issued(t, time.Hour, "127.0.0.1")
 	ended, misnamed := issued(t, -time.Minute, "127.0.0.1"), issued(t, time.Hour, "node1.example")

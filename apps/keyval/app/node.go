@@ -28,7 +28,7 @@ func (p program) serveCommand(c *cli.Context, flags *server.Flags) error {
 }
 
 func (p program) serveNode(c *cli.Context, flags *server.Flags, args []string) error {
-	// Before the flags, so that a misspelt command is what is complained of.
+	// Check the arguments before the flags, so that a misspelled command is reported first.
 	if err := p.checkArgs(c, args); err != nil {
 		return err
 	}
@@ -40,7 +40,7 @@ func (p program) serveNode(c *cli.Context, flags *server.Flags, args []string) e
 		return err
 	}
 	if cfg.Dir == "" && !cfg.InMemory() {
-		if c.Command.Name != "serve" && c.NumFlags() == 0 { // just keyval, to see what it does
+		if c.Command.Name != "serve" && c.NumFlags() == 0 { // plain "keyval": the user probably wants help
 			_, _ = fmt.Fprintln(p.Stderr, help())
 		}
 		return cmdline.Usagef("no data directory: use keyval [flags] DIR, or -inmem for an in-memory node; see keyval serve -h")
@@ -64,7 +64,7 @@ func (p program) runNode(ctx context.Context, cfg server.Config, logs io.Writer)
 	return p.serve(ctx, cfg, p.plugs, p.Stdout, logs)
 }
 
-// warn tells of what was given and has no effect.
+// warn logs a warning for each setting that has no effect.
 func (p program) warn(cfg server.Config, logs io.Writer) {
 	log := cfg.Logger(logs)
 	for name, meant := range p.Misspelt() {
@@ -78,7 +78,7 @@ func (p program) warn(cfg server.Config, logs io.Writer) {
 	}
 }
 
-// checkArgs makes sure that there is at most a data directory.
+// checkArgs checks that the only argument, if any, is a data directory.
 func (p program) checkArgs(c *cli.Context, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -87,7 +87,7 @@ func (p program) checkArgs(c *cli.Context, args []string) error {
 	if dir == "" {
 		return cmdline.Usagef("the data directory is an empty string: specify a directory")
 	}
-	// After serve a word can only be a directory.
+	// After "serve", an argument can only be a directory.
 	commands := []string{"-version"}
 	for _, cmd := range c.App.Commands {
 		if !cmd.Hidden {
@@ -100,8 +100,9 @@ func (p program) checkArgs(c *cli.Context, args []string) error {
 	return cmdline.NoMoreArgs(c, "data directory")
 }
 
-// isDir says whether a bare argument is meant as a directory, not as a command. Where another
-// program has a command of that name, only a data directory is, or an empty one by itself.
+// isDir reports whether a bare argument means a directory rather than a command. A name that other
+// programs use for a command counts only if it is a data directory, or an empty directory with no
+// arguments after it.
 func isDir(arg string, isCommandElsewhere, more bool) bool {
 	if strings.ContainsAny(arg, `/\`) || arg[0] == '.' || arg[0] == '~' {
 		return true
@@ -113,16 +114,16 @@ func isDir(arg string, isCommandElsewhere, more bool) bool {
 	return err == nil && len(entries) == 0 && !more
 }
 
-// firstCommands are those of the first release. All others came later, when a data
-// directory of that name may have been served for a while, with keyval NAME.
+// firstCommands are the commands of the first release. Before any other command was added, keyval
+// NAME served a data directory of that name, and users may still rely on that.
 var firstCommands = []string{
 	"serve", "help", "log", "recover", "cert", "get", "put", "del", "list", "txn", "watch", "export", "import",
 	"lease", "lock", "elect", "status", "members", "bench", "completion", completeName,
 }
 
-// preferNodes has a later command that is given nothing serve the data directory of its
-// name, if the current one has such.
-func (p program) preferNodes(commands []*cli.Command, flags *server.Flags) {
+// preferDataDirs makes each newer command, when run without arguments or flags, serve the data
+// directory of the same name if the working directory has one.
+func (p program) preferDataDirs(commands []*cli.Command, flags *server.Flags) {
 	for _, cmd := range commands {
 		if cmd.Name == etcdName && p.isEtcd {
 			continue
@@ -135,7 +136,7 @@ func (p program) preferNodes(commands []*cli.Command, flags *server.Flags) {
 			if c.NArg() > 0 || c.NumFlags() > 0 || !datadir.Marked(cmd.Name) {
 				return run(c)
 			}
-			if cfg, err := flags.Config(p.Getenv); err == nil { // else serveNode tells
+			if cfg, err := flags.Config(p.Getenv); err == nil { // otherwise serveNode reports the error
 				cfg.Logger(p.Stderr).Warn("keyval "+cmd.Name+" is now a command, but still serves the directory of that name: use ./"+cmd.Name+" instead", "dir", cmd.Name)
 			}
 			return p.serveNode(c, flags, []string{cmd.Name})
@@ -143,13 +144,13 @@ func (p program) preferNodes(commands []*cli.Command, flags *server.Flags) {
 	}
 }
 
-// crashBySignal has a panic end the process by SIGABRT, whichever goroutine it is on.
-// Go's own exit code for it is 2, which is also that of a mistake in the flags: systemd
-// would leave the node down (RestartPreventExitStatus in scripts/keyval.service).
-// Log stores and hashicorp/raft panic when the disk fails them.
+// crashBySignal makes a panic on any goroutine end the process with SIGABRT. Go's default exit code
+// for a panic is 2, the same as for a usage error, so systemd would not restart the node
+// (RestartPreventExitStatus in scripts/keyval.service). Log stores and hashicorp/raft panic on disk
+// failures.
 func crashBySignal() {
-	if os.Getenv("GOTRACEBACK") != "crash" { // who says that wants to have the memory
-		leaveNoCore()
+	if os.Getenv("GOTRACEBACK") != "crash" { // a user who sets this wants the core dump
+		disableCoreDumps()
 	}
 	debug.SetTraceback("crash")
 }

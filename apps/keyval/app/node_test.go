@@ -10,8 +10,8 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 )
 
-// Whoever has served a directory for a while can do so in the same words after keyval has
-// got a command of that name. Lock stands in for one here.
+// keyval NAME keeps serving an existing data directory after a command of that name is added. The
+// test uses lock as the new command.
 func TestNewCommandOrDirectory(t *testing.T) {
 	t.Chdir(t.TempDir())
 	all := slices.Clone(firstCommands)
@@ -56,7 +56,7 @@ func TestNewCommandOrDirectory(t *testing.T) {
 	}
 }
 
-// Each command that came later gives way, whatever else it has.
+// Every newer command yields to a data directory of its name.
 func TestNewCommandsGiveWay(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, cmd := range newProgram(plugs.Builtin(), nil, nil).app().Commands {

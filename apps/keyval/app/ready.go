@@ -27,11 +27,11 @@ Usage:
 Flags:
 `
 
-// probe asks one node, as a supervisor does.
+// probe checks one node, as a service manager does.
 type probe struct {
-	addr     string
-	live     bool // it is asked only that
-	patience time.Duration
+	addr    string
+	live    bool // check only liveness
+	timeout time.Duration
 }
 
 // readyCommand is keyval ready.
@@ -46,25 +46,25 @@ func (p program) readyCommand() *cli.Command {
 		{Name: "live", NoEnv: true, Usage: "check only liveness; a node that is waiting for its cluster is live", Parse: cmdline.Bool(&ask.live)},
 		{
 			Name: "timeout", Arg: "TIME", NoEnv: true, Usage: "how long to wait for an answer", Default: "5s",
-			Parse: cmdline.Duration(&ask.patience, time.Millisecond, time.Hour),
+			Parse: cmdline.Duration(&ask.timeout, time.Millisecond, time.Hour),
 		},
 	}
 	return p.plain(plainCommand{
-		name: "ready", does: "check whether the local node is ready", head: readyHead, settings: settings,
-		instead: func(string) string { return "use -haddr to specify the node" },
+		name: "ready", summary: "check whether the local node is ready", head: readyHead, settings: settings,
+		argHint: func(string) string { return "use -haddr to specify the node" },
 		run: func(ctx context.Context) error {
-			said, err := ask.run(ctx)
+			state, err := ask.run(ctx)
 			if err == nil {
-				p.Say("%s", said)
+				p.Say("%s", state)
 			}
 			return err
 		},
 	})
 }
 
-// run returns what the node is, or why it is not.
+// run returns "ready" or "live", or an error that explains why the node is not.
 func (a probe) run(ctx context.Context) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, a.patience)
+	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
 	state, path := "ready", "/readyz"
 	if a.live {
@@ -73,14 +73,14 @@ func (a probe) run(ctx context.Context) (string, error) {
 	status, body, err := a.get(ctx, path)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return "", fmt.Errorf("the node at %s did not answer within %v", a.addr, a.patience)
+		return "", fmt.Errorf("the node at %s did not answer within %v", a.addr, a.timeout)
 	case err != nil:
 		return "", fmt.Errorf("no node answers at %s: %w: set -haddr or KEYVAL_HADDR to its HTTP address", a.addr, address.PlainError(err))
 	case status == http.StatusOK:
 		return state, nil
 	}
 	var answer api.Readiness
-	_ = json.Unmarshal(body, &answer) // what else answers there gives no reasons
+	_ = json.Unmarshal(body, &answer) // a server that is not a node gives no reasons
 	var why []string
 	for _, c := range answer.Checks {
 		if !c.OK {
@@ -93,12 +93,12 @@ func (a probe) run(ctx context.Context) (string, error) {
 	return "", fmt.Errorf("the node at %s is not %s: %s", a.addr, state, strings.Join(why, "; "))
 }
 
-// get asks over HTTPS, and in plain HTTP where that is what the node serves: asked the other
-// way round, a node with HTTPS would log each time that somebody did not know.
+// get tries HTTPS first and falls back to plain HTTP. In the opposite order, a node that serves
+// HTTPS would log a failed handshake for every probe.
 func (a probe) get(ctx context.Context, path string) (status int, body []byte, err error) {
 	t := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{
-		// It is told nothing, and asked for one word: the certificate may name another host
-		// than the address that the node listens at.
+		// The probe sends no secrets and reads only a status. The certificate may name a different
+		// host than the listen address.
 		InsecureSkipVerify: true, //nolint:gosec // as above
 	}}
 	addr := a.addr
@@ -122,8 +122,8 @@ func get(ctx context.Context, t *http.Transport, url string) (status int, body [
 	if err != nil {
 		return 0, nil, err
 	}
-	defer resp.Body.Close() //nolint:errcheck // it is only read
-	const most = 1 << 20    // bytes; far beyond any answer
-	body, err = io.ReadAll(io.LimitReader(resp.Body, most))
+	defer resp.Body.Close() //nolint:errcheck // read-only
+	const maxBody = 1 << 20 // bytes; far more than any response
+	body, err = io.ReadAll(io.LimitReader(resp.Body, maxBody))
 	return resp.StatusCode, body, err
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// waiting answers as a node that lives and has no leader.
+// waiting answers like a node that is live but has no leader.
 func waiting(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == "/healthz" {
 		return
@@ -73,8 +73,8 @@ func TestReady(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got := invoke(map[string]string{"KEYVAL_HADDR": c.haddr}, append([]string{"ready"}, strings.Fields(c.args)...)...)
-			if said := got.stdout + got.stderr; got.code != c.code || !strings.Contains(said, c.says) || strings.Count(said, "\n") != 1 {
-				t.Errorf("got %d %q, want %d and a line with %q", got.code, said, c.code, c.says)
+			if state := got.stdout + got.stderr; got.code != c.code || !strings.Contains(state, c.says) || strings.Count(state, "\n") != 1 {
+				t.Errorf("got %d %q, want %d and a line with %q", got.code, state, c.code, c.says)
 			}
 		})
 	}

@@ -131,7 +131,7 @@ func TestRefuses(t *testing.T) {
 	}
 }
 
-// wantRefused checks that nothing was served, and that one line says want.
+// wantRefused checks that no node was started, and that the error is one line containing want.
 func wantRefused(t *testing.T, got invocation, want string) {
 	t.Helper()
 	if got.code != cmdline.ExitUsage || got.cfg != nil || got.stdout != "" {
@@ -159,7 +159,7 @@ func TestRefusesOddArguments(t *testing.T) {
 	}
 }
 
-// Who types keyval alone sees what it does. That it served nothing is an error all the same.
+// Plain "keyval" prints the help, and still fails because no node was started.
 func TestNothingToDo(t *testing.T) {
 	for _, env := range []string{"", "KEYVAL_ID=node0 KEYVAL_LOG_STORE=wal KEYVAL_ENDPOINTS=:11000"} {
 		got := invoke(environment(env))
@@ -172,8 +172,7 @@ func TestNothingToDo(t *testing.T) {
 	}
 }
 
-// A directory of a plain name is served where it exists, and a misspelt command
-// never makes one.
+// A directory with a plain name is served if it exists, and a misspelled command never creates one.
 func TestPlainNames(t *testing.T) {
 	t.Chdir(t.TempDir())
 	wantRefused(t, invoke(nil, "node0"), "use ./node0")

@@ -113,7 +113,7 @@ func replay(t *testing.T, node server.Config, line string) string {
 	return text
 }
 
-// shellWords splits a line as a shell does that knows single quotes alone.
+// shellWords splits a line like a shell that supports only single quotes.
 func shellWords(t *testing.T, line string) (words []string) {
 	t.Helper()
 	word, quoted, begun := "", false, false

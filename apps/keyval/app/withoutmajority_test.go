@@ -12,7 +12,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// Where there is no leader, whoever wanted to read is told of the read that needs none.
+// Without a leader, the error for a read suggests a stale read.
 func TestReadsWithoutMajority(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", api.ProblemType)
@@ -39,7 +39,7 @@ func TestReadsWithoutMajority(t *testing.T) {
 			t.Parallel()
 			command, rest, _ := strings.Cut(tt.line, " ")
 			var got invocation
-			// On a busy machine, time may be up before the first answer.
+			// On a busy machine, the timeout may expire before the first answer.
 			for timeout := 100 * time.Millisecond; timeout < time.Minute && !strings.Contains(got.stderr, "no leader is known"); timeout *= 2 {
 				got = invoke(nil, strings.Fields(fmt.Sprint(command, " -timeout ", timeout, " -endpoints ", node.Listener.Addr(), " ", rest))...)
 			}

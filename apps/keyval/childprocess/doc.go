@@ -1,10 +1,10 @@
-// Package childprocess runs a command that must not outlive what it was started for, such
-// as a lock: it knows when all that the command has started has ended, and can end it.
+// Package childprocess runs a command that must not outlive a resource, such as a lock. It can tell
+// when the command and all its descendants have exited, and can kill them.
 //
-// On Linux that includes what left the command's process group or session. [Relay] puts
-// a second process between the user and the one that does the work, so that each cleans
-// up after the other, and the work goes on while the user has stopped the command. On
-// Windows it is a job object, and elsewhere the process group.
+// On Linux this includes descendants that left the command's process group or session. [Relay] puts
+// a front process between the user and the worker process, so that each can clean up after the
+// other, and so that the worker keeps running while the user has suspended the command. Windows
+// uses a job object, and other systems the process group.
 //
-// It knows nothing of locks, and only the commands that talk to a cluster import it.
+// The package knows nothing about locks. Only the commands that connect to a cluster import it.
 package childprocess

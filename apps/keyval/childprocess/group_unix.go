@@ -11,19 +11,19 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
-// group is a command with its process group. On a terminal it is the command alone,
-// which shares the group of this process: else it could not read from there.
+// group is a command and its process group. On a terminal it is only the command, which must share
+// this process's group to be able to read from the terminal.
 type group struct {
 	command *os.Process
 	own     bool
 	ended   chan error
 	gone    chan struct{}
-	killed  chan struct{} // once it was killed
+	killed  chan struct{} // signaled by Kill
 }
 
-// collected is how long the system may take to collect what was killed. What nobody
-// collects stays in the group, though it runs no more.
-const collected = time.Second
+// reapTimeout is how long to wait for killed processes to be reaped. A zombie that is never reaped
+// stays in the group, although it no longer runs.
+const reapTimeout = time.Second
 
 func start(cmd *exec.Cmd, terminal bool) (Process, error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: !terminal}
@@ -38,26 +38,26 @@ func start(cmd *exec.Cmd, terminal bool) (Process, error) {
 	}
 	go func() {
 		g.ended <- exitError(<-waited)
-		g.awaitRest()
+		g.awaitGroup()
 		close(g.gone)
 	}()
 	return g, nil
 }
 
-// awaitRest returns when the group has no members.
-func (g *group) awaitRest() {
-	var enough <-chan time.Time
-	look := time.NewTicker(10 * time.Millisecond)
-	defer look.Stop()
+// awaitGroup blocks until the process group is empty.
+func (g *group) awaitGroup() {
+	var timeout <-chan time.Time
+	poll := time.NewTicker(10 * time.Millisecond)
+	defer poll.Stop()
 	for g.own && syscall.Kill(-g.command.Pid, 0) == nil {
 		select {
 		case <-g.killed:
-			if enough == nil {
-				enough = time.After(collected)
+			if timeout == nil {
+				timeout = time.After(reapTimeout)
 			}
-		case <-enough:
+		case <-timeout:
 			return
-		case <-look.C:
+		case <-poll.C:
 		}
 	}
 }
@@ -66,7 +66,7 @@ func (g *group) Ended() <-chan error   { return g.ended }
 func (g *group) Gone() <-chan struct{} { return g.gone }
 
 func (g *group) Forward(sig os.Signal) {
-	// A terminal has sent these to the command as well.
+	// The terminal has already sent SIGINT and SIGQUIT to a command that shares our group.
 	if g.own || sig != os.Interrupt && sig != syscall.SIGQUIT {
 		g.signal(sig)
 	}
@@ -74,7 +74,7 @@ func (g *group) Forward(sig os.Signal) {
 
 func (g *group) Terminate() {
 	g.signal(syscall.SIGTERM)
-	g.signal(syscall.SIGCONT) // one that was stopped would not notice
+	g.signal(syscall.SIGCONT) // a stopped process would not handle SIGTERM
 }
 
 func (g *group) Kill() {
@@ -87,7 +87,7 @@ func (g *group) Kill() {
 
 func (g *group) signal(sig os.Signal) {
 	if number, known := sig.(syscall.Signal); known && g.own {
-		_ = syscall.Kill(-g.command.Pid, number) // all may have ended
+		_ = syscall.Kill(-g.command.Pid, number) // all may have exited
 		return
 	}
 	_ = g.command.Signal(sig)

@@ -20,15 +20,15 @@ func TestRemedy(t *testing.T) {
 		want       remedy
 	}{
 		{"wants the front's terminal", syscall.SIGTTIN, front, true, giveTerminal},
-		{"wanted what it has since then", syscall.SIGTTIN, command, true, goOn},
-		{"wanted to write where it can since then", syscall.SIGTTOU, command, true, goOn},
-		{"wants the terminal in the background", syscall.SIGTTIN, shell, true, tellShell},
+		{"wanted what it has since then", syscall.SIGTTIN, command, true, continueGroup},
+		{"wanted to write where it can since then", syscall.SIGTTOU, command, true, continueGroup},
+		{"wants the terminal in the background", syscall.SIGTTIN, shell, true, notifyShell},
 		{"wants the terminal, and nobody would continue it", syscall.SIGTTIN, shell, false, giveTerminal},
-		{"Ctrl-Z", syscall.SIGTSTP, command, true, tellShell},
-		{"Ctrl-Z, and nobody would continue it", syscall.SIGTSTP, command, false, goOn},
-		{"stopped with the front", syscall.SIGTSTP, front, true, letBe},
-		{"kill -STOP", syscall.SIGSTOP, command, true, letBe},
-		{"no terminal", syscall.SIGTTIN, 0, true, letBe},
+		{"Ctrl-Z", syscall.SIGTSTP, command, true, notifyShell},
+		{"Ctrl-Z, and nobody would continue it", syscall.SIGTSTP, command, false, continueGroup},
+		{"stopped with the front", syscall.SIGTSTP, front, true, doNothing},
+		{"kill -STOP", syscall.SIGSTOP, command, true, doNothing},
+		{"no terminal", syscall.SIGTTIN, 0, true, doNothing},
 	} {
 		if got := j.remedy(test.by, test.holder, test.underShell); got != test.want {
 			t.Errorf("%s: got remedy %d, want %d", test.name, got, test.want)

@@ -15,8 +15,8 @@ import (
 
 func forwarded() []os.Signal { return append(cmdline.StopSignals(), syscall.SIGQUIT) }
 
-// job is a command in a job object, which has all that the command starts. The system ends
-// them when this process ends, however it does.
+// job is a command in a job object, which also contains all its descendants. Windows kills them
+// when this process exits for any reason.
 type job struct {
 	object windows.Handle
 	ended  chan error
@@ -33,12 +33,12 @@ func start(cmd *exec.Cmd, _ bool) (_ Process, err error) {
 			err = errors.Join(err, windows.CloseHandle(object))
 		}
 	}()
-	// It begins once it is in the job: else what it starts at once would not be.
+	// Start it suspended until it is in the job, so that no child it starts can escape.
 	cmd.SysProcAttr = &syscall.SysProcAttr{CreationFlags: windows.CREATE_SUSPENDED}
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	if err := admit(object, uint32(cmd.Process.Pid)); err != nil {
+	if err := assignToJob(object, uint32(cmd.Process.Pid)); err != nil {
 		return nil, errors.Join(err, cmd.Process.Kill(), exitError(cmd.Wait()))
 	}
 	j := &job{object: object, ended: make(chan error, 1), gone: make(chan struct{})}
@@ -67,26 +67,26 @@ func newJobObject() (windows.Handle, error) {
 	return object, nil
 }
 
-// admit puts a process that was started suspended into a job, and lets it run.
-func admit(object windows.Handle, pid uint32) error {
+// assignToJob assigns a suspended process to a job and resumes it.
+func assignToJob(object windows.Handle, pid uint32) error {
 	process, err := windows.OpenProcess(windows.PROCESS_SET_QUOTA|windows.PROCESS_TERMINATE, false, pid)
 	if err != nil {
 		return os.NewSyscallError("OpenProcess", err)
 	}
-	defer windows.CloseHandle(process) //nolint:errcheck // it was only named
+	defer windows.CloseHandle(process) //nolint:errcheck // nothing to do on failure
 	if err := windows.AssignProcessToJobObject(object, process); err != nil {
 		return os.NewSyscallError("AssignProcessToJobObject", err)
 	}
 	return resume(pid)
 }
 
-// resume resumes the threads of a process, of which a new one has one.
+// resume resumes a new process, which has a single thread.
 func resume(pid uint32) error {
 	threads, err := windows.CreateToolhelp32Snapshot(windows.TH32CS_SNAPTHREAD, 0)
 	if err != nil {
 		return os.NewSyscallError("CreateToolhelp32Snapshot", err)
 	}
-	defer windows.CloseHandle(threads) //nolint:errcheck // it was only read
+	defer windows.CloseHandle(threads) //nolint:errcheck // read-only
 	entry := windows.ThreadEntry32{Size: uint32(unsafe.Sizeof(windows.ThreadEntry32{}))}
 	for err = windows.Thread32First(threads, &entry); err == nil; err = windows.Thread32Next(threads, &entry) {
 		if entry.OwnerProcessID != pid {
@@ -108,7 +108,7 @@ type accounting struct {
 	pageFaults, processes, active, terminated              uint32
 }
 
-// running says whether any process of the job is.
+// running reports whether any process in the job is running.
 func (j *job) running() bool {
 	var now accounting
 	err := windows.QueryInformationJobObject(j.object, windows.JobObjectBasicAccountingInformation,
@@ -119,10 +119,10 @@ func (j *job) running() bool {
 func (j *job) Ended() <-chan error   { return j.ended }
 func (j *job) Gone() <-chan struct{} { return j.gone }
 
-// Forward ends the job: there are no signals to pass on.
+// Forward kills the job, since Windows has no signals to forward.
 func (j *job) Forward(os.Signal) { j.Kill() }
 
-// Terminate ends the job: there is no way to ask.
+// Terminate kills the job, since Windows has no way to ask it to exit.
 func (j *job) Terminate() { j.Kill() }
 
-func (j *job) Kill() { _ = windows.TerminateJobObject(j.object, 1) } // it may have ended
+func (j *job) Kill() { _ = windows.TerminateJobObject(j.object, 1) } // it may have exited

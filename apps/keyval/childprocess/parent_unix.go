@@ -4,5 +4,5 @@ package childprocess
 
 import "syscall"
 
-// endWithParent does nothing: only Linux can.
+// endWithParent does nothing: only Linux supports it.
 func endWithParent(*syscall.SysProcAttr) {}

@@ -9,23 +9,23 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 )
 
-// A Process is a command with all that it has started.
+// A Process is a command and all its descendants.
 type Process interface {
-	// Ended tells once how the command itself has ended: with nil, a [cmdline.ExitError]
-	// with the code that a shell would have, or another error.
+	// Ended delivers the result of the command itself, once: nil, a [cmdline.ExitError] with the
+	// exit code that a shell would report, or another error.
 	Ended() <-chan error
-	// Gone is closed when nothing runs any more that the command has started.
+	// Gone is closed when the command and all its descendants have exited.
 	Gone() <-chan struct{}
-	// Forward passes on a signal that this process got.
+	// Forward forwards a signal that this process received.
 	Forward(sig os.Signal)
-	// Terminate asks all to end, where there is a way to ask.
+	// Terminate asks all processes to exit, if the platform supports that.
 	Terminate()
-	// Kill ends all that there is at the moment. What was just being started may be
-	// left: repeat it until all is gone.
+	// Kill kills all current processes. It may miss one that is just starting, so repeat it until
+	// Gone is closed.
 	Kill()
 }
 
-// exitError is how a child ended that os/exec waited for.
+// exitError converts an error from exec.Cmd.Wait to the command's result.
 func exitError(err error) error {
 	var exit *exec.ExitError
 	if !errors.As(err, &exit) {
@@ -37,15 +37,15 @@ func exitError(err error) error {
 	return cmdline.ExitError{Code: exit.ExitCode()}
 }
 
-// A Front is the process that stands between this one and its user: see [Relay]. It has
-// the place in the shell's job, and passes on signals.
+// A Front is the process between this one and the user: see [Relay]. It is the process that the
+// shell's job control sees, and it forwards signals.
 type Front struct {
 	PID  int
 	gone chan struct{}
 }
 
-// Gone is closed when the front has ended, which it does first only if it was killed.
-// Without a front it is nil.
+// Gone returns a channel that is closed when the front exits, which happens first only if it was
+// killed. It returns nil if f is nil.
 func (f *Front) Gone() <-chan struct{} {
 	if f == nil {
 		return nil

@@ -14,7 +14,8 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 )
 
-// roleVariable has the test's program be a command that leaves another process, or that.
+// roleVariable makes the test binary act as a command that leaves a process behind, or as that
+// process.
 const roleVariable = "CHILDPROCESS_TEST_ROLE"
 
 func TestMain(m *testing.M) {
@@ -35,7 +36,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// Without a front, too, all ends that a command has started.
+// All descendants of a command are killed even without a front.
 func TestProcess(t *testing.T) {
 	t.Parallel()
 	out, in, err := os.Pipe()

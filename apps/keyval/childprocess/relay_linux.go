@@ -16,29 +16,29 @@ import (
 )
 
 const (
-	// frontVariable has the process id of the front, for the process behind it alone.
+	// frontVariable passes the front's PID to the worker, and only to the worker.
 	frontVariable = "_KEYVAL_FRONT"
-	// frontPipe can be read from behind the front, and ends with it.
+	// frontPipe is the worker's file descriptor for a pipe that reaches EOF when the front exits.
 	frontPipe = 3
-	// thisProgram gives a process another name than that of the program's file, so that
-	// killall does not end both.
+	// thisProgram gives the worker a different process name than the front, so that killall does
+	// not kill both.
 	thisProgram = "/proc/self/exe"
 )
 
-// Relay runs this program once more, with the same arguments, and passes on signals until
-// that has ended. Then relayed is true, and err is how it ended. In the process that was
-// so started it returns at once, with the front.
+// Relay re-executes this program with the same arguments as a worker process, and forwards signals
+// to it until it exits. It then returns relayed = true and the worker's result in err. In the
+// worker, Relay returns the front immediately.
 //
-// If the front is killed, the other process can still end the command in good order. If
-// that is killed, the front ends the command. And a shell stops the front alone when its
-// user wants to do something else for a while.
+// If the front is killed, the worker can still shut the command down gracefully. If the worker is
+// killed, the front kills the command. When the user suspends the job, the shell stops only the
+// front.
 //
-// It is for a program that has started nothing and printed nothing yet.
+// Call Relay before the program starts any process or prints anything.
 func Relay(ctx context.Context) (front *Front, relayed bool, err error) {
 	parent, found := os.LookupEnv(frontVariable)
-	_ = os.Unsetenv(frontVariable) // the command does not get it
+	_ = os.Unsetenv(frontVariable) // keep it from the command
 	if found && parent == strconv.Itoa(os.Getppid()) {
-		return behind(os.Getppid()), false, nil
+		return newFront(os.Getppid()), false, nil
 	}
 	if _, err := os.Stat(thisProgram); err != nil {
 		return nil, false, nil // without /proc this process does the work, and has no front
@@ -46,12 +46,12 @@ func Relay(ctx context.Context) (front *Front, relayed bool, err error) {
 	return nil, true, relay(ctx)
 }
 
-func behind(front int) *Front {
+func newFront(front int) *Front {
 	unix.CloseOnExec(frontPipe)
-	signal.Ignore(syscall.SIGTTOU) // it is in the background, and says what went wrong
+	signal.Ignore(syscall.SIGTTOU) // it is in the background, but must be able to print errors
 	f := &Front{PID: front, gone: make(chan struct{})}
 	go func() {
-		_, _ = io.Copy(io.Discard, os.NewFile(frontPipe, "front")) // however it ends
+		_, _ = io.Copy(io.Discard, os.NewFile(frontPipe, "front")) // any error means that the front is gone
 		close(f.gone)
 	}()
 	return f
@@ -65,7 +65,7 @@ func relay(ctx context.Context) error {
 		return ctx.Err()
 	}
 	others := ownChildren()
-	worker, alive, err := startAgain()
+	worker, alive, err := reexec()
 	if err != nil {
 		return fmt.Errorf("start this program again: %w", err)
 	}
@@ -73,7 +73,8 @@ func relay(ctx context.Context) error {
 	for {
 		select {
 		case err := <-worker.ended:
-			// Otherwise it has left nothing. A Go program that panics exits with 2.
+			// After a normal exit, the worker leaves no processes behind. A Go program that panics
+			// exits with 2.
 			if worker.status.Signaled() || worker.status.ExitStatus() == 2 {
 				killAll(others)
 			}
@@ -81,7 +82,7 @@ func relay(ctx context.Context) error {
 		case sig := <-signals:
 			switch {
 			case sig != syscall.SIGTSTP:
-				_ = worker.root.Signal(sig) // it may have ended
+				_ = worker.root.Signal(sig) // it may have exited
 			case underShell(os.Getpid()):
 				_ = worker.root.Signal(sig)
 				stop()
@@ -91,29 +92,29 @@ func relay(ctx context.Context) error {
 	}
 }
 
-// startAgain starts this program with its arguments. It knows that this process lives for
-// as long as alive is open.
-func startAgain() (worker *tree, alive io.Closer, err error) {
+// reexec starts the worker: this program with the same arguments. The worker considers this
+// process alive for as long as alive is open.
+func reexec() (worker *tree, alive io.Closer, err error) {
 	reader, writer, err := os.Pipe()
 	if err != nil {
 		return nil, nil, err
 	}
-	defer reader.Close() //nolint:errcheck // it is for the other process
+	defer reader.Close() //nolint:errcheck // the worker has its own copy
 	again := exec.Command(thisProgram)
 	again.Args, again.Env = os.Args, append(os.Environ(), frontVariable+"="+strconv.Itoa(os.Getpid()))
 	again.Stdin, again.Stdout, again.Stderr, again.ExtraFiles = os.Stdin, os.Stdout, os.Stderr, []*os.File{reader}
-	again.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // signals come from this process alone
+	again.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // it gets signals only from this process
 	if worker, err = startTree(again); err != nil {
-		_ = writer.Close() // nobody reads from it
+		_ = writer.Close() // the pipe has no reader
 		return nil, nil, err
 	}
 	return worker, writer, nil
 }
 
-// underShell says whether a shell would continue a process after it was stopped. Linux
-// ignores what a terminal stops processes with where there is none.
+// underShell reports whether a shell would continue the process after a stop. Linux ignores
+// terminal stop signals if there is no such shell.
 func underShell(pid int) bool {
-	session, _ := unix.Getsid(pid) // one that has ended is under no shell
+	session, _ := unix.Getsid(pid) // a process that has exited is under no shell
 	group, _ := unix.Getpgid(pid)
 	for pid = parentOf(pid); pid > 0; pid = parentOf(pid) {
 		if g, err := unix.Getpgid(pid); err != nil || g != group {
@@ -124,15 +125,16 @@ func underShell(pid int) bool {
 	return false
 }
 
-// stop has the shell take its terminal back, and returns when it continues this process.
+// stop stops this process so that the shell takes the terminal back, and returns when the shell
+// continues it.
 func stop() {
-	// Sent to this thread, it takes effect before the call returns.
+	// A signal sent to this thread takes effect before the call returns.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	_ = unix.Tgkill(os.Getpid(), unix.Gettid(), syscall.SIGSTOP) // there is this thread
+	_ = unix.Tgkill(os.Getpid(), unix.Gettid(), syscall.SIGSTOP) // cannot fail for the calling thread
 }
 
-// ownChildren are what a shell had started before it became this process.
+// ownChildren returns the children that a shell started before it exec'ed this program.
 func ownChildren() (pids []int) {
 	for _, d := range descendants(nil) {
 		if d.parent == os.Getpid() {
@@ -142,7 +144,7 @@ func ownChildren() (pids []int) {
 	return pids
 }
 
-// killAll ends what is left of a process that was killed.
+// killAll kills the descendants that a killed worker left behind.
 func killAll(except []int) {
 	for left := descendants(except); len(left) > 0; left = descendants(except) {
 		signalAll(left, syscall.SIGKILL)

@@ -15,18 +15,17 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 )
 
-// tree is a child with all that it has started, in whatever group or session. What has
-// lost its parent becomes a child of this process. So when that has no children, nothing
-// is left.
+// tree is a child and all its descendants, in any process group or session. Orphans are reparented
+// to this process, so all have exited when this process has no children.
 type tree struct {
 	root    *os.Process
-	status  syscall.WaitStatus // once it has ended
+	status  syscall.WaitStatus // valid once it has exited
 	ended   chan error
-	stopped chan syscall.Signal // that stopped the child
+	stopped chan syscall.Signal // signals that stopped the child
 	gone    chan struct{}
 }
 
-// startTree is for a process that waits for no other children.
+// startTree starts cmd. This process must not wait for any other children.
 func startTree(cmd *exec.Cmd) (*tree, error) {
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 		return nil, fmt.Errorf("collect orphans: %w", err)
@@ -34,7 +33,7 @@ func startTree(cmd *exec.Cmd) (*tree, error) {
 	t := &tree{ended: make(chan error, 1), stopped: make(chan syscall.Signal, 1), gone: make(chan struct{})}
 	started := make(chan error)
 	go func() {
-		// To Linux this thread is the parent, with which the child ends.
+		// Linux treats this thread as the parent, and sends Pdeathsig when it exits.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()
@@ -43,14 +42,14 @@ func startTree(cmd *exec.Cmd) (*tree, error) {
 		}
 		started <- err
 		if err == nil {
-			t.collect()
+			t.reap()
 		}
 	}()
 	return t, <-started
 }
 
-// collect takes the exit status of every child, until there is none.
-func (t *tree) collect() {
+// reap reaps children until none is left.
+func (t *tree) reap() {
 	defer close(t.gone)
 	for {
 		var status syscall.WaitStatus
@@ -62,7 +61,7 @@ func (t *tree) collect() {
 		case pid != t.root.Pid:
 		case status.Stopped():
 			select {
-			case <-t.stopped: // nobody has looked at the one before
+			case <-t.stopped: // drop an unread earlier signal
 			default:
 			}
 			t.stopped <- status.StopSignal()
@@ -73,7 +72,7 @@ func (t *tree) collect() {
 	}
 }
 
-// statusError is exitError for a child that was waited for here.
+// statusError is like exitError, for a status from wait4.
 func statusError(status syscall.WaitStatus) error {
 	switch {
 	case status.Signaled():
@@ -86,14 +85,14 @@ func statusError(status syscall.WaitStatus) error {
 
 func (t *tree) Ended() <-chan error { return t.ended }
 
-// descendant is a process below this one.
+// descendant is a process descended from this one.
 type descendant struct{ pid, parent int }
 
-// descendants returns all processes below this one, parents first, without the children
-// of this process that are in except and what is below those.
+// descendants returns all descendants of this process, parents first. It skips the processes in
+// except and their descendants.
 func descendants(except []int) (found []descendant) {
 	self := os.Getpid()
-	// Where /proc shows another PID namespace, its numbers mean other processes.
+	// If /proc belongs to another PID namespace, its PIDs refer to other processes.
 	if shown, err := os.Readlink("/proc/self"); err != nil || shown != strconv.Itoa(self) {
 		return nil
 	}
@@ -118,18 +117,18 @@ func descendants(except []int) (found []descendant) {
 	return found
 }
 
-// parentOf returns 0 if there is no such process.
+// parentOf returns the parent's PID, or 0 if there is no such process.
 func parentOf(pid int) int {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
 		return 0
 	}
-	// The program's name stands before, in parentheses, and may have some itself.
+	// The fields follow the program's name, which is in parentheses and may contain some itself.
 	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:])
 	if len(fields) < 2 {
 		return 0
 	}
-	parent, _ := strconv.Atoi(string(fields[1])) // Linux writes numbers
+	parent, _ := strconv.Atoi(string(fields[1])) // always a number
 	return parent
 }
 
@@ -140,18 +139,18 @@ func signalAll(to []descendant, signals ...syscall.Signal) {
 		if err != nil {
 			continue
 		}
-		// From here on it is a handle. Before, the number may have passed to a process that
-		// is none of ours. One whose parent has ended meanwhile is a child of this process.
+		// p is a stable handle, but the PID may have been reused before it was opened, so check the
+		// parent again. A process whose parent has exited meanwhile is now our child.
 		if parent := parentOf(d.pid); parent != d.parent && parent != self {
-			_ = p.Release() // it never fails
+			_ = p.Release() // never fails
 			continue
 		}
 		for _, sig := range signals {
-			_ = p.Signal(sig) // it may have ended
+			_ = p.Signal(sig) // it may have exited
 		}
-		_ = p.Release() // it never fails
+		_ = p.Release() // never fails
 	}
 }
 
-// endWithParent lets the child end with this process, even if that is killed.
+// endWithParent makes the child die with this process, even if this process is killed.
 func endWithParent(child *syscall.SysProcAttr) { child.Pdeathsig = syscall.SIGKILL }

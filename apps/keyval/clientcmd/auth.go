@@ -20,18 +20,18 @@ func accessCommands() []*command {
 	formats := []format{formatTable, formatJSON}
 	return []*command{
 		{
-			name: "access enable", does: "enable authentication and enforce permissions", formats: formats,
+			name: "access enable", summary: "enable authentication and enforce permissions", formats: formats,
 			settings: []*cmdline.Setting{yesSetting(&yes)},
 			run:      func(ctx context.Context, s *session) error { return s.enforce(ctx, true, yes) },
 			about:    "Requires a user with the root role, and nodes that authenticate each other: a cluster that\nwas started with -secure or with your own certificates.\n",
 		},
 		{
-			name: "access disable", does: "disable authentication and allow all requests", formats: formats,
+			name: "access disable", summary: "disable authentication and allow all requests", formats: formats,
 			settings: []*cmdline.Setting{yesSetting(&yes)},
 			run:      func(ctx context.Context, s *session) error { return s.enforce(ctx, false, yes) },
 		},
 		{
-			name: "access status", does: "show whether authentication is enabled", formats: formats,
+			name: "access status", summary: "show whether authentication is enabled", formats: formats,
 			run: func(ctx context.Context, s *session) error {
 				a, err := s.Access(ctx)
 				if err != nil {
@@ -105,7 +105,7 @@ const passwordAbout = `Prompts for the password, or reads it as a line from stan
 other users could read.
 `
 
-// roleRoot is the role that may do everything.
+// roleRoot is the role that has all permissions.
 const roleRoot = "root"
 
 // userCommands are keyval user add, delete, list, get, passwd, grant-role and revoke-role.
@@ -114,13 +114,13 @@ func userCommands() []*command {
 	return []*command{
 		addUserCommand(),
 		{
-			name: "user delete", args: "NAME", does: "delete a user and their tokens",
+			name: "user delete", args: "NAME", summary: "delete a user and their tokens",
 			run: func(ctx context.Context, s *session) error {
 				return s.done(s.DeleteUser(ctx, s.args[0]), "deleted user", s.args[0])
 			},
 		},
 		{
-			name: "user list", does: "list the users", formats: views,
+			name: "user list", summary: "list the users", formats: views,
 			run: func(ctx context.Context, s *session) error {
 				all, err := s.Users(ctx)
 				if err != nil {
@@ -130,7 +130,7 @@ func userCommands() []*command {
 			},
 		},
 		{
-			name: "user get", args: "NAME", does: "show a user's roles", formats: views,
+			name: "user get", args: "NAME", summary: "show a user's roles", formats: views,
 			run: func(ctx context.Context, s *session) error {
 				u, err := s.User(ctx, s.args[0])
 				if err != nil {
@@ -141,13 +141,13 @@ func userCommands() []*command {
 		},
 		passwdCommand(),
 		{
-			name: "user grant-role", args: "NAME ROLE", does: "grant a role to a user",
+			name: "user grant-role", args: "NAME ROLE", summary: "grant a role to a user",
 			run: func(ctx context.Context, s *session) error {
 				return s.done(s.GrantRole(ctx, s.args[0], s.args[1]), "user", s.args[0], "has the role", s.args[1])
 			},
 		},
 		{
-			name: "user revoke-role", args: "NAME ROLE", does: "revoke a role from a user",
+			name: "user revoke-role", args: "NAME ROLE", summary: "revoke a role from a user",
 			run: func(ctx context.Context, s *session) error {
 				return s.done(s.RevokeRole(ctx, s.args[0], s.args[1]), "user", s.args[0], "no longer has the role", s.args[1])
 			},
@@ -167,7 +167,7 @@ func addUserCommand() *command {
 	var without bool
 	var roles []string
 	return &command{
-		name: "user add", args: "NAME", does: "add a user", about: passwordAbout,
+		name: "user add", args: "NAME", summary: "add a user", about: passwordAbout,
 		settings: []*cmdline.Setting{
 			passwordFileSetting(&file),
 			{Name: "no-password", NoEnv: true, Usage: "the user authenticates only with tokens or a certificate", Parse: cmdline.Bool(&without)},
@@ -203,7 +203,7 @@ func (s *session) newPassword(ctx context.Context, file string) (string, error) 
 func passwdCommand() *command {
 	var file string
 	return &command{
-		name: "user passwd", args: "[NAME]", does: "change a user's password, by default your own",
+		name: "user passwd", args: "[NAME]", summary: "change a user's password, by default your own",
 		about: passwordAbout + "To change your own password, enter the current one first.\n", settings: []*cmdline.Setting{passwordFileSetting(&file)},
 		run: func(ctx context.Context, s *session) error {
 			self, err := s.Self(ctx)
@@ -237,7 +237,7 @@ func passwdCommand() *command {
 	}
 }
 
-// logInAgain keeps a new token where a new password has ended the one before.
+// logInAgain saves a new login if the password change revoked the current one.
 func (s *session) logInAgain(ctx context.Context, name, password string) error {
 	l := logins.Of(s.logins, s.endpoints)
 	if l == nil {
@@ -248,7 +248,7 @@ func (s *session) logInAgain(ctx context.Context, name, password string) error {
 	}
 	again := *l
 	again.Token = ""
-	c, err := s.enter(again)
+	c, err := s.connectAs(again)
 	if err != nil {
 		return err
 	}
@@ -264,7 +264,7 @@ func (s *session) logInAgain(ctx context.Context, name, password string) error {
 	return nil
 }
 
-// users prints users; bare is what is printed of each for shells.
+// users prints users. bare returns the raw format of a user.
 func (s *session) users(all []api.User, bare func(api.User) string) error {
 	rows := [][]string{{"USER", "ROLES", "PASSWORD"}}
 	for _, u := range all {
@@ -277,7 +277,7 @@ func (s *session) users(all []api.User, bare func(api.User) string) error {
 	return show(s, all, bare, rows)
 }
 
-// show prints what a list has, in the format that is wanted.
+// show prints a list in the selected format.
 func show[T any](s *session, all []T, bare func(T) string, rows [][]string) error {
 	if s.format == formatTable {
 		return s.table(rows...)
@@ -296,7 +296,7 @@ func show[T any](s *session, all []T, bare func(T) string, rows [][]string) erro
 	return nil
 }
 
-// names is a list in a table.
+// names formats a list as a table cell.
 func names(all []string) string {
 	if len(all) == 0 {
 		return "-"
@@ -308,7 +308,7 @@ func names(all []string) string {
 	return strings.Join(shown, ",")
 }
 
-// done says what was done, unless it was not.
+// done prints words if err is nil, and otherwise returns err.
 func (s *session) done(err error, words ...any) error {
 	if err != nil {
 		return err
@@ -329,19 +329,19 @@ func roleCommands() []*command {
 	grant, revoke := new(grantFlags), new(grantFlags)
 	return []*command{
 		{
-			name: "role add", args: "NAME", does: "add a role with no permissions",
+			name: "role add", args: "NAME", summary: "add a role with no permissions",
 			run: func(ctx context.Context, s *session) error {
 				return s.done(s.AddRole(ctx, api.Role{Name: s.args[0], Permissions: []api.Permission{}, Rights: []string{}}), "added role", s.args[0])
 			},
 		},
 		{
-			name: "role delete", args: "NAME", does: "delete a role and revoke it from all users",
+			name: "role delete", args: "NAME", summary: "delete a role and revoke it from all users",
 			run: func(ctx context.Context, s *session) error {
 				return s.done(s.DeleteRole(ctx, s.args[0]), "deleted role", s.args[0])
 			},
 		},
 		{
-			name: "role list", does: "list the roles and their permissions", formats: views,
+			name: "role list", summary: "list the roles and their permissions", formats: views,
 			run: func(ctx context.Context, s *session) error {
 				all, err := s.Roles(ctx)
 				if err != nil {
@@ -351,7 +351,7 @@ func roleCommands() []*command {
 			},
 		},
 		{
-			name: "role get", args: "NAME", does: "show a role's permissions", formats: views,
+			name: "role get", args: "NAME", summary: "show a role's permissions", formats: views,
 			run: func(ctx context.Context, s *session) error {
 				r, err := s.Role(ctx, s.args[0])
 				if err != nil {
@@ -361,30 +361,30 @@ func roleCommands() []*command {
 			},
 		},
 		{
-			name: "role grant-permission", args: "ROLE [ACCESS] [KEY] [END]", does: "grant a permission to a role", about: grantAbout, settings: grant.settings(),
+			name: "role grant-permission", args: "ROLE [ACCESS] [KEY] [END]", summary: "grant a permission to a role", about: grantAbout, settings: grant.settings(),
 			run: func(ctx context.Context, s *session) error {
 				g, err := grant.parse(s.args[1:], true)
 				if err != nil {
 					return err
 				}
-				return s.done(s.GrantPermission(ctx, s.args[0], g), "role", s.args[0], "may", grantWords(g, true))
+				return s.done(s.GrantPermission(ctx, s.args[0], g), "role", s.args[0], "may", describeGrant(g, true))
 			},
 		},
 		{
-			name: "role revoke-permission", args: "ROLE [KEY] [END]", does: "revoke a permission from a role",
+			name: "role revoke-permission", args: "ROLE [KEY] [END]", summary: "revoke a permission from a role",
 			about: "The keys must match one of the role's permissions, which keyval role get lists.\n", settings: revoke.settings(),
 			run: func(ctx context.Context, s *session) error {
 				g, err := revoke.parse(s.args[1:], false)
 				if err != nil {
 					return err
 				}
-				return s.done(s.RevokePermission(ctx, s.args[0], g), "role", s.args[0], "no longer has the permission for", grantWords(g, false))
+				return s.done(s.RevokePermission(ctx, s.args[0], g), "role", s.args[0], "no longer has the permission for", describeGrant(g, false))
 			},
 		},
 	}
 }
 
-// grantFlags say what a permission is for.
+// grantFlags are the flags that select what a permission covers.
 type grantFlags struct {
 	prefix, fromKey bool
 	right           string
@@ -402,7 +402,7 @@ func (f *grantFlags) settings() []*cmdline.Setting {
 	}
 }
 
-// parse makes a grant of what stands behind the role.
+// parse builds a grant from the arguments after the role.
 func (f *grantFlags) parse(args []string, withAccess bool) (g api.Grant, err error) {
 	if g.Right = f.right; f.right != "" {
 		if len(args) > 0 || f.prefix || f.fromKey {
@@ -410,7 +410,7 @@ func (f *grantFlags) parse(args []string, withAccess bool) (g api.Grant, err err
 		}
 		return g, nil
 	}
-	access := api.AccessReadWrite // which does not matter to revoke
+	access := api.AccessReadWrite // ignored when revoking
 	if withAccess {
 		if len(args) == 0 {
 			return g, cmdline.Usagef("no permission given: use keyval role grant-permission ROLE read|write|readwrite KEY [END], or -right RIGHT ROLE")
@@ -447,22 +447,22 @@ func (f *grantFlags) permission(access string, args []string) (p api.Permission,
 	return api.OneKey(access, args[0]), nil
 }
 
-func grantWords(g api.Grant, withAccess bool) string {
+func describeGrant(g api.Grant, withAccess bool) string {
 	switch {
 	case g.Permission == nil && withAccess:
 		return "use the right " + g.Right
 	case g.Permission == nil:
 		return g.Right
 	case withAccess:
-		return g.Permission.Access + " " + keysOf(*g.Permission)
+		return g.Permission.Access + " " + describeKeys(*g.Permission)
 	}
-	return keysOf(*g.Permission)
+	return describeKeys(*g.Permission)
 }
 
-// keysOf says which keys a permission is for.
-func keysOf(p api.Permission) string {
+// describeKeys describes the keys that a permission covers.
+func describeKeys(p api.Permission) string {
 	shown := func(key string) string {
-		if strings.ContainsAny(key, " *") { // which mean more here
+		if strings.ContainsAny(key, " *") { // these are special in this notation
 			return strconv.Quote(key)
 		}
 		return cell(key, len(key))
@@ -486,7 +486,7 @@ func (s *session) roles(all []api.Role) error {
 	for _, r := range all {
 		name, before := cell(r.Name, len(r.Name)), len(rows)
 		for _, p := range r.Permissions {
-			rows = append(rows, []string{name, p.Access, keysOf(p)})
+			rows = append(rows, []string{name, p.Access, describeKeys(p)})
 		}
 		for _, right := range r.Rights {
 			rows = append(rows, []string{name, right, "-"})

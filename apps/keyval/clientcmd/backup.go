@@ -25,12 +25,12 @@ encrypt it in the age format.
 
 // backupCommands are keyval backup and backup verify.
 func backupCommands() []*command {
-	var to seal
+	var to ageOptions
 	var stale bool
-	var from seal
+	var from ageOptions
 	return []*command{
 		{
-			name: "backup", args: "[FILE]", does: "write a backup of the cluster to a file",
+			name: "backup", args: "[FILE]", summary: "write a backup of the cluster to a file",
 			about: backupAbout,
 			settings: append([]*cmdline.Setting{{
 				Name: "stale", NoEnv: true, Usage: "back up a node's local state, even if it is cut off from the cluster", Parse: cmdline.Bool(&stale),
@@ -48,15 +48,15 @@ func backupCommands() []*command {
 			},
 		},
 		{
-			name: "backup verify", args: "FILE", does: "verify a backup and print a summary",
-			about: "Needs no cluster. The exit code is 1 if the file is corrupt or truncated.\n", anyNodes: true, logsIn: true,
+			name: "backup verify", args: "FILE", summary: "verify a backup and print a summary",
+			about: "Needs no cluster. The exit code is 1 if the file is corrupt or truncated.\n", allowMixedClusters: true, skipLogin: true,
 			formats: []format{formatTable, formatJSON}, settings: from.decryptSettings(),
 			run: func(ctx context.Context, s *session) error {
 				f, err := s.open(s.args[0])
 				if err != nil {
 					return err
 				}
-				defer f.Close() //nolint:errcheck // it is only read
+				defer f.Close() //nolint:errcheck // read-only
 				d, err := s.describe(ctx, f, &from)
 				if err != nil {
 					return fmt.Errorf("%s: %w", s.args[0], err)
@@ -67,15 +67,15 @@ func backupCommands() []*command {
 	}
 }
 
-func (s *session) makeBackup(ctx context.Context, file string, to *seal, options []client.ReadOption) error {
+func (s *session) makeBackup(ctx context.Context, file string, to *ageOptions, options []client.ReadOption) error {
 	var d fsm.Description
 	write := func(w io.Writer) (err error) {
-		sealed, err := to.encrypt(ctx, s, w)
+		encrypted, err := to.encrypt(ctx, s, w)
 		if err != nil {
 			return err
 		}
-		d, err = s.backup(ctx, sealed, options)
-		return errors.Join(err, sealed.Close())
+		d, err = s.backup(ctx, encrypted, options)
+		return errors.Join(err, encrypted.Close())
 	}
 	if file == stdinName {
 		return s.writeBinary(write)
@@ -86,8 +86,8 @@ func (s *session) makeBackup(ctx context.Context, file string, to *seal, options
 	return s.line("wrote", file+":", keyCount(d.Keys), "at revision", d.Revision)
 }
 
-// backup writes a backup, and reads it again on the way: what a node sends is checked before
-// anybody relies on it.
+// backup writes a backup and parses it as it streams by, so that a corrupt backup is noticed now
+// rather than at restore time.
 func (s *session) backup(ctx context.Context, to io.Writer, options []client.ReadOption) (fsm.Description, error) {
 	type description struct {
 		fsm.Description
@@ -97,13 +97,13 @@ func (s *session) backup(ctx context.Context, to io.Writer, options []client.Rea
 	read, write := io.Pipe()
 	go func() {
 		d, err := fsm.Describe(read)
-		_ = read.CloseWithError(err) // it always returns nil
+		_ = read.CloseWithError(err) // always returns nil
 		described <- description{d, err}
 	}()
 	show := cmdline.NewCounter(s.stderr, "written")
 	defer show.End()
 	_, err := s.Backup(ctx, io.MultiWriter(to, write, show), options...)
-	_ = write.CloseWithError(err) // the same
+	_ = write.CloseWithError(err) // likewise
 	d := <-described
 	if err != nil {
 		return d.Description, err
@@ -111,8 +111,8 @@ func (s *session) backup(ctx context.Context, to io.Writer, options []client.Rea
 	return d.Description, d.err
 }
 
-// describe reads a backup to its end.
-func (s *session) describe(ctx context.Context, f io.Reader, from *seal) (fsm.Description, error) {
+// describe reads a whole backup and returns its summary.
+func (s *session) describe(ctx context.Context, f io.Reader, from *ageOptions) (fsm.Description, error) {
 	opened, err := from.decrypt(ctx, s, f)
 	if err != nil {
 		return fsm.Description{}, err
@@ -148,10 +148,10 @@ sessions end.
 
 // restoreCommand is keyval restore.
 func restoreCommand() *command {
-	var from seal
+	var from ageOptions
 	var dryRun, access bool
 	return &command{
-		name: "restore", args: "FILE", does: "restore a backup",
+		name: "restore", args: "FILE", summary: "restore a backup",
 		about: restoreAbout,
 		settings: append([]*cmdline.Setting{
 			{Name: "dry-run", NoEnv: true, Usage: "change nothing; count the keys that would be added, changed and deleted", Parse: cmdline.Bool(&dryRun)},
@@ -162,8 +162,8 @@ func restoreCommand() *command {
 			if err != nil {
 				return err
 			}
-			defer f.Close() //nolint:errcheck // it is only read
-			// A damaged one is refused before anything is sent.
+			defer f.Close() //nolint:errcheck // read-only
+			// Reject a corrupt backup before sending anything.
 			d, err := s.describe(ctx, f, &from)
 			if err != nil {
 				return fmt.Errorf("%s: %w; nothing was changed", s.args[0], err)
@@ -190,13 +190,13 @@ func (s *session) restore(ctx context.Context, backup io.Reader, d fsm.Descripti
 	revision, err := s.Restore(ctx, backup, o)
 	show.End()
 	if err != nil {
-		return unsure(err, "restore it again")
+		return explainUnknownOutcome(err, "restore it again")
 	}
-	whose := "the users are those of before"
+	owner := "the users are those of before"
 	if o.Access {
-		whose = "the users are those of the backup"
+		owner = "the users are those of the backup"
 	}
-	if err := s.line(fmt.Sprintf("restored %s of revision %d, at revision %d; %s", keyCount(d.Keys), d.Revision, revision, whose)); err != nil || !o.Access || d.Users == 0 {
+	if err := s.line(fmt.Sprintf("restored %s of revision %d, at revision %d; %s", keyCount(d.Keys), d.Revision, revision, owner)); err != nil || !o.Access || d.Users == 0 {
 		return err
 	}
 	s.note("earlier logins and tokens have ended, and token files of another cluster do not work here: log in with a password from the backup. " +
@@ -204,8 +204,8 @@ func (s *session) restore(ctx context.Context, backup io.Reader, d fsm.Descripti
 	return nil
 }
 
-// unsure says what to do if nobody knows whether the cluster has taken over what it was sent.
-func unsure(err error, remedy string) error {
+// explainUnknownOutcome adds remedy to err if it is unknown whether the cluster applied the data that it received.
+func explainUnknownOutcome(err error, remedy string) error {
 	if !errors.Is(err, client.ErrUnknownOutcome) {
 		return err
 	}
@@ -213,13 +213,13 @@ func unsure(err error, remedy string) error {
 		"the cluster received all the data, but did not confirm that it replaced its state: %s; when it is available, %s", cause(err), remedy)}
 }
 
-// compareBackup says how the cluster would change.
+// compareBackup prints how restoring the backup would change the cluster.
 func (s *session) compareBackup(ctx context.Context, backup io.Reader) error {
 	then, err := fsm.Restore(backup)
 	if err != nil {
 		return err
 	}
-	var come, change, same uint64
+	var added, change, same uint64
 	total := then.Keys()
 	gone := uint64(0)
 	for page, err := range s.List(ctx, client.Prefix(""), client.PageSize(pageSize)) {
@@ -237,12 +237,12 @@ func (s *session) compareBackup(ctx context.Context, backup io.Reader) error {
 			}
 		}
 	}
-	come = total - same - change
-	return s.line(fmt.Sprintf("%s would come, %d change, %d go and %d stay; nothing was changed", keyCount(come), change, gone, same))
+	added = total - same - change
+	return s.line(fmt.Sprintf("%s would come, %d change, %d go and %d stay; nothing was changed", keyCount(added), change, gone, same))
 }
 
-// openTwice opens a file that is read twice. Standard input is kept in one that nobody else can
-// read, and that is gone when it is closed.
+// openTwice opens a file so that it can be read twice. Standard input is copied to a private
+// temporary file, which Close removes.
 func (s *session) openTwice(name string) (io.ReadSeekCloser, error) {
 	if name != stdinName {
 		f, err := os.Open(name)
@@ -255,7 +255,7 @@ func (s *session) openTwice(name string) (io.ReadSeekCloser, error) {
 	if err != nil {
 		return nil, err
 	}
-	kept := keptInput{f}
+	kept := tempFile{f}
 	if _, err = io.Copy(f, s.stdin); err == nil {
 		_, err = f.Seek(0, io.SeekStart)
 	}
@@ -265,6 +265,6 @@ func (s *session) openTwice(name string) (io.ReadSeekCloser, error) {
 	return kept, nil
 }
 
-type keptInput struct{ *os.File }
+type tempFile struct{ *os.File }
 
-func (k keptInput) Close() error { return errors.Join(k.File.Close(), os.Remove(k.Name())) }
+func (k tempFile) Close() error { return errors.Join(k.File.Close(), os.Remove(k.Name())) }

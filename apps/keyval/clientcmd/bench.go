@@ -37,7 +37,7 @@ The command uses its own keys and deletes them afterwards. Ctrl-C ends a run ear
   keyval bench -log-stores bolt,wal,pebble
 `
 
-// benchFlags say what is measured.
+// benchFlags are the flags of keyval bench.
 type benchFlags struct {
 	load.Work
 	clients int
@@ -52,7 +52,7 @@ type benchFlags struct {
 	turns  int
 }
 
-// What clients of a measurement talk through.
+// Values of -client.
 const (
 	viaHTTP = "http"
 	viaGo   = "go"
@@ -62,7 +62,7 @@ const (
 func benchCommand() *command {
 	f := new(benchFlags)
 	return &command{
-		name: "bench", does: "measure a cluster's throughput and latency",
+		name: "bench", summary: "measure a cluster's throughput and latency",
 		about:    benchAbout,
 		formats:  []format{formatTable, formatJSON},
 		settings: append(f.workSettings(), f.comparisonSettings()...),
@@ -95,7 +95,7 @@ func (f *benchFlags) workSettings() []*cmdline.Setting {
 		},
 		{
 			Name: "read-ratio", Arg: "PART", NoEnv: true, Usage: "fraction of operations that are reads, from 0 to 1", Default: "0",
-			Parse: part(&f.ReadRatio),
+			Parse: fraction(&f.ReadRatio),
 		},
 		{
 			Name: "consistency", Arg: "LEVEL", NoEnv: true,
@@ -138,8 +138,8 @@ func (f *benchFlags) comparisonSettings() []*cmdline.Setting {
 	}
 }
 
-// part parses a number from 0 to 1.
-func part(to *float64) func(string) error {
+// fraction returns a parser for a number from 0 to 1.
+func fraction(to *float64) func(string) error {
 	return func(s string) error {
 		n, err := strconv.ParseFloat(s, 64)
 		if err != nil || !(n >= 0 && n <= 1) {
@@ -150,10 +150,10 @@ func part(to *float64) func(string) error {
 	}
 }
 
-// bench has the clusters take turns.
+// bench measures the clusters in alternating runs and prints the results.
 func (s *session) bench(ctx context.Context, f *benchFlags) error {
 	f.Rate, f.Prefix = float64(f.rate), "bench-"+strings.ToLower(rand.Text()[:8])+"-"
-	all, err := s.contestants(f)
+	all, err := s.benchTargets(f)
 	if err != nil {
 		return err
 	}
@@ -163,7 +163,7 @@ func (s *session) bench(ctx context.Context, f *benchFlags) error {
 			f.turns = 3
 		}
 	}
-	line := newBenchLine(s, f)
+	line := newBenchProgress(s, f)
 	defer line.end()
 	for turn := range f.turns {
 		for _, c := range all {
@@ -171,7 +171,7 @@ func (s *session) bench(ctx context.Context, f *benchFlags) error {
 				break
 			}
 			line.begin(c.name, turn)
-			result, err := s.benchTurn(ctx, f, c, line)
+			result, err := s.benchRun(ctx, f, c, line)
 			if err != nil {
 				return err
 			}
@@ -179,33 +179,33 @@ func (s *session) bench(ctx context.Context, f *benchFlags) error {
 		}
 	}
 	line.end()
-	all = slices.DeleteFunc(all, func(c *contestant) bool { return len(c.results) == 0 })
+	all = slices.DeleteFunc(all, func(c *benchTarget) bool { return len(c.results) == 0 })
 	if len(all) == 0 {
 		return context.Cause(ctx)
 	}
 	return s.printBench(f, all)
 }
 
-// contestant is a cluster that is measured.
-type contestant struct {
+// benchTarget is a cluster to measure.
+type benchTarget struct {
 	name    string
 	start   func(ctx context.Context) (endpoints []string, end func() error, err error)
 	results []load.Result
 }
 
-// result is that of the turn in the middle.
-func (c *contestant) result() load.Result {
+// result returns the run with the median throughput.
+func (c *benchTarget) result() load.Result {
 	byRate := slices.SortedFunc(slices.Values(c.results), func(a, b load.Result) int {
 		return cmp.Compare(a.Reads.PerSecond+a.Writes.PerSecond, b.Reads.PerSecond+b.Writes.PerSecond)
 	})
 	return byRate[(len(byRate)-1)/2]
 }
 
-func (s *session) contestants(f *benchFlags) ([]*contestant, error) {
+func (s *session) benchTargets(f *benchFlags) ([]*benchTarget, error) {
 	if f.stores == nil {
-		all := []*contestant{s.running(f, s.endpoints)}
+		all := []*benchTarget{s.existingCluster(f, s.endpoints)}
 		if f.other != nil {
-			all = append(all, s.running(f, f.other))
+			all = append(all, s.existingCluster(f, f.other))
 		}
 		return all, nil
 	}
@@ -216,24 +216,25 @@ func (s *session) contestants(f *benchFlags) ([]*contestant, error) {
 	if err != nil {
 		return nil, err
 	}
-	var all []*contestant
+	var all []*benchTarget
 	for _, store := range f.stores {
 		if err := s.plugs.ParseLogStore(new(plugs.Choice))(store); err != nil {
 			return nil, cmdline.Usagef("-log-stores: %w", err)
 		}
-		all = append(all, temporary(f, program, store))
+		all = append(all, temporaryCluster(f, program, store))
 	}
 	return all, nil
 }
 
-// running is a cluster that is there already, and is left as it was.
-func (s *session) running(f *benchFlags, endpoints []string) *contestant {
-	return &contestant{
+// existingCluster returns a target for an existing cluster. The benchmark's keys are deleted after each
+// run.
+func (s *session) existingCluster(f *benchFlags, endpoints []string) *benchTarget {
+	return &benchTarget{
 		name: strings.TrimPrefix(endpoints[0], "http://"),
 		start: func(ctx context.Context) ([]string, func() error, error) {
 			cli := s.Client
 			if !slices.Equal(endpoints, s.endpoints) {
-				to, err := s.way(ctx, endpoints)
+				to, err := s.route(ctx, endpoints)
 				if err != nil {
 					return nil, nil, err
 				}
@@ -256,9 +257,9 @@ func (s *session) running(f *benchFlags, endpoints []string) *contestant {
 	}
 }
 
-// temporary is a cluster that lives for a turn.
-func temporary(f *benchFlags, program string, store string) *contestant {
-	return &contestant{name: store, start: func(ctx context.Context) ([]string, func() error, error) {
+// temporaryCluster returns a target that starts a new local cluster for each run.
+func temporaryCluster(f *benchFlags, program string, store string) *benchTarget {
+	return &benchTarget{name: store, start: func(ctx context.Context) ([]string, func() error, error) {
 		dir, err := os.MkdirTemp(f.dir, "keyval-bench-")
 		if err != nil {
 			return nil, nil, cmdline.Usagef("-dir %q: %w", f.dir, err)
@@ -277,14 +278,14 @@ func temporary(f *benchFlags, program string, store string) *contestant {
 	}}
 }
 
-// benchTurn measures c once, after a while to warm up.
-func (s *session) benchTurn(ctx context.Context, f *benchFlags, c *contestant, line *benchLine) (r load.Result, err error) {
+// benchRun warms c up and then measures it once.
+func (s *session) benchRun(ctx context.Context, f *benchFlags, c *benchTarget, line *benchProgress) (r load.Result, err error) {
 	endpoints, end, err := c.start(ctx)
 	if err != nil {
 		return r, err
 	}
 	defer func() { err = errors.Join(err, end()) }()
-	to, err := s.way(ctx, endpoints)
+	to, err := s.route(ctx, endpoints)
 	if err != nil {
 		return r, err
 	}
@@ -314,10 +315,10 @@ func (s *session) benchTurn(ctx context.Context, f *benchFlags, c *contestant, l
 	if ctx.Err() != nil {
 		return r, ctx.Err()
 	}
-	return r, fmt.Errorf("no operation succeeded: %s", failureWords(r))
+	return r, fmt.Errorf("no operation succeeded: %s", formatFailures(r))
 }
 
-func (f *benchFlags) connect(to way) ([]load.Conn, error) {
+func (f *benchFlags) connect(to route) ([]load.Conn, error) {
 	if f.via == viaGo {
 		conns := make([]load.Conn, f.clients)
 		shared, err := to.client(client.Options{})
@@ -348,7 +349,7 @@ func levelOption(level node.Consistency) client.ReadOption {
 	return client.Linearizable()
 }
 
-// benchReport is what -o json prints of a cluster.
+// benchReport is the JSON output for one cluster.
 type benchReport struct {
 	Name           string         `json:"name"` // its first address, or its log store
 	Turns          int            `json:"turns"`
@@ -380,7 +381,7 @@ func newLatencyReport(l load.Latency) *latencyReport {
 
 func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-func (s *session) printBench(f *benchFlags, all []*contestant) error {
+func (s *session) printBench(f *benchFlags, all []*benchTarget) error {
 	if s.format == formatJSON {
 		for _, c := range all {
 			r := c.result()
@@ -412,7 +413,7 @@ func (s *session) printBench(f *benchFlags, all []*contestant) error {
 	}
 	for _, c := range all {
 		if r := c.result(); r.Failed() > 0 {
-			if err := s.line(fmt.Sprintf("%s: %d operations failed: %s; no write was acknowledged for %s", c.name, r.Failed(), failureWords(r), short(r.Silence))); err != nil {
+			if err := s.line(fmt.Sprintf("%s: %d operations failed: %s; no write was acknowledged for %s", c.name, r.Failed(), formatFailures(r), short(r.Silence))); err != nil {
 				return err
 			}
 		}
@@ -420,7 +421,7 @@ func (s *session) printBench(f *benchFlags, all []*contestant) error {
 	return nil
 }
 
-// benchRow is nil for what was not done.
+// benchRow returns a table row, or nil if there were no operations of that kind.
 func benchRow(name, what string, l, first load.Latency) []string {
 	if l.Count == 0 {
 		return nil
@@ -431,7 +432,7 @@ func benchRow(name, what string, l, first load.Latency) []string {
 	}
 }
 
-// short is d with three digits.
+// short formats d with three significant digits.
 func short(d time.Duration) string {
 	unit := time.Duration(1)
 	for d/unit >= 1000 {
@@ -440,8 +441,8 @@ func short(d time.Duration) string {
 	return d.Round(unit).String()
 }
 
-// failureWords are the kinds of failures, the most frequent first.
-func failureWords(r load.Result) string {
+// formatFailures lists the kinds of failures, most frequent first.
+func formatFailures(r load.Result) string {
 	kinds := slices.SortedFunc(maps.Keys(r.Failures), func(a, b string) int { return r.Failures[b] - r.Failures[a] })
 	if len(kinds) == 0 {
 		return "nothing was sent"
@@ -452,22 +453,22 @@ func failureWords(r load.Result) string {
 	return strings.Join(kinds, ", ")
 }
 
-// benchLine shows on a terminal what goes on, in a line that is written over.
-type benchLine struct {
-	to    io.Writer // nil where nobody looks
+// benchProgress shows progress on a terminal, in a single line that it overwrites.
+type benchProgress struct {
+	to    io.Writer // nil if standard error is not a terminal
 	f     *benchFlags
 	label string
 }
 
-func newBenchLine(s *session, f *benchFlags) *benchLine {
-	l := &benchLine{f: f}
+func newBenchProgress(s *session, f *benchFlags) *benchProgress {
+	l := &benchProgress{f: f}
 	if cmdline.IsTerminal(s.stderr) {
 		l.to = s.stderr
 	}
 	return l
 }
 
-func (l *benchLine) begin(name string, turn int) {
+func (l *benchProgress) begin(name string, turn int) {
 	l.label = name
 	if l.f.turns > 1 {
 		l.label = fmt.Sprintf("%s, turn %d of %d", name, turn+1, l.f.turns)
@@ -475,9 +476,11 @@ func (l *benchLine) begin(name string, turn int) {
 	l.show("warming up")
 }
 
-func (l *benchLine) filled(done int) { l.show(fmt.Sprintf("%d of %d keys written", done, l.f.Keys)) }
+func (l *benchProgress) filled(done int) {
+	l.show(fmt.Sprintf("%d of %d keys written", done, l.f.Keys))
+}
 
-func (l *benchLine) second(n load.Second) {
+func (l *benchProgress) second(n load.Second) {
 	words := fmt.Sprintf("%.0f of %.0f s", n.At.Seconds(), l.f.Duration.Seconds())
 	for _, of := range []struct {
 		what string
@@ -493,14 +496,14 @@ func (l *benchLine) second(n load.Second) {
 	l.show(words)
 }
 
-func (l *benchLine) show(words string) {
+func (l *benchProgress) show(words string) {
 	if l.to != nil {
 		_, _ = fmt.Fprintf(l.to, "\r\x1b[K%s: %s", l.label, words)
 	}
 }
 
-// end wipes the line.
-func (l *benchLine) end() {
+// end erases the line.
+func (l *benchProgress) end() {
 	if l.to != nil && l.label != "" {
 		_, _ = fmt.Fprint(l.to, "\r\x1b[K")
 		l.label = ""

@@ -19,73 +19,71 @@ import (
 	"github.com/forkbikash/keyval/client"
 )
 
-// A command talks to a cluster that runs. Each has a file of its own, and its
-// place in groups; everything else, such as its help, follows from these
-// fields.
+// A command is a subcommand that connects to a running cluster. Each is listed in groups;
+// everything else, such as its help, is derived from these fields.
 type command struct {
-	name string // has two words if the command is one of a group, such as "lease grant"
-	// args is what stands after the flags, such as "KEY [VALUE]". The last may be
-	// repeated, with "...": what follows the arguments that are needed is then taken
-	// as it is, flags too. Where "[--]" is among them, it is left in its place.
-	args     string
-	does     string // in the program's help, in a few words
-	about    string // the rest, in the command's own
-	formats  []format
-	settings []*cmdline.Setting
-	anyNodes bool // the endpoints may belong to different clusters
-	logsIn   bool // it is not for whoever has logged in already
-	run      func(ctx context.Context, s *session) error
-	// runsCommand says whether a program of the user's choice is run with these arguments.
-	// Where it can, keyval then stands in front of it: see childprocess.Relay.
+	name string // two words for a command in a group, such as "lease grant"
+	// args describes the positional arguments, such as "KEY [VALUE]". If the last ends in "...", it
+	// can be repeated, and everything after the required arguments is taken literally, including
+	// flags. If args contains "[--]", a "--" argument is kept.
+	args               string
+	summary            string // a few words, for the program's help
+	about              string // the details, for the command's own help
+	formats            []format
+	settings           []*cmdline.Setting
+	allowMixedClusters bool // the endpoints may belong to different clusters
+	skipLogin          bool // the command does not use a saved login
+	run                func(ctx context.Context, s *session) error
+	// runsCommand reports whether these arguments make keyval run another program. If so, keyval
+	// starts a front process where it can: see childprocess.Relay.
 	runsCommand func(args []string) bool
 }
 
-// Commands are those that talk to a cluster, for a program with these plugs.
+// Commands returns the commands that connect to a cluster, for a program with the given backends.
 func Commands(p cmdline.Process, table plugs.Table) []*cli.Command {
 	return program{p, table}.commands()
 }
 
-// program is what the commands are part of.
+// program is the program that the commands belong to.
 type program struct {
 	cmdline.Process
 	plugs plugs.Table
 }
 
-// session is what a command works with: the cluster, what it is asked for, and
-// where the answer goes.
+// session is the state of one command invocation: the client, the arguments and the output.
 type session struct {
 	*client.Client
-	plugs     plugs.Table // of this program
-	version   string      // the same
-	endpoints []string    // URLs, each once
-	tls       cmdline.TLS
-	given     *tls.Config // what tls makes; nil for the defaults
-	timeout   time.Duration
-	bounded   bool // timeout was given, and ends watches too
-	questions *cmdline.Questions
-	loginFile string // empty for the usual one
-	logins    []client.Login
-	shown     map[string]*client.Login // what loginShown found last, by the endpoints
-	give      context.CancelCauseFunc  // ends the command, since nobody is there
-	args      []string
-	format    format
-	stdin     io.Reader
-	stdout    *bufio.Writer // flushed at the end
-	stderr    io.Writer
+	plugs        plugs.Table // this program's backends
+	version      string      // likewise
+	endpoints    []string    // distinct URLs
+	tls          cmdline.TLS
+	tlsConfig    *tls.Config // built from tls; nil for the defaults
+	timeout      time.Duration
+	timeoutGiven bool // -timeout was given, so it also applies to watches
+	questions    *cmdline.Questions
+	loginFile    string // empty for the default file
+	logins       []client.Login
+	shown        map[string]*client.Login // the last result of loginByCertificate, keyed by endpoints
+	cancel       context.CancelCauseFunc  // cancels the command when no node is reachable
+	args         []string
+	format       format
+	stdin        io.Reader
+	stdout       *bufio.Writer // flushed at the end
+	stderr       io.Writer
 
-	onTerminal bool // stdout is one
+	onTerminal bool // stdout is a terminal
 
-	childStdin  io.Reader // what a command that is run reads from
-	childStdout io.Writer // and writes to
+	childStdin  io.Reader // standard input of a child process
+	childStdout io.Writer // standard output of a child process
 	front       *childprocess.Front
 }
 
 const (
-	defaultEndpoint = "localhost:11000" // where a node serves HTTP unless told otherwise
-	defaultPatience = "10s"             // an election takes less
+	defaultEndpoint = "localhost:11000" // a node's default HTTP address
+	defaultTimeout  = "10s"             // longer than an election
 )
 
-// command makes a command of the command line.
+// command converts cmd to a cli.Command.
 func (p program) command(cmd *command) *cli.Command {
 	s := &session{
 		plugs: p.plugs, stdout: bufio.NewWriter(p.Stdout), stderr: p.Stderr, onTerminal: cmdline.IsTerminal(p.Stdout),
@@ -93,9 +91,9 @@ func (p program) command(cmd *command) *cli.Command {
 	}
 	cmd.settings = append(cmd.settings, s.settings(cmd.formats)...)
 	c := &cli.Command{
-		Name: cmd.name, Usage: cmd.does, ArgsUsage: cmd.args, HideHelp: true,
+		Name: cmd.name, Usage: cmd.summary, ArgsUsage: cmd.args, HideHelp: true,
 		Action: func(c *cli.Context) error { return p.run(c, cmd, s) },
-		// The help texts of all commands would take most of the time in which keyval starts.
+		// Build the help lazily: doing it for all commands would dominate keyval's startup time.
 		OnUsageError: func(c *cli.Context, err error, isSubcommand bool) error {
 			return p.ExplainUsage("keyval "+cmd.name+" -h", cmd.help())(c, err, isSubcommand)
 		},
@@ -106,7 +104,7 @@ func (p program) command(cmd *command) *cli.Command {
 	return c
 }
 
-// settings are the flags that every command has.
+// settings returns the flags common to all commands.
 func (s *session) settings(formats []format) []*cmdline.Setting {
 	all := []*cmdline.Setting{
 		{
@@ -116,7 +114,7 @@ func (s *session) settings(formats []format) []*cmdline.Setting {
 		},
 		{
 			Name: "timeout", Arg: "TIME", NoEnv: true,
-			Usage: "how long to keep retrying, for example during a leader election; a TIME is in seconds unless it has a unit, as in 500ms", Default: defaultPatience,
+			Usage: "how long to keep retrying, for example during a leader election; a TIME is in seconds unless it has a unit, as in 500ms", Default: defaultTimeout,
 			Parse: cmdline.Duration(&s.timeout, time.Millisecond, 24*time.Hour),
 		},
 	}
@@ -143,7 +141,7 @@ func (p program) run(c *cli.Context, cmd *command, s *session) (err error) {
 		if s.front, relayed, err = childprocess.Relay(ctx); relayed {
 			return failure(ctx, err)
 		}
-		go func() { // while it waits for a lock nobody else would notice
+		go func() { // nothing else watches the front while the command waits for a lock
 			select {
 			case <-s.front.Gone():
 				cancel(nil)
@@ -151,11 +149,11 @@ func (p program) run(c *cli.Context, cmd *command, s *session) (err error) {
 			}
 		}()
 	}
-	p.warnOfEndpoints()
-	s.give, s.bounded = cancel, cmd.flag("-timeout").Given()
-	to := way{endpoints: s.endpoints, secure: s.given}
-	if !cmd.logsIn {
-		if to, err = s.way(ctx, s.endpoints); err != nil {
+	p.warnMisspeltEndpoints()
+	s.cancel, s.timeoutGiven = cancel, cmd.flag("-timeout").Given()
+	to := route{endpoints: s.endpoints, secure: s.tlsConfig}
+	if !cmd.skipLogin {
+		if to, err = s.route(ctx, s.endpoints); err != nil {
 			return cmdline.Usagef("%s", cause(err))
 		}
 	}
@@ -165,7 +163,7 @@ func (p program) run(c *cli.Context, cmd *command, s *session) (err error) {
 	defer s.Close()
 	s.stdin = interruptible(ctx, p.Stdin)
 	s.questions = p.Ask(s.stdin)
-	if !cmd.anyNodes {
+	if !cmd.allowMixedClusters {
 		err = s.checkEndpoints(ctx)
 	}
 	if err == nil {
@@ -174,14 +172,14 @@ func (p program) run(c *cli.Context, cmd *command, s *session) (err error) {
 	if errors.Is(err, client.ErrUnauthorized) {
 		err = unauthorized(cmd, to, err)
 	}
-	err = orStale(cmd, err, failure(ctx, err))
+	err = suggestStale(cmd, err, failure(ctx, err))
 	if flushed := s.stdout.Flush(); err == nil {
 		return flushed
 	}
 	return err
 }
 
-// parse takes all that the command line and the environment say.
+// parse reads the arguments, flags and environment variables into s.
 func (p program) parse(c *cli.Context, cmd *command, s *session) (err error) {
 	if err := misplacedNodeFlag(c, cmd); err != nil {
 		return err
@@ -203,10 +201,10 @@ func (p program) parse(c *cli.Context, cmd *command, s *session) (err error) {
 	return s.useLogins(c.Context, cmd)
 }
 
-// useTLS reads the certificates that were given. Nodes are asked over HTTPS then, unless
-// their address says otherwise.
+// useTLS loads the certificates from the flags. If there are any, addresses without a scheme
+// default to HTTPS.
 func (s *session) useTLS(cmd *command) (err error) {
-	if s.given, err = s.tls.Config(); err != nil || s.given == nil {
+	if s.tlsConfig, err = s.tls.Config(); err != nil || s.tlsConfig == nil {
 		return err
 	}
 	for _, name := range []string{"-endpoints", "-compare"} {
@@ -219,9 +217,9 @@ func (s *session) useTLS(cmd *command) (err error) {
 	return nil
 }
 
-// warnOfEndpoints tells of a variable that seems to be meant for the endpoints,
-// without which a command would talk to another cluster than is meant.
-func (p program) warnOfEndpoints() {
+// warnMisspeltEndpoints warns about a misspelled KEYVAL_ENDPOINTS, which would silently send the command
+// to the wrong cluster.
+func (p program) warnMisspeltEndpoints() {
 	for name, meant := range p.Misspelt() {
 		if meant == cmdline.EndpointsVariable {
 			_, _ = fmt.Fprintf(p.Stderr, "keyval: ignoring unknown environment variable %s (did you mean %s?)\n", name, meant)
@@ -229,8 +227,8 @@ func (p program) warnOfEndpoints() {
 	}
 }
 
-// misplacedNodeFlag refuses what stands before the command: there are the flags of
-// a node, which would have no effect.
+// misplacedNodeFlag rejects flags before the command name. Those are node flags, and would have no
+// effect.
 func misplacedNodeFlag(c *cli.Context, cmd *command) error {
 	for _, before := range c.Lineage()[1:] {
 		if names := before.LocalFlagNames(); before.Command != nil && len(names) > 0 {
@@ -240,8 +238,8 @@ func misplacedNodeFlag(c *cli.Context, cmd *command) error {
 	return nil
 }
 
-// parseArgs checks what stands after the flags. A flag there would be taken for
-// what it is not. After "--" everything is taken as it is.
+// parseArgs validates the positional arguments. It rejects a flag among them, which would otherwise
+// be mistaken for an argument. Everything after "--" is taken literally.
 func (cmd *command) parseArgs(args []string) ([]string, error) {
 	words := strings.Fields(cmd.args)
 	if len(words) == 0 && len(args) > 0 {
@@ -280,7 +278,7 @@ func (cmd *command) parseArgs(args []string) ([]string, error) {
 	return args, nil
 }
 
-// flag is the one that an argument looks like, or nil.
+// flag returns the setting that arg names, or nil.
 func (cmd *command) flag(arg string) *cmdline.Setting {
 	name, dashed := strings.CutPrefix(arg, "-")
 	name, _, _ = strings.Cut(strings.TrimPrefix(name, "-"), "=")

@@ -23,37 +23,37 @@ import (
 	"github.com/forkbikash/keyval/client/api/pinned"
 )
 
-// way is how a cluster is asked, and as whom.
-type way struct {
+// route describes how to connect to a cluster, and as which user.
+type route struct {
 	endpoints []string
 	secure    *tls.Config   // nil for the defaults
-	login     *client.Login // nil for nobody
-	withCA    bool          // secure trusts no other than -ca does
+	login     *client.Login // nil if not logged in
+	withCA    bool          // secure is also restricted by -ca
 }
 
-// client returns one that goes on trying.
-func (w way) client(o client.Options) (*client.Client, error) {
+// client returns a client that keeps retrying.
+func (w route) client(o client.Options) (*client.Client, error) {
 	if o.TLS = w.secure; w.login != nil {
 		o.Token = w.login.Token
 	}
 	return client.New(w.endpoints, o)
 }
 
-// connect returns a client that ends the command when nobody is there.
-func (s *session) connect(w way) (*client.Client, error) {
-	reach := newReach(w, s.give)
-	o := client.Options{Timeout: s.timeout, Transport: reach.transport()}
-	if s.bounded {
+// connect returns a client that cancels the command when no node is reachable.
+func (s *session) connect(w route) (*client.Client, error) {
+	dialer := newNodeDialer(w, s.cancel)
+	o := client.Options{Timeout: s.timeout, Transport: dialer.transport()}
+	if s.timeoutGiven {
 		o.WatchTimeout = s.timeout
 	}
 	return w.client(o)
 }
 
-// useLogins has the command go to the cluster that somebody has logged in to, unless it is told
-// of another. A certificate of one's own says who asks, too, and counts more.
+// useLogins loads the saved logins and, without -endpoints, selects the cluster of the latest one.
+// A client certificate also identifies the user, and takes precedence over logins.
 func (s *session) useLogins(ctx context.Context, cmd *command) (err error) {
 	named := cmd.flag("-endpoints")
-	if cmd.logsIn {
+	if cmd.skipLogin {
 		if err := named.Parse(overHTTPS(named.String())); err != nil {
 			return err
 		}
@@ -62,7 +62,7 @@ func (s *session) useLogins(ctx context.Context, cmd *command) (err error) {
 	if err != nil {
 		s.logins = nil
 		missing := errors.Is(err, client.ErrNoLogin)
-		if named.Chosen() || cmd.logsIn || missing && s.loginFile == "" {
+		if named.Chosen() || cmd.skipLogin || missing && s.loginFile == "" {
 			return nil
 		}
 		if missing {
@@ -78,48 +78,49 @@ func (s *session) useLogins(ctx context.Context, cmd *command) (err error) {
 		if f == nil || !f.Chosen() {
 			continue
 		}
-		if err := s.askAsKnown(ctx, f); err != nil {
+		if err := s.preferHTTPS(ctx, f); err != nil {
 			return err
 		}
 	}
-	if !named.Chosen() && !cmd.logsIn {
+	if !named.Chosen() && !cmd.skipLogin {
 		s.endpoints = s.logins[0].Endpoints
 	}
 	return nil
 }
 
-// askAsKnown has nodes asked over HTTPS if their cluster is one that somebody has logged in to, and
-// f does not say how.
-func (s *session) askAsKnown(ctx context.Context, f *cmdline.Setting) error {
+// preferHTTPS switches the addresses in f that have no scheme to HTTPS, if there is a saved login
+// for their cluster.
+func (s *session) preferHTTPS(ctx context.Context, f *cmdline.Setting) error {
 	var known []string
 	list := overHTTPS(f.String())
 	if list == f.String() || endpoints(&known)(list) != nil {
 		return nil
 	}
-	if logins.Of(s.logins, known) == nil && s.loginShown(ctx, known) == nil {
+	if logins.Of(s.logins, known) == nil && s.loginByCertificate(ctx, known) == nil {
 		return nil
 	}
 	return f.Parse(list)
 }
 
-// way is the one to a cluster. A token goes to no other than it is from.
-func (s *session) way(ctx context.Context, endpoints []string) (w way, err error) {
-	w = way{endpoints: endpoints, secure: s.given, login: logins.Of(s.logins, endpoints)}
+// route returns the route to a cluster. It attaches a token only if that cluster issued it.
+func (s *session) route(ctx context.Context, endpoints []string) (w route, err error) {
+	w = route{endpoints: endpoints, secure: s.tlsConfig, login: logins.Of(s.logins, endpoints)}
 	if w.login == nil {
-		w.login = s.loginShown(ctx, endpoints)
+		w.login = s.loginByCertificate(ctx, endpoints)
 	}
 	if w.login == nil {
 		return w, nil
 	}
-	if w.secure, err = w.login.TLS(); err == nil && s.given != nil {
-		w.secure, w.withCA = bothOf(s.given, w.secure), true
+	if w.secure, err = w.login.TLS(); err == nil && s.tlsConfig != nil {
+		w.secure, w.withCA = trustBoth(s.tlsConfig, w.secure), true
 	}
 	return w, err
 }
 
-// loginShown finds the login to nodes by what they show: they may have other names, or be newer
-// than it. Only the cluster's own authority proves that. Nothing is sent there yet.
-func (s *session) loginShown(ctx context.Context, endpoints []string) *client.Login {
+// loginByCertificate finds the login for nodes by their certificates, since the nodes may have other names
+// or may have joined after the login. Only a cluster's own CA can prove the match. It sends no
+// request.
+func (s *session) loginByCertificate(ctx context.Context, endpoints []string) *client.Login {
 	isPlain := func(e string) bool { return !strings.HasPrefix(e, "https://") }
 	isOwn := func(l client.Login) bool { return l.Authority != "" }
 	if slices.ContainsFunc(endpoints, isPlain) || !slices.ContainsFunc(s.logins, isOwn) {
@@ -129,9 +130,9 @@ func (s *session) loginShown(ctx context.Context, endpoints []string) *client.Lo
 	if l := s.shown[asked]; l != nil {
 		return l
 	}
-	shown, err := certificates(ctx, unchecked(endpoints))
+	shown, err := certificates(ctx, unverifiedRoute(endpoints))
 	if err != nil {
-		return nil // which the command is about to tell
+		return nil // the command will report the error itself
 	}
 	for _, l := range s.logins {
 		if _, err := (pinned.Token{Authority: l.Authority}).Find(shown); err == nil && isOwn(l) {
@@ -142,8 +143,8 @@ func (s *session) loginShown(ctx context.Context, endpoints []string) *client.Lo
 	return nil
 }
 
-// bothOf trusts whom both do.
-func bothOf(a, b *tls.Config) *tls.Config {
+// trustBoth returns a configuration that trusts only servers that both a and b trust.
+func trustBoth(a, b *tls.Config) *tls.Config {
 	conf := a.Clone()
 	conf.VerifyConnection = func(state tls.ConnectionState) error {
 		if b.VerifyConnection != nil {
@@ -155,15 +156,15 @@ func bothOf(a, b *tls.Config) *tls.Config {
 	return conf
 }
 
-// header says who asks, for those who have no [client.Client].
-func (w way) header() http.Header {
+// header returns the credentials as an HTTP header, for requests made without a [client.Client].
+func (w route) header() http.Header {
 	if w.login == nil {
 		return nil
 	}
 	return http.Header{"Authorization": {"Bearer " + w.login.Token}}
 }
 
-// endpoints parses a comma-separated list of the nodes' HTTP addresses.
+// endpoints returns a parser for a comma-separated list of HTTP addresses.
 func endpoints(to *[]string) func(string) error {
 	return func(s string) error {
 		var urls []string
@@ -179,8 +180,8 @@ func endpoints(to *[]string) func(string) error {
 	}
 }
 
-// endpointURL takes what -join does, and the address of a proxy with TLS before
-// the nodes.
+// endpointURL accepts the same addresses as -join, and also an https:// URL with a path, as for a
+// TLS proxy in front of the nodes.
 func endpointURL(e string) (string, error) {
 	if !strings.HasPrefix(e, "https://") {
 		return address.URL(e)
@@ -192,7 +193,7 @@ func endpointURL(e string) (string, error) {
 	return strings.TrimSuffix(e, "/"), nil
 }
 
-// overHTTPS has the addresses of a list mean https:// that do not say how a node is asked.
+// overHTTPS adds https:// to the addresses in list that have no scheme.
 func overHTTPS(list string) string {
 	all := strings.Split(list, ",")
 	for i, e := range all {
@@ -203,40 +204,40 @@ func overHTTPS(list string) string {
 	return strings.Join(all, ",")
 }
 
-// reach ends a command when nobody is there. The client itself goes on trying,
-// which suits a program that lives longer than the nodes' restarts.
-type reach struct {
+// nodeDialer dials nodes and cancels the command when none is reachable. The client on its own would
+// keep retrying, which suits long-lived programs that outlast node restarts.
+type nodeDialer struct {
 	dialer net.Dialer
 	tls    *tls.Config
 	hosts  int
-	login  bool // somebody has logged in there
-	withCA bool // -ca says whom to trust
-	give   context.CancelCauseFunc
+	login  bool // there is a saved login for these nodes
+	withCA bool // -ca was given
+	cancel context.CancelCauseFunc
 
 	mu       sync.Mutex
 	answered bool
 	failed   map[string]error // by address
 }
 
-// unreachableError says that no node took a connection.
+// unreachableError reports that no node accepted a connection.
 type unreachableError struct{ why []string }
 
 func (e *unreachableError) Error() string {
 	return fmt.Sprintf("no node answers: %s: is it running, and is this its HTTP address? Use -endpoints to specify other nodes", strings.Join(e.why, ", "))
 }
 
-// insecureError says that nodes took a connection, and none could be trusted or asked in
-// the way that was meant.
+// insecureError reports that nodes accepted a connection, but TLS failed: their certificates were
+// not trusted, or they speak a different protocol.
 type insecureError struct {
 	why  []string
-	code int // of the program's exit
+	code int // exit code
 }
 
 func (e *insecureError) Error() string {
 	return "cannot connect to any node: " + strings.Join(e.why, "; ")
 }
 
-func newReach(w way, give context.CancelCauseFunc) *reach {
+func newNodeDialer(w route, cancel context.CancelCauseFunc) *nodeDialer {
 	var hosts []string
 	for _, text := range w.endpoints {
 		if u, err := url.Parse(text); err == nil {
@@ -247,25 +248,25 @@ func newReach(w way, give context.CancelCauseFunc) *reach {
 	if secure == nil {
 		secure = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
-	// Of a login that is under way, nothing else is known yet.
+	// A login that is still in progress has no cluster ID yet.
 	loggedIn := w.login != nil && w.login.ClusterID != ""
-	return &reach{dialer: net.Dialer{Timeout: 2 * time.Second}, tls: secure, hosts: len(distinct(hosts)), login: loggedIn, withCA: w.withCA, give: give, failed: make(map[string]error)}
+	return &nodeDialer{dialer: net.Dialer{Timeout: 2 * time.Second}, tls: secure, hosts: len(distinct(hosts)), login: loggedIn, withCA: w.withCA, cancel: cancel, failed: make(map[string]error)}
 }
 
-func (r *reach) transport() *http.Transport {
+func (r *nodeDialer) transport() *http.Transport {
 	return &http.Transport{DialContext: r.dial, DialTLSContext: r.dialTLS, MaxIdleConnsPerHost: 16}
 }
 
-func (r *reach) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+func (r *nodeDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := r.dialer.DialContext(ctx, network, addr)
 	r.note(ctx, addr, err)
 	return conn, err
 }
 
-// handshakeTimeout is for a machine that is busy.
+// handshakeTimeout is generous, to allow for a busy machine.
 const handshakeTimeout = 5 * time.Second
 
-func (r *reach) dialTLS(ctx context.Context, network, addr string) (net.Conn, error) {
+func (r *nodeDialer) dialTLS(ctx context.Context, network, addr string) (net.Conn, error) {
 	within, cancel := context.WithTimeout(ctx, r.dialer.Timeout+handshakeTimeout)
 	defer cancel()
 	conn, err := (&tls.Dialer{NetDialer: &r.dialer, Config: r.tls}).DialContext(within, network, addr)
@@ -275,33 +276,34 @@ func (r *reach) dialTLS(ctx context.Context, network, addr string) (net.Conn, er
 	case errors.As(err, &refused) && refused.Op == "dial":
 		return nil, err
 	case err != nil:
-		return nil, &net.OpError{Op: "dial", Net: network, Err: err} // nothing was asked yet
+		return nil, &net.OpError{Op: "dial", Net: network, Err: err} // no request was sent yet
 	}
 	return conn, nil
 }
 
-// note ends the command once every node has failed and none has answered.
-func (r *reach) note(ctx context.Context, addr string, err error) {
+// note records the outcome of a dial, and cancels the command once every node has failed and none
+// has answered.
+func (r *nodeDialer) note(ctx context.Context, addr string, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
 	case err == nil:
 		r.answered = true
-	case ctx.Err() == nil: // else nobody waited for it
+	case ctx.Err() == nil: // otherwise the dial was canceled
 		r.failed[addr] = address.PlainError(err)
 	}
 	if !r.answered && len(r.failed) >= r.hosts {
-		r.give(r.unreachable())
+		r.cancel(r.unreachable())
 	}
 }
 
-// unreachable is the error of nodes that have all failed. A certificate that is wrong is
-// told before a node that is not there.
-func (r *reach) unreachable() error {
+// unreachable returns the error for when all nodes have failed. Certificate problems take
+// precedence over nodes that are down.
+func (r *nodeDialer) unreachable() error {
 	var silent []string
 	insecure := &insecureError{code: cmdline.ExitFailure}
 	for addr, err := range r.failed {
-		if words, commandLine := r.whyNot(addr, err); words != "" {
+		if words, commandLine := r.explainTLSError(addr, err); words != "" {
 			insecure.why = append(insecure.why, addr+": "+words)
 			if commandLine {
 				insecure.code = cmdline.ExitUsage
@@ -318,8 +320,9 @@ func (r *reach) unreachable() error {
 	return &unreachableError{silent}
 }
 
-// whyNot says what is wrong with a node's certificate, if anything is.
-func (r *reach) whyNot(addr string, err error) (words string, commandLine bool) {
+// explainTLSError explains a TLS failure, and reports whether it is a usage error. It returns "" for other
+// errors.
+func (r *nodeDialer) explainTLSError(addr string, err error) (words string, commandLine bool) {
 	other := errors.Is(err, pinned.ErrOtherAuthority)
 	var plain tls.RecordHeaderError
 	switch {
@@ -337,11 +340,12 @@ func (r *reach) whyNot(addr string, err error) (words string, commandLine bool) 
 	return words, commandLine
 }
 
-// whyUnreachable is what ended the command, if that was its reach.
-func whyUnreachable(ctx context.Context) error { return givenUp(context.Cause(ctx)) }
+// unreachableCause returns the error with which a nodeDialer canceled ctx, or nil.
+func unreachableCause(ctx context.Context) error { return unreachableExit(context.Cause(ctx)) }
 
-// givenUp is what [reach.unreachable] says, with its exit code; nil for any other error.
-func givenUp(cause error) error {
+// unreachableExit adds the exit code to an error from [nodeDialer.unreachable]. It returns nil for any
+// other error.
+func unreachableExit(cause error) error {
 	var silent *unreachableError
 	var insecure *insecureError
 	switch {
@@ -354,17 +358,17 @@ func givenUp(cause error) error {
 }
 
 const (
-	// firstAnswer is how long a command waits until an endpoint says what it belongs to.
-	firstAnswer = time.Second
-	// Others have so many times as long as the first took, and this much at least: one
-	// machine that is off must not hold up every command.
-	patienceFactor = 4
-	leastPatience  = 20 * time.Millisecond
+	// firstStatusTimeout is how long a command waits for the first endpoint to report its cluster.
+	firstStatusTimeout = time.Second
+	// The other endpoints get this multiple of the first one's response time, subject to a minimum,
+	// so that one machine that is down does not delay every command.
+	stragglerFactor  = 4
+	minStragglerWait = 20 * time.Millisecond
 )
 
-// checkEndpoints refuses endpoints of different clusters: what one command writes, the
-// next would not find. Nodes without a leader do not count, since a recovery may have left
-// them over.
+// checkEndpoints rejects endpoints that belong to different clusters, since one command would not
+// see what another wrote. It ignores nodes without a leader, which may be left over from a
+// recovery.
 func (s *session) checkEndpoints(ctx context.Context) error {
 	if len(s.endpoints) == 1 {
 		return nil
@@ -378,11 +382,11 @@ func (s *session) checkEndpoints(ctx context.Context) error {
 	answers := make(chan answer, len(s.endpoints))
 	for _, e := range s.endpoints {
 		go func() {
-			status, _ := s.Status(ctx, e) // one that does not answer has no leader either
+			status, _ := s.Status(ctx, e) // a node that does not answer counts as having no leader
 			answers <- answer{e, status}
 		}()
 	}
-	began, late := time.Now(), time.After(firstAnswer)
+	began, late := time.Now(), time.After(firstStatusTimeout)
 	var first answer
 	for range s.endpoints {
 		select {
@@ -390,7 +394,7 @@ func (s *session) checkEndpoints(ctx context.Context) error {
 			switch {
 			case a.status.Leader == nil:
 			case first.from == "":
-				first, late = a, time.After(max(leastPatience, patienceFactor*time.Since(began)))
+				first, late = a, time.After(max(minStragglerWait, stragglerFactor*time.Since(began)))
 			case a.status.ClusterID != first.status.ClusterID:
 				return cmdline.Usagef("the endpoints belong to different clusters, %s to %s and %s to %s: specify nodes of one cluster",
 					first.from, first.status.ClusterID, a.from, a.status.ClusterID)

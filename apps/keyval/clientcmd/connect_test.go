@@ -13,7 +13,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// nodes answer how they are, by host. One that is nil is silent.
+// nodes serves a status for each host. A nil status never answers.
 type nodes map[string]*api.Status
 
 func (n nodes) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -37,14 +37,14 @@ func TestEndpointsOfDifferentClusters(t *testing.T) {
 	for _, test := range []struct {
 		endpoints string
 		wrong     bool
-		most      time.Duration
+		limit     time.Duration
 	}{
 		{"http://one", false, 0},
 		{"http://one http://same", false, 0},
 		{"http://one http://same http://other", true, 0},
 		{"http://rest http://one", false, 0}, // a recovery has left it over
-		{"http://off http://one", false, leastPatience},
-		{"http://off http://away", false, firstAnswer},
+		{"http://off http://one", false, minStragglerWait},
+		{"http://off http://away", false, firstStatusTimeout},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			endpoints := strings.Fields(test.endpoints)
@@ -54,7 +54,7 @@ func TestEndpointsOfDifferentClusters(t *testing.T) {
 			}
 			began := time.Now()
 			err = (&session{Client: c, endpoints: endpoints}).checkEndpoints(t.Context())
-			if took := time.Since(began); (err != nil) != test.wrong || took > test.most {
+			if took := time.Since(began); (err != nil) != test.wrong || took > test.limit {
 				t.Errorf("%s: got %v after %v", test.endpoints, err, took)
 			}
 		})

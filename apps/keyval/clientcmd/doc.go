@@ -1,3 +1,4 @@
-// Package clientcmd has the commands that talk to a cluster, such as keyval get. Each
-// has a file of its own. Sessions with a node, in app/testdata, test them.
+// Package clientcmd implements the commands that connect to a cluster, such as keyval get. Related
+// commands share a file, and command.go has what all of them have in common. They are tested by the
+// recorded sessions in app/testdata.
 package clientcmd

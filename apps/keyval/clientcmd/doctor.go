@@ -31,8 +31,8 @@ needs the metrics right.
 func doctorCommand() *command {
 	var ignored []string
 	cmd := &command{
-		name: "doctor", args: "[DIR]", does: "diagnose problems and suggest fixes",
-		about: doctorAbout, formats: []format{formatTable, formatJSON}, anyNodes: true,
+		name: "doctor", args: "[DIR]", summary: "diagnose problems and suggest fixes",
+		about: doctorAbout, formats: []format{formatTable, formatJSON}, allowMixedClusters: true,
 		settings: []*cmdline.Setting{{
 			Name: "ignore", Arg: "CODE,...", NoEnv: true, Usage: "findings to ignore, such as open-port", Parse: conditions(&ignored),
 		}},
@@ -59,7 +59,7 @@ func doctorCommand() *command {
 	return cmd
 }
 
-// conditions parses codes of findings.
+// conditions returns a parser for a list of finding codes.
 func conditions(to *[]string) func(string) error {
 	return func(s string) error {
 		var known []string
@@ -76,8 +76,8 @@ func conditions(to *[]string) func(string) error {
 	}
 }
 
-// examine looks at the cluster, and at this machine if dir is not empty. Chosen says that somebody
-// named the endpoints.
+// examine checks the cluster, and this machine if dir is not empty. chosen reports whether the user
+// specified the endpoints.
 func (s *session) examine(ctx context.Context, dir string, chosen bool) (*doctor.Examination, *doctor.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
@@ -109,10 +109,10 @@ func (s *session) examine(ctx context.Context, dir string, chosen bool) (*doctor
 	return x, r, nil
 }
 
-// asker asks nodes as whoever has logged in, without the patience that other commands have. Who can
-// read the data directory of a node of a secured cluster needs no login: its certificate does.
+// asker returns an Asker that uses the saved login and, unlike other commands, does not retry.
+// Without a login, it authenticates with the node certificate in dir, if there is one.
 func (s *session) asker(ctx context.Context, dir string) (*doctor.Asker, error) {
-	to, err := s.way(ctx, s.endpoints)
+	to, err := s.route(ctx, s.endpoints)
 	if err != nil {
 		return nil, cmdline.Usagef("%s", cause(err))
 	}
@@ -134,11 +134,11 @@ func (s *session) asker(ctx context.Context, dir string) (*doctor.Asker, error) 
 
 func (s *session) printReport(r *doctor.Report) error {
 	for _, f := range r.Findings {
-		whose := f.Node
-		if whose == "" {
-			whose = "cluster"
+		owner := f.Node
+		if owner == "" {
+			owner = "cluster"
 		}
-		if err := s.line(fmt.Sprintf("%-8s  %s: %s (%s)\n%10s%s", f.Severity, whose, f.Message, f.Code, "", f.Remedy)); err != nil {
+		if err := s.line(fmt.Sprintf("%-8s  %s: %s (%s)\n%10s%s", f.Severity, owner, f.Message, f.Code, "", f.Remedy)); err != nil {
 			return err
 		}
 	}
@@ -186,8 +186,8 @@ func debugCommand() *command {
 	var dir string
 	var profiled []string
 	cmd := &command{
-		name: "debug", args: "[FILE]", does: "write a diagnostics archive",
-		about: debugAbout, anyNodes: true,
+		name: "debug", args: "[FILE]", summary: "write a diagnostics archive",
+		about: debugAbout, allowMixedClusters: true,
 		settings: []*cmdline.Setting{
 			{
 				Name: "dir", Arg: "DIR", NoEnv: true, Usage: "data directory of a local node; the archive lists its file names and sizes",

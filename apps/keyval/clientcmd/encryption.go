@@ -14,21 +14,21 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 )
 
-// seal is how a file is encrypted: in the format of age, by a passphrase or to a public key. The
-// zero value leaves it as it is.
-type seal struct {
+// ageOptions configures encryption in the age format, with a passphrase or a public key. The zero value
+// means no encryption.
+type ageOptions struct {
 	passphrase, recipient, identity string
 
-	asked string // the passphrase, once it was read
+	asked string // the cached passphrase
 }
 
-func (e *seal) passphraseSetting(usage string) *cmdline.Setting {
+func (e *ageOptions) passphraseSetting(usage string) *cmdline.Setting {
 	return &cmdline.Setting{
 		Name: "passphrase-file", Arg: "FILE", Usage: usage, Parse: cmdline.Text(&e.passphrase, cmdline.CheckFile),
 	}
 }
 
-func (e *seal) encryptSettings() []*cmdline.Setting {
+func (e *ageOptions) encryptSettings() []*cmdline.Setting {
 	return []*cmdline.Setting{
 		e.passphraseSetting("encrypt the backup with the passphrase in this file"),
 		{
@@ -42,7 +42,7 @@ func (e *seal) encryptSettings() []*cmdline.Setting {
 	}
 }
 
-func (e *seal) decryptSettings() []*cmdline.Setting {
+func (e *ageOptions) decryptSettings() []*cmdline.Setting {
 	return []*cmdline.Setting{
 		e.passphraseSetting("decrypt the backup with the passphrase in this file"),
 		{
@@ -53,7 +53,7 @@ func (e *seal) decryptSettings() []*cmdline.Setting {
 }
 
 // secret reads the passphrase once.
-func (e *seal) secret(ctx context.Context, s *session) (string, error) {
+func (e *ageOptions) secret(ctx context.Context, s *session) (string, error) {
 	if e.asked != "" {
 		return e.asked, nil
 	}
@@ -65,7 +65,7 @@ func (e *seal) secret(ctx context.Context, s *session) (string, error) {
 	return e.asked, err
 }
 
-func (e *seal) encrypt(ctx context.Context, s *session, to io.Writer) (io.WriteCloser, error) {
+func (e *ageOptions) encrypt(ctx context.Context, s *session, to io.Writer) (io.WriteCloser, error) {
 	switch {
 	case e.passphrase != "" && e.recipient != "":
 		return nil, cmdline.Usagef("-passphrase-file and -recipient are mutually exclusive")
@@ -76,7 +76,7 @@ func (e *seal) encrypt(ctx context.Context, s *session, to io.Writer) (io.WriteC
 		}
 		return age.Encrypt(to, r)
 	case e.passphrase == "":
-		return plainly{to}, nil
+		return nopWriteCloser{to}, nil
 	}
 	secret, err := e.secret(ctx, s)
 	if err != nil {
@@ -89,17 +89,17 @@ func (e *seal) encrypt(ctx context.Context, s *session, to io.Writer) (io.WriteC
 	return age.Encrypt(to, r)
 }
 
-type plainly struct{ io.Writer }
+type nopWriteCloser struct{ io.Writer }
 
-func (plainly) Close() error { return nil }
+func (nopWriteCloser) Close() error { return nil }
 
-// begins is how a file of age does.
-var begins = []byte("age-encryption.org/")
+// ageMagic is the prefix of every age file.
+var ageMagic = []byte("age-encryption.org/")
 
-// decrypt returns what is in a file, which may be encrypted.
-func (e *seal) decrypt(ctx context.Context, s *session, f io.Reader) (io.Reader, error) {
+// decrypt returns the plain text of f, which may or may not be encrypted.
+func (e *ageOptions) decrypt(ctx context.Context, s *session, f io.Reader) (io.Reader, error) {
 	from := bufio.NewReaderSize(f, 64<<10)
-	if head, err := from.Peek(len(begins)); err != nil || !bytes.Equal(head, begins) {
+	if head, err := from.Peek(len(ageMagic)); err != nil || !bytes.Equal(head, ageMagic) {
 		return from, nil
 	}
 	identities, err := e.identities(ctx, s)
@@ -113,7 +113,7 @@ func (e *seal) decrypt(ctx context.Context, s *session, f io.Reader) (io.Reader,
 	return opened, err
 }
 
-func (e *seal) identities(ctx context.Context, s *session) ([]age.Identity, error) {
+func (e *ageOptions) identities(ctx context.Context, s *session) ([]age.Identity, error) {
 	if e.identity != "" {
 		text, err := s.readAll(e.identity)
 		if err != nil {

@@ -15,34 +15,34 @@ import (
 	"github.com/forkbikash/keyval/client"
 )
 
-// Exit codes beside those of every command: what a script may want to tell apart.
+// Additional exit codes, for outcomes that scripts may want to distinguish.
 const (
-	exitRefuted = 3 // the key or lease does not exist, or is not as demanded
+	exitNotMet  = 3 // the key or lease does not exist, or a condition is not met
 	exitUnknown = 4 // a write may have been applied
 )
 
-// refutingCodes are of what names a user, a role or a token that is not as was thought.
-var refutingCodes = []string{
+// notMetCodes are the API error codes for users, roles and tokens that map to exitNotMet.
+var notMetCodes = []string{
 	"user_not_found", "role_not_found", "permission_not_found", "token_not_found", "user_exists", "role_exists",
 }
 
-// failure words an error of a command for whoever typed it, and gives it its
-// exit code. One that has its words keeps them.
+// failure turns a command's error into a message for the user and an exit code. An ExitError is
+// returned unchanged.
 func failure(ctx context.Context, err error) error {
 	var refused *client.Error
 	switch {
 	case err == nil, errors.As(err, new(cmdline.ExitError)):
 		return err
-	case whyUnreachable(ctx) != nil:
-		return whyUnreachable(ctx)
+	case unreachableCause(ctx) != nil:
+		return unreachableCause(ctx)
 	case errors.Is(err, client.ErrUnknownOutcome):
 		return cmdline.ExitError{Code: exitUnknown, Err: fmt.Errorf("the write may or may not have been applied: %s%s", cause(err), otherPort(err))}
 	case ctx.Err() != nil:
 		return cmdline.ExitError{Code: cmdline.ExitFailure, Err: errors.New("interrupted")}
 	case errors.Is(err, client.ErrNotFound), errors.Is(err, client.ErrLeaseNotFound), errors.Is(err, client.ErrConflict):
-		return cmdline.ExitError{Code: exitRefuted, Err: errors.New(refusalWords(err))}
-	case errors.As(err, &refused) && slices.Contains(refutingCodes, refused.Code):
-		return cmdline.ExitError{Code: exitRefuted, Err: errors.New(cause(err))}
+		return cmdline.ExitError{Code: exitNotMet, Err: errors.New(describeConflict(err))}
+	case errors.As(err, &refused) && slices.Contains(notMetCodes, refused.Code):
+		return cmdline.ExitError{Code: exitNotMet, Err: errors.New(cause(err))}
 	case errors.As(err, &refused) && (refused.Status == http.StatusBadRequest || refused.Code == "certificate_required"):
 		return cmdline.ExitError{Code: cmdline.ExitUsage, Err: errors.New(cause(err))}
 	case errors.Is(err, client.ErrUnavailable):
@@ -51,12 +51,12 @@ func failure(ctx context.Context, err error) error {
 	return cmdline.ExitError{Code: cmdline.ExitFailure, Err: errors.New(cause(err))}
 }
 
-// unauthorized says how to log in to where a command went. What the node says of that is for
-// those who speak HTTP.
-func unauthorized(cmd *command, to way, err error) error {
+// unauthorized explains how to log in to the command's cluster. It drops the node's own advice,
+// which is meant for HTTP clients.
+func unauthorized(cmd *command, to route, err error) error {
 	words, _, _ := strings.Cut(cause(err), "; log in with ")
 	switch {
-	case cmd.logsIn:
+	case cmd.skipLogin:
 		return cmdline.Usagef("%s: you are not logged in", words)
 	case to.login != nil:
 		return cmdline.Usagef("%s is no longer logged in: the login expired or was revoked; run keyval login %s", cmp.Or(to.login.User, "the user"), to.endpoints[0])
@@ -64,8 +64,8 @@ func unauthorized(cmd *command, to way, err error) error {
 	return cmdline.Usagef("%s: log in with keyval login %s", words, to.endpoints[0])
 }
 
-// otherPort asks whether the port is right where something took the connection and did not
-// answer in HTTP, as a node's Raft port does. A node that was killed just then looks alike.
+// otherPort returns a hint about the port if the server accepted the connection but did not answer
+// in HTTP, as a node's Raft port does. A node that was killed at that moment looks the same.
 func otherPort(err error) string {
 	if errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF) || strings.Contains(err.Error(), "malformed HTTP response") {
 		return ": is this the node's HTTP address, not its Raft address?"
@@ -73,8 +73,8 @@ func otherPort(err error) string {
 	return ""
 }
 
-// refusalWords says how a key is that is not as demanded.
-func refusalWords(err error) string {
+// describeConflict describes the state of a key that failed a condition.
+func describeConflict(err error) string {
 	var refused *client.Error
 	if !errors.Is(err, client.ErrConflict) || !errors.As(err, &refused) {
 		return cause(err)
@@ -85,7 +85,7 @@ func refusalWords(err error) string {
 	return fmt.Sprintf("nothing was changed: the key exists, and was last written at revision %d", refused.ModRevision)
 }
 
-// cause is what the client met last, without its own name.
+// cause returns the text of the client's last error, without the "keyval: " prefix.
 func cause(err error) string {
 	text := err.Error()
 	if _, last, tried := strings.Cut(text, "; at last: "); tried {

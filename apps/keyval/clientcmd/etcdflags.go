@@ -13,7 +13,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/etcdsource"
 )
 
-// etcdFlags say which etcd is to be imported, and how.
+// etcdFlags are the flags for an import from etcd.
 type etcdFlags struct {
 	from, prefix       string
 	user, passwordFile string
@@ -21,7 +21,7 @@ type etcdFlags struct {
 	replace, merge     bool
 
 	source *cmdline.Setting
-	others []*cmdline.Setting // which go with it
+	others []*cmdline.Setting // valid only together with source
 }
 
 func (f *etcdFlags) settings() []*cmdline.Setting {
@@ -43,7 +43,7 @@ func (f *etcdFlags) settings() []*cmdline.Setting {
 	return append([]*cmdline.Setting{f.source}, f.others...)
 }
 
-// check refuses what does not go together.
+// check rejects invalid combinations of flags and arguments.
 func (f *etcdFlags) check(args []string, ofFiles ...*cmdline.Setting) error {
 	if !f.source.Given() {
 		for _, o := range f.others {
@@ -71,7 +71,7 @@ func (f *etcdFlags) check(args []string, ofFiles ...*cmdline.Setting) error {
 	return nil
 }
 
-// open opens the etcd, or the file.
+// open connects to etcd, or opens the snapshot file.
 func (f *etcdFlags) open(ctx context.Context, s *session) (etcdsource.Source, error) {
 	addresses, secure, err := f.servers()
 	if err != nil {
@@ -118,7 +118,7 @@ func (f *etcdFlags) openFile(s *session) (etcdsource.Source, error) {
 	return source, err
 }
 
-// servers are the addresses of etcd's members; nil where a file is meant.
+// servers returns the addresses of etcd's members, or nil if -from-etcd names a file.
 func (f *etcdFlags) servers() (addresses []string, secure bool, err error) {
 	if _, err := os.Stat(f.from); !errors.Is(err, fs.ErrNotExist) && !strings.Contains(f.from, "://") {
 		return nil, false, nil

@@ -29,15 +29,16 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-// etcdImport brings what an etcd has into the cluster.
+// etcdImport imports etcd's data into the cluster.
 type etcdImport struct {
 	*session
 	*etcdFlags
 	source etcdsource.Source
 }
 
-// mostAttempts is how often etcd is read anew because it has compacted what was read.
-const mostAttempts = 5
+// maxAttempts limits how often the import starts over because etcd compacted the revision being
+// read.
+const maxAttempts = 5
 
 func (s *session) importEtcd(ctx context.Context, f *etcdFlags, dry bool) (err error) {
 	source, err := f.open(ctx, s)
@@ -46,35 +47,35 @@ func (s *session) importEtcd(ctx context.Context, f *etcdFlags, dry bool) (err e
 	}
 	defer func() { err = errors.Join(err, source.Close()) }()
 	i := &etcdImport{s, f, source}
-	bring := i.restore
+	apply := i.restore
 	switch {
 	case dry:
-		bring = i.preview
+		apply = i.preview
 	case f.merge:
-		bring = i.mergeKeys
+		apply = i.mergeKeys
 	default:
-		if err := i.checkRoom(ctx); err != nil {
+		if err := i.checkEmpty(ctx); err != nil {
 			return err
 		}
 	}
 	for attempt := 1; ; attempt++ {
 		contents, err := source.Newest(ctx, f.prefix)
 		if err == nil {
-			err = bring(ctx, contents)
+			err = apply(ctx, contents)
 		}
-		if errors.Is(err, etcdsource.ErrCompacted) && attempt < mostAttempts {
+		if errors.Is(err, etcdsource.ErrCompacted) && attempt < maxAttempts {
 			s.note("%v: starting over", err)
 			continue
 		}
 		if err != nil || dry {
 			return err
 		}
-		return errors.Join(i.bringAccess(ctx), i.tellChanges(ctx, contents.Revision()))
+		return errors.Join(i.importAccess(ctx), i.reportChanges(ctx, contents.Revision()))
 	}
 }
 
-// checkRoom refuses to take the place of keys, unless that is what was asked for.
-func (i *etcdImport) checkRoom(ctx context.Context) error {
+// checkEmpty returns an error if the cluster has keys, unless -replace was given.
+func (i *etcdImport) checkEmpty(ctx context.Context) error {
 	if i.replace {
 		return nil
 	}
@@ -85,8 +86,8 @@ func (i *etcdImport) checkRoom(ctx context.Context) error {
 	return err
 }
 
-// restore has the cluster begin with what etcd has: a backup is made of it on the way. So
-// revisions, versions and leases stay what they are, and all is there at once.
+// restore replaces the cluster's state with etcd's by streaming it as a backup. This preserves
+// revisions, versions and leases, and makes the import atomic.
 func (i *etcdImport) restore(ctx context.Context, from etcdsource.Contents) error {
 	read, write := io.Pipe()
 	type composed struct {
@@ -97,15 +98,15 @@ func (i *etcdImport) restore(ctx context.Context, from etcdsource.Contents) erro
 	go func() {
 		d := newDigest()
 		leases, err := i.compose(ctx, write, from, d)
-		_ = write.CloseWithError(err) // it always returns nil
+		_ = write.CloseWithError(err) // always returns nil
 		done <- composed{d, leases}
 	}()
 	revision, err := i.Restore(ctx, read, client.RestoreOptions{})
-	_ = read.CloseWithError(cmp.Or(err, io.ErrClosedPipe)) // the same
+	_ = read.CloseWithError(cmp.Or(err, io.ErrClosedPipe)) // likewise
 	was := <-done
 	restored := time.Now()
 	if err != nil {
-		return unsure(err, "import again with -replace")
+		return explainUnknownOutcome(err, "import again with -replace")
 	}
 	is, err := i.readBack(ctx, revision, was.keys)
 	if err != nil {
@@ -160,10 +161,11 @@ func (i *etcdImport) compose(ctx context.Context, to io.Writer, from etcdsource.
 	if err := i.checkSettings(ctx, settings); err != nil {
 		return nil, err
 	}
-	return leases, i.checkRoom(ctx) // somebody may have begun to write
+	return leases, i.checkEmpty(ctx) // a client may have started writing meanwhile
 }
 
-// checkSettings refuses to undo a change of the settings that the backup has.
+// checkSettings returns an error if the settings changed after they were written to the backup,
+// since restoring it would undo the change.
 func (i *etcdImport) checkSettings(ctx context.Context, composed *pb.Settings) error {
 	now, err := i.currentSettings(ctx)
 	if err == nil && !proto.Equal(now, composed) {
@@ -172,7 +174,7 @@ func (i *etcdImport) checkSettings(ctx context.Context, composed *pb.Settings) e
 	return err
 }
 
-// currentSettings are the cluster's, which stay.
+// currentSettings returns the cluster's settings, which the import preserves.
 func (i *etcdImport) currentSettings(ctx context.Context) (*pb.Settings, error) {
 	now, err := i.Settings(ctx)
 	if err != nil {
@@ -183,10 +185,10 @@ func (i *etcdImport) currentSettings(ctx context.Context) (*pb.Settings, error) 
 		return nil, err
 	}
 	s := &pb.Settings{}
-	return s, protojson.Unmarshal(text, s) // both have the same names
+	return s, protojson.Unmarshal(text, s) // the field names are the same
 }
 
-// readBack makes the digest of what the cluster has since a revision.
+// readBack computes the digest of the cluster's keys at revision.
 func (i *etcdImport) readBack(ctx context.Context, revision, count uint64) (*digest, error) {
 	show := cmdline.NewProgress(i.stderr, "comparing", count, "keys")
 	defer show.End()
@@ -203,8 +205,8 @@ func (i *etcdImport) readBack(ctx context.Context, revision, count uint64) (*dig
 	return d, nil
 }
 
-// missingLeases counts the leases that the cluster does not have as they were. One that lasts for
-// less time than has passed may have ended.
+// missingLeases counts the leases that are missing from the cluster or have a different TTL. A
+// lease whose TTL has passed since the import may have expired, and does not count as missing.
 func (i *etcdImport) missingLeases(ctx context.Context, want []fsm.Lease, since time.Time) (missing int, err error) {
 	all, err := i.Leases(ctx)
 	if err != nil {
@@ -223,8 +225,8 @@ func (i *etcdImport) missingLeases(ctx context.Context, want []fsm.Lease, since 
 	return missing, nil
 }
 
-// tellChanges says whether etcd was written to since it was read.
-func (i *etcdImport) tellChanges(ctx context.Context, revision uint64) error {
+// reportChanges warns if etcd was written to after it was read.
+func (i *etcdImport) reportChanges(ctx context.Context, revision uint64) error {
 	now, err := i.source.Newest(ctx, i.prefix)
 	if err != nil {
 		return fmt.Errorf("the import completed, but checking etcd for later changes failed: %w", err)
@@ -235,11 +237,11 @@ func (i *etcdImport) tellChanges(ctx context.Context, revision uint64) error {
 	return nil
 }
 
-// mergeKeys puts keys beside those that the cluster has.
+// mergeKeys adds etcd's keys to the cluster's existing keys.
 func (i *etcdImport) mergeKeys(ctx context.Context, from etcdsource.Contents) error {
 	show := cmdline.NewProgress(i.stderr, "importing", from.Keys(), "keys")
 	defer show.End()
-	to := batch{to: i.Client, most: batchKeys}
+	to := batch{to: i.Client, limit: batchKeys}
 	done, leased := uint64(0), uint64(0)
 	for kv, err := range from.All(ctx) {
 		if err == nil && kv.Lease != 0 {
@@ -263,7 +265,7 @@ func (i *etcdImport) mergeKeys(ctx context.Context, from etcdsource.Contents) er
 	return i.line("stored", keyCount(to.stored))
 }
 
-// counted is a number with its noun.
+// counted formats n with the singular or plural of noun.
 func counted(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
@@ -271,8 +273,8 @@ func counted(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// digest is what the keys of two stores are compared by: how many there are, and a checksum of
-// all that there is to each, in their order.
+// digest summarizes the keys of a store for comparison: their count, and a checksum over all their
+// fields in key order.
 type digest struct {
 	keys uint64
 	sum  *xxhash.Digest
@@ -288,7 +290,7 @@ func (d *digest) add(kv fsm.KeyValue) {
 		d.buf = binary.AppendUvarint(d.buf, n)
 	}
 	d.buf = append(d.buf, kv.Key...)
-	_, _ = d.sum.Write(d.buf) // which never fails
+	_, _ = d.sum.Write(d.buf) // never fails
 	_, _ = d.sum.Write(kv.Value)
 }
 
@@ -296,7 +298,7 @@ func (d *digest) equals(other *digest) bool {
 	return d.keys == other.keys && d.sum.Sum64() == other.sum.Sum64()
 }
 
-// stored is a key as the cluster tells it, in the form of the state.
+// stored converts a key from its API form to its state machine form.
 func stored(kv api.KeyValue) fsm.KeyValue {
 	lease, _ := strconv.ParseUint(kv.Lease, 10, 64) // 0 for none
 	return fsm.KeyValue{
@@ -304,15 +306,15 @@ func stored(kv api.KeyValue) fsm.KeyValue {
 	}
 }
 
-// preview says how the cluster would change. Both list their keys in the same order, so nothing
-// need be kept.
+// preview prints how the cluster would change. Both sides list their keys in the same order, so it
+// needs no buffer.
 func (i *etcdImport) preview(ctx context.Context, from etcdsource.Contents) error {
 	show := cmdline.NewProgress(i.stderr, "comparing", from.Keys(), "keys")
 	defer show.End()
 	next, stop := iter.Pull2(i.listed(ctx))
 	defer stop()
 	here, err, more := next()
-	var read, come, change, stay, others uint64
+	var read, added, change, unchanged, others uint64
 	for kv, failed := range from.All(ctx) {
 		if failed != nil {
 			return failed
@@ -326,10 +328,10 @@ func (i *etcdImport) preview(ctx context.Context, from etcdsource.Contents) erro
 		}
 		switch {
 		case !more || here.Key != kv.Key:
-			come++
+			added++
 		default:
 			if bytes.Equal(here.Value, kv.Value) {
-				stay++
+				unchanged++
 			} else {
 				change++
 			}
@@ -345,12 +347,12 @@ func (i *etcdImport) preview(ctx context.Context, from etcdsource.Contents) erro
 		return err
 	}
 	if show.End(); i.merge {
-		return i.line(fmt.Sprintf("%s would come, %d change and %d stay; nothing was changed", keyCount(come), change, stay+others))
+		return i.line(fmt.Sprintf("%s would come, %d change and %d stay; nothing was changed", keyCount(added), change, unchanged+others))
 	}
-	return i.line(fmt.Sprintf("%s would come, %d change, %d go and %d stay; nothing was changed", keyCount(come), change, others, stay))
+	return i.line(fmt.Sprintf("%s would come, %d change, %d go and %d stay; nothing was changed", keyCount(added), change, others, unchanged))
 }
 
-// listed are the keys of the cluster.
+// listed iterates over the cluster's keys.
 func (i *etcdImport) listed(ctx context.Context) iter.Seq2[api.KeyValue, error] {
 	return func(yield func(api.KeyValue, error) bool) {
 		for page, err := range i.List(ctx, client.Prefix(""), client.Linearizable(), client.PageSize(pageSize)) {
@@ -367,9 +369,9 @@ func (i *etcdImport) listed(ctx context.Context) iter.Seq2[api.KeyValue, error] 
 	}
 }
 
-// bringAccess adds the users and roles that etcd has and the cluster has not. Those that are
-// there are not changed: an administrator may have given them other permissions here.
-func (i *etcdImport) bringAccess(ctx context.Context) error {
+// importAccess adds etcd's users and roles to the cluster. It leaves existing ones unchanged, since
+// an administrator may have given them different permissions.
+func (i *etcdImport) importAccess(ctx context.Context) error {
 	there, err := i.source.Access(ctx)
 	if errors.Is(err, etcdsource.ErrDenied) {
 		i.note("skipped etcd's users and roles: only its root user can read them")
@@ -394,7 +396,7 @@ func (i *etcdImport) bringAccess(ctx context.Context) error {
 	return nil
 }
 
-// present are the roles and users that the cluster has, by name.
+// present returns the cluster's roles and users by name.
 func (i *etcdImport) present(ctx context.Context) (roles map[string]api.Role, users map[string]api.User, err error) {
 	roles, users = map[string]api.Role{}, map[string]api.User{}
 	allRoles, err := i.Roles(ctx)
@@ -411,15 +413,15 @@ func (i *etcdImport) present(ctx context.Context) (roles map[string]api.Role, us
 	return roles, users, err
 }
 
-// accessReport is what came of the users and roles of etcd.
+// accessReport is the outcome of importing etcd's users and roles.
 type accessReport struct {
-	roles, users, passwords int      // that were added
-	other, without, invalid []string // that differ here, have no password, or cannot have their names
-	refusal                 string   // why the last of the invalid ones cannot
+	roles, users, passwords int      // how many were added
+	other, without, invalid []string // differ from etcd, have no password, or have invalid names
+	refusal                 string   // why the last invalid name was rejected
 }
 
-// refused notes an error that is about a name, and says whether err is one. The cluster decides: one
-// with a member of an older release takes no colons.
+// refused records err and returns true if err rejects a name. The cluster has the last word: it
+// rejects colons while a member runs an older release.
 func (r *accessReport) refused(what, name string, err error) bool {
 	var problem *client.Error
 	switch {
@@ -449,7 +451,7 @@ func (i *etcdImport) addAccess(ctx context.Context, there etcdsource.Access, rol
 			return fmt.Errorf("user %s: %w", u.Name, err)
 		}
 	}
-	return i.tellAccess(&report)
+	return i.reportAccess(&report)
 }
 
 func (i *etcdImport) addRole(ctx context.Context, r api.Role, present map[string]api.Role, report *accessReport) error {
@@ -479,7 +481,7 @@ func (i *etcdImport) addUser(ctx context.Context, u etcdsource.User, present map
 		if here.HasPassword || u.Hash == "" {
 			return nil
 		}
-		report.passwords++ // the user came from a server
+		report.passwords++ // the user was imported earlier from a running etcd
 		return i.SetPassword(ctx, u.Name, api.Password{PasswordHash: u.Hash})
 	}
 	if err := access.CheckName(u.Name); err != nil {
@@ -495,7 +497,7 @@ func (i *etcdImport) addUser(ctx context.Context, u etcdsource.User, present map
 	return nil
 }
 
-func (i *etcdImport) tellAccess(r *accessReport) error {
+func (i *etcdImport) reportAccess(r *accessReport) error {
 	if len(r.other) > 0 {
 		i.note("these already exist with other permissions than in etcd, and were not changed: %s", strings.Join(r.other, ", "))
 	}

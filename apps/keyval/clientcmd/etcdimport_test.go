@@ -38,7 +38,7 @@ func importInto(t *testing.T, cluster http.HandlerFunc) (*etcdImport, *strings.B
 	return &etcdImport{session: &session{Client: c, stdout: bufio.NewWriter(io.Discard), stderr: notes}, etcdFlags: &etcdFlags{replace: true}}, notes
 }
 
-// An import brings all names that the cluster takes, and lists the others.
+// An import copies all names that the cluster accepts, and lists the rest.
 func TestImportOfNames(t *testing.T) {
 	for _, test := range []struct {
 		older bool // the cluster takes no colons
@@ -86,7 +86,7 @@ func (emptyEtcd) All(context.Context) iter.Seq2[fsm.KeyValue, error] {
 	return func(func(fsm.KeyValue, error) bool) {}
 }
 
-// The backup that an import makes has the settings of its beginning.
+// The backup that an import builds holds the settings from when it started.
 func TestImportKeepsChangedSettings(t *testing.T) {
 	for _, change := range []uint64{0, 1} {
 		var limit atomic.Uint64

@@ -29,7 +29,7 @@ func exportCommand() *command {
 	var read readFlags
 	writable := interchange.Writable()
 	return &command{
-		name: "export", args: "[PREFIX]", does: "write keys and values to a file",
+		name: "export", args: "[PREFIX]", summary: "write keys and values to a file",
 		about: exportAbout,
 		settings: append(append([]*cmdline.Setting{
 			{
@@ -61,10 +61,10 @@ func exportCommand() *command {
 	}
 }
 
-// export writes a range at one revision: that of the first page, since the nodes keep the
-// revision of a listing.
+// export writes a range at a single revision, that of the first page: nodes keep a listing's
+// revision for its later pages.
 func (s *session) export(ctx context.Context, to io.Writer, format interchange.Format, r client.Range, options []client.ReadOption) error {
-	total, _, err := s.Count(ctx, r, options...) // by which progress is shown
+	total, _, err := s.Count(ctx, r, options...) // for the progress bar
 	if err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (s *session) export(ctx context.Context, to io.Writer, format interchange.F
 	defer show.End()
 	w, err := interchange.NewWriter(to, format)
 	if err != nil {
-		return err // cannot be: the format was checked
+		return err // unreachable: the format was validated
 	}
 	done, leased := uint64(0), uint64(0)
 	for page, err := range s.List(ctx, r, append(options, client.PageSize(pageSize))...) {
@@ -85,11 +85,11 @@ func (s *session) export(ctx context.Context, to io.Writer, format interchange.F
 				continue
 			}
 			if err := w.Write(kv); err != nil {
-				return notWritten(err)
+				return exportError(err)
 			}
 		}
 		done += uint64(len(page.Items))
-		show.Update(min(done, total)) // some may have come since the count
+		show.Update(min(done, total)) // keys may have been added since the count
 	}
 	if show.End(); leased > 0 {
 		s.note("left out %s with a lease", keyCount(leased))
@@ -97,8 +97,8 @@ func (s *session) export(ctx context.Context, to io.Writer, format interchange.F
 	return w.Close()
 }
 
-// notWritten makes a key that the format has no place for a mistake in the command line.
-func notWritten(err error) error {
+// exportError turns an error about a key that the format cannot represent into a usage error.
+func exportError(err error) error {
 	if errors.As(err, new(*interchange.Error)) {
 		return cmdline.Usagef("%w", err)
 	}

@@ -15,7 +15,8 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 )
 
-// interruptible reads from r until ctx ends. A read from a terminal would go on.
+// interruptible returns a reader of r whose reads fail once ctx is done. A read from a terminal
+// would otherwise keep blocking.
 func interruptible(ctx context.Context, r io.Reader) io.Reader {
 	return &interruptibleReader{ctx: ctx, from: r}
 }
@@ -23,14 +24,14 @@ func interruptible(ctx context.Context, r io.Reader) io.Reader {
 type interruptibleReader struct {
 	ctx  context.Context
 	from io.Reader
-	pipe *io.PipeReader // from the first read on
+	pipe *io.PipeReader // created by the first read
 }
 
 func (r *interruptibleReader) Read(b []byte) (int, error) {
 	if r.pipe == nil {
 		reader, writer := io.Pipe()
 		r.pipe = reader
-		context.AfterFunc(r.ctx, func() { _ = writer.CloseWithError(r.ctx.Err()) }) // it always returns nil
+		context.AfterFunc(r.ctx, func() { _ = writer.CloseWithError(r.ctx.Err()) }) // always returns nil
 		go func() {
 			_, err := io.Copy(writer, r.from)
 			_ = writer.CloseWithError(err)
@@ -39,7 +40,7 @@ func (r *interruptibleReader) Read(b []byte) (int, error) {
 	return r.pipe.Read(b)
 }
 
-// stdinName stands for standard input where a file or a value can be named.
+// stdinName is the argument that means standard input, in place of a file or a value.
 const stdinName = "-"
 
 // open opens a file, or standard input.
@@ -54,7 +55,7 @@ func (s *session) open(name string) (io.ReadCloser, error) {
 	return f, nil
 }
 
-// fileSize is how many bytes a file has; 0 where nobody knows.
+// fileSize returns the size of r in bytes, or 0 if it is unknown.
 func fileSize(r io.Reader) uint64 {
 	f, ok := r.(*os.File)
 	if !ok {
@@ -67,8 +68,7 @@ func fileSize(r io.Reader) uint64 {
 	return uint64(info.Size())
 }
 
-// maxInput is more than the body of any request may have, in bytes, whatever the cluster's
-// settings are.
+// maxInput, in bytes, exceeds the largest request body that any cluster setting allows.
 const maxInput = 64 << 20
 
 // readAll reads all of a file, or of standard input.
@@ -85,9 +85,8 @@ func (s *session) readAll(name string) (b []byte, err error) {
 	return b, err
 }
 
-// writeFile has write fill what a file's name stands for. A regular file appears at once,
-// in the place of the one before; a link stays, and so does a pipe or a device, which is
-// written to.
+// writeFile calls write to produce the contents of file. A regular file is replaced atomically.
+// Symbolic links are followed and kept, and a pipe or a device is written to directly.
 func (s *session) writeFile(ctx context.Context, file string, write func(io.Writer) error) error {
 	info, err := os.Stat(file)
 	switch {
@@ -111,7 +110,8 @@ func (s *session) writeFile(ctx context.Context, file string, write func(io.Writ
 	return replaceFile(file, target, mode, write)
 }
 
-// writeBinary writes to standard output what a terminal would damage, and refuses a terminal.
+// writeBinary writes binary data to standard output. It refuses a terminal, which would damage the
+// data.
 func (s *session) writeBinary(write func(io.Writer) error) error {
 	if cmdline.IsTerminal(s.childStdout) {
 		return cmdline.Usagef("standard output is a terminal, which would damage binary data: name a file, or redirect it to a file or a pipe")
@@ -119,8 +119,8 @@ func (s *session) writeBinary(write func(io.Writer) error) error {
 	return write(s.stdout)
 }
 
-// isStdout says whether a file is the one that standard output goes to, as /dev/stdout is:
-// a shell may have opened it to append.
+// isStdout reports whether info is the file behind standard output, as /dev/stdout is. Such a file
+// must not be replaced, since the shell may have opened it for appending.
 func (s *session) isStdout(info os.FileInfo) bool {
 	f, ok := s.childStdout.(*os.File)
 	if !ok {
@@ -130,7 +130,8 @@ func (s *session) isStdout(info os.FileInfo) bool {
 	return err == nil && os.SameFile(own, info)
 }
 
-// writeInto writes to what is there. A named pipe opens once somebody reads it.
+// writeInto writes to an existing pipe or device. Opening a named pipe blocks until it has a
+// reader.
 func writeInto(ctx context.Context, file string, write func(io.Writer) error) error {
 	type opened struct {
 		*os.File
@@ -148,14 +149,14 @@ func writeInto(ctx context.Context, file string, write func(io.Writer) error) er
 		if f.err != nil {
 			return cmdline.Usagef("-file %s: %w", file, withoutPath(f.err))
 		}
-		stop := context.AfterFunc(ctx, func() { _ = f.SetWriteDeadline(time.Now()) }) // its reader may stand still
+		stop := context.AfterFunc(ctx, func() { _ = f.SetWriteDeadline(time.Now()) }) // the reader may have stalled
 		defer stop()
 		to := bufio.NewWriter(f)
 		return errors.Join(write(to), to.Flush(), f.Close())
 	}
 }
 
-// replaceFile writes a file that appears at once. Errors name it as the user did.
+// replaceFile replaces target atomically. Errors mention file, the name that the user gave.
 func replaceFile(file, target string, mode os.FileMode, write func(io.Writer) error) (err error) {
 	dir, name := filepath.Split(target)
 	f, err := os.CreateTemp(cmp.Or(dir, "."), name+".*.tmp")
@@ -175,18 +176,18 @@ func replaceFile(file, target string, mode os.FileMode, write func(io.Writer) er
 	return os.Rename(f.Name(), target)
 }
 
-// maxLinks is how many links may lead to a file, as on Linux.
+// maxLinks limits a chain of symbolic links, as on Linux.
 const maxLinks = 40
 
-// linkTarget is the file that a name leads to, which need not exist.
+// linkTarget follows symbolic links from file. The result need not exist.
 func linkTarget(file string) (string, error) {
 	for range maxLinks {
 		to, err := os.Readlink(file)
 		if err != nil {
-			return file, nil // it is no link, or not there
+			return file, nil // not a link, or does not exist
 		}
 		if !filepath.IsAbs(to) {
-			dir, _ := filepath.Split(file) // uncleaned: what .. is above depends on links
+			dir, _ := filepath.Split(file) // not cleaned: the meaning of .. depends on links
 			to = dir + to
 		}
 		file = to
@@ -194,7 +195,8 @@ func linkTarget(file string) (string, error) {
 	return "", errors.New("too many levels of symbolic links")
 }
 
-// withoutPath is an error about a file whose name is not the user's.
+// withoutPath strips the path from an os.PathError, since it may not be the name that the user
+// gave.
 func withoutPath(err error) error {
 	var about *os.PathError
 	if errors.As(err, &about) {

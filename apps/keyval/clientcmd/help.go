@@ -10,7 +10,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 )
 
-// groups are the commands in the order of the help.
+// groups returns all commands, in the order of the help.
 func groups() []group {
 	return []group{
 		{name: "Keys", commands: []*command{
@@ -29,7 +29,7 @@ func groups() []group {
 type group struct {
 	name     string
 	commands []*command
-	// brief has what the groups of commands do of which the program's help lists none.
+	// brief holds the summaries of command groups that the program's help shows as a single line.
 	brief map[string]string
 }
 
@@ -41,7 +41,7 @@ func (p program) commands() (all []*cli.Command) {
 			group, name, isGrouped := strings.Cut(cmd.name, " ")
 			if !isGrouped {
 				all = append(all, one)
-				grouped[cmd.name] = one // which may have others below it
+				grouped[cmd.name] = one // it may have subcommands
 				continue
 			}
 			if grouped[group] == nil {
@@ -52,12 +52,12 @@ func (p program) commands() (all []*cli.Command) {
 			grouped[group].Subcommands = append(grouped[group].Subcommands, one)
 		}
 	}
-	auth := *grouped["access"] // as etcdctl calls it
+	auth := *grouped["access"] // etcdctl's name for it
 	auth.Name, auth.Hidden = "auth", true
 	return append(all, &auth)
 }
 
-// group is keyval NAME, for the commands whose names begin with it.
+// group returns keyval NAME, the parent of the commands whose names begin with NAME.
 func (p program) group(name string) *cli.Command {
 	group := &cli.Command{Name: name, HideHelp: true}
 	group.Action = func(c *cli.Context) error { return cmdline.NoCommandOf(name, c.Args().First(), group.Subcommands) }
@@ -65,36 +65,36 @@ func (p program) group(name string) *cli.Command {
 	return group
 }
 
-// Summary lists the commands by groups, for the help of the program.
+// Summary lists the commands by group, for the program's help.
 func Summary() string {
 	var b strings.Builder
 	for _, g := range groups() {
 		b.WriteString("\n" + g.name + ":\n")
-		told := ""
+		reported := ""
 		for _, cmd := range g.commands {
 			group, _, below := strings.Cut(cmd.name, " ")
-			switch does := g.brief[group]; {
-			case does == "" || !below: // such as keyval members, which has others below it
+			switch summary := g.brief[group]; {
+			case summary == "" || !below: // includes keyval members, which also has subcommands
 				b.WriteString(cmd.helpLine())
-			case group != told:
-				b.WriteString(cmdline.HelpLine("  keyval "+group+" COMMAND", does, helpColumn))
-				told = group
+			case group != reported:
+				b.WriteString(cmdline.HelpLine("  keyval "+group+" COMMAND", summary, helpColumn))
+				reported = group
 			}
 		}
 	}
 	return b.String()
 }
 
-// ExitCodes is part of the help of each command that talks to a cluster.
+// ExitCodes is the paragraph on exit codes in the help of every command that connects to a cluster.
 const ExitCodes = `
 Exit codes: 0 success, 1 failure, 2 usage error, 3 key or lease not found, or condition not met,
 4 a write got no answer and may have been applied.
 `
 
-// help is what keyval NAME -h prints.
+// help returns the output of keyval NAME -h.
 func (cmd *command) help() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "keyval %s: %s.\n\nUsage:\n  keyval %s [flags] %s", cmd.name, cmd.does, cmd.name, cmd.args)
+	fmt.Fprintf(&b, "keyval %s: %s.\n\nUsage:\n  keyval %s [flags] %s", cmd.name, cmd.summary, cmd.name, cmd.args)
 	text := strings.TrimRight(b.String(), " ") + "\n"
 	if cmd.about != "" {
 		text += "\n" + cmd.about
@@ -106,12 +106,12 @@ func (cmd *command) help() string {
 	return text + "  -h, -help                print this text\n" + ExitCodes
 }
 
-// helpColumn is where the words begin.
+// helpColumn is the column where descriptions start.
 const helpColumn = 29
 
-// helpLine is the command's line in the help of the program.
+// helpLine returns the command's line in the program's help.
 func (cmd *command) helpLine() string {
-	return cmdline.HelpLine("  "+strings.TrimSpace("keyval "+cmd.name+" "+cmd.args), cmd.does, helpColumn)
+	return cmdline.HelpLine("  "+strings.TrimSpace("keyval "+cmd.name+" "+cmd.args), cmd.summary, helpColumn)
 }
 
 // groupHelp lists the commands of a group, such as those of keyval lease.

@@ -35,14 +35,14 @@ and leases, users and roles. The result is then compared with etcd. See docs/etc
 
 // importCommand is keyval import.
 func importCommand() *command {
-	var most uint64
+	var limit uint64
 	var from interchange.Options
 	var dry bool
 	var etcd etcdFlags
 	size := &cmdline.Setting{
 		Name: "batch", Arg: "N", NoEnv: true,
 		Usage: "number of keys to store per transaction", Default: fmt.Sprint(batchKeys),
-		Parse: cmdline.Count(&most, 1, 1<<20),
+		Parse: cmdline.Count(&limit, 1, 1<<20),
 	}
 	format := &cmdline.Setting{
 		Name: "format", Arg: "FORMAT", NoEnv: true,
@@ -54,7 +54,7 @@ func importCommand() *command {
 	}
 	encoding := encodingSetting(&from.Encoding)
 	return &command{
-		name: "import", args: "[FILE]", does: "import keys from a file or from etcd",
+		name: "import", args: "[FILE]", summary: "import keys from a file or from etcd",
 		about: importAbout,
 		settings: append([]*cmdline.Setting{
 			format, encoding,
@@ -75,7 +75,7 @@ func importCommand() *command {
 			if len(s.args) > 0 {
 				name, from.Name = s.args[0], s.args[0]
 			}
-			i := &importer{session: s, name: name, from: from, batch: batch{to: s.Client, most: int(most), fixed: size.Given()}}
+			i := &importer{session: s, name: name, from: from, batch: batch{to: s.Client, limit: int(limit), fixed: size.Given()}}
 			if dry {
 				return i.preview(ctx)
 			}
@@ -84,7 +84,7 @@ func importCommand() *command {
 	}
 }
 
-// encodingSetting is -encoding, for a file that is text.
+// encodingSetting returns the -encoding flag, for text input.
 func encodingSetting(to *interchange.Encoding) *cmdline.Setting {
 	all := interchange.Encodings()
 	return &cmdline.Setting{
@@ -94,13 +94,13 @@ func encodingSetting(to *interchange.Encoding) *cmdline.Setting {
 	}
 }
 
-// importer stores keys in the order in which they come.
+// importer stores keys in input order.
 type importer struct {
 	*session
 	name   string
 	from   interchange.Options
 	batch  batch
-	leased uint64 // left out
+	leased uint64 // keys skipped because they have a lease
 }
 
 func (i *importer) run(ctx context.Context) error {
@@ -120,8 +120,8 @@ func (i *importer) run(ctx context.Context) error {
 	return i.report("stored", i.batch.stored)
 }
 
-// check reads a file through, if it can be read twice: of one that is wrong somewhere,
-// nothing is stored.
+// check validates the whole input if it can be read twice, so that nothing is stored from an
+// invalid file.
 func (i *importer) check(ctx context.Context) (checked bool, err error) {
 	if i.name == stdinName {
 		return false, nil
@@ -143,13 +143,13 @@ func (i *importer) check(ctx context.Context) (checked bool, err error) {
 	return true, nil
 }
 
-// previewed is how many keys a dry run shows.
-const previewed = 5
+// previewKeys is how many keys a dry run shows.
+const previewKeys = 5
 
 func (i *importer) preview(ctx context.Context) error {
 	var rows [][]string
 	count, err := i.read(ctx, "reading", false, func(item interchange.Item) error {
-		if len(rows) < previewed {
+		if len(rows) < previewKeys {
 			rows = append(rows, []string{cell(item.Key, len(item.Key)), cell(string(item.Value), cmdline.MaxShown)})
 		}
 		return nil
@@ -165,9 +165,9 @@ func (i *importer) preview(ctx context.Context) error {
 	return i.report("would store", count)
 }
 
-// read passes on the keys that are to be stored, and counts them. Unless that was done
-// before, it tells what the file was taken for, and what of it is left out.
-func (i *importer) read(ctx context.Context, what string, told bool, take func(interchange.Item) error) (count uint64, err error) {
+// read calls take for each key to store, and returns their count. Unless reported is set, it prints
+// the detected format and what was skipped.
+func (i *importer) read(ctx context.Context, what string, reported bool, take func(interchange.Item) error) (count uint64, err error) {
 	f, err := i.open(i.name)
 	if err != nil {
 		return 0, err
@@ -175,21 +175,21 @@ func (i *importer) read(ctx context.Context, what string, told bool, take func(i
 	defer func() { err = errors.Join(err, f.Close()) }()
 	show := cmdline.NewProgress(i.stderr, what, fileSize(f), "bytes")
 	defer show.End()
-	r, err := interchange.NewReader(&followed{Reader: f, show: show}, i.from)
+	r, err := interchange.NewReader(&progressReader{Reader: f, show: show}, i.from)
 	if err != nil {
-		return 0, i.misread(err)
+		return 0, i.inputError(err)
 	}
 	i.leased = 0
-	said := told
-	tell := func() {
-		if !said {
+	announced := reported
+	emit := func() {
+		if !announced {
 			show.End()
 			i.note("%s is read as %s", i.label(), r)
 		}
-		said = true
+		announced = true
 	}
 	err = r.Each(func(item interchange.Item) error {
-		tell()
+		emit()
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -201,10 +201,10 @@ func (i *importer) read(ctx context.Context, what string, told bool, take func(i
 		return take(item)
 	})
 	if err != nil {
-		return count, i.misread(err)
+		return count, i.inputError(err)
 	}
-	tell()
-	if !told {
+	emit()
+	if !reported {
 		for _, text := range r.Notes() {
 			i.note("%s", text)
 		}
@@ -212,8 +212,8 @@ func (i *importer) read(ctx context.Context, what string, told bool, take func(i
 	return count, nil
 }
 
-// misread makes a mistake in the file one of the command line.
-func (i *importer) misread(err error) error {
+// inputError turns an error in the input into a usage error.
+func (i *importer) inputError(err error) error {
 	var wrong *interchange.Error
 	if errors.As(err, &wrong) {
 		return cmdline.Usagef("%s: %w", i.label(), err)
@@ -228,7 +228,7 @@ func (i *importer) label() string {
 	return i.name
 }
 
-// note tells something on standard error, where no program reads it.
+// note prints a message on standard error, so that it does not mix with the output.
 func (s *session) note(format string, args ...any) {
 	_, _ = fmt.Fprintf(s.stderr, "keyval: "+format+"\n", args...)
 }
@@ -240,14 +240,14 @@ func (i *importer) report(done string, count uint64) error {
 	return i.line(done, keyCount(count))
 }
 
-// followed shows how much of a file was read.
-type followed struct {
+// progressReader updates a progress bar as a file is read.
+type progressReader struct {
 	io.Reader
 	show *cmdline.Progress
 	read uint64
 }
 
-func (f *followed) Read(p []byte) (int, error) {
+func (f *progressReader) Read(p []byte) (int, error) {
 	n, err := f.Reader.Read(p)
 	f.read += uint64(n)
 	f.show.Update(f.read)
@@ -255,26 +255,26 @@ func (f *followed) Read(p []byte) (int, error) {
 }
 
 const (
-	batchKeys = 128 // as many as a transaction takes, unless the cluster is set otherwise
-	// batchBytes leaves room for JSON, in which a byte may take six.
+	batchKeys = 128 // the default limit on operations per transaction
+	// batchBytes leaves room for JSON escaping, which can turn one byte into six.
 	batchBytes = 512 << 10
 )
 
 // batch collects writes that are stored together.
 type batch struct {
 	to    *client.Client
-	most  int  // operations
-	fixed bool // not one fewer than most, unless there are no more
+	limit int  // operations
+	fixed bool // never split a batch into smaller transactions
 
 	puts   []api.Operation
 	bytes  int
-	stored uint64 // keys of all batches
+	stored uint64 // keys stored so far, over all batches
 }
 
-// add puts a key into the batch, which it stores first if there is no room.
+// add appends put to the batch, first storing the batch if it is full.
 func (b *batch) add(ctx context.Context, put api.Operation) error {
 	size := len(put.Key) + len(put.Value)
-	if len(b.puts) >= b.most || b.bytes+size > batchBytes {
+	if len(b.puts) >= b.limit || b.bytes+size > batchBytes {
 		if err := b.store(ctx); err != nil {
 			return err
 		}
@@ -283,15 +283,15 @@ func (b *batch) add(ctx context.Context, put api.Operation) error {
 	return nil
 }
 
-// store stores what was collected, in smaller parts if the cluster is set to take fewer
-// operations at once.
+// store commits the pending writes. It halves the batch size if the cluster accepts fewer
+// operations per transaction.
 func (b *batch) store(ctx context.Context) error {
 	for len(b.puts) > 0 {
-		n := min(len(b.puts), b.most)
+		n := min(len(b.puts), b.limit)
 		err := b.commit(ctx, b.puts[:n])
 		var refused *client.Error
 		if errors.As(err, &refused) && refused.Code == "too_many_operations" && n > 1 && !b.fixed {
-			b.most = n / 2
+			b.limit = n / 2
 			continue
 		}
 		if err != nil {
@@ -305,7 +305,7 @@ func (b *batch) store(ctx context.Context) error {
 }
 
 func (b *batch) commit(ctx context.Context, puts []api.Operation) (err error) {
-	if len(puts) == 1 { // it may be too long for JSON
+	if len(puts) == 1 { // it may be too large for a JSON request
 		_, err = b.to.Put(ctx, puts[0].Key, puts[0].Value)
 	} else {
 		_, err = b.to.Txn().Then(puts...).Commit(ctx)

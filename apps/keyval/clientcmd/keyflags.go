@@ -12,7 +12,7 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// rangeFlags name more than one key.
+// rangeFlags are the flags that select a range of keys.
 type rangeFlags struct {
 	prefix, from, to       string
 	byPrefix, byFrom, byTo *cmdline.Setting
@@ -37,7 +37,7 @@ func (f *rangeFlags) settings() []*cmdline.Setting {
 	return []*cmdline.Setting{f.byPrefix, f.byFrom, f.byTo}
 }
 
-// keys is the range that the flags name; named is false if none is given.
+// keys returns the range that the flags select. named is false if none of them was given.
 func (f *rangeFlags) keys() (r client.Range, named bool, err error) {
 	between := f.byFrom.Given() || f.byTo.Given()
 	switch {
@@ -51,8 +51,8 @@ func (f *rangeFlags) keys() (r client.Range, named bool, err error) {
 	return r, false, nil
 }
 
-// keysOr is the range that the flags name, or what of makes of the argument that
-// stands in their place.
+// keysOr returns the range that the flags select or, if there is an argument instead, the result of
+// calling of with it.
 func (f *rangeFlags) keysOr(s *session, of func(string) client.Range) (r client.Range, named bool, err error) {
 	r, named, err = f.keys()
 	if err != nil || len(s.args) == 0 {
@@ -64,7 +64,7 @@ func (f *rangeFlags) keysOr(s *session, of func(string) client.Range) (r client.
 	return of(s.args[0]), true, nil
 }
 
-// keysOrAll is keysOr for commands that take every key when none is named.
+// keysOrAll is like keysOr, but defaults to all keys.
 func (f *rangeFlags) keysOrAll(s *session, of func(string) client.Range) (client.Range, error) {
 	r, named, err := f.keysOr(s, of)
 	if err == nil && !named {
@@ -73,7 +73,7 @@ func (f *rangeFlags) keysOrAll(s *session, of func(string) client.Range) (client
 	return r, err
 }
 
-// readFlags say what a read must show.
+// readFlags are the flags that control the consistency and revision of a read.
 type readFlags struct {
 	level       node.Consistency
 	maxStale    time.Duration
@@ -134,25 +134,25 @@ func (f *readFlags) options() ([]client.ReadOption, error) {
 	return options, nil
 }
 
-// withoutLeader are the refusals of reads that ask the leader, and find none.
-var withoutLeader = []string{"no_leader", "not_leader", "leader_unreachable", "read_timeout"}
+// noLeaderCodes are the error codes of reads that need a leader and find none.
+var noLeaderCodes = []string{"no_leader", "not_leader", "leader_unreachable", "read_timeout"}
 
-// orStale has an error of a read that wants a majority name the way to read without one. asked is
-// what the client said, and told what the user is.
-func orStale(cmd *command, asked, told error) error {
+// suggestStale adds a hint about stale reads to the error of a read that failed for lack of a majority.
+// asked is the client's error, and reported is the error for the user.
+func suggestStale(cmd *command, asked, reported error) error {
 	level, age := cmd.flag("-consistency"), cmd.flag("-max-stale")
 	switch {
-	case level == nil, level.String() == node.ReadStale.String(), age == nil, age.Given(): // bench has no age
-		return told
-	case !errors.Is(asked, client.ErrUnavailable), givenUp(told) != nil: // then no node answers at all
-		return told
+	case level == nil, level.String() == node.ReadStale.String(), age == nil, age.Given(): // bench has no -max-stale
+		return reported
+	case !errors.Is(asked, client.ErrUnavailable), unreachableExit(reported) != nil: // no node answers at all
+		return reported
 	}
 	var refused *client.Error
-	if errors.As(asked, &refused) && !slices.Contains(withoutLeader, refused.Code) {
-		return told
+	if errors.As(asked, &refused) && !slices.Contains(noLeaderCodes, refused.Code) {
+		return reported
 	}
 	exit := cmdline.ExitError{Code: cmdline.ExitFailure}
-	errors.As(told, &exit)
-	exit.Err = fmt.Errorf("%w: use -consistency stale to read a node's local state without contacting the others", told)
+	errors.As(reported, &exit)
+	exit.Err = fmt.Errorf("%w: use -consistency stale to read a node's local state without contacting the others", reported)
 	return exit
 }

@@ -17,7 +17,7 @@ import (
 func getCommand() *command {
 	var read readFlags
 	return &command{
-		name: "get", args: "KEY", does: "print the value of a key",
+		name: "get", args: "KEY", summary: "print the value of a key",
 		about:   "Prints the value byte for byte. A newline is added only on a terminal.\n",
 		formats: []format{formatRaw, formatTable, formatJSON}, settings: read.settings(),
 		run: func(ctx context.Context, s *session) error {
@@ -59,7 +59,7 @@ func (s *session) getItem(ctx context.Context, key string, options []client.Read
 			return page.Items[0], nil
 		}
 	}
-	return api.KeyValue{}, cmdline.ExitError{Code: exitRefuted, Err: fmt.Errorf("key %s not found", cmdline.Shortened(key))}
+	return api.KeyValue{}, cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("key %s not found", cmdline.Shortened(key))}
 }
 
 const putAbout = `VALUE can be any text. Use "-" to read it from standard input, or -file to read it from a file, byte
@@ -68,10 +68,10 @@ for byte. Put text that looks like a flag after --, as in keyval put KEY -- -5.
 
 // putCommand is keyval put.
 func putCommand() *command {
-	var demand conditionFlags
+	var cond conditionFlags
 	var file, lease string
 	return &command{
-		name: "put", args: "KEY [VALUE]", does: "store a value under a key",
+		name: "put", args: "KEY [VALUE]", summary: "store a value under a key",
 		about:   putAbout,
 		formats: []format{formatTable, formatJSON, formatRaw},
 		settings: append([]*cmdline.Setting{
@@ -85,9 +85,9 @@ func putCommand() *command {
 				Usage: "delete the key when this lease ends",
 				Parse: cmdline.Text(&lease, cmdline.AnyText),
 			},
-		}, demand.settings()...),
+		}, cond.settings()...),
 		run: func(ctx context.Context, s *session) error {
-			conditions, err := demand.conditions()
+			conditions, err := cond.conditions()
 			if err != nil {
 				return err
 			}
@@ -107,7 +107,7 @@ func putCommand() *command {
 	}
 }
 
-// value is what to store: the second argument, or what it or the file stands for.
+// value returns the value to store: the second argument, standard input, or the contents of file.
 func (s *session) value(file string) ([]byte, error) {
 	switch {
 	case file != "" && len(s.args) > 1:
@@ -122,7 +122,7 @@ func (s *session) value(file string) ([]byte, error) {
 	return []byte(s.args[1]), nil
 }
 
-// written answers a write of a value: raw is the revision alone.
+// written prints the result of a put. The raw format is just the revision.
 func (s *session) written(done client.Written, err error) error {
 	switch {
 	case err != nil:
@@ -135,7 +135,7 @@ func (s *session) written(done client.Written, err error) error {
 	return s.line("revision", done.Revision)
 }
 
-// conditionFlags say how a key must be to be changed.
+// conditionFlags are the flags that make a write conditional.
 type conditionFlags struct {
 	absent, present bool
 	revision        uint64
@@ -185,19 +185,19 @@ leadership from its holder immediately, and the holder is named on standard erro
 
 // delCommand is keyval del.
 func delCommand() *command {
-	var several rangeFlags
-	var demand conditionFlags
-	flags := demand.settings()[1:] // without -if-absent
+	var keyRange rangeFlags
+	var cond conditionFlags
+	flags := cond.settings()[1:] // without -if-absent
 	return &command{
-		name: "del", args: "[KEY]", does: "delete a key or a range of keys",
+		name: "del", args: "[KEY]", summary: "delete a key or a range of keys",
 		about:   delAbout,
-		formats: []format{formatTable, formatJSON, formatRaw}, settings: append(several.settings(), flags...),
+		formats: []format{formatTable, formatJSON, formatRaw}, settings: append(keyRange.settings(), flags...),
 		run: func(ctx context.Context, s *session) error {
-			keys, named, err := several.keysOr(s, client.Key)
+			keys, named, err := keyRange.keysOr(s, client.Key)
 			if err != nil {
 				return err
 			}
-			conditions, err := demand.conditions()
+			conditions, err := cond.conditions()
 			if err != nil {
 				return err
 			}
@@ -208,9 +208,9 @@ func delCommand() *command {
 				return cmdline.Usagef("del needs a KEY, -prefix PREFIX, or -from KEY -to KEY")
 			case len(conditions) > 0:
 				return cmdline.Usagef("-if-present and -if-revision apply only to a single key")
-			case several.byFrom.Given() != several.byTo.Given():
+			case keyRange.byFrom.Given() != keyRange.byTo.Given():
 				return cmdline.Usagef("specify both -from and -to: '' stands for the start or the end of the key space")
-			case several.byPrefix.Given() && several.prefix == "":
+			case keyRange.byPrefix.Given() && keyRange.prefix == "":
 				return cmdline.Usagef("an empty prefix would delete all keys: to do that, use -from '' -to ''")
 			}
 			holders := s.holders(ctx, keys)
@@ -221,31 +221,31 @@ func delCommand() *command {
 				done, err = s.DeleteRange(ctx, keys)
 			}
 			if err == nil {
-				s.tellTaken(holders)
+				s.warnEvicted(holders)
 			}
 			return s.deleted(done, err)
 		},
 	}
 }
 
-// holders are those who would lose a lock, or the lead, with the keys. They are looked up
-// before the deletion, after which the history may be gone too, and never hold it up.
+// holders returns the clients that would lose a lock or leadership if keys were deleted. Call it
+// before the deletion, after which the history may be gone too. It never fails the deletion.
 func (s *session) holders(ctx context.Context, keys client.Range) []recipes.Holder {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	all, err := recipes.Holders(ctx, s.Client, keys)
 	if err != nil {
-		return nil // a cluster that does not answer will not delete anything either
+		return nil // if the cluster does not answer, the delete will fail too
 	}
 	return all
 }
 
-// tellTaken warns of what a deletion took from others.
-func (s *session) tellTaken(holders []recipes.Holder) {
-	const most = 10
+// warnEvicted warns about the holders that lost a lock or leadership to a deletion.
+func (s *session) warnEvicted(holders []recipes.Holder) {
+	const limit = 10
 	for i, h := range holders {
-		if i == most {
-			_, _ = fmt.Fprintf(s.stderr, "keyval: and %d more lost a lock or leadership\n", len(holders)-most)
+		if i == limit {
+			_, _ = fmt.Fprintf(s.stderr, "keyval: and %d more lost a lock or leadership\n", len(holders)-limit)
 			return
 		}
 		what := "the lock"
@@ -256,7 +256,7 @@ func (s *session) tellTaken(holders []recipes.Holder) {
 	}
 }
 
-// deleted answers a deletion: raw is the number of keys that it found.
+// deleted prints the result of a deletion. The raw format is the number of deleted keys.
 func (s *session) deleted(done client.Written, err error) error {
 	switch {
 	case err != nil:
@@ -273,7 +273,7 @@ const listAbout = `Without PREFIX, lists all keys. The table truncates long valu
 per line, and -o raw prints only the keys, one per line. The listing is from a single revision.
 `
 
-// listFlags say what to list, and how much of it.
+// listFlags are the flags of keyval list.
 type listFlags struct {
 	rangeFlags
 	readFlags
@@ -290,7 +290,7 @@ func listCommand() *command {
 		{Name: "count", NoEnv: true, Usage: "print only the number of keys", Parse: cmdline.Bool(&f.count)},
 	}...)
 	return &command{
-		name: "list", args: "[PREFIX]", does: "list the keys that begin with PREFIX",
+		name: "list", args: "[PREFIX]", summary: "list the keys that begin with PREFIX",
 		about:    listAbout,
 		formats:  []format{formatTable, formatJSON, formatRaw},
 		settings: append(settings, f.readFlags.settings()...),
@@ -336,7 +336,7 @@ func (s *session) list(ctx context.Context, f *listFlags) error {
 	return nil
 }
 
-// printKeys prints a page. Only the first has a heading, if anything at all.
+// printKeys prints a page of keys. heading is nil for all but the first page.
 func (s *session) printKeys(items []api.KeyValue, heading []string) error {
 	if s.format == formatTable && len(items) > 0 {
 		rows := keyRows(items)

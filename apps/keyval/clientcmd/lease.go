@@ -14,28 +14,28 @@ import (
 func leaseCommands() []*command {
 	return []*command{
 		{
-			name: "lease grant", args: "TTL", does: "grant a lease and print its ID",
+			name: "lease grant", args: "TTL", summary: "grant a lease and print its ID",
 			about: `TTL is a duration such as 30s or 10m, or a number of seconds. Keys stored with -lease ID are deleted
 when the lease ends: when it is not renewed within TTL, or with keyval lease revoke.
 `,
 			formats: []format{formatRaw, formatJSON}, run: grantLease,
 		},
 		{
-			name: "lease keep", args: "ID", does: "renew a lease until Ctrl-C",
+			name: "lease keep", args: "ID", summary: "renew a lease until Ctrl-C",
 			about: `After Ctrl-C, the lease lasts for one more TTL. Exit code 1 means that the lease may be lost: no node
 was reachable for most of its TTL, or it was revoked.
 `,
 			run: keepLease,
 		},
 		{
-			name: "lease revoke", args: "ID", does: "revoke a lease and delete its keys",
+			name: "lease revoke", args: "ID", summary: "revoke a lease and delete its keys",
 			formats: []format{formatTable, formatJSON, formatRaw},
 			run: func(ctx context.Context, s *session) error {
 				return s.deleted(s.RevokeLease(ctx, s.args[0]))
 			},
 		},
 		{
-			name: "lease list", args: "[ID]", does: "list all leases, or the keys of one",
+			name: "lease list", args: "[ID]", summary: "list all leases, or the keys of one",
 			formats: []format{formatTable, formatJSON, formatRaw}, run: listLeases,
 		},
 	}
@@ -69,14 +69,14 @@ func keepLease(ctx context.Context, s *session) error {
 	return hold(ctx, l)
 }
 
-// holding is a lease, or what is made of one.
-type holding interface {
+// expirable is a lease, or something built on one, such as a lock.
+type expirable interface {
 	Done() <-chan struct{}
 	Err() error
 }
 
-// hold returns when ctx ends, or when l is lost, with the reason.
-func hold(ctx context.Context, l holding) error {
+// hold blocks until ctx is done or l is lost. In the second case it returns the reason.
+func hold(ctx context.Context, l expirable) error {
 	select {
 	case <-l.Done():
 		return cmdline.ExitError{Code: cmdline.ExitFailure, Err: errors.New(cause(l.Err()))}
@@ -108,7 +108,7 @@ func listLeases(ctx context.Context, s *session) error {
 	return s.leases([]api.Lease{l}, "LEASE", "TTL", "REMAINING", "KEYS")
 }
 
-// leases prints leases: raw is their ids.
+// leases prints leases. The raw format is their IDs.
 func (s *session) leases(all []api.Lease, heading ...string) error {
 	rows := [][]string{heading}
 	for _, l := range all {

@@ -38,7 +38,7 @@ func lockCommand() *command {
 	var ttl time.Duration
 	var wait waitFlag
 	return &command{
-		name: "lock", args: "NAME COMMAND [ARG]...", does: "run a command while holding a lock",
+		name: "lock", args: "NAME COMMAND [ARG]...", summary: "run a command while holding a lock",
 		about:       lockAbout,
 		settings:    []*cmdline.Setting{ttlSetting(&ttl), wait.setting("0 does not wait", cmdline.DurationOrNone)},
 		runsCommand: func([]string) bool { return true },
@@ -59,7 +59,7 @@ func lockCommand() *command {
 			if err != nil {
 				return wait.failure(ctx, err, "another client holds the lock")
 			}
-			defer lock.Release() //nolint:errcheck // then it runs out
+			defer lock.Release() //nolint:errcheck // on failure the lease expires
 			return s.runHolding(ctx, lock, command)
 		},
 	}
@@ -69,18 +69,18 @@ func ttlSetting(to *time.Duration) *cmdline.Setting {
 	return &cmdline.Setting{
 		Name: "ttl", Arg: "TIME", NoEnv: true,
 		Usage: "how long the lock outlives this process if it dies, in whole seconds. Below 10s, the lock may be lost during a leader election",
-		// Years of it would be a mistake that nobody can wait for.
+		// Cap the TTL: a mistaken value of years would block other clients for that long.
 		Default: recipes.DefaultTTL.String(), Parse: cmdline.Duration(to, time.Second, 24*time.Hour),
 	}
 }
 
-// waitFlag says how long to wait for others.
+// waitFlag is -wait, which limits how long to wait for other holders.
 type waitFlag struct {
 	longest time.Duration
 	flag    *cmdline.Setting
 }
 
-func (w *waitFlag) setting(more string, parser func(to *time.Duration, least, most time.Duration) func(string) error) *cmdline.Setting {
+func (w *waitFlag) setting(more string, parser func(to *time.Duration, lo, hi time.Duration) func(string) error) *cmdline.Setting {
 	w.flag = &cmdline.Setting{
 		Name: "wait", Arg: "TIME", NoEnv: true,
 		Usage: "how long to wait for other holders before exiting with code 3; " + more, Shown: "forever",
@@ -98,15 +98,16 @@ func (w *waitFlag) bound(ctx context.Context) (context.Context, context.CancelFu
 	return context.WithTimeout(ctx, w.longest)
 }
 
-// failure words an error of waiting.
+// failure reports a lock that is still held, or a wait that timed out, with the message held. It
+// returns other errors unchanged.
 func (w *waitFlag) failure(ctx context.Context, err error, held string) error {
 	if errors.Is(err, recipes.ErrHeld) || errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, client.ErrUnavailable) && ctx.Err() == nil {
-		return cmdline.ExitError{Code: exitRefuted, Err: errors.New(held)}
+		return cmdline.ExitError{Code: exitNotMet, Err: errors.New(held)}
 	}
 	return err
 }
 
-// thisProcess is what others see of the holder.
+// thisProcess returns the description of this holder that other clients see.
 func (s *session) thisProcess() string {
 	host, err := os.Hostname()
 	if err != nil {
@@ -119,14 +120,14 @@ func (s *session) thisProcess() string {
 	return fmt.Sprintf("%s, process %d", host, pid)
 }
 
-// Exit codes that shells have for a command that is not there, and one that cannot
-// be run.
+// The exit codes that shells use for a command that cannot be run or is not found.
 const (
 	exitNotRun   = 126
 	exitNotFound = 127
 )
 
-// findCommand looks for a program before others are made to wait for it.
+// findCommand resolves the program's path. Call it before acquiring a lock, so that a missing
+// program does not make other clients wait.
 func findCommand(command []string) ([]string, error) {
 	path, err := exec.LookPath(command[0])
 	switch {
@@ -150,7 +151,7 @@ func electCommand() *command {
 	var wait waitFlag
 	var once bool
 	return &command{
-		name: "elect", args: "NAME [VALUE] [--] [COMMAND]...", does: "campaign in an election, or observe it",
+		name: "elect", args: "NAME [VALUE] [--] [COMMAND]...", summary: "campaign in an election, or observe it",
 		about:   electAbout,
 		formats: []format{formatTable, formatJSON, formatRaw},
 		settings: []*cmdline.Setting{
@@ -177,7 +178,7 @@ func electCommand() *command {
 			if err != nil {
 				return wait.failure(ctx, err, "another candidate is the leader")
 			}
-			defer l.Resign() //nolint:errcheck // then it runs out
+			defer l.Resign() //nolint:errcheck // on failure the lease expires
 			if command != nil {
 				return s.runHolding(ctx, l.Lock, command)
 			}
@@ -186,8 +187,7 @@ func electCommand() *command {
 	}
 }
 
-// candidate reads what follows the name: a value, a command behind "--", both, or
-// nothing.
+// candidate parses the arguments after the name: a value, a command after "--", both, or neither.
 func (s *session) candidate(args []string) (value string, command []string, err error) {
 	if i := slices.Index(args, "--"); i >= 0 {
 		if i+1 == len(args) {
@@ -209,7 +209,7 @@ func (s *session) candidate(args []string) (value string, command []string, err 
 	return value, command, nil
 }
 
-// lead leads until ctx ends.
+// lead announces the leadership and holds it until ctx is done.
 func (s *session) lead(ctx context.Context, l *recipes.Leadership, value string) error {
 	if err := s.leader(recipes.Leader{Value: []byte(value), Token: l.Token()}); err != nil {
 		return err
@@ -217,16 +217,16 @@ func (s *session) lead(ctx context.Context, l *recipes.Leadership, value string)
 	return hold(ctx, l)
 }
 
-// observe prints who leads, until ctx ends or once.
+// observe prints each leader until ctx is done, or only the current one if once is set.
 func (s *session) observe(ctx context.Context, name string, once bool) error {
-	for l, err := range recipes.Observe(client.OnInterruption(ctx, s.tellInterruption), s.Client, name) {
+	for l, err := range recipes.Observe(client.OnInterruption(ctx, s.reportInterruption), s.Client, name) {
 		switch {
 		case errors.Is(err, context.Canceled) && !errors.As(context.Cause(ctx), new(*unreachableError)):
 			return nil
 		case err != nil:
 			return err
 		case once && l.Token == 0:
-			return cmdline.ExitError{Code: exitRefuted, Err: errors.New("nobody leads")}
+			return cmdline.ExitError{Code: exitNotMet, Err: errors.New("nobody leads")}
 		}
 		if err := s.leader(l); err != nil || once {
 			return err
@@ -235,7 +235,7 @@ func (s *session) observe(ctx context.Context, name string, once bool) error {
 	return nil
 }
 
-// leader prints who leads: raw is the value, and an empty line if nobody does.
+// leader prints the current leader. The raw format is its value, or an empty line if there is none.
 func (s *session) leader(l recipes.Leader) (err error) {
 	switch {
 	case s.format == formatJSON:
@@ -254,15 +254,15 @@ func (s *session) leader(l recipes.Leader) (err error) {
 }
 
 const (
-	// patienceWithRest is how long what a command has left running may take to end.
-	patienceWithRest = 10 * time.Second
-	// killAgain is when to look for what was just being started at the last SIGKILL.
-	killAgain = 10 * time.Millisecond
+	// killGracePeriod is how long processes have to exit between SIGTERM and SIGKILL.
+	killGracePeriod = 10 * time.Second
+	// killInterval is how often SIGKILL is repeated, to catch processes that were still starting.
+	killInterval = 10 * time.Millisecond
 )
 
-// runHolding runs a command for as long as a lock is held, and ends as it does.
-// Signals go to the command, which may take its time with them: so they do not end
-// the lock, as ctx does before the command has begun.
+// runHolding runs a command while the lock is held, and returns the command's result. Signals are
+// forwarded to the command, which may take time to handle them, so they do not release the lock.
+// Canceling ctx has an effect only before the command starts.
 func (s *session) runHolding(ctx context.Context, lock *recipes.Lock, command []string) error {
 	signals := make(chan os.Signal, 16)
 	signal.Notify(signals, childprocess.Signals(s.front)...)
@@ -281,15 +281,15 @@ func (s *session) runHolding(ctx context.Context, lock *recipes.Lock, command []
 	return supervise(process, lock, signals, s.front.Gone())
 }
 
-// holder is a lock, as far as whoever holds it must know.
+// holder is the part of a lock that supervise needs.
 type holder interface {
-	holding
+	expirable
 	Until() time.Time
 }
 
-// supervise returns when nothing runs any more that the command has started, with how the
-// command ended. Once that has, or keyval's front, it ends the rest. If the lock is lost,
-// all has ended before anybody else can hold it.
+// supervise waits until the command and all its descendants have exited, and returns the command's
+// result. When the command or keyval's front process exits, it terminates the remaining processes.
+// If the lock is lost, it kills them all before another client can acquire it.
 func supervise(p childprocess.Process, lock holder, signals <-chan os.Signal, abandoned <-chan struct{}) error {
 	var result error
 	ended, lost, stopped := p.Ended(), lock.Done(), false
@@ -300,7 +300,7 @@ func supervise(p childprocess.Process, lock holder, signals <-chan os.Signal, ab
 		case result = <-ended:
 			ended = nil
 			p.Terminate()
-			kill.within(patienceWithRest)
+			kill.within(killGracePeriod)
 		case <-p.Gone():
 			if stopped {
 				return cmdline.ExitError{Code: cmdline.ExitFailure, Err: fmt.Errorf("%s: the command was stopped", cause(lock.Err()))}
@@ -314,21 +314,21 @@ func supervise(p childprocess.Process, lock holder, signals <-chan os.Signal, ab
 		case <-abandoned:
 			abandoned = nil
 			p.Terminate()
-			kill.within(patienceWithRest)
+			kill.within(killGracePeriod)
 		case <-lost:
 			lost, stopped = nil, ended != nil
 			p.Terminate()
-			// The other half is for the system, which may be busy. Nothing is left if somebody
-			// may hold the lock already.
+			// Leave the other half as a margin for a busy system. If another client may already
+			// hold the lock, this kills at once.
 			kill.within(time.Until(lock.Until()) / 2)
 		case <-kill.timer.C:
 			p.Kill()
-			kill.timer.Reset(killAgain)
+			kill.timer.Reset(killInterval)
 		}
 	}
 }
 
-// deadline is a timer that is only ever moved forward.
+// deadline is a timer that can only be moved earlier.
 type deadline struct {
 	timer *time.Timer
 	at    time.Time

@@ -12,7 +12,7 @@ import (
 	"github.com/forkbikash/keyval/client"
 )
 
-// stubbornProcess ends at SIGKILL alone, and what it was just starting at the next.
+// stubbornProcess ignores everything but SIGKILL, and has a starting child that needs a second one.
 type stubbornProcess struct {
 	start      time.Time
 	ended      chan error
@@ -75,8 +75,8 @@ func TestSupervise(t *testing.T) {
 				if !slices.Equal(p.terminated, test.wantTerminated) {
 					t.Errorf("asked to end after %v, want %v", p.terminated, test.wantTerminated)
 				}
-				if p.killed[0] != test.wantKilled || p.killed[1] != test.wantKilled+killAgain {
-					t.Errorf("killed after %v, want %v and again %v later", p.killed, test.wantKilled, killAgain)
+				if p.killed[0] != test.wantKilled || p.killed[1] != test.wantKilled+killInterval {
+					t.Errorf("killed after %v, want %v and again %v later", p.killed, test.wantKilled, killInterval)
 				}
 			})
 		})

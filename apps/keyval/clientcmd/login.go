@@ -31,7 +31,7 @@ against the fingerprint in a token file, or -fingerprint or -ca; otherwise you a
   keyval login -token-file ~/node0/security/root.token https://node0:11000
 `
 
-// loginFlags say who logs in, and how the cluster is known.
+// loginFlags are the flags of keyval login.
 type loginFlags struct {
 	user, passwordFile string
 	tokenFile          string
@@ -44,8 +44,8 @@ type loginFlags struct {
 func loginCommand() *command {
 	f := new(loginFlags)
 	return &command{
-		name: "login", args: "[ADDR,...]", does: "log in to a cluster", about: loginAbout,
-		formats: []format{formatTable, formatJSON}, anyNodes: true, logsIn: true,
+		name: "login", args: "[ADDR,...]", summary: "log in to a cluster", about: loginAbout,
+		formats: []format{formatTable, formatJSON}, allowMixedClusters: true, skipLogin: true,
 		settings: []*cmdline.Setting{
 			{Name: "user", Arg: "NAME", NoEnv: true, Usage: "user name", Shown: "prompt", Parse: cmdline.Text(&f.user, cmdline.AnyText)},
 			passwordFileSetting(&f.passwordFile),
@@ -74,7 +74,7 @@ func loginCommand() *command {
 
 func fingerprint(to *string) func(string) error {
 	return func(text string) error {
-		t, err := pinned.Parse(strings.TrimSpace(text) + ".x") // of any token
+		t, err := pinned.Parse(strings.TrimSpace(text) + ".x") // with a dummy secret
 		if err != nil {
 			return errors.New("not a fingerprint: copy the part before the dot in one of the cluster's token files")
 		}
@@ -107,7 +107,7 @@ func (s *session) logIn(ctx context.Context, f *loginFlags) error {
 			return err
 		}
 	}
-	enforced, err := s.lookAround(ctx, &l)
+	enforced, err := s.discover(ctx, &l)
 	if err != nil {
 		return err
 	}
@@ -117,10 +117,10 @@ func (s *session) logIn(ctx context.Context, f *loginFlags) error {
 	if err := s.keepLogin(ctx, l); err != nil {
 		return err
 	}
-	return s.sayWho(l)
+	return s.printLogin(l)
 }
 
-// keepLogin puts l in the place of the logins to the same cluster, whose tokens nobody needs then.
+// keepLogin saves l in place of earlier logins to the same cluster, and revokes their tokens.
 func (s *session) keepLogin(ctx context.Context, l client.Login) error {
 	replaced, err := logins.Keep(s.loginFile, l)
 	if err != nil {
@@ -128,7 +128,7 @@ func (s *session) keepLogin(ctx context.Context, l client.Login) error {
 	}
 	for _, old := range replaced {
 		if old.Token != l.Token {
-			_ = s.end(ctx, old) // which may have ended, or be of a cluster that is gone
+			_ = s.end(ctx, old) // best effort: the token may have expired, or its cluster may be gone
 		}
 	}
 	return nil
@@ -161,7 +161,7 @@ func (s *session) logInWithPassword(ctx context.Context, l *client.Login, f *log
 	if asked.Password, err = s.password(ctx, f.passwordFile, "password"); err != nil {
 		return err
 	}
-	c, err := s.enter(*l)
+	c, err := s.connectAs(*l)
 	if err != nil {
 		return err
 	}
@@ -174,7 +174,7 @@ func (s *session) logInWithPassword(ctx context.Context, l *client.Login, f *log
 	return nil
 }
 
-// password is what a file has, or the answer to a question.
+// password reads the password from file, or prompts for it if file is empty.
 func (s *session) password(ctx context.Context, file, what string) (string, error) {
 	if file != "" {
 		return cmdline.SecretFile(file)
@@ -182,22 +182,22 @@ func (s *session) password(ctx context.Context, file, what string) (string, erro
 	return s.questions.Secret(ctx, what)
 }
 
-// enter returns a client that is logged in, as far as l is.
-func (s *session) enter(l client.Login) (*client.Client, error) {
+// connectAs returns a client with the endpoints, trust settings and token, if any, of l.
+func (s *session) connectAs(l client.Login) (*client.Client, error) {
 	secure, err := l.TLS()
 	if err != nil {
 		return nil, err
 	}
-	if s.given != nil {
-		secure = bothOf(s.given, secure)
+	if s.tlsConfig != nil {
+		secure = trustBoth(s.tlsConfig, secure)
 	}
-	return s.connect(way{endpoints: l.Endpoints, secure: secure, login: &l})
+	return s.connect(route{endpoints: l.Endpoints, secure: secure, login: &l})
 }
 
-// lookAround finds out who l is, and which other nodes can be asked from here: the one that was
-// named may fail.
-func (s *session) lookAround(ctx context.Context, l *client.Login) (enforced bool, err error) {
-	c, err := s.enter(*l)
+// discover fills in l's user and cluster ID, and adds the other members that are reachable from
+// here, so that the login survives the failure of the given node.
+func (s *session) discover(ctx context.Context, l *client.Login) (enforced bool, err error) {
+	c, err := s.connectAs(*l)
 	if err != nil {
 		return false, err
 	}
@@ -227,9 +227,9 @@ func (s *session) lookAround(ctx context.Context, l *client.Login) (enforced boo
 	return self.Enforced, nil
 }
 
-func (s *session) sayWho(l client.Login) error {
+func (s *session) printLogin(l client.Login) error {
 	if s.format == formatJSON {
-		return s.json(shownLogin(l))
+		return s.json(newLoginView(l))
 	}
 	who := ""
 	if l.User != "" {
@@ -246,9 +246,11 @@ type loginView struct {
 	Ends      *time.Time `json:"ends,omitempty"`
 }
 
-func shownLogin(l client.Login) loginView { return loginView{l.User, l.Endpoints, l.ClusterID, l.Ends} }
+func newLoginView(l client.Login) loginView {
+	return loginView{l.User, l.Endpoints, l.ClusterID, l.Ends}
+}
 
-// listLogins prints the logins, of which the first counts without -endpoints.
+// listLogins prints the saved logins. The first is the default without -endpoints.
 func (s *session) listLogins() error {
 	all, err := client.ReadLogins(s.loginFile)
 	if err != nil {
@@ -257,7 +259,7 @@ func (s *session) listLogins() error {
 	rows := [][]string{{"USER", "ENDS", "ENDPOINTS"}}
 	for _, l := range all {
 		if s.format == formatJSON {
-			if err := s.json(shownLogin(l)); err != nil {
+			if err := s.json(newLoginView(l)); err != nil {
 				return err
 			}
 		}
@@ -269,7 +271,7 @@ func (s *session) listLogins() error {
 	return s.table(rows...)
 }
 
-// date is a point in time for people.
+// date formats t in local time, or "-" if it is nil.
 func date(t *time.Time) string {
 	if t == nil {
 		return "-"
@@ -280,10 +282,10 @@ func date(t *time.Time) string {
 // logoutCommand is keyval logout.
 func logoutCommand() *command {
 	return &command{
-		name: "logout", does: "log out and revoke the login's token",
+		name: "logout", summary: "log out and revoke the login's token",
 		about: "Logs out of the cluster in -endpoints, or of the default cluster. A token that was passed\n" +
 			"with -token-file stays valid: revoke it with keyval token revoke.\n",
-		anyNodes: true,
+		allowMixedClusters: true,
 		run: func(ctx context.Context, s *session) error {
 			l := logins.Of(s.logins, s.endpoints)
 			if l == nil {
@@ -301,12 +303,12 @@ func logoutCommand() *command {
 	}
 }
 
-// codeNoLogin is the answer to who shows another token than that of a login.
+// codeNoLogin is the error code for logging out with a token that did not come from a login.
 const codeNoLogin = "no_login"
 
-// end revokes the token that l got by logging in. One that has ended already is no error.
+// end revokes the token that l got by logging in. A token that is already invalid is not an error.
 func (s *session) end(ctx context.Context, l client.Login) error {
-	c, err := s.enter(l)
+	c, err := s.connectAs(l)
 	if err != nil {
 		return err
 	}
@@ -329,7 +331,7 @@ func (s *session) end(ctx context.Context, l client.Login) error {
 // whoamiCommand is keyval whoami.
 func whoamiCommand() *command {
 	return &command{
-		name: "whoami", does: "show the current user", formats: []format{formatTable, formatJSON, formatRaw},
+		name: "whoami", summary: "show the current user", formats: []format{formatTable, formatJSON, formatRaw},
 		run: func(ctx context.Context, s *session) error {
 			self, err := s.Self(ctx)
 			switch {
@@ -347,8 +349,8 @@ func whoamiCommand() *command {
 	}
 }
 
-// trust settles what the nodes must prove before l is sent to them. Of who says so, the token
-// counts first, then the command line, a login from before, the system, and whoever sits there.
+// trust decides how to verify the nodes before l is sent to them. The sources of trust are, in
+// order: the token, the command line, an earlier login, the system's CAs, and a prompt.
 func (s *session) trust(ctx context.Context, l *client.Login, ofToken, named string) (err error) {
 	if ofToken != "" && named != "" && ofToken != named {
 		return cmdline.Usagef("-fingerprint and the token in -token-file belong to different clusters: remove -fingerprint")
@@ -359,30 +361,31 @@ func (s *session) trust(ctx context.Context, l *client.Login, ofToken, named str
 	if l.CA, err = s.tls.Authorities(); err != nil || l.CA != "" {
 		return err
 	}
-	shown, err := certificates(ctx, unchecked(l.Endpoints))
+	shown, err := certificates(ctx, unverifiedRoute(l.Endpoints))
 	if err != nil {
 		return err
 	}
 	before := logins.Of(s.logins, l.Endpoints)
 	for _, known := range s.logins {
-		// A node that is new to this machine may be of a cluster that is not.
+		// An unknown node may belong to a known cluster.
 		if known.Authority == "" && (before == nil || known.Token != before.Token) {
 			continue
 		}
-		if conf, err := known.TLS(); err == nil && bothOf(&tls.Config{}, conf).VerifyConnection(shown) == nil {
+		if conf, err := known.TLS(); err == nil && trustBoth(&tls.Config{}, conf).VerifyConnection(shown) == nil {
 			l.Authority, l.CA = known.Authority, known.CA
 			return nil
 		}
 	}
 	if before == nil {
 		if _, err := shown.PeerCertificates[0].Verify(options(shown, nil)); err == nil {
-			return nil // and whether it has the right name is seen soon
+			return nil // the host name is checked when connecting
 		}
 	}
 	return s.askAuthority(ctx, l, shown, before != nil)
 }
 
-// options are those to verify what a node shows; nil roots are the system's.
+// options returns the options for verifying a node's certificate chain. Nil roots means the
+// system's.
 func options(shown tls.ConnectionState, roots *x509.CertPool) x509.VerifyOptions {
 	between := x509.NewCertPool()
 	for _, cert := range shown.PeerCertificates[1:] {
@@ -391,7 +394,7 @@ func options(shown tls.ConnectionState, roots *x509.CertPool) x509.VerifyOptions
 	return x509.VerifyOptions{Roots: roots, Intermediates: between}
 }
 
-// askAuthority has whoever sits there compare the fingerprint of the cluster's own authority.
+// askAuthority asks the user to confirm the fingerprint of the cluster's own CA.
 func (s *session) askAuthority(ctx context.Context, l *client.Login, shown tls.ConnectionState, changed bool) error {
 	authority := ownAuthority(shown)
 	if authority == "" {
@@ -416,8 +419,8 @@ func (s *session) askAuthority(ctx context.Context, l *client.Login, shown tls.C
 	return nil
 }
 
-// ownAuthority is the fingerprint of the authority that a node shows with its certificate, as
-// those do whose cluster has made one; else it is empty.
+// ownAuthority returns the fingerprint of the CA in a node's certificate chain, which nodes include
+// if their cluster has its own CA. Otherwise it returns "".
 func ownAuthority(shown tls.ConnectionState) string {
 	last := shown.PeerCertificates[len(shown.PeerCertificates)-1]
 	t := pinned.Token{Authority: pinned.Fingerprint(last)}
@@ -427,14 +430,16 @@ func ownAuthority(shown tls.ConnectionState) string {
 	return t.Authority
 }
 
-// unchecked is the way to nodes of which nothing is known, and which are told nothing.
-func unchecked(endpoints []string) way {
-	return way{endpoints: endpoints, secure: &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true}} //nolint:gosec // what they show is judged
+// unverifiedRoute returns a route that skips certificate verification. Use it only to fetch certificates,
+// never to send requests.
+func unverifiedRoute(endpoints []string) route {
+	return route{endpoints: endpoints, secure: &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true}} //nolint:gosec // the caller verifies the certificates
 }
 
-// certificates are what the first node shows that answers. Nothing is sent there.
-func certificates(ctx context.Context, to way) (shown tls.ConnectionState, err error) {
-	r := newReach(to, func(error) {})
+// certificates returns the TLS state of the first node that completes a handshake. It sends no
+// request.
+func certificates(ctx context.Context, to route) (shown tls.ConnectionState, err error) {
+	r := newNodeDialer(to, func(error) {})
 	for _, e := range to.endpoints {
 		u, err := url.Parse(e)
 		if err != nil {
@@ -452,5 +457,5 @@ func certificates(ctx context.Context, to way) (shown tls.ConnectionState, err e
 	if ctx.Err() != nil {
 		return shown, ctx.Err()
 	}
-	return shown, givenUp(r.unreachable())
+	return shown, unreachableExit(r.unreachable())
 }

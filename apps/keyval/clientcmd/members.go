@@ -23,12 +23,12 @@ func membersCommand() *command {
 	var remove, lead string
 	var force bool
 	return &command{
-		name: "members", does: "list the members of the cluster",
+		name: "members", summary: "list the members of the cluster",
 		about:   membersAbout,
 		formats: []format{formatTable, formatJSON},
 		settings: []*cmdline.Setting{
 			{Name: "remove", Arg: "NODE", NoEnv: true, Usage: "same as keyval members remove NODE", Parse: cmdline.Text(&remove, cmdline.CheckID)},
-			{Name: "lead", Arg: "NODE", NoEnv: true, Usage: "same as keyval members lead NODE", Parse: cmdline.Text(&lead, checkHeir)},
+			{Name: "lead", Arg: "NODE", NoEnv: true, Usage: "same as keyval members lead NODE", Parse: cmdline.Text(&lead, checkSuccessor)},
 			{Name: "force", NoEnv: true, Usage: "with -remove, proceed even if too few other members respond", Parse: cmdline.Bool(&force)},
 		},
 		run: func(ctx context.Context, s *session) error {
@@ -51,7 +51,7 @@ func membersCommand() *command {
 	}
 }
 
-// memberState is a member with how it says that it is.
+// memberState is a member with the state that it reports.
 type memberState struct {
 	api.Member
 	State string `json:"state"`
@@ -91,7 +91,7 @@ func (s *session) members(ctx context.Context, c api.Cluster) error {
 	return err
 }
 
-// roleOf is one word, for scripts that read columns.
+// roleOf returns the member's role as a single word, for scripts that parse columns.
 func roleOf(m api.Member) string {
 	role := m.Role
 	if m.Joining {
@@ -109,13 +109,13 @@ func memberCommands() []*command {
 	formats := []format{formatTable, formatJSON}
 	return []*command{
 		{
-			name: "members lead", args: "[NODE]", does: "transfer leadership to NODE, or to any other member", formats: formats,
+			name: "members lead", args: "[NODE]", summary: "transfer leadership to NODE, or to any other member", formats: formats,
 			about: "No write is lost, and clients that retry see no failures. Leadership cannot be\ntransferred to a drained member.\n",
 			run: func(ctx context.Context, s *session) error {
 				if len(s.args) == 0 {
 					return s.moveLeadership(ctx, anyOther)
 				}
-				if err := checkHeir(s.args[0]); err != nil {
+				if err := checkSuccessor(s.args[0]); err != nil {
 					return badNode(s.args[0], err)
 				}
 				return s.moveLeadership(ctx, s.args[0])
@@ -127,7 +127,7 @@ func memberCommands() []*command {
 		changeCommand("promote", "make a nonvoter a voter", "The member must be running and keeping up with the leader.\n", api.MemberChange{Votes: new(true)}),
 		changeCommand("demote", "make a voter a nonvoter", demoteAbout, api.MemberChange{Votes: new(false)}),
 		{
-			name: "members remove", args: "NODE", does: "remove a member from the cluster", formats: formats,
+			name: "members remove", args: "NODE", summary: "remove a member from the cluster", formats: formats,
 			about:    "The node shuts down by itself. It can rejoin with an empty data directory.\n",
 			settings: []*cmdline.Setting{{Name: "force", NoEnv: true, Usage: "remove the member even if too few other members respond", Parse: cmdline.Bool(&force)}},
 			run: func(ctx context.Context, s *session) error {
@@ -151,10 +151,10 @@ of the other voters respond.
 `
 )
 
-// changeCommand is keyval members NAME NODE, which changes what a member does.
-func changeCommand(name, does, about string, to api.MemberChange) *command {
+// changeCommand returns keyval members NAME NODE, which applies a change to a member.
+func changeCommand(name, summary, about string, to api.MemberChange) *command {
 	return &command{
-		name: "members " + name, args: "NODE", does: does, about: about, formats: []format{formatTable, formatJSON},
+		name: "members " + name, args: "NODE", summary: summary, about: about, formats: []format{formatTable, formatJSON},
 		run: func(ctx context.Context, s *session) error {
 			if err := cmdline.CheckID(s.args[0]); err != nil {
 				return badNode(s.args[0], err)
@@ -171,7 +171,7 @@ func changeCommand(name, does, about string, to api.MemberChange) *command {
 	}
 }
 
-// changed says what a member does now that was asked to do something else.
+// changed describes the state of m after the change.
 func changed(m api.Member, to api.MemberChange) string {
 	switch {
 	case to.Drained != nil && !*to.Drained:
@@ -190,10 +190,10 @@ func changed(m api.Member, to api.MemberChange) string {
 
 func badNode(id string, err error) error { return cmdline.Usagef("NODE %q: %w", id, err) }
 
-// anyOther stands for a member where one can be named. None has that id.
+// anyOther means "any other member" in place of an ID. It is not a valid member ID.
 const anyOther = "-"
 
-func checkHeir(id string) error {
+func checkSuccessor(id string) error {
 	if id == anyOther {
 		return nil
 	}

@@ -14,16 +14,16 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// A format is how a command prints what it was answered.
+// A format is an output format.
 type format string
 
 const (
-	formatTable format = "table" // for people; long values are cut
-	formatJSON  format = "json"  // as in the HTTP API, a document on each line
-	formatRaw   format = "raw"   // the bare thing itself, for shells
+	formatTable format = "table" // for people; long values are truncated
+	formatJSON  format = "json"  // as in the HTTP API, one document per line
+	formatRaw   format = "raw"   // just the value, for shell scripts
 )
 
-// formatSetting is -o. The first format is the default.
+// formatSetting returns the -o flag. The first format is the default.
 func formatSetting(to *format, formats []format) *cmdline.Setting {
 	return &cmdline.Setting{
 		Name: "o", Arg: "FORMAT", NoEnv: true,
@@ -39,7 +39,7 @@ func (s *session) json(v any) error {
 	return e.Encode(v)
 }
 
-// line prints words that are not quoted.
+// line prints words on one line, without quoting.
 func (s *session) line(words ...any) error {
 	_, err := fmt.Fprintln(s.stdout, words...)
 	return err
@@ -56,7 +56,7 @@ func (s *session) table(rows ...[]string) error {
 	return t.Flush()
 }
 
-// keyRows are the rows of a table of keys, with values where there are any.
+// keyRows returns the table rows for keys, including their values if present.
 func keyRows(items []api.KeyValue) (rows [][]string) {
 	for _, kv := range items {
 		row := []string{cell(kv.Key, len(kv.Key)), strconv.FormatUint(kv.ModRevision, 10)}
@@ -76,13 +76,13 @@ func keyHeading(withValues bool) []string {
 	return heading
 }
 
-// cell is a text that cannot disturb a table. What looks otherwise than it is
-// comes in quotes.
-func cell(text string, most int) string {
+// cell formats text for a table. It truncates text longer than limit, and quotes text that is
+// empty, unprintable or otherwise ambiguous.
+func cell(text string, limit int) string {
 	plain := text != "" && text[0] != '"' && text == strings.TrimSpace(text) && utf8.ValidString(text) &&
 		!strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) })
 	switch {
-	case len(text) > most:
+	case len(text) > limit:
 		return cmdline.Shortened(text)
 	case plain:
 		return text
@@ -90,7 +90,7 @@ func cell(text string, most int) string {
 	return strconv.Quote(text)
 }
 
-// keyCount is a number of keys in words.
+// keyCount returns "1 key" or "N keys".
 func keyCount(n uint64) string {
 	if n == 1 {
 		return "1 key"
@@ -98,7 +98,7 @@ func keyCount(n uint64) string {
 	return fmt.Sprintf("%d keys", n)
 }
 
-// distinct is list without repetitions.
+// distinct returns list without duplicates.
 func distinct(list []string) (once []string) {
 	for _, s := range list {
 		if !slices.Contains(once, s) {

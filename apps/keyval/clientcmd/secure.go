@@ -34,7 +34,7 @@ on standard error and continues.
 func secureCommand() *command {
 	var off, prepare, yes bool
 	return &command{
-		name: "secure", does: "enable TLS and authentication on a running cluster", about: secureAbout,
+		name: "secure", summary: "enable TLS and authentication on a running cluster", about: secureAbout,
 		formats: []format{formatTable},
 		settings: []*cmdline.Setting{
 			{Name: "off", NoEnv: true, Usage: "disable TLS and authentication again", Parse: cmdline.Bool(&off)},
@@ -50,7 +50,8 @@ func secureCommand() *command {
 	}
 }
 
-// secureWarning says how the command changes what clients need. It is empty if they need no change.
+// secureWarning describes how the command changes what clients need. It returns "" if they need no
+// change.
 func secureWarning(step string, off, prepare bool) string {
 	switch {
 	case off && step == api.EncryptionOff:
@@ -73,7 +74,7 @@ func (s *session) withScheme(scheme string) (urls []string) {
 	return urls
 }
 
-// printSecuredNeeds tells how to connect to a cluster with its own authority.
+// printSecuredNeeds prints how to connect to a cluster that has its own CA.
 func (s *session) printSecuredNeeds(e api.Encryption) {
 	urls := s.withScheme("https")
 	login := "keyval login " + urls[0]
@@ -97,7 +98,7 @@ func (s *session) secure(ctx context.Context, prepare, yes bool) error {
 		return err
 	}
 	if e.Step != api.EncryptionRequire || prepare {
-		if e, err = s.goTo(ctx, s.Client, api.EncryptionSend); err != nil {
+		if e, err = s.advanceTo(ctx, s.Client, api.EncryptionSend); err != nil {
 			return err
 		}
 	}
@@ -111,12 +112,12 @@ func (s *session) secure(ctx context.Context, prepare, yes bool) error {
 		if err != nil {
 			return err
 		}
-		if as, err = s.enter(l); err != nil {
+		if as, err = s.connectAs(l); err != nil {
 			return err
 		}
 		defer as.Close()
 	}
-	if _, err := s.goTo(ctx, as, api.EncryptionRequire); err != nil {
+	if _, err := s.advanceTo(ctx, as, api.EncryptionRequire); err != nil {
 		return err
 	}
 	if err := awaitEnforced(ctx, as); err != nil {
@@ -137,13 +138,13 @@ func awaitEnforced(ctx context.Context, c *client.Client) error {
 	}
 }
 
-// becomeRoot logs in to a cluster where everybody may do everything still, over TLS.
+// becomeRoot logs in as root over TLS, while the cluster does not yet enforce access.
 func (s *session) becomeRoot(ctx context.Context, e api.Encryption) (l client.Login, err error) {
 	if l.Authority, err = authorityIn(e.Authorities); err != nil {
 		return l, err
 	}
 	l.Endpoints = s.withScheme("https")
-	c, err := s.enter(l)
+	c, err := s.connectAs(l)
 	if err != nil {
 		return l, err
 	}
@@ -162,13 +163,13 @@ func (s *session) becomeRoot(ctx context.Context, e api.Encryption) (l client.Lo
 	if err != nil {
 		return l, err
 	}
-	const lasts = 30 * 24 * time.Hour // as a login
+	const lasts = 30 * 24 * time.Hour // the same as a login
 	made, err := c.AddToken(ctx, api.NewToken{User: root, Name: "keyval secure", TTL: uint64(lasts / time.Second)})
 	if err != nil {
 		return l, err
 	}
 	l.Token, l.Ends = made.Secret, made.Ends
-	if _, err := s.lookAround(ctx, &l); err != nil {
+	if _, err := s.discover(ctx, &l); err != nil {
 		return l, err
 	}
 	l.User = root
@@ -188,7 +189,7 @@ func authorityIn(text string) (fingerprint string, err error) {
 	return pinned.Fingerprint(cert), nil
 }
 
-// unsecure has the cluster take plain text, and then nothing else.
+// unsecure makes the cluster accept plain text, and then turns TLS off.
 func (s *session) unsecure(ctx context.Context, prepare, yes bool) error {
 	e, err := s.Encryption(ctx)
 	if err != nil {
@@ -198,7 +199,7 @@ func (s *session) unsecure(ctx context.Context, prepare, yes bool) error {
 		return err
 	}
 	if e.Step != api.EncryptionOff {
-		if _, err := s.goTo(ctx, s.Client, api.EncryptionAccept); err != nil {
+		if _, err := s.advanceTo(ctx, s.Client, api.EncryptionAccept); err != nil {
 			return err
 		}
 	}
@@ -207,13 +208,13 @@ func (s *session) unsecure(ctx context.Context, prepare, yes bool) error {
 	if prepare {
 		return s.line("all nodes take plain text and TLS: move the clients to http://, and call keyval secure -off to end TLS")
 	}
-	// TLS ends with the last step.
-	c, err := s.connect(way{endpoints: plain})
+	// The last step turns TLS off, so it needs a plain connection.
+	c, err := s.connect(route{endpoints: plain})
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	if _, err := s.goTo(ctx, c, api.EncryptionOff); err != nil {
+	if _, err := s.advanceTo(ctx, c, api.EncryptionOff); err != nil {
 		return err
 	}
 	if l := logins.Of(s.logins, s.endpoints); l != nil {
@@ -225,37 +226,38 @@ func (s *session) unsecure(ctx context.Context, prepare, yes bool) error {
 }
 
 const (
-	followEvery = 200 * time.Millisecond
-	// patienceWithNode is how long a node may take for a step before it is named.
-	patienceWithNode = 5 * time.Second
+	pollInterval = 200 * time.Millisecond
+	// slowNodeWarning is how long a node may take for a step before a warning names it.
+	slowNodeWarning = 5 * time.Second
 )
 
 func pause(ctx context.Context) error {
 	select {
-	case <-time.After(followEvery):
+	case <-time.After(pollInterval):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// goTo has the cluster go to a step, and tells of each step and node.
-func (s *session) goTo(ctx context.Context, c *client.Client, goal string) (e api.Encryption, err error) {
+// advanceTo moves the cluster to the encryption step goal, printing each node's progress through the
+// steps.
+func (s *session) advanceTo(ctx context.Context, c *client.Client, goal string) (e api.Encryption, err error) {
 	if e, err = c.SetEncryption(ctx, goal); err != nil {
 		return e, err
 	}
-	told, since, warned := doneIn(e), time.Now(), false
+	reported, since, warned := doneIn(e), time.Now(), false
 	for {
 		done := doneIn(e)
-		if err := s.tellSteps(e.Step, done, told); err != nil {
+		if err := s.printSteps(e.Step, done, reported); err != nil {
 			return e, err
 		}
-		told = done
+		reported = done
 		missing := without(membersIn(e), done)
 		if e.Step == goal && len(missing) == 0 {
 			return e, nil
 		}
-		if len(missing) > 0 && !warned && time.Since(since) > patienceWithNode {
+		if len(missing) > 0 && !warned && time.Since(since) > slowNodeWarning {
 			warned = true
 			_, _ = fmt.Fprintf(s.stderr, "keyval: waiting for %s: is it running? Check its log; a member that is permanently gone blocks this step until you remove it\n", strings.Join(missing, ", "))
 		}
@@ -267,21 +269,21 @@ func (s *session) goTo(ctx context.Context, c *client.Client, goal string) (e ap
 		case err != nil:
 			return e, err
 		case now.Change > e.Change:
-			// The next step was taken, so all had carried out the one before.
-			if err := s.tellSteps(e.Step, membersIn(e), told); err != nil {
+			// The cluster is at the next step, so all nodes completed the previous one.
+			if err := s.printSteps(e.Step, membersIn(e), reported); err != nil {
 				return e, err
 			}
-			told, since, warned = nil, time.Now(), false
+			reported, since, warned = nil, time.Now(), false
 			e = now
-		case now.Change == e.Change: // else another node answers, which is behind
+		case now.Change == e.Change: // otherwise a lagging node answered
 			e = now
 		}
 	}
 }
 
-// tellSteps prints a line for each node that has carried out a step since it was told.
-func (s *session) tellSteps(step string, done, told []string) error {
-	for _, id := range without(done, told) {
+// printSteps prints a line for each node that has completed step and was not reported yet.
+func (s *session) printSteps(step string, done, reported []string) error {
+	for _, id := range without(done, reported) {
 		if err := s.line(fmt.Sprintf("%-8s %s", step, id)); err != nil {
 			return err
 		}

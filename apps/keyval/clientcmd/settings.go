@@ -26,10 +26,10 @@ keyval settings get NAME shows one setting. In keyval settings set NAME=VALUE, s
 // settingsCommand is keyval settings.
 func settingsCommand() *command {
 	return &command{
-		name: "settings", args: "[NAME=VALUE]...", does: "show or change the cluster's settings",
+		name: "settings", args: "[NAME=VALUE]...", summary: "show or change the cluster's settings",
 		about: settingsAbout, formats: []format{formatTable, formatJSON},
 		run: func(ctx context.Context, s *session) error {
-			shown, changes, err := settingsAsked(s.args)
+			shown, changes, err := parseSettingsArgs(s.args)
 			if err != nil {
 				return err
 			}
@@ -51,9 +51,9 @@ func settingsCommand() *command {
 	}
 }
 
-// settingsAsked says which settings are to be shown, and what of the arguments changes some. They
-// may begin with what is to be done.
-func settingsAsked(args []string) (shown, changes []string, err error) {
+// parseSettingsArgs returns the settings to show and the arguments that change settings. The first
+// argument may be "get" or "set".
+func parseSettingsArgs(args []string) (shown, changes []string, err error) {
 	all := settingNames()
 	if i := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }); i >= 0 {
 		return nil, nil, cmdline.Usagef("flags go before %s: put %s before it", args[0], strings.Join(args[i:], " "))
@@ -93,7 +93,7 @@ func (s *session) showSettings(known api.Settings, names []string) error {
 	return s.table(rows...)
 }
 
-// settingValues are the settings by the names that they have over HTTP.
+// settingValues returns the settings keyed by their names in the HTTP API.
 func settingValues(s api.Settings) map[string]uint64 {
 	text, _ := json.Marshal(s) // numbers always marshal
 	values := map[string]uint64{}
@@ -101,8 +101,8 @@ func settingValues(s api.Settings) map[string]uint64 {
 	return values
 }
 
-// settingNames are those that this release knows, in their order. A cluster has some only once
-// they were set.
+// settingNames returns the names of the settings that this release knows, in order. A cluster
+// reports some of them only after they have been set.
 func settingNames() (names []string) {
 	for f := range reflect.TypeFor[api.Settings]().Fields() {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
@@ -145,7 +145,7 @@ func parseSettings(args []string) (changed api.Settings, err error) {
 	return changed, err
 }
 
-// settingValue reads a number. One of bytes or seconds may have a unit.
+// settingValue parses a number. A size or a duration can have a unit.
 func settingValue(name, text string) (uint64, error) {
 	value, err := strconv.ParseUint(text, 10, 64)
 	switch {
@@ -153,13 +153,13 @@ func settingValue(name, text string) (uint64, error) {
 	case strings.HasSuffix(name, "_bytes"):
 		var size int64
 		size, err = bytesize.Parse(text)
-		value = uint64(size) //nolint:gosec // it is no size below 0
+		value = uint64(size) //nolint:gosec // sizes are never negative
 	case strings.HasSuffix(name, "_seconds"):
 		var t time.Duration
 		if t, err = cmdline.Time(text); t < 0 || t%time.Second != 0 {
 			err = errors.New("not whole seconds")
 		}
-		value = uint64(t / time.Second) //nolint:gosec // nothing below 0 is taken
+		value = uint64(t / time.Second) //nolint:gosec // negative values are rejected
 	}
 	return value, err
 }

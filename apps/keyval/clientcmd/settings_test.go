@@ -33,7 +33,7 @@ func TestSettingsAsked(t *testing.T) {
 		{"get -o json", "", "", "flags go before get: put -o json before it"},
 		{"get quota_byte", "", "", "did you mean quota_bytes"},
 	} {
-		shown, changes, err := settingsAsked(strings.Fields(tt.args))
+		shown, changes, err := parseSettingsArgs(strings.Fields(tt.args))
 		if strings.Join(shown, " ") != tt.shown || strings.Join(changes, " ") != tt.changes ||
 			(err == nil) != (tt.says == "") || err != nil && !strings.Contains(err.Error(), tt.says) {
 			t.Errorf("settings %s: got %q, %q, %v", tt.args, shown, changes, err)

@@ -18,19 +18,19 @@ import (
 
 // statusCommand is keyval status.
 func statusCommand() *command {
-	var everyone bool
+	var allMembers bool
 	return &command{
-		name: "status", does: "show the status of nodes",
+		name: "status", summary: "show the status of nodes",
 		about: "Queries each node in -endpoints separately. The exit code is 1 if a node does not answer,\n" +
 			"or if two nodes have different states at the same log index.\n",
-		formats: []format{formatTable, formatJSON}, anyNodes: true,
+		formats: []format{formatTable, formatJSON}, allowMixedClusters: true,
 		settings: []*cmdline.Setting{{
 			Name: "all", NoEnv: true,
 			Usage: "query all members of the cluster at their advertised HTTP addresses",
-			Parse: cmdline.Bool(&everyone),
+			Parse: cmdline.Bool(&allMembers),
 		}},
 		run: func(ctx context.Context, s *session) error {
-			if !everyone {
+			if !allMembers {
 				return s.status(ctx, s.endpoints, nil)
 			}
 			members, err := s.Members(ctx)
@@ -46,17 +46,17 @@ func statusCommand() *command {
 	}
 }
 
-// statusPatience is for a node that answers at once if it does at all. A machine may be
-// frozen or switched off, and who asks for the others is in a hurry.
-const statusPatience = 2 * time.Second
+// statusTimeout is short because a working node answers at once. A frozen or powered-off machine
+// must not delay the status of the others.
+const statusTimeout = 2 * time.Second
 
-// ask asks all nodes at once how they are.
+// ask fetches the status of all the given nodes concurrently.
 func (s *session) ask(ctx context.Context, asked []string) ([]api.Status, []error) {
 	return askAll(ctx, s.Client, asked)
 }
 
 func askAll(ctx context.Context, c *client.Client, asked []string) ([]api.Status, []error) {
-	ctx, cancel := context.WithTimeout(ctx, statusPatience)
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	answers, errs := make([]api.Status, len(asked)), make([]error, len(asked))
 	var asking sync.WaitGroup
@@ -71,7 +71,7 @@ func askAll(ctx context.Context, c *client.Client, asked []string) ([]api.Status
 	return answers, errs
 }
 
-// memberURL is where a member is asked; empty while nobody has told that.
+// memberURL returns the URL of a member, or "" if its HTTP address is not known yet.
 func memberURL(c api.Cluster, m api.Member) string {
 	switch {
 	case m.HTTPAddr == "":
@@ -82,11 +82,11 @@ func memberURL(c api.Cluster, m api.Member) string {
 	return "http://" + m.HTTPAddr
 }
 
-// errNoAddress is of a member whose address nobody has told yet.
+// errNoAddress is the error for a member whose HTTP address is not known yet.
 var errNoAddress = errors.New("its HTTP address is not known")
 
-// status prints what each node answers, and is an error about those that do not. members
-// are the nodes, where they are known: each has its place then, though it is silent.
+// status prints the status of each node, and returns an error if any does not answer or has
+// diverged. If members is not nil, it parallels asked, and nodes that do not answer also get a row.
 func (s *session) status(ctx context.Context, asked []string, members []api.Member) error {
 	answers, errs := s.ask(ctx, asked)
 	show := s.statusTable
@@ -121,19 +121,19 @@ func (s *session) status(ctx context.Context, asked []string, members []api.Memb
 	return nil
 }
 
-// warnForLeader prints what the leader alone knows of the other members, unless it was asked and has
-// said so by itself.
+// warnForLeader prints the warnings about other members that only the leader has, unless the leader
+// is among answers and they were printed already.
 func (s *session) warnForLeader(ctx context.Context, answers []api.Status) error {
 	leads := func(a api.Status) bool { return a.Leader != nil && a.Leader.ID == a.Node.ID }
 	follows := func(a api.Status) bool { return a.Leader != nil && !leads(a) }
 	if s.format != formatTable || slices.ContainsFunc(answers, leads) || !slices.ContainsFunc(answers, follows) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, statusPatience)
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	c, err := s.Members(ctx)
 	if err != nil {
-		return nil //nolint:nilerr // the leader was not asked for, and may be gone
+		return nil //nolint:nilerr // the user did not ask for the leader, which may be down
 	}
 	for _, w := range c.Warnings {
 		if err := s.line(w); err != nil {
@@ -143,7 +143,7 @@ func (s *session) warnForLeader(ctx context.Context, answers []api.Status) error
 	return nil
 }
 
-// silentMember stands in JSON for a member that does not answer.
+// silentMember is the JSON output for a member that does not answer.
 type silentMember struct {
 	Node  api.Node `json:"node"`
 	Error string   `json:"error"`
@@ -197,10 +197,10 @@ func (s *session) statusTable(answers []api.Status, errs []error, members []api.
 // noAnswer is the state of a node that does not answer.
 const noAnswer = "no answer"
 
-// silence says why a node did not answer.
+// silence explains why a node did not answer.
 func silence(err error) string {
 	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Sprintf("nothing within %v", statusPatience)
+		return fmt.Sprintf("nothing within %v", statusTimeout)
 	}
 	return fmt.Sprint(cause(address.PlainError(err)), otherPort(err))
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// Nodes whose states differ are no detail of a table.
+// Diverged nodes are an error, not just a detail in the table.
 func TestStatusOfADivergedNode(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
@@ -37,7 +37,7 @@ func TestStatusOfADivergedNode(t *testing.T) {
 	}
 }
 
-// Whoever gives the address of Raft is told so, whatever that port does with HTTP.
+// A user who passes the Raft address gets a hint, however that port reacts to HTTP.
 func TestOtherPort(t *testing.T) {
 	for name, answer := range map[string]string{"hangs up": "", "speaks TLS": "\x15\x03\x01\x00\x02\x02\x16"} {
 		t.Run(name, func(t *testing.T) {

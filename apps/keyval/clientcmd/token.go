@@ -20,17 +20,17 @@ func tokenCommands() []*command {
 	return []*command{
 		addTokenCommand(), listTokensCommand(),
 		{
-			name: "token revoke", args: "ID", does: "revoke a token",
+			name: "token revoke", args: "ID", summary: "revoke a token",
 			run: func(ctx context.Context, s *session) error {
 				return s.done(s.RevokeToken(ctx, s.args[0]), "revoked token", s.args[0])
 			},
 		},
 		joinTokenCommand(),
 		{
-			name: "token new", does: "print a new token for nodes that bootstrap a cluster together",
+			name: "token new", summary: "print a new token for nodes that bootstrap a cluster together",
 			about: "Needs no cluster. Pass the same token file to each node, with -secure,\n" +
 				"-bootstrap-expect and -join-token-file. Anyone who has the token can join as a node.\n",
-			anyNodes: true, logsIn: true,
+			allowMixedClusters: true, skipLogin: true,
 			run: func(_ context.Context, s *session) error {
 				t, err := authority.NewToken()
 				return s.done(err, t)
@@ -45,7 +45,7 @@ func addTokenCommand() *command {
 	var user string
 	var ttl time.Duration
 	return &command{
-		name: "token add", args: "[NAME]", does: "create and print a token for a program",
+		name: "token add", args: "[NAME]", summary: "create and print a token for a program",
 		about: `NAME is a label for your own reference. The token is shown only once:
 
   keyval token add -user app -ttl 720h report > token
@@ -69,7 +69,7 @@ func addTokenCommand() *command {
 func joinTokenCommand() *command {
 	var ttl time.Duration
 	return &command{
-		name: "token join", does: "create and print a token for joining nodes",
+		name: "token join", summary: "create and print a token for joining nodes",
 		about: `Anyone who has the token can join as a node and read all data. On the joining machine, run:
 
   keyval -id node1 -join node0:11000 -join-token-file FILE DIR
@@ -85,8 +85,8 @@ func joinTokenCommand() *command {
 	}
 }
 
-// makeToken prints a new token. It names the cluster's own authority, if there is one, so that
-// whoever is given it knows whom to show it to.
+// makeToken creates and prints a token. If the cluster has its own CA, the token includes the
+// fingerprint, so that its holder can verify a node before sending the secret.
 func (s *session) makeToken(ctx context.Context, asked api.NewToken) error {
 	t, err := s.AddToken(ctx, asked)
 	var refused *client.Error
@@ -108,9 +108,10 @@ func (s *session) makeToken(ctx context.Context, asked api.NewToken) error {
 	return s.line(t.Secret)
 }
 
-// withAuthority has a token name the authority of the nodes, as they prove it to this command.
+// withAuthority prefixes secret with the fingerprint of the CA that the nodes present to this
+// command.
 func (s *session) withAuthority(ctx context.Context, secret string) (string, error) {
-	to, err := s.way(ctx, s.endpoints)
+	to, err := s.route(ctx, s.endpoints)
 	if err != nil || !strings.HasPrefix(s.endpoints[0], "https://") {
 		return secret, err
 	}
@@ -124,7 +125,7 @@ func (s *session) withAuthority(ctx context.Context, secret string) (string, err
 func listTokensCommand() *command {
 	var all bool
 	return &command{
-		name: "token list", does: "list your tokens, without their secrets", formats: []format{formatTable, formatJSON, formatRaw},
+		name: "token list", summary: "list your tokens, without their secrets", formats: []format{formatTable, formatJSON, formatRaw},
 		settings: []*cmdline.Setting{{Name: "all", NoEnv: true, Usage: "list the tokens of all users", Parse: cmdline.Bool(&all)}},
 		run: func(ctx context.Context, s *session) error {
 			tokens, err := s.Tokens(ctx, all)

@@ -29,7 +29,7 @@ and at one revision. The output is JSON. The exit code is 3 if a comparison fail
 func txnCommand() *command {
 	var encoding interchange.Encoding
 	return &command{
-		name: "txn", args: "[FILE]", does: "compare and change several keys atomically",
+		name: "txn", args: "[FILE]", summary: "compare and change several keys atomically",
 		about:    txnAbout,
 		settings: []*cmdline.Setting{encodingSetting(&encoding)},
 		run: func(ctx context.Context, s *session) error {
@@ -44,7 +44,7 @@ func txnCommand() *command {
 			if err := s.json(done); err != nil || done.Succeeded {
 				return err
 			}
-			return cmdline.ExitError{Code: exitRefuted} // the answer says why
+			return cmdline.ExitError{Code: exitNotMet} // the output explains it
 		},
 	}
 }
@@ -64,7 +64,7 @@ func (s *session) readTxn(encoding interchange.Encoding) (request api.TxnRequest
 	return request, nil
 }
 
-// parseTxn reads a transaction as POST /txn does, and tells the line of what is wrong.
+// parseTxn parses a transaction as POST /txn does. Errors include the line number.
 func parseTxn(file []byte, encoding interchange.Encoding) (request api.TxnRequest, err error) {
 	r, err := interchange.Text(bytes.NewReader(file), encoding)
 	if err != nil {
@@ -82,7 +82,7 @@ func parseTxn(file []byte, encoding interchange.Encoding) (request api.TxnReques
 		return request, fmt.Errorf("line %d: %w", strictjson.LineOf(text, err), err)
 	}
 	for _, f := range fields {
-		switch strings.ToLower(f.Name) { // as encoding/json has it
+		switch strings.ToLower(f.Name) { // case-insensitive, like encoding/json
 		case "compare":
 			err = parseSteps(text, f, &request.Compare)
 		case "success":
@@ -99,7 +99,7 @@ func parseTxn(file []byte, encoding interchange.Encoding) (request api.TxnReques
 	return request, nil
 }
 
-// parseSteps reads a list of a transaction.
+// parseSteps parses one of a transaction's lists.
 func parseSteps[S any](text []byte, list strictjson.Field, to *[]S) error {
 	if string(list.Value) == "null" {
 		return nil

@@ -28,7 +28,7 @@ func watchCommand() *command {
 	var since string
 	var limit uint64
 	return &command{
-		name: "watch", args: "[KEY]", does: "print changes as they happen",
+		name: "watch", args: "[KEY]", summary: "print changes as they happen",
 		about:   watchAbout,
 		formats: []format{formatTable, formatJSON},
 		settings: append(keys.settings(), []*cmdline.Setting{
@@ -58,14 +58,14 @@ func checkEventID(s string) error {
 	return nil
 }
 
-// watch prints changes until ctx ends, which is no error, or there were limit, if
-// that is not 0.
+// watch prints changes until ctx is canceled, which is not an error, or until it has printed limit
+// changes, unless limit is 0.
 func (s *session) watch(ctx context.Context, r client.Range, since string, limit uint64) error {
-	ctx = client.OnInterruption(ctx, s.tellInterruption)
+	ctx = client.OnInterruption(ctx, s.reportInterruption)
 	w := &watcher{session: s, keys: r, limit: limit}
 	begin := client.AfterEvent(since)
 	if since == "" {
-		// Any node may tell what follows, so what is now must be the same everywhere.
+		// Any node may serve the watch, so start from a revision that all of them agree is current.
 		_, now, err := s.Count(ctx, client.Key("\x00"), client.Linearizable())
 		if err != nil {
 			return err
@@ -75,7 +75,7 @@ func (s *session) watch(ctx context.Context, r client.Range, since string, limit
 	err := w.follow(ctx, begin)
 	for errors.Is(err, client.ErrReplaced) {
 		_, _ = fmt.Fprintln(s.stderr, "keyval: the cluster was replaced or restored, so earlier events no longer apply: printing the current keys, then their changes")
-		if begin, err = w.anew(ctx); err == nil {
+		if begin, err = w.resync(ctx); err == nil {
 			err = w.follow(ctx, begin)
 		}
 	}
@@ -85,8 +85,8 @@ func (s *session) watch(ctx context.Context, r client.Range, since string, limit
 	return err
 }
 
-// tellInterruption says why nothing comes, and that it does again.
-func (s *session) tellInterruption(why error) {
+// reportInterruption reports that the watch was interrupted or, if why is nil, that it has resumed.
+func (s *session) reportInterruption(why error) {
 	if why == nil {
 		_, _ = fmt.Fprintln(s.stderr, "keyval: a node serves the watch again; no events were missed")
 		return
@@ -94,15 +94,15 @@ func (s *session) tellInterruption(why error) {
 	_, _ = fmt.Fprintf(s.stderr, "keyval: no node serves the watch, waiting for one: %s\n", cause(address.PlainError(why)))
 }
 
-// watcher prints what changes in a range.
+// watcher prints the changes in a range.
 type watcher struct {
 	*session
-	keys  client.Range
-	limit uint64 // of changes; 0 for none
-	told  uint64
+	keys     client.Range
+	limit    uint64 // maximum number of changes; 0 for no limit
+	reported uint64
 }
 
-// errLimit ends a watch that has told enough.
+// errLimit ends a watch that has reached its limit.
 var errLimit = errors.New("reached the limit of changes")
 
 func (w *watcher) follow(ctx context.Context, begin client.WatchOption) error {
@@ -110,19 +110,19 @@ func (w *watcher) follow(ctx context.Context, begin client.WatchOption) error {
 		if err != nil {
 			return err
 		}
-		if err := w.tell(e); err != nil {
+		if err := w.emit(e); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// anew tells the keys as they are, and returns where to go on. Without -timeout it tries
-// for as long as a watch does.
-func (w *watcher) anew(ctx context.Context) (client.WatchOption, error) {
+// resync prints the current keys and returns where to resume watching. Without -timeout it retries
+// forever, as the watch does.
+func (w *watcher) resync(ctx context.Context) (client.WatchOption, error) {
 	for {
 		now, err := w.list(ctx)
-		if !errors.Is(err, client.ErrUnavailable) || w.bounded || ctx.Err() != nil {
+		if !errors.Is(err, client.ErrUnavailable) || w.timeoutGiven || ctx.Err() != nil {
 			return client.AfterRevision(now), err
 		}
 	}
@@ -135,7 +135,7 @@ func (w *watcher) list(ctx context.Context) (revision uint64, err error) {
 		}
 		revision = page.Revision
 		for _, kv := range page.Items {
-			if err := w.tell(api.Event{Type: api.EventPut, ID: strconv.FormatUint(kv.ModRevision, 10), KeyValue: kv}); err != nil {
+			if err := w.emit(api.Event{Type: api.EventPut, ID: strconv.FormatUint(kv.ModRevision, 10), KeyValue: kv}); err != nil {
 				return 0, err
 			}
 		}
@@ -143,11 +143,11 @@ func (w *watcher) list(ctx context.Context) (revision uint64, err error) {
 	return revision, nil
 }
 
-func (w *watcher) tell(e api.Event) error {
+func (w *watcher) emit(e api.Event) error {
 	if err := errors.Join(w.event(e), w.stdout.Flush()); err != nil {
 		return err
 	}
-	if w.told++; w.told == w.limit {
+	if w.reported++; w.reported == w.limit {
 		return errLimit
 	}
 	return nil

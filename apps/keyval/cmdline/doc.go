@@ -1,4 +1,4 @@
-// Package cmdline is what the commands of keyval have in common: flags that
-// environment variables stand in for, errors that say how to mend the line, exit
-// codes, help in two columns, and a line of progress. It knows no command.
+// Package cmdline provides what keyval's commands have in common: flags backed by environment
+// variables, usage errors with suggestions, exit codes, two-column help, prompts, and progress
+// bars. It does not depend on any command.
 package cmdline

@@ -19,10 +19,10 @@ const (
 	flagsWidth = 27
 )
 
-// HelpLine has left, and from that column on words, on as many lines as they take.
+// HelpLine formats a two-column help entry: left, then words starting at column, wrapped as needed.
 func HelpLine(left, words string, column int) string {
 	var b strings.Builder
-	if len(left) >= column { // it fills the column, and has a line of its own
+	if len(left) >= column { // too wide for its column, so it gets its own line
 		b.WriteString(left + "\n")
 		left = ""
 	}
@@ -37,7 +37,7 @@ func HelpLine(left, words string, column int) string {
 	return b.String() + line + "\n"
 }
 
-// Help has the flag and what it does.
+// Help returns the flag's entry in the help text.
 func (s *Setting) Help() string {
 	words := s.Usage
 	if def := cmp.Or(s.Shown, s.Default); def != "" {
@@ -53,12 +53,12 @@ func (s *Setting) Help() string {
 	return HelpLine(left, words, flagsWidth)
 }
 
-// ExplainUsage answers what the flag package could not parse, and -h with help,
-// which ask is the command for. Most of its errors have no types, only texts.
+// ExplainUsage returns a handler that prints help for -h and rewrites the flag package's errors,
+// most of which can be recognized only by their text. ask is the command line that prints the help.
 func (p Process) ExplainUsage(ask, help string) cli.OnUsageErrorFunc {
 	return func(c *cli.Context, err error, _ bool) error {
-		// -h and -help are deliberately not defined: the parser stops at them at
-		// once, whatever else is wrong with the line.
+		// -h and -help are deliberately left undefined, so that the parser stops at them
+		// immediately, regardless of other errors in the command line.
 		if errors.Is(err, flag.ErrHelp) {
 			_, err := io.WriteString(p.Stdout, Wrap(help))
 			return err
@@ -81,7 +81,7 @@ func flagNames(c *cli.Context) []string {
 	return names
 }
 
-// Group is keyval NAME, whose commands have one help between them.
+// Group returns keyval NAME, whose subcommands share one help text.
 func (p Process) Group(name, usage, help string, commands []*cli.Command) *cli.Command {
 	group := &cli.Command{
 		Name: name, Usage: usage, Subcommands: commands,
@@ -94,7 +94,8 @@ func (p Process) Group(name, usage, help string, commands []*cli.Command) *cli.C
 	return group
 }
 
-// NoCommandOf refuses a word that is none of the commands of a group, or "".
+// NoCommandOf returns the usage error for an unknown subcommand of group, or for a missing one if
+// word is empty.
 func NoCommandOf(group, word string, commands []*cli.Command) error {
 	var known []string
 	for _, cmd := range commands {
@@ -106,8 +107,8 @@ func NoCommandOf(group, word string, commands []*cli.Command) error {
 	return Usagef("unknown command \"%s %s\"%s; see keyval %s -h", group, word, CommandMeant(word, known), group)
 }
 
-// NoMoreArgs refuses what stands after the one argument of a command, which is a
-// what.
+// NoMoreArgs returns a usage error if a command has more than one argument. what describes that
+// argument.
 func NoMoreArgs(c *cli.Context, what string) error {
 	args := c.Args().Slice()
 	switch {
@@ -119,13 +120,13 @@ func NoMoreArgs(c *cli.Context, what string) error {
 	return Usagef("unexpected arguments after the %s %s: %s", what, args[0], strings.Join(args[1:], " "))
 }
 
-// Wrap fits a text of help into the width of a terminal. Paragraphs are filled, and so are the
-// words of an item that stand in a second column. An example is left as it is.
+// Wrap wraps help text to the width of a terminal. It refills paragraphs and the second column of
+// items, and leaves examples unchanged.
 func Wrap(text string) string {
 	var b strings.Builder
 	lines := strings.Split(text, "\n")
 	for len(lines) > 0 {
-		n := together(lines)
+		n := blockLen(lines)
 		part := lines[:n]
 		if lines = lines[n:]; slices.ContainsFunc(part, tooWide) {
 			b.WriteString(fill(part))
@@ -138,11 +139,11 @@ func Wrap(text string) string {
 
 func tooWide(line string) bool { return utf8.RuneCountInString(line) > helpWidth }
 
-// item is a line with a second column.
+// item matches the first column of a two-column line.
 var item = regexp.MustCompile(`^ +\S+(?: \S+)*  +`)
 
-// together says how many of the lines, the first of them, are one paragraph or one item.
-func together(lines []string) int {
+// blockLen returns how many leading lines form one paragraph or item.
+func blockLen(lines []string) int {
 	belongs := func(line string) bool { return line != "" && line[0] != ' ' }
 	if !belongs(lines[0]) {
 		column := len(item.FindString(lines[0]))
@@ -157,7 +158,7 @@ func together(lines []string) int {
 
 func indentation(line string) int { return len(line) - len(strings.TrimLeft(line, " ")) }
 
-// fill has the words of a paragraph or an item on as many lines as they take.
+// fill rewraps a paragraph or an item.
 func fill(lines []string) string {
 	left := item.FindString(lines[0])
 	if left == "" && strings.HasPrefix(lines[0], " ") {

@@ -14,16 +14,16 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// Process is what a run of the command line reaches outside itself.
+// Process is the environment in which the command line runs.
 type Process struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	Getenv         func(string) string
 	Environ        func() []string
-	Variables      []string // of the environment, that the program reads
-	Version        string   // of the program
-	// Restartable says that the operating system's process is this run and nothing else:
-	// started with the same arguments, it would do the same.
+	Variables      []string // the environment variables that the program reads
+	Version        string   // the program's version
+	// Restartable reports that this run is all that the operating system process does, so executing
+	// the program again with the same arguments would do the same thing.
 	Restartable bool
 }
 
@@ -33,15 +33,15 @@ func (p Process) NewApp() *cli.App {
 		Name:            "keyval",
 		Writer:          p.Stdout,
 		ErrWriter:       p.Stderr,
-		HideHelp:        true, // what it prints is ours
+		HideHelp:        true, // we print our own help
 		HideVersion:     true,
 		HideHelpCommand: true,
 		ExitErrHandler:  func(*cli.Context, error) {}, // Run prints the error, main exits
 	}
 }
 
-// Run runs a command line until it ends or ctx does. It prints the error, if there is
-// one, and returns the exit code. args[0] is the program's name.
+// Run runs a command line until it finishes or ctx is done. It prints the error, if any, and
+// returns the exit code. args[0] is the program name.
 func (p Process) Run(ctx context.Context, app *cli.App, args []string) int {
 	err := app.RunContext(ctx, args)
 	if err == nil {
@@ -51,24 +51,23 @@ func (p Process) Run(ctx context.Context, app *cli.App, args []string) int {
 	if errors.As(err, &exit) && exit.Err == nil {
 		return exit.Code
 	}
-	// Joined errors come on lines of their own; whoever reads a log wants one.
+	// Joined errors span several lines; put them on one, for logs.
 	_, _ = fmt.Fprintf(p.Stderr, "keyval: %s\n", strings.ReplaceAll(err.Error(), "\n", "; "))
 	return exit.Code
 }
 
 // Say prints a line.
 func (p Process) Say(format string, args ...any) {
-	_, _ = fmt.Fprintf(p.Stdout, format+"\n", args...) // who does not listen loses nothing
+	_, _ = fmt.Fprintf(p.Stdout, format+"\n", args...) // the line is only informational
 }
 
-// DataDir is the directory in args, else in the environment, else "".
+// DataDir returns the data directory from args, or else from the environment, or else "".
 func (p Process) DataDir(args []string) (string, error) {
 	dir := p.Getenv(DirVariable)
 	if len(args) > 0 {
 		dir = args[0]
 	}
-	// A shell expands this, a service manager does not; a directory of the name ~
-	// is what nobody wants.
+	// Shells expand ~, but service managers do not, and a directory named ~ is never intended.
 	if rest, ok := strings.CutPrefix(dir, "~"); ok && (rest == "" || os.IsPathSeparator(rest[0])) {
 		home, err := os.UserHomeDir()
 		if err != nil {
@@ -79,8 +78,8 @@ func (p Process) DataDir(args []string) (string, error) {
 	return dir, nil
 }
 
-// StopSignals are those that the program ends orderly on. SIGHUP comes when its
-// terminal goes, unless it was started with nohup.
+// StopSignals returns the signals that trigger a graceful shutdown. They include SIGHUP, which is
+// sent when the terminal closes, unless the program was started with nohup.
 func StopSignals() []os.Signal {
 	all := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) {
@@ -89,8 +88,8 @@ func StopSignals() []os.Signal {
 	return all
 }
 
-// Hangups returns SIGHUP as it comes, which ends nothing from now on: programs that rotate logs
-// send it.
+// Hangups returns a channel that receives SIGHUP, which log rotation tools send. After the call,
+// SIGHUP no longer stops the program.
 func Hangups() <-chan os.Signal {
 	signal.Reset(syscall.SIGHUP)
 	hangups := make(chan os.Signal, 1)
@@ -98,13 +97,13 @@ func Hangups() <-chan os.Signal {
 	return hangups
 }
 
-// Exit codes of every command. Some have others beside them.
+// Exit codes common to all commands. Some commands have more.
 const (
 	ExitFailure = 1
-	ExitUsage   = 2 // the user is to mend the command line
+	ExitUsage   = 2 // the command line is invalid
 )
 
-// An ExitError ends the program with its code. Without an error it says nothing.
+// An ExitError makes the program exit with Code. If Err is nil, nothing is printed.
 type ExitError struct {
 	Code int
 	Err  error
@@ -119,7 +118,7 @@ func (e ExitError) Error() string {
 
 func (e ExitError) Unwrap() error { return e.Err }
 
-// Usagef is an error that the user is to mend on the command line.
+// Usagef returns a usage error, which exits with [ExitUsage].
 func Usagef(format string, args ...any) error {
 	return ExitError{Code: ExitUsage, Err: fmt.Errorf(format, args...)}
 }

@@ -9,19 +9,20 @@ import (
 	"github.com/mattn/go-isatty"
 )
 
-// Progress shows on a terminal how far something is, in one line that is
-// written over and is gone in the end. Elsewhere it shows nothing.
+// Progress draws a progress bar on a terminal, in a single line that it erases at the end. It
+// prints nothing if the output is not a terminal.
 type Progress struct {
-	to    io.Writer // nil where nobody looks
+	to    io.Writer // nil if the output is not a terminal
 	what  string
 	total uint64
-	unit  string // of which there are total
-	shown int    // percent; -1 before the first
+	unit  string // the unit of total
+	shown int    // percent; -1 before the first update
 }
 
 const barWidth = 30
 
-// NewProgress begins to show what is done of total. Unit is a plural, such as "keys".
+// NewProgress returns a progress bar for total units of work. unit is a plural noun, such as
+// "keys".
 func NewProgress(stderr io.Writer, what string, total uint64, unit string) *Progress {
 	show := &Progress{what: what, total: total, unit: unit, shown: -1}
 	if IsTerminal(stderr) {
@@ -30,13 +31,13 @@ func NewProgress(stderr io.Writer, what string, total uint64, unit string) *Prog
 	return show
 }
 
-// IsTerminal says whether people look at what is written there.
+// IsTerminal reports whether to is a terminal.
 func IsTerminal(to any) bool {
 	f, ok := to.(*os.File)
 	return ok && isatty.IsTerminal(f.Fd())
 }
 
-// Update shows that so much is done.
+// Update shows that done units are complete.
 func (s *Progress) Update(done uint64) {
 	if s.to == nil || s.total == 0 {
 		return
@@ -51,38 +52,38 @@ func (s *Progress) Update(done uint64) {
 		strings.Repeat("=", full), strings.Repeat(" ", barWidth-full), percent, s.total, s.unit)
 }
 
-// End wipes the line, so that an error begins at its beginning.
+// End erases the line, so that later output starts in the first column.
 func (s *Progress) End() {
 	if s.to != nil && s.shown >= 0 {
 		_, _ = fmt.Fprint(s.to, "\r\x1b[K")
 	}
 }
 
-// Counter shows on a terminal how much was done of what nobody knows the end. It counts the
-// bytes that are written to it.
+// Counter shows progress on a terminal when the total is unknown. It counts the bytes written to
+// it.
 type Counter struct {
 	show *Progress
 	what string
 	done uint64
 }
 
-// NewCounter begins to count.
+// NewCounter returns a Counter with the label what.
 func NewCounter(stderr io.Writer, what string) *Counter {
 	return &Counter{show: NewProgress(stderr, what, 0, ""), what: what}
 }
 
-// shownEvery is how many bytes pass between two numbers.
-const shownEvery = 1 << 20
+// counterStep is the number of bytes between updates.
+const counterStep = 1 << 20
 
 // Write implements [io.Writer]. It never fails.
 func (c *Counter) Write(b []byte) (int, error) {
-	before := c.done / shownEvery
-	if c.done += uint64(len(b)); c.show.to != nil && c.done/shownEvery != before {
+	before := c.done / counterStep
+	if c.done += uint64(len(b)); c.show.to != nil && c.done/counterStep != before {
 		c.show.shown = 0
 		_, _ = fmt.Fprintf(c.show.to, "\r%s %d MiB", c.what, c.done>>20)
 	}
 	return len(b), nil
 }
 
-// End wipes the line.
+// End erases the line.
 func (c *Counter) End() { c.show.End() }

@@ -16,15 +16,15 @@ import (
 	"github.com/forkbikash/keyval/storage/bytesize"
 )
 
-// Questions are what a command asks its user: on the terminal, or of standard input, which then
-// has an answer in each line.
+// Questions prompts the user for input on the terminal. Without a terminal, it reads one answer per
+// line from standard input.
 type Questions struct {
 	from     io.Reader
-	terminal *os.File // nil if nobody sits there
+	terminal *os.File // nil without a terminal
 	to       io.Writer
 }
 
-// Ask returns the questions to whoever runs p, whose standard input may be wrapped.
+// Ask returns the Questions for p. stdin is p's standard input, possibly wrapped.
 func (p Process) Ask(stdin io.Reader) *Questions {
 	q := &Questions{from: stdin, to: p.Stderr}
 	if IsTerminal(p.Stdin) && IsTerminal(p.Stderr) {
@@ -34,15 +34,15 @@ func (p Process) Ask(stdin io.Reader) *Questions {
 	return q
 }
 
-// OnTerminal says whether somebody can be asked what no script answers.
+// OnTerminal reports whether the session is interactive.
 func (q *Questions) OnTerminal() bool { return q.terminal != nil }
 
-// Text asks for what may be seen.
+// Text prompts for a line of text, which is echoed.
 func (q *Questions) Text(ctx context.Context, what string) (string, error) {
 	return q.ask(ctx, what, func() (string, error) { return readLine(q.from) })
 }
 
-// Secret asks for what nobody may see.
+// Secret prompts for a line of text without echoing it.
 func (q *Questions) Secret(ctx context.Context, what string) (string, error) {
 	if q.terminal == nil {
 		return q.Text(ctx, what)
@@ -55,14 +55,14 @@ func (q *Questions) Secret(ctx context.Context, what string) (string, error) {
 		text, err := term.ReadPassword(int(q.terminal.Fd()))
 		return string(text), err
 	})
-	_, _ = fmt.Fprintln(q.to) // which was not seen when it was typed
-	if ctx.Err() != nil {     // else the terminal would go on showing nothing
+	_, _ = fmt.Fprintln(q.to) // the typed newline was not echoed
+	if ctx.Err() != nil {     // otherwise echo would stay off
 		err = errors.Join(err, term.Restore(int(q.terminal.Fd()), before))
 	}
 	return text, err
 }
 
-// NewSecret asks for a new password: twice where it cannot be seen.
+// NewSecret prompts for a new password. On a terminal, where it is not echoed, it asks twice.
 func (q *Questions) NewSecret(ctx context.Context, what string) (string, error) {
 	first, err := q.Secret(ctx, what)
 	if err != nil || q.terminal == nil {
@@ -75,7 +75,7 @@ func (q *Questions) NewSecret(ctx context.Context, what string) (string, error) 
 	return first, err
 }
 
-// ask does not wait for an answer when ctx ends.
+// ask prints the prompt and returns the answer. It returns early when ctx is done.
 func (q *Questions) ask(ctx context.Context, what string, read func() (string, error)) (string, error) {
 	if q.terminal != nil {
 		_, _ = fmt.Fprintf(q.to, "%s: ", what)
@@ -107,7 +107,7 @@ func (q *Questions) ask(ctx context.Context, what string, read func() (string, e
 	}
 }
 
-// readLine leaves what follows the line for the next question.
+// readLine reads one line without buffering, which leaves the rest for the next prompt.
 func readLine(r io.Reader) (string, error) {
 	var line []byte
 	for one := make([]byte, 1); ; {
@@ -121,10 +121,10 @@ func readLine(r io.Reader) (string, error) {
 	}
 }
 
-// maxSecretFile is more than any password or token has, in bytes.
+// maxSecretFile, in bytes, exceeds the size of any password or token.
 const maxSecretFile = 64 << 10
 
-// SecretFile reads a file that has nothing but a password, with or without the end of its line.
+// SecretFile reads a file that contains only a password, with or without a trailing newline.
 func SecretFile(name string) (string, error) {
 	written, err := ReadFile(name, maxSecretFile)
 	if err != nil {
@@ -148,8 +148,8 @@ func SecretFile(name string) (string, error) {
 	return secret, nil
 }
 
-// ReadFile returns what is in a file of at most so many bytes. More is refused, for what is cut
-// short may mean something else.
+// ReadFile reads a file of at most the given size. A larger file is an error, since truncating it
+// could change its meaning.
 func ReadFile(name string, most int64) ([]byte, error) {
 	file, err := os.Open(name)
 	if err != nil {

@@ -38,7 +38,7 @@ func TestSecretFile(t *testing.T) {
 	}
 }
 
-// Where nobody sits at a terminal, each question takes a line.
+// Without a terminal, each prompt reads one line.
 func TestQuestionsWithoutTerminal(t *testing.T) {
 	var said bytes.Buffer
 	p := Process{Stderr: &said}

@@ -9,25 +9,24 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/certs"
 )
 
-// A Setting is a flag and its environment variable. It keeps the text that it was
-// given, and parses it only once all are known: so the flag and the
-// variable refuse a bad value alike, and a default is checked as they are.
+// A Setting is a flag and its environment variable. It stores the raw text and parses it only in
+// Resolve, so that flags, variables and defaults are all validated the same way.
 type Setting struct {
 	Name    string
-	Arg     string // stands for the value in the help; empty for a switch
+	Arg     string // placeholder for the value in the help; empty for a boolean flag
 	Usage   string
-	Default string   // may be empty, and is then not parsed
-	Shown   string   // the default in the help, where it is not Default
+	Default string   // not parsed if empty
+	Shown   string   // shown as the default in the help, in place of Default
 	NoEnv   bool     // it has no environment variable
-	Words   []string // the values there are, for shells to complete; empty for others
+	Words   []string // the allowed values, for shell completion; empty if not enumerable
 	Parse   func(string) error
 
 	text  string
 	from  source
-	label string // how the user knows it, where that is not by its own name
+	label string // the name in error messages, if it differs from the flag's
 }
 
-// source says where a setting's text comes from; the later ones win.
+// source is where a setting's text came from. Later constants take precedence.
 type source int
 
 const (
@@ -36,14 +35,15 @@ const (
 	fromFlag
 )
 
-// Set takes what stands on the command line. With String and IsBoolFlag it makes
-// a setting what the flag package parses into.
+// Set records the text from the command line. Together with String and IsBoolFlag it implements
+// flag.Value.
 func (s *Setting) Set(text string) error {
 	s.text, s.from, s.label = text, fromFlag, ""
 	return nil
 }
 
-// Preset is like a flag with that text, unless there is one. The user knows it as label.
+// Preset sets the text as if by the flag, unless the flag was given. Error messages call the
+// setting label.
 func (s *Setting) Preset(label, text string) {
 	if s.from != fromFlag {
 		s.text, s.from, s.label = text, fromFlag, label
@@ -52,16 +52,16 @@ func (s *Setting) Preset(label, text string) {
 
 func (s *Setting) String() string { return s.text }
 
-// IsBoolFlag says that the flag may stand without a value.
+// IsBoolFlag reports whether the flag can be given without a value.
 func (s *Setting) IsBoolFlag() bool { return s.Arg == "" }
 
-// Env is the name of the environment variable.
+// Env returns the name of the environment variable.
 func (s *Setting) Env() string {
 	return envPrefix + strings.ToUpper(strings.ReplaceAll(s.Name, "-", "_"))
 }
 
-// Resolve parses the flag, else the environment variable, else the default. A
-// variable that is empty counts as not set.
+// Resolve parses the flag, or else the environment variable, or else the default. An empty variable
+// counts as unset.
 func (s *Setting) Resolve(getenv func(string) string) error {
 	if s.from != fromFlag {
 		s.text = s.Default
@@ -78,17 +78,17 @@ func (s *Setting) Resolve(getenv func(string) string) error {
 	return nil
 }
 
-// Given says whether the setting stands on the command line.
+// Given reports whether the setting was given on the command line.
 func (s *Setting) Given() bool { return s.from == fromFlag }
 
-// Chosen says whether the setting stands on the command line or in the environment.
+// Chosen reports whether the setting was given on the command line or in the environment.
 func (s *Setting) Chosen() bool { return s.from != fromDefault }
 
-// Overrides says whether s was given where it counts more than other was: a flag
-// before a variable, and that before none.
+// Overrides reports whether s came from a source of higher precedence than other: a flag overrides
+// a variable, which overrides the default.
 func (s *Setting) Overrides(other *Setting) bool { return s.from > other.from }
 
-// Label is how the user knows the setting: as they gave it.
+// Label returns the name under which the user gave the setting, for error messages.
 func (s *Setting) Label() string {
 	if s.label != "" {
 		return s.label
@@ -99,16 +99,16 @@ func (s *Setting) Label() string {
 	return "-" + s.Name
 }
 
-// Flag makes a flag of a command. Several commands may have it: wherever it stands,
-// it counts.
+// Flag returns the setting as a cli.Flag. Several commands can share it, and it takes effect
+// wherever it is given.
 func (s *Setting) Flag() cli.Flag {
 	return &cli.GenericFlag{Name: s.Name, Value: s}
 }
 
-// TLS are the flags of whatever asks nodes that serve HTTPS.
+// TLS holds the flags of commands that connect to nodes over HTTPS.
 type TLS struct{ files certs.Files }
 
-// Settings are the flags.
+// Settings returns the flags.
 func (t *TLS) Settings() []*Setting {
 	return []*Setting{
 		{
@@ -130,7 +130,7 @@ func (t *TLS) Settings() []*Setting {
 	}
 }
 
-// Variables are the environment variables that stand for the flags.
+// Variables returns the names of the flags' environment variables.
 func (t *TLS) Variables() (names []string) {
 	for _, s := range t.Settings() {
 		names = append(names, s.Env())
@@ -138,7 +138,7 @@ func (t *TLS) Variables() (names []string) {
 	return names
 }
 
-// Config returns nil where none of the flags was given.
+// Config returns the client's TLS configuration, or nil if none of the flags was given.
 func (t *TLS) Config() (*tls.Config, error) {
 	if t.files == (certs.Files{}) {
 		return nil, nil
@@ -153,7 +153,7 @@ func (t *TLS) Config() (*tls.Config, error) {
 	return conf, nil
 }
 
-// Authorities are those of -ca, in PEM; empty where it was not given.
+// Authorities returns the CA certificates from -ca in PEM format, or "" if it was not given.
 func (t *TLS) Authorities() (string, error) {
 	if t.files.CA == "" {
 		return "", nil

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// DidYouMean is " (did you mean X?)" for the candidate that word most likely
-// misspells, or nothing.
+// DidYouMean returns " (did you mean X?)" for the candidate that word most likely misspells, or ""
+// if there is none.
 func DidYouMean(word string, candidates []string) string {
 	if c := closest(word, candidates); c != "" {
 		return fmt.Sprintf(" (did you mean %s?)", c)
@@ -15,8 +15,8 @@ func DidYouMean(word string, candidates []string) string {
 	return ""
 }
 
-// closest returns the candidate that is at most one slip in three letters away
-// from word, the nearest and first of them, or "".
+// closest returns the first of the candidates nearest to word, allowing one typo per three letters,
+// or "".
 func closest(word string, candidates []string) string {
 	best, distance := "", max(1, len(word)/3)+1
 	for _, c := range candidates {
@@ -27,8 +27,8 @@ func closest(word string, candidates []string) string {
 	return best
 }
 
-// editDistance counts the insertions, deletions, replacements and swaps of
-// neighbours between a and b.
+// editDistance counts the insertions, deletions, substitutions and adjacent transpositions that
+// turn a into b.
 func editDistance(a, b string) int {
 	var before, above []int
 	row := make([]int, len(b)+1)
@@ -52,9 +52,9 @@ func editDistance(a, b string) int {
 	return row[len(b)]
 }
 
-// elsewhere has the names of our commands by those that they have in other programs, the
-// likeliest first. Those of a group differ from group to group.
-var elsewhere = map[string][]string{
+// aliases maps command names from other programs to ours, most likely first. There can be several
+// because command groups use different verbs.
+var aliases = map[string][]string{
 	"ls": {"list"}, "keys": {"list"}, "scan": {"list"}, "read": {"get"}, "cat": {"get"}, "show": {"get", "inspect", "list", "status"},
 	"set": {"put"}, "write": {"put"}, "add": {"add", "put"},
 	"create": {"add", "grant", "init", "put"}, "new": {"new", "add", "grant", "init"}, "make": {"add", "grant", "init"},
@@ -65,12 +65,12 @@ var elsewhere = map[string][]string{
 	"renew": {"keep", "rotate"}, "keep-alive": {"keep"}, "timetolive": {"list"}, "on": {"enable"}, "off": {"disable"}, "password": {"passwd"}, "check": {"verify"},
 }
 
-// IsElsewhere says whether another program has a command of this name, and keyval has it by another.
-func IsElsewhere(name string) bool { return elsewhere[name] != nil }
+// IsElsewhere reports whether name is what other programs call one of keyval's commands.
+func IsElsewhere(name string) bool { return aliases[name] != nil }
 
-// CommandMeant is like [DidYouMean], and also knows what commands are called elsewhere.
+// CommandMeant is like [DidYouMean], but also recognizes the names that other programs use.
 func CommandMeant(word string, commands []string) string {
-	for _, name := range elsewhere[word] {
+	for _, name := range aliases[word] {
 		if slices.Contains(commands, name) {
 			return fmt.Sprintf(" (did you mean %s?)", name)
 		}
@@ -79,22 +79,22 @@ func CommandMeant(word string, commands []string) string {
 }
 
 const (
-	// envPrefix is what every variable of the environment begins with.
+	// envPrefix is the prefix of all of keyval's environment variables.
 	envPrefix = "KEYVAL_"
 
-	// DirVariable stands for the data directory, which has no flag.
+	// DirVariable sets the data directory, which has no flag.
 	DirVariable = envPrefix + "DIR"
-	// EndpointsVariable is for the commands that talk to a cluster.
+	// EndpointsVariable sets the endpoints for commands that connect to a cluster.
 	EndpointsVariable = envPrefix + "ENDPOINTS"
 )
 
-// Misspelt returns the variables of the environment that look as if one was meant
-// that the program reads, each with that one.
+// Misspelt maps each environment variable that looks like a misspelling of one that the program
+// reads to the correct name.
 func (p Process) Misspelt() map[string]string { return misspelt(p.Environ(), p.Variables) }
 
-// misspelt returns the variables of environ, NAME=VALUE, that look as if one of
-// known was meant, each with that one. Others that begin with KEYVAL_ may be
-// anyone's, such as those that Kubernetes makes for a service called keyval.
+// misspelt maps each variable in environ (NAME=VALUE) that looks like a misspelling of one in known
+// to the correct name. It ignores other KEYVAL_ variables, such as those that Kubernetes sets for a
+// service called keyval.
 func misspelt(environ, known []string) map[string]string {
 	found := make(map[string]string)
 	isKnown := make(map[string]bool)
@@ -106,7 +106,7 @@ func misspelt(environ, known []string) map[string]string {
 		if !strings.HasPrefix(name, envPrefix) || isKnown[name] {
 			continue
 		}
-		// The prefix is right, so it must not pay for mistakes in the rest.
+		// Compare without the prefix, whose length would otherwise allow more typos in the rest.
 		if c := closest(strings.TrimPrefix(name, envPrefix), trimAll(known)); c != "" {
 			found[name] = envPrefix + c
 		}

@@ -15,10 +15,10 @@ import (
 	"github.com/forkbikash/keyval/storage/bytesize"
 )
 
-// The functions here make parsers of a [Setting]. Their errors follow the flag's
-// name and value, and say what would be right.
+// The functions in this file return parsers for a [Setting]. Their errors are printed after the
+// flag's name and value, and say what is expected.
 
-// Text parses what check has no error for.
+// Text parses any string that check accepts.
 func Text(to *string, check func(string) error) func(string) error {
 	return func(s string) error {
 		*to = s
@@ -26,10 +26,10 @@ func Text(to *string, check func(string) error) func(string) error {
 	}
 }
 
-// AnyText is the check of what may be anything, such as a key.
+// AnyText is a check that accepts any string, as for a key.
 func AnyText(string) error { return nil }
 
-// CheckFile is the check of a file's name.
+// CheckFile checks that s is a usable file name.
 func CheckFile(s string) error {
 	if s == "" || strings.ContainsFunc(s, unicode.IsControl) {
 		return errors.New("expected a file name")
@@ -47,7 +47,7 @@ func Bool(to *bool) func(string) error {
 	}
 }
 
-// OneOf parses one of the words that are allowed.
+// OneOf parses one of the allowed words.
 func OneOf[S ~string](to *S, allowed ...S) func(string) error {
 	return func(s string) error {
 		if slices.Contains(allowed, S(s)) {
@@ -59,7 +59,7 @@ func OneOf[S ~string](to *S, allowed ...S) func(string) error {
 	}
 }
 
-// Words are the texts of constants.
+// Words converts string constants to strings.
 func Words[S ~string](constants []S) []string {
 	texts := make([]string, len(constants))
 	for i, c := range constants {
@@ -68,7 +68,7 @@ func Words[S ~string](constants []S) []string {
 	return texts
 }
 
-// Time reads a time with its unit, or a whole number of seconds.
+// Time parses a duration with a unit, or a whole number of seconds.
 func Time(s string) (time.Duration, error) {
 	if d, err := time.ParseDuration(s); err == nil {
 		return d, nil
@@ -81,7 +81,7 @@ func Time(s string) (time.Duration, error) {
 	return time.Duration(min(n, most)) * time.Second, nil //nolint:gosec // most fits
 }
 
-// Duration parses what [Time] reads.
+// Duration parses a duration, as [Time] does, within the given bounds.
 func Duration(to *time.Duration, least, most time.Duration) func(string) error {
 	return func(s string) error {
 		d, err := Time(s)
@@ -96,7 +96,7 @@ func Duration(to *time.Duration, least, most time.Duration) func(string) error {
 	}
 }
 
-// DurationOrNone is like [Duration], and also takes 0.
+// DurationOrNone is like [Duration], but also accepts 0.
 func DurationOrNone(to *time.Duration, least, most time.Duration) func(string) error {
 	parse := Duration(to, least, most)
 	return func(s string) error {
@@ -123,7 +123,7 @@ func Count[N int | uint64](to *N, least, most N) func(string) error {
 	}
 }
 
-// Size parses a number of bytes, with its unit or without one.
+// Size parses a number of bytes, with or without a unit.
 func Size(to *int64, least, most int64) func(string) error {
 	return func(s string) error {
 		n, err := bytesize.Parse(s)
@@ -138,12 +138,13 @@ func Size(to *int64, least, most int64) func(string) error {
 	}
 }
 
-// SizeText is a number of bytes for people.
+// SizeText formats a number of bytes for display.
 //
 // Deprecated: use [bytesize.Format].
 func SizeText(n int64) string { return bytesize.Format(n) }
 
-// CheckID takes what the cluster would. A dash is most likely the next flag.
+// CheckID checks a node ID by the cluster's rules. An ID that starts with a dash is most likely the
+// next flag, and the error says so.
 func CheckID(id string) error {
 	err := httpapi.CheckID(id)
 	if err != nil && strings.HasPrefix(id, "-") {
@@ -152,12 +153,12 @@ func CheckID(id string) error {
 	return err
 }
 
-// ConsistencyLevels are the words that [Consistency] takes.
+// ConsistencyLevels returns the words that [Consistency] accepts.
 func ConsistencyLevels() []string {
 	return []string{node.ReadStale.String(), node.ReadLeader.String(), node.ReadLinearizable.String(), node.ReadStrong.String()}
 }
 
-// Consistency parses what a read promises.
+// Consistency parses a read consistency level.
 func Consistency(to *node.Consistency) func(string) error {
 	return func(s string) (err error) {
 		var name string
@@ -169,10 +170,10 @@ func Consistency(to *node.Consistency) func(string) error {
 	}
 }
 
-// MaxShown is how much of a key or value a line shows, in bytes.
+// MaxShown is how many bytes of a key or value are displayed.
 const MaxShown = 64
 
-// Shortened is text in quotes, and no more of it than MaxShown.
+// Shortened quotes text, truncating it to MaxShown bytes.
 func Shortened(text string) string {
 	if len(text) <= MaxShown {
 		return strconv.Quote(text)

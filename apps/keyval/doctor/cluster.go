@@ -13,17 +13,17 @@ import (
 )
 
 const (
-	// silentFor is how long the leader may not hear a member that is well.
-	silentFor = 10 * time.Second
-	// joiningFor is how long a node may catch up before it votes.
-	joiningFor = 10 * time.Minute
-	// farBehind is more than a busy leader commits while the members are asked.
-	farBehind = 10_000
-	// clocksDiffer is what nobody with a time service has.
-	clocksDiffer = time.Second
+	// maxSilence is the longest that the leader goes without contact with a healthy member.
+	maxSilence = 10 * time.Second
+	// maxJoinTime is how long a node may take to catch up before it votes.
+	maxJoinTime = 10 * time.Minute
+	// maxLag exceeds the number of entries that a busy leader commits during an examination.
+	maxLag = 10_000
+	// maxClockSkew exceeds the skew between machines that run a time service.
+	maxClockSkew = time.Second
 )
 
-// Judge adds what is wrong with the cluster.
+// Judge adds the cluster's problems to r.
 func (x *Examination) Judge(r *Report) {
 	r.ClusterID = x.Cluster.ClusterID
 	for _, m := range x.Members {
@@ -35,7 +35,7 @@ func (x *Examination) Judge(r *Report) {
 		}
 	}
 	if x.Cluster.ClusterID == "" {
-		return // nobody told who the members are
+		return // no node reported the membership
 	}
 	x.judgeVoters(r)
 	x.judgeReach(r)
@@ -43,9 +43,9 @@ func (x *Examination) Judge(r *Report) {
 	x.judgeDifferences(r)
 }
 
-// heard says whether the leader has lately heard a member by Raft.
+// heard reports whether the leader has had recent Raft contact with m.
 func heard(m *Member) bool {
-	return m.LastContactMS != nil && time.Duration(*m.LastContactMS)*time.Millisecond < silentFor
+	return m.LastContactMS != nil && time.Duration(*m.LastContactMS)*time.Millisecond < maxSilence
 }
 
 func (x *Examination) judgeSilence(r *Report, m *Member) {
@@ -67,7 +67,7 @@ func (x *Examination) judgeSilence(r *Report, m *Member) {
 	}
 }
 
-// leader is the member that leads, as it says itself.
+// leader returns the member that reports being the leader, or nil.
 func (x *Examination) leader() *Member {
 	for _, m := range x.Members {
 		if m.Status != nil && m.Status.Node.State == "leader" {
@@ -112,15 +112,15 @@ func (x *Examination) judgeVoters(r *Report) {
 
 func (x *Examination) judgeJoining(r *Report, m *Member) {
 	if m.Status == nil || !m.Joining {
-		return // its silence is told already
+		return // a missing answer is reported elsewhere
 	}
-	if up := time.Duration(m.Status.UptimeSeconds) * time.Second; up > joiningFor {
+	if up := time.Duration(m.Status.UptimeSeconds) * time.Second; up > maxJoinTime {
 		r.add("joining", m.ID, "it started %v ago and is still joining", up)
 	}
 }
 
-// judgeReach tells of ports that one member does not reach and another does: that of a dead
-// one is told already.
+// judgeReach reports ports of a live member that another member cannot reach. Members that are down
+// are reported elsewhere.
 func (x *Examination) judgeReach(r *Report) {
 	for _, from := range x.Members {
 		if from.Diagnostics == nil {
@@ -141,7 +141,7 @@ func (x *Examination) judgeReach(r *Report) {
 	}
 }
 
-// reference is the member by whose clock the others are judged.
+// reference returns the member whose clock the others are compared with.
 func (x *Examination) reference() *Member {
 	if l := x.leader(); l != nil && l.clock.known {
 		return l
@@ -163,15 +163,15 @@ func (x *Examination) judgeClocks(r *Report) {
 	}
 }
 
-func judgeClock(r *Report, whose string, c clock, reference *Member) {
+func judgeClock(r *Report, nodeID string, c clock, reference *Member) {
 	if reference == nil {
 		return
 	}
 	switch ahead := c.ahead(reference.clock); {
-	case ahead > clocksDiffer:
-		r.add("clock", whose, "its clock is %v ahead of %s", ahead.Round(100*time.Millisecond), reference.ID)
-	case -ahead > clocksDiffer:
-		r.add("clock", whose, "its clock is %v behind %s", (-ahead).Round(100*time.Millisecond), reference.ID)
+	case ahead > maxClockSkew:
+		r.add("clock", nodeID, "its clock is %v ahead of %s", ahead.Round(100*time.Millisecond), reference.ID)
+	case -ahead > maxClockSkew:
+		r.add("clock", nodeID, "its clock is %v behind %s", (-ahead).Round(100*time.Millisecond), reference.ID)
 	}
 }
 
@@ -180,7 +180,7 @@ func (x *Examination) JudgeMachineClock(r *Report) {
 	judgeClock(r, ThisMachine, clock{known: true}, x.reference())
 }
 
-// judgeDifferences tells of what should be the same everywhere.
+// judgeDifferences reports values that should be the same on all members but are not.
 func (x *Examination) judgeDifferences(r *Report) {
 	if words := x.differing(func(s *api.Status) string { return s.Version }); words != "" {
 		r.add("versions", "", "members run %s", words)
@@ -196,68 +196,69 @@ func (x *Examination) judgeDifferences(r *Report) {
 	}
 	leader := x.leader()
 	for _, m := range x.Members {
-		if leader == nil || m.Status == nil || m.Status.AppliedIndex+farBehind >= leader.Status.CommitIndex {
+		if leader == nil || m.Status == nil || m.Status.AppliedIndex+maxLag >= leader.Status.CommitIndex {
 			continue
 		}
 		r.add("behind", m.ID, "it is %d log entries behind the leader", leader.Status.CommitIndex-m.Status.AppliedIndex)
 	}
 }
 
-// differing lists the values that members have, with who has each; empty if all have the same.
-// Those who do not know it count for nothing.
+// differing lists the distinct values and the members that have each, or returns "" if all agree.
+// It ignores members that report no value.
 func (x *Examination) differing(value func(*api.Status) string) string {
 	var values []string
-	whose := make(map[string][]string)
+	ids := make(map[string][]string)
 	for _, m := range x.Members {
 		if m.Status == nil || value(m.Status) == "" {
 			continue
 		}
 		v := value(m.Status)
-		if whose[v] == nil {
+		if ids[v] == nil {
 			values = append(values, v)
 		}
-		whose[v] = append(whose[v], m.ID)
+		ids[v] = append(ids[v], m.ID)
 	}
 	if len(values) < 2 {
 		return ""
 	}
 	for i, v := range values {
-		values[i] = fmt.Sprintf("%s (%s)", v, strings.Join(whose[v], ", "))
+		values[i] = fmt.Sprintf("%s (%s)", v, strings.Join(ids[v], ", "))
 	}
 	return strings.Join(values, " and ")
 }
 
-// A clock is how far that of a node is ahead of this machine's: at least and at most.
+// A clock holds bounds on how far a node's clock is ahead of this machine's.
 type clock struct {
-	known       bool
-	least, most time.Duration
+	known        bool
+	lower, upper time.Duration
 }
 
-// clockIn reads the node's clock from the times of its diagnostics. What is not known is how
-// the time that the messages took was shared by the way there and the way back.
+// clockIn derives the node's clock from the timestamps in its diagnostics. The result is an
+// interval because it is unknown how the round-trip time divides between request and response.
 func clockIn(a *answer, d *api.Diagnostics) clock {
-	return clock{true, d.AnsweredAt.Sub(a.came), d.ReceivedAt.Sub(a.sent)}
+	return clock{true, d.AnsweredAt.Sub(a.received), d.ReceivedAt.Sub(a.sent)}
 }
 
-// clockOf reads it from any answer, whose header has whole seconds.
+// clockOf derives the node's clock from the Date header of any response, which has a resolution of
+// one second.
 func clockOf(a *answer) clock {
 	date, err := http.ParseTime(a.header.Get("Date"))
 	if err != nil {
 		return clock{}
 	}
-	return clock{true, date.Sub(a.came), date.Add(time.Second).Sub(a.sent)}
+	return clock{true, date.Sub(a.received), date.Add(time.Second).Sub(a.sent)}
 }
 
-// ahead is how far c is certainly ahead of other; negative if it is behind, and 0 if they may be
-// the same.
+// ahead returns how far c is certainly ahead of other: negative if it is behind, and 0 if they may
+// agree.
 func (c clock) ahead(other clock) time.Duration {
 	switch {
 	case !c.known || !other.known:
 		return 0
-	case c.least > other.most:
-		return c.least - other.most
-	case other.least > c.most:
-		return c.most - other.least
+	case c.lower > other.upper:
+		return c.lower - other.upper
+	case other.lower > c.upper:
+		return c.upper - other.lower
 	}
 	return 0
 }

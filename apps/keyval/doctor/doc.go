@@ -1,6 +1,6 @@
-// Package doctor finds out what is wrong with a cluster and with a machine, or soon will be,
-// and says what to do. It asks each member a few small questions, for all at once and with a
-// limit of time, so that it harms no cluster that is in trouble and answers while nodes are dead.
+// Package doctor diagnoses current and upcoming problems of a cluster or a machine, and suggests
+// fixes. It sends each member a few small requests, concurrently and with a timeout, so that it
+// does not burden a struggling cluster and still finishes when nodes are down.
 //
-// Each kind of finding is a line in [Conditions], which the manual shows, too.
+// Each kind of finding is an entry in [Conditions], which docs/doctor.md also lists.
 package doctor

@@ -20,24 +20,24 @@ import (
 )
 
 const (
-	// patience is how long a node has to answer. Those of one round are asked at once.
-	patience = 3 * time.Second
-	// between is the time that the newest calls of a log store are counted over.
-	between = time.Second
-	// others is how long endpoints are waited for once one has told who the members are.
-	others = 500 * time.Millisecond
+	// requestTimeout is how long a node has to answer. The nodes of one round are queried concurrently.
+	requestTimeout = 3 * time.Second
+	// sampleInterval is the interval over which current log store latency is measured.
+	sampleInterval = time.Second
+	// stragglerTimeout is how long to wait for the remaining endpoints once one has reported the membership.
+	stragglerTimeout = 500 * time.Millisecond
 )
 
-// ErrSeveralClusters says that the endpoints are not of one cluster.
+// ErrSeveralClusters is returned when the endpoints belong to different clusters.
 var ErrSeveralClusters = errors.New("the endpoints belong to different clusters")
 
-// An Examination is what the members of a cluster told.
+// An Examination holds the responses of a cluster's members.
 type Examination struct {
 	Cluster api.Cluster
 	Members []*Member
 }
 
-// A Member is one of a cluster, with its answers. What it did not tell is nil.
+// A Member is a cluster member and its responses. Fields that it did not report are nil.
 type Member struct {
 	api.Member
 	URL string
@@ -50,27 +50,27 @@ type Member struct {
 	Unknown     []Unknown
 
 	clock clock
-	log   appends // lately
+	log   appends // recent
 	total appends // since the member started
 }
 
-// Appends is how long writes of its log took since the member started; nil if it did not tell.
+// Appends returns the latency of the member's log writes since it started, or nil if unknown.
 func (m *Member) Appends() *api.Latency { return m.total.latency() }
 
-// WithoutMetrics is what was found without the calls that take the right metrics.
+// WithoutMetrics returns a copy of x without the data that requires the metrics right.
 func (x *Examination) WithoutMetrics() *Examination {
 	public := &Examination{Cluster: x.Cluster}
 	for _, m := range x.Members {
-		told := *m
-		told.Diagnostics, told.Metrics, told.log, told.total = nil, nil, appends{}, appends{}
-		public.Members = append(public.Members, &told)
+		stripped := *m
+		stripped.Diagnostics, stripped.Metrics, stripped.log, stripped.total = nil, nil, appends{}, appends{}
+		public.Members = append(public.Members, &stripped)
 	}
 	return public
 }
 
-// Examine asks all members of the cluster that the endpoints belong to. Where no endpoint tells
-// who those are, it asks the endpoints alone. Its error is of who may not ask, or of endpoints that
-// are not of one cluster.
+// Examine queries all members of the cluster that the endpoints belong to. If no endpoint reports
+// the membership, the result has only the endpoints. It returns an error only if authentication
+// fails or the endpoints belong to different clusters.
 func (a *Asker) Examine(ctx context.Context, endpoints []string) (*Examination, error) {
 	x, known, err := a.members(ctx, endpoints)
 	if err != nil {
@@ -81,26 +81,26 @@ func (a *Asker) Examine(ctx context.Context, endpoints []string) (*Examination, 
 		if m.Err != nil {
 			continue
 		}
-		// An endpoint that was given is known to lead there from here.
+		// Prefer a given endpoint, which is known to be reachable from here.
 		if at := known[m.ID]; at != "" {
 			m.URL = at
 		}
-		asking.Go(func() { a.question(ctx, m) })
+		asking.Go(func() { a.examineMember(ctx, m) })
 	}
 	asking.Wait()
 	return x, nil
 }
 
-// view is what one endpoint tells of its cluster.
+// view is what one endpoint reports about its cluster.
 type view struct {
 	status  *api.Status
 	cluster *api.Cluster
 	err     error
 }
 
-// members finds those of the cluster, and which endpoint is whose.
+// members returns the cluster's members, and the endpoints by node ID.
 func (a *Asker) members(ctx context.Context, endpoints []string) (x *Examination, known map[string]string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	views := make([]view, len(endpoints))
 	var asking sync.WaitGroup
@@ -110,8 +110,8 @@ func (a *Asker) members(ctx context.Context, endpoints []string) (x *Examination
 			if v.status, v.err = decode[api.Status](a.get(ctx, e, "/status")); v.err == nil {
 				v.cluster, v.err = decode[api.Cluster](a.get(ctx, e, "/cluster"))
 			}
-			if v.err == nil && toldByLeader(v.cluster) {
-				time.AfterFunc(others, cancel)
+			if v.err == nil && fromLeader(v.cluster) {
+				time.AfterFunc(stragglerTimeout, cancel)
 			}
 		})
 	}
@@ -128,11 +128,11 @@ func (a *Asker) members(ctx context.Context, endpoints []string) (x *Examination
 		if v.cluster == nil {
 			continue
 		}
-		// Nodes that nobody leads do not count: a recovery may have left them over.
+		// Ignore nodes without a leader, which may be left over from a recovery.
 		if best != nil && best.ClusterID != v.cluster.ClusterID && best.Leader != "" && v.cluster.Leader != "" {
 			return nil, nil, fmt.Errorf("%w: specify nodes of one cluster", ErrSeveralClusters)
 		}
-		if best == nil || best.Leader == "" && v.cluster.Leader != "" || !toldByLeader(best) && toldByLeader(v.cluster) {
+		if best == nil || best.Leader == "" && v.cluster.Leader != "" || !fromLeader(best) && fromLeader(v.cluster) {
 			best = v.cluster
 		}
 	}
@@ -157,14 +157,14 @@ func (a *Asker) members(ctx context.Context, endpoints []string) (x *Examination
 	return x, known, nil
 }
 
-// toldByLeader says whether the answer has what only the leader knows.
-func toldByLeader(c *api.Cluster) bool {
+// fromLeader reports whether c includes information that only the leader has.
+func fromLeader(c *api.Cluster) bool {
 	return slices.ContainsFunc(c.Members, func(m api.Member) bool { return m.LastContactMS != nil })
 }
 
-// question asks one member all there is to ask.
-func (a *Asker) question(ctx context.Context, m *Member) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// examineMember sends all requests to one member.
+func (a *Asker) examineMember(ctx context.Context, m *Member) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	got, err := a.get(ctx, m.URL, "/status")
 	if m.Status, m.Err = decode[api.Status](got, err); m.Err != nil {
@@ -203,8 +203,8 @@ func (a *Asker) question(ctx context.Context, m *Member) {
 	}
 }
 
-// since is what the log store of a member had done at the earlier examination; false if that has
-// not asked it, or it was started since.
+// since returns the member's log store totals at the earlier examination. known is false if that
+// examination has none, or if the member has restarted since.
 func (a *Asker) since(m *Member, now appends) (before appends, known bool) {
 	for _, e := range a.Earlier.Members {
 		if e.ID == m.ID && e.total.count <= now.count {
@@ -214,8 +214,8 @@ func (a *Asker) since(m *Member, now appends) (before appends, known bool) {
 	return before, known
 }
 
-// measure takes the metrics twice, to see what happened between, unless there was an earlier
-// examination.
+// measure fetches the metrics twice and computes the difference. With an earlier examination it
+// fetches them once.
 func (a *Asker) measure(ctx context.Context, m *Member) error {
 	first, err := a.get(ctx, m.URL, "/metrics")
 	if err != nil {
@@ -232,7 +232,7 @@ func (a *Asker) measure(ctx context.Context, m *Member) error {
 		return nil
 	}
 	select {
-	case <-time.After(between):
+	case <-time.After(sampleInterval):
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -252,39 +252,40 @@ func (a *Asker) measure(ctx context.Context, m *Member) error {
 	return nil
 }
 
-// isUnavailable says whether a node is there, and does not serve yet.
+// isUnavailable reports whether err means that a node is running but not serving yet.
 func isUnavailable(err error) bool {
 	var refused *client.Error
 	return errors.As(err, &refused) && refused.Status == http.StatusServiceUnavailable
 }
 
-// maxAnswer bounds what a node can make the doctor hold.
+// maxAnswer limits how much of a response is read into memory.
 const maxAnswer = 16 << 20
 
-// Asker asks nodes.
+// An Asker sends requests to nodes.
 type Asker struct {
 	Transport http.RoundTripper
-	// Header says who asks. It goes over HTTPS alone, unless a node is on this machine.
+	// Header holds the credentials. It is sent only over HTTPS or to a loopback address.
 	Header http.Header
-	// Earlier is an examination of the same cluster. What log stores did since then is told at
-	// once, where it otherwise takes a second. Nil for none.
+	// Earlier is an optional earlier examination of the same cluster. If it is set, log store
+	// latency is computed since then, which avoids sampling for a second.
 	Earlier *Examination
 }
 
-// An answer has when it was asked for and when it came, by the clock of this machine.
+// An answer is a response, with the local times at which the request was sent and the response
+// arrived.
 type answer struct {
-	body       []byte
-	header     http.Header
-	sent, came time.Time
+	body           []byte
+	header         http.Header
+	sent, received time.Time
 }
 
-// get asks the node at a URL. An answer with an error status is a [*client.Error].
+// get sends a GET request to the node at base. An error status is returned as a [*client.Error].
 func (a *Asker) get(ctx context.Context, base, path string) (*answer, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, base+path, nil)
 	if err != nil {
 		return nil, err
 	}
-	if mayTell(r.URL) {
+	if maySendCredentials(r.URL) {
 		for name, values := range a.Header {
 			r.Header[name] = values
 		}
@@ -294,8 +295,8 @@ func (a *Asker) get(ctx context.Context, base, path string) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer resp.Body.Close() //nolint:errcheck // it is only read
-	got.came, got.header = time.Now(), resp.Header
+	defer resp.Body.Close() //nolint:errcheck // read-only
+	got.received, got.header = time.Now(), resp.Header
 	if got.body, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer)); err != nil {
 		return nil, err
 	}
@@ -310,7 +311,7 @@ func (a *Asker) get(ctx context.Context, base, path string) (*answer, error) {
 	return nil, refused
 }
 
-// decode reads the JSON of an answer.
+// decode unmarshals a JSON response.
 func decode[T any](a *answer, err error) (*T, error) {
 	if err != nil {
 		return nil, err
@@ -322,7 +323,7 @@ func decode[T any](a *answer, err error) (*T, error) {
 	return v, nil
 }
 
-func mayTell(u *url.URL) bool {
+func maySendCredentials(u *url.URL) bool {
 	host := u.Host
 	if u.Port() == "" {
 		host += ":80"
@@ -330,15 +331,15 @@ func mayTell(u *url.URL) bool {
 	return u.Scheme == "https" || address.IsLoopback(host)
 }
 
-// Why says in a few words why a member does not answer.
+// Why briefly explains why a member does not answer.
 func Why(err error) string { return why(err) }
 
-// why says in a few words what an error of get means.
+// why briefly explains an error from get.
 func why(err error) string {
 	var refused *client.Error
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Sprintf("nothing within %v", patience)
+		return fmt.Sprintf("nothing within %v", requestTimeout)
 	case errors.As(err, &refused) && refused.Status == http.StatusForbidden:
 		return "requires a user with the metrics right"
 	case errors.As(err, &refused) && refused.Status == http.StatusNotFound:

@@ -17,16 +17,16 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// network has nodes by their hosts. Each takes 10 ms for an answer.
+// network holds nodes by host. Each takes 10 ms to answer.
 type network struct {
-	mu     sync.Mutex
-	frozen map[string]bool
-	denies string        // what nobody may ask
-	ahead  time.Duration // the clock of node2
-	older  bool          // nodes have no diagnostics
-	asked  map[string]int
-	told   map[string]string // who was said to ask
-	writes int
+	mu       sync.Mutex
+	frozen   map[string]bool
+	denies   string        // what nobody may ask
+	ahead    time.Duration // the clock of node2
+	older    bool          // nodes have no diagnostics
+	asked    map[string]int
+	reported map[string]string // who was said to ask
+	writes   int
 }
 
 var hosts = []string{"node0:1", "node1:1", "node2:1"}
@@ -35,7 +35,7 @@ func (n *network) RoundTrip(r *http.Request) (*http.Response, error) {
 	host := r.URL.Host
 	n.mu.Lock()
 	n.asked[host]++
-	n.told[r.URL.Scheme+"://"+host] = r.Header.Get("Authorization")
+	n.reported[r.URL.Scheme+"://"+host] = r.Header.Get("Authorization")
 	n.mu.Unlock()
 	if n.frozen[host] {
 		<-r.Context().Done()
@@ -87,7 +87,7 @@ func (n *network) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func newNetwork() *network {
-	return &network{frozen: map[string]bool{}, asked: map[string]int{}, told: map[string]string{}}
+	return &network{frozen: map[string]bool{}, asked: map[string]int{}, reported: map[string]string{}}
 }
 
 func (n *network) examine(t *testing.T, endpoints ...string) (*Report, time.Duration) {
@@ -103,7 +103,7 @@ func (n *network) examine(t *testing.T, endpoints ...string) (*Report, time.Dura
 	return r, time.Since(began)
 }
 
-// Whatever nodes do, there is an answer within seconds, and each is asked little.
+// However nodes behave, an examination takes seconds and sends each only a few requests.
 func TestExamine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
@@ -116,7 +116,7 @@ func TestExamine(t *testing.T) {
 		n.ahead = 3 * time.Second
 		n.frozen["node1:1"] = true
 		r, took = n.examine(t, "http://node0:1", "http://node1:1")
-		if got := codes(r); took > patience+time.Second || !slices.Equal(got, []string{"no-majority-to-spare", "no-answer", "not-ready", "clock", "slow-log"}) {
+		if got := codes(r); took > requestTimeout+time.Second || !slices.Equal(got, []string{"no-majority-to-spare", "no-answer", "not-ready", "clock", "slow-log"}) {
 			t.Errorf("after %v: %+v", took, r)
 		}
 		for host, times := range n.asked {
@@ -130,13 +130,13 @@ func TestExamine(t *testing.T) {
 			n.frozen[host] = true
 		}
 		r, took = n.examine(t, "http://node0:1", "http://node1:1")
-		if got := codes(r); took > patience || !slices.Equal(got, []string{"no-answer"}) || len(r.Findings) != 2 {
+		if got := codes(r); took > requestTimeout || !slices.Equal(got, []string{"no-answer"}) || len(r.Findings) != 2 {
 			t.Errorf("after %v: %+v", took, r)
 		}
 	})
 }
 
-// What could not be found out is said, and the rest is there.
+// The report lists what could not be determined, and still has the rest.
 func TestUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
@@ -157,7 +157,7 @@ func TestUnknown(t *testing.T) {
 	})
 }
 
-// Credentials go over HTTPS, or to this machine.
+// Credentials are sent only over HTTPS or to a loopback address.
 func TestCredentialsAreNotShown(t *testing.T) {
 	n := newNetwork()
 	a := &Asker{Transport: n, Header: http.Header{"Authorization": {"secret"}}}
@@ -165,7 +165,7 @@ func TestCredentialsAreNotShown(t *testing.T) {
 		if _, err := a.get(t.Context(), base, "/status"); err != nil {
 			t.Fatal(err)
 		}
-		if got := n.told[base]; got != want {
+		if got := n.reported[base]; got != want {
 			t.Errorf("%s was told %q, want %q", base, got, want)
 		}
 	}

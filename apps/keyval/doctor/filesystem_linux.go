@@ -2,7 +2,7 @@ package doctor
 
 import "golang.org/x/sys/unix"
 
-// fileSystems are those that a log should not be on.
+// fileSystems lists the file systems that are unsuitable for a log.
 var fileSystems = map[uint32]fileSystem{
 	unix.TMPFS_MAGIC:      {"volatile-disk", "tmpfs"},
 	unix.RAMFS_MAGIC:      {"volatile-disk", "ramfs"},
@@ -20,8 +20,8 @@ func fileSystemOf(dir string) fileSystem {
 	return fileSystems[uint32(disk.Type)] //nolint:gosec // the number has 32 bits
 }
 
-// clockIsFree says whether the kernel knows of nobody who keeps the clock right.
-func clockIsFree() bool {
-	state, err := unix.Adjtimex(new(unix.Timex)) // changes nothing
+// clockUnsynced reports whether the kernel considers the clock unsynchronized.
+func clockUnsynced() bool {
+	state, err := unix.Adjtimex(new(unix.Timex)) // read-only query
 	return err == nil && state == unix.TIME_ERROR
 }

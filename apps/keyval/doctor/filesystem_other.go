@@ -2,8 +2,8 @@
 
 package doctor
 
-// fileSystemOf is not known here.
+// fileSystemOf is not implemented on this platform.
 func fileSystemOf(string) fileSystem { return fileSystem{} }
 
-// clockIsFree is not known here.
-func clockIsFree() bool { return false }
+// clockUnsynced is not implemented on this platform.
+func clockUnsynced() bool { return false }

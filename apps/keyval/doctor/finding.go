@@ -7,54 +7,54 @@ import (
 	"strings"
 )
 
-// Severity is how grave a finding is.
+// Severity is how serious a finding is.
 type Severity string
 
 const (
-	// Critical is what is broken, or breaks with the next fault.
+	// Critical means that something is broken, or will break with the next failure.
 	Critical Severity = "critical"
-	// Warning is what somebody should mend soon.
+	// Warning means that something should be fixed soon.
 	Warning Severity = "warning"
-	// Note is what is good to know, and may be meant so.
+	// Note is informational, and may describe an intended setup.
 	Note Severity = "note"
 )
 
-// A Finding is one thing that is wrong, and what to do about it.
+// A Finding is a problem and its remedy.
 type Finding struct {
 	Severity Severity `json:"severity"`
-	// Code is that of a [Condition], and stable.
+	// Code is the stable code of a [Condition].
 	Code string `json:"code"`
-	// Node is the member that it is about, or [ThisMachine]; empty for the cluster.
+	// Node is the affected member, or [ThisMachine]. It is empty for the cluster as a whole.
 	Node    string `json:"node,omitempty"`
 	Message string `json:"message"`
 	Remedy  string `json:"remedy"`
 }
 
-// ThisMachine is the Node of what was found where the doctor runs.
+// ThisMachine is the Node of findings about the local machine.
 const ThisMachine = "this machine"
 
-// Unknown is what could not be found out, and why.
+// Unknown describes something that could not be determined, and why.
 type Unknown struct {
 	Node string `json:"node,omitempty"`
 	What string `json:"what"`
 	Why  string `json:"why"`
 }
 
-// A Report is all that there is to say.
+// A Report is the result of all checks.
 type Report struct {
 	ClusterID string     `json:"cluster_id,omitempty"`
-	Members   []string   `json:"members"` // that were looked at, also those that do not answer
+	Members   []string   `json:"members"` // all examined members, including those that did not answer
 	Findings  []Finding  `json:"findings"`
 	Unknown   []Unknown  `json:"unknown"`
 	LogStores []LogSpeed `json:"log_stores,omitempty"` // on this machine's disk
 }
 
-// NewReport returns one that has nothing to say yet.
+// NewReport returns an empty report.
 func NewReport() *Report {
 	return &Report{Members: []string{}, Findings: []Finding{}, Unknown: []Unknown{}}
 }
 
-// add notes a finding of the condition with that code.
+// add adds a finding for the condition with the given code.
 func (r *Report) add(code, node, format string, args ...any) {
 	c := Conditions[slices.IndexFunc(Conditions, func(c Condition) bool { return c.Code == code })]
 	remedy := c.Remedy
@@ -64,7 +64,7 @@ func (r *Report) add(code, node, format string, args ...any) {
 	r.Findings = append(r.Findings, Finding{c.Severity, code, node, fmt.Sprintf(format, args...), remedy})
 }
 
-// advise is add for what a node itself says, as "reason: advice".
+// advise is like add, for a node's own message of the form "reason: advice".
 func (r *Report) advise(code, node, words string) {
 	reason, advice, found := strings.Cut(words, ": ")
 	r.add(code, node, "%s", reason)
@@ -73,25 +73,25 @@ func (r *Report) advise(code, node, words string) {
 	}
 }
 
-// missing notes what could not be found out of this machine.
+// missing records something that could not be determined about this machine.
 func (r *Report) missing(what, why string) {
 	r.Unknown = append(r.Unknown, Unknown{ThisMachine, what, why})
 }
 
-// Finish leaves out what is known and accepted, by its codes, and puts the gravest first.
+// Finish drops the findings with ignored codes and sorts the rest, most severe first.
 func (r *Report) Finish(ignored []string) {
 	r.Findings = slices.DeleteFunc(r.Findings, func(f Finding) bool { return slices.Contains(ignored, f.Code) })
-	gravity := make(map[string]int)
+	rank := make(map[string]int)
 	for i, c := range Conditions {
-		gravity[c.Code] = i
+		rank[c.Code] = i
 	}
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int {
-		return cmp.Or(cmp.Compare(gravity[a.Code], gravity[b.Code]), cmp.Compare(a.Node, b.Node))
+		return cmp.Or(cmp.Compare(rank[a.Code], rank[b.Code]), cmp.Compare(a.Node, b.Node))
 	})
 	slices.SortStableFunc(r.Unknown, func(a, b Unknown) int { return cmp.Compare(a.Node, b.Node) })
 }
 
-// NeedsSomebody says whether there is more than notes.
+// NeedsSomebody reports whether any finding is more severe than a note.
 func (r *Report) NeedsSomebody() bool {
 	return slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Severity != Note })
 }
@@ -100,13 +100,13 @@ func (r *Report) NeedsSomebody() bool {
 type Condition struct {
 	Code     string
 	Severity Severity
-	// When says what is wrong then.
+	// When describes the problem.
 	When string
-	// Remedy is what to do. NODE stands for the member that it is about.
+	// Remedy says what to do. NODE is a placeholder for the affected member.
 	Remedy string
 }
 
-// Conditions are all that can be found, the gravest first.
+// Conditions lists every kind of finding, most severe first.
 var Conditions = []Condition{
 	{"no-leader", Critical, "no leader: writes are unavailable", "start members until a majority answers; if the majority is permanently lost, see keyval recover -h"},
 	{"state", Critical, "a member's state is corrupt, or differs from other members' after the same writes", "stop NODE, empty its data directory and let it join again"},

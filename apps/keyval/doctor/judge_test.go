@@ -15,7 +15,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// healthy is a cluster of n members with which nothing is wrong. The first leads.
+// healthy returns a healthy cluster of n members. The first is the leader.
 func healthy(n int) *Examination {
 	now := time.Now()
 	x := &Examination{Cluster: api.Cluster{ClusterID: "c"}}
@@ -43,7 +43,7 @@ func healthy(n int) *Examination {
 	return x
 }
 
-// A fault makes one thing wrong in a cluster that is well.
+// A fault breaks one thing in a healthy cluster.
 type fault struct {
 	code    string
 	members int
@@ -124,7 +124,7 @@ func faults() []fault {
 	}
 }
 
-// codes are those of the findings, each once.
+// codes returns the distinct codes of the findings.
 func codes(r *Report) []string {
 	var all []string
 	for _, f := range r.Findings {
@@ -144,7 +144,7 @@ func TestHealthyCluster(t *testing.T) {
 	}
 }
 
-// Each fault is found, and nothing beside it.
+// Each fault is found, and nothing else is reported.
 func TestFaults(t *testing.T) {
 	for _, f := range faults() {
 		t.Run(f.code, func(t *testing.T) {
@@ -174,7 +174,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// The manual has each condition as it is here, and no other.
+// docs/doctor.md lists exactly these conditions.
 func TestEveryConditionIsDocumented(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "doctor.md"))
 	if err != nil {

@@ -17,10 +17,10 @@ import (
 	"github.com/forkbikash/keyval/storage"
 )
 
-// LogSpeed is how long a log store takes on this machine until an entry is on disk.
+// LogSpeed is the latency of a log store's durable writes on this machine.
 type LogSpeed struct {
 	LogStore  string  `json:"log_store"`
-	InUse     bool    `json:"in_use"` // by the node whose data is there
+	InUse     bool    `json:"in_use"` // by the node that owns the directory
 	MedianMS  float64 `json:"median_ms"`
 	SlowestMS float64 `json:"slowest_ms"`
 	Writes    int     `json:"writes"`
@@ -31,22 +31,23 @@ func (s LogSpeed) median() time.Duration {
 }
 
 const (
-	// Each log store is tried with so many writes, or for so long if those take longer: a node
-	// may need the disk.
+	// Each log store gets tryWrites writes, or as many as fit in tryTime, since a running node may
+	// need the disk.
 	tryWrites = 50
 	tryTime   = 250 * time.Millisecond
 	tryBytes  = 256
 
-	// hangs is how long one step may take.
-	hangs = 3 * time.Second
-	// leastToTry is the room that log stores may take before they are written to.
-	leastToTry = 1 << 30
+	// hangTimeout is how long one step may take before the disk counts as hung.
+	hangTimeout = 3 * time.Second
+	// minFreeBytes is the free space needed to measure, since log stores may preallocate files.
+	minFreeBytes = 1 << 30
 )
 
 var errHangs = errors.New("the disk hangs")
 
-// beside is a directory on the same disk as the log, which belongs to the log store alone.
-func beside(dir, logDir string) (string, error) {
+// scratchDir returns a directory on the same disk as the log, but outside logDir, which belongs to the
+// log store.
+func scratchDir(dir, logDir string) (string, error) {
 	if to, err := filepath.EvalSymlinks(logDir); err == nil {
 		logDir = to
 	}
@@ -58,14 +59,14 @@ func beside(dir, logDir string) (string, error) {
 	return "", fmt.Errorf("the log in %s is on a separate disk that only its log store writes to", logDir)
 }
 
-// measure tries the log stores one after the other. Where a step hangs, it is left behind.
+// measure benchmarks the log stores one after another. If a step hangs, it abandons the goroutine.
 func measure(ctx context.Context, place string, stores map[string]storage.Opener) ([]LogSpeed, error) {
 	type result struct {
 		speeds []LogSpeed
 		err    error
 	}
 	var moved atomic.Int64 // steps so far
-	var at atomic.Value    // the log store that is tried
+	var at atomic.Value    // the log store being measured
 	done := make(chan result, 1)
 	go func() {
 		var r result
@@ -89,17 +90,17 @@ func measure(ctx context.Context, place string, stores map[string]storage.Opener
 		select {
 		case r := <-done:
 			return r.speeds, r.err
-		case <-time.After(hangs):
+		case <-time.After(hangTimeout):
 		}
 		if now := moved.Load(); now != last {
 			last = now
 			continue
 		}
-		return nil, fmt.Errorf("%w: a write to %v has not returned for %v", errHangs, at.Load(), hangs)
+		return nil, fmt.Errorf("%w: a write to %v has not returned for %v", errHangs, at.Load(), hangTimeout)
 	}
 }
 
-// try measures a log store in a directory that is gone after it.
+// try measures a log store in a temporary directory.
 func try(ctx context.Context, place string, open storage.Opener, step func()) (speed LogSpeed, err error) {
 	dir, err := os.MkdirTemp(place, ".doctor-")
 	if err != nil {

@@ -13,30 +13,30 @@ import (
 	"github.com/forkbikash/keyval/storage"
 )
 
-// A Machine is where a node has its data, or is to have it.
+// A Machine describes the local data directory of an existing or future node.
 type Machine struct {
-	// Dir is the data directory, or an empty one.
+	// Dir is the data directory, or an empty directory.
 	Dir string
-	// LogStores are those whose speed is compared.
+	// LogStores are the log stores to compare.
 	LogStores map[string]storage.Opener
-	// LogStore is the one that a new node takes.
+	// LogStore is the log store that a new node would use.
 	LogStore string
 }
 
-// ErrNoDirectory says that there is nothing to look at.
+// ErrNoDirectory is returned when Dir does not exist or is not a directory.
 var ErrNoDirectory = errors.New("no such directory")
 
-// Examine adds what is wrong there. A node may run on it meanwhile.
+// Examine adds the machine's problems to r. It is safe to call while a node uses the directory.
 func (m Machine) Examine(ctx context.Context, r *Report) error {
-	type looked struct {
+	type inspection struct {
 		Report
 		logDir string
 		err    error
 	}
-	done := make(chan looked, 1)
-	go func() { // which is left behind where the disk hangs
-		var l looked
-		l.logDir, l.err = m.look(&l.Report)
+	done := make(chan inspection, 1)
+	go func() { // abandoned if the disk hangs
+		var l inspection
+		l.logDir, l.err = m.inspect(&l.Report)
 		done <- l
 	}()
 	select {
@@ -46,14 +46,14 @@ func (m Machine) Examine(ctx context.Context, r *Report) error {
 			m.judgeLogStores(ctx, r, l.logDir)
 		}
 		return l.err
-	case <-time.After(hangs):
-		r.add("disk-hangs", ThisMachine, "%s could not be read within %v", m.Dir, hangs)
+	case <-time.After(hangTimeout):
+		r.add("disk-hangs", ThisMachine, "%s could not be read within %v", m.Dir, hangTimeout)
 		return nil
 	}
 }
 
-// look finds what there is to see without writing, and where the log is.
-func (m Machine) look(r *Report) (logDir string, err error) {
+// inspect runs the read-only checks and returns the log's directory.
+func (m Machine) inspect(r *Report) (logDir string, err error) {
 	info, err := os.Stat(m.Dir)
 	if err != nil || !info.IsDir() {
 		return "", fmt.Errorf("%s: %w: specify a node's data directory, or the empty directory that it will use", m.Dir, ErrNoDirectory)
@@ -69,34 +69,34 @@ func (m Machine) look(r *Report) (logDir string, err error) {
 		for _, dir := range old {
 			r.add("old-log", ThisMachine, "%s is the log from before a migration", dir)
 		}
-		snapshots, _ = datadir.Size(d.SnapshotsDir()) // which may not be there yet
+		snapshots, _ = datadir.Size(d.SnapshotsDir()) // it may not exist yet
 	} else if datadir.Marked(m.Dir) {
 		r.missing("which node the data directory belongs to", err.Error())
 	}
 	judgeFiles(r, m.Dir, info)
-	surroundingsOf(logDir, uint64(max(snapshots, 0))).judge(r, logDir)
+	environmentOf(logDir, uint64(max(snapshots, 0))).judge(r, logDir)
 	return logDir, nil
 }
 
-// surroundings are what the system tells of the place where a log is.
-type surroundings struct {
-	free, needed uint64 // bytes; needed is 0 where free is not known
-	fileSystem   fileSystem
-	clockIsFree  bool // nobody keeps it right
+// environment is what the operating system reports about the log's location.
+type environment struct {
+	free, needed  uint64 // bytes; needed is 0 if free is unknown
+	fileSystem    fileSystem
+	clockUnsynced bool // no time service is running
 }
 
-// fileSystem is one that a log should not be on. The zero value is any other.
+// fileSystem is a file system that is unsuitable for a log. The zero value means any other.
 type fileSystem struct{ code, name string }
 
-func surroundingsOf(logDir string, snapshots uint64) surroundings {
-	s := surroundings{fileSystem: fileSystemOf(logDir), clockIsFree: clockIsFree()}
+func environmentOf(logDir string, snapshots uint64) environment {
+	s := environment{fileSystem: fileSystemOf(logDir), clockUnsynced: clockUnsynced()}
 	if free := datadir.Free(logDir); free != nil {
 		s.free, s.needed = *free, datadir.Needed(snapshots)
 	}
 	return s
 }
 
-func (s surroundings) judge(r *Report, logDir string) {
+func (s environment) judge(r *Report, logDir string) {
 	if s.free < s.needed {
 		r.add("shortage", ThisMachine, "the disk of %s has %s left, and the log and the next snapshot may need %s", logDir, size(s.free), size(s.needed))
 		r.Findings[len(r.Findings)-1].Remedy = "free up disk space: a node exits when its disk is full"
@@ -104,36 +104,36 @@ func (s surroundings) judge(r *Report, logDir string) {
 	if s.fileSystem.code != "" {
 		r.add(s.fileSystem.code, ThisMachine, "%s is on %s", logDir, s.fileSystem.name)
 	}
-	if s.clockIsFree {
+	if s.clockUnsynced {
 		r.add("clock-free", ThisMachine, "no time service synchronizes its clock")
 	}
 }
 
-// maxFiles bounds how many files of a directory are looked at.
+// maxFiles limits how many files of a directory are examined.
 const maxFiles = 10_000
 
-// judgeFiles looks at who may read the files, and whose they are. One of each kind is told.
+// judgeFiles checks file permissions and ownership. It reports one file per kind of problem.
 func judgeFiles(r *Report, dir string, info fs.FileInfo) {
-	l := fileLook{r: r, owner: ownerOf(info), left: maxFiles, told: make(map[string]bool)}
+	l := fileChecker{r: r, owner: ownerOf(info), left: maxFiles, reported: make(map[string]bool)}
 	if err := l.walk(dir, mayEnter(info)); err != nil {
 		r.missing("who may read the data", err.Error()+": run this as the user that runs keyval")
 	}
 }
 
-type fileLook struct {
-	r     *Report
-	owner int // of the directory; -1 where files have none
-	left  int
-	told  map[string]bool
+type fileChecker struct {
+	r        *Report
+	owner    int // the directory's owner; -1 on platforms without owners
+	left     int
+	reported map[string]bool
 }
 
-// mayEnter says whether others than the owner reach what is in a directory.
+// mayEnter reports whether users other than the owner can enter a directory.
 func mayEnter(info fs.FileInfo) bool { return info.Mode().Perm()&0o011 != 0 }
 
-func (l *fileLook) walk(dir string, open bool) error {
+func (l *fileChecker) walk(dir string, open bool) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // a node that runs removes files
+		return nil // a running node removes files
 	}
 	if err != nil {
 		return err
@@ -145,7 +145,7 @@ func (l *fileLook) walk(dir string, open bool) error {
 		}
 		path := filepath.Join(dir, e.Name())
 		if owner := ownerOf(info); owner != l.owner {
-			l.tell("wrong-owner", "%s belongs to the user %d, and the directory to %d", path, owner, l.owner)
+			l.reportOnce("wrong-owner", "%s belongs to the user %d, and the directory to %d", path, owner, l.owner)
 		}
 		if info.IsDir() {
 			if err := l.walk(path, open && mayEnter(info)); err != nil {
@@ -157,17 +157,17 @@ func (l *fileLook) walk(dir string, open bool) error {
 			continue
 		}
 		if filepath.Base(dir) == filepath.Base(datadir.SecurityDir("")) {
-			l.tell("secrets-readable", "others can read %s", path)
+			l.reportOnce("secrets-readable", "others can read %s", path)
 		} else {
-			l.tell("data-readable", "others can read %s", path)
+			l.reportOnce("data-readable", "others can read %s", path)
 		}
 	}
 	return nil
 }
 
-func (l *fileLook) tell(code, format string, args ...any) {
-	if !l.told[code] {
-		l.told[code] = true
+func (l *fileChecker) reportOnce(code, format string, args ...any) {
+	if !l.reported[code] {
+		l.reported[code] = true
 		l.r.add(code, ThisMachine, format, args...)
 	}
 }
@@ -177,11 +177,11 @@ func (m Machine) judgeLogStores(ctx context.Context, r *Report, logDir string) {
 	if d, err := datadir.Look(m.Dir); err == nil {
 		m.LogStore = d.Marker().LogStore
 	}
-	if free := datadir.Free(logDir); free != nil && *free < leastToTry {
+	if free := datadir.Free(logDir); free != nil && *free < minFreeBytes {
 		r.missing(what, "not enough free space to measure it")
 		return
 	}
-	place, err := beside(m.Dir, logDir)
+	place, err := scratchDir(m.Dir, logDir)
 	if err != nil {
 		r.missing(what, err.Error())
 		return
@@ -209,13 +209,13 @@ func (m Machine) judgeLogStores(ctx context.Context, r *Report, logDir string) {
 	if own == nil {
 		return
 	}
-	if own.median() > slow {
+	if own.median() > slowWrite {
 		r.add("slow-disk", ThisMachine, "%s takes %v per write", own.LogStore, own.median())
 	}
-	if own.median() > worthIt && 2*best.MedianMS <= own.MedianMS {
+	if own.median() > minLatencyToCompare && 2*best.MedianMS <= own.MedianMS {
 		r.add("faster-store", ThisMachine, "%s takes %v per write, and %s %v", own.LogStore, own.median(), best.LogStore, best.median())
 	}
 }
 
-// worthIt is what nobody gains much by halving.
-const worthIt = 2 * time.Millisecond
+// minLatencyToCompare is the latency below which a faster log store gains little.
+const minLatencyToCompare = 2 * time.Millisecond

@@ -18,7 +18,7 @@ import (
 	"github.com/forkbikash/keyval/storage/memstore"
 )
 
-// slowStore takes its time for each write.
+// slowStore delays each write.
 type slowStore struct {
 	storage.Store
 	wait func()
@@ -40,7 +40,7 @@ func takes(d time.Duration) storage.Opener { return opener(func() { time.Sleep(d
 
 func broken(string, storage.Options) (storage.Store, error) { return nil, errors.New("no") }
 
-// dataDir is that of a node which took the log store bolt.
+// dataDir returns the data directory of a node that uses the bolt log store.
 func dataDir(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
@@ -58,7 +58,7 @@ func examineMachine(t *testing.T, dir string, stores map[string]storage.Opener) 
 	if err := (Machine{Dir: dir, LogStores: stores, LogStore: "wal"}).Examine(t.Context(), r); err != nil {
 		t.Fatal(err)
 	}
-	// What is true of the machine that runs the test.
+	// Findings about the machine that runs the test.
 	r.Finish([]string{"clock-free", "volatile-disk", "network-disk", "shortage"})
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -99,7 +99,7 @@ func TestDiskHangs(t *testing.T) {
 		r := NewReport()
 		began := time.Now()
 		err := Machine{Dir: dir, LogStores: map[string]storage.Opener{"bolt": opener(func() { <-back })}}.Examine(t.Context(), r)
-		if took := time.Since(began); err != nil || took > 3*hangs {
+		if took := time.Since(began); err != nil || took > 3*hangTimeout {
 			t.Errorf("it took %v: %v", took, err)
 		}
 		if !slices.Contains(codes(r), "disk-hangs") {
@@ -125,7 +125,7 @@ func TestFilesOfOthers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	look := func(want ...string) {
+	inspect := func(want ...string) {
 		t.Helper()
 		if got := codes(examineMachine(t, dir, nil)); !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
@@ -133,23 +133,23 @@ func TestFilesOfOthers(t *testing.T) {
 	}
 	write("security/node.key", 0o600)
 	write("log.1/old", 0o600)
-	look("old-log")
+	inspect("old-log")
 	write("log/entries", 0o644)
 	write("security/node.key", 0o644)
-	look("old-log") // nobody else enters the directory
+	inspect("old-log") // nobody else enters the directory
 	for _, d := range []string{dir, filepath.Join(dir, "log")} {
 		if err := os.Chmod(d, 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
-	look("data-readable", "old-log")
+	inspect("data-readable", "old-log")
 	if err := os.Chmod(filepath.Join(dir, "security"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	look("secrets-readable", "data-readable", "old-log")
+	inspect("secrets-readable", "data-readable", "old-log")
 
 	r := NewReport()
-	l := fileLook{r: r, owner: ownerOf(info) + 1, left: maxFiles, told: map[string]bool{}}
+	l := fileChecker{r: r, owner: ownerOf(info) + 1, left: maxFiles, reported: map[string]bool{}}
 	if err := l.walk(dir, false); err != nil || !slices.Equal(codes(r), []string{"wrong-owner"}) || len(r.Findings) != 1 {
 		t.Errorf("got %+v, %v", r.Findings, err)
 	}
@@ -157,12 +157,12 @@ func TestFilesOfOthers(t *testing.T) {
 
 func TestSurroundings(t *testing.T) {
 	r := NewReport()
-	surroundings{free: 2, needed: 1}.judge(r, "d")
+	environment{free: 2, needed: 1}.judge(r, "d")
 	if len(r.Findings) > 0 {
 		t.Errorf("got %+v", r.Findings)
 	}
-	surroundings{free: 1, needed: 2, fileSystem: fileSystem{"volatile-disk", "tmpfs"}, clockIsFree: true}.judge(r, "d")
-	surroundings{fileSystem: fileSystem{"network-disk", "NFS"}}.judge(r, "d")
+	environment{free: 1, needed: 2, fileSystem: fileSystem{"volatile-disk", "tmpfs"}, clockUnsynced: true}.judge(r, "d")
+	environment{fileSystem: fileSystem{"network-disk", "NFS"}}.judge(r, "d")
 	if got := codes(r); !slices.Equal(got, []string{"shortage", "volatile-disk", "clock-free", "network-disk"}) {
 		t.Errorf("got %q", got)
 	}
@@ -175,7 +175,7 @@ func TestNoDirectory(t *testing.T) {
 	}
 }
 
-// No condition is there that no test makes.
+// Every condition is triggered by some test.
 func TestEveryConditionIsMade(t *testing.T) {
 	made := []string{ // by the tests above
 		"slow-disk", "faster-store", "disk-hangs", "old-log", "data-readable", "secrets-readable", "wrong-owner", "volatile-disk", "clock-free", "network-disk",

@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	// slow is a log store that holds up writes.
-	slow = 25 * time.Millisecond
-	// fewFiles leave less than two thousand for connections.
-	fewFiles = 4096
+	// slowWrite is the log write latency above which writes are noticeably delayed.
+	slowWrite = 25 * time.Millisecond
+	// minOpenFiles is the open file limit below which fewer than two thousand remain for connections.
+	minOpenFiles = 4096
 )
 
-// judge adds what a member tells of itself.
+// judge adds the problems that a member reports about itself.
 func (m *Member) judge(r *Report) {
 	m.judgeReadiness(r)
 	m.judgeUsage(r)
-	if mean := m.log.mean(); mean > slow {
+	if mean := m.log.mean(); mean > slowWrite {
 		r.add("slow-log", m.ID, "%s takes %v per write", m.Status.LogStore, mean.Round(time.Millisecond))
 	}
 	if m.Diagnostics != nil {
@@ -38,7 +38,7 @@ func (m *Member) judgeReadiness(r *Report) {
 	if m.Readiness != nil {
 		for _, c := range m.Readiness.Checks {
 			switch {
-			case c.OK || c.Name == "leader": // which is told of the cluster
+			case c.OK || c.Name == "leader": // reported for the cluster as a whole
 			case c.Name == "member" && m.Joining:
 			case c.Name == "state":
 				r.advise("state", m.ID, c.Reason)
@@ -49,7 +49,8 @@ func (m *Member) judgeReadiness(r *Report) {
 			}
 		}
 	}
-	// Who is of the majority is ready all the same, and the other tells.
+	// A member that agrees with the majority stays ready, and the one that diverged reports it.
+	// Without readiness data, fall back to the status.
 	if m.Readiness == nil && len(m.Status.DivergedFrom) > 0 {
 		r.add("state", m.ID, "its state differs from that of %s", strings.Join(m.Status.DivergedFrom, " and "))
 	}
@@ -69,7 +70,7 @@ func (m *Member) judgeUsage(r *Report) {
 			r.advise("shortage", m.ID, w)
 		}
 	}
-	if u.OpenFilesLimit > 0 && u.OpenFilesLimit < fewFiles {
+	if u.OpenFilesLimit > 0 && u.OpenFilesLimit < minOpenFiles {
 		r.add("few-files", m.ID, "its open file limit is %d, including connections", u.OpenFilesLimit)
 	}
 	if d := m.Diagnostics; d != nil && d.MemoryLimitBytes > 0 && u.QuotaBytes > d.MemoryLimitBytes {
@@ -81,8 +82,8 @@ func size(n uint64) string { return bytesize.Format(int64(min(n, 1<<62))) } //no
 
 func (m *Member) judgeDiagnostics(r *Report) {
 	d := m.Diagnostics
-	// Two intervals may pass until one that is due is made, and then it takes its time.
-	if most := 3*d.SnapshotIntervalSeconds + 60; d.SnapshotDueSeconds > most {
+	// A snapshot that is due may take two intervals to start, and more time to write.
+	if limit := 3*d.SnapshotIntervalSeconds + 60; d.SnapshotDueSeconds > limit {
 		last := "there is none"
 		if d.Snapshot != nil && d.Snapshot.At != nil {
 			last = fmt.Sprintf("the last is %v old", d.AnsweredAt.Sub(*d.Snapshot.At).Round(time.Minute))
@@ -109,7 +110,7 @@ func (m *Member) judgeDiagnostics(r *Report) {
 	}
 }
 
-func judgeCertificate(r *Report, whose string, c api.Certificate, now time.Time) {
+func judgeCertificate(r *Report, nodeID string, c api.Certificate, now time.Time) {
 	what, end := "the certificate", c.NotAfter
 	if a := c.AuthorityNotAfter; a != nil && !a.After(end) {
 		what, end = "the authority of the certificate", *a
@@ -118,32 +119,32 @@ func judgeCertificate(r *Report, whose string, c api.Certificate, now time.Time)
 	switch left := end.Sub(now); {
 	case left <= 0:
 		code = "certificate-ended"
-		r.add(code, whose, "%s for %s expired on %s", what, c.Port, end.Format(time.DateOnly))
+		r.add(code, nodeID, "%s for %s expired on %s", what, c.Port, end.Format(time.DateOnly))
 	case left < end.Sub(c.NotBefore)/10:
-		r.add(code, whose, "%s for %s expires on %s", what, c.Port, end.Format(time.DateOnly))
+		r.add(code, nodeID, "%s for %s expires on %s", what, c.Port, end.Format(time.DateOnly))
 	default:
 		return
 	}
 	if c.Renewed {
-		r.Findings[len(r.Findings)-1].Remedy = "automatic renewal has not happened: check the log of " + whose
+		r.Findings[len(r.Findings)-1].Remedy = "automatic renewal has not happened: check the log of " + nodeID
 	}
 }
 
-// appends are those that a log store did.
+// appends holds the statistics of a log store's append calls.
 type appends struct {
 	count, seconds float64
 	buckets        []bucket
 }
 
-// bucket has how many calls took at most so many seconds.
-type bucket struct{ most, count float64 }
+// bucket is a cumulative histogram bucket: count calls took at most upper seconds.
+type bucket struct{ upper, count float64 }
 
-// since is what was done after before.
+// since returns the appends that happened after before.
 func (a appends) since(before appends) appends {
 	return appends{count: a.count - before.count, seconds: a.seconds - before.seconds}
 }
 
-// mean is how long one took; 0 if there were too few to tell.
+// mean returns the mean latency, or 0 if there are too few samples.
 func (a appends) mean() time.Duration {
 	const few = 3
 	if a.count < few {
@@ -152,7 +153,7 @@ func (a appends) mean() time.Duration {
 	return time.Duration(a.seconds / a.count * float64(time.Second))
 }
 
-// latency is nil where nothing is known.
+// latency returns the percentiles, or nil if there is no data.
 func (a appends) latency() *api.Latency {
 	if a.count == 0 || len(a.buckets) == 0 {
 		return nil
@@ -160,22 +161,22 @@ func (a appends) latency() *api.Latency {
 	return &api.Latency{Count: uint64(a.count), P50: 1000 * a.quantile(0.5), P99: 1000 * a.quantile(0.99)}
 }
 
-// quantile is in seconds. It takes the calls in a bucket to be spread evenly.
+// quantile returns the q-quantile in seconds, interpolating linearly within a bucket.
 func (a appends) quantile(q float64) float64 {
-	least, before := 0.0, 0.0
+	lower, before := 0.0, 0.0
 	for _, b := range a.buckets {
-		if math.IsInf(b.most, 1) {
+		if math.IsInf(b.upper, 1) {
 			break
 		}
 		if b.count >= q*a.count && b.count > before {
-			return least + (b.most-least)*(q*a.count-before)/(b.count-before)
+			return lower + (b.upper-lower)*(q*a.count-before)/(b.count-before)
 		}
-		least, before = b.most, b.count
+		lower, before = b.upper, b.count
 	}
-	return least
+	return lower
 }
 
-// appendsIn finds them in the metrics of a node.
+// appendsIn extracts the append statistics from a node's metrics.
 func appendsIn(metrics []byte) (all appends, err error) {
 	parser := expfmt.NewTextParser(model.UTF8Validation)
 	families, err := parser.TextToMetricFamilies(bytes.NewReader(metrics))

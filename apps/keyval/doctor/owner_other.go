@@ -4,10 +4,10 @@ package doctor
 
 import "io/fs"
 
-// ownerOf is not known here.
+// ownerOf is not implemented on this platform.
 func ownerOf(fs.FileInfo) int { return -1 }
 
-// sameDisk takes links to be what they are for: other disks.
+// sameDisk assumes that a log outside dir, reached through a link, is on another disk.
 func sameDisk(dir, log string) bool {
 	return dir == log || len(log) > len(dir) && log[:len(dir)] == dir
 }

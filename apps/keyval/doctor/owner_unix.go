@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// ownerOf is the user that a file belongs to; -1 when it is not known.
+// ownerOf returns the user ID of a file's owner, or -1 if it is unknown.
 func ownerOf(info fs.FileInfo) int {
 	if s, ok := info.Sys().(*syscall.Stat_t); ok {
 		return int(s.Uid)
@@ -16,7 +16,7 @@ func ownerOf(info fs.FileInfo) int {
 	return -1
 }
 
-// sameDisk says whether two directories are on one file system.
+// sameDisk reports whether two directories are on the same file system.
 func sameDisk(a, b string) bool {
 	one, err := os.Stat(a)
 	if err != nil {

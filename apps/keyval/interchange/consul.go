@@ -12,8 +12,8 @@ import (
 	"github.com/forkbikash/keyval/client/api/strictjson"
 )
 
-// consulItem is a record as consul kv export and GET /v1/kv have them: the value is in
-// base64, the key is not.
+// consulItem parses a record from consul kv export or GET /v1/kv. The value is base64-encoded, but
+// the key is not.
 func consulItem(fields []strictjson.Field, n *notes) (item Item, err error) {
 	item.Value = []byte{}
 	for _, f := range fields {
@@ -44,12 +44,12 @@ func consulItem(fields []strictjson.Field, n *notes) (item Item, err error) {
 	return item, nil
 }
 
-// consulOrKeyval tells apart records that have only a key and a value, in an array such as consul kv
-// import takes: there, the value is in base64.
+// consulOrKeyval picks the format of array elements that have only a key and a value. consul kv
+// import accepts those too, with the value in base64.
 func consulOrKeyval(has map[string]json.RawMessage) (Format, error) {
 	var value string
 	if json.Unmarshal(has["value"], &value) != nil {
-		return FormatKeyval, nil // which refuses it
+		return FormatKeyval, nil // its parser reports the error
 	}
 	decoded, err := base64.StdEncoding.Strict().DecodeString(value)
 	if err != nil || value == "" || !plain(string(decoded)) {
@@ -58,7 +58,7 @@ func consulOrKeyval(has map[string]json.RawMessage) (Format, error) {
 	return "", fmt.Errorf("%s could be a plain value or base64, as in a Consul export: use -format keyval or -format consul", shortened(value))
 }
 
-// consulWriter writes what consul kv import reads.
+// consulWriter writes the input format of consul kv import.
 type consulWriter struct{ jsonWriter }
 
 func (w *consulWriter) Write(kv api.KeyValue) error {

@@ -14,14 +14,14 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// table is a file of rows, and what is known of it.
+// table is the layout of a CSV or TSV file.
 type table struct {
 	separator byte
-	trim      hint // spaces around cells are no part of them
+	trim      hint // strip spaces around cells
 	header    bool
 	first     int    // rows before the first key: titles and the header
 	names     []cell // the header
-	width     int    // cells that a row can have
+	width     int    // maximum number of cells in a row
 
 	key, value, encoding int // the columns; encoding is -1 if there is none
 }
@@ -40,15 +40,15 @@ func (t *table) String() string {
 	return fmt.Sprintf("%s with %s, %s", name, separatorWords[t.separator], header)
 }
 
-// headerWithin is how many rows may stand above the header.
-const headerWithin = 20
+// maxHeaderRow is how many rows are searched for the header.
+const maxHeaderRow = 20
 
-// layout finds the columns by the first rows. Where rows leave it open whether they begin
-// with a header, question asks for a hint.
+// layout determines the columns from the first rows. If it is unclear whether the first row is a
+// header, question describes the ambiguity.
 func (t *table) layout(rows [][]cell, known tableHints) (question string, err error) {
 	t.encoding, t.trim = -1, known.trim
 	if known.header != no {
-		for i, row := range rows[:min(len(rows), headerWithin)] {
+		for i, row := range rows[:min(len(rows), maxHeaderRow)] {
 			if t.isHeader(row) {
 				t.takeHeader(row, i)
 				return "", nil
@@ -58,7 +58,7 @@ func (t *table) layout(rows [][]cell, known tableHints) (question string, err er
 			}
 		}
 	}
-	first := slices.IndexFunc(rows, func(row []cell) bool { return !isEmpty(row) && !t.tellsSeparator(row) && !isComment(row) })
+	first := slices.IndexFunc(rows, func(row []cell) bool { return !isEmpty(row) && !t.isSeparatorHint(row) && !isComment(row) })
 	if first < 0 {
 		return "", fmt.Errorf("there are no rows")
 	}
@@ -86,21 +86,22 @@ func (t *table) layout(rows [][]cell, known tableHints) (question string, err er
 	return question, nil
 }
 
-// columnsError is a number of columns of which it is not known which to take.
+// columnsError reports a table with more than two columns and no header that identifies the key and
+// the value.
 type columnsError struct {
 	columns int
-	pairs   bool // it is one row, which may be what Redis has in turns
+	pairs   bool // a single row, possibly Redis's alternating names and values
 }
 
 func (e columnsError) Error() string {
 	text := fmt.Sprintf(`there are %d columns, and no header names two of them "key" and "value"`, e.columns)
 	if e.pairs {
-		text += "; if they are from Redis, they have lost their quotes: import the output of " + askRedis + " unmodified"
+		text += "; if they are from Redis, they have lost their quotes: import the output of " + redisCommand + " unmodified"
 	}
 	return text
 }
 
-// isHeader says whether a row names a key and a value.
+// isHeader reports whether a row names a key column and a value column.
 func (t *table) isHeader(row []cell) bool {
 	return column(row, "key", "name") >= 0 && column(row, "value") >= 0
 }
@@ -110,12 +111,12 @@ func (t *table) takeHeader(row []cell, at int) {
 	t.key, t.value, t.encoding = column(row, "key", "name"), column(row, "value"), column(row, "encoding")
 	for _, c := range row {
 		if c.padded && !c.quoted && t.trim == unknown && strings.TrimSpace(c.text) != "" {
-			t.trim = yes // whoever wrote it puts spaces behind separators
+			t.trim = yes // the author puts spaces after separators
 		}
 	}
 }
 
-// column is where the first of the names stands that a header has; -1 for none.
+// column returns the index of the first of names that the header has, or -1.
 func column(row []cell, names ...string) int {
 	for _, name := range names {
 		if i := slices.IndexFunc(row, func(c cell) bool { return strings.EqualFold(strings.TrimSpace(c.text), name) }); i >= 0 {
@@ -125,22 +126,22 @@ func column(row []cell, names ...string) int {
 	return -1
 }
 
-// isTitle says whether a row above the header is none of the table's: a title, or a comment.
+// isTitle reports whether a row above the header is a title or a comment rather than data.
 func isTitle(row []cell) bool {
 	return filled(row) <= 1 || strings.HasPrefix(row[0].text, "#")
 }
 
-// tellsSeparator says whether a row is sep=; as Excel has it above a table.
-func (t *table) tellsSeparator(row []cell) bool {
+// isSeparatorHint reports whether a row is the sep=; line that Excel puts above a table.
+func (t *table) isSeparatorHint(row []cell) bool {
 	return filled(row) == 1 && (row[0].text == "sep=" && len(row) == 2 || row[0].quoted && row[0].text == "sep="+string(t.separator))
 }
 
-// isComment says whether a row at the top is one, and has no value.
+// isComment reports whether a row at the top is a comment, with no value.
 func isComment(row []cell) bool { return filled(row) == 1 && strings.HasPrefix(row[0].text, "#") }
 
 func isEmpty(row []cell) bool { return filled(row) == 0 }
 
-// filled is how many cells there are up to the last that is not empty.
+// filled returns the number of cells up to the last non-empty one.
 func filled(row []cell) int {
 	n := len(row)
 	for n > 0 && !row[n-1].quoted && strings.TrimSpace(row[n-1].text) == "" {
@@ -149,13 +150,13 @@ func filled(row []cell) int {
 	return n
 }
 
-// titles are what columns are often called, other than "key" and "value".
+// titles lists common column names.
 var titles = strings.Fields(`key name id path property setting parameter option variable field attribute user username
 	login host hostname code label item word term title type role group email mail phone city country address url uri ip port
 	val content contents data text description comment status state date time number count amount price quantity token password`)
 
-// looksLikeHeader says whether a row may be a header: by its words, or because it is
-// another kind of text than all that follow.
+// looksLikeHeader reports whether a row may be a header, because of its words or because it looks
+// different from all later rows.
 func looksLikeHeader(row []cell, others [][]cell) bool {
 	others = slices.DeleteFunc(slices.Clone(others), func(r []cell) bool { return isEmpty(r) || len(r) < 2 })
 	isWord := func(c cell) bool { return slices.Contains(titles, strings.ToLower(strings.TrimSpace(c.text))) }
@@ -176,14 +177,14 @@ func looksLikeHeader(row []cell, others [][]cell) bool {
 	return !number.MatchString(row[1].text) && all(others, func(r []cell) bool { return number.MatchString(r[1].text) })
 }
 
-// number is a number or a date.
+// number matches a number or a date.
 var number = regexp.MustCompile(`^ *[-+]?[0-9][-0-9.,:/ ]*$`)
 
 func all(rows [][]cell, is func([]cell) bool) bool {
 	return !slices.ContainsFunc(rows, func(r []cell) bool { return !is(r) })
 }
 
-// read passes the keys of all rows on.
+// read calls item for each data row.
 func (t *table) read(in *input, n *notes, item func(Item, int) error) error {
 	rows := cellInput{in, t.separator}
 	for i := 0; ; i++ {
@@ -240,7 +241,8 @@ func (t *table) item(row []cell, n *notes) (item Item, err error) {
 	return decoded(key, value, encoding)
 }
 
-// text is what a cell holds. Spaces that are not in quotes may belong to it or not.
+// text returns a cell's contents. Unquoted surrounding spaces are ambiguous unless trim says what
+// to do.
 func (t *table) text(c cell) (string, error) {
 	switch trimmed := strings.Trim(c.text, " \t"); {
 	case c.quoted || !c.padded || t.trim == no:
@@ -253,8 +255,8 @@ func (t *table) text(c cell) (string, error) {
 	}
 }
 
-// repeats says whether a row is the header again. One whose cells are in quotes may be
-// meant, if the header's are not.
+// repeats reports whether a row repeats the header. A quoted row under an unquoted header counts as
+// data.
 func (t *table) repeats(row []cell) bool {
 	return slices.Equal(row, t.names)
 }
@@ -263,18 +265,18 @@ func (t *table) repeats(row []cell) bool {
 type cell struct {
 	text   string
 	quoted bool
-	padded bool // there are spaces around it, which are in text unless it is quoted
+	padded bool // it has surrounding spaces, which text includes unless it is quoted
 }
 
-// cellInput splits text into rows. encoding/csv takes the CR out of quoted line ends,
-// which are part of a value, and does not tell what was quoted.
+// cellInput splits text into rows. It replaces encoding/csv, which drops the CR from line ends
+// inside quoted values and does not report which fields were quoted.
 type cellInput struct {
 	*input
 	separator byte
 }
 
-// row reads a row, and tells the line in which it begins. At the end there is none. With
-// an error come the cells before it.
+// row reads a row and returns the line on which it starts. It returns no cells at the end of the
+// input. On error, it returns the cells read so far.
 func (in cellInput) row() (cells []cell, line int, err error) {
 	line = in.lines.now()
 	if end, err := in.ended(); end || err != nil {
@@ -358,7 +360,7 @@ func (in cellInput) quotedText(row int) (string, error) {
 	}
 }
 
-// decoded undoes the encoding that a row or one of keyval's lines tells.
+// decoded decodes a key and value in the encoding that their row or JSON line declares.
 func decoded(key, value, encoding string) (Item, error) {
 	switch encoding {
 	case "":
@@ -408,14 +410,14 @@ func (w *tableWriter) header() error {
 
 func (w *tableWriter) Close() error { return w.header() }
 
-// plain says whether every program that reads a table gives text back as it is.
+// plain reports whether text survives unchanged in every program that reads tables.
 func plain(text string) bool {
 	return utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool {
 		return r == '\ufeff' || r == '\r' || unicode.IsControl(r) && r != '\n' && r != '\t'
 	})
 }
 
-// cell is text in quotes, if a reader could take it for something else.
+// cell quotes text if a reader could misinterpret it.
 func (w *tableWriter) cell(text string) string {
 	if text != "" && !strings.ContainsAny(text, "\"\n\t,;#") && strings.TrimSpace(text) == text && text != "key" && text != "value" {
 		return text

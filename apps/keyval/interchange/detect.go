@@ -11,44 +11,45 @@ import (
 	"strings"
 )
 
-// A reading is a way to read a file.
+// A reading is a parser for one format.
 type reading struct {
-	format string        // the value of -format that asks for it
-	what   func() string // for people
-	once   func() bool   // a key that stands twice is a mistake
-	read   func(in *input, n *notes, item func(Item, int) error) error
+	format     string        // the value of -format that selects it
+	what       func() string // description for the user
+	uniqueKeys func() bool   // whether a duplicate key is an error
+	read       func(in *input, n *notes, item func(Item, int) error) error
 }
 
 func always() bool { return true }
 
 func named(what string) func() string { return func() string { return what } }
 
-// section is how INI and TOML name one. JSON has no bare word there that ends its line.
+// section matches an INI or TOML section header. JSON never has a bare word in brackets at the end
+// of a line.
 var section = regexp.MustCompile(`^\[+[A-Za-z_][^\]\r\n]*\]+[ \t]*[\r\n]`)
 
-// redisScreen is how redis-cli begins to show a list or a hash on a terminal.
+// redisScreen matches the start of redis-cli's terminal output for a list or a hash.
 var redisScreen = regexp.MustCompile(`^1[)#] +["(]`)
 
-// redisError is all that redis-cli --csv prints of an error.
+// redisError matches the entire output of redis-cli --csv for an error.
 var redisError = regexp.MustCompile(`^ERROR,"(?:[^"\\\r\n]|\\.)*"[ \t\r\n]*$`)
 
-// askRedis is how to get what [readRedis] reads.
-const askRedis = "redis-cli --csv HGETALL NAME"
+// redisCommand is the command whose output [readRedis] reads.
+const redisCommand = "redis-cli --csv HGETALL NAME"
 
-// recognise finds the one way to read what in begins with.
+// recognise detects the format from the start of in. It fails unless exactly one fits.
 func recognise(in *input, o Options) (reading, error) {
 	name, known, err := splitFormat(o.Format)
 	if err != nil {
 		return reading{}, refusef(0, "-format: %v", err)
 	}
 	sample, err := in.Peek(sampleSize)
-	if atEnd(err) != nil {
+	if ignoreEOF(err) != nil {
 		return reading{}, err
 	}
 	begin := bytes.TrimLeft(sample, " \t\r\n")
 	switch {
 	case len(begin) == 0 && len(sample) < sampleSize:
-		return reading{what: named("an empty file"), once: always, read: func(*input, *notes, func(Item, int) error) error { return nil }}, nil
+		return reading{what: named("an empty file"), uniqueKeys: always, read: func(*input, *notes, func(Item, int) error) error { return nil }}, nil
 	case bytes.HasPrefix(begin, []byte("```")):
 		return reading{}, refusef(1, "the text is wrapped in ``` lines: remove them")
 	case bytes.HasPrefix(begin, []byte("//")), bytes.HasPrefix(begin, []byte("/*")):
@@ -56,7 +57,7 @@ func recognise(in *input, o Options) (reading, error) {
 	case name == FormatAuto && section.Match(begin):
 		return reading{}, refusef(1, "INI and TOML sections are not supported: use NAME=VALUE lines without sections")
 	case (name == FormatAuto || name == FormatRedis) && redisScreen.Match(begin):
-		return reading{}, refusef(1, "this is redis-cli's terminal output: import the output of %s instead", askRedis)
+		return reading{}, refusef(1, "this is redis-cli's terminal output: import the output of %s instead", redisCommand)
 	case name == FormatAuto && redisError.Match(begin):
 		return reading{}, refusef(1, "this is a Redis error, not data")
 	case slices.Contains([]Format{FormatJSON, FormatKeyval, FormatEtcd, FormatConsul}, name),
@@ -71,9 +72,8 @@ func jsonReading(f Format) reading {
 	return reading{
 		format: string(f),
 		what:   d.String,
-		// Lines may have a key more than once, as in files that were put together: the last
-		// counts.
-		once: func() bool { return d.format == FormatJSON },
+		// Records can repeat a key, as in concatenated files. The last one wins.
+		uniqueKeys: func() bool { return d.format == FormatJSON },
 		read: func(in *input, n *notes, item func(Item, int) error) error {
 			d.in, d.notes, d.item = jsonInput{in}, n, item
 			return d.read()
@@ -81,7 +81,7 @@ func jsonReading(f Format) reading {
 	}
 }
 
-// attempts are the ways in which the sample could be read, other than as JSON.
+// attempts tries the formats other than JSON on the sample.
 func attempts(name Format, known tableHints, sample []byte) (all []attempt) {
 	if slices.Contains([]Format{FormatAuto, FormatCSV, FormatTSV}, name) {
 		for _, separator := range []byte{',', ';', '\t'} {
@@ -92,7 +92,7 @@ func attempts(name Format, known tableHints, sample []byte) (all []attempt) {
 	}
 	if name == FormatAuto || name == FormatEnv {
 		r := reading{
-			format: string(FormatEnv), what: named(".env, NAME=VALUE"), once: always,
+			format: string(FormatEnv), what: named(".env, NAME=VALUE"), uniqueKeys: always,
 			read: func(in *input, _ *notes, item func(Item, int) error) error { return readEnv(in, item) },
 		}
 		begins, quoted := beginsEnv(sample)
@@ -104,7 +104,7 @@ func attempts(name Format, known tableHints, sample []byte) (all []attempt) {
 	}
 	if name == FormatAuto || name == FormatRedis {
 		r := reading{
-			format: string(FormatRedis), what: named("redis-cli --csv output, alternating names and values"), once: always,
+			format: string(FormatRedis), what: named("redis-cli --csv output, alternating names and values"), uniqueKeys: always,
 			read: func(in *input, _ *notes, item func(Item, int) error) error { return readRedis(in, item) },
 		}
 		all = append(all, try(r, sample, name == FormatRedis || bytes.HasPrefix(bytes.TrimSpace(sample), []byte{'"'})))
@@ -112,7 +112,7 @@ func attempts(name Format, known tableHints, sample []byte) (all []attempt) {
 	return all
 }
 
-// choose takes the only attempt that fits. Those that give the same keys are one.
+// choose returns the only attempt that fits. Attempts that yield the same items count as one.
 func choose(all []attempt, name Format, file string) (reading, error) {
 	var fit, perfect []attempt
 	for _, a := range all {
@@ -124,9 +124,9 @@ func choose(all []attempt, name Format, file string) (reading, error) {
 		}
 	}
 	if len(perfect) == 0 {
-		perfect = fit // its reader tells the line that is wrong
+		perfect = fit // its parser will report the invalid line
 	}
-	if named := slices.DeleteFunc(slices.Clone(perfect), func(a attempt) bool { return !a.endsLike(file) }); len(named) == 1 {
+	if named := slices.DeleteFunc(slices.Clone(perfect), func(a attempt) bool { return !a.matchesExtension(file) }); len(named) == 1 {
 		perfect = named
 	}
 	switch len(perfect) {
@@ -149,44 +149,44 @@ func choose(all []attempt, name Format, file string) (reading, error) {
 	return reading{}, refusef(0, "the format is ambiguous: use %s", joined(ways, " or "))
 }
 
-// unrecognised says what comes closest.
+// unrecognised returns the error of the closest attempt.
 func unrecognised(all []attempt, name Format, file string) error {
 	for _, a := range all {
-		if a.err != nil && (a.near || name != FormatAuto || a.endsLike(file)) {
+		if a.err != nil && (a.near || name != FormatAuto || a.matchesExtension(file)) {
 			return refusef(0, "as %s: %v", a.what(), a.err)
 		}
 	}
-	return refusef(0, "unrecognized format: expected keyval's JSON lines, JSON, CSV, TSV, .env, an etcd or Consul export, or the output of %s", askRedis)
+	return refusef(0, "unrecognized format: expected keyval's JSON lines, JSON, CSV, TSV, .env, an etcd or Consul export, or the output of %s", redisCommand)
 }
 
-// An attempt is a reading that was tried on the beginning of a file.
+// An attempt is the result of trying a format on a sample from the start of a file.
 type attempt struct {
 	reading
-	fits     bool   // the file has the form; err may be about a line of it
-	near     bool   // it does not, and err tells what is missing
-	question string // what has to be known before it is read
-	between  string // the cells of a table
-	key      string // the first of a table without a header, unless it is in quotes
+	fits     bool   // the file has this format; err may concern one of its lines
+	near     bool   // it almost does, and err says what is missing
+	question string // an ambiguity that the user must resolve first
+	between  string // a table's separator
+	key      string // the first key of a table without a header, unless it is quoted
 	items    []Item
 	err      error
 }
 
-// errCut is the end of a sample: the file goes on.
-var errCut = errors.New("the sample ends here")
+// errSampleEnd marks the end of a sample when the file continues.
+var errSampleEnd = errors.New("the sample ends here")
 
 func sampled(sample []byte) *input {
 	r := io.Reader(bytes.NewReader(sample))
 	if len(sample) == sampleSize {
-		r = io.MultiReader(r, cut{})
+		r = io.MultiReader(r, sampleEnd{})
 	}
 	return newInput(r)
 }
 
-type cut struct{}
+type sampleEnd struct{}
 
-func (cut) Read([]byte) (int, error) { return 0, errCut }
+func (sampleEnd) Read([]byte) (int, error) { return 0, errSampleEnd }
 
-// try reads the sample, if it has the form at all.
+// try parses the sample with r, if fits is true.
 func try(r reading, sample []byte, fits bool) attempt {
 	a := attempt{reading: r, fits: fits}
 	if !fits {
@@ -196,7 +196,7 @@ func try(r reading, sample []byte, fits bool) attempt {
 		a.items = append(a.items, item)
 		return nil
 	})
-	if errors.Is(a.err, errCut) {
+	if errors.Is(a.err, errSampleEnd) {
 		a.err = nil
 	}
 	return a
@@ -204,7 +204,7 @@ func try(r reading, sample []byte, fits bool) attempt {
 
 func tryTable(separator byte, known tableHints, sample []byte) attempt {
 	t := &table{separator: separator}
-	r := reading{format: map[byte]string{',': "csv:comma", ';': "csv:semicolon", '\t': "tsv"}[separator], what: t.String, once: always, read: t.read}
+	r := reading{format: map[byte]string{',': "csv:comma", ';': "csv:semicolon", '\t': "tsv"}[separator], what: t.String, uniqueKeys: always, read: t.read}
 	rows, wrong := sampleRows(separator, sample)
 	question, err := t.layout(rows, known)
 	if err != nil {
@@ -223,9 +223,9 @@ func sampleRows(separator byte, sample []byte) (rows [][]cell, err error) {
 	for {
 		row, _, err := in.row()
 		switch {
-		case errors.Is(err, errCut) && len(rows) == 0: // the first row is longer than the sample
+		case errors.Is(err, errSampleEnd) && len(rows) == 0: // the first row is longer than the sample
 			return [][]cell{append(row, cell{quoted: true})}, nil
-		case errors.Is(err, errCut):
+		case errors.Is(err, errSampleEnd):
 			return rows, nil
 		case err != nil || row == nil:
 			return rows, err
@@ -234,24 +234,26 @@ func sampleRows(separator byte, sample []byte) (rows [][]cell, err error) {
 	}
 }
 
-// splitsKey says whether a is a table of too many columns that b takes for parts of a key.
+// splitsKey reports whether a is a table with too many columns whose separator b treats as part of
+// a key.
 func (a attempt) splitsKey(b attempt) bool {
 	return a.near && a.between != "" && strings.Contains(b.key, a.between)
 }
 
-// same says whether two attempts found the same keys. Of none, nothing can be said.
+// same reports whether two attempts found the same items. Attempts without items never count as the
+// same.
 func (a attempt) same(b attempt) bool {
 	return len(a.items) > 0 && slices.EqualFunc(a.items, b.items, func(x, y Item) bool { return x.Key == y.Key && bytes.Equal(x.Value, y.Value) })
 }
 
-// base is the format without what is known of it.
+// base returns the format's name without its options.
 func (a attempt) base() string {
 	base, _, _ := strings.Cut(a.format, ":")
 	return base
 }
 
-// endsLike says whether a file's name is one that the format has.
-func (a attempt) endsLike(file string) bool {
+// matchesExtension reports whether the file's name is typical of the format.
+func (a attempt) matchesExtension(file string) bool {
 	name := strings.ToLower(filepath.Base(file))
 	name = strings.TrimSuffix(strings.TrimSuffix(name, ".gz"), ".zst")
 	return strings.HasSuffix(name, "."+a.base()) || a.format == string(FormatEnv) && strings.HasPrefix(name, ".env")
@@ -259,11 +261,12 @@ func (a attempt) endsLike(file string) bool {
 
 var assignment = regexp.MustCompile(`^(export[ \t]+)?[A-Za-z_][A-Za-z0-9_.-]*[ \t]*=[ \t]*(['"])?`)
 
-// excelSeparator is what Excel has above a table. It is no variable.
+// excelSeparator matches the line that Excel puts above a table, which is not a variable
+// assignment.
 var excelSeparator = regexp.MustCompile(`^sep=[,;\t]?$`)
 
-// beginsEnv says whether the first line that is no comment sets a variable, and whether
-// to a value in quotes: nobody has that in a table.
+// beginsEnv reports whether the first line that is not a comment assigns a variable, and whether
+// the value is quoted, which rules out a table.
 func beginsEnv(sample []byte) (begins, quoted bool) {
 	for line := range bytes.FieldsFuncSeq(sample, func(r rune) bool { return r == '\n' || r == '\r' }) {
 		if line = bytes.TrimSpace(line); len(line) > 0 && line[0] != '#' {

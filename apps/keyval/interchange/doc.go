@@ -1,9 +1,8 @@
-// Package interchange reads and writes keys and values in the files that people have:
-// keyval's lines, JSON, CSV, .env, and what etcd, Consul and Redis export.
+// Package interchange reads and writes keys and values in common file formats: keyval's JSON lines,
+// JSON, CSV, .env, and the exports of etcd, Consul and Redis.
 //
-// [NewReader] finds out what a file is, and asks for a [Format] where it could be read in
-// two ways: nothing is guessed, and nothing that was not understood is left out in
-// silence. [NewWriter] writes what the reader takes back. Both pass one key at a time,
-// however large the file is. Each format has a file of its own. The package knows no
-// cluster.
+// [NewReader] detects the format, and requires a [Format] if the input is ambiguous: it never
+// guesses, and never silently drops what it does not understand. [NewWriter] writes files that the
+// reader can read back. Both stream one key at a time, regardless of the file's size. The package
+// does not depend on a cluster.
 package interchange

@@ -12,11 +12,11 @@ import (
 	"golang.org/x/text/encoding/charmap"
 )
 
-// An Encoding is how a file has its characters.
+// An Encoding is a file's character encoding.
 type Encoding string
 
-// The encodings. Without one a file is in UTF-8, or in the UTF-16 that its first bytes
-// tell. Latin-1 and Windows' code page cannot be told from each other, nor from others.
+// The supported encodings. By default a file is UTF-8, or UTF-16 if its first bytes indicate that.
+// Latin-1 and Windows-1252 cannot be detected.
 const (
 	EncodingAuto    Encoding = "auto"
 	EncodingUTF8    Encoding = "utf-8"
@@ -26,17 +26,17 @@ const (
 	EncodingCP1252  Encoding = "cp1252"
 )
 
-// Encodings are all there are.
+// Encodings returns all supported encodings.
 func Encodings() []Encoding {
 	return []Encoding{EncodingAuto, EncodingUTF8, EncodingUTF16LE, EncodingUTF16BE, EncodingLatin1, EncodingCP1252}
 }
 
-// Text is r as valid UTF-8 without a byte-order mark. A byte-order mark counts more than
-// e. Whatever is no character is an [Error].
+// Text converts r to valid UTF-8 without a byte-order mark. A byte-order mark takes precedence over
+// e. An invalid character is reported as an [Error].
 func Text(r io.Reader, e Encoding) (io.Reader, error) {
 	in := bufio.NewReader(r)
 	head, err := in.Peek(4)
-	if atEnd(err) != nil {
+	if ignoreEOF(err) != nil {
 		return nil, err
 	}
 	mark := 0
@@ -56,28 +56,28 @@ func Text(r io.Reader, e Encoding) (io.Reader, error) {
 		e = EncodingUTF16BE
 	}
 	if _, err := in.Discard(mark); err != nil {
-		return nil, err // cannot be: the mark was read
+		return nil, err // unreachable: the mark is buffered
 	}
 	switch e {
 	case EncodingUTF16LE:
-		return &decodedText{next: wide{in, 0, 1}.next}, nil
+		return &decodedText{next: utf16Decoder{in, 0, 1}.next}, nil
 	case EncodingUTF16BE:
-		return &decodedText{next: wide{in, 1, 0}.next}, nil
+		return &decodedText{next: utf16Decoder{in, 1, 0}.next}, nil
 	case EncodingLatin1:
-		return &decodedText{next: narrow{in, charmap.ISO8859_1}.next}, nil
+		return &decodedText{next: charmapDecoder{in, charmap.ISO8859_1}.next}, nil
 	case EncodingCP1252:
-		return &decodedText{next: narrow{in, charmap.Windows1252}.next}, nil
+		return &decodedText{next: charmapDecoder{in, charmap.Windows1252}.next}, nil
 	}
 	return &checkedText{from: in}, nil
 }
 
-// checkedText passes UTF-8 on.
+// checkedText passes UTF-8 through and validates it.
 type checkedText struct {
 	from  *bufio.Reader
 	valid int // bytes in its buffer that were checked
 	lines lines
 
-	binary bool // it has a NUL, which text may have, too
+	binary bool // it has a NUL, which valid text can have too
 }
 
 func (t *checkedText) Read(p []byte) (int, error) {
@@ -92,12 +92,12 @@ func (t *checkedText) Read(p []byte) (int, error) {
 }
 
 func (t *checkedText) check() error {
-	if _, err := t.from.Peek(utf8.UTFMax); atEnd(err) != nil {
+	if _, err := t.from.Peek(utf8.UTFMax); ignoreEOF(err) != nil {
 		return err
 	}
 	b, err := t.from.Peek(t.from.Buffered())
 	if err != nil {
-		return err // cannot be: so much is buffered
+		return err // unreachable: that much is buffered
 	}
 	if len(b) == 0 {
 		return io.EOF
@@ -123,13 +123,13 @@ func (t *checkedText) check() error {
 	return nil
 }
 
-// decodedText makes UTF-8 of characters.
+// decodedText encodes the runes from next as UTF-8.
 type decodedText struct {
 	next  func() (r rune, wrong string, err error)
 	lines lines
 	buf   []byte
-	text  []byte // of buf, that was not read yet
-	err   error  // after it
+	text  []byte // the unread part of buf
+	err   error  // returned after text
 }
 
 func (t *decodedText) Read(p []byte) (int, error) {
@@ -160,15 +160,15 @@ func (t *decodedText) fill() {
 	t.text = t.buf
 }
 
-// wide is UTF-16 whose lower byte stands at low of each two.
-type wide struct {
+// utf16Decoder decodes UTF-16. low and high are the byte offsets within a code unit.
+type utf16Decoder struct {
 	from      *bufio.Reader
 	low, high int
 }
 
-func (w wide) unit() (rune, string, error) {
+func (w utf16Decoder) unit() (rune, string, error) {
 	b, err := w.from.Peek(2)
-	if len(b) == 1 && atEnd(err) == nil {
+	if len(b) == 1 && ignoreEOF(err) == nil {
 		return 0, "the text ends in the middle of a UTF-16 character", nil
 	}
 	if err != nil {
@@ -179,13 +179,13 @@ func (w wide) unit() (rune, string, error) {
 	return r, "", err
 }
 
-func (w wide) next() (rune, string, error) {
+func (w utf16Decoder) next() (rune, string, error) {
 	r, wrong, err := w.unit()
 	if err != nil || wrong != "" || !utf16.IsSurrogate(r) {
 		return r, wrong, err
 	}
 	second, wrong, err := w.unit()
-	if atEnd(err) != nil {
+	if ignoreEOF(err) != nil {
 		return 0, wrong, err
 	}
 	if r = utf16.DecodeRune(r, second); r == utf8.RuneError {
@@ -194,33 +194,33 @@ func (w wide) next() (rune, string, error) {
 	return r, "", nil
 }
 
-// narrow is text with a byte for each character.
-type narrow struct {
+// charmapDecoder decodes a single-byte encoding.
+type charmapDecoder struct {
 	from *bufio.Reader
 	page *charmap.Charmap
 }
 
-func (n narrow) next() (rune, string, error) {
+func (n charmapDecoder) next() (rune, string, error) {
 	b, err := n.from.ReadByte()
 	if err != nil {
 		return 0, "", err
 	}
 	r := n.page.DecodeByte(b)
-	if r == utf8.RuneError || 0x80 <= r && r < 0xa0 { // control characters, which nobody types
+	if r == utf8.RuneError || 0x80 <= r && r < 0xa0 { // C1 control characters, which real text does not have
 		return 0, "the byte " + string("0123456789abcdef"[b>>4]) + string("0123456789abcdef"[b&15]) +
 			" (hexadecimal) is not a character in " + n.page.String() + ": the text is in another encoding", nil
 	}
 	return r, "", nil
 }
 
-// maxWindow is what a zstd file may have a reader keep in memory.
+// maxWindow limits the memory that a zstd file can make the decoder use.
 const maxWindow = 128 << 20
 
-// unpacked is what r holds when it is decompressed, and how it was packed. A file that is
-// no text is refused by its name.
-func unpacked(r *bufio.Reader) (text io.Reader, packed string, err error) {
+// decompress returns the decompressed contents of r and the name of the compression, if any. It
+// rejects known binary formats by name.
+func decompress(r *bufio.Reader) (text io.Reader, compression string, err error) {
 	head, err := r.Peek(16)
-	if atEnd(err) != nil {
+	if ignoreEOF(err) != nil {
 		return nil, "", err
 	}
 	switch {
@@ -229,13 +229,13 @@ func unpacked(r *bufio.Reader) (text io.Reader, packed string, err error) {
 		if err != nil {
 			return nil, "", refusef(0, "the file is damaged: %v", err)
 		}
-		return damaged{z}, "gzip", nil
+		return decompressReader{z}, "gzip", nil
 	case bytes.HasPrefix(head, []byte("\x28\xb5\x2f\xfd")):
 		z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(maxWindow))
 		if err != nil {
 			return nil, "", refusef(0, "the file is damaged: %v", err)
 		}
-		return damaged{z}, "zstd", nil
+		return decompressReader{z}, "zstd", nil
 	}
 	for _, other := range []struct{ magic, what string }{
 		{"PK\x03\x04", "a ZIP archive or a spreadsheet: unpack it, or save the sheet as CSV"},
@@ -252,12 +252,12 @@ func unpacked(r *bufio.Reader) (text io.Reader, packed string, err error) {
 	return r, "", nil
 }
 
-// damaged names the errors of a reader that decompresses.
-type damaged struct{ io.Reader }
+// decompressReader turns a decompressor's errors into an [Error].
+type decompressReader struct{ io.Reader }
 
-func (d damaged) Read(p []byte) (int, error) {
+func (d decompressReader) Read(p []byte) (int, error) {
 	n, err := d.Reader.Read(p)
-	if atEnd(err) != nil {
+	if ignoreEOF(err) != nil {
 		err = refusef(0, "the file is damaged or truncated: %v", err)
 	}
 	return n, err

@@ -8,15 +8,15 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// envName is a variable's name. Dots and dashes are none of the shell's, but common.
+// envName matches a variable name. Shells do not allow dots and dashes, but they are common.
 var envName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]*$`)
 
-// envBare is a value that all tools read alike without quotes, and with which a line is no row of a
-// table.
+// envBare matches a value that all tools read the same way without quotes, and that does not make
+// the line look like a table row.
 var envBare = regexp.MustCompile("^[^\\x00-\\x20'\"`#$,;\\x7f-\\x{10ffff}]+$")
 
-// readEnv reads lines of NAME=VALUE, as the tools that take .env files agree on them.
-// What they read differently is refused.
+// readEnv reads NAME=VALUE lines in the syntax that all .env tools agree on. It rejects anything
+// that they interpret differently.
 func readEnv(in *input, item func(Item, int) error) error {
 	for {
 		if end, err := in.ended(); end || err != nil {
@@ -55,8 +55,8 @@ func readEnv(in *input, item func(Item, int) error) error {
 	}
 }
 
-// until reads text up to one of the ASCII characters in ends, and that, which is 0 at the
-// end of the text.
+// until reads up to and including one of the ASCII characters in ends. It returns the text before
+// it and the character, which is 0 at the end of the input.
 func (in *input) until(ends string) (text string, last byte, err error) {
 	var b strings.Builder
 	for {
@@ -102,21 +102,20 @@ func envValue(in *input, line int) (string, error) {
 	if text = strings.TrimSpace(text); strings.HasPrefix(text, "`") {
 		return "", refusef(line, "some tools treat ` as a quote, others as part of the value: put the value in single quotes")
 	}
-	return text, expands(text, line)
+	return text, checkNoExpansion(text, line)
 }
 
-// variable is what some tools put the value of another variable, or what a command prints,
-// in the place of.
+// variable matches the start of a variable or command substitution, which some tools expand.
 var variable = regexp.MustCompile(`\$[A-Za-z_{($]`)
 
-func expands(text string, line int) error {
+func checkNoExpansion(text string, line int) error {
 	if found := variable.FindString(text); found != "" {
 		return refusef(line, "some tools expand %s and others do not: put the value in single quotes to keep it literal", found)
 	}
 	return nil
 }
 
-// envQuoted reads a value in quotes, of as many lines as it has. Double ones have escapes.
+// envQuoted reads a quoted value, which can span lines. Double quotes allow escapes.
 func envQuoted(in *input, line int) (string, error) {
 	quote, _, err := in.next()
 	if err != nil {
@@ -163,7 +162,7 @@ func envQuoted(in *input, line int) (string, error) {
 	if quote == '\'' {
 		return value, nil
 	}
-	return value, expands(plain, line)
+	return value, checkNoExpansion(plain, line)
 }
 
 // envWriter writes NAME=VALUE lines.
@@ -178,7 +177,7 @@ func (w envWriter) Write(kv api.KeyValue) error {
 		return notText(kv.Key, "the value of", "a variable")
 	}
 	quoted := "'" + value + "'"
-	// Within single quotes some tools have the escapes \' and \\.
+	// Some tools treat \' and \\ as escapes even inside single quotes.
 	escapes := strings.HasSuffix(value, `\`) || strings.Contains(value, `\\`)
 	switch {
 	case escapes && envBare.MatchString(value):

@@ -13,8 +13,8 @@ import (
 	"github.com/forkbikash/keyval/client/api/strictjson"
 )
 
-// etcdItem is a record as etcdctl get -w json and etcd's gateway for HTTP have them: keys
-// and values are in base64, and what is empty or 0 is left out.
+// etcdItem parses a record from etcdctl get -w json or etcd's HTTP gateway. Keys and values are
+// base64-encoded, and empty or zero fields are omitted.
 func etcdItem(fields []strictjson.Field) (item Item, err error) {
 	item.Value = []byte{}
 	for _, f := range fields {
@@ -38,16 +38,16 @@ func etcdItem(fields []strictjson.Field) (item Item, err error) {
 	return item, nil
 }
 
-// emptyKeys holds back the first keys of an export, as long as none has a value: etcdctl get
-// --keys-only prints the same as for empty values, which would replace those that are stored.
+// emptyKeys buffers the first keys of an export until one has a value. The output of etcdctl get
+// --keys-only looks the same as empty values, and importing it would wipe the stored values.
 type emptyKeys struct {
 	items []Item
 	lines []int
 	ended bool // a key had a value
 }
 
-// mostEmpty is how many keys are held back.
-const mostEmpty = 10_000
+// maxEmptyKeys limits how many keys are buffered.
+const maxEmptyKeys = 10_000
 
 func (e *emptyKeys) pass(item Item, line int, to func(Item, int) error) error {
 	if e.ended {
@@ -55,7 +55,7 @@ func (e *emptyKeys) pass(item Item, line int, to func(Item, int) error) error {
 	}
 	e.items, e.lines = append(e.items, item), append(e.lines, line)
 	switch {
-	case len(item.Value) == 0 && len(e.items) <= mostEmpty:
+	case len(item.Value) == 0 && len(e.items) <= maxEmptyKeys:
 		return nil
 	case len(item.Value) == 0:
 		return e.refusal()
@@ -69,7 +69,7 @@ func (e *emptyKeys) pass(item Item, line int, to func(Item, int) error) error {
 	return nil
 }
 
-// refusal is the error of an export whose keys have no values.
+// refusal returns an error if only keys without values were seen.
 func (e *emptyKeys) refusal() error {
 	if len(e.items) == 0 {
 		return nil
@@ -89,15 +89,15 @@ func fromBase64(f strictjson.Field) ([]byte, error) {
 	return b, nil
 }
 
-// isZero says whether a number, which may stand in quotes, is 0, or is not there.
+// isZero reports whether a number, quoted or not, is 0 or absent.
 func isZero(value json.RawMessage) bool {
 	text := strings.Trim(string(value), `"`)
 	n, err := strconv.ParseFloat(text, 64)
 	return err == nil && n == 0 || text == "" || text == "null"
 }
 
-// etcdOrKeyval tells apart lines that were taken out of an export, where both have the
-// same names: keyval's always have a lease, which is a string, and etcd's may have a number.
+// etcdOrKeyval picks the format of records taken out of an export, since both formats use the same
+// field names. In keyval's the lease is always present and a string; in etcd's it can be a number.
 func etcdOrKeyval(has map[string]json.RawMessage) (Format, error) {
 	quoted := func(name string) bool { return strings.HasPrefix(string(has[name]), `"`) }
 	switch {
@@ -110,7 +110,7 @@ func etcdOrKeyval(has map[string]json.RawMessage) (Format, error) {
 	}
 	var key, value string
 	if json.Unmarshal(has["key"], &key) != nil || has["value"] != nil && json.Unmarshal(has["value"], &value) != nil {
-		return FormatKeyval, nil // which refuses it
+		return FormatKeyval, nil // its parser reports the error
 	}
 	decoded, err := base64.StdEncoding.Strict().DecodeString(key)
 	if _, wrong := base64.StdEncoding.Strict().DecodeString(value); err != nil || wrong != nil {

@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// A Format is how a file has its keys and values. Table formats can be followed by a
-// colon and what there is to know of them, as in "csv:no-header,semicolon".
+// A Format is a file format for keys and values. Table formats can be followed by a colon and
+// options, as in "csv:no-header,semicolon".
 type Format string
 
 // The formats.
 const (
-	FormatAuto   Format = "auto"   // found out, when it is read
+	FormatAuto   Format = "auto"   // detected when reading
 	FormatKeyval Format = "keyval" // JSON objects with "key" and "value": keyval's lines, an array, or answers of GET /keys
 	FormatJSON   Format = "json"   // a JSON object of keys and values
 	FormatCSV    Format = "csv"
@@ -23,21 +23,21 @@ const (
 	FormatRedis  Format = "redis"  // redis-cli --csv HGETALL
 )
 
-// Readable are the formats that [NewReader] takes.
+// Readable returns the formats that [NewReader] accepts.
 func Readable() []Format {
 	return []Format{FormatAuto, FormatKeyval, FormatJSON, FormatCSV, FormatTSV, FormatEnv, FormatEtcd, FormatConsul, FormatRedis}
 }
 
-// Writable are the formats that [NewWriter] takes.
+// Writable returns the formats that [NewWriter] accepts.
 func Writable() []Format {
 	return []Format{FormatKeyval, FormatJSON, FormatCSV, FormatTSV, FormatEnv, FormatConsul}
 }
 
-// tableHints are what may follow the name of a table format.
+// tableHints are the options of a table format.
 type tableHints struct {
 	separator byte // 0 if it is not known
 	header    hint
-	trim      hint // spaces around a cell are no part of it
+	trim      hint // strip spaces around cells
 }
 
 type hint int
@@ -50,7 +50,7 @@ const (
 
 var separators = map[string]byte{"comma": ',', "semicolon": ';', "tab": '\t'}
 
-// CheckReadable says what is wrong with a format that [NewReader] does not take.
+// CheckReadable returns an error if [NewReader] does not accept f.
 func CheckReadable(f Format) error {
 	_, _, err := splitFormat(f)
 	return err

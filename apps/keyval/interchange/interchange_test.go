@@ -13,7 +13,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// read is all that a file holds.
+// read returns all items of a file.
 func read(file []byte, o Options) (items []Item, r *Reader, err error) {
 	r, err = NewReader(bytes.NewReader(file), o)
 	if err != nil {
@@ -26,8 +26,8 @@ func read(file []byte, o Options) (items []Item, r *Reader, err error) {
 	return items, r, err
 }
 
-// TestSamples reads each format as programs and people save it: the folders of testdata
-// have the same keys in every file, and want has them in keyval's lines.
+// TestSamples reads each format as programs and people save it. All files in a directory of
+// testdata have the same keys, which want lists as keyval's JSON lines.
 func TestSamples(t *testing.T) {
 	files, err := filepath.Glob("testdata/*/*.*")
 	if err != nil || len(files) < 100 {
@@ -73,7 +73,7 @@ func readFile(t *testing.T, name string) []byte {
 	return b
 }
 
-// shown has items as KEY=VALUE, and leases.
+// shown formats items as KEY=VALUE, marking leases.
 func shown(items []Item) string {
 	var b strings.Builder
 	for _, i := range items {
@@ -233,7 +233,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// A file's name decides where its text leaves two ways.
+// The file name decides when the contents fit two formats.
 func TestNamesDecide(t *testing.T) {
 	for name, want := range map[string]string{"a.csv": "A=1=2|", ".env.local": "A=1,2|", "A.ENV.gz": "A=1,2|"} {
 		if got, _, err := read([]byte("A=1,2\n"), Options{Name: name}); err != nil || shown(got) != want {
@@ -279,7 +279,7 @@ func TestNotesOfWhatIsLeftOut(t *testing.T) {
 	}
 }
 
-// Whatever a file is, it is read or refused with an error for whoever has it.
+// Any input is either read or rejected with an error for the user.
 func FuzzRead(f *testing.F) {
 	files, err := filepath.Glob("testdata/*/*.*")
 	if err != nil {
@@ -306,7 +306,7 @@ func FuzzRead(f *testing.F) {
 	})
 }
 
-// What a writer writes, a reader takes back without being told what it is.
+// A reader detects and reads back whatever a writer writes.
 func FuzzRoundTrip(f *testing.F) {
 	f.Add("user/ann", []byte("admin"), "b", []byte(""))
 	f.Add("key", []byte("value"), "a\n", []byte(" x\r\n\ty, \"z\"; "))

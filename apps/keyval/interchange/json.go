@@ -10,10 +10,10 @@ import (
 	"github.com/forkbikash/keyval/client/api/strictjson"
 )
 
-// document reads all JSON formats: which it is shows as soon as the first key comes.
+// document reads all JSON formats. It detects the format at the first key.
 type document struct {
 	in     jsonInput
-	asked  Format // FormatAuto if it is to be found out
+	asked  Format // FormatAuto to detect it
 	format Format // FormatAuto until it is known
 	notes  *notes
 	item   func(Item, int) error
@@ -21,7 +21,7 @@ type document struct {
 	empty  emptyKeys
 }
 
-// String names the format as far as it is known.
+// String describes the format detected so far.
 func (d *document) String() string {
 	switch d.format {
 	case FormatKeyval:
@@ -65,7 +65,7 @@ func (d *document) read() error {
 	}
 }
 
-// element reads an object of an array at the top.
+// element reads an object in a top-level array.
 func (d *document) element() error {
 	c, err := d.in.space()
 	if err != nil {
@@ -78,7 +78,7 @@ func (d *document) element() error {
 	return d.record()
 }
 
-// record reads an object that is one key with its value.
+// record reads an object that represents one key and its value.
 func (d *document) record() error {
 	text, line, err := d.in.value()
 	if err != nil {
@@ -124,11 +124,11 @@ func (d *document) itemOf(text []byte) (Item, error) {
 	return keyvalItem(fields)
 }
 
-// object reads an object at the top: one key with its value, or many of them, or what
-// etcd or a node answers with. Which it is shows in its first field.
+// object reads a top-level object: a single record, a map of keys to values, or a response from
+// etcd or a node. Its first field determines which.
 func (d *document) object() error {
 	start, err := d.in.Peek(512)
-	if atEnd(err) != nil {
+	if ignoreEOF(err) != nil {
 		return err
 	}
 	if d.format != FormatJSON && beginsRecord(start) {
@@ -159,7 +159,7 @@ func (d *document) object() error {
 	})
 }
 
-// pair reads the value of a key in an object of them.
+// pair reads the value of key in a map of keys to values.
 func (d *document) pair(key string, line int, recordFields *[]string) error {
 	if d.format != FormatAuto && d.format != FormatJSON {
 		return refusef(line, "unexpected field %s in %s", shortened(key), d)
@@ -185,12 +185,12 @@ func (d *document) pair(key string, line int, recordFields *[]string) error {
 	return d.item(Item{Key: key, Value: value}, line)
 }
 
-// retypedListing begins an answer of GET /keys in which a program has made a text of the
-// revision, or nothing.
+// retypedListing matches the start of a GET /keys response whose revision another program has
+// turned into a string or null.
 var retypedListing = regexp.MustCompile(`^\{\s*"revision"\s*:\s*("[0-9]*"|null)\s*,\s*"items"\s*:\s*\[`)
 
-// isEnvelope says whether a field that comes first, and whose value begins with c, is
-// around a list of keys, in an answer of etcd or of GET /keys.
+// isEnvelope reports whether an object whose first field is name, with a value that starts with c,
+// is a response from etcd or GET /keys that wraps a list of keys.
 func isEnvelope(name string, c byte) bool {
 	switch name {
 	case "header":
@@ -205,7 +205,7 @@ func isEnvelope(name string, c byte) bool {
 	return false
 }
 
-// envelope reads a field of such an answer.
+// envelope reads one field of such a response.
 func (d *document) envelope(name string, c byte, line int) error {
 	format := FormatAuto
 	switch name {
@@ -237,7 +237,7 @@ func (d *document) envelope(name string, c byte, line int) error {
 	return nil
 }
 
-// jsonInput splits JSON text into values, of which only one is in memory.
+// jsonInput splits JSON text into values, holding only one in memory at a time.
 type jsonInput struct{ *input }
 
 // space skips white space, and returns the byte that comes next, 0 at the end.
@@ -253,8 +253,8 @@ func (in jsonInput) space() (byte, error) {
 	}
 }
 
-// value reads the text of one value, and tells the line in which it begins. What it is
-// made of is checked by whoever takes it.
+// value reads the text of one value and returns the line on which it starts. The caller must
+// validate the text.
 func (in jsonInput) value() (text []byte, line int, err error) {
 	if _, err := in.space(); err != nil {
 		return nil, 0, err
@@ -267,7 +267,7 @@ func (in jsonInput) value() (text []byte, line int, err error) {
 		}
 		chunk, err := in.Peek(in.Buffered())
 		if err != nil || len(chunk) == 0 {
-			return text, line, err // cut short: the check tells
+			return text, line, err // truncated: validation reports it
 		}
 		n := v.find(chunk)
 		text = append(text, chunk[:n]...)
@@ -285,7 +285,7 @@ func (in jsonInput) value() (text []byte, line int, err error) {
 type valueEnd struct {
 	depth              int
 	quoted, escaped    bool
-	bare, begun, ended bool // bare is a number or a word
+	bare, begun, ended bool // bare: a number or a literal
 }
 
 // find returns how many bytes of chunk belong to the value.
@@ -321,7 +321,7 @@ func (v *valueEnd) find(chunk []byte) int {
 	return len(chunk)
 }
 
-// list walks over what stands between brackets, the first of which was seen.
+// list calls one for each element of an array or object. The opening bracket must be the next byte.
 func (in jsonInput) list(end byte, one func() error) error {
 	if _, _, err := in.next(); err != nil {
 		return err
@@ -360,7 +360,7 @@ func (in jsonInput) list(end byte, one func() error) error {
 	return err
 }
 
-// name reads the name of a field, and the colon behind it.
+// name reads a field name and the colon after it.
 func (in jsonInput) name() (name string, line int, err error) {
 	text, line, err := in.value()
 	if err != nil {
@@ -382,7 +382,7 @@ func (in jsonInput) name() (name string, line int, err error) {
 	return string(b), line, err
 }
 
-// jsonError is an error about text that begins in a line of the file.
+// jsonError converts an error in text, which starts on the given line of the file, to an [Error].
 func jsonError(text []byte, line int, err error) error {
 	if err == nil {
 		return nil

@@ -12,27 +12,27 @@ import (
 	"github.com/forkbikash/keyval/client/api/strictjson"
 )
 
-// Options are what is known of a file.
+// Options describe the input file.
 type Options struct {
-	Format   Format // empty or FormatAuto: it is found out
+	Format   Format // empty or FormatAuto to detect it
 	Encoding Encoding
-	// Name is the file's, whose ending decides between two formats that fit; empty if it
-	// has none.
+	// Name is the file's name, if it has one. Its extension decides between formats that both fit.
 	Name string
 }
 
 // A Reader reads the keys of one file.
 type Reader struct {
-	reading reading
-	in      *input
-	packed  string
-	notes   notes
-	seen    map[uint64]struct{} // hashes of the keys, where each stands once
+	reading     reading
+	in          *input
+	compression string
+	notes       notes
+	seen        map[uint64]struct{} // hashes of the keys, for formats that forbid duplicates
 }
 
-// NewReader finds out what r holds. An [Error] is for whoever has the file.
+// NewReader detects the format of r and returns a Reader. Problems with the contents are reported
+// as an [Error].
 func NewReader(r io.Reader, o Options) (*Reader, error) {
-	raw, packed, err := unpacked(bufio.NewReader(r))
+	raw, compression, err := decompress(bufio.NewReader(r))
 	if err != nil {
 		return nil, err
 	}
@@ -45,19 +45,19 @@ func NewReader(r io.Reader, o Options) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Reader{reading: found, in: in, packed: packed}, nil
+	return &Reader{reading: found, in: in, compression: compression}, nil
 }
 
-// Each calls take with each key, in the order of the file, until one of them fails.
+// Each calls take for each key in file order, and stops at the first error.
 func (r *Reader) Each(take func(Item) error) error {
 	seed := maphash.MakeSeed()
 	return r.reading.read(r.in, &r.notes, func(item Item, line int) error {
 		if item.Key == "" {
 			return refusef(line, "missing or empty key")
 		}
-		if r.reading.once() {
-			// A few bytes a key are kept. Two keys have the same hash once in a million files
-			// of ten million keys.
+		if r.reading.uniqueKeys() {
+			// Keep only a hash of each key. A collision occurs about once in a million files of ten
+			// million keys.
 			if r.seen == nil {
 				r.seen = make(map[uint64]struct{})
 			}
@@ -71,19 +71,20 @@ func (r *Reader) Each(take func(Item) error) error {
 	})
 }
 
-// String tells what the file was taken for. For JSON that is known once a key was read.
+// String describes the detected format. For JSON it is known only after the first key has been
+// read.
 func (r *Reader) String() string {
 	text := r.reading.what()
-	if r.packed != "" {
-		text += ", compressed with " + r.packed
+	if r.compression != "" {
+		text += ", compressed with " + r.compression
 	}
 	return text
 }
 
-// Notes tell what was left out of the keys that were read.
+// Notes describes what was skipped in the keys read so far.
 func (r *Reader) Notes() []string { return r.notes.texts }
 
-// notes are texts, each once.
+// notes is a list of distinct messages.
 type notes struct{ texts []string }
 
 func (n *notes) add(text string) {
@@ -92,24 +93,24 @@ func (n *notes) add(text string) {
 	}
 }
 
-// shortened is text in quotes, and no more of it than a line can show.
+// shortened quotes text, truncating it to fit on a line.
 func shortened(text string) string {
-	const most = 64
-	if len(text) <= most {
+	const limit = 64
+	if len(text) <= limit {
 		return fmt.Sprintf("%q", text)
 	}
-	return fmt.Sprintf("%q...", strings.ToValidUTF8(text[:most], ""))
+	return fmt.Sprintf("%q...", strings.ToValidUTF8(text[:limit], ""))
 }
 
-// An Item is a key of a file.
+// An Item is a key and its value, read from a file.
 type Item struct {
 	Key   string
 	Value []byte
-	// Leased says that the key went with a lease or a session where it comes from.
+	// Leased reports whether the key was attached to a lease or session at its source.
 	Leased bool
 }
 
-// An Error tells why a file cannot be read, and where: it is for whoever has the file.
+// An Error describes a problem with a file's contents, and where it is. It is meant for the user.
 type Error struct {
 	Line   int // from 1; 0 if it is about the whole file
 	Reason string
@@ -127,11 +128,11 @@ func refusef(line int, format string, args ...any) error {
 }
 
 const (
-	// sampleSize is how much of a file is looked at to find out what it is.
+	// sampleSize is how much of a file is used to detect its format.
 	sampleSize = 256 << 10
 
-	// maxItem bounds what one key and its value take in a file: JSON can need six bytes
-	// for one, and a value has up to 32 MiB.
+	// maxItem limits the size of one key and its value in a file. A value can have 32 MiB, and JSON
+	// escaping can turn one byte into six.
 	maxItem = 6*(32<<20+64<<10) + 64<<10
 )
 
@@ -141,7 +142,7 @@ type lines struct {
 	afterCR bool
 }
 
-// now is the number of the line that comes next, from 1.
+// now returns the current line number, starting at 1.
 func (l *lines) now() int { return l.ended + 1 }
 
 func (l *lines) pass(text []byte) {
@@ -155,7 +156,7 @@ func (l *lines) pass(text []byte) {
 	l.afterCR = text[len(text)-1] == '\r'
 }
 
-// input is text with its lines counted.
+// input is a reader that counts lines.
 type input struct {
 	*bufio.Reader
 	lines lines
@@ -169,11 +170,11 @@ func newInput(r io.Reader) *input {
 	return &input{Reader: b}
 }
 
-// next reads a byte. At the end there is none, and no error.
+// next reads a byte. At the end of the input, ok is false and err is nil.
 func (in *input) next() (c byte, ok bool, err error) {
 	c, err = in.ReadByte()
 	if err != nil {
-		return 0, false, atEnd(err)
+		return 0, false, ignoreEOF(err)
 	}
 	if c == '\r' || c == '\n' && !in.lines.afterCR {
 		in.lines.ended++
@@ -182,7 +183,7 @@ func (in *input) next() (c byte, ok bool, err error) {
 	return c, true, nil
 }
 
-// pass reads n bytes that are buffered.
+// pass consumes n buffered bytes.
 func (in *input) pass(n int) error {
 	b, err := in.Peek(n)
 	if err != nil {
@@ -193,25 +194,25 @@ func (in *input) pass(n int) error {
 	return err
 }
 
-// ended says whether nothing comes next.
+// ended reports whether the input is exhausted.
 func (in *input) ended() (bool, error) {
 	b, err := in.Peek(1)
 	if len(b) > 0 {
 		return false, nil
 	}
-	return true, atEnd(err)
+	return true, ignoreEOF(err)
 }
 
-// peek is the byte that comes next, 0 at the end.
+// peek returns the next byte without consuming it, or 0 at the end.
 func (in *input) peek() (byte, error) {
 	b, err := in.Peek(1)
 	if len(b) == 0 {
-		return 0, atEnd(err)
+		return 0, ignoreEOF(err)
 	}
 	return b[0], nil
 }
 
-// endLine reads the LF of a line whose CR was read.
+// endLine consumes the LF of a CRLF if last is its CR.
 func (in *input) endLine(last byte) error {
 	if last != '\r' {
 		return nil
@@ -223,7 +224,7 @@ func (in *input) endLine(last byte) error {
 	return err
 }
 
-func atEnd(err error) error {
+func ignoreEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return nil
 	}

@@ -14,15 +14,14 @@ import (
 	"github.com/forkbikash/keyval/client/api/strictjson"
 )
 
-// recordFields are those of a key with its value, in the formats that have objects of
-// them; in lower case.
+// recordFields lists the lowercase field names of a record in each JSON format.
 var recordFields = map[Format][]string{
 	FormatKeyval: {"key", "value", "create_revision", "mod_revision", "version", "lease", "encoding"},
 	FormatEtcd:   {"key", "value", "create_revision", "mod_revision", "version", "lease"},
 	FormatConsul: {"key", "value", "flags", "lockindex", "createindex", "modifyindex", "session", "namespace", "partition"},
 }
 
-// beginsRecord says whether an object begins with a field of a record, of that type.
+// beginsRecord reports whether an object's first field has the name and type of a record field.
 func beginsRecord(text []byte) bool {
 	p := strictjson.NewParser(text)
 	p.Take('{')
@@ -51,7 +50,8 @@ func beginsRecord(text []byte) bool {
 	return false
 }
 
-// recordFormat tells by its fields where a record comes from, which may be listed in an array.
+// recordFormat detects the format from a record's fields. listed reports whether the record is an
+// array element.
 func recordFormat(fields []strictjson.Field, listed bool) (Format, error) {
 	has := map[string]json.RawMessage{}
 	for _, f := range fields {
@@ -85,7 +85,7 @@ type fieldError struct {
 
 func (e *fieldError) Error() string { return e.reason }
 
-// onlyFields refuses fields that the records of a format do not have.
+// onlyFields rejects fields that the format's records do not have.
 func onlyFields(fields []strictjson.Field, f Format) error {
 	for _, field := range fields {
 		if !slices.Contains(recordFields[f], strings.ToLower(field.Name)) {
@@ -95,8 +95,8 @@ func onlyFields(fields []strictjson.Field, f Format) error {
 	return nil
 }
 
-// keyvalItem is a record as keyval export, keyval list -o json and GET /keys have them.
-// The revisions are of no use here, in whatever form they come.
+// keyvalItem parses a record from keyval export, keyval list -o json or GET /keys. It ignores the
+// revisions, whatever their type.
 func keyvalItem(fields []strictjson.Field) (Item, error) {
 	texts := map[string]*string{"key": nil, "value": nil, "encoding": nil, "lease": nil}
 	for _, f := range fields {
@@ -126,7 +126,7 @@ func keyvalItem(fields []strictjson.Field) (Item, error) {
 	return item, err
 }
 
-// stringOf is the string that a field has, nil for null.
+// stringOf returns a field's string value, or nil for null.
 func stringOf(f strictjson.Field) (*string, error) {
 	p := strictjson.NewParser(f.Value)
 	switch kind := strictjson.Kind(p.Peek()); kind {
@@ -141,7 +141,7 @@ func stringOf(f strictjson.Field) (*string, error) {
 	}
 }
 
-// lineWriter writes a record on each line.
+// lineWriter writes one record per line.
 type lineWriter struct{ to io.Writer }
 
 func (w lineWriter) Write(kv api.KeyValue) error { return encodeJSON(w.to, kv) }

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// readRedis reads what redis-cli --csv prints of a hash: names and values in turns, on one
-// line, in quotes with the escapes of C.
+// readRedis reads the output of redis-cli --csv for a hash: alternating names and values on one
+// line, quoted, with C escapes.
 func readRedis(in *input, item func(Item, int) error) error {
 	name, named := "", false
 	for {
@@ -45,16 +45,17 @@ func readRedis(in *input, item func(Item, int) error) error {
 	}
 }
 
-// redisBare is what redis-cli has without quotes: numbers, and words of its own.
+// redisBare matches what redis-cli prints without quotes: numbers and keywords.
 var redisBare = regexp.MustCompile(`^(|[-+0-9.eE]+|-?inf|nan|true|false|NULL|NIL|ERROR)$`)
 
-// redisText reads a text and what ends it: a comma, a line end or 0. Numbers are bare.
+// redisText reads a field and its terminator: a comma, a line end, or 0 at the end. Numbers are
+// unquoted.
 func redisText(in *input, line int) (text string, bare bool, last byte, err error) {
 	if c, err := in.peek(); err != nil || c != '"' {
 		text, last, err = in.until(",\r\n")
 		text = strings.TrimSpace(text)
 		if err == nil && !redisBare.MatchString(text) {
-			err = refusef(line, "%s is not in quotes: import the unmodified output of %s", shortened(text), askRedis)
+			err = refusef(line, "%s is not in quotes: import the unmodified output of %s", shortened(text), redisCommand)
 		}
 		return text, true, last, err
 	}
@@ -96,7 +97,7 @@ func redisEscape(in *input, line int) (byte, error) {
 	}
 	if c == 'x' {
 		digits, err := in.Peek(2)
-		if atEnd(err) != nil {
+		if ignoreEOF(err) != nil {
 			return 0, err
 		}
 		if n, wrong := strconv.ParseUint(string(digits), 16, 8); wrong == nil && len(digits) == 2 {

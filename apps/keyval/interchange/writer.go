@@ -9,13 +9,15 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// A Writer writes keys into a file. Close ends the file, which stays open.
+// A Writer writes keys to a file. Close finishes the output but does not close the underlying
+// writer.
 type Writer interface {
 	Write(kv api.KeyValue) error
 	Close() error
 }
 
-// NewWriter writes f, one of [Writable]. What a format has no place for is an [Error].
+// NewWriter returns a Writer for f, which must be one of [Writable]. Writing a key that the format
+// cannot represent returns an [Error].
 func NewWriter(to io.Writer, f Format) (Writer, error) {
 	switch f {
 	case FormatKeyval:
@@ -34,15 +36,15 @@ func NewWriter(to io.Writer, f Format) (Writer, error) {
 	return nil, fmt.Errorf("must be one of %s", joined(Writable(), ", "))
 }
 
-// notText is the error of a key or value that a format has no place for.
+// notText returns the error for a key or value that a format cannot represent.
 func notText(key, part, format string) error {
 	return refusef(0, "%s %s is not text, which %s requires: use -format keyval or csv", part, shortened(key), format)
 }
 
-// jsonWriter writes an array or an object of which each element has a line.
+// jsonWriter writes an array or an object with one element per line.
 type jsonWriter struct {
 	to       io.Writer
-	brackets string // both
+	brackets string // opening and closing
 	begun    bool
 }
 

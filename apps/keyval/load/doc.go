@@ -1,10 +1,10 @@
-// Package load puts load on a store and measures how it answers.
+// Package load generates load on a store and measures its throughput and latency.
 //
-// [Run] drives clients, each of which has one operation under way at a time, as fast
-// as the store answers or at a given rate. At a given rate, latency counts from the
-// moment at which an operation was due: one that waits behind a slow one has waited,
-// and is not left out because it was sent late (coordinated omission).
+// [Run] drives clients that each have one operation in flight at a time, either as fast as the
+// store answers or at a fixed rate. At a fixed rate, latency is measured from the time at which an
+// operation was due, so it includes time spent waiting behind a slow operation. This avoids
+// coordinated omission.
 //
-// Clients are [Conn]s. This package has those of keyval, over plain HTTP and through
-// the Go client; measurements beside other stores bring their own.
+// Clients implement [Conn]. This package provides keyval's, over plain HTTP and through the Go
+// client; benchmarks of other stores supply their own.
 package load

@@ -14,8 +14,8 @@ type goConn struct {
 	options []client.ReadOption
 }
 
-// Client returns a client that calls c, as the goroutines of a program do that share one.
-// Closing it leaves c open.
+// Client returns a Conn that calls c, like one of many goroutines that share a client. Closing it
+// leaves c open.
 func Client(c *client.Client, options ...client.ReadOption) Conn {
 	return goConn{c, options}
 }
@@ -32,7 +32,7 @@ func (c goConn) Get(ctx context.Context, key string) error {
 
 func (c goConn) Close() error { return nil }
 
-// kindOf is err without what differs between requests.
+// kindOf strips request-specific details from err.
 func kindOf(err error) error {
 	var answered *client.Error
 	switch {

@@ -21,23 +21,23 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// HTTP makes clients that speak plain HTTP/1.1, one request at a time on a connection of
-// their own. They do little more than to write and to read, so that on a machine which
-// also has the nodes there is most left for these. Writes, and reads of a level that needs
-// the leader, go to the leader; clients with other reads are spread over all nodes.
+// HTTP creates clients that speak plain HTTP/1.1, each with its own connections and one request at
+// a time. They do as little work as possible, to leave the CPU to nodes on the same machine.
+// Writes, and reads at a level that needs the leader, go to the leader; other reads are spread over
+// all nodes.
 type HTTP struct {
 	cluster *cluster
 	level   string
 	header  string
 }
 
-// HTTPOptions are settings of [HTTP] clients. The zero value works.
+// HTTPOptions configures [HTTP] clients. The zero value is valid.
 type HTTPOptions struct {
-	// Consistency is the level of reads; empty for the server's default.
+	// Consistency is the consistency level of reads. Empty means the server's default.
 	Consistency string
-	// Header is sent with every request, such as for credentials.
+	// Header is sent with every request, for example to carry credentials.
 	Header http.Header
-	// TLS is for endpoints with https; nil for the system's authorities.
+	// TLS configures https endpoints. Nil means the system's CAs.
 	TLS *tls.Config
 }
 
@@ -59,7 +59,7 @@ func NewHTTP(endpoints []string, o HTTPOptions) (*HTTP, error) {
 	return h, nil
 }
 
-// Connect returns so many clients, which dial when they must.
+// Connect returns the given number of clients, which dial on demand.
 func (h *HTTP) Connect(clients int) []Conn {
 	conns := make([]Conn, clients)
 	for i := range conns {
@@ -114,8 +114,8 @@ func (c *httpConn) begin(method string, at int, key, query string) {
 	c.out = append(c.out, c.header...)
 }
 
-// lead sends a request that only the leader serves by itself, and looks for another when
-// at does not lead any more.
+// lead sends a request that only the leader serves without forwarding, and triggers a leader lookup
+// if at is no longer the leader.
 func (c *httpConn) lead(ctx context.Context, at int) error {
 	served, err := c.exchange(ctx, at)
 	c.cluster.served(at, served, err)
@@ -147,7 +147,8 @@ func (c *httpConn) exchange(ctx context.Context, at int) (node string, err error
 	return resp.Header.Get(api.HeaderNode), err
 }
 
-// refusal has the status and keyval's code, and nothing that differs between requests.
+// refusal returns an error with the status and keyval's error code, without request-specific
+// details.
 func refusal(resp *http.Response) error {
 	var p api.Problem
 	if json.NewDecoder(resp.Body).Decode(&p) != nil || p.Code == "" {
@@ -156,7 +157,7 @@ func refusal(resp *http.Response) error {
 	return fmt.Errorf("HTTP status %d: %s", resp.StatusCode, p.Code)
 }
 
-// plain is err without addresses.
+// plain strips network addresses from err.
 func plain(err error) error {
 	var op *net.OpError
 	switch {
@@ -178,11 +179,11 @@ func (c *httpConn) Close() error {
 	return nil
 }
 
-// patience bounds an operation: it is between one and two of it.
-const patience = 5 * time.Second
+// opTimeout limits an operation, which times out after one to two times this duration.
+const opTimeout = 5 * time.Second
 
-// wire is a connection. The transport of net/http has two goroutines for each, which
-// would cost as much as the node does for the request.
+// wire is a raw connection. net/http's transport runs two goroutines per connection, which would
+// cost as much as the node spends on the request.
 type wire struct {
 	net.Conn
 	in       *bufio.Reader
@@ -191,7 +192,7 @@ type wire struct {
 }
 
 func (e *endpoint) dial(ctx context.Context) (*wire, error) {
-	d := net.Dialer{Timeout: patience}
+	d := net.Dialer{Timeout: opTimeout}
 	var conn net.Conn
 	var err error
 	if e.tls != nil {
@@ -213,9 +214,9 @@ func (w *wire) close() {
 }
 
 func (w *wire) exchange(request []byte) (*http.Response, error) {
-	// To move the deadline costs more than to look at the clock.
-	if now := time.Now(); w.deadline.Sub(now) < patience {
-		w.deadline = now.Add(2 * patience)
+	// Reading the clock is cheaper than moving the deadline.
+	if now := time.Now(); w.deadline.Sub(now) < opTimeout {
+		w.deadline = now.Add(2 * opTimeout)
 		if err := w.SetDeadline(w.deadline); err != nil {
 			return nil, err
 		}
@@ -226,23 +227,23 @@ func (w *wire) exchange(request []byte) (*http.Response, error) {
 	return http.ReadResponse(w.in, nil)
 }
 
-// cluster knows for all clients who leads.
+// cluster tracks the leader on behalf of all clients.
 type cluster struct {
 	endpoints []*endpoint
 	client    *client.Client
 
-	known   atomic.Pointer[leader] // nil while it must be looked for
-	looking sync.Mutex
+	known  atomic.Pointer[leader] // nil when the leader must be looked up
+	findMu sync.Mutex
 }
 
 type leader struct {
-	at int    // the endpoint; -1 when it is none of them, or there is none
-	id string // of its node
+	at int    // endpoint index; -1 if there is no leader among the endpoints
+	id string // node ID
 }
 
 type endpoint struct {
 	url           string
-	host, address string // as HTTP and as the network has it
+	host, address string // for the Host header, and for dialing
 	path          string
 	tls           *tls.Config // nil for plain text
 }
@@ -283,7 +284,7 @@ func newEndpoint(text string, config *tls.Config) (*endpoint, error) {
 	return e, nil
 }
 
-// withHeader adds to every request.
+// withHeader adds headers to every request.
 type withHeader struct {
 	http.Transport
 	header http.Header
@@ -297,29 +298,30 @@ func (t *withHeader) RoundTrip(r *http.Request) (*http.Response, error) {
 	return t.Transport.RoundTrip(r)
 }
 
-// leader is the endpoint of the leader. While none is known it is otherwise, from where
-// nodes pass requests on.
-func (c *cluster) leader(ctx context.Context, otherwise int) int {
+// leader returns the index of the leader's endpoint. If there is none, it returns fallback, whose
+// node forwards requests.
+func (c *cluster) leader(ctx context.Context, fallback int) int {
 	l := c.known.Load()
 	if l == nil {
-		l = c.look(ctx)
+		l = c.findLeader(ctx)
 	}
 	if l.at < 0 {
-		return otherwise
+		return fallback
 	}
 	return l.at
 }
 
-// lookTimeout bounds the question to each node. A dead one may not refuse it.
-const lookTimeout = 500 * time.Millisecond
+// findTimeout limits the status request to each node, since a dead node may never refuse the
+// connection.
+const findTimeout = 500 * time.Millisecond
 
-func (c *cluster) look(ctx context.Context) *leader {
-	c.looking.Lock()
-	defer c.looking.Unlock()
+func (c *cluster) findLeader(ctx context.Context) *leader {
+	c.findMu.Lock()
+	defer c.findMu.Unlock()
 	if l := c.known.Load(); l != nil {
 		return l // another client has found it
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
 	found := make(chan *leader, len(c.endpoints))
 	for i, e := range c.endpoints {
@@ -343,12 +345,12 @@ func (c *cluster) look(ctx context.Context) *leader {
 	return l
 }
 
-// served notes who served a request that was sent to endpoint at. Unless that is the
-// known leader, the next request looks for it.
+// served records which node served a request sent to endpoint at. Unless it was the known leader,
+// the next request looks the leader up again.
 func (c *cluster) served(at int, node string, err error) {
 	l := c.known.Load()
 	if l == nil || l.at >= 0 && l.at != at {
-		return // it is looked for, or was found since
+		return // a lookup is pending, or has found another leader since
 	}
 	if err != nil || l.at >= 0 && node != l.id {
 		c.known.CompareAndSwap(l, nil)

@@ -11,7 +11,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// node answers as one of keyval's does, as far as clients here look.
+// node imitates a keyval node, as far as these clients need.
 type node struct {
 	*httptest.Server
 	id     string

@@ -9,19 +9,19 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// Result is what a run measured.
+// Result holds the measurements of a run.
 type Result struct {
 	Took          time.Duration
 	Reads, Writes Latency
 
-	// Silence is the longest time in which no write was acknowledged.
+	// Silence is the longest interval without an acknowledged write.
 	Silence time.Duration
 
 	// Failures counts the operations that failed, by the text of their error.
 	Failures map[string]int
 }
 
-// Failed is how many operations failed.
+// Failed returns the number of failed operations.
 func (r Result) Failed() int {
 	n := 0
 	for _, of := range r.Failures {
@@ -30,21 +30,21 @@ func (r Result) Failed() int {
 	return n
 }
 
-// Second is what about a second brought.
+// Second holds the measurements of an interval of about one second.
 type Second struct {
-	At            time.Duration // since the beginning
+	At            time.Duration // since the start of the run
 	Reads, Writes Latency
 	Failures      int
 }
 
-// Latency tells how long operations took that were answered. Without any, all is 0.
+// Latency summarizes the latency of successful operations. It is all zero if there were none.
 type Latency struct {
 	Count                          int64
 	PerSecond                      float64
 	Mean, P50, P90, P99, P999, Max time.Duration
 }
 
-// newLatency summarizes h. Of what is in it, inTime were answered within took.
+// newLatency summarizes h. inTime of its operations were answered within took.
 func newLatency(h *hdrhistogram.Histogram, inTime int64, took time.Duration) Latency {
 	at := h.ValueAtPercentilesSlice([]float64{50, 90, 99, 99.9})
 	return Latency{
@@ -56,7 +56,7 @@ func newLatency(h *hdrhistogram.Histogram, inTime int64, took time.Duration) Lat
 	}
 }
 
-// Latencies are kept in nanoseconds, to three digits.
+// Latencies are recorded in nanoseconds, with three significant digits.
 const (
 	longest = 5 * time.Minute
 	digits  = 3
@@ -66,14 +66,13 @@ func newHistogram() *hdrhistogram.Histogram {
 	return hdrhistogram.New(1, longest.Nanoseconds(), digits)
 }
 
-// recorder collects what clients measure. They note it in shards, so that they do not
-// wait for each other.
+// recorder collects the clients' measurements. It is sharded to reduce lock contention.
 type recorder struct {
 	began  time.Time
 	shards [16]shard
 	acks   acks
 
-	reads, writes *hdrhistogram.Histogram // what was taken from the shards
+	reads, writes *hdrhistogram.Histogram // merged from the shards
 	inTime        [2]int64                // reads and writes that were answered before the end
 	took          time.Duration
 	failures      map[string]int
@@ -114,7 +113,7 @@ func (s *shard) failed(err error) {
 	s.failures = append(s.failures, err)
 }
 
-// acks finds the longest time in which no write was acknowledged.
+// acks tracks the longest interval without an acknowledged write.
 type acks struct{ last, gap atomic.Int64 } // since the recorder began
 
 func (a *acks) note(now time.Duration) {
@@ -127,7 +126,7 @@ func (a *acks) note(now time.Duration) {
 	}
 }
 
-// take moves what the shards have into r, and returns it.
+// take moves the shards' data into r, and returns what it moved.
 func (r *recorder) take() (reads, writes *hdrhistogram.Histogram, failures int) {
 	reads, writes = newHistogram(), newHistogram()
 	for i := range r.shards {
@@ -150,7 +149,7 @@ func (r *recorder) take() (reads, writes *hdrhistogram.Histogram, failures int) 
 	return reads, writes, failures
 }
 
-// watch returns after d or when ctx ends, and tells of every second before.
+// watch returns after d or when ctx is done. Until then it calls tell, if not nil, once per second.
 func (r *recorder) watch(ctx context.Context, d time.Duration, tell func(Second)) {
 	end := time.NewTimer(time.Until(r.began.Add(d)))
 	defer end.Stop()
@@ -183,7 +182,7 @@ func (r *recorder) watch(ctx context.Context, d time.Duration, tell func(Second)
 	}
 }
 
-// result is complete once the clients have ended.
+// result returns the totals. Call it after all clients have stopped.
 func (r *recorder) result() Result {
 	r.take()
 	return Result{

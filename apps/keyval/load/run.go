@@ -9,10 +9,9 @@ import (
 	"time"
 )
 
-// A Conn is one client of a store. It is used by one goroutine at a time, and
-// bounds the time that an operation takes. After an error it goes on, if need be with
-// a new connection. Errors that are alike have equal texts, since they are counted
-// by them.
+// A Conn is one client of a store. It is used by one goroutine at a time, and must put a time limit
+// on each operation. It stays usable after an error, reconnecting if necessary. Errors of the same
+// kind must have the same text, since they are counted by their text.
 type Conn interface {
 	// Put returns once the write is durable and applied.
 	Put(ctx context.Context, key string, value []byte) error
@@ -21,17 +20,17 @@ type Conn interface {
 	Close() error
 }
 
-// Work is what clients do.
+// Work describes a workload.
 type Work struct {
 	Duration  time.Duration
-	Rate      float64 // operations a second, of all clients together; 0 for as many as are answered
-	ReadRatio float64 // how many of the operations read, from 0 to 1
-	Keys      int     // how many different keys, taken at random
+	Rate      float64 // operations per second across all clients; 0 for unlimited
+	ReadRatio float64 // fraction of operations that are reads, from 0 to 1
+	Keys      int     // number of distinct keys, chosen at random
 	Prefix    string  // of all keys
 	ValueSize int     // bytes
 }
 
-// Key returns one of the work's keys, which all are equally long.
+// Key returns key i of the workload. All keys have the same length.
 func (w Work) Key(i int) string { return fmt.Sprintf("%s%08d", w.Prefix, i) }
 
 func (w Work) check(conns []Conn) error {
@@ -46,13 +45,12 @@ func (w Work) check(conns []Conn) error {
 	return nil
 }
 
-// afterFailure is how long a client rests whose operation failed.
-const afterFailure = 10 * time.Millisecond
+// failureBackoff is how long a client pauses after a failed operation.
+const failureBackoff = 10 * time.Millisecond
 
-// Run has conns do w, and returns what it measured. About once a second it calls tell,
-// which may be nil, with what that second brought. When ctx ends before w.Duration has
-// passed, the result is of the time until then. Failed operations are in the result
-// and no error.
+// Run runs w on conns and returns the measurements. If tell is not nil, it is called about once a
+// second with that second's measurements. If ctx is done before w.Duration has passed, the result
+// covers the time until then. Failed operations are counted in the result, and are not an error.
 func Run(ctx context.Context, conns []Conn, w Work, tell func(Second)) (Result, error) {
 	if err := w.check(conns); err != nil {
 		return Result{}, err
@@ -81,7 +79,8 @@ type worker struct {
 	pace   pace
 }
 
-// run works until until ends, and finishes the operation under way unless ctx ends too.
+// run issues operations while until is not done. It completes the operation in flight unless ctx is
+// done too.
 func (k *worker) run(ctx, until context.Context) {
 	for {
 		due, ok := k.pace.wait(until)
@@ -100,13 +99,13 @@ func (k *worker) run(ctx, until context.Context) {
 			k.rec.done(reads, due, time.Now())
 		case ctx.Err() == nil:
 			k.rec.failed(err)
-			rest(until, afterFailure)
+			sleep(until, failureBackoff)
 		}
 	}
 }
 
-// Fill writes each of the work's keys once, so that reads find them. Tell, which may
-// be nil, is called now and then with how many there are.
+// Fill writes each of the workload's keys once, so that reads find them. If tell is not nil, it is
+// called periodically with the number of keys written.
 func Fill(ctx context.Context, conns []Conn, w Work, tell func(done int)) error {
 	if err := w.check(conns); err != nil {
 		return err
@@ -119,8 +118,9 @@ func Fill(ctx context.Context, conns []Conn, w Work, tell func(done int)) error 
 	for _, c := range conns {
 		filling.Go(func() {
 			for i := range next {
-				// Not until: a connection may last as long as the context that it was made with.
-				if err := putSurely(ctx, c, w.Key(i), values.next()); err != nil {
+				// Use ctx, not until: a connection may be closed with the context that it was
+				// dialed with.
+				if err := putWithRetry(ctx, c, w.Key(i), values.next()); err != nil {
 					fail(err)
 				}
 			}
@@ -140,19 +140,19 @@ func Fill(ctx context.Context, conns []Conn, w Work, tell func(done int)) error 
 	return context.Cause(until)
 }
 
-// putSurely tries again, for the cluster may be choosing a leader.
-func putSurely(ctx context.Context, c Conn, key string, value []byte) error {
+// putWithRetry retries a put, since the cluster may be electing a leader.
+func putWithRetry(ctx context.Context, c Conn, key string, value []byte) error {
 	const tries = 50
 	for try := 1; ; try++ {
 		err := c.Put(ctx, key, value)
 		if err == nil || try == tries || ctx.Err() != nil {
 			return err
 		}
-		rest(ctx, time.Duration(try)*afterFailure)
+		sleep(ctx, time.Duration(try)*failureBackoff)
 	}
 }
 
-func rest(ctx context.Context, d time.Duration) {
+func sleep(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -161,8 +161,7 @@ func rest(ctx context.Context, d time.Duration) {
 	}
 }
 
-// values are parts of one random text, which cannot be compressed and cost nothing to
-// make.
+// values yields slices of one random text, which are incompressible and cost nothing to generate.
 type values struct {
 	text []byte
 	size int
@@ -182,13 +181,13 @@ func (v values) next() []byte {
 	return v.text[at : at+v.size]
 }
 
-// pace says when a client's operations are due.
+// pace schedules a client's operations.
 type pace struct {
 	next  time.Time
-	every time.Duration // 0: as soon as the one before is answered
+	every time.Duration // 0: as soon as the previous one is answered
 }
 
-// newPace returns the pace of client i of all, who take turns at even distances.
+// newPace returns the schedule of client i. The clients take turns at even intervals.
 func newPace(began time.Time, rate float64, i, clients int) pace {
 	if rate == 0 {
 		return pace{}
@@ -200,9 +199,9 @@ func newPace(began time.Time, rate float64, i, clients int) pace {
 	}
 }
 
-// wait returns when the next operation may begin, and from when its latency counts: a
-// client that comes late counts from when it was due, and one that had to wait from when
-// it woke, for a lazy timer is not the store's. It returns false once ctx has ended.
+// wait blocks until the next operation is due, and returns the time from which its latency counts.
+// That is the due time if the client is late, and the wake-up time if it slept, since timer delay
+// is not the store's fault. ok is false once ctx is done.
 func (p *pace) wait(ctx context.Context) (from time.Time, ok bool) {
 	now := time.Now()
 	if p.every == 0 {
@@ -211,7 +210,7 @@ func (p *pace) wait(ctx context.Context) (from time.Time, ok bool) {
 	due := p.next
 	p.next = due.Add(p.every)
 	if early := due.Sub(now); early > 0 {
-		rest(ctx, early)
+		sleep(ctx, early)
 		due = time.Now()
 	}
 	return due, ctx.Err() == nil

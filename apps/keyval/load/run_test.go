@@ -10,8 +10,7 @@ import (
 	"time"
 )
 
-// fake is a store whose writes take as long as took says of their moment, and fail as
-// fails says.
+// fake is a store whose write latency and failures over time are given by took and fails.
 type fake struct {
 	began time.Time
 	took  func(at time.Duration) time.Duration
@@ -66,8 +65,8 @@ func near(t *testing.T, what string, got, want time.Duration) {
 	}
 }
 
-// In the middle of ten seconds the store answers nothing for two. At a given rate, a fifth
-// of the operations fell due then; a client that sends nothing while it waits sees one.
+// The store stalls for two seconds in the middle of ten. At a fixed rate, a fifth of the operations
+// are due during the stall; a client that sends nothing while it waits sees only one.
 func TestLatencyOfAPause(t *testing.T) {
 	pause := func(at time.Duration) time.Duration {
 		if from, to := 4*time.Second, 6*time.Second; at >= from && at < to {

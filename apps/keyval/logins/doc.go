@@ -1,3 +1,3 @@
-// Package logins keeps what the command line knows of clusters that somebody has logged in to,
-// in the file that client.ReadLogin reads.
+// Package logins maintains the command line's saved logins, in the file that client.ReadLogin
+// reads.
 package logins

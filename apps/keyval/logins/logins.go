@@ -15,7 +15,7 @@ import (
 	"github.com/forkbikash/keyval/client"
 )
 
-// Of returns the newest login to the cluster of all these endpoints, or nil.
+// Of returns the newest login that covers all the given endpoints, or nil.
 func Of(all []client.Login, endpoints []string) *client.Login {
 	for i, l := range all {
 		isOther := func(e string) bool { return !slices.Contains(l.Endpoints, e) }
@@ -26,8 +26,8 @@ func Of(all []client.Login, endpoints []string) *client.Login {
 	return nil
 }
 
-// Keep makes l the newest login in a file, in the place of those to the same cluster, which it
-// returns.
+// Keep saves l as the newest login in the file at path. It replaces earlier logins to the same
+// cluster, and returns them.
 func Keep(path string, l client.Login) (replaced []client.Login, err error) {
 	err = change(path, func(all []client.Login) []client.Login {
 		kept := slices.DeleteFunc(slices.Clone(all), func(old client.Login) bool {
@@ -42,21 +42,22 @@ func Keep(path string, l client.Login) (replaced []client.Login, err error) {
 	return replaced, err
 }
 
-// sameCluster goes by the addresses, too: a cluster that was made anew has another id, and nobody
-// can be logged in to the one before.
+// sameCluster compares addresses as well as IDs: a recreated cluster has a new ID, and logins to
+// its predecessor are useless.
 func sameCluster(a, b client.Login) bool {
 	shared := slices.ContainsFunc(a.Endpoints, func(e string) bool { return slices.Contains(b.Endpoints, e) })
 	return shared || a.ClusterID != "" && a.ClusterID == b.ClusterID
 }
 
-// Remove removes a login, if it is still the same. The file goes with the last.
+// Remove removes the login with l's token, if it is still saved. Removing the last login deletes
+// the file.
 func Remove(path string, l client.Login) error {
 	return change(path, func(all []client.Login) []client.Login {
 		return slices.DeleteFunc(slices.Clone(all), func(old client.Login) bool { return old.Token == l.Token })
 	})
 }
 
-// change replaces the file at once, and has others wait who do so too.
+// change updates the file atomically, under a lock that serializes concurrent updates.
 func change(path string, to func([]client.Login) []client.Login) (err error) {
 	path, err = client.LoginFile(path)
 	if err != nil {

@@ -17,7 +17,7 @@ func login(cluster, token string, endpoints ...string) client.Login {
 	return client.Login{ClusterID: cluster, Token: token, Endpoints: endpoints}
 }
 
-// tokens are those of a file, the newest first.
+// tokens returns the tokens in a file, newest first.
 func tokens(t *testing.T, file string) (all []string) {
 	t.Helper()
 	found, err := client.ReadLogins(file)
@@ -80,7 +80,7 @@ func TestOneLoginForEachCluster(t *testing.T) {
 	}
 }
 
-// Nobody's login is lost to somebody else's.
+// Concurrent updates do not lose each other's logins.
 func TestLoginsAtOnce(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "login.json")
 	var all sync.WaitGroup

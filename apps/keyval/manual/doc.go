@@ -1,3 +1,3 @@
-// Package manual makes a manual page of the texts that the commands of a program print as
-// their help, so that it has whatever they have.
+// Package manual generates a manual page from the help texts of a program's commands, so that the
+// page always matches them.
 package manual

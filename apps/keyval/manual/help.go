@@ -4,11 +4,11 @@ import (
 	"strings"
 )
 
-// A block is what stands between two empty lines, or two indentations.
+// A block is a run of lines between blank lines or changes of indentation.
 type block struct {
 	kind  kind
 	text  string   // of a heading or a paragraph
-	lines []string // of an example, as they are
+	lines []string // of an example, verbatim
 	items []item
 }
 
@@ -21,11 +21,11 @@ const (
 	items
 )
 
-// An item is a flag or a command, and what it does.
+// An item is a flag or a command, and its description.
 type item struct{ tag, text string }
 
-// parse reads a help: text, headings that end with a colon, and below them indented lines. Those
-// have two columns, or are examples.
+// parse splits a help text into paragraphs, headings that end with a colon, and indented blocks,
+// which are two-column lists or examples.
 func parse(help string) (all []block) {
 	lines := strings.Split(strings.TrimSpace(help), "\n")
 	for i := 0; i < len(lines); {
@@ -58,8 +58,8 @@ func parseIndented(lines []string) block {
 		line = strings.TrimPrefix(line, "  ")
 		b.lines = append(b.lines, line)
 		left, right, columns := strings.Cut(strings.TrimSpace(line), "  ")
-		switch goesOn := strings.HasPrefix(line, "   "); {
-		case goesOn && len(b.items) > 0:
+		switch continues := strings.HasPrefix(line, "   "); {
+		case continues && len(b.items) > 0:
 			last := &b.items[len(b.items)-1]
 			last.text = strings.TrimSpace(last.text + " " + strings.TrimSpace(line))
 			b.kind = items

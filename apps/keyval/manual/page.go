@@ -9,21 +9,21 @@ import (
 // A Page is keyval(1).
 type Page struct {
 	Version  string
-	Overview string // what the program prints as its help
+	Overview string // the program's help text
 	Commands []Command
 }
 
-// A Command is a part of the page.
+// A Command is a section of the page.
 type Command struct {
 	Name string
-	Help string // what it prints; if it is that of the command before, the two have one part
+	Help string // its help text; consecutive commands with the same text share a section
 }
 
-// Roff returns the page for man.
+// Roff returns the page in roff format, for man.
 func (p Page) Roff() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, ".TH KEYVAL 1 \"\" \"keyval %s\" \"User Commands\"\n", escape(p.Version))
-	b.WriteString(".nh\n.ad l\n") // names of variables stay whole
+	b.WriteString(".nh\n.ad l\n") // do not hyphenate variable names
 	b.WriteString(".SH NAME\nkeyval \\- a replicated key\\-value store\n.SH DESCRIPTION\n")
 	overview := parse(p.Overview)
 	write(&b, overview)
@@ -44,7 +44,7 @@ type help struct {
 	blocks []block
 }
 
-// helps are those of the commands that have one of their own.
+// helps returns the parsed help of each command, skipping consecutive duplicates.
 func (p Page) helps() (all []help) {
 	before := ""
 	for _, c := range p.Commands {
@@ -56,8 +56,8 @@ func (p Page) helps() (all []help) {
 	return all
 }
 
-// commonOf returns what need not be repeated for each command: flags that most of them have, which
-// are also in flags, and text that stands in the overview.
+// commonOf returns what need not be repeated for each command: paragraphs of the overview, and
+// flags that most commands have. It also returns those flags as a block.
 func commonOf(overview []block, helps []help) (common map[item]bool, flags block) {
 	common, flags.kind = map[item]bool{}, items
 	for _, b := range overview {
@@ -79,7 +79,7 @@ func commonOf(overview []block, helps []help) (common map[item]bool, flags block
 	return common, flags
 }
 
-// without leaves out what is common, and headings that nothing stands below then.
+// without removes common items, and headings that are left empty.
 func without(blocks []block, common map[item]bool) (left []block) {
 	for i, b := range blocks {
 		if b.kind == paragraph && common[item{text: b.text}] {
@@ -116,8 +116,8 @@ func (b block) write(to *strings.Builder) {
 	}
 }
 
-// escape has text shown as it is: a line that begins with a dot would be an instruction, and a
-// dash be printed as one that no shell takes.
+// escape makes roff print text literally. Otherwise a line that starts with a dot would be a
+// request, and a dash would be printed as a hyphen that shells do not accept.
 func escape(text string) string {
 	lines := strings.Split(strings.NewReplacer(`\`, `\e`, "-", `\-`).Replace(text), "\n")
 	for i, line := range lines {
