@@ -226,7 +226,7 @@ func (s *session) observe(ctx context.Context, name string, once bool) error {
 		case err != nil:
 			return err
 		case once && l.Token == 0:
-			return cmdline.ExitError{Code: exitNotMet, Err: errors.New("nobody leads")}
+			return cmdline.ExitError{Code: exitNotMet, Err: errors.New("the election has no leader")}
 		}
 		if err := s.leader(l); err != nil || once {
 			return err

@@ -53,6 +53,6 @@ func TestQuestionsWithoutTerminal(t *testing.T) {
 		}
 	}
 	if said.Len() > 0 || q.OnTerminal() {
-		t.Errorf("it asked nobody: %s", said.String())
+		t.Errorf("it printed a prompt without a terminal: %s", said.String())
 	}
 }

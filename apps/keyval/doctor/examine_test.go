@@ -21,7 +21,7 @@ import (
 type network struct {
 	mu       sync.Mutex
 	frozen   map[string]bool
-	denies   string        // what nobody may ask
+	denies   string        // the request that is forbidden
 	ahead    time.Duration // the clock of node2
 	older    bool          // nodes have no diagnostics
 	asked    map[string]int

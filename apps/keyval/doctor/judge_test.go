@@ -164,7 +164,7 @@ func TestFaults(t *testing.T) {
 				}
 			}
 			if severe := r.Findings[0].Severity != Note; r.NeedsSomebody() != severe {
-				t.Errorf("somebody is needed: %t", !severe)
+				t.Errorf("needs attention: %t", !severe)
 			}
 			r.Finish(strings.Fields(f.code))
 			if len(r.Findings) > 0 {

@@ -136,7 +136,7 @@ func TestFilesOfOthers(t *testing.T) {
 	inspect("old-log")
 	write("log/entries", 0o644)
 	write("security/node.key", 0o644)
-	inspect("old-log") // nobody else enters the directory
+	inspect("old-log") // other users cannot enter the directory
 	for _, d := range []string{dir, filepath.Join(dir, "log")} {
 		if err := os.Chmod(d, 0o755); err != nil {
 			t.Fatal(err)

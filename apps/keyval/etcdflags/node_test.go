@@ -178,12 +178,12 @@ func TestRefuses(t *testing.T) {
 		{"--listen-peer-urls https://h:80 --peer-cert-file c --peer-key-file k", "with --peer-trusted-ca-file"},
 
 		{"--election-timeout 1s", `--election-timeout "1s": use a whole number from 0 to 50000`},
-		{"--snapshot-count many", `--snapshot-count "many": take a whole number`},
+		{"--snapshot-count many", `--snapshot-count "many": must be a whole number`},
 		{"--quota-backend-bytes 8GB", "use a number of bytes"},
 		{"--max-request-bytes 99999999", "use a whole number from 0 to 33554432"},
 		{"--auto-compaction-mode never", "use periodic or revision"},
-		{"--watch-progress-notify-interval often", "write a number and a unit"},
-		{"--log-level loud", `--log-level "loud": take one of`},
+		{"--watch-progress-notify-interval often", "expected a number and a unit"},
+		{"--log-level loud", `--log-level "loud": must be one of`},
 		{"--log-outputs a,,b", "use stderr, stdout or file names"},
 
 		{"--discovery-srv example.com", "keyval does not have this: name the members with --initial-cluster"},

@@ -106,7 +106,7 @@ func TestConfigFileThatIsWrong(t *testing.T) {
 		"initial-cluster-state: sometimes":             "use new or existing",
 		"discovery: http://x":                          "keyval does not have this",
 		"peer-transport-security:\n  allowed-cn: [x]":  "peer-transport-security.allowed-cn in",
-		strings.Repeat("# why\n", 200_000) + "name: b": "more than 1MiB",
+		strings.Repeat("# why\n", 200_000) + "name: b": "larger than 1MiB",
 	} {
 		_, _, err := start("--config-file", write(t, text))
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -164,7 +164,7 @@ func TestRefusals(t *testing.T) {
 		"half a pair in UTF-16":   {"\xff\xfe{\x00\x3d\xd8}\x00", "", 1, "surrogate"},
 		"UTF-16 cut short":        {"\xff\xfe{\x00\"", "", 1, "ends in the middle of"},
 		"UTF-32":                  {"\xff\xfe\x00\x00a\x00\x00\x00", "", 0, "UTF-32"},
-		"a field twice":           {"{\"key\":\"a\",\"value\":\"1\",\n\"value\":\"2\"}", "", 2, "twice"},
+		"a field twice":           {"{\"key\":\"a\",\"value\":\"1\",\n\"value\":\"2\"}", "", 2, "duplicate field"},
 		"an unknown field":        {"{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"a\",\"value\":\"1\",\n\"ttl\":\"2\"}", "", 3, `unknown field "ttl"`},
 		"fields of another tool":  {"{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"a\",\"value\":\"MQ==\",\"flags\":0}", "", 2, `unknown field "flags"`},
 		"a key twice":             {"{\"a\":\"1\",\n\"a\":\"2\"}", "", 2, "duplicate key"},
