@@ -7,7 +7,9 @@ import (
 	"html/template"
 	"io"
 	"maps"
+	"math"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -113,3 +115,99 @@ func counts(of map[string]int) (all []count) {
 	}
 	return all
 }
+
+// The measures of a chart, in its own units.
+const (
+	chartWidth = 1000.0
+	plotHeight = 80.0 // of the latencies
+	rowHeight  = 12.0 // of a fault
+)
+
+// chart is a run as it is drawn: latencies on top, and below them a row for each
+// fault.
+type chart struct {
+	Width, Plot, Height float64
+	Gaps, Faults        []bar
+	Median, Most        template.HTMLAttr // points of a line
+}
+
+type bar struct {
+	X, Y, Width float64
+	Color       string
+	Text        string
+}
+
+// colors tell apart what ends a process, what holds it up, the network and the disk.
+var colors = map[string]string{
+	"kill": "#c0392b", "kill all": "#8e1b10", "restart": "#e67e22", "pause": "#d4ac0d",
+	"partition": "#2471a3", "bad links": "#5dade2", "resets": "#76448a",
+}
+
+// Chart draws the run.
+func (r Run) Chart() chart { //nolint:revive // only the page's template calls it
+	c := chart{Width: chartWidth, Plot: plotHeight, Height: plotHeight + rowHeight*float64(len(r.Faults)+1)}
+	scale := chartWidth / float64(max(r.Length, 1))
+	span := func(from, to int64) bar {
+		x := min(float64(from)*scale, chartWidth)
+		return bar{X: x, Width: max(1, min(float64(to)*scale, chartWidth)-x)}
+	}
+	for _, g := range r.Gaps {
+		b := span(g.From, g.To)
+		b.Text = "nobody could write for " + seconds(g.To-g.From)
+		c.Gaps = append(c.Gaps, b)
+	}
+	for i, f := range r.Faults {
+		b := span(f.From, f.To)
+		b.Y, b.Color = plotHeight+rowHeight*float64(i+1), colors[f.Name]
+		if b.Color == "" {
+			b.Color = "#1e8449"
+		}
+		b.Text = strings.TrimSpace(fmt.Sprintf("%s %s, %s %s", f.Name, f.On, seconds(f.To-f.From), f.Note))
+		c.Faults = append(c.Faults, b)
+	}
+	c.Median = r.line(scale, func(s Second) int64 { return s.Median })
+	c.Most = r.line(scale, func(s Second) int64 { return s.Most })
+	return c
+}
+
+// line draws latencies on a logarithmic scale, from a millisecond to ten seconds.
+func (r Run) line(scale float64, of func(Second) int64) template.HTMLAttr {
+	const decades = 4
+	var points []string
+	for i, s := range r.Seconds {
+		if s.Calls == 0 {
+			continue
+		}
+		x := min((float64(i)+0.5)*1000*scale, chartWidth)
+		y := plotHeight * (1 - min(math.Log10(float64(max(of(s), 1)))/decades, 1))
+		points = append(points, fmt.Sprintf("%.1f,%.1f", x, y))
+	}
+	return template.HTMLAttr(`points="` + strings.Join(points, " ") + `"`) //nolint:gosec // numbers
+}
+
+func seconds(ms int64) string { return fmt.Sprintf("%.1f s", float64(ms)/1000) }
+
+// Strip draws the run's faults and gaps in one line of a hundred units, a path for each
+// color.
+func (r Run) Strip() []stroke { //nolint:revive // only the page's template calls it
+	drawn := r.Chart()
+	paths := make(map[string]string)
+	add := func(color string, b bar) {
+		paths[color] += fmt.Sprintf("M%.0f 4h%.0f", b.X/10, max(b.Width/10, 1))
+	}
+	for _, b := range drawn.Gaps {
+		add("#ccc", b)
+	}
+	for _, b := range drawn.Faults {
+		add(b.Color, b)
+	}
+	var all []stroke
+	// Gaps, which are the lightest, are drawn first.
+	for _, color := range slices.Backward(slices.Sorted(maps.Keys(paths))) {
+		all = append(all, stroke{color, paths[color]})
+	}
+	return all
+}
+
+// stroke is what a strip has of one color.
+type stroke struct{ Color, Path string }
