@@ -1,8 +1,14 @@
 package sim
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -121,4 +127,51 @@ func (r *Result) simulate(config Config) {
 	c.trace("the faults are over")
 	within(2*time.Minute, "the cluster does not recover", c.awaitVoters)
 	within(2*time.Minute, "the cluster does not settle", w.Settle)
+}
+
+// Err says what was wrong with the run, nil if nothing was.
+func (r *Result) Err() error {
+	var broken error
+	if len(r.Violations) > 0 {
+		broken = errors.New(r.Verdict.String())
+	}
+	return errors.Join(r.Stuck, r.Down, broken)
+}
+
+// Leave writes what there is to look into a run, to a new directory in dir, which is
+// that for temporary files if it is empty: events.txt, history.json, and a page for each
+// key whose calls no order explains.
+func (r *Result) Leave(t *testing.T, dir string) string {
+	t.Helper()
+	if dir != "" {
+		if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // for all to read
+			t.Fatal(err)
+		}
+	}
+	dir, err := os.MkdirTemp(dir, "keyval-sim-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	write := func(name string, content []byte) {
+		if err := os.WriteFile(filepath.Join(dir, name), content, 0o644); err != nil { //nolint:gosec // for all to read
+			t.Error(err)
+		}
+	}
+	write("events.txt", []byte(r.Err().Error()+"\n\n"+strings.Join(r.Events, "\n")+"\n"))
+	history, err := json.Marshal(r.History)
+	if err != nil {
+		t.Error(err)
+	}
+	write("history.json", history)
+	for _, v := range r.Violations {
+		if v.Key == "" {
+			continue
+		}
+		var page bytes.Buffer
+		if err := r.History.Picture(&page, v.Key, patience); err != nil {
+			t.Error(err)
+		}
+		write(strings.ReplaceAll(v.Key, "/", "-")+".html", page.Bytes())
+	}
+	return dir
 }

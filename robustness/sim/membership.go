@@ -4,10 +4,102 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"net/http"
+	"net/netip"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/core/node"
 )
+
+// peers asks the other machines what the program asks them, in its way.
+func (m *machine) peers() *membership.Client {
+	return &membership.Client{
+		HTTP: &http.Client{Transport: m.sim.client(m.id)}, Log: m.sim.logger(m.id), Self: []string{m.httpAddr()},
+		Lookup: func(context.Context, string, string) ([]netip.Addr, error) { return nil, errors.New("there is no DNS") },
+	}
+}
+
+// admit has the cluster add a machine whose disk is empty. Only then may it run.
+func (c *cluster) admit(ctx context.Context, m *machine) error {
+	r := m.config(&process{machine: m}).Record()
+	r.Announce = true
+	err := m.peers().JoinVia(ctx, c.endpoints(), r)
+	if err == nil {
+		m.enter()
+	}
+	return err
+}
+
+// settle asks until a node votes that has joined.
+func (p *process) settle() {
+	m := p.machine
+	if err := m.peers().JoinVia(p.ctx, m.sim.endpoints(), p.node.Record()); err != nil && p.ctx.Err() == nil {
+		m.sim.trace("%s does not settle: %v", m.id, err)
+	}
+}
+
+// keep looks after the node's place in the cluster, until the process ends. That of a
+// node which was removed does.
+func (p *process) keep() {
+	m, peers := p.machine, p.machine.peers()
+	peers.Log = slog.New(slog.DiscardHandler) // clocks differ, and it would warn of that
+	m.sim.running.Go(func() { membership.CompareStates(p.ctx, p.node, peers) })
+	k := membership.Keeper{Node: p.node, Client: peers, Addrs: m.sim.endpoints(), Patience: 3 * time.Second, Returns: true}
+	k.Run(p.ctx)
+	if p.ctx.Err() != nil || !m.kill(p) {
+		return
+	}
+	m.sim.trace("%s was removed", m.id)
+	if !m.sim.loses(m) {
+		m.sim.giveUp(m, errors.New("it was removed"))
+	}
+}
+
+// drainOne has a member leave it to others to lead for a while.
+func (c *cluster) drainOne() (string, func()) {
+	m := c.anyone()
+	c.running.Go(func() {
+		c.change(m, "drained", func(ctx context.Context, n *node.Node) error { return n.SetDrained(ctx, m.id, true) })
+		c.outlast()
+		c.change(m, "drained no more", func(ctx context.Context, n *node.Node) error { return n.SetDrained(ctx, m.id, false) })
+	})
+	return m.id, nil
+}
+
+// demoteOne takes a member's vote for a while. No disk may be lost meanwhile, for all other voters
+// may be needed.
+func (c *cluster) demoteOne() (string, func()) {
+	m := c.anyone()
+	if !c.claim(m) {
+		return "", nil
+	}
+	c.running.Go(func() {
+		c.change(m, "demoted", func(ctx context.Context, n *node.Node) error { return n.SetVoting(ctx, m.id, false) })
+		c.outlast()
+		c.change(m, "promoted", func(ctx context.Context, n *node.Node) error { return n.SetVoting(ctx, m.id, true) })
+		c.releaseWhole(m)
+	})
+	return m.id, nil
+}
+
+// change asks whoever leads until a member is as it is to be, or the run is over.
+func (c *cluster) change(m *machine, as string, ask func(context.Context, *node.Node) error) {
+	for !c.isOver() {
+		if p := c.leader(); p != nil {
+			ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+			err := ask(ctx, p.node)
+			cancel()
+			if err == nil {
+				c.trace("%s is %s", m.id, as)
+				return
+			}
+			c.trace("%s is not %s yet: %v", m.id, as, err)
+		}
+		time.Sleep(500 * time.Millisecond)
+	}
+}
 
 // claim takes the right to lose a disk. One at a time may be, and only while all
 // machines vote: a cluster promises nothing if a quorum forgets, and stands still if
