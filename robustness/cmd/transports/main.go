@@ -3,6 +3,17 @@
 package main
 
 import (
+	"cmp"
+	"net"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/rafttransport/certify"
 	"github.com/forkbikash/keyval/rafttransport/memtransport"
 	"github.com/forkbikash/keyval/transport/grpctransport"
@@ -17,4 +28,43 @@ func main() {
 		certify.Transport{Name: "keyval grpc", Open: grpctransport.Open},
 		certify.Transport{Name: "keyval memtransport", Open: new(memtransport.Network).Open, Bind: names()},
 	)
+}
+
+// openNetwork opens raft's transport over TCP, as its documentation shows, but for the
+// timeout. A usual one is 10s, and as much for every 256 KiB of a snapshot: what ends by
+// itself should do so before a rule's limit.
+func openNetwork(c rafttransport.Config) (rafttransport.Transport, error) {
+	const connections, timeout = 3, time.Second
+	advertise, err := net.ResolveTCPAddr("tcp", cmp.Or(c.Advertise, c.Bind))
+	if err != nil {
+		return nil, err
+	}
+	return raft.NewTCPTransportWithLogger(c.Bind, advertise, connections, timeout, hclog.NewNullLogger())
+}
+
+// inmem connects raft's transports in memory to each other.
+type inmem struct {
+	mu  sync.Mutex
+	all map[raft.ServerAddress]*raft.InmemTransport
+}
+
+func (n *inmem) open(c rafttransport.Config) (rafttransport.Transport, error) {
+	addr, t := raft.NewInmemTransport(raft.ServerAddress(cmp.Or(c.Advertise, c.Bind)))
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.all == nil {
+		n.all = make(map[raft.ServerAddress]*raft.InmemTransport)
+	}
+	n.all[addr] = t
+	for other, peer := range n.all {
+		t.Connect(other, peer)
+		peer.Connect(addr, t)
+	}
+	return t, nil
+}
+
+// names makes up addresses that are not HOST:PORT.
+func names() func() string {
+	var n atomic.Int64
+	return func() string { return "node" + strconv.FormatInt(n.Add(1), 10) }
 }
