@@ -2,6 +2,79 @@
 // them, and writes a scorecard: see -h.
 package main
 
-import "github.com/forkbikash/keyval/logstore/certify"
+import (
+	"io"
+	"path/filepath"
+
+	"github.com/hashicorp/raft"
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+	wal "github.com/hashicorp/raft-wal"
+
+	"github.com/forkbikash/keyval/logstore/certify"
+	"github.com/forkbikash/keyval/sqlitestore"
+	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/storage/boltstore"
+	"github.com/forkbikash/keyval/storage/guard"
+	"github.com/forkbikash/keyval/storage/memstore"
+	"github.com/forkbikash/keyval/storage/pebblestore"
+	"github.com/forkbikash/keyval/storage/walstore"
+)
 
 func main() { certify.Main(contestants()...) }
+
+// contestants has each store as it is published, followed by what keyval makes of it. The
+// published ones are opened as their documentation shows, with their own defaults.
+func contestants() []certify.Store {
+	published := []string{"unknown-setting", "read-only"} // what they do not have
+	return []certify.Store{
+		{Name: "raft-boltdb", Module: "github.com/hashicorp/raft-boltdb/v2", Open: openRaftBoltDB, Lacks: published},
+		{Name: "bolt", Open: guard.Opener(boltstore.Open, guard.Options{})},
+		{Name: "raft-wal", Module: "github.com/hashicorp/raft-wal", Open: openRaftWAL, Lacks: published},
+		{Name: "wal", Open: guard.Opener(openWAL, guard.Options{})},
+		{Name: "badger", Module: "github.com/dgraph-io/badger/v4", Open: openBadger, Lacks: published},
+		{Name: "pebblestore", Open: pebblestore.Open}, // keyval's own, so there is none to compare it with
+		{Name: "pebble", Open: guard.Opener(pebblestore.Open, guard.Options{})},
+		{Name: "sqlitestore", Open: sqlitestore.Open}, // as above
+		{Name: "sqlite", Open: guard.Opener(sqlitestore.Open, guard.Options{})},
+		{Name: "raft.InmemStore", Module: "github.com/hashicorp/raft", Open: openInmem, Volatile: true, Lacks: published},
+		{Name: "inmem", Open: wrapped(memstore.Open), Volatile: true},
+	}
+}
+
+// wrapped puts around a store in memory what a node does.
+func wrapped(open storage.Opener) storage.Opener {
+	return func(dir string, o storage.Options) (storage.Store, error) {
+		s, err := open(dir, o)
+		if err != nil {
+			return nil, err
+		}
+		return guard.Wrap(s, nil), nil
+	}
+}
+
+func openRaftBoltDB(dir string, _ storage.Options) (storage.Store, error) {
+	return raftboltdb.NewBoltStore(filepath.Join(dir, "raft.db"))
+}
+
+// openRaftWAL has smaller files than the usual ones of 64 MiB: two of those, which
+// are allocated whole, are more than the rule about space allows a short log.
+func openRaftWAL(dir string, _ storage.Options) (storage.Store, error) {
+	return wal.Open(dir, wal.WithSegmentSize(4<<20))
+}
+
+func openWAL(dir string, o storage.Options) (storage.Store, error) {
+	if o.Arg == "" {
+		o.Arg = "segment=4MiB"
+	}
+	return walstore.Open(dir, o)
+}
+
+// inmem is raft's store, which has no Close.
+type inmem struct {
+	*raft.InmemStore
+	io.Closer
+}
+
+func openInmem(string, storage.Options) (storage.Store, error) {
+	return inmem{raft.NewInmemStore(), io.NopCloser(nil)}, nil
+}
