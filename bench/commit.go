@@ -1,14 +1,19 @@
 package bench
 
 import (
+	"context"
+	"flag"
 	"fmt"
 	"maps"
 	"os"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/app"
+	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/core/command"
 )
 
 // A setup is a cluster and the load on it.
@@ -109,4 +114,110 @@ func times(n int) func() bool {
 		n--
 		return n >= 0
 	}
+}
+
+// benchtime is what -benchtime says, or 0 when it counts operations.
+func benchtime() time.Duration {
+	f := flag.Lookup("test.benchtime")
+	if f == nil {
+		return 0
+	}
+	d, err := time.ParseDuration(f.Value.String())
+	if err != nil {
+		return 0
+	}
+	return d
+}
+
+// keys is how many different ones are written.
+const keys = 10_000
+
+// measured is what writing brought.
+type measured struct {
+	latencies []time.Duration // sorted
+	took, cpu time.Duration
+	stored
+	leader stored
+}
+
+func (m measured) metrics() map[string]float64 {
+	writes := float64(len(m.latencies))
+	all := map[string]float64{
+		"p50-µs":         m.percentile(500),
+		"p99-µs":         m.percentile(990),
+		"p999-µs":        m.percentile(999),
+		"writes/s":       writes / m.took.Seconds(),
+		"writes/entry":   writes / float64(max(m.leader.entries, 1)),
+		"entries/commit": float64(m.leader.entries) / float64(max(m.leader.appends, 1)),
+		"syncs/write":    float64(m.appends) / writes,
+	}
+	if m.cpu > 0 {
+		all["CPU-µs/write"] = microseconds(m.cpu) / writes
+	}
+	return all
+}
+
+func (m measured) percentile(thousandths int) float64 {
+	return microseconds(m.latencies[(len(m.latencies)-1)*thousandths/1000])
+}
+
+func microseconds(d time.Duration) float64 { return float64(d.Nanoseconds()) / 1000 }
+
+// write has the clients write to the leader for as long as more returns true.
+func (c *cluster) write(more func() bool) (m measured, err error) {
+	before, leaderBefore, cpu := c.stored(), c.leader().counts(), fleet.CPUOf(os.Getpid())
+	due := make(chan int)
+	perClient := make([][]time.Duration, c.clients)
+	errs := make(chan error, c.clients)
+	var writing sync.WaitGroup
+	for i := range perClient {
+		writing.Go(func() {
+			for n := range due {
+				began := time.Now()
+				if err := c.put(n); err != nil {
+					errs <- err
+					return
+				}
+				perClient[i] = append(perClient[i], time.Since(began))
+			}
+		})
+	}
+	began := time.Now()
+	for n := 0; more(); n++ {
+		select {
+		case due <- n:
+		case err := <-errs:
+			close(due)
+			writing.Wait()
+			return m, err
+		}
+	}
+	close(due)
+	writing.Wait()
+	m.took = time.Since(began)
+	select {
+	case err := <-errs:
+		return m, err
+	default:
+	}
+	m.latencies = slices.Concat(perClient...)
+	slices.Sort(m.latencies)
+	m.cpu = fleet.CPUOf(os.Getpid()) - cpu
+	m.stored, m.leader = c.stored().since(before), c.leader().counts().since(leaderBefore)
+	return m, nil
+}
+
+func (c *cluster) put(n int) error {
+	key := fmt.Appendf(nil, "bench-%08d", n*7919%keys) // a prime, so that neighbours are apart
+	r, err := c.leader().Propose(context.Background(), command.Write(command.Put(key, c.text(n))))
+	if err != nil {
+		return err
+	}
+	return r.Err
+}
+
+// text is value n, a part of what cannot be compressed.
+func (c *cluster) text(n int) []byte {
+	at := n * 31 % (len(c.random) - c.value)
+	return c.random[at : at+c.value]
 }
