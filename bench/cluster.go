@@ -25,7 +25,7 @@ import (
 	"github.com/forkbikash/keyval/transport"
 )
 
-// cluster is a cluster in this process, without HTTP. Its first node leads.
+// cluster is an in-process cluster without HTTP. Its first node is the leader.
 type cluster struct {
 	setup
 	dir     string
@@ -33,7 +33,7 @@ type cluster struct {
 	addrs   []string
 	certs   *tls.Config
 	members []*member
-	random  []byte // that values are parts of
+	random  []byte // values are slices of this
 	closers []func() error
 }
 
@@ -42,7 +42,7 @@ type member struct {
 	*counted
 }
 
-// start starts the cluster of s with its data in dir, as keyval would run it.
+// start starts the cluster that s describes, with its data in dir, as keyval would run it.
 func start(dir string, plugs app.Plugs, s setup) (_ *cluster, err error) {
 	c := &cluster{setup: s, dir: dir, plugs: plugs, random: make([]byte, s.value+64<<10)}
 	defer func() {
@@ -78,8 +78,8 @@ func start(dir string, plugs app.Plugs, s setup) (_ *cluster, err error) {
 	return c, c.settle(ctx)
 }
 
-// settle waits until the leader has written of the cluster what it has to, and each node
-// has stored it: that is not to be counted with what comes.
+// settle waits until the leader has written the cluster's metadata and every node has
+// stored it, so that those writes are not measured.
 func (c *cluster) settle(ctx context.Context) error {
 	for _, m := range c.members {
 		for !m.Recorded() || m.Status().MinVersion < command.Version || m.Status().CommitIndex < c.leader().Status().CommitIndex {
@@ -95,8 +95,7 @@ func (c *cluster) settle(ctx context.Context) error {
 
 func (c *cluster) leader() *member { return c.members[0] }
 
-// reopen starts a cluster of one node again after it was closed, and returns when it
-// serves what it had.
+// reopen restarts a closed single-node cluster and returns when it serves its data.
 func (c *cluster) reopen() error {
 	c.members, c.closers = nil, nil
 	if _, err := c.open(0, false); err != nil {
@@ -107,10 +106,10 @@ func (c *cluster) reopen() error {
 	return c.lead(ctx)
 }
 
-// inMemory is the log store that keeps nothing, and so has nothing to guard.
+// inMemory names the log store that persists nothing, and so needs no guard.
 const inMemory = "inmem"
 
-// openStore opens a log store with the wrappers that the program has by default.
+// openStore opens a log store with the keyval program's default wrappers.
 func openStore(open storage.Opener, dir string, durable bool) (storage.Store, error) {
 	if !durable {
 		return open(dir, storage.Options{})
@@ -160,7 +159,7 @@ func (c *cluster) open(i int, founds bool) (*member, error) {
 	return m, nil
 }
 
-// lead waits until the first node leads.
+// lead waits until the first node is the leader.
 func (c *cluster) lead(ctx context.Context) error {
 	for {
 		if _, err := c.leader().ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}); err == nil {
@@ -191,7 +190,8 @@ func (c *cluster) close() error {
 	return errors.Join(errs...)
 }
 
-// certificates are for the transport that insists on them; the others go without.
+// certificates returns a TLS configuration if the transport requires one, and nil
+// otherwise.
 func (c *cluster) certificates() (*tls.Config, error) {
 	if c.transport != "tls" {
 		return nil, nil
@@ -216,13 +216,13 @@ func (c *cluster) certificates() (*tls.Config, error) {
 	return source.TLS(), nil
 }
 
-// counted is a log store that counts what it is given.
+// counted is a log store that counts appends and entries.
 type counted struct {
 	storage.Store
 	appends, entries atomic.Int64
 }
 
-// stored is what log stores were given.
+// stored holds the number of appends and entries that log stores received.
 type stored struct{ appends, entries int64 }
 
 func (s stored) since(before stored) stored {
@@ -239,14 +239,14 @@ func (c *counted) StoreLogs(logs []*raft.Log) error {
 	return c.Store.StoreLogs(logs)
 }
 
-// countedMonotonic is counted for a store that takes no gaps. Having the method is what
-// Raft asks about.
+// countedMonotonic is counted for a store that rejects gaps. Raft checks for the presence
+// of the method.
 type countedMonotonic struct {
 	*counted
 	raft.MonotonicLogStore
 }
 
-// count opens stores whose counts are then in the returned value.
+// count wraps open and returns the counters of the store that it opens.
 func count(open storage.Opener) (storage.Opener, *counted) {
 	c := new(counted)
 	return func(dir string, o storage.Options) (storage.Store, error) {

@@ -31,10 +31,10 @@ func (s setup) String() string {
 // nodes in this process with 1 to 256 clients. Each operation is a write that is durable on
 // a majority and applied. With -short it measures a representative few.
 //
-// Latency is reported as p50-µs, p99-µs and p999-µs, and throughput as writes/s. How
-// well writes are gathered show writes/entry, the entries/commit that the leader's log
-// store was given at once, and syncs/write, which counts the appends of all nodes.
-// CPU-µs/write has the processor time of all nodes, on Linux.
+// Latency is reported as p50-µs, p99-µs and p999-µs, and throughput as writes/s. Three
+// metrics show how well writes are batched: writes/entry; entries/commit, the entries per
+// append to the leader's log store; and syncs/write, which counts the appends of all
+// nodes. On Linux, CPU-µs/write is the CPU time of all nodes.
 func Run(b *testing.B, plugs app.Plugs) {
 	b.Helper()
 	setups := matrix(plugs)
@@ -71,10 +71,11 @@ func fewOf(plugs app.Plugs) (few []setup) {
 	return few
 }
 
-// perSetup is what a cluster needs beside the time that is measured.
+// perSetup is the time that a cluster needs in addition to the measured time.
 const perSetup = time.Second
 
-// announce says how long it may take. Each result is a line, which shows the progress.
+// announce prints an estimate of the total time. After that, the result lines show
+// progress.
 func announce(setups int) {
 	each := time.Second
 	if f := benchtime(); f > 0 {
@@ -95,7 +96,7 @@ func measure(b *testing.B, plugs app.Plugs, s setup) {
 			b.Error(err)
 		}
 	})
-	if _, err := c.write(times(10 * s.clients)); err != nil { // connections, files, a full pipeline
+	if _, err := c.write(times(10 * s.clients)); err != nil { // warm up connections, files and the pipeline
 		b.Fatal(err)
 	}
 	m, err := c.write(b.Loop)
@@ -108,7 +109,7 @@ func measure(b *testing.B, plugs app.Plugs, s setup) {
 	}
 }
 
-// times returns a function that is true n times.
+// times returns a function that returns true n times.
 func times(n int) func() bool {
 	return func() bool {
 		n--
@@ -116,7 +117,7 @@ func times(n int) func() bool {
 	}
 }
 
-// benchtime is what -benchtime says, or 0 when it counts operations.
+// benchtime returns the duration given by -benchtime, or 0 if the flag gives a count.
 func benchtime() time.Duration {
 	f := flag.Lookup("test.benchtime")
 	if f == nil {
@@ -129,10 +130,10 @@ func benchtime() time.Duration {
 	return d
 }
 
-// keys is how many different ones are written.
+// keys is the number of distinct keys that are written.
 const keys = 10_000
 
-// measured is what writing brought.
+// measured holds the results of a series of writes.
 type measured struct {
 	latencies []time.Duration // sorted
 	took, cpu time.Duration
@@ -163,7 +164,7 @@ func (m measured) percentile(thousandths int) float64 {
 
 func microseconds(d time.Duration) float64 { return float64(d.Nanoseconds()) / 1000 }
 
-// write has the clients write to the leader for as long as more returns true.
+// write makes the clients write to the leader for as long as more returns true.
 func (c *cluster) write(more func() bool) (m measured, err error) {
 	before, leaderBefore, cpu := c.stored(), c.leader().counts(), fleet.CPUOf(os.Getpid())
 	due := make(chan int)
@@ -208,7 +209,7 @@ func (c *cluster) write(more func() bool) (m measured, err error) {
 }
 
 func (c *cluster) put(n int) error {
-	key := fmt.Appendf(nil, "bench-%08d", n*7919%keys) // a prime, so that neighbours are apart
+	key := fmt.Appendf(nil, "bench-%08d", n*7919%keys) // a prime, to spread consecutive writes
 	r, err := c.leader().Propose(context.Background(), command.Write(command.Put(key, c.text(n))))
 	if err != nil {
 		return err
@@ -216,7 +217,7 @@ func (c *cluster) put(n int) error {
 	return r.Err
 }
 
-// text is value n, a part of what cannot be compressed.
+// text returns value number n, a slice of incompressible data.
 func (c *cluster) text(n int) []byte {
 	at := n * 31 % (len(c.random) - c.value)
 	return c.random[at : at+c.value]

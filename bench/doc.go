@@ -4,9 +4,9 @@
 //
 //	go test -run '^$' -bench . -short ./bench
 //
-// The data is where TMPDIR says: on the disk that is to be measured, not in memory. Read
-// every figure beside those of BenchmarkDiskFloor in the same run, since a commit takes at
-// least what the disk does.
+// Data is written to TMPDIR, which should be on the disk to be measured, not in memory.
+// Compare every result with BenchmarkDiskFloor from the same run, since a commit cannot be
+// faster than the disk.
 //
-// [Run] measures log stores and transports of one's own in the same way.
+// [Run] measures custom log stores and transports in the same way.
 package bench

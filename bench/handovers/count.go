@@ -16,16 +16,16 @@ import (
 	"golang.org/x/exp/trace"
 )
 
-// count is what a trace has of goroutines and threads.
+// count holds the goroutine and thread events in a trace.
 type count struct {
-	wakes   map[wake]int // goroutines that waited, and went on
+	wakes   map[wake]int // goroutine wakeups, by cause
 	woken   int
 	begun   int // goroutines that were started
-	threads int // that began to run Go code, most of them woken for it
-	calls   int // of the system that took long enough to be noticed
+	threads int // threads that began to run Go code, most of them woken to do so
+	calls   int // system calls long enough to appear in the trace
 }
 
-// wake is why a goroutine went on: where it waited, and which line woke it.
+// wake describes a goroutine wakeup: where it waited, and which line woke it.
 type wake struct{ waited, by string }
 
 func readTrace(name string) (*count, error) {
@@ -77,11 +77,11 @@ func (c *count) add(e trace.Event, waits map[trace.GoID]string) {
 	}
 }
 
-// line is the innermost line of a stack that is no part of the runtime and of what only
-// waits and wakes, or otherwise if there is none.
+// line returns the innermost line of a stack outside the runtime and the synchronization
+// packages, or otherwise if there is none.
 func line(stack trace.Stack, otherwise string) string {
 	for f := range stack.Frames() {
-		if isMechanics(f.Func) {
+		if isRuntime(f.Func) {
 			continue
 		}
 		dir, file, found := cutLast(f.File, "/")
@@ -94,7 +94,7 @@ func line(stack trace.Stack, otherwise string) string {
 	return otherwise
 }
 
-func isMechanics(name string) bool {
+func isRuntime(name string) bool {
 	for _, prefix := range []string{"runtime.", "sync.", "internal/", "time.", "context.", "syscall."} {
 		if strings.HasPrefix(name, prefix) {
 			return true
@@ -110,11 +110,11 @@ func cutLast(s, sep string) (before, after string, found bool) {
 	return "", s, false
 }
 
-// print shows what an operation and an entry cost, and then each line that woke
-// goroutines, the most frequent first.
+// print prints the cost per operation and per entry, then the lines that woke goroutines,
+// most frequent first.
 func (w work) print(to io.Writer, all []counted) error {
 	t := tabwriter.NewWriter(to, 0, 0, 2, ' ', 0)
-	row := func(format string, a ...any) { _, _ = fmt.Fprintf(t, format+"\n", a...) } // Flush has the error
+	row := func(format string, a ...any) { _, _ = fmt.Fprintf(t, format+"\n", a...) } // Flush returns the error
 	for _, c := range all {
 		row("\n%s: %d operations in %d entries", c.role, c.operations, c.entries)
 		row("PER OPERATION\tPER ENTRY\t")
@@ -140,7 +140,7 @@ func (w work) print(to io.Writer, all []counted) error {
 	return t.Flush()
 }
 
-// per is n for each operation and for each entry.
+// per formats n per operation and per entry.
 func (c counted) per(n int) string {
 	return fmt.Sprintf("%.2f\t%.2f", float64(n)/float64(max(c.operations, 1)), float64(n)/float64(max(c.entries, 1)))
 }

@@ -1,13 +1,13 @@
 //go:build unix
 
-// Handovers counts what a write costs in goroutines and threads that are woken, on the
-// leader and on a follower, each with the line that causes it. A count hardly depends on
-// how busy the machine is, so it shows what a change brings where times do not.
+// Handovers counts the goroutine and thread wakeups per write, on the leader and on a
+// follower, with the line that causes each. Counts hardly depend on the machine's load, so
+// they show the effect of a change when timings do not.
 //
 //	make bench-handovers CLIENTS=64
 //
-// The nodes are processes of this program, which write a trace of Go's scheduler. That
-// makes them slower: for speeds there is bench/peers.
+// The nodes are processes of this program that write a Go execution trace. Tracing slows
+// them down, so use bench/peers to measure speed.
 package main
 
 import (
@@ -52,7 +52,7 @@ func main() {
 	}
 }
 
-// work is what is counted.
+// work describes the workload to measure.
 type work struct {
 	clients, nodes, lines int
 	reads, share          bool
@@ -86,7 +86,7 @@ func (w work) run(ctx context.Context, to io.Writer) error {
 	return w.print(to, counted)
 }
 
-// counted is what was counted of a node, by whom a trace was written.
+// counted holds the counts for one traced node.
 type counted struct {
 	role       string
 	operations int64
@@ -94,7 +94,7 @@ type counted struct {
 	*count
 }
 
-// measure has the clients work, and counts at the leader and at a follower.
+// measure runs the clients and traces the leader and one follower.
 func (w work) measure(ctx context.Context, c *fleet.Cluster, dir string) ([]counted, error) {
 	leader, err := c.Leader(ctx)
 	if err != nil {
@@ -106,7 +106,7 @@ func (w work) measure(ctx context.Context, c *fleet.Cluster, dir string) ([]coun
 	}
 	defer func() {
 		for _, conn := range conns {
-			_ = conn.Close() // it was read to its end
+			_ = conn.Close() // all responses were read
 		}
 	}()
 	kind := load.Work{Duration: w.duration, Keys: 1000, Prefix: "handovers/", ValueSize: 128}

@@ -16,13 +16,13 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/app"
 )
 
-// tracesIn is the variable in a node's environment that names the directory of the traces.
+// tracesIn is the environment variable that names a node's trace directory.
 const tracesIn = "HANDOVERS_DIR"
 
-// partial ends the name of a trace until it is whole.
+// partial is the suffix of a trace file that is still being written.
 const partial = ".partial"
 
-// runNode is keyval, which begins a trace at a signal and ends it at the next.
+// runNode runs keyval, starting a trace at one signal and ending it at the next.
 func runNode(dir string) {
 	id := os.Args[slices.Index(os.Args, "-id")+1]
 	signals := make(chan os.Signal, 1)
@@ -33,7 +33,7 @@ func runNode(dir string) {
 			<-signals
 			err = write(filepath.Join(dir, id+".trace"), signals)
 		}
-		panic(err) // who counts would wait
+		panic(err) // otherwise the parent would keep waiting
 	}()
 	app.Main(app.Builtin())
 }
@@ -54,7 +54,7 @@ func write(name string, until <-chan os.Signal) error {
 
 func pidOf(dir, id string) string { return filepath.Join(dir, id+".pid") }
 
-// begin has nodes write traces, and end returns when they are whole.
+// begin starts tracing on the nodes; end stops it and waits for the complete traces.
 func begin(dir string, nodes []string) error { return toggle(dir, nodes, partial) }
 func end(dir string, nodes []string) error   { return toggle(dir, nodes, "") }
 

@@ -9,9 +9,9 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/load"
 )
 
-// A Case is one thing that all peers do.
+// A Case is a workload that all peers run.
 type Case struct {
-	Op      string // write, read-stale, read-linearizable, leader-killed, or what shown.go has
+	Op      string // write, read-stale, read-linearizable, leader-killed, or one from shown.go
 	Nodes   int
 	Clients int
 }
@@ -22,7 +22,8 @@ func (c Case) String() string {
 
 const leaderKilled = "leader-killed"
 
-// cases are in the order in which a turn does them: what harms the cluster is last.
+// cases returns the cases in the order in which they run. Those that harm the cluster come
+// last.
 func cases() []Case {
 	return append([]Case{
 		{"write", 3, 1},
@@ -51,7 +52,7 @@ func (c Case) use() Use {
 	return Use{Failover: c.Op == leaderKilled}
 }
 
-// keys and valueSize are those of the figures that keyval began with.
+// keys and valueSize match keyval's earliest measurements.
 const (
 	keys      = 10_000
 	valueSize = 128
@@ -65,16 +66,16 @@ func (c Case) work(d time.Duration) load.Work {
 	return w
 }
 
-// A Measurement is one case in one turn of a peer.
+// A Measurement is the result of one case in one turn of a peer.
 type Measurement struct {
 	Peer string
 	Case
 	load.Result
-	CPU    time.Duration // of the servers, for an operation
-	AtOnce int           // writes that the first read at a follower showed
+	CPU    time.Duration // server CPU time per operation
+	AtOnce int           // writes that were visible to the first read at a follower
 }
 
-// measure runs c on a cluster for d, after a quarter of that to warm up.
+// measure runs c on a cluster for d, after a warm-up of d/4.
 func (c Case) measure(ctx context.Context, on Cluster, d time.Duration) (m Measurement, err error) {
 	if c.isShown() {
 		return c.measureShown(ctx, on, d)
@@ -111,7 +112,7 @@ func (c Case) measure(ctx context.Context, on Cluster, d time.Duration) (m Measu
 	return m, errors.Join(err, ctx.Err())
 }
 
-// metrics are as a Go benchmark prints them, which benchstat reads.
+// metrics formats the results like a Go benchmark, for benchstat.
 func (m Measurement) metrics() string {
 	if m.Op == leaderKilled {
 		return fmt.Sprintf("%.0f ms-without-writes", float64(m.Silence.Milliseconds()))
@@ -126,7 +127,7 @@ func (m Measurement) metrics() string {
 	return fmt.Sprintf("%.0f %s\t%.0f p50-µs\t%.0f p90-µs\t%.0f p99-µs\t%.0f CPU-µs/op\t%d failures", l.PerSecond, op, us(l.P50), us(l.P90), us(l.P99), us(m.CPU), m.Failed())
 }
 
-// atOnce is how many of a hundred writes the first read shows.
+// atOnce returns the percentage of writes that were visible to the first read.
 func (m Measurement) atOnce() float64 {
 	return 100 * float64(m.AtOnce) / float64(max(m.Reads.Count, 1))
 }

@@ -10,7 +10,7 @@ import (
 	"text/tabwriter"
 )
 
-// figure is what a case is judged by.
+// figure is a metric by which peers are compared.
 type figure struct {
 	name string
 	of   func(Measurement) float64
@@ -39,8 +39,8 @@ func figures(c Case) []figure {
 	return all
 }
 
-// compare prints the medians of all turns, and how the peers' compare with the first's:
-// how soon followers show a write in a table of its own.
+// compare prints the medians of all turns, and each peer's ratio to the first. The time
+// until followers show a write gets a separate table.
 func compare(to io.Writer, peers []Peer, cases []Case, all []Measurement) error {
 	load := slices.DeleteFunc(slices.Clone(cases), Case.isShown)
 	shown := slices.DeleteFunc(slices.Clone(cases), func(c Case) bool { return !c.isShown() })
@@ -50,8 +50,8 @@ func compare(to io.Writer, peers []Peer, cases []Case, all []Measurement) error 
 	)
 }
 
-// comparison is a table with a row for each figure of its cases, and a column for each peer
-// that has one of them.
+// comparison is a table with a row for each figure of its cases, and a column for each
+// peer that supports at least one of them.
 type comparison struct {
 	name  string
 	peers []Peer
@@ -64,7 +64,7 @@ func (t comparison) print(to io.Writer, all []Measurement) error {
 		return nil
 	}
 	w := tabwriter.NewWriter(to, 0, 0, 1, ' ', 0)
-	row := func(cells ...string) { _, _ = fmt.Fprintf(w, "| %s\t|\n", strings.Join(cells, "\t| ")) } // Flush has the error
+	row := func(cells ...string) { _, _ = fmt.Fprintf(w, "| %s\t|\n", strings.Join(cells, "\t| ")) } // Flush returns the error
 	head, rule := []string{t.name, "median"}, []string{"---", "---"}
 	for i, p := range peers {
 		head, rule = append(head, p.Name), append(rule, "---:")
@@ -95,7 +95,7 @@ func (c Case) label() string {
 	return fmt.Sprintf("%s, %d nodes, %d clients", strings.TrimPrefix(c.Op, viaTool), c.Nodes, c.Clients)
 }
 
-// cells are a figure of each peer, and its ratio to the first one's.
+// cells returns a figure for each peer, and its ratio to that of the first peer.
 func cells(peers []Peer, c Case, f figure, all []Measurement) (row []string) {
 	first := 0.0
 	for i, p := range peers {

@@ -1,10 +1,10 @@
-// Command peers measures keyval beside other stores, in turns on one machine.
+// Command peers benchmarks keyval against other stores, taking turns on one machine.
 //
-// Each store runs as it would in production: servers of its own, with the durability
-// that they have by default, and the client that its users have. In every turn a store
-// is started afresh and is alone on the machine, and does the same as the others: the
-// same keys, values, clients and number of nodes. The stores alternate, so that whatever
-// else the machine does meets all of them, and what counts is the median of the turns.
+// Each store runs as it would in production: in its own server processes, with its default
+// durability and its usual client. In every turn a store starts from scratch, has the
+// machine to itself, and runs the same workload as the others: the same keys, values,
+// clients and number of nodes. The stores alternate, so that background load affects all
+// of them, and the result is the median of the turns.
 //
-// A further store is a [Peer] in the table in table.go.
+// To add a store, add a [Peer] to the table in peer.go.
 package main

@@ -18,9 +18,9 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/load"
 )
 
-// etcd is etcd with its defaults. Its clients share one connection, as goroutines of one
-// program do, or have one each, as programs do. They talk to the leader where that is
-// faster.
+// etcd returns a peer that runs etcd with its defaults. Its clients either share one
+// connection, like goroutines of one program, or have one each, like separate programs.
+// They connect to the leader when that is faster.
 func etcd(name, program string, shared bool) Peer {
 	return Peer{Name: name, Start: func(ctx context.Context, dir string, nodes int) (Cluster, error) {
 		addrs, err := fleet.FreeAddrs(2 * nodes)
@@ -75,7 +75,7 @@ func (c *etcdCluster) Close() error {
 // startTimeout is far beyond what a busy machine needs.
 const startTimeout = time.Minute
 
-// leader waits until all nodes that answer know who leads, and returns which it is.
+// leader waits until a node reports that it is the leader, and returns its index.
 func (c *etcdCluster) leader(ctx context.Context) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -83,7 +83,7 @@ func (c *etcdCluster) leader(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	defer cli.Close() //nolint:errcheck // it was only asked
+	defer cli.Close() //nolint:errcheck // it was only queried
 	for {
 		for i, addr := range c.endpoints {
 			s, err := cli.Status(ctx, addr)
@@ -112,7 +112,8 @@ func (c *etcdCluster) Connect(clients int, u Use) ([]load.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A client takes all its endpoints in turn, and a follower passes on what it cannot do.
+	// A client uses its endpoints round-robin, and a follower forwards what it cannot
+	// serve.
 	endpoints := c.endpoints
 	if u.Reads != Stale && !u.Failover {
 		endpoints = []string{c.endpoints[leader]}
@@ -190,7 +191,7 @@ type etcdConn struct {
 	owner  bool
 }
 
-// opTimeout is as long as keyval's clients wait.
+// opTimeout matches the timeout of keyval's clients.
 const opTimeout = 5 * time.Second
 
 func (c *etcdConn) Put(ctx context.Context, key string, value []byte) error {
@@ -224,7 +225,7 @@ func (c *etcdConn) Close() error {
 	return c.client.Close()
 }
 
-// kindOf is err without what differs between requests.
+// kindOf strips the details that differ between requests from err.
 func kindOf(err error) error {
 	if code := status.Code(err); err != nil && code != codes.Unknown {
 		return errors.New(code.String())

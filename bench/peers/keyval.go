@@ -11,8 +11,9 @@ import (
 	"github.com/forkbikash/keyval/client"
 )
 
-// keyval is keyval with flags, which its clients speak plain HTTP with, one request a
-// time on a connection of their own, or all of them through one Go client.
+// keyval returns a peer that runs keyval with the given flags. Its clients either use
+// plain HTTP, each with its own connection and one request at a time, or share one Go
+// client.
 func keyval(name, program string, goClient bool, flags ...string) Peer {
 	return Peer{Name: name, Start: func(ctx context.Context, dir string, nodes int) (Cluster, error) {
 		c, err := fleet.StartCluster(ctx, fleet.Options{
@@ -61,7 +62,8 @@ func (c *keyvalCluster) Connect(clients int, u Use) ([]load.Conn, error) {
 	return conns, nil
 }
 
-// Pair implements Cluster. Both are Go clients, which send a lone request as plain HTTP.
+// Pair implements Cluster. Both clients are Go clients, which send a lone request as plain
+// HTTP.
 func (c *keyvalCluster) Pair(ctx context.Context) (Pair, error) {
 	leader, err := c.Leader(ctx)
 	if err != nil {
@@ -91,7 +93,7 @@ func (p *keyvalPair) Get(ctx context.Context, key string, level Level) (uint64, 
 	}
 	v, err := p.follower.Get(ctx, key, option)
 	if errors.Is(err, client.ErrNotFound) {
-		err = nil // not yet
+		err = nil // not replicated yet
 	}
 	return v.ModRevision, err
 }
@@ -112,7 +114,7 @@ func (p *keyvalPair) Close() error {
 	return nil
 }
 
-// byEtcdAPI is keyval with the clients of etcd.
+// byEtcdAPI returns a peer that runs keyval with etcd's clients.
 func byEtcdAPI(name, program string, shared bool, flags ...string) Peer {
 	servers := keyval(name, program, false, flags...)
 	return Peer{Name: name, Start: func(ctx context.Context, dir string, nodes int) (Cluster, error) {

@@ -49,7 +49,7 @@ func main() {
 	}
 }
 
-// plan is what to measure.
+// plan describes what to measure.
 type plan struct {
 	peers    []Peer
 	cases    []Case
@@ -59,7 +59,7 @@ type plan struct {
 	tool     string
 }
 
-// choose sets the peers and cases. Of each, an empty text takes all.
+// choose selects the peers and the cases. An empty filter selects all.
 func (p *plan) choose(peers []Peer, names, which string) error {
 	matches, err := regexp.Compile(which)
 	if err != nil {
@@ -77,7 +77,7 @@ func (p *plan) choose(peers []Peer, names, which string) error {
 	return nil
 }
 
-// run has the peers take turns, first those with the fewest nodes.
+// run runs the peers in turns, smallest clusters first.
 func (p plan) run(ctx context.Context) error {
 	var sizes []int
 	for _, c := range p.cases {
@@ -87,14 +87,14 @@ func (p plan) run(ctx context.Context) error {
 	}
 	var all []Measurement
 	for _, nodes := range sizes {
-		some := slices.DeleteFunc(slices.Clone(p.cases), func(c Case) bool { return c.Nodes != nodes })
+		selected := slices.DeleteFunc(slices.Clone(p.cases), func(c Case) bool { return c.Nodes != nodes })
 		for round := range p.rounds {
 			for _, peer := range p.peers {
-				if !slices.ContainsFunc(some, peer.has) {
+				if !slices.ContainsFunc(selected, peer.has) {
 					continue
 				}
 				fmt.Fprintf(os.Stderr, "%s, %d nodes, turn %d of %d\n", peer.Name, nodes, round+1, p.rounds)
-				measured, err := p.turn(ctx, peer, nodes, some)
+				measured, err := p.turn(ctx, peer, nodes, selected)
 				if err != nil {
 					return fmt.Errorf("%s: %w", peer.Name, err)
 				}
@@ -105,7 +105,7 @@ func (p plan) run(ctx context.Context) error {
 	return compare(os.Stdout, p.peers, p.cases, all)
 }
 
-// turn starts a peer afresh, measures the cases and ends it.
+// turn starts a new cluster of a peer, measures the cases and stops it.
 func (p plan) turn(ctx context.Context, peer Peer, nodes int, cases []Case) (all []Measurement, err error) {
 	dir, err := os.MkdirTemp(p.dir, "keyval-peers-")
 	if err != nil {

@@ -22,13 +22,13 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// nothing is a server with Go's net/http that answers like keyval, at once, and stores
-// nothing: more than it does no store can do that is reached in this way.
+// nothing returns a peer that is a net/http server which responds like keyval,
+// immediately, and stores nothing. It is an upper bound for any store served this way.
 func nothing() Peer {
 	return startedBy("nothing", "-serve-nothing", func(c *emptyCluster) Cluster { return c }).without(append(shownOps(), leaderKilled)...)
 }
 
-// startedBy is a peer that this program becomes with a flag.
+// startedBy returns a peer whose server is this program, run with the given flag.
 func startedBy(name, flag string, as func(*emptyCluster) Cluster) Peer {
 	return Peer{Name: name, Start: func(ctx context.Context, dir string, _ int) (Cluster, error) {
 		self, err := os.Executable()
@@ -98,7 +98,7 @@ func (c *emptyCluster) Close() error {
 	return nil
 }
 
-// serveNothing is what the process of that server does.
+// serveNothing runs the server of the peer "nothing".
 func serveNothing(addr string) error {
 	status, err := json.Marshal(api.Status{Node: api.Node{ID: "nothing", State: "leader"}})
 	if err != nil {
@@ -120,8 +120,8 @@ func serveNothing(addr string) error {
 	return s.ListenAndServe()
 }
 
-// nothingByEtcdAPI is the peer nothing for what etcd's own benchmark measures, with the gRPC that etcd
-// and keyval have.
+// nothingByEtcdAPI returns the equivalent of [nothing] for etcd's benchmark tool. It uses
+// the same gRPC library as etcd and keyval.
 func nothingByEtcdAPI() Peer {
 	p := startedBy("nothing-etcd-api", "-serve-nothing-etcd", func(c *emptyCluster) Cluster { return emptyEtcd{c} })
 	has := []string{viaTool + "put", viaTool + "txn-put", viaTool + "range-linearizable", viaTool + "range-serializable"}
@@ -143,7 +143,7 @@ func (c emptyEtcd) Connect(clients int, u Use) ([]load.Conn, error) {
 	return (&etcdCluster{endpoints: c.EtcdEndpoints(), shared: true}).Connect(clients, u)
 }
 
-// emptyKV answers at once.
+// emptyKV responds immediately.
 type emptyKV struct{ pb.UnimplementedKVServer }
 
 func (emptyKV) Put(context.Context, *pb.PutRequest) (*pb.PutResponse, error) {
@@ -163,7 +163,7 @@ func (emptyKV) Txn(_ context.Context, t *pb.TxnRequest) (*pb.TxnResponse, error)
 	return answer, nil
 }
 
-// emptyMaintenance says that the only member leads.
+// emptyMaintenance reports that the only member is the leader.
 type emptyMaintenance struct {
 	pb.UnimplementedMaintenanceServer
 }
@@ -172,7 +172,7 @@ func (emptyMaintenance) Status(context.Context, *pb.StatusRequest) (*pb.StatusRe
 	return &pb.StatusResponse{Header: &pb.ResponseHeader{MemberId: 1}, Leader: 1}, nil
 }
 
-// serveNothingEtcd is what the process of that server does.
+// serveNothingEtcd runs the server of the peer "nothing-etcd-api".
 func serveNothingEtcd(addr string) error {
 	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", addr)
 	if err != nil {

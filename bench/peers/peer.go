@@ -8,13 +8,14 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/load"
 )
 
-// A Peer is a store that is measured.
+// A Peer is a store to be measured.
 type Peer struct {
 	Name string
-	// Start starts a cluster of that many nodes, which may keep their data in dir, and
-	// returns when it takes writes.
+	// Start starts a cluster with the given number of nodes, which may keep their data in
+	// dir. It returns when the cluster accepts writes.
 	Start func(ctx context.Context, dir string, nodes int) (Cluster, error)
-	// Lacks are the operations that it does not have, or does as another peer.
+	// Lacks lists the operations that the peer does not support, or for which it would
+	// duplicate another peer.
 	Lacks []string
 }
 
@@ -23,41 +24,41 @@ func (p Peer) without(ops ...string) Peer {
 	return p
 }
 
-// has says whether c is measured.
+// has reports whether c is measured for this peer.
 func (p Peer) has(c Case) bool { return !slices.Contains(p.Lacks, c.Op) }
 
-// Cluster is a store that runs.
+// Cluster is a running store.
 type Cluster interface {
-	// Connect returns that many clients.
+	// Connect returns the given number of clients.
 	Connect(clients int, u Use) ([]load.Conn, error)
 	// Pair returns a client of the leader and one of a follower.
 	Pair(ctx context.Context) (Pair, error)
-	// CPU is the processor time that the servers have used.
+	// CPU returns the CPU time that the servers have used.
 	CPU() time.Duration
-	// KillLeader ends the leader as a crash would.
+	// KillLeader kills the leader, as a crash would.
 	KillLeader(ctx context.Context) error
 	Close() error
 }
 
-// Use is what clients are for.
+// Use describes how clients will be used.
 type Use struct {
 	Reads    Level
-	Failover bool // the leader will be killed under them
+	Failover bool // the leader will be killed during the run
 }
 
-// Level is what a read promises.
+// Level is a read consistency level.
 type Level string
 
-// What both keyval and its peers have.
+// The levels that both keyval and its peers support.
 const (
 	Stale        Level = "stale"        // a past state, from any node
-	Linearizable Level = "linearizable" // all that was acknowledged before
+	Linearizable Level = "linearizable" // every write acknowledged before the read
 )
 
-// Programs are the files that peers are started from.
+// Programs holds the paths of the peers' executables.
 type Programs struct{ Keyval, Etcd string }
 
-// table has all peers. The first is what the others are compared with.
+// table returns all peers. The first is the baseline for the others.
 func table(p Programs) []Peer {
 	return []Peer{
 		etcd("etcd", p.Etcd, true),

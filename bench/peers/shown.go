@@ -16,16 +16,17 @@ import (
 type Pair interface {
 	// Put writes at the leader.
 	Put(ctx context.Context, key string, value []byte) (revision uint64, err error)
-	// Get reads at the follower, and returns the revision that wrote the key last.
+	// Get reads at the follower and returns the key's modification revision.
 	Get(ctx context.Context, key string, level Level) (revision uint64, err error)
-	// Watch has the follower tell which revisions write the key, beginning with from.
+	// Watch watches the key at the follower and yields the revisions that write it,
+	// starting at from.
 	Watch(ctx context.Context, key string, from uint64) iter.Seq2[uint64, error]
 	Close() error
 }
 
-// These operations measure how soon a follower shows a write: in a read, which is repeated
-// until it does, counted from the leader's answer; or as the event of a watch, which may be
-// there before the answer and so is counted from when the write was sent.
+// These operations measure how soon a write is visible at a follower. Reads are repeated
+// until they show the write, and are timed from the leader's response. A watch event may
+// arrive before that response, so it is timed from when the write was sent.
 const (
 	shownStale        = "shown-" + string(Stale)
 	shownLinearizable = "shown-" + string(Linearizable)
@@ -36,8 +37,8 @@ func shownOps() []string { return []string{shownStale, shownLinearizable, shownW
 
 func (c Case) isShown() bool { return slices.Contains(shownOps(), c.Op) }
 
-// longestRest is how long a writer rests before a write, at most. So each is a lone one:
-// nothing follows it at once that could tell the follower of its commit.
+// longestRest is the longest pause before a write. The pause isolates each write, so that
+// no following write tells the follower about the commit.
 const longestRest = 10 * time.Millisecond
 
 // measureShown writes for d, and waits after each write until the follower shows it.
@@ -48,7 +49,7 @@ func (c Case) measureShown(ctx context.Context, on Cluster, d time.Duration) (m 
 	if err != nil {
 		return m, err
 	}
-	defer pair.Close() //nolint:errcheck // it has answered all that it was asked
+	defer pair.Close() //nolint:errcheck // no request is pending
 	value := make([]byte, valueSize)
 	revision, err := pair.Put(ctx, c.Op, value)
 	if err != nil {
@@ -56,7 +57,7 @@ func (c Case) measureShown(ctx context.Context, on Cluster, d time.Duration) (m 
 	}
 	await, stop := c.follower(ctx, pair, revision, &m.AtOnce)
 	defer stop()
-	if err := await(revision); err != nil { // which connects
+	if err := await(revision); err != nil { // establishes the connection
 		return m, err
 	}
 	var delays []time.Duration
@@ -79,8 +80,9 @@ func (c Case) measureShown(ctx context.Context, on Cluster, d time.Duration) (m 
 	return m, nil
 }
 
-// follower returns what waits until the follower shows a revision, the first of which is
-// from. It is to be stopped. AtOnce counts the revisions that the first read shows.
+// follower returns a function that waits until the follower shows a revision, starting at
+// from, and a stop function that the caller must call. It counts in atOnce the revisions
+// that were visible to the first read.
 func (c Case) follower(ctx context.Context, pair Pair, from uint64, atOnce *int) (await func(revision uint64) error, stop func()) {
 	if c.Op == shownWatch {
 		next, stop := iter.Pull2(pair.Watch(ctx, c.Op, from))
@@ -110,7 +112,7 @@ func (c Case) follower(ctx context.Context, pair Pair, from uint64, atOnce *int)
 	}, func() {}
 }
 
-// latency summarizes how long some operations took.
+// latency summarizes the durations of operations.
 func latency(all []time.Duration) load.Latency {
 	if len(all) == 0 {
 		return load.Latency{}

@@ -13,8 +13,8 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/load"
 )
 
-// viaTool begins the names of what etcd's own benchmark measures, with etcd and with whatever speaks
-// its API.
+// viaTool prefixes the operations that etcd's benchmark tool measures, against etcd or any
+// store that serves its API.
 const viaTool = "benchmark-"
 
 // speaksEtcd is a cluster that the benchmark can use.
@@ -25,12 +25,12 @@ func (c *etcdCluster) EtcdEndpoints() []string { return c.endpoints }
 // EtcdEndpoints implements speaksEtcd.
 func (c etcdAPICluster) EtcdEndpoints() []string { return c.clients.endpoints }
 
-// toolCases are its measurements, by their names: what it is told, and how many operations that is for
-// each client.
+// toolCases lists the tool's measurements, with their arguments and the number of
+// operations per client.
 var toolCases = []struct {
 	name    string
 	clients []int
-	total   int // operations of all clients, per client up to 64 of them
+	total   int // operations per client, counting at most 64 clients
 	args    []string
 }{
 	{"put", []int{1, 64, 1000}, 1000, []string{"put", "--key-size=16", "--val-size=128", "--key-space-size=10000"}},
@@ -41,7 +41,7 @@ var toolCases = []struct {
 	{"watch-latency", []int{1}, 1000, []string{"watch-latency", "--put-rate=500"}},
 }
 
-// casesOfTool are those with three nodes.
+// casesOfTool returns the tool's cases, all with three nodes.
 func casesOfTool() (all []Case) {
 	for _, one := range toolCases {
 		for _, clients := range one.clients {
@@ -60,7 +60,7 @@ func toolOps() (all []string) {
 
 func (c Case) isTool() bool { return strings.HasPrefix(c.Op, viaTool) }
 
-// measureTool has program measure c.
+// measureTool measures c by running program.
 func (c Case) measureTool(ctx context.Context, on Cluster, program string) (m Measurement, err error) {
 	speaks, ok := on.(speaksEtcd)
 	if !ok {

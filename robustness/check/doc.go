@@ -1,18 +1,18 @@
-// Package check judges what the clients of a cluster saw: whether any order of
-// their calls explains it, and whether the cluster kept its promises.
+// Package check verifies a history of client operations: that the calls are linearizable,
+// and that the cluster kept its other guarantees.
 //
-// A [History] is what was seen: calls with what they found and when, what watches
-// told, how long leases were renewed, the checksums of nodes. It holds nothing of
-// a cluster, so it may come from nodes in virtual time as well as from processes.
-// [History.Check] names each thing in it that must not be.
+// A [History] records what clients observed: calls with their results and times, watch
+// events, lease renewals and node checksums. It does not refer to a cluster, so it can
+// come from nodes in virtual time or from real processes. [History.Check] reports the
+// violations in it.
 //
-// Every value that is written must be unique, which tells apart a write that was
-// applied twice from two writes. A number may stand before a '#' in it: see
+// Every written value must be unique, so that a write that was applied twice can be
+// distinguished from two writes. A value may start with a number followed by '#': see
 // [History.Sum] and [History.Lock].
 //
-// Two kinds of evidence complete each other. Porcupine
-// (github.com/anishathalye/porcupine) looks for an order of the calls on each key
-// and believes no revision. The log that the watches told knows the state at every
-// revision, and each answer says of which revision it is: so every read, however
-// stale, has one right answer, and the order of revisions must be that of time.
+// Two kinds of check complement each other. Porcupine (github.com/anishathalye/porcupine)
+// searches for a linearization of the calls on each key and does not trust revisions. The
+// change log that the watches reported gives the state at every revision, and each
+// response names its revision. So every read, however stale, has exactly one correct
+// result, and revisions must follow real-time order.
 package check

@@ -8,78 +8,78 @@ import (
 	"time"
 )
 
-// Never is when a call ended of which nobody knows whether it has.
+// Never is the return time of a call that is not known to have finished.
 const Never time.Duration = math.MaxInt64
 
-// Outcome is what is known of a call.
+// Outcome describes what is known about the effect of a call.
 type Outcome int
 
 const (
-	// Unknown may have taken effect, or may yet. Every error is that, unless the
-	// cluster said that nothing was done.
+	// Unknown means that the call may have taken effect, or still may. Every error counts
+	// as Unknown unless the cluster reported that nothing was done.
 	Unknown Outcome = iota
-	// Done is answered.
+	// Done means that the call was answered.
 	Done
-	// Refused has certainly had no effect, and never will.
+	// Refused means that the call had no effect and never will.
 	Refused
 )
 
-// Item is a key with its value. A deleted one is a key that does not exist.
+// Item is a key and its value. A deleted Item stands for a key that does not exist.
 type Item struct {
 	Key     string
 	Value   string `json:",omitempty"`
 	Deleted bool   `json:",omitempty"`
-	Leased  bool   `json:",omitempty"` // it goes with a lease, by itself
+	Leased  bool   `json:",omitempty"` // attached to a lease, and expires with it
 }
 
-// Op is one call, as its client saw it. Times are since the history began.
+// Op is one call, as its client saw it. Times are relative to the start of the history.
 type Op struct {
-	Client       string        // empty for one that keeps no session
-	Call, Return time.Duration // Return counts for what is Done
+	Client       string        // empty if the call is not part of a session
+	Call, Return time.Duration // Return is meaningful only if Outcome is Done
 	Outcome      Outcome
 
-	// Revision of the store that the answer reflects; for a write that was done it
-	// is that of the write.
+	// Revision is the store revision that the response reflects. For a successful write,
+	// it is the revision of that write.
 	Revision uint64
 
-	// Current is true for a read that must see all that was acknowledged before it.
+	// Current is true for a read that must see every write acknowledged before it.
 	Current bool `json:",omitempty"`
 
-	// Expect is what the write demanded of keys, and Failed says that this was not so.
+	// Expect holds the conditions of a write. Failed is true if they were not met.
 	Expect []Item `json:",omitempty"`
 	Failed bool   `json:",omitempty"`
 
 	Writes []Item `json:",omitempty"`
 	Reads  []Item `json:",omitempty"`
 
-	// Prefix says that Reads are all keys which begin with it, or, where it is the
-	// key of a deletion, that all of them were deleted.
+	// Prefix, if set, means that Reads holds all keys with this prefix or, for a deletion,
+	// that all such keys were deleted.
 	Prefix string `json:",omitempty"`
 }
 
 func (o *Op) writes() bool { return len(o.Writes) > 0 }
 
-// Change is an event of a watch.
+// Change is a watch event.
 type Change struct {
 	Item
-	ID       string // as the cluster names it
+	ID       string // the event ID that the cluster assigned
 	Revision uint64
 	At       time.Duration // when it was received
 }
 
-// Watch is what one watch told, in the order in which it did.
+// Watch holds the events of one watch, in the order of delivery.
 type Watch struct {
 	Name    string
-	After   uint64 // the revision that it began after
+	After   uint64 // the watch started after this revision
 	Prefix  string
 	Changes []Change
 }
 
-// Lease is one that a single key went with. Nobody else touches the key.
+// Lease is a lease with a single key attached. No other client touches the key.
 type Lease struct {
 	ID, Key string
-	// Until is when it could end at the earliest: its time after the newest call
-	// began that was answered with success, the grant or a renewal.
+	// Until is the earliest time at which the lease may expire: its TTL after the start of
+	// the last successful grant or renewal.
 	Until time.Duration
 }
 
@@ -90,8 +90,8 @@ type State struct {
 	Checksum string
 }
 
-// History is all that was seen of one cluster. Its methods are safe for concurrent
-// use.
+// History records everything that was observed of one cluster. Its methods are safe for
+// concurrent use.
 type History struct {
 	mu sync.Mutex
 
@@ -100,24 +100,24 @@ type History struct {
 	Leases  []Lease
 	States  []State
 
-	Sums  map[string]int // by prefix: what the numbers of all its keys must add up to
+	Sums  map[string]int // by prefix: the required total of the numbers in its keys
 	Locks []Lock
 }
 
-// Lock is one of package recipes, and a key that only its holder writes. Those who
-// want it have a key with Prefix each, which the clients' calls do not tell of, and
-// the oldest holds it. The number in a value of Guarded is the fencing token of its
-// writer: the revision that created that key.
+// Lock describes a lock from package recipes and a key that only its holder writes. Each
+// contender has a key under Prefix, which the recorded calls do not show, and the oldest
+// key holds the lock. The number in a value of Guarded is the writer's fencing token: the
+// revision that created its key.
 type Lock struct{ Prefix, Guarded string }
 
-// Did adds a call.
+// Did records a call.
 func (h *History) Did(o Op) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.Ops = append(h.Ops, o)
 }
 
-// Look visits the calls that there are so far. It must call nothing else of h.
+// Look calls visit for each call recorded so far. The function must not call methods of h.
 func (h *History) Look(visit func(Op)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -126,29 +126,29 @@ func (h *History) Look(visit func(Op)) {
 	}
 }
 
-// Saw adds what a watch told, once it has ended.
+// Saw records the events of a watch that has ended.
 func (h *History) Saw(w Watch) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.Watches = append(h.Watches, w)
 }
 
-// Leased adds a lease, once it is renewed no more.
+// Leased records a lease that is no longer being renewed.
 func (h *History) Leased(l Lease) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.Leases = append(h.Leases, l)
 }
 
-// Stood adds the checksum of a node.
+// Stood records the checksum of a node.
 func (h *History) Stood(s State) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.States = append(h.States, s)
 }
 
-// Sum demands that the numbers of all keys with a prefix add up to total whenever
-// there are any: each value is "NUMBER#" and something unique.
+// Sum requires the numbers in all keys with the prefix to add up to total whenever such
+// keys exist. Each value is "NUMBER#" followed by a unique suffix.
 func (h *History) Sum(prefix string, total int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -158,14 +158,14 @@ func (h *History) Sum(prefix string, total int) {
 	h.Sums[prefix] = total
 }
 
-// Lock demands that l excludes.
+// Lock requires l to provide mutual exclusion.
 func (h *History) Lock(l Lock) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.Locks = append(h.Locks, l)
 }
 
-// describe names a call in a violation.
+// describe formats a call for the message of a violation.
 func (o *Op) describe() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "[%v %s", o.Call, o.Client)

@@ -9,15 +9,15 @@ import (
 	"strings"
 )
 
-// changeLog is everything that happened to the store, as the watches told it.
+// changeLog holds every change to the store, as reported by the watches.
 type changeLog struct {
 	changes []Change
 	byKey   map[string][]*Change
-	last    uint64 // up to which revision it is whole
+	last    uint64 // the log is complete up to this revision
 }
 
-// readLog makes a log of the watch that told most, and holds all watches to it. It
-// is nil without a watch of all keys from the beginning.
+// readLog builds a log from the longest watch and compares all watches with it. It returns
+// nil if no watch covers all keys from the beginning.
 func (h *History) readLog(v *Verdict) *changeLog {
 	var longest *Watch
 	for i := range h.Watches {
@@ -25,14 +25,14 @@ func (h *History) readLog(v *Verdict) *changeLog {
 		if !w.inOrder(v) {
 			return nil
 		}
-		if w.After == 0 && w.Prefix == "" && (longest == nil || w.whole() > longest.whole()) {
+		if w.After == 0 && w.Prefix == "" && (longest == nil || w.completeThrough() > longest.completeThrough()) {
 			longest = w
 		}
 	}
 	if longest == nil {
 		return nil
 	}
-	log := &changeLog{changes: longest.Changes, byKey: make(map[string][]*Change), last: longest.whole()}
+	log := &changeLog{changes: longest.Changes, byKey: make(map[string][]*Change), last: longest.completeThrough()}
 	for i := range log.changes {
 		c := &log.changes[i]
 		log.byKey[c.Key] = append(log.byKey[c.Key], c)
@@ -43,7 +43,7 @@ func (h *History) readLog(v *Verdict) *changeLog {
 	return log
 }
 
-// position splits an event's id: the last of a revision has no number.
+// position parses an event ID. The last event of a revision has no sequence number.
 func (c *Change) position() (revision, number uint64) {
 	before, after, within := strings.Cut(c.ID, ".")
 	revision, _ = strconv.ParseUint(before, 10, 64)
@@ -54,8 +54,8 @@ func (c *Change) position() (revision, number uint64) {
 	return revision, number
 }
 
-// whole is the last revision of which the watch has told everything.
-func (w *Watch) whole() uint64 {
+// completeThrough returns the last revision for which the watch delivered all events.
+func (w *Watch) completeThrough() uint64 {
 	if len(w.Changes) == 0 {
 		return w.After
 	}
@@ -84,9 +84,9 @@ func (w *Watch) inOrder(v *Verdict) bool {
 	return true
 }
 
-// compare holds a watch to the log, as far as both reach.
+// compare checks a watch against the log, over the revisions that both cover.
 func (l *changeLog) compare(v *Verdict, w *Watch) {
-	upTo := min(l.last, w.whole())
+	upTo := min(l.last, w.completeThrough())
 	got := w.Changes
 	for i := range l.changes {
 		want := &l.changes[i]
@@ -94,11 +94,11 @@ func (l *changeLog) compare(v *Verdict, w *Watch) {
 			continue
 		}
 		if len(got) == 0 || got[0].Revision != want.Revision || got[0].Item != want.Item {
-			told := "nothing"
+			delivered := "nothing"
 			if len(got) > 0 {
-				told = got[0].ID + " " + got[0].Item.String()
+				delivered = got[0].ID + " " + got[0].Item.String()
 			}
-			v.add(WatchOrder, "%s told %s where another watch has %s %s", w.Name, told, want.ID, want.Item)
+			v.add(WatchOrder, "%s told %s where another watch has %s %s", w.Name, delivered, want.ID, want.Item)
 			return
 		}
 		got = got[1:]
@@ -108,7 +108,7 @@ func (l *changeLog) compare(v *Verdict, w *Watch) {
 	}
 }
 
-// at is a key as it was at a revision, and the change that made it so.
+// at returns the state of a key at a revision, and the change that produced it.
 func (l *changeLog) at(key string, revision uint64) (Item, *Change) {
 	history := l.byKey[key]
 	i, _ := slices.BinarySearchFunc(history, revision+1, func(c *Change, r uint64) int { return cmp.Compare(c.Revision, r) })
@@ -118,8 +118,8 @@ func (l *changeLog) at(key string, revision uint64) (Item, *Change) {
 	return history[i-1].Item, history[i-1]
 }
 
-// under is how many keys with a prefix there were at a revision.
-func (l *changeLog) under(prefix string, revision uint64) int {
+// countPrefix returns the number of keys with the prefix at a revision.
+func (l *changeLog) countPrefix(prefix string, revision uint64) int {
 	count := 0
 	for key := range l.byKey {
 		if !strings.HasPrefix(key, prefix) {
@@ -132,8 +132,9 @@ func (l *changeLog) under(prefix string, revision uint64) int {
 	return count
 }
 
-// checkWrites holds the log to what clients were told: what was acknowledged is in
-// it, at its revision; nothing is in it twice, nor what was refused.
+// checkWrites checks the log against the responses that clients got. Every acknowledged
+// write must appear at its revision, no write may appear twice, and no refused write may
+// appear at all.
 func (l *changeLog) checkWrites(v *Verdict, ops []Op, locks []Lock) {
 	for i := range ops {
 		o := &ops[i]
@@ -150,7 +151,7 @@ func (l *changeLog) checkWrites(v *Verdict, ops []Op, locks []Lock) {
 
 func (l *changeLog) checkKept(v *Verdict, o *Op) {
 	if o.Prefix != "" {
-		if left := l.under(o.Prefix, o.Revision); left > 0 {
+		if left := l.countPrefix(o.Prefix, o.Revision); left > 0 {
 			v.add(Lost, "%s was acknowledged, and %d keys are left", o.describe(), left)
 		}
 		return
@@ -192,9 +193,9 @@ func (l *changeLog) checkOnce(v *Verdict, ops []Op, recorded func(key string) bo
 	}
 }
 
-// checkDeletions looks for deletions that nobody asked for, or that were done
-// again: each is that of an acknowledged call at its revision, of one whose outcome
-// is unknown, or of a lease that ended.
+// checkDeletions looks for deletions that were never requested or were applied twice. Each
+// must match an acknowledged call at its revision, a call with an unknown outcome, or an
+// expired lease.
 func (l *changeLog) checkDeletions(v *Verdict, ops []Op, recorded func(key string) bool) {
 	type deletion struct {
 		key      string
@@ -238,8 +239,7 @@ func inRange(ranges []*Op, c *Change) bool {
 	})
 }
 
-// checkReads holds every read, however stale, to the state at the revision that it
-// names.
+// checkReads checks every read, however stale, against the state at its revision.
 func (l *changeLog) checkReads(v *Verdict, ops []Op) {
 	for i := range ops {
 		o := &ops[i]
@@ -253,14 +253,14 @@ func (l *changeLog) checkReads(v *Verdict, ops []Op) {
 			}
 		}
 		if o.Prefix != "" {
-			if want := l.under(o.Prefix, o.Revision); want != len(o.Reads) {
+			if want := l.countPrefix(o.Prefix, o.Revision); want != len(o.Reads) {
 				v.add(TrueRead, "%s found %d keys, and revision %d has %d", o.describe(), len(o.Reads), o.Revision, want)
 			}
 		}
 	}
 }
 
-// number is what stands before the '#' of a value.
+// number returns the number before the '#' in a value.
 func number(value string) int {
 	text, _, _ := strings.Cut(value, "#")
 	n, _ := strconv.Atoi(text)
@@ -294,18 +294,18 @@ func (l *changeLog) checkSums(v *Verdict, sums map[string]int) {
 	}
 }
 
-// checkLocks looks whether what a lock guards was written only by its holder.
+// checkLocks checks that only the holder of a lock wrote the key that it guards.
 func (l *changeLog) checkLocks(v *Verdict, locks []Lock) {
 	for _, lock := range locks {
 		newest := uint64(0)
-		places := make(map[string]uint64) // the revision that created each
+		waiters := make(map[string]uint64) // the create revision of each key
 		for _, c := range l.changes {
 			switch {
 			case strings.HasPrefix(c.Key, lock.Prefix) && c.Deleted:
-				delete(places, c.Key)
+				delete(waiters, c.Key)
 			case strings.HasPrefix(c.Key, lock.Prefix):
-				if places[c.Key] == 0 {
-					places[c.Key] = c.Revision
+				if waiters[c.Key] == 0 {
+					waiters[c.Key] = c.Revision
 				}
 			case c.Key == lock.Guarded && !c.Deleted:
 				token := uint64(number(c.Value)) //nolint:gosec // a revision
@@ -313,7 +313,7 @@ func (l *changeLog) checkLocks(v *Verdict, locks []Lock) {
 					v.add(Exclusive, "%s was written with token %d at revision %d, after token %d", lock.Guarded, token, c.Revision, newest)
 				}
 				newest = max(newest, token)
-				if holder := oldest(places); holder != token {
+				if holder := oldest(waiters); holder != token {
 					v.add(Exclusive, "%s was written with token %d at revision %d, when %d held the lock", lock.Guarded, token, c.Revision, holder)
 				}
 			}
@@ -321,7 +321,7 @@ func (l *changeLog) checkLocks(v *Verdict, locks []Lock) {
 	}
 }
 
-// oldest is the lowest of the revisions, 0 if there are none.
+// oldest returns the lowest revision, or 0 if there are none.
 func oldest(created map[string]uint64) uint64 {
 	if len(created) == 0 {
 		return 0
@@ -329,8 +329,8 @@ func oldest(created map[string]uint64) uint64 {
 	return slices.Min(slices.Collect(maps.Values(created)))
 }
 
-// checkLeases looks for keys that were gone while their lease had to last. What a
-// watch tells was so before it arrived.
+// checkLeases looks for keys that were deleted before their lease could expire. A change
+// always happens before its watch event arrives.
 func (h *History) checkLeases(v *Verdict) {
 	leases := make(map[string]*Lease)
 	for i := range h.Leases {

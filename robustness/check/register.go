@@ -75,8 +75,7 @@ var register = porcupine.Model{
 	DescribeState: func(state any) string { return state.(cell).String() },
 }
 
-// checkRegisters looks, for each key, for an order of the calls on that key alone
-// which explains their answers.
+// checkRegisters checks that the calls on each key, taken alone, are linearizable.
 func (h *History) checkRegisters(v *Verdict, patience time.Duration) {
 	histories := h.registers()
 	for _, key := range slices.Sorted(maps.Keys(histories)) {
@@ -89,8 +88,8 @@ func (h *History) checkRegisters(v *Verdict, patience time.Duration) {
 	}
 }
 
-// Picture writes a page that shows the calls on a key, and how far an order of
-// them got.
+// Picture writes an HTML page that shows the calls on a key and their longest partial
+// linearization.
 func (h *History) Picture(w io.Writer, key string, patience time.Duration) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -98,9 +97,9 @@ func (h *History) Picture(w io.Writer, key string, patience time.Duration) error
 	return porcupine.Visualize(register, info, w)
 }
 
-// registers has the calls that touch one key each, by key.
+// registers returns the single-key calls, grouped by key.
 func (h *History) registers() map[string][]porcupine.Operation {
-	var deletions []*Op // of many keys
+	var deletions []*Op // range deletions
 	for i := range h.Ops {
 		if o := &h.Ops[i]; o.Prefix != "" && o.writes() {
 			deletions = append(deletions, o)
@@ -111,7 +110,7 @@ func (h *History) registers() map[string][]porcupine.Operation {
 	others := make(map[string]bool) // keys that are written together with others
 	for _, o := range h.Ops {
 		if o.Failed && len(o.Expect) == 0 {
-			continue // for a reason that no key here shows
+			continue // failed on a condition that is not recorded
 		}
 		key, c, ok := o.onOneKey()
 		if !ok {
@@ -144,15 +143,15 @@ func (h *History) registers() map[string][]porcupine.Operation {
 	return found
 }
 
-// outlasts says whether o was still under way when its key may have been deleted
-// together with others. What it did after that is not for this search.
+// outlasts reports whether o was still in flight when a range deletion may have removed
+// its key. The search ignores what o did after that.
 func outlasts(o *Op, key string, deletions []*Op) bool {
 	return slices.ContainsFunc(deletions, func(d *Op) bool {
 		return strings.HasPrefix(key, d.Prefix) && (o.Outcome == Unknown || o.Return > d.Call)
 	})
 }
 
-// onOneKey returns o as a call on one key, if it is one that says something.
+// onOneKey converts o to a single-key call, if it is one and constrains the order.
 func (o *Op) onOneKey() (key string, c call, ok bool) {
 	if o.Outcome == Refused || o.Prefix != "" || len(o.Writes)+len(o.Reads) != 1 || len(o.Expect) > 1 {
 		return "", c, false
@@ -176,11 +175,11 @@ func (o *Op) onOneKey() (key string, c call, ok bool) {
 	return o.Writes[0].Key, c, !o.Writes[0].Leased
 }
 
-// withoutUnseen leaves out the writes of unknown outcome whose value nobody ever
-// met: that they never happened explains as much, unless a condition failed, and
-// each doubles what there is to search.
+// withoutUnseen drops writes with an unknown outcome whose value was never observed.
+// Unless a condition failed, the history is just as valid without them, and each one
+// doubles the search space.
 func withoutUnseen(calls []porcupine.Operation) []porcupine.Operation {
-	met := make(map[string]bool)
+	observed := make(map[string]bool)
 	for _, o := range calls {
 		c := o.Input.(call)
 		if c.known && c.failed {
@@ -188,12 +187,12 @@ func withoutUnseen(calls []porcupine.Operation) []porcupine.Operation {
 		}
 		for _, at := range []*cell{c.read, c.expect} {
 			if at != nil {
-				met[at.value] = true
+				observed[at.value] = true
 			}
 		}
 	}
 	return slices.DeleteFunc(calls, func(o porcupine.Operation) bool {
 		c := o.Input.(call)
-		return !c.known && c.write.found && !met[c.write.value]
+		return !c.known && c.write.found && !observed[c.write.value]
 	})
 }

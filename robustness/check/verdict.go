@@ -8,25 +8,25 @@ import (
 	"time"
 )
 
-// Rule names a promise.
+// Rule names a guarantee.
 type Rule string
 
-// The promises that a history is held to.
+// The guarantees that a history is checked against.
 const (
-	Linearizable Rule = "linearizable" // some order of the calls on a key explains their answers
+	Linearizable Rule = "linearizable" // the calls on each key are linearizable
 	RealTime     Rule = "real time"    // a later call never shows an older revision
 	Session      Rule = "session"      // a client never goes back in time, whichever node answers
-	WatchOrder   Rule = "watch"        // watches tell everything, in order, once, and the same
-	Lost         Rule = "lost"         // what was acknowledged is there
-	Once         Rule = "once"         // it is there once, and what was refused is not
+	WatchOrder   Rule = "watch"        // all watches deliver the same events, in order, exactly once
+	Lost         Rule = "lost"         // no acknowledged write is lost
+	Once         Rule = "once"         // no write is applied twice, and no refused write is applied
 	TrueRead     Rule = "read"         // every read shows the state at the revision that it names
 	Total        Rule = "sum"          // transactions are atomic
 	LeaseEarly   Rule = "lease"        // no lease ends early
-	Exclusive    Rule = "lock"         // fencing tokens only grow, and nobody writes without the lock
+	Exclusive    Rule = "lock"         // fencing tokens only grow, and only the holder writes
 	SameState    Rule = "checksum"     // nodes that applied the same index have the same state
 )
 
-// Violation is something in a history that must not be.
+// Violation describes a breach of a rule.
 type Violation struct {
 	Rule   Rule
 	Detail string
@@ -35,15 +35,15 @@ type Violation struct {
 
 func (v Violation) String() string { return fmt.Sprintf("%s: %s", v.Rule, v.Detail) }
 
-// Verdict is what came of a check.
+// Verdict is the result of a check.
 type Verdict struct {
 	Violations []Violation
-	// Undecided are keys for which the search for an order took too long.
+	// Undecided lists the keys whose linearizability check timed out.
 	Undecided []string
 }
 
-// most is how many violations of a rule are told: one fault causes many.
-const most = 5
+// maxViolations limits the violations reported per rule, since one bug causes many.
+const maxViolations = 5
 
 func (v *Verdict) add(rule Rule, format string, a ...any) { v.addFor("", rule, format, a...) }
 
@@ -54,12 +54,12 @@ func (v *Verdict) addFor(key string, rule Rule, format string, a ...any) {
 			count++
 		}
 	}
-	if count < most {
+	if count < maxViolations {
 		v.Violations = append(v.Violations, Violation{Rule: rule, Detail: fmt.Sprintf(format, a...), Key: key})
 	}
 }
 
-// Broke says whether the rule was broken.
+// Broke reports whether the rule was violated.
 func (v *Verdict) Broke(rule Rule) bool {
 	return slices.ContainsFunc(v.Violations, func(x Violation) bool { return x.Rule == rule })
 }
@@ -75,8 +75,8 @@ func (v *Verdict) String() string {
 	return strings.Join(lines, "\n")
 }
 
-// Check holds the history to every rule. It takes up to patience for each key; run
-// it outside of a bubble of testing/synctest.
+// Check checks the history against every rule, spending at most patience on each key. Call
+// it outside a testing/synctest bubble.
 func (h *History) Check(patience time.Duration) Verdict {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -95,9 +95,9 @@ func (h *History) Check(patience time.Duration) Verdict {
 	return v
 }
 
-// checkRealTime holds all calls, whatever their keys, to the order of revisions: a
-// call that began after another was answered shows at least its revision, and a
-// write a later one.
+// checkRealTime checks that revisions follow real-time order across all keys. A call that
+// started after another returned must show at least that call's revision, and a write must
+// show a later one.
 func (h *History) checkRealTime(v *Verdict) {
 	var begun []*Op
 	for i := range h.Ops {
@@ -126,8 +126,8 @@ func (h *History) checkRealTime(v *Verdict) {
 	}
 }
 
-// checkSessions holds each client's own calls, stale reads too, to what it had
-// seen.
+// checkSessions checks that no call, not even a stale read, shows an older revision than
+// its client has already seen.
 func (h *History) checkSessions(v *Verdict) {
 	byClient := make(map[string][]*Op)
 	for i := range h.Ops {

@@ -1,9 +1,9 @@
-// Package corruption damages the files of a node in every way that a disk, a crash or
-// a hand can, starts it, and sees that it gives no wrong answer.
+// Package corruption damages a node's files in every way that a disk, a crash or an
+// operator can, starts the node, and checks that it returns no wrong data.
 //
-// Its tests are the package: each case is a copy of a small data directory with one
-// thing changed. A node that starts on it must have every acknowledged write, and be
-// in a later term than ever before, or it could vote twice; one that does not start
-// must say what is damaged. make corruption makes all cases and writes the table in
+// The package consists of its tests. Each case is a copy of a small data directory with
+// one change. A node that starts on it must have every acknowledged write, and must be in
+// a later term than ever before, or it could vote twice. A node that does not start must
+// report what is damaged. make corruption runs all cases and writes the table in
 // docs/reliability.md.
 package corruption

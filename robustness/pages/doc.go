@@ -1,6 +1,8 @@
-// Package pages uses keyval's web pages as people do: in a browser without a window, with real clusters,
-// of which a test kills nodes while somebody looks. It is a module apart, for nobody else needs a browser.
+// Package pages tests keyval's web pages in a headless browser against real clusters, and
+// kills nodes while a page is open. It is a separate module because no other module needs
+// a browser.
 //
-// KEYVAL_TEST_PICTURES names a directory for pictures of all views, in both themes and three widths.
-// KEYVAL_DOCS names that of the documentation, whose pictures are taken again: make pictures.
+// KEYVAL_TEST_PICTURES names a directory for screenshots of all views, in both themes and
+// at three widths. KEYVAL_DOCS names the documentation directory, whose screenshots are
+// then retaken: see make pictures.
 package pages

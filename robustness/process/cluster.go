@@ -21,39 +21,39 @@ import (
 	"github.com/forkbikash/keyval/robustness/check"
 )
 
-// patience bounds every wait for a node. Nothing comes near it unless it hangs, or the
-// machine is stopped.
-const patience = 5 * time.Minute
+// nodeTimeout bounds every wait for a node. It is reached only if a node hangs or the
+// machine is suspended.
+const nodeTimeout = 5 * time.Minute
 
 const pollInterval = 50 * time.Millisecond
 
-// Cluster is the nodes of a run.
+// Cluster holds the nodes of a run.
 type Cluster struct {
-	opts    Options
-	host    string // a loopback address of its own
-	flags   []string
-	nodes   []*node
-	network *Network // between the nodes, or
-	router  *router  // if not nil
-	secured credentials
-	client  *client.Client
-	start   time.Time
-	running sync.WaitGroup
-	history *check.History  // what clients see
-	givenUp <-chan struct{} // closed when nobody wants the run any more
+	opts     Options
+	host     string // a loopback address used only by this run
+	flags    []string
+	nodes    []*node
+	network  *Network // connects the nodes, unless router is set
+	router   *router  // connects the nodes if they have namespaces
+	secured  credentials
+	client   *client.Client
+	start    time.Time
+	running  sync.WaitGroup
+	history  *check.History  // what clients see
+	canceled <-chan struct{} // closed when the run is canceled
 
-	lacks map[need]error // why faults cannot be made
-	crowd int            // how many untrusted clients can come at once
+	lacks        map[need]error // why each unmet need is unavailable
+	maxUntrusted int            // maximum number of concurrent untrusted clients
 
-	links sync.Mutex // held by the fault that has the network
-	disks sync.Mutex // held by the fault that destroys what a node wrote
+	links sync.Mutex // held by the fault that controls the network
+	disks sync.Mutex // held by the fault that destroys a node's data
 
 	mu     sync.Mutex
 	faults []Fault
 	broken []string
 }
 
-// fail notes that something happened which must not.
+// fail records a violation.
 func (c *Cluster) fail(format string, a ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -67,8 +67,8 @@ func startCluster(ctx context.Context, o Options) (*Cluster, error) {
 	if o.Strangers == nil {
 		o.Strangers = new(sync.Mutex)
 	}
-	c := &Cluster{opts: o, start: time.Now(), givenUp: ctx.Done()}
-	c.network = newNetwork(c.whose)
+	c := &Cluster{opts: o, start: time.Now(), canceled: ctx.Done()}
+	c.network = newNetwork(c.ownerOf)
 	err := c.prepare()
 	if err == nil {
 		err = c.startNodes(ctx)
@@ -81,7 +81,7 @@ func startCluster(ctx context.Context, o Options) (*Cluster, error) {
 }
 
 func (c *Cluster) prepare() error {
-	c.look()
+	c.probe()
 	if len(c.possible()) == 0 {
 		return fmt.Errorf("this cluster cannot have the fault %q: %q", c.opts.Only, c.leftOut())
 	}
@@ -90,10 +90,10 @@ func (c *Cluster) prepare() error {
 	}
 	c.flags = []string{
 		"-transport", c.opts.Transport,
-		// Quick, so that a run has many elections, and snapshots that are installed.
+		// Short intervals, so that a run has many elections and snapshot installs.
 		"-heartbeat-timeout=500ms", "-election-timeout=500ms",
 		"-snapshot-interval=2s", "-snapshot-threshold=200", "-trailing-logs=100",
-		// What hangs is a busy machine, unless a fault says otherwise.
+		// Long, since a stall only means a busy machine unless a fault caused it.
 		"-stall-timeout=30s",
 	}
 	if c.opts.Transport == "tls" {
@@ -107,8 +107,8 @@ func (c *Cluster) prepare() error {
 		n.home = filepath.Join(c.opts.Dir, n.id)
 		c.nodes = append(c.nodes, n)
 	}
-	for _, n := range c.nodes { // from now on somebody may knock
-		if err := errors.Join(os.MkdirAll(n.home, 0o700), c.openDoors(n)); err != nil {
+	for _, n := range c.nodes { // connections may arrive from here on
+		if err := errors.Join(os.MkdirAll(n.home, 0o700), c.openProxies(n)); err != nil {
 			return err
 		}
 		if c.lacks[disks] == nil {
@@ -164,10 +164,9 @@ func (c *Cluster) startNodes(ctx context.Context) error {
 
 var errEnded = errors.New("the process has ended")
 
-// awaitVoter waits until the leader counts the node's vote and the node has caught
-// up with it.
+// awaitVoter waits until the node is a voter and has caught up with the leader.
 func (c *Cluster) awaitVoter(ctx context.Context, n *node) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	for {
 		err := c.isVoter(ctx, n)
@@ -176,11 +175,11 @@ func (c *Cluster) awaitVoter(ctx context.Context, n *node) error {
 		}
 		select {
 		case <-n.exited:
-			return fmt.Errorf("%s: %w: %s", n.id, errEnded, n.lastWords())
-		case <-c.givenUp:
+			return fmt.Errorf("%s: %w: %s", n.id, errEnded, n.lastOutput())
+		case <-c.canceled:
 			return errors.New("the run was given up")
 		case <-ctx.Done():
-			return fmt.Errorf("%s does not come to vote: %w; it says: %s", n.id, err, n.lastWords())
+			return fmt.Errorf("%s does not come to vote: %w; it says: %s", n.id, err, n.lastOutput())
 		case <-time.After(pollInterval):
 		}
 	}
@@ -208,8 +207,8 @@ func (c *Cluster) isVoter(ctx context.Context, n *node) error {
 	return errors.New("it is no voter")
 }
 
-// whose says which node has the other end of a connection.
-func (c *Cluster) whose(conn *net.TCPConn) string {
+// ownerOf returns the ID of the node at the other end of a connection, or "".
+func (c *Cluster) ownerOf(conn *net.TCPConn) string {
 	socket, err := otherEnd(conn)
 	c.must(err)
 	for _, n := range c.nodes {
@@ -220,7 +219,7 @@ func (c *Cluster) whose(conn *net.TCPConn) string {
 	return ""
 }
 
-// release gives back the nodes' disks, and keeps what they have if that is wanted.
+// release removes the nodes' disks. If keep is true, it first copies their data.
 func (c *Cluster) release(keep bool) error {
 	var errs []error
 	for _, n := range c.nodes {
@@ -236,11 +235,11 @@ func (c *Cluster) release(keep bool) error {
 	return errors.Join(errs...)
 }
 
-// kill ends all nodes.
+// kill kills all nodes.
 func (c *Cluster) kill() {
 	for _, n := range c.nodes {
 		if n.process != nil {
-			_ = stop(syscall.SIGKILL, n) // nothing survives it
+			_ = stop(syscall.SIGKILL, n) // SIGKILL always works
 		}
 	}
 	c.running.Wait()
@@ -253,17 +252,17 @@ func (c *Cluster) kill() {
 	}
 }
 
-// The ports of a node are these and its number. A run has addresses of its own, so
-// nobody else takes them while a node is down.
+// A node's ports are these base ports plus its number. Each run has its own addresses, so
+// no other run can take a port while a node is down.
 const (
 	httpPort = 11000
 	raftPort = 12000
-	// doors is how far above a node's port the [Network] has it for other nodes.
-	doors = 2000
+	// proxyOffset is the distance from a node's port to its proxy port in the [Network].
+	proxyOffset = 2000
 )
 
-// takeHost finds a loopback address that no other run has. Behind a router, nodes have
-// their own.
+// takeHost finds a loopback address that no other run uses. Behind a router, each node has
+// its own address.
 func (c *Cluster) takeHost() (err error) {
 	if c.router != nil {
 		return nil
@@ -278,7 +277,7 @@ func (c *Cluster) takeHost() (err error) {
 	return err
 }
 
-// hostOf is where a node listens.
+// hostOf returns the host on which a node listens.
 func (c *Cluster) hostOf(number int) string {
 	if c.router != nil {
 		return c.router.host(number)
@@ -286,25 +285,25 @@ func (c *Cluster) hostOf(number int) string {
 	return c.host
 }
 
-// address is where a node listens, and clients reach it.
+// address returns the address on which a node listens and clients reach it.
 func (c *Cluster) address(port, number int) string {
 	return net.JoinHostPort(c.hostOf(number), fmt.Sprint(port+number))
 }
 
-// door is where other nodes reach it.
-func (c *Cluster) door(port, number int) string {
+// advertised returns the address at which other nodes reach a node.
+func (c *Cluster) advertised(port, number int) string {
 	if c.router == nil {
-		port += doors
+		port += proxyOffset
 	}
 	return c.address(port, number)
 }
 
-func (c *Cluster) openDoors(n *node) (err error) {
+func (c *Cluster) openProxies(n *node) (err error) {
 	if c.router != nil {
 		return nil
 	}
 	for _, port := range []int{httpPort, raftPort} {
-		err = errors.Join(err, c.network.Door(c.door(port, n.number), n.id, c.address(port, n.number)))
+		err = errors.Join(err, c.network.Door(c.advertised(port, n.number), n.id, c.address(port, n.number)))
 	}
 	return err
 }

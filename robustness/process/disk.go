@@ -12,13 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// disk is an ext4 file system of a node's own, in a file. Its power can be taken away.
+// disk is a node's own ext4 file system, backed by a file. It can simulate a power loss.
 type disk struct{ image, at string }
 
-// diskSize is more than a run writes. The file has no more than what is used.
+// diskSize is more than a run writes. The backing file is sparse.
 const diskSize = 512 << 20
 
-// newDisk makes one that is mounted below dir.
+// newDisk creates a disk and mounts it under dir.
 func newDisk(dir string) (*disk, error) {
 	d := &disk{image: filepath.Join(dir, "disk.ext4"), at: filepath.Join(dir, "disk")}
 	f, err := os.Create(d.image)
@@ -45,7 +45,7 @@ func run(name string, args ...string) error {
 func (d *disk) mount() error   { return run("mount", "-o", "loop", d.image, d.at) }
 func (d *disk) unmount() error { return run("umount", d.at) }
 
-// cutPower has the file system forget all that was not synced. It is dead until it is
+// cutPower makes the file system drop all unsynced data. It is unusable until it is
 // mounted again.
 func (d *disk) cutPower() error {
 	const (
@@ -60,7 +60,7 @@ func (d *disk) cutPower() error {
 	return unix.IoctlSetPointerInt(int(f.Fd()), shutdown, noLogFlush)
 }
 
-// fill takes all space that is left, and returns what gives it back.
+// fill allocates all remaining space and returns a function that frees it.
 func (d *disk) fill() (empty func() error, err error) {
 	path := filepath.Join(d.at, "full")
 	f, err := os.Create(path)
@@ -77,7 +77,7 @@ func (d *disk) fill() (empty func() error, err error) {
 	return func() error { return errors.Join(os.Remove(path), d.sync()) }, nil
 }
 
-// sync has no power cut undo what was done to the files in the disk's root.
+// sync makes changes to the disk's root directory survive a power cut.
 func (d *disk) sync() error {
 	f, err := os.Open(d.at)
 	if err != nil {
@@ -88,7 +88,7 @@ func (d *disk) sync() error {
 
 func (d *disk) remove() error { return errors.Join(d.unmount(), os.Remove(d.image), os.Remove(d.at)) }
 
-// canMount says why there can be no disks.
+// canMount returns an error if this machine cannot provide disks.
 func canMount(dir string) error {
 	if os.Geteuid() != 0 {
 		return errors.New("only root can mount a file system")

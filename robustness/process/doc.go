@@ -1,17 +1,16 @@
-// Package process puts a cluster of built programs under faults from outside, and
-// has package check judge what its clients saw.
+// Package process injects faults into a cluster of real keyval processes from the outside,
+// and verifies the clients' history with package check.
 //
-// [Run] starts the nodes, sets the clients of package workload on them, and lets
-// faults that a seed chooses come and go, several at a time: processes that are
-// killed, stopped or restarted, links that are cut one way or both, slow or lossy,
-// disks that fail, fill up or lose power, files that are damaged while a node is
-// down, members that are replaced, logs that move to another store. Then all faults
-// end, and the cluster must come back by itself.
+// [Run] starts the nodes and the clients of package workload, then injects overlapping
+// faults chosen by a seed. Processes are killed, paused or restarted; links become slow or
+// lossy, or are cut in one or both directions; disks fail, fill up or lose power; files
+// are damaged while a node is down; members are replaced; and logs are migrated to another
+// store. Then all faults end, and the cluster must recover by itself.
 //
-// Nothing of it is known to the program under test. Its nodes talk through a
-// [Network] of this process, which is all that it needs of the machine; faults that
-// need more say what when they are left out. Where [Options] ask for it and the machine
-// allows it, each node has a network namespace instead, and the kernel cuts the links.
-// It runs on Linux, and all traffic stays on its loopback interface or within the
-// namespaces.
+// The program under test is unaware of all this. Its nodes communicate through a [Network]
+// of proxies in this process, which needs no special support from the machine. Faults that
+// need more are skipped if it is missing, and the result says why. If [Options] ask for it
+// and the machine allows it, each node gets a network namespace instead, and the kernel
+// cuts the links. The package runs on Linux, and all traffic stays on the loopback
+// interface or within the namespaces.
 package process

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 )
 
-// etcdClient is how a client of etcd's API reaches the nodes.
+// etcdClient returns the dial options for a client of etcd's API.
 func (c *Cluster) etcdClient(string) []grpc.DialOption {
 	options := []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 		return c.dialer().DialContext(ctx, "tcp", addr)
@@ -20,7 +20,7 @@ func (c *Cluster) etcdClient(string) []grpc.DialOption {
 	return append(options, grpc.WithTransportCredentials(grpccredentials.NewTLS(c.secured.trust)), grpc.WithPerRPCCredentials(token(c.secured.root.Secret)))
 }
 
-// token is shown with each call, as etcd's clients do.
+// token is sent with each call, as etcd's clients do.
 type token string
 
 // GetRequestMetadata implements credentials.PerRPCCredentials.

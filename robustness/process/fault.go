@@ -14,130 +14,130 @@ import (
 	"time"
 )
 
-// Fault is something that befell a cluster.
+// Fault records a fault that was injected into a cluster.
 type Fault struct {
 	Name string
 	On   string        // nodes or links
 	From time.Duration // since the run began
 	To   time.Duration
-	Note string `json:",omitempty"` // what came of it
+	Note string `json:",omitempty"` // the outcome
 }
 
-// kind is a fault that can be made.
+// kind is a type of fault that can be injected.
 type kind struct {
 	name string
-	// weight is how often it is chosen.
+	// weight is the relative frequency of the fault.
 	weight int
 	needs  need
-	// make lets it come and go again, also when ctx has ended. It returns at once
-	// where what it needs is taken by another fault.
-	make func(s *storm, ctx context.Context)
+	// make injects the fault and ends it again, even if ctx is done. It returns
+	// immediately if another fault holds a resource that it needs.
+	make func(s *injector, ctx context.Context)
 }
 
-// need is what a fault cannot do without.
+// need is a prerequisite of a fault.
 type need int
 
 const (
 	nothing need = iota
-	files        // what a node wrote outlives its process
+	files        // a node's data outlives its process
 	tracer       // strace
-	disks        // file systems of the nodes' own
+	disks        // a separate file system for each node
 	proxy        // a Network between the nodes
 	kernel       // a router between them
 )
 
-// kernelPartition is the fault that is made by the kernel's own routing.
+// kernelPartition is the name of the partition made with the kernel's routing rules.
 const kernelPartition = "partition by the kernel"
 
-// kinds are all faults.
+// kinds returns all kinds of fault.
 func kinds() []kind {
 	return []kind{
-		{"kill", 6, files, toOne((*storm).kill)},
-		{"kill all", 1, files, (*storm).killAll},
-		{"restart", 2, files, toOne((*storm).restart)},
-		{"pause", 6, nothing, toOne((*storm).pause)},
-		{"partition", 6, proxy, (*storm).partition},
-		{kernelPartition, 10, kernel, (*storm).partition},
-		{"bad links", 4, proxy, (*storm).badLinks},
-		{"resets", 2, proxy, (*storm).resets},
-		{"replace", 1, nothing, toOne((*storm).replace)},
-		{"abuse", 1, nothing, (*storm).abuse},
-		{"backup", 2, nothing, (*storm).backUp},
-		{"drain", 2, nothing, (*storm).drain},
-		{"damage", 2, files, toOne((*storm).damage)},
-		{"migrate", 1, files, toOne((*storm).migrate)},
-		{"failed sync", 2, tracer, toOne((*storm).failSync)},
-		{"slow syncs", 2, tracer, toOne((*storm).slowSyncs)},
-		{"power cut", 4, disks, toOne((*storm).cutPower)},
-		{"power cut for all", 2, disks, (*storm).cutAllPower},
-		{"full disk", 1, disks, toOne((*storm).fillDisk)},
+		{"kill", 6, files, toOne((*injector).kill)},
+		{"kill all", 1, files, (*injector).killAll},
+		{"restart", 2, files, toOne((*injector).restart)},
+		{"pause", 6, nothing, toOne((*injector).pause)},
+		{"partition", 6, proxy, (*injector).partition},
+		{kernelPartition, 10, kernel, (*injector).partition},
+		{"bad links", 4, proxy, (*injector).badLinks},
+		{"resets", 2, proxy, (*injector).resets},
+		{"replace", 1, nothing, toOne((*injector).replace)},
+		{"abuse", 1, nothing, (*injector).abuse},
+		{"backup", 2, nothing, (*injector).backUp},
+		{"drain", 2, nothing, (*injector).drain},
+		{"damage", 2, files, toOne((*injector).damage)},
+		{"migrate", 1, files, toOne((*injector).migrate)},
+		{"failed sync", 2, tracer, toOne((*injector).failSync)},
+		{"slow syncs", 2, tracer, toOne((*injector).slowSyncs)},
+		{"power cut", 4, disks, toOne((*injector).cutPower)},
+		{"power cut for all", 2, disks, (*injector).cutAllPower},
+		{"full disk", 1, disks, toOne((*injector).fillDisk)},
 	}
 }
 
-// errUnlike is why a need is not met that such a cluster does not have anywhere.
-var errUnlike = errors.New("the cluster is of another kind")
+// errNotApplicable marks a need that this type of cluster cannot meet on any machine.
+var errNotApplicable = errors.New("the cluster is of another kind")
 
-// look finds out which needs can be met, and makes the router if there is to be one.
-func (c *Cluster) look() {
-	c.crowd = min(cmp.Or(c.opts.Crowd, mostCrowd), gather())
-	c.lacks = map[need]error{kernel: errUnlike}
+// probe determines which needs can be met, and creates the router if one is wanted.
+func (c *Cluster) probe() {
+	c.maxUntrusted = min(cmp.Or(c.opts.Crowd, defaultUntrusted), connectionBudget())
+	c.lacks = map[need]error{kernel: errNotApplicable}
 	if c.opts.Namespaces || c.opts.Only == kernelPartition {
 		if c.router, c.lacks[kernel] = newRouter(c.opts.Nodes); c.router != nil {
-			c.lacks[proxy] = errUnlike
+			c.lacks[proxy] = errNotApplicable
 		}
 	}
 	if c.opts.Store == "inmem" { // the nodes write nothing
-		c.lacks[files], c.lacks[tracer], c.lacks[disks] = errUnlike, errUnlike, errUnlike
+		c.lacks[files], c.lacks[tracer], c.lacks[disks] = errNotApplicable, errNotApplicable, errNotApplicable
 		return
 	}
 	c.lacks[tracer], c.lacks[disks] = hasStrace(), canMount(c.opts.Dir)
 }
 
-// leftOut says which faults this machine does not allow, and why.
+// leftOut lists the faults that this machine does not support, with the reasons.
 func (c *Cluster) leftOut() (all []string) {
 	for _, k := range kinds() {
-		if why := c.lacks[k.needs]; why != nil && why != errUnlike { //nolint:errorlint // it is never wrapped
+		if why := c.lacks[k.needs]; why != nil && why != errNotApplicable { //nolint:errorlint // it is never wrapped
 			all = append(all, fmt.Sprintf("no %s: %v", k.name, why))
 		}
 	}
 	return all
 }
 
-// storm makes one fault after the other. Several at once overlap.
-type storm struct {
+// injector injects one fault after another. Faults of different injectors overlap.
+type injector struct {
 	c    *Cluster
 	rand *rand.Rand
 }
 
-// storms is how many faults there are at a time, at most. More would have a cluster of
-// that size down all the time.
-func (c *Cluster) storms() int { return (c.opts.Nodes + 1) / 2 }
+// injectors returns the maximum number of concurrent faults. More would keep a cluster of
+// this size down all the time.
+func (c *Cluster) injectors() int { return (c.opts.Nodes + 1) / 2 }
 
-// calm is how long a storm pauses between two faults, on average.
-const calm = 1500 * time.Millisecond
+// meanPause is the average time that an injector waits between two faults.
+const meanPause = 1500 * time.Millisecond
 
-// rage makes faults until ctx ends, and returns when all of them are over.
-func (c *Cluster) rage(ctx context.Context) {
-	var raging sync.WaitGroup
-	for i := range c.storms() {
-		s := &storm{c, rand.New(rand.NewPCG(c.opts.Seed, uint64(i)))}
-		raging.Go(func() {
-			for wait(ctx, time.Duration(s.rand.ExpFloat64()*float64(calm))) {
+// injectFaults injects faults until ctx is done, and returns when all of them have ended.
+func (c *Cluster) injectFaults(ctx context.Context) {
+	var injecting sync.WaitGroup
+	for i := range c.injectors() {
+		s := &injector{c, rand.New(rand.NewPCG(c.opts.Seed, uint64(i)))}
+		injecting.Go(func() {
+			for wait(ctx, time.Duration(s.rand.ExpFloat64()*float64(meanPause))) {
 				s.pick().make(s, ctx)
 			}
 		})
 	}
-	raging.Wait()
+	injecting.Wait()
 }
 
-// possible are the faults that this cluster can have.
+// possible returns the faults that can be injected into this cluster.
 func (c *Cluster) possible() []kind {
 	return slices.DeleteFunc(kinds(), func(k kind) bool {
 		return c.lacks[k.needs] != nil || c.opts.Only != "" && c.opts.Only != k.name
 	})
 }
 
-func (s *storm) pick() kind {
+func (s *injector) pick() kind {
 	all := s.c.possible()
 	sum := 0
 	for _, k := range all {
@@ -152,7 +152,7 @@ func (s *storm) pick() kind {
 	return all[0]
 }
 
-// wait sleeps, and says whether ctx goes on.
+// wait sleeps for d and reports whether ctx is still active.
 func wait(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):
@@ -162,21 +162,22 @@ func wait(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// between is a random duration.
-func (s *storm) between(low, high time.Duration) time.Duration {
+// between returns a random duration.
+func (s *injector) between(low, high time.Duration) time.Duration {
 	return low + time.Duration(s.rand.Int64N(int64(high-low)))
 }
 
-// record notes a fault that began at a time and is over now.
+// record records a fault that started at from and has just ended.
 func (c *Cluster) record(name, on string, from time.Duration, note string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.faults = append(c.faults, Fault{Name: name, On: on, From: from, To: c.now(), Note: note})
 }
 
-// toOne is a fault of a node that no other fault starts and stops, if there is one.
-func toOne(fault func(*storm, context.Context, *node)) func(*storm, context.Context) {
-	return func(s *storm, ctx context.Context) {
+// toOne applies a fault to a node that no other fault is starting or stopping, if there is
+// one.
+func toOne(fault func(*injector, context.Context, *node)) func(*injector, context.Context) {
+	return func(s *injector, ctx context.Context) {
 		if n := s.take(ctx); n != nil {
 			defer n.busy.Unlock()
 			fault(s, ctx, n)
@@ -184,9 +185,9 @@ func toOne(fault func(*storm, context.Context, *node)) func(*storm, context.Cont
 	}
 }
 
-// take finds a node that no other fault starts and stops, the leader more often
-// than others. It is nil if there is none. The caller unlocks busy.
-func (s *storm) take(ctx context.Context) *node {
+// take locks and returns a node that no other fault is starting or stopping, with a bias
+// towards the leader. It returns nil if there is none. The caller unlocks busy.
+func (s *injector) take(ctx context.Context) *node {
 	order := s.rand.Perm(len(s.c.nodes))
 	if s.rand.IntN(2) == 0 {
 		if leader := s.c.leader(ctx); leader != nil {
@@ -201,7 +202,7 @@ func (s *storm) take(ctx context.Context) *node {
 	return nil
 }
 
-// leader is the node that says it leads, as far as one answers soon.
+// leader returns a node that claims to be the leader, or nil if none does so in time.
 func (c *Cluster) leader(ctx context.Context) *node {
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()

@@ -21,12 +21,12 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
-// mostMemory is what a node may take while untrusted clients do their worst, in bytes. It
-// has a few thousand keys.
-const mostMemory = 1 << 30
+// maxMemory is the memory, in bytes, that a node may use under load from untrusted
+// clients. The node holds a few thousand keys.
+const maxMemory = 1 << 30
 
-// abuse has [untrustedClients] at the ports of a node.
-func (s *storm) abuse(ctx context.Context) {
+// abuse runs [untrustedClients] against the ports of a node.
+func (s *injector) abuse(ctx context.Context) {
 	if !s.c.opts.Strangers.TryLock() {
 		return
 	}
@@ -35,25 +35,25 @@ func (s *storm) abuse(ctx context.Context) {
 	from := s.c.now()
 	ctx, cancel := context.WithTimeout(ctx, s.between(7*time.Second, 12*time.Second))
 	defer cancel()
-	leave, err := s.c.invite(untrustedClients{HTTP: n.http, Raft: s.c.address(raftPort, n.number), Crowd: s.c.crowd})
+	stopClients, err := s.c.startUntrusted(untrustedClients{HTTP: n.http, Raft: s.c.address(raftPort, n.number), Crowd: s.c.maxUntrusted})
 	if err != nil {
 		s.c.must(err)
 		return
 	}
-	memory, most := 0, 0
+	memory, peakFiles := 0, 0
 	for wait(ctx, 250*time.Millisecond) {
-		memory, most = max(memory, n.memory()), max(most, n.openFiles())
+		memory, peakFiles = max(memory, n.memory()), max(peakFiles, n.openFiles())
 	}
-	leave()
-	if memory > mostMemory {
+	stopClients()
+	if memory > maxMemory {
 		s.c.fail("%s took %d MiB of memory for untrusted clients", n.id, memory>>20)
 	}
-	s.c.record("abuse", n.id, from, fmt.Sprintf("%d open files, %d MiB of memory", most, memory>>20))
+	s.c.record("abuse", n.id, from, fmt.Sprintf("%d open files, %d MiB of memory", peakFiles, memory>>20))
 }
 
-// invite starts a process that has untrusted clients in it, for they would take the
-// processor from the clients and the network of this one.
-func (c *Cluster) invite(u untrustedClients) (leave func(), err error) {
+// startUntrusted runs the untrusted clients in a separate process. In this one, they would
+// starve the workload and the proxies of CPU time.
+func (c *Cluster) startUntrusted(u untrustedClients) (stopClients func(), err error) {
 	order, err := json.Marshal(u)
 	if err != nil {
 		return nil, err
@@ -71,36 +71,36 @@ func (c *Cluster) invite(u untrustedClients) (leave func(), err error) {
 	cmd.SysProcAttr = &unix.SysProcAttr{Pdeathsig: unix.SIGKILL}
 	ended, err := fleet.Launch(cmd)
 	return func() {
-		_ = cmd.Process.Kill() // they never leave by themselves
+		_ = cmd.Process.Kill() // they never exit by themselves
 		<-ended                //nolint:errcheck // it was killed
 	}, err
 }
 
-// mostCrowd is how many connections untrusted clients hold open at once, unless Options
-// says otherwise.
-const mostCrowd = 10_000
+// defaultUntrusted is the default number of connections that untrusted clients hold open
+// at once.
+const defaultUntrusted = 10_000
 
-// gather says for how many there is room: a process has one end of each, and inherits what
-// may be open from this one.
-func gather() int {
+// connectionBudget returns how many connections the open file limit allows. Each process
+// holds one end of a connection and inherits its limit from this one.
+func connectionBudget() int {
 	const wanted = 1 << 17
-	var most unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &most); err != nil {
+	var limit unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
 		return 100
 	}
-	if most.Max < wanted && unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: wanted, Max: wanted}) == nil { // as root
-		most.Max = wanted
+	if limit.Max < wanted && unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: wanted, Max: wanted}) == nil { // as root
+		limit.Max = wanted
 	}
-	return int(min(most.Max/2, wanted)) //nolint:gosec // it fits
+	return int(min(limit.Max/2, wanted)) //nolint:gosec // it fits
 }
 
-// openFiles is how many the node's process has, connections among them.
+// openFiles returns the number of files that the node has open, including connections.
 func (n *node) openFiles() int {
 	all, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.pid())) // it may have ended
 	return len(all)
 }
 
-// memory is what the node's process has in memory, in bytes; 0 if it does not run.
+// memory returns the node's resident memory in bytes, or 0 if it is not running.
 func (n *node) memory() int {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", n.pid()))
 	fields := strings.Fields(string(b))
@@ -111,19 +111,20 @@ func (n *node) memory() int {
 	return pages * os.Getpagesize()
 }
 
-// untrustedClients do their worst to a node: a crowd of connections, noise, requests that
-// never end, answers that nobody reads, and more work than it can do.
+// untrustedClients stress a node with many idle connections, random bytes, endless
+// requests, unread responses, and more work than it can handle.
 type untrustedClients struct {
 	HTTP, Raft string // where the node listens
-	Crowd      int    // how many hold a connection and say nothing
+	Crowd      int    // the number of idle connections
 }
 
-// untrustedEnv says what untrusted clients there are in a process that has nothing else.
+// untrustedEnv is the environment variable that configures the untrusted clients of a
+// child process.
 const untrustedEnv = "KEYVAL_STRANGERS"
 
-// BeStrangers is what a program does first that calls [Run], which starts the program
-// again to have untrusted clients in a process of their own: there it goes on until it is
-// killed. Elsewhere it does nothing.
+// BeStrangers must be called first by any program that calls [Run], because Run
+// re-executes the program to run untrusted clients in a separate process. In that process,
+// BeStrangers runs until it is killed. Otherwise it does nothing.
 func BeStrangers() {
 	order := os.Getenv(untrustedEnv)
 	if order == "" {
@@ -133,23 +134,23 @@ func BeStrangers() {
 	if err := json.Unmarshal([]byte(order), &u); err != nil {
 		panic(fmt.Sprintf("%s=%s: %v", untrustedEnv, order, err))
 	}
-	u.come()
+	u.start()
 	select {}
 }
 
-// gathering is how long the crowd may take to come. The others leave it little of the
-// processor, so they come later.
-const gathering = 5 * time.Second
+// rampUp is how long the idle clients may take to connect. The other clients start later,
+// because they would leave them little CPU time.
+const rampUp = 5 * time.Second
 
-// come starts untrusted clients who never go.
-func (u untrustedClients) come() {
+// start starts the untrusted clients. They never stop.
+func (u untrustedClients) start() {
 	send := func(count int, at string, do func(net.Conn) error) {
 		every := time.Duration(count) * 100 * time.Microsecond // 10,000 a second
 		for range count {
-			go visit(at, every, do)
+			go redial(at, every, do)
 		}
 	}
-	late, cancel := context.WithTimeout(context.Background(), gathering)
+	late, cancel := context.WithTimeout(context.Background(), rampUp)
 	defer cancel()
 	here := make(chan struct{})
 	send(u.Crowd, u.HTTP, func(c net.Conn) error {
@@ -157,7 +158,7 @@ func (u untrustedClients) come() {
 		case here <- struct{}{}:
 		case <-late.Done():
 		}
-		return linger(c)
+		return idle(c)
 	})
 	for range u.Crowd {
 		select {
@@ -165,7 +166,7 @@ func (u untrustedClients) come() {
 		case <-late.Done():
 		}
 	}
-	send(u.Crowd/10, u.Raft, linger)
+	send(u.Crowd/10, u.Raft, idle)
 	send(8, u.HTTP, makeNoise)
 	send(8, u.Raft, makeNoise)
 	send(50, u.HTTP, trickle)
@@ -174,29 +175,29 @@ func (u untrustedClients) come() {
 	send(50, u.HTTP, compete)
 }
 
-// visit connects again and again.
-func visit(at string, every time.Duration, do func(net.Conn) error) {
+// redial connects and calls do in an endless loop.
+func redial(at string, every time.Duration, do func(net.Conn) error) {
 	for {
 		time.Sleep(rand.N(2 * every))
 		conn, err := net.DialTimeout("tcp", at, 2*time.Second)
 		if err != nil {
-			continue // it is down, or full
+			continue // the node is down or at its limit
 		}
-		_ = do(conn)     // the node may hang up on it
+		_ = do(conn)     // the node may close the connection
 		_ = conn.Close() // nothing is lost
 	}
 }
 
-// linger says nothing.
-func linger(c net.Conn) error {
+// idle holds a connection open without sending anything.
+func idle(c net.Conn) error {
 	var err error
-	for answer := make([]byte, 1); err == nil; { // thousands do so
+	for answer := make([]byte, 1); err == nil; { // a small buffer: there are thousands of these
 		_, err = c.Read(answer)
 	}
 	return err
 }
 
-// makeNoise sends any bytes.
+// makeNoise sends random bytes.
 func makeNoise(c net.Conn) error {
 	_, err := io.CopyN(c, crand.Reader, 1<<16)
 	return err
@@ -210,10 +211,10 @@ func trickle(c net.Conn) error {
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
-	return linger(c)
+	return idle(c)
 }
 
-// sendForever sends a value that has no end.
+// sendForever sends an endless value.
 func sendForever(c net.Conn) error {
 	_, err := io.WriteString(c, "PUT /key/endless HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n")
 	chunk := fmt.Appendf(nil, "10000\r\n%s\r\n", bytes.Repeat([]byte("x"), 1<<16))
@@ -223,7 +224,7 @@ func sendForever(c net.Conn) error {
 	return err
 }
 
-// neverRead asks for everything, and takes no answer.
+// neverRead keeps requesting all keys and never reads a response.
 func neverRead(c net.Conn) error {
 	var err error
 	for err == nil {
@@ -232,8 +233,8 @@ func neverRead(c net.Conn) error {
 	return err
 }
 
-// compete has the node do as much as it can: each write goes through the log, and its
-// condition is never met.
+// compete keeps the node as busy as possible with writes that go through the log but whose
+// condition always fails.
 func compete(c net.Conn) error {
 	answers := make([]byte, 4096)
 	for {

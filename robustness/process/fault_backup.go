@@ -20,9 +20,9 @@ import (
 	"github.com/forkbikash/keyval/robustness/check"
 )
 
-// backUp makes a backup of a cluster that is in trouble. It may break off; but one that is whole
-// is a read of all keys at its revision, and judged as such.
-func (s *storm) backUp(ctx context.Context) {
+// backUp takes a backup while other faults are active. The backup may be interrupted, but
+// a complete one is checked as a read of all keys at its revision.
+func (s *injector) backUp(ctx context.Context) {
 	from := s.c.now()
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -44,7 +44,7 @@ func (s *storm) backUp(ctx context.Context) {
 	s.c.record("backup", "", from, fmt.Sprintf("%d keys at revision %d", len(items), revision))
 }
 
-// byPrefix groups keys by what is before the first slash, so that a missing one is noticed.
+// byPrefix groups keys by their first path segment, so that a missing key is noticed.
 func byPrefix(items []check.Item) map[string][]check.Item {
 	groups := make(map[string][]check.Item)
 	for _, i := range items {
@@ -60,7 +60,7 @@ func (c *Cluster) backup(ctx context.Context) ([]byte, error) {
 	return file.Bytes(), err
 }
 
-// contents are the keys of a backup.
+// contents returns the revision and the keys of a backup.
 func contents(file []byte) (revision uint64, items []check.Item, err error) {
 	state, err := fsm.Restore(bytes.NewReader(file))
 	if err != nil {
@@ -80,11 +80,11 @@ func contents(file []byte) (revision uint64, items []check.Item, err error) {
 	}
 }
 
-// restore brings back a backup after the faults, while the leader is killed again and again.
-// Whoever reads sees all of it or nothing.
+// restore restores a backup after the faults have ended, while repeatedly killing the
+// leader. Readers must see all of the backup or none of it.
 func (c *Cluster) restore(ctx context.Context) error {
 	from := c.now()
-	if err := c.fatten(ctx); err != nil {
+	if err := c.writeBulk(ctx); err != nil {
 		return err
 	}
 	file, err := c.backup(ctx)
@@ -95,32 +95,32 @@ func (c *Cluster) restore(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("read the backup: %w", err)
 	}
-	items = slices.DeleteFunc(items, func(i check.Item) bool { return i.Leased }) // they end by themselves
+	items = slices.DeleteFunc(items, func(i check.Item) bool { return i.Leased }) // leased keys expire
 	was := values(items)
-	if err := c.spoil(ctx, items); err != nil {
+	if err := c.modifyKeys(ctx, items); err != nil {
 		return err
 	}
-	spoilt, err := c.everything(ctx)
+	modified, err := c.readAll(ctx)
 	if err != nil {
 		return err
 	}
-	killing, enough := context.WithCancel(ctx)
+	killing, stopKilling := context.WithCancel(ctx)
 	var others sync.WaitGroup
 	kills := 0
 	others.Go(func() { kills = c.killLeaders(killing) })
-	others.Go(func() { c.mustSee(killing, spoilt, was) })
+	others.Go(func() { c.mustSee(killing, modified, was) })
 	tries := 1
 	for ; ; tries++ {
 		if _, err = c.client.Restore(ctx, bytes.NewReader(file), client.RestoreOptions{}); err == nil || !wait(ctx, pollInterval) {
 			break
 		}
 	}
-	enough()
+	stopKilling()
 	others.Wait()
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	now, err := c.everything(ctx)
+	now, err := c.readAll(ctx)
 	if err == nil && !maps.Equal(now, was) {
 		err = fmt.Errorf("%d keys were restored and there are %d, or others", len(was), len(now))
 	}
@@ -128,8 +128,9 @@ func (c *Cluster) restore(ctx context.Context) error {
 	return err
 }
 
-// fatten writes what makes a backup of several parts, each of which a leader may die with.
-func (c *Cluster) fatten(ctx context.Context) error {
+// writeBulk writes enough data for a backup of several parts, so that a leader can die
+// during any of them.
+func (c *Cluster) writeBulk(ctx context.Context) error {
 	noise := rand.NewChaCha8([32]byte{byte(c.opts.Seed)})
 	value := make([]byte, 128<<10)
 	for i := range 32 {
@@ -149,8 +150,9 @@ func values(items []check.Item) map[string]string {
 	return all
 }
 
-// spoil changes what must come back, and adds what must go.
-func (c *Cluster) spoil(ctx context.Context, items []check.Item) error {
+// modifyKeys changes keys that the restore must bring back, and adds one that it must
+// remove.
+func (c *Cluster) modifyKeys(ctx context.Context, items []check.Item) error {
 	txn := c.client.Txn().Then(client.OpPut("spoilt", []byte("new")))
 	for i, item := range items {
 		switch {
@@ -167,8 +169,8 @@ func (c *Cluster) spoil(ctx context.Context, items []check.Item) error {
 	return err
 }
 
-// everything reads all keys at one revision, but for those that end by themselves.
-func (c *Cluster) everything(ctx context.Context) (map[string]string, error) {
+// readAll reads all keys at one revision, except leased keys.
+func (c *Cluster) readAll(ctx context.Context) (map[string]string, error) {
 	all := make(map[string]string)
 	for page, err := range c.client.List(ctx, client.Prefix(""), client.Linearizable()) {
 		if err != nil {
@@ -183,12 +185,12 @@ func (c *Cluster) everything(ctx context.Context) (map[string]string, error) {
 	return all, nil
 }
 
-// mustSee reads until ctx ends. It must find one of these states, the second from when it was
-// there first.
+// mustSee reads until ctx is done. Every read must match before or after, and once a read
+// has matched after, all later reads must too.
 func (c *Cluster) mustSee(ctx context.Context, before, after map[string]string) {
 	restored := false
 	for wait(ctx, pollInterval) {
-		now, err := c.everything(ctx)
+		now, err := c.readAll(ctx)
 		switch {
 		case err != nil: // there is no leader
 		case maps.Equal(now, after):
@@ -200,10 +202,10 @@ func (c *Cluster) mustSee(ctx context.Context, before, after map[string]string) 
 	}
 }
 
-// killLeaders kills one after the other, and returns how many. A cluster that keeps nothing loses
-// none.
+// killLeaders kills one leader after another and returns their number. It kills none in an
+// in-memory cluster.
 func (c *Cluster) killLeaders(ctx context.Context) (kills int) {
-	if errors.Is(c.lacks[files], errUnlike) {
+	if errors.Is(c.lacks[files], errNotApplicable) {
 		return 0
 	}
 	for wait(ctx, 500*time.Millisecond) {

@@ -17,21 +17,22 @@ import (
 	"time"
 )
 
-// damage changes a file of a node that is down. The node may come back as if nothing
-// was, end when it notices, or not start; it may never lie. Then it gets a new disk.
-func (s *storm) damage(ctx context.Context, n *node) {
+// damage corrupts a file of a stopped node. The node may then run normally, exit when it
+// notices, or refuse to start, but it must never return wrong data. Afterwards it gets an
+// empty data directory.
+func (s *injector) damage(ctx context.Context, n *node) {
 	if !s.c.disks.TryLock() {
 		return
 	}
 	defer s.c.disks.Unlock()
 	from := s.c.now()
 	s.c.must(stop(syscall.SIGTERM, n)) // after a kill, the guard may be behind by 100 ms
-	what, err := s.spoil(n.data())
+	what, err := s.corrupt(n.data())
 	s.c.must(err)
 	s.c.must(n.launch(false))
 	note := what + ": it serves"
 	if err := s.c.awaitVoter(ctx, n); errors.Is(err, errEnded) {
-		note = what + ": " + n.lastWords()
+		note = what + ": " + n.lastOutput()
 	}
 	wait(ctx, s.between(0, 3*time.Second))
 	s.c.must(stop(syscall.SIGKILL, n))
@@ -39,9 +40,9 @@ func (s *storm) damage(ctx context.Context, n *node) {
 	s.c.record("damage", n.id, from, note)
 }
 
-// spoil flips a bit of a file, overwrites a part of it, or cuts it short, and says
-// which.
-func (s *storm) spoil(dir string) (string, error) {
+// corrupt flips a bit in a file, zeroes part of it or truncates it, and returns a
+// description of the change.
+func (s *injector) corrupt(dir string) (string, error) {
 	var files []string
 	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
@@ -61,7 +62,7 @@ func (s *storm) spoil(dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	at := s.rand.IntN(max(1, len(bytes.TrimRight(b, "\x00")))) // what is set aside for later is zeroes
+	at := s.rand.IntN(max(1, len(bytes.TrimRight(b, "\x00")))) // skip preallocated zeroes
 	name, _ := filepath.Rel(dir, path)
 	what := fmt.Sprintf("%s, byte %d ", name, at)
 	switch s.rand.IntN(3) {
@@ -78,9 +79,9 @@ func (s *storm) spoil(dir string) (string, error) {
 	return what, os.WriteFile(path, b, 0o600)
 }
 
-// migrate moves a node's log to another store while the others go on. Now and then
-// that is cut short, and the node goes on with the log that it had.
-func (s *storm) migrate(_ context.Context, n *node) {
+// migrate moves a node's log to another store while the other nodes keep running.
+// Sometimes the migration is interrupted, and the node continues with its old log.
+func (s *injector) migrate(_ context.Context, n *node) {
 	from := s.c.now()
 	s.c.must(stop(syscall.SIGTERM, n))
 	stores := []string{"bolt", "wal", "pebble"}
@@ -88,7 +89,7 @@ func (s *storm) migrate(_ context.Context, n *node) {
 		stores = append(stores, SQLite)
 	}
 	to := stores[s.rand.IntN(len(stores))]
-	limit := patience
+	limit := nodeTimeout
 	if s.rand.IntN(3) == 0 {
 		limit = s.between(time.Millisecond, 300*time.Millisecond)
 	}
@@ -96,7 +97,7 @@ func (s *storm) migrate(_ context.Context, n *node) {
 	defer cancel()
 	out, err := exec.CommandContext(moving, s.c.opts.Binary, "log", "migrate", "-prune", "-to", to, n.data()).CombinedOutput()
 	note := "to " + to
-	if moving.Err() != nil && limit < patience {
+	if moving.Err() != nil && limit < nodeTimeout {
 		note += ", cut short"
 	} else if err != nil {
 		s.c.fail("%s does not migrate to %s: %v: %s", n.id, to, err, out)
@@ -105,62 +106,62 @@ func (s *storm) migrate(_ context.Context, n *node) {
 	s.c.record("migrate", n.id, from, note)
 }
 
-// failSync has the kernel refuse to sync for a node. It must end: what it wrote may be
-// lost, whatever the next sync says.
-func (s *storm) failSync(ctx context.Context, n *node) {
+// failSync makes a node's syncs fail. The node must exit, because its writes may be lost
+// even if the next sync succeeds.
+func (s *injector) failSync(ctx context.Context, n *node) {
 	from := s.c.now()
 	gone := n.expectEnd()
 	trace := s.traceSyncs(ctx, n, 10*time.Second, "error=EIO")
 	for call := range strings.Lines(trace) {
 		if !strings.Contains(call, "/log/") || !strings.Contains(call, "(INJECTED)") {
-			continue // a snapshot that fails is given up
+			continue // a failed snapshot is simply abandoned
 		}
 		select {
 		case <-gone:
-		case <-time.After(patience):
+		case <-time.After(nodeTimeout):
 			s.c.fail("%s goes on after %s", n.id, call)
 		}
 		break
 	}
 	s.c.must(stop(syscall.SIGKILL, n))
-	note := "it ended: " + n.lastWords()
-	if n.code < 0 { // by the signal
+	note := "it ended: " + n.lastOutput()
+	if n.code < 0 { // killed by the signal
 		note = "it had nothing to sync" // as when it is cut off from the others
 	}
 	s.c.must(n.start())
 	s.c.record("failed sync", n.id, from, note)
 }
 
-// slowSyncs has a node's disk take its time.
-func (s *storm) slowSyncs(ctx context.Context, n *node) {
+// slowSyncs delays a node's syncs.
+func (s *injector) slowSyncs(ctx context.Context, n *node) {
 	from := s.c.now()
 	delay := s.between(5*time.Millisecond, 500*time.Millisecond)
 	s.traceSyncs(ctx, n, s.between(time.Second, 5*time.Second), fmt.Sprintf("delay_enter=%d", delay.Microseconds()))
 	s.c.record("slow syncs", n.id, from, "by "+delay.Round(time.Millisecond).String())
 }
 
-// traceSyncs has the kernel do something to each sync of the node, until a time is over
-// or the node ends. It returns what strace says of them.
-func (s *storm) traceSyncs(ctx context.Context, n *node, most time.Duration, inject string) string {
-	tracing, cancel := context.WithTimeout(ctx, most)
+// traceSyncs uses strace to inject a fault into each of the node's syncs, until the
+// timeout expires or the node exits. It returns the trace.
+func (s *injector) traceSyncs(ctx context.Context, n *node, timeout time.Duration, inject string) string {
+	tracing, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	file := filepath.Join(n.home, "syncs.trace")
 	trace := exec.CommandContext(tracing, "strace", "-f", "-y", "-qq", "-o", file, "-p", strconv.Itoa(n.pid()),
 		"-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:"+inject)
-	trace.Cancel = func() error { return trace.Process.Signal(syscall.SIGTERM) } // it lets go of the process first
+	trace.Cancel = func() error { return trace.Process.Signal(syscall.SIGTERM) } // strace detaches first
 	trace.WaitDelay = 10 * time.Second
-	if out, err := trace.CombinedOutput(); err != nil && tracing.Err() == nil { // else it was told to end
+	if out, err := trace.CombinedOutput(); err != nil && tracing.Err() == nil { // otherwise we stopped it
 		s.c.fail("strace of %s: %v: %s", n.id, err, out)
 	}
 	calls, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
-		return "" // it had no time to begin
+		return "" // strace had no time to start
 	}
 	s.c.must(errors.Join(err, os.Remove(file)))
 	return string(calls)
 }
 
-// hasStrace says why syncs cannot be made to fail.
+// hasStrace returns an error if strace is not available to inject faults.
 func hasStrace() error {
 	if _, err := exec.LookPath("strace"); err != nil {
 		return err
@@ -171,23 +172,24 @@ func hasStrace() error {
 	return nil
 }
 
-// cutPower takes the power from one node.
-func (s *storm) cutPower(ctx context.Context, n *node) {
-	s.powerless(ctx, "power cut", n)
+// cutPower cuts the power to one node.
+func (s *injector) cutPower(ctx context.Context, n *node) {
+	s.powerCycle(ctx, "power cut", n)
 }
 
-// cutAllPower takes it from all at once: what was acknowledged must be on their disks.
-func (s *storm) cutAllPower(ctx context.Context) {
+// cutAllPower cuts the power to all nodes at once. Acknowledged writes must be on their
+// disks.
+func (s *injector) cutAllPower(ctx context.Context) {
 	for _, n := range s.c.nodes {
 		if !n.busy.TryLock() {
 			return
 		}
 		defer n.busy.Unlock()
 	}
-	s.powerless(ctx, "power cut for all", s.c.nodes...)
+	s.powerCycle(ctx, "power cut for all", s.c.nodes...)
 }
 
-func (s *storm) powerless(ctx context.Context, name string, nodes ...*node) {
+func (s *injector) powerCycle(ctx context.Context, name string, nodes ...*node) {
 	from := s.c.now()
 	for _, n := range nodes {
 		n.expectEnd()
@@ -203,9 +205,9 @@ func (s *storm) powerless(ctx context.Context, name string, nodes ...*node) {
 	s.c.record(name, names(nodes), from, "")
 }
 
-// fillDisk leaves a node no space. It may end or bear it, and goes on once there is
-// some again.
-func (s *storm) fillDisk(_ context.Context, n *node) {
+// fillDisk fills a node's disk. The node may exit or keep running, and must recover once
+// space is available again.
+func (s *injector) fillDisk(_ context.Context, n *node) {
 	from := s.c.now()
 	gone := n.expectEnd()
 	empty, err := n.disk.fill()
@@ -216,7 +218,7 @@ func (s *storm) fillDisk(_ context.Context, n *node) {
 	note := "it bore it"
 	select {
 	case <-gone:
-		note = "it ended: " + n.lastWords()
+		note = "it ended: " + n.lastOutput()
 	case <-time.After(s.between(time.Second, 5*time.Second)):
 		s.c.must(stop(syscall.SIGKILL, n))
 	}

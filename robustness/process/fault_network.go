@@ -19,9 +19,9 @@ func (c *Cluster) eachLink(f func(from, to *node)) {
 	}
 }
 
-// weather makes the links bad for a while, now and then with breaks. One at a time has
-// them.
-func (s *storm) weather(ctx context.Context, name, on string, link func(from, to *node) Link) {
+// degrade applies link faults for a while, sometimes intermittently. The caller holds the
+// links mutex.
+func (s *injector) degrade(ctx context.Context, name, on string, link func(from, to *node) Link) {
 	from := s.c.now()
 	links := make(map[[2]string]Link)
 	s.c.eachLink(func(a, b *node) { links[[2]string{a.id, b.id}] = link(a, b) })
@@ -41,7 +41,7 @@ func (s *storm) weather(ctx context.Context, name, on string, link func(from, to
 	s.c.record(name, on, from, note)
 }
 
-// setLinks makes the links what they are to be. Others are good.
+// setLinks applies the given link faults. All other links become healthy.
 func (c *Cluster) setLinks(links map[[2]string]Link) {
 	if c.router == nil {
 		c.network.Set(links)
@@ -57,7 +57,7 @@ func (c *Cluster) setLinks(links map[[2]string]Link) {
 }
 
 // partition cuts some nodes off from the others, in both directions or in one.
-func (s *storm) partition(ctx context.Context) {
+func (s *injector) partition(ctx context.Context) {
 	if !s.c.links.TryLock() {
 		return
 	}
@@ -74,19 +74,19 @@ func (s *storm) partition(ctx context.Context) {
 	if s.c.router != nil {
 		name = kernelPartition
 	}
-	s.weather(ctx, name, fmt.Sprintf(on, names(cut)), func(from, to *node) Link {
+	s.degrade(ctx, name, fmt.Sprintf(on, names(cut)), func(from, to *node) Link {
 		out, in := apart[from] && !apart[to], !apart[from] && apart[to]
 		return Link{Cut: out && how != 2 || in && how != 1}
 	})
 }
 
-// badLinks makes each direction of each link slow, lossy, cut or good.
-func (s *storm) badLinks(ctx context.Context) {
+// badLinks makes each direction of each link slow, lossy, cut or healthy.
+func (s *injector) badLinks(ctx context.Context) {
 	if !s.c.links.TryLock() {
 		return
 	}
 	defer s.c.links.Unlock()
-	s.weather(ctx, "bad links", "all", func(*node, *node) Link {
+	s.degrade(ctx, "bad links", "all", func(*node, *node) Link {
 		switch s.rand.IntN(4) {
 		case 0:
 			return Link{}
@@ -100,8 +100,8 @@ func (s *storm) badLinks(ctx context.Context) {
 	})
 }
 
-// resets breaks connections again and again.
-func (s *storm) resets(ctx context.Context) {
+// resets repeatedly resets the connections of a node.
+func (s *injector) resets(ctx context.Context) {
 	from := s.c.now()
 	a := s.c.nodes[s.rand.IntN(len(s.c.nodes))]
 	for range 1 + s.rand.IntN(10) {

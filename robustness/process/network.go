@@ -19,57 +19,57 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Link is what a network does to what one node sends another. The zero value is a
-// good one.
+// Link describes the faults in one direction between two nodes. The zero value is a
+// healthy link.
 type Link struct {
-	// Cut holds everything back. It arrives late when the link is mended, as what
-	// TCP repeats does; connections live on, unless a node gives them up.
+	// Cut holds back all data. The data arrives when the link is restored, like a TCP
+	// retransmission. Connections stay open unless a node closes them.
 	Cut bool
-	// Delay is added to the way of every packet.
+	// Delay is added to every packet.
 	Delay time.Duration
-	// Loss is the part of the packets that must be sent again.
+	// Loss is the fraction of packets that must be retransmitted.
 	Loss float64
 }
 
-// resend is how long TCP waits at least before it sends a packet again.
+// resend is TCP's minimum retransmission timeout.
 const resend = 200 * time.Millisecond
 
-// Network carries the connections between nodes. Each node listens at an address of
-// its own and tells the others one of the network's.
+// Network proxies the connections between nodes. Each node listens on its own address and
+// advertises the address of a proxy.
 type Network struct {
-	// who says which node has the other end of a connection, or "" for a client.
+	// who returns the node at the other end of a connection, or "" for a client.
 	who func(*net.TCPConn) string
 
 	mu      sync.Mutex
 	links   map[[2]string]Link
 	changed chan struct{} // closed when links has changed
-	open    map[*carriage]struct{}
+	open    map[*proxyConn]struct{}
 
-	ended   context.Context
-	end     context.CancelFunc
-	running sync.WaitGroup
-	doors   []net.Listener
+	ended     context.Context
+	end       context.CancelFunc
+	running   sync.WaitGroup
+	listeners []net.Listener
 }
 
-// carriage is one connection between two nodes.
-type carriage struct {
+// proxyConn is one connection between two nodes.
+type proxyConn struct {
 	from, to string
 	ends     [2]*net.TCPConn
 }
 
 func newNetwork(who func(*net.TCPConn) string) *Network {
-	n := &Network{who: who, changed: make(chan struct{}), open: make(map[*carriage]struct{})}
+	n := &Network{who: who, changed: make(chan struct{}), open: make(map[*proxyConn]struct{})}
 	n.ended, n.end = context.WithCancel(context.Background())
 	return n
 }
 
-// Door opens an address at which others reach the node that listens at target.
+// Door opens a proxy at the address at, for the node that listens on target.
 func (n *Network) Door(at, node, target string) error {
 	l, err := net.Listen("tcp", at)
 	if err != nil {
 		return err
 	}
-	n.doors = append(n.doors, l)
+	n.listeners = append(n.listeners, l)
 	n.running.Go(func() {
 		for {
 			c, err := l.Accept()
@@ -84,8 +84,8 @@ func (n *Network) Door(at, node, target string) error {
 	return nil
 }
 
-// Set makes the links what they are to be, each from one node to another. Others are
-// good.
+// Set applies the given faults, keyed by sender and receiver. All other links become
+// healthy.
 func (n *Network) Set(links map[[2]string]Link) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -108,7 +108,7 @@ func (n *Network) Reset(a, b string) {
 // Close ends all connections.
 func (n *Network) Close() {
 	n.end()
-	for _, l := range n.doors {
+	for _, l := range n.listeners {
 		l.Close()
 	}
 	n.mu.Lock()
@@ -119,10 +119,10 @@ func (n *Network) Close() {
 	n.running.Wait()
 }
 
-func (c *carriage) abort() {
+func (c *proxyConn) abort() {
 	for _, end := range c.ends {
 		_ = end.SetLinger(0) // the other end sees a reset, not an end
-		_ = end.Close()      // it is given up
+		_ = end.Close()      // the connection is abandoned
 	}
 }
 
@@ -134,12 +134,12 @@ func (n *Network) connect(near *net.TCPConn, to, target string) {
 	}
 	c, err := (&net.Dialer{}).DialContext(n.ended, "tcp", target)
 	if err != nil {
-		_ = near.SetLinger(0) // as if nobody listened
+		_ = near.SetLinger(0) // as if the connection were refused
 		return
 	}
 	far := c.(*net.TCPConn)
 	defer far.Close() //nolint:errcheck // nothing is lost
-	it := &carriage{from: from, to: to, ends: [2]*net.TCPConn{near, far}}
+	it := &proxyConn{from: from, to: to, ends: [2]*net.TCPConn{near, far}}
 	n.mu.Lock()
 	n.open[it] = struct{}{}
 	n.mu.Unlock()
@@ -162,31 +162,31 @@ type packet struct {
 	sent time.Time
 }
 
-// carry takes what one end sends to the other, with the faults of the link.
+// carry copies data from src to dst, applying the faults of the link.
 func (n *Network) carry(dst, src *net.TCPConn, from, to string) {
-	const window = 64 // packets on their way
-	way := make(chan packet, window)
+	const window = 64 // packets in flight
+	inFlight := make(chan packet, window)
 	n.running.Go(func() {
-		defer close(way)
+		defer close(inFlight)
 		for {
 			data := make([]byte, 16<<10)
 			size, err := src.Read(data)
 			if size > 0 {
-				way <- packet{data[:size], time.Now()}
+				inFlight <- packet{data[:size], time.Now()}
 			}
 			if err != nil {
 				return
 			}
 		}
 	})
-	for p := range way {
+	for p := range inFlight {
 		err := n.pass(from, to, p.sent)
 		if err == nil {
 			_, err = dst.Write(p.data)
 		}
 		if err != nil {
-			_ = src.Close() // it is given up
-			for range way { // the reader may wait for room
+			_ = src.Close()      // the connection is abandoned
+			for range inFlight { // unblock the reader
 			}
 		}
 	}
@@ -195,7 +195,7 @@ func (n *Network) carry(dst, src *net.TCPConn, from, to string) {
 	}
 }
 
-// pass returns when what was sent at a time has arrived.
+// pass blocks until data sent at the given time would arrive.
 func (n *Network) pass(from, to string, sent time.Time) error {
 	lost := rand.Float64()
 	for {
@@ -223,8 +223,8 @@ func (n *Network) pass(from, to string, sent time.Time) error {
 	}
 }
 
-// owns says whether a process has the other end of a connection. On a loopback
-// interface all connections come from one address, so only the kernel knows.
+// owns reports whether a process has the socket open. On a loopback interface all
+// connections come from the same address, so only the kernel knows their owner.
 func owns(pid int, socket string) bool {
 	dir, err := os.Open(filepath.Join("/proc", strconv.Itoa(pid), "fd"))
 	if err != nil {
@@ -232,7 +232,7 @@ func owns(pid int, socket string) bool {
 	}
 	defer dir.Close()                          //nolint:errcheck // it was only read
 	files, _ := dir.Readdirnames(-1)           // it may end meanwhile
-	for _, f := range slices.Backward(files) { // it is new, and there may be a crowd before it
+	for _, f := range slices.Backward(files) { // newest first: thousands of sockets may precede it
 		if to, err := os.Readlink(filepath.Join(dir.Name(), f)); err == nil && to == socket {
 			return true
 		}
@@ -240,33 +240,32 @@ func owns(pid int, socket string) bool {
 	return false
 }
 
-// otherEnd names the socket at the other end of a connection within this machine, as
-// /proc does; "" if it is gone. It asks the kernel for this one: with the crowd of
-// untrusted clients that a fault brings, the whole table would take a node longer than it
-// waits.
+// otherEnd returns the /proc name of the socket at the other end of a local connection, or
+// "" if it is gone. It queries the kernel for this socket only: with thousands of
+// untrusted clients, reading the whole table would exceed a node's timeouts.
 func otherEnd(c *net.TCPConn) (string, error) {
 	const tcp, anyCookie = 6, "\xff\xff\xff\xff\xff\xff\xff\xff"
 	local, remote := c.RemoteAddr().(*net.TCPAddr), c.LocalAddr().(*net.TCPAddr)
 	// struct inet_diag_req_v2 of linux/inet_diag.h, behind its netlink header.
-	ask := make([]byte, unix.SizeofNlMsghdr, 72)
-	ask = append(ask, unix.AF_INET, tcp, 0, 0, 0xff, 0xff, 0xff, 0xff)
-	ask = binary.BigEndian.AppendUint16(ask, uint16(local.Port))  //nolint:gosec // a port
-	ask = binary.BigEndian.AppendUint16(ask, uint16(remote.Port)) //nolint:gosec // a port
+	req := make([]byte, unix.SizeofNlMsghdr, 72)
+	req = append(req, unix.AF_INET, tcp, 0, 0, 0xff, 0xff, 0xff, 0xff)
+	req = binary.BigEndian.AppendUint16(req, uint16(local.Port))  //nolint:gosec // a port
+	req = binary.BigEndian.AppendUint16(req, uint16(remote.Port)) //nolint:gosec // a port
 	for _, ip := range []net.IP{local.IP, remote.IP} {
-		ask = append(append(ask, ip.To4()...), make([]byte, 12)...)
+		req = append(append(req, ip.To4()...), make([]byte, 12)...)
 	}
-	ask = append(append(ask, make([]byte, 4)...), anyCookie...)
-	binary.NativeEndian.PutUint32(ask, uint32(len(ask))) //nolint:gosec // it is 72
-	binary.NativeEndian.PutUint16(ask[4:], unix.SOCK_DIAG_BY_FAMILY)
-	binary.NativeEndian.PutUint16(ask[6:], unix.NLM_F_REQUEST)
+	req = append(append(req, make([]byte, 4)...), anyCookie...)
+	binary.NativeEndian.PutUint32(req, uint32(len(req))) //nolint:gosec // it is 72
+	binary.NativeEndian.PutUint16(req[4:], unix.SOCK_DIAG_BY_FAMILY)
+	binary.NativeEndian.PutUint16(req[6:], unix.NLM_F_REQUEST)
 
 	s, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return "", err
 	}
-	defer unix.Close(s) //nolint:errcheck // it was only asked
+	defer unix.Close(s) //nolint:errcheck // it was only queried
 	answer := make([]byte, 4096)
-	if err := unix.Sendto(s, ask, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
+	if err := unix.Sendto(s, req, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
 		return "", err
 	}
 	n, _, err := unix.Recvfrom(s, answer, 0)
@@ -275,7 +274,7 @@ func otherEnd(c *net.TCPConn) (string, error) {
 	}
 	const inode = unix.SizeofNlMsghdr + 68 // in struct inet_diag_msg
 	if binary.NativeEndian.Uint16(answer[4:]) == unix.NLMSG_ERROR {
-		err := unix.Errno(-int32(binary.NativeEndian.Uint32(answer[unix.SizeofNlMsghdr:]))) //nolint:gosec // as the kernel has it
+		err := unix.Errno(-int32(binary.NativeEndian.Uint32(answer[unix.SizeofNlMsghdr:]))) //nolint:gosec // the kernel's encoding of errno
 		if err == unix.ENOENT {
 			return "", nil
 		}

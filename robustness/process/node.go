@@ -22,19 +22,19 @@ type node struct {
 	c           *Cluster
 	number      int
 	id          string
-	home        string // with its data and what it printed
-	disk        *disk  // that has its data, if it has one of its own
+	home        string // holds its data and its output
+	disk        *disk  // holds its data; nil if it has no disk of its own
 	http        string // where clients reach it
-	generations int    // of its data: each is a new member
+	generations int    // number of data directories so far; each is a new member
 
-	// busy is held by the fault that starts and stops it.
+	// busy is held by the fault that is starting or stopping the node.
 	busy sync.Mutex
 
 	mu      sync.Mutex
 	process *os.Process
 	exited  chan struct{} // closed when the process has ended
-	code    int           // that it ended with
-	wanted  bool          // it ends only by a mistake
+	code    int           // exit code
+	wanted  bool          // an exit now would be a failure
 }
 
 func (n *node) logFile() string { return filepath.Join(n.home, "output.log") }
@@ -46,21 +46,21 @@ func (n *node) data() string {
 	return filepath.Join(n.home, "data")
 }
 
-// args is the node's command line.
+// args returns the node's command line.
 func (n *node) args() []string {
 	args := slices.Concat([]string{
 		"-id", n.id,
-		"-haddr", n.http, "-haddr-adv", n.c.door(httpPort, n.number),
-		"-raddr", n.c.address(raftPort, n.number), "-raddr-adv", n.c.door(raftPort, n.number),
+		"-haddr", n.http, "-haddr-adv", n.c.advertised(httpPort, n.number),
+		"-raddr", n.c.address(raftPort, n.number), "-raddr-adv", n.c.advertised(raftPort, n.number),
 	}, n.c.flags, n.securityFlags())
 	if _, err := os.Stat(filepath.Join(n.data(), "keyval.json")); err != nil {
-		args = append(args, "-log-store", n.c.opts.Store) // afterwards the directory says it
+		args = append(args, "-log-store", n.c.opts.Store) // later starts read it from the directory
 	}
 	if n.number > 0 || n.generations > 1 {
 		var others []string
 		for _, o := range n.c.nodes {
 			if o != n {
-				others = append(others, n.c.door(httpPort, o.number))
+				others = append(others, n.c.advertised(httpPort, o.number))
 			}
 		}
 		args = append(args, "-join", strings.Join(others, ","))
@@ -68,7 +68,7 @@ func (n *node) args() []string {
 	return append(args, n.data())
 }
 
-// start runs the node and does not wait. That it ends by itself is a mistake.
+// start starts the node without waiting for it. An unexpected exit fails the run.
 func (n *node) start() error { return n.launch(true) }
 
 func (n *node) launch(wanted bool) error {
@@ -76,7 +76,7 @@ func (n *node) launch(wanted bool) error {
 	if err != nil {
 		return err
 	}
-	defer out.Close() //nolint:errcheck // the process has its own
+	defer out.Close() //nolint:errcheck // the process has its own descriptor
 	var place *namespace
 	if n.c.router != nil {
 		place = n.c.router.nodes[n.number]
@@ -94,27 +94,27 @@ func (n *node) launch(wanted bool) error {
 	exited := make(chan struct{})
 	n.process, n.exited, n.wanted = cmd.Process, exited, wanted
 	n.c.running.Go(func() {
-		<-ended //nolint:errcheck // the exit code says it too
+		<-ended //nolint:errcheck // the exit code is checked instead
 		n.mu.Lock()
 		n.code = cmd.ProcessState.ExitCode()
 		unexpected := n.wanted
 		n.mu.Unlock()
 		close(exited)
 		if unexpected {
-			n.c.fail("%s ended by itself with %v: %s", n.id, cmd.ProcessState, n.lastWords())
+			n.c.fail("%s ended by itself with %v: %s", n.id, cmd.ProcessState, n.lastOutput())
 		}
 	})
 	return nil
 }
 
-// serves says whether the process takes connections.
+// serves reports whether the process accepts connections.
 func (n *node) serves() bool {
 	conn, err := n.c.dialer().Dial("tcp", n.http)
 	return err == nil && conn.Close() == nil
 }
 
-// expectEnd says that it is no mistake if the process ends from now on. It returns
-// what to wait for.
+// expectEnd allows the process to exit from now on. It returns a channel that is closed
+// when it does.
 func (n *node) expectEnd() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -128,32 +128,32 @@ func (n *node) signal(s syscall.Signal) {
 	_ = n.process.Signal(s) // it may have ended
 }
 
-// stop ends processes with a signal, all at once, and waits until they are gone.
+// stop sends a signal to all the nodes at once and waits until they have exited.
 func stop(by syscall.Signal, nodes ...*node) error {
 	gone := make([]<-chan struct{}, len(nodes))
 	for i, n := range nodes {
 		gone[i] = n.expectEnd()
 		n.signal(by) // once: a second SIGTERM is a kill
 	}
-	deadline := time.After(patience)
+	deadline := time.After(nodeTimeout)
 	for i, n := range nodes {
 		select {
 		case <-gone[i]:
 		case <-deadline:
-			n.signal(syscall.SIGQUIT) // it prints where it hangs
+			n.signal(syscall.SIGQUIT) // dump the goroutine stacks
 			return fmt.Errorf("%s does not end after %v", n.id, by)
 		}
 	}
 	return nil
 }
 
-// owns says whether the node's process has a socket.
+// owns reports whether the node's process has the socket open.
 func (n *node) owns(socket string) bool {
 	pid := n.pid()
 	return pid != 0 && owns(pid, socket)
 }
 
-// pid is 0 before the first start.
+// pid returns the process ID, or 0 before the first start.
 func (n *node) pid() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -163,8 +163,8 @@ func (n *node) pid() int {
 	return n.process.Pid
 }
 
-// lastWords is the last line that the node printed, or the first of a panic.
-func (n *node) lastWords() string {
+// lastOutput returns the last line that the node printed, or the first line of a panic.
+func (n *node) lastOutput() string {
 	b, err := os.ReadFile(n.logFile())
 	if err != nil {
 		return err.Error()

@@ -14,13 +14,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// router lies between nodes that have a namespace each. What they send each other passes
-// its kernel, which drops it where a link is cut: neither node learns of it. Clients live
-// in the router's own namespace, and reach all.
+// router connects nodes that each have a network namespace. The kernel routes their
+// traffic and silently drops it on cut links. Clients run in the router's own namespace
+// and can reach all nodes.
 type router struct {
 	inside *namespace
 	nodes  []*namespace
-	cuts   []string // as ip-rule(8) has them
+	cuts   []string // in the syntax of ip-rule(8)
 }
 
 func newRouter(nodes int) (*router, error) {
@@ -40,7 +40,7 @@ func newRouter(nodes int) (*router, error) {
 	return r, nil
 }
 
-// connect makes the namespace of a node and its cable.
+// connect creates a node's namespace and its veth pair.
 func (r *router) connect(i int) error {
 	node, err := newNamespace()
 	if err != nil {
@@ -49,9 +49,9 @@ func (r *router) connect(i int) error {
 	r.nodes = append(r.nodes, node)
 	return errors.Join(
 		r.inside.ip(
-			fmt.Sprintf("link add %s type veth peer name eth0 netns %s", cable(i), node.path()),
-			fmt.Sprintf("addr add 10.0.%d.1/24 dev %s", i, cable(i)),
-			fmt.Sprintf("link set %s up", cable(i)),
+			fmt.Sprintf("link add %s type veth peer name eth0 netns %s", veth(i), node.path()),
+			fmt.Sprintf("addr add 10.0.%d.1/24 dev %s", i, veth(i)),
+			fmt.Sprintf("link set %s up", veth(i)),
 		),
 		node.ip(
 			"link set lo up",
@@ -62,14 +62,13 @@ func (r *router) connect(i int) error {
 	)
 }
 
-// cable is the router's interface to a node.
-func cable(node int) string { return fmt.Sprint("node", node) }
+// veth returns the name of the router's interface to a node.
+func veth(node int) string { return fmt.Sprint("node", node) }
 
-// host is where others reach a node.
+// host returns the IP address of a node.
 func (r *router) host(node int) string { return fmt.Sprintf("10.0.%d.2", node) }
 
-// cut drops what nodes send over some links, each from one node to another, and over no
-// others.
+// cut drops the traffic on the given directed links and restores all others.
 func (r *router) cut(links ...[2]int) error {
 	var change []string
 	for _, c := range r.cuts {
@@ -77,7 +76,7 @@ func (r *router) cut(links ...[2]int) error {
 	}
 	r.cuts = nil
 	for _, l := range links {
-		c := fmt.Sprintf("iif %s to %s blackhole", cable(l[0]), r.host(l[1]))
+		c := fmt.Sprintf("iif %s to %s blackhole", veth(l[0]), r.host(l[1]))
 		r.cuts = append(r.cuts, c)
 		change = append(change, "rule add "+c)
 	}
@@ -90,7 +89,7 @@ func (r *router) close() {
 	}
 }
 
-// ip runs commands of ip(8) in the namespace.
+// ip runs ip(8) commands in the namespace.
 func (s *namespace) ip(commands ...string) error {
 	return s.do(func() error {
 		ip := exec.Command("ip", "-batch", "-")
@@ -102,9 +101,9 @@ func (s *namespace) ip(commands ...string) error {
 	})
 }
 
-// namespace is a network of its own, with interfaces, addresses and routes that only the
-// processes in it have. The kernel removes it when nobody holds the file and no process
-// is left: however this process ends, nothing of it stays.
+// namespace is a network namespace, with its own interfaces, addresses and routes. The
+// kernel removes it once the file is closed and no process is left in it, so nothing leaks
+// however this process ends.
 type namespace struct{ file *os.File }
 
 func newNamespace() (*namespace, error) {
@@ -119,11 +118,10 @@ func newNamespace() (*namespace, error) {
 	return &s, err
 }
 
-// path is where other processes find it, for as long as this one holds it.
+// path returns a path to the namespace, valid while this process holds it open.
 func (s *namespace) path() string { return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), s.file.Fd()) }
 
-// command is one that is to run in the namespace, or in that of this process if there is
-// none.
+// command returns a command that runs in the namespace, or in the current one if s is nil.
 func (s *namespace) command(name string, args ...string) *exec.Cmd {
 	if s == nil {
 		return exec.Command(name, args...)
@@ -131,7 +129,8 @@ func (s *namespace) command(name string, args ...string) *exec.Cmd {
 	return exec.Command("nsenter", append([]string{"--net=" + s.path(), name}, args...)...)
 }
 
-// do calls f on a thread in the namespace. What it starts and opens there stays there.
+// do calls f on a thread in the namespace. Processes and sockets that f creates stay
+// there.
 func (s *namespace) do(f func() error) error {
 	return onThread(func() error {
 		if err := unix.Setns(int(s.file.Fd()), unix.CLONE_NEWNET); err != nil {
@@ -141,7 +140,7 @@ func (s *namespace) do(f func() error) error {
 	})
 }
 
-// onThread calls f on a thread that ends with it.
+// onThread calls f on a thread that exits afterwards.
 func onThread(f func() error) error {
 	done := make(chan error)
 	go func() {
@@ -151,9 +150,9 @@ func onThread(f func() error) error {
 	return <-done
 }
 
-// control is for a [net.Dialer] that connects from within the namespace. It puts a socket
-// of the namespace in the place of the one that was made outside: to connect on a thread
-// inside would take a thread for each connection that is being made.
+// control is a [net.Dialer] Control function that connects from within the namespace. It
+// replaces the dialer's socket with one created in the namespace. Dialing on a thread
+// inside would need one thread per pending connection.
 func (s *namespace) control(_, _ string, conn syscall.RawConn) error {
 	var err error
 	outer := conn.Control(func(fd uintptr) {

@@ -15,39 +15,40 @@ import (
 	"github.com/forkbikash/keyval/robustness/workload"
 )
 
-// Options of a run. [Choose] fills in what a seed decides. All but Only,
-// Crowd, Namespaces and Strangers are required.
+// Options configures a run. [Choose] fills in the fields that a seed decides. All fields
+// except Only, Crowd, Namespaces and Strangers are required.
 type Options struct {
-	Binary    string // of keyval
-	Dir       string // empty, for what the nodes write; what is left tells of a failure
-	Store     string // the log store, as -log-store takes it
-	Transport string // as -transport takes it
+	Binary    string // path of the keyval program
+	Dir       string // an empty directory for the nodes' files, which help to debug a failure
+	Store     string // the value of -log-store
+	Transport string // the value of -transport
 	Nodes     int
-	Seed      uint64 // chooses the faults and what clients do; when things happen is never the same
+	Seed      uint64 // selects the faults and the clients' operations, but not their timing
 	Length    time.Duration
-	Only      string // the name of a fault, to have no other
-	Crowd     int    // the most untrusted clients that come at once; 0 for 10,000
+	Only      string // if set, the only fault to inject
+	Crowd     int    // maximum number of concurrent untrusted clients; 0 means 10,000
 
-	// Secured has the cluster make its own certificates and demand credentials. Its transport is
-	// encrypted then, whichever it is.
+	// Secured makes the cluster create its own certificates and require credentials. Any
+	// transport is then encrypted.
 	Secured bool
 
-	// Namespaces gives each node a network of its own, where the machine allows it. Then
-	// the kernel cuts links, and there are no other faults of the network.
+	// Namespaces gives each node its own network namespace, if the machine allows it. The
+	// kernel then cuts links, and no other network faults are injected.
 	Namespaces bool
 
-	// Strangers is held while there is a crowd of them. Runs that share a machine share it
-	// too, for a crowd takes most of the processor.
+	// Strangers is held while untrusted clients run. Runs on the same machine should share
+	// it, because those clients use most of the CPU.
 	Strangers *sync.Mutex
 }
 
 // SQLite is the log store that only keyval-sqlite has.
 const SQLite = "sqlite"
 
-// Choose has a seed decide what a cluster is made of. Fifteen seeds in a row have
-// each log store with each transport, and the next fifteen five nodes. Every
-// third cluster has namespaces, other pairs in each fifteen. In every other thirty, those that
-// are encrypted are secured clusters. Those on [SQLite] need another Binary.
+// Choose derives the configuration of a cluster from a seed. Fifteen consecutive seeds
+// cover every log store with every transport, and the next fifteen do so with five nodes.
+// Every third cluster uses namespaces, with different pairs in each fifteen. In every
+// other group of thirty, the encrypted clusters are secured clusters. Clusters on [SQLite]
+// need a different Binary.
 func Choose(seed uint64) Options {
 	stores, transports := []string{"bolt", "wal", "pebble", "inmem", SQLite}, []string{"tcp", "grpc", "tls"}
 	store, transport := stores[seed%5], transports[seed%3]
@@ -66,35 +67,34 @@ func Choose(seed uint64) Options {
 	}
 }
 
-// Result is what came of a run.
+// Result is the outcome of a run.
 type Result struct {
-	Length time.Duration // of the faults
+	Length time.Duration // how long faults were injected
 	Faults []Fault
-	// LeftOut are faults that could not be made here, and why.
+	// LeftOut lists the faults that this machine does not support, with the reasons.
 	LeftOut []string
-	// Broken tells what went wrong, a line each. A good run has none.
+	// Broken lists the failures, one line each. It is empty if the run passed.
 	Broken []string
-	// Undecided are keys for which the search for an order took too long.
+	// Undecided lists the keys whose linearizability check timed out.
 	Undecided []string
 	History   *check.History
-	// Recovery is how long after the last fault the cluster took writes again, all
-	// watches were up to date and all nodes had the same state.
+	// Recovery is the time from the end of the last fault until the cluster accepted
+	// writes, all watches were up to date and all nodes had the same state.
 	Recovery time.Duration
-	// Stopped is how long this process and its nodes did not run, as when somebody
-	// stops them. What takes long then says nothing about the cluster.
+	// Stopped is how long this process and its nodes were suspended, for example by a
+	// signal. If it is not zero, timings say nothing about the cluster.
 	Stopped time.Duration
 }
 
 const (
-	// settling is how long the cluster may take to be well again by itself, on a
-	// machine with much else to do.
-	settling = 5 * time.Minute
-	// search is how long the search for an order of the calls on a key may take.
-	search = 30 * time.Second
+	// settleTimeout is how long the cluster may take to recover, on a busy machine.
+	settleTimeout = 5 * time.Minute
+	// searchTimeout limits the linearizability check of one key.
+	searchTimeout = 30 * time.Second
 )
 
-// Run has a cluster live through faults. An error says that it could not begin, or that
-// ctx has ended meanwhile; what the cluster did wrong is in the result.
+// Run runs a cluster under faults. It returns an error if the run could not start or ctx
+// ended. Failures of the cluster are reported in the result.
 func Run(ctx context.Context, o Options) (r *Result, err error) {
 	c, err := startCluster(ctx, o)
 	if err != nil {
@@ -112,15 +112,15 @@ func Run(ctx context.Context, o Options) (r *Result, err error) {
 	}
 	c.start, c.history = w.Began(), w.History
 	over, stopped := make(chan struct{}), make(chan time.Duration)
-	go func() { stopped <- standstill(over) }()
+	go func() { stopped <- measureSuspension(over) }()
 
-	raging, calm := context.WithTimeout(ctx, o.Length)
-	c.rage(raging)
-	calm()
+	injecting, stopFaults := context.WithTimeout(ctx, o.Length)
+	c.injectFaults(injecting)
+	stopFaults()
 	w.Stop()
 	r = &Result{History: w.History}
 	r.Length = c.now()
-	settled, cancel := context.WithTimeout(ctx, settling)
+	settled, cancel := context.WithTimeout(ctx, settleTimeout)
 	c.must(w.Settle(settled))
 	r.Recovery = c.now() - r.Length
 	c.must(c.restore(settled))
@@ -129,16 +129,16 @@ func Run(ctx context.Context, o Options) (r *Result, err error) {
 	r.Stopped = <-stopped
 	c.kill()
 	if ctx.Err() != nil {
-		return nil, ctx.Err() // whoever ended it may have ended nodes too
+		return nil, ctx.Err() // the same signal may have stopped nodes too
 	}
 	r.Faults, r.Broken, r.LeftOut = c.faults, c.broken, c.leftOut()
-	r.judge(o.Dir)
+	r.verify(o.Dir)
 	return r, nil
 }
 
-// standstill returns how long this process did not run until over is closed.
-func standstill(over <-chan struct{}) (sum time.Duration) {
-	const step, much = 100 * time.Millisecond, 2 * time.Second
+// measureSuspension returns how long this process was suspended before over was closed.
+func measureSuspension(over <-chan struct{}) (sum time.Duration) {
+	const step, threshold = 100 * time.Millisecond, 2 * time.Second
 	last := time.Now()
 	for {
 		select {
@@ -146,16 +146,17 @@ func standstill(over <-chan struct{}) (sum time.Duration) {
 			return sum
 		case <-time.After(step):
 		}
-		if gap := time.Since(last); gap > much {
+		if gap := time.Since(last); gap > threshold {
 			sum += gap
 		}
 		last = time.Now()
 	}
 }
 
-// judge holds the history to every promise, and draws what has no explanation.
-func (r *Result) judge(dir string) {
-	v := r.History.Check(search)
+// verify checks the history against every rule, and draws each key that is not
+// linearizable.
+func (r *Result) verify(dir string) {
+	v := r.History.Check(searchTimeout)
 	r.Undecided = v.Undecided
 	for _, x := range v.Violations {
 		r.Broken = append(r.Broken, x.String())
@@ -172,5 +173,5 @@ func (r *Result) draw(dir, key string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(r.History.Picture(f, key, search), f.Close())
+	return errors.Join(r.History.Picture(f, key, searchTimeout), f.Close())
 }

@@ -18,15 +18,15 @@ import (
 	"github.com/forkbikash/keyval/client/api/pinned"
 )
 
-// credentials are what clients and nodes have of a secured cluster.
+// credentials holds what clients and nodes need to access a secured cluster.
 type credentials struct {
 	root  pinned.Token
 	trust *tls.Config
-	join  string // the file with the token for nodes
+	join  string // path of the join token
 }
 
-// logIn takes what the first node has made for the administrator, and writes a token for the
-// other nodes, and for those that lose their disks.
+// logIn reads the administrator's credentials that the first node created. It writes a
+// join token for the other nodes, and for nodes that later lose their disks.
 func (c *Cluster) logIn(ctx context.Context, founder *node) error {
 	security := filepath.Join(founder.data(), "security")
 	text, err := c.awaitFile(ctx, founder, filepath.Join(security, "root.token"))
@@ -56,7 +56,7 @@ func (c *Cluster) logIn(ctx context.Context, founder *node) error {
 }
 
 func (c *Cluster) awaitFile(ctx context.Context, n *node, name string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	for {
 		text, err := os.ReadFile(name)
@@ -65,15 +65,15 @@ func (c *Cluster) awaitFile(ctx context.Context, n *node, name string) ([]byte, 
 		}
 		select {
 		case <-n.exited:
-			return nil, fmt.Errorf("%s: %w: %s", n.id, errEnded, n.lastWords())
+			return nil, fmt.Errorf("%s: %w: %s", n.id, errEnded, n.lastOutput())
 		case <-ctx.Done():
-			return nil, fmt.Errorf("%s has made no credentials: %w; it says: %s", n.id, err, n.lastWords())
+			return nil, fmt.Errorf("%s has made no credentials: %w; it says: %s", n.id, err, n.lastOutput())
 		case <-time.After(pollInterval):
 		}
 	}
 }
 
-// url is where clients reach a node.
+// url returns the URL at which clients reach the node.
 func (n *node) url() string {
 	if n.c.opts.Secured {
 		return "https://" + n.http
@@ -93,7 +93,8 @@ func (c *Cluster) connect() (err error) {
 	return err
 }
 
-// transport carries the requests of a client; nil for that of package client.
+// transport returns the HTTP transport for a client, or nil for the default of package
+// client.
 func (c *Cluster) transport(string) http.RoundTripper {
 	if c.router == nil && !c.opts.Secured {
 		return nil
@@ -104,7 +105,7 @@ func (c *Cluster) transport(string) http.RoundTripper {
 	}
 }
 
-// securityFlags are those of a node of a secured cluster.
+// securityFlags returns the flags that a node of a secured cluster needs.
 func (n *node) securityFlags() []string {
 	switch {
 	case !n.c.opts.Secured:

@@ -1,4 +1,3 @@
-// Package report keeps what came of many runs of a cluster under faults, in a
-// directory that later runs add to: runs.jsonl has a line for each, and index.html
-// shows them.
+// Package report stores the results of fault injection runs in a directory that later runs
+// add to. The file runs.jsonl has one line per run, and index.html displays them.
 package report

@@ -9,8 +9,8 @@ import (
 	"os"
 )
 
-// Figure counts what was tried and how it ended. Whoever tries the same thing for hours
-// adds up as it goes, so that it can be stopped.
+// Figure counts the attempts of one kind that had one outcome. A long test appends figures
+// as it runs, so it can be stopped at any time.
 type Figure struct {
 	What    string `json:"what"`
 	On      string `json:"on"`
@@ -18,11 +18,11 @@ type Figure struct {
 	N       int    `json:"n"`
 }
 
-// FiguresEnv names the file that tests add their figures to. Those of package
-// storagetest write it too.
+// FiguresEnv is the environment variable that names the file to which tests append their
+// figures. The tests of package storagetest use it too.
 const FiguresEnv = "KEYVAL_FIGURES"
 
-// AddFigures appends to a file. Several processes may do so at a time.
+// AddFigures appends figures to a file. Several processes may call it concurrently.
 func AddFigures(file string, all []Figure) error {
 	var lines bytes.Buffer
 	for _, f := range all {
@@ -38,7 +38,8 @@ func AddFigures(file string, all []Figure) error {
 	return errors.Join(err, f.Close())
 }
 
-// ReadFigures returns what a file has, each thing with its sum. There may be no file.
+// ReadFigures returns the total for each kind of figure in a file. A missing file is not
+// an error.
 func ReadFigures(file string) (map[Figure]int, error) {
 	b, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -50,7 +51,7 @@ func ReadFigures(file string) (map[Figure]int, error) {
 	sums := make(map[Figure]int)
 	for number, line := range bytes.SplitAfter(b, []byte("\n")) {
 		if !bytes.HasSuffix(line, []byte("\n")) {
-			break // it was being written
+			break // an incomplete last line
 		}
 		var f Figure
 		if err := json.Unmarshal(line, &f); err != nil {

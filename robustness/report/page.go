@@ -18,26 +18,25 @@ var texts embed.FS
 
 var pages = template.Must(template.New("").Funcs(template.FuncMap{"seconds": seconds}).ParseFS(texts, "*.html"))
 
-// Page writes an HTML page that shows runs, those that broke something first.
+// Page writes an HTML page that shows the runs, failed runs first.
 func Page(w io.Writer, runs []Run) error {
 	return pages.ExecuteTemplate(w, "page.html", sum(runs))
 }
 
-// Overview writes a page with a line for each run, small enough to be kept with the
-// source.
+// Overview writes a page with one line per run, small enough to commit to the repository.
 func Overview(w io.Writer, runs []Run) error {
 	return pages.ExecuteTemplate(w, "overview.html", sum(runs))
 }
 
-// summary is what all runs come to.
+// summary aggregates all runs.
 type summary struct {
 	Runs                  []Run
 	Bad, Calls, Undecided int
 	Faults                int
-	Kinds, Pairs          []count // of faults; of log stores on transports
+	Kinds, Pairs          []count // by fault; by log store and transport
 	Hours                 string
 	Gap, Recovery         string
-	Stopped               int      // runs
+	Stopped               int      // number of runs that were suspended
 	LeftOut               []string // on any machine
 	From, To              time.Time
 }
@@ -85,12 +84,12 @@ func sum(runs []Run) summary {
 	return s
 }
 
-// byWorst puts runs that broke a promise first, then the newest.
+// byWorst sorts failed runs first, then newest first.
 func byWorst(a, b Run) int {
 	return cmp.Or(cmp.Compare(min(len(b.Broken), 1), min(len(a.Broken), 1)), b.Began.Compare(a.Began))
 }
 
-// spread says what most runs took, and what the worst did.
+// spread describes the median, the 90th percentile and the maximum.
 func spread(ms []int64) string {
 	if len(ms) == 0 {
 		return "unknown"
@@ -100,7 +99,7 @@ func spread(ms []int64) string {
 		seconds(ms[len(ms)/2]), seconds(ms[len(ms)*9/10]), seconds(ms[len(ms)-1]))
 }
 
-// LongestGap is how long nobody could write, in milliseconds.
+// LongestGap returns the longest time without an acknowledged write, in milliseconds.
 func (r Run) LongestGap() int64 {
 	longest := int64(0)
 	for _, g := range r.Gaps {
@@ -116,15 +115,14 @@ func counts(of map[string]int) (all []count) {
 	return all
 }
 
-// The measures of a chart, in its own units.
+// The dimensions of a chart, in its own units.
 const (
 	chartWidth = 1000.0
-	plotHeight = 80.0 // of the latencies
-	rowHeight  = 12.0 // of a fault
+	plotHeight = 80.0 // height of the latency plot
+	rowHeight  = 12.0 // height of a fault's row
 )
 
-// chart is a run as it is drawn: latencies on top, and below them a row for each
-// fault.
+// chart is the drawing of a run: latencies on top, and one row per fault below.
 type chart struct {
 	Width, Plot, Height float64
 	Gaps, Faults        []bar
@@ -137,7 +135,8 @@ type bar struct {
 	Text        string
 }
 
-// colors tell apart what ends a process, what holds it up, the network and the disk.
+// colors distinguishes faults that stop a process, pause it, or affect the network or the
+// disk.
 var colors = map[string]string{
 	"kill": "#c0392b", "kill all": "#8e1b10", "restart": "#e67e22", "pause": "#d4ac0d",
 	"partition": "#2471a3", "bad links": "#5dade2", "resets": "#76448a",
@@ -187,7 +186,7 @@ func (r Run) line(scale float64, of func(Second) int64) template.HTMLAttr {
 
 func seconds(ms int64) string { return fmt.Sprintf("%.1f s", float64(ms)/1000) }
 
-// Strip draws the run's faults and gaps in one line of a hundred units, a path for each
+// Strip draws the run's faults and gaps on one line, 100 units wide, with one path per
 // color.
 func (r Run) Strip() []stroke { //nolint:revive // only the page's template calls it
 	drawn := r.Chart()
@@ -209,5 +208,5 @@ func (r Run) Strip() []stroke { //nolint:revive // only the page's template call
 	return all
 }
 
-// stroke is what a strip has of one color.
+// stroke is the part of a strip that has one color.
 type stroke struct{ Color, Path string }

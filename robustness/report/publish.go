@@ -18,22 +18,22 @@ const (
 	simulationsFile = "simulations.jsonl"
 )
 
-// The files that Publish writes, in the directory of the documentation.
+// The files that Publish writes in the documentation directory.
 const (
 	tallyFile    = "reliability.jsonl"
 	overviewFile = "reliability-runs.html"
 	tableFile    = "reliability.md"
 )
 
-// Publish writes what a directory has into the documentation: its sums, which are added
-// to those of other reports, and a page with a line for each of its runs. A report that
-// is published again replaces what it said before.
+// Publish adds the report in dir to the documentation. It adds the report's totals to
+// those of other reports, and writes a page with one line per run. Publishing a report
+// again replaces its earlier totals.
 func Publish(dir, docs string) error {
 	t, runs, err := tallyOf(dir)
 	if err != nil {
 		return err
 	}
-	all, err := keepTally(filepath.Join(docs, tallyFile), t)
+	all, err := saveTally(filepath.Join(docs, tallyFile), t)
 	if err != nil {
 		return err
 	}
@@ -49,9 +49,8 @@ func Publish(dir, docs string) error {
 	return Fill(filepath.Join(docs, tableFile), "soak -publish", table(all))
 }
 
-// plain are the names that package storagetest gives, in words for whoever has not read
-// it.
-var plain = map[string]string{
+// displayNames maps the names that package storagetest uses to descriptions for readers.
+var displayNames = map[string]string{
 	"cuts":         "power cuts of a log store",
 	"torn writes":  "power cuts that tear its last write",
 	"disk errors":  "failed writes and syncs",
@@ -59,7 +58,7 @@ var plain = map[string]string{
 	"flipped bits": "bits flipped in a log store",
 }
 
-// table has a line for each thing that was tried.
+// table returns a Markdown table with one row per kind of test.
 func table(all []Tally) string {
 	var lived, virtual Lived
 	var times string
@@ -101,7 +100,7 @@ func (l Lived) row(b *strings.Builder, what string) {
 	}
 }
 
-// Fill puts text into a page, where it says that a command writes it.
+// Fill replaces the section of a page that is marked as written by command.
 func Fill(page, command, text string) error {
 	b, err := os.ReadFile(page)
 	if err != nil {
@@ -113,37 +112,37 @@ func Fill(page, command, text string) error {
 	if !found || !closed {
 		return fmt.Errorf("%s has no place for what %s writes", page, command)
 	}
-	return os.WriteFile(page, []byte(head+begin+text+end+tail), 0o644) //nolint:gosec // it is to be read by all
+	return os.WriteFile(page, []byte(head+begin+text+end+tail), 0o644) //nolint:gosec // docs are public
 }
 
-// Tally is what a report comes to. It is a line of a file that is kept with the source,
-// so that long runs add up when what they left is gone.
+// Tally holds the totals of a report. It is one line of a committed file, so that long
+// runs still add up after their output is deleted.
 type Tally struct {
 	Report    string           `json:"report"` // the name of its directory
 	Published time.Time        `json:"published"`
 	Commits   []string         `json:"commits,omitempty"`
 	Real      Lived            `json:"real"`
 	Virtual   Lived            `json:"virtual"`
-	Tried     map[string]Tried `json:"tried,omitempty"` // by what was
-	Times     string           `json:"times,omitempty"` // how long clusters of real processes took no writes
+	Tried     map[string]Tried `json:"tried,omitempty"` // by kind of test
+	Times     string           `json:"times,omitempty"` // how long clusters of real processes accepted no writes
 }
 
-// Lived is what clusters went through.
+// Lived holds the totals for a set of clusters.
 type Lived struct {
 	Clusters int     `json:"clusters"`
 	Hours    float64 `json:"hours"`
 	Faults   int     `json:"faults"`
-	Calls    int     `json:"calls"`  // that were answered
-	Broken   int     `json:"broken"` // clusters that broke a promise
+	Calls    int     `json:"calls"`  // answered calls
+	Broken   int     `json:"broken"` // clusters that violated a guarantee
 }
 
-// Tried counts what was done to a log store or a node that nobody wrote to.
+// Tried counts the faults applied to a log store, or to a node without client writes.
 type Tried struct {
 	N      int `json:"n"`
-	Broken int `json:"broken"` // times that it broke a promise
+	Broken int `json:"broken"` // faults that led to a violation
 }
 
-// tallyOf sums a directory up, and returns its runs too.
+// tallyOf returns the totals and the runs of a report directory.
 func tallyOf(dir string) (Tally, []Run, error) {
 	runs, err := Read(dir)
 	if err != nil {
@@ -179,7 +178,7 @@ func tallyOf(dir string) (Tally, []Run, error) {
 		t.Commits = append(t.Commits, commit)
 	}
 	for f, n := range figures {
-		what := cmp.Or(plain[f.What], f.What)
+		what := cmp.Or(displayNames[f.What], f.What)
 		sum := t.Tried[what]
 		sum.N += n
 		if f.Outcome == "wrong" || f.Outcome == "broken" {
@@ -200,8 +199,9 @@ func (l *Lived) add(more Lived) {
 	l.Broken += more.Broken
 }
 
-// keepTally adds a line to a file, or replaces that of the same report. It returns all.
-func keepTally(file string, t Tally) ([]Tally, error) {
+// saveTally adds t to a file, replacing any earlier line for the same report. It returns
+// all tallies.
+func saveTally(file string, t Tally) ([]Tally, error) {
 	all, err := readLines[Tally](file)
 	if err != nil {
 		return nil, err

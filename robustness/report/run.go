@@ -14,7 +14,7 @@ import (
 	"github.com/forkbikash/keyval/robustness/check"
 )
 
-// Run is what came of one run. Times within it are in milliseconds since it began.
+// Run is the result of one run. Its times are in milliseconds since the run began.
 type Run struct {
 	Seed      uint64    `json:"seed"`
 	Commit    string    `json:"commit"`
@@ -24,18 +24,18 @@ type Run struct {
 	Began     time.Time `json:"began"`
 
 	Length    int64    `json:"length_ms"`
-	Recovery  int64    `json:"recovery_ms"`          // from the end of the last fault until all was well
-	Stopped   int64    `json:"stopped_ms,omitempty"` // how long the whole run stood still, which makes its times worthless
+	Recovery  int64    `json:"recovery_ms"`          // from the end of the last fault until full recovery
+	Stopped   int64    `json:"stopped_ms,omitempty"` // how long the run was suspended, which invalidates its times
 	Faults    []Fault  `json:"faults,omitempty"`
-	Broken    []string `json:"broken,omitempty"` // promises; a good run has none
+	Broken    []string `json:"broken,omitempty"` // violations; empty if the run passed
 	Undecided []string `json:"undecided,omitempty"`
-	LeftOut   []string `json:"left_out,omitempty"` // faults that could not be made on that machine, and why
+	LeftOut   []string `json:"left_out,omitempty"` // faults that the machine did not support, and why
 	Evidence  string   `json:"evidence,omitempty"` // where the nodes' output is kept
 
 	Traffic
 }
 
-// Fault is something that befell the cluster.
+// Fault is a fault that was injected into the cluster.
 type Fault struct {
 	Name string `json:"name"`
 	On   string `json:"on"`
@@ -44,32 +44,32 @@ type Fault struct {
 	Note string `json:"note,omitempty"`
 }
 
-// Traffic is what clients had of the cluster.
+// Traffic summarizes the clients' calls.
 type Traffic struct {
-	Calls   int      `json:"calls"`          // that were answered
-	Unknown int      `json:"unknown"`        // of which no client knows whether they took effect
-	Gaps    []Gap    `json:"gaps,omitempty"` // when nobody could write
+	Calls   int      `json:"calls"`          // answered calls
+	Unknown int      `json:"unknown"`        // calls with an unknown outcome
+	Gaps    []Gap    `json:"gaps,omitempty"` // periods without writes
 	Seconds []Second `json:"seconds"`
 }
 
-// Gap is a time of at least a second in which no write was acknowledged.
+// Gap is a period of at least a second in which no write was acknowledged.
 type Gap struct {
 	From int64 `json:"from_ms"`
 	To   int64 `json:"to_ms"`
 }
 
-// Second is the calls that were answered in one second, and how long they took, with
-// all tries of the client.
+// Second holds the number of calls answered in one second and their latency, including
+// retries.
 type Second struct {
 	Calls  int   `json:"n"`
 	Median int64 `json:"p50_ms"`
 	Most   int64 `json:"max_ms"`
 }
 
-// unavailable is how long nobody may write before it counts.
+// unavailable is the shortest period without writes that counts as a gap.
 const unavailable = time.Second
 
-// Measure sums up the calls of a history up to a time.
+// Measure summarizes the calls of a history up to the given time.
 func Measure(ops []check.Op, until time.Duration) Traffic {
 	var t Traffic
 	took := make([][]time.Duration, int(until/time.Second)+1)
@@ -107,8 +107,8 @@ func Measure(ops []check.Op, until time.Duration) Traffic {
 
 const runsFile, pageFile = "runs.jsonl", "index.html"
 
-// Read returns the runs that a directory has. One that was being written when the
-// machine stopped is left out.
+// Read returns the runs in a directory. It skips a run that was only partly written when
+// the machine stopped.
 func Read(dir string) ([]Run, error) {
 	b, err := os.ReadFile(filepath.Join(dir, runsFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -131,8 +131,8 @@ func Read(dir string) ([]Run, error) {
 	return runs, nil
 }
 
-// Add writes a run to the directory, which it makes if need be, and the page anew.
-// One process at a time may do so.
+// Add adds a run to the directory, which it creates if necessary, and regenerates the
+// page. Only one process may call it at a time.
 func Add(dir string, r Run) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // a report is for others to read
 		return err
@@ -161,7 +161,7 @@ func Add(dir string, r Run) error {
 	return replace(filepath.Join(dir, pageFile), page.Bytes())
 }
 
-// replace writes a file so that a reader finds the old one or the new.
+// replace replaces a file atomically.
 func replace(path string, content []byte) error {
 	if err := os.WriteFile(path+".new", content, 0o644); err != nil { //nolint:gosec // as above
 		return err
@@ -169,7 +169,7 @@ func replace(path string, content []byte) error {
 	return os.Rename(path+".new", path)
 }
 
-// readLines returns what each line of a file has. There may be no file.
+// readLines decodes each line of a file as JSON. A missing file is not an error.
 func readLines[T any](file string) ([]T, error) {
 	content, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// Simulation is what came of a cluster in virtual time.
+// Simulation is the result of running one cluster in virtual time.
 type Simulation struct {
 	Seed    uint64         `json:"seed"`
 	Nodes   int            `json:"nodes"`
-	Minutes float64        `json:"minutes"` // of virtual time
-	Seconds float64        `json:"seconds"` // that it took
+	Minutes float64        `json:"minutes"` // virtual time
+	Seconds float64        `json:"seconds"` // real time
 	Calls   int            `json:"calls"`
 	Faults  map[string]int `json:"faults"`
 	Commit  string         `json:"commit,omitempty"`
-	Broken  string         `json:"broken,omitempty"` // promises
+	Broken  string         `json:"broken,omitempty"` // violations
 }
 
-// AddSimulation appends to a file. Several processes may do so at a time.
+// AddSimulation appends s to a file. Several processes may call it concurrently.
 func AddSimulation(file string, s Simulation) error {
 	line, err := json.Marshal(s)
 	if err != nil {
@@ -33,20 +33,20 @@ func AddSimulation(file string, s Simulation) error {
 	return errors.Join(err, f.Close())
 }
 
-// ReadSimulations returns those of a file. There may be none.
+// ReadSimulations returns the simulations in a file. A missing file is not an error.
 func ReadSimulations(file string) ([]Simulation, error) { return readLines[Simulation](file) }
 
-// Simulations are the sums of many.
+// Simulations holds the totals of many simulations.
 type Simulations struct {
 	Runs, Calls, AllFaults, Broken int
 
 	Virtual time.Duration
-	Took    time.Duration  // of one, on average
+	Took    time.Duration  // average real time per run
 	Faults  map[string]int // by name
-	Commits map[string]int // runs of each
+	Commits map[string]int // number of runs by commit
 }
 
-// SumSimulations adds them up.
+// SumSimulations returns the totals of the given simulations.
 func SumSimulations(all []Simulation) Simulations {
 	sum := Simulations{Runs: len(all), Faults: make(map[string]int), Commits: make(map[string]int)}
 	minutes, seconds := 0.0, 0.0

@@ -22,7 +22,7 @@ import (
 	"github.com/forkbikash/keyval/transport/memtransport"
 )
 
-// cluster is all machines of a run, and what connects them.
+// cluster holds the machines of a run and the networks between them.
 type cluster struct {
 	config    Config
 	net       *memtransport.Network
@@ -30,39 +30,39 @@ type cluster struct {
 	elections *elections
 	missed    missed
 	machines  []*machine
-	running   sync.WaitGroup // what goes on beside the run, until all is stopped
+	running   sync.WaitGroup // background goroutines; stop waits for them
 
 	mu     sync.Mutex
 	rand   *rand.Rand
 	start  time.Time
 	events []string
 	cuts   map[[2]string]bool
-	losing *machine // whose disk is lost or damaged
-	over   bool     // nothing is started any more
-	down   error    // the first node that was, through no fault
+	losing *machine // the machine whose disk is lost or damaged
+	over   bool     // the run has ended: start nothing new
+	down   error    // the first node failure that no fault explains
 }
 
-// traced is how many events are kept.
-const traced = 20_000
+// maxEvents is the number of recent events that are kept.
+const maxEvents = 20_000
 
-// trace notes what happens.
+// trace records an event.
 func (c *cluster) trace(format string, a ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.events) == 2*traced {
-		c.events = slices.Delete(c.events, 0, traced)
+	if len(c.events) == 2*maxEvents {
+		c.events = slices.Delete(c.events, 0, maxEvents)
 	}
 	c.events = append(c.events, fmt.Sprintf("%12v ", time.Since(c.start))+fmt.Sprintf(format, a...))
 }
 
-// draw is a random number below n.
+// draw returns a random number below n.
 func (c *cluster) draw(n int) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.rand.IntN(n)
 }
 
-// between is a random time.
+// between returns a random duration.
 func (c *cluster) between(low, high time.Duration) time.Duration {
 	return low + time.Duration(c.draw(int(high-low)))
 }
@@ -95,16 +95,16 @@ func (c *cluster) endpoints() []string {
 	return all
 }
 
-// client connects the client of that name.
+// client returns the HTTP transport for the named client.
 func (c *cluster) client(name string) http.RoundTripper {
 	t := &http.Transport{DialContext: c.web.dialer(name), MaxIdleConnsPerHost: 4, IdleConnTimeout: 20 * time.Second}
 	if c.config.Connections {
 		return t
 	}
-	return &short{Transport: t, web: c.web, from: name, connected: make(map[string]*listener)}
+	return &directTransport{Transport: t, web: c.web, from: name, connected: make(map[string]*listener)}
 }
 
-// etcdClient is how a client of etcd's API reaches the nodes.
+// etcdClient returns the dial options for the named client of etcd's API.
 func (c *cluster) etcdClient(name string) []grpc.DialOption {
 	dial := c.web.dialer(name)
 	return []grpc.DialOption{
@@ -114,7 +114,7 @@ func (c *cluster) etcdClient(name string) []grpc.DialOption {
 	}
 }
 
-// leader is the node that leads for sure, as far as it knows itself.
+// leader returns the process that claims leadership in the highest term, or nil.
 func (c *cluster) leader() *process {
 	var found *process
 	for _, m := range c.machines {
@@ -125,8 +125,8 @@ func (c *cluster) leader() *process {
 	return found
 }
 
-// found makes the machines a cluster.
-func (c *cluster) found(ctx context.Context) error {
+// bootstrap forms a cluster from the machines.
+func (c *cluster) bootstrap(ctx context.Context) error {
 	for i, m := range c.machines {
 		if i > 0 {
 			if err := c.admit(ctx, m); err != nil {
@@ -140,13 +140,13 @@ func (c *cluster) found(ctx context.Context) error {
 	if err := c.awaitVoters(ctx); err != nil {
 		return err
 	}
-	// Thousands of answers and old versions in every snapshot would take most of the time.
+	// Snapshots with thousands of responses and old versions would dominate the run time.
 	remembered, kept := cmp.Or(c.config.Remembered, 300), uint64(1000)
 	_, err := c.leader().node.Propose(ctx, command.Configure(&commandpb.Settings{IdempotencyRequests: &remembered, HistoryRevisions: &kept}))
 	return err
 }
 
-// allVote says whether all machines are voters, and what each is.
+// allVote reports whether all machines are voters, and describes their roles.
 func (c *cluster) allVote() (all bool, roles string) {
 	p := c.leader()
 	if p == nil {
@@ -162,7 +162,7 @@ func (c *cluster) allVote() (all bool, roles string) {
 	return voters == len(c.machines) && len(members) == voters, roles
 }
 
-// awaitVoters waits until all machines vote, run, and know what was committed.
+// awaitVoters waits until all machines are running voters that have caught up.
 func (c *cluster) awaitVoters(ctx context.Context) error {
 	for {
 		all, state := c.allVote()
@@ -181,7 +181,7 @@ func (c *cluster) awaitVoters(ctx context.Context) error {
 	}
 }
 
-// restartLater starts the machine again after a while, as long as the run goes on.
+// restartLater restarts the machine after a random delay, unless the run has ended.
 func (c *cluster) restartLater(m *machine) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -190,7 +190,7 @@ func (c *cluster) restartLater(m *machine) {
 	}
 	wait := time.Duration(c.rand.IntN(int(5 * time.Second)))
 	if c.rand.IntN(2) == 0 {
-		wait /= 100 // before anybody has missed it
+		wait /= 100 // before the other nodes notice
 	}
 	c.running.Go(func() {
 		time.Sleep(wait)
@@ -204,15 +204,15 @@ func (c *cluster) isOver() bool {
 	return c.over
 }
 
-// loses says whether the machine may lose its disk.
+// loses reports whether the machine is allowed to lose its disk.
 func (c *cluster) loses(m *machine) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.losing == m
 }
 
-// giveUp notes that a node is down, and that no fault explains it.
-func (c *cluster) giveUp(m *machine, why error) {
+// reportDown records a node failure that no fault explains.
+func (c *cluster) reportDown(m *machine, why error) {
 	why = fmt.Errorf("%s is down through no fault: %w", m.id, why)
 	c.trace("%v", why)
 	c.mu.Lock()
@@ -222,8 +222,8 @@ func (c *cluster) giveUp(m *machine, why error) {
 	}
 }
 
-// restart starts the machine, until it runs or the run is over. One whose disk is
-// damaged is given an empty one and joins again.
+// restart tries to start the machine until it runs or the run ends. A machine with a
+// damaged disk gets an empty one and rejoins.
 func (c *cluster) restart(m *machine) {
 	for !c.isOver() {
 		err := m.start(false)
@@ -236,14 +236,14 @@ func (c *cluster) restart(m *machine) {
 			c.replace(m)
 			return
 		case damaged || strings.Contains(err.Error(), "had been acknowledged"):
-			c.giveUp(m, err)
+			c.reportDown(m, err)
 			return
 		}
 		time.Sleep(time.Second)
 	}
 }
 
-// stop ends everything, and waits for it.
+// stop stops all machines and waits for all goroutines.
 func (c *cluster) stop() {
 	c.mu.Lock()
 	c.over = true

@@ -13,14 +13,14 @@ import (
 	"github.com/forkbikash/keyval/storage/guard"
 )
 
-// disk is what a node keeps its log, its votes and the guard's mark on. It outlives
-// processes, and of what was not synced a loss of power takes the end.
+// disk stores a node's log, its votes and the guard's mark. It outlives processes. A power
+// loss drops the tail of the unsynced changes.
 type disk struct {
-	monotonic bool // it refuses a log with gaps
-	lies      bool // it says that something is synced which is not
+	monotonic bool // rejects gaps in the log
+	lies      bool // acknowledges a sync before the data is durable
 
-	takes atomic.Int64 // how long a sync takes at least, in nanoseconds
-	fails atomic.Bool  // the next write to the log store does
+	delay atomic.Int64 // minimum duration of a sync, in nanoseconds
+	fails atomic.Bool  // the next write to the log store fails
 
 	mu       sync.Mutex
 	log      map[uint64]raft.Log
@@ -28,22 +28,22 @@ type disk struct {
 	last     uint64
 	values   map[string][]byte
 	files    map[string][]byte
-	whole    *raft.Log // the entry that is damaged, as it was
+	original *raft.Log // the damaged entry, before the damage
 	unsynced []change
 	changes  uint64
-	hole     uint64 // the first change behind a write that failed; 0 if none did
+	hole     uint64 // the first change after a failed write; 0 if none failed
 }
 
-// change is one that is not synced yet.
+// change is a modification that has not been synced yet.
 type change struct {
-	file   string // the log store is one
+	file   string // the log store counts as one file
 	number uint64
 	at     time.Time
 	undo   func()
 }
 
-// flushed is when a disk that lies has written what it said was written.
-const flushed = time.Second
+// flushDelay is how long a lying disk takes to make a change durable.
+const flushDelay = time.Second
 
 const logFile = "log"
 
@@ -52,19 +52,19 @@ func newDisk(monotonic, lies bool) *disk {
 		monotonic: monotonic, lies: lies,
 		log: make(map[uint64]raft.Log), values: make(map[string][]byte), files: make(map[string][]byte),
 	}
-	d.takes.Store(int64(usualSync))
+	d.delay.Store(int64(usualSync))
 	return d
 }
 
 const usualSync = 500 * time.Microsecond
 
-// sync makes durable what a file has, up to a change.
+// sync makes the changes to a file durable, up to change number upTo.
 func (d *disk) sync(file string, upTo uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	left := d.unsynced[:0]
 	for _, c := range d.unsynced {
-		if c.file != file || c.number > upTo || d.behindHole(c) || d.lies && time.Since(c.at) < flushed {
+		if c.file != file || c.number > upTo || d.behindHole(c) || d.lies && time.Since(c.at) < flushDelay {
 			left = append(left, c)
 		}
 	}
@@ -72,7 +72,7 @@ func (d *disk) sync(file string, upTo uint64) {
 	d.unsynced = left
 }
 
-// losePower undoes the end of what each file has that was not synced.
+// losePower undoes a random tail of each file's unsynced changes.
 func (d *disk) losePower(r *rand.Rand) (lost int) {
 	d.endAtHole()
 	d.mu.Lock()
@@ -99,15 +99,15 @@ func (d *disk) losePower(r *rand.Rand) (lost int) {
 	return lost
 }
 
-// note records a change, which is made already. d is locked.
+// note records a change that was already made. The caller holds d.mu.
 func (d *disk) note(file string, undo func()) uint64 {
 	d.changes++
 	d.unsynced = append(d.unsynced, change{file, d.changes, time.Now(), undo})
 	return d.changes
 }
 
-// copy is what a killed process goes on with, where nobody sees it. Nothing in it
-// is damaged. d is locked.
+// copy returns a private, undamaged copy for a killed process to continue on. The caller
+// holds d.mu.
 func (d *disk) copy() *disk {
 	c := newDisk(d.monotonic, false)
 	for i, l := range d.log {
@@ -120,8 +120,8 @@ func (d *disk) copy() *disk {
 		c.files[k] = bytes.Clone(v)
 	}
 	c.first, c.last = d.first, d.last
-	if d.whole != nil && d.has(d.whole.Index) {
-		c.log[d.whole.Index] = *d.whole
+	if d.original != nil && d.has(d.original.Index) {
+		c.log[d.original.Index] = *d.original
 	}
 	return c
 }
@@ -171,7 +171,7 @@ func (d *disk) remove(low, high uint64) (undo func()) {
 
 func (d *disk) has(index uint64) bool { _, ok := d.log[index]; return ok }
 
-// damage changes a byte of an entry, and says of which.
+// damage flips a bit in an entry and returns its index, or 0 if it changed nothing.
 func (d *disk) damage(r *rand.Rand) uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -183,34 +183,33 @@ func (d *disk) damage(r *rand.Rand) uint64 {
 	if !ok || len(l.Data) == 0 {
 		return 0
 	}
-	whole := l
-	d.whole = &whole
+	original := l
+	d.original = &original
 	l.Data = bytes.Clone(l.Data)
 	l.Data[len(l.Data)-1-r.IntN(min(len(l.Data), 8))] ^= 1 << r.IntN(8)
 	d.log[index] = l
 	return index
 }
 
-// wasDamaged says whether damage ever changed something.
+// wasDamaged reports whether damage ever changed an entry.
 func (d *disk) wasDamaged() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.whole != nil
+	return d.original != nil
 }
 
-// isDamaged says whether what damage changed is still there.
+// isDamaged reports whether the damaged entry is still in the log.
 func (d *disk) isDamaged() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.whole != nil && d.has(d.whole.Index) && !bytes.Equal(d.log[d.whole.Index].Data, d.whole.Data)
+	return d.original != nil && d.has(d.original.Index) && !bytes.Equal(d.log[d.original.Index].Data, d.original.Data)
 }
 
 var errSync = errors.New("sync: input/output error")
 
-// fail takes back a write to the log store, all that was changed since the change
-// before. A sync that fails may forget what it was to write, and the next one succeeds:
-// that leaves a hole, and a log is read up to there when it is opened again, whatever
-// was synced behind it. d is locked.
+// fail undoes a write to the log store: all changes numbered above before. A failed sync
+// may drop its data while the next sync succeeds, which leaves a hole. A reopened log ends
+// at that hole, even if later changes were synced. The caller holds d.mu.
 func (d *disk) fail(before uint64) error {
 	d.undoSince(before + 1)
 	if d.hole == 0 {
@@ -223,7 +222,7 @@ func (d *disk) behindHole(c change) bool {
 	return d.hole > 0 && c.file == logFile && c.number >= d.hole
 }
 
-// endAtHole is what opening the log store again does to it.
+// endAtHole truncates the log store at the hole, as reopening it would.
 func (d *disk) endAtHole() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -233,7 +232,8 @@ func (d *disk) endAtHole() {
 	}
 }
 
-// undoSince undoes the changes to the log store from that one on. d is locked.
+// undoSince undoes the log store's changes from the given number on. The caller holds
+// d.mu.
 func (d *disk) undoSince(number uint64) {
 	var left []change
 	for _, c := range d.unsynced {

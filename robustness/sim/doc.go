@@ -1,13 +1,13 @@
-// Package sim runs whole clusters in virtual time, under faults that overlap at
-// random, and has package check judge what their clients saw.
+// Package sim runs whole clusters in virtual time under random, overlapping faults, and
+// verifies the clients' history with package check.
 //
-// Nodes are those of core with all that the program puts around them: the guard and
-// the watch of their log store, the HTTP interface, how they join and look after their
-// membership, and the Go client. What is simulated is what they stand on: a disk that
-// loses what was not synced, the network between nodes (memtransport), and that of HTTP.
-// It all lives in a bubble of testing/synctest, where half an hour takes seconds.
+// The nodes are real core nodes with everything that the keyval program adds: the guard
+// and stall detection of the log store, the HTTP API, joining and membership maintenance,
+// and the Go client. Only their environment is simulated: a disk that loses unsynced
+// writes, the Raft network (memtransport) and the HTTP network. Everything runs in a
+// testing/synctest bubble, where half an hour takes seconds.
 //
-// The seed of a run chooses its faults and what its clients do. It does not make two
-// runs the same: which goroutine goes first is not drawn from it. So a run that fails
-// leaves what happened, and its seed is worth many runs.
+// The seed of a run selects its faults and the clients' operations. It does not make a run
+// deterministic, because it does not control goroutine scheduling. A failed run therefore
+// saves its events, and its seed is worth running many times.
 package sim

@@ -8,50 +8,51 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// elections are those of the cluster, as the disks see them: each leader begins with an
-// entry of its own.
+// elections tracks the cluster's elections from disk writes: each leader starts its term
+// by writing an entry.
 type elections struct {
-	led     *moment // a new leader has written its first entry
-	deposed *moment // a leader was cut off from the others
-	stood   *moment // a node stands in a new term
+	led     *trigger // a new leader has written its first entry
+	deposed *trigger // a leader was cut off from the others
+	stood   *trigger // a node became a candidate in a new term
 
 	mu   sync.Mutex
-	last uint64        // term in which a node stood
-	term uint64        // of the newest leader
-	slow time.Duration // what the first entry of one takes
+	last uint64        // the latest term with a candidate
+	term uint64        // the term of the newest leader
+	slow time.Duration // how long a leader's first entry takes to write
 }
 
 func newElections() *elections {
-	return &elections{led: newMoment(), deposed: newMoment(), stood: newMoment()}
+	return &elections{led: newTrigger(), deposed: newTrigger(), stood: newTrigger()}
 }
 
-// write takes as long as the first entry of a term does, which is about to be written.
+// write is called before the first entry of a term is written, and delays the leader's
+// write.
 func (s *elections) write(term uint64) {
 	s.mu.Lock()
-	takes, first := s.slow, term > s.term
+	delay, first := s.slow, term > s.term
 	s.term = max(s.term, term)
 	s.mu.Unlock()
-	if first { // else it is a follower's
-		time.Sleep(takes)
-		s.led.come()
+	if first { // otherwise a follower is writing
+		time.Sleep(delay)
+		s.led.fire()
 	}
 }
 
-// save is told of each term that a node is about to save. The first to do so stands.
+// save is called before a node saves a term. The first node to save it is the candidate.
 func (s *elections) save(term uint64) {
 	s.mu.Lock()
 	stands := term > s.last
 	s.last = max(s.last, term)
 	s.mu.Unlock()
 	if stands {
-		s.stood.come()
+		s.stood.fire()
 	}
 }
 
-// awaitLeader returns when another node leads, or false when ctx ends.
+// awaitLeader blocks until a new leader is elected. It returns false if ctx ends first.
 func (c *cluster) awaitLeader(ctx context.Context) bool {
 	select {
-	case <-c.elections.led.comes():
+	case <-c.elections.led.fired():
 		return true
 	case <-ctx.Done():
 		return false
@@ -60,82 +61,83 @@ func (c *cluster) awaitLeader(ctx context.Context) bool {
 
 // slowFirstWrite makes the first write of each new leader slow.
 func (c *cluster) slowFirstWrite() (string, func()) {
-	takes := c.between(10*time.Millisecond, time.Second)
-	set := func(takes time.Duration) {
+	delay := c.between(10*time.Millisecond, time.Second)
+	set := func(delay time.Duration) {
 		c.elections.mu.Lock()
 		defer c.elections.mu.Unlock()
-		c.elections.slow = takes
+		c.elections.slow = delay
 	}
-	set(takes)
-	return takes.String(), func() { set(0) }
+	set(delay)
+	return delay.String(), func() { set(0) }
 }
 
-// moment is something that happens again and again, and that others time themselves by:
-// faults are worst when nodes are in the middle of reacting to something else.
-type moment struct {
+// trigger is a recurring event that goroutines can wait for. Faults do most harm when
+// nodes are in the middle of reacting to something else.
+type trigger struct {
 	mu   sync.Mutex
-	next chan struct{} // closed when it comes
+	next chan struct{} // closed when the trigger fires
 }
 
-func newMoment() *moment { return &moment{next: make(chan struct{})} }
+func newTrigger() *trigger { return &trigger{next: make(chan struct{})} }
 
-func (m *moment) come() {
+func (m *trigger) fire() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	close(m.next)
 	m.next = make(chan struct{})
 }
 
-// comes returns what is closed when the moment comes.
-func (m *moment) comes() <-chan struct{} {
+// fired returns a channel that is closed when the trigger next fires.
+func (m *trigger) fired() <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.next
 }
 
-// await returns when the moment comes, or after some time.
-func (m *moment) await(most time.Duration) {
+// await waits until the trigger fires, for at most limit.
+func (m *trigger) await(limit time.Duration) {
 	select {
-	case <-m.comes():
-	case <-time.After(most):
+	case <-m.fired():
+	case <-time.After(limit):
 	}
 }
 
-// soon is a short time, whose order of magnitude is random.
+// soon returns a short duration of a random order of magnitude.
 func (c *cluster) soon() time.Duration { return c.between(0, time.Millisecond<<c.draw(10)) }
 
-// outlast waits for as long as a fault lasts: for some time, or until just after
-// another leads.
-func (c *cluster) outlast() {
-	lasts := c.between(200*time.Millisecond, 12*time.Second)
+// awaitFaultEnd waits for the duration of a fault: a random time, or until just after the
+// next election.
+func (c *cluster) awaitFaultEnd() {
+	duration := c.between(200*time.Millisecond, 12*time.Second)
 	if c.draw(2) == 0 {
-		time.Sleep(lasts)
+		time.Sleep(duration)
 		return
 	}
-	c.elections.led.await(lasts)
+	c.elections.led.await(duration)
 	time.Sleep(c.soon())
 }
 
-// missed is an election that one node does not hear of. It gets the new leader's requests
-// in the middle of the next one.
+// missed is an election that one node does not hear about. The node receives the new
+// leader's requests in the middle of the next election.
 type missed struct {
-	mu        sync.Mutex
-	but, node string        // the node hears but one other
-	entries   time.Duration // how much later than the first heartbeat entries travel
-	next      chan struct{} // closed when the next election begins; nil if none is missed
+	mu           sync.Mutex
+	except, node string        // node hears only from except
+	entries      time.Duration // how long entries are delayed after the first heartbeat
+	next         chan struct{} // closed when the next election begins; nil if none is missed
 }
 
-// by returns what to wait for, and how much longer with entries, unless to hears from.
+// by returns a channel to wait on, and the extra delay for entries, if messages from one
+// node to the other are held back. Otherwise the channel is nil.
 func (m *missed) by(from, to string) (next <-chan struct{}, entries time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if to != m.node || from == m.but {
+	if to != m.node || from == m.except {
 		return nil, 0
 	}
 	return m.next, m.entries
 }
 
-// hold waits for as long as to does not hear from.
+// hold blocks a request while messages between the two nodes are held back.
 func (m *missed) hold(from, to string, request *raft.AppendEntriesRequest) {
 	next, entries := m.by(from, to)
 	if next == nil {
@@ -147,13 +149,13 @@ func (m *missed) hold(from, to string, request *raft.AppendEntriesRequest) {
 	}
 }
 
-func (m *missed) begin(but, node string, entries time.Duration) (began bool) {
+func (m *missed) begin(except, node string, entries time.Duration) (began bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.next != nil {
 		return false
 	}
-	m.but, m.node, m.entries, m.next = but, node, entries, make(chan struct{})
+	m.except, m.node, m.entries, m.next = except, node, entries, make(chan struct{})
 	return true
 }
 
@@ -164,14 +166,14 @@ func (m *missed) end() {
 	m.next = nil
 }
 
-// missLeader has the leader hand over, and one node, whose processor is busy, not hear of
-// it. All others are cut off from the new leader, and elect another.
+// missLeader transfers leadership while one node, whose processor is busy, does not hear
+// about it. The other nodes are then cut off from the new leader and elect another.
 func (c *cluster) missLeader() (string, func()) {
 	old := c.leader()
 	if old == nil {
 		return "", nil
 	}
-	misses := c.machines[len(c.machines)-1] // of two that are as good, the first becomes leader
+	misses := c.machines[len(c.machines)-1] // on a tie, the first machine becomes leader
 	if misses == old.machine {
 		misses = c.machines[len(c.machines)-2]
 	}
@@ -199,9 +201,9 @@ func (c *cluster) missLeader() (string, func()) {
 	}
 }
 
-// handOver returns who leads after p, or nil.
+// handOver transfers leadership away from p and returns the new leader, or nil.
 func (c *cluster) handOver(p *process) *process {
-	led := c.elections.led.comes()
+	led := c.elections.led.fired()
 	c.running.Go(p.node.HandOver)
 	select {
 	case <-led:

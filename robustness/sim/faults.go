@@ -8,11 +8,12 @@ import (
 	"github.com/forkbikash/keyval/transport/memtransport"
 )
 
-// fault is something that goes wrong. It says what does, nothing if it could not be,
-// and how it ends, if it does not end by itself.
+// fault is a kind of failure to inject. Its begin function returns a description, which is
+// empty if the fault could not be injected, and a function that ends the fault, which is
+// nil if it ends by itself.
 type fault struct {
 	name   string
-	weight int // how often it is drawn
+	weight int // relative frequency
 	begin  func(c *cluster) (what string, end func())
 }
 
@@ -21,12 +22,12 @@ var faults = []fault{
 	{"power loss", 4, (*cluster).cutPower},
 	{"blackout", 1, (*cluster).cutAllPower},
 	{"partition", 4, (*cluster).separate},
-	{"one-way partition", 3, (*cluster).deafen},
+	{"one-way partition", 3, (*cluster).cutOneWay},
 	{"isolation", 3, (*cluster).isolate},
 	{"deposed leader", 3, (*cluster).depose},
 	{"missed leader", 1, (*cluster).missLeader},
 	{"flapping link", 1, (*cluster).flap},
-	{"bad network", 3, (*cluster).spoilNetwork},
+	{"bad network", 3, (*cluster).degradeNetwork},
 	{"repeated snapshot", 1, (*cluster).repeatSnapshots},
 	{"lost answers", 1, (*cluster).loseAnswers},
 	{"pause", 3, (*cluster).pause},
@@ -61,18 +62,18 @@ func (c *cluster) drawFault() fault {
 	panic("no fault was drawn")
 }
 
-// injectFaults lets faults overlap at random, with a calm now and then in which the
-// cluster gets something done. It returns how many there were of each kind.
+// injectFaults injects random, overlapping faults, with occasional quiet periods in which
+// the cluster can make progress. It returns the number of faults of each kind.
 func (c *cluster) injectFaults(length time.Duration) map[string]int {
 	count := make(map[string]int)
 	over := time.Now().Add(length)
-	calm := time.Now().Add(c.between(20*time.Second, time.Minute))
+	nextQuiet := time.Now().Add(c.between(20*time.Second, time.Minute))
 	for time.Now().Before(over) {
-		if time.Now().After(calm) {
+		if time.Now().After(nextQuiet) {
 			c.heal()
 			c.trace("calm")
 			time.Sleep(c.between(5*time.Second, 15*time.Second))
-			calm = time.Now().Add(c.between(20*time.Second, time.Minute))
+			nextQuiet = time.Now().Add(c.between(20*time.Second, time.Minute))
 		}
 		time.Sleep(c.between(100*time.Millisecond, 8*time.Second))
 		f := c.drawFault()
@@ -86,17 +87,17 @@ func (c *cluster) injectFaults(length time.Duration) map[string]int {
 			continue
 		}
 		c.running.Go(func() {
-			c.outlast()
+			c.awaitFaultEnd()
 			end()
 			c.trace("over is %s: %s", f.name, what)
 		})
 	}
-	time.Sleep(15 * time.Second) // the last of them ends
+	time.Sleep(15 * time.Second) // let the last fault end
 	c.heal()
 	return count
 }
 
-// heal ends what can be ended.
+// heal restores the networks, and the speed of all disks and processors.
 func (c *cluster) heal() {
 	c.mu.Lock()
 	clear(c.cuts)
@@ -105,21 +106,21 @@ func (c *cluster) heal() {
 	c.net.SetLink(memtransport.Any, memtransport.Any, memtransport.Link{})
 	c.web.heal()
 	for _, m := range c.machines {
-		m.disk.Load().takes.Store(int64(usualSync))
+		m.disk.Load().delay.Store(int64(usualSync))
 		m.taken.Store(0)
 	}
 }
 
-func (c *cluster) anyone() *machine { return c.machines[c.draw(len(c.machines))] }
+func (c *cluster) randomMachine() *machine { return c.machines[c.draw(len(c.machines))] }
 
-func (c *cluster) two() (a, b *machine) {
+func (c *cluster) randomPair() (a, b *machine) {
 	i := c.draw(len(c.machines))
 	return c.machines[i], c.machines[(i+1+c.draw(len(c.machines)-1))%len(c.machines)]
 }
 
-// killOne kills a process; what it wrote stays, synced or not.
+// killOne kills a process. Its writes survive, whether or not they were synced.
 func (c *cluster) killOne() (string, func()) {
-	m := c.anyone()
+	m := c.randomMachine()
 	if !m.kill(m.current()) {
 		return "", nil
 	}
@@ -127,9 +128,9 @@ func (c *cluster) killOne() (string, func()) {
 	return m.id, nil
 }
 
-// cutPower takes the power from a machine, and with it what was not synced.
+// cutPower cuts the power to a machine, which loses unsynced writes.
 func (c *cluster) cutPower() (string, func()) {
-	m := c.anyone()
+	m := c.randomMachine()
 	if !m.kill(m.current()) {
 		return "", nil
 	}
@@ -150,25 +151,25 @@ func (c *cluster) cutAllPower() (string, func()) {
 
 // slowDisk makes one disk slow, or all of them, or all but one.
 func (c *cluster) slowDisk() (string, func()) {
-	takes := c.between(5*time.Millisecond, 300*time.Millisecond)
+	delay := c.between(5*time.Millisecond, 300*time.Millisecond)
 	switch c.draw(3) {
 	case 0:
-		return setDisks(c.machines, takes)
+		return setDisks(c.machines, delay)
 	case 1:
 		quick := c.draw(len(c.machines))
-		return setDisks(slices.Delete(slices.Clone(c.machines), quick, quick+1), takes)
+		return setDisks(slices.Delete(slices.Clone(c.machines), quick, quick+1), delay)
 	default:
-		return setDisks([]*machine{c.anyone()}, takes)
+		return setDisks([]*machine{c.randomMachine()}, delay)
 	}
 }
 
 func (c *cluster) stallDisk() (string, func()) {
-	return setDisks([]*machine{c.anyone()}, 2*stallTimeout)
+	return setDisks([]*machine{c.randomMachine()}, 2*stallTimeout)
 }
 
-// failDisk has the next write to a disk fail, and no other.
+// failDisk makes the next write to a disk fail, and only that one.
 func (c *cluster) failDisk() (string, func()) {
-	m := c.anyone()
+	m := c.randomMachine()
 	if m.process() == nil {
 		return "", nil
 	}
@@ -176,14 +177,14 @@ func (c *cluster) failDisk() (string, func()) {
 	return m.id, nil
 }
 
-func setDisks(of []*machine, takes time.Duration) (string, func()) {
-	set := func(takes time.Duration) {
+func setDisks(of []*machine, delay time.Duration) (string, func()) {
+	set := func(delay time.Duration) {
 		for _, m := range of {
-			m.disk.Load().takes.Store(int64(takes))
+			m.disk.Load().delay.Store(int64(delay))
 		}
 	}
-	set(takes)
-	return fmt.Sprintf("%d from %s on take %v", len(of), of[0].id, takes), func() { set(usualSync) }
+	set(delay)
+	return fmt.Sprintf("%d from %s on take %v", len(of), of[0].id, delay), func() { set(usualSync) }
 }
 
 func (c *cluster) transfer() (string, func()) {

@@ -8,13 +8,13 @@ import (
 	"github.com/forkbikash/keyval/transport/memtransport"
 )
 
-// cut loses all that a sends to b, or delivers it again.
-func (c *cluster) cut(a, b string, is bool) {
+// cut cuts or restores the link from a to b.
+func (c *cluster) cut(a, b string, severed bool) {
 	c.mu.Lock()
-	c.cuts[[2]string{a, b}] = is
+	c.cuts[[2]string{a, b}] = severed
 	c.mu.Unlock()
-	c.web.cut(a, b, is)
-	if is {
+	c.web.cut(a, b, severed)
+	if severed {
 		c.sever(a, b)
 		return
 	}
@@ -24,7 +24,7 @@ func (c *cluster) cut(a, b string, is bool) {
 	}
 }
 
-// sever cuts a link between nodes. Half of the time its sender is told.
+// sever cuts a link between nodes. Half of the time, the sender gets an error.
 func (c *cluster) sever(a, b string) {
 	if c.draw(2) == 0 {
 		c.net.Refuse(a, b)
@@ -40,67 +40,67 @@ func (c *cluster) isCut(p [2]string) bool {
 }
 
 func (c *cluster) separate() (string, func()) {
-	a, b := c.two()
-	set := func(is bool) { c.cut(a.id, b.id, is); c.cut(b.id, a.id, is) }
+	a, b := c.randomPair()
+	set := func(severed bool) { c.cut(a.id, b.id, severed); c.cut(b.id, a.id, severed) }
 	set(true)
 	return a.id + " and " + b.id, func() { set(false) }
 }
 
-func (c *cluster) deafen() (string, func()) {
-	a, b := c.two()
+func (c *cluster) cutOneWay() (string, func()) {
+	a, b := c.randomPair()
 	c.cut(a.id, b.id, true)
 	return a.id + " to " + b.id, func() { c.cut(a.id, b.id, false) }
 }
 
-// isolate cuts a node off from the others, and in half of the cases from the clients.
+// isolate cuts a node off from the other nodes and, half of the time, from the clients.
 func (c *cluster) isolate() (string, func()) {
-	m, all := c.anyone(), c.draw(2) == 0
-	set := func(is bool) {
-		c.cutOff(m, is)
+	m, all := c.randomMachine(), c.draw(2) == 0
+	set := func(severed bool) {
+		c.cutOff(m, severed)
 		if all {
-			c.web.cut(anyHost, m.id, is)
+			c.web.cut(anyHost, m.id, severed)
 		}
 	}
 	set(true)
 	return fmt.Sprintf("%s, from clients too: %t", m.id, all), func() { set(false) }
 }
 
-// cutOff separates a node from the others, but for some.
-func (c *cluster) cutOff(m *machine, is bool, but ...*machine) {
+// cutOff cuts or restores the links between m and all other nodes not listed in except.
+func (c *cluster) cutOff(m *machine, severed bool, except ...*machine) {
 	for _, other := range c.machines {
-		if other != m && !slices.Contains(but, other) {
-			c.cut(m.id, other.id, is)
-			c.cut(other.id, m.id, is)
+		if other != m && !slices.Contains(except, other) {
+			c.cut(m.id, other.id, severed)
+			c.cut(other.id, m.id, severed)
 		}
 	}
 }
 
-// depose cuts the leader off from the others, who elect another, and not from the
-// clients, whom it may go on to answer.
+// depose cuts the leader off from the other nodes, which elect a new one. Clients can
+// still reach the old leader, and it may keep answering them.
 func (c *cluster) depose() (string, func()) {
 	p := c.leader()
 	if p == nil {
 		return "", nil
 	}
 	c.cutOff(p.machine, true)
-	c.elections.deposed.come()
+	c.elections.deposed.fire()
 	return p.machine.id, func() { c.cutOff(p.machine, false) }
 }
 
-// loseAnswers has a node serve what it is asked over HTTP, and nobody hear of it.
+// loseAnswers lets a node serve HTTP requests, but blocks its responses.
 func (c *cluster) loseAnswers() (string, func()) {
-	m := c.anyone()
+	m := c.randomMachine()
 	c.web.cut(m.id, anyHost, true)
 	return "of " + m.id, func() { c.web.cut(m.id, anyHost, false) }
 }
 
 func (c *cluster) flap() (string, func()) {
-	a, b := c.two()
+	a, b := c.randomPair()
 	end := make(chan struct{})
 	c.running.Go(func() {
-		for is := true; ; is = !is {
-			c.cut(a.id, b.id, is)
-			c.cut(b.id, a.id, is)
+		for severed := true; ; severed = !severed {
+			c.cut(a.id, b.id, severed)
+			c.cut(b.id, a.id, severed)
 			select {
 			case <-time.After(c.between(10*time.Millisecond, 700*time.Millisecond)):
 			case <-end:
@@ -113,13 +113,13 @@ func (c *cluster) flap() (string, func()) {
 	return a.id + " and " + b.id, func() { close(end) }
 }
 
-// spoilNetwork loses, holds back, doubles and reorders messages between the nodes.
-func (c *cluster) spoilNetwork() (string, func()) {
+// degradeNetwork drops, delays, duplicates and reorders messages between the nodes.
+func (c *cluster) degradeNetwork() (string, func()) {
 	from := memtransport.Any
 	if c.draw(2) == 0 {
-		from = c.anyone().id
+		from = c.randomMachine().id
 	}
-	share := func(most int) float64 { return float64(c.draw(most)) / 100 }
+	share := func(limit int) float64 { return float64(c.draw(limit)) / 100 }
 	l := memtransport.Link{
 		Latency: c.between(0, 30*time.Millisecond), Jitter: c.between(0, 100*time.Millisecond),
 		Drop: share(30), Duplicate: share(30), Reorder: share(30), Late: c.between(time.Millisecond, 5*time.Second),
@@ -137,22 +137,22 @@ func (c *cluster) repeatSnapshots() (string, func()) {
 	return "all", func() { c.net.SetLink(memtransport.Any, memtransport.Any, memtransport.Link{}) }
 }
 
-// pause holds back all that a node sends and receives, as when its process stands
-// still; it arrives when that is over.
+// pause holds back all traffic to and from a node, as if its process were suspended. The
+// traffic arrives when the pause ends.
 func (c *cluster) pause() (string, func()) {
-	m := c.anyone()
-	lasts := c.between(200*time.Millisecond, 4*time.Second)
-	still := memtransport.Link{Latency: lasts}
+	m := c.randomMachine()
+	duration := c.between(200*time.Millisecond, 4*time.Second)
+	still := memtransport.Link{Latency: duration}
 	c.net.SetLink(m.id, memtransport.Any, still)
 	c.net.SetLink(memtransport.Any, m.id, still)
 	c.web.cut(anyHost, m.id, true)
 	c.web.cut(m.id, anyHost, true)
 	c.running.Go(func() {
-		time.Sleep(lasts)
+		time.Sleep(duration)
 		c.net.SetLink(m.id, memtransport.Any, memtransport.Link{})
 		c.net.SetLink(memtransport.Any, m.id, memtransport.Link{})
 		c.web.cut(anyHost, m.id, false)
 		c.web.cut(m.id, anyHost, false)
 	})
-	return fmt.Sprintf("%s for %v", m.id, lasts), nil
+	return fmt.Sprintf("%s for %v", m.id, duration), nil
 }

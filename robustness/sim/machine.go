@@ -28,44 +28,44 @@ import (
 
 const clusterID = "sim"
 
-// stallTimeout is after how long a write that hangs ends the process.
+// stallTimeout is how long a write may hang before the process is ended.
 const stallTimeout = 4 * time.Second
 
-// machine is what a node runs on. It outlives the processes there.
+// machine is the host of a node. It outlives the processes that run on it.
 type machine struct {
 	sim   *cluster
 	id    string
-	skew  float64 // of its clock: what it takes for a second is that much longer
+	skew  float64 // clock skew: the true length of this machine's second
 	disk  atomic.Pointer[disk]
 	snaps raft.SnapshotStore
-	taken atomic.Int64 // for how long others have its processor, in nanoseconds
+	taken atomic.Int64 // longest wait for the processor, in nanoseconds
 
 	incarnation uint64
 
-	changing chan struct{} // a mutex for whoever starts or stops a process; synctest knows it for durable
-	mu       sync.Mutex    // of the rest; never held while time passes
-	outside  bool          // its disk is new, and no cluster has admitted it yet
-	joins    bool          // it has been admitted, and not run since
-	running  *process      // that was started; nil while the machine is down
-	serving  *process      // running, once it has started
+	changing chan struct{} // a mutex for starting and stopping; synctest treats it as durably blocking
+	mu       sync.Mutex    // guards the fields below; never held while time passes
+	outside  bool          // has a new disk and has not been admitted yet
+	joins    bool          // was admitted and has not run since
+	running  *process      // the current process; nil while the machine is down
+	serving  *process      // the same process, once it has finished starting
 }
 
 func (m *machine) httpAddr() string { return m.id + ".http:80" }
 
-// process returns what serves on the machine, or nil.
+// process returns the process that is serving on the machine, or nil.
 func (m *machine) process() *process {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.serving
 }
 
-// process is a node from its start to its end.
+// process is one run of a node, from start to exit.
 type process struct {
 	machine   *machine
 	node      *node.Node
 	mount     *mount
 	snaps     *snapshots
-	disk      *disk // that it was started on
+	disk      *disk // the disk that it started on
 	store     storage.Store
 	shadow    *shadow.Shadow
 	transport transport.Transport
@@ -78,7 +78,7 @@ type process struct {
 	started   chan struct{} // closed when start has returned
 }
 
-// config is that of the node, on what p stands on.
+// config returns the node configuration for p.
 func (m *machine) config(p *process) node.Config {
 	second := time.Duration(float64(time.Second) * m.skew)
 	var commitTimeout time.Duration
@@ -98,9 +98,9 @@ func (m *machine) config(p *process) node.Config {
 	}
 }
 
-// start runs a process. Its error is that of a node that refuses to run on what the
-// disk has.
-func (m *machine) start(found bool) error {
+// start starts a process. It returns an error if the node refuses to run on the contents
+// of the disk.
+func (m *machine) start(bootstrap bool) error {
 	m.changing <- struct{}{}
 	defer func() { <-m.changing }()
 	p := &process{machine: m, mount: &mount{elections: m.sim.elections}, snaps: &snapshots{store: m.snaps}, started: make(chan struct{})}
@@ -116,7 +116,7 @@ func (m *machine) start(found bool) error {
 	p.disk.endAtHole()
 	p.mount.disk.Store(p.disk)
 	m.mu.Unlock()
-	if err := p.open(found); err != nil {
+	if err := p.open(bootstrap); err != nil {
 		if p.store != nil {
 			err = errors.Join(err, p.store.Close())
 		}
@@ -136,7 +136,7 @@ func (m *machine) start(found bool) error {
 	return nil
 }
 
-func (p *process) open(found bool) (err error) {
+func (p *process) open(bootstrap bool) (err error) {
 	m := p.machine
 	if err := p.openStore(); err != nil {
 		return fmt.Errorf("log store: %w", err)
@@ -144,7 +144,7 @@ func (p *process) open(found bool) (err error) {
 	network := m.sim.net
 	m.mu.Lock()
 	if m.running != p {
-		network = new(memtransport.Network) // it was killed, and nobody hears it
+		network = new(memtransport.Network) // it was killed: keep it off the real network
 	}
 	t, err := network.Open(transport.Config{ID: m.id, Bind: m.id, ClusterID: clusterID})
 	if err == nil {
@@ -155,14 +155,14 @@ func (p *process) open(found bool) (err error) {
 		return err
 	}
 	c := m.config(p)
-	c.Bootstrap = found
+	c.Bootstrap = bootstrap
 	if p.node, err = node.Open(c); err != nil {
 		return errors.Join(err, p.transport.Close())
 	}
 	return nil
 }
 
-// serve answers HTTP from now on. The machine is locked.
+// serve starts serving HTTP. The caller holds the machine's lock.
 func (p *process) serve() {
 	m := p.machine
 	var served httpapi.Node = p.node
@@ -189,8 +189,8 @@ func (p *process) serve() {
 	m.sim.trace("%s started", m.id)
 }
 
-// openStore opens the log store with the wrappers that the program has. A candidate in
-// memory follows it, which is never to differ.
+// openStore opens the log store with the same wrappers as the keyval program. An in-memory
+// candidate shadows it and must never differ.
 func (p *process) openStore() (err error) {
 	metas, err := p.snaps.List()
 	if err != nil {
@@ -220,14 +220,14 @@ func (p *process) openStore() (err error) {
 		return err
 	}
 	p.shadow = monitors.Shadow
-	p.store = lastWords{s, p}
+	p.store = crashStore{s, p}
 	if p.machine.disk.Load().monotonic {
-		p.store = monotonicLastWords{lastWords{s, p}}
+		p.store = monotonicCrashStore{crashStore{s, p}}
 	}
 	return nil
 }
 
-// fail ends a process that cannot go on, and has it started again.
+// fail kills a process that cannot continue, and schedules a restart.
 func (p *process) fail(err error) {
 	p.machine.sim.trace("%s fails: %v", p.machine.id, err)
 	go p.end()
@@ -239,16 +239,16 @@ func (p *process) end() {
 	}
 }
 
-// current is the process that runs or starts, or nil.
+// current returns the process that is running or starting, or nil.
 func (m *machine) current() *process {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.running
 }
 
-// kill ends a process without a word, if it is the one that runs. What it has begun
-// goes on in a world of its own, with copies of all that it had, until it is at
-// rest: nothing of it is seen any more, and nothing in it is left hanging.
+// kill ends p abruptly, if it is the current process. Its goroutines continue in
+// isolation, on copies of its state, until they finish. None of their effects are visible,
+// and none of them is left blocked.
 func (m *machine) kill(p *process) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -269,21 +269,21 @@ func (m *machine) kill(p *process) bool {
 	}
 	m.sim.running.Go(func() {
 		<-p.started
-		time.Sleep(5 * time.Second) // it steps down, and answers all that waited
+		time.Sleep(5 * time.Second) // let it step down and answer pending requests
 		if served {
-			p.etcd.Drain(p.ctx) // which has ended
+			p.etcd.Drain(p.ctx) // p.ctx is already canceled
 			p.handler.Close()
 		}
 		if p.node != nil {
-			_ = errors.Join(p.node.Close(), p.store.Close()) // nobody is there to tell
-			p.judgeShadow()
+			_ = errors.Join(p.node.Close(), p.store.Close()) // errors of a killed process do not matter
+			p.checkShadow()
 		}
 	})
 	return true
 }
 
-// leave kills what runs on the machine, and keeps all from starting there until it has
-// been admitted again. It is false if the machine had left already.
+// leave kills the machine's process and prevents restarts until the machine is admitted
+// again. It returns false if the machine had already left.
 func (m *machine) leave() bool {
 	m.mu.Lock()
 	p, outside := m.running, m.outside
@@ -299,7 +299,7 @@ func (m *machine) enter() {
 	m.outside, m.joins = false, true
 }
 
-// losePower takes from the disk what was not synced. Nothing runs on the machine.
+// losePower drops unsynced writes from the disk. No process may be running on the machine.
 func (m *machine) losePower() (lost int) {
 	m.sim.mu.Lock()
 	defer m.sim.mu.Unlock()
@@ -313,7 +313,7 @@ func (m *machine) losePower() (lost int) {
 	return lost
 }
 
-// stop ends the process in order, as the program does.
+// stop shuts the process down gracefully, as the keyval program does.
 func (m *machine) stop() {
 	m.changing <- struct{}{}
 	defer func() { <-m.changing }()
@@ -328,22 +328,22 @@ func (m *machine) stop() {
 	p.handler.EndStreams()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	_ = p.web.Shutdown(ctx) // those that take longer are cut off
+	_ = p.web.Shutdown(ctx) // slower requests are cut off
 	p.etcd.Drain(ctx)
 	p.handler.Close()
 	if err := errors.Join(p.node.Close(), p.store.Close()); err != nil {
 		m.sim.trace("%s did not stop well: %v", m.id, err)
 	}
-	p.judgeShadow()
+	p.checkShadow()
 	p.listener.die()
 	_ = p.web.Close()
 }
 
-// judgeShadow notes when the candidate was found to differ, though its log store was not
-// damaged: both had the same writes.
-func (p *process) judgeShadow() {
+// checkShadow reports a failure if the candidate differed from an undamaged log store,
+// since both received the same writes.
+func (p *process) checkShadow() {
 	if r := p.shadow.Report(); r.Differences > 0 && !p.disk.wasDamaged() {
-		p.machine.sim.giveUp(p.machine, fmt.Errorf("an honest log store in its shadow was found to differ: %s", strings.Join(r.Examples, "; ")))
+		p.machine.sim.reportDown(p.machine, fmt.Errorf("an honest log store in its shadow was found to differ: %s", strings.Join(r.Examples, "; ")))
 	}
 }
 
@@ -358,7 +358,7 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// logger writes what a node says to the trace.
+// logger returns a logger that writes a node's log to the trace.
 func (c *cluster) logger(id string) *slog.Logger {
 	return slog.New(slog.NewTextHandler(traceWriter{c, id}, &slog.HandlerOptions{
 		Level: slog.LevelInfo,

@@ -14,7 +14,7 @@ func TestKilledNodeTellsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(Config{Seed: 1, Nodes: 3})
 		defer c.stop()
-		if err := c.found(t.Context()); err != nil {
+		if err := c.bootstrap(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		leader := c.leader()
@@ -24,21 +24,21 @@ func TestKilledNodeTellsNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer watch.Body.Close() //nolint:errcheck // it was only read
-		leader.machine.disk.Load().takes.Store(int64(time.Second))
-		written := make(chan error, 1)
+		leader.machine.disk.Load().delay.Store(int64(time.Second))
+		recorder := make(chan error, 1)
 		go func() {
 			r, err := http.NewRequestWithContext(t.Context(), http.MethodPut, node+"/key/k", strings.NewReader("v"))
 			if err == nil {
 				_, err = client.Do(r) //nolint:bodyclose // there is none
 			}
-			written <- err
+			recorder <- err
 		}()
 		time.Sleep(100 * time.Millisecond) // the followers have it
 		leader.machine.kill(leader)
 		if told, _ := io.ReadAll(watch.Body); strings.Contains(string(told), "put") {
 			t.Errorf("the watch told %s", told)
 		}
-		if err := <-written; err == nil {
+		if err := <-recorder; err == nil {
 			t.Error("the write was answered")
 		}
 	})

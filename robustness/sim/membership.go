@@ -13,7 +13,7 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// peers asks the other machines what the program asks them, in its way.
+// peers returns a membership client like the one that the keyval program uses.
 func (m *machine) peers() *membership.Client {
 	return &membership.Client{
 		HTTP: &http.Client{Transport: m.sim.client(m.id)}, Log: m.sim.logger(m.id), Self: []string{m.httpAddr()},
@@ -21,7 +21,8 @@ func (m *machine) peers() *membership.Client {
 	}
 }
 
-// admit has the cluster add a machine whose disk is empty. Only then may it run.
+// admit asks the cluster to add a machine with an empty disk. The machine may run only
+// after that.
 func (c *cluster) admit(ctx context.Context, m *machine) error {
 	r := m.config(&process{machine: m}).Record()
 	r.Announce = true
@@ -32,7 +33,7 @@ func (c *cluster) admit(ctx context.Context, m *machine) error {
 	return err
 }
 
-// settle asks until a node votes that has joined.
+// settle repeats the join request until the new node is a voter.
 func (p *process) settle() {
 	m := p.machine
 	if err := m.peers().JoinVia(p.ctx, m.sim.endpoints(), p.node.Record()); err != nil && p.ctx.Err() == nil {
@@ -40,11 +41,11 @@ func (p *process) settle() {
 	}
 }
 
-// keep looks after the node's place in the cluster, until the process ends. That of a
-// node which was removed does.
+// keep maintains the node's membership until the process ends. If the node is removed from
+// the cluster, keep kills the process.
 func (p *process) keep() {
 	m, peers := p.machine, p.machine.peers()
-	peers.Log = slog.New(slog.DiscardHandler) // clocks differ, and it would warn of that
+	peers.Log = slog.New(slog.DiscardHandler) // it would warn about clock skew
 	m.sim.running.Go(func() { membership.CompareStates(p.ctx, p.node, peers) })
 	k := membership.Keeper{Node: p.node, Client: peers, Addrs: m.sim.endpoints(), Patience: 3 * time.Second, Returns: true}
 	k.Run(p.ctx)
@@ -53,38 +54,39 @@ func (p *process) keep() {
 	}
 	m.sim.trace("%s was removed", m.id)
 	if !m.sim.loses(m) {
-		m.sim.giveUp(m, errors.New("it was removed"))
+		m.sim.reportDown(m, errors.New("it was removed"))
 	}
 }
 
-// drainOne has a member leave it to others to lead for a while.
+// drainOne drains a member for a while, so that it avoids leadership.
 func (c *cluster) drainOne() (string, func()) {
-	m := c.anyone()
+	m := c.randomMachine()
 	c.running.Go(func() {
 		c.change(m, "drained", func(ctx context.Context, n *node.Node) error { return n.SetDrained(ctx, m.id, true) })
-		c.outlast()
+		c.awaitFaultEnd()
 		c.change(m, "drained no more", func(ctx context.Context, n *node.Node) error { return n.SetDrained(ctx, m.id, false) })
 	})
 	return m.id, nil
 }
 
-// demoteOne takes a member's vote for a while. No disk may be lost meanwhile, for all other voters
-// may be needed.
+// demoteOne makes a member a non-voter for a while. No disk may be lost in the meantime,
+// because all other voters may be needed.
 func (c *cluster) demoteOne() (string, func()) {
-	m := c.anyone()
+	m := c.randomMachine()
 	if !c.claim(m) {
 		return "", nil
 	}
 	c.running.Go(func() {
 		c.change(m, "demoted", func(ctx context.Context, n *node.Node) error { return n.SetVoting(ctx, m.id, false) })
-		c.outlast()
+		c.awaitFaultEnd()
 		c.change(m, "promoted", func(ctx context.Context, n *node.Node) error { return n.SetVoting(ctx, m.id, true) })
-		c.releaseWhole(m)
+		c.releaseWhenHealthy(m)
 	})
 	return m.id, nil
 }
 
-// change asks whoever leads until a member is as it is to be, or the run is over.
+// change retries a membership change at the current leader until it succeeds or the run
+// ends.
 func (c *cluster) change(m *machine, as string, ask func(context.Context, *node.Node) error) {
 	for !c.isOver() {
 		if p := c.leader(); p != nil {
@@ -101,9 +103,9 @@ func (c *cluster) change(m *machine, as string, ask func(context.Context, *node.
 	}
 }
 
-// claim takes the right to lose a disk. One at a time may be, and only while all
-// machines vote: a cluster promises nothing if a quorum forgets, and stands still if
-// the one that is gone was needed.
+// claim reserves the right to lose m's disk. Only one disk may be lost at a time, and only
+// while all machines are voters: a cluster guarantees nothing if a quorum loses its data,
+// and it stalls if the lost node was needed for a quorum.
 func (c *cluster) claim(m *machine) bool {
 	all, _ := c.allVote()
 	c.mu.Lock()
@@ -121,9 +123,9 @@ func (c *cluster) release() {
 	c.losing = nil
 }
 
-// releaseWhole gives the right back once the machine runs and votes, with nothing on
-// its disk that could be found damaged later.
-func (c *cluster) releaseWhole(m *machine) {
+// releaseWhenHealthy releases the claim once the machine is a running voter with no latent
+// damage on its disk.
+func (c *cluster) releaseWhenHealthy(m *machine) {
 	for !c.isOver() {
 		if all, _ := c.allVote(); all && m.process() != nil && !m.disk.Load().isDamaged() {
 			break
@@ -133,9 +135,9 @@ func (c *cluster) releaseWhole(m *machine) {
 	c.release()
 }
 
-// replaceOne removes a member, and has a node with an empty disk join in its place.
+// replaceOne removes a member and replaces it with a node that has an empty disk.
 func (c *cluster) replaceOne() (string, func()) {
-	m, leader := c.anyone(), c.leader()
+	m, leader := c.randomMachine(), c.leader()
 	if leader == nil || m.process() == nil || !c.claim(m) {
 		return "", nil
 	}
@@ -150,12 +152,12 @@ func (c *cluster) replaceOne() (string, func()) {
 			}
 		}
 		c.replace(m)
-		c.releaseWhole(m)
+		c.releaseWhenHealthy(m)
 	})
 	return m.id, nil
 }
 
-// damageOne flips a bit of the log on a disk, whose process is then killed.
+// damageOne flips a bit in a machine's log and kills its process.
 func (c *cluster) damageOne() (string, func()) {
 	return c.damaged(func(m *machine) string {
 		if index := m.disk.Load().damage(c.rand); index > 0 {
@@ -165,15 +167,15 @@ func (c *cluster) damageOne() (string, func()) {
 	})
 }
 
-// mislabelOne flips a bit of what a machine's newest snapshot says that it is.
+// mislabelOne flips a bit in the metadata of a machine's newest snapshot.
 func (c *cluster) mislabelOne() (string, func()) {
 	return c.damaged(func(m *machine) string { return m.mislabel(c.rand) })
 }
 
-// damaged does some damage to a machine whose process is killed. It says of what, and
-// nothing if there was nothing to damage.
+// damaged applies do to a machine, then kills and restarts its process. It returns a
+// description of the damage, which is empty if there was nothing to damage.
 func (c *cluster) damaged(do func(*machine) string) (string, func()) {
-	m := c.anyone()
+	m := c.randomMachine()
 	if m.process() == nil || !c.claim(m) {
 		return "", nil
 	}
@@ -186,14 +188,14 @@ func (c *cluster) damaged(do func(*machine) string) (string, func()) {
 	}
 	c.running.Go(func() {
 		c.restart(m)
-		c.releaseWhole(m)
+		c.releaseWhenHealthy(m)
 	})
 	return what, nil
 }
 
-// replace gives a machine an empty disk, and has it join again. Nothing starts there
-// before it is admitted, as in the program: a node that has forgotten what it stored
-// must not vote as the one that it was.
+// replace gives a machine an empty disk and rejoins it. As in the keyval program, the node
+// does not start until it is admitted: a node that has lost its data must not vote under
+// its old identity.
 func (c *cluster) replace(m *machine) {
 	if !m.leave() {
 		return

@@ -14,8 +14,8 @@ import (
 	"github.com/forkbikash/keyval/storage/guard"
 )
 
-// mount is a disk as one process has it. Once the process is killed it is another,
-// with the same content.
+// mount is one process's view of a disk. When the process is killed, the mount switches to
+// a private copy.
 type mount struct {
 	disk      atomic.Pointer[disk]
 	elections *elections
@@ -26,14 +26,14 @@ var (
 	_ guard.Disk    = (*mount)(nil)
 )
 
-// monotonicMount is one of a store that refuses gaps. Having the method is what
-// counts for raft.
+// monotonicMount is a mount of a store that rejects gaps. Raft checks only for the
+// presence of the method.
 type monotonicMount struct{ *mount }
 
 // IsMonotonic implements raft.MonotonicLogStore.
 func (monotonicMount) IsMonotonic() bool { return true }
 
-// lock returns the disk, locked. The process may be killed while it waits for that.
+// lock locks and returns the disk. The process may be killed while it waits for the lock.
 func (m *mount) lock() *disk {
 	for {
 		d := m.disk.Load()
@@ -44,7 +44,7 @@ func (m *mount) lock() *disk {
 	}
 }
 
-// leave gives the process a copy of its disk, which others go on with.
+// leave switches the process to a copy of its disk. Later processes use the original.
 func (m *mount) leave() {
 	d := m.lock()
 	defer d.mu.Unlock()
@@ -63,8 +63,8 @@ func (m *mount) write(file string, do func(*disk) (uint64, error)) error {
 	if err != nil {
 		return err
 	}
-	time.Sleep(time.Duration(d.takes.Load()))
-	if m.disk.Load() == d { // else it was killed meanwhile
+	time.Sleep(time.Duration(d.delay.Load()))
+	if m.disk.Load() == d { // otherwise the process was killed in the meantime
 		d.sync(file, number)
 	}
 	return nil
@@ -200,7 +200,7 @@ func (m *mount) OpenFile(string) (guard.File, error) { return &markFile{mount: m
 // SyncTree implements guard.Disk.
 func (m *mount) SyncTree(string) error {
 	d := m.disk.Load()
-	time.Sleep(time.Duration(d.takes.Load()))
+	time.Sleep(time.Duration(d.delay.Load()))
 	if m.disk.Load() != d {
 		return nil // as above
 	}
@@ -217,7 +217,7 @@ type markFile struct {
 	b     []byte
 }
 
-// WriteAt implements guard.File. What it writes is in the file with the next sync.
+// WriteAt implements guard.File. The data reaches the file at the next sync.
 func (f *markFile) WriteAt(b []byte, at int64) (int, error) {
 	f.b, f.at = bytes.Clone(b), at
 	return len(b), nil
@@ -237,19 +237,20 @@ func (f *markFile) Sync() error {
 // Close implements guard.File.
 func (f *markFile) Close() error { return nil }
 
-// lastWords is a store as Raft has it. Raft panics over some errors of its store,
-// which ends the process. Here the process is killed first, and what is left of it
-// goes on as if all were well.
-type lastWords struct {
+// crashStore is the store that Raft uses. Raft panics on some store errors, which would
+// end a real process. Here the process is killed instead, and its remaining goroutines
+// continue as if the call had succeeded.
+type crashStore struct {
 	storage.Store
 	process *process
 }
 
-func (s lastWords) Set(key, value []byte) error { return s.orEnd(s.Store.Set(key, value)) }
+func (s crashStore) Set(key, value []byte) error { return s.orEnd(s.Store.Set(key, value)) }
 
-// SetUint64 implements raft.StableStore. The processor may be busy before it writes. A
-// node whose term goes back could acknowledge entries of a leader against whom it voted.
-func (s lastWords) SetUint64(key []byte, value uint64) error {
+// SetUint64 implements raft.StableStore. It may wait for the processor before it writes.
+// It also checks that the term never decreases: such a node could acknowledge entries from
+// a leader that it voted against.
+func (s crashStore) SetUint64(key []byte, value uint64) error {
 	m := s.process.machine
 	isTerm := string(key) == "CurrentTerm" // as hashicorp/raft calls it
 	if isTerm {
@@ -257,19 +258,19 @@ func (s lastWords) SetUint64(key []byte, value uint64) error {
 	}
 	m.yield()
 	if saved, err := s.GetUint64(key); isTerm && err == nil && saved > value {
-		m.sim.giveUp(m, fmt.Errorf("it goes back from term %d to %d", saved, value))
+		m.sim.reportDown(m, fmt.Errorf("it goes back from term %d to %d", saved, value))
 	}
 	return s.orEnd(s.Store.SetUint64(key, value))
 }
 
-func (s lastWords) orEnd(err error) error {
+func (s crashStore) orEnd(err error) error {
 	if err != nil {
 		s.process.end()
 	}
 	return nil
 }
 
-func (s lastWords) GetLog(index uint64, l *raft.Log) error {
+func (s crashStore) GetLog(index uint64, l *raft.Log) error {
 	err := s.Store.GetLog(index, l)
 	if err == nil {
 		return nil
@@ -278,21 +279,22 @@ func (s lastWords) GetLog(index uint64, l *raft.Log) error {
 		if !s.process.needs(index) {
 			return err
 		}
-		s.process.machine.sim.giveUp(s.process.machine, fmt.Errorf("entry %d is committed, and neither applied nor in the log", index))
+		s.process.machine.sim.reportDown(s.process.machine, fmt.Errorf("entry %d is committed, and neither applied nor in the log", index))
 	}
 	s.process.end()
-	if s.Store.GetLog(index, l) != nil { // a store that hung stays shut
+	if s.Store.GetLog(index, l) != nil { // a stalled store stays closed
 		*l = raft.Log{Index: index, Type: raft.LogNoop}
 	}
 	return nil
 }
 
-// needs says whether an entry is still to be applied. Raft panics if that is missing.
+// needs reports whether an entry is committed but not yet applied. Raft panics if such an
+// entry is missing.
 func (p *process) needs(index uint64) bool {
 	select {
 	case <-p.started:
 	default:
-		return false // it does not know yet what is committed
+		return false // the commit index is not known yet
 	}
 	if p.node == nil {
 		return false
@@ -301,7 +303,7 @@ func (p *process) needs(index uint64) bool {
 	return s.AppliedIndex < index && index <= s.CommitIndex
 }
 
-type monotonicLastWords struct{ lastWords }
+type monotonicCrashStore struct{ crashStore }
 
 // IsMonotonic implements raft.MonotonicLogStore.
-func (monotonicLastWords) IsMonotonic() bool { return true }
+func (monotonicCrashStore) IsMonotonic() bool { return true }

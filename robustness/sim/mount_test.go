@@ -11,7 +11,7 @@ import (
 func TestKilledProcessWritesNothing(t *testing.T) {
 	for range 20 {
 		found := newDisk(false, false)
-		found.takes.Store(0)
+		found.delay.Store(0)
 		m := &mount{}
 		m.disk.Store(found)
 		full, done := make(chan struct{}), make(chan error, 1)

@@ -9,11 +9,11 @@ import (
 	"github.com/forkbikash/keyval/transport"
 )
 
-// busy is a node's transport on a processor that has other work. In virtual time all
-// that a node computes takes none, so whoever has looked at something also acts on it
-// before anything else happens. Here it may have to wait in between: wherever raft writes
-// or reads an address, which it does in the middle of each request and each answer, and
-// holds no lock.
+// busy wraps the transport of a node whose processor has other work. Computation takes no
+// virtual time, so a goroutine normally checks a condition and acts on it before anything
+// else can happen. busy inserts delays in between, wherever Raft encodes or decodes an
+// address: Raft does so in the middle of each request and response, without holding a
+// lock.
 type busy struct {
 	transport.Transport
 	raft.WithPreVote
@@ -50,8 +50,8 @@ func (b busy) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raf
 	return b.Transport.RequestVote(id, target, args, resp)
 }
 
-// TimeoutNow implements raft.Transport. Half of the time the network delivers it once
-// more, later, when another may lead.
+// TimeoutNow implements raft.Transport. Half of the time, the network delivers a late
+// duplicate, possibly under a different leader.
 func (b busy) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	if c := b.machine.sim; !c.isOver() && c.draw(2) == 0 {
 		c.running.Go(func() {
@@ -64,30 +64,30 @@ func (b busy) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft
 				}
 			}
 			c.trace("late TimeoutNow from %s to %s", b.machine.id, id)
-			_ = b.Transport.TimeoutNow(id, target, args, new(raft.TimeoutNowResponse)) // nobody waits for it
+			_ = b.Transport.TimeoutNow(id, target, args, new(raft.TimeoutNowResponse)) // the response is not needed
 		})
 	}
 	return b.Transport.TimeoutNow(id, target, args, resp)
 }
 
-// yield has others go first, for up to as long as the processor is taken.
+// yield sometimes sleeps, to simulate waiting for a busy processor.
 func (m *machine) yield() {
-	if most := m.taken.Load(); most > 0 && m.sim.draw(4) == 0 {
-		time.Sleep(m.sim.between(0, time.Duration(most)))
+	if limit := m.taken.Load(); limit > 0 && m.sim.draw(4) == 0 {
+		time.Sleep(m.sim.between(0, time.Duration(limit)))
 	}
 }
 
-// takeProcessors lets one node wait for its processor now and then, or all of them.
+// takeProcessors makes one node, or all nodes, occasionally wait for the processor.
 func (c *cluster) takeProcessors() (string, func()) {
-	of, most := c.machines, c.between(time.Millisecond, 100*time.Millisecond)
+	of, limit := c.machines, c.between(time.Millisecond, 100*time.Millisecond)
 	if c.draw(2) == 0 {
-		of = []*machine{c.anyone()}
+		of = []*machine{c.randomMachine()}
 	}
-	set := func(most time.Duration) {
+	set := func(limit time.Duration) {
 		for _, m := range of {
-			m.taken.Store(int64(most))
+			m.taken.Store(int64(limit))
 		}
 	}
-	set(most)
-	return fmt.Sprintf("%d from %s on, for up to %v", len(of), of[0].id, most), func() { set(0) }
+	set(limit)
+	return fmt.Sprintf("%d from %s on, for up to %v", len(of), of[0].id, limit), func() { set(0) }
 }

@@ -19,77 +19,77 @@ import (
 	"github.com/forkbikash/keyval/robustness/workload"
 )
 
-// Config says what is simulated.
+// Config describes a simulation.
 type Config struct {
 	Seed   uint64
 	Nodes  int           // 3 or 5, for instance
-	Length time.Duration // of the faults, in virtual time
+	Length time.Duration // how long to inject faults, in virtual time
 
-	// Quiet has clients wait for 3 s between two calls, on average, not for 0.3, and
-	// followers may learn of commits later. It takes a third of the time.
+	// Quiet makes clients wait 3 s between calls on average instead of 0.3 s, and lets
+	// followers learn of commits later. The run takes a third of the time.
 	Quiet bool
 
-	// WildClocks lets one node's clock run at a fifth of the speed of the others. Only
-	// what is promised without regard to clocks is checked then.
+	// WildClocks runs one node's clock at a fifth of the speed of the others. Only the
+	// guarantees that do not depend on clocks are checked.
 	WildClocks bool
 
-	// Connections carries every request of a client on a connection, as net/http does;
-	// else that is only for those that last. It takes twice the time.
+	// Connections sends every client request over a connection, through net/http.
+	// Otherwise only streaming requests use connections. The run takes twice as long.
 	Connections bool
 
-	// Remembered is how many answers the cluster remembers for writes that come again.
-	// Zero stands for more than are given while a client waits for one.
+	// Remembered is the number of responses that the cluster keeps for idempotent retries.
+	// Zero selects more than the cluster sends while a client waits for one.
 	Remembered uint64
 
-	// Faults are the names of those that there are; nil stands for all.
+	// Faults lists the names of the faults to inject. Nil means all.
 	Faults []string
 
-	// DisksLie makes the disks say that something is synced a second before it is.
-	// No cluster can keep its promises on such disks.
+	// DisksLie makes disks acknowledge a sync one second before the data is durable. No
+	// cluster can keep its guarantees on such disks.
 	DisksLie bool
 
-	// SnapshotDir is where the nodes keep their snapshots, as the program does. Without
-	// one they are in memory, and never damaged.
+	// SnapshotDir is the directory in which nodes store snapshots, as the keyval program
+	// does. If it is empty, snapshots are kept in memory and are never damaged.
 	SnapshotDir string
 
-	// BareSnapshots keeps them there as hashicorp/raft does, without the mend of their
-	// metadata.
+	// BareSnapshots uses hashicorp/raft's own file snapshot store, without keyval's fix
+	// for its metadata.
 	BareSnapshots bool
 
 	// Unguarded turns off the guard of the log stores, as -log-guard=off does.
 	Unguarded bool
 
-	// Serve returns what clients and other nodes find by HTTP in place of a node, such as
-	// one that breaks a rule. Nil stands for the node itself.
+	// Serve returns what to serve over HTTP in place of a node, such as a wrapper that
+	// breaks a rule. If it is nil, the node itself is served.
 	Serve func(*node.Node) httpapi.Node
 
-	// DisksForgetVotes makes a loss of power take terms and votes, synced or not.
+	// DisksForgetVotes makes a power loss erase terms and votes, even synced ones.
 	DisksForgetVotes bool
 }
 
-// Result is what came of a run.
+// Result is the outcome of a run.
 type Result struct {
 	check.Verdict
 	History *check.History
-	// Stuck says what did not recover after the faults were over.
+	// Stuck describes what did not recover after the faults ended.
 	Stuck error
-	// Down says which node ended, or did not start, though no fault explains it.
+	// Down describes a node that exited or failed to start although no fault explains it.
 	Down error
-	// Events is what happened, in the order of virtual time.
+	// Events is the trace of the run, in order of virtual time.
 	Events []string
-	// Faults is how many there were of each kind.
+	// Faults counts the injected faults by name.
 	Faults map[string]int
 }
 
-// patience is for one key, in real time.
-const patience = 20 * time.Second
+// searchTimeout limits the linearizability check of one key, in real time.
+const searchTimeout = 20 * time.Second
 
-// Run simulates a cluster, in a bubble of its own.
+// Run simulates a cluster in its own synctest bubble.
 func Run(t *testing.T, config Config) *Result {
 	t.Helper()
 	r := &Result{}
 	synctest.Test(t, func(*testing.T) { r.simulate(config) })
-	r.Verdict = r.History.Check(patience)
+	r.Verdict = r.History.Check(searchTimeout)
 	return r
 }
 
@@ -109,7 +109,7 @@ func (r *Result) simulate(config Config) {
 		}
 		return r.Stuck == nil
 	}
-	if !within(time.Minute, "the cluster does not form", c.found) {
+	if !within(time.Minute, "the cluster does not form", c.bootstrap) {
 		return
 	}
 	o := workload.Options{Endpoints: c.endpoints(), Transport: c.client, GRPC: c.etcdClient, Seed: config.Seed, DoubtClocks: config.WildClocks, Cue: c.awaitLeader}
@@ -129,7 +129,7 @@ func (r *Result) simulate(config Config) {
 	within(2*time.Minute, "the cluster does not settle", w.Settle)
 }
 
-// Err says what was wrong with the run, nil if nothing was.
+// Err returns the failures of the run, or nil if it passed.
 func (r *Result) Err() error {
 	var broken error
 	if len(r.Violations) > 0 {
@@ -138,13 +138,13 @@ func (r *Result) Err() error {
 	return errors.Join(r.Stuck, r.Down, broken)
 }
 
-// Leave writes what there is to look into a run, to a new directory in dir, which is
-// that for temporary files if it is empty: events.txt, history.json, and a page for each
-// key whose calls no order explains.
+// Leave saves the files needed to debug a run: events.txt, history.json, and an HTML page
+// for each key that is not linearizable. It writes them to a new directory in dir, or in
+// the temporary directory if dir is empty, and returns its path.
 func (r *Result) Leave(t *testing.T, dir string) string {
 	t.Helper()
 	if dir != "" {
-		if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // for all to read
+		if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // not secret
 			t.Fatal(err)
 		}
 	}
@@ -153,7 +153,7 @@ func (r *Result) Leave(t *testing.T, dir string) string {
 		t.Fatal(err)
 	}
 	write := func(name string, content []byte) {
-		if err := os.WriteFile(filepath.Join(dir, name), content, 0o644); err != nil { //nolint:gosec // for all to read
+		if err := os.WriteFile(filepath.Join(dir, name), content, 0o644); err != nil { //nolint:gosec // not secret
 			t.Error(err)
 		}
 	}
@@ -168,7 +168,7 @@ func (r *Result) Leave(t *testing.T, dir string) string {
 			continue
 		}
 		var page bytes.Buffer
-		if err := r.History.Picture(&page, v.Key, patience); err != nil {
+		if err := r.History.Picture(&page, v.Key, searchTimeout); err != nil {
 			t.Error(err)
 		}
 		write(strings.ReplaceAll(v.Key, "/", "-")+".html", page.Bytes())

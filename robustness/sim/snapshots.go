@@ -16,8 +16,8 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// snapshots are those of a machine as one process has them. Like a mount, they are
-// others once the process is killed: what it still writes is not seen.
+// snapshots is one process's view of a machine's snapshots. As with a mount, whatever the
+// process writes after it is killed stays invisible.
 type snapshots struct {
 	store  raft.SnapshotStore
 	killed atomic.Bool
@@ -55,7 +55,7 @@ func (s *snapshotSink) Close() error {
 	return s.SnapshotSink.Close()
 }
 
-// newSnapshots is where an incarnation of a machine keeps its snapshots.
+// newSnapshots returns the snapshot store for the machine's current incarnation.
 func (c *cluster) newSnapshots(m *machine) raft.SnapshotStore {
 	if c.config.SnapshotDir == "" {
 		return new(node.MemorySnapshots)
@@ -69,7 +69,7 @@ func (c *cluster) newSnapshots(m *machine) raft.SnapshotStore {
 	}
 	s, err := open()
 	if err != nil {
-		panic(err) // the directory is one of the test's
+		panic(err) // the test owns the directory
 	}
 	return s
 }
@@ -78,8 +78,9 @@ func (m *machine) snapshotDir() string {
 	return filepath.Join(m.sim.config.SnapshotDir, fmt.Sprint(m.id, "-", m.incarnation))
 }
 
-// mislabel flips a bit of the index that the newest snapshot says it is of, so that it
-// is a later one. It says of which snapshot, if there is one and a bit that does it.
+// mislabel flips a bit in the newest snapshot's metadata so that its index increases. It
+// returns a description of the snapshot, or "" if there is no snapshot or the chosen bit
+// does not increase the index.
 func (m *machine) mislabel(r *rand.Rand) string {
 	metas, err := m.snaps.List()
 	if m.sim.config.SnapshotDir == "" || err != nil || len(metas) == 0 {
@@ -91,7 +92,7 @@ func (m *machine) mislabel(r *rand.Rand) string {
 	if err != nil || !found {
 		return ""
 	}
-	digit := &after[r.IntN(2)] // after is a part of content
+	digit := &after[r.IntN(2)] // after aliases content
 	flipped := *digit ^ 1<<r.IntN(4)
 	if flipped <= *digit || flipped > '9' {
 		return ""

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// web carries HTTP between clients and nodes, as TCP does: what was sent before a
-// link was cut, or its sender gave up, arrives when the link is whole again.
+// web carries HTTP between clients and nodes. As with TCP, data that was sent before a
+// link was cut, or before the sender gave up, arrives when the link is restored.
 type web struct {
 	mu        sync.Mutex
 	listeners map[string]*listener // by address
@@ -29,14 +29,14 @@ func newWeb() *web {
 	}
 }
 
-// anyHost stands for all hosts, clients too.
+// anyHost matches all hosts, including clients.
 const anyHost = "*"
 
-// cut stops or resumes what travels from one host to another.
-func (w *web) cut(from, to string, is bool) {
+// cut stops or resumes traffic from one host to another.
+func (w *web) cut(from, to string, severed bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if is {
+	if severed {
 		w.cuts[[2]string{from, to}] = true
 	} else {
 		delete(w.cuts, [2]string{from, to})
@@ -44,7 +44,7 @@ func (w *web) cut(from, to string, is bool) {
 	w.wake()
 }
 
-// heal resumes everything.
+// heal restores all links.
 func (w *web) heal() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -57,7 +57,7 @@ func (w *web) wake() {
 	w.changed = make(chan struct{})
 }
 
-// pass waits until something can travel from one host to another.
+// pass waits until the link from one host to another is up.
 func (w *web) pass(ctx context.Context, from, to string) error {
 	for {
 		w.mu.Lock()
@@ -76,7 +76,7 @@ func (w *web) pass(ctx context.Context, from, to string) error {
 
 var errRefused = errors.New("connection refused")
 
-// reach returns who listens at an address, once a host has connected to it.
+// reach connects a host to an address and returns the listener there.
 func (w *web) reach(ctx context.Context, from, addr string) (*listener, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -94,7 +94,7 @@ func (w *web) reach(ctx context.Context, from, addr string) (*listener, error) {
 	return l, nil
 }
 
-// dialer returns what connects from a host.
+// dialer returns the dial function of a host.
 func (w *web) dialer(from string) func(context.Context, string, string) (net.Conn, error) {
 	return func(ctx context.Context, _, addr string) (net.Conn, error) {
 		l, err := w.reach(ctx, from, addr)
@@ -115,7 +115,7 @@ func (w *web) dialer(from string) func(context.Context, string, string) (net.Con
 	}
 }
 
-// carry takes what it reads from one end of a connection to the other.
+// carry copies data from one end of a connection to the other.
 func (w *web) carry(from, to net.Conn, sender, receiver string) {
 	defer from.Close()
 	defer to.Close()
@@ -135,7 +135,7 @@ func (w *web) carry(from, to net.Conn, sender, receiver string) {
 	}
 }
 
-// listen makes a host reachable at an address, where h answers.
+// listen makes a host reachable at an address, served by h.
 func (w *web) listen(host, addr string, h http.Handler) *listener {
 	l := &listener{web: w, host: host, addr: addr, handler: h, accepted: make(chan net.Conn)}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
@@ -151,11 +151,11 @@ type listener struct {
 	host, addr string
 	handler    http.Handler
 	accepted   chan net.Conn
-	ctx        context.Context // ends when it is closed
+	ctx        context.Context // canceled when the listener is closed
 	cancel     context.CancelFunc
 
-	// alive ends with the process, and with it every connection: net/http does not
-	// close those of watches.
+	// alive is canceled when the process ends, which closes every connection. net/http
+	// does not close the connections of watches.
 	alive context.Context
 	die   context.CancelFunc
 }
@@ -189,10 +189,10 @@ type address string
 func (address) Network() string  { return "tcp" }
 func (a address) String() string { return string(a) }
 
-// short takes the requests of a client to the handlers of the nodes without net/http
-// in between, which is most of what HTTP costs. What befalls them on their way is the
-// same as on connections. Requests that last have those.
-type short struct {
+// directTransport passes a client's requests straight to the nodes' handlers, bypassing
+// net/http, which accounts for most of the cost of HTTP. The requests suffer the same
+// faults as those on connections. Streaming requests still use connections.
+type directTransport struct {
 	*http.Transport
 	web  *web
 	from string
@@ -202,7 +202,7 @@ type short struct {
 }
 
 // RoundTrip implements http.RoundTripper.
-func (s *short) RoundTrip(r *http.Request) (*http.Response, error) {
+func (s *directTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if strings.HasPrefix(r.URL.Path, "/watch") || r.URL.Path == "/stream" {
 		return s.Transport.RoundTrip(r)
 	}
@@ -219,7 +219,7 @@ func (s *short) RoundTrip(r *http.Request) (*http.Response, error) {
 	return a, err
 }
 
-func (s *short) connect(ctx context.Context, addr string) (*listener, error) {
+func (s *directTransport) connect(ctx context.Context, addr string) (*listener, error) {
 	s.mu.Lock()
 	l := s.connected[addr]
 	s.mu.Unlock()
@@ -238,13 +238,13 @@ func (s *short) connect(ctx context.Context, addr string) (*listener, error) {
 
 var errReset = errors.New("connection reset by peer")
 
-// ask sends a request and waits for the answer, as long as both ends are there.
-func (s *short) ask(l *listener, r *http.Request) (*http.Response, error) {
+// ask sends a request and waits for the response, until either end goes away.
+func (s *directTransport) ask(l *listener, r *http.Request) (*http.Response, error) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	defer context.AfterFunc(l.ctx, cancel)()
 	time.Sleep(s.web.latency)
-	a := &written{header: make(http.Header)}
+	a := &recorder{header: make(http.Header)}
 	err := s.web.pass(ctx, s.from, l.host)
 	if err == nil {
 		l.serve(ctx, a, r, s.from)
@@ -265,18 +265,18 @@ func (s *short) ask(l *listener, r *http.Request) (*http.Response, error) {
 	}, nil
 }
 
-// arriveLate has a request served whose sender has given up.
-func (s *short) arriveLate(l *listener, r *http.Request) {
+// arriveLate serves a request whose sender has given up.
+func (s *directTransport) arriveLate(l *listener, r *http.Request) {
 	if s.web.pass(l.ctx, s.from, l.host) != nil {
 		return
 	}
-	ctx, leave := context.WithTimeout(l.ctx, s.web.latency) // until the node learns of it
+	ctx, leave := context.WithTimeout(l.ctx, s.web.latency) // until the node notices
 	defer leave()
-	l.serve(ctx, &written{header: make(http.Header)}, r, s.from)
+	l.serve(ctx, &recorder{header: make(http.Header)}, r, s.from)
 }
 
-// serve answers a request as the node gets it.
-func (l *listener) serve(ctx context.Context, a *written, sent *http.Request, from string) {
+// serve passes a request to the handler, in the form that a server would.
+func (l *listener) serve(ctx context.Context, a *recorder, sent *http.Request, from string) {
 	r := sent.WithContext(ctx)
 	r.RequestURI, r.RemoteAddr, r.Header = sent.URL.RequestURI(), from, make(http.Header, len(sent.Header))
 	for name, values := range sent.Header {
@@ -286,24 +286,24 @@ func (l *listener) serve(ctx context.Context, a *written, sent *http.Request, fr
 	a.WriteHeader(http.StatusOK)
 }
 
-// written is an answer.
-type written struct {
+// recorder records a response.
+type recorder struct {
 	header, sent http.Header
 	status       int
 	body         bytes.Buffer
 }
 
 // Header implements http.ResponseWriter.
-func (w *written) Header() http.Header { return w.header }
+func (w *recorder) Header() http.Header { return w.header }
 
 // Write implements http.ResponseWriter.
-func (w *written) Write(b []byte) (int, error) {
+func (w *recorder) Write(b []byte) (int, error) {
 	w.WriteHeader(http.StatusOK)
 	return w.body.Write(b)
 }
 
 // WriteHeader implements http.ResponseWriter.
-func (w *written) WriteHeader(status int) {
+func (w *recorder) WriteHeader(status int) {
 	if w.sent == nil {
 		w.status, w.sent = status, w.header.Clone()
 	}

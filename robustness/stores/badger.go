@@ -11,12 +11,11 @@ import (
 	"github.com/forkbikash/keyval/storage"
 )
 
-// badgerStore is the least that makes a log store of badger: a key for each entry and each
-// value, and a transaction for each call. It is there to judge badger, and for nothing else.
+// badgerStore is a minimal log store on badger: one key per entry or value, and one
+// transaction per call. It exists only to evaluate badger.
 type badgerStore struct{ db *badger.DB }
 
-// The keys of entries have their index behind the first, those of values their name behind
-// the second.
+// Key prefixes. An entry's key continues with its index, and a value's key with its name.
 const (
 	entryKeys = 'l'
 	valueKeys = 's'
@@ -24,7 +23,7 @@ const (
 
 var errNoValue = errors.New("not found")
 
-// openBadger has badger sync each write, which it does not by itself.
+// openBadger opens badger with synchronous writes, which are off by default.
 func openBadger(dir string, _ storage.Options) (storage.Store, error) {
 	db, err := badger.Open(badger.DefaultOptions(dir).WithSyncWrites(true).WithLogger(nil))
 	if err != nil {
@@ -133,7 +132,7 @@ func (s badgerStore) get(key []byte) (value []byte, err error) {
 	})
 }
 
-// entryHead is the term, the type, when it was appended, and how long the data is.
+// entryHead is the size of an entry's header: term, type, append time and data length.
 const entryHead = 8 + 1 + 8 + 4
 
 func encodeEntry(l *raft.Log) []byte {
@@ -144,7 +143,7 @@ func encodeEntry(l *raft.Log) []byte {
 	if !l.AppendedAt.IsZero() {
 		appended = l.AppendedAt.UnixNano()
 	}
-	b = binary.BigEndian.AppendUint64(b, uint64(appended))    //nolint:gosec // read back as it was
+	b = binary.BigEndian.AppendUint64(b, uint64(appended))    //nolint:gosec // decodeEntry converts it back
 	b = binary.BigEndian.AppendUint32(b, uint32(len(l.Data))) //nolint:gosec // raft's entries are short
 	return append(append(b, l.Data...), l.Extensions...)
 }
@@ -155,7 +154,7 @@ func decodeEntry(index uint64, b []byte, l *raft.Log) error {
 	}
 	*l = raft.Log{Index: index, Term: binary.BigEndian.Uint64(b), Type: raft.LogType(b[8])}
 	if appended := binary.BigEndian.Uint64(b[9:]); appended != 0 {
-		l.AppendedAt = time.Unix(0, int64(appended)) //nolint:gosec // as it was written
+		l.AppendedAt = time.Unix(0, int64(appended)) //nolint:gosec // reverses encodeEntry
 	}
 	data, rest := b[entryHead:], int(binary.BigEndian.Uint32(b[entryHead-4:]))
 	l.Data, l.Extensions = data[:rest:rest], data[rest:]

@@ -1,5 +1,5 @@
-// Command stores holds log stores to every rule, as they are published and as keyval ships
-// them, and writes a scorecard: see -h.
+// Command stores checks log stores against every rule, both as published and as keyval
+// ships them, and writes a scorecard. See -h.
 package main
 
 import (
@@ -22,17 +22,17 @@ import (
 
 func main() { certify.Main(contestants()...) }
 
-// contestants has each store as it is published, followed by what keyval makes of it. The
-// published ones are opened as their documentation shows, with their own defaults.
+// contestants returns each store as published, followed by keyval's version of it. The
+// published stores are opened as their documentation shows, with their own defaults.
 func contestants() []certify.Store {
-	published := []string{"unknown-setting", "read-only"} // what they do not have
+	published := []string{"unknown-setting", "read-only"} // features that they lack
 	return []certify.Store{
 		{Name: "raft-boltdb", Module: "github.com/hashicorp/raft-boltdb/v2", Open: openRaftBoltDB, Lacks: published},
 		{Name: "bolt", Open: guard.Opener(boltstore.Open, guard.Options{})},
 		{Name: "raft-wal", Module: "github.com/hashicorp/raft-wal", Open: openRaftWAL, Lacks: published},
 		{Name: "wal", Open: guard.Opener(openWAL, guard.Options{})},
 		{Name: "badger", Module: "github.com/dgraph-io/badger/v4", Open: openBadger, Lacks: published},
-		{Name: "pebblestore", Open: pebblestore.Open}, // keyval's own, so there is none to compare it with
+		{Name: "pebblestore", Open: pebblestore.Open}, // keyval's own, so there is no published version
 		{Name: "pebble", Open: guard.Opener(pebblestore.Open, guard.Options{})},
 		{Name: "sqlitestore", Open: sqlitestore.Open}, // as above
 		{Name: "sqlite", Open: guard.Opener(sqlitestore.Open, guard.Options{})},
@@ -41,7 +41,7 @@ func contestants() []certify.Store {
 	}
 }
 
-// wrapped puts around a store in memory what a node does.
+// wrapped adds the wrapper that a node puts around an in-memory store.
 func wrapped(open storage.Opener) storage.Opener {
 	return func(dir string, o storage.Options) (storage.Store, error) {
 		s, err := open(dir, o)
@@ -56,8 +56,8 @@ func openRaftBoltDB(dir string, _ storage.Options) (storage.Store, error) {
 	return raftboltdb.NewBoltStore(filepath.Join(dir, "raft.db"))
 }
 
-// openRaftWAL has smaller files than the usual ones of 64 MiB: two of those, which
-// are allocated whole, are more than the rule about space allows a short log.
+// openRaftWAL uses smaller segments than the default of 64 MiB. Segments are preallocated,
+// and two of that size exceed what the space rule allows for a short log.
 func openRaftWAL(dir string, _ storage.Options) (storage.Store, error) {
 	return wal.Open(dir, wal.WithSegmentSize(4<<20))
 }

@@ -14,12 +14,12 @@ import (
 const (
 	bankPrefix = "bank/"
 	accounts   = 4
-	deposit    = 100 // in each account at first
+	deposit    = 100 // initial balance of each account
 )
 
 func account(i int) string { return bankPrefix + strconv.Itoa(i) }
 
-// transfer moves money between two accounts, or looks at all of them.
+// transfer moves money between two accounts, or reads all accounts.
 func (s *session) transfer(ctx context.Context) {
 	if s.rand.IntN(4) == 0 {
 		s.list(ctx, bankPrefix)
@@ -62,7 +62,7 @@ func (s *session) openAccounts(ctx context.Context) {
 	s.commit(ctx, s.client.Txn().If(client.Missing(account(0))), o)
 }
 
-// commit does what o writes, if what txn demands is so.
+// commit applies the writes of o if the conditions of txn hold.
 func (s *session) commit(ctx context.Context, txn *client.Txn, o check.Op) {
 	for _, w := range o.Writes {
 		txn.Then(client.OpPut(w.Key, []byte(w.Value)))

@@ -1,8 +1,8 @@
-// Package workload is the clients of a cluster that is under faults: they use the
-// whole data API through the Go client, and write down all they see for package
+// Package workload runs clients against a cluster during fault injection. They use the
+// whole data API through the Go client, and record everything they observe for package
 // check.
 //
-// It knows the cluster by its HTTP endpoints alone, so that it runs against nodes in
-// virtual time as well as against processes. What goes wrong is never an error of
-// the workload: it is an outcome that is noted.
+// It needs only the cluster's HTTP endpoints, so it works with nodes in virtual time and
+// with real processes. A failed call is never an error of the workload: it is recorded as
+// an outcome.
 package workload

@@ -15,8 +15,8 @@ import (
 	"github.com/forkbikash/keyval/robustness/check"
 )
 
-// etcdSession is a client of etcd's API, for the same keys as the others. It asks any node, and sends
-// nothing a second time.
+// etcdSession is a client of etcd's API that uses the same keys as the other clients. It
+// sends each request to a random node and never retries.
 type etcdSession struct {
 	*session
 	conns []*grpc.ClientConn
@@ -46,10 +46,11 @@ func (s *etcdSession) close() {
 	}
 }
 
-// shownAt is what etcd's API calls a revision, as the other clients know it.
-func shownAt(h *pb.ResponseHeader) uint64 { return uint64(max(1, h.GetRevision())) - 1 }
+// revisionOf converts the revision in an etcd response header to keyval's numbering.
+func revisionOf(h *pb.ResponseHeader) uint64 { return uint64(max(1, h.GetRevision())) - 1 }
 
-// etcdOutcome says what an error means. Only a refusal of the node's own says that nothing was done.
+// etcdOutcome classifies an error. Only a rejection by the node itself proves that nothing
+// was done.
 func etcdOutcome(err error) check.Outcome {
 	switch status.Code(err) {
 	case codes.OK:
@@ -60,18 +61,18 @@ func etcdOutcome(err error) check.Outcome {
 	return check.Unknown
 }
 
-// finish notes what became of o.
+// finish records the outcome of o.
 func (s *etcdSession) finish(o check.Op, h *pb.ResponseHeader, err error) {
 	o.Return, o.Outcome = s.w.now(), etcdOutcome(err)
 	if o.Outcome == check.Done {
-		o.Revision = shownAt(h)
+		o.Revision = revisionOf(h)
 	}
 	if o.Outcome == check.Done || len(o.Writes) > 0 {
 		s.w.History.Did(o)
 	}
 }
 
-// useEtcd reads or writes one key of the epoch, or several, by way of any node.
+// useEtcd reads or writes keys of the current epoch through a random node.
 func (s *etcdSession) useEtcd(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, s.w.opts.Timeout)
 	defer cancel()
@@ -84,7 +85,7 @@ func (s *etcdSession) useEtcd(ctx context.Context) {
 	case p < 50:
 		s.readRange(ctx, kv, key, "", true)
 	case p < 55:
-		s.readRange(ctx, kv, prefix, prefix[:len(prefix)-1]+"0", false) // what begins with prefix
+		s.readRange(ctx, kv, prefix, prefix[:len(prefix)-1]+"0", false) // all keys with the prefix
 	case p < 75:
 		s.putEtcd(ctx, kv, key)
 	case p < 95:
@@ -131,7 +132,7 @@ func (s *etcdSession) putEtcd(ctx context.Context, kv pb.KVClient, key string) {
 	delete(s.known, key)
 }
 
-// swap writes key if it is still as it was last found.
+// swap writes key if it has not changed since the session last saw it.
 func (s *etcdSession) swap(ctx context.Context, kv pb.KVClient, key string) {
 	last, ok := s.known[key]
 	if !ok {
@@ -167,9 +168,10 @@ func (s *etcdSession) deleteEtcd(ctx context.Context, kv pb.KVClient, key string
 	delete(s.known, key)
 }
 
-// watchEtcd follows all changes from the first on. It goes on at another node where one ends.
+// watchEtcd watches all changes from the beginning. When a stream ends, it resumes at a
+// random node.
 func (s *etcdSession) watchEtcd(ctx context.Context) *watcher {
-	w := &watcher{told: check.Watch{Name: s.name}}
+	w := &watcher{recorded: check.Watch{Name: s.name}}
 	w.ended.Go(func() {
 		defer s.close()
 		for next := int64(2); ctx.Err() == nil; { // an empty etcd is at revision 1
@@ -199,12 +201,12 @@ func (s *etcdSession) followFrom(ctx context.Context, w *watcher, next int64) (i
 			break
 		}
 		if r.Canceled {
-			return next, fmt.Errorf("%w after %d events: %s, compacted at %d", errCanceled, len(w.told.Changes), r.CancelReason, r.CompactRevision)
+			return next, fmt.Errorf("%w after %d events: %s, compacted at %d", errCanceled, len(w.recorded.Changes), r.CancelReason, r.CompactRevision)
 		}
 		for i, e := range r.Events {
 			at := uint64(e.Kv.ModRevision) - 1
 			last := i == len(r.Events)-1 || r.Events[i+1].Kv.ModRevision != e.Kv.ModRevision
-			w.told.Changes = append(w.told.Changes, s.changeOf(e, at, w.within(at), last))
+			w.recorded.Changes = append(w.recorded.Changes, s.changeOf(e, at, w.countAt(at), last))
 			w.seen.Store(at)
 			next = e.Kv.ModRevision + 1
 		}
@@ -212,15 +214,15 @@ func (s *etcdSession) followFrom(ctx context.Context, w *watcher, next int64) (i
 	return next, err
 }
 
-// within is how many changes of a revision were told already.
-func (w *watcher) within(revision uint64) (n int) {
-	for i := len(w.told.Changes) - 1; i >= 0 && w.told.Changes[i].Revision == revision; i-- {
+// countAt returns the number of changes of a revision that were already received.
+func (w *watcher) countAt(revision uint64) (n int) {
+	for i := len(w.recorded.Changes) - 1; i >= 0 && w.recorded.Changes[i].Revision == revision; i-- {
 		n++
 	}
 	return n
 }
 
-// changeOf has the id that the change has for the other clients.
+// changeOf converts an etcd event, giving it the ID that keyval's own clients see.
 func (s *etcdSession) changeOf(e *mvccpb.Event, revision uint64, before int, last bool) check.Change {
 	id := fmt.Sprint(revision)
 	if !last {

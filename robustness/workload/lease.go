@@ -17,7 +17,7 @@ const (
 	guardedKey  = "guarded"
 )
 
-// lease keeps a key for a while, and then lets its lease run out.
+// lease keeps a key alive for a while and then lets its lease expire.
 func (s *session) lease(ctx context.Context) {
 	l, err := s.client.GrantLease(ctx, time.Duration(5+s.rand.IntN(10))*time.Second)
 	if err != nil {
@@ -38,7 +38,7 @@ func (s *session) lease(ctx context.Context) {
 	s.w.History.Leased(check.Lease{ID: l.ID(), Key: key, Until: l.Until().Sub(s.w.start)})
 }
 
-// lock waits for the lock, writes what it guards, and gives it back or forgets to.
+// lock acquires the lock, writes the guarded key a few times, and tries to release it.
 func (s *session) lock(ctx context.Context) {
 	l, err := recipes.Acquire(ctx, s.client, lockName, recipes.Options{TTL: time.Duration(5+s.rand.IntN(5)) * time.Second})
 	if err != nil {
@@ -52,5 +52,5 @@ func (s *session) lock(ctx context.Context) {
 		o.Writes = []check.Item{{Key: guardedKey, Value: fmt.Sprintf("%d#%s", l.Token(), s.value())}}
 		s.commit(ctx, s.client.Txn().If(l.Held()), o)
 	}
-	_ = l.Release() // else it runs out
+	_ = l.Release() // on failure the lock expires
 }

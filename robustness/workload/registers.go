@@ -12,7 +12,7 @@ import (
 
 const (
 	registerPrefix = "register/"
-	registers      = 3 // of an epoch
+	registers      = 3 // keys per epoch
 )
 
 func epochPrefix(epoch int) string { return fmt.Sprintf("%s%d/", registerPrefix, epoch) }
@@ -65,9 +65,9 @@ func (s *session) readAtLeader(ctx context.Context, key string) {
 type view int
 
 const (
-	old     view = iota // some state
-	own                 // all that its client has seen
-	current             // all that was acknowledged
+	old     view = iota // any past state
+	own                 // everything that its client has seen
+	current             // every acknowledged write
 )
 
 func (s *session) read(ctx context.Context, key string, shows view, options ...client.ReadOption) {
@@ -86,7 +86,7 @@ func (s *session) read(ctx context.Context, key string, shows view, options ...c
 	}
 }
 
-// put writes key, if it is still as it was last found, or without a condition.
+// put writes key. If last is not nil, the write requires the key to be unchanged.
 func (s *session) put(ctx context.Context, key string, last *found) {
 	var conditions []client.PutOption
 	o := s.begin()
@@ -123,7 +123,7 @@ func (s *session) remove(ctx context.Context, key string) {
 	delete(s.known, key)
 }
 
-// cleanUp deletes the keys of an epoch that is over.
+// cleanUp deletes the keys of a past epoch.
 func (s *session) cleanUp(ctx context.Context) {
 	over := s.epoch() - 2
 	if over < s.cleaned {
@@ -141,16 +141,16 @@ func (s *session) cleanUp(ctx context.Context) {
 	}
 }
 
-// witness is a client of one node that is there when something changes in the cluster:
-// it writes, and reads at once what the node takes for the leader's state. That shows
-// whether two nodes answer as the leader at a time.
+// witness is a client of a single node that acts when the cluster changes. It writes, then
+// immediately reads at leader consistency. This reveals two nodes that answer as the
+// leader at the same time.
 func (s *session) witness(ctx context.Context) {
 	if !s.w.opts.Cue(ctx) {
 		return
 	}
 	key := epochPrefix(s.epoch()) + s.name
-	do := func(call func(context.Context, string), most time.Duration) {
-		ctx, cancel := context.WithTimeout(ctx, most)
+	do := func(call func(context.Context, string), timeout time.Duration) {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		call(ctx, key)
 	}

@@ -19,10 +19,10 @@ type session struct {
 	name    string
 	client  *client.Client
 	rand    *rand.Rand
-	count   int // of the values that it wrote
+	count   int // number of values written
 	cleaned int // epochs whose keys it has deleted
 
-	known map[string]found // what it last found under a key
+	known map[string]found // the last observed state of each key
 }
 
 type found struct {
@@ -40,14 +40,14 @@ func (w *Workload) session(name string, endpoints []string) (*session, error) {
 		return nil, err
 	}
 	h := fnv.New64a()
-	_, _ = h.Write([]byte(name)) // a hash takes everything
+	_, _ = h.Write([]byte(name)) // never fails
 	return &session{
 		w: w, name: name, client: c,
 		rand: rand.New(rand.NewPCG(w.opts.Seed, h.Sum64())), known: make(map[string]found),
 	}, nil
 }
 
-// pause waits between two calls, and says whether there is to be another.
+// pause waits between two calls and reports whether the session should continue.
 func (s *session) pause(ctx context.Context) bool {
 	return sleep(ctx, time.Duration(s.rand.ExpFloat64()*float64(s.w.opts.Pause)))
 }
@@ -63,8 +63,8 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// value is one that nobody else writes. One in eight is so long that the cluster does
-// not remember an answer that has it whole.
+// value returns a unique value. One in eight is too long for the cluster to remember in
+// full in a response.
 func (s *session) value() string {
 	s.count++
 	long := ""
@@ -74,25 +74,25 @@ func (s *session) value() string {
 	return fmt.Sprintf("%s.%d%s", s.name, s.count, long)
 }
 
-// begin is a call that starts now.
+// begin returns a call that starts now.
 func (s *session) begin() check.Op { return check.Op{Client: s.name, Call: s.w.now()} }
 
-// end notes what became of o.
+// end records the outcome of o.
 func (s *session) end(o check.Op, err error) {
 	o.Return, o.Outcome = s.w.now(), outcomeOf(err)
-	var answered *client.Error
-	if errors.As(err, &answered) && o.Outcome == check.Done {
-		o.Revision = answered.Revision
+	var apiErr *client.Error
+	if errors.As(err, &apiErr) && o.Outcome == check.Done {
+		o.Revision = apiErr.Revision
 	}
 	if o.Outcome == check.Done || len(o.Writes) > 0 {
 		s.w.History.Did(o)
 	}
 }
 
-// outcomeOf says what an error means. Only what the cluster says was not done was
-// certainly not done.
+// outcomeOf classifies an error. A call counts as refused only if the cluster reports that
+// it was not applied.
 func outcomeOf(err error) check.Outcome {
-	var answered *client.Error
+	var apiErr *client.Error
 	switch {
 	case err == nil:
 		return check.Done
@@ -102,7 +102,7 @@ func outcomeOf(err error) check.Outcome {
 		return check.Done
 	case errors.Is(err, client.ErrUnavailable):
 		return check.Refused
-	case errors.As(err, &answered) && answered.Code != "" && answered.Outcome == "":
+	case errors.As(err, &apiErr) && apiErr.Code != "" && apiErr.Outcome == "":
 		return check.Refused
 	}
 	return check.Unknown

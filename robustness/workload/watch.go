@@ -16,42 +16,42 @@ import (
 )
 
 const (
-	// endKey tells the watches that nothing more will come, that of the bank too.
+	// endKey marks the end of the history for all watches, including the bank's.
 	endKey    = "bank~end"
 	bankWatch = "bank"
 )
 
-// watcher follows the changes under a prefix, from the first on.
+// watcher records all changes under a prefix, from the beginning.
 type watcher struct {
-	told  check.Watch
-	err   error
-	seen  atomic.Uint64 // the revision that it has reached
-	ended sync.WaitGroup
+	recorded check.Watch
+	err      error
+	seen     atomic.Uint64 // the revision that it has reached
+	ended    sync.WaitGroup
 }
 
 func (s *session) watch(ctx context.Context, prefix string) *watcher {
-	w := &watcher{told: check.Watch{Name: s.name, Prefix: prefix}}
+	w := &watcher{recorded: check.Watch{Name: s.name, Prefix: prefix}}
 	w.ended.Go(func() {
 		defer s.client.Close()
 		for e, err := range s.client.Watch(ctx, client.Prefix(prefix), client.AfterRevision(0)) {
 			if err != nil {
 				if ctx.Err() == nil {
-					w.err = fmt.Errorf("%s ended after %d events: %w", s.name, len(w.told.Changes), err)
+					w.err = fmt.Errorf("%s ended after %d events: %w", s.name, len(w.recorded.Changes), err)
 				}
 				return
 			}
 			item := itemOf(e.KeyValue)
 			item.Deleted = e.Type == api.EventDelete
 			revision, _, _ := strings.Cut(e.ID, ".")
-			at, _ := strconv.ParseUint(revision, 10, 64) // 0 is out of order
-			w.told.Changes = append(w.told.Changes, check.Change{Item: item, ID: e.ID, Revision: at, At: s.w.now()})
+			at, _ := strconv.ParseUint(revision, 10, 64) // 0 is reported as out of order
+			w.recorded.Changes = append(w.recorded.Changes, check.Change{Item: item, ID: e.ID, Revision: at, At: s.w.now()})
 			w.seen.Store(e.ModRevision)
 		}
 	})
 	return w
 }
 
-// observe notes the checksum of each node, now and then.
+// observe occasionally records the checksum of each node.
 func (s *session) observe(ctx context.Context) {
 	if s.rand.IntN(5) > 0 {
 		return
@@ -66,16 +66,16 @@ func (s *session) observe(ctx context.Context) {
 	}
 }
 
-// Settle writes one more key and waits until every watch has told of it and all
-// nodes have the same state; then the history is complete. Call it after Stop, when
-// the faults are over. An error says what did not come before ctx ended, and is a
-// fault of the cluster.
+// Settle completes the history: it writes one more key, then waits until every watch has
+// delivered it and all nodes have the same state. Call it after Stop, once the faults have
+// ended. An error describes what did not happen before ctx ended, and indicates a bug in
+// the cluster.
 func (w *Workload) Settle(ctx context.Context) error {
 	defer func() {
 		w.unwatch()
 		for _, x := range w.watches {
 			x.ended.Wait()
-			w.History.Saw(x.told)
+			w.History.Saw(x.recorded)
 		}
 	}()
 	s, err := w.session("last", w.opts.Endpoints)
@@ -104,7 +104,7 @@ func (w *Workload) awaitAll(ctx context.Context, s *session, last uint64) error 
 			if !sleep(ctx, w.opts.Pause) {
 				w.unwatch()
 				x.ended.Wait()
-				return fmt.Errorf("%s has told of revision %d, not of %d: %w", x.told.Name, x.seen.Load(), last, cmp.Or(x.err, ctx.Err()))
+				return fmt.Errorf("%s has told of revision %d, not of %d: %w", x.recorded.Name, x.seen.Load(), last, cmp.Or(x.err, ctx.Err()))
 			}
 		}
 	}

@@ -12,25 +12,25 @@ import (
 	"github.com/forkbikash/keyval/robustness/check"
 )
 
-// Options of a workload. Endpoints are required; other zero fields take the
+// Options configures a workload. Endpoints is required; other zero fields take their
 // defaults.
 type Options struct {
-	// Endpoints are the HTTP addresses of the nodes, of a cluster that nobody has
+	// Endpoints are the HTTP addresses of the nodes. The cluster must never have been
 	// written to.
 	Endpoints []string
 
-	// Transport carries the requests of the client of that name. Default that of
+	// Transport returns the HTTP transport for the named client. The default is that of
 	// package client.
 	Transport func(client string) http.RoundTripper
 
-	// GRPC is how the client of that name reaches the nodes by etcd's API. Default nil: no client
-	// uses it.
+	// GRPC returns the dial options with which the named client uses etcd's API. If it is
+	// nil, no client uses that API.
 	GRPC func(client string) []grpc.DialOption
 
-	// Token is what all clients log in with; empty where nobody need.
+	// Token authenticates all clients. Leave it empty if authentication is disabled.
 	Token string
 
-	// Timeout of a call, with all its tries. Default 8 s.
+	// Timeout limits a call, including its retries. Default 8 s.
 	Timeout time.Duration
 
 	// Seed chooses what the clients do.
@@ -39,22 +39,22 @@ type Options struct {
 	// Pause is how long a client waits between two calls, on average. Default 300 ms.
 	Pause time.Duration
 
-	// Registers is how many clients read and write single keys, for which an order
-	// of the calls is searched. Half of them know one node each, and not the leader.
-	// Default 4.
+	// Registers is the number of clients that read and write single keys, whose calls are
+	// checked for linearizability. Half of them know only one node each, whether or not it
+	// is the leader. Default 4.
 	Registers int
 
-	// Cue returns when something has changed in the cluster that may confuse it, or
-	// false when ctx ends. Then a client of each node looks whether it did. Default nil:
-	// there are no such clients.
+	// Cue blocks until a change in the cluster that may expose a bug, or returns false
+	// when ctx ends. One client per node then probes the cluster. If Cue is nil, there are
+	// no such clients.
 	Cue func(context.Context) bool
 
-	// DoubtClocks says that the nodes' clocks do not run alike. Then a leader may
-	// answer by its lease when another leads already.
+	// DoubtClocks indicates that the nodes' clocks run at different rates. A leader may
+	// then serve reads under its lease after another has been elected.
 	DoubtClocks bool
 
-	// Epoch is how long they use the same keys, at most: the search takes longer the
-	// more of their outcomes are unknown. Default 20 s.
+	// Epoch is the longest time for which clients use the same keys. The linearizability
+	// check slows down with every unknown outcome on a key. Default 20 s.
 	Epoch time.Duration
 }
 
@@ -73,20 +73,21 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Workload is a set of clients at work.
+// Workload is a set of running clients.
 type Workload struct {
-	// History is what they see. It may be checked once Settle has returned.
+	// History records what the clients observe. It may be checked once Settle has
+	// returned.
 	History *check.History
 
 	opts    Options
 	start   time.Time
-	stop    context.CancelFunc // of the calls
+	stop    context.CancelFunc // cancels the calls
 	working sync.WaitGroup
 	watches []*watcher
 	unwatch context.CancelFunc
 }
 
-// Clients that know one node alone.
+// Roles of the clients that know only one node.
 const (
 	local   = "local"
 	witness = "witness"
@@ -99,7 +100,7 @@ func (w *Workload) witnesses() int {
 	return len(w.opts.Endpoints)
 }
 
-// Start sets the clients to work, until Stop.
+// Start starts the clients. They run until Stop is called.
 func Start(o Options) (*Workload, error) {
 	w := &Workload{History: &check.History{}, opts: o.withDefaults(), start: time.Now()}
 	working, stop := context.WithCancel(context.Background())
@@ -183,13 +184,13 @@ func (w *Workload) startEtcd(working, watching context.Context) error {
 	return err
 }
 
-// Stop ends the calls. Those under way are given up, with an unknown outcome.
+// Stop stops the clients. Calls in flight are canceled and have an unknown outcome.
 func (w *Workload) Stop() {
 	w.stop()
 	w.working.Wait()
 }
 
-// Began is when the history did, from which its times count.
+// Began returns the start of the history, to which all its times are relative.
 func (w *Workload) Began() time.Time { return w.start }
 
 func (w *Workload) now() time.Duration { return time.Since(w.start) }

@@ -15,8 +15,8 @@ import (
 	"golang.org/x/mod/zip"
 )
 
-// checkInstall does what a new user does, go install PATH@VERSION in an empty
-// folder, from a proxy that has the working tree published at that version.
+// checkInstall does what a new user does: it runs go install PATH@VERSION in an empty
+// directory, using a proxy that serves the working tree at that version.
 func (w workspace) checkInstall(ctx context.Context, tmp, dir string) error {
 	var program string
 	var paths []string
@@ -48,16 +48,16 @@ func (w workspace) checkInstall(ctx context.Context, tmp, dir string) error {
 	install.Env = append(os.Environ(),
 		"GOWORK=off",
 		"GOBIN="+bin,
-		// A module cache of its own, for ours must never hold a version that was
-		// not released; what it has of others is taken from there.
+		// Use a separate module cache, because the real one must never hold an unreleased
+		// version. Other modules are still fetched from the real cache.
 		"GOMODCACHE="+filepath.Join(tmp, "mod"),
 		"GOPROXY="+strings.Join([]string{
 			fileURL(proxy), fileURL(filepath.Join(ambient["GOMODCACHE"], "cache", "download")), ambient["GOPROXY"],
 		}, ","),
 		"GOPRIVATE=", "GONOPROXY=none",
 		"GONOSUMDB="+join(ambient["GONOSUMDB"], ",", strings.Join(paths, ",")),
-		// The first lets the cache be deleted; the second shares the compiler's
-		// work with other builds, whose modules are in another folder.
+		// -modcacherw lets the cache be deleted. -trimpath shares the build cache with
+		// other builds, whose modules are in a different directory.
 		"GOFLAGS="+join(ambient["GOFLAGS"], " ", "-modcacherw -trimpath"),
 		"CGO_ENABLED=0",
 	)
@@ -79,7 +79,8 @@ func (w workspace) checkInstall(ctx context.Context, tmp, dir string) error {
 	return nil
 }
 
-// publish adds m to a proxy that is a folder. See https://go.dev/ref/mod#goproxy-protocol.
+// publish adds m to a module proxy in a directory. See
+// https://go.dev/ref/mod#goproxy-protocol.
 func (w workspace) publish(proxy string, m member) error {
 	version := module.Version{Path: m.path(), Version: w.version}
 	escaped, err := module.EscapePath(m.path())

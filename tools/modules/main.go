@@ -1,11 +1,9 @@
-// Command modules checks keyval's modules as the world outside the workspace
-// sees them: what go.work makes work here may be missing from a go.mod, and
-// nobody else has go.work.
+// Command modules checks keyval's modules as they appear outside the workspace. Users do
+// not have go.work, and it can hide a requirement that is missing from a go.mod.
 //
-// The modules require each other at a version that need not be released yet.
-// Wherever the go command would look for it, this program points it at the
-// working tree instead, in temporary files alone: a committed replace would make
-// go install refuse the binary's module.
+// The modules require each other at a version that may not be released yet. This program
+// points the go command at the working tree instead, using only temporary files: a
+// committed replace directive would make go install reject the binary's module.
 package main
 
 import (

@@ -14,11 +14,11 @@ import (
 	"golang.org/x/mod/semver"
 )
 
-// firstVersion is what the modules require each other at before any release.
+// firstVersion is the version at which the modules require each other before any release.
 const firstVersion = "v0.1.0"
 
 type member struct {
-	dir  string // below the workspace's root
+	dir  string // relative to the workspace root
 	file *modfile.File
 }
 
@@ -29,9 +29,9 @@ type workspace struct {
 	work    *modfile.WorkFile
 	modules []member
 
-	// apart are modules with a workspace of their own: the examples, which others
-	// would write, and what needs the programs of others. They are checked, not
-	// released.
+	// apart holds the modules that have their own workspace: the examples, which stand for
+	// users' code, and the modules that need third-party programs. They are checked but
+	// not released.
 	apart []member
 
 	// version is the one at which the modules require each other.
@@ -145,8 +145,8 @@ func (w workspace) owns(path string) bool {
 	return false
 }
 
-// outside returns a copy, in dir, of m's go.mod and go.sum in which the other
-// modules are replaced by their folders. It is for the go command's -modfile.
+// outside writes to dir a copy of m's go.mod and go.sum in which the other modules are
+// replaced by their directories. It returns the path to pass to -modfile.
 func (w workspace) outside(dir string, m member) (string, error) {
 	data, err := os.ReadFile(filepath.Join(w.root, m.dir, "go.mod"))
 	if err != nil {
@@ -235,7 +235,8 @@ func (w workspace) tidy(ctx context.Context, tmp string) error {
 	})
 }
 
-// write makes file and the sums, if there are any, m's go.mod and go.sum.
+// write saves file as m's go.mod, and copies sums to its go.sum unless that file is
+// missing or empty.
 func (w workspace) write(m member, file *modfile.File, sums string) error {
 	file.Cleanup()
 	data, err := file.Format()
@@ -255,9 +256,9 @@ func (w workspace) write(m member, file *modfile.File, sums string) error {
 	return os.WriteFile(filepath.Join(w.root, m.dir, "go.sum"), data, 0o644)
 }
 
-// require changes the version in the modules' requires of each other and in the
-// replaces of each go.work, which are there because the go command looks for the
-// go.mod of that version even when the module is in the workspace.
+// require sets the version at which the modules require each other. It also updates the
+// replace directives of each go.work, which exist because the go command looks for that
+// version's go.mod even when the module is in the workspace.
 func (w workspace) require(version string) error {
 	if semver.Canonical(version) != version {
 		return fmt.Errorf("%q is not a version like %s", version, firstVersion)
@@ -305,7 +306,7 @@ func (w workspace) requireInWork(work *modfile.WorkFile, version string) error {
 	return os.WriteFile(work.Syntax.Name, modfile.Format(work.Syntax), 0o644)
 }
 
-// each calls do for every module and goes on after one that failed.
+// each calls do for every module, continuing after failures.
 func (w workspace) each(do func(member) error) error {
 	var errs []error
 	for _, m := range w.all() {
@@ -321,7 +322,7 @@ func (w workspace) each(do func(member) error) error {
 	return errors.Join(errs...)
 }
 
-// goCommand runs the go command in m's folder, outside the workspace.
+// goCommand runs the go command in m's directory, outside the workspace.
 func (w workspace) goCommand(ctx context.Context, m member, args ...string) error {
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir = filepath.Join(w.root, m.dir)

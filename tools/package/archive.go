@@ -18,19 +18,19 @@ import (
 	"time"
 )
 
-// A file is one of an archive; without data it may be a directory.
+// A file is an entry in an archive. An entry without data may be a directory.
 type file struct {
 	name string
 	mode fs.FileMode
 	data []byte
-	uid  int // its group is the same
+	uid  int // also used as the group ID
 }
 
 func sorted(files []file) []file {
 	return slices.SortedFunc(slices.Values(files), func(a, b file) int { return cmp.Compare(a.name, b.name) })
 }
 
-// writeTar writes files in the order of their names, with nothing of the machine that does it.
+// writeTar writes the files sorted by name, without any detail of the build machine.
 func writeTar(to io.Writer, files []file, at time.Time) error {
 	w := tar.NewWriter(to)
 	for _, f := range sorted(files) {
@@ -77,7 +77,7 @@ func writeZip(to io.Writer, files []file, at time.Time) error {
 	return w.Close()
 }
 
-// archive makes the one to unpack by hand.
+// archive creates the archive for manual installation.
 func (r *release) archive(p platform) error {
 	files := append(r.texts.archived(p), p.program, file{"THIRD-PARTY-LICENSES", 0o644, p.modules.licenses(), 0})
 	for i := range files {

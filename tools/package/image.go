@@ -20,17 +20,18 @@ import (
 )
 
 const (
-	imageUser = 65532 // as other images without a shell have it
+	imageUser = 65532 // the usual user of images without a shell
 	imageData = "/var/lib/keyval"
 	imageHome = "/home/keyval"
 )
 
-// tree is what the image has beside the program: enough for HTTPS, a login and a data directory.
+// tree returns the files of the image: the program, and enough for HTTPS, a login and a
+// data directory.
 func tree(program []byte) []file {
 	var roots bytes.Buffer
 	for root := range bundle.Roots() {
 		if root.Constraint == nil {
-			_ = pem.Encode(&roots, &pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate}) // a buffer takes all
+			_ = pem.Encode(&roots, &pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate}) // writing to a buffer cannot fail
 		}
 	}
 	dir := func(name string, mode fs.FileMode, uid int) file {
@@ -75,7 +76,8 @@ func (r *release) build(p platform) (v1.Image, error) {
 		User: "65532:65532", WorkingDir: imageHome,
 		Volumes:      map[string]struct{}{imageData: {}},
 		ExposedPorts: map[string]struct{}{"11000/tcp": {}, "12000/tcp": {}},
-		// Whether it is ready is no reason to start it again: nodes that wait for a majority are not.
+		// Check liveness, not readiness: a node that is waiting for a quorum is not ready,
+		// but must not be restarted.
 		Healthcheck: &v1.HealthConfig{Test: []string{"CMD", "/usr/bin/keyval", "ready", "-live"}, Interval: 10 * time.Second, Timeout: 6 * time.Second},
 		Labels: map[string]string{
 			"org.opencontainers.image.title": "keyval", "org.opencontainers.image.version": r.version,
@@ -85,7 +87,7 @@ func (r *release) build(p platform) (v1.Image, error) {
 	return mutate.ConfigFile(img, config)
 }
 
-// image makes an archive for one platform, which every version of docker load takes.
+// image creates a single-platform image archive that every version of docker load accepts.
 func (r *release) image(p platform) error {
 	img, err := r.build(p)
 	if err != nil {
@@ -108,7 +110,7 @@ func (r *release) image(p platform) error {
 	return r.writeImage("keyval_"+r.version+"_image_"+p.arch+".tar", one, append(blobs, file{name: "manifest.json", mode: 0o644, data: text}))
 }
 
-// images makes an archive with an image for all platforms, as registries have it.
+// images creates an archive with a multi-platform image, in the form that registries use.
 func (r *release) images() error {
 	index := v1.IndexManifest{SchemaVersion: 2, MediaType: types.OCIImageIndex}
 	var all []file
@@ -132,7 +134,7 @@ func (r *release) images() error {
 	return r.writeImage("keyval_"+r.version+"_image.tar", both, append(all, file{name: blobName(digest), mode: 0o644, data: text}))
 }
 
-// contents are the parts of an image, and what refers to it.
+// contents returns the descriptor and the blobs of an image.
 func contents(img v1.Image) (one v1.Descriptor, blobs []file, err error) {
 	described, err := partial.Descriptor(img)
 	if err != nil {
@@ -142,7 +144,7 @@ func contents(img v1.Image) (one v1.Descriptor, blobs []file, err error) {
 	if err != nil {
 		return one, nil, err
 	}
-	described.ArtifactType = "" // it is an image like others
+	described.ArtifactType = "" // an ordinary image, not an artifact
 	described.Platform = &v1.Platform{OS: config.OS, Architecture: config.Architecture}
 	manifest, err := img.RawManifest()
 	if err != nil {
@@ -181,7 +183,7 @@ func contents(img v1.Image) (one v1.Descriptor, blobs []file, err error) {
 
 func blobName(h v1.Hash) string { return path.Join("blobs", h.Algorithm, h.Hex) }
 
-// tag is the version with the characters that a tag may have.
+// tag returns the version, using only characters that are valid in an image tag.
 func (r *release) tag() string { return strings.NewReplacer("~", "-", "+", "-").Replace(r.version) }
 
 // writeImage writes an OCI image layout as an archive.

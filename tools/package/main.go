@@ -1,6 +1,6 @@
-// Command package makes what people install: archives, .deb and .rpm, images for containers, and a
-// list of what is in the program. It is given the programs that make cross has built, and makes the
-// same bytes of the same commit.
+// Command package builds the release artifacts: archives, .deb and .rpm packages,
+// container images and a software bill of materials. It takes the programs that make cross
+// has built. The same commit always produces the same bytes.
 package main
 
 import (
@@ -34,25 +34,25 @@ func main() {
 	}
 }
 
-// A release is made of one commit.
+// A release is built from one commit.
 type release struct {
 	describe string
 	time     time.Time
 	keyval   string
-	version  string // as package managers compare it
+	version  string // in a form that package managers can compare
 	out      string
 	texts    texts
-	built    []v1.Image // for Linux
+	built    []v1.Image // the Linux images
 }
 
-// A platform is one that the program was built for.
+// A platform is a target that the program was built for.
 type platform struct {
 	os, arch string
 	program  file
 	modules  modules
 }
 
-// make makes the packages for these platforms, such as linux/amd64.
+// make builds the packages for the given platforms, such as linux/amd64.
 func (r *release) make(platforms []string) (err error) {
 	if r.version, err = packageVersion(r.describe, r.time); err != nil {
 		return err
@@ -101,12 +101,12 @@ func readPlatform(name string) (p platform, err error) {
 	return p, err
 }
 
-// write makes a file of the release.
+// write writes a file of the release.
 func (r *release) write(name string, data []byte) error {
-	return os.WriteFile(filepath.Join(r.out, name), data, 0o644) //nolint:gosec // it is for everybody
+	return os.WriteFile(filepath.Join(r.out, name), data, 0o644) //nolint:gosec // release files are public
 }
 
-// nameOf begins the names of what is for one platform.
+// nameOf returns the file name prefix for a platform.
 func (r *release) nameOf(p platform) string {
 	return fmt.Sprintf("keyval_%s_%s_%s", r.version, p.os, p.arch)
 }

@@ -21,16 +21,16 @@ import (
 
 const ours = "github.com/forkbikash/keyval/"
 
-// modules are those that a program was linked from, Go's own library first.
+// modules lists the modules linked into a program, starting with the standard library.
 type modules []linked
 
 type linked struct {
 	path, version, sum string
-	texts              []file // of its licenses
+	texts              []file // its license files
 	licenses           []string
 }
 
-// readModules asks the program itself, which is what will be run.
+// readModules reads the modules from the build information of the binary that is shipped.
 func readModules(program string) (all modules, err error) {
 	info, err := buildinfo.ReadFile(program)
 	if err != nil {
@@ -100,7 +100,7 @@ func (l *linked) readLicenses(dir string) error {
 	return nil
 }
 
-// licenses is the text that has to go with the program.
+// licenses returns the license text that must accompany the program.
 func (all modules) licenses() []byte {
 	var b bytes.Buffer
 	b.WriteString("keyval is made with these modules, whose licenses follow.\n")
@@ -113,8 +113,7 @@ func (all modules) licenses() []byte {
 	return b.Bytes()
 }
 
-// inventory writes what the program is made of, for programs that look for what is known to be
-// vulnerable.
+// inventory writes a software bill of materials, for vulnerability scanners.
 func (r *release) inventory(p platform) error {
 	const name = "keyval"
 	root := cdx.Component{

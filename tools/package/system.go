@@ -17,7 +17,7 @@ import (
 
 const repository = "https://github.com/forkbikash/keyval"
 
-// systemPackages makes the .deb and the .rpm.
+// systemPackages builds the .deb and .rpm packages.
 func (r *release) systemPackages(p platform) (err error) {
 	stage, err := os.MkdirTemp("", "keyval-package-")
 	if err != nil {
@@ -31,12 +31,12 @@ func (r *release) systemPackages(p platform) (err error) {
 	for _, f := range []struct {
 		name    string
 		make    nfpm.Packager
-		depends string // what has useradd
+		depends string // the dependency that provides useradd
 	}{{"deb", deb.Default, "passwd"}, {"rpm", rpm.DefaultRPM, "/usr/sbin/useradd"}} {
 		info := r.describePackage(p)
 		info.Depends = []string{f.depends}
 		for _, c := range contents {
-			one, fileInfo := *c, *c.FileInfo // which the packager completes
+			one, fileInfo := *c, *c.FileInfo // copies, since the packager modifies them
 			one.FileInfo = &fileInfo
 			info.Contents = append(info.Contents, &one)
 		}
@@ -71,7 +71,7 @@ func (r *release) describePackage(p platform) *nfpm.Info {
 	}
 }
 
-// installed puts what is installed into stage, and says where it goes.
+// installed writes the files to install into stage and returns their destinations.
 func (r *release) installed(p platform, stage string) (files.Contents, error) {
 	unit, err := r.texts.packagedUnit()
 	if err != nil {
@@ -91,11 +91,11 @@ func (r *release) installed(p platform, stage string) (files.Contents, error) {
 		data     []byte
 		mode     fs.FileMode
 		kind     string
-		packager string // empty for each
+		packager string // empty for all packagers
 	}{
 		{to: "/usr/bin/keyval", data: p.program.data, mode: 0o755},
 		{to: "/usr/lib/systemd/system/keyval.service", data: unit},
-		// It may have a token, and systemd reads it as root.
+		// It may contain a token, and systemd reads it as root.
 		{to: "/etc/keyval.env", data: r.texts[configName], mode: 0o600, kind: files.TypeConfigNoReplace},
 		{to: "/usr/share/man/man1/keyval.1.gz", data: manual},
 		{to: "/usr/share/doc/keyval/copyright", data: copyright},

@@ -9,16 +9,17 @@ import (
 	"strings"
 )
 
-// texts are what comes with the program, by the name in an archive.
+// texts holds the files that ship with the program, by their name in an archive.
 type texts map[string][]byte
 
-// Names of texts that only Linux has a use for.
+// Names of the files that only Linux needs.
 const (
 	unitName   = "keyval.service"
 	configName = "keyval.env"
 )
 
-// readTexts collects what is written, and what the program says of itself.
+// readTexts collects files from the repository, and the manual and completions that the
+// program generates.
 func readTexts(keyval string) (texts, error) {
 	t := texts{}
 	for name, path := range map[string]string{
@@ -46,7 +47,7 @@ func readTexts(keyval string) (texts, error) {
 	return t, nil
 }
 
-// archived are the texts for a platform.
+// archived returns the files for a platform's archive.
 func (t texts) archived(p platform) (all []file) {
 	for name, text := range t {
 		if p.os == "linux" || name != unitName && name != configName {
@@ -56,7 +57,8 @@ func (t texts) archived(p platform) (all []file) {
 	return all
 }
 
-// packagedUnit is the unit for a program that a package manager has put where such belong.
+// packagedUnit returns the systemd unit, adjusted to the path at which packages install
+// the program.
 func (t texts) packagedUnit() ([]byte, error) {
 	byHand, packaged := []byte("=/usr/local/bin/keyval "), []byte("=/usr/bin/keyval ")
 	if !bytes.Contains(t[unitName], byHand) {

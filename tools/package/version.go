@@ -11,9 +11,9 @@ var (
 	untagged = regexp.MustCompile(`^([0-9a-f]{7,40})(-dirty)?$`)
 )
 
-// packageVersion makes a version of what git describe says that dpkg and rpm put in the right order:
-// a candidate before its release, what was built between two releases after the older one, and
-// what is older than any release by its time.
+// packageVersion converts the output of git describe to a version that dpkg and rpm sort
+// correctly: a release candidate before its release, a build between two releases after
+// the older one, and builds before the first release by time.
 func packageVersion(describe string, at time.Time) (string, error) {
 	if m := released.FindStringSubmatch(describe); m != nil {
 		version := m[1]

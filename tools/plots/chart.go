@@ -12,8 +12,8 @@ import (
 	"gonum.org/v1/plot/vg"
 )
 
-// A chart has a line for each value of the part series. Its points are the values of the
-// part x, or, without one, the percentiles of latency.
+// A chart has one line for each value of the name part series. Its points are the values
+// of the part x or, if x is empty, the latency percentiles.
 type chart struct {
 	name, from, title string
 	selection
@@ -21,7 +21,7 @@ type chart struct {
 	xLabel    string
 	unit      string
 	yLabel    string
-	scale     float64 // of the figures; 0 for as they are
+	scale     float64 // factor for the figures; 0 means none
 }
 
 var charts = []chart{
@@ -62,7 +62,8 @@ var charts = []chart{
 	},
 }
 
-// percentiles are where a distribution is known, as one in how many takes longer.
+// percentiles lists the known points of a distribution. One operation in oneIn takes
+// longer.
 var percentiles = []struct {
 	unit, label string
 	oneIn       float64

@@ -1,6 +1,6 @@
-// Command plots draws what benchmarks measured, and writes the tables of
-// docs/performance.md. It reads the results files in docs/bench and puts the pictures
-// beside them.
+// Command plots draws charts of benchmark results and generates the tables in
+// docs/performance.md. It reads the result files in docs/bench and writes the charts
+// there.
 package main
 
 import (

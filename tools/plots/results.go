@@ -12,14 +12,14 @@ import (
 	"golang.org/x/perf/benchfmt"
 )
 
-// results are those of a file, in the format of Go's benchmarks.
+// results holds the contents of a file in Go's benchmark format.
 type results struct {
 	all    []result
-	config map[string]string // what stands before the benchmarks, such as date and cpu
-	tables map[string]string // that the program made itself, in Markdown, by their first cell
+	config map[string]string // the lines before the benchmarks, such as date and cpu
+	tables map[string]string // Markdown tables in the file, by their first cell
 }
 
-// result is a line: what was measured, by the parts of its name, and the figures by unit.
+// result is one benchmark line: the parts of its name, and its figures by unit.
 type result struct {
 	what    string // the name's first part
 	parts   map[string]string
@@ -85,12 +85,13 @@ func newResult(r *benchfmt.Result) result {
 	return out
 }
 
-// about is the date, the machine and the command.
+// about returns the date, the machine and the command.
 func (f *results) about() string {
 	return fmt.Sprintf("%s, %s, %s CPUs: %s", f.config["date"], strings.Join(strings.Fields(f.config["cpu"]), " "), f.config["cpus"], f.config["command"])
 }
 
-// selection takes the results whose parts are as given, such as "nodes=3 clients=64".
+// selection matches the results that have the given name parts, such as "nodes=3
+// clients=64".
 type selection struct{ what, parts string }
 
 func (s selection) has(r result) bool {
@@ -102,7 +103,7 @@ func (s selection) has(r result) bool {
 	return r.what == s.what
 }
 
-// median is that of a figure in all selected results with the given parts.
+// median returns the median of a figure over the selected results.
 func (f *results) median(s selection, unit string) (float64, bool) {
 	var values []float64
 	for _, r := range f.all {
@@ -117,7 +118,7 @@ func (f *results) median(s selection, unit string) (float64, bool) {
 	return values[len(values)/2], true
 }
 
-// values are those of a part in the selected results, in order.
+// values returns the sorted, distinct values of a name part in the selected results.
 func (f *results) values(s selection, part string) (all []string) {
 	for _, r := range f.all {
 		if v := r.parts[part]; v != "" && s.has(r) && !slices.Contains(all, v) {

@@ -14,7 +14,7 @@ type grid struct {
 	columns []column
 }
 
-// column is a figure of the results that also have these parts.
+// column shows one figure of the results that also match parts.
 type column struct{ head, parts, unit string }
 
 var grids = []grid{
@@ -99,7 +99,7 @@ func (g grid) text(f *results) string {
 	return b.String()
 }
 
-// fill replaces what stands in the file between <!-- NAME --> and <!-- end -->.
+// fill replaces the text between <!-- NAME --> and <!-- end --> in a file.
 func fill(name string, tables map[string]string) error {
 	data, err := os.ReadFile(name)
 	if err != nil {

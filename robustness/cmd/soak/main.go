@@ -1,13 +1,13 @@
 //go:build linux
 
-// Command soak has one cluster after the other live through faults, each of another
-// log store, transport and size, and adds what came of it to a report.
+// Command soak runs one cluster after another under faults, varying the log store, the
+// transport and the size, and adds the results to a report.
 //
 //	go run ./robustness/cmd/soak -hours 8 -report soak
 //
-// It may be stopped and started again: it goes on with the first seed that the report
-// does not have. What a soak left that was killed, the next takes away. It ends with 1 if
-// a promise was broken.
+// It can be stopped and restarted: it resumes at the first seed that is not in the report,
+// and cleans up after a soak that was killed. It exits with status 1 if a guarantee was
+// violated.
 package main
 
 import (
@@ -71,11 +71,11 @@ type soak struct {
 	only           string
 	keep           bool
 	commit         string
-	work           string // a directory that is removed in the end
+	work           string // scratch directory, removed at the end
 
 	mu     sync.Mutex
-	begun  map[uint64]bool // seeds, those in the report too
-	broken int             // runs
+	begun  map[uint64]bool // seeds already used, including those in the report
+	broken int             // number of failed runs
 
 	strangers sync.Mutex // see process.Options
 }
@@ -101,7 +101,7 @@ func (s *soak) run(ctx context.Context) (err error) {
 	return err
 }
 
-// many makes runs until the time is over, or there are enough.
+// many starts runs until the time is up or the report has enough.
 func (s *soak) many(ctx context.Context) error {
 	done, err := report.Read(s.report)
 	if err != nil {
@@ -129,13 +129,13 @@ func (s *soak) many(ctx context.Context) error {
 		})
 	}
 	running.Wait()
-	if err := context.Cause(ctx); !errors.Is(err, context.Canceled) { // somebody stopping it is no mistake
+	if err := context.Cause(ctx); !errors.Is(err, context.Canceled) { // an interrupt is not an error
 		return err
 	}
 	return nil
 }
 
-// next takes the first seed that nobody has, unless there are enough.
+// next claims the first unused seed, unless there are enough runs.
 func (s *soak) next() (seed uint64, more bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -149,7 +149,7 @@ func (s *soak) next() (seed uint64, more bool) {
 	return seed, true
 }
 
-// build makes the program, and finds out what it is made of.
+// build builds the programs and determines the commit.
 func (s *soak) build() error {
 	s.commit = "unknown"
 	if out, err := exec.Command("git", "describe", "--always", "--dirty", "--exclude", "*").Output(); err == nil {
@@ -169,15 +169,15 @@ func (s *soak) build() error {
 
 func (s *soak) buildProgram(name string) (path string, err error) {
 	path = filepath.Join(s.work, name)
-	out, err := exec.Command("go", "build", "-o", path, "github.com/forkbikash/keyval/apps/"+name).CombinedOutput() //nolint:gosec // one of two
+	out, err := exec.Command("go", "build", "-o", path, "github.com/forkbikash/keyval/apps/"+name).CombinedOutput() //nolint:gosec // name is a constant
 	if err != nil {
 		return "", fmt.Errorf("build %s: %w\n%s", name, err, out)
 	}
 	return path, nil
 }
 
-// once makes a run and adds it to the report, with what the nodes left if a promise
-// was broken.
+// once performs one run and adds it to the report, along with the nodes' files if the run
+// failed.
 func (s *soak) once(ctx context.Context, seed uint64) error {
 	o := process.Choose(seed)
 	o.Binary, o.Length, o.Only, o.Strangers = s.binary, s.length, s.only, &s.strangers
@@ -191,7 +191,7 @@ func (s *soak) once(ctx context.Context, seed uint64) error {
 	}
 	result, err := process.Run(ctx, o)
 	if ctx.Err() != nil && err != nil {
-		return nil // it was given up, and is for the next soak
+		return nil // interrupted: the next soak repeats this seed
 	}
 	if err != nil {
 		r.Broken = []string{"the cluster does not form: " + err.Error()}

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// scratch is the directory that a soak works in. It is locked for as long as the soak
-// lives, so that another knows whether what it finds is left over.
+// scratch is the working directory of a soak. It stays locked while the soak runs, so that
+// other soaks can recognize abandoned directories.
 type scratch struct {
 	dir   string
 	owner *os.File
@@ -23,13 +23,13 @@ const (
 	ownerFile   = "owner"
 )
 
-// openScratch makes one, and removes those whose soak was killed.
+// openScratch creates a scratch directory and removes those of soaks that were killed.
 func openScratch() (*scratch, error) {
 	left, err := filepath.Glob(filepath.Join(os.TempDir(), scratchName+"*", ownerFile))
 	for _, owner := range left {
 		s, ownerErr := own(owner)
 		if errors.Is(ownerErr, unix.EWOULDBLOCK) || errors.Is(ownerErr, os.ErrNotExist) {
-			continue // it lives, or is gone
+			continue // still in use, or already removed
 		}
 		if ownerErr == nil {
 			ownerErr = s.remove()
@@ -43,7 +43,7 @@ func openScratch() (*scratch, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Nobody finds the file before it is locked.
+	// Lock the file before other soaks can find it under its final name.
 	f, err := os.Create(filepath.Join(dir, "new"))
 	if err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func openScratch() (*scratch, error) {
 	)
 }
 
-// own locks a scratch that is left over.
+// own locks an abandoned scratch directory.
 func own(owner string) (*scratch, error) {
 	f, err := os.Open(owner)
 	if err != nil {
@@ -66,7 +66,7 @@ func own(owner string) (*scratch, error) {
 	return &scratch{filepath.Dir(owner), f}, nil
 }
 
-// remove takes it away, with the file systems that are mounted in it.
+// remove unmounts the file systems in the directory and removes it.
 func (s *scratch) remove() error {
 	mounts, err := os.ReadFile("/proc/self/mounts")
 	for line := range strings.Lines(string(mounts)) {

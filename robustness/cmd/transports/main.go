@@ -1,5 +1,5 @@
-// Command transports holds hashicorp/raft's own transports and keyval's to every rule, and
-// writes a scorecard: see -h.
+// Command transports checks hashicorp/raft's transports and keyval's against every rule,
+// and writes a scorecard. See -h.
 package main
 
 import (
@@ -30,9 +30,9 @@ func main() {
 	)
 }
 
-// openNetwork opens raft's transport over TCP, as its documentation shows, but for the
-// timeout. A usual one is 10s, and as much for every 256 KiB of a snapshot: what ends by
-// itself should do so before a rule's limit.
+// openNetwork opens raft's TCP transport as its documentation shows, but with a shorter
+// timeout. The usual one is 10s, plus 10s for every 256 KiB of a snapshot, and a call that
+// times out should do so before a rule's time limit.
 func openNetwork(c rafttransport.Config) (rafttransport.Transport, error) {
 	const connections, timeout = 3, time.Second
 	advertise, err := net.ResolveTCPAddr("tcp", cmp.Or(c.Advertise, c.Bind))
@@ -42,7 +42,7 @@ func openNetwork(c rafttransport.Config) (rafttransport.Transport, error) {
 	return raft.NewTCPTransportWithLogger(c.Bind, advertise, connections, timeout, hclog.NewNullLogger())
 }
 
-// inmem connects raft's transports in memory to each other.
+// inmem connects raft's in-memory transports to each other.
 type inmem struct {
 	mu  sync.Mutex
 	all map[raft.ServerAddress]*raft.InmemTransport
@@ -63,7 +63,7 @@ func (n *inmem) open(c rafttransport.Config) (rafttransport.Transport, error) {
 	return t, nil
 }
 
-// names makes up addresses that are not HOST:PORT.
+// names returns a generator of addresses that are not of the form HOST:PORT.
 func names() func() string {
 	var n atomic.Int64
 	return func() string { return "node" + strconv.FormatInt(n.Add(1), 10) }

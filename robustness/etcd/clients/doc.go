@@ -1,5 +1,5 @@
-// Package clients holds keyval to what etcd's clients expect: its tests run programs and libraries
-// of others, as they are published, against clusters of keyval.
+// Package clients tests keyval's compatibility with etcd's clients by running unmodified
+// third-party programs and libraries against keyval clusters.
 //
-// Each cluster is started as an etcd would be, with etcd's flags.
+// Each cluster is started with etcd's flags.
 package clients

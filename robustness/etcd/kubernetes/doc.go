@@ -1,4 +1,4 @@
-// Package kubernetes holds keyval to what an API server of Kubernetes needs: its tests store objects
-// through the code with which one does, while leaders are killed, and run a real control plane while
-// nodes are killed and cut off.
+// Package kubernetes tests keyval as the store of a Kubernetes API server. Its tests store
+// objects through the API server's storage code while leaders are killed, and run a real
+// control plane while nodes are killed and partitioned.
 package kubernetes

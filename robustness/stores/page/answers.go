@@ -1,11 +1,11 @@
 package main
 
-// answer is what keyval does about something that a published store breaks.
+// answer describes a rule that a published store breaks, and keyval's response.
 type answer struct {
 	store  string
-	breaks []string // rules, and parts of a crash
-	means  string   // what goes wrong with it
-	mend   string   // what keyval does
+	breaks []string // names of rules and of crash tests
+	means  string   // what goes wrong
+	fix    string   // what keyval does
 }
 
 func answers() []answer {

@@ -1,4 +1,5 @@
-// Command page writes docs/log-stores.md from the scorecard that the command stores has left:
+// Command page generates docs/log-stores.md from the scorecard that the stores command
+// wrote:
 //
 //	page DIR
 package main
@@ -13,7 +14,7 @@ import (
 	"github.com/forkbikash/keyval/logstore/logstoretest"
 )
 
-// Where the files are that are committed, from here.
+// Paths of the committed files, relative to this directory.
 const (
 	resultsFile = "results.json"
 	pageFile    = "../../../docs/log-stores.md"
@@ -31,29 +32,29 @@ func main() {
 	}
 }
 
-// publish brings what a scorecard says into the docs.
+// publish updates the docs from the scorecard in dir.
 func publish(dir string) error {
 	c, err := load(filepath.Join(dir, "scorecard.json"))
 	if err != nil {
 		return err
 	}
 	return errors.Join(
-		bring(filepath.Join(dir, "scorecard.json"), resultsFile),
-		bring(filepath.Join(dir, "speed.svg"), pictureFile),
+		copyFile(filepath.Join(dir, "scorecard.json"), resultsFile),
+		copyFile(filepath.Join(dir, "speed.svg"), pictureFile),
 		os.WriteFile(pageFile, []byte(page(c)), 0o644), //nolint:gosec // docs are public
 	)
 }
 
 func load(file string) (c logstoretest.Card, err error) {
-	text, err := os.ReadFile(file) //nolint:gosec // it is the user's
+	text, err := os.ReadFile(file) //nolint:gosec // the user chose the path
 	if err != nil {
 		return c, err
 	}
 	return c, json.Unmarshal(text, &c)
 }
 
-func bring(from, to string) error {
-	text, err := os.ReadFile(from) //nolint:gosec // it is the user's
+func copyFile(from, to string) error {
+	text, err := os.ReadFile(from) //nolint:gosec // the user chose the path
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/forkbikash/keyval/logstore/logstoretest"
 )
 
-// shipped are the stores that keyval has, with all that it puts around them.
+// shipped lists keyval's stores, with all their wrappers.
 var shipped = []string{"bolt", "wal", "pebble", "sqlite", "inmem"}
 
 func outcome(s logstoretest.Verdict, rule string) logstoretest.Outcome {
@@ -20,7 +20,7 @@ func outcome(s logstoretest.Verdict, rule string) logstoretest.Outcome {
 	return ""
 }
 
-// page is docs/log-stores.md.
+// page returns the text of docs/log-stores.md.
 func page(c logstoretest.Card) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, intro, c.Measured, c.Seeds, c.Cuts)
@@ -33,10 +33,10 @@ func page(c logstoretest.Card) string {
 			found = append(found, f.Name)
 		}
 		for _, a := range answers() {
-			// A loss of power does not always show what a store does wrong.
+			// A power loss does not always expose a store's bugs.
 			shown := slices.DeleteFunc(slices.Clone(a.breaks), func(f string) bool { return !slices.Contains(found, f) })
 			if a.store == s.Name && len(shown) > 0 {
-				row(&b, "`"+a.store+"`", "`"+strings.Join(shown, "`, `")+"`", a.means, a.mend)
+				row(&b, "`"+a.store+"`", "`"+strings.Join(shown, "`, `")+"`", a.means, a.fix)
 			}
 		}
 	}
@@ -135,7 +135,7 @@ func table(b *strings.Builder, c logstoretest.Card) {
 	}
 }
 
-// The page's own words, between its tables.
+// The fixed text of the page, between its tables.
 
 const intro = `# Log stores, held to every rule
 

@@ -1,10 +1,10 @@
-// Package differential compares keyval with etcd. It sends random requests to a real etcd and to a
-// cluster of keyval, and compares what both answer, what their watches report, and the keys that they
-// have in the end.
+// Package differential compares keyval with etcd. It sends random requests to a real etcd
+// and to a keyval cluster, and compares their responses, their watch events and their
+// final keys.
 //
-// The requests of a run follow from its seed, so a run that failed can be repeated:
+// The seed determines the requests of a run, so a failed run can be repeated:
 //
 //	KEYVAL_TEST_ETCD=path/to/etcd go test -tags long ./differential -seed 7
 //
-// What keyval does otherwise on purpose is in the table of known_test.go.
+// The table in known_test.go lists the intentional differences.
 package differential

@@ -1,6 +1,6 @@
-// Package embed stands in for etcd's package of this name, as far as the tests of
-// k8s.io/apiserver need it: a server is the program $ETCD_SERVER, started with etcd's flags.
-// With ETCD_MEMBERS=3 it is a cluster of three, and clients are given all their URLs.
+// Package embed replaces etcd's package of the same name, to the extent that the tests of
+// k8s.io/apiserver need it. A server is the program $ETCD_SERVER, started with etcd's
+// flags. With ETCD_MEMBERS=3 it is a three-node cluster, and clients get all three URLs.
 package embed
 
 import (
@@ -33,22 +33,22 @@ type Config struct {
 	ZapLoggerBuilder                      any
 }
 
-// NewConfig is where the tests begin.
+// NewConfig returns an empty configuration.
 func NewConfig() *Config { return &Config{} }
 
-// InitialClusterFromName has nothing to say: StartEtcd knows the members.
+// InitialClusterFromName returns "", because StartEtcd determines the members.
 func (*Config) InitialClusterFromName(string) string { return "" }
 
-// NewZapLoggerBuilder has no use for the logger: the program writes to a file.
+// NewZapLoggerBuilder ignores the logger, because the program logs to a file.
 func NewZapLoggerBuilder(*zap.Logger) any { return nil }
 
-// Etcd is a program that runs, or several as one cluster.
+// Etcd is a running server process, or a cluster of them.
 type Etcd struct {
 	Server *Server
 	err    chan error
 }
 
-// Server is the same, as the tests want to see it.
+// Server provides the methods that the tests call on etcd's server.
 type Server struct {
 	urls    []string
 	stop    context.CancelFunc
@@ -104,7 +104,7 @@ func (e *Etcd) start(running context.Context, m member, flags []string) error {
 	return nil
 }
 
-// flags are those with which every member would do what cfg says.
+// flags returns the flags that apply cfg to every member.
 func (cfg *Config) flags() []string {
 	all := []string{"--log-level", "error"}
 	if cfg.UnsafeNoFsync {
@@ -122,8 +122,8 @@ func (cfg *Config) flags() []string {
 	return all
 }
 
-// answers waits until the server at url does: first for its port, as a client that finds none
-// waits for a second before it tries again.
+// answers waits until the server at url responds. It waits for the port first, because a
+// client that cannot connect backs off for a second.
 func (e *Etcd) answers(url string, certs transport.TLSInfo) error {
 	tls, err := certs.ClientConfig()
 	if err != nil {
@@ -149,27 +149,27 @@ func (e *Etcd) answers(url string, certs transport.TLSInfo) error {
 	}
 }
 
-// Err has what went wrong, and is closed when all have ended.
+// Err returns a channel of errors, which is closed when all processes have exited.
 func (e *Etcd) Err() <-chan error { return e.err }
 
-// Close ends it without ceremony: etcd would wait for clients that stay.
+// Close kills the processes. A graceful shutdown of etcd would wait for connected clients.
 func (e *Etcd) Close() {
 	e.Server.Stop()
 	e.Server.running.Wait()
 }
 
-// Stop does not wait until it has ended.
+// Stop kills the processes without waiting for them to exit.
 func (s *Server) Stop() { s.stop() }
 
-// ReadyNotify is closed, for StartEtcd has waited.
+// ReadyNotify returns a closed channel, because StartEtcd has already waited.
 func (*Server) ReadyNotify() <-chan struct{} {
 	ready := make(chan struct{})
 	close(ready)
 	return ready
 }
 
-// Cluster is the server itself.
+// Cluster returns the server itself.
 func (s *Server) Cluster() *Server { return s }
 
-// ClientURLs is where it answers.
+// ClientURLs returns the URLs on which the members serve clients.
 func (s *Server) ClientURLs() []string { return s.urls }

@@ -11,10 +11,10 @@ import (
 	"strings"
 )
 
-// member is a program of a cluster.
+// member is one process of a cluster.
 type member struct {
 	name, dir, client, peer string // the last two are URLs
-	cluster                 string // the peers of all, as a flag has them
+	cluster                 string // all peers, as the value of --initial-cluster
 }
 
 func (m member) flags() []string {
@@ -24,7 +24,7 @@ func (m member) flags() []string {
 	}
 }
 
-// members are as many as ETCD_MEMBERS says. The first is where cfg wants the server.
+// members returns ETCD_MEMBERS members. The first uses the addresses in cfg.
 func (cfg *Config) members() ([]member, error) {
 	n, err := strconv.Atoi(cmp.Or(os.Getenv("ETCD_MEMBERS"), "1"))
 	if err != nil {
@@ -40,7 +40,7 @@ func (cfg *Config) members() ([]member, error) {
 				if err != nil {
 					return nil, err
 				}
-				defer l.Close() // once all have one, so that no two get the same
+				defer l.Close() // held until all members have a port, so that the ports differ
 				*host = net.JoinHostPort("localhost", strconv.Itoa(l.Addr().(*net.TCPAddr).Port))
 			}
 		}
@@ -54,8 +54,8 @@ func (cfg *Config) members() ([]member, error) {
 	return all, nil
 }
 
-// listen takes a port below those that systems give to connections, which could take it back before
-// the member listens there.
+// listen picks a port below the ephemeral range, so that no outgoing connection takes it
+// before the member listens on it.
 func listen() (l net.Listener, err error) {
 	for range 100 {
 		port := 23000 + rand.IntN(100)
