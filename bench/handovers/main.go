@@ -36,13 +36,13 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	var w work
-	flag.IntVar(&w.clients, "clients", 1, "how many clients write")
-	flag.IntVar(&w.nodes, "nodes", 3, "how many nodes the cluster has")
-	flag.BoolVar(&w.share, "go-client", false, "have all clients share one Go client, as goroutines of a program do")
+	flag.IntVar(&w.clients, "clients", 1, "number of clients")
+	flag.IntVar(&w.nodes, "nodes", 3, "number of nodes in the cluster")
+	flag.BoolVar(&w.share, "go-client", false, "share one Go client among all clients, like the goroutines of one program")
 	flag.BoolVar(&w.reads, "reads", false, "count linearizable reads instead of writes")
-	flag.StringVar(&w.flags, "flags", "-log-store=wal", "`flags` of the nodes")
+	flag.StringVar(&w.flags, "flags", "-log-store=wal", "`flags` to pass to the nodes")
 	flag.DurationVar(&w.duration, "duration", time.Second, "how long to count")
-	flag.IntVar(&w.lines, "lines", 25, "how many lines to show of each node")
+	flag.IntVar(&w.lines, "lines", 25, "number of lines to show per node")
 	flag.Parse()
 	err := w.run(ctx, os.Stdout)
 	stop()

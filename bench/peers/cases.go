@@ -106,7 +106,7 @@ func (c Case) measure(ctx context.Context, on Cluster, d time.Duration) (m Measu
 	}
 	done := m.Reads.Count + m.Writes.Count
 	if err == nil && done == 0 {
-		err = fmt.Errorf("nothing was answered: %v", m.Failures)
+		err = fmt.Errorf("no request succeeded: %v", m.Failures)
 	}
 	m.CPU /= time.Duration(max(done, 1))
 	return m, errors.Join(err, ctx.Err())

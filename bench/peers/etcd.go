@@ -206,7 +206,7 @@ func (c *etcdConn) Get(ctx context.Context, key string) error {
 	defer cancel()
 	resp, err := c.client.Get(ctx, key, readOptions(c.level)...)
 	if err == nil && len(resp.Kvs) == 0 {
-		return errors.New("the key is not there")
+		return errors.New("key not found")
 	}
 	return kindOf(err)
 }

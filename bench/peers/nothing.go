@@ -67,7 +67,7 @@ func (c *emptyCluster) await(ctx context.Context) error {
 		case <-ctx.Done():
 			return err
 		case <-c.Exited():
-			return fmt.Errorf("the server has ended: %w", err)
+			return fmt.Errorf("the server exited: %w", err)
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
@@ -89,7 +89,7 @@ func (c *emptyCluster) Pair(context.Context) (Pair, error) {
 
 // KillLeader implements Cluster.
 func (c *emptyCluster) KillLeader(context.Context) error {
-	return errors.New("nobody would take over")
+	return errors.New("no other node can become leader")
 }
 
 // Close implements Cluster.

@@ -89,7 +89,7 @@ func (c Case) follower(ctx context.Context, pair Pair, from uint64, atOnce *int)
 		return func(revision uint64) error {
 			got, err, _ := next()
 			if err == nil && got != revision {
-				err = fmt.Errorf("the watch tells of revision %d, and not of %d", got, revision)
+				err = fmt.Errorf("the watch delivered revision %d, want %d", got, revision)
 			}
 			return err
 		}, stop

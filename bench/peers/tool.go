@@ -64,7 +64,7 @@ func (c Case) isTool() bool { return strings.HasPrefix(c.Op, viaTool) }
 func (c Case) measureTool(ctx context.Context, on Cluster, program string) (m Measurement, err error) {
 	speaks, ok := on.(speaksEtcd)
 	if !ok {
-		return m, errors.New("it does not speak etcd's API")
+		return m, errors.New("the peer does not serve etcd's API")
 	}
 	args := []string{
 		"--endpoints=" + strings.Join(speaks.EtcdEndpoints(), ","), "--precise",

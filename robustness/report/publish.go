@@ -110,7 +110,7 @@ func Fill(page, command, text string) error {
 	head, rest, found := strings.Cut(string(b), begin)
 	_, tail, closed := strings.Cut(rest, end)
 	if !found || !closed {
-		return fmt.Errorf("%s has no place for what %s writes", page, command)
+		return fmt.Errorf("%s has no section marked as written by %s", page, command)
 	}
 	return os.WriteFile(page, []byte(head+begin+text+end+tail), 0o644) //nolint:gosec // docs are public
 }

@@ -25,20 +25,20 @@ func TestKilledNodeTellsNothing(t *testing.T) {
 		}
 		defer watch.Body.Close() //nolint:errcheck // it was only read
 		leader.machine.disk.Load().delay.Store(int64(time.Second))
-		recorder := make(chan error, 1)
+		written := make(chan error, 1)
 		go func() {
 			r, err := http.NewRequestWithContext(t.Context(), http.MethodPut, node+"/key/k", strings.NewReader("v"))
 			if err == nil {
 				_, err = client.Do(r) //nolint:bodyclose // there is none
 			}
-			recorder <- err
+			written <- err
 		}()
 		time.Sleep(100 * time.Millisecond) // the followers have it
 		leader.machine.kill(leader)
 		if told, _ := io.ReadAll(watch.Body); strings.Contains(string(told), "put") {
 			t.Errorf("the watch told %s", told)
 		}
-		if err := <-recorder; err == nil {
+		if err := <-written; err == nil {
 			t.Error("the write was answered")
 		}
 	})

@@ -150,7 +150,7 @@ func encodeEntry(l *raft.Log) []byte {
 
 func decodeEntry(index uint64, b []byte, l *raft.Log) error {
 	if len(b) < entryHead || len(b)-entryHead < int(binary.BigEndian.Uint32(b[entryHead-4:])) {
-		return errors.New("an entry that is cut short")
+		return errors.New("truncated entry")
 	}
 	*l = raft.Log{Index: index, Term: binary.BigEndian.Uint64(b), Type: raft.LogType(b[8])}
 	if appended := binary.BigEndian.Uint64(b[9:]); appended != 0 {

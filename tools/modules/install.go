@@ -31,7 +31,7 @@ func (w workspace) checkInstall(ctx context.Context, tmp, dir string) error {
 		}
 	}
 	if program == "" {
-		return fmt.Errorf("%s is no module of the workspace", dir)
+		return fmt.Errorf("%s is not a module of the workspace", dir)
 	}
 
 	ambient, err := goEnv(ctx, "GOPROXY", "GOMODCACHE", "GONOSUMDB", "GOFLAGS")
@@ -74,7 +74,7 @@ func (w workspace) checkInstall(ctx context.Context, tmp, dir string) error {
 	}
 	fmt.Printf("%s -version: %s", filepath.Base(dir), answer)
 	if !strings.Contains(string(answer), w.version) {
-		return fmt.Errorf("it does not say %s: without a linker flag, the version is that of debug.ReadBuildInfo", w.version)
+		return fmt.Errorf("the output does not contain %s: without a linker flag, the version must come from debug.ReadBuildInfo", w.version)
 	}
 	return nil
 }

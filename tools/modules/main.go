@@ -20,7 +20,7 @@ const usage = `usage: modules COMMAND
 
   standalone           build and vet each module outside the workspace
   tidy                 complete each go.mod and go.sum
-  tidy-check           print what tidy would change, and fail if it is anything
+  tidy-check           print what tidy would change, and fail if there are changes
   install-check DIR    publish the modules to a temporary proxy, install the
                        program in DIR from there and ask it for its version
   require VERSION      make the modules require each other at VERSION
@@ -62,6 +62,6 @@ func run(ctx context.Context, args []string) (err error) {
 	case command == "require" && len(args) == 1:
 		return w.require(args[0])
 	default:
-		return fmt.Errorf("cannot do %q\n%s", strings.Join(append([]string{command}, args...), " "), usage)
+		return fmt.Errorf("invalid command %q\n%s", strings.Join(append([]string{command}, args...), " "), usage)
 	}
 }

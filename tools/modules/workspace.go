@@ -129,7 +129,7 @@ func readMember(root, dir string) (member, error) {
 		return member{}, err
 	}
 	if len(file.Replace) > 0 {
-		return member{}, fmt.Errorf("%s: has a replace, with which go install refuses the module", name)
+		return member{}, fmt.Errorf("%s: has a replace directive, which makes go install reject the module", name)
 	}
 	return member{filepath.Clean(dir), file}, nil
 }
@@ -203,7 +203,7 @@ func (w workspace) checkTidy(ctx context.Context, tmp string) error {
 			return err
 		}
 		if err := w.goCommand(ctx, m, "mod", "tidy", "-diff", "-modfile="+name); err != nil {
-			return fmt.Errorf("%w (make tidy mends it)", err)
+			return fmt.Errorf("%w (run make tidy to fix it)", err)
 		}
 		return nil
 	})

@@ -17,11 +17,11 @@ import (
 func main() {
 	var r release
 	var epoch int64
-	root := flag.String("root", "../..", "the repository")
-	flag.StringVar(&r.describe, "version", "", "what git describe says")
-	flag.Int64Var(&epoch, "time", 0, "seconds since 1970 that everything is dated with")
-	flag.StringVar(&r.keyval, "keyval", "", "the program for this machine, which prints its manual")
-	flag.StringVar(&r.out, "out", filepath.Join("dist", "packages"), "where to, below it; what is there is deleted")
+	root := flag.String("root", "../..", "root of the repository")
+	flag.StringVar(&r.describe, "version", "", "the output of git describe")
+	flag.Int64Var(&epoch, "time", 0, "timestamp for all files, in seconds since 1970")
+	flag.StringVar(&r.keyval, "keyval", "", "a keyval program that runs on this machine, to generate the manual")
+	flag.StringVar(&r.out, "out", filepath.Join("dist", "packages"), "output directory, relative to -root; its contents are deleted")
 	flag.Parse()
 	r.time = time.Unix(epoch, 0).UTC()
 	err := os.Chdir(*root)
@@ -80,7 +80,7 @@ func (r *release) make(platforms []string) (err error) {
 	}
 	if len(r.built) > 1 {
 		if err := r.images(); err != nil {
-			return fmt.Errorf("the image for all platforms: %w", err)
+			return fmt.Errorf("multi-platform image: %w", err)
 		}
 	}
 	return r.sums()
@@ -95,7 +95,7 @@ func readPlatform(name string) (p platform, err error) {
 	}
 	path := filepath.Join("dist", p.os, p.arch, p.program.name)
 	if p.program.data, err = os.ReadFile(path); err != nil {
-		return p, fmt.Errorf("%w: make cross builds it", err)
+		return p, fmt.Errorf("%w: run make cross to build it", err)
 	}
 	p.modules, err = readModules(path)
 	return p, err

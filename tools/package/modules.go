@@ -94,7 +94,7 @@ func (l *linked) readLicenses(dir string) error {
 		}
 	}
 	if len(l.texts) == 0 {
-		return errors.New("it has no license, and cannot be given on")
+		return errors.New("no license file, so the module cannot be redistributed")
 	}
 	slices.Sort(l.licenses)
 	return nil

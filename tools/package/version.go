@@ -28,7 +28,7 @@ func packageVersion(describe string, at time.Time) (string, error) {
 	if m := untagged.FindStringSubmatch(describe); m != nil {
 		return "0.0.0+" + at.Format("20060102150405") + "." + m[1] + dirty(m[2], true), nil
 	}
-	return "", fmt.Errorf("%q is no version: name one such as v0.2.0, or a commit", describe)
+	return "", fmt.Errorf("invalid version %q: use a tag such as v0.2.0, or a commit", describe)
 }
 
 func dirty(mark string, further bool) string {

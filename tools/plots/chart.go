@@ -120,7 +120,7 @@ func (c chart) draw(f *results, to string) error {
 		}
 	}
 	if len(ticks) == 0 {
-		fmt.Printf("%s has nothing for the picture %s, which stays as it is\n", c.from, c.name)
+		fmt.Printf("%s has no results for the chart %s: leaving it unchanged\n", c.from, c.name)
 		return nil
 	}
 	if c.x == "" {

@@ -24,7 +24,7 @@ func run(docs string) error {
 	for _, name := range []string{"clusters.txt", "recovery.txt", "sizes.txt", "backup.txt", "peers.txt", "etcd.txt", "freshness.txt"} {
 		f, err := read(filepath.Join(dir, name))
 		if errors.Is(err, os.ErrNotExist) {
-			fmt.Printf("%s is not there: its pictures and tables stay as they are\n", name)
+			fmt.Printf("%s not found: leaving its charts and tables unchanged\n", name)
 			continue
 		}
 		if err != nil {

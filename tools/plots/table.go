@@ -111,7 +111,7 @@ func fill(name string, tables map[string]string) error {
 		before, rest, found := strings.Cut(text, begin)
 		_, after, ended := strings.Cut(rest, "<!-- end -->\n")
 		if !found || !ended {
-			return fmt.Errorf("%s has no place for the table %q", name, table)
+			return fmt.Errorf("%s has no markers for the table %q", name, table)
 		}
 		text = before + begin + content + "<!-- end -->\n" + after
 	}
