@@ -344,7 +344,15 @@ func (r *Rules) MayJoin(t *pb.Token) bool {
 // WithoutUnauthorizedJoins returns r without the join tokens that [Rules.MayJoin] refuses, so that
 // granting the right again does not revive them.
 func (r *Rules) WithoutUnauthorizedJoins() *Rules {
-	ended := func(t *pb.Token) bool { return t.GetKind() == pb.Token_KIND_JOIN && !r.MayJoin(t) }
+	return r.without(func(t *pb.Token) bool { return t.GetKind() == pb.Token_KIND_JOIN && !r.MayJoin(t) })
+}
+
+// WithoutJoins returns r without any join tokens.
+func (r *Rules) WithoutJoins() *Rules {
+	return r.without(func(t *pb.Token) bool { return t.GetKind() == pb.Token_KIND_JOIN })
+}
+
+func (r *Rules) without(ended func(*pb.Token) bool) *Rules {
 	if !slices.ContainsFunc(r.tokens, ended) {
 		return r
 	}

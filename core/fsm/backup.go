@@ -190,7 +190,11 @@ func (s *State) rulesAfter(n *State, c *pb.Command) (*access.Rules, error) {
 			}
 		}
 	}
-	return n.Access().After(s.Access())
+	rules, err := n.Access().After(s.Access())
+	if err == nil && s.since(version6) { // a rotation of the authority may have revoked them since
+		rules = rules.WithoutJoins()
+	}
+	return rules, err
 }
 
 // forgetRequests drops the backup's sessions and answers, so that no new request is mistaken for a

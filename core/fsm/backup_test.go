@@ -180,6 +180,18 @@ func TestRestoreUsers(t *testing.T) {
 	}
 }
 
+func TestRestoreRevivesNoJoinToken(t *testing.T) {
+	token := func(kind pb.Token_Kind) *pb.Command {
+		return command.AddToken(&pb.Token{User: 1, Kind: kind, SecretHash: []byte{1}})
+	}
+	s := follow(t, New(), command.AddUser(&pb.User{Name: "root", Roles: []string{access.Root}}), token(pb.Token_KIND_JOIN), token(pb.Token_KIND_PROGRAM))
+	backup := snapshotOf(t, s)
+	s = follow(t, follow(t, s, command.RevokeTokens(2)), restoration(1, backup, 1<<20, true)...)
+	if got := s.Access().Tokens(); len(got) != 1 || got[0].GetKind() != pb.Token_KIND_PROGRAM {
+		t.Errorf("got the tokens %v, want only that of the program", got)
+	}
+}
+
 func TestDescribe(t *testing.T) {
 	s := follow(t, New(), command.InitCluster("one"), command.SetMember(member("node0", 1, 3)), put("a", "1"), command.AddUser(&pb.User{Name: "anna"}))
 	backup := snapshotOf(t, s)

@@ -302,7 +302,12 @@ func (s *State) setEncryption(change *pb.SetEncryption) error {
 		return fmt.Errorf("%w: changing encryption requires version %d", ErrMinVersion, version3)
 	}
 	if step, ok := change.GetChange().(*pb.SetEncryption_Step); ok {
-		return s.changeCluster(s.cluster.withEncryption(step.Step, change.GetAuthority()))
+		was := s.cluster.encryption.Authority
+		err := s.changeCluster(s.cluster.withEncryption(step.Step, change.GetAuthority()))
+		if s.since(version6) && was != "" && was != s.cluster.encryption.Authority { // join tokens end with their authority
+			s.access.Store(s.Access().WithoutJoins())
+		}
+		return err
 	}
 	return s.changeCluster(s.cluster.changed(func(n *cluster) { n.encryption.Goal = change.GetGoal() }), nil)
 }

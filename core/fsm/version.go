@@ -15,7 +15,7 @@ const (
 	// Records which settings were set explicitly, and allows colons in names. Transactions can read
 	// and compare more, select keys, and reject a revision as etcd does.
 	version5 = 5
-	// Members are bound to a key pair, and join tokens end with the permission of their owner.
+	// Members are bound to a key pair, and join tokens end with their owner's permission or their authority.
 	version6 = 6
 
 	newest = command.Version

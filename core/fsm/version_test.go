@@ -99,3 +99,18 @@ func TestJoinTokensOfAnOpenClusterEnd(t *testing.T) {
 		t.Errorf("got %v after access was enforced, want no token", got)
 	}
 }
+
+func TestJoinTokensEndWithTheAuthority(t *testing.T) {
+	const required = pb.Encryption_ENCRYPTION_REQUIRED
+	for version, want := range map[uint32]int{version5: 1, version6: 0} {
+		s := New()
+		applyIn(s, version, command.AddToken(&pb.Token{Kind: pb.Token_KIND_JOIN, SecretHash: []byte{1}}), command.EncryptionStep(required, "first"))
+		if got := len(s.Access().Tokens()); got != 1 {
+			t.Fatalf("version %d: got %d tokens with the first authority, want 1", version, got)
+		}
+		applyIn(s, version, command.EncryptionStep(required, "second"))
+		if got := len(s.Access().Tokens()); got != want {
+			t.Errorf("version %d: got %d tokens with the second authority, want %d", version, got, want)
+		}
+	}
+}
