@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"errors"
 	"io"
 	"log/slog"
+	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -250,7 +253,7 @@ func (b *bridge) logger() hclog.Logger {
 // Accept implements hclog.SinkAdapter.
 func (b *bridge) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	to := slog.LevelDebug
-	if !b.closing.Load() {
+	if !b.closing.Load() && !slices.ContainsFunc(args, closedHere) {
 		switch {
 		case level >= hclog.Error:
 			to = slog.LevelError
@@ -261,4 +264,10 @@ func (b *bridge) Accept(_ string, level hclog.Level, msg string, args ...any) {
 		}
 	}
 	b.log.Log(context.Background(), to, msg, args...)
+}
+
+// closedHere reports whether arg is the error of a connection that this node has closed on purpose.
+func closedHere(arg any) bool {
+	err, ok := arg.(error)
+	return ok && errors.Is(err, net.ErrClosed)
 }
