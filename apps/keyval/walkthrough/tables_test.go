@@ -193,7 +193,7 @@ func TestLinks(t *testing.T) {
 	if err != nil || len(pages) == 0 {
 		t.Fatalf("docs has %d pages: %v", len(pages), err)
 	}
-	names := []string{"README.md", "DESIGN.md", "CONTRIBUTING.md", "CLUSTERING.md", "CHANGELOG.md"}
+	names := []string{"README.md", "DESIGN.md", "CONTRIBUTING.md", "CLUSTERING.md", "CHANGELOG.md", "SECURITY.md"}
 	for _, page := range pages {
 		names = append(names, "docs/"+filepath.Base(page))
 	}
@@ -215,6 +215,20 @@ func TestLinks(t *testing.T) {
 			if anchor != "" && !slices.Contains(anchors(read(t, file)), anchor) {
 				t.Errorf("%s links to %s, and no heading is so called", name, m[1])
 			}
+		}
+	}
+}
+
+// The tests that SECURITY.md names as proof exist.
+func TestSecurityClaimsHaveTests(t *testing.T) {
+	defined := run(t, "git", "-C", root(t), "grep", "--untracked", "-ho", "^func Test[A-Za-z0-9]*(", "--", "*_test.go")
+	named := regexp.MustCompile("`(Test[A-Za-z0-9]+)`").FindAllStringSubmatch(read(t, "SECURITY.md"), -1)
+	if len(named) == 0 {
+		t.Fatal("SECURITY.md names no test")
+	}
+	for _, m := range named {
+		if !strings.Contains(defined, "func "+m[1]+"(") {
+			t.Errorf("SECURITY.md names %s, which does not exist", m[1])
 		}
 	}
 }
