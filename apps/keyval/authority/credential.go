@@ -94,7 +94,10 @@ const (
 	Unknown
 	// Invited means that the node may ask to join, and do nothing else.
 	Invited
-	// Member means that the credential is that of a member, which may still be catching up.
+	// Admitted means that the leader sends the node its log. The join may still fail, so the node may
+	// renew its certificate and ask how others are, but act for no user.
+	Admitted
+	// Member means that the credential is that of a member.
 	Member
 )
 
@@ -126,6 +129,9 @@ func (c Credential) standing(r node.Registry, now time.Time) (Standing, error) {
 		// A key from another CA comes from a rotation, and is not recorded yet.
 		if key := m.GetKey(); key.GetAuthority() == c.Key.GetAuthority() && !bytes.Equal(key.GetHash(), c.Key.GetHash()) {
 			return Ended, ErrOtherKey
+		}
+		if m.GetJoining() && c.Origin.Token != 0 {
+			return Admitted, nil
 		}
 		return Member, nil
 	}

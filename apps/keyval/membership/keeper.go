@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"strconv"
 	"sync"
@@ -147,11 +148,15 @@ func (k *Keeper) ask(ctx context.Context) {
 	}
 	for _, addr := range addrs {
 		err := k.Client.Join(ctx, addr, r)
+		var refused *Refusal
 		switch {
 		case err == nil:
 			return
 		case WasRemoved(err):
 			k.Node.MarkRemoved()
+			return
+		case errors.As(err, &refused) && refused.code == "certificate_refused":
+			k.Client.Log.Error("the cluster refuses this node's certificate", "via", addr, "reason", refused.why)
 			return
 		}
 		k.Client.Log.Debug("asked about this node's membership", "via", addr, "error", err)

@@ -307,6 +307,58 @@ func TestJoinOutlastsItsCertificate(t *testing.T) {
 	})
 }
 
+// A node that is alone records its new key. One that joins later replays the record of the old key first.
+func TestLoneNodeReplacesItsKey(t *testing.T) {
+	t.Parallel()
+	o := startOwn(t, 1, steady...)
+	n := o.nodes[0]
+	name, _ := n.nameAndKey()
+	forged := n.forge(nodeFrom(-time.Hour, time.Hour, name))
+	conf := o.root.TLS()
+	conf.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &forged, nil }
+	by := &http.Client{Transport: &http.Transport{TLSClientConfig: conf, DisableKeepAlives: true}, Timeout: patience}
+	await(t, "the refusal of another key", func() error {
+		resp, err := by.Get("https://" + n.haddr + "/status")
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close() //nolint:errcheck // it was only read
+		text, err := io.ReadAll(resp.Body)
+		return errors.Join(err, answer{resp.StatusCode, resp.Header, string(text)}.is(http.StatusUnauthorized, "certificate_refused"))
+	})
+	kill9(n)
+	f := own.Folder(n.security())
+	if err := errors.Join(os.Remove(f.Key()), os.Remove(f.Cert())); err != nil {
+		t.Fatal(err)
+	}
+	n.start()
+	o.admit(n, 0)
+	o.node().start("-join", n.haddr, "-join-token-file", o.join)
+	o.members(o.nodes...)
+}
+
+// The leader admits a node that it cannot reach, and takes it out again after ten seconds.
+func TestPendingJoinActsForNoUser(t *testing.T) {
+	t.Parallel()
+	o := startOwn(t, 1, steady...)
+	leader, n := o.nodes[0], o.node()
+	if err := n.launch("-raddr-adv", freeAddr(t), "-join", leader.haddr, "-join-token-file", o.join); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "the admission", func() error {
+		if log := leader.stderr.String(); !strings.Contains(log, "admitted a node") {
+			return errors.New(log)
+		}
+		return nil
+	})
+	f, password := own.Folder(n.security()), filepath.Join(t.TempDir(), "password")
+	if err := os.WriteFile(password, []byte("correct horse"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	run(t, "user", "passwd", "-password-file", password, "-endpoints", leader.haddr, "-ca", f.CA(), "-cert", f.Cert(), "-key", f.Key(), "root").
+		expect(t, 2, "keyval login")
+}
+
 // servePlainHTTP has a web server that is no node listen at addr.
 func servePlainHTTP(t *testing.T, addr string) {
 	t.Helper()

@@ -59,7 +59,10 @@ func (c *secured) Refuse(leaf *x509.Certificate) error {
 		return err
 	}
 	standing, err := peer.Standing(n.Registry(), time.Now())
-	if err != nil || standing == authority.Member || peer.Origin.Token == 0 {
+	if errors.Is(err, authority.ErrOtherKey) && !n.CaughtUp() {
+		return nil // a later entry may record this key: see bindKey
+	}
+	if err != nil || standing >= authority.Admitted || peer.Origin.Token == 0 {
 		return err
 	}
 	// The certificate is for a join. A node with a leader would know of the admission, unless the leader
@@ -129,6 +132,8 @@ func (s *server) peerNode(r *http.Request) (id string, ok bool) {
 		return peer.ID, true
 	case standing == authority.Ended || r.URL == nil:
 		return "", false
+	case standing == authority.Admitted:
+		return peer.ID, isDiagnostic(r) || r.URL.Path == joinPath
 	}
 	// Members that have all moved find each other by their status before any has applied its log.
 	return peer.ID, r.URL.Path == statusPath || r.URL.Path == joinPath && standing == authority.Invited
@@ -160,7 +165,7 @@ func (s *server) caller(r *http.Request) (n nodecert.Node, expired, ok bool) {
 		return n, false, false
 	}
 	peer, standing, err := s.standing(leaf)
-	return peer.Node, expired, standing == authority.Member || errors.Is(err, authority.ErrRemoved)
+	return peer.Node, expired, standing >= authority.Admitted || errors.Is(err, authority.ErrRemoved)
 }
 
 // checkNode returns the refusal of a request that came with the certificate of a node, or nil. It first
@@ -185,7 +190,7 @@ func (s *server) checkNode(r *http.Request) *api.Problem {
 		return nil
 	case err != nil:
 		return newProblem(http.StatusUnauthorized, "certificate_refused", err.Error())
-	case r.URL.Path == joinPath && (standing != authority.Invited || !asksFor(r, peer.Node)):
+	case r.URL.Path == joinPath && (standing < authority.Invited || !asksFor(r, peer.Node)):
 		return newProblem(http.StatusUnauthorized, "certificate_refused",
 			"the certificate of node "+peer.ID+" does not allow this join: start the node with an empty data directory and -join-token-file")
 	}
@@ -194,7 +199,7 @@ func (s *server) checkNode(r *http.Request) *api.Problem {
 
 // mayAnswerStale reports whether r can be answered from the state that this node has.
 func (s *server) mayAnswerStale(r *http.Request, standing authority.Standing) bool {
-	return isDiagnostic(r) && (standing == authority.Member || r.URL.Path == statusPath)
+	return isDiagnostic(r) && (standing >= authority.Admitted || r.URL.Path == statusPath)
 }
 
 // isDiagnostic reports whether r only asks for this node's status. Reads of keys carry a user.

@@ -99,7 +99,7 @@ func (s *server) dialMember(ctx context.Context, m node.Member) (net.Conn, *x509
 	}
 	leaf := conn.(*tls.Conn).ConnectionState().PeerCertificates[0]
 	peer, standing, err := s.standing(leaf)
-	if err == nil && (standing != authority.Member || peer.ID != m.ID) {
+	if err == nil && (standing < authority.Admitted || peer.ID != m.ID) {
 		err = fmt.Errorf("%s does not have the certificate of member %s", m.HTTPAddr, m.ID)
 	}
 	if err != nil {
