@@ -2,6 +2,7 @@ package tcp
 
 import (
 	"errors"
+	"net"
 	"fmt"
 	"net"
 	"strings"
@@ -208,12 +209,14 @@ func TestBridge(t *testing.T) {
 	b := &bridge{log: book.Logger()}
 	log := b.logger()
 	log.With("local", "a:1").Error("failed", "error", errors.New("why"))
+	log.Error("closed here", "error", &net.OpError{Op: "read", Err: net.ErrClosed})
 	log.Warn("hm")
 	log.Info("so")
 	log.Debug("detail")
 	log.Trace("more detail")
 	for _, want := range [][]string{
 		{"level=ERROR", "msg=failed", "local=a:1", "error=why"},
+		{"level=DEBUG", "closed here"},
 		{"level=WARN", "msg=hm"},
 		{"level=INFO", "msg=so"},
 		{"level=DEBUG", "msg=detail"},
