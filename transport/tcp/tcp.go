@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"errors"
 	"io"
 	"log/slog"
 	"net"

@@ -2,7 +2,6 @@ package tcp
 
 import (
 	"errors"
-	"net"
 	"fmt"
 	"net"
 	"strings"

@@ -117,9 +117,6 @@ func noLeader(err error) bool {
 // outOfTime returns the error for a call that waited too long. A client whose own deadline has
 // passed notices that itself.
 func outOfTime(ctx context.Context) error {
-	if why := context.Cause(ctx); errors.As(why, new(*access.DeniedError)) { // see whileAllowed
-		return why
-	}
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return rpctypes.ErrGRPCCanceled
 	}

@@ -1,6 +1,7 @@
 package etcdapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -144,7 +145,7 @@ func (e electionServer) Observe(r *v3electionpb.LeaderRequest, stream v3election
 	for {
 		answer, err := subcall(ctx, e.s, pb.KV_Range_FullMethodName, oldestIn(queue), e.s.Range)
 		if err != nil {
-			return textOnly(err)
+			return textOnly(cmp.Or(context.Cause(ctx), err))
 		}
 		keys := fsm.Prefix(string(queue)) // until there is a candidate
 		if len(answer.Kvs) > 0 {
