@@ -36,7 +36,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: Nobody can write to a keyval cluster
+          summary: A keyval cluster has no leader
           description: "{{ if $labels.cluster }}No node of the cluster {{ or $labels.exported_cluster $labels.cluster }} {{ if $value }}answers{{ else }}knows a leader{{ end }}.{{ else }}None of the nodes of {{ $labels.job }} answers.{{ end }}"
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalnoleader
 
@@ -46,8 +46,8 @@ groups:
             or min by (job, instance) (keyval_ready{check="state"}) == 0
         labels: {severity: critical}
         annotations:
-          summary: A keyval node has another state than the others
-          description: "{{ $labels.instance }} found that members differ at the same log entry, which must never be."
+          summary: The state of a keyval node differs from the others
+          description: "{{ $labels.instance }} found that members differ at the same log entry."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalstatediffers
 
       # The target of a node is down; or it is gone, as that of a deleted pod is, and the node is
@@ -74,8 +74,8 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: A keyval node runs, and its leader does not reach it
-          description: "The leader, {{ $labels.instance }}, has not heard {{ $labels.member }} for {{ $value | humanizeDuration }}."
+          summary: The leader cannot reach a running keyval node
+          description: "The leader, {{ $labels.instance }}, has not heard from {{ $labels.member }} for {{ $value | humanizeDuration }}."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalmembersilent
 
       - alert: KeyvalFollowerLags
@@ -85,8 +85,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A keyval node does not keep up
-          description: "{{ $labels.member }} lacks {{ $value | humanize }} log entries that are committed."
+          summary: A keyval node is falling behind
+          description: "{{ $labels.member }} lacks {{ $value | humanize }} committed log entries."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalfollowerlags
 
       - alert: KeyvalNotReady
@@ -95,7 +95,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: A keyval node runs and is not ready
+          summary: A keyval node is running but not ready
           description: "{{ $labels.instance }} fails the check {{ $labels.check }} of GET /readyz."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalnotready
 
@@ -117,7 +117,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Writes to keyval are slow
-          description: "One write of a hundred at {{ $labels.instance }} takes over {{ $value | humanizeDuration }}."
+          description: "1% of the writes at {{ $labels.instance }} take over {{ $value | humanizeDuration }}."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalwritesslow
 
       - alert: KeyvalDiskSlow
@@ -127,7 +127,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The disk of a keyval node is slow
-          description: "One append of a hundred at {{ $labels.instance }} takes over {{ $value | humanizeDuration }}."
+          description: "1% of the appends at {{ $labels.instance }} take over {{ $value | humanizeDuration }}."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvaldiskslow
 
       - alert: KeyvalRequestsFail
@@ -142,7 +142,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: keyval fails requests
+          summary: Requests to keyval are failing
           description: "{{ $value | humanizePercentage }} of the requests to the cluster {{ or $labels.exported_cluster $labels.cluster }} are answered with 5xx."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalrequestsfail
 
@@ -154,8 +154,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The quota of a keyval cluster is nearly used
-          description: "{{ $value | humanizePercentage }} of the quota of the cluster {{ or $labels.exported_cluster $labels.cluster }} are used; then writes are refused."
+          summary: The quota of a keyval cluster is nearly exhausted
+          description: "{{ $value | humanizePercentage }} of the quota of the cluster {{ or $labels.exported_cluster $labels.cluster }} is used. Writes are refused at 100%."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalquotashort
 
       - alert: KeyvalDiskShort
@@ -165,7 +165,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The disk of a keyval node is nearly full
-          description: "{{ $labels.instance }} has {{ $value | humanize1024 }}B left; a node whose disk is full ends."
+          description: "{{ $labels.instance }} has {{ $value | humanize1024 }}B left. A node exits when its disk is full."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvaldiskshort
 
       - alert: KeyvalFilesShort
@@ -174,8 +174,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A keyval node has nearly as many files open as it may
-          description: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of them, connections counted."
+          summary: A keyval node is close to its limit of open files
+          description: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of the limit, including connections."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalfilesshort
 
       - alert: KeyvalCertificateEnds
@@ -184,8 +184,8 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: A certificate of a keyval node ends soon
-          description: "That of {{ $labels.instance }} for {{ $labels.port }} ends in {{ $value | humanizeDuration }}; then nobody talks to it."
+          summary: A certificate of a keyval node expires soon
+          description: "The certificate of {{ $labels.instance }} for {{ $labels.port }} expires in {{ $value | humanizeDuration }}."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalcertificateends
 
       - alert: KeyvalNoBackup
@@ -195,6 +195,6 @@ groups:
         for: 6h
         labels: {severity: warning}
         annotations:
-          summary: A keyval cluster has no backup of today
-          description: "Nobody has made a backup of the cluster {{ or $labels.exported_cluster $labels.cluster }} for 26 hours."
+          summary: A keyval cluster has no recent backup
+          description: "There has been no backup of the cluster {{ or $labels.exported_cluster $labels.cluster }} for 26 hours."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalnobackup

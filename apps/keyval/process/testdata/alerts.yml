@@ -19,7 +19,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: keyval}
             exp_annotations:
-              summary: Nobody can write to a keyval cluster
+              summary: A keyval cluster has no leader
               description: None of the nodes of keyval answers.
               runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalnoleader
 
@@ -36,7 +36,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: c}
             exp_annotations:
-              summary: Nobody can write to a keyval cluster
+              summary: A keyval cluster has no leader
               description: No node of the cluster c answers.
               runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalnoleader
 
@@ -52,7 +52,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: c}
             exp_annotations:
-              summary: Nobody can write to a keyval cluster
+              summary: A keyval cluster has no leader
               description: No node of the cluster c answers.
               runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalnoleader
 
@@ -70,8 +70,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: keyval, instance: "a:1", member: b}
             exp_annotations:
-              summary: A keyval node does not keep up
-              description: b lacks 20k log entries that are committed.
+              summary: A keyval node is falling behind
+              description: b lacks 20k committed log entries.
               runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalfollowerlags
 
   - name: writes become slow, and the disk is not why
@@ -91,7 +91,7 @@ tests:
           - exp_labels: {severity: warning, job: keyval, instance: "a:1"}
             exp_annotations:
               summary: Writes to keyval are slow
-              description: "One write of a hundred at a:1 takes over 995ms."
+              description: "1% of the writes at a:1 take over 995ms."
               runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalwritesslow
 
   - name: a disk becomes slow
@@ -108,7 +108,7 @@ tests:
           - exp_labels: {severity: warning, job: keyval, instance: "a:1"}
             exp_annotations:
               summary: The disk of a keyval node is slow
-              description: "One append of a hundred at a:1 takes over 497.5ms."
+              description: "1% of the appends at a:1 take over 497.5ms."
               runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvaldiskslow
 
   - name: a disk fills up
@@ -124,7 +124,7 @@ tests:
           - exp_labels: {severity: warning, job: keyval, instance: "a:1"}
             exp_annotations:
               summary: The disk of a keyval node is nearly full
-              description: "a:1 has 204.8MiB left; a node whose disk is full ends."
+              description: "a:1 has 204.8MiB left. A node exits when its disk is full."
               runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvaldiskshort
 
   - name: a node has too many connections
@@ -142,8 +142,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: keyval, instance: "a:1"}
             exp_annotations:
-              summary: A keyval node has nearly as many files open as it may
-              description: "a:1 uses 90% of them, connections counted."
+              summary: A keyval node is close to its limit of open files
+              description: "a:1 uses 90% of the limit, including connections."
               runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalfilesshort
 
   - name: states differ
@@ -160,8 +160,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: keyval, instance: "a:1"}
             exp_annotations:
-              summary: A keyval node has another state than the others
-              description: "a:1 found that members differ at the same log entry, which must never be."
+              summary: The state of a keyval node differs from the others
+              description: "a:1 found that members differ at the same log entry."
               runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalstatediffers
 
   - name: a certificate ends half an hour after seven days
@@ -175,6 +175,6 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: keyval, instance: "a:1", port: raft}
             exp_annotations:
-              summary: A certificate of a keyval node ends soon
-              description: "That of a:1 for raft ends in 6d 22h 0m 0s; then nobody talks to it."
+              summary: A certificate of a keyval node expires soon
+              description: "The certificate of a:1 for raft expires in 6d 22h 0m 0s."
               runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalcertificateends
