@@ -53,9 +53,9 @@ clean: ## delete what was built, the tools too
 # Modules with a workspace of their own: as others would write them, or with what only
 # a comparison needs.
 APART := $(wildcard examples/*) bench/peers bench/handovers deploy/kubernetes robustness/etcd/clients robustness/etcd/kubernetes robustness/pages robustness/stores
-# Here the race detector would look at the work of others, which takes minutes. Our own part of the log
-# stores, whose packages do without it, has tests of its own in the folders below.
-STORES   := storage sqlitestore apps/keyval-sqlite
+# These run without the race detector, which would spend minutes on the engines of others and on simulated
+# power cuts. Our own part of the log stores has its tests in the folders below storage, which run with it.
+STORES   := storage sqlitestore apps/keyval-sqlite apps/keyval/offline logstore/logstoretest
 RACELESS := deploy/kubernetes robustness/etcd/clients robustness/etcd/kubernetes robustness/pages robustness/stores
 
 # Tests.
