@@ -19,7 +19,7 @@ const HeaderIdempotencyKey = "Idempotency-Key"
 // The response is then the original one.
 const HeaderRepeated = "Keyval-Repeated"
 
-// HeaderAnswered, in the response to a write with an Idempotency-Key, is the number of such
+// HeaderAnswered is, in the response to a write with an Idempotency-Key, the number of such
 // writes that the cluster has answered. In a request, it is that number at the time of the
 // first attempt. If so many writes were answered since then that the cluster may have
 // forgotten this one, it is refused with "idempotency_key_expired" instead of being applied

@@ -150,7 +150,7 @@ func tokenStanding(r node.Registry, id uint64, now time.Time) (Standing, error) 
 	}
 	rules := r.Access()
 	t, found := rules.Token(id)
-	if !found || !rules.MayJoin(t) || t.GetEndsMs() != 0 && now.UnixMilli() >= t.GetEndsMs() { //nolint:forbidigo // nodes have no other clock in common
+	if !found || !rules.MayJoin(t) || t.GetEndsMs() != 0 && now.UnixMilli() >= t.GetEndsMs() {
 		return Ended, ErrTokenEnded
 	}
 	return Invited, nil

@@ -248,7 +248,7 @@ func relay(t *testing.T, addr, target string, limit int) {
 	}
 	t.Cleanup(func() { _ = l.Close() })
 	go func() {
-		defer l.Close() //nolint:errcheck // the cleanup may have closed it
+		defer l.Close()
 		for range limit {
 			from, err := l.Accept()
 			if err != nil {
