@@ -297,12 +297,14 @@ func jsonPath(method string) string {
 func overGRPC(ctx context.Context, v *visitor, method string, request proto.Message, received func(proto.Message) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	md := metadata.MD{}
 	for name, values := range v.header {
 		if token, isToken := strings.CutPrefix(values[0], "Bearer "); isToken { // as etcd's clients send it
 			name, values = rpctypes.TokenFieldNameGRPC, []string{token}
 		}
-		ctx = metadata.AppendToOutgoingContext(ctx, name, values[0])
+		md.Set(name, values[0])
 	}
+	ctx = metadata.NewOutgoingContext(ctx, md)
 	d := describeMethod(method)
 	stream, err := v.grpc.NewStream(ctx, &grpc.StreamDesc{ClientStreams: d.IsStreamingClient(), ServerStreams: true}, method)
 	if err == nil {
