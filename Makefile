@@ -259,7 +259,7 @@ install-check: ## go install the program from a proxy that has the working tree
 
 # Commits whose users were promised that all goes on working: the first release, and where
 # later exported names, routes and flags had come to be used.
-RELEASES := d1b1f53 aba24ca 7df5069 ec7a4f1 b50ed3e 4f40cf6
+RELEASES := d1b1f53 aba24ca 7df5069 ec7a4f1 b50ed3e 4f40cf6 f923032
 # Each was held to those before it, so that the newest stands for all.
 RELEASED ?= $(lastword $(RELEASES))
 

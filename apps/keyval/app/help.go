@@ -47,7 +47,7 @@ nodes in -endpoints or KEYVAL_ENDPOINTS. A TIME is in seconds unless it has a un
 
 // help returns the output of keyval -h.
 func help() string {
-	return cmdline.Wrap(helpHead + clientcmd.Summary() + helpTail + clientcmd.ExitCodes)
+	return cmdline.Wrap(helpHead + clientcmd.Summary() + helpTail + clientcmd.ExitCodesHelp)
 }
 
 // manualName is the hidden command that generates the manual page for packages.

@@ -85,8 +85,16 @@ func Summary() string {
 	return b.String()
 }
 
-// ExitCodes is the paragraph on exit codes in the help of every command that connects to a cluster.
+// ExitCodes is an earlier wording of [ExitCodesHelp].
+//
+// Deprecated: Use ExitCodesHelp.
 const ExitCodes = `
+Exit codes: 0 done, 1 failed, 2 wrong command line, 3 there is no such key or lease, or it is not
+as demanded, 4 a write without an answer, which may have been applied.
+`
+
+// ExitCodesHelp is the paragraph on exit codes in the help of every command that connects to a cluster.
+const ExitCodesHelp = `
 Exit codes: 0 success, 1 failure, 2 usage error, 3 key or lease not found, or condition not met,
 4 a write got no answer and may have been applied.
 `
@@ -103,7 +111,7 @@ func (cmd *command) help() string {
 	for _, s := range cmd.settings {
 		text += s.Help()
 	}
-	return text + "  -h, -help                print this text\n" + ExitCodes
+	return text + "  -h, -help                print this text\n" + ExitCodesHelp
 }
 
 // helpColumn is the column where descriptions start.
