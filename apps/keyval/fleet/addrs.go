@@ -22,6 +22,7 @@ const (
 type portRange struct {
 	reservation net.Listener
 	first       int
+	probe       func(addr string) error // fails if addr is in use
 
 	mu    sync.Mutex
 	given int // how many addresses were handed out
@@ -31,7 +32,7 @@ type portRange struct {
 func reservePorts() (*portRange, error) {
 	var err error
 	for _, i := range rand.Perm(portRanges) {
-		r := &portRange{first: firstPort + i*rangeSize}
+		r := &portRange{first: firstPort + i*rangeSize, probe: tryListen}
 		if r.reservation, err = net.Listen("tcp", loopback(r.first)); err == nil {
 			return r, nil
 		}
@@ -60,11 +61,7 @@ func (r *portRange) free(n int) (addrs []string, err error) {
 		}
 		addr := loopback(r.first + 1 + r.given%(rangeSize-1))
 		r.given++
-		l, listenErr := net.Listen("tcp", addr)
-		if listenErr == nil {
-			listenErr = l.Close()
-		}
-		if listenErr != nil {
+		if listenErr := r.probe(addr); listenErr != nil {
 			err = errors.Join(err, listenErr)
 			continue
 		}
@@ -74,6 +71,14 @@ func (r *portRange) free(n int) (addrs []string, err error) {
 		return nil, fmt.Errorf("%d of %d addresses are free: %w", len(addrs), n, err)
 	}
 	return addrs, nil
+}
+
+func tryListen(addr string) error {
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		return err
+	}
+	return l.Close()
 }
 
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }

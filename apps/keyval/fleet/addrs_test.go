@@ -1,23 +1,19 @@
 package fleet
 
 import (
-	"net"
+	"errors"
 	"slices"
 	"testing"
 )
 
+// The probe is simulated, since other programs may use ports in any range.
 func TestFreeAddrs(t *testing.T) {
-	r, err := reservePorts()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer r.reservation.Close()
-	taken, err := net.Listen("tcp", loopback(r.first+2))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer taken.Close()
-
+	r := &portRange{first: firstPort, probe: func(addr string) error {
+		if addr == loopback(firstPort+2) {
+			return errors.New("in use")
+		}
+		return nil
+	}}
 	got, err := r.free(3)
 	if want := []string{loopback(r.first + 1), loopback(r.first + 3), loopback(r.first + 4)}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v, want %v", got, err, want)
@@ -44,6 +40,9 @@ func TestReservePorts(t *testing.T) {
 		defer r.reservation.Close()
 		if first[r.first] {
 			t.Fatalf("got the ports from %d twice", r.first)
+		}
+		if r.probe(loopback(r.first)) == nil {
+			t.Errorf("the probe takes port %d for free, which the reservation listens on", r.first)
 		}
 		first[r.first] = true
 	}
