@@ -372,6 +372,18 @@ func (n *Node) Silent() (all []Silent) {
 	return all
 }
 
+// silentSince returns when the silence of a member began at this leader, or zero if that is not known.
+func (n *Node) silentSince(id string) time.Time {
+	if all := n.silent.Load(); all != nil {
+		for _, m := range *all {
+			if m.ID == id {
+				return m.Since
+			}
+		}
+	}
+	return time.Time{}
+}
+
 // watchSilence logs members that stay silent, and removes them if the cluster's settings ask for
 // it. ctx ends when leadership is lost.
 func (n *Node) watchSilence(ctx context.Context) {

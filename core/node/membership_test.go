@@ -578,6 +578,11 @@ func TestSilentMemberIsRemoved(t *testing.T) {
 		if got := len(net.leader().servers()); got != 4 {
 			t.Errorf("a leader of 100 seconds has left %d members, want 4", got)
 		}
+		for _, m := range net.leader().Cluster().Members {
+			if silent := time.Since(m.SilentSince).Round(10 * time.Second); m.ID == "n2" && silent != 100*time.Second {
+				t.Errorf("the new leader reports n2 silent for %v, want 100 seconds", silent)
+			}
+		}
 		if _, err := net.leader().MoveLeadership(t.Context(), "n0"); err != nil {
 			t.Fatal(err)
 		}

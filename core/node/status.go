@@ -80,7 +80,10 @@ type Member struct {
 	// LastContact is when the leader last sent a request that the member
 	// acknowledged. Zero when it has not yet, or when this node does not lead.
 	LastContact time.Time
-	// LastIndex is the newest log entry that the member had then.
+	// SilentSince is LastContact or, if that is zero, when this leader began to wait for the member.
+	// Zero when this node does not lead, and for up to a second after it began to.
+	SilentSince time.Time
+	// LastIndex is the newest log entry that the member had at LastContact.
 	LastIndex uint64
 	// RoundTrip is how long it took to answer the last heartbeat. 0 when unknown.
 	RoundTrip time.Duration
@@ -247,6 +250,9 @@ func (n *Node) Cluster() Cluster {
 			m.LastContact, m.LastIndex, m.RoundTrip = last.sent, last.lastIndex, stats.roundTrip
 			if m.ID == n.cfg.ID {
 				m.LastContact, m.LastIndex = time.Now(), n.raft.LastIndex()
+			}
+			if m.SilentSince = m.LastContact; m.LastContact.IsZero() {
+				m.SilentSince = n.silentSince(m.ID)
 			}
 		}
 		c.Members = append(c.Members, m)

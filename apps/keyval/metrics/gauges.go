@@ -188,8 +188,8 @@ var memberGauges = []gauge{
 		[]string{"member"},
 		func(l *readings, set func(float64, ...string)) {
 			for _, m := range l.cluster.Members {
-				if !m.LastContact.IsZero() {
-					set(max(0, l.now.Sub(m.LastContact).Seconds()), m.ID)
+				if !m.SilentSince.IsZero() {
+					set(max(0, l.now.Sub(m.SilentSince).Seconds()), m.ID)
 				}
 			}
 		},

@@ -30,7 +30,7 @@ func (fakeNode) Cluster() node.Cluster {
 	return node.Cluster{Members: []node.Member{
 		{Peer: node.Peer{ID: "n1"}, Role: node.RoleLeader, LastContact: time.Now(), LastIndex: 101},
 		{Peer: node.Peer{ID: "n2"}, Role: node.RoleVoter, LastContact: time.Now().Add(-time.Minute), LastIndex: 90, RoundTrip: time.Millisecond, Unanswered: 8},
-		{Peer: node.Peer{ID: `n"3`}, Role: node.RoleNonvoter},
+		{Peer: node.Peer{ID: `n"3`}, Role: node.RoleNonvoter, SilentSince: time.Now().Add(-time.Hour)},
 	}}
 }
 
@@ -93,8 +93,8 @@ func TestMetrics(t *testing.T) {
 	if t.Failed() {
 		t.Log(got)
 	}
-	if strings.Contains(got, `keyval_member_silence_seconds{member="n\"3"}`) {
-		t.Error("it tells how long a member is silent that was never heard")
+	if !strings.Contains(got, `keyval_member_silence_seconds{member="n\"3"} 3`) {
+		t.Error("got no silence for a member that this leader has never heard, want about 3600 seconds")
 	}
 }
 
