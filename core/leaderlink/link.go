@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -41,9 +42,9 @@ type Dial = func(ctx context.Context, network, addr string) (net.Conn, error)
 // request that carries it, because its body cannot be rewound.
 type Link struct {
 	node      Node
-	header    http.Header // identifies this node and its cluster
-	transport *http.Transport
-	ctx       context.Context // of all streams
+	header    http.Header                    // identifies this node and its cluster
+	transport atomic.Pointer[http.Transport] // replaced by Reconnect
+	ctx       context.Context                // of all streams
 	cancel    context.CancelFunc
 
 	mu     sync.Mutex
@@ -58,14 +59,14 @@ func New(n Node, clusterID string, dial Dial) *Link {
 	l := &Link{
 		node:   n,
 		header: http.Header{api.HeaderForwardedBy: {n.ID()}, api.HeaderForwardedIn: {clusterID}},
-		transport: &http.Transport{
-			Proxy:              nil, // peers are reached directly, whatever the environment says
-			DialContext:        dial,
-			IdleConnTimeout:    time.Minute,
-			DisableCompression: true,
-		},
 		newest: &stream{},
 	}
+	l.transport.Store(&http.Transport{
+		Proxy:              nil, // peers are reached directly, whatever the environment says
+		DialContext:        dial,
+		IdleConnTimeout:    time.Minute,
+		DisableCompression: true,
+	})
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
 }
@@ -74,10 +75,12 @@ func New(n Node, clusterID string, dial Dial) *Link {
 // the old ones.
 func (l *Link) Reconnect() {
 	l.mu.Lock()
+	// A new pool: a connection that is in use or being dialed now would return to the old one.
+	old := l.transport.Swap(l.transport.Load().Clone())
 	before := l.newest
 	l.newest = &stream{}
 	l.mu.Unlock()
-	l.transport.CloseIdleConnections()
+	old.CloseIdleConnections()
 	if before.opened == nil { // there is none
 		return
 	}
@@ -92,7 +95,7 @@ func (l *Link) Reconnect() {
 // Close aborts the operations in flight.
 func (l *Link) Close() {
 	l.cancel()
-	l.transport.CloseIdleConnections()
+	l.transport.Load().CloseIdleConnections()
 }
 
 // Do sends o to the leader, at most once, and returns the result. A node that is no longer the

@@ -109,12 +109,48 @@ func serve(t *testing.T, h http.HandlerFunc) (addr string) {
 
 func put() *mux.Operation { return &mux.Operation{Method: http.MethodPut, Target: "/key/a"} }
 
+// A connection that is in use during Reconnect may be plain text, or have an old certificate.
+func TestReconnectDropsBusyConnections(t *testing.T) {
+	from, release := make(chan string, 1), make(chan struct{})
+	member := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(api.HeaderNode, "n1")
+		from <- r.RemoteAddr
+		if r.URL.Path == "/slow" {
+			<-release
+		}
+	}))
+	defer member.Close()
+	n := newFake(member.Listener.Addr().String())
+	l := New(n, "c1", nil)
+	defer l.Close()
+	get := func(path string) {
+		resp, err := l.request(t.Context(), n.peer, path, l.header)
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		_ = resp.Body.Close()
+	}
+	var slow sync.WaitGroup
+	slow.Go(func() { get("/slow") })
+	busy := <-from
+	l.Reconnect()
+	get("/")
+	<-from
+	close(release)
+	slow.Wait()
+	get("/")
+	if got := <-from; got == busy {
+		t.Errorf("got a request on %s, which was dialed before Reconnect", got)
+	}
+}
+
 func TestDo(t *testing.T) {
 	leader := newLeader(t)
 	n := newFake(leader.addr)
 	l := New(n, "c1", nil)
 	defer l.Close()
-	if l.transport.Proxy != nil {
+	if l.transport.Load().Proxy != nil {
 		t.Error("the environment has a say in how the leader is reached")
 	}
 	for i := range 3 {

@@ -79,7 +79,7 @@ func (l *Link) open(s *stream) {
 	if s.err = l.verifyPeer(ctx, s.to); s.err != nil {
 		return
 	}
-	conn, err := mux.Open(ctx, nodeTransport{l.transport, s.to.ID}, "http://"+s.to.HTTPAddr, l.header)
+	conn, err := mux.Open(ctx, nodeTransport{l.transport.Load(), s.to.ID}, "http://"+s.to.HTTPAddr, l.header)
 	if err != nil {
 		s.err = &NotServedError{s.to, Unreachable, err}
 		return
@@ -115,7 +115,7 @@ func (l *Link) request(ctx context.Context, member node.Peer, target string, hea
 		return nil, err
 	}
 	r.Header = header
-	return nodeTransport{l.transport, member.ID}.RoundTrip(r)
+	return nodeTransport{l.transport.Load(), member.ID}.RoundTrip(r)
 }
 
 // Get reads from any member. It calls room with the size of the response before reading it.
