@@ -111,13 +111,13 @@ corruption: ## damage a node's files, and write the table in docs/reliability.md
 SCORECARD = $(CURDIR)/bin/scorecard/stores
 
 # Takes eight minutes on two processors that do little else.
-scorecard: ## hold the log stores to every rule, measure them, and write docs/log-stores.md
+scorecard: ## hold the log stores to every rule, measure them, and write docs/bench/log-stores.md
 	cd robustness/stores && $(GO) run . -dir '$(SCORECARD)'
 	cd robustness/stores/page && $(GO) run . '$(SCORECARD)'
 
 # Minutes go to transports that wait for ever, and hardly any processor.
-scorecard-transports: ## hold transports to every rule, and write docs/custom-transports.md
-	$(GO) run ./robustness/cmd/transports -dir bin/scorecard/transports -docs docs/custom-transports.md
+scorecard-transports: ## hold transports to every rule, and write docs/bench/transports.md
+	$(GO) run ./robustness/cmd/transports -dir bin/scorecard/transports -docs docs/bench/transports.md
 
 SEED ?= 1
 

@@ -12,11 +12,11 @@ func TestPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile("../../docs/raft-guards.md")
+	page, err := os.ReadFile("../../docs/custom-backends.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if start := bytes.Index(code, []byte("func Start")); start < 0 || !bytes.Contains(page, code[start:]) {
-		t.Error("docs/raft-guards.md shows other code than guarded.go")
+		t.Error("docs/custom-backends.md shows other code than guarded.go")
 	}
 }

@@ -21,7 +21,7 @@ import (
 const stateEnv = "KEYVAL_TEST_STATE"
 
 // However much is written, the disk has less than three times the state and 512 MiB at
-// every moment, also where no value compresses. docs/storage.md says so. Snapshots have
+// every moment, also where no value compresses. docs/log-stores.md says so. Snapshots have
 // less than twice the state and a quarter, and what is written of a third until there is
 // room for it, which shows at a smaller scale, too.
 func TestDiskIsBoundedByTheState(t *testing.T) {

@@ -8,7 +8,7 @@ func TestAPI(t *testing.T) { walk(t, "docs/api.md") }
 
 func TestCommandLine(t *testing.T) { walk(t, "docs/cli.md") }
 
-func TestStorage(t *testing.T) { walk(t, "docs/storage.md") }
+func TestLogStores(t *testing.T) { walk(t, "docs/log-stores.md") }
 
 func TestBackup(t *testing.T) { walk(t, "docs/backup.md") }
 

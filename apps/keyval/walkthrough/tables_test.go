@@ -59,7 +59,7 @@ func TestFlags(t *testing.T) {
 func TestPlugs(t *testing.T) {
 	help := strings.Join(strings.Fields(read(t, serveHelp)), " ")
 	for _, kind := range []struct{ page, heading, says string }{
-		{"docs/storage.md", "## Log stores", `storage backend for the Raft log: ([a-z, ]+);`},
+		{"docs/log-stores.md", "## Log stores", `storage backend for the Raft log: ([a-z, ]+);`},
 		{"docs/configuration.md", "## Transports", `transport for Raft messages: ([a-z, ]+) \(`},
 	} {
 		m := regexp.MustCompile(kind.says).FindStringSubmatch(help)

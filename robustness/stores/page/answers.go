@@ -24,7 +24,7 @@ func answers() []answer {
 			"raft-boltdb",
 			[]string{"flipped bits"},
 			"bbolt has no checksum over its data: an entry comes back changed",
-			"the [guard](storage.md#the-guard) gives each entry a checksum",
+			"the [guard](../log-stores.md#the-guard) gives each entry a checksum",
 		}, {
 			"raft-boltdb",
 			[]string{"torn writes"},
@@ -69,7 +69,7 @@ func answers() []answer {
 			"raft-wal",
 			[]string{"flipped bits"},
 			"the checksum of an entry is not looked at when it is read",
-			"the [guard](storage.md#the-guard) gives each entry a checksum, and reads it",
+			"the [guard](../log-stores.md#the-guard) gives each entry a checksum, and reads it",
 		}, {
 			"badger",
 			[]string{"cuts", "torn writes", "disk errors"},
@@ -99,7 +99,7 @@ func answers() []answer {
 			"pebblestore",
 			[]string{"flipped bits"},
 			"damage at the end of the newest file reads as a write that a crash cut short, and acknowledged entries vanish",
-			"the [guard](storage.md#the-guard) keeps a mark of what was acknowledged",
+			"the [guard](../log-stores.md#the-guard) keeps a mark of what was acknowledged",
 		}, {
 			"wal",
 			[]string{"flipped bits"},
@@ -114,7 +114,7 @@ func answers() []answer {
 			"sqlitestore",
 			[]string{"flipped bits"},
 			"SQLite has no checksums in its database, and takes damage in its write-ahead log for the end of it: entries come back changed, or vanish",
-			"the [guard](storage.md#the-guard) gives each entry a checksum, and keeps a mark of what was acknowledged",
+			"the [guard](../log-stores.md#the-guard) gives each entry a checksum, and keeps a mark of what was acknowledged",
 		}, {
 			"sqlite",
 			[]string{"flipped bits"},

@@ -1,4 +1,4 @@
-// Command page generates docs/log-stores.md from the scorecard that the stores command
+// Command page generates docs/bench/log-stores.md from the scorecard that the stores command
 // wrote:
 //
 //	page DIR
@@ -17,7 +17,7 @@ import (
 // Paths of the committed files, relative to this directory.
 const (
 	resultsFile = "results.json"
-	pageFile    = "../../../docs/log-stores.md"
+	pageFile    = "../../../docs/bench/log-stores.md"
 	pictureFile = "../../../docs/bench/log-stores.svg"
 )
 

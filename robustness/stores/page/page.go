@@ -20,7 +20,7 @@ func outcome(s logstoretest.Verdict, rule string) logstoretest.Outcome {
 	return ""
 }
 
-// page returns the text of docs/log-stores.md.
+// page returns the text of docs/bench/log-stores.md.
 func page(c logstoretest.Card) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, intro, c.Measured, c.Seeds, c.Cuts)
@@ -139,7 +139,7 @@ func table(b *strings.Builder, c logstoretest.Card) {
 
 const intro = `# Log stores, held to every rule
 
-Each built-in log store as its authors publish it, and in bold as keyval ships it, against the [conformance kit](log-store-kit.md). Measured on %s by ` + "`make scorecard`" + `, which writes this page, in %d different runs with %d power cuts each: one proves little, for some stores lose entries in one run and none in the next.
+Each built-in log store as its authors publish it, and in bold as keyval ships it, against the [conformance kit](../custom-backends.md#test-a-log-store). Measured on %s by ` + "`make scorecard`" + `, which writes this page, in %d different runs with %d power cuts each: one proves little, for some stores lose entries in one run and none in the next.
 
 Rules kept, those that Raft relies on and the others apart, and checks passed after each kind of fault: the power goes (at every sync and at random moments), the last write is torn, a write or sync fails, the disk is full, a bit of the files flips. After each the store must open with all that it acknowledged, or say that it cannot. A store in memory has no files to lose.
 
@@ -150,7 +150,7 @@ const speedsIntro = `
 
 As many times as long as the quickest takes, and the median. The stores took turns, so that whatever else the machine did met them alike; the ratios hold on other disks, the times do not. What a store does not sync it need not wait for, so look at its power cuts first.
 
-![How long each log store takes for each operation](bench/log-stores.svg)
+![How long each log store takes for each operation](log-stores.svg)
 
 `
 
