@@ -11,6 +11,10 @@
 // has its own [Result]. A command that changes keys takes the next revision for all its changes. A
 // rejected command changes nothing, and its result holds the reason.
 //
+// A key has a create revision, a mod revision (its last write) and a version (the number of writes
+// since its creation). The quota counts keys, values and leases, and rejects only writes that would
+// grow the state.
+//
 // A compare-and-set is a transaction of one comparison and one operation:
 //
 //	command.Txn(
@@ -31,6 +35,13 @@
 // again, unless it says when it was first sent (command.SentAfter), in which case it is rejected.
 // The fingerprint distinguishes a retry from a different request with the same identity. It is a
 // hash of what the client sent, computed by the node that received it.
+//
+//   - A session does not expire by time; a new one evicts the longest idle (Raft thesis, 6.3).
+//   - The window counts answers, not time. Time would need a clock, and a window long enough for
+//     every client would be unbounded.
+//   - An answer holds at most 128 bytes of the values that a transaction read; the rest comes from
+//     the history. Otherwise sixteen refused writes to a 1 MiB key would evict all other answers.
+//     Beyond 64 KiB, the state remembers only that the transaction was applied.
 //
 // # Leases
 //
@@ -55,6 +66,10 @@
 //		q.From, q.Revision = page.Next, page.Revision
 //	}
 //
+// A node that serves a page keeps its revision for the next one, beyond the history if necessary
+// ([State.Keep]). This is local, because replicating it would turn each read into a write. A node
+// that no longer has the revision gets the page from the others.
+//
 // # Watching
 //
 // [State.Events] returns the changes in a range after a [Position], without gaps or duplicates,
@@ -66,15 +81,56 @@
 //
 // # Data structures
 //
-// A hash table finds a key's entry. An ordered index lists the keys, and changes only when a key is
-// created or deleted. An entry holds the key's newest version, an immutable record that readers get
-// without copying.
+// The state serves point reads and updates, ordered listings, reads at older revisions, watches,
+// and consistent snapshots during writes. A map is unordered and must be copied under the lock for
+// a snapshot, and a persistent tree copies a path in every batch; BenchmarkStructure compares them.
+// The state therefore has four parts:
 //
-// Each change is appended to a log, together with the version it superseded. The log feeds the
-// watchers, and a reader at an older revision walks it backward from a key's newest change (MVCC).
-// The settings bound the log. Changes dropped from it are gone, unless a [Snapshot] still needs
-// them. Nothing is copied per batch, and a reader never blocks a writer for longer than it takes to
+//   - A record is one version of a key, with the key and its revisions, in one immutable string. It
+//     is one allocation without pointers, which readers get without copying and the checksum
+//     hashes.
+//   - A hash index finds a key's entry, in eight bytes that the garbage collector does not scan. It
+//     is extendible and splits one small segment at a time, so no write pays to grow the whole
+//     table. All keys of a log entry are prefetched through it, which makes updates of a large
+//     state 1.5 times as fast.
+//   - An ordered index lists the keys, as four-byte slot numbers in a B+ tree that also sums keys
+//     and bytes. It changes only when a key is created, deleted or resized. Deleted keys that are
+//     still in the history have a second one, so that readers of a queue need not skip them.
+//   - A change log holds each change with the version it superseded. It feeds the watchers, and a
+//     reader at an older revision walks it backward from a key's newest change (MVCC).
+//
+// Nothing is copied per batch, and a reader never blocks a writer for longer than it takes to
 // collect one chunk of records.
+//
+// The settings bound the history by revisions and by bytes of superseded versions. Compaction is
+// part of applying an entry, so all replicas drop the same revision at the same entry. Memory is
+// freed a few changes at a time.
+//
+// A range delete cuts the range out of the ordered index along one path, and is one change in the
+// log. Watches and snapshots see one deletion per key, in key order. [State.Sweep] cleans up
+// incrementally; until it is done, the state has no checksum. The keys of a lease are scattered, so
+// a lease with more than a thousand gets its own tree, which listings merge with the others and
+// which is dropped whole.
+//
+// # Snapshots
+//
+// A snapshot is a stream of zstd-compressed, checksummed blocks, and a trailer with the state's
+// checksum. A damaged one is rejected with the byte offset. A restored state is built separately
+// and swapped in when it is complete.
+//
+// A snapshot holds the state at the oldest revision in the history, and all later changes, which a
+// restore replays. Entries are still applied while it is written. What the history drops meanwhile
+// is retained for it, at most one version per key.
+//
+// It also holds the cluster id, so that a node rejects another cluster's state, and the settings,
+// because replicas with different limits would diverge.
+//
+// # Versions
+//
+// A change to a command's result takes effect at the first entry of the version that introduced it,
+// so all replicas switch at the same entry; see since in version.go. The state has the version of
+// its newest entry, and a snapshot that of its state. What the checksum covers depends on that
+// version too, so nodes on different releases are comparable.
 //
 // Any package that drives the state machine may import this one.
 package fsm

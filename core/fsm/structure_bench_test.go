@@ -30,7 +30,15 @@ import (
 //
 // Each candidate keeps the same facts of a key and copies key and value, as the state must; the
 // last is the whole state, with its checksum, history and feed of changes. On a shared machine,
-// compare CPU time. docs/data.md has the figures.
+// compare CPU time. Medians on a busy machine, in thousands of puts per CPU second:
+//
+//	                               insert  update  bytes per key  consistent reader
+//	Go map                         735     933     288            no
+//	B-tree in place                368     325     240            no
+//	B-tree copied for every batch  104     57      240            yes
+//	immutable radix tree           97      65      575            yes
+//	Go map with a B-tree index     227     712     274            yes
+//	the whole state                423     658     220            yes
 const (
 	benchKeys  = 1 << 20
 	benchBatch = 64

@@ -3,4 +3,78 @@
 //
 // A node is given its log store, snapshot store and transport, and does not know their
 // implementations. It deals only with Raft: HTTP, files and flags belong to other packages.
+//
+// # Members
+//
+// A member is identified by its id and its incarnation: a random number chosen when the node first
+// used its data directory. A wiped directory is a new incarnation, because it may have lost votes
+// and entries that the member promised to keep. The same incarnation at a new address is a move,
+// which is refused only while the member still responds at the old one.
+//
+// An address identifies nothing: it may be an alias, be reused, or resolve to the wrong node for a
+// while. A Raft connection therefore names its target node, and both ends check the id. A node that
+// joins at a member's alias appears silent, and is removed.
+//
+// # Joining
+//
+//  1. The node saves the cluster id, and listens on its Raft address without starting Raft.
+//  2. It asks to join. The leader rejects an id or address that a live member uses, removes a dead
+//     member with the same id and another incarnation, and adds the node as a nonvoter.
+//  3. Only then does the node start Raft. As the id's previous voter with an empty log, it could
+//     have helped to elect a leader that lacks acknowledged entries.
+//  4. The leader sends the log in rounds. When a round takes less than an election timeout, the
+//     node has caught up (Raft thesis, 4.2.1), and becomes a voter unless it asked not to.
+//
+// A joining node that is silent for ten seconds is removed. It never voted, so a wrong address
+// cannot cost the quorum.
+//
+// Changes run one at a time, and every step can be retried. If the leader fails midway, the next
+// one's reconciliation, which runs once a second, resumes. A new leader handles joins and removals
+// only after it has applied a command of its own term; before that, it could mistake a wiped or
+// removed directory for a new member. A promotion rechecks the node's address and incarnation under
+// the membership lock.
+//
+// # Roles
+//
+// A role is stored in the member's replicated record and in Raft's configuration. If they differ,
+// the leader makes the configuration match the record. A demotion checks the majority and writes
+// the record first; a promotion writes it last. A leader transfers leadership before it is demoted,
+// because hashicorp/raft would step down and leave the others to time out. A node that joins under
+// a member's id inherits its role.
+//
+// A drained voter is elected only if no other can be, and then transfers leadership as soon as an
+// eligible member responds. After a restart it learns from its own log that it is drained. The
+// alternatives are worse: a longer timeout would delay every election, since voters reject
+// candidates until their own expires; letting it win would pause writes twice; never voting for it
+// might leave no leader.
+//
+// # Removal
+//
+// The leader removes the member from Raft's configuration, and then records a tombstone for its
+// incarnation, so that it cannot rejoin. The last 1,024 are kept, which bounds the state. The node
+// may never receive the change, so one that hears from no member asks the others over HTTP.
+//
+// For automatic removal, a leader measures silence only on its own clock. After a pause every
+// member looks silent, so it waits three more heartbeat timeouts.
+//
+// # Recovery
+//
+// Recovery reads one member's newest snapshot and its whole log, committed or not, and writes a
+// snapshot at the next index with that member alone and a new cluster id. The log is only read, so
+// this works with every log store. Keeping the id and raising the term would not do: returning
+// members could elect a leader in a still higher term, and overwrite the survivor. Two survivors
+// cannot be merged, because their uncommitted tails may differ.
+//
+// # Leases
+//
+// The leader keeps leases in a heap by deadline, and their revocations share log entries. It logs
+// only a lease's first renewal in its term, and the first after an attempted revocation. Others
+// reset the timer once a quorum has confirmed its leadership, in a round shared with linearizable
+// reads. No lease expires early: the timer starts when the leader applies a grant or confirms a
+// renewal, restarts with each leader, and excludes time during which the process was paused.
+//
+// # Divergence
+//
+// A node records its state's checksum at every 64th index, and compares it with the other members'
+// at the newest common index.
 package node

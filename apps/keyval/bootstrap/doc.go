@@ -11,5 +11,12 @@
 // restarts with an empty directory finds at least one other node either in the cluster or
 // unreachable, so it founds none.
 //
+// Promises choose the founder, not each node's own view, because a name may resolve differently on
+// each node. The cluster id names its founder, so a node knows which node can release its promise.
+//
+// With etcd's flags, a node knows only the others' Raft addresses, and asks there for the HTTP
+// address. The transport cannot open without a cluster id, so package server answers with a
+// temporary one until then.
+//
 // The package does no I/O: the caller sends the greetings and stores the promise.
 package bootstrap

@@ -174,17 +174,21 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// docs/doctor.md lists exactly these conditions.
+// docs/operations.md lists exactly these conditions, by severity.
 func TestEveryConditionIsDocumented(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "doctor.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "operations.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	var want []string
+	codes := map[string][]string{}
 	for _, c := range Conditions {
-		want = append(want, fmt.Sprintf("| `%s` | %s | %s | %s |", c.Code, c.Severity, c.When, c.Remedy))
+		severity := string(c.Severity)
+		codes[severity] = append(codes[severity], "`"+c.Code+"`")
 	}
-	if got := regexp.MustCompile("(?m)^\\| `.*").FindAllString(string(page), -1); !slices.Equal(got, want) {
-		t.Errorf("the table is to be\n%s", strings.Join(want, "\n"))
+	for severity, all := range codes {
+		row := fmt.Sprintf("| %s | %s |", severity, strings.Join(all, ", "))
+		if !regexp.MustCompile("(?m)^" + regexp.QuoteMeta(row) + "$").Match(page) {
+			t.Errorf("the table of findings lacks the row\n%s", row)
+		}
 	}
 }

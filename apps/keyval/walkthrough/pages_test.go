@@ -10,11 +10,7 @@ func TestCommandLine(t *testing.T) { walk(t, "docs/cli.md") }
 
 func TestLogStores(t *testing.T) { walk(t, "docs/log-stores.md") }
 
-func TestBackup(t *testing.T) { walk(t, "docs/backup.md") }
-
 func TestOperations(t *testing.T) { walk(t, "docs/operations.md") }
-
-func TestDoctor(t *testing.T) { walk(t, "docs/doctor.md", "go install ./apps/keyval") }
 
 // Whoever reads it has a cluster.
 func TestAlerts(t *testing.T) {
