@@ -11,13 +11,6 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// Version is the newest entry version that this build writes. It reads every version from 1 on.
-// Package fsm documents what each version changes.
-const Version = 6
-
-// firstVersion is what every release reads.
-const firstVersion = 1
-
 var (
 	// ErrUnknownVersion means that an entry, or a command in it, was written by a newer release.
 	// The node must stop, because skipping the entry would make replicas diverge.

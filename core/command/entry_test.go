@@ -57,7 +57,7 @@ func everyCommand() []*pb.Command {
 	}
 }
 
-func entryOf(t testing.TB, commands ...*pb.Command) []byte {
+func entryOf(t rapid.TB, commands ...*pb.Command) []byte {
 	t.Helper()
 	entry, size := []byte{Version}, 1
 	for _, c := range commands {
@@ -327,6 +327,27 @@ func eachMessage(m protoreflect.Message, visit func(protoreflect.Message)) {
 			eachMessage(v.Message(), visit)
 		}
 		return true
+	})
+}
+
+// The hand-written encoding of a single put drops no field of the schema. Each field is set alone,
+// since most random commands are not plain.
+func TestPutKeepsEachField(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		m := Put([]byte("key"), []byte("value"))
+		want := Write(m)
+		message := rapid.SampledFrom([]proto.Message{want, m}).Draw(t, "message").ProtoReflect()
+		for i, all := 0, message.Descriptor().Fields(); i < all.Len(); i++ {
+			if f := all.Get(i); f.ContainingOneof() == nil {
+				fillField(t, message, f)
+				got, err := Decode(entryOf(t, want))
+				if err != nil {
+					t.Fatal(err)
+				}
+				checkEqual(t, got, []*pb.Command{want})
+				message.Clear(f)
+			}
+		}
 	})
 }
 

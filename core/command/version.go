@@ -8,6 +8,13 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
+// Version is the newest entry version that this build writes. It reads every version from 1 on.
+// Package fsm documents what each version changes.
+const Version = 6
+
+// firstVersion is what every release reads.
+const firstVersion = 1
+
 // since returns the first version that supports everything in c. An older release would ignore part
 // of it, or stop.
 func since(c *pb.Command) byte {

@@ -289,7 +289,7 @@ func (c *Composer) Add(kv KeyValue) error {
 	if kv.Lease != 0 {
 		c.attached[kv.Lease] = struct{}{}
 	}
-	rec := newRecord(bytesOf(kv.Key), kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease, kv.Value)
+	rec := kv.record()
 	c.state.countLive(rec, xxhash.Sum64String(string(rec)))
 	c.last = rec.key()
 	return c.keys.write(rec)

@@ -19,7 +19,7 @@ func TestOrderedCut(t *testing.T) {
 			for range 12_000 >> (cuts % 8) {
 				if k := key(); !want[k] {
 					want[k] = true
-					o.insert(entries.add(newRecord([]byte(k), 1, 1, 1, 0, make([]byte, random.IntN(9)))))
+					o.insert(entries.add(newRecord([]byte(k), fields{create: 1, mod: 1, version: 1, value: "12345678"[:random.IntN(9)]})))
 				}
 			}
 			r := Range{key(), key()}
@@ -80,7 +80,7 @@ func TestOrderedCutLeavesFullLeaves(t *testing.T) {
 	o := newIndexTree(entries)
 	insert := func(format string, n int) {
 		for i := range n {
-			o.insert(entries.add(newRecord(fmt.Appendf(nil, format, i), 1, 1, 1, 0, nil)))
+			o.insert(entries.add(newRecord(fmt.Appendf(nil, format, i), fields{create: 1, mod: 1, version: 1})))
 		}
 	}
 	insert("a%05d", 1000)

@@ -172,7 +172,7 @@ func (s *State) settle(b *bulk, budget int) (left int) {
 
 // tombstoneFor returns the tombstone of a key that b deleted. The next call overwrites it.
 func (b *bulk) tombstoneFor(rec record) []byte {
-	b.tombstone = appendRecord(b.tombstone[:0], bytesOf(rec.key()), 0, b.revision, 0, 0, nil)
+	b.tombstone = appendRecord(b.tombstone[:0], bytesOf(rec.key()), fields{mod: b.revision})
 	return b.tombstone
 }
 

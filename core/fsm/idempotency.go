@@ -407,7 +407,7 @@ func appendRead(b []byte, kv KeyValue, withValues bool) (_ []byte, hash uint64) 
 	if !withValues && len(kv.Value) > 0 {
 		hash, kv.Value = xxhash.Sum64(kv.Value), nil
 	}
-	return appendKey(b, newRecord(bytesOf(kv.Key), kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease, kv.Value)), hash
+	return appendKey(b, kv.record()), hash
 }
 
 func appendHash(b []byte, hash uint64) []byte {
@@ -470,11 +470,7 @@ func (s *State) decodeItems(all []*snapshotpb.Item) (items []KeyValue, found boo
 }
 
 func (s *State) decodeRead(k *snapshotpb.Key, hash uint64) (kv KeyValue, found bool) {
-	v := k.GetVersion()
-	kv = KeyValue{
-		Key: string(k.GetKey()), Value: v.GetValue(), Lease: v.GetLease(),
-		CreateRevision: v.GetCreateRevision(), ModRevision: v.GetModRevision(), Version: v.GetVersion(),
-	}
+	kv = keyValueOf(k)
 	return kv, hash == 0 || s.lookUpValue(&kv, hash)
 }
 

@@ -1,10 +1,6 @@
 package fsm
 
-import (
-	"encoding/binary"
-	"hash/maphash"
-	"unsafe"
-)
+import "hash/maphash"
 
 // keyspace is the set of entries, indexed by hash and in key order. Live keys and deleted keys that
 // only the history remembers have separate indexes, so reads of the newest revision need not skip
@@ -89,114 +85,6 @@ func (e *entries) vacate(s slot) {
 	*e.at(s) = entry{last: uint64(e.first)}
 	e.first = s
 	e.vacant++
-}
-
-// record is one version of a key, or its tombstone, as one immutable string:
-//
-//	uvarint key length | key | uvarint create revision | uvarint mod revision |
-//	uvarint version | uvarint lease | value
-//
-// A single allocation without pointers uses the least memory and needs no scanning. The state
-// checksum hashes the records of live keys, so replicas of different releases must agree on this
-// layout. A tombstone has only its key and mod revision; the other numbers are 0.
-type record string
-
-func newRecord(key []byte, create, mod, version, lease uint64, value []byte) record {
-	n := uvarintLen(uint64(len(key))) + len(key) + uvarintLen(create) + uvarintLen(mod) +
-		uvarintLen(version) + uvarintLen(lease) + len(value)
-	b := appendRecord(make([]byte, 0, n), key, create, mod, version, lease, value)
-	// b is never written again, so it may be seen as a string.
-	return record(unsafe.String(unsafe.SliceData(b), len(b)))
-}
-
-func appendRecord(b, key []byte, create, mod, version, lease uint64, value []byte) []byte {
-	b = binary.AppendUvarint(b, uint64(len(key)))
-	b = append(b, key...)
-	b = binary.AppendUvarint(b, create)
-	b = binary.AppendUvarint(b, mod)
-	b = binary.AppendUvarint(b, version)
-	b = binary.AppendUvarint(b, lease)
-	return append(b, value...)
-}
-
-// newTombstone returns the record of a deletion.
-func newTombstone(key string, revision uint64) record {
-	return newRecord(bytesOf(key), 0, revision, 0, 0, nil)
-}
-
-// fields is a decoded record. The value shares the record's memory.
-type fields struct {
-	create, mod, version, lease uint64
-	value                       string
-}
-
-func (r record) key() string {
-	n, at := r.uvarint(0)
-	return string(r[at : at+int(n)])
-}
-
-func (r record) fields() fields {
-	var f fields
-	n, at := r.uvarint(0)
-	f.create, at = r.uvarint(at + int(n))
-	f.mod, at = r.uvarint(at)
-	f.version, at = r.uvarint(at)
-	f.lease, at = r.uvarint(at)
-	f.value = string(r[at:])
-	return f
-}
-
-// create returns the revision that created the key, or 0 for a tombstone.
-func (r record) create() uint64 {
-	n, at := r.uvarint(0)
-	create, _ := r.uvarint(at + int(n))
-	return create
-}
-
-// mod returns the revision that wrote the record.
-func (r record) mod() uint64 {
-	n, at := r.uvarint(0)
-	_, at = r.uvarint(at + int(n))
-	mod, _ := r.uvarint(at)
-	return mod
-}
-
-// live is false for a tombstone.
-func (r record) live() bool {
-	n, at := r.uvarint(0)
-	return r[at+int(n)] != 0 // the first byte of the create revision is 0 only for revision 0
-}
-
-// uvarint reads the number at position at and returns it with the position after it. Only newRecord
-// creates records, so they are never malformed.
-func (r record) uvarint(at int) (uint64, int) {
-	b := r[at]
-	at++
-	if b < 0x80 {
-		return uint64(b), at
-	}
-	v := uint64(b & 0x7f)
-	for shift := 7; ; shift += 7 {
-		b = r[at]
-		at++
-		v |= uint64(b&0x7f) << shift
-		if b < 0x80 {
-			return v, at
-		}
-	}
-}
-
-func uvarintLen(v uint64) int {
-	n := 1
-	for ; v >= 0x80; v >>= 7 {
-		n++
-	}
-	return n
-}
-
-// bytesOf returns s as a byte slice without copying. The slice must not be modified.
-func bytesOf(s string) []byte {
-	return unsafe.Slice(unsafe.StringData(s), len(s))
 }
 
 const (

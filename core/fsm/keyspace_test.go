@@ -16,7 +16,7 @@ type keyspaceModel struct {
 func (k *keyspaceModel) add(key string) {
 	if at, found := slices.BinarySearch(k.keys, key); !found {
 		k.keys = slices.Insert(k.keys, at, key)
-		k.live[0].insert(k.insert(k.table.hash([]byte(key)), newRecord([]byte(key), 1, 1, 1, 0, nil)))
+		k.live[0].insert(k.insert(k.table.hash([]byte(key)), newRecord([]byte(key), fields{create: 1, mod: 1, version: 1})))
 	}
 }
 
@@ -136,25 +136,5 @@ func TestBetween(t *testing.T) {
 		if got := between(test.left, test.right); got != test.want || got <= test.left || got > test.right {
 			t.Errorf("between(%q, %q) is %q, want %q", test.left, test.right, got, test.want)
 		}
-	}
-}
-
-func TestRecordKeepsItsFields(t *testing.T) {
-	for _, n := range []uint64{1, 127, 128, 1 << 14, 1<<21 - 1, 1 << 21, 1 << 40, 1<<64 - 1} {
-		for _, key := range []string{"k", string(make([]byte, 127)), string(make([]byte, 128)), string(make([]byte, maxKey))} {
-			rec := newRecord([]byte(key), n, n-1, n/2, n, []byte("value"))
-			if got, want := rec.fields(), (fields{n, n - 1, n / 2, n, "value"}); got != want || rec.key() != key {
-				t.Errorf("a record of %d and a key of %d bytes has %+v", n, len(key), got)
-			}
-			if rec.mod() != n-1 || !rec.live() {
-				t.Errorf("a record of %d has mod %d, live %v", n, rec.mod(), rec.live())
-			}
-			if cap(bytesOf(string(rec))) != len(rec) {
-				t.Errorf("a record of %d bytes has room to be appended to", len(rec))
-			}
-		}
-	}
-	if rec := newRecord([]byte("k"), 0, 9, 0, 0, nil); rec.live() || rec.mod() != 9 {
-		t.Errorf("a tombstone is live: %v, mod %d", rec.live(), rec.mod())
 	}
 }

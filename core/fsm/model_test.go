@@ -345,7 +345,7 @@ func (m *model) size() int {
 }
 
 func recordSize(kv KeyValue) int {
-	return len(newRecord([]byte(kv.Key), kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease, kv.Value))
+	return len(kv.record())
 }
 
 func (m *model) mutate(mu *pb.Mutation, revision uint64) (deleted uint64) {
@@ -694,7 +694,7 @@ func (m *model) changed(key string, old KeyValue, existed bool, revision uint64)
 	}
 	c := modelChange{Event{KeyValue: kv, Deleted: !exists, Position: Position{revision, 1}}, changeBytes}
 	if existed {
-		c.old = newRecord([]byte(old.Key), old.CreateRevision, old.ModRevision, old.Version, old.Lease, old.Value)
+		c.old = old.record()
 		c.held += uint64(recordSize(old))
 	}
 	if n := len(m.changes); n > 0 && m.changes[n-1].ModRevision == revision {

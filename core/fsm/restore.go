@@ -120,7 +120,7 @@ func (s *restorer) key(k keyMessage) error {
 	case k.create == 0 || k.create > k.mod || k.mod > s.history.oldest || k.version == 0:
 		return fmt.Errorf("key %q has impossible revisions", k.key)
 	}
-	rec := newRecord(k.key, k.create, k.mod, k.version, k.lease, k.value)
+	rec := newRecord(k.key, k.fields)
 	s.countLive(rec, xxhash.Sum64String(string(rec)))
 	s.addToIndex(s.space.insert(s.space.table.hash(k.key), rec), k.lease)
 	s.last = rec.key()
@@ -136,13 +136,13 @@ func (s *restorer) change(k keyMessage) error {
 	if !goesOn && k.mod != s.State.revision+1 || k.mod > s.revision {
 		return fmt.Errorf("the change of key %q is out of order", k.key)
 	}
-	isDeletion := k.version == 0 && k.create == 0 && k.lease == 0 && len(k.value) == 0
+	isDeletion := k.fields == fields{mod: k.mod}
 	if n := len(s.deleted); n > 0 && (!isDeletion || k.mod != s.State.revision || string(k.key) <= s.space.entries.key(s.deleted[n-1])) {
 		s.flushDeletions()
 	}
 	s.State.revision = k.mod
 	if k.version > 0 {
-		s.put(k.key, k.value, k.lease, k.mod)
+		s.put(k.key, k.fields, k.mod)
 		rec, _ := s.newest(k.key)
 		if f := rec.fields(); f.create == k.create && f.version == k.version {
 			return nil

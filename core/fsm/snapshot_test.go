@@ -14,7 +14,6 @@ import (
 
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
-	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
 )
 
 // smallState has some of everything.
@@ -234,38 +233,6 @@ func TestWriteToPassesTheWritersError(t *testing.T) {
 	}
 	if _, err := sn.WriteTo(writerFunc(func(p []byte) (int, error) { return len(p) - 1, nil })); !errors.Is(err, io.ErrShortWrite) {
 		t.Errorf("a short write gave %v", err)
-	}
-}
-
-// The hand-written encoding of keys matches the schema's.
-func TestKeyBlockEncodingMatchesSchema(t *testing.T) {
-	var raw []byte
-	want := &snapshotpb.Keys{}
-	for i, n := range []uint64{1, 127, 128, 1 << 30, 1<<64 - 1} {
-		key, value := bytes.Repeat([]byte("k"), 1+i*200), bytes.Repeat([]byte("v"), i*200)
-		raw = appendKey(raw, newRecord(key, n, n, n, n, value))
-		want.Keys = append(want.Keys, &snapshotpb.Key{Key: key, Version: &snapshotpb.Version{
-			CreateRevision: n, ModRevision: n, Version: n, Lease: n, Value: value,
-		}})
-	}
-	generated, err := proto.MarshalOptions{Deterministic: true}.Marshal(want)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(raw, generated) {
-		t.Fatalf("the block is\n%x, want\n%x", raw, generated)
-	}
-	got := &snapshotpb.Keys{}
-	if err := eachKey(raw, func(k keyMessage) error {
-		got.Keys = append(got.Keys, &snapshotpb.Key{Key: k.key, Version: &snapshotpb.Version{
-			CreateRevision: k.create, ModRevision: k.mod, Version: k.version, Lease: k.lease, Value: k.value,
-		}})
-		return nil
-	}); err != nil {
-		t.Fatal(err)
-	}
-	if !proto.Equal(got, want) {
-		t.Errorf("parsed\n%v, want\n%v", got, want)
 	}
 }
 

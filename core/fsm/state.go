@@ -79,18 +79,6 @@ type Result struct {
 	Err error
 }
 
-// KeyValue is one version of a key. Key and Value share the state's immutable memory and must not
-// be modified.
-type KeyValue struct {
-	Key   string
-	Value []byte
-	// CreateRevision and ModRevision are the revisions that created the key and
-	// that wrote this version; Version counts the writes since the creation.
-	CreateRevision, ModRevision, Version uint64
-	// Lease is the lease that the key is attached to, or 0.
-	Lease uint64
-}
-
 // Entry is a log entry that has commands.
 type Entry struct {
 	Index, Term uint64

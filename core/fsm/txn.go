@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
@@ -210,7 +212,8 @@ func (s *State) complete(m *pb.Mutation, before []*pb.Mutation) (*pb.Mutation, e
 	if !found {
 		return nil, ErrNoKey
 	}
-	whole := &pb.Mutation{Key: m.Key, Action: m.Action, Lease: m.Lease, Previous: m.Previous}
+	whole := proto.CloneOf(m)
+	whole.KeepValue, whole.KeepLease = false, false
 	if m.GetKeepValue() {
 		whole.Action = &pb.Mutation_Put{Put: value}
 	}

@@ -66,7 +66,7 @@ func checkKey(key []byte) error {
 func (s *State) mutate(m *pb.Mutation, revision uint64) (deleted uint64, changed bool) {
 	switch action := m.GetAction().(type) {
 	case *pb.Mutation_Put:
-		s.put(m.Key, action.Put, m.Lease, revision)
+		s.put(m.Key, fieldsOfPut(m), revision)
 		return 0, true
 	case *pb.Mutation_Delete:
 		if s.delete(m.Key, revision) {
@@ -78,7 +78,9 @@ func (s *State) mutate(m *pb.Mutation, revision uint64) (deleted uint64, changed
 	return deleted, deleted > 0
 }
 
-func (s *State) put(key, value []byte, lease, revision uint64) {
+// put writes a new version of a key. It sets the revisions and the version in f.
+func (s *State) put(key []byte, f fields, revision uint64) {
+	f.create, f.mod, f.version = revision, revision, 1
 	h := s.space.table.hash(key)
 	at, ok := s.space.table.find(h, key)
 	if ok && s.bulkDeleted(at) {
@@ -86,30 +88,31 @@ func (s *State) put(key, value []byte, lease, revision uint64) {
 		ok = false
 	}
 	if !ok {
-		rec := newRecord(key, revision, revision, 1, lease, value)
+		rec := newRecord(key, f)
 		at = s.space.insert(h, rec)
 		s.advance(at, "", rec, revision)
-		s.addToIndex(at, lease)
+		s.addToIndex(at, f.lease)
 		return
 	}
 	old := s.space.entry(at).rec
 	if !old.live() {
 		s.space.dead.remove(at)
-		s.advance(at, "", newRecord(key, revision, revision, 1, lease, value), revision)
-		s.addToIndex(at, lease)
+		s.advance(at, "", newRecord(key, f), revision)
+		s.addToIndex(at, f.lease)
 		return
 	}
-	f := old.fields()
-	rec := newRecord(key, f.create, revision, f.version+1, lease, value)
-	if lease != f.lease {
-		s.removeFromIndex(at, f.lease)
+	previous := old.fields()
+	f.create, f.version = previous.create, previous.version+1
+	rec := newRecord(key, f)
+	if f.lease != previous.lease {
+		s.removeFromIndex(at, previous.lease)
 		s.advance(at, old, rec, revision)
-		s.addToIndex(at, lease)
+		s.addToIndex(at, f.lease)
 		return
 	}
 	s.advance(at, old, rec, revision)
 	if len(rec) != len(old) {
-		s.indexFor(lease).resize(rec.key(), len(old), len(rec))
+		s.indexFor(f.lease).resize(rec.key(), len(old), len(rec))
 	}
 }
 
@@ -169,15 +172,6 @@ func (s *State) newest(key []byte) (record, bool) {
 	}
 	rec := s.space.entry(at).rec
 	return rec, rec.live()
-}
-
-// keyValue converts a live record for readers.
-func (r record) keyValue() KeyValue {
-	f := r.fields()
-	return KeyValue{
-		Key: r.key(), Value: bytesOf(f.value),
-		CreateRevision: f.create, ModRevision: f.mod, Version: f.version, Lease: f.lease,
-	}
 }
 
 // keyBytes is the overhead that a key counts toward the quota, roughly what the state needs to

@@ -1,0 +1,310 @@
+package fsm
+
+import (
+	"encoding/binary"
+	"errors"
+	"unsafe"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
+)
+
+// This file alone lists the fields of a key: as a put sets them, in memory, for readers, and in
+// snapshots. The rest of the package passes them on whole, so a new field is added only here.
+
+// KeyValue is one version of a key. Key and Value share the state's immutable memory and must not
+// be modified.
+type KeyValue struct {
+	Key   string
+	Value []byte
+	// CreateRevision and ModRevision are the revisions that created the key and
+	// that wrote this version; Version counts the writes since the creation.
+	CreateRevision, ModRevision, Version uint64
+	// Lease is the lease that the key is attached to, or 0.
+	Lease uint64
+}
+
+// fields is a decoded record, without its key. The value shares the memory of its source.
+type fields struct {
+	create, mod, version, lease uint64
+	value                       string
+}
+
+// fieldsOfPut returns the fields that a put sets. [State.put] fills in the revisions and the version.
+func fieldsOfPut(m *pb.Mutation) fields {
+	return fields{lease: m.GetLease(), value: stringOf(m.GetPut())}
+}
+
+// keyValue converts a live record for readers.
+func (r record) keyValue() KeyValue {
+	f := r.fields()
+	return KeyValue{
+		Key: r.key(), Value: bytesOf(f.value),
+		CreateRevision: f.create, ModRevision: f.mod, Version: f.version, Lease: f.lease,
+	}
+}
+
+// record is the inverse of [record.keyValue].
+func (kv KeyValue) record() record {
+	return newRecord(bytesOf(kv.Key), fields{
+		create: kv.CreateRevision, mod: kv.ModRevision, version: kv.Version, lease: kv.Lease, value: stringOf(kv.Value),
+	})
+}
+
+// keyValueOf converts a key that the generated code decoded.
+func keyValueOf(k *snapshotpb.Key) KeyValue {
+	v := k.GetVersion()
+	return KeyValue{
+		Key: string(k.GetKey()), Value: v.GetValue(),
+		CreateRevision: v.GetCreateRevision(), ModRevision: v.GetModRevision(), Version: v.GetVersion(), Lease: v.GetLease(),
+	}
+}
+
+// record is one version of a key, or its tombstone, as one immutable string:
+//
+//	uvarint key length | key | uvarint create revision | uvarint mod revision |
+//	uvarint version | uvarint lease | value
+//
+// A single allocation without pointers uses the least memory and needs no scanning. The state
+// checksum hashes the records of live keys, so replicas of different releases must agree on this
+// layout. A tombstone has only its key and mod revision; the other numbers are 0.
+type record string
+
+func newRecord(key []byte, f fields) record {
+	n := uvarintLen(uint64(len(key))) + len(key) + uvarintLen(f.create) + uvarintLen(f.mod) +
+		uvarintLen(f.version) + uvarintLen(f.lease) + len(f.value)
+	return record(stringOf(appendRecord(make([]byte, 0, n), key, f)))
+}
+
+func appendRecord(b, key []byte, f fields) []byte {
+	b = binary.AppendUvarint(b, uint64(len(key)))
+	b = append(b, key...)
+	b = binary.AppendUvarint(b, f.create)
+	b = binary.AppendUvarint(b, f.mod)
+	b = binary.AppendUvarint(b, f.version)
+	b = binary.AppendUvarint(b, f.lease)
+	return append(b, f.value...)
+}
+
+// newTombstone returns the record of a deletion.
+func newTombstone(key string, revision uint64) record {
+	return newRecord(bytesOf(key), fields{mod: revision})
+}
+
+func (r record) key() string {
+	n, at := r.uvarint(0)
+	return string(r[at : at+int(n)])
+}
+
+func (r record) fields() fields {
+	var f fields
+	n, at := r.uvarint(0)
+	f.create, at = r.uvarint(at + int(n))
+	f.mod, at = r.uvarint(at)
+	f.version, at = r.uvarint(at)
+	f.lease, at = r.uvarint(at)
+	f.value = string(r[at:])
+	return f
+}
+
+// create returns the revision that created the key, or 0 for a tombstone.
+func (r record) create() uint64 {
+	n, at := r.uvarint(0)
+	create, _ := r.uvarint(at + int(n))
+	return create
+}
+
+// mod returns the revision that wrote the record.
+func (r record) mod() uint64 {
+	n, at := r.uvarint(0)
+	_, at = r.uvarint(at + int(n))
+	mod, _ := r.uvarint(at)
+	return mod
+}
+
+// live is false for a tombstone.
+func (r record) live() bool {
+	n, at := r.uvarint(0)
+	return r[at+int(n)] != 0 // the first byte of the create revision is 0 only for revision 0
+}
+
+// uvarint reads the number at position at and returns it with the position after it. Only newRecord
+// creates records, so they are never malformed.
+func (r record) uvarint(at int) (uint64, int) {
+	b := r[at]
+	at++
+	if b < 0x80 {
+		return uint64(b), at
+	}
+	v := uint64(b & 0x7f)
+	for shift := 7; ; shift += 7 {
+		b = r[at]
+		at++
+		v |= uint64(b&0x7f) << shift
+		if b < 0x80 {
+			return v, at
+		}
+	}
+}
+
+func uvarintLen(v uint64) int {
+	n := 1
+	for ; v >= 0x80; v >>= 7 {
+		n++
+	}
+	return n
+}
+
+// bytesOf returns s as a byte slice without copying. The slice must not be modified.
+func bytesOf(s string) []byte {
+	return unsafe.Slice(unsafe.StringData(s), len(s))
+}
+
+// stringOf returns b as a string without copying. b must not change while the string is in use.
+func stringOf(b []byte) string {
+	return unsafe.String(unsafe.SliceData(b), len(b))
+}
+
+// A block of keys is a snapshotpb.Keys message. It is encoded from records and decoded into them by
+// hand, because the generated types would allocate a few million short-lived messages for a million
+// keys. A test checks that the two encodings match.
+const (
+	fieldKeys = 1 // of snapshotpb.Keys
+
+	fieldKey        = 1 // of snapshotpb.Key
+	fieldKeyVersion = 2
+
+	fieldCreate  = 1 // of snapshotpb.Version
+	fieldMod     = 2
+	fieldVersion = 3
+	fieldValue   = 4
+	fieldLease   = 5
+)
+
+// appendKey appends a record to a block.
+func appendKey(b []byte, r record) []byte {
+	key, f := r.key(), r.fields()
+	version := numberSize(f.create) + numberSize(f.mod) + numberSize(f.version) + numberSize(f.lease)
+	if len(f.value) > 0 {
+		version += 1 + protowire.SizeBytes(len(f.value))
+	}
+	b = protowire.AppendTag(b, fieldKeys, protowire.BytesType)
+	b = protowire.AppendVarint(b, uint64(1+protowire.SizeBytes(len(key))+1+protowire.SizeBytes(version)))
+	b = protowire.AppendTag(b, fieldKey, protowire.BytesType)
+	b = protowire.AppendString(b, key)
+	b = protowire.AppendTag(b, fieldKeyVersion, protowire.BytesType)
+	b = protowire.AppendVarint(b, uint64(version))
+	b = appendNumber(b, fieldCreate, f.create)
+	b = appendNumber(b, fieldMod, f.mod)
+	b = appendNumber(b, fieldVersion, f.version)
+	if len(f.value) > 0 {
+		b = protowire.AppendTag(b, fieldValue, protowire.BytesType)
+		b = protowire.AppendString(b, f.value)
+	}
+	return appendNumber(b, fieldLease, f.lease)
+}
+
+// numberSize returns the size of a varint field with a one-byte tag. Zero is omitted.
+func numberSize(v uint64) int {
+	if v == 0 {
+		return 0
+	}
+	return 1 + protowire.SizeVarint(v)
+}
+
+func appendNumber(b []byte, field protowire.Number, v uint64) []byte {
+	if v == 0 {
+		return b
+	}
+	return protowire.AppendVarint(protowire.AppendTag(b, field, protowire.VarintType), v)
+}
+
+// keyMessage is a snapshotpb.Key. It shares the block's memory.
+type keyMessage struct {
+	key []byte
+	fields
+}
+
+var errField = errors.New("it has a field unknown to this release")
+
+// eachKey calls visit for each key in a block.
+func eachKey(raw []byte, visit func(keyMessage) error) error {
+	return eachField(raw, func(field protowire.Number, _ uint64, message []byte) error {
+		if field != fieldKeys || message == nil {
+			return errField
+		}
+		var k keyMessage
+		if err := k.parse(message); err != nil {
+			return err
+		}
+		return visit(k)
+	})
+}
+
+func (k *keyMessage) parse(b []byte) error {
+	return eachField(b, func(field protowire.Number, _ uint64, bytes []byte) error {
+		switch {
+		case field == fieldKey && bytes != nil:
+			k.key = bytes
+		case field == fieldKeyVersion && bytes != nil:
+			return k.parseVersion(bytes)
+		default:
+			return errField
+		}
+		return nil
+	})
+}
+
+func (k *keyMessage) parseVersion(b []byte) error {
+	return eachField(b, func(field protowire.Number, number uint64, bytes []byte) error {
+		switch {
+		case field == fieldCreate && bytes == nil:
+			k.create = number
+		case field == fieldMod && bytes == nil:
+			k.mod = number
+		case field == fieldVersion && bytes == nil:
+			k.version = number
+		case field == fieldLease && bytes == nil:
+			k.lease = number
+		case field == fieldValue && bytes != nil:
+			k.value = stringOf(bytes)
+		default:
+			return errField
+		}
+		return nil
+	})
+}
+
+// eachField calls visit for each field of a message. bytes is nil for a varint field, and otherwise
+// not nil.
+func eachField(b []byte, visit func(field protowire.Number, number uint64, bytes []byte) error) error {
+	for len(b) > 0 {
+		field, kind, n := protowire.ConsumeTag(b)
+		if n < 0 {
+			return protowire.ParseError(n)
+		}
+		b = b[n:]
+		var number uint64
+		var bytes []byte
+		switch kind {
+		case protowire.VarintType:
+			number, n = protowire.ConsumeVarint(b)
+		case protowire.BytesType:
+			if bytes, n = protowire.ConsumeBytes(b); n >= 0 && bytes == nil {
+				bytes = b[n:n]
+			}
+		default:
+			return errField
+		}
+		if n < 0 {
+			return protowire.ParseError(n)
+		}
+		if err := visit(field, number, bytes); err != nil {
+			return err
+		}
+		b = b[n:]
+	}
+	return nil
+}
