@@ -6,7 +6,7 @@ MODULES := $(GO) run ./modules
 PACKAGE := github.com/forkbikash/keyval/apps/keyval
 
 .DEFAULT_GOAL := build
-.PHONY: help build cross package package-check cluster clean test test-long test-all race certify soak corruption simulate controls scorecard scorecard-transports etcd-suites etcd-diff fuzz bench-results bench-recovery bench-sizes bench-backup bench-peers bench-etcd bench-freshness bench-handovers bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
+.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate controls scorecard scorecard-transports etcd-suites etcd-diff fuzz bench-results bench-recovery bench-sizes bench-backup bench-peers bench-etcd bench-freshness bench-handovers bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
 
 help: ## print this
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-14s %s\n", $$1, $$2 }' Makefile
@@ -22,6 +22,9 @@ build: ## build bin/keyval as it is released: it knows its version, and needs no
 PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
 
 cross: $(PLATFORMS:%=dist/%) ## build dist/OS/ARCH/keyval for every platform, without cgo
+
+cross-check: ## type-check the program for every platform, which is much quicker than cross
+	cd tools && GOWORK=off $(MODULES) typecheck apps/keyval $(PLATFORMS)
 
 dist/%: FORCE
 	CGO_ENABLED=0 GOOS=$(*D) GOARCH=$(*F) $(LINK) -o $@/ $(PACKAGE)

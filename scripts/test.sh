@@ -30,7 +30,13 @@ group() { # DIR 'PACKAGES' [FLAG...]
 		find_long || return 0
 		set -- -timeout=60m -tags=long -run="^($names)\$" "$@"
 	fi
-	(cd "$dir" && KEYVAL_TEST_BINARY=$binary "$GOTESTSUM" --format pkgname --format-hide-empty-pkg -- -count=1 $race "$@" $packages) ||
+	cgo=${CGO_ENABLED:-}
+	if [ -n "$race" ] && [ "$cgo" = 0 ]; then
+		# The race detector needs cgo. Programs that the tests build do not.
+		cgo=1
+		set -- -exec 'env CGO_ENABLED=0' "$@"
+	fi
+	(cd "$dir" && CGO_ENABLED=$cgo KEYVAL_TEST_BINARY=$binary "$GOTESTSUM" --format pkgname --format-hide-empty-pkg -- -count=1 $race "$@" $packages) ||
 		failed="$failed $dir"
 }
 

@@ -23,6 +23,8 @@ const usage = `usage: modules COMMAND
   tidy-check           print what tidy would change, and fail if there are changes
   install-check DIR    publish the modules to a temporary proxy, install the
                        program in DIR from there and ask it for its version
+  typecheck DIR OS/ARCH...
+                       type-check the program in DIR for other platforms
   require VERSION      make the modules require each other at VERSION
 `
 
@@ -59,6 +61,8 @@ func run(ctx context.Context, args []string) (err error) {
 		return w.checkTidy(ctx, tmp)
 	case command == "install-check" && len(args) == 1:
 		return w.checkInstall(ctx, tmp, filepath.Clean(args[0]))
+	case command == "typecheck" && len(args) > 1:
+		return w.typecheck(ctx, args[0], args[1:])
 	case command == "require" && len(args) == 1:
 		return w.require(args[0])
 	default:
