@@ -7,9 +7,10 @@
 //
 // Settings, as in -log-store=wal:segment=16MiB:
 //
-//   - segment=SIZE (default 64MiB): how large a segment file grows. Segments are
+//   - segment=SIZE (default 8MiB): how large a segment file grows. Segments are
 //     preallocated, and space is freed a file at a time, so smaller ones suit small disks
 //     and short logs; larger ones mean fewer rotations. It applies to new segments only.
+//     A segment grows beyond this size to hold its last append.
 //
 // A read-only open changes nothing in the directory. After a crash, raft-wal would create
 // a missing segment and remove leftover ones; here it gets a file system that keeps the

@@ -24,7 +24,9 @@ import (
 )
 
 const (
-	defaultSegment = 64 << 20
+	// An empty log takes one preallocated segment. Each further segment costs four syncs
+	// and an open file.
+	defaultSegment = 8 << 20
 	minSegment     = 64 << 10
 	maxSegment     = math.MaxInt32 &^ (1<<20 - 1) // raft-wal preallocates at most MaxInt32
 )
@@ -38,7 +40,7 @@ func Open(dir string, o storage.Options) (storage.Store, error) {
 	if o.ReadOnly {
 		return openOn(readOnlyFS{}, dir, o, segmentSize)
 	}
-	return openOn(walfs.New(), dir, o, segmentSize)
+	return openOn(privateFS{walfs.New()}, dir, o, segmentSize)
 }
 
 // openOn opens the store in dir, accessing its segment files through vfs.
@@ -102,6 +104,17 @@ func (s slogSink) Accept(_ string, level hclog.Level, msg string, args ...interf
 		to = slog.LevelInfo
 	}
 	s.to.Log(context.Background(), to, msg, args...)
+}
+
+// privateFS creates segments that only their owner can read, like the metadata file.
+type privateFS struct{ types.VFS }
+
+func (p privateFS) Create(dir, name string, size uint64) (types.WritableFile, error) {
+	f, err := p.VFS.Create(dir, name, size)
+	if err == nil {
+		_ = os.Chmod(filepath.Join(dir, name), 0o600) // some file systems have no modes
+	}
+	return f, err
 }
 
 var (

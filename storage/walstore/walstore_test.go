@@ -2,9 +2,11 @@ package walstore_test
 
 import (
 	"bytes"
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -108,6 +110,50 @@ func TestEntryTooLarge(t *testing.T) {
 	}
 	if last, err := s.LastIndex(); err != nil || last != 0 {
 		t.Errorf("got last index %d, error %v; want nothing stored", last, err)
+	}
+}
+
+func TestNewLogIsSmallAndPrivate(t *testing.T) {
+	dir := t.TempDir()
+	if err := open(t, dir, storage.Options{}).StoreLog(&raft.Log{Index: 1}); err != nil {
+		t.Fatal(err)
+	}
+	var total int64
+	for _, name := range files(t, dir) {
+		info, err := os.Stat(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		total += info.Size()
+		if runtime.GOOS != "windows" && info.Size() > 0 && info.Mode().Perm() != 0o600 {
+			t.Errorf("%s has mode %v, want 0600", name, info.Mode())
+		}
+	}
+	if total > 9<<20 {
+		t.Errorf("a new log takes %d bytes, want at most 9 MiB", total)
+	}
+}
+
+// Earlier releases wrote 64 MiB segments. Such a log continues with smaller ones, which
+// still hold the largest entry.
+func TestSegmentSizeShrinks(t *testing.T) {
+	const largest = 64<<20 - 128
+	large := bytes.Repeat([]byte("0123456789abcdef"), largest/16)
+	dir := t.TempDir()
+	entries := [][]byte{[]byte("old"), large, large, []byte("new")}
+	for i, arg := range []string{"segment=64MiB", "", "", ""} {
+		s := open(t, dir, storage.Options{Arg: arg})
+		err := s.StoreLog(&raft.Log{Index: uint64(i + 1), Data: entries[i]})
+		if err := errors.Join(err, s.Close()); err != nil {
+			t.Fatalf("entry %d: %v", i+1, err)
+		}
+	}
+	s := open(t, dir, storage.Options{})
+	for i, want := range entries {
+		var got raft.Log
+		if err := s.GetLog(uint64(i+1), &got); err != nil || !bytes.Equal(got.Data, want) {
+			t.Errorf("entry %d: got %d bytes, error %v; want the %d that were stored", i+1, len(got.Data), err, len(want))
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package plugs
 
 import (
 	"reflect"
+	"runtime"
 
 	"github.com/forkbikash/keyval/storage"
 	"github.com/forkbikash/keyval/storage/boltstore"
@@ -35,4 +36,21 @@ func Builtin() Table {
 func (p Table) ComesAlong(logStore string) bool {
 	opener := func(p Table) uintptr { return reflect.ValueOf(p.LogStores[logStore]).Pointer() }
 	return p.LogStores[logStore] != nil && opener(p) == opener(Builtin())
+}
+
+// DefaultLogStore returns the log store of a new data directory if -log-store names none. It is
+// "wal", or "bolt" on Windows, in a table without "wal", and in a table that overrides only "bolt".
+func (p Table) DefaultLogStore() string { return p.defaultLogStore(runtime.GOOS) }
+
+func (p Table) defaultLogStore(goos string) string {
+	switch {
+	case goos == "windows": // raft-wal syncs directories, which Windows refuses
+		return "bolt"
+	case p.LogStores["wal"] == nil:
+		return "bolt"
+	case p.LogStores["bolt"] != nil && !p.ComesAlong("bolt") && p.ComesAlong("wal"):
+		// Programs override "bolt" to replace the default, for example with a store that encrypts.
+		return "bolt"
+	}
+	return "wal"
 }

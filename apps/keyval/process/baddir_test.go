@@ -145,7 +145,7 @@ func TestDirectoryOfAnotherClusterIsRefused(t *testing.T) {
 // leaves it as it was.
 func TestMistakenChangeOfLogStore(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, "")
+	c := newCluster(t, "bolt")
 	n := c.node()
 	if err := n.launch("-join", freeAddr(t)); err != nil {
 		t.Fatal(err)

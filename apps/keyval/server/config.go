@@ -23,11 +23,8 @@ import (
 	"github.com/forkbikash/keyval/storage/guard"
 )
 
-// Defaults of -log-store and -transport.
-const (
-	defaultLogStore  = "bolt"
-	defaultTransport = "tcp"
-)
+// defaultTransport is the default of -transport.
+const defaultTransport = "tcp"
 
 // Config is a node's configuration, built from validated flags. Only the arguments of the log store
 // and the transport are not validated yet, since only those backends understand them.
@@ -66,7 +63,7 @@ type Config struct {
 	Nonvoter bool
 
 	// LogStore is the requested log store. If its name is empty, the name comes from the marker, or
-	// is defaultLogStore if there is no marker.
+	// is [plugs.Table.DefaultLogStore] if there is no marker.
 	LogStore  plugs.Choice
 	Transport plugs.Choice
 

@@ -57,7 +57,7 @@ func (f *Flags) nodeSettings(p plugs.Table) []*cmdline.Setting {
 	f.logStore = &cmdline.Setting{
 		Name: "log-store", Arg: "NAME[:ARG]",
 		Usage: "storage backend for the Raft log: " + strings.Join(stores, ", ") + "; a directory keeps the one it was created with",
-		Shown: defaultLogStore, Words: stores,
+		Shown: p.DefaultLogStore(), Words: stores,
 		Parse: p.ParseLogStore(&f.cfg.LogStore),
 	}
 	shadow := &cmdline.Setting{

@@ -50,7 +50,7 @@ func (s *server) openStorage() error {
 	}
 	dir, err := datadir.Open(s.cfg.Dir, datadir.Options{
 		NodeID: s.cfg.ID, DefaultNodeID: s.cfg.defaultID(),
-		LogStore: s.cfg.LogStore.Name, DefaultLogStore: defaultLogStore,
+		LogStore: s.cfg.LogStore.Name, DefaultLogStore: s.plugs.DefaultLogStore(),
 		Guard:    string(s.cfg.LogGuard),
 		HasState: s.hasState,
 	})

@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/metrics"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/storage"
 )
@@ -36,5 +39,37 @@ func TestFailedLogStoreLeavesNothing(t *testing.T) {
 	left, err := os.ReadDir(parent)
 	if err != nil || len(left) > 0 {
 		t.Errorf("it left %v, %v", left, err)
+	}
+}
+
+// A new directory gets the default log store, and an existing one keeps its own.
+func TestDefaultLogStore(t *testing.T) {
+	withoutWAL := plugs.Builtin()
+	delete(withoutWAL.LogStores, "wal")
+	old, fresh := t.TempDir(), t.TempDir()
+	for _, step := range []struct {
+		name, dir string
+		table     plugs.Table
+		want      string
+	}{
+		{"a program without wal", old, withoutWAL, "bolt"},
+		{"its directory in keyval", old, plugs.Builtin(), "bolt"},
+		{"a new directory", fresh, plugs.Builtin(), "wal"},
+	} {
+		if runtime.GOOS == "windows" {
+			step.want = "bolt"
+		}
+		cfg, err := NewFlags(step.table).Config(func(string) string { return "" })
+		if err != nil {
+			t.Fatal(err)
+		}
+		cfg.Dir = step.dir
+		s := &server{cfg: cfg, plugs: step.table, log: slog.New(slog.DiscardHandler), metrics: metrics.New()}
+		if err := errors.Join(s.openStorage(), s.close()); err != nil {
+			t.Fatalf("%s: %v", step.name, err)
+		}
+		if s.id.logStore != step.want {
+			t.Errorf("%s: got %s, want %s", step.name, s.id.logStore, step.want)
+		}
 	}
 }
