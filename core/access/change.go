@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -329,6 +330,11 @@ func (r *Rules) addToken(t *pb.Token, id uint64) error {
 	r.tokens = append(slices.Clone(r.tokens), record)
 	r.sum += hashToken(record)
 	return nil
+}
+
+// Expired reports whether t has expired at now. It goes by the wall clock, the only one that nodes share.
+func Expired(t *pb.Token, now time.Time) bool {
+	return t.GetEndsMs() != 0 && now.UnixMilli() >= t.GetEndsMs() //nolint:forbidigo // see above
 }
 
 // MayJoin reports whether t is a join token whose owner still has the right to admit nodes. A token

@@ -124,12 +124,11 @@ func (c *Checker) find(rules *access.Rules, text string) (*pb.Token, error) {
 	if !found || !isSecretOf(t, secret) {
 		return nil, ErrWrong
 	}
-	// The wall clock is the only clock that nodes share.
 	now := c.Now()
-	if t.GetEndsMs() != 0 && now.UnixMilli() >= t.GetEndsMs() { //nolint:forbidigo // see above
+	if access.Expired(t, now) {
 		return nil, ErrEnded
 	}
-	if now.Sub(time.UnixMilli(t.GetUsedMs())) >= time.Hour { //nolint:forbidigo // see above
+	if now.Sub(time.UnixMilli(t.GetUsedMs())) >= time.Hour { //nolint:forbidigo // nodes share only the wall clock
 		c.reportUse(id, now)
 	}
 	return t, nil

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api/pinned"
+	"github.com/forkbikash/keyval/core/access"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/transport/nodecert"
@@ -19,9 +20,9 @@ import (
 // joinValidity is the lifetime of a certificate that was issued for a join token.
 const joinValidity = 10 * time.Minute
 
-// originsVersion is the first format version at which all members record an [Origin] in the
-// certificates that they issue for a join.
-const originsVersion = 6
+// KeysVersion is the first format version at which members have a recorded key, and all of them
+// record an [Origin] in the certificates that they issue for a join.
+const KeysVersion = 6
 
 // An Origin records why a node that is not a member yet got its certificate. A member's certificate
 // has the zero value. It is stored in the subject's organizational unit, which older releases
@@ -138,7 +139,7 @@ func (c Credential) standing(r node.Registry, now time.Time) (Standing, error) {
 	switch {
 	case c.Origin.Token != 0:
 		return tokenStanding(r, c.Origin.Token, now)
-	case c.Origin.Key, r.MinVersion() < originsVersion:
+	case c.Origin.Key, r.MinVersion() < KeysVersion:
 		return Invited, nil
 	}
 	return Unknown, nil
@@ -150,7 +151,7 @@ func tokenStanding(r node.Registry, id uint64, now time.Time) (Standing, error) 
 	}
 	rules := r.Access()
 	t, found := rules.Token(id)
-	if !found || !rules.MayJoin(t) || t.GetEndsMs() != 0 && now.UnixMilli() >= t.GetEndsMs() {
+	if !found || !rules.MayJoin(t) || access.Expired(t, now) {
 		return Ended, ErrTokenEnded
 	}
 	return Invited, nil

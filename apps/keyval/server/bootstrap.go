@@ -15,7 +15,6 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/bootstrap"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
-	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/transport"
 )
@@ -123,9 +122,7 @@ const maxGreeting = 4 << 10
 // browsers.
 func serveGreeting(n *bootstrap.Node, w http.ResponseWriter, r *http.Request) {
 	refuse := func(status int, code, detail string) {
-		writeJSON(w, status, api.ProblemType, api.Problem{
-			Type: "about:blank", Title: http.StatusText(status), Status: status, Code: code, Detail: detail,
-		})
+		sendProblem(w, newProblem(status, code, detail))
 	}
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)

@@ -318,11 +318,9 @@ func httpsRequired(host string) api.Problem {
 	if plainHost.MatchString(host) {
 		url = "https://" + host
 	}
-	return api.Problem{
-		Type: "about:blank", Title: http.StatusText(http.StatusBadRequest), Status: http.StatusBadRequest, Code: "https_required",
-		Detail: "this node requires HTTPS: log in with keyval login " + url + ", or write https:// before its address and trust its authority (-ca, curl --cacert); " +
-			"a joining node needs -join-token-file, or -http-cert and -http-key if the cluster has certificates from elsewhere",
-	}
+	return *newProblem(http.StatusBadRequest, "https_required",
+		"this node requires HTTPS: log in with keyval login "+url+", or write https:// before its address and trust its authority (-ca, curl --cacert); "+
+			"a joining node needs -join-token-file, or -http-cert and -http-key if the cluster has certificates from elsewhere")
 }
 
 // explain responds in plain HTTP, then drains the connection briefly: closing it with unread data

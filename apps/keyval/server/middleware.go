@@ -71,17 +71,20 @@ func (g *gate) refuse(w http.ResponseWriter, r *http.Request) {
 			Checks: []api.Check{{Name: "started", Reason: reason}},
 		})
 	default:
-		problem := api.Problem{
-			Type: "about:blank", Title: http.StatusText(http.StatusServiceUnavailable),
-			Status: http.StatusServiceUnavailable, Code: "starting", Detail: reason,
-		}
-		if httpapi.HaveReopened(w, r, problem) {
+		problem := newProblem(http.StatusServiceUnavailable, "starting", reason)
+		if httpapi.HaveReopened(w, r, *problem) {
 			return
 		}
 		w.Header().Set("Retry-After", "1")
-		writeJSON(w, http.StatusServiceUnavailable, api.ProblemType, problem)
+		sendProblem(w, problem)
 	}
 }
+
+func newProblem(status int, code, detail string) *api.Problem {
+	return &api.Problem{Type: "about:blank", Title: http.StatusText(status), Status: status, Code: code, Detail: detail}
+}
+
+func sendProblem(w http.ResponseWriter, p *api.Problem) { writeJSON(w, p.Status, api.ProblemType, p) }
 
 func writeJSON(w http.ResponseWriter, status int, mediaType string, body any) {
 	w.Header().Set("Content-Type", mediaType)
@@ -113,11 +116,9 @@ func (c Config) checkHost(next http.Handler) http.Handler {
 		host, _, _ := strings.Cut(r.Host, ":")
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
-		writeJSON(w, http.StatusForbidden, api.ProblemType, api.Problem{
-			Type: "about:blank", Title: http.StatusText(http.StatusForbidden), Status: http.StatusForbidden, Code: "unknown_host",
-			Detail: fmt.Sprintf("a browser asked for the unknown host %.255s, which could be DNS rebinding: "+
-				"if the name is yours, add it to the node's -allowed-hosts; otherwise use an IP address or localhost", host),
-		})
+		sendProblem(w, newProblem(http.StatusForbidden, "unknown_host",
+			fmt.Sprintf("a browser asked for the unknown host %.255s, which could be DNS rebinding: "+
+				"if the name is yours, add it to the node's -allowed-hosts; otherwise use an IP address or localhost", host)))
 	})
 }
 
@@ -139,10 +140,8 @@ func requireClientCert(next http.Handler) http.Handler {
 			writeJSON(w, asked.status, "application/json", api.Readiness{Ready: asked.status == http.StatusOK, Checks: []api.Check{}})
 		default:
 			w.Header().Set("Connection", "close") // the next connection may have a certificate
-			writeJSON(w, http.StatusForbidden, api.ProblemType, api.Problem{
-				Type: "about:blank", Title: http.StatusText(http.StatusForbidden), Status: http.StatusForbidden, Code: "certificate_required",
-				Detail: "this node requires a client certificate from its client CA: pass yours with -cert and -key to keyval, or --cert and --key to curl",
-			})
+			sendProblem(w, newProblem(http.StatusForbidden, "certificate_required",
+				"this node requires a client certificate from its client CA: pass yours with -cert and -key to keyval, or --cert and --key to curl"))
 		}
 	})
 }

@@ -219,10 +219,6 @@ func asksFor(r *http.Request, n nodecert.Node) bool {
 	return err == nil && join.ID == n.ID && incarnation == n.Incarnation
 }
 
-func newProblem(status int, code, detail string) *api.Problem {
-	return &api.Problem{Type: "about:blank", Title: http.StatusText(status), Status: status, Code: code, Detail: detail}
-}
-
 func noLeader() *api.Problem {
 	return newProblem(http.StatusServiceUnavailable, "no_leader",
 		"this node cannot reach a leader, and so cannot tell whether the certificate is still valid: try again soon")

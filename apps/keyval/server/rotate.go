@@ -25,9 +25,6 @@ import (
 )
 
 const (
-	// keysVersion is the first format version in which members have a recorded key.
-	keysVersion = 6
-
 	// bindEvery is how often the leader looks for members without a recorded key.
 	bindEvery = 500 * time.Millisecond
 
@@ -49,7 +46,7 @@ func (s *server) bindKeys(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if leader, _ := s.node.Leader(); leader.ID != s.id.nodeID || !s.steps.Required() || s.node.Registry().MinVersion() < keysVersion {
+		if leader, _ := s.node.Leader(); leader.ID != s.id.nodeID || !s.steps.Required() || s.node.Registry().MinVersion() < authority.KeysVersion {
 			continue
 		}
 		var binding sync.WaitGroup
@@ -159,7 +156,7 @@ func (s *server) newRotation() (*rotation, error) {
 	if !s.steps.Required() {
 		return nil, errors.New("the cluster is switching between plaintext and TLS: wait until it has finished")
 	}
-	if s.node.Registry().MinVersion() < keysVersion {
+	if s.node.Registry().MinVersion() < authority.KeysVersion {
 		return nil, errors.New("a member runs an older release, which would keep its key: upgrade all nodes first")
 	}
 	old, err := s.secured.folder.Authority()
@@ -218,7 +215,8 @@ func (r *rotation) distrust(ctx context.Context) error {
 }
 
 // finish revokes all join tokens, including any created with an old certificate in the meantime,
-// and records the new CA.
+// and records the new CA. Recording it would drop those tokens too, but they must be gone before the
+// last check of the members, so that no node joins after it.
 func (r *rotation) finish(ctx context.Context) error {
 	if err := r.s.readBarrier(ctx); err != nil {
 		return err
