@@ -2,5 +2,5 @@
 
 package timerslack
 
-// Relax does nothing: only Linux can be told.
+// Relax does nothing: only Linux has a timer slack.
 func Relax() {}

@@ -1,36 +1,39 @@
-// Threads prints the timer slack of each of its threads once it was relaxed.
+// Threads prints the timer slack of each of its threads, before and after Relax, one line each.
 package main
 
 import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"time"
+	"runtime"
+	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/timerslack"
 )
 
 func main() {
-	for range 4 {
-		go busy()
+	printSlacks()
+	for range 16 { // threads that start while Relax runs
+		go func() {
+			runtime.LockOSThread()
+			select {}
+		}()
 	}
-	time.Sleep(10 * time.Millisecond)
 	timerslack.Relax()
-	threads, err := filepath.Glob("/proc/self/task/*")
-	for _, t := range threads {
-		var slack []byte
-		if slack, err = os.ReadFile(filepath.Join("/proc", filepath.Base(t), "timerslack_ns")); err != nil {
-			break
-		}
-		fmt.Print(string(slack))
-	}
+	printSlacks()
+}
+
+func printSlacks() {
+	threads, err := os.ReadDir("/proc/self/task")
 	if err != nil {
 		panic(err)
 	}
-}
-
-// busy keeps a thread.
-func busy() {
-	for x := 0; ; x++ {
+	for _, t := range threads {
+		slack, err := os.ReadFile(filepath.Join("/proc", t.Name(), "timerslack_ns"))
+		if err != nil {
+			panic(err)
+		}
+		fmt.Print(strings.TrimSpace(string(slack)), " ")
 	}
+	fmt.Println()
 }
