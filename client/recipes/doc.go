@@ -7,6 +7,9 @@
 // an election with "_elections/NAME/", where slashes in the name are URL-escaped. The commands
 // keyval lock and keyval elect use the same keys.
 //
+// A waiter finds its predecessor in one read, whatever the length of the queue. It revokes its
+// lease when it gives up, so even a write still in flight cannot leave an orphaned key.
+//
 // Deleting such a key or revoking its lease removes the contender. The holder watches its own
 // key and is notified immediately, as if its lease were lost, and the next waiter gets the
 // lock.

@@ -13,4 +13,8 @@
 // and the machine allows it, each node gets a network namespace instead, and the kernel
 // cuts the links. The package runs on Linux, and all traffic stays on the loopback
 // interface or within the namespaces.
+//
+// At the end, a backup is restored while each leader is killed, and readers must see all of
+// it or none. A run that breaks a promise keeps its nodes' files. Its seed reproduces the
+// faults, but not the timing of messages.
 package process

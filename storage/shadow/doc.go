@@ -24,6 +24,13 @@
 // overlapped a write may have seen either state, so it is counted as skipped. So are
 // reads made while the queue is half full.
 //
+// # Why a queue, and why start empty
+//
+// Synchronous writes would need a timeout, and a healthy disk exceeds any timeout short
+// enough to be harmless. To reuse its data from an earlier run, the candidate would have
+// to tell lost writes from those still queued at a crash, and so sync a mark of its own,
+// possibly on the primary's disk.
+//
 // # Gaps
 //
 // After installing a snapshot, Raft leaves a gap in the log, unless the store is

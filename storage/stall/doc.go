@@ -26,4 +26,7 @@
 // machine suspended, in the middle of a write. So the [Detector] counts its own ticks,
 // and a call is hung once it has spanned eight of them. Open and Close are not timed: the
 // node cannot be leader yet during Open, and the caller of Close sets its own deadline.
+//
+// A hung call is not abandoned. That would take a goroutine per call, and leave the engine
+// reading entries that Raft may have released.
 package stall

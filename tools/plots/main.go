@@ -1,6 +1,6 @@
 // Command plots draws charts of benchmark results and generates the tables in
-// docs/performance.md. It reads the result files in docs/bench and writes the charts
-// there.
+// docs/performance.md and docs/bench/results.md. It reads the result files in docs/bench
+// and writes the charts there.
 package main
 
 import (
@@ -20,7 +20,7 @@ func main() {
 func run(docs string) error {
 	dir := filepath.Join(docs, "bench")
 	var errs []error
-	tables := make(map[string]string)
+	summary, details := make(map[string]string), make(map[string]string)
 	for _, name := range []string{"clusters.txt", "recovery.txt", "sizes.txt", "backup.txt", "peers.txt", "etcd.txt", "freshness.txt"} {
 		f, err := read(filepath.Join(dir, name))
 		if errors.Is(err, os.ErrNotExist) {
@@ -38,13 +38,22 @@ func run(docs string) error {
 		}
 		for _, t := range grids {
 			if t.from == name && len(f.values(t.selection, t.rows)) > 0 {
-				tables[t.name] = t.text(f)
+				summary[t.name] = t.text(f)
 			}
 		}
 		for first, table := range f.tables {
-			tables[name+" "+first] = table
+			details[name+" "+first] = table
 		}
-		tables[name+" about"] = f.about() + "\n"
+		about := f.about() + "\n"
+		if len(f.tables) == 0 {
+			summary[name+" about"] = about
+		} else {
+			details[name+" about"] = about
+		}
+		if name == "peers.txt" {
+			summary[name+" about"], summary[name+" throughput"] = about, throughput(f.tables["case"])
+		}
 	}
-	return errors.Join(append(errs, fill(filepath.Join(docs, "performance.md"), tables))...)
+	errs = append(errs, fill(filepath.Join(docs, "performance.md"), summary), fill(filepath.Join(dir, "results.md"), details))
+	return errors.Join(errs...)
 }

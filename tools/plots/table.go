@@ -99,6 +99,19 @@ func (g grid) text(f *results) string {
 	return b.String()
 }
 
+// throughput returns the header and the "per second" rows of a comparison, without the
+// second column, which names the unit.
+func throughput(table string) string {
+	var b strings.Builder
+	for i, line := range strings.Split(table, "\n") {
+		cells := strings.SplitN(line, "|", 4)
+		if len(cells) == 4 && (i < 2 || strings.TrimSpace(cells[2]) == "per second") {
+			fmt.Fprintf(&b, "|%s|%s\n", cells[1], cells[3])
+		}
+	}
+	return b.String()
+}
+
 // fill replaces the text between <!-- NAME --> and <!-- end --> in a file.
 func fill(name string, tables map[string]string) error {
 	data, err := os.ReadFile(name)

@@ -6,6 +6,10 @@
 // either answered by that node or refused. A connection that carries no calls is closed.
 // With [transport.Config.TLS], all traffic uses TLS 1.3.
 //
+// Nodes are identified with every call because a proxy opens its own connections. Each
+// peer gets two connections: on one, heartbeats would queue behind a snapshot in the
+// socket buffer of a slow link.
+//
 // [transport.Config.Arg] accepts these optional, comma-separated settings:
 //
 //	timeout=DUR  how long a peer may take to answer; default 10s

@@ -14,21 +14,25 @@
 // the guard, on shutdown.
 //
 // Each fault has its own file, which explains what goes wrong without the fix and when
-// the file can be deleted:
+// the file can be deleted. Its test shows the fault with plain hashicorp/raft, and its
+// absence with the guard. The parentheses say which end applies the fix:
 //
-//   - commitbound.go: a follower commits entries that its leader does not have
-//   - formerleader.go: a deposed leader sends a mix of its log and the next leader's
-//   - latesnapshot.go: a delayed snapshot rolls the state back
-//   - appliedprefix.go: a follower refuses the entries that directly follow a snapshot
-//   - latetransfer.go: a delayed leadership transfer deposes a later leader
-//   - heartbeatterm.go: a heartbeat returns a node to an earlier term
-//   - unknowncandidate.go: a voter refuses a candidate that it does not know yet
+//   - commitbound.go (both): a follower commits entries that its leader does not have
+//   - formerleader.go (sender): a deposed leader sends a mix of its log and the next leader's
+//   - latesnapshot.go (receiver): a delayed snapshot rolls the state back
+//   - appliedprefix.go (receiver): a follower refuses the entries that directly follow a snapshot
+//   - latetransfer.go (receiver; the sender adds its term): a delayed leadership transfer
+//     deposes a later leader
+//   - heartbeatterm.go (receiver): a heartbeat returns a node to an earlier term
+//   - unknowncandidate.go (sender): a voter refuses a candidate that it does not know yet
+//
+// TestHourOfFaults in transport/memtransport runs a guarded and a plain cluster for an hour
+// of virtual time on a network that drops, duplicates and delays messages.
 //
 // # Clusters in which not every node is guarded
 //
 // Guarded and unguarded nodes interoperate. Fixes on the sending side protect unguarded
-// nodes, and fixes on the receiving side protect this node from unguarded ones. The table
-// in docs/raft-guards.md lists which is which.
+// nodes, and fixes on the receiving side protect this node from unguarded ones.
 //
 // # Limits
 //

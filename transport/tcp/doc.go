@@ -8,6 +8,10 @@
 // ids are not compared. With [transport.Config.TLS], the handshake itself runs over TLS
 // 1.3.
 //
+// An extra frame type lets a node ask a peer for its id and HTTP address, with the same
+// encryption and admission. Older nodes close the connection; the caller reports that and
+// retries. HTTP on this port would be a second server with its own limits.
+//
 // [transport.Config.Arg] accepts these optional, comma-separated settings:
 //
 //	pool=N       idle connections kept for each peer; default 3

@@ -16,4 +16,28 @@
 //     records the public key that it presents at its address.
 //  4. The node then gets a member certificate for the same key. A voter also fetches the CA key
 //     from another voter.
+//
+// # Design
+//
+//   - Every voter holds the key, so no machine is irreplaceable. A joining node becomes a voter, so
+//     a join token is worth as much as the key anyway.
+//   - A certificate names its node in a URI (transport/nodecert), and both ports check it. A node
+//     keeps its identity when it moves, and a client certificate never passes as a node's.
+//   - There is no revocation list: it would have to name every certificate, and any voter can issue
+//     one.
+//   - The Raft port rejects only credentials known to have ended, because a returning follower must
+//     accept a leader that joined in its absence. The HTTP port catches up first, then rejects
+//     unknown ones.
+//   - The leader records the key that it sees at a member's address, for one CA. The join format is
+//     thus unchanged for older releases, and a rotation can replace keys before the state knows them.
+//   - In a rotation the leader pushes certificates and the CA key: a node that served requests for
+//     them could not tell a member from a copy of its directory. Each member generates a new key
+//     pair, because certificates are public and the old key must not match the new one.
+//   - Machines that start together derive the same CA from their shared secret, because they must
+//     trust each other before the cluster exists.
+//   - An open cluster is secured in replicated steps, and the state machine rejects a step until
+//     every member has recorded the previous one. Nodes at adjacent steps can communicate, so none
+//     needs a restart or has to be waited for.
+//   - The step that issues certificates names the CA, and can be repeated with another. The key stays
+//     out of the log, so it can be lost with its leader. No node encrypts yet, so the next starts over.
 package authority

@@ -29,4 +29,73 @@
 //   - shutdown.go: Raft does not stop while another node is paused
 //   - logger.go: the log repeats each attempt
 //   - toldcommit.go, earlycommit.go: what a keyval leader adds to its requests
+//
+// # Faults that other packages fix
+//
+// Each entry names the function of hashicorp/raft. "Thesis" is Ongaro's 2014 dissertation.
+//
+//   - replicate: followers learn late that a lone write is committed. A node announces it
+//     immediately.
+//   - pickServer: leadership goes to the first server that was up to date at its last response,
+//     which may be dead. A node picks the responsive voter with the newest log.
+//   - leadershipTransfer: it may hang, and the node then rejects all writes when it leads again
+//     (hashicorp/raft#696). A node waits for it with a timeout, as for every call into Raft.
+//   - VerifyLeader: nonvoters count, and so do responses to earlier requests (thesis, 6.4). A node
+//     uses it only to trigger heartbeats.
+//   - NewRaft: a transport without pre-vote silently disables it. Every transport wrapper offers it
+//     if the wrapped transport does.
+//   - NotifyCh: a full channel blocks Raft. A node drains it immediately and works elsewhere.
+//   - runFSM: at shutdown it drops queued entries, and their callers wait forever. A closing node
+//     first waits for its results, with a timeout.
+//   - BatchApplyCh: it breaks the guarantee of Apply's timeout, so it stays off.
+//   - InmemSnapshotStore: it exposes a snapshot that is still being written. node.MemorySnapshots
+//     replaces it.
+//   - getSnapshots: it skips a snapshot whose meta.json is unreadable, and that file has no
+//     checksum. apps/keyval/snapshots takes the term and index from the directory name, and meta.sum
+//     is a checksum of these and the members.
+//   - The main loop: a hung disk blocks it while heartbeats continue. See storage/stall.
+//   - getConn: it pools connections by address and ignores the node id, so through an alias a leader
+//     could depose itself or count one disk twice. transport/tcp embeds the id in the address.
+//   - pipelineReplicate, netPipeline: Raft stops reading responses at the first failure, while the
+//     sender may block until they are read. The follower receives nothing more, and Raft cannot shut
+//     down. transport/tcp has its own pipeline, and the kit checks every transport for this.
+//   - pipelineDecode: it waits indefinitely. Every transport times out unanswered requests.
+//   - handleCommand: requests are read without a size limit or deadline, and go-msgpack trusts the
+//     length of a timestamp. 30 bytes can allocate 4 GiB, and a member that stalls in a snapshot
+//     blocks Raft's loop. transport/tcp closes a connection that exceeds its limits.
+//
+// The log store packages in storage describe the faults of bbolt, raft-wal and pebble.
+//
+// # Faults that need no fix
+//
+//   - replicateTo: the leader steps back one entry per rejection. A deposed leader's tail is short,
+//     because a leader stops accepting writes after half a heartbeat timeout without a quorum.
+//   - heartbeat, checkLeaderLease: the term in a heartbeat response is ignored, and contact counts
+//     from when a response arrives (thesis, 3.3 and 6.4.1). A deposed leader steps down at the next
+//     response to a request with entries, and reads use the node's own record of acknowledgements.
+//   - appendConfigurationEntry: the old configuration may commit the new one's entry (thesis, 4.1).
+//     A server without the entry could be elected only by a majority of the old one, which has it.
+//   - updateLastAppended: a removed member's acknowledgements may count for a new member with the
+//     same id. A member votes again only once its log is past those entries.
+//
+// # Rules that hashicorp/raft follows
+//
+// Other implementations have violated these. core/node/raft_test.go covers those that only
+// hashicorp/raft can enforce:
+//
+//   - Duplicate or late entries do not truncate later ones.
+//   - A new leader changes the membership only after it commits an entry of its own term.
+//   - An uncommitted membership change is undone with its entry, even after a restart.
+//   - A member that advanced to a later term on its own participates again, despite pre-vote.
+//   - A leader counts replicas only for entries of its own term. It never counts nonvoters, or
+//     itself once it is removed.
+//
+// # Before an upgrade
+//
+// v1.8.0 fixes none of the deviations from the Raft algorithm. If a later version does, the test of
+// that fault fails, here or in transport/guard, and the file with the fix can be deleted.
+//
+// Keep the v1.8 option RestoreCommittedLogs off. With it, NewRaft applies committed entries before
+// anything consumes them: it never returns if there are more than 128 batches, and it skips the
+// configuration entries among them.
 package raftguard
