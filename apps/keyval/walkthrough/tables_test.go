@@ -110,12 +110,12 @@ func TestRefusals(t *testing.T) {
 
 // So is every other code that a client may meet.
 func TestProblems(t *testing.T) {
-	got := explained(t, "docs/api.md", "## Problems")
+	table := section(t, "docs/api.md", "## Problems")
 	for _, source := range []string{"core/httpapi/errors.go"} {
 		for _, code := range codes(t, source, func(spec *ast.ValueSpec) bool {
 			return strings.HasPrefix(spec.Names[0].Name, "code")
 		}) {
-			if !slices.Contains(got, code) {
+			if !strings.Contains(table, "`"+code+"`") {
 				t.Errorf("the table of docs/api.md does not explain %s", code)
 			}
 		}

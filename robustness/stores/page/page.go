@@ -137,40 +137,40 @@ func table(b *strings.Builder, c logstoretest.Card) {
 
 // The fixed text of the page, between its tables.
 
-const intro = `# Log stores, held to every rule
+const intro = `# Log store scorecard
 
-Each built-in log store as its authors publish it, and in bold as keyval ships it, against the [conformance kit](../custom-backends.md#test-a-log-store). Measured on %s by ` + "`make scorecard`" + `, which writes this page, in %d different runs with %d power cuts each: one proves little, for some stores lose entries in one run and none in the next.
+Each log store as published, and in bold as keyval ships it, checked with the [conformance kit](../custom-backends.md#test-a-log-store). ` + "`make scorecard`" + ` wrote this page on %s, from %d runs with %d power cuts each. Some stores lose entries only in some runs.
 
-Rules kept, those that Raft relies on and the others apart, and checks passed after each kind of fault: the power goes (at every sync and at random moments), the last write is torn, a write or sync fails, the disk is full, a bit of the files flips. After each the store must open with all that it acknowledged, or say that it cannot. A store in memory has no files to lose.
+The table counts the rules passed, and the checks passed after each kind of fault. After a fault, a store must open with everything that it acknowledged, or report that it cannot.
 
 `
 
 const speedsIntro = `
-## How fast they are
+## Speed
 
-As many times as long as the quickest takes, and the median. The stores took turns, so that whatever else the machine did met them alike; the ratios hold on other disks, the times do not. What a store does not sync it need not wait for, so look at its power cuts first.
+Time relative to the fastest store, and the median. The stores took turns, so background load affected them equally. The ratios hold on other disks; the times do not. A store that skips syncs looks fast, so check its power cuts first.
 
 ![How long each log store takes for each operation](log-stores.svg)
 
 `
 
 const findingsIntro = `
-## What goes wrong, and what keyval does about it
+## Faults and fixes
 
-| store | breaks | so | in keyval |
+| store | fails | fault | in keyval |
 |---|---|---|---|
 `
 
 const seenIntro = `
-## What was seen
+## Example failures
 
-The most telling failure after each kind of fault. Where the test file system knows what the store should have synced, it says so.
+One failure for each kind of fault, with the missing sync if the test file system can identify it.
 
 `
 
 const rulesIntro = `
 ## Every rule
 
-✓ kept, ✗ broken, – about something that the store does not have. The last column names the function of hashicorp/raft v1.7.3 that goes wrong, or the place in keyval's own contract.
+✓ passed, ✗ failed, – not applicable. The last column names the function of hashicorp/raft v1.7.3 that relies on the rule, or the place in keyval's own contract.
 
 `
