@@ -15,6 +15,8 @@
 // while. A Raft connection therefore names its target node, and both ends check the id. A node that
 // joins at a member's alias appears silent, and is removed.
 //
+// A follower also closes its connection to the leader if another node responds on it.
+//
 // # Joining
 //
 //  1. The node saves the cluster id, and listens on its Raft address without starting Raft.
