@@ -2,6 +2,9 @@ package timerslack
 
 // With cgo, syscall.AllThreadsSyscall is unavailable, and without privileges a thread can set
 // only its own slack. So each thread gets a signal whose handler does that, as in libc's setuid.
+// The signal is SIGURG, which Go uses for preemption: no Go thread blocks it, and a spurious one
+// is harmless.
+//
 // A C constructor would be shorter, but would also affect importers, client commands, and the
 // programs that keyval lock runs.
 
@@ -14,46 +17,57 @@ package timerslack
 #include <time.h>
 #include <unistd.h>
 
-#define RELAX_SIGNAL (SIGRTMIN + 5)
-
 static unsigned long slack;
-static sem_t handled;
 static struct sigaction previous;
 static struct timespec deadline;
-static int outstanding; // signals sent and not yet handled
+static int awaited; // the thread that is to post handled
+static sem_t handled;
+static int timed_out;
 
-static void handle(int sig) {
-	(void)sig;
+static void handle(int sig, siginfo_t *info, void *context) {
 	int saved = errno;
 	prctl(PR_SET_TIMERSLACK, slack, 0UL, 0UL, 0UL);
-	sem_post(&handled);
+	if (__sync_bool_compare_and_swap(&awaited, syscall(SYS_gettid), 0)) {
+		sem_post(&handled);
+	}
 	errno = saved;
+	if (previous.sa_handler == SIG_DFL || previous.sa_handler == SIG_IGN) {
+		return;
+	}
+	if (previous.sa_flags & SA_SIGINFO) {
+		previous.sa_sigaction(sig, info, context);
+	} else {
+		previous.sa_handler(sig);
+	}
 }
 
 static int install_handler(unsigned long ns) {
-	struct sigaction action = {.sa_handler = handle, .sa_flags = SA_ONSTACK | SA_RESTART};
+	struct sigaction action = {.sa_sigaction = handle, .sa_flags = SA_SIGINFO | SA_ONSTACK | SA_RESTART};
 	sigfillset(&action.sa_mask);
 	slack = ns;
 	clock_gettime(CLOCK_REALTIME, &deadline);
-	deadline.tv_sec++; // a thread may exit, or block the signal
-	return sem_init(&handled, 0, 0) == 0 && sigaction(RELAX_SIGNAL, &action, &previous) == 0;
+	deadline.tv_sec++; // a thread may exit, or belong to C code that blocks the signal
+	return sem_init(&handled, 0, 0) == 0 &&
+		sigaction(SIGURG, NULL, &previous) == 0 &&
+		sigaction(SIGURG, &action, NULL) == 0;
 }
 
 static void relax_thread(int tid) {
-	if (syscall(SYS_tgkill, getpid(), tid, RELAX_SIGNAL) != 0) {
+	__atomic_store_n(&awaited, tid, __ATOMIC_SEQ_CST);
+	if (syscall(SYS_tgkill, getpid(), tid, SIGURG) != 0) {
 		return;
 	}
 	int failed;
 	do {
 		failed = sem_timedwait(&handled, &deadline);
 	} while (failed && errno == EINTR);
-	outstanding += failed != 0;
+	timed_out |= failed;
 }
 
 // restore_handler keeps the handler in place if a signal may still arrive.
 static void restore_handler(void) {
-	if (outstanding == 0) {
-		sigaction(RELAX_SIGNAL, &previous, NULL);
+	if (!timed_out) {
+		sigaction(SIGURG, &previous, NULL);
 	}
 }
 */

@@ -4,6 +4,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -12,6 +13,7 @@ import (
 )
 
 func main() {
+	signal.Notify(make(chan os.Signal, 1), os.Interrupt) // starts a thread that blocks most signals
 	printSlacks()
 	for range 16 { // threads that start while Relax runs
 		go func() {
@@ -19,7 +21,12 @@ func main() {
 			select {}
 		}()
 	}
+	go func() {
+		for { // ends only by preemption, which uses the same signal as Relax
+		}
+	}()
 	timerslack.Relax()
+	runtime.GC()
 	printSlacks()
 }
 
