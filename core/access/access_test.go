@@ -150,13 +150,13 @@ func TestTokensAreEvicted(t *testing.T) {
 		rules = after
 		return err
 	}
-	for range 2 * maxLogins {
+	for range 2 * MaxLogins {
 		if err := add(&pb.Token{User: 2, Kind: pb.Token_KIND_LOGIN, SecretHash: []byte("x")}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got := len(rules.Tokens()); got != maxLogins+2 {
-		t.Errorf("there are %d tokens, want %d logins and two others", got, maxLogins)
+	if got := len(rules.Tokens()); got != MaxLogins+2 {
+		t.Errorf("there are %d tokens, want %d logins and two others", got, MaxLogins)
 	}
 	for len(rules.Tokens()) < maxTokens {
 		if err := add(&pb.Token{User: 1, Kind: pb.Token_KIND_PROGRAM, SecretHash: []byte("x"), CreatedMs: 1, EndsMs: 10}); err != nil {
@@ -166,7 +166,7 @@ func TestTokensAreEvicted(t *testing.T) {
 	if err := add(&pb.Token{User: 1, Kind: pb.Token_KIND_PROGRAM, SecretHash: []byte("x"), CreatedMs: 5}); !errors.Is(err, ErrTooMany) {
 		t.Errorf("one token too many gave %v", err)
 	}
-	if err := add(&pb.Token{User: 1, Kind: pb.Token_KIND_PROGRAM, SecretHash: []byte("x"), CreatedMs: 11}); err != nil || len(rules.Tokens()) != maxLogins+3 {
+	if err := add(&pb.Token{User: 1, Kind: pb.Token_KIND_PROGRAM, SecretHash: []byte("x"), CreatedMs: 11}); err != nil || len(rules.Tokens()) != MaxLogins+3 {
 		t.Errorf("once others have ended, a token gave %v, and there are %d", err, len(rules.Tokens()))
 	}
 }

@@ -376,7 +376,7 @@ func (r *Rules) dropOldestLogin(user uint64) {
 			}
 		}
 	}
-	if logins >= maxLogins {
+	if logins >= MaxLogins {
 		r.dropTokens(func(t *pb.Token) bool { return t.GetId() == oldest })
 	}
 }

@@ -6,6 +6,8 @@
 // enforced until access control is enabled, which requires a user with the role root; from then on
 // there always is one.
 //
+// [RequirementOf] has the one table of who may make which call, for keyval's API and for etcd's.
+//
 // Commands identify users by id, and ids are never reused: a user who is deleted and recreated does
 // not inherit the old leases or sessions.
 package access

@@ -17,7 +17,9 @@ const (
 	maxRoles       = 1_000
 	maxPermissions = 1_000 // per role
 	maxTokens      = 10_000
-	maxLogins      = 100 // per user; the oldest is evicted
+
+	// MaxLogins is how many logins a user can have. A further one evicts the oldest.
+	MaxLogins = 100
 )
 
 // Rules holds the users, roles and tokens. It is immutable: [Rules.Change] returns a new value, and

@@ -38,6 +38,37 @@ func (s *sender) requireUser() (*access.User, error) {
 	return s.user, nil
 }
 
+// meets returns an error if s does not meet the requirement of a call.
+func (s *sender) meets(needs access.Requirement) error {
+	switch needs {
+	case access.NeedsNothing:
+		return nil
+	case access.NeedsNode:
+		if s.peer {
+			return nil
+		}
+		return forbidden("this endpoint is only for cluster nodes and requires a node certificate")
+	case access.NeedsStream:
+		if s.peer {
+			return nil
+		}
+	case access.NeedsUser, access.NeedsMembers, access.NeedsMetrics:
+		if s.node {
+			return nil
+		}
+	}
+	u, err := s.requireUser()
+	if err != nil {
+		return err
+	}
+	return needs.Check(u)
+}
+
+// meeting returns a check that a sender meets a requirement.
+func meeting(needs access.Requirement) func(*sender) error {
+	return func(s *sender) error { return s.meets(needs) }
+}
+
 // senderOf returns the sender of r under the current rules.
 func (h *Handler) senderOf(w *response, r *http.Request) (s *sender, err error) {
 	if w.sender != nil && w.sender.rules == h.rules() {
@@ -65,6 +96,15 @@ func (h *Handler) userOf(w *response, r *http.Request) (*access.User, error) {
 		return nil, err
 	}
 	return s.requireUser()
+}
+
+// require authorizes the sender of r by a requirement. A public call ignores credentials, even
+// invalid ones.
+func (h *Handler) require(w *response, r *http.Request, needs access.Requirement) error {
+	if needs == access.NeedsNothing {
+		return nil
+	}
+	return h.authorize(w, r, meeting(needs))
 }
 
 // authorize checks the sender of r with may. While access is not enforced, it allows everything.
@@ -97,16 +137,16 @@ func (h *Handler) checkAccess(w *response, r *http.Request, may func(*sender) er
 	return may(s)
 }
 
-// recheck applies the rule of the route again, after the request has waited: for its body, or
+// recheck applies the requirement of the route again, after the request has waited: for its body, or
 // for this node to catch up.
 func (h *Handler) recheck(w *response, r *http.Request) error {
-	if w.rule == public {
+	if w.needs == access.NeedsNothing {
 		return nil
 	}
 	if w.sender != nil && w.sender.peer && !w.isStreamResult() {
 		w.sender = nil // the rules do not tell whether its certificate is still accepted
 	}
-	return h.authorize(w, r, w.rule.check)
+	return h.require(w, r, w.needs)
 }
 
 // mayRead returns an error if the sender may not read key. After a read barrier, the rules are as
@@ -336,67 +376,6 @@ func (h *Handler) authenticate(ctx context.Context, e *authInfo) (*sender, error
 		h.tokenCache.add(sum, s)
 	}
 	return s, nil
-}
-
-// rule specifies who may make a call while access is enforced. The zero value denies all clients.
-type rule struct {
-	who   audience
-	right commandpb.Right // for calls that need one
-}
-
-type audience int
-
-const (
-	_         audience = iota
-	anyClient          // including unauthenticated ones
-	anyUser            // or a node; the handler or the state machine checks key permissions
-	anyStream          // the same, but each operation has its own sender
-	hasRight           // a user with the right; nodes need none for their own calls
-	isRoot
-	isNode // of the cluster
-)
-
-var (
-	public   = rule{who: anyClient}
-	users    = rule{who: anyUser}
-	streams  = rule{who: anyStream}
-	members  = rule{who: hasRight, right: commandpb.Right_RIGHT_MEMBERS}
-	backups  = rule{who: hasRight, right: commandpb.Right_RIGHT_BACKUP}
-	metrics  = rule{who: hasRight, right: commandpb.Right_RIGHT_METRICS}
-	settings = rule{who: hasRight, right: commandpb.Right_RIGHT_SETTINGS}
-	root     = rule{who: isRoot}
-	nodes    = rule{who: isNode}
-)
-
-// method is a handler and its access rule. The zero value means that the method is not allowed.
-type method struct {
-	serve handlerFunc
-	rule  rule
-}
-
-// may returns a method that is guarded by r.
-func (r rule) may(serve handlerFunc) method { return method{serve, r} }
-
-// check returns an error if the rule denies s.
-func (r rule) check(s *sender) error {
-	switch {
-	case r.who == anyClient, r.who == isNode && s.peer, r.who == anyStream && s.peer:
-		return nil
-	case r.who == isNode || r.who == 0:
-		return forbidden("this endpoint is only for cluster nodes and requires a node certificate")
-	case s.node && (r.who == anyUser || r.right == commandpb.Right_RIGHT_MEMBERS || r.right == commandpb.Right_RIGHT_METRICS):
-		return nil
-	}
-	u, err := s.requireUser()
-	switch {
-	case err != nil:
-		return err
-	case r.who == hasRight:
-		return u.CheckRight(r.right)
-	case r.who == isRoot:
-		return u.CheckRoot()
-	}
-	return nil
 }
 
 const (

@@ -457,18 +457,19 @@ func TestRules(t *testing.T) {
 	}
 }
 
-// A method without a rule denies all clients. That must not first be noticed in a secured cluster.
-func TestEachMethodHasARule(t *testing.T) {
+// A method that the table of permissions lacks denies all clients. That must not first be noticed in a secured cluster.
+func TestEachMethodHasARequirement(t *testing.T) {
 	h := New(newStateNode(), Options{})
 	defer h.Close()
 	methods := 0
 	for path, res := range h.routes.named() {
-		for _, m := range []method{res.get, res.put, res.post, res.patch, res.delete} {
-			if m.serve == nil {
-				continue
+		for _, verb := range []string{"GET", "PUT", "POST", "PATCH", "DELETE"} {
+			serve, needs := res.method(verb)
+			if serve != nil {
+				methods++
 			}
-			if methods++; m.rule == (rule{}) {
-				t.Errorf("a method of %s has no rule", path)
+			if (serve != nil) != (needs != 0) {
+				t.Errorf("%s %s: it has a handler: %v; it is in the table of permissions: %v", verb, path, serve != nil, needs != 0)
 			}
 		}
 	}

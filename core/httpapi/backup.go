@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/throttle"
@@ -60,7 +61,7 @@ func (h *Handler) getBackup(w *response, r *http.Request, _ string) error {
 	defer to.armDeadline()
 	ctx, revoke := context.WithCancelCause(context.Background())
 	defer revoke(nil)
-	defer h.admittedAuth(w, r).guard(backups.check, revoke)()
+	defer h.admittedAuth(w, r).guard(meeting(access.NeedsBackup), revoke)()
 	if _, err := snapshot.WriteTo(throttle.NewWriter(sinkWriter{ctx, to})); err != nil {
 		panic(http.ErrAbortHandler) // a partial backup must not look complete
 	}

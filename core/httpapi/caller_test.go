@@ -34,9 +34,9 @@ func TestCallerOutlastsLogin(t *testing.T) {
 		g.change(t, command.RevokeTokens(id))
 	}
 	evict := func(t *testing.T, g *guarded) {
-		logIn(maxLogins)(t, g)
+		logIn(access.MaxLogins)(t, g)
 		if _, found := g.Access().Token(g.token); found {
-			t.Fatalf("%d newer logins have not evicted it", maxLogins)
+			t.Fatalf("%d newer logins have not evicted it", access.MaxLogins)
 		}
 	}
 	for name, c := range map[string]struct {
@@ -48,11 +48,11 @@ func TestCallerOutlastsLogin(t *testing.T) {
 		"a login is evicted":                 {login, []step{evict}, nil},
 		"evicted, then another logs out":     {login, []step{evict, logOut}, nil},
 		"a login is revoked":                 {login, []step{revoke}, errTokenRevoked},
-		"the oldest of the most is revoked":  {login, []step{logIn(maxLogins - 1), revoke}, errTokenRevoked},
+		"the oldest of the most is revoked":  {login, []step{logIn(access.MaxLogins - 1), revoke}, errTokenRevoked},
 		"expired, then revoked":              {login, []step{expire, revoke}, errTokenRevoked},
 		"evicted, then the password changes": {login, []step{evict, password}, errPasswordChanged},
 		"a program's token expires":          {program, []step{expire}, credentials.ErrEnded},
-		"a program's token is revoked":       {program, []step{logIn(maxLogins), revoke}, errTokenRevoked},
+		"a program's token is revoked":       {program, []step{logIn(access.MaxLogins), revoke}, errTokenRevoked},
 		"a program's user changes password":  {program, []step{password}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -354,9 +354,6 @@ func (l *streamAuth) expiryOf(s *sender) int64 {
 	return s.token.GetEndsMs()
 }
 
-// maxLogins is how many logins package access keeps per user.
-const maxLogins = 100
-
 // logins summarizes each user's logins, so that many streams do not each scan all tokens.
 type logins struct {
 	changes uint64 // of the rules
@@ -388,5 +385,5 @@ func (h *Handler) wasEvicted(rules *access.Rules, login *commandpb.Token) bool {
 		h.logins.Store(all)
 	}
 	of := all.of[login.GetUser()]
-	return of.count >= maxLogins && of.oldest > login.GetId()
+	return of.count >= access.MaxLogins && of.oldest > login.GetId()
 }

@@ -293,9 +293,9 @@ func TestOutdatedNodeServesOnlyDiagnosis(t *testing.T) {
 			g.outdated.Store(&why)
 			before := g.proposed()
 			for path, res := range g.handler.routes.named() {
-				for verb, m := range map[string]method{"GET": res.get, "PUT": res.put, "POST": res.post, "PATCH": res.patch, "DELETE": res.delete} {
+				for _, verb := range []string{"GET", "PUT", "POST", "PATCH", "DELETE"} {
 					call := verb + " " + path
-					if m.serve == nil || m.rule == nodes || otherwise[call] {
+					if serve, needs := res.method(verb); serve == nil || needs == access.NeedsNode || otherwise[call] {
 						continue
 					}
 					body := bodies[call]
@@ -383,7 +383,7 @@ func BenchmarkSweep(b *testing.B) {
 	h.guards.ticking = true // so no timer runs
 	r := &http.Request{Header: headerOf(s.bearer["anna"])}
 	for range 100_000 {
-		defer h.newStreamAuth(r).guard(users.check, func(error) {})()
+		defer h.newStreamAuth(r).guard(meeting(access.NeedsUser), func(error) {})()
 	}
 	tick := func() {
 		for _, g := range h.guards.due(false) {

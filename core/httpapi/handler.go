@@ -334,14 +334,14 @@ func (h *Handler) recoverPanic(w *response, r *http.Request) {
 type response struct {
 	http.ResponseWriter
 	started  bool
-	status   int     // valid once started
-	code     string  // problem code, if the request failed
-	body     []byte  // request body, if it is needed for the audit log
-	route    string  // empty if no route matched
-	rule     rule    // of the route, once the request is admitted
-	probe    *probe  // checks whether the client is still connected; may be nil
-	held     int64   // bytes reserved from the handler's memory
-	sender   *sender // nil until the client is identified
+	status   int                // valid once started
+	code     string             // problem code, if the request failed
+	body     []byte             // request body, if it is needed for the audit log
+	route    string             // empty if no route matched
+	needs    access.Requirement // of the route, once the request is admitted
+	probe    *probe             // checks whether the client is still connected; may be nil
+	held     int64              // bytes reserved from the handler's memory
+	sender   *sender            // nil until the client is identified
 	place    ratelimit.Place
 	traceEnd func(TraceEnd) // ends the trace; nil if the request is not traced
 }

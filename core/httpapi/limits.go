@@ -10,15 +10,16 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/ratelimit"
 )
 
 // beginRequest counts a request against its sender's rate limits and takes a concurrency slot. Only
 // the node that the client is connected to counts it, so forwarded requests are not counted again.
 // Nodes themselves are never limited.
-func (h *Handler) beginRequest(w *response, r *http.Request, routeRule rule) (ratelimit.Place, error) {
+func (h *Handler) beginRequest(w *response, r *http.Request) (ratelimit.Place, error) {
 	limits := h.clientLimits()
-	if limits == (ratelimit.Limits{}) || w.isStreamResult() || isProbe(r) || h.fromNode(r, routeRule) {
+	if limits == (ratelimit.Limits{}) || w.isStreamResult() || isProbe(r) || h.fromNode(r, w.needs) {
 		return ratelimit.Place{}, nil
 	}
 	kind := ratelimit.Request
@@ -52,11 +53,11 @@ func isProbe(r *http.Request) bool { return r.URL.Path == "/healthz" || r.URL.Pa
 
 // fromNode reports whether a node sent r. Without certificates, it goes by the route and by the
 // request's own claim.
-func (h *Handler) fromNode(r *http.Request, routeRule rule) bool {
+func (h *Handler) fromNode(r *http.Request, needs access.Requirement) bool {
 	if h.isPeer(r) || h.rules().Enforced() {
 		return h.isPeer(r)
 	}
-	return forwarded(r) || routeRule == nodes || routeRule == members || r.URL.Path == "/status"
+	return forwarded(r) || needs == access.NeedsNode || needs == access.NeedsMembers || r.URL.Path == "/status"
 }
 
 // rateLimitFailure converts the error for a client that exceeds its limits.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/audit"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/node"
@@ -32,7 +33,7 @@ func (h *Handler) getReady(w *response, r *http.Request, _ string) error {
 		readiness.Ready = readiness.Ready && c.OK
 		readiness.Checks = append(readiness.Checks, api.Check{Name: c.Name, OK: c.OK, Reason: c.Reason})
 	}
-	if h.checkAccess(w, r, users.check) != nil {
+	if h.checkAccess(w, r, meeting(access.NeedsUser)) != nil {
 		readiness.Checks = []api.Check{}
 	}
 	status := http.StatusOK
@@ -123,7 +124,7 @@ func (h *Handler) getOverview(w *response, r *http.Request, _ string) error {
 	if h.opts.Overview == nil {
 		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node has no cluster overview"}
 	}
-	overview := h.opts.Overview(r.Context(), h.checkAccess(w, r, metrics.check) == nil)
+	overview := h.opts.Overview(r.Context(), h.checkAccess(w, r, meeting(access.NeedsMetrics)) == nil)
 	overview.NodeID = h.node.ID()
 	return h.sendJSON(w, http.StatusOK, typeJSON, overview)
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/leaderlink"
 )
 
@@ -17,15 +18,45 @@ import (
 // must not write anything before it returns an error.
 type handlerFunc func(w *response, r *http.Request, arg string) error
 
-// resource describes the methods of one path. A zero method is not allowed.
+// resource describes the methods of one path. A nil method is not allowed.
 type resource struct {
-	path                          string // with arguments in braces
-	get, put, post, patch, delete method // get serves HEAD too
+	path                          string      // with arguments in braces
+	get, put, post, patch, delete handlerFunc // get serves HEAD too
 	allow                         string
 	params                        []string // query parameters that reads accept
 	writeParams                   []string // query parameters that writes accept
 	anyQuery                      bool     // ignore unknown parameters
 	headers                       []string // the unsupportedHeaders that its writes do support
+
+	needs struct{ get, put, post, patch, delete access.Requirement } // from [access.RequirementOf]
+}
+
+// bind sets the path of res and looks up who may call its methods.
+func (res *resource) bind(path string) {
+	res.path = path
+	res.needs.get = access.RequirementOf("GET " + path)
+	res.needs.put = access.RequirementOf("PUT " + path)
+	res.needs.post = access.RequirementOf("POST " + path)
+	res.needs.patch = access.RequirementOf("PATCH " + path)
+	res.needs.delete = access.RequirementOf("DELETE " + path)
+}
+
+// method returns the handler and the requirement of an HTTP method. The handler is nil if the
+// method is not allowed.
+func (res *resource) method(name string) (handlerFunc, access.Requirement) {
+	switch name {
+	case http.MethodGet, http.MethodHead:
+		return res.get, res.needs.get
+	case http.MethodPut:
+		return res.put, res.needs.put
+	case http.MethodPost:
+		return res.post, res.needs.post
+	case http.MethodPatch:
+		return res.patch, res.needs.patch
+	case http.MethodDelete:
+		return res.delete, res.needs.delete
+	}
+	return nil, 0
 }
 
 type routes struct {
@@ -37,64 +68,64 @@ type routes struct {
 func (h *Handler) newRoutes() routes {
 	keyed := []string{api.HeaderIdempotencyKey, api.HeaderAnswered}
 	idempotent := append([]string{api.HeaderSession}, keyed...)
-	keys := &resource{get: users.may(emptyKey), post: users.may(h.postKeys), delete: users.may(emptyKey), allow: "POST", headers: idempotent}
+	keys := &resource{get: emptyKey, post: h.postKeys, delete: emptyKey, allow: "POST", headers: idempotent}
 	r := routes{
 		key: &resource{
-			get: users.may(h.getKey), put: users.may(h.putKey), delete: users.may(h.deleteKey), allow: "GET, HEAD, PUT, DELETE",
+			get: h.getKey, put: h.putKey, delete: h.deleteKey, allow: "GET, HEAD, PUT, DELETE",
 			params: append([]string{"rev"}, readParams...), writeParams: []string{"lease", "prev"},
 			headers: append([]string{ifMatch, ifNoneMatch}, idempotent...),
 		},
-		member:    &resource{patch: members.may(h.patchMember), delete: members.may(h.deleteMember), allow: "PATCH, DELETE", writeParams: []string{"force"}},
-		lease:     &resource{get: users.may(h.getLease), delete: users.may(h.deleteLease), allow: "GET, HEAD, DELETE", params: readParams, headers: idempotent},
-		keepalive: &resource{post: users.may(h.keepLease), allow: "POST", headers: idempotent},
-		session:   &resource{delete: users.may(h.deleteSession), allow: "DELETE", headers: keyed},
+		member:    &resource{patch: h.patchMember, delete: h.deleteMember, allow: "PATCH, DELETE", writeParams: []string{"force"}},
+		lease:     &resource{get: h.getLease, delete: h.deleteLease, allow: "GET, HEAD, DELETE", params: readParams, headers: idempotent},
+		keepalive: &resource{post: h.keepLease, allow: "POST", headers: idempotent},
+		session:   &resource{delete: h.deleteSession, allow: "DELETE", headers: keyed},
 		admin:     h.adminRoutes(),
 		fixed: map[string]*resource{
 			"/key":  keys,
 			"/key/": keys,
 			"/keys": {
-				get: users.may(h.getKeys), delete: users.may(h.deleteKeys), allow: "GET, HEAD, DELETE",
+				get: h.getKeys, delete: h.deleteKeys, allow: "GET, HEAD, DELETE",
 				params: listParams, writeParams: append([]string{"prev"}, rangeParams...), headers: idempotent,
 			},
-			"/txn":      {post: users.may(h.postTxn), allow: "POST", headers: idempotent},
-			"/compact":  {post: settings.may(h.postCompact), allow: "POST", headers: idempotent},
-			"/leases":   {get: users.may(h.getLeases), post: users.may(h.postLease), allow: "GET, HEAD, POST", params: readParams, headers: idempotent},
-			"/sessions": {post: users.may(h.postSession), allow: "POST", headers: keyed},
-			pathStream:  {post: streams.may(h.postStream), allow: "POST"},
-			pathWatch:   {get: users.may(h.getWatch), allow: "GET, HEAD", params: watchParams},
-			"/settings": {get: users.may(h.getSettings), patch: settings.may(h.patchSettings), allow: "GET, HEAD, PATCH", params: readParams, headers: idempotent},
-			"/status":   {get: users.may(h.getStatus), allow: "GET, HEAD"},
-			"/cluster":  {get: users.may(h.getCluster), allow: "GET, HEAD"},
-			"/overview": {get: users.may(h.getOverview), allow: "GET, HEAD"},
-			"/leader":   {post: members.may(h.postLeader), allow: "POST"},
-			"/join":     {post: members.may(h.postJoin), allow: "POST"},
-			"/healthz":  {get: public.may(h.getHealth), allow: "GET, HEAD", anyQuery: true},
-			"/readyz":   {get: public.may(h.getReady), allow: "GET, HEAD", anyQuery: true},
+			"/txn":      {post: h.postTxn, allow: "POST", headers: idempotent},
+			"/compact":  {post: h.postCompact, allow: "POST", headers: idempotent},
+			"/leases":   {get: h.getLeases, post: h.postLease, allow: "GET, HEAD, POST", params: readParams, headers: idempotent},
+			"/sessions": {post: h.postSession, allow: "POST", headers: keyed},
+			pathStream:  {post: h.postStream, allow: "POST"},
+			pathWatch:   {get: h.getWatch, allow: "GET, HEAD", params: watchParams},
+			"/settings": {get: h.getSettings, patch: h.patchSettings, allow: "GET, HEAD, PATCH", params: readParams, headers: idempotent},
+			"/status":   {get: h.getStatus, allow: "GET, HEAD"},
+			"/cluster":  {get: h.getCluster, allow: "GET, HEAD"},
+			"/overview": {get: h.getOverview, allow: "GET, HEAD"},
+			"/leader":   {post: h.postLeader, allow: "POST"},
+			"/join":     {post: h.postJoin, allow: "POST"},
+			"/healthz":  {get: h.getHealth, allow: "GET, HEAD", anyQuery: true},
+			"/readyz":   {get: h.getReady, allow: "GET, HEAD", anyQuery: true},
 
-			"/access": {get: users.may(h.getAccess), patch: root.may(h.patchAccess), allow: "GET, HEAD, PATCH", params: readParams},
-			"/users":  {get: root.may(h.getUsers), post: root.may(h.postUser), allow: "GET, HEAD, POST", params: readParams},
-			"/roles":  {get: root.may(h.getRoles), post: root.may(h.postRole), allow: "GET, HEAD, POST", params: readParams},
-			"/tokens": {get: users.may(h.getTokens), post: users.may(h.postToken), allow: "GET, HEAD, POST", params: append([]string{"all"}, readParams...)},
-			"/login":  {get: users.may(h.getLogin), post: public.may(h.postLogin), delete: users.may(h.deleteLogin), allow: "GET, HEAD, POST, DELETE"},
+			"/access": {get: h.getAccess, patch: h.patchAccess, allow: "GET, HEAD, PATCH", params: readParams},
+			"/users":  {get: h.getUsers, post: h.postUser, allow: "GET, HEAD, POST", params: readParams},
+			"/roles":  {get: h.getRoles, post: h.postRole, allow: "GET, HEAD, POST", params: readParams},
+			"/tokens": {get: h.getTokens, post: h.postToken, allow: "GET, HEAD, POST", params: append([]string{"all"}, readParams...)},
+			"/login":  {get: h.getLogin, post: h.postLogin, delete: h.deleteLogin, allow: "GET, HEAD, POST, DELETE"},
 
-			"/encryption": {get: users.may(h.getEncryption), put: root.may(h.putEncryption), allow: "GET, HEAD, PUT"},
+			"/encryption": {get: h.getEncryption, put: h.putEncryption, allow: "GET, HEAD, PUT"},
 
-			pathBackup: {get: backups.may(h.getBackup), allow: "GET, HEAD", params: readParams},
-			"/metrics": {get: metrics.may(h.getMetrics), allow: "GET, HEAD", anyQuery: true},
+			pathBackup: {get: h.getBackup, allow: "GET, HEAD", params: readParams},
+			"/metrics": {get: h.getMetrics, allow: "GET, HEAD", anyQuery: true},
 
-			"/diagnostics": {get: metrics.may(h.getDiagnostics), allow: "GET, HEAD"},
+			"/diagnostics": {get: h.getDiagnostics, allow: "GET, HEAD"},
 
-			"/openapi.json": {get: public.may(h.getOpenAPI), allow: "GET, HEAD"},
+			"/openapi.json": {get: h.getOpenAPI, allow: "GET, HEAD"},
 
 			// For other nodes.
-			leaderlink.PathReadIndex: {get: nodes.may(h.getReadIndex), allow: "GET, HEAD"},
-			pathChecksums:            {get: nodes.may(h.getChecksums), allow: "GET, HEAD"},
-			pathTokenUse:             {post: nodes.may(h.postTokenUse), allow: "POST"},
-			pathCall:                 {post: nodes.may(h.postCall), allow: "POST", anyQuery: true},
+			leaderlink.PathReadIndex: {get: h.getReadIndex, allow: "GET, HEAD"},
+			pathChecksums:            {get: h.getChecksums, allow: "GET, HEAD"},
+			pathTokenUse:             {post: h.postTokenUse, allow: "POST"},
+			pathCall:                 {post: h.postCall, allow: "POST", anyQuery: true},
 		},
 	}
 	for path, res := range r.named() {
-		res.path = path
+		res.bind(path)
 	}
 	return r
 }
@@ -114,17 +145,17 @@ func (r *routes) named() map[string]*resource {
 // matches any name.
 func (h *Handler) adminRoutes() map[string]*resource {
 	return map[string]*resource{
-		"/users/{name}":              {get: users.may(h.getUser), delete: root.may(h.deleteUser), allow: "GET, HEAD, DELETE", params: readParams},
-		"/users/{name}/password":     {put: users.may(h.putPassword), allow: "PUT"},
-		"/users/{name}/roles/{role}": {put: root.may(h.putUserRole), delete: root.may(h.deleteUserRole), allow: "PUT, DELETE"},
-		"/roles/{name}":              {get: users.may(h.getRole), delete: root.may(h.deleteRole), allow: "GET, HEAD, DELETE", params: readParams},
-		"/roles/{name}/grant":        {post: root.may(h.postGrant), allow: "POST"},
-		"/roles/{name}/revoke":       {post: root.may(h.postRevoke), allow: "POST"},
+		"/users/{name}":              {get: h.getUser, delete: h.deleteUser, allow: "GET, HEAD, DELETE", params: readParams},
+		"/users/{name}/password":     {put: h.putPassword, allow: "PUT"},
+		"/users/{name}/roles/{role}": {put: h.putUserRole, delete: h.deleteUserRole, allow: "PUT, DELETE"},
+		"/roles/{name}":              {get: h.getRole, delete: h.deleteRole, allow: "GET, HEAD, DELETE", params: readParams},
+		"/roles/{name}/grant":        {post: h.postGrant, allow: "POST"},
+		"/roles/{name}/revoke":       {post: h.postRevoke, allow: "POST"},
 		"/restore/{id}": {
-			put: backups.may(h.putRestorePart), post: backups.may(h.postRestore), delete: backups.may(h.deleteRestore),
+			put: h.putRestorePart, post: h.postRestore, delete: h.deleteRestore,
 			allow: "PUT, POST, DELETE", writeParams: []string{"offset"},
 		},
-		"/tokens/{id}": {delete: users.may(h.deleteToken), allow: "DELETE"},
+		"/tokens/{id}": {delete: h.deleteToken, allow: "DELETE"},
 	}
 }
 
@@ -219,24 +250,13 @@ func (h *Handler) dispatch(w *response, r *http.Request) error {
 	}
 	w.route = res.path
 	r = h.beginTrace(w, r)
-	var m method
-	switch r.Method {
-	case http.MethodGet, http.MethodHead:
-		m = res.get
-	case http.MethodPut:
-		m = res.put
-	case http.MethodPost:
-		m = res.post
-	case http.MethodPatch:
-		m = res.patch
-	case http.MethodDelete:
-		m = res.delete
-	case http.MethodOptions:
+	if r.Method == http.MethodOptions {
 		w.Header().Set("Allow", res.allow)
 		h.send(w, http.StatusNoContent, nil, nil)
 		return nil
 	}
-	if m.serve == nil {
+	serve, needs := res.method(r.Method)
+	if serve == nil {
 		return &failure{
 			status: http.StatusMethodNotAllowed, code: codeMethodNotAllowed, allow: res.allow,
 			detail: r.Method + " is not allowed here, only " + res.allow,
@@ -260,17 +280,15 @@ func (h *Handler) dispatch(w *response, r *http.Request) error {
 	if err := checkHeaders(r, res); err != nil {
 		return err
 	}
-	if m.rule != public {
-		if err := h.authorize(w, r, m.rule.check); err != nil {
-			return err
-		}
+	if err := h.require(w, r, needs); err != nil {
+		return err
 	}
-	w.rule = m.rule
-	if w.place, err = h.beginRequest(w, r, m.rule); err != nil {
+	w.needs = needs
+	if w.place, err = h.beginRequest(w, r); err != nil {
 		return err
 	}
 	defer func() { w.place.End() }() // unless a watch has taken ownership of it
-	return m.serve(w, r, arg)
+	return serve(w, r, arg)
 }
 
 // checkOrigin refuses cross-origin requests from browsers (CSRF). Bodies are parsed as JSON

@@ -14,6 +14,7 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/opstream"
 )
 
@@ -109,7 +110,7 @@ var userField = []byte("\n" + api.HeaderUser + ": ")
 
 // AfterRevoked implements [opstream.Revocable]. Permissions are checked for each operation.
 func (s operations) AfterRevoked(end func(why error)) (stop func()) {
-	return s.from.guard(streams.check, func(why error) { end(readFailure(why)) })
+	return s.from.guard(meeting(access.NeedsStream), func(why error) { end(readFailure(why)) })
 }
 
 // MayRead implements [opstream.Users].

@@ -57,7 +57,7 @@ func (h *Handler) getTokens(w *response, r *http.Request, _ string) error {
 		return err
 	}
 	if allUsers {
-		if err := h.authorize(w, r, root.check); err != nil {
+		if err := h.require(w, r, access.NeedsRoot); err != nil {
 			return err
 		}
 	}

@@ -45,7 +45,7 @@ func (h *Handler) getUser(w *response, r *http.Request, name string) error {
 		if s.user != nil && s.user.Name() == name {
 			return nil
 		}
-		return root.check(s)
+		return s.meets(access.NeedsRoot)
 	})
 	if err != nil {
 		return err
@@ -126,7 +126,7 @@ func (h *Handler) putPassword(w *response, r *http.Request, name string) error {
 		return err
 	}
 	if req.PasswordHash != "" { // a hash determines the cost of each login
-		err = h.authorize(w, r, root.check)
+		err = h.require(w, r, access.NeedsRoot)
 	} else {
 		err = h.checkCurrent(w, r, name, req.Current)
 	}
@@ -173,7 +173,7 @@ func (h *Handler) checkCurrent(w *response, r *http.Request, name, current strin
 			return err
 		}
 		if u.Name() != name {
-			return root.check(s)
+			return s.meets(access.NeedsRoot)
 		}
 		if _, err = h.checkPassword(r.Context(), name, current, r.RemoteAddr); errors.Is(err, credentials.ErrWrong) {
 			return forbidden(`the field "current" does not match your current password; nothing was changed`)
@@ -252,7 +252,7 @@ func (h *Handler) getRole(w *response, r *http.Request, name string) error {
 		if s.user != nil && slices.Contains(s.user.Roles(), name) {
 			return nil
 		}
-		return root.check(s)
+		return s.meets(access.NeedsRoot)
 	})
 	if err != nil {
 		return err

@@ -308,8 +308,8 @@ func (s *Server) supervise(ctx context.Context, method string) (lasts context.Co
 			time.AfterFunc(leaderCheckInterval, func() { s.checkLeader(lasts, cancel, 0) })
 		}
 	}
-	if r := rules[method]; !r.public {
-		unguard = callerIn(ctx).Guard(r.allows, func(why error) { cancel(lostAccess(why)) })
+	if needs := access.RequirementOf(method); needs != access.NeedsNothing {
+		unguard = callerIn(ctx).Guard(needs.Check, func(why error) { cancel(lostAccess(why)) })
 	}
 	end = func() {
 		stop()

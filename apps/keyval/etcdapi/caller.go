@@ -8,7 +8,6 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/credentials"
-	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
@@ -77,13 +76,6 @@ func (s *Server) propose(ctx context.Context, c *commandpb.Command) (fsm.Result,
 	return r, err
 }
 
-// rule defines who may make a call. The zero value allows every user; the state machine
-// authorizes their writes, and mayRead their reads.
-type rule struct {
-	public, root bool
-	right        commandpb.Right
-}
-
 // diagnoses are the calls that operators need during an outage. They reveal no keys, and a
 // node authorizes them with the rules that it has, however old.
 var diagnoses = map[string]bool{
@@ -94,77 +86,16 @@ var diagnoses = map[string]bool{
 
 // admit authorizes a new call, after making sure that the node's rules are current.
 func admit(ctx context.Context, method string) error {
-	r, c := rules[method], callerIn(ctx)
-	if !r.public && !diagnoses[method] {
+	needs, c := access.RequirementOf(method), callerIn(ctx)
+	if needs == access.NeedsNothing {
+		return nil
+	}
+	if !diagnoses[method] {
 		if err := c.AwaitRules(ctx); err != nil {
 			return err
 		}
 	}
-	return r.check(ctx, c)
-}
-
-func (r rule) check(ctx context.Context, c *Caller) error {
-	if r.public {
-		return nil
-	}
-	return c.Allow(ctx, r.allows)
-}
-
-func (r rule) allows(u *access.User) error {
-	switch {
-	case r.root:
-		return u.CheckRoot()
-	case r.right != 0:
-		return u.CheckRight(r.right)
-	}
-	return nil
-}
-
-var (
-	members  = rule{right: commandpb.Right_RIGHT_MEMBERS}
-	settings = rule{right: commandpb.Right_RIGHT_SETTINGS}
-	metrics  = rule{right: commandpb.Right_RIGHT_METRICS}
-	backups  = rule{right: commandpb.Right_RIGHT_BACKUP}
-	root     = rule{root: true}
-	public   = rule{public: true}
-)
-
-// rules lists the calls that need more than a logged-in user, or less. Where etcd requires the
-// root role, the right that allows the same over HTTP is enough.
-var rules = map[string]rule{
-	healthpb.Health_Check_FullMethodName: public,
-	healthpb.Health_List_FullMethodName:  public,
-	healthpb.Health_Watch_FullMethodName: public,
-
-	"/etcdserverpb.KV/Compact": settings,
-
-	"/etcdserverpb.Cluster/MemberAdd":     members,
-	"/etcdserverpb.Cluster/MemberRemove":  members,
-	"/etcdserverpb.Cluster/MemberUpdate":  members,
-	"/etcdserverpb.Cluster/MemberPromote": members,
-
-	"/etcdserverpb.Maintenance/MoveLeader": members,
-	"/etcdserverpb.Maintenance/Defragment": settings,
-	"/etcdserverpb.Maintenance/Downgrade":  settings,
-	"/etcdserverpb.Maintenance/Hash":       metrics,
-	"/etcdserverpb.Maintenance/HashKV":     metrics,
-	"/etcdserverpb.Maintenance/Snapshot":   backups,
-
-	"/etcdserverpb.Auth/Authenticate":         public,
-	"/etcdserverpb.Auth/AuthStatus":           public,
-	"/etcdserverpb.Auth/AuthEnable":           root,
-	"/etcdserverpb.Auth/AuthDisable":          root,
-	"/etcdserverpb.Auth/UserAdd":              root,
-	"/etcdserverpb.Auth/UserDelete":           root,
-	"/etcdserverpb.Auth/UserList":             root,
-	"/etcdserverpb.Auth/UserChangePassword":   root,
-	"/etcdserverpb.Auth/UserGrantRole":        root,
-	"/etcdserverpb.Auth/UserRevokeRole":       root,
-	"/etcdserverpb.Auth/RoleAdd":              root,
-	"/etcdserverpb.Auth/RoleDelete":           root,
-	"/etcdserverpb.Auth/RoleList":             root,
-	"/etcdserverpb.Auth/RoleGrantPermission":  root,
-	"/etcdserverpb.Auth/RoleRevokePermission": root,
+	return c.Allow(ctx, needs.Check)
 }
 
 // mayRead returns an error unless the caller may read all keys in a range. After a read

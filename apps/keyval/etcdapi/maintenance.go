@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
 )
@@ -113,7 +114,7 @@ func (s *Server) alarms(now node.Status) (all []*pb.AlarmMember) {
 // all nodes.
 func (s *Server) Alarm(ctx context.Context, r *pb.AlarmRequest) (*pb.AlarmResponse, error) {
 	if r.Action != pb.AlarmRequest_GET {
-		if err := settings.check(ctx, callerIn(ctx)); err != nil {
+		if err := callerIn(ctx).Allow(ctx, access.NeedsSettings.Check); err != nil {
 			return nil, err
 		}
 	}

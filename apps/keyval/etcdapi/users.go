@@ -100,7 +100,7 @@ func (s *Server) UserList(ctx context.Context, _ *pb.AuthUserListRequest) (*pb.A
 	if err != nil {
 		return nil, err
 	}
-	if err := root.check(ctx, callerIn(ctx)); err != nil { // by rules as new as the list
+	if err := callerIn(ctx).Allow(ctx, access.NeedsRoot.Check); err != nil { // by rules as new as the list
 		return nil, err
 	}
 	answer := &pb.AuthUserListResponse{Header: header}
@@ -217,7 +217,7 @@ func (s *Server) RoleList(ctx context.Context, _ *pb.AuthRoleListRequest) (*pb.A
 	if err != nil {
 		return nil, err
 	}
-	if err := root.check(ctx, callerIn(ctx)); err != nil { // by rules as new as the list
+	if err := callerIn(ctx).Allow(ctx, access.NeedsRoot.Check); err != nil { // by rules as new as the list
 		return nil, err
 	}
 	answer := &pb.AuthRoleListResponse{Header: header}

@@ -25,6 +25,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/audit"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/httpapi"
@@ -240,26 +241,35 @@ func TestWhoMayCall(t *testing.T) {
 		"Maintenance/Status": "users", "Maintenance/Alarm": "users",
 		"KV/Compact": "root", "Maintenance/Snapshot": "root",
 	} {
-		if rule := rules["/etcdserverpb."+name]; rule == public != (who == "anybody") || (rule == rule0) != (who == "users") {
+		if needs := access.RequirementOf("/etcdserverpb." + name); (needs == access.NeedsNothing) != (who == "anybody") || (needs == access.NeedsUser) != (who == "users") {
 			t.Errorf("%s is for others than %s", name, who)
 		}
 	}
 	for _, d := range n.server.services() {
+		for _, m := range d.Streams {
+			if name := "/" + d.ServiceName + "/" + m.StreamName; access.RequirementOf(name) == 0 {
+				t.Errorf("the table of permissions lacks %s", name)
+			}
+		}
 		for _, m := range d.Methods {
 			name := "/" + d.ServiceName + "/" + m.MethodName
+			needs := access.RequirementOf(name)
+			if needs == 0 {
+				t.Errorf("the table of permissions lacks %s", name)
+			}
 			if longLived[name] {
 				continue
 			}
 			call := func(ctx context.Context) error {
 				return n.conn.Invoke(ctx, name, &pb.AuthEnableRequest{}, n.server.methods[name].answer.New().Interface())
 			}
-			if rules[name] == public {
+			if needs == access.NeedsNothing {
 				continue
 			}
 			if err := call(t.Context()); !sameStatus(err, rpctypes.ErrGRPCUserEmpty) {
 				t.Errorf("%s by a stranger: %v", name, err)
 			}
-			if err := call(anna); rules[name] != rule0 && !sameStatus(err, rpctypes.ErrGRPCPermissionDenied) {
+			if err := call(anna); needs != access.NeedsUser && !sameStatus(err, rpctypes.ErrGRPCPermissionDenied) {
 				t.Errorf("%s by anna: %v", name, err)
 			}
 		}
@@ -274,8 +284,6 @@ func TestWhoMayCall(t *testing.T) {
 		t.Errorf("she asks for herself: %v, %v", r, err)
 	}
 }
-
-var rule0 rule
 
 // Refusals are those of etcd, to the letter.
 func TestRefusedUsers(t *testing.T) {
