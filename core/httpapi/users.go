@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -10,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/forkbikash/keyval/client/api"
-	"github.com/forkbikash/keyval/client/api/strictjson"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
@@ -374,37 +372,6 @@ func fixedCommand(c *commandpb.Command) func(context.Context) (*commandpb.Comman
 
 func (h *Handler) sendAccessChanged(w *response, _ *access.Rules, result fsm.Result) error {
 	return h.sendWritten(w, result)
-}
-
-// readObject decodes the body of r into v like [decodeObject], and returns it for forwarding.
-func (h *Handler) readObject(w *response, r *http.Request, v any, example string) ([]byte, error) {
-	body, err := h.readJSON(w, r)
-	if err != nil {
-		return nil, err
-	}
-	return body, decodeObject(body, v, example)
-}
-
-// decodeObject decodes body into the struct that v points to. Its errors never quote values, which
-// may be passwords.
-func decodeObject(body []byte, v any, example string) error {
-	var known *failure
-	if err := checkJSON(body); errors.As(err, &known) {
-		plain, _, _ := strings.Cut(known.detail, ", not ")
-		return badRequest(known.code, "%s; send a JSON object such as %s", plain, example)
-	}
-	err := strictjson.Decode(body, v)
-	var wrongType *json.UnmarshalTypeError
-	switch {
-	case err == nil:
-		return nil
-	case errors.As(err, &wrongType):
-		kind, _, _ := strings.Cut(wrongType.Value, " ")
-		return badRequest(codeInvalidType, "%s cannot be a %s: send a JSON object such as %s", wrongType.Field, kind, example)
-	case strings.Contains(err.Error(), "unknown field"):
-		return badRequest(codeUnknownField, "%s: this version does not support it; send a JSON object such as %s", strings.TrimPrefix(err.Error(), "json: "), example)
-	}
-	return badRequest(codeInvalidPermission, "%v: send a JSON object such as %s", err, example) // only permissions have their own validation
 }
 
 // beforeRules is beforeRead for reads of the access rules.

@@ -5,16 +5,16 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"errors"
+	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
 	"strconv"
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/api/strictjson"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -160,77 +160,124 @@ func (h *Handler) setWriteHeaders(header http.Header, revision uint64) {
 	header[headerTerm] = []string{strconv.FormatUint(h.node.Term(), 10)}
 }
 
-// maxBodyCeiling bounds a body regardless of the settings. Its values become one log entry, and
-// raft-wal accepts entries of up to 64 MiB.
-const maxBodyCeiling = 48 << 20
-
-// maxBody returns the size limit of a body. The largest value fits even in base64.
-func (h *Handler) maxBody() int {
-	return max(h.opts.MaxBody, min(maxBodyCeiling, h.node.Limits().Value/2*3))
+// decodeWrite decodes the body of POST /key, a JSON object of strings. It is stricter than
+// encoding/json, which keeps the last of two duplicate keys and replaces invalid Unicode, and so
+// would store different bytes than were sent. The mutations may share memory with body.
+func decodeWrite(body []byte, l fsm.Limits) ([]*commandpb.Mutation, error) {
+	p := parser{strictjson.NewParser(body)}
+	end := p.AtEnd()
+	switch c := p.Peek(); {
+	case end:
+		return nil, badRequest(codeMalformedJSON, `the body is empty: send a JSON object such as {"key":"value"}`)
+	case c != '{' && strictjson.Kind(c) != "" && json.Valid(body):
+		return nil, badRequest(codeInvalidType, `the body is %s: send a JSON object such as {"key":"value"}`, strictjson.Kind(c))
+	}
+	mutations, err := p.object(l)
+	if err == nil && !p.AtEnd() {
+		err = p.Malformed("unexpected data after the object: send one object")
+	}
+	if err != nil {
+		return nil, jsonFailure(err)
+	}
+	if len(mutations) == 0 {
+		return nil, badRequest(codeEmptyObject, `the object has no keys: send at least one, such as {"key":"value"}`)
+	}
+	return mutations, nil
 }
 
-// readBody reads a whole body within the limit, whatever Content-Type it has.
-func (h *Handler) readBody(w *response, r *http.Request) ([]byte, error) {
-	return h.readUpTo(w, r, h.maxBody(), h.bodyTooLarge)
-}
+// parser reads objects of strings.
+type parser struct{ strictjson.Parser }
 
-func (h *Handler) readUpTo(w *response, r *http.Request, limit int, tooLarge func() error) ([]byte, error) {
-	if r.ContentLength > int64(limit) {
-		return nil, tooLarge()
+// object parses an object of strings at the current position.
+func (p *parser) object(l fsm.Limits) (mutations []*commandpb.Mutation, err error) {
+	if !p.Take('{') {
+		return nil, p.Malformed("an object was expected")
 	}
-	size := int(r.ContentLength)
-	if size < 0 { // unknown length
-		size = limit
+	if p.Space(); p.Take('}') {
+		return nil, nil
 	}
-	if !w.isStreamResult() { // a stream has already reserved memory for its operations
-		if err := h.memory.reserve(w, r, size); err != nil {
+	var seen map[string]struct{} // allocated once there are many keys
+	for {
+		p.Space()
+		key, err := p.String("a key in double quotes was expected")
+		if err != nil {
 			return nil, err
 		}
+		if err := checkKey(key, l); err != nil {
+			return nil, err
+		}
+		if seen, err = checkDuplicate(seen, mutations, key); err != nil {
+			return nil, err
+		}
+		value, err := p.value(key)
+		if err != nil {
+			return nil, err
+		}
+		if err := checkValue(key, value, l); err != nil {
+			return nil, err
+		}
+		mutations = append(mutations, command.Put(key, value))
+		p.Space()
+		if p.Take('}') {
+			return mutations, nil
+		}
+		if !p.Take(',') {
+			return nil, p.Malformed("a comma or a closing brace was expected")
+		}
 	}
-	var body bytes.Buffer
-	body.Grow(int(max(r.ContentLength, 0)) + bytes.MinRead)
-	_, err := body.ReadFrom(http.MaxBytesReader(w.ResponseWriter, r.Body, int64(limit)))
-	var over *http.MaxBytesError
+}
+
+func checkKey(key []byte, l fsm.Limits) error {
 	switch {
-	case errors.As(err, &over):
-		return nil, tooLarge()
-	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, &failure{
-			status: http.StatusRequestTimeout, code: codeRequestTimeout, closing: true,
-			detail: "timed out reading the body; nothing was changed",
+	case len(key) == 0:
+		return badRequest(codeEmptyKey, "empty key: a key must have at least one byte")
+	case len(key) > l.Key:
+		return tooLarge(codeKeyTooLong, "the key %s has %d bytes: the limit is %d (the setting max_key_bytes, which PATCH /settings changes)", quote(string(key)), len(key), l.Key)
+	}
+	return nil
+}
+
+func checkValue(key, value []byte, l fsm.Limits) error {
+	if len(value) > l.Value {
+		return tooLarge(codeValueTooLarge, "the value of %s has %d bytes: the limit is %d (the setting max_value_bytes, which PATCH /settings changes)", quote(string(key)), len(value), l.Value)
+	}
+	return nil
+}
+
+// checkDuplicate refuses a duplicate key. While there are few keys, it searches them linearly.
+func checkDuplicate(seen map[string]struct{}, before []*commandpb.Mutation, key []byte) (map[string]struct{}, error) {
+	const few = 8
+	again := false
+	if len(before) < few {
+		for _, m := range before {
+			again = again || bytes.Equal(m.GetKey(), key)
 		}
-	case err != nil:
-		return nil, &failure{
-			status: http.StatusBadRequest, code: codeUnreadableBody, closing: true,
-			detail: "the body could not be read; nothing was changed: " + err.Error(),
+	} else {
+		if seen == nil {
+			seen = make(map[string]struct{}, 4*few)
+			for _, m := range before {
+				seen[string(m.GetKey())] = struct{}{}
+			}
 		}
+		_, again = seen[string(key)]
+		seen[string(key)] = struct{}{}
 	}
-	h.memory.release(w, int64(body.Len()))
-	return body.Bytes(), nil
+	if again {
+		return seen, badRequest(codeDuplicateKey, "duplicate key %s: send each key once", quote(string(key)))
+	}
+	return seen, nil
 }
 
-// readJSON reads a JSON body, and strips the UTF-8 byte order mark that some editors add.
-func (h *Handler) readJSON(w *response, r *http.Request) ([]byte, error) {
-	body, err := h.readBody(w, r)
-	if err != nil {
-		return nil, err
+// value reads the colon and the string that belong to key.
+func (p *parser) value(key []byte) ([]byte, error) {
+	if p.Space(); !p.Take(':') {
+		return nil, p.Malformed("a colon was expected")
 	}
-	return h.checkText(w, r, body)
-}
-
-func (h *Handler) checkText(w *response, r *http.Request, body []byte) ([]byte, error) {
-	if bytes.HasPrefix(body, []byte("\xff\xfe")) || bytes.HasPrefix(body, []byte("\xfe\xff")) {
-		return nil, badRequest(codeMalformedJSON, "the body is UTF-16: send it as UTF-8")
+	p.Space()
+	if kind := strictjson.Kind(p.Peek()); kind != "" && kind != "a string" {
+		return nil, badRequest(codeInvalidType, "the value of %s is %s: values must be strings in double quotes", quote(string(key)), kind)
 	}
-	body = bytes.TrimPrefix(body, []byte("\ufeff"))
-	if h.opts.Audit != nil && isAdminRequest(r) {
-		w.body = body
-	}
-	return body, nil
-}
-
-func (h *Handler) bodyTooLarge() error {
-	return tooLarge(codeBodyTooLarge, "the body is too large: the limit is %d bytes; send less at once, or raise the setting max_value_bytes with PATCH /settings", h.maxBody())
+	return p.String("a value in double quotes was expected")
 }
 
 const (
