@@ -43,6 +43,16 @@ func (r Requirement) Check(u *User) error {
 // "PUT /key/{key}", or a gRPC method, such as "/etcdserverpb.KV/Put". An unknown call is denied.
 func RequirementOf(call string) Requirement { return requirements[call] }
 
+// IsDiagnostic reports whether operators need a gRPC call during an outage. Such a call reveals no
+// keys, and a node authorizes it with the rules that it has, however old.
+func IsDiagnostic(call string) bool {
+	switch call {
+	case "/etcdserverpb.Cluster/MemberList", "/etcdserverpb.Maintenance/Status", "/etcdserverpb.Maintenance/HashKV":
+		return true
+	}
+	return false
+}
+
 // permissions lists who may make each call of keyval's HTTP API and of etcd's. Where etcd requires
 // the role root, the right that allows the same over HTTP is enough.
 //

@@ -108,15 +108,17 @@ func (h *Handler) require(w *response, r *http.Request, needs access.Requirement
 }
 
 // authorize checks the sender of r with may. While access is not enforced, it allows everything.
-// This node may not yet know of a new user, token or right, so it catches up before it refuses.
 func (h *Handler) authorize(w *response, r *http.Request, may func(*sender) error) error {
+	return h.retryIfOutdated(r.Context(), func() error { return h.checkAccess(w, r, may) })
+}
+
+// retryIfOutdated runs an access check. This node may not yet know of a new user, token or right, so
+// it catches up and checks again before it refuses.
+func (h *Handler) retryIfOutdated(ctx context.Context, check func() error) error {
 	version := h.rules().Changes()
-	err := h.checkAccess(w, r, may)
-	if err == nil {
-		return nil
-	}
-	if mayBeOutdated(err) && h.refreshRules(r.Context(), version) {
-		return h.checkAccess(w, r, may)
+	err := check()
+	if err != nil && mayBeOutdated(err) && h.refreshRules(ctx, version) {
+		return check()
 	}
 	return err
 }
@@ -434,24 +436,12 @@ func (h *Handler) refreshRules(ctx context.Context, version uint64) bool {
 	return h.rules().Changes() != version
 }
 
-// freshnessChecker is a node that can tell whether its rules may be outdated.
-type freshnessChecker interface {
-	CaughtUp() bool
-	CheckAccessCurrent() error
-}
-
-// alwaysCurrent stands in for a node that cannot.
-type alwaysCurrent struct{}
-
-func (alwaysCurrent) CaughtUp() bool            { return true }
-func (alwaysCurrent) CheckAccessCurrent() error { return nil }
-
 // awaitRules returns once this node's rules are recent enough to act on. After a restart or a
 // partition they may still have a revoked token, or not yet say that access is enforced. The leader
 // cannot compensate, because forwarded requests name a user, not a token. The error is
 // [node.ErrNotCaughtUp] or wraps [node.ErrTooStale].
 func (h *Handler) awaitRules(ctx context.Context) error {
-	outdated := h.freshness.CheckAccessCurrent()
+	outdated := h.optional.freshness.CheckAccessCurrent()
 	if outdated == nil {
 		return nil
 	}

@@ -4,15 +4,12 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
-	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/throttle"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/watch"
@@ -20,32 +17,18 @@ import (
 
 const pathBackup = "/backup"
 
-// snapshotter is an optional interface of a [Node].
-type snapshotter interface{ Snapshot() *fsm.Snapshot }
+func parseGetBackup(r *http.Request, arg string) (string, node.ReadOptions, error) {
+	o, err := parseReadOptions(r.URL.RawQuery, node.ReadLinearizable)
+	if err == nil && o.Consistency != node.ReadLinearizable && o.Consistency != node.ReadStale {
+		err = badRequest(codeUnsupportedConsistency, "the consistency of a backup must be linearizable or stale: the node that receives the request creates it")
+	}
+	return arg, o, err
+}
 
 // getBackup streams this node's whole state at one revision. The snapshot is pinned, so writes
 // continue meanwhile. If the backup fails midway, the connection is aborted.
-func (h *Handler) getBackup(w *response, r *http.Request, _ string) error {
-	n, can := h.node.(snapshotter)
-	if !can {
-		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node does not support backups"}
-	}
-	o := node.ReadOptions{Consistency: node.ReadLinearizable}
-	if strings.Contains(r.URL.RawQuery, "consistency=") {
-		o.Consistency = h.opts.Consistency
-	}
-	o, err := parseRead(r.URL.RawQuery, o)
-	if err != nil {
-		return err
-	}
-	if o.Consistency != node.ReadLinearizable && o.Consistency != node.ReadStale {
-		return badRequest(codeUnsupportedConsistency, "the consistency of a backup must be linearizable or stale: the node that receives the request creates it")
-	}
-	info, _, err := h.awaitRead(w, r, o)
-	if err != nil {
-		return err
-	}
-	snapshot := n.Snapshot()
+func (h *Handler) getBackup(w *response, r *http.Request, _ string, info readInfo) error {
+	snapshot := h.optional.snapshots.Snapshot()
 	defer snapshot.Release()
 	revision := snapshot.Summary().Revision
 	header := w.Header()
@@ -89,8 +72,8 @@ func (s sinkWriter) Write(b []byte) (n int, err error) {
 	return n, nil
 }
 
-// restoreID parses the random id that a client chose for a restore.
-func restoreID(arg string) (uint64, error) {
+// parseRestoreID parses the random id that a client chose for a restore.
+func parseRestoreID(_ *http.Request, arg string) (uint64, error) {
 	id, err := strconv.ParseUint(arg, 10, 64)
 	if err != nil || id == 0 {
 		return 0, badRequest(codeInvalidParameter, "invalid restore id %s: choose a random positive integer", quote(arg))
@@ -98,55 +81,37 @@ func restoreID(arg string) (uint64, error) {
 	return id, nil
 }
 
+// restorePart is the parsed path and query of a part of a backup.
+type restorePart struct{ id, offset uint64 }
+
+func parseRestorePart(r *http.Request, arg string) (p restorePart, err error) {
+	if p.id, err = parseRestoreID(r, arg); err != nil {
+		return p, err
+	}
+	if p.offset, err = strconv.ParseUint(r.URL.Query().Get("offset"), 10, 64); err != nil {
+		return p, badRequest(codeInvalidParameter, "offset is missing or not a whole number: give the position of the part in the backup")
+	}
+	return p, nil
+}
+
 // putRestorePart stages a part of a backup in the log.
-func (h *Handler) putRestorePart(w *response, r *http.Request, arg string) error {
-	id, err := restoreID(arg)
-	if err != nil {
-		return err
+func (h *Handler) putRestorePart(_ *response, _ *http.Request, p restorePart, body []byte) (proposal, error) {
+	if len(body) == 0 {
+		return proposal{}, badRequest(codeUnreadableBody, "the part is empty: to abort a restore, use DELETE")
 	}
-	values, _ := url.ParseQuery(r.URL.RawQuery) // it was parsed before
-	offset, err := strconv.ParseUint(values.Get("offset"), 10, 64)
-	if err != nil {
-		return badRequest(codeInvalidParameter, "offset is missing or not a whole number: give the position of the part in the backup")
-	}
-	if done, err := h.referEarly(w, r); done || err != nil {
-		return err
-	}
-	part, err := h.readBody(w, r)
-	if err != nil {
-		return err
-	}
-	if len(part) == 0 {
-		return badRequest(codeUnreadableBody, "the part is empty: to abort a restore, use DELETE")
-	}
-	return h.write(w, r, part, command.StageBackup(id, offset, part), h.sendWritten)
+	return proposal{command: command.StageBackup(p.id, p.offset, body), reply: h.sendWritten}, nil
 }
 
 // postRestore replaces the whole state with the staged backup.
-func (h *Handler) postRestore(w *response, r *http.Request, arg string) error {
-	id, err := restoreID(arg)
-	if err != nil {
-		return err
-	}
-	if done, err := h.referEarly(w, r); done || err != nil {
-		return err
-	}
+func (h *Handler) postRestore(_ *response, _ *http.Request, id uint64, body []byte) (proposal, error) {
 	var req api.RestoreRequest
-	body, err := h.readObject(w, r, &req, `{"size":1048576}`)
-	if err != nil {
-		return err
+	if err := decodeObject(body, &req, `{"size":1048576}`); err != nil {
+		return proposal{}, err
 	}
-	return h.write(w, r, body, command.RestoreBackup(id, req.Size, req.Access), h.sendWritten)
+	return proposal{command: command.RestoreBackup(id, req.Size, req.Access), reply: h.sendWritten}, nil
 }
 
 // deleteRestore discards the staged parts.
-func (h *Handler) deleteRestore(w *response, r *http.Request, arg string) error {
-	id, err := restoreID(arg)
-	if err != nil {
-		return err
-	}
-	if done, err := h.referEarly(w, r); done || err != nil {
-		return err
-	}
-	return h.write(w, r, nil, command.StageBackup(id, 0, nil), h.sendWritten)
+func (h *Handler) deleteRestore(_ *response, _ *http.Request, id uint64, _ []byte) (proposal, error) {
+	return proposal{command: command.StageBackup(id, 0, nil), reply: h.sendWritten}, nil
 }

@@ -70,12 +70,7 @@ func (c *Caller) Addr() string { return c.r.RemoteAddr }
 // Allow authorizes the caller with may. While access is not enforced, it allows everything without
 // calling may. Before it refuses, it catches up with the cluster in case its rules are outdated.
 func (c *Caller) Allow(ctx context.Context, may func(*access.User) error) error {
-	version := c.h.rules().Changes()
-	err := c.Check(may)
-	if mayBeOutdated(err) && c.h.refreshRules(ctx, version) {
-		return c.Check(may)
-	}
-	return err
+	return c.h.retryIfOutdated(ctx, func() error { return c.Check(may) })
 }
 
 // Check is like [Caller.Allow] but uses this node's current rules without catching up. It is for
@@ -199,7 +194,7 @@ func (h *Handler) Watches() *watch.Hub { return h.watches }
 
 // ReadBarrier is [leaderlink.Link.ReadBarrier].
 func (h *Handler) ReadBarrier(ctx context.Context, o node.ReadOptions) error {
-	_, err := h.awaitReadable(ctx, o)
+	_, err := h.barrier(ctx, o)
 	return err
 }
 

@@ -59,17 +59,13 @@ func (h *Handler) getStatus(w *response, _ *http.Request, _ string) error {
 	return h.sendJSON(w, http.StatusOK, typeJSON, status)
 }
 
-// silenceReporter is an optional interface of a [Node].
-type silenceReporter interface{ Silent() []node.Silent }
-
 // silentMembers returns a warning for each member that the leader has not heard from for a long
 // time.
 func (h *Handler) silentMembers() (warnings []string) {
-	n, ok := h.node.(silenceReporter)
-	if !ok {
+	if h.optional.silence == nil {
 		return nil
 	}
-	for _, m := range n.Silent() {
+	for _, m := range h.optional.silence.Silent() {
 		w := fmt.Sprintf("%s has not answered for %v: restart it or, if it is gone for good, remove it with keyval members remove %s",
 			m.ID, h.opts.Now().Sub(m.Since).Round(time.Second), m.ID)
 		if m.RemovedAfter > 0 {
@@ -162,21 +158,16 @@ func (h *Handler) cluster(r *http.Request) api.Cluster {
 	return resp
 }
 
-// postJoin admits a node. It is always proxied to the leader, regardless of Forward, because a
-// joining node knows only one address.
-func (h *Handler) postJoin(w *response, r *http.Request, _ string) error {
-	body, err := h.readJSON(w, r)
-	if err != nil {
-		return err
-	}
+// postJoin admits a node.
+func (h *Handler) postJoin(w *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	request, err := decodeJoin(body)
 	if err != nil {
-		return err
+		return proposal{}, err
 	}
 	extendWriteDeadline(w, h.opts.JoinTimeout)
-	return h.onLeader(w, r, leaderCall{
-		body: body, timeout: h.opts.JoinTimeout, forward: Proxy,
-		do: func(ctx context.Context) error {
+	return proposal{
+		timeout: h.opts.JoinTimeout,
+		run: func(ctx context.Context) error {
 			h.joining.RLock()
 			defer h.joining.RUnlock()
 			if err := h.checkJoinable(); err != nil {
@@ -196,24 +187,23 @@ func (h *Handler) postJoin(w *response, r *http.Request, _ string) error {
 			}
 			return h.sendJSON(w, status, typeJSON, resp)
 		},
-	})
+	}, nil
 }
 
-// deleteMember removes a member. Like a join, it is always proxied to the leader.
-func (h *Handler) deleteMember(w *response, r *http.Request, id string) error {
+// deleteMember removes a member.
+func (h *Handler) deleteMember(w *response, r *http.Request, id string, _ []byte) (proposal, error) {
 	force, err := parseForce(r.URL.RawQuery)
 	if err != nil {
-		return err
+		return proposal{}, err
 	}
-	return h.onLeader(w, r, leaderCall{
-		timeout: h.opts.RequestTimeout, forward: Proxy,
-		do: func(ctx context.Context) error {
+	return proposal{
+		run: func(ctx context.Context) error {
 			if err := h.node.Remove(ctx, id, force); err != nil {
 				return err
 			}
 			return h.sendJSON(w, http.StatusOK, typeJSON, api.RemoveResponse{ID: id})
 		},
-	})
+	}, nil
 }
 
 // parseForce parses a query that is known to be well-formed and to have no other parameters.
@@ -332,41 +322,29 @@ func CheckID(id string) error {
 	return nil
 }
 
-// memberChanger is an optional interface of a [Node].
-type memberChanger interface {
-	SetDrained(ctx context.Context, id string, drained bool) error
-	SetVoting(ctx context.Context, id string, votes bool) error
-}
-
-// patchMember changes a member's role. Like a join, it is always proxied to the leader.
-func (h *Handler) patchMember(w *response, r *http.Request, id string) error {
-	n, can := h.node.(memberChanger)
-	if !can {
-		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node does not support changing members"}
-	}
+// patchMember changes a member's role.
+func (h *Handler) patchMember(w *response, r *http.Request, id string, body []byte) (proposal, error) {
 	var req api.MemberChange
-	body, err := h.readObject(w, r, &req, `{"drained":true} or {"votes":false}`)
-	if err != nil {
-		return err
+	if err := decodeObject(body, &req, `{"drained":true} or {"votes":false}`); err != nil {
+		return proposal{}, err
 	}
 	if (req.Drained == nil) == (req.Votes == nil) {
-		return badRequest(codeMissingField, `exactly one of drained and votes is required: send a JSON object such as {"drained":true} or {"votes":false}`)
+		return proposal{}, badRequest(codeMissingField, `exactly one of drained and votes is required: send a JSON object such as {"drained":true} or {"votes":false}`)
 	}
-	return h.onLeader(w, r, leaderCall{
-		body: body, timeout: h.opts.RequestTimeout, forward: Proxy,
-		do: func(ctx context.Context) error {
+	return proposal{
+		run: func(ctx context.Context) error {
 			var err error
 			if req.Drained != nil {
-				err = n.SetDrained(ctx, id, *req.Drained)
+				err = h.optional.members.SetDrained(ctx, id, *req.Drained)
 			} else {
-				err = n.SetVoting(ctx, id, *req.Votes)
+				err = h.optional.members.SetVoting(ctx, id, *req.Votes)
 			}
 			if err != nil {
 				return err
 			}
 			return h.sendJSON(w, http.StatusOK, typeJSON, h.member(r, id))
 		},
-	})
+	}, nil
 }
 
 // member returns a member as GET /cluster shows it.
@@ -379,30 +357,19 @@ func (h *Handler) member(r *http.Request, id string) api.Member {
 	return api.Member{ID: id} // removed meanwhile
 }
 
-// leadershipMover is an optional interface of a [Node].
-type leadershipMover interface {
-	MoveLeadership(ctx context.Context, id string) (leader string, err error)
-}
-
-// postLeader transfers leadership. Like a join, it is always proxied to the leader.
-func (h *Handler) postLeader(w *response, r *http.Request, _ string) error {
-	n, can := h.node.(leadershipMover)
-	if !can {
-		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node does not support leadership transfer"}
-	}
+// postLeader transfers leadership.
+func (h *Handler) postLeader(w *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	var req api.LeadRequest
-	body, err := h.readObject(w, r, &req, `{"id":"node1"}, or {} for any other`)
-	if err != nil {
-		return err
+	if err := decodeObject(body, &req, `{"id":"node1"}, or {} for any other`); err != nil {
+		return proposal{}, err
 	}
-	return h.onLeader(w, r, leaderCall{
-		body: body, timeout: h.opts.RequestTimeout, forward: Proxy,
-		do: func(ctx context.Context) error {
-			leader, err := n.MoveLeadership(ctx, req.ID)
+	return proposal{
+		run: func(ctx context.Context) error {
+			leader, err := h.optional.leadership.MoveLeadership(ctx, req.ID)
 			if err != nil {
 				return err
 			}
 			return h.sendJSON(w, http.StatusOK, typeJSON, api.LeadRequest{ID: leader})
 		},
-	})
+	}, nil
 }

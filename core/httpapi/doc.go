@@ -5,10 +5,11 @@
 // and is never sent twice. For a write, 504 and any response with "outcome": "unknown" mean that it
 // may have been applied or may yet be. Every other error means that it was not and will not be.
 //
-// A request enters at [Handler.ServeHTTP], is routed in routes.go and authorized in auth.go, and is
-// then served by the file named after its resource. Three helper packages know nothing of the
-// routes: core/leaderlink reaches the leader, core/watch schedules watches, and core/opstream
-// batches the operations of POST /stream.
+// A request enters at [Handler.ServeHTTP] in pipeline.go, which shows the order of its steps.
+// routes.go names each route's own steps, and they are in the file named after its resource.
+//
+// Three helper packages know nothing of the routes: core/leaderlink reaches the leader, core/watch
+// schedules watches, and core/opstream batches the operations of POST /stream.
 //
 // This is the edge where time, sockets and untrusted bytes come in. The app
 // and tests import it; it knows nothing of storage or transport.

@@ -3,11 +3,9 @@ package httpapi
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
-	"time"
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
@@ -46,96 +44,7 @@ func ParseForward(s string) (Forward, error) {
 	return 0, fmt.Errorf("forward mode %q is unknown: use proxy, redirect or reject", s)
 }
 
-// forward returns the forwarding mode in effect. While access is enforced it is always Proxy,
-// because clients do not send their credentials when they follow a redirect.
-func (h *Handler) forward() Forward {
-	if h.rules().Enforced() {
-		return Proxy
-	}
-	return h.opts.Forward
-}
-
-// leaderCall is a request that only the leader can serve.
-type leaderCall struct {
-	body      []byte // as received, for forwarding
-	timeout   time.Duration
-	forward   Forward
-	do        func(ctx context.Context) error // serves the request locally
-	syncRules bool                            // catch up with the leader's rules before responding
-	relayed   func(body []byte)               // called with the leader's 200 response before it is relayed; may be nil
-}
-
-// onLeader serves c locally if this node is the leader. Otherwise it proxies the request to the
-// leader, or refers the client there.
-func (h *Handler) onLeader(w *response, r *http.Request, c leaderCall) error {
-	ctx, cancel := w.withTimeout(r, c.timeout)
-	defer cancel()
-	leader, err := h.knownLeader()
-	if err != nil {
-		return err
-	}
-	if err := h.awaitRules(ctx); err != nil {
-		return readFailure(err)
-	}
-	if err := h.recheck(w, r); err != nil {
-		return err
-	}
-	if leader.ID == h.node.ID() {
-		err := c.do(ctx)
-		// Leadership may have moved since; then nothing was proposed here.
-		var moved *node.NotLeaderError
-		if !errors.As(err, &moved) || errors.Is(err, node.ErrUnknownOutcome) {
-			return err
-		}
-		leader = moved.Leader
-	}
-	if c.forward != Proxy || forwarded(r) {
-		return h.refer(w, r, leader, c.forward)
-	}
-	return h.relay(ctx, w, r, leader, c)
-}
-
-func (h *Handler) knownLeader() (node.Peer, error) {
-	leader, known := h.node.Leader()
-	if !known {
-		return node.Peer{}, node.ErrNoLeader
-	}
-	return leader, nil
-}
-
-// forwarded reports whether another node forwarded the request. Such a request is never forwarded
-// again: two nodes that each consider the other the leader would loop forever.
-func forwarded(r *http.Request) bool { return r.Header[api.HeaderForwardedBy] != nil }
-
-// checkForwarded refuses a request that a node of another cluster forwarded. That happens when a
-// former leader loses its data directory and bootstraps a new cluster at the same address.
-func (h *Handler) checkForwarded(r *http.Request) error {
-	in := r.Header[api.HeaderForwardedIn]
-	if in == nil || in[0] == h.clusterID {
-		return nil
-	}
-	return &failure{
-		status: http.StatusServiceUnavailable, code: codeNotLeader, retry: true,
-		detail: fmt.Sprintf("node %s does not lead cluster %s, from which the request was forwarded: it belongs to cluster %s; nothing was changed, try again soon",
-			h.node.ID(), quote(in[0]), h.clusterID),
-	}
-}
-
-// referEarly redirects or rejects a request before its body is read, if that is this node's mode.
-// It does nothing on the leader or on a node that proxies.
-func (h *Handler) referEarly(w *response, r *http.Request) (done bool, err error) {
-	mode := h.forward()
-	if mode == Proxy && !forwarded(r) {
-		return false, nil
-	}
-	leader, err := h.knownLeader()
-	if err != nil || leader.ID == h.node.ID() {
-		return false, err
-	}
-	return true, h.refer(w, r, leader, mode)
-}
-
-// refer points the client to the leader without serving the request.
+// refer returns the error that points the client to the leader.
 func (h *Handler) refer(w *response, r *http.Request, leader node.Peer, mode Forward) error {
 	f := &failure{
 		status: http.StatusServiceUnavailable, code: codeNotLeader, leader: wirePeer(leader), retry: true,

@@ -172,7 +172,7 @@ func (gs *guards) noteExpiry(ms int64) {
 // tooStale returns an error if this node has been without a leader for too long to know who has
 // access.
 func (h *Handler) tooStale() error {
-	if err := h.freshness.CheckAccessCurrent(); errors.Is(err, node.ErrTooStale) {
+	if err := h.optional.freshness.CheckAccessCurrent(); errors.Is(err, node.ErrTooStale) {
 		return err
 	}
 	return nil

@@ -61,25 +61,76 @@ type Node interface {
 // Feed is what watches need from a node.
 type Feed interface{ watch.Feed }
 
-// newestLister is an optional interface of a [Node]. Newer methods are optional so that
-// other implementations of Node keep compiling.
-type newestLister interface {
-	Newest(q fsm.Query, before uint64) (fsm.Page, error)
+// optional holds the methods that *node.Node has beyond [Node]. Node cannot gain methods, because
+// other programs implement it. Each feature is nil if the node lacks its methods, so a node may have
+// any subset.
+type optional struct {
+	// Access control.
+	rules     interface{ Access() *access.Rules }
+	freshness interface {
+		CaughtUp() bool
+		CheckAccessCurrent() error
+	}
+
+	// Reads.
+	newest interface {
+		Newest(q fsm.Query, before uint64) (fsm.Page, error)
+	}
+	evaluator interface {
+		Look(c *commandpb.Command) fsm.Result
+	}
+	readIndex interface {
+		ReadIndexFor(ctx context.Context, follower string, term uint64) (uint64, error)
+	}
+	snapshots interface{ Snapshot() *fsm.Snapshot }
+	revisions revisionKeeper
+
+	// Cluster administration.
+	silence interface{ Silent() []node.Silent }
+	members interface {
+		SetDrained(ctx context.Context, id string, drained bool) error
+		SetVoting(ctx context.Context, id string, votes bool) error
+	}
+	leadership interface {
+		MoveLeadership(ctx context.Context, id string) (leader string, err error)
+	}
+	encryption interface {
+		Encryption() fsm.Encryption
+		EncryptionChanges() map[string]uint64
+	}
 }
 
-var _ interface {
-	Node
-	newestLister
-	rulesProvider
-	freshnessChecker
-	revisionKeeper
-	followerReadIndexer
-	encryptionReporter
-	silenceReporter
-} = (*node.Node)(nil)
+// optionalOf finds the optional methods of n. Without rules, access is never enforced.
+func optionalOf(n Node) optional {
+	o := optional{rules: noRules{}, freshness: noRules{}}
+	setIfImplemented(&o.rules, n)
+	setIfImplemented(&o.freshness, n)
+	setIfImplemented(&o.newest, n)
+	setIfImplemented(&o.evaluator, n)
+	setIfImplemented(&o.readIndex, n)
+	setIfImplemented(&o.snapshots, n)
+	setIfImplemented(&o.revisions, n)
+	setIfImplemented(&o.silence, n)
+	setIfImplemented(&o.members, n)
+	setIfImplemented(&o.leadership, n)
+	setIfImplemented(&o.encryption, n)
+	return o
+}
 
-// rulesProvider is an optional interface of a [Node].
-type rulesProvider interface{ Access() *access.Rules }
+func setIfImplemented[T any](feature *T, n Node) {
+	if t, ok := n.(T); ok {
+		*feature = t
+	}
+}
+
+// noRules is the access control of a node that has none.
+type noRules struct{}
+
+func (noRules) Access() *access.Rules     { return &access.Rules{} }
+func (noRules) CaughtUp() bool            { return true }
+func (noRules) CheckAccessCurrent() error { return nil }
+
+var _ Node = (*node.Node)(nil)
 
 // Options tune a [Handler]. Zero fields take the defaults.
 type Options struct {
@@ -201,27 +252,26 @@ func setDefault[T ~int | ~int64](v *T, to T) {
 
 // Handler serves a node's HTTP interface.
 type Handler struct {
-	node    Node
-	opts    Options
-	start   time.Time
-	leader  *leaderlink.Link
-	streams *opstream.Server
-	watches *watch.Hub
-	chunks  *watch.Chunks // as Server-Sent Events
-	memory  memory
-	limiter ratelimit.Limiter
-	routes  routes
-	origin  *http.CrossOriginProtection
-	nodeID  []string // as a header value, shared by all responses
+	node     Node
+	optional optional
+	opts     Options
+	start    time.Time
+	leader   *leaderlink.Link
+	streams  *opstream.Server
+	watches  *watch.Hub
+	chunks   *watch.Chunks // as Server-Sent Events
+	memory   memory
+	limiter  ratelimit.Limiter
+	routes   routes
+	origin   *http.CrossOriginProtection
+	nodeID   []string // as a header value, shared by all responses
 
 	forwards   forwardCounts
 	lastBackup atomic.Pointer[time.Time] // when a backup was last sent in full
 
 	revisions *keptRevisions
 
-	rules      func() *access.Rules // returns the current rules
-	joining    sync.RWMutex         // read-locked during a join: see MayEnforce
-	freshness  freshnessChecker     // tells whether the rules may be outdated
+	joining    sync.RWMutex // read-locked during a join: see MayEnforce
 	tokenCache *tokenCache
 	guards     *guards
 	logins     atomic.Pointer[logins] // see wasEvicted
@@ -235,20 +285,12 @@ type Handler struct {
 // New returns the handler of n. Close it when its server is shut down.
 func New(n Node, o Options) *Handler {
 	h := &Handler{
-		node: n, opts: o.withDefaults(), nodeID: []string{n.ID()},
+		node: n, optional: optionalOf(n), opts: o.withDefaults(), nodeID: []string{n.ID()},
 		origin: http.NewCrossOriginProtection(), clusterID: n.Status().ClusterID,
 	}
 	h.clusterHeader = []string{h.clusterID}
 	h.leader = leaderlink.New(n, h.clusterID, h.opts.Dial)
 	h.start = h.opts.Now()
-	h.rules = func() *access.Rules { return &access.Rules{} }
-	if n, ok := n.(rulesProvider); ok {
-		h.rules = n.Access
-	}
-	h.freshness = alwaysCurrent{}
-	if n, ok := n.(freshnessChecker); ok {
-		h.freshness = n
-	}
 	h.tokenCache, h.guards = newTokenCache(), newGuards(h)
 	h.background = newBackground()
 	h.rulesSync = &rulesSync{background: h.background, barrier: h.leader.ReadBarrier}
@@ -262,10 +304,13 @@ func New(n Node, o Options) *Handler {
 		Node: n, ReadBarrier: h.leader.ReadBarrier, Consistency: h.opts.Consistency, Timeout: h.opts.RequestTimeout,
 		MaxBody: h.maxBody, Memory: h.memory.free,
 	})
-	h.revisions = newKeptRevisions(n)
+	h.revisions = newKeptRevisions(h.optional.revisions)
 	h.routes = h.newRoutes()
 	return h
 }
+
+// rules returns the current access rules.
+func (h *Handler) rules() *access.Rules { return h.optional.rules.Access() }
 
 // EndStreams ends all watches, which would otherwise last as long as their clients like, and
 // refuses new ones. Streams of operations end after serving the operations already received.
@@ -287,24 +332,6 @@ func (h *Handler) Close() {
 	h.revisions.close()
 	h.background.close()
 	h.leader.Close()
-}
-
-// ServeHTTP serves one request.
-func (h *Handler) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
-	w := newResponse(rw)
-	defer w.release()
-	defer h.memory.finish(w)
-	if h.opts.Observe != nil {
-		defer h.observe(w, time.Now())
-	}
-	if h.opts.Trace != nil {
-		defer w.endTrace()
-	}
-	defer h.recoverPanic(w, r)
-	if err := h.dispatch(w, r); err != nil {
-		h.fail(w, r, err)
-	}
-	h.audit(w, r)
 }
 
 // recoverPanic responds with 500 to a panic in a handler. If the response has already started, it

@@ -16,63 +16,56 @@ import (
 const maxLeaseTTL = 30 * 365 * 24 * 3600
 
 // postLease grants a lease.
-func (h *Handler) postLease(w *response, r *http.Request, _ string) error {
-	if done, err := h.referEarly(w, r); done || err != nil {
-		return err
-	}
-	body, err := h.readJSON(w, r)
-	if err != nil {
-		return err
-	}
+func (h *Handler) postLease(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	if err := checkJSON(body); err != nil {
-		return err
+		return proposal{}, err
 	}
 	var req api.LeaseRequest
 	if err := strictjson.Decode(body, &req); err != nil {
-		return badRequest(codeInvalidTTL, `invalid lease request: send only the time to live in whole seconds, such as {"ttl":30}`)
+		return proposal{}, badRequest(codeInvalidTTL, `invalid lease request: send only the time to live in whole seconds, such as {"ttl":30}`)
 	}
 	if req.TTL < 1 || req.TTL > maxLeaseTTL {
-		return badRequest(codeInvalidTTL, "ttl is %d: a lease must last from 1 to %d seconds", req.TTL, maxLeaseTTL)
+		return proposal{}, badRequest(codeInvalidTTL, "ttl is %d: a lease must last from 1 to %d seconds", req.TTL, maxLeaseTTL)
 	}
-	return h.write(w, r, body, command.GrantLease(time.Duration(req.TTL)*time.Second), func(w *response, result fsm.Result) error {
+	return proposal{command: command.GrantLease(time.Duration(req.TTL) * time.Second), reply: func(w *response, result fsm.Result) error {
 		return h.sendJSON(w, http.StatusOK, typeJSON, api.Lease{ID: formatLease(result.ID), TTL: req.TTL})
-	})
+	}}, nil
 }
 
 // keepLease renews a lease. It responds only once no revocation can precede the renewal, so the
 // renewal holds even if the leader changes.
-func (h *Handler) keepLease(w *response, r *http.Request, arg string) error {
+func (h *Handler) keepLease(_ *response, _ *http.Request, arg string, _ []byte) (proposal, error) {
 	id, err := parseLease(arg)
 	if err != nil {
-		return err
+		return proposal{}, err
 	}
-	return h.write(w, r, nil, command.KeepLease(id), func(w *response, _ fsm.Result) error {
+	return proposal{command: command.KeepLease(id), reply: func(w *response, _ fsm.Result) error {
 		l, _, err := h.node.Lease(id)
 		if err != nil {
 			return refusedCommand(err) // it was revoked since
 		}
 		return h.sendJSON(w, http.StatusOK, typeJSON, wireLease(l))
-	})
+	}}, nil
 }
 
-func (h *Handler) deleteLease(w *response, r *http.Request, arg string) error {
+func (h *Handler) deleteLease(_ *response, _ *http.Request, arg string, _ []byte) (proposal, error) {
 	id, err := parseLease(arg)
 	if err != nil {
-		return err
+		return proposal{}, err
 	}
-	return h.write(w, r, nil, command.RevokeLease(id, 0), h.sendDeleted)
+	return proposal{command: command.RevokeLease(id, 0), reply: h.sendDeleted}, nil
 }
 
-func (h *Handler) getLease(w *response, r *http.Request, arg string) error {
-	id, err := parseLease(arg)
-	if err != nil {
-		return err
+func (h *Handler) parseGetLease(r *http.Request, arg string) (id uint64, o node.ReadOptions, err error) {
+	if id, err = parseLease(arg); err != nil {
+		return 0, o, err
 	}
-	info, handled, err := h.beforeRead(w, r, 0)
-	if handled || err != nil {
-		return err
-	}
-	setReadHeaders(w.Header(), info, node.Read{Revision: h.node.Revision(), Term: h.node.Term()})
+	o, err = parseReadOptions(r.URL.RawQuery, h.opts.Consistency)
+	return id, o, err
+}
+
+func (h *Handler) getLease(w *response, r *http.Request, id uint64, info readInfo) error {
+	h.setStateHeaders(w, info)
 	l, keys, err := h.node.Lease(id)
 	if err != nil {
 		return refusedCommand(err)
@@ -98,12 +91,8 @@ func (h *Handler) getLease(w *response, r *http.Request, arg string) error {
 	return h.sendJSON(w, http.StatusOK, typeJSON, lease)
 }
 
-func (h *Handler) getLeases(w *response, r *http.Request, _ string) error {
-	info, handled, err := h.beforeRead(w, r, 0)
-	if handled || err != nil {
-		return err
-	}
-	setReadHeaders(w.Header(), info, node.Read{Revision: h.node.Revision(), Term: h.node.Term()})
+func (h *Handler) getLeases(w *response, r *http.Request, _ string, info readInfo) error {
+	h.setStateHeaders(w, info)
 	u, err := h.userOf(w, r)
 	if err != nil {
 		return err
@@ -139,4 +128,18 @@ func parseLease(s string) (id uint64, err error) {
 		return 0, badRequest(codeInvalidLease, "invalid lease id %s: give the id of a granted lease", quote(s))
 	}
 	return id, nil
+}
+
+func (h *Handler) postSession(_ *response, _ *http.Request, _ string, _ []byte) (proposal, error) {
+	return proposal{command: command.OpenSession(), reply: func(w *response, result fsm.Result) error {
+		return h.sendJSON(w, http.StatusOK, typeJSON, api.Session{ID: strconv.FormatUint(result.ID, 10)})
+	}}, nil
+}
+
+func (h *Handler) deleteSession(_ *response, _ *http.Request, arg string, _ []byte) (proposal, error) {
+	id, err := strconv.ParseUint(arg, 10, 64)
+	if err != nil || id == 0 {
+		return proposal{}, badRequest(codeInvalidSession, "invalid session id %s: give one that POST /sessions returned", quote(arg))
+	}
+	return proposal{command: command.CloseSession(id), reply: h.sendWritten}, nil
 }

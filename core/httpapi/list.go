@@ -15,6 +15,7 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/buffer"
 	"github.com/forkbikash/keyval/core/node"
@@ -30,16 +31,17 @@ const (
 
 var listParams = slices.Concat(readParams, rangeParams, []string{"limit", "cursor", "keys_only", "count_only", "newest_before", "delimiter", "rev"})
 
+func (h *Handler) parseGetKeys(r *http.Request, _ string) (l listing, o node.ReadOptions, err error) {
+	if l, err = parseListing(r.URL.RawQuery); err != nil {
+		return l, o, err
+	}
+	o, err = parseReadOptions(r.URL.RawQuery, h.opts.Consistency)
+	o.MinRevision = max(o.MinRevision, l.atLeast)
+	return l, o, err
+}
+
 // getKeys returns a page of keys, or their count.
-func (h *Handler) getKeys(w *response, r *http.Request, _ string) error {
-	l, err := parseListing(r.URL.RawQuery)
-	if err != nil {
-		return err
-	}
-	info, handled, err := h.beforeRead(w, r, l.atLeast)
-	if handled || err != nil {
-		return err
-	}
+func (h *Handler) getKeys(w *response, r *http.Request, l listing, info readInfo) (err error) {
 	if err := h.mayReadAll(w, r, l.From, l.To); err != nil {
 		return err
 	}
@@ -49,15 +51,14 @@ func (h *Handler) getKeys(w *response, r *http.Request, _ string) error {
 	body := buffer.Get()
 	defer buffer.Put(body)
 	var page fsm.Page
-	newest, known := h.node.(newestLister)
 	switch {
 	case l.newestBefore == 0:
 		page, *body, err = h.pageOf(w, r, l, *body)
 		if l.atLeast != 0 && errors.As(err, new(*fsm.CompactedError)) && h.pageFromPeer(w, r, info, l) {
 			return nil
 		}
-	case known:
-		if page, err = newest.Newest(l.Query, l.newestBefore); err == nil {
+	case h.optional.newest != nil:
+		if page, err = h.optional.newest.Newest(l.Query, l.newestBefore); err == nil {
 			*body, _ = appendPage(*body, page, l.Query)
 		}
 	default:
@@ -189,22 +190,24 @@ func historyFailure(err error) error {
 	return err
 }
 
-// deleteKeys deletes a range of keys, at one revision.
-func (h *Handler) deleteKeys(w *response, r *http.Request, _ string) error {
+// parseDeleteKeys returns the mutation that the query describes.
+func parseDeleteKeys(r *http.Request, _ string) (*commandpb.Mutation, error) {
 	p := parseParameters(r.URL.RawQuery)
 	keys, previous := p.keys(), p.flag("prev")
 	switch {
 	case p.err != nil:
-		return p.err
+		return nil, p.err
 	case p.text("prefix") == "" && !(p.has("from") && p.has("to")):
-		return badRequest(codeInvalidParameter, "a range delete needs explicit bounds: give a prefix, or both from and to (leave one empty for an open end)")
-	}
-	if done, err := h.referEarly(w, r); done || err != nil {
-		return err
+		return nil, badRequest(codeInvalidParameter, "a range delete needs explicit bounds: give a prefix, or both from and to (leave one empty for an open end)")
 	}
 	m := command.DeleteRange([]byte(keys.From), []byte(keys.To))
 	m.Previous = previous
-	return h.write(w, r, nil, change(m), h.sendDeleted)
+	return m, nil
+}
+
+// deleteKeys deletes a range of keys, at one revision.
+func (h *Handler) deleteKeys(_ *response, _ *http.Request, m *commandpb.Mutation, _ []byte) (proposal, error) {
+	return proposal{command: mutationCommand(m), reply: h.sendDeleted}, nil
 }
 
 // cursor is the position and revision at which a listing continues. Clients get it as an opaque
@@ -310,7 +313,7 @@ const (
 	listingLinger      = 10 * time.Second
 )
 
-// revisionKeeper is an optional interface of a [Node].
+// revisionKeeper pins revisions, so that compaction keeps them.
 type revisionKeeper interface {
 	KeepRevision(revision uint64) (uint64, error)
 	ReleaseRevision(revision uint64)
@@ -325,9 +328,8 @@ type keptRevisions struct {
 	timers map[uint64]*time.Timer
 }
 
-func newKeptRevisions(n Node) *keptRevisions {
-	keeps, _ := n.(revisionKeeper)
-	return &keptRevisions{node: keeps, timers: map[uint64]*time.Timer{}}
+func newKeptRevisions(n revisionKeeper) *keptRevisions {
+	return &keptRevisions{node: n, timers: map[uint64]*time.Timer{}}
 }
 
 // keep pins the revision of a page that is not the last, and returns it. Revision 0 means the

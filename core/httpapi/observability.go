@@ -223,20 +223,6 @@ func (h *Handler) sendToLeader(ctx context.Context, leader node.Peer, o *mux.Ope
 	return result, nil
 }
 
-// awaitReadable is [leaderlink.Link.ReadBarrier] with tracing.
-func (h *Handler) awaitReadable(ctx context.Context, o node.ReadOptions) (info readInfo, err error) {
-	end := func(error) {}
-	if h.opts.Trace != nil && h.opts.Trace.Wait != nil {
-		if reported := h.opts.Trace.Wait(ctx, o); reported != nil {
-			end = reported
-		}
-	}
-	info.level = o.Consistency
-	info.age, err = h.leader.ReadBarrier(ctx, o)
-	end(err)
-	return info, err
-}
-
 // dataPaths holds the first path segments under which writes change keys or related data. All other
 // changes are written to the audit log.
 var dataPaths = map[string]bool{

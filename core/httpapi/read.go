@@ -26,21 +26,28 @@ const (
 	headerNode     = api.HeaderNode
 )
 
-func (h *Handler) getKey(w *response, r *http.Request, key string) error {
-	if len(key) > h.node.Limits().Key {
-		return checkKey([]byte(key), h.node.Limits())
+// keyRead is the parsed path and query of a read of one key.
+type keyRead struct {
+	key      string
+	revision uint64 // 0 for the latest
+}
+
+func (h *Handler) parseGetKey(r *http.Request, key string) (k keyRead, o node.ReadOptions, err error) {
+	if k.key = key; len(key) > h.node.Limits().Key {
+		return k, o, checkKey([]byte(key), h.node.Limits())
 	}
-	var revision uint64
 	if strings.Contains(r.URL.RawQuery, "rev") {
 		p := parseParameters(r.URL.RawQuery)
-		if revision = p.revision(); p.err != nil {
-			return p.err
+		if k.revision = p.revision(); p.err != nil {
+			return k, o, p.err
 		}
 	}
-	info, handled, err := h.beforeRead(w, r, 0)
-	if handled || err != nil {
-		return err
-	}
+	o, err = parseReadOptions(r.URL.RawQuery, h.opts.Consistency)
+	return k, o, err
+}
+
+func (h *Handler) getKey(w *response, r *http.Request, k keyRead, info readInfo) (err error) {
+	key, revision := k.key, k.revision
 	if err := h.mayRead(w, r, key); err != nil {
 		return err
 	}
@@ -263,52 +270,15 @@ type readInfo struct {
 	asJSON bool          // the JSON representation of a value, not the raw one
 }
 
-// beforeRead waits until this node's state has the requested consistency and has reached revision
-// atLeast. The handler then reads the state and calls setReadHeaders. If handled is true, the
-// request was forwarded or referred to the leader, and there is nothing left to do.
-func (h *Handler) beforeRead(w *response, r *http.Request, atLeast uint64) (info readInfo, handled bool, err error) {
-	o := node.ReadOptions{Consistency: h.opts.Consistency}
-	if level, only := levelQueries[r.URL.RawQuery]; only {
-		o.Consistency = level
-	} else if r.URL.RawQuery != "" {
-		if o, err = parseRead(r.URL.RawQuery, o); err != nil {
-			return readInfo{}, false, err
-		}
-	}
-	o.MinRevision = max(o.MinRevision, atLeast)
-	if o.Consistency == node.ReadStale && o.MaxStale == 0 && o.MinRevision == 0 { // never waits
-		age, err := h.node.ReadBarrier(r.Context(), o)
-		if err != nil {
-			return readInfo{}, false, readFailure(err)
-		}
-		return readInfo{level: o.Consistency, age: age}, false, h.recheck(w, r)
-	}
-	return h.awaitRead(w, r, o)
+// setStateHeaders sets the headers of a read of the latest state.
+func (h *Handler) setStateHeaders(w *response, info readInfo) {
+	setReadHeaders(w.Header(), info, node.Read{Revision: h.node.Revision(), Term: h.node.Term()})
 }
 
-func (h *Handler) awaitRead(w *response, r *http.Request, o node.ReadOptions) (info readInfo, handled bool, err error) {
-	info.level = o.Consistency
-	barrier := func(ctx context.Context) (err error) {
-		if info, err = h.awaitReadable(ctx, o); err != nil {
-			return readFailure(err)
-		}
-		return h.recheck(w, r)
-	}
-	if o.Consistency != node.ReadLeader && o.Consistency != node.ReadStrong {
-		ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
-		defer cancel()
-		return info, false, barrier(ctx)
-	}
-	handled = true
-	err = h.onLeader(w, withLevel(r, o.Consistency), leaderCall{
-		timeout: h.opts.RequestTimeout, forward: h.forward(),
-		do: func(ctx context.Context) error {
-			err := barrier(ctx)
-			handled = err != nil
-			return err
-		},
-	})
-	return info, handled, err
+// parseRead is the parse step of a read that has only the common parameters.
+func (h *Handler) parseRead(r *http.Request, arg string) (string, node.ReadOptions, error) {
+	o, err := parseReadOptions(r.URL.RawQuery, h.opts.Consistency)
+	return arg, o, err
 }
 
 // withLevel returns r with an explicit consistency level, since the leader may have another
@@ -327,8 +297,15 @@ func withLevel(r *http.Request, level node.Consistency) *http.Request {
 	return &same
 }
 
-// parseRead parses the read options in a query that is known to be well-formed.
-func parseRead(query string, o node.ReadOptions) (node.ReadOptions, error) {
+// parseReadOptions parses a query that is known to be well-formed.
+func parseReadOptions(query string, defaultLevel node.Consistency) (node.ReadOptions, error) {
+	o := node.ReadOptions{Consistency: defaultLevel}
+	if query == "" {
+		return o, nil
+	}
+	if level, only := levelQueries[query]; only {
+		return node.ReadOptions{Consistency: level}, nil
+	}
 	values, _ := url.ParseQuery(query)
 	for _, name := range readParams {
 		for _, v := range values[name] {
@@ -389,12 +366,6 @@ func readFailure(err error) error {
 	}
 }
 
-// followerReadIndexer is an optional interface of a [Node]. It finds the read index without a round
-// of heartbeats when the requesting follower sends its term.
-type followerReadIndexer interface {
-	ReadIndexFor(ctx context.Context, follower string, term uint64) (uint64, error)
-}
-
 // getReadIndex returns the read index, which a follower must apply before it serves a linearizable
 // read.
 func (h *Handler) getReadIndex(w *response, r *http.Request, _ string) error {
@@ -402,7 +373,7 @@ func (h *Handler) getReadIndex(w *response, r *http.Request, _ string) error {
 	defer cancel()
 	find := h.node.ReadIndex
 	term, err := strconv.ParseUint(r.Header.Get(api.HeaderTerm), 10, 64)
-	if n, ok := h.node.(followerReadIndexer); ok && err == nil && forwarded(r) {
+	if n := h.optional.readIndex; n != nil && err == nil && forwarded(r) { // the follower's term may save a round of heartbeats
 		find = func(ctx context.Context) (uint64, error) {
 			return n.ReadIndexFor(ctx, r.Header.Get(api.HeaderForwardedBy), term)
 		}

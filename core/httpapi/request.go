@@ -16,6 +16,9 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
+// pathArg is the parse step of a route that has nothing to parse.
+func pathArg(_ *http.Request, arg string) (string, error) { return arg, nil }
+
 // parameters reads query parameters. An invalid one yields a zero value, and err holds the first
 // error.
 type parameters struct {
@@ -149,6 +152,9 @@ func (h *Handler) maxBody() int {
 	return max(h.opts.MaxBody, min(maxBodyCeiling, h.node.Limits().Value/2*3))
 }
 
+// noBody is the [bodyFunc] of a route that ignores the body.
+func noBody(*response, *http.Request) ([]byte, error) { return nil, nil }
+
 // readBody reads a whole body within the limit, whatever Content-Type it has.
 func (h *Handler) readBody(w *response, r *http.Request) ([]byte, error) {
 	return h.readUpTo(w, r, h.maxBody(), h.bodyTooLarge)
@@ -211,15 +217,6 @@ func (h *Handler) checkText(w *response, r *http.Request, body []byte) ([]byte, 
 
 func (h *Handler) bodyTooLarge() error {
 	return tooLarge(codeBodyTooLarge, "the body is too large: the limit is %d bytes; send less at once, or raise the setting max_value_bytes with PATCH /settings", h.maxBody())
-}
-
-// readObject decodes the body of r into v like [decodeObject], and returns it for forwarding.
-func (h *Handler) readObject(w *response, r *http.Request, v any, example string) ([]byte, error) {
-	body, err := h.readJSON(w, r)
-	if err != nil {
-		return nil, err
-	}
-	return body, decodeObject(body, v, example)
 }
 
 // decodeObject decodes body into the struct that v points to. Its errors never quote values, which

@@ -59,75 +59,127 @@ func (res *resource) method(name string) (handlerFunc, access.Requirement) {
 	return nil, 0
 }
 
+func (res *resource) notAllowed(method string) error {
+	return &failure{
+		status: http.StatusMethodNotAllowed, code: codeMethodNotAllowed, allow: res.allow,
+		detail: method + " is not allowed here, only " + res.allow,
+	}
+}
+
 type routes struct {
 	key, member, lease, keepalive, session *resource            // paths with an argument
 	admin                                  map[string]*resource // the same, by their templates
 	fixed                                  map[string]*resource // the others
 }
 
+// newRoutes returns the route table. Each method names its steps in the pipeline. Package access has
+// the table of who may call it.
 func (h *Handler) newRoutes() routes {
 	keyed := []string{api.HeaderIdempotencyKey, api.HeaderAnswered}
 	idempotent := append([]string{api.HeaderSession}, keyed...)
-	keys := &resource{get: emptyKey, post: h.postKeys, delete: emptyKey, allow: "POST", headers: idempotent}
+	keys := &resource{get: emptyKey, post: write(h, pathArg, h.readJSON, h.postKeys), delete: emptyKey, allow: "POST", headers: idempotent}
 	r := routes{
 		key: &resource{
-			get: h.getKey, put: h.putKey, delete: h.deleteKey, allow: "GET, HEAD, PUT, DELETE",
-			params: append([]string{"rev"}, readParams...), writeParams: []string{"lease", "prev"},
+			get:    read(h, h.parseGetKey, h.getKey),
+			put:    write(h, h.parsePutKey, h.readBody, h.putKey),
+			delete: write(h, h.parseDeleteKey, noBody, h.deleteKey),
+			allow:  "GET, HEAD, PUT, DELETE", params: append([]string{"rev"}, readParams...), writeParams: []string{"lease", "prev"},
 			headers: append([]string{ifMatch, ifNoneMatch}, idempotent...),
 		},
-		member:    &resource{patch: h.patchMember, delete: h.deleteMember, allow: "PATCH, DELETE", writeParams: []string{"force"}},
-		lease:     &resource{get: h.getLease, delete: h.deleteLease, allow: "GET, HEAD, DELETE", params: readParams, headers: idempotent},
-		keepalive: &resource{post: h.keepLease, allow: "POST", headers: idempotent},
-		session:   &resource{delete: h.deleteSession, allow: "DELETE", headers: keyed},
+		member: &resource{
+			patch:  ifSupported(h.optional.members, "changing members", change(h, h.readJSON, h.patchMember)),
+			delete: change(h, noBody, h.deleteMember),
+			allow:  "PATCH, DELETE", writeParams: []string{"force"},
+		},
+		lease: &resource{
+			get:    read(h, h.parseGetLease, h.getLease),
+			delete: change(h, noBody, h.deleteLease),
+			allow:  "GET, HEAD, DELETE", params: readParams, headers: idempotent,
+		},
+		keepalive: &resource{post: change(h, noBody, h.keepLease), allow: "POST", headers: idempotent},
+		session:   &resource{delete: change(h, noBody, h.deleteSession), allow: "DELETE", headers: keyed},
 		admin:     h.adminRoutes(),
 		fixed: map[string]*resource{
 			"/key":  keys,
 			"/key/": keys,
 			"/keys": {
-				get: h.getKeys, delete: h.deleteKeys, allow: "GET, HEAD, DELETE",
-				params: listParams, writeParams: append([]string{"prev"}, rangeParams...), headers: idempotent,
+				get:    read(h, h.parseGetKeys, h.getKeys),
+				delete: write(h, parseDeleteKeys, noBody, h.deleteKeys),
+				allow:  "GET, HEAD, DELETE", params: listParams, writeParams: append([]string{"prev"}, rangeParams...), headers: idempotent,
 			},
-			"/txn":      {post: h.postTxn, allow: "POST", headers: idempotent},
-			"/compact":  {post: h.postCompact, allow: "POST", headers: idempotent},
-			"/leases":   {get: h.getLeases, post: h.postLease, allow: "GET, HEAD, POST", params: readParams, headers: idempotent},
-			"/sessions": {post: h.postSession, allow: "POST", headers: keyed},
+			"/leases": {
+				get:   read(h, h.parseRead, h.getLeases),
+				post:  write(h, pathArg, h.readJSON, h.postLease),
+				allow: "GET, HEAD, POST", params: readParams, headers: idempotent,
+			},
+			"/settings": {
+				get:   read(h, h.parseRead, h.getSettings),
+				patch: write(h, pathArg, h.readJSON, h.patchSettings),
+				allow: "GET, HEAD, PATCH", params: readParams, headers: idempotent,
+			},
+			"/txn":      {post: write(h, pathArg, h.readJSON, h.postTxn), allow: "POST", headers: idempotent},
+			"/compact":  {post: write(h, pathArg, h.readJSON, h.postCompact), allow: "POST", headers: idempotent},
+			"/sessions": {post: change(h, noBody, h.postSession), allow: "POST", headers: keyed},
 			pathStream:  {post: h.postStream, allow: "POST"},
 			pathWatch:   {get: h.getWatch, allow: "GET, HEAD", params: watchParams},
-			"/settings": {get: h.getSettings, patch: h.patchSettings, allow: "GET, HEAD, PATCH", params: readParams, headers: idempotent},
-			"/status":   {get: h.getStatus, allow: "GET, HEAD"},
-			"/cluster":  {get: h.getCluster, allow: "GET, HEAD"},
-			"/overview": {get: h.getOverview, allow: "GET, HEAD"},
-			"/leader":   {post: h.postLeader, allow: "POST"},
-			"/join":     {post: h.postJoin, allow: "POST"},
-			"/healthz":  {get: h.getHealth, allow: "GET, HEAD", anyQuery: true},
-			"/readyz":   {get: h.getReady, allow: "GET, HEAD", anyQuery: true},
-
-			"/access": {get: h.getAccess, patch: h.patchAccess, allow: "GET, HEAD, PATCH", params: readParams},
-			"/users":  {get: h.getUsers, post: h.postUser, allow: "GET, HEAD, POST", params: readParams},
-			"/roles":  {get: h.getRoles, post: h.postRole, allow: "GET, HEAD, POST", params: readParams},
-			"/tokens": {get: h.getTokens, post: h.postToken, allow: "GET, HEAD, POST", params: append([]string{"all"}, readParams...)},
-			"/login":  {get: h.getLogin, post: h.postLogin, delete: h.deleteLogin, allow: "GET, HEAD, POST, DELETE"},
-
-			"/encryption": {get: h.getEncryption, put: h.putEncryption, allow: "GET, HEAD, PUT"},
-
-			pathBackup: {get: h.getBackup, allow: "GET, HEAD", params: readParams},
-			"/metrics": {get: h.getMetrics, allow: "GET, HEAD", anyQuery: true},
-
-			"/diagnostics": {get: h.getDiagnostics, allow: "GET, HEAD"},
-
-			"/openapi.json": {get: h.getOpenAPI, allow: "GET, HEAD"},
-
-			// For other nodes.
-			leaderlink.PathReadIndex: {get: h.getReadIndex, allow: "GET, HEAD"},
-			pathChecksums:            {get: h.getChecksums, allow: "GET, HEAD"},
-			pathTokenUse:             {post: h.postTokenUse, allow: "POST"},
-			pathCall:                 {post: h.postCall, allow: "POST", anyQuery: true},
 		},
 	}
+	maps.Copy(r.fixed, h.clusterRoutes())
+	maps.Copy(r.fixed, h.accessRoutes())
 	for path, res := range r.named() {
 		res.bind(path)
 	}
 	return r
+}
+
+// clusterRoutes returns the fixed paths for operators and for other nodes.
+func (h *Handler) clusterRoutes() map[string]*resource {
+	return map[string]*resource{
+		"/status":       {get: h.getStatus, allow: "GET, HEAD"},
+		"/cluster":      {get: h.getCluster, allow: "GET, HEAD"},
+		"/overview":     {get: h.getOverview, allow: "GET, HEAD"},
+		"/healthz":      {get: h.getHealth, allow: "GET, HEAD", anyQuery: true},
+		"/readyz":       {get: h.getReady, allow: "GET, HEAD", anyQuery: true},
+		"/metrics":      {get: h.getMetrics, allow: "GET, HEAD", anyQuery: true},
+		"/diagnostics":  {get: h.getDiagnostics, allow: "GET, HEAD"},
+		"/openapi.json": {get: h.getOpenAPI, allow: "GET, HEAD"},
+
+		"/join":       {post: change(h, h.readJSON, h.postJoin), allow: "POST"},
+		"/leader":     {post: ifSupported(h.optional.leadership, "leadership transfer", change(h, h.readJSON, h.postLeader)), allow: "POST"},
+		"/encryption": {get: h.getEncryption, put: change(h, h.readJSON, h.putEncryption), allow: "GET, HEAD, PUT"},
+		pathBackup:    {get: ifSupported(h.optional.snapshots, "backups", read(h, parseGetBackup, h.getBackup)), allow: "GET, HEAD", params: readParams},
+
+		leaderlink.PathReadIndex: {get: h.getReadIndex, allow: "GET, HEAD"},
+		pathChecksums:            {get: h.getChecksums, allow: "GET, HEAD"},
+		pathTokenUse:             {post: h.postTokenUse, allow: "POST"},
+		pathCall:                 {post: h.postCall, allow: "POST", anyQuery: true},
+	}
+}
+
+// accessRoutes returns the fixed paths of access control.
+func (h *Handler) accessRoutes() map[string]*resource {
+	return map[string]*resource{
+		"/access": {get: read(h, h.parseRead, h.getAccess), patch: change(h, h.readJSON, h.patchAccess), allow: "GET, HEAD, PATCH", params: readParams},
+		"/users":  {get: read(h, h.parseRead, h.getUsers), post: change(h, h.readJSON, h.postUser), allow: "GET, HEAD, POST", params: readParams},
+		"/roles":  {get: read(h, h.parseRead, h.getRoles), post: change(h, h.readJSON, h.postRole), allow: "GET, HEAD, POST", params: readParams},
+		"/login":  {get: h.getLogin, post: h.postLogin, delete: h.deleteLogin, allow: "GET, HEAD, POST, DELETE"},
+		"/tokens": {
+			get:   read(h, h.parseGetTokens, h.getTokens),
+			post:  change(h, h.readJSON, h.postToken),
+			allow: "GET, HEAD, POST", params: append([]string{"all"}, readParams...),
+		},
+	}
+}
+
+// ifSupported returns serve, or a handler that responds with 404 if the node lacks an optional
+// feature.
+func ifSupported(feature any, name string, serve handlerFunc) handlerFunc {
+	if feature != nil {
+		return serve
+	}
+	return func(*response, *http.Request, string) error {
+		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node does not support " + name}
+	}
 }
 
 // named returns all resources by path template.
@@ -145,17 +197,19 @@ func (r *routes) named() map[string]*resource {
 // matches any name.
 func (h *Handler) adminRoutes() map[string]*resource {
 	return map[string]*resource{
-		"/users/{name}":              {get: h.getUser, delete: h.deleteUser, allow: "GET, HEAD, DELETE", params: readParams},
-		"/users/{name}/password":     {put: h.putPassword, allow: "PUT"},
-		"/users/{name}/roles/{role}": {put: h.putUserRole, delete: h.deleteUserRole, allow: "PUT, DELETE"},
-		"/roles/{name}":              {get: h.getRole, delete: h.deleteRole, allow: "GET, HEAD, DELETE", params: readParams},
-		"/roles/{name}/grant":        {post: h.postGrant, allow: "POST"},
-		"/roles/{name}/revoke":       {post: h.postRevoke, allow: "POST"},
+		"/users/{name}":              {get: read(h, h.parseRead, h.getUser), delete: change(h, noBody, h.deleteUser), allow: "GET, HEAD, DELETE", params: readParams},
+		"/users/{name}/password":     {put: change(h, h.readJSON, h.putPassword), allow: "PUT"},
+		"/users/{name}/roles/{role}": {put: change(h, noBody, h.putUserRole), delete: change(h, noBody, h.deleteUserRole), allow: "PUT, DELETE"},
+		"/roles/{name}":              {get: read(h, h.parseRead, h.getRole), delete: change(h, noBody, h.deleteRole), allow: "GET, HEAD, DELETE", params: readParams},
+		"/roles/{name}/grant":        {post: change(h, h.readJSON, h.postGrant), allow: "POST"},
+		"/roles/{name}/revoke":       {post: change(h, h.readJSON, h.postRevoke), allow: "POST"},
+		"/tokens/{id}":               {delete: change(h, noBody, h.deleteToken), allow: "DELETE"},
 		"/restore/{id}": {
-			put: h.putRestorePart, post: h.postRestore, delete: h.deleteRestore,
-			allow: "PUT, POST, DELETE", writeParams: []string{"offset"},
+			put:    write(h, parseRestorePart, h.readBody, h.putRestorePart),
+			post:   write(h, parseRestoreID, h.readJSON, h.postRestore),
+			delete: write(h, parseRestoreID, noBody, h.deleteRestore),
+			allow:  "PUT, POST, DELETE", writeParams: []string{"offset"},
 		},
-		"/tokens/{id}": {delete: h.deleteToken, allow: "DELETE"},
 	}
 }
 
@@ -243,25 +297,8 @@ func (h *Handler) suggestPath(path string) string {
 	return ""
 }
 
-func (h *Handler) dispatch(w *response, r *http.Request) error {
-	res, arg, err := h.find(r.URL)
-	if err != nil {
-		return err
-	}
-	w.route = res.path
-	r = h.beginTrace(w, r)
-	if r.Method == http.MethodOptions {
-		w.Header().Set("Allow", res.allow)
-		h.send(w, http.StatusNoContent, nil, nil)
-		return nil
-	}
-	serve, needs := res.method(r.Method)
-	if serve == nil {
-		return &failure{
-			status: http.StatusMethodNotAllowed, code: codeMethodNotAllowed, allow: res.allow,
-			detail: r.Method + " is not allowed here, only " + res.allow,
-		}
-	}
+// checkRequest refuses a request that this node must not serve, or cannot serve as it is written.
+func (h *Handler) checkRequest(r *http.Request, res *resource) error {
 	if err := h.checkConnLimit(r, res); err != nil {
 		return err
 	}
@@ -277,18 +314,7 @@ func (h *Handler) dispatch(w *response, r *http.Request) error {
 	if err := checkQuery(r, res); err != nil {
 		return err
 	}
-	if err := checkHeaders(r, res); err != nil {
-		return err
-	}
-	if err := h.require(w, r, needs); err != nil {
-		return err
-	}
-	w.needs = needs
-	if w.place, err = h.beginRequest(w, r); err != nil {
-		return err
-	}
-	defer func() { w.place.End() }() // unless a watch has taken ownership of it
-	return serve(w, r, arg)
+	return checkHeaders(r, res)
 }
 
 // checkOrigin refuses cross-origin requests from browsers (CSRF). Bodies are parsed as JSON
@@ -301,6 +327,20 @@ func (h *Handler) checkOrigin(r *http.Request) error {
 	return &failure{
 		status: http.StatusForbidden, code: codeCrossOrigin,
 		detail: "cross-origin request refused: a web page on another site may not make changes here; nothing was changed",
+	}
+}
+
+// checkForwarded refuses a request that a node of another cluster forwarded. That happens when a
+// former leader loses its data directory and bootstraps a new cluster at the same address.
+func (h *Handler) checkForwarded(r *http.Request) error {
+	in := r.Header[api.HeaderForwardedIn]
+	if in == nil || in[0] == h.clusterID {
+		return nil
+	}
+	return &failure{
+		status: http.StatusServiceUnavailable, code: codeNotLeader, retry: true,
+		detail: fmt.Sprintf("node %s does not lead cluster %s, from which the request was forwarded: it belongs to cluster %s; nothing was changed, try again soon",
+			h.node.ID(), quote(in[0]), h.clusterID),
 	}
 }
 

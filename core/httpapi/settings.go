@@ -9,38 +9,25 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/strictjson"
-	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/node"
 )
 
-func (h *Handler) getSettings(w *response, r *http.Request, _ string) error {
-	info, handled, err := h.beforeRead(w, r, 0)
-	if handled || err != nil {
-		return err
-	}
-	setReadHeaders(w.Header(), info, node.Read{Revision: h.node.Revision(), Term: h.node.Term()})
+func (h *Handler) getSettings(w *response, _ *http.Request, _ string, info readInfo) error {
+	h.setStateHeaders(w, info)
 	return h.sendJSON(w, http.StatusOK, typeJSON, wireSettings(h.node.Settings()))
 }
 
 // patchSettings changes the settings that the body names.
-func (h *Handler) patchSettings(w *response, r *http.Request, _ string) error {
-	if done, err := h.referEarly(w, r); done || err != nil {
-		return err
-	}
-	body, err := h.readJSON(w, r)
-	if err != nil {
-		return err
-	}
+func (h *Handler) patchSettings(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	changed, err := decodeSettings(body)
 	if err != nil {
-		return err
+		return proposal{}, err
 	}
-	return h.write(w, r, body, command.Configure(changed), func(w *response, _ fsm.Result) error {
+	return proposal{command: command.Configure(changed), reply: func(w *response, _ fsm.Result) error {
 		return h.sendJSON(w, http.StatusOK, typeJSON, wireSettings(h.node.Settings()))
-	})
+	}}, nil
 }
 
 func decodeSettings(body []byte) (*commandpb.Settings, error) {
@@ -83,26 +70,16 @@ func wireSettings(s *commandpb.Settings) api.Settings {
 }
 
 // postCompact discards the history before a revision.
-func (h *Handler) postCompact(w *response, r *http.Request, _ string) error {
-	if done, err := h.referEarly(w, r); done || err != nil {
-		return err
-	}
+func (h *Handler) postCompact(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	const example = `{"revision":1000}`
 	var req api.CompactRequest
-	body, err := h.readObject(w, r, &req, example)
-	if err != nil {
-		return err
+	if err := decodeObject(body, &req, example); err != nil {
+		return proposal{}, err
 	}
 	if req.Revision == 0 {
-		return badRequest(codeMissingField, "missing field \"revision\": send a JSON object such as %s", example)
+		return proposal{}, badRequest(codeMissingField, "missing field \"revision\": send a JSON object such as %s", example)
 	}
-	return h.write(w, r, body, command.Compact(req.Revision), h.sendWritten)
-}
-
-// encryptionReporter is an optional interface of a [Node].
-type encryptionReporter interface {
-	Encryption() fsm.Encryption
-	EncryptionChanges() map[string]uint64
+	return proposal{command: command.Compact(req.Revision), reply: h.sendWritten}, nil
 }
 
 // Encryption is what a handler needs to know of a node whose encryption can change while it
@@ -133,7 +110,7 @@ func (h *Handler) getEncryption(w *response, _ *http.Request, _ string) error {
 
 func (h *Handler) sendEncryption(w *response) error {
 	resp := api.Encryption{Step: api.EncryptionOff, Goal: api.EncryptionOff, Members: []api.EncryptedMember{}}
-	if n, ok := h.node.(encryptionReporter); ok {
+	if n := h.optional.encryption; n != nil {
 		now, changes := n.Encryption(), n.EncryptionChanges()
 		resp.Step, resp.Goal = EncryptionSteps[now.Step], EncryptionSteps[now.Goal]
 		resp.Change = now.Changes
@@ -148,26 +125,24 @@ func (h *Handler) sendEncryption(w *response) error {
 }
 
 // putEncryption sets the step that the cluster moves toward.
-func (h *Handler) putEncryption(w *response, r *http.Request, _ string) error {
+func (h *Handler) putEncryption(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	var req struct{ Goal string }
-	body, err := h.readObject(w, r, &req, `{"goal":"require"}`)
-	if err != nil {
-		return err
+	if err := decodeObject(body, &req, `{"goal":"require"}`); err != nil {
+		return proposal{}, err
 	}
 	goal := slices.Index(EncryptionSteps, req.Goal)
 	if goal < 0 {
-		return badRequest(codeInvalidStep, "the goal must be off, accept, send or require, not %s", quote(req.Goal))
+		return proposal{}, badRequest(codeInvalidStep, "the goal must be off, accept, send or require, not %s", quote(req.Goal))
 	}
-	return h.changeAccess(w, r, accessChange{
-		body: body,
+	return proposal{
 		build: func(context.Context) (*commandpb.Command, error) {
 			if err := h.checkChangeable(); err != nil {
 				return nil, err
 			}
 			return command.EncryptionGoal(commandpb.Encryption(goal)), nil
 		},
-		reply: func(w *response, _ *access.Rules, _ fsm.Result) error { return h.sendEncryption(w) },
-	})
+		reply: func(w *response, _ fsm.Result) error { return h.sendEncryption(w) },
+	}, nil
 }
 
 func (h *Handler) checkChangeable() error {

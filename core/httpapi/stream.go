@@ -85,7 +85,7 @@ type operations struct {
 
 // User implements [opstream.Users].
 func (s operations) User(fields mux.Fields) (id uint64, rest mux.Fields, ok bool) {
-	if !s.h.freshness.CaughtUp() { // see awaitRules
+	if !s.h.optional.freshness.CaughtUp() { // see awaitRules
 		return 0, fields, false
 	}
 	if !s.h.rules().Enforced() {

@@ -10,7 +10,6 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -27,6 +26,7 @@ import (
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/node"
 )
 
 // joinTTL is the default lifetime of a join token, in seconds.
@@ -54,17 +54,19 @@ func wireToken(rules *access.Rules, t *commandpb.Token) api.Token {
 
 func dateOf(ms int64) time.Time { return time.UnixMilli(ms).UTC() } //nolint:forbidigo // a wall-clock date is intended
 
-// getTokens lists the user's own tokens. Root can ask for those of all users.
-func (h *Handler) getTokens(w *response, r *http.Request, _ string) error {
+func (h *Handler) parseGetTokens(r *http.Request, _ string) (allUsers bool, o node.ReadOptions, err error) {
 	p := parseParameters(r.URL.RawQuery)
-	allUsers := p.flag("all")
-	if p.err != nil {
-		return p.err
+	if allUsers = p.flag("all"); p.err != nil {
+		return false, o, p.err
 	}
-	rules, handled, err := h.beforeRules(w, r)
-	if handled || err != nil {
-		return err
-	}
+	o, err = parseReadOptions(r.URL.RawQuery, h.opts.Consistency)
+	return allUsers, o, err
+}
+
+// getTokens lists the user's own tokens. Root can ask for those of all users.
+func (h *Handler) getTokens(w *response, r *http.Request, allUsers bool, info readInfo) error {
+	h.setStateHeaders(w, info)
+	rules := h.rules()
 	if allUsers {
 		if err := h.require(w, r, access.NeedsRoot); err != nil {
 			return err
@@ -83,11 +85,10 @@ func (h *Handler) getTokens(w *response, r *http.Request, _ string) error {
 	return h.sendJSON(w, http.StatusOK, typeJSON, all)
 }
 
-func (h *Handler) postToken(w *response, r *http.Request, _ string) error {
+func (h *Handler) postToken(w *response, r *http.Request, _ string, body []byte) (proposal, error) {
 	var req api.NewToken
-	body, err := h.readObject(w, r, &req, `{"name":"nightly backup","ttl":86400}`)
-	if err != nil {
-		return err
+	if err := decodeObject(body, &req, `{"name":"nightly backup","ttl":86400}`); err != nil {
+		return proposal{}, err
 	}
 	kind := commandpb.Token_KIND_PROGRAM
 	switch req.Kind {
@@ -95,18 +96,18 @@ func (h *Handler) postToken(w *response, r *http.Request, _ string) error {
 	case api.TokenJoin:
 		kind, req.TTL = commandpb.Token_KIND_JOIN, cmp.Or(req.TTL, joinTTL)
 	default:
-		return badRequest(codeInvalidParameter, "unknown token kind %s: kind must be %s or %s", quote(req.Kind), api.TokenProgram, api.TokenJoin)
+		return proposal{}, badRequest(codeInvalidParameter, "unknown token kind %s: kind must be %s or %s", quote(req.Kind), api.TokenProgram, api.TokenJoin)
 	}
 	if err := checkTokenTTL(req.TTL); err != nil {
-		return err
+		return proposal{}, err
 	}
-	return h.makeToken(w, r, newToken{
-		body: body, ttl: req.TTL,
+	return h.makeToken(w, newToken{
+		ttl: req.TTL,
 		token: func() (*commandpb.Token, error) {
 			owner, err := h.ownerOf(w, r, req.User, kind)
 			return &commandpb.Token{User: owner, Kind: kind, Name: req.Name}, err
 		},
-	})
+	}), nil
 }
 
 func checkTokenTTL(ttl uint64) error {
@@ -141,7 +142,6 @@ func (h *Handler) ownerOf(w *response, r *http.Request, name string, kind comman
 
 // newToken is a request for a token that expires after ttl seconds, or never if ttl is 0.
 type newToken struct {
-	body  []byte
 	as    *access.User // the acting user; nil means the sender
 	ttl   uint64
 	token func() (*commandpb.Token, error)
@@ -150,11 +150,11 @@ type newToken struct {
 	onCreated func(w *response, t api.Token)
 }
 
-// makeToken creates a token. Its secret appears only in this response.
-func (h *Handler) makeToken(w *response, r *http.Request, n newToken) error {
+// makeToken returns the proposal that creates a token. Its secret appears only in the response.
+func (h *Handler) makeToken(w *response, n newToken) proposal {
 	secret, hash := credentials.NewSecret()
-	return h.changeAccess(w, r, accessChange{
-		body: n.body, as: n.as,
+	return proposal{
+		as: n.as,
 		build: func(context.Context) (*commandpb.Command, error) {
 			t, err := n.token()
 			if err != nil {
@@ -167,7 +167,8 @@ func (h *Handler) makeToken(w *response, r *http.Request, n newToken) error {
 			}
 			return command.AddToken(t), nil
 		},
-		reply: func(w *response, rules *access.Rules, result fsm.Result) error {
+		reply: func(w *response, result fsm.Result) error {
+			rules := h.rules()
 			t, found := rules.Token(result.ID)
 			if !found { // it has since been revoked or evicted
 				return errNoToken
@@ -185,25 +186,29 @@ func (h *Handler) makeToken(w *response, r *http.Request, n newToken) error {
 				n.onCreated(w, made)
 			}
 		},
-	})
+	}
 }
 
 var errNoToken = &failure{status: http.StatusNotFound, code: codeTokenNotFound, detail: "there is no such token: it was revoked, was evicted or never existed"}
 
-func (h *Handler) deleteToken(w *response, r *http.Request, arg string) error {
+func (h *Handler) deleteToken(_ *response, _ *http.Request, arg string, _ []byte) (proposal, error) {
 	id, err := strconv.ParseUint(arg, 10, 64)
 	if err != nil {
-		return errNoToken
+		return proposal{}, errNoToken
 	}
-	return h.changeAccess(w, r, accessChange{
+	return h.revokeToken(id), nil
+}
+
+func (h *Handler) revokeToken(id uint64) proposal {
+	return proposal{
 		build: func(context.Context) (*commandpb.Command, error) {
 			if _, found := h.rules().Token(id); !found {
 				return nil, errNoToken
 			}
 			return command.RevokeTokens(id), nil
 		},
-		reply: h.sendAccessChanged,
-	})
+		reply: h.sendWritten,
+	}
 }
 
 // loginTTL is the default lifetime of a login, in seconds: 30 days.
@@ -228,7 +233,8 @@ func (h *Handler) getLogin(w *response, r *http.Request, _ string) error {
 	return h.sendJSON(w, http.StatusOK, typeJSON, self)
 }
 
-// postLogin exchanges a name and a password for a token.
+// postLogin exchanges a name and a password for a token. Its credentials are in the body, so it
+// authenticates after it decodes, and then joins the pipeline at commit.
 func (h *Handler) postLogin(w *response, r *http.Request, _ string) error {
 	body, err := h.readUpTo(w, r, maxLogin, func() error {
 		return tooLarge(codeBodyTooLarge, "the body is too large: the limit for a login is %d bytes", maxLogin)
@@ -257,20 +263,20 @@ func (h *Handler) postLogin(w *response, r *http.Request, _ string) error {
 	if err != nil {
 		return err
 	}
-	return h.makeToken(w, r, newToken{
-		body: body, as: u, ttl: req.TTL,
+	return h.commit(w, r, body, h.makeToken(w, newToken{
+		as: u, ttl: req.TTL,
 		token: func() (*commandpb.Token, error) {
 			return &commandpb.Token{User: u.ID(), Kind: commandpb.Token_KIND_LOGIN}, nil
 		},
 		onCreated: func(w *response, t api.Token) { h.setLoginCookie(w, r, t.Secret, req.TTL) },
-	})
+	}))
 }
 
 // keepToken stores a user's existing token in the browser's cookie. It creates no new token, which
 // could outlive that one.
 func (h *Handler) keepToken(w *response, r *http.Request, req api.Login) error {
 	s := &sender{}
-	err := h.checkTwice(r.Context(), func() error {
+	err := h.retryIfOutdated(r.Context(), func() error {
 		s.rules = h.rules()
 		return h.checkToken(s, req.Token)
 	})
@@ -307,21 +313,11 @@ func (h *Handler) authenticatePassword(ctx context.Context, name, password, from
 	if err := h.awaitRules(waitCtx); err != nil {
 		return nil, err
 	}
-	err = h.checkTwice(ctx, func() error {
+	err = h.retryIfOutdated(ctx, func() error {
 		u, err = h.checkPassword(ctx, name, password, from)
 		return err
 	})
 	return u, err
-}
-
-// checkTwice runs check again if it failed under outdated rules.
-func (h *Handler) checkTwice(ctx context.Context, check func() error) error {
-	version := h.rules().Changes()
-	err := check()
-	if errors.Is(err, credentials.ErrWrong) && h.refreshRules(ctx, version) {
-		return check()
-	}
-	return err
 }
 
 // deleteLogin revokes the login token that the request presents.
@@ -338,10 +334,9 @@ func (h *Handler) deleteLogin(w *response, r *http.Request, _ string) error {
 		return badRequest(codeNoLogin, "not logged in: the request has no token from POST /login. To revoke other tokens, use DELETE /tokens/ID")
 	}
 	clearLoginCookie(w, r)
-	id := strconv.FormatUint(s.token.GetId(), 10)
 	revoke := r.Clone(r.Context()) // the leader does not know which token the client presented
-	revoke.URL = &url.URL{Path: "/tokens/" + id}
-	return h.deleteToken(w, revoke, id)
+	revoke.URL = &url.URL{Path: "/tokens/" + strconv.FormatUint(s.token.GetId(), 10)}
+	return h.commit(w, revoke, nil, h.revokeToken(s.token.GetId()))
 }
 
 // Browsers send a cookie to every port of its host (RFC 6265, section 8.5), so the login cookie
@@ -485,9 +480,9 @@ func (u *tokenUses) send(ctx context.Context) {
 
 // recordUses asks the leader to record when tokens were used.
 func (h *Handler) recordUses(ctx context.Context, uses map[uint64]int64) error {
-	leader, err := h.knownLeader()
-	if err != nil {
-		return err
+	leader, known := h.node.Leader()
+	if !known {
+		return node.ErrNoLeader
 	}
 	if leader.ID == h.node.ID() {
 		return h.proposeUses(ctx, uses)

@@ -12,54 +12,20 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/node"
 )
 
 // postTxn applies one of a transaction's branches.
-func (h *Handler) postTxn(w *response, r *http.Request, _ string) error {
-	if done, err := h.referEarly(w, r); done || err != nil {
-		return err
-	}
-	body, err := h.readJSON(w, r)
-	if err != nil {
-		return err
-	}
+func (h *Handler) postTxn(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	txn, err := decodeTxn(body, h.node.Limits())
 	if err != nil {
-		return err
+		return proposal{}, err
 	}
 	c := command.Txn(txn.Compare, txn.Success, txn.Failure)
 	reply := func(w *response, result fsm.Result) error {
 		h.send(w, http.StatusOK, typeJSON, appendTxnResponse(nil, txn, result))
 		return nil
 	}
-	if n, ok := h.node.(readOnlyEvaluator); ok && command.ReadsOnly(txn) {
-		if err := setIdempotency(r, body, c); err != nil {
-			return err
-		}
-		return h.serveReadOnlyTxn(w, r, n, c, reply)
-	}
-	return h.write(w, r, body, c, reply)
-}
-
-// readOnlyEvaluator is an optional interface of a [Node].
-type readOnlyEvaluator interface {
-	Look(c *commandpb.Command) fsm.Result
-}
-
-// serveReadOnlyTxn serves a read-only transaction on any node, without a log entry. It is safe to
-// repeat, so it needs no idempotency key.
-func (h *Handler) serveReadOnlyTxn(w *response, r *http.Request, n readOnlyEvaluator, c *commandpb.Command, reply replyFunc) error {
-	ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
-	defer cancel()
-	if _, err := h.awaitReadable(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}); err != nil {
-		return readFailure(err)
-	}
-	u, err := h.userOf(w, r)
-	if err != nil {
-		return err
-	}
-	return h.sendResult(w, n.Look(command.As(&commandpb.Command{Op: c.Op}, u.ID())), reply)
+	return proposal{command: c, reply: reply}, nil
 }
 
 const txnExample = `send a JSON object such as {"compare":[{"key":"a","target":"exists","op":"=","value":false}],"success":[{"op":"put","key":"a","value":"1"}]}`

@@ -21,11 +21,9 @@ func wireUser(u *access.User) api.User {
 	return api.User{Name: u.Name(), Roles: append([]string{}, u.Roles()...), HasPassword: u.Password() != ""}
 }
 
-func (h *Handler) getUsers(w *response, r *http.Request, _ string) error {
-	rules, handled, err := h.beforeRules(w, r)
-	if handled || err != nil {
-		return err
-	}
+func (h *Handler) getUsers(w *response, _ *http.Request, _ string, info readInfo) error {
+	h.setStateHeaders(w, info)
+	rules := h.rules()
 	all := api.Users{Users: []api.User{}}
 	for _, u := range rules.Users() {
 		all.Users = append(all.Users, wireUser(u))
@@ -34,12 +32,10 @@ func (h *Handler) getUsers(w *response, r *http.Request, _ string) error {
 }
 
 // getUser returns a user. Users may read themselves, and root may read all.
-func (h *Handler) getUser(w *response, r *http.Request, name string) error {
-	rules, handled, err := h.beforeRules(w, r)
-	if handled || err != nil {
-		return err
-	}
-	err = h.authorize(w, r, func(s *sender) error {
+func (h *Handler) getUser(w *response, r *http.Request, name string, info readInfo) error {
+	h.setStateHeaders(w, info)
+	rules := h.rules()
+	err := h.authorize(w, r, func(s *sender) error {
 		if s.user != nil && s.user.Name() == name {
 			return nil
 		}
@@ -59,31 +55,30 @@ func (h *Handler) sendUser(w *response, rules *access.Rules, name string) error 
 	return h.sendJSON(w, http.StatusOK, typeJSON, wireUser(u))
 }
 
-func (h *Handler) postUser(w *response, r *http.Request, _ string) error {
+func (h *Handler) postUser(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	var req api.NewUser
-	body, err := h.readObject(w, r, &req, `{"name":"anna","password":"...","roles":["app"]}`)
-	if err != nil {
-		return err
+	if err := decodeObject(body, &req, `{"name":"anna","password":"...","roles":["app"]}`); err != nil {
+		return proposal{}, err
 	}
 	if err := access.CheckName(req.Name); err != nil {
-		return err
+		return proposal{}, err
 	}
 	if err := checkHash(req.Password, req.PasswordHash); err != nil {
-		return err
+		return proposal{}, err
 	}
-	return h.changeAccess(w, r, accessChange{
-		body: body,
+	return proposal{
 		build: func(ctx context.Context) (*commandpb.Command, error) {
 			u := &commandpb.User{Name: req.Name, Roles: req.Roles, Password: req.PasswordHash}
 			if req.Password != "" {
+				var err error
 				if u.Password, err = credentials.Hash(ctx, req.Password); err != nil {
 					return nil, hashFailure(err)
 				}
 			}
 			return command.AddUser(u), nil
 		},
-		reply: func(w *response, rules *access.Rules, _ fsm.Result) error { return h.sendUser(w, rules, req.Name) },
-	})
+		reply: func(w *response, _ fsm.Result) error { return h.sendUser(w, h.rules(), req.Name) },
+	}, nil
 }
 
 // checkHash validates a password hash that is given instead of a password.
@@ -108,31 +103,31 @@ func hashFailure(err error) error {
 	}
 }
 
-func (h *Handler) deleteUser(w *response, r *http.Request, name string) error {
-	return h.changeAccess(w, r, accessChange{build: fixedCommand(command.DeleteUser(name)), reply: h.sendAccessChanged})
+func (h *Handler) deleteUser(_ *response, _ *http.Request, name string, _ []byte) (proposal, error) {
+	return proposal{build: fixedCommand(command.DeleteUser(name)), reply: h.sendWritten}, nil
 }
 
 // putPassword lets users change their own password if they know the current one, so that a leaked
 // token is not enough to lock its user out.
-func (h *Handler) putPassword(w *response, r *http.Request, name string) error {
+func (h *Handler) putPassword(w *response, r *http.Request, name string, body []byte) (proposal, error) {
 	var req api.Password
-	body, err := h.readObject(w, r, &req, `{"password":"...","current":"..."}`)
-	if err != nil {
-		return err
+	if err := decodeObject(body, &req, `{"password":"...","current":"..."}`); err != nil {
+		return proposal{}, err
 	}
 	if err := checkHash(req.Password, req.PasswordHash); err != nil {
-		return err
+		return proposal{}, err
 	}
+	var err error
 	if req.PasswordHash != "" { // a hash determines the cost of each login
 		err = h.require(w, r, access.NeedsRoot)
 	} else {
 		err = h.checkCurrent(w, r, name, req.Current)
 	}
 	if err != nil {
-		return err
+		return proposal{}, err
 	}
-	return h.changeAccess(w, r, accessChange{
-		body: body, as: h.asNode(w, r),
+	return proposal{
+		as: h.asNode(w, r),
 		build: func(ctx context.Context) (*commandpb.Command, error) {
 			if req.PasswordHash != "" {
 				return command.SetPassword(name, req.PasswordHash), nil
@@ -143,8 +138,8 @@ func (h *Handler) putPassword(w *response, r *http.Request, name string) error {
 			}
 			return command.SetPassword(name, hash), nil
 		},
-		reply: func(w *response, rules *access.Rules, _ fsm.Result) error { return h.sendUser(w, rules, name) },
-	})
+		reply: func(w *response, _ fsm.Result) error { return h.sendUser(w, h.rules(), name) },
+	}, nil
 }
 
 // asNode returns [access.Everybody] if a node is acting for itself, and otherwise nil. The holder
@@ -180,19 +175,20 @@ func (h *Handler) checkCurrent(w *response, r *http.Request, name, current strin
 	})
 }
 
-func (h *Handler) putUserRole(w *response, r *http.Request, name string) error {
-	return h.changeUserRole(w, r, name, command.GrantRole)
+func (h *Handler) putUserRole(_ *response, r *http.Request, name string, _ []byte) (proposal, error) {
+	return h.changeUser(name, command.GrantRole(name, lastSegment(r.URL))), nil
 }
 
-func (h *Handler) deleteUserRole(w *response, r *http.Request, name string) error {
-	return h.changeUserRole(w, r, name, command.RevokeRole)
+func (h *Handler) deleteUserRole(_ *response, r *http.Request, name string, _ []byte) (proposal, error) {
+	return h.changeUser(name, command.RevokeRole(name, lastSegment(r.URL))), nil
 }
 
-func (h *Handler) changeUserRole(w *response, r *http.Request, name string, change func(user, role string) *commandpb.Command) error {
-	return h.changeAccess(w, r, accessChange{
-		build: fixedCommand(change(name, lastSegment(r.URL))),
-		reply: func(w *response, rules *access.Rules, _ fsm.Result) error { return h.sendUser(w, rules, name) },
-	})
+// changeUser returns the proposal that applies c and responds with the user.
+func (h *Handler) changeUser(name string, c *commandpb.Command) proposal {
+	return proposal{
+		build: fixedCommand(c),
+		reply: func(w *response, _ fsm.Result) error { return h.sendUser(w, h.rules(), name) },
+	}
 }
 
 func wireRole(r *commandpb.Role) api.Role {
@@ -227,11 +223,9 @@ func rightOf(name string) (commandpb.Right, error) {
 	return right, nil
 }
 
-func (h *Handler) getRoles(w *response, r *http.Request, _ string) error {
-	rules, handled, err := h.beforeRules(w, r)
-	if handled || err != nil {
-		return err
-	}
+func (h *Handler) getRoles(w *response, _ *http.Request, _ string, info readInfo) error {
+	h.setStateHeaders(w, info)
+	rules := h.rules()
 	all := api.Roles{Roles: []api.Role{{Name: access.Root, Permissions: []api.Permission{}, Rights: []string{}}}}
 	for _, role := range rules.Roles() {
 		all.Roles = append(all.Roles, wireRole(role))
@@ -241,12 +235,10 @@ func (h *Handler) getRoles(w *response, r *http.Request, _ string) error {
 }
 
 // getRole returns a role. Users may read their own roles, and root may read all.
-func (h *Handler) getRole(w *response, r *http.Request, name string) error {
-	rules, handled, err := h.beforeRules(w, r)
-	if handled || err != nil {
-		return err
-	}
-	err = h.authorize(w, r, func(s *sender) error {
+func (h *Handler) getRole(w *response, r *http.Request, name string, info readInfo) error {
+	h.setStateHeaders(w, info)
+	rules := h.rules()
+	err := h.authorize(w, r, func(s *sender) error {
 		if s.user != nil && slices.Contains(s.user.Roles(), name) {
 			return nil
 		}
@@ -266,14 +258,13 @@ func (h *Handler) sendRole(w *response, rules *access.Rules, name string) error 
 	return h.sendJSON(w, http.StatusOK, typeJSON, wireRole(role))
 }
 
-func (h *Handler) postRole(w *response, r *http.Request, _ string) error {
+func (h *Handler) postRole(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	var req api.Role
-	body, err := h.readObject(w, r, &req, `{"name":"app","permissions":[{"access":"readwrite","prefix":"app/"}]}`)
-	if err != nil {
-		return err
+	if err := decodeObject(body, &req, `{"name":"app","permissions":[{"access":"readwrite","prefix":"app/"}]}`); err != nil {
+		return proposal{}, err
 	}
 	if err := access.CheckName(req.Name); err != nil {
-		return err
+		return proposal{}, err
 	}
 	role := &commandpb.Role{Name: req.Name}
 	for _, p := range req.Permissions {
@@ -282,87 +273,53 @@ func (h *Handler) postRole(w *response, r *http.Request, _ string) error {
 	for _, name := range req.Rights {
 		right, err := rightOf(name)
 		if err != nil {
-			return err
+			return proposal{}, err
 		}
 		role.Rights = append(role.Rights, right)
 	}
-	return h.changeRole(w, r, body, req.Name, command.AddRole(role))
+	return h.changeRole(req.Name, command.AddRole(role)), nil
 }
 
-func (h *Handler) changeRole(w *response, r *http.Request, body []byte, name string, c *commandpb.Command) error {
-	return h.changeAccess(w, r, accessChange{
-		body: body, build: fixedCommand(c),
-		reply: func(w *response, rules *access.Rules, _ fsm.Result) error { return h.sendRole(w, rules, name) },
-	})
+// changeRole returns the proposal that applies c and responds with the role.
+func (h *Handler) changeRole(name string, c *commandpb.Command) proposal {
+	return proposal{
+		build: fixedCommand(c),
+		reply: func(w *response, _ fsm.Result) error { return h.sendRole(w, h.rules(), name) },
+	}
 }
 
-func (h *Handler) deleteRole(w *response, r *http.Request, name string) error {
-	return h.changeAccess(w, r, accessChange{build: fixedCommand(command.DeleteRole(name)), reply: h.sendAccessChanged})
+func (h *Handler) deleteRole(_ *response, _ *http.Request, name string, _ []byte) (proposal, error) {
+	return proposal{build: fixedCommand(command.DeleteRole(name)), reply: h.sendWritten}, nil
 }
 
-func (h *Handler) postGrant(w *response, r *http.Request, name string) error {
-	return h.changeGrant(w, r, name, command.Grant)
+func (h *Handler) postGrant(_ *response, _ *http.Request, name string, body []byte) (proposal, error) {
+	return h.changeGrant(name, body, command.Grant)
 }
 
-func (h *Handler) postRevoke(w *response, r *http.Request, name string) error {
-	return h.changeGrant(w, r, name, command.Revoke)
+func (h *Handler) postRevoke(_ *response, _ *http.Request, name string, body []byte) (proposal, error) {
+	return h.changeGrant(name, body, command.Revoke)
 }
 
-func (h *Handler) changeGrant(w *response, r *http.Request, name string, change func(*commandpb.RolePermission) *commandpb.Command) error {
+func (h *Handler) changeGrant(name string, body []byte, commandOf func(*commandpb.RolePermission) *commandpb.Command) (proposal, error) {
 	const example = `{"permission":{"access":"read","prefix":"app/"}} or {"right":"backup"}`
 	var req api.Grant
-	body, err := h.readObject(w, r, &req, example)
-	if err != nil {
-		return err
+	if err := decodeObject(body, &req, example); err != nil {
+		return proposal{}, err
 	}
 	if req.Permission == nil && req.Right == "" {
-		return badRequest(codeMissingField, "the body has neither a permission nor a right: send a JSON object such as %s", example)
+		return proposal{}, badRequest(codeMissingField, "the body has neither a permission nor a right: send a JSON object such as %s", example)
 	}
 	of := &commandpb.RolePermission{Role: name}
 	if req.Permission != nil {
 		of.Permission = permissionOf(*req.Permission)
 	}
 	if req.Right != "" {
+		var err error
 		if of.Right, err = rightOf(req.Right); err != nil {
-			return err
+			return proposal{}, err
 		}
 	}
-	return h.changeRole(w, r, body, name, change(of))
-}
-
-// accessChange is a request to change users, roles, tokens or enforcement. It is always proxied to
-// the leader, regardless of Forward, because a redirect would send a password twice. The leader
-// builds the command, since passwords are hashed and secrets generated where they are proposed.
-type accessChange struct {
-	body  []byte       // as received, for forwarding
-	as    *access.User // the acting user; nil means the sender
-	build func(ctx context.Context) (*commandpb.Command, error)
-	// reply writes the response, given the rules after the change.
-	reply func(w *response, rules *access.Rules, result fsm.Result) error
-	// relayed is passed to [leaderCall].
-	relayed func(body []byte)
-}
-
-func (h *Handler) changeAccess(w *response, r *http.Request, c accessChange) error {
-	return h.onLeader(w, r, leaderCall{
-		body: c.body, timeout: h.opts.RequestTimeout, forward: Proxy, syncRules: true, relayed: c.relayed,
-		do: func(ctx context.Context) error {
-			u := c.as
-			if u == nil {
-				var err error
-				if u, err = h.userOf(w, r); err != nil {
-					return err
-				}
-			}
-			made, err := c.build(ctx)
-			if err != nil {
-				return err
-			}
-			return h.propose(ctx, w, command.As(made, u.ID()), func(w *response, result fsm.Result) error {
-				return c.reply(w, h.rules(), result)
-			})
-		},
-	})
+	return h.changeRole(name, commandOf(of)), nil
 }
 
 // fixedCommand is the build function for a command that is known in advance.
@@ -370,40 +327,21 @@ func fixedCommand(c *commandpb.Command) func(context.Context) (*commandpb.Comman
 	return func(context.Context) (*commandpb.Command, error) { return c, nil }
 }
 
-func (h *Handler) sendAccessChanged(w *response, _ *access.Rules, result fsm.Result) error {
-	return h.sendWritten(w, result)
-}
-
-// beforeRules is beforeRead for reads of the access rules.
-func (h *Handler) beforeRules(w *response, r *http.Request) (rules *access.Rules, handled bool, err error) {
-	info, handled, err := h.beforeRead(w, r, 0)
-	if handled || err != nil {
-		return nil, handled, err
-	}
-	setReadHeaders(w.Header(), info, node.Read{Revision: h.node.Revision(), Term: h.node.Term()})
-	return h.rules(), false, nil
-}
-
-func (h *Handler) getAccess(w *response, r *http.Request, _ string) error {
-	rules, handled, err := h.beforeRules(w, r)
-	if handled || err != nil {
-		return err
-	}
-	return h.sendJSON(w, http.StatusOK, typeJSON, api.Access{Enforced: rules.Enforced()})
+func (h *Handler) getAccess(w *response, _ *http.Request, _ string, info readInfo) error {
+	h.setStateHeaders(w, info)
+	return h.sendJSON(w, http.StatusOK, typeJSON, api.Access{Enforced: h.rules().Enforced()})
 }
 
 // patchAccess enables or disables access control.
-func (h *Handler) patchAccess(w *response, r *http.Request, _ string) error {
+func (h *Handler) patchAccess(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	var req struct{ Enforced *bool }
-	body, err := h.readObject(w, r, &req, `{"enforced":true}`)
-	if err != nil {
-		return err
+	if err := decodeObject(body, &req, `{"enforced":true}`); err != nil {
+		return proposal{}, err
 	}
 	if req.Enforced == nil {
-		return badRequest(codeMissingField, `missing field "enforced": send {"enforced":true} or {"enforced":false}`)
+		return proposal{}, badRequest(codeMissingField, `missing field "enforced": send {"enforced":true} or {"enforced":false}`)
 	}
-	return h.changeAccess(w, r, accessChange{
-		body: body,
+	return proposal{
 		build: func(context.Context) (*commandpb.Command, error) {
 			if *req.Enforced {
 				if err := h.checkEnforceable(h.isSecured()); err != nil {
@@ -412,10 +350,10 @@ func (h *Handler) patchAccess(w *response, r *http.Request, _ string) error {
 			}
 			return command.Enforce(*req.Enforced), nil
 		},
-		reply: func(w *response, rules *access.Rules, _ fsm.Result) error {
-			return h.sendJSON(w, http.StatusOK, typeJSON, api.Access{Enforced: rules.Enforced()})
+		reply: func(w *response, _ fsm.Result) error {
+			return h.sendJSON(w, http.StatusOK, typeJSON, api.Access{Enforced: h.rules().Enforced()})
 		},
-	})
+	}, nil
 }
 
 // isSecured reports whether nodes authenticate each other and passwords are encrypted in transit.

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -21,76 +20,64 @@ import (
 )
 
 // postKeys writes all keys of the body, or none, at one revision.
-func (h *Handler) postKeys(w *response, r *http.Request, _ string) error {
-	if done, err := h.referEarly(w, r); done || err != nil {
-		return err
-	}
-	body, err := h.readJSON(w, r)
-	if err != nil {
-		return err
-	}
+func (h *Handler) postKeys(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	mutations, err := decodeWrite(body, h.node.Limits())
 	if err != nil {
-		return err
+		return proposal{}, err
 	}
-	return h.write(w, r, body, command.Write(mutations...), h.sendWritten)
+	return proposal{command: command.Write(mutations...), reply: h.sendWritten}, nil
+}
+
+// keyWrite is the parsed path and query of a write to one key.
+type keyWrite struct {
+	key      []byte
+	lease    uint64
+	previous bool // return the previous value
+}
+
+func (h *Handler) parsePutKey(r *http.Request, key string) (k keyWrite, err error) {
+	k.key = []byte(key)
+	if err := checkKey(k.key, h.node.Limits()); err != nil {
+		return k, err
+	}
+	p := parseParameters(r.URL.RawQuery)
+	k.previous = p.flag("prev")
+	if p.has("lease") {
+		k.lease, err = parseLease(p.text("lease"))
+	}
+	return k, cmp.Or(p.err, err)
 }
 
 // putKey stores the body as the value, regardless of its Content-Type.
-func (h *Handler) putKey(w *response, r *http.Request, key string) error {
-	if err := checkKey([]byte(key), h.node.Limits()); err != nil {
-		return err
+func (h *Handler) putKey(_ *response, r *http.Request, k keyWrite, value []byte) (proposal, error) {
+	if err := checkValue(k.key, value, h.node.Limits()); err != nil {
+		return proposal{}, err
 	}
-	p := parseParameters(r.URL.RawQuery)
-	lease, previous := uint64(0), p.flag("prev")
-	if p.has("lease") {
-		var err error
-		if lease, err = parseLease(p.text("lease")); err != nil {
-			return cmp.Or(p.err, err)
-		}
-	}
-	if p.err != nil {
-		return p.err
-	}
-	if done, err := h.referEarly(w, r); done || err != nil {
-		return err
-	}
-	value, err := h.readBody(w, r)
-	if err != nil {
-		return err
-	}
-	if err := checkValue([]byte(key), value, h.node.Limits()); err != nil {
-		return err
-	}
-	m := command.PutLeased([]byte(key), value, lease)
-	m.Previous = previous
-	return h.changeKey(w, r, value, m, func(w *response, result fsm.Result) error {
+	m := command.PutLeased(k.key, value, k.lease)
+	m.Previous = k.previous
+	return changeKey(r, m, func(w *response, result fsm.Result) error {
 		w.Header()[etag] = []string{keyTag(result.Revision)}
 		return h.sendWritten(w, result)
 	})
 }
 
-func (h *Handler) deleteKey(w *response, r *http.Request, key string) error {
+func (h *Handler) parseDeleteKey(r *http.Request, key string) (keyWrite, error) {
 	p := parseParameters(r.URL.RawQuery)
-	m := command.Delete([]byte(key))
-	m.Previous = p.flag("prev")
+	k := keyWrite{key: []byte(key), previous: p.flag("prev")}
 	switch {
 	case p.err != nil:
-		return p.err
+		return k, p.err
 	case p.has("lease"):
-		return badRequest(codeUnsupportedParameter, "a delete takes no lease: leave it out")
+		return k, badRequest(codeUnsupportedParameter, "a delete takes no lease: leave it out")
 	}
-	if err := checkKey([]byte(key), h.node.Limits()); err != nil {
-		return err
-	}
-	if done, err := h.referEarly(w, r); done || err != nil {
-		return err
-	}
-	return h.changeKey(w, r, nil, m, h.sendDeleted)
+	return k, checkKey(k.key, h.node.Limits())
 }
 
-// replyFunc sends the response for a command that was applied.
-type replyFunc func(w *response, result fsm.Result) error
+func (h *Handler) deleteKey(_ *response, r *http.Request, k keyWrite, _ []byte) (proposal, error) {
+	m := command.Delete(k.key)
+	m.Previous = k.previous
+	return changeKey(r, m, h.sendDeleted)
+}
 
 func (h *Handler) sendWritten(w *response, result fsm.Result) error {
 	return h.sendWriteResponse(w, result, nil)
@@ -113,32 +100,7 @@ func (h *Handler) sendWriteResponse(w *response, result fsm.Result, deleted *uin
 	return nil
 }
 
-// write proposes c once, locally or by forwarding the request to the leader.
-func (h *Handler) write(w *response, r *http.Request, body []byte, c *commandpb.Command, reply replyFunc) error {
-	if err := setIdempotency(r, body, c); err != nil {
-		return err
-	}
-	return h.onLeader(w, r, leaderCall{
-		body: body, timeout: h.opts.RequestTimeout, forward: h.forward(),
-		do: func(ctx context.Context) error {
-			u, err := h.userOf(w, r)
-			if err != nil {
-				return err
-			}
-			return h.propose(ctx, w, command.As(c, u.ID()), reply)
-		},
-	})
-}
-
-// propose proposes c locally. The state machine checks the user's permissions.
-func (h *Handler) propose(ctx context.Context, w *response, c *commandpb.Command, reply replyFunc) error {
-	result, err := h.node.Propose(ctx, c)
-	if err != nil {
-		return err
-	}
-	return h.sendResult(w, result, reply)
-}
-
+// sendResult responds with the result of a command: the refusal of the state machine, or reply.
 func (h *Handler) sendResult(w *response, result fsm.Result, reply replyFunc) error {
 	if result.Revision > 0 || result.Err == nil { // otherwise it was refused before it was proposed
 		h.setWriteHeaders(w.Header(), result.Revision)
@@ -328,18 +290,18 @@ func keyTag(revision uint64) string { return strconv.Quote(strconv.FormatUint(re
 // a number, as earlier releases do, still get the revision.
 const jsonMark = '0'
 
-// changeKey applies m to its key, if the request's conditions hold.
-func (h *Handler) changeKey(w *response, r *http.Request, body []byte, m *commandpb.Mutation, reply replyFunc) error {
+// changeKey returns the proposal that applies m to its key if the request's conditions hold.
+func changeKey(r *http.Request, m *commandpb.Mutation, reply replyFunc) (proposal, error) {
 	key := m.GetKey()
 	compare, r, err := conditions(r, key)
 	if err != nil {
-		return err
+		return proposal{}, err
 	}
 	if compare == nil {
-		return h.write(w, r, body, change(m), reply)
+		return proposal{command: mutationCommand(m), reply: reply}, nil
 	}
 	c := command.Txn(compare, []*commandpb.Operation{command.Do(m)}, []*commandpb.Operation{command.Get(key)})
-	return h.write(w, r, body, c, func(w *response, result fsm.Result) error {
+	return proposal{command: c, request: r, reply: func(w *response, result fsm.Result) error {
 		if result.Succeeded {
 			return reply(w, result)
 		}
@@ -353,11 +315,11 @@ func (h *Handler) changeKey(w *response, r *http.Request, body []byte, m *comman
 			status: http.StatusPreconditionFailed, code: codePreconditionFailed,
 			detail: fmt.Sprintf("precondition failed: the key %s %s; nothing was changed", quote(string(key)), now),
 		}
-	})
+	}}, nil
 }
 
-// change returns the command for one mutation. Only a transaction can return the previous value.
-func change(m *commandpb.Mutation) *commandpb.Command {
+// mutationCommand returns the command for one mutation. Only a transaction can return the previous value.
+func mutationCommand(m *commandpb.Mutation) *commandpb.Command {
 	if m.GetPrevious() {
 		return command.Txn(nil, []*commandpb.Operation{command.Do(m)}, nil)
 	}
@@ -431,18 +393,4 @@ func sentAfter(r *http.Request, c *commandpb.Command) error {
 	}
 	command.SentAfter(c, answered)
 	return nil
-}
-
-func (h *Handler) postSession(w *response, r *http.Request, _ string) error {
-	return h.write(w, r, nil, command.OpenSession(), func(w *response, result fsm.Result) error {
-		return h.sendJSON(w, http.StatusOK, typeJSON, api.Session{ID: strconv.FormatUint(result.ID, 10)})
-	})
-}
-
-func (h *Handler) deleteSession(w *response, r *http.Request, arg string) error {
-	id, err := strconv.ParseUint(arg, 10, 64)
-	if err != nil || id == 0 {
-		return badRequest(codeInvalidSession, "invalid session id %s: give one that POST /sessions returned", quote(arg))
-	}
-	return h.write(w, r, nil, command.CloseSession(id), h.sendWritten)
 }

@@ -76,25 +76,27 @@ func (s *Server) needsLeader(ctx context.Context) error {
 // electionPause is the interval between checks for a leader.
 const electionPause = 10 * time.Millisecond
 
-// serve handles a request locally, or forwards it if only the leader can handle it. Like etcd,
+// serve passes a request through the pipeline of package httpapi, [Caller.Serve]. Like etcd,
 // it waits while there is no leader. It never retries a request that may have had an effect.
 func (s *Server) serve(ctx context.Context, name string, request any, handler grpc.UnaryHandler) (any, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
+	c := callerIn(ctx)
+	var answer any
+	here := func() (err error) {
+		answer, err = handler(ctx, request)
+		return err
+	}
+	atLeader := func(leader node.Peer) (err error) {
+		answer, err = s.forward(ctx, leader, name, request.(proto.Message))
+		return err
+	}
 	for {
-		var answer any
-		err := admit(ctx, name)
-		if err == nil {
-			answer, err = handler(ctx, request)
-		}
-		var moved *node.NotLeaderError
-		if errors.As(err, &moved) && !errors.Is(err, node.ErrUnknownOutcome) && !callerIn(ctx).Forwarded() {
-			answer, err = s.forward(ctx, moved.Leader, name, request.(proto.Message))
-		}
+		err := c.Serve(ctx, name, here, atLeader)
 		if err == nil {
 			return answer, nil
 		}
-		if !noLeader(err) || callerIn(ctx).Forwarded() {
+		if !noLeader(err) || c.Forwarded() {
 			return nil, asStatus(err)
 		}
 		select {
@@ -238,7 +240,7 @@ func (s *Server) admitStream(ctx context.Context, method string) error {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
 	for {
-		err := admit(ctx, method)
+		err := callerIn(ctx).Admit(ctx, method)
 		if !errors.Is(err, node.ErrNotCaughtUp) && !errors.Is(err, node.ErrTooStale) {
 			return err
 		}

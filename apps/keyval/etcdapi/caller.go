@@ -76,28 +76,6 @@ func (s *Server) propose(ctx context.Context, c *commandpb.Command) (fsm.Result,
 	return r, err
 }
 
-// diagnoses are the calls that operators need during an outage. They reveal no keys, and a
-// node authorizes them with the rules that it has, however old.
-var diagnoses = map[string]bool{
-	"/etcdserverpb.Cluster/MemberList": true,
-	"/etcdserverpb.Maintenance/Status": true,
-	"/etcdserverpb.Maintenance/HashKV": true,
-}
-
-// admit authorizes a new call, after making sure that the node's rules are current.
-func admit(ctx context.Context, method string) error {
-	needs, c := access.RequirementOf(method), callerIn(ctx)
-	if needs == access.NeedsNothing {
-		return nil
-	}
-	if !diagnoses[method] {
-		if err := c.AwaitRules(ctx); err != nil {
-			return err
-		}
-	}
-	return c.Allow(ctx, needs.Check)
-}
-
 // mayRead returns an error unless the caller may read all keys in a range. After a read
 // barrier, the rules that it uses are as new as the data.
 func mayRead(ctx context.Context, keys fsm.Range) error {

@@ -1,0 +1,368 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/access"
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/node"
+)
+
+// This file is the request pipeline. Its order decides which error a client sees first.
+//
+//  1. Parse: find the route, and check the method, query and headers (serve).
+//  2. Authenticate the sender (serve).
+//  3. Authorize the call, and count it against the rate limits (serve).
+//  4. Decide where to serve it, once its arguments are valid: here, or at the leader
+//     (write, awaitRead).
+//  5. Decode the body into a proposal (write).
+//  6. Propose (commit), or wait for the read barrier (awaitRead).
+//  7. Answer (propose, read).
+//
+// A route supplies only its own parse, decode and answer functions: see routes.go. A follower that
+// proxies a write forwards it in step 6, so an invalid write never reaches the leader. A request is
+// authorized again after it has waited, because the rules may have changed.
+//
+// An operation on POST /stream enters at ServeHTTP like a request, unless package opstream serves it
+// in a batch of single-key operations. A call of etcd's API arrives parsed and decoded by gRPC, and
+// enters at [Caller.Serve].
+
+// ServeHTTP serves one request.
+func (h *Handler) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
+	w := newResponse(rw)
+	defer w.release()
+	defer h.memory.finish(w)
+	if h.opts.Observe != nil {
+		defer h.observe(w, time.Now())
+	}
+	if h.opts.Trace != nil {
+		defer w.endTrace()
+	}
+	defer h.recoverPanic(w, r)
+	if err := h.serve(w, r); err != nil {
+		h.fail(w, r, err)
+	}
+	h.audit(w, r)
+}
+
+// serve runs the steps that all requests share, and then the handler of the route. That is [write],
+// [change] or [read], unless the route needs neither the leader nor a read barrier.
+func (h *Handler) serve(w *response, r *http.Request) error {
+	res, arg, err := h.find(r.URL)
+	if err != nil {
+		return err
+	}
+	w.route = res.path
+	r = h.beginTrace(w, r)
+	if r.Method == http.MethodOptions {
+		w.Header().Set("Allow", res.allow)
+		h.send(w, http.StatusNoContent, nil, nil)
+		return nil
+	}
+	handler, needs := res.method(r.Method)
+	if handler == nil {
+		return res.notAllowed(r.Method)
+	}
+	if err := h.checkRequest(r, res); err != nil {
+		return err
+	}
+	if err := h.require(w, r, needs); err != nil { // authenticates and authorizes
+		return err
+	}
+	w.needs = needs
+	if w.place, err = h.beginRequest(w, r); err != nil {
+		return err
+	}
+	defer func() { w.place.End() }() // unless a watch has taken ownership of it
+	return handler(w, r, arg)
+}
+
+// bodyFunc reads the body of a request.
+type bodyFunc func(w *response, r *http.Request) ([]byte, error)
+
+// decodeFunc converts the parsed arguments and the body of a request to a proposal.
+type decodeFunc[A any] func(w *response, r *http.Request, args A, body []byte) (proposal, error)
+
+// replyFunc sends the response for a command that was applied.
+type replyFunc func(w *response, result fsm.Result) error
+
+// proposal is a decoded request that only the leader can serve. It has exactly one of command, build
+// and run. Only a command obeys Options.Forward. The others are always proxied, because a redirect
+// would send a password twice, and a joining node knows only one address.
+type proposal struct {
+	// command changes data.
+	command *commandpb.Command
+	// build returns a command that changes the access rules. It runs on the leader, so that passwords
+	// are hashed and secrets generated where they are proposed.
+	build func(ctx context.Context) (*commandpb.Command, error)
+	// run changes the membership, and responds.
+	run func(ctx context.Context) error
+
+	reply   replyFunc         // for command and build
+	as      *access.User      // the acting user; nil means the sender
+	request *http.Request     // the request for the leader; nil means the client's
+	timeout time.Duration     // 0 means Options.RequestTimeout
+	relayed func(body []byte) // see leaderCall
+}
+
+// write returns the handler of a route that changes data. A follower that does not proxy refers the
+// client to the leader before it reads the body.
+func write[A any](h *Handler, parse func(r *http.Request, arg string) (A, error), readBody bodyFunc, decode decodeFunc[A]) handlerFunc {
+	return func(w *response, r *http.Request, arg string) error {
+		args, err := parse(r, arg)
+		if err != nil {
+			return err
+		}
+		if err := h.referEarly(w, r); err != nil {
+			return err
+		}
+		body, err := readBody(w, r)
+		if err != nil {
+			return err
+		}
+		p, err := decode(w, r, args, body)
+		if err != nil {
+			return err
+		}
+		return h.commit(w, r, body, p)
+	}
+}
+
+// change is like [write] for a route that every node decodes, because it is always proxied or has no
+// body.
+func change(h *Handler, readBody bodyFunc, decode decodeFunc[string]) handlerFunc {
+	return func(w *response, r *http.Request, arg string) error {
+		body, err := readBody(w, r)
+		if err != nil {
+			return err
+		}
+		p, err := decode(w, r, arg, body)
+		if err != nil {
+			return err
+		}
+		return h.commit(w, r, body, p)
+	}
+}
+
+// commit proposes p at most once, here or by forwarding the request to the leader.
+func (h *Handler) commit(w *response, r *http.Request, body []byte, p proposal) error {
+	r = cmp.Or(p.request, r)
+	c := leaderCall{
+		body: body, timeout: cmp.Or(p.timeout, h.opts.RequestTimeout),
+		forward: Proxy, syncRules: p.build != nil, relayed: p.relayed,
+	}
+	if p.command != nil {
+		if err := setIdempotency(r, body, p.command); err != nil {
+			return err
+		}
+		if txn := p.command.GetTxn(); txn != nil && h.optional.evaluator != nil && command.ReadsOnly(txn) {
+			return h.evaluate(w, r, p)
+		}
+		c.forward = h.forward()
+	}
+	return h.onLeader(w, r, c, func(ctx context.Context) error { return h.propose(ctx, w, r, p) })
+}
+
+// propose serves p on the leader, and responds once it is applied. The state machine checks the
+// user's permissions.
+func (h *Handler) propose(ctx context.Context, w *response, r *http.Request, p proposal) (err error) {
+	if p.run != nil {
+		return p.run(ctx)
+	}
+	if p.as == nil {
+		if p.as, err = h.userOf(w, r); err != nil {
+			return err
+		}
+	}
+	if p.build != nil {
+		if p.command, err = p.build(ctx); err != nil {
+			return err
+		}
+	}
+	result, err := h.node.Propose(ctx, command.As(p.command, p.as.ID()))
+	if err != nil {
+		return err
+	}
+	return h.sendResult(w, result, p.reply)
+}
+
+// evaluate serves a read-only transaction on any node, as a linearizable read. It is safe to repeat,
+// so its idempotency key is ignored.
+func (h *Handler) evaluate(w *response, r *http.Request, p proposal) error {
+	ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
+	defer cancel()
+	if _, err := h.barrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}); err != nil {
+		return readFailure(err)
+	}
+	u, err := h.userOf(w, r)
+	if err != nil {
+		return err
+	}
+	result := h.optional.evaluator.Look(command.As(&commandpb.Command{Op: p.command.Op}, u.ID()))
+	return h.sendResult(w, result, p.reply)
+}
+
+// read returns the handler of a route that reads the state. Answer is called once this node's state
+// has the requested consistency. It checks permissions on keys, by rules as recent as the data.
+func read[A any](
+	h *Handler,
+	parse func(r *http.Request, arg string) (A, node.ReadOptions, error),
+	answer func(w *response, r *http.Request, args A, info readInfo) error,
+) handlerFunc {
+	return func(w *response, r *http.Request, arg string) error {
+		args, o, err := parse(r, arg)
+		if err != nil {
+			return err
+		}
+		age, here, err := h.awaitRead(w, r, o)
+		if !here || err != nil {
+			return err
+		}
+		if err := h.recheck(w, r); err != nil {
+			return err
+		}
+		return answer(w, r, args, readInfo{level: o.Consistency, age: age})
+	}
+}
+
+// awaitRead waits until this node's state satisfies o. If here is false, the read was forwarded or
+// referred to the leader instead.
+func (h *Handler) awaitRead(w *response, r *http.Request, o node.ReadOptions) (age time.Duration, here bool, err error) {
+	switch {
+	case o.Consistency == node.ReadLeader, o.Consistency == node.ReadStrong:
+		c := leaderCall{timeout: h.opts.RequestTimeout, forward: h.forward()}
+		err = h.onLeader(w, withLevel(r, o.Consistency), c, func(ctx context.Context) error {
+			_, err := h.barrier(ctx, o)
+			here = err == nil
+			return readFailure(err)
+		})
+		return 0, here, err
+	case o.Consistency == node.ReadStale && o.MaxStale == 0 && o.MinRevision == 0: // never waits
+		age, err = h.node.ReadBarrier(r.Context(), o)
+	default:
+		ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
+		defer cancel()
+		age, err = h.barrier(ctx, o)
+	}
+	return age, true, readFailure(err)
+}
+
+// barrier is the read barrier of both APIs. A follower gets the read index from the leader.
+func (h *Handler) barrier(ctx context.Context, o node.ReadOptions) (age time.Duration, err error) {
+	if h.opts.Trace != nil && h.opts.Trace.Wait != nil {
+		if end := h.opts.Trace.Wait(ctx, o); end != nil {
+			defer func() { end(err) }()
+		}
+	}
+	return h.leader.ReadBarrier(ctx, o)
+}
+
+// leaderCall says how a request reaches the leader.
+type leaderCall struct {
+	body      []byte // as received, for forwarding
+	timeout   time.Duration
+	forward   Forward
+	syncRules bool              // catch up with the leader's rules before responding
+	relayed   func(body []byte) // called with the leader's 200 response before it is relayed; may be nil
+}
+
+// onLeader calls here if this node is the leader. Otherwise it proxies the request to the leader, or
+// refers the client there.
+func (h *Handler) onLeader(w *response, r *http.Request, c leaderCall, here func(ctx context.Context) error) error {
+	ctx, cancel := w.withTimeout(r, c.timeout)
+	defer cancel()
+	leader, known := h.node.Leader()
+	if !known {
+		return node.ErrNoLeader
+	}
+	if err := h.awaitRules(ctx); err != nil {
+		return readFailure(err)
+	}
+	if err := h.recheck(w, r); err != nil {
+		return err
+	}
+	if leader.ID == h.node.ID() {
+		err := here(ctx)
+		var moved bool
+		if leader, moved = leaderIn(err); !moved {
+			return err
+		}
+	}
+	if c.forward != Proxy || forwarded(r) {
+		return h.refer(w, r, leader, c.forward)
+	}
+	return h.relay(ctx, w, r, leader, c)
+}
+
+// referEarly returns the referral to the leader if this node is a follower that will not proxy r.
+func (h *Handler) referEarly(w *response, r *http.Request) error {
+	mode := h.forward()
+	if mode == Proxy && !forwarded(r) {
+		return nil
+	}
+	switch leader, known := h.node.Leader(); {
+	case !known:
+		return node.ErrNoLeader
+	case leader.ID != h.node.ID():
+		return h.refer(w, r, leader, mode)
+	}
+	return nil
+}
+
+// leaderIn returns the leader if err says that another node leads and that nothing was proposed.
+func leaderIn(err error) (leader node.Peer, moved bool) {
+	e, is := errors.AsType[*node.NotLeaderError](err)
+	if !is || errors.Is(err, node.ErrUnknownOutcome) {
+		return node.Peer{}, false
+	}
+	return e.Leader, true
+}
+
+// forward returns the forwarding mode in effect. While access is enforced it is always Proxy,
+// because clients do not send their credentials when they follow a redirect.
+func (h *Handler) forward() Forward {
+	if h.rules().Enforced() {
+		return Proxy
+	}
+	return h.opts.Forward
+}
+
+// forwarded reports whether another node forwarded the request. Such a request is never forwarded
+// again: two nodes that each consider the other the leader would loop forever.
+func forwarded(r *http.Request) bool { return r.Header[api.HeaderForwardedBy] != nil }
+
+// Serve is the pipeline for a call of another API, after [Caller.Begin] has counted it. It admits
+// the call and calls here, which proposes or reads. If that fails only because another node leads, it
+// calls atLeader, which should use [Caller.AtLeader]. A forwarded call is not forwarded again.
+func (c *Caller) Serve(ctx context.Context, call string, here func() error, atLeader func(node.Peer) error) error {
+	err := c.Admit(ctx, call)
+	if err == nil {
+		err = here()
+	}
+	if leader, moved := leaderIn(err); moved && !c.forwarded {
+		return atLeader(leader)
+	}
+	return err
+}
+
+// Admit authenticates the caller and authorizes a call by [access.RequirementOf]. It first waits
+// like [Caller.AwaitRules], unless the call is public or [access.IsDiagnostic].
+func (c *Caller) Admit(ctx context.Context, call string) error {
+	needs := access.RequirementOf(call)
+	if needs == access.NeedsNothing {
+		return nil
+	}
+	if !access.IsDiagnostic(call) {
+		if err := c.h.awaitRules(ctx); err != nil {
+			return err
+		}
+	}
+	return c.Allow(ctx, needs.Check)
+}
