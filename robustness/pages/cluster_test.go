@@ -35,7 +35,7 @@ func page(c *fleet.Cluster, i int, view string) string { return c.Endpoints()[i]
 // carried out since the cluster had no leader or too much to do.
 func ask(t *testing.T, method, address, body string) string {
 	t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(waitLimit); ; time.Sleep(50 * time.Millisecond) {
 		status, answer := askOnce(t, method, address, body)
 		if status == http.StatusOK {
 			return answer

@@ -15,7 +15,11 @@ import (
 func (p *tab) press(key string, code int64) {
 	p.Helper()
 	for _, kind := range []input.DispatchKeyEventType{input.DispatchKeyEventTypeKeyDown, input.DispatchKeyEventTypeKeyUp} {
-		call(p, input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: kind, Key: key, Code: key, WindowsVirtualKeyCode: code})
+		event := input.DispatchKeyEventParams{Type: kind, Key: key, Code: key, WindowsVirtualKeyCode: code}
+		if key == "Enter" && kind == input.DispatchKeyEventTypeKeyDown {
+			event.Text = "\r" // without it, a button is not activated
+		}
+		call(p, input.DispatchKeyEvent, event)
 	}
 }
 
@@ -54,7 +58,7 @@ func TestConflictKeepsBothChanges(t *testing.T) {
 	node := c.Endpoints()[0]
 	for _, test := range []struct{ name, theirs, seen, want string }{
 		{"elsewhere", "a\nb\nc\nd\nTHEIRS", "Your text now has both changes.", "MINE\nb\nc\nd\nTHEIRS"},
-		{"same", "THEIRS\nb\nc\nd\nTHEIRS", "Both of you changed the same lines.", "MINE\nb\nc\nd\nTHEIRS"},
+		{"same", "THEIRS\nb\nc\nd\nTHEIRS", "Both changes affect the same lines.", "MINE\nb\nc\nd\nTHEIRS"},
 	} {
 		ask(t, "PUT", node+"/key/"+test.name, "a\nb\nc\nd\ne")
 		p := open(t, page(c, 0, "keys/?key="+test.name))
@@ -62,7 +66,7 @@ func TestConflictKeepsBothChanges(t *testing.T) {
 		p.enter("dialog textarea", "MINE\nb\nc\nd\ne")
 		ask(t, "PUT", node+"/key/"+test.name, test.theirs)
 		p.click("Save")
-		p.sees("This key was changed meanwhile.")
+		p.sees("This key was changed while you were editing it.")
 		p.sees(test.seen)
 		if got := value(t, node, test.name); got != test.theirs {
 			t.Errorf("%s: the first Save stored %q, want that nothing is stored", test.name, got)
@@ -94,7 +98,7 @@ func TestBrokenJSONIsReported(t *testing.T) {
 	}
 }
 
-// A value that is emptied is no JSON any more, either.
+// A value that is emptied is no longer valid JSON either.
 func TestEmptiedJSONIsReported(t *testing.T) {
 	c := start(t, 1)
 	node := c.Endpoints()[0]
@@ -119,7 +123,7 @@ func TestConflictOfBytes(t *testing.T) {
 	p.enter("dialog textarea", "ff 02")
 	ask(t, "PUT", node+"/key/bytes", "\xff\x03")
 	p.click("Save")
-	p.sees("This key was changed meanwhile.")
+	p.sees("This key was changed while you were editing it.")
 	p.sees("Save again to replace its value with yours.")
 }
 

@@ -8,6 +8,9 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+
+	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/cdproto/input"
 )
 
 // Keys and values are text, whatever they contain, and each key can be opened.
@@ -43,7 +46,7 @@ func TestHostileKeys(t *testing.T) {
 	}
 }
 
-// What somebody else has written meanwhile is shown, and not overwritten.
+// A concurrent change is shown, not overwritten.
 func TestEdit(t *testing.T) {
 	c := start(t, 1)
 	node := c.Endpoints()[0]
@@ -58,16 +61,18 @@ func TestEdit(t *testing.T) {
 		t.Fatalf("after the key was created: %q", got)
 	}
 
+	checkCopy(p, "motd", "mine\nsecond line")
+
 	p.click("Edit")
 	p.enter("dialog textarea", "my change")
 	ask(t, "PUT", node+"/key/motd", "theirs")
 	p.click("Save")
-	p.sees("This key was changed meanwhile.")
+	p.sees("This key was changed while you were editing it.")
 	p.sees("theirs")
 	p.checkAccess("a conflict")
 	p.picture("conflict")
 	if got := ask(t, "GET", node+"/key/motd", ""); got != `{"motd":"theirs"}`+"\n" {
-		t.Fatalf("a change of somebody else was overwritten: %q", got)
+		t.Fatalf("a concurrent change was overwritten: %q", got)
 	}
 	p.click("Save")
 	p.until("the new value is shown", "!document.querySelector('dialog') && document.querySelector('.content').innerText === 'my change'")
@@ -75,11 +80,30 @@ func TestEdit(t *testing.T) {
 	p.click("Delete") // of the page
 	p.until("there is a question", "document.querySelector('dialog')")
 	p.click("Delete")
-	p.sees("This key is deleted.")
-	p.click("Bring back revision 3")
+	p.sees("This key was deleted.")
+	p.click("Restore revision 3")
 	p.until("there is a question", "document.querySelector('dialog')")
-	p.click("Bring back")
+	p.click("Restore")
 	p.until("the value is back", "document.querySelector('.content')?.innerText === 'my change' && document.querySelector('#versions').innerText === '4 versions'")
+}
+
+// checkCopy copies the selected key and its value, with and without the Clipboard API.
+func checkCopy(p *tab, key, value string) {
+	p.Helper()
+	call(p, emulation.SetFocusEmulationEnabled, emulation.SetFocusEmulationEnabledParams{Enabled: true})
+	for _, c := range []struct{ setup, button, want string }{
+		{"0", "Copy key", key},
+		{"Object.defineProperty(navigator, 'clipboard', {value: undefined}); 0", "Copy value", value},
+	} {
+		p.eval(c.setup)
+		p.eval(button(c.button) + ".focus()")
+		p.press("Enter", 13)
+		p.until(c.button+" reports success", "document.activeElement.innerText === 'Copied'")
+		p.eval("document.body.appendChild(document.createElement('textarea')).focus()")
+		call(p, input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: input.DispatchKeyEventTypeKeyDown, Commands: []string{"paste"}})
+		p.until(c.button+" has filled the clipboard", "document.activeElement.value === "+quote(c.want))
+		p.eval("document.activeElement.remove()")
+	}
 }
 
 // A list follows what others write, and a folder costs no more for what is in it: here are a million keys.
@@ -94,19 +118,41 @@ func TestManyKeys(t *testing.T) {
 		ask(t, "POST", node+"/key", "{"+strings.Join(keys, ",")+"}")
 	}
 	p := open(t, page(c, 0, "keys"))
-	p.sees("1,000,000 keys in all")
+	p.sees("1,000,000 keys in total")
 	p.until("there are folders", "document.querySelectorAll('.entries li').length === 100")
 	if got := p.eval("performance.getEntriesByType('resource').filter((r) => r.name.includes('/keys?')).length"); got != 2.0 {
 		t.Errorf("the page made %v requests for a list, want one for the count and one for the names", got)
 	}
 	p.click("folder001/")
-	p.sees("5,000 keys in all")
+	p.sees("5,000 keys in total")
 	p.click("Show more")
 	p.until("there are 200", "document.querySelectorAll('.entries li').length === 200")
+	p.emulate(1280, "light")
+	p.eval(button("0199") + ".scrollIntoView()")
+	p.click("0199")
+	p.sees("The value is empty.")
+	const inView = "((r) => r.top >= 0 && r.bottom <= innerHeight)(document.querySelector('%s').getBoundingClientRect())"
+	p.until("the selected key and its value are in view", fmt.Sprintf(inView+" && "+inView, ".entries [aria-current]", "#key"))
+	if p.eval("document.querySelector('.find').getBoundingClientRect().bottom > document.querySelector('.browse > div').getBoundingClientRect().top") == true {
+		t.Error("the list covers the search field")
+	}
+	p.picture("long list")
 	p.enter("input[type=search]", "folder001/49")
-	p.sees("100 keys in all")
+	p.sees("100 keys in total")
 	ask(t, "PUT", node+"/key/folder001/49-new", "1")
-	p.sees("101 keys in all")
+	p.sees("101 keys in total")
+
+	p.click("All keys")
+	p.enter(".find", "9-NEW")
+	p.sees("1 match in the first 100,000 of 1,000,001 keys")
+	p.click("folder001/49-new")
+	p.until("the search stays next to the selected key", "document.querySelector('#key')?.innerText === 'folder001/49-new' && document.querySelectorAll('.entries li').length === 1")
+	p.checkAccess("a search")
+	p.picture("search")
+	p.enter(".find", "r020/4999")
+	p.sees("0 matches in the first 100,000")
+	p.click("Search further")
+	p.sees("folder020/4999")
 }
 
 func TestWatch(t *testing.T) {
@@ -123,7 +169,7 @@ func TestWatch(t *testing.T) {
 	if got := p.eval("document.querySelector('tbody').innerText"); !strings.Contains(got.(string), "deleted") || strings.Contains(got.(string), "other") {
 		t.Errorf("got the changes %q", got)
 	}
-	p.click("Go on")
+	p.click("Resume")
 	p.sees("Live")
 	for cut := range 3 { // at each byte of a letter
 		ask(t, "PUT", node+"/key/job/long", strings.Repeat("x", cut)+strings.Repeat("語", 50))
@@ -131,7 +177,7 @@ func TestWatch(t *testing.T) {
 	}
 }
 
-// Somebody goes through the versions of a key with the keyboard, while others write it.
+// A user goes through the versions of a key with the keyboard, while others write it.
 func TestVersions(t *testing.T) {
 	c := start(t, 1)
 	node := c.Endpoints()[0]
@@ -142,7 +188,7 @@ func TestVersions(t *testing.T) {
 	p.sees("5 versions")
 	const from = "document.querySelector('[data-key=from]')"
 	p.eval("(() => { const s = document.querySelector('select'); s.focus(); s.value = '2'; s.dispatchEvent(new Event('change')) })()")
-	p.sees("Bring back revision 2")
+	p.sees("Restore revision 2")
 	p.until("the choice keeps the focus", "document.activeElement === "+from+" && "+from+".value === '2'")
 	ask(t, "PUT", node+"/key/port", "value 6")
 	p.sees("6 versions")
@@ -169,7 +215,7 @@ func TestLeaseKeys(t *testing.T) {
 	p := open(t, page(c, 0, "leases"))
 	p.sees("Lease " + lease)
 	p.eval("document.querySelector('summary').click()")
-	p.sees("No key goes with it.")
+	p.sees("No keys are attached.")
 	ask(t, "PUT", node+"/key/worker?lease="+lease, "at work")
 	p.sees("worker")
 }
@@ -184,7 +230,7 @@ func TestWatchResumes(t *testing.T) {
 	p.sees("Live · 1 change")
 	p.eval("window.online = fetch; window.fetch = () => Promise.reject(new TypeError('offline')); 0")
 	c.Kill(0)
-	p.sees("Trying again")
+	p.sees("Reconnecting")
 	if err := c.Restart(t.Context(), 0); err != nil {
 		t.Fatal(err)
 	}

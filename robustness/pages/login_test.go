@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,7 +20,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
-// startSecured starts a node that serves nobody who has not logged in, and returns its address and the file with
+// startSecured starts a node that requires a login, and returns its address and the file with
 // the token of root. As root calls a command of keyval that talks to it, and returns its output.
 func startSecured(t *testing.T) (address, rootToken string, asRoot func(args ...string) string) {
 	t.Helper()
@@ -36,7 +37,7 @@ func startSecured(t *testing.T) (address, rootToken string, asRoot func(args ...
 	}
 	t.Cleanup(node.Kill)
 	address, rootToken = "https://"+addrs[0], filepath.Join(data, "security", "root.token")
-	for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(waitLimit); ; time.Sleep(50 * time.Millisecond) {
 		out, err := exec.Command(keyval, "login", "-login", login, "-token-file", rootToken, address).CombinedOutput()
 		if err == nil {
 			break
@@ -59,7 +60,7 @@ func startSecured(t *testing.T) (address, rootToken string, asRoot func(args ...
 	}
 }
 
-// Somebody logs in, sees what is allowed, and logs out. No script can read the cookie.
+// A user logs in, sees what is allowed, and logs out. No script can read the cookie.
 func TestLogin(t *testing.T) {
 	address, rootToken, asRoot := startSecured(t)
 	password := filepath.Join(t.TempDir(), "password")
@@ -70,6 +71,11 @@ func TestLogin(t *testing.T) {
 	asRoot("put", "secret", "1")
 	asRoot("role", "add", "web")
 	asRoot("role", "grant-permission", "-prefix", "web", "read", "web/")
+	for _, key := range []string{"app/own/a", "app/own/b/c", "app/other", "motd", "motd2"} {
+		asRoot("put", key, "1")
+	}
+	asRoot("role", "grant-permission", "-prefix", "web", "readwrite", "app/own/")
+	asRoot("role", "grant-permission", "web", "read", "motd")
 	asRoot("user", "add", "-roles", "web", "-password-file", password, "anna")
 
 	p := open(t, address+"/ui/#/keys/web%2F")
@@ -81,20 +87,19 @@ func TestLogin(t *testing.T) {
 	p.picture("login")
 	p.enter("input[type=password]", "correct horse")
 	p.click("Log in")
-	p.sees("1 key in all")
+	p.sees("1 key in total")
 	p.sees("anna")
 	const stored = "[document.cookie, ...Object.keys(localStorage), ...Object.keys(sessionStorage)].join('')"
 	if got := p.eval(stored); got != "keyval-login-key:/" {
 		t.Errorf("a script can read %v, want only the key of the cookie", got)
 	}
-	p.eval("location.hash = '#/keys/'")
-	p.until("keys of others are refused", "document.querySelector('.browse .notice')")
+	checkLimitedUser(p, asRoot)
 	p.eval("location.hash = '#/cluster'")
-	p.sees("node0")
-	const maintenance = "[...document.querySelectorAll('button')].some((b) => b.innerText === 'Make a backup')"
+	p.sees("Leader")
+	const maintenance = "[...document.querySelectorAll('button')].some((b) => b.innerText === 'Download a backup')"
 	p.until("what needs a right is not offered", "!"+maintenance)
 	p.click("Log out")
-	p.until("one has to log in again", "document.querySelector('input[type=password]')")
+	p.until("the login form is shown", "document.querySelector('input[type=password]')")
 	if got := p.eval(stored); got != "" {
 		t.Errorf("after the logout, a script can read %v", got)
 	}
@@ -110,6 +115,47 @@ func TestLogin(t *testing.T) {
 	p.click("Log out")
 	p.until("the token is forgotten", "document.querySelector('input[type=password]')")
 	asRoot("get", "secret") // with the same token
+}
+
+// checkLimitedUser visits all views as a user who may read web/ and motd, and write app/own/. The page must
+// show those keys, and send no request that is refused.
+func checkLimitedUser(p *tab, asRoot func(args ...string) string) {
+	p.Helper()
+	p.emulate(1280, "light")
+	p.eval("performance.clearResourceTimings()")
+	for _, c := range []struct {
+		address, shows, entries string
+		buttons                 []string
+	}{
+		{"keys/?key=motd", "Read-only", "app/ motd web/", []string{"New key"}},
+		{"keys/app%2F?key=secret", "You do not have permission to read this key.", "own/", []string{"New key"}},
+		{"keys/app%2Fown%2F?key=app%2Fown%2Fa", "revision", "a b/", []string{"New key", "Edit", "Delete"}},
+		{"keys/web%2F?key=web%2Fport", "8080", "port", nil},
+		{"keys/?find=o", "4 matches in 4 keys", "app/own/a app/own/b/c motd web/port", []string{"New key"}},
+		{"keys/secret", "You do not have permission to read keys with this prefix.", "", nil},
+		{"leases", "There are no leases.", "", nil},
+		{"watch", "Live", "", nil},
+	} {
+		p.eval("location.hash = " + quote("#/"+c.address))
+		p.sees(c.shows)
+		p.until(c.address+" lists "+c.entries, "[...document.querySelectorAll('.entries a')].map((a) => a.innerText).join(' ') === "+quote(c.entries))
+		for _, name := range []string{"New key", "Edit", "Delete"} {
+			if got, want := p.hasButton(name), slices.Contains(c.buttons, name); got != want {
+				p.Errorf("%s offers %s: got %v, want %v", c.address, name, got, want)
+			}
+		}
+		if c.shows == "Read-only" {
+			p.checkAccess("a limited user")
+			p.picture("limited user")
+		}
+	}
+	eventually(p.T, "the watch shows a change", func() bool { // its last stream may still be connecting
+		asRoot("put", "web/new", "1")
+		return p.eval("document.body.innerText.includes('web/new')") == true
+	})
+	if got := p.eval("performance.getEntriesByType('resource').filter((r) => r.responseStatus === 403).map((r) => r.name).join()"); got != "" {
+		p.Errorf("the node refused %v", got)
+	}
 }
 
 // joinSecured adds a follower to the cluster at leader, and returns its address once it serves.
@@ -139,9 +185,9 @@ func joinSecured(t *testing.T, leader, joinToken string) string {
 
 func eventually(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !condition(); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(waitLimit); !condition(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("not within %s: %s", patience, what)
+			t.Fatalf("not within %s: %s", waitLimit, what)
 		}
 	}
 }
@@ -219,7 +265,7 @@ func checkBackup(p *tab) {
 	p.Helper()
 	dir := p.TempDir()
 	call(p, cdpbrowser.SetDownloadBehavior, cdpbrowser.SetDownloadBehaviorParams{Behavior: "allow", DownloadPath: dir})
-	p.click("Make a backup")
+	p.click("Download a backup")
 	p.click("Download")
 	var saved []string
 	eventually(p.T, "the backup is saved", func() bool {

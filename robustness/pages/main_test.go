@@ -16,7 +16,7 @@ import (
 
 var (
 	keyval  string          // the program under test
-	axe     string          // axe-core, which finds what keeps people with disabilities out
+	axe     string          // axe-core, which checks accessibility
 	browser context.Context // in which tests open tabs
 	missing error           // what the machine lacks; nil for nothing
 )
@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// errMissing is of a machine that lacks what the tests need. CI must have it.
+// errMissing means that a program that the tests need is missing. In CI, that is a failure.
 var errMissing = errors.New("is not installed")
 
 // needBrowser skips a test where there is none.

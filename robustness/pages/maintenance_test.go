@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// Each change of the cluster comes after a question.
+// Each change to the cluster asks for confirmation.
 func TestMaintenance(t *testing.T) {
 	c := start(t, 3)
 	leader, err := c.Leader(t.Context())
@@ -17,18 +17,18 @@ func TestMaintenance(t *testing.T) {
 	}
 	next, third := fmt.Sprintf("node%d", (leader+1)%3), fmt.Sprintf("node%d", (leader+2)%3)
 	p := open(t, page(c, (leader+1)%3, "cluster"))
-	p.sees("All 3 members are well")
+	p.sees("All 3 members are healthy")
 	of := func(id, name string) string {
 		return "[...document.querySelectorAll('[data-key=" + id + "] button')].find((b) => b.innerText === " + quote(name) + ")"
 	}
 
-	p.eval(of(next, "Let it lead") + ".click()")
+	p.eval(of(next, "Make leader") + ".click()")
 	p.checkAccess("a question")
-	p.click("Let " + next + " lead")
+	p.click("Transfer leadership")
 	p.until(next+" leads", "document.querySelector('[data-key="+next+"]').innerText.includes('Leader')")
 
 	p.eval(of(third, "Remove") + ".click()")
-	p.sees("2 voters are left then, and none of them may fail.")
+	p.sees("2 voters will remain, so the cluster will not tolerate any failure.")
 	p.picture("removal")
 	p.click("Cancel")
 	p.until("the question is gone", "!document.querySelector('dialog')")
@@ -40,7 +40,7 @@ func TestMaintenance(t *testing.T) {
 	p.until(third+" is gone", "!document.querySelector('[data-key="+third+"]')")
 
 	p.eval("HTMLAnchorElement.prototype.click = function () { window.saved = this.href }")
-	p.eval("[...document.querySelectorAll('button')].find((b) => b.innerText === 'Make a backup').click()")
+	p.eval("[...document.querySelectorAll('button')].find((b) => b.innerText === 'Download a backup').click()")
 	p.eval("document.querySelector('dialog [type=submit]').click()")
 	p.until("the backup is asked for", "window.saved")
 	if got := ask(t, "GET", p.eval("window.saved").(string), ""); got == "" {

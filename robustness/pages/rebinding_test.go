@@ -43,7 +43,7 @@ func TestDNSRebinding(t *testing.T) {
 	t.Cleanup(process.Kill)
 	eventually(t, "the node serves", func() bool { return command(".", keyval, "put", "-endpoints", node, "a", "1") == nil })
 	allowed := open(t, as("allowed.test", node))
-	allowed.sees("The only member is well")
+	allowed.sees("The only member is healthy")
 
 	const calls = `([['GET', '/key/a'], ['PUT', '/key/b', '1'], ['GET', '/backup'], ['GET', '/watch?key=a&wait=1ms'], ['GET', '/ui/'],
 		['GET', '/readyz'], ['GET', '/version'], ['POST', '/v3/kv/range', '{"key":"YQ=="}']])`
@@ -76,7 +76,7 @@ func openOnce(t *testing.T, addr, url string) *tab {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := &httptest.Server{Listener: l, Config: &http.Server{ReadHeaderTimeout: patience}}
+	other := &httptest.Server{Listener: l, Config: &http.Server{ReadHeaderTimeout: waitLimit}}
 	other.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, "<!doctype html><title>Another site</title>")
 	})

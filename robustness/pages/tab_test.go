@@ -18,10 +18,10 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// patience bounds every wait. Nothing comes near it unless it hangs.
-const patience = time.Minute
+// waitLimit bounds every wait. Nothing comes near it unless it hangs.
+const waitLimit = time.Minute
 
-// tab is one of the browser, with a page of keyval.
+// tab is a browser tab with a page of keyval.
 type tab struct {
 	*testing.T
 	ctx context.Context
@@ -51,10 +51,10 @@ func open(t *testing.T, address string) *tab {
 	return p
 }
 
-// do has the browser do something in a tab.
+// do runs an action in a tab.
 func do[T any](p *tab, action chromedp.Action[T]) T {
 	p.Helper()
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
+	ctx, cancel := context.WithTimeout(p.ctx, waitLimit)
 	defer cancel()
 	result, err := chromedp.Run(ctx, action)
 	if err != nil {
@@ -72,7 +72,7 @@ func call[P, R any](p *tab, command cdp.Command[P, R], params P) {
 	}))
 }
 
-// eval returns what an expression of JavaScript is.
+// eval returns the value of a JavaScript expression.
 func (p *tab) eval(expression string) any {
 	p.Helper()
 	return do(p, chromedp.Evaluate[any](expression, chromedp.EvalAwaitPromise))
@@ -81,9 +81,9 @@ func (p *tab) eval(expression string) any {
 // until waits until a condition in JavaScript holds.
 func (p *tab) until(what, condition string) {
 	p.Helper()
-	for end := time.Now().Add(patience); p.eval("Boolean("+condition+")") != true; time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(waitLimit); p.eval("Boolean("+condition+")") != true; time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(end) {
-			p.Fatalf("not within %s: %s; the page has\n%s", patience, what, p.eval("document.body.innerText"))
+			p.Fatalf("not within %s: %s; the page has\n%s", waitLimit, what, p.eval("document.body.innerText"))
 		}
 	}
 }
@@ -110,6 +110,12 @@ func (p *tab) click(text string) {
 	p.eval(button(text) + ".click()")
 }
 
+// hasButton reports whether a button or link with a text is visible.
+func (p *tab) hasButton(text string) bool {
+	p.Helper()
+	return p.eval("Boolean("+button(text)+"?.checkVisibility())") == true
+}
+
 // enter replaces what a field has.
 func (p *tab) enter(field, text string) {
 	p.Helper()
@@ -118,8 +124,8 @@ func (p *tab) enter(field, text string) {
 	call(p, input.InsertText, input.InsertTextParams{Text: text})
 }
 
-// look sets the width of the window and the theme.
-func (p *tab) look(width int64, theme string) {
+// emulate sets the width of the window and the theme.
+func (p *tab) emulate(width int64, theme string) {
 	p.Helper()
 	call(p, emulation.SetDeviceMetricsOverride, emulation.SetDeviceMetricsOverrideParams{Width: width, Height: 900, DeviceScaleFactor: 1})
 	call(p, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{
@@ -140,7 +146,7 @@ func (p *tab) checkAccess(what string) {
 	}
 }
 
-// picture saves what the tab shows, if somebody wants to see it.
+// picture saves what the tab shows, if KEYVAL_TEST_PICTURES is set.
 func (p *tab) picture(name string) {
 	p.Helper()
 	dir := os.Getenv("KEYVAL_TEST_PICTURES")

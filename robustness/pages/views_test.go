@@ -18,9 +18,9 @@ func TestViews(t *testing.T) {
 	lease := grant(t, node)
 	ask(t, "PUT", node+"/key/_locks/deploy/"+lease+"?lease="+lease, "ann at laptop")
 	for name, view := range map[string]struct{ address, shows string }{
-		"cluster": {"cluster", "All 3 members are well"},
-		"keys":    {"keys", "6 keys in all"},
-		"value":   {"keys/?key=config%2Ejson", "Bring back revision 1"},
+		"cluster": {"cluster", "All 3 members are healthy"},
+		"keys":    {"keys", "6 keys in total"},
+		"value":   {"keys/?key=config%2Ejson", "Restore revision 1"},
 		"leases":  {"leases", "ann at laptop"},
 		"watch":   {"watch", "Live"},
 	} {
@@ -30,7 +30,7 @@ func TestViews(t *testing.T) {
 			for _, width := range []int64{390, 820, 1440} {
 				for _, theme := range []string{"light", "dark"} {
 					what := fmt.Sprintf("%s %d %s", name, width, theme)
-					p.look(width, theme)
+					p.emulate(width, theme)
 					if p.eval("document.documentElement.scrollWidth > innerWidth") != false {
 						t.Errorf("%s: the page is wider than the window", what)
 					}
@@ -44,7 +44,7 @@ func TestViews(t *testing.T) {
 	}
 }
 
-// Somebody looks at a follower while the leader dies, then all others, and then that node.
+// A user watches a follower while the leader dies, then all others, and then that node.
 func TestClusterDies(t *testing.T) {
 	c := start(t, 3)
 	leader, err := c.Leader(t.Context())
@@ -53,19 +53,31 @@ func TestClusterDies(t *testing.T) {
 	}
 	watched, other := (leader+1)%3, (leader+2)%3
 	p := open(t, page(c, watched, "cluster"))
-	p.look(1280, "light")
-	p.sees("All 3 members are well")
+	p.emulate(1280, "light")
+	p.sees("All 3 members are healthy")
+	p.until("the title shows the health", "document.title === '✓ Healthy · Cluster · keyval'")
+	p.click("Keys")
 	c.Kill(leader)
+	for _, view := range []string{"Keys", "Leases", "Watch"} {
+		p.click(view)
+		warning := fmt.Sprintf("node%d needs attention", leader)
+		p.until("the title warns", "document.title === "+quote("⚠ "+warning+" · "+view+" · keyval"))
+		p.sees(warning)
+	}
+	p.checkAccess("the health banner")
+	p.picture("health banner")
+	p.click("Details")
+	p.until("the banner gives way to the cluster view", "document.querySelector('#health').hidden")
 	p.sees(fmt.Sprintf("node%d needs attention", leader))
 	p.sees("check the machine and the log of node") // what to do
-	p.until("another node leads", "[...document.querySelectorAll('.member')].some((m) => /Leader/.test(m.innerText) && /Well/.test(m.innerText))")
+	p.until("another node leads", "[...document.querySelectorAll('.member')].some((m) => /Leader/.test(m.innerText) && /Healthy/.test(m.innerText))")
 	p.checkAccess("a dead member")
 	p.picture("dead member")
 	c.Kill(other)
-	p.sees(fmt.Sprintf("node%d reaches no other member", watched))
+	p.sees(fmt.Sprintf("node%d cannot reach any other member", watched))
 	p.picture("cut off")
 	c.Kill(watched)
-	p.sees(fmt.Sprintf("node%d has not answered since", watched))
+	p.sees(fmt.Sprintf("node%d has not responded since", watched))
 	p.checkAccess("a dead node")
 	p.picture("dead node")
 }
@@ -73,11 +85,11 @@ func TestClusterDies(t *testing.T) {
 func TestNodeComesBack(t *testing.T) {
 	c := start(t, 1)
 	p := open(t, page(c, 0, "cluster"))
-	p.sees("The only member is well")
+	p.sees("The only member is healthy")
 	c.Kill(0)
-	p.sees("node0 has not answered since")
+	p.sees("node0 has not responded since")
 	if err := c.Restart(t.Context(), 0); err != nil {
 		t.Fatal(err)
 	}
-	p.sees("The only member is well")
+	p.sees("The only member is healthy")
 }

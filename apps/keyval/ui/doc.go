@@ -1,4 +1,4 @@
-// Package ui has the web page of a node, and serves the files of pages from memory. The page uses
-// the public HTTP API alone. Other pages of keyval take its style from [Assets]: base.css, and
+// Package ui contains the web page of a node, and serves the files of pages from memory. The page uses
+// only the public HTTP API. Other pages of keyval take its style from [Assets]: base.css, and
 // theme.js for the switch between light and dark.
 package ui

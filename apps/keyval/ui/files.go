@@ -25,12 +25,12 @@ func Assets() fs.FS {
 	return files
 }
 
-// policy lets a page use what its own server sends, and nothing else. Neither scripts nor styles
-// can stand in the HTML.
+// policy lets a page use what its own server sends, and nothing else. It forbids inline scripts
+// and styles.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' data:; " +
 	"frame-ancestors 'none'; base-uri 'none'; form-action 'self'"
 
-// mediaType is that of a file of a page, whatever the machine calls it.
+// mediaType returns the media type of a file, independently of the system's MIME tables.
 func mediaType(name string) string {
 	switch path.Ext(name) {
 	case ".html":
@@ -56,7 +56,7 @@ func Files(layers ...fs.FS) http.Handler {
 		header.Set("Cross-Origin-Resource-Policy", "same-origin")
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
 			header.Set("Allow", "GET, HEAD")
-			http.Error(w, "a page can only be read", http.StatusMethodNotAllowed)
+			http.Error(w, "method not allowed: use GET or HEAD", http.StatusMethodNotAllowed)
 			return
 		}
 		name := cmp.Or(strings.TrimPrefix(r.URL.Path, "/"), "index.html")
@@ -72,6 +72,6 @@ func Files(layers ...fs.FS) http.Handler {
 			http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(body))
 			return
 		}
-		http.Error(w, "there is no such file of the page", http.StatusNotFound)
+		http.Error(w, "file not found", http.StatusNotFound)
 	})
 }

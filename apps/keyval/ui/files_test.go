@@ -47,7 +47,7 @@ func TestFiles(t *testing.T) {
 	}
 }
 
-// The policy would have a browser leave out what stands in the HTML, and what is elsewhere.
+// The content security policy blocks inline code and other origins, so the assets must use neither.
 func TestAssets(t *testing.T) {
 	const most = 150_000
 	size := 0

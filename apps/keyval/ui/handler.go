@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Handler serves the page of a node below /ui/, and leaves the rest to api. Whoever opens the
-// address of the node in a browser gets there.
+// Handler serves the page of a node below /ui/, and leaves the rest to api. It redirects browsers
+// from the node's address to the page.
 func Handler(api http.Handler) http.Handler {
 	page := http.StripPrefix("/ui", Files(Assets()))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -14,7 +14,7 @@ func Handler(api http.Handler) http.Handler {
 		case strings.HasPrefix(r.URL.Path, "/ui/"):
 			page.ServeHTTP(w, r)
 		case r.URL.Path == "/ui", r.URL.Path == "/" && r.Method == http.MethodGet && wantsPage(r):
-			// It is relative, for a proxy may serve the node below another path.
+			// Relative, because a proxy may serve the node under a path prefix.
 			w.Header().Set("Location", "ui/")
 			w.WriteHeader(http.StatusTemporaryRedirect)
 		default:
@@ -23,5 +23,5 @@ func Handler(api http.Handler) http.Handler {
 	})
 }
 
-// wantsPage says whether a browser opens an address for somebody. Programs name other types, or take any.
+// wantsPage reports whether r is a browser navigation. Programs accept other types, or any type.
 func wantsPage(r *http.Request) bool { return strings.Contains(r.Header.Get("Accept"), "text/html") }

@@ -1,26 +1,26 @@
 // @ts-check
-// The calls of the public HTTP API. They are relative, for a proxy may serve the node below another path.
+// Calls to the public HTTP API. URLs are relative, because a proxy may serve the node under a path prefix.
 
-/** The event of the window that one has to log in. */
-export const stranger = 'keyval-stranger'
+/** The window event that signals that authentication is required. */
+export const loginRequired = 'keyval-login-required'
 
-/** What an error answer of the API says, or why there was no answer. */
+/** An error response of the API, or the reason that there was no response. */
 export class Problem extends Error {
   /**
-   * @param {{status?: number, code?: string, detail?: string, outcome?: string, oldest_revision?: number}} told
-   * @param {string} [otherwise]
+   * @param {{status?: number, code?: string, detail?: string, outcome?: string, oldest_revision?: number}} details
+   * @param {string} [fallback]
    */
-  constructor(told, otherwise = '') {
-    super(told.detail || otherwise)
-    this.status = told.status ?? 0 // 0: there was no answer
-    this.code = told.code ?? ''
-    this.unknown = told.outcome === 'unknown'
-    this.oldest = told.oldest_revision ?? 0
+  constructor(details, fallback = '') {
+    super(details.detail || fallback)
+    this.status = details.status ?? 0 // 0 if there was no response
+    this.code = details.code ?? ''
+    this.unknown = details.outcome === 'unknown'
+    this.oldest = details.oldest_revision ?? 0
   }
 }
 
 /** @param {unknown} err */
-export const words = (err) => (err instanceof Error ? err.message : String(err))
+export const messageOf = (err) => (err instanceof Error ? err.message : String(err))
 
 /** @param {string} path */
 export const urlOf = (path) => new URL(`..${path}`, location.href.replace(/[?#].*/, ''))
@@ -62,9 +62,9 @@ export async function send(path, init) {
   const issued = response.headers.get(keyHeader)
   if (issued) storeLoginKey(issued)
   if (response.ok) return response
-  const told = await read(response)
-  if (response.status === 401 && path !== '/login') dispatchEvent(new Event(stranger))
-  throw new Problem({ ...told, status: response.status }, response.statusText)
+  const details = await read(response)
+  if (response.status === 401 && path !== '/login') dispatchEvent(new Event(loginRequired))
+  throw new Problem({ ...details, status: response.status }, response.statusText)
 }
 
 /**
@@ -76,39 +76,41 @@ async function read(response) {
   try {
     return JSON.parse(text)
   } catch {
-    throw new Problem({ status: response.status }, `what answers is no node: it says ${response.status} ${response.statusText}`)
+    throw new Problem({ status: response.status }, `the response (${response.status} ${response.statusText}) did not come from a keyval node`)
   }
 }
 
 /**
  * @param {string} path with its query
- * @param {{method?: string, body?: unknown, timeout?: number, signal?: AbortSignal, unread?: boolean}} [how]
- *   unread leaves alone what a good answer has, such as a secret
- * @returns {Promise<any>} what the answer has as JSON
+ * @param {{method?: string, body?: unknown, timeout?: number, signal?: AbortSignal, discard?: boolean}} [options]
+ *   discard drops a successful response unread, for example one that contains a secret
+ * @returns {Promise<any>} the parsed response
  */
-export async function call(path, { method = 'GET', body, timeout = 15_000, signal, unread } = {}) {
+export async function call(path, { method = 'GET', body, timeout = 15_000, signal, discard } = {}) {
   const limits = [AbortSignal.timeout(timeout)]
   if (signal) limits.push(signal)
   try {
     const response = await send(path, { method, body: body === undefined ? undefined : JSON.stringify(body), signal: AbortSignal.any(limits) })
-    return await (unread ? response.body?.cancel() : read(response))
+    return await (discard ? response.body?.cancel() : read(response))
   } catch (err) {
     if (err instanceof Problem || signal?.aborted) throw err
-    const late = err instanceof DOMException && err.name === 'TimeoutError'
-    const why = late ? `the node did not answer within ${timeout / 1000} seconds` : 'the node does not answer'
-    throw new Problem(method === 'GET' ? {} : { outcome: 'unknown' }, method === 'GET' ? why : `${why}; the change may have been made all the same`)
+    const timedOut = err instanceof DOMException && err.name === 'TimeoutError'
+    const reason = timedOut ? `the node did not respond within ${timeout / 1000} seconds` : 'the node is not responding'
+    throw new Problem(method === 'GET' ? {} : { outcome: 'unknown' }, method === 'GET' ? reason : `${reason}; the change may still have been applied`)
   }
 }
 
 /**
- * Waits, unless the signal ends that.
+ * Resolves after a delay, or when the signal aborts.
  * @param {number} ms
  * @param {AbortSignal} signal
  */
-export const pause = (ms, signal) => new Promise((resolve) => {
-  const timer = setTimeout(resolve, ms)
-  signal.addEventListener('abort', () => {
+export const sleep = (ms, signal) => new Promise((resolve) => {
+  const done = () => {
     clearTimeout(timer)
+    signal.removeEventListener('abort', done)
     resolve(undefined)
-  }, { once: true })
+  }
+  const timer = setTimeout(done, signal.aborted ? 0 : ms)
+  signal.addEventListener('abort', done)
 })

@@ -1,119 +1,197 @@
 // @ts-check
-// The list of keys: what begins with a prefix, up to the next slash.
-import { pause, words } from './api.js'
-import { escape, fromText, name, toText } from './bytes.js'
+// The key list: the folders and keys under a prefix, or the keys whose names contain a text.
+import { messageOf, sleep } from './api.js'
+import { escape, fromText, name, toText, unescape } from './bytes.js'
 import { el, show } from './dom.js'
 import { edit } from './edit.js'
-import { change, count, level } from './store.js'
-import * as text from './text.js'
+import { canReadAll, permissionList, readableIn, writableIn } from './permissions.js'
+import { query } from './ranges.js'
+import { countKeys, listFolder, listFolderIn, maxPage, search, waitForChange } from './store.js'
+import { count, number } from './text.js'
 
 /** @typedef {import('./bytes.js').Bytes} Bytes */
+/**
+ * @typedef {{prefix: Bytes, find: Bytes, pages: number}} Query pages grows with each "Show more"
+ * @typedef {{entries: import('./store.js').Entry[], more: boolean, total: number, scanned: number, revision: number}} Listing
+ */
 
 /**
  * @param {Bytes} prefix
- * @param {Bytes | null} [key]
+ * @param {Bytes | null} [key] the selected key
+ * @param {Bytes} [find] the text to search for
  */
-export const addressOf = (prefix, key) => `#/keys/${escape(prefix)}${key == null ? '' : `?key=${escape(key)}`}`
+export function addressOf(prefix, key, find) {
+  const params = [find && `find=${escape(find)}`, key != null && `key=${escape(key)}`].filter(Boolean).join('&')
+  return `#/keys/${escape(prefix)}${params && `?${params}`}`
+}
+
+/** @param {string} rest the part of an address after #/keys/ */
+export function parseAddress(rest) {
+  const [, prefix = '', find = '', key] = /^([^?]*)\??(?:find=([^&]*)&?)?(?:key=(.*))?$/.exec(rest) ?? []
+  return { prefix: unescape(prefix), find: unescape(find), key: key === undefined ? null : unescape(key) }
+}
 
 const pageSize = 100
-const mostShown = 10_000 // as many as the node lists at a time
+const maxPages = (maxPage / pageSize) - 1
+const scannedPerPage = 100_000 // names that a search reads before it offers to continue
+const typingDelay = 200 // ms
 
 /**
- * Lists keys in a panel, and follows what changes, until it is told to show others.
+ * Shows a list of keys in a panel, and keeps it up to date.
  * @param {HTMLElement} panel
  */
-export function browser(panel) {
+export function keyList(panel) {
   let stop = new AbortController()
-  /** @type {Bytes} */
-  let prefix = ''
+  /** @type {Query} */
+  let q = { prefix: '', find: '', pages: 0 }
   /** @type {Bytes | null} */
   let selected = null
-  let most = pageSize
-  /** @type {{folder: boolean, key: Bytes}[] | undefined} */
-  let entries
-  let total = 0
-  let more = false
+  /** @type {Listing | undefined} */
+  let listing
   /** @type {unknown} */
   let failure
 
-  const input = /** @type {HTMLInputElement} */ (el('input.grow', { type: 'search', placeholder: 'Search by prefix', 'aria-label': 'Search by prefix', autocomplete: 'off', spellcheck: 'false' }))
-  input.oninput = () => location.replace(addressOf(fromText(input.value), selected))
-  const found = el('div')
-  panel.append(
-    el('header', null, input, el('button', { type: 'button', onclick: () => edit({ prefix, done: (key) => { location.hash = addressOf(prefix, key) } }) }, 'New key')),
-    found,
+  const prefixInput = searchField('grow', 'Key prefix', (text) => addressOf(text, selected, q.find))
+  const findInput = searchField('find', 'Search within names', (text) => addressOf(q.prefix, selected, text))
+  const create = () => edit({ prefix: writableIn(q.prefix)[0].from, done: (key) => { location.hash = addressOf(q.prefix, key, q.find) } })
+  const newKey = el('button', { type: 'button', onclick: create }, 'New key')
+  const results = el('div')
+  panel.append(el('header', null, prefixInput, newKey, findInput), results)
+
+  const draw = () => show(results,
+    permissionList((prefix) => addressOf(prefix)),
+    breadcrumbs(q.prefix),
+    !!failure && el('p.notice.bad', null, `${listing ? 'This list may be out of date' : 'Cannot list the keys'}: ${messageOf(failure)}.`),
+    listing ? listView(q, listing, selected, () => restart({ ...q, pages: q.pages + 1 })) : !failure && el('p.empty', null, q.find ? 'Searching…' : 'Loading…'),
   )
 
-  const draw = () => show(found,
-    crumbs(prefix),
-    !!failure && el('p.notice.bad', null, `These keys may be old: ${words(failure)}.`),
-    entries?.length === 0 && el('p.empty', null, prefix ? 'No key begins with this.' : 'There are no keys yet.'),
-    !entries && !failure && el('p.empty', null, 'Reading…'),
-    el('ul.entries', null, (entries ?? []).map((e) => el('li', { 'data-key': escape(e.key) },
-      el('a', { href: e.folder ? addressOf(e.key, selected) : addressOf(prefix, e.key), class: e.folder && 'folder', 'aria-current': e.key === selected && 'true' },
-        name(e.key.slice(parent(prefix).length)) || name(e.key))))),
-    more && el('p.body', null, most < mostShown ? el('button', { type: 'button', onclick: () => { most += pageSize; restart() } }, 'Show more')
-      : 'There are others: type what they begin with.'),
-    !!entries?.length && el('p.body.muted', null, `${text.count(total, 'key')} in all`),
-  )
-
-  /** @param {AbortSignal} signal */
-  const load = async (signal) => {
-    const [all, list] = await Promise.all([count(prefix, signal), level(prefix, most, signal)])
-    if (signal.aborted) return list.revision
-    total = all.count
-    entries = list.entries
-    more = list.more
-    failure = undefined
-    draw()
-    return Math.min(all.revision, list.revision)
-  }
-
-  const restart = async () => {
+  /** @param {Query} next */
+  const restart = async (next) => {
+    q = next
     stop.abort()
-    stop = new AbortController()
-    const { signal } = stop
+    const { signal } = stop = new AbortController()
+    if (q.find) await sleep(typingDelay, signal)
     while (!signal.aborted) {
       try {
-        const revision = await load(signal)
-        while (!signal.aborted && !(await change(`prefix=${escape(prefix)}`, revision, signal)));
-        await pause(1000, signal) // however much is written
+        const loaded = await load(next, signal)
+        if (signal.aborted) return
+        listing = loaded
+        failure = undefined
+        draw()
+        await waitUntilStale(next, loaded, signal)
       } catch (err) {
         if (signal.aborted) return
         failure = err
         draw()
-        await pause(2000, signal)
+        await sleep(2000, signal)
       }
     }
   }
 
   return {
     /**
-     * @param {Bytes} newPrefix
-     * @param {Bytes | null} key that is shown beside the list
+     * @param {Bytes} prefix
+     * @param {Bytes | null} key the selected key
+     * @param {Bytes} find
      */
-    go(newPrefix, key) {
-      const same = entries && newPrefix === prefix
+    go(prefix, key, find) {
       selected = key
-      if (same) return draw()
-      prefix = newPrefix
-      most = pageSize
-      entries = failure = undefined
-      if (document.activeElement !== input) input.value = toText(prefix) ?? name(prefix)
+      if (q.pages === 0 || prefix !== q.prefix || find !== q.find) {
+        listing = failure = undefined
+        if (document.activeElement !== prefixInput) prefixInput.value = toText(prefix) ?? name(prefix)
+        if (document.activeElement !== findInput) findInput.value = toText(find) ?? name(find)
+        newKey.hidden = writableIn(prefix).length === 0
+        void restart({ prefix, find, pages: 1 })
+      }
       draw()
-      void restart()
     },
     close: () => stop.abort(),
   }
 }
 
-/** @param {Bytes} prefix */
-const parent = (prefix) => prefix.slice(0, prefix.lastIndexOf('/') + 1)
+/**
+ * @param {string} className
+ * @param {string} label
+ * @param {(text: Bytes) => string} address returns where to go when the text changes
+ */
+function searchField(className, label, address) {
+  const input = /** @type {HTMLInputElement} */ (el('input', { class: className, type: 'search', placeholder: label, 'aria-label': label, autocomplete: 'off', spellcheck: 'false' }))
+  input.oninput = () => location.replace(address(fromText(input.value)))
+  return input
+}
+
+/**
+ * @param {Query} q
+ * @param {AbortSignal} signal
+ * @returns {Promise<Listing>}
+ */
+async function load({ prefix, find, pages }, signal) {
+  const ranges = readableIn(prefix)
+  const limit = pages * pageSize
+  // Count first, so that a watch from that revision misses no change to the list.
+  const counts = await Promise.all(ranges.map((range) => countKeys(range, signal)))
+  const totals = { total: counts.reduce((sum, c) => sum + c.count, 0), revision: counts[0]?.revision ?? 0, scanned: 0 }
+  if (find) {
+    const wanted = fold(find)
+    return { ...totals, ...await search(ranges, (key) => fold(key).includes(wanted), { matches: limit, scanned: pages * scannedPerPage }, signal) }
+  }
+  return { ...totals, ...await (canReadAll(prefix) ? listFolder(prefix, limit, signal) : listFolderIn(prefix, ranges, limit, signal)) }
+}
+
+/**
+ * Prepares a name for a case-insensitive comparison.
+ * @param {Bytes} bytes
+ */
+const fold = (bytes) => (/[\x80-\xff]/.test(bytes) ? toText(bytes) ?? bytes : bytes).toLowerCase()
+
+/**
+ * Returns when a listing should be reloaded. The delay limits the load on the node when keys change all the time.
+ * @param {Query} q
+ * @param {Listing} listing
+ * @param {AbortSignal} signal
+ */
+async function waitUntilStale(q, listing, signal) {
+  const ranges = readableIn(q.prefix)
+  // A watch per range could use up the browser's connections, so several ranges are polled.
+  if (ranges.length !== 1) await sleep(2000, signal)
+  else while (!signal.aborted && !(await waitForChange(query(ranges[0]), listing.revision, signal)));
+  await sleep(1000 + listing.scanned / 5, signal)
+}
+
+/**
+ * @param {Query} q
+ * @param {Listing} listing
+ * @param {Bytes | null} selected
+ * @param {() => void} showMore
+ */
+function listView(q, { entries, more, total, scanned }, selected, showMore) {
+  if (entries.length === 0 && !more) return el('p.empty', null, emptyText(q))
+  const summary = q.find ? `${count(entries.length, 'match', 'matches')} in ${more ? `the first ${number(scanned)} of ` : ''}${count(total, 'key')}` : `${count(total, 'key')} in total`
+  return [
+    el('ul.entries', null, entries.map(({ folder, key }) => el('li', { 'data-key': escape(key) },
+      el('a', { href: folder ? addressOf(key, selected) : addressOf(q.prefix, key, q.find), class: folder && 'folder', 'aria-current': key === selected && 'true' },
+        name(key.slice(folderOf(q.prefix).length)) || name(key))))),
+    el('p.body.row', { 'data-key': 'summary' },
+      el('span.muted.grow', null, summary),
+      more && (q.pages < maxPages ? el('button', { type: 'button', onclick: showMore }, q.find ? 'Search further' : 'Show more') : 'Enter a longer prefix to see the rest.')),
+  ]
+}
+
+/** @param {Query} q */
+function emptyText({ prefix, find }) {
+  if (readableIn(prefix).length === 0) return `You do not have permission to read ${prefix ? 'keys with this prefix' : 'any keys'}.`
+  if (find) return `No key names ${prefix ? 'with this prefix ' : ''}contain this text.`
+  if (!canReadAll(prefix)) return 'There are no keys here that you can read.'
+  return prefix ? 'No keys have this prefix.' : 'There are no keys yet.'
+}
 
 /** @param {Bytes} prefix */
-function crumbs(prefix) {
-  const parts = parent(prefix).split('/').slice(0, -1)
+const folderOf = (prefix) => prefix.slice(0, prefix.lastIndexOf('/') + 1)
+
+/** @param {Bytes} prefix */
+function breadcrumbs(prefix) {
+  const parts = folderOf(prefix).split('/').slice(0, -1)
   if (parts.length === 0) return null
-  return el('nav.crumbs', { 'aria-label': 'Where you are' }, el('a', { href: addressOf('') }, 'All keys'),
+  return el('nav.crumbs', { 'aria-label': 'Breadcrumbs' }, el('a', { href: addressOf('') }, 'All keys'),
     parts.map((part, i) => el('a', { href: addressOf(`${parts.slice(0, i + 1).join('/')}/`) }, `${name(part)}/`)))
 }

@@ -1,6 +1,6 @@
 // @ts-check
-// Keys and values are any bytes. Here they are strings with a character for each byte, which can be
-// compared, cut and joined as the bytes themselves.
+// Keys and values are arbitrary bytes. The page holds them in strings with one character per byte, so
+// that comparing, slicing and joining the strings works on the bytes.
 
 /** @typedef {string} Bytes */
 
@@ -39,7 +39,7 @@ export function toText(bytes) {
 }
 
 /**
- * Reads a field of an answer, whose encoding is "base64" where it is no text.
+ * Decodes a field of a response. Its encoding is "base64" if it is not text.
  * @param {string} field
  * @param {string} [encoding]
  * @returns {Bytes}
@@ -50,7 +50,7 @@ export const fromWire = (field, encoding) => (encoding === 'base64' ? atob(field
 export const toBase64 = (bytes) => btoa(bytes)
 
 /**
- * Writes bytes as a part of a URL.
+ * Percent-encodes bytes for a URL.
  * @param {Bytes} bytes
  */
 export const escape = (bytes) => bytes.replace(/[^A-Za-z0-9_~-]/g, (c) => `%${c.charCodeAt(0).toString(16).padStart(2, '0').toUpperCase()}`)
@@ -63,24 +63,24 @@ export const unescape = (escaped) =>
   escaped.replace(/%([0-9a-f]{2})|[^%]+|%/gi, (all, hex) => (hex ? String.fromCharCode(parseInt(hex, 16)) : fromText(all)))
 
 /**
- * The first bytes, without a character that would be cut in two.
+ * Returns at most limit bytes, without splitting a UTF-8 character.
  * @param {Bytes} bytes
- * @param {number} most
+ * @param {number} limit
  * @returns {Bytes}
  */
-export function beginning(bytes, most) {
-  const cut = bytes.slice(0, most)
-  return /[\x80-\xbf]/.test(bytes.charAt(most)) ? cut.replace(/[\xc0-\xff][\x80-\xbf]{0,2}$/, '') : cut
+export function truncate(bytes, limit) {
+  const cut = bytes.slice(0, limit)
+  return /[\x80-\xbf]/.test(bytes.charAt(limit)) ? cut.replace(/[\xc0-\xff][\x80-\xbf]{0,2}$/, '') : cut
 }
 
 /**
- * Shows a key such that two do not look alike for what cannot be seen.
+ * Formats a key so that invisible characters cannot make two keys look alike.
  * @param {Bytes} bytes
  */
 export const name = (bytes) => oneLine(bytes.replaceAll('\\', '\\\\'))
 
 /**
- * Escapes what is invisible, or turns the direction of writing.
+ * Escapes invisible and bidirectional control characters.
  * @param {Bytes} bytes
  */
 export function oneLine(bytes) {
@@ -90,7 +90,7 @@ export function oneLine(bytes) {
 }
 
 /**
- * Lists bytes as hexdump -C does.
+ * Formats bytes like hexdump -C.
  * @param {Bytes} bytes
  */
 export function dump(bytes) {
@@ -108,7 +108,7 @@ export const toHex = (bytes) => Array.from(bytes, (c, i) => c.charCodeAt(0).toSt
 
 /**
  * @param {string} hex
- * @returns {Bytes | null} null if it is none
+ * @returns {Bytes | null} null if it is not hexadecimal
  */
 export function fromHex(hex) {
   const digits = hex.replace(/\s/g, '')

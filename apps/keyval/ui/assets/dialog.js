@@ -1,20 +1,20 @@
 // @ts-check
-import { words } from './api.js'
+import { messageOf } from './api.js'
 import { el, show } from './dom.js'
 import { sentence } from './text.js'
 
 /**
- * Opens a dialog with a form, and closes it once it is done.
+ * Opens a dialog with a form, and closes it after a successful submit.
  * @param {string} title
- * @param {(form: {close: () => void, fail: (...why: import('./dom.js').Children[]) => void}) => {body: import('./dom.js').Children[], action: string, danger?: boolean,
- *   submit: (closed: AbortSignal) => Promise<boolean | void>, wide?: boolean, typed?: () => string}} build submit returns false where the dialog is to stay;
- *   typed returns what would be lost by closing it
+ * @param {(form: {close: () => void, fail: (...content: import('./dom.js').Children[]) => void}) => {body: import('./dom.js').Children[], action: string, danger?: boolean,
+ *   submit: (closed: AbortSignal) => Promise<boolean | void>, wide?: boolean, typed?: () => string}} build submit returns false to keep the dialog open;
+ *   typed returns the input that closing it would discard
  */
 export function openDialog(title, build) {
   const dialog = /** @type {HTMLDialogElement} */ (document.createElement('dialog'))
   const problem = el('div.problem', { role: 'alert' })
   const close = () => dialog.close()
-  const fail = (/** @type {import('./dom.js').Children[]} */ ...why) => show(problem, el('div.notice.bad', null, ...why))
+  const fail = (/** @type {import('./dom.js').Children[]} */ ...content) => show(problem, el('div.notice.bad', null, ...content))
   const { body, action, danger, submit, wide, typed } = build({ close, fail })
   const button = /** @type {HTMLButtonElement} */ (el('button.primary', { type: 'submit', class: danger ? 'primary danger' : 'primary' }, action))
   const closed = new AbortController()
@@ -25,24 +25,24 @@ export function openDialog(title, build) {
     try {
       if ((await submit(closed.signal)) !== false) close()
     } catch (err) {
-      fail(sentence(words(err)))
+      fail(sentence(messageOf(err)))
     } finally {
       button.disabled = false
     }
   }
   if (wide) dialog.className = 'wide'
-  dialog.setAttribute('aria-labelledby', 'asked')
-  dialog.append(el('form', { onsubmit }, el('h2', { id: 'asked' }, title), problem, ...body,
+  dialog.setAttribute('aria-labelledby', 'dialog-title')
+  dialog.append(el('form', { onsubmit }, el('h2', { id: 'dialog-title' }, title), problem, ...body,
     el('div.actions', null, el('button', { type: 'button', onclick: close }, 'Cancel'), button)))
   dialog.addEventListener('close', () => {
     closed.abort()
     dialog.remove()
   })
-  let known = typed?.()
-  dialog.addEventListener('cancel', (event) => { // of the key Escape
-    if (typed?.() === known) return
+  let lastTyped = typed?.()
+  dialog.addEventListener('cancel', (event) => { // the user pressed Escape
+    if (typed?.() === lastTyped) return
     event.preventDefault()
-    known = typed?.()
+    lastTyped = typed?.()
     fail(el('strong', null, 'Your changes are not saved.'), el('p', null, 'Press Escape again to discard them.'))
   })
   document.body.append(dialog)

@@ -2,13 +2,13 @@
 import { el } from './dom.js'
 import { count } from './text.js'
 
-/** @typedef {[kind: string, line: string]} Line "-" for a line that only the first text has, "+" for one that only the second has, and " " */
+/** @typedef {[kind: string, line: string]} Line kind is "-" for a removed line, "+" for an added one, and " " for an unchanged one */
 
-/** By how many lines two texts may differ. What differs by more is shown as changed as a whole. */
-const mostEdits = 2000
+/** If two texts differ by more lines than this, the whole differing section is shown as replaced. */
+const maxEdits = 2000
 
 /**
- * The lines of two texts.
+ * Compares two texts line by line.
  * @param {string} a
  * @param {string} b
  * @returns {Line[]}
@@ -35,11 +35,11 @@ export function difference(a, b) {
  * @returns {Line[]}
  */
 function between(x, y) {
-  const most = Math.min(x.length + y.length, mostEdits)
-  const middle = most + 1
-  const reach = new Int32Array(2 * middle + 1) // how far in x the paths come, for each diagonal i - j
-  const before = [] // the same before each round, from diagonal -round - 1 on
-  for (let round = 0; round <= most; round++) {
+  const limit = Math.min(x.length + y.length, maxEdits)
+  const middle = limit + 1
+  const reach = new Int32Array(2 * middle + 1) // the furthest x reached on each diagonal i - j
+  const before = [] // a copy of reach before each round, starting at diagonal -round - 1
+  for (let round = 0; round <= limit; round++) {
     before.push(reach.slice(middle - round - 1, middle + round + 2))
     for (let k = -round; k <= round; k += 2) {
       let i = inserts(reach, middle + k, k, round) ? reach[middle + k + 1] : reach[middle + k - 1] + 1
@@ -52,9 +52,9 @@ function between(x, y) {
 }
 
 /**
- * Whether the best path to diagonal k ends with an insertion, and not with a deletion.
+ * Whether the best path to diagonal k ends with an insertion rather than a deletion.
  * @param {Int32Array} reach
- * @param {number} at where reach has the diagonal
+ * @param {number} at the index of the diagonal in reach
  * @param {number} k
  * @param {number} round
  */
@@ -84,8 +84,8 @@ function script(x, y, before) {
   return lines.reverse()
 }
 
-const around = 3 // lines that are shown around each that differs
-const mostShown = 2000 // lines; a browser needs seconds for many more
+const contextLines = 3
+const maxLines = 2000 // lines; many more take seconds to render
 const kinds = /** @type {Record<string, [string, string]>} */ ({ '-': ['del', 'removed: '], '+': ['ins', 'added: '], ' ': ['span', ''] })
 
 /**
@@ -94,15 +94,15 @@ const kinds = /** @type {Record<string, [string, string]>} */ ({ '-': ['del', 'r
  */
 export function differenceView(a, b) {
   const lines = difference(a, b)
-  if (lines.every(([kind]) => kind === ' ')) return el('p.muted', null, 'There is no difference.')
-  const near = lines.map((_, i) => lines.slice(Math.max(0, i - around), i + around + 1).some(([kind]) => kind !== ' '))
+  if (lines.every(([kind]) => kind === ' ')) return el('p.muted', null, 'No differences.')
+  const near = lines.map((_, i) => lines.slice(Math.max(0, i - contextLines), i + contextLines + 1).some(([kind]) => kind !== ' '))
   /** @type {HTMLElement[]} */
   const shown = []
   let i = 0
-  for (; i < lines.length && shown.length < mostShown; i++) {
+  for (; i < lines.length && shown.length < maxLines; i++) {
     const [kind, line] = lines[i]
-    const [tag, spoken] = kinds[kind]
-    if (near[i]) shown.push(el(tag, null, spoken && el('span.spoken', null, spoken), `${kind} ${line}\n`))
+    const [tag, label] = kinds[kind]
+    if (near[i]) shown.push(el(tag, null, label && el('span.sr-only', null, label), `${kind} ${line}\n`))
     else if (i === 0 || near[i - 1]) shown.push(el('span.muted', null, '⋯\n'))
   }
   const rest = lines.slice(i).filter(([kind]) => kind !== ' ').length

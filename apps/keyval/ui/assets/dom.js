@@ -1,20 +1,20 @@
 // @ts-check
-// Elements are made anew each time something has changed, and what differs is carried over to those
-// that are shown, so that focus, selection and scrolling stay.
+// A minimal DOM reconciler. Views rebuild their elements on every change, and only the differences are
+// applied to the page, which preserves focus, selection and scroll positions.
 
 /** @typedef {Node | string | number | false | null | undefined} Child */
 /** @typedef {Child | Child[]} Children */
 
-/** What an element listens to, as properties. They are carried over, too. */
+/** The event handler properties that are copied to existing elements. */
 const handlers = /** @type {const} */ (['onclick', 'onsubmit', 'oninput', 'onchange', 'onkeydown', 'ontoggle'])
 
-/** What somebody changes by using an element, so that it is not taken back. */
-const kept = new Set(['open', 'value', 'checked'])
+/** Attributes that the user changes. An update leaves them alone. */
+const userState = new Set(['open', 'value', 'checked'])
 
 /**
- * Makes an element. Children that are no elements are text, whatever they contain.
+ * Creates an element. Children that are not nodes become text, and are never parsed as HTML.
  * @param {string} name such as "p", or "p.muted" with a class
- * @param {Record<string, unknown> | null} [attributes] false and null leave one out; functions are handlers
+ * @param {Record<string, unknown> | null} [attributes] false and null omit an attribute; functions are handlers
  * @param {Children[]} children
  * @returns {HTMLElement}
  */
@@ -40,7 +40,7 @@ function nodes(children) {
 }
 
 /**
- * Has parent show these children and no others. Those with the same data-key stay the same element.
+ * Replaces the children of parent. A child with the same data-key keeps its element.
  * @param {Element} parent
  * @param {Children[]} children
  */
@@ -75,7 +75,7 @@ function reconcile(parent, wanted) {
 const keyOf = (node) => (node instanceof HTMLElement ? node.dataset.key : undefined)
 
 /**
- * Finds the node that is to become another, from at on.
+ * Finds the existing node to update to node, searching from at.
  * @param {ChildNode | null} at
  * @param {Node} node
  */
@@ -96,21 +96,21 @@ function update(old, node) {
     if (old.nodeValue !== node.nodeValue) old.nodeValue = node.nodeValue
     return
   }
-  for (const name of old.getAttributeNames()) if (!node.hasAttribute(name) && !kept.has(name)) old.removeAttribute(name)
+  for (const name of old.getAttributeNames()) if (!node.hasAttribute(name) && !userState.has(name)) old.removeAttribute(name)
   for (const name of node.getAttributeNames()) {
     const value = node.getAttribute(name) ?? ''
-    if (old.getAttribute(name) !== value && !kept.has(name)) old.setAttribute(name, value)
+    if (old.getAttribute(name) !== value && !userState.has(name)) old.setAttribute(name, value)
   }
   for (const name of handlers) if (old[name] !== node[name]) Reflect.set(old, name, node[name])
-  if (old instanceof HTMLOptionElement && node.hasAttribute('selected')) old.selected = true // the attribute counts only at first
+  if (old instanceof HTMLOptionElement && node.hasAttribute('selected')) old.selected = true // the attribute only sets the initial state
   reconcile(old, [...node.childNodes])
 }
 
 /**
- * Tells a screen reader what has just happened.
+ * Announces a text to screen readers.
  * @param {string} text
  */
-export function say(text) {
-  const said = document.getElementById('said')
-  if (said) said.textContent = text
+export function announce(text) {
+  const region = document.getElementById('announcement')
+  if (region && region.textContent !== text) region.textContent = text
 }

@@ -1,6 +1,6 @@
 // @ts-check
 // Server-Sent Events over fetch. An EventSource cannot send the key of a login.
-import { pause, Problem, send } from './api.js'
+import { sleep, Problem, send } from './api.js'
 
 /** @typedef {{type: string, id: string, data: string}} Message */
 
@@ -28,7 +28,7 @@ export async function follow(path, signal, deliver) {
     }
     if (signal.aborted) return
     deliver({ type: 'disconnect', id, data: '' })
-    await pause(reconnectAfter, signal)
+    await sleep(reconnectAfter, signal)
   }
 }
 

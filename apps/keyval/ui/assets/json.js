@@ -1,10 +1,10 @@
 // @ts-check
 
 /**
- * Indents JSON and changes nothing else: to parse it and write it again would round large numbers and
- * drop keys that stand twice.
+ * Indents JSON and changes nothing else: parsing and serializing it would round large numbers and
+ * drop duplicate keys.
  * @param {string} text
- * @returns {string | null} null if it is no object or list
+ * @returns {string | null} null if it is not an object or an array
  */
 export function indent(text) {
   if (!/^\s*[{[]/.test(text)) return null
@@ -33,14 +33,13 @@ export function indent(text) {
 }
 
 /**
- * What is wrong with a text that should be JSON: one that replaces JSON, or is the value of a key whose
- * name says so.
+ * Validates a text that should be JSON, because it replaces JSON or because its key ends in .json.
  * @param {string} text
  * @param {string} before
  * @param {string} key
- * @returns {string | null} null if nothing is
+ * @returns {string | null} null if it is valid, or need not be JSON
  */
-export function flaw(text, before, key) {
+export function syntaxError(text, before, key) {
   if (!key.endsWith('.json') && indent(before) === null) return null
   try {
     JSON.parse(text)

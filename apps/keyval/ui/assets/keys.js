@@ -1,38 +1,38 @@
 // @ts-check
-import { unescape } from './bytes.js'
-import { addressOf, browser } from './browse.js'
+// The keys view: the key list, and the selected key next to it.
+import { addressOf, keyList, parseAddress } from './browse.js'
 import { el, show } from './dom.js'
-import { follow } from './value.js'
+import { showKey } from './value.js'
 
 /** @param {HTMLElement} main */
 export function open(main) {
-  const left = el('section.panel.browse', { 'aria-label': 'List of keys' })
-  const value = el('section.panel.value', { 'aria-label': 'Value of a key' })
-  const both = el('div.keys', null, left, value)
-  const browsing = browser(left)
-  let leave = () => {}
+  const listPanel = el('section.panel.browse', { 'aria-label': 'Key list' })
+  const valuePanel = el('section.panel.value', { 'aria-label': 'Selected key' })
+  const layout = el('div.keys', null, listPanel, valuePanel)
+  const list = keyList(listPanel)
+  let closeKey = () => {}
   /** @type {import('./bytes.js').Bytes | null | undefined} */
-  let shown
-  let list = ''
-  show(main, el('h1.spoken', null, 'Keys'), both)
+  let selected
+  let listAddress = ''
+  show(main, el('h1.sr-only', null, 'Keys'), layout)
   return {
-    /** @param {string} rest of the address */
+    /** @param {string} rest the part of the address after #/keys/ */
     go(rest) {
-      const [, prefix, key] = /^([^?]*)(?:\?key=(.*))?$/.exec(rest) ?? ['', '', undefined]
-      const chosen = key === undefined ? null : unescape(key)
-      browsing.go(unescape(prefix), chosen)
-      both.classList.toggle('picked', chosen !== null)
-      list = addressOf(unescape(prefix))
-      if (shown === chosen) return
-      shown = chosen
-      leave()
-      leave = () => {}
-      if (chosen !== null) leave = follow(value, chosen, () => list)
-      else show(value, el('p.empty', null, 'Choose a key to see its value and versions.'))
+      const { prefix, key, find } = parseAddress(rest)
+      list.go(prefix, key, find)
+      layout.classList.toggle('picked', key !== null)
+      listAddress = addressOf(prefix, null, find)
+      if (selected === key) return
+      selected = key
+      closeKey()
+      closeKey = () => {}
+      if (key === null) return show(valuePanel, el('p.empty', null, 'Select a key to see its value and versions.'))
+      closeKey = showKey(valuePanel, key, () => listAddress)
+      if (valuePanel.getBoundingClientRect().top < 0) scrollTo(0, 0)
     },
     close() {
-      leave()
-      browsing.close()
+      closeKey()
+      list.close()
     },
   }
 }

@@ -1,15 +1,19 @@
 // @ts-check
-// Shows the view that the address names behind its #.
-import { stranger } from './api.js'
+// Routes the address's fragment to a view, and shows the cluster's health in all of them.
+import { loginRequired, sleep } from './api.js'
 import { open as openCluster } from './cluster.js'
-import { el, show } from './dom.js'
+import { announce, el, show } from './dom.js'
+import { monitor } from './health.js'
 import { open as openKeys } from './keys.js'
 import { open as openLeases } from './leases.js'
-import { askForLogin, showSelf } from './login.js'
+import { showLoginForm, showUser } from './login.js'
+import { loadUser } from './permissions.js'
 import { open as openWatch } from './watch.js'
 
-/** @typedef {{close: () => void, go?: (rest: string) => void}} Opened */
-/** @type {Record<string, {title: string, open: (main: HTMLElement) => Opened}>} */
+/** @import {Health} from './health.js' */
+/** @typedef {{close: () => void, go?: (rest: string) => void, health?: (health: Health) => void}} View a view without health gets the banner */
+
+/** @type {Record<string, {title: string, open: (main: HTMLElement) => View}>} */
 const views = {
   cluster: { title: 'Cluster', open: openCluster },
   keys: { title: 'Keys', open: openKeys },
@@ -17,46 +21,75 @@ const views = {
   watch: { title: 'Watch', open: openWatch },
 }
 
-const main = /** @type {HTMLElement} */ (document.getElementById('view'))
-const tabs = /** @type {HTMLElement} */ (document.getElementById('tabs'))
-/** @type {Opened | undefined} */
-let opened
-let shown = ''
-let asking = false // for a login
+const userInterval = 10_000 // ms between checks for changed permissions
 
-function route() {
-  for (const dialog of document.querySelectorAll('dialog')) dialog.close()
-  if (asking) return
+const byId = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id))
+const main = byId('view')
+const banner = byId('health')
+let session = new AbortController() // aborted while the login form is shown
+/** @type {View | undefined} */
+let view
+let viewName = ''
+/** @type {Health | undefined} */
+let health
+
+/** @param {boolean} [reopen] whether to open the view again even if it is the current one */
+function route(reopen) {
   const [, name, rest] = /^#\/([a-z]*)\/?(.*)$/.exec(location.hash) ?? ['', 'cluster', '']
-  const chosen = views[name] ? name : 'cluster'
-  if (shown !== chosen) {
-    opened?.close()
-    document.title = `${views[chosen].title} · keyval`
-    show(tabs, Object.entries(views).map(([id, v]) => el('a', { href: `#/${id}`, 'aria-current': id === chosen && 'page' }, v.title)))
+  const chosen = Object.hasOwn(views, name) ? name : 'cluster'
+  if (reopen || viewName !== chosen) {
+    view?.close()
+    show(byId('tabs'), Object.entries(views).map(([id, v]) => el('a', { href: `#/${id}`, 'aria-current': id === chosen && 'page' }, v.title)))
     show(main)
-    opened = views[chosen].open(main)
-    if (shown) main.focus()
-    shown = chosen
+    view = views[chosen].open(main)
+    if (!reopen) main.focus({ preventScroll: true })
+    viewName = chosen
+    showHealth()
   }
-  opened?.go?.(rest)
+  view?.go?.(rest)
 }
 
-function identify() {
-  void showSelf(/** @type {HTMLElement} */ (document.getElementById('self')))
+function showHealth() {
+  if (!view) return
+  const verdict = health?.verdict
+  const troubled = verdict && verdict.grade !== 'good'
+  document.title = [troubled ? `⚠ ${verdict.title}` : verdict && '✓ Healthy', views[viewName].title, 'keyval'].filter(Boolean).join(' · ')
+  banner.hidden = !troubled || Boolean(view.health)
+  show(banner, troubled && el('p', { class: `notice row ${verdict.grade}` }, el('strong', null, verdict.title), el('a', { href: '#/cluster' }, 'Details')))
+  if (health) view.health?.(health)
 }
 
-addEventListener('hashchange', route)
-addEventListener(stranger, () => {
-  if (asking) return
-  asking = true
-  opened?.close()
-  opened = undefined
-  askForLogin(main, () => {
-    asking = false
-    shown = ''
-    identify()
-    route()
-  })
+/** Runs the page until a login is required. */
+async function start() {
+  const { signal } = session = new AbortController()
+  monitor((next) => {
+    if (next.verdict.title !== health?.verdict.title) announce(next.verdict.title)
+    health = next
+    showHealth()
+  }, signal)
+  while (!signal.aborted) {
+    const changed = await loadUser(signal)
+    if (signal.aborted) return
+    if (changed || !view) {
+      showUser(byId('self'))
+      route(true)
+    }
+    await sleep(userInterval, signal)
+  }
+}
+
+addEventListener('hashchange', () => {
+  for (const dialog of document.querySelectorAll('dialog')) dialog.close()
+  if (view) route()
 })
-identify()
-route()
+addEventListener(loginRequired, () => {
+  if (session.signal.aborted) return
+  session.abort()
+  view?.close()
+  view = health = undefined
+  banner.hidden = true
+  document.title = 'Log in · keyval'
+  show(byId('self'))
+  showLoginForm(main, start)
+})
+void start()

@@ -1,43 +1,44 @@
 // @ts-check
-// What changes the cluster, each with a question before it.
+// Maintenance actions. Each asks for confirmation.
 import { call, loginKey, send, urlOf } from './api.js'
 import { escape, fromText } from './bytes.js'
 import { openDialog } from './dialog.js'
-import { el, say } from './dom.js'
+import { announce, el } from './dom.js'
+import { count } from './text.js'
 
 /** @param {string} id */
-export const askToLead = (id) => openDialog(`Let ${id} lead?`, () => ({
-  action: `Let ${id} lead`,
-  body: [el('p', null, 'Writes wait for a moment while the lead changes.')],
+export const confirmTransfer = (id) => openDialog(`Make ${id} the leader?`, () => ({
+  action: 'Transfer leadership',
+  body: [el('p', null, 'Writes pause briefly during the transfer.')],
   submit: async () => {
     await call('/leader', { method: 'POST', body: { id } })
-    say(`${id} leads`)
+    announce(`${id} is now the leader`)
   },
 }))
 
 /**
  * @param {string} id
- * @param {number} voters that are left then
+ * @param {number} voters the number of remaining voters
  */
-export const askToRemove = (id, voters) => openDialog(`Remove ${id} from the cluster?`, () => ({
+export const confirmRemove = (id, voters) => openDialog(`Remove ${id} from the cluster?`, () => ({
   action: `Remove ${id}`,
   danger: true,
   body: [
-    el('p', null, 'The node stops, and can join again only with an empty data directory.'),
-    el('p', null, voters < 3 ? `${voters === 1 ? 'One voter is' : `${voters} voters are`} left then, and none of them may fail.`
-      : `${voters} voters are left then, of which ${Math.floor((voters - 1) / 2)} may fail.`),
+    el('p', null, 'The node will stop, and can rejoin only with an empty data directory.'),
+    el('p', null, voters < 3 ? `${count(voters, 'voter')} will remain, so the cluster will not tolerate any failure.`
+      : `${voters} voters will remain, so the cluster will tolerate ${count(Math.floor((voters - 1) / 2), 'failure')}.`),
   ],
   submit: async () => {
     await call(`/cluster/${escape(fromText(id))}`, { method: 'DELETE', timeout: 60_000 })
-    say(`${id} is removed`)
+    announce(`${id} was removed`)
   },
 }))
 
-export const askForBackup = () => openDialog('Make a backup?', () => ({
+export const confirmBackup = () => openDialog('Download a backup?', () => ({
   action: 'Download',
   body: [
-    el('p', null, 'Your browser saves a file with all keys, values and users. Keep it as safe as the cluster itself.'),
-    el('p', null, el('code', null, 'keyval restore FILE'), ' brings it back.'),
+    el('p', null, 'The file contains all keys, values and users. Protect it as you would the cluster.'),
+    el('p', null, 'To restore it, run ', el('code', null, 'keyval restore FILE'), '.'),
   ],
   submit: saveBackup,
 }))

@@ -1,8 +1,8 @@
 // @ts-check
-// Joins the changes that two people made to one text.
+// Three-way merge of text.
 import { difference } from './diff.js'
 
-/** @typedef {{from: number, to: number, lines: string[]}} Hunk lines from..to of the old text, and what replaces them */
+/** @typedef {{from: number, to: number, lines: string[]}} Hunk lines from..to of the old text, and their replacement */
 
 /**
  * @param {string} old
@@ -28,8 +28,7 @@ function hunks(old, text) {
 }
 
 /**
- * Makes the changes from old to theirs in mine, too. Where both changed the same lines, or neighbouring
- * ones, mine stays.
+ * Applies the changes from old to theirs to mine. Where both changed the same or adjacent lines, mine wins.
  * @param {string} old
  * @param {string} mine
  * @param {string} theirs
@@ -37,10 +36,10 @@ function hunks(old, text) {
  */
 export function merge(old, mine, theirs) {
   const own = hunks(old, mine)
-  const meets = (/** @type {Hunk} */ a) => own.some((b) => a.from <= b.to && b.from <= a.to)
+  const overlaps = (/** @type {Hunk} */ a) => own.some((b) => a.from <= b.to && b.from <= a.to)
   const others = hunks(old, theirs)
-  const free = others.filter((h) => !meets(h))
+  const compatible = others.filter((h) => !overlaps(h))
   const lines = old.split('\n')
-  for (const h of [...own, ...free].sort((a, b) => b.from - a.from)) lines.splice(h.from, h.to - h.from, ...h.lines)
-  return { text: lines.join('\n'), conflict: free.length < others.length && mine !== theirs }
+  for (const h of [...own, ...compatible].sort((a, b) => b.from - a.from)) lines.splice(h.from, h.to - h.from, ...h.lines)
+  return { text: lines.join('\n'), conflict: compatible.length < others.length && mine !== theirs }
 }

@@ -1,13 +1,16 @@
 // @ts-check
-// Keys, as the API has them. All names are bytes: in a path, a browser would take a key such as ".." for
-// something else, so they travel in queries and bodies alone.
+// Reads and writes keys. Names go in queries and bodies, never in paths, where a browser would normalize
+// a key such as "..".
 import { call, Problem } from './api.js'
 import { escape, fromWire, toBase64 } from './bytes.js'
+import { prefixEnd, query } from './ranges.js'
 
 /** @typedef {import('./bytes.js').Bytes} Bytes */
 /**
  * @typedef {{key: Bytes, value: Bytes, created: number, revision: number, version: number, lease: string}} Item
  * @typedef {{deleted: boolean, item: Item}} Change
+ * @typedef {{folder: boolean, key: Bytes}} Entry
+ * @typedef {import('./ranges.js').Range} Range
  */
 
 /**
@@ -20,24 +23,93 @@ export const itemOf = (wire) => ({
 })
 
 /**
- * What begins with a prefix, up to the next slash: folders, and keys.
+ * Lists the folders and keys under a prefix, up to the next slash.
  * @param {Bytes} prefix
  * @param {number} limit
  * @param {AbortSignal} signal
- * @returns {Promise<{entries: {folder: boolean, key: Bytes}[], more: boolean, revision: number}>}
+ * @returns {Promise<{entries: Entry[], more: boolean}>}
  */
-export async function level(prefix, limit, signal) {
+export async function listFolder(prefix, limit, signal) {
   const page = await call(`/keys?prefix=${escape(prefix)}&delimiter=/&limit=${limit}&keys_only=true`, { signal })
   const entries = page.items.map((/** @type {any} */ item) => ({ folder: item.version === 0, key: fromWire(item.key, item.encoding) }))
-  return { entries, more: Boolean(page.cursor), revision: page.revision }
+  return { entries, more: Boolean(page.cursor) }
 }
 
 /**
+ * @param {Range} range
+ * @param {number} limit
+ * @param {AbortSignal} signal
+ * @returns {Promise<{keys: Bytes[], more: boolean}>}
+ */
+async function listNames(range, limit, signal) {
+  const page = await call(`/keys?${query(range)}&limit=${limit}&keys_only=true`, { signal })
+  return { keys: page.items.map((/** @type {any} */ item) => fromWire(item.key, item.encoding)), more: Boolean(page.cursor) }
+}
+
+/**
+ * Like listFolder, for a user who may read only some ranges under the prefix. The node refuses to list the
+ * whole prefix then, so this groups the keys into folders itself.
  * @param {Bytes} prefix
+ * @param {Range[]} ranges sorted, and all under the prefix
+ * @param {number} limit
+ * @param {AbortSignal} signal
+ */
+export async function listFolderIn(prefix, ranges, limit, signal) {
+  /** @type {Entry[]} */
+  const entries = []
+  for (const range of ranges) {
+    for (let from = range.from; entries.length <= limit && (!range.to || from < range.to);) {
+      const { keys, more } = await listNames({ from, to: range.to }, limit + 1, signal)
+      for (const key of keys) {
+        const slash = key.indexOf('/', prefix.length)
+        const entry = { folder: slash >= 0, key: slash >= 0 ? key.slice(0, slash + 1) : key }
+        if (entry.key !== entries.at(-1)?.key) entries.push(entry)
+        from = entry.folder ? prefixEnd(entry.key) : `${key}\0`
+      }
+      if (!more) break
+    }
+  }
+  return { entries: entries.slice(0, limit), more: entries.length > limit }
+}
+
+/** The most keys that a node lists in one response. */
+export const maxPage = 10_000
+
+/**
+ * Scans the names in some ranges for matches. It stops after limits.matches matches or limits.scanned names.
+ * @param {Range[]} ranges
+ * @param {(key: Bytes) => boolean} matches
+ * @param {{matches: number, scanned: number}} limits
+ * @param {AbortSignal} signal
+ */
+export async function search(ranges, matches, limits, signal) {
+  /** @type {Entry[]} */
+  const entries = []
+  let scanned = 0
+  for (const range of ranges) {
+    for (let from = range.from, more = true; more;) {
+      if (scanned >= limits.scanned) return { entries, scanned, more }
+      const page = await listNames({ from, to: range.to }, maxPage, signal)
+      for (const key of page.keys) {
+        if (matches(key)) {
+          if (entries.length === limits.matches) return { entries, scanned, more }
+          entries.push({ folder: false, key })
+        }
+        scanned++
+        from = `${key}\0`
+      }
+      more = page.more
+    }
+  }
+  return { entries, scanned, more: false }
+}
+
+/**
+ * @param {Range} range
  * @param {AbortSignal} signal
  * @returns {Promise<{count: number, revision: number}>}
  */
-export const count = (prefix, signal) => call(`/keys?prefix=${escape(prefix)}&count_only=true`, { signal })
+export const countKeys = (range, signal) => call(`/keys?${query(range)}&count_only=true`, { signal })
 
 /**
  * @param {Bytes} key
@@ -50,69 +122,69 @@ export async function get(key, signal) {
 }
 
 /**
- * Returns once something has changed, or nothing for a while.
- * @param {string} keys the query that names them
+ * Waits for a change, and returns false if none came before the timeout.
+ * @param {string} keys the query that selects the keys
  * @param {number} since
  * @param {AbortSignal} signal
  */
-export async function change(keys, since, signal) {
+export async function waitForChange(keys, since, signal) {
   try {
-    const told = await call(`/watch?${keys}&since=${since}&wait=25s`, { signal, timeout: 45_000 })
-    return told.events.length > 0
+    const response = await call(`/watch?${keys}&since=${since}&wait=25s`, { signal, timeout: 45_000 })
+    return response.events.length > 0
   } catch (err) {
-    if (err instanceof Problem && err.status === 410) return true // the changes are gone, so there were some
+    if (err instanceof Problem && err.status === 410) return true // compacted, so there were changes
     throw err
   }
 }
 
-const mostVersions = 200
+const maxVersions = 200
 
 /**
- * What the history has of a key, the newest first, and where it goes on. Of a key that is written all the
- * time only the newest versions are kept.
- * @typedef {{changes: Change[], whole: boolean, next: string}} Past
+ * Reads the newest versions of a key, newest first. In the result, whole is false if there were older ones,
+ * and next is where a later call resumes.
+ * @typedef {{changes: Change[], whole: boolean, next: string}} History
  * @param {Bytes} key
  * @param {number} upTo a revision that the node has reached
  * @param {AbortSignal} signal
- * @param {Past} [known] what is there already
- * @returns {Promise<Past>}
+ * @param {History} [known] the result of the previous call
+ * @returns {Promise<History>}
  */
 export async function history(key, upTo, signal, known = { changes: [], whole: true, next: '0' }) {
   let { changes, whole, next } = known
   for (;;) {
-    let told
+    let response
     try {
-      told = await call(`/watch?key=${escape(key)}&since=${next}&wait=1ms`, { signal })
+      response = await call(`/watch?key=${escape(key)}&since=${next}&wait=1ms`, { signal })
     } catch (err) {
       if (!(err instanceof Problem) || !err.oldest || next === String(err.oldest)) throw err
       next = String(err.oldest)
       whole = false
       continue
     }
-    const more = told.events.map((/** @type {any} */ e) => ({ deleted: e.type === 'delete', item: itemOf(e) }))
+    const more = response.events.map((/** @type {any} */ e) => ({ deleted: e.type === 'delete', item: itemOf(e) }))
     changes = [...more.reverse(), ...changes]
-    whole &&= changes.length <= mostVersions
-    changes = changes.slice(0, mostVersions)
-    next = told.next // an answer has about 1 MiB, so there may be more
-    if (more.length === 0 || told.revision >= upTo && next === String(told.revision)) return { changes, whole, next }
+    whole &&= changes.length <= maxVersions
+    changes = changes.slice(0, maxVersions)
+    next = response.next // a response holds about 1 MiB, so there may be more
+    if (more.length === 0 || response.revision >= upTo && next === String(response.revision)) return { changes, whole, next }
   }
 }
 
 /**
- * Writes or deletes a key if nobody has changed it since a revision, 0 being that there was none.
+ * Writes or deletes a key if it is still at the given revision. Revision 0 means that it must not exist.
  * @param {Bytes} key
  * @param {number} revision
  * @param {Bytes | null} value null deletes it
- * @returns {Promise<{done: true} | {done: false, item: Item | undefined}>} what is there instead
+ * @returns {Promise<{done: true} | {done: false, item: Item | undefined}>} on a conflict, the current item
  */
 export async function replace(key, revision, value) {
   const named = { key: toBase64(key), encoding: 'base64' }
   const wanted = value === null ? { op: 'delete', ...named } : { op: 'put', ...named, value: toBase64(value), ...(revision > 0 && { keep_lease: true }) }
-  const told = await call('/txn', {
+  const response = await call('/txn', {
     method: 'POST',
     body: { compare: [{ ...named, target: 'mod_revision', op: '=', value: revision }], success: [wanted], failure: [{ op: 'get', ...named }] },
   })
-  if (told.succeeded) return { done: true }
-  const there = told.results[0]?.item
-  return { done: false, item: there && itemOf(there) }
+  if (response.succeeded) return { done: true }
+  const current = response.results[0]?.item
+  return { done: false, item: current && itemOf(current) }
 }

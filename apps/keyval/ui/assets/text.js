@@ -1,5 +1,5 @@
 // @ts-check
-// Numbers and times as people read them.
+// Formats numbers and times for display.
 
 const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
 
@@ -47,5 +47,8 @@ export function time(at) {
   return day + date.toLocaleTimeString('en-GB')
 }
 
-/** @param {string} words that stand by themselves now */
-export const sentence = (words) => words.charAt(0).toUpperCase() + words.slice(1)
+/**
+ * Capitalizes the first letter.
+ * @param {string} text
+ */
+export const sentence = (text) => text.charAt(0).toUpperCase() + text.slice(1)

@@ -1,6 +1,6 @@
 // @ts-check
-// Light or dark, as the system has it or as somebody chose with a button that has data-theme-switch.
-// It is no module: it runs before the page is drawn.
+// Selects the light or dark theme: the system's, or the one chosen with a data-theme-switch button.
+// This is not a module, so that it runs before the first paint.
 (() => {
   const stored = 'keyval-theme'
   const root = document.documentElement
@@ -10,7 +10,7 @@
   const label = () => {
     for (const button of document.querySelectorAll('[data-theme-switch]')) {
       button.textContent = isDark() ? 'Light' : 'Dark'
-      button.setAttribute('aria-label', isDark() ? 'Use light colours' : 'Use dark colours')
+      button.setAttribute('aria-label', isDark() ? 'Use the light theme' : 'Use the dark theme')
     }
   }
 
@@ -18,7 +18,7 @@
     const chosen = localStorage.getItem(stored)
     if (chosen === 'light' || chosen === 'dark') root.dataset.theme = chosen
   } catch {
-    // Nothing is remembered where storage is switched off.
+    // Storage is disabled, so there is no saved choice.
   }
 
   document.addEventListener('DOMContentLoaded', label)
@@ -30,7 +30,7 @@
     try {
       localStorage.setItem(stored, root.dataset.theme)
     } catch {
-      // It holds until the page is closed.
+      // The choice lasts until the page is closed.
     }
   })
 })()

@@ -1,17 +1,17 @@
 // @ts-check
-// What people can read of a value.
+// Display formats for values.
 import { dump, toText } from './bytes.js'
 import { indent } from './json.js'
 
 /** @typedef {import('./bytes.js').Bytes} Bytes */
 
 /**
- * The forms that a value can be shown in, the best first.
+ * Returns the formats that can display a value, best first.
  * @param {Bytes} value
- * @returns {[string, (some: Bytes) => string][]}
+ * @returns {[string, (bytes: Bytes) => string][]}
  */
-export function forms(value) {
-  /** @type {[string, (some: Bytes) => string][]} */
+export function formats(value) {
+  /** @type {[string, (bytes: Bytes) => string][]} */
   const all = [['Bytes', dump]]
   const text = toText(value)
   if (text === null) return all
@@ -23,14 +23,14 @@ export function forms(value) {
 }
 
 /**
- * Two values in the best form that both have.
+ * Displays two values in the best format that fits both.
  * @param {Bytes} a
  * @param {Bytes} b
  * @returns {[string, string]}
  */
 export function readable(a, b) {
-  const others = forms(b)
-  for (const [kind, read] of forms(a)) {
+  const others = formats(b)
+  for (const [kind, read] of formats(a)) {
     const other = others.find(([k]) => k === kind)
     if (other) return [read(a), other[1](b)]
   }

@@ -1,0 +1,105 @@
+// @ts-check
+// Polls the cluster's health for the browser tab's title, the warning banner and the cluster view.
+import { call, messageOf, Problem } from './api.js'
+import { sentence, time } from './text.js'
+
+/**
+ * @typedef {{severity: 'critical' | 'warning' | 'note', code: string, node?: string, message: string, remedy: string}} Finding
+ * @typedef {{id: string, role: string, http_addr: string, raft_addr: string, joining?: boolean, drained?: boolean,
+ *   last_contact_ms: number | null, log_store: string}} Member
+ * @typedef {{count: number, p50_ms: number, p99_ms: number}} Latency
+ * @typedef {{log_store: string, on: boolean, reason?: string, differences: number, waiting: number,
+ *   latency: Record<string, {primary: Latency, shadow: Latency}>}} Shadow
+ * @typedef {{state_bytes: number, quota_bytes: number, history_bytes: number, log_bytes: number, snapshot_bytes: number,
+ *   free_bytes?: number}} Usage
+ * @typedef {{leader: string, term: number, since: string}} Leadership
+ * @typedef {{node: {id: string, state: string}, leader: {id: string} | null, term: number, commit_index: number, applied_index: number,
+ *   revision: number, keys: number, log_store: string, version: string, uptime_seconds: number, leaderships?: Leadership[],
+ *   shadow?: Shadow, usage?: Usage}} Status
+ * @typedef {{id: string, error?: string, status?: Status, appends?: Latency}} Report a member's own report
+ * @typedef {{node_id: string, at: string, cluster: {cluster_id: string, term: number, leader: string, members: Member[], https?: boolean},
+ *   members: Report[], findings: Finding[]}} Overview
+ */
+
+/**
+ * @typedef {{grade: 'good' | 'warn' | 'bad', title: string, text?: string, tryOthers?: boolean}} Verdict
+ * @typedef {{verdict: Verdict, last?: Overview, before?: Overview, failure?: unknown}} Health last and before are the two
+ *   most recent overviews, and failure is set if the last poll failed
+ */
+
+const pollInterval = 2000
+const hiddenPollInterval = 10_000 // the title of a background tab is still visible
+
+/**
+ * Calls update with the cluster's health after each poll, until the signal aborts.
+ * @param {(health: Health) => void} update
+ * @param {AbortSignal} signal
+ */
+export function monitor(update, signal) {
+  /** @type {Omit<Health, 'verdict'>} */
+  const state = {}
+  let failingSince = new Date()
+  let timer = 0
+  let polling = false
+
+  const poll = async () => {
+    clearTimeout(timer)
+    if (polling || signal.aborted) return
+    polling = true
+    try {
+      const now = /** @type {Overview} */ (await call('/overview', { signal, timeout: 8000 }))
+      if (state.last?.at !== now.at) state.before = state.last
+      state.last = now
+      state.failure = undefined
+    } catch (err) {
+      if (!state.failure) failingSince = new Date()
+      state.failure = err
+    }
+    polling = false
+    if (signal.aborted) return
+    timer = setTimeout(poll, document.hidden ? hiddenPollInterval : pollInterval)
+    update({ ...state, verdict: state.last && !state.failure ? diagnose(state.last) : describeFailure(state.last, state.failure, failingSince) })
+  }
+
+  document.addEventListener('visibilitychange', poll, { signal })
+  void poll()
+}
+
+/**
+ * @param {Overview | undefined} last
+ * @param {unknown} failure
+ * @param {Date} since
+ * @returns {Verdict}
+ */
+function describeFailure(last, failure, since) {
+  const reason = `${sentence(messageOf(failure))}.`
+  if (!last) return { grade: 'bad', title: 'Cluster status unavailable', text: reason }
+  const stale = 'The details below are out of date.'
+  if (failure instanceof Problem && failure.status > 0) {
+    return { grade: 'bad', title: `${last.node_id} cannot report the cluster's status`, text: `${reason} ${stale}`, tryOthers: true }
+  }
+  return { grade: 'bad', title: `${last.node_id} has not responded since ${time(since)}`, text: stale, tryOthers: true }
+}
+
+/**
+ * Summarizes the cluster's health in one line, as seen by the node that serves the page.
+ * @param {Overview} o
+ * @returns {Verdict}
+ */
+function diagnose(o) {
+  const unreachable = o.members.filter((m) => m.error)
+  const hasLeader = o.members.some((m) => m.status?.leader)
+  if (!hasLeader && o.members.length > 1 && unreachable.length >= o.members.length - 1) {
+    return {
+      grade: 'bad', title: `${o.node_id} cannot reach any other member`, tryOthers: true,
+      text: 'It has no leader. If the other members are running, they may have elected one without it.',
+    }
+  }
+  if (!hasLeader) return { grade: 'bad', title: 'No leader: writes are unavailable', text: 'Reads still work, but may return stale data.' }
+  const problems = o.findings.filter((f) => f.severity !== 'note')
+  if (problems.length === 0) return { grade: 'good', title: o.members.length === 1 ? 'The only member is healthy' : `All ${o.members.length} members are healthy` }
+  const grade = problems.some((f) => f.severity === 'critical') ? 'bad' : 'warn'
+  const nodes = [...new Set(problems.flatMap((f) => f.node || []))]
+  if (nodes.length > 0) return { grade, title: `${new Intl.ListFormat('en').format(nodes)} ${nodes.length === 1 ? 'needs' : 'need'} attention` }
+  return { grade, title: grade === 'bad' ? 'The cluster needs attention' : 'The cluster works, but needs attention' }
+}
