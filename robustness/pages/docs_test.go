@@ -13,7 +13,7 @@ import (
 )
 
 // needDocs returns the folder of the documentation whose pictures are to be taken again, and skips a
-// test where nobody asks for that.
+// test unless KEYVAL_DOCS is set.
 func needDocs(t *testing.T) string {
 	t.Helper()
 	needBrowser(t)
@@ -31,40 +31,40 @@ func save(t *testing.T, png []byte, name string) {
 	}
 }
 
-// size sets that of the window.
+// size sets the size of the window.
 func (p *tab) size(width, height int64) {
 	p.Helper()
 	call(p, emulation.SetDeviceMetricsOverride, emulation.SetDeviceMetricsOverrideParams{Width: width, Height: height, DeviceScaleFactor: 1})
 }
 
-// Each picture of docs/learn.md is the moment in which a scene says one of its texts.
+// Each picture of docs/learn.md is the moment at which a scene shows one of its captions.
 func TestPicturesOfScenes(t *testing.T) {
 	docs := needDocs(t)
 	p := open(t, startDemo(t))
-	p.look(1196, "light")
+	p.emulate(1196, "light")
 	p.size(1196, 692)
 	p.until("the nodes are there", "document.querySelector('.node')")
-	p.eval("(() => { const s = document.querySelector('#scale'); s.value = '1'; s.dispatchEvent(new Event('change')) })()")
+	p.setSpeed(1)
 	p.eval("for (const s of ['.playback', '#moment']) document.querySelector(s).hidden = true")
 	for _, scene := range []struct {
 		name, title string
 		text        int
 	}{
-		{"election", "An election", 2},
-		{"split-vote", "A split vote", 2},
-		{"minority", "A minority must not write", 4},
-		{"overwritten", "A deposed leader's entries", 3},
-		{"catch-up", "A follower catches up", 2},
-		{"snapshot", "A snapshot", 4},
-		{"two-losses", "Five nodes survive two losses", 2},
+		{"election", "An election", 3},
+		{"split-vote", "A split vote", 4},
+		{"minority", "A minority must not write", 5},
+		{"overwritten", "A deposed leader's entries", 4},
+		{"catch-up", "A follower catches up", 3},
+		{"snapshot", "A snapshot", 6},
+		{"two-losses", "Five nodes survive two failures", 4},
 	} {
 		p.until("there is the scene "+scene.title, "[...document.querySelectorAll('.offer')].some((o) => o.offsetParent && o.innerText.startsWith("+quote(scene.title)+"))")
 		p.eval("[...document.querySelectorAll('.offer')].find((o) => o.innerText.startsWith(" + quote(scene.title) + ")).click()")
-		said := fmt.Sprintf("document.querySelector('#said li:nth-child(%d) button')", scene.text)
-		p.until("the text is said", said)
-		p.eval(said + ".click()")
+		caption := fmt.Sprintf("document.querySelector('#captions li:nth-child(%d) button')", scene.text)
+		p.until("the caption is shown", caption+" || document.querySelector('#scene-continue').click()")
+		p.eval(caption + ".click()")
 		if scene.name == "election" {
-			p.until("votes are asked for", "(document.querySelector('#next').click(), document.querySelector('#moment').textContent.includes('“vote for me”'))")
+			p.until("votes are asked for", "(document.querySelector('#next').click(), document.querySelector('#moment').textContent.includes(': a vote request'))")
 			p.eval("(() => { const t = document.querySelector('#time'); t.value = Number(t.value) + 15; t.dispatchEvent(new Event('input')) })()")
 		}
 		p.until("the moment is drawn", "new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(() => drawn(true))))")
@@ -82,14 +82,14 @@ func TestPicturesOfPage(t *testing.T) {
 		ask(t, "PUT", node+"/key/config/web.json", `{"port":8443,"hosts":[`+hosts+`],"limits":{"rate":100,"burst":20}}`)
 	}
 	keys := open(t, page(c, 0, "keys/config%2F?key=config%2Fweb%2Ejson"))
-	keys.look(1100, "dark")
+	keys.emulate(1100, "dark")
 	keys.size(1100, 600)
 	keys.sees("3 versions")
 	save(t, do(keys, chromedp.CaptureScreenshot()), filepath.Join(docs, "web", "keys.png"))
 
 	c.Kill(2)
 	cluster := open(t, page(c, 0, "cluster"))
-	cluster.look(1100, "light")
+	cluster.emulate(1100, "light")
 	cluster.size(1100, 700)
 	cluster.sees("check the machine and the log of node2")
 	cluster.until("two are well, and what led to that is over", "document.querySelectorAll('.badge.state.good').length === 2 && document.querySelectorAll('.findings li').length === 2")

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/forkbikash/keyval/apps/keyval/demo/cluster"
+	"github.com/forkbikash/keyval/apps/keyval/demo/scenes"
 )
 
 const (
@@ -29,7 +30,7 @@ func (h *handler) changeNode(w http.ResponseWriter, r *http.Request) {
 	var err error
 	switch {
 	case want.Up == nil && want.CutOff == nil && want.SlowDisk == nil:
-		err = errors.New("say what is to change: up, cut_off or slow_disk")
+		err = errors.New("nothing to change: set up, cut_off or slow_disk")
 	case want.Up != nil && *want.Up:
 		err = h.cluster.Start(id)
 	case want.Up != nil:
@@ -65,7 +66,7 @@ func (h *handler) changeLink(w http.ResponseWriter, r *http.Request) {
 // heal undoes all injected faults.
 func (h *handler) heal(w http.ResponseWriter, _ *http.Request) { writeResult(w, h.cluster.Mend()) }
 
-// changeCluster changes the speed of the nodes, or starts a new cluster.
+// changeCluster starts a new cluster, or restarts the nodes with a different timing.
 func (h *handler) changeCluster(w http.ResponseWriter, r *http.Request) {
 	var want struct {
 		Nodes int     `json:"nodes"` // of a new cluster; 0 keeps this one
@@ -76,17 +77,41 @@ func (h *handler) changeCluster(w http.ResponseWriter, r *http.Request) {
 	case want.Nodes == 0:
 		writeResult(w, h.cluster.Rescale(want.Scale))
 	default:
-		writeResult(w, h.cluster.Restart(cluster.Setup{Nodes: want.Nodes, Scale: want.Scale}))
+		writeResult(w, h.restart(cluster.Setup{Nodes: want.Nodes, Scale: want.Scale}))
 	}
+}
+
+// restart starts a new cluster. It ends the current scene, whose texts are about the old one.
+func (h *handler) restart(s cluster.Setup) error {
+	if err := s.Check(); err != nil {
+		return err
+	}
+	if err := h.player.Play(""); err != nil {
+		return err
+	}
+	return h.cluster.Restart(s)
 }
 
 // playScene starts a guided scene, or stops the current one.
 func (h *handler) playScene(w http.ResponseWriter, r *http.Request) {
 	var want struct {
-		Name string `json:"name"` // empty to end it
+		Name   string  `json:"name"` // empty to end it
+		Scale  float64 `json:"scale"`
+		Manual bool    `json:"manual"`
 	}
 	if readJSON(w, r, &want) {
-		writeResult(w, h.player.Play(want.Name))
+		writeResult(w, h.player.Start(want.Name, scenes.Options{Scale: want.Scale, Manual: want.Manual}))
+	}
+}
+
+// continueScene resumes a scene that waits for the user.
+func (h *handler) continueScene(w http.ResponseWriter, r *http.Request) {
+	var want struct {
+		Texts int `json:"texts"` // how many the user has read
+	}
+	if readJSON(w, r, &want) {
+		h.player.Continue(want.Texts)
+		writeResult(w, nil)
 	}
 }
 
@@ -105,13 +130,13 @@ func (h *handler) request(w http.ResponseWriter, r *http.Request) {
 	var err error
 	switch {
 	case want.Key == "":
-		err = errors.New("name a key")
+		err = errors.New("the key is empty")
 	case len(want.Key) > maxKey:
-		err = fmt.Errorf("a key has at most %d bytes here", maxKey)
+		err = fmt.Errorf("the key is too long: the demo allows %d bytes", maxKey)
 	case len(want.Value) > maxValue:
-		err = fmt.Errorf("a value has at most %d bytes here", maxValue)
+		err = fmt.Errorf("the value is too long: the demo allows %d bytes", maxValue)
 	case !want.Read && h.cluster.Stored() > maxStored:
-		err = errors.New("the demo has no more room: begin a new cluster")
+		err = errors.New("the demo's storage is full: start a new cluster")
 	}
 	if err != nil {
 		writeError(w, http.StatusBadRequest, err)
@@ -121,7 +146,7 @@ func (h *handler) request(w http.ResponseWriter, r *http.Request) {
 	case h.requests <- struct{}{}:
 		defer func() { <-h.requests }()
 	default:
-		writeError(w, http.StatusTooManyRequests, errors.New("many requests wait for an answer: wait, too"))
+		writeError(w, http.StatusTooManyRequests, errors.New("too many pending requests: try again later"))
 		return
 	}
 	switch {

@@ -61,6 +61,7 @@ func newHandler(c *cluster.Cluster, record *recording.Recorder, host string) *ha
 	h.routes.HandleFunc("GET /events", h.events)
 	h.routes.HandleFunc("GET /scenes", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, scenes.All()) })
 	h.routes.HandleFunc("POST /scene", h.playScene)
+	h.routes.HandleFunc("POST /scene/continue", h.continueScene)
 	h.routes.HandleFunc("POST /nodes/{id}", h.changeNode)
 	h.routes.HandleFunc("POST /links", h.changeLink)
 	h.routes.HandleFunc("POST /mend", h.heal)
@@ -85,11 +86,11 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
 	switch {
 	case !h.hosts.Allow(r.Host): // DNS rebinding; only browsers use the demo
-		writeError(w, http.StatusMisdirectedRequest, fmt.Errorf("the demo is not at %q: open the address that it has printed", r.Host))
+		writeError(w, http.StatusMisdirectedRequest, fmt.Errorf("unknown host %q: open the address that keyval demo printed", r.Host))
 	case !reads && !fromPage(r):
-		writeError(w, http.StatusForbidden, errors.New("only the page of the demo may change something"))
+		writeError(w, http.StatusForbidden, errors.New("cross-origin request refused: only the demo's page can make changes"))
 	case strings.HasPrefix(r.URL.Path, "/events") && fromElsewhere(r):
-		writeError(w, http.StatusForbidden, errors.New("only the page of the demo may read this"))
+		writeError(w, http.StatusForbidden, errors.New("cross-origin request refused: only the demo's page can read events"))
 	default:
 		r.Body = http.MaxBytesReader(w, r.Body, maxBody)
 		h.routes.ServeHTTP(w, r)
@@ -103,7 +104,7 @@ func readJSON(w http.ResponseWriter, r *http.Request, to any) bool {
 	d.DisallowUnknownFields()
 	err := d.Decode(to)
 	if err == nil && d.Decode(new(any)) != io.EOF {
-		err = errors.New("there is more than one object")
+		err = errors.New("more than one JSON object")
 	}
 	if err == nil {
 		return true
@@ -112,7 +113,7 @@ func readJSON(w http.ResponseWriter, r *http.Request, to any) bool {
 	if errors.As(err, new(*http.MaxBytesError)) {
 		status = http.StatusRequestEntityTooLarge
 	}
-	writeError(w, status, fmt.Errorf("the request is not understood: %w", err))
+	writeError(w, status, fmt.Errorf("invalid request: %w", err))
 	return false
 }
 
@@ -149,8 +150,8 @@ func fromElsewhere(r *http.Request) bool {
 	return site != "" && site != "same-origin" && site != "none"
 }
 
-// fromPage reports whether the page itself sends the request. Browsers name the origin of all that may
-// change something.
+// fromPage reports whether the page itself sends the request. Browsers send Origin with every
+// request that can change something.
 func fromPage(r *http.Request) bool {
 	origin, err := url.Parse(r.Header.Get("Origin"))
 	return err == nil && origin.Host != "" && origin.Host == r.Host && !fromElsewhere(r)

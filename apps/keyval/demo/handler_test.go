@@ -97,20 +97,21 @@ func TestWrongRequests(t *testing.T) {
 		status     int
 		says       string
 	}{
-		"no JSON":              {"/links", "from=n1", 400, "not understood"},
-		"an unknown field":     {"/links", `{"frm":"n1"}`, 400, "frm"},
-		"two objects":          {"/links", `{}{}`, 400, "more than one"},
-		"an unknown node":      {"/nodes/n7", `{"up":false}`, 404, "no such node"},
-		"nothing to change":    {"/nodes/n1", `{}`, 400, "up, cut_off or slow_disk"},
-		"one that runs":        {"/nodes/n1", `{"up":true}`, 409, "runs already"},
-		"a link to itself":     {"/links", `{"from":"n1","to":"n1","cut":true}`, 400, "two nodes"},
-		"an unknown scene":     {"/scene", `{"name":"x"}`, 404, "no such scene"},
-		"four nodes":           {"/cluster", `{"nodes":4,"scale":1}`, 400, "3 or 5"},
-		"an unknown scale":     {"/cluster", `{"scale":3}`, 400, "1, 2, 4 or 8"},
-		"no key":               {"/requests", `{"value":"x"}`, 400, "name a key"},
-		"a long key":           {"/requests", `{"key":"` + strings.Repeat("x", 201) + `"}`, 400, "200 bytes"},
-		"a long value":         {"/requests", `{"key":"x","value":"` + strings.Repeat("x", 2001) + `"}`, 400, "2000 bytes"},
-		"a body of a mebibyte": {"/requests", `{"key":"x","value":"` + strings.Repeat("x", 1<<20) + `"}`, 413, "too large"},
+		"no JSON":                       {"/links", "from=n1", 400, "invalid request"},
+		"an unknown field":              {"/links", `{"frm":"n1"}`, 400, "frm"},
+		"two objects":                   {"/links", `{}{}`, 400, "more than one"},
+		"an unknown node":               {"/nodes/n7", `{"up":false}`, 404, "no such node"},
+		"nothing to change":             {"/nodes/n1", `{}`, 400, "up, cut_off or slow_disk"},
+		"one that runs":                 {"/nodes/n1", `{"up":true}`, 409, "already running"},
+		"a link to itself":              {"/links", `{"from":"n1","to":"n1","cut":true}`, 400, "two different nodes"},
+		"an unknown scene":              {"/scene", `{"name":"x"}`, 404, "no such scene"},
+		"a scene with an unknown scale": {"/scene", `{"name":"election","scale":3}`, 400, "1, 2, 4 or 8"},
+		"four nodes":                    {"/cluster", `{"nodes":4,"scale":1}`, 400, "3 or 5"},
+		"an unknown scale":              {"/cluster", `{"scale":3}`, 400, "1, 2, 4 or 8"},
+		"no key":                        {"/requests", `{"value":"x"}`, 400, "key is empty"},
+		"a long key":                    {"/requests", `{"key":"` + strings.Repeat("x", 201) + `"}`, 400, "200 bytes"},
+		"a long value":                  {"/requests", `{"key":"x","value":"` + strings.Repeat("x", 2001) + `"}`, 400, "2000 bytes"},
+		"a body of a mebibyte":          {"/requests", `{"key":"x","value":"` + strings.Repeat("x", 1<<20) + `"}`, 413, "too large"},
 	} {
 		if status, text := send(t, s, "POST", c.path, c.body); status != c.status || !strings.Contains(text, c.says) {
 			t.Errorf("%s: got %d %s, want %d with %q", name, status, text, c.status, c.says)
@@ -195,5 +196,33 @@ func TestWriteThroughThePage(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		t.Error("nothing was written")
+	})
+}
+
+// A scene waits for Continue, and a new cluster ends it.
+func TestSceneRoutes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := open(t)
+		post := func(path, body string) (scene recording.SceneState, scale float64) {
+			t.Helper()
+			r := httptest.NewRequest(http.MethodPost, "http://localhost"+path, strings.NewReader(body))
+			r.Header.Set("Origin", "http://localhost")
+			w := httptest.NewRecorder()
+			if h.ServeHTTP(w, r); w.Code != http.StatusOK {
+				t.Fatalf("POST %s: got %d: %s", path, w.Code, w.Body)
+			}
+			time.Sleep(time.Second)
+			h.record.See(func(p *recording.Picture) { scene, scale = p.Scene, p.Setup.Scale })
+			return scene, scale
+		}
+		if scene, scale := post("/scene", `{"name":"election","scale":2,"manual":true}`); !scene.Waiting || scale != 2 {
+			t.Errorf("after the start: got %+v at scale %v, want a waiting scene at scale 2", scene, scale)
+		}
+		if scene, _ := post("/scene/continue", `{"texts":1}`); scene.Waiting || len(scene.Said) != 2 {
+			t.Errorf("after Continue: got %+v, want the second text", scene)
+		}
+		if scene, _ := post("/cluster", `{"nodes":5,"scale":1}`); scene.Name != "" {
+			t.Errorf("after starting a new cluster: got %+v, want no scene", scene)
+		}
 	})
 }

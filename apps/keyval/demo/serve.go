@@ -32,7 +32,7 @@ type Config struct {
 func Serve(ctx context.Context, cfg Config, log *slog.Logger, ready func(url string)) error {
 	listener, err := net.Listen("tcp", cfg.Addr)
 	if err != nil {
-		return fmt.Errorf("serve the page: %w: -addr localhost:0 takes a port that is free", err)
+		return fmt.Errorf("serve the page: %w: use -addr localhost:0 to pick a free port", err)
 	}
 	defer listener.Close()
 	record := recording.New()

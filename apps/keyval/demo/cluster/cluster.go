@@ -26,19 +26,19 @@ type Setup struct {
 // Check returns an error if the setup is invalid.
 func (s Setup) Check() error {
 	if s.Nodes != 3 && s.Nodes != 5 {
-		return fmt.Errorf("a cluster of %d nodes: take 3 or 5", s.Nodes)
+		return fmt.Errorf("invalid number of nodes %d: use 3 or 5", s.Nodes)
 	}
 	if !slices.Contains(scales[:], s.Scale) {
-		return fmt.Errorf("%v times slower: take 1, 2, 4 or 8", s.Scale)
+		return fmt.Errorf("invalid scale %v: use 1, 2, 4 or 8", s.Scale)
 	}
 	return nil
 }
 
 // Errors returned by the methods that change a cluster.
 var (
-	ErrNoNode  = errors.New("there is no such node")
-	ErrRuns    = errors.New("the node runs already")
-	ErrStopped = errors.New("the node does not run")
+	ErrNoNode  = errors.New("no such node")
+	ErrRuns    = errors.New("the node is already running")
+	ErrStopped = errors.New("the node is not running")
 )
 
 // Cluster is the nodes and the network between them. It is safe for concurrent use.
@@ -140,7 +140,7 @@ func (c *Cluster) killAll() {
 func (c *Cluster) startAll(s Setup, machines []*machine, members raft.Configuration) error {
 	p := pace(s.Scale)
 	l := newLinks(c, p)
-	setup := recording.Setup{Scale: s.Scale, Patience: milliseconds(p.patience()), Latency: milliseconds(p.of(latency))}
+	setup := recording.Setup{Scale: s.Scale, Patience: milliseconds(p.electionTimeout()), Latency: milliseconds(p.of(latency))}
 	for _, m := range machines {
 		setup.Nodes = append(setup.Nodes, m.id)
 	}
@@ -246,8 +246,8 @@ const DefaultScale = 4
 // The timing at scale 1. The timeout is keyval's default. The latency is that between distant
 // data centers, so that messages are visible.
 const (
-	patience = time.Second
-	latency  = 60 * time.Millisecond
+	electionTimeout = time.Second
+	latency         = 60 * time.Millisecond
 )
 
 const (
@@ -260,22 +260,22 @@ type pace float64
 
 func (p pace) of(d time.Duration) time.Duration { return time.Duration(float64(d) * float64(p)) }
 
-func (p pace) patience() time.Duration { return p.of(patience) }
+func (p pace) electionTimeout() time.Duration { return p.of(electionTimeout) }
 
 // slowWrite is the duration of a write on a slow disk.
-func (p pace) slowWrite() time.Duration { return p.patience() / 2 }
+func (p pace) slowWrite() time.Duration { return p.electionTimeout() / 2 }
 
 func (p pace) link() memtransport.Link {
 	return memtransport.Link{Latency: p.of(latency), Jitter: p.of(latency / 6)}
 }
 
 // timeoutOption returns the transport's timeout option. It allows for slow disks.
-func (p pace) timeoutOption() string { return fmt.Sprintf("timeout=%v", p.patience()) }
+func (p pace) timeoutOption() string { return fmt.Sprintf("timeout=%v", p.electionTimeout()) }
 
 func (p pace) timing() node.Timing {
 	return node.Timing{
-		HeartbeatTimeout: p.patience(), ElectionTimeout: p.patience(), CommitTimeout: p.patience() / 4,
-		SnapshotInterval: p.patience(), SnapshotThreshold: snapshotEvery, TrailingLogs: keptBehind,
+		HeartbeatTimeout: p.electionTimeout(), ElectionTimeout: p.electionTimeout(), CommitTimeout: p.electionTimeout() / 4,
+		SnapshotInterval: p.electionTimeout(), SnapshotThreshold: snapshotEvery, TrailingLogs: keptBehind,
 		EntryCommands: 1, // so that each write has an entry of its own
 	}
 }

@@ -166,7 +166,7 @@ func TestRescaleKeepsKeys(t *testing.T) {
 		}
 		c.do(c.Restart(Setup{3, 1}))
 		c.leader()
-		if r := c.Read(t.Context(), "", "kept"); r.Text != "there is no such key" || len(c.all()) != 3 {
+		if r := c.Read(t.Context(), "", "kept"); r.Text != "key not found" || len(c.all()) != 3 {
 			t.Errorf("after a new start: %+v, with %d nodes", r, len(c.all()))
 		}
 	})

@@ -232,7 +232,7 @@ func describe(l *raft.Log) recording.Entry {
 	case raft.LogCommand:
 		commands, err := command.Decode(l.Data)
 		if err != nil || len(commands) == 0 {
-			e.Text = "not understood"
+			e.Text = "invalid entry"
 			break
 		}
 		e.Kind, e.Text = describeCommand(commands[0])

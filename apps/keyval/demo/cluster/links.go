@@ -48,7 +48,7 @@ func (l *links) delayVotes(e memtransport.Event) {
 	_, asks := e.Request.(*raft.RequestVoteRequest)
 	switch {
 	case before != nil && before.Granted && e.Fate == memtransport.Arrived:
-		l.net.SetLink(e.To, e.From, memtransport.Link{Latency: l.pace.patience() * 5 / 2})
+		l.net.SetLink(e.To, e.From, memtransport.Link{Latency: l.pace.electionTimeout() * 5 / 2})
 	case asks && !e.Answer && e.Fate == memtransport.Sent:
 		l.net.SetLink(e.From, e.To, l.pace.link())
 	}
@@ -170,7 +170,7 @@ func (c *Cluster) Cut(from, to string, lost bool) error {
 		}
 	}
 	if from == to {
-		return errors.New("a link has two ends: name two nodes")
+		return errors.New("a link needs two different nodes")
 	}
 	c.network().cut(from, to, lost)
 	return nil

@@ -60,7 +60,7 @@ func (m *machine) bootstrap(members raft.Configuration) error {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(m.id)
 	if err := raft.BootstrapCluster(c, m.disk, m.disk, &m.saved, nil, members); err != nil {
-		return fmt.Errorf("found the cluster on %s: %w", m.id, err)
+		return fmt.Errorf("bootstrap the cluster on %s: %w", m.id, err)
 	}
 	return nil
 }

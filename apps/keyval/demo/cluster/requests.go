@@ -22,10 +22,10 @@ const (
 	Unknown = "unknown" // it may have been written, or may still be
 )
 
-// requests numbers client requests. Each times out after clientPatience election timeouts.
+// requests numbers client requests. Each times out after clientTimeouts election timeouts.
 type requests struct{ last atomic.Uint64 }
 
-const clientPatience = 3
+const clientTimeouts = 3
 
 // Write writes a key through the node at, or deletes the key if value is nil. An empty at
 // means the leader. Write blocks until there is a response.
@@ -44,14 +44,14 @@ func (c *Cluster) Write(ctx context.Context, at, key string, value *string) reco
 		if errors.As(err, &elsewhere) {
 			var leader *process
 			if leader, err = c.forward(ctx, p, elsewhere.Leader.ID); err == nil {
-				via = fmt.Sprintf(", through %s", leader.id)
+				via = fmt.Sprintf(" via %s", leader.id)
 				result, err = write(leader)
 			}
 		}
 		if err == nil {
 			err = result.Err
 		}
-		return fmt.Sprintf("written by a majority%s: revision %d", via, result.Revision), err
+		return fmt.Sprintf("committed%s at revision %d", via, result.Revision), err
 	})
 }
 
@@ -75,7 +75,7 @@ func (c *Cluster) Read(ctx context.Context, at, key string) recording.Request {
 		if got := p.node.Get([]byte(key)); got.Found {
 			return cmp.Or(shorten(string(got.Value), maxValueShown), "an empty value"), nil
 		}
-		return "there is no such key", nil
+		return "key not found", nil
 	})
 }
 
@@ -90,7 +90,7 @@ func (c *Cluster) recordRequest(ctx context.Context, at string, r recording.Requ
 	}
 	r.Node, r.State = p.id, Waiting
 	c.record.Add(r)
-	ctx, cancel := context.WithTimeout(ctx, clientPatience*c.network().pace.patience())
+	ctx, cancel := context.WithTimeout(ctx, clientTimeouts*c.network().pace.electionTimeout())
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
 	text, err := serve(ctx, p)
@@ -108,15 +108,15 @@ func describeError(err error, p *process, read bool) (state, text string) {
 	case p.ctx.Err() != nil && read:
 		return Refused, p.id + " has stopped"
 	case p.ctx.Err() != nil:
-		return Unknown, p.id + " has stopped: nobody knows whether the others will keep this"
+		return Unknown, p.id + " has stopped: the write may or may not be committed"
 	case errors.Is(err, node.ErrNoLeader) || errors.As(err, new(*node.NotLeaderError)):
-		return Refused, p.id + " knows no leader"
+		return Refused, p.id + " has no leader"
 	case errors.Is(err, errUnreachable):
-		return Refused, p.id + " does not reach the leader it knows"
+		return Refused, p.id + " cannot reach the leader"
 	case read:
-		return Refused, p.id + " cannot make sure that it knows the newest"
+		return Refused, p.id + " cannot confirm that its data is current"
 	case errors.Is(err, node.ErrUnknownOutcome) || errors.Is(err, context.DeadlineExceeded):
-		return Unknown, p.id + " did not hear from a majority: this may be kept, or be lost"
+		return Unknown, p.id + " did not hear from a majority: the write may or may not be committed"
 	}
 	return Refused, err.Error()
 }
@@ -148,7 +148,7 @@ func (c *Cluster) find(id string) (*process, error) {
 	return found, nil
 }
 
-var errUnreachable = errors.New("the leader does not answer")
+var errUnreachable = errors.New("the leader is not responding")
 
 // forward simulates the HTTP request with which a node forwards to its leader. It takes as
 // long as any other message.

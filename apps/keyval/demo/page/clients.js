@@ -1,7 +1,7 @@
 // @ts-check
-// What became of the requests of clients.
+// Lists client requests and their outcomes.
 
-import { asked } from './story.js'
+import { describeRequest } from './story.js'
 import { html } from './svg.js'
 
 /** @import {Picture, Request} from './recording.js' */
@@ -10,10 +10,10 @@ const section = /** @type {HTMLElement} */ (document.getElementById('clients'))
 const list = /** @type {HTMLElement} */ (document.getElementById('requests'))
 
 /** @param {Request} r */
-function tell(r) {
+function requestItem(r) {
   const li = html('li')
   const tone = { done: 'good', refused: 'bad', unknown: 'warn' }[r.state] ?? 'accent'
-  li.append(html('span', `badge ${tone}`, r.state), html('span', '', `${asked(r)}${r.node ? ` at ${r.node}` : ''}`))
+  li.append(html('span', `badge ${tone}`, r.state), html('span', '', `${describeRequest(r)}${r.node ? ` at ${r.node}` : ''}`))
   if (r.text) li.append(html('span', 'muted', r.text))
   return li
 }
@@ -27,6 +27,6 @@ export class Clients {
     if (requests === this.#shown) return
     this.#shown = requests
     section.hidden = requests.length === 0
-    list.replaceChildren(...requests.toReversed().map(tell))
+    list.replaceChildren(...requests.toReversed().map(requestItem))
   }
 }

@@ -1,11 +1,11 @@
 // @ts-check
-// Draws the logs of all nodes below each other, entry by entry.
+// Draws each node's log as a row of entries.
 
 import { html } from './svg.js'
 
 /** @import {Picture, Node, Entry, Log} from './recording.js' */
 
-const terms = 6 // colours
+const termColors = 6
 
 /** How many nodes have this entry. @param {Log[]} logs @param {Entry} e */
 const copies = (logs, e) => logs.filter((l) => l.entries?.some((o) => o.index === e.index && o.term === e.term)).length
@@ -13,12 +13,12 @@ const copies = (logs, e) => logs.filter((l) => l.entries?.some((o) => o.index ==
 /** @param {Picture} p @param {Node} node @param {Entry} e */
 function cell(p, node, e) {
   const committed = e.index <= node.commit
-  const td = html('td', `entry term${e.term % terms} ${committed ? 'committed' : 'open'}`)
+  const td = html('td', `entry term${e.term % termColors} ${committed ? 'committed' : 'open'}`)
   const on = copies(p.logs, e)
   const where = `on ${on} of ${p.setup.nodes.length}`
   td.append(html('span', 'what', e.kind === 'delete' ? `delete ${e.text}` : e.text))
   td.append(html('span', 'where', committed ? `term ${e.term}` : `term ${e.term} · ${on} of ${p.setup.nodes.length}`))
-  td.title = `Entry ${e.index} of term ${e.term}: ${e.text}. ${committed ? `${node.id} knows that it is committed` : `${node.id} does not know it to be committed; it is ${where} nodes`}.`
+  td.title = `Entry ${e.index} of term ${e.term}: ${e.text}. ${committed ? `${node.id} knows that it is committed` : `${node.id} does not know whether it is committed; it is ${where} nodes`}.`
   return td
 }
 
@@ -29,7 +29,7 @@ function row(p, node, first, last) {
   head.setAttribute('scope', 'row')
   const keys = (node.keys ?? []).map((k) => `${k.key} = ${k.value}`).join(', ')
   head.append(html('span', 'name', node.id), html('span', 'keys', node.up ? keys || 'no keys yet' : 'stopped'))
-  head.title = node.up && keys ? `What ${node.id} has applied: ${keys}` : ''
+  head.title = node.up && keys ? `Applied on ${node.id}: ${keys}` : ''
   tr.append(head)
   const log = p.logs.find((l) => l.node === node.id)
   const entries = new Map((log?.entries ?? []).map((e) => [e.index, e]))
@@ -45,7 +45,7 @@ export class Logs {
   /** @type {Picture | null} */
   #shown = null
 
-  /** @param {HTMLTableElement} table in something that scrolls */
+  /** @param {HTMLTableElement} table inside a scroll container */
   constructor(table) {
     this.table = table
   }

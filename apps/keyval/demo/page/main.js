@@ -1,5 +1,5 @@
 // @ts-check
-// Puts the page together, and draws it frame by frame.
+// Wires the page together, and draws it frame by frame.
 
 import { Clients } from './clients.js'
 import { Controls } from './controls.js'
@@ -7,49 +7,45 @@ import { Logs } from './logs.js'
 import { Playback } from './playback.js'
 import { Recording } from './recording.js'
 import { Scenes } from './scenes.js'
-import { complain, post } from './server.js'
+import { showError, unreachable } from './server.js'
 import { Stage } from './stage.js'
-import { describe, isStep, tell } from './story.js'
-import { html } from './svg.js'
+import { describe, isStep, linesOf } from './story.js'
+import { byId, html, set, setText } from './svg.js'
 
-/** @import {Moment} from './recording.js' */
-
-const byId = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id))
 const slider = /** @type {HTMLInputElement} */ (byId('time'))
 const story = byId('story')
-const mostLines = 200
+const maxLines = 200
 
 const recording = new Recording()
 const playback = new Playback(recording)
 const clients = new Clients()
-const controls = new Controls()
-const scenes = new Scenes(() => playback.live(), (text) => {
-  const scene = recording.at(Infinity).scene.name
-  const moment = recording.moments.findLast((m) => m.kind === 'scene' && m.data.name === scene && m.data.said?.length === text + 1 && m.before.scene.said?.length !== text + 1)
-  if (moment) playback.show(moment.at)
-})
+const controls = new Controls(playback)
+const scenes = new Scenes(recording, playback)
 const logs = new Logs(/** @type {HTMLTableElement} */ (byId('logs')))
-const stage = new Stage(/** @type {SVGSVGElement} */ (/** @type {unknown} */ (byId('stage'))), (from, to) => {
-  const cut = recording.at(Infinity).cuts.some((c) => c.from === from && c.to === to)
-  void post('links', { from, to, cut: !cut })
-})
+const stage = new Stage(/** @type {SVGSVGElement} */ (/** @type {unknown} */ (byId('stage'))),
+  (from, to) => controls.toggleLink(from, to), (id, anchor) => controls.openMenu(id, anchor))
 
-/** @param {Moment} moment */
-function addToStory(moment) {
-  for (const line of tell(moment)) {
-    const li = html('li', line.tone)
-    const button = html('button', 'plain', line.text)
-    button.setAttribute('type', 'button')
-    button.addEventListener('click', () => playback.show(moment.at))
-    li.append(button)
-    story.prepend(li)
+let lastListed = 0 // the sequence number of the last moment in the list of events
+
+/** Lists the events that the playback has reached. */
+function extendStory() {
+  for (const moment of recording.between(lastListed, playback.furthest)) {
+    lastListed = moment.seq
+    for (const line of linesOf(moment)) {
+      const li = html('li', line.tone)
+      const button = html('button', 'plain', line.text)
+      button.setAttribute('type', 'button')
+      button.addEventListener('click', () => playback.show(moment.at))
+      li.append(button)
+      story.prepend(li)
+    }
   }
-  while (story.children.length > mostLines) story.lastElementChild?.remove()
+  while (story.children.length > maxLines) story.lastElementChild?.remove()
 }
 
-/** What happens at the time that is shown. @param {number} time */
-function tellMoment(time) {
-  if (playback.mode === 'live') return 'This is what happens now. Pause, and go through it step by step.'
+/** Describes the time that is shown. @param {number} time */
+function describeTime(time) {
+  if (playback.mode === 'live') return 'Live. Click a node to stop it, or pause to step through events.'
   let i = recording.find(time)
   while (i > 0 && !isStep(recording.moments[i])) i--
   const moment = recording.moments[i]
@@ -64,17 +60,16 @@ function draw() {
     stage.draw(picture, time)
     logs.draw(picture)
     clients.draw(picture)
-    scenes.draw(recording.at(Infinity), picture)
+    scenes.draw(picture.scene)
     controls.draw(recording.at(Infinity))
+    extendStory()
     slider.min = String(recording.moments[0].at)
     slider.max = String(recording.now())
     if (document.activeElement !== slider || playback.mode !== 'paused') slider.value = String(time)
   }
-  const live = playback.mode === 'live'
-  byId('live').setAttribute('aria-pressed', String(live))
-  byId('pause').textContent = playback.mode === 'paused' ? 'Play' : 'Pause'
-  const said = tellMoment(time)
-  if (byId('moment').textContent !== said) byId('moment').textContent = said
+  set(byId('live'), { 'aria-pressed': String(playback.mode === 'live') })
+  setText(byId('pause'), playback.mode === 'paused' ? 'Play' : 'Pause')
+  setText(byId('moment'), describeTime(time))
   requestAnimationFrame(draw)
 }
 
@@ -96,11 +91,12 @@ for (const [tab] of tabs) {
 
 const events = new EventSource('events')
 events.addEventListener('message', (event) => {
-  const fresh = recording.moments.length
-  const moment = recording.add(event.lastEventId, JSON.parse(event.data))
-  if (fresh && recording.moments.length === 1) story.replaceChildren()
-  addToStory(moment)
+  recording.add(event.lastEventId, JSON.parse(event.data))
+  if (recording.moments.length > 1) return
+  story.replaceChildren()
+  lastListed = 0
+  playback.reset()
 })
-events.addEventListener('error', () => complain('The demo does not answer. Does keyval demo still run?'))
-events.addEventListener('open', () => complain(''))
+events.addEventListener('error', () => showError(unreachable))
+events.addEventListener('open', () => showError(''))
 requestAnimationFrame(draw)

@@ -1,7 +1,6 @@
 // @ts-check
-// What happens in the cluster, event by event, as the server tells it. Each moment has the picture
-// of the whole cluster, which shares what did not change with the one before, so that any of them
-// can be shown again.
+// Stores the server's events. Each moment has a picture of the whole cluster, so that it can be shown
+// again. A picture shares its unchanged parts with the previous one.
 
 /** @typedef {{key: string, value: string}} KeyValue */
 /** @typedef {{id: string, up: boolean, role: string, term: number, vote: string, leader: string, commit: number, applied: number, snapshot: number, slow_disk: boolean, heard: number, keys: KeyValue[] | null}} Node */
@@ -10,24 +9,24 @@
 /** @typedef {{from: string, to: string}} Cut */
 /** @typedef {{at: number, call: number, answer: boolean, from: string, to: string, kind: string, term: number, first?: number, last?: number, granted: boolean, travels: number, lost: boolean}} Message */
 /** @typedef {{id: number, node: string, read: boolean, delete: boolean, key: string, value: string, state: string, text: string}} Request */
-/** @typedef {{name: string, said: string[] | null, focus: string[] | null, over: boolean}} Scene */
+/** @typedef {{name: string, said: string[] | null, focus: string[] | null, over: boolean, waiting: boolean, hold: boolean}} Scene */
 /** @typedef {{nodes: string[], scale: number, patience: number, latency: number}} Setup */
 /** @typedef {{setup: Setup, nodes: Node[], logs: Log[], cuts: Cut[], flights: Message[], requests: Request[], scene: Scene}} Picture */
 /** @typedef {{seq: number, at: number, kind: string, data: any, picture: Picture, before: Picture}} Moment */
 
-const mostEntries = 64
-const mostRequests = 6
-const mostMoments = 12000
+const maxEntries = 64
+const maxRequests = 6
+const maxMoments = 12000
 
 /** @type {Picture} */
-const nothing = {
+const emptyPicture = {
   setup: { nodes: [], scale: 1, patience: 1, latency: 1 },
   nodes: [], logs: [], cuts: [], flights: [], requests: [],
-  scene: { name: '', said: [], focus: [], over: false },
+  scene: { name: '', said: [], focus: [], over: false, waiting: false, hold: false },
 }
 
 /** @param {any} data @returns {Picture} */
-function whole(data) {
+function fullPicture(data) {
   const lists = { nodes: data.nodes ?? [], logs: data.logs ?? [], cuts: data.cuts ?? [], flights: data.flights ?? [], requests: data.requests ?? [] }
   return { ...data, ...lists }
 }
@@ -36,23 +35,23 @@ function whole(data) {
 function changeLog(logs, change) {
   const old = logs.find((l) => l.node === change.node)
   const kept = (old?.entries ?? []).filter((e) => e.index < change.from)
-  const entries = [...kept, ...(change.entries ?? [])].filter((e) => e.index >= change.first).slice(-mostEntries)
+  const entries = [...kept, ...(change.entries ?? [])].filter((e) => e.index >= change.first).slice(-maxEntries)
   const log = { ...change, entries }
   return old ? logs.map((l) => (l === old ? log : l)) : [...logs, log]
 }
 
-/** The picture after an event, as the server's Picture.apply has it.
+/** Returns the picture after an event, like the server's Picture.apply.
  * @param {Picture} p @param {number} at @param {string} kind @param {any} data @returns {Picture} */
 function fold(p, at, kind, data) {
   switch (kind) {
-    case 'picture': return whole(data)
-    case 'setup': return { ...nothing, setup: data, scene: p.scene }
+    case 'picture': return fullPicture(data)
+    case 'setup': return { ...emptyPicture, setup: data, scene: p.scene }
     case 'node': return { ...p, nodes: p.nodes.some((n) => n.id === data.id) ? p.nodes.map((n) => (n.id === data.id ? data : n)) : [...p.nodes, data] }
     case 'log': return { ...p, logs: changeLog(p.logs, data) }
     case 'cuts': return { ...p, cuts: data ?? [] }
     case 'message': return { ...p, flights: [...p.flights.filter((m) => m.at + m.travels > at), data] }
     case 'loss': return { ...p, flights: p.flights.filter((m) => m.call !== data.call || m.answer !== data.answer) }
-    case 'request': return { ...p, requests: [...p.requests.filter((r) => r.id !== data.id), data].slice(-mostRequests) }
+    case 'request': return { ...p, requests: [...p.requests.filter((r) => r.id !== data.id), data].slice(-maxRequests) }
     case 'scene': return { ...p, scene: data }
   }
   return p
@@ -62,9 +61,9 @@ export class Recording {
   /** @type {Moment[]} */
   moments = []
   #run = ''
-  #ahead = Infinity // of this page's clock before the recording's
+  #ahead = Infinity // how far this page's clock is ahead of the recording's
 
-  /** Takes an event of the server's.
+  /** Adds an event from the server.
    * @param {string} id @param {{seq: number, at: number, kind: string, data: any}} event
    * @returns {Moment} */
   add(id, event) {
@@ -76,19 +75,19 @@ export class Recording {
     }
     this.#run = run
     this.#ahead = Math.min(this.#ahead, performance.now() - event.at)
-    const before = this.moments.at(-1)?.picture ?? nothing
+    const before = this.moments.at(-1)?.picture ?? emptyPicture
     const moment = { ...event, before, picture: fold(before, event.at, event.kind, event.data) }
     this.moments.push(moment)
-    if (this.moments.length > mostMoments) this.moments.splice(0, mostMoments / 4)
+    if (this.moments.length > maxMoments) this.moments.splice(0, maxMoments / 4)
     return moment
   }
 
-  /** What time it is in the cluster. */
+  /** The current time in the cluster. */
   now() {
     return this.#ahead === Infinity ? 0 : performance.now() - this.#ahead
   }
 
-  /** The number of the last moment up to a time; -1 if there is none.
+  /** Returns the index of the last moment at or before a time, or -1.
    * @param {number} time */
   find(time) {
     let low = 0
@@ -101,8 +100,14 @@ export class Recording {
     return low - 1
   }
 
+  /** Returns the moments after the one with a sequence number, up to a time.
+   * @param {number} seq @param {number} time */
+  between(seq, time) {
+    return this.moments.slice(Math.max(0, seq + 1 - (this.moments[0]?.seq ?? 0)), this.find(time) + 1)
+  }
+
   /** The picture at a time. @param {number} time */
   at(time) {
-    return this.moments[Math.max(0, this.find(time))]?.picture ?? nothing
+    return this.moments[Math.max(0, this.find(time))]?.picture ?? emptyPicture
   }
 }

@@ -1,34 +1,36 @@
 // @ts-check
-// The guided scenes: which there are, and what one of them has said up to now.
+// The list of guided scenes, and the captions of the current one.
 
 import { post } from './server.js'
-import { html } from './svg.js'
+import { byId, html, set } from './svg.js'
 
-/** @import {Picture, Scene} from './recording.js' */
+/** @import {Playback} from './playback.js' */
+/** @import {Recording, Scene} from './recording.js' */
 /** @typedef {{name: string, title: string, about: string}} Offer */
 
-const byId = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id))
+const captionCount = (/** @type {Scene} */ scene) => scene.said?.length ?? 0
 
 export class Scenes {
   /** @type {Offer[]} */
   #offers = []
-  /** @type {Scene | null} */
+  /** @type {Scene | null} the state whose captions are listed */
+  #listed = null
+  /** @type {Scene | null} the state at the time that is shown */
   #shown = null
-  #past = -1 // the text that belongs to what is shown
 
-  /** @param {() => void} begins is called when somebody starts one
-   * @param {(text: number) => void} back is called to show the moment of a text again */
-  constructor(begins, back) {
-    this.begins = begins
-    this.back = back
-    byId('scene-end').addEventListener('click', () => post('scene', { name: '' }))
-    byId('scene-again').addEventListener('click', () => this.#start(this.#shown?.name ?? ''))
+  /** @param {Recording} recording @param {Playback} playback */
+  constructor(recording, playback) {
+    this.recording = recording
+    this.playback = playback
+    byId('scene-continue').addEventListener('click', () => this.#continue())
+    byId('scene-end').addEventListener('click', () => this.#start(''))
+    byId('scene-again').addEventListener('click', () => this.#start(this.#listed?.name ?? ''))
     void this.#load()
   }
 
   async #load() {
-    const answer = await fetch('scenes')
-    this.#offers = await answer.json()
+    const response = await fetch('scenes')
+    this.#offers = await response.json()
     byId('scene-list').replaceChildren(...this.#offers.map((offer) => {
       const li = html('li')
       const button = html('button', 'offer')
@@ -38,51 +40,78 @@ export class Scenes {
       li.append(button)
       return li
     }))
-    this.#shown = null
+    this.#listed = null
   }
 
-  /** @param {string} name */
+  /** @param {string} name '' ends the current scene */
   #start(name) {
-    this.begins()
-    void post('scene', { name })
+    this.playback.live()
+    this.playback.guided = true
+    void post('scene', { name, scale: this.playback.scale, manual: true })
   }
 
-  /** @param {Picture} now @param {Picture} shown */
-  draw({ scene }, shown) {
-    if (scene !== this.#shown) this.#tell(scene)
-    const past = shown.scene.name === scene.name ? (shown.scene.said ?? []).length - 1 : -1
-    if (past === this.#past) return
-    this.#past = past
-    const list = byId('said')
-    for (const [i, li] of [...list.children].entries()) li.className = i === past ? 'now' : ''
-    list.children[past]?.scrollIntoView({ block: 'nearest' })
+  /** Whether the scene waits for the user at the caption that is shown. */
+  #waits() {
+    const now = this.recording.at(Infinity).scene
+    return now.waiting && this.#shown?.name === now.name && captionCount(this.#shown) === captionCount(now)
+  }
+
+  #continue() {
+    this.playback.guided = true
+    if (this.#waits()) {
+      this.playback.live()
+      void post('scene/continue', { texts: captionCount(this.recording.at(Infinity).scene) })
+    } else if (this.playback.mode === 'paused') {
+      this.playback.play()
+    }
+  }
+
+  /** @param {Scene} shown the state at the time that is shown */
+  draw(shown) {
+    const reached = this.recording.at(this.playback.furthest).scene
+    const changed = reached !== this.#listed || shown !== this.#shown
+    this.#shown = shown
+    // A disabled button would lose the keyboard focus.
+    set(byId('scene-continue'), { 'aria-disabled': String(!this.#waits() && this.playback.mode !== 'paused') })
+    if (!changed) return
+    this.#list(reached)
+    const list = byId('captions')
+    const current = list.children[shown.name === reached.name ? captionCount(shown) - 1 : -1]
+    for (const li of list.children) li.className = li === current ? 'now' : ''
+    if (current instanceof HTMLElement) list.scrollTop = Math.min(current.offsetTop, current.offsetTop + current.offsetHeight - list.clientHeight)
   }
 
   /** @param {Scene} scene */
-  #tell(scene) {
-    this.#shown = scene
-    this.#past = -1
+  #list(scene) {
+    const hadFocus = byId('scenes').contains(document.activeElement)
+    this.#listed = scene
     byId('offers').hidden = scene.name !== ''
     byId('scene').hidden = scene.name === ''
     byId('scene-title').textContent = this.#offers.find((o) => o.name === scene.name)?.title ?? ''
-    byId('scene-again').hidden = !scene.over
+    byId('scene-continue').hidden = scene.over && this.#shown?.over === true
     byId('scene-over').hidden = !scene.over
-    const list = byId('said')
-    const said = scene.said ?? []
-    while (list.children.length > said.length) list.lastElementChild?.remove()
-    said.forEach((text, i) => {
-      const li = list.children[i] ?? list.appendChild(this.#line(i))
+    const list = byId('captions')
+    while (list.children.length > captionCount(scene)) list.lastElementChild?.remove()
+    scene.said?.forEach((text, i) => {
+      const li = list.children[i] ?? list.appendChild(this.#caption(i))
       if (li.firstElementChild && li.firstElementChild.textContent !== text) li.firstElementChild.textContent = text
     })
+    if (hadFocus && (document.activeElement === document.body || document.activeElement?.closest('[hidden]'))) {
+      const next = [byId('scene-continue'), byId('scene-end'), ...byId('scene-list').querySelectorAll('button')].find((b) => !b.closest('[hidden]'))
+      next?.focus({ preventScroll: true })
+    }
   }
 
   /** @param {number} i */
-  #line(i) {
+  #caption(i) {
     const li = html('li')
     const button = html('button', 'plain')
     button.setAttribute('type', 'button')
     button.title = 'Go back to this moment'
-    button.addEventListener('click', () => this.back(i))
+    button.addEventListener('click', () => {
+      const moment = this.recording.moments.findLast((m) => m.kind === 'scene' && m.data.name === this.#listed?.name && captionCount(m.data) === i + 1 && captionCount(m.before.scene) !== i + 1)
+      if (moment) this.playback.show(moment.at)
+    })
     li.append(button)
     return li
   }

@@ -1,23 +1,23 @@
 // @ts-check
-// Asks the server for changes. What goes wrong is said at the top of the page.
+// Sends changes to the server, and shows errors at the top of the page.
 
-const trouble = /** @type {HTMLElement} */ (document.getElementById('trouble'))
+import { byId } from './svg.js'
 
-/** @param {string} text nothing, if all is well */
-export function complain(text) {
-  trouble.textContent = text
-  trouble.hidden = !text
+export const unreachable = 'The demo is not responding. Check that keyval demo is still running.'
+
+/** @param {string} text '' hides the error */
+export function showError(text) {
+  byId('error').textContent = text
+  byId('error').hidden = !text
 }
 
-/** @param {string} path @param {object} body @returns {Promise<any>} null if it was refused */
+/** @param {string} path @param {object} body */
 export async function post(path, body) {
   try {
-    const answer = await fetch(path, { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) })
-    const what = await answer.json()
-    complain(answer.ok ? '' : `Nothing was changed: ${what.error}.`)
-    return answer.ok ? what : null
+    const response = await fetch(path, { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) })
+    const result = await response.json()
+    showError(response.ok ? '' : `The request failed: ${result.error}.`)
   } catch {
-    complain('The demo does not answer. Does keyval demo still run?')
-    return null
+    showError(unreachable)
   }
 }

@@ -1,5 +1,5 @@
 // @ts-check
-// Draws the nodes, the links and the messages on them, as they are at one time.
+// Draws the nodes, the links and the messages on them, at a given time.
 
 import { set, svg } from './svg.js'
 import { isQuiet } from './story.js'
@@ -7,13 +7,13 @@ import { isQuiet } from './story.js'
 /** @import {Picture, Node, Message, Setup} from './recording.js' */
 /** @typedef {{x: number, y: number}} Point */
 /** @typedef {{from: string, to: string, a: Point, b: Point, line: Element, cross: Element, hit: Element}} Lane */
-/** @typedef {{id: string, group: Element, patience: Element, term: Element, role: Element, vote: Element}} Drawn */
+/** @typedef {{id: string, group: Element, timeout: Element, term: Element, role: Element, vote: Element}} Drawn */
 
 const radius = 34
-const apart = 6 // half of what is between the two directions of a link
+const laneOffset = 6 // half the gap between the two directions of a link
 
-/** Where the nodes are. @param {number} count @param {number} width @param {number} height @returns {Point[]} */
-function places(count, width, height) {
+/** Returns the positions of the nodes. @param {number} count @param {number} width @param {number} height @returns {Point[]} */
+function positions(count, width, height) {
   const top = radius + 52
   const bottom = height - radius - 52
   const wide = Math.min(width / 2 - radius - 26, 300)
@@ -22,20 +22,20 @@ function places(count, width, height) {
   return angles.map((a) => ({ x: width / 2 + wide * Math.cos(a), y: top + ((Math.sin(a) + 1) / (lowest + 1)) * (bottom - top) }))
 }
 
-/** One direction of a link, on its own side of it. @param {Point} from @param {Point} to */
+/** Returns the ends of one direction of a link. @param {Point} from @param {Point} to */
 function lane(from, to) {
   const length = Math.hypot(to.x - from.x, to.y - from.y) || 1
   const u = { x: (to.x - from.x) / length, y: (to.y - from.y) / length }
-  const at = (/** @type {number} */ along) => ({ x: from.x + u.x * along - u.y * apart, y: from.y + u.y * along + u.x * apart })
+  const at = (/** @type {number} */ along) => ({ x: from.x + u.x * along - u.y * laneOffset, y: from.y + u.y * along + u.x * laneOffset })
   return { a: at(radius + 9), b: at(length - radius - 9) }
 }
 
-/** What is written on a message. @param {Message} m */
+/** Returns a message's label. @param {Message} m */
 function label(m) {
   if (isQuiet(m)) return ''
   if (m.answer) return m.granted ? 'yes' : 'no'
   if (m.kind === 'append') return m.first === m.last ? `${m.last}` : `${m.first}–${m.last}`
-  return { vote: 'vote?', prevote: 'would you?', snapshot: 'snapshot', transfer: 'lead!', request: 'write' }[m.kind] ?? m.kind
+  return { vote: 'vote?', prevote: 'pre-vote?', snapshot: 'snapshot', transfer: 'take over', request: 'request' }[m.kind] ?? m.kind
 }
 
 export class Stage {
@@ -52,10 +52,13 @@ export class Stage {
   /** @type {Picture | null} */
   #shown = null
 
-  /** @param {SVGSVGElement} root @param {(from: string, to: string) => void} toggle cuts a link, or mends it */
-  constructor(root, toggle) {
+  /** @param {SVGSVGElement} root
+   * @param {(from: string, to: string) => void} toggle cuts or restores a link
+   * @param {(id: string, anchor: Element) => void} select is called when the user clicks a node */
+  constructor(root, toggle, select) {
     this.root = root
     this.toggle = toggle
+    this.select = select
   }
 
   /** @param {Picture} p @param {number} time */
@@ -70,14 +73,14 @@ export class Stage {
       for (const l of this.#lanes.values()) this.#drawLane(l, p)
     }
     this.#shown = p
-    for (const n of this.#nodes) this.#drawPatience(n, p, time)
+    for (const n of this.#nodes) this.#drawTimeout(n, p, time)
     this.#drawMessages(p, time)
   }
 
   /** @param {Setup} setup @param {number} width @param {number} height */
   #build(setup, width, height) {
     set(this.root, { viewBox: `0 0 ${width} ${height}` })
-    const at = places(setup.nodes.length, width, height)
+    const at = positions(setup.nodes.length, width, height)
     this.#lanes.clear()
     this.#messages.clear()
     this.#flights = svg('g', { class: 'flights' })
@@ -87,6 +90,7 @@ export class Stage {
     }))
     const nodes = svg('g', {})
     this.#nodes = setup.nodes.map((id, i) => buildNode(nodes, id, at[i], at[i].y < height / 2))
+    for (const { id, group } of this.#nodes) onActivate(group, () => this.select(id, group))
     this.root.replaceChildren(links, nodes, this.#flights)
     this.#shown = null
   }
@@ -100,12 +104,7 @@ export class Stage {
     const middle = { x: a.x + (b.x - a.x) * 0.42, y: a.y + (b.y - a.y) * 0.42 }
     const cross = svg('path', { class: 'cross', d: `M${middle.x - 5} ${middle.y - 5}l10 10m0 -10l-10 10` })
     group.append(hit, line, cross, svg('title', {}))
-    group.addEventListener('click', () => this.toggle(from, to))
-    group.addEventListener('keydown', (event) => {
-      if (!(event instanceof KeyboardEvent) || (event.key !== 'Enter' && event.key !== ' ')) return
-      event.preventDefault()
-      this.toggle(from, to)
-    })
+    onActivate(group, () => this.toggle(from, to))
     parent.append(group)
     return { from, to, a, b, line: group, cross, hit }
   }
@@ -113,10 +112,10 @@ export class Stage {
   /** @param {Lane} l @param {Picture} p */
   #drawLane(l, p) {
     const cut = p.cuts.some((c) => c.from === l.from && c.to === l.to)
-    const does = cut ? `Mend the link from ${l.from} to ${l.to}` : `Cut the link from ${l.from} to ${l.to}`
-    set(l.line, { class: cut ? 'lane cut' : 'lane', 'aria-label': does, 'aria-pressed': String(cut) })
+    const action = cut ? `Restore the link from ${l.from} to ${l.to}` : `Cut the link from ${l.from} to ${l.to}`
+    set(l.line, { class: cut ? 'lane cut' : 'lane', 'aria-label': action, 'aria-pressed': String(cut) })
     const title = l.line.querySelector('title')
-    if (title && title.textContent !== does) title.textContent = does
+    if (title && title.textContent !== action) title.textContent = action
   }
 
   /** @param {Drawn} d @param {Picture} p */
@@ -131,12 +130,12 @@ export class Stage {
     d.vote.textContent = n.up && n.vote ? `voted for ${n.vote === n.id ? 'itself' : n.vote}` : ''
   }
 
-  /** The ring is what is left of a follower's patience with a silent leader.
+  /** The ring shows the rest of a follower's election timeout.
    * @param {Drawn} d @param {Picture} p @param {number} time */
-  #drawPatience(d, p, time) {
+  #drawTimeout(d, p, time) {
     const n = p.nodes.find((o) => o.id === d.id)
     const left = n?.up && n.role === 'follower' ? Math.max(0, 1 - (time - n.heard) / p.setup.patience) : 0
-    set(d.patience, { 'stroke-dasharray': `${(left * 100).toFixed(1)} 200`, class: left < 0.4 ? 'patience low' : 'patience' })
+    set(d.timeout, { 'stroke-dasharray': `${(left * 100).toFixed(1)} 200`, class: left < 0.4 ? 'timeout low' : 'timeout' })
   }
 
   /** @param {Picture} p @param {number} time */
@@ -163,16 +162,27 @@ export class Stage {
   }
 }
 
-/** @param {Element} parent @param {string} id @param {Point} at @param {boolean} above where its texts are @returns {Drawn} */
+/** Makes an SVG element respond to the mouse and the keyboard like a button.
+ * @param {Element} element @param {() => void} action */
+function onActivate(element, action) {
+  element.addEventListener('click', action)
+  element.addEventListener('keydown', (event) => {
+    if (!(event instanceof KeyboardEvent) || (event.key !== 'Enter' && event.key !== ' ')) return
+    event.preventDefault()
+    action()
+  })
+}
+
+/** @param {Element} parent @param {string} id @param {Point} at @param {boolean} above whether its labels go above it @returns {Drawn} */
 function buildNode(parent, id, at, above) {
-  const group = svg('g', { class: 'node', transform: `translate(${at.x} ${at.y})` })
-  const patience = svg('circle', { r: radius + 5, pathLength: 100, class: 'patience', transform: 'rotate(-90)' })
+  const group = svg('g', { class: 'node', role: 'button', tabindex: 0, 'aria-haspopup': 'dialog', transform: `translate(${at.x} ${at.y})` })
+  const timeout = svg('circle', { r: radius + 5, pathLength: 100, class: 'timeout', transform: 'rotate(-90)' })
   const term = svg('text', { y: 17, class: 'term' })
   const role = svg('text', { y: above ? -radius - 27 : radius + 22, class: 'role' })
   const vote = svg('text', { y: above ? -radius - 12 : radius + 37, class: 'vote' })
-  group.append(svg('circle', { r: radius + 5, class: 'track' }), patience, svg('circle', { r: radius, class: 'body' }), svg('text', { y: 1, class: 'id' }, id), term, role, vote)
+  group.append(svg('circle', { r: radius + 5, class: 'track' }), timeout, svg('circle', { r: radius, class: 'body' }), svg('text', { y: 1, class: 'id' }, id), term, role, vote)
   parent.append(group)
-  return { id, group, patience, term, role, vote }
+  return { id, group, timeout, term, role, vote }
 }
 
 /** @param {Message} m */

@@ -107,6 +107,12 @@ type SceneState struct {
 	Said  []string `json:"said"`  // all of its texts so far
 	Focus []string `json:"focus"` // nodes that the last one is about
 	Over  bool     `json:"over"`
+
+	// Waiting means that the scene does nothing until the user continues.
+	Waiting bool `json:"waiting"`
+	// Hold means that the last text describes a passing state. The page stops its playback
+	// here until the user continues.
+	Hold bool `json:"hold"`
 }
 
 const (

@@ -1,109 +1,115 @@
 package scenes
 
 import (
+	"github.com/forkbikash/keyval/apps/keyval/demo/cluster"
 	"github.com/forkbikash/keyval/apps/keyval/demo/recording"
 )
 
 func election() Scene {
 	return Scene{
-		Name: "election", Title: "An election", About: "How nodes agree on a leader, and on the next one",
+		Name: "election", Title: "An election", About: "How nodes elect a leader, and replace it",
 		nodes: 3,
 		steps: []step{
-			call("a", another), call("b", another), call("c", another),
+			pick("a", another), pick("b", another), pick("c", another),
 			kill("a", "b", "c"),
-			say("Three nodes, all switched off. When they start, all of them follow. The ring around each is its patience: how long it waits for word from a leader, and a random time more."),
+			prompt("Here are three nodes, all stopped. Next, we start them."),
 			start("a", "b", "c"),
-			call("first", candidate),
-			say("{first} has waited long enough. It asks whether the others would vote for it. Then it begins a new term, votes for itself and asks for their votes."),
-			call("leader", leads),
-			say("{leader} leads: it has two votes of three, a majority. A node votes once in a term, so no other node can have a majority in this one. There is never a second leader of the same term."),
-			say("The small dots are its heartbeats. Each fills the ring of a follower again. Now we stop {leader}, as a power cut would."),
+			narrate("Every node starts as a follower. Its ring is its election timeout: how long it waits to hear from a leader, plus a random delay."),
+			pick("first", candidate),
+			hold("{first} has timed out and is now a candidate. It first asks whether the others would vote for it. Then it starts a new term, votes for itself and requests their votes."),
+			pick("leader", leads),
+			prompt("{leader} is the leader: it has at least two of three votes, a majority. A node votes only once per term, so a term never has two leaders."),
+			prompt("The small dots are heartbeats. Each one resets a follower's election timeout. Next, we stop {leader}, as a power failure would."),
 			kill("leader"),
-			call("next", leads),
-			say("Silence, and the patience of the others ran out. {next} leads now, in a higher term: two votes of three nodes are a majority still."),
+			narrate("{leader} has stopped. Without heartbeats, the followers' timeouts run out."),
+			pick("next", leads),
+			prompt("{next} is the new leader, in a higher term. Two of three votes are still a majority. Next, we restart {leader}."),
 			start("leader"),
 			until(follows("leader", "next")),
-			say("{leader} is back. It hears of the higher term, and follows {next}. The newest term always wins."),
+			narrate("{leader} is back. It has learned of the higher term and follows {next}. The highest term always wins."),
 		},
 	}
 }
 
 func minority() Scene {
 	return Scene{
-		Name: "minority", Title: "A minority must not write", About: "Why two nodes of five do not say “written”",
+		Name: "minority", Title: "A minority must not write", About: "Why two of five nodes cannot acknowledge a write",
 		nodes: 5,
 		steps: []step{
-			call("leader", leads), call("friend", another),
+			narrate("Five nodes start and elect a leader."),
+			pick("leader", leads), pick("friend", another),
 			write("leader", "color", "green"),
-			say("Five nodes, and {leader} leads. The key color is green on all of them. Now the network breaks: {leader} and {friend} reach each other, but none of the other three."),
+			until(allShow("color", "green")),
+			prompt("{leader} is the leader, and the key “color” is green on all nodes. Next, we partition the network: {leader} and {friend} will reach each other, but not the other three."),
 			cutOff("leader", "friend"),
-			ask("leader", "color=red"),
+			startWrites("leader", "color=red"),
 			until(has("friend", "color = red")),
-			say("A client has asked {leader} to write red. The entry is in the logs of {leader} and {friend}, two nodes of five. That is no majority: it stays dashed, not committed, and {leader} does not answer “written”."),
-			call("next", leadsAfter("leader")),
-			say("The other three hear from no leader. They are a majority, so they can elect one: {next}. They know nothing of red."),
+			hold("A client has asked {leader} to write red. Only {leader} and {friend} have the entry, and two of five is not a majority. The entry stays uncommitted (dashed), and {leader} does not acknowledge the write."),
+			pick("next", leadsAfter("leader")),
+			prompt("The other three nodes are a majority, so they have elected {next}. They have never seen red. Next, another client writes blue to {next}."),
 			write("next", "color", "blue"),
-			say("Another client writes blue at {next}. Three nodes of five have it: committed, and the client hears “written”. Had {leader} said that of red, two clients would now hold opposite promises."),
-			mend,
+			prompt("Three of five nodes have blue, so it is committed and acknowledged. If {leader} had acknowledged red, the two clients would now hold conflicting promises. Next, we heal the partition."),
+			heal,
+			narrate("The partition is healed. {next} reconnects to {leader} and {friend}."),
 			until(allShow("color", "blue")),
 			until(hasNot("leader", "color = red")),
-			say("The network is whole again. {leader} and {friend} drop red and take blue. Nobody was lied to, because any two majorities share a node, and a minority keeps silent. That is why it must not answer writes."),
+			narrate("{leader} and {friend} have replaced red with blue. No acknowledged write was lost, because only a majority acknowledges writes, and any two majorities share a node."),
 		},
 	}
 }
 
 func twoLosses() Scene {
 	return Scene{
-		Name: "two-losses", Title: "Five nodes survive two losses", About: "And why not three",
+		Name: "two-losses", Title: "Five nodes survive two failures", About: "And why they cannot survive three",
 		nodes: 5,
 		steps: []step{
-			call("leader", leads), call("second", another), call("third", another),
+			narrate("Five nodes start and elect a leader."),
+			pick("leader", leads), pick("second", another),
 			write("leader", "color", "green"),
-			say("A majority of five is three. So two nodes may be lost, whichever they are: we stop {leader}, which leads, and {second}."),
+			prompt("A majority of five is three, so any two nodes can fail. Next, we stop the leader, {leader}, and {second}."),
 			kill("leader", "second"),
-			call("next", leads),
+			narrate("{leader} and {second} have stopped. The other three wait for their election timeouts."),
+			pick("next", leads), pick("third", another),
 			write("next", "color", "blue"),
-			say("Three are left, and that is enough. They have elected {next}, and have written blue. Any three nodes include one that has all that was ever committed, and only such a node gets their votes."),
-			func(g *guide) error {
-				if g.called["third"] == g.called["next"] { // {next} must stay up to see it
-					g.called["third"] = ""
-					g.called["third"] = another(g, picture(g))
-				}
-				return nil
-			},
-			say("Now the third loss: {third} stops."),
+			prompt("Three nodes are enough: they have elected {next} and written blue. Any three nodes include one that has every committed entry, and only such a node can win an election. Next, we also stop {third}."),
 			kill("third"),
-			ask("next", "color=red"),
-			until(func(_ *guide, p *recording.Picture) bool {
-				last := p.Requests[len(p.Requests)-1]
-				return last.State == "refused" || last.State == "unknown"
-			}),
-			say("Two of five are no majority. They elect nobody and write nothing. They cannot know whether the other three are dead, or alive behind a broken link and writing something else."),
+			startWrites("next", "color=red"),
+			narrate("{third} has stopped, and a client asks {next} to write red."),
+			until(lastRequestFailed),
+			prompt("Two of five is not a majority, so the remaining nodes can neither commit writes nor elect a leader. They cannot tell whether the other three are down, or partitioned and writing something else. Next, we restart {third}."),
 			start("third"),
-			call("last", leads),
+			narrate("{third} is back, with the log on its disk. Three nodes can hold an election again."),
+			pick("last", leads),
 			write("last", "color", "white"),
-			say("{third} is back with all that its disk has, and the three write again. More nodes survive more losses: three survive one, five two, seven three."),
+			narrate("{last} is the leader, and writes succeed again. Three nodes tolerate one failure, five tolerate two, and seven tolerate three."),
 		},
 	}
 }
 
+func lastRequestFailed(_ *guide, p *recording.Picture) bool {
+	last := p.Requests[len(p.Requests)-1]
+	return last.State == cluster.Refused || last.State == cluster.Unknown
+}
+
 func splitVote() Scene {
 	return Scene{
-		Name: "split-vote", Title: "A split vote", About: "When two nodes ask for votes at the same time",
+		Name: "split-vote", Title: "A split vote", About: "When two nodes request votes at the same time",
 		nodes: 3,
 		steps: []step{
-			call("leader", leads), call("one", another), call("two", another),
-			say("{leader} leads. When it stops, {one} and {two} both wait a random time, and mostly one is clearly first. Here we slow down requests for votes, so that both ask before they hear of each other."),
+			narrate("Three nodes start and elect a leader."),
+			pick("leader", leads), pick("one", another), pick("two", another),
+			prompt("{leader} is the leader. If it stops, {one} and {two} each wait for a random time, and usually one of them is clearly first. Next, we stop {leader} and delay vote requests, so that both become candidates."),
 			delayVotes(true),
 			kill("leader"),
+			narrate("{leader} has stopped. {one} and {two} wait for their election timeouts."),
 			until(isSplit),
 			delayVotes(false),
-			say("Now {one} and {two} stand in the same term, and each has voted for itself. Nobody votes twice in a term, so both are refused: one vote of three each, no majority, no leader."),
-			call("next", leads),
-			say("That term ended without a leader, which harms nobody. After another random time {next} was first, in a higher term, and got both votes."),
-			say("So patience must be far longer than a message travels. Then split votes are rare, and over soon."),
+			hold("{one} and {two} are candidates in the same term, and each has voted for itself. A node votes only once per term, so neither can get a majority."),
+			pick("next", leads),
+			prompt("That term ended without a leader, which is harmless. After another random delay, {next} started a higher term and got both votes. Next, we restart {leader}."),
 			start("leader"),
 			until(follows("leader", "next")),
+			narrate("{leader} is back and follows {next}. Split votes are rare and brief as long as the election timeout is much longer than the network latency."),
 		},
 	}
 }
@@ -117,6 +123,6 @@ func delayVotes(late bool) step {
 
 // isSplit reports whether two nodes have voted for themselves in the same term.
 func isSplit(g *guide, p *recording.Picture) bool {
-	one, two := node(p, g.called["one"]), node(p, g.called["two"])
+	one, two := node(p, g.names["one"]), node(p, g.names["two"])
 	return one.Term == two.Term && one.Vote == one.ID && two.Vote == two.ID && one.Role == "candidate" && two.Role == "candidate"
 }

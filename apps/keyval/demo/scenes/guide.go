@@ -1,6 +1,7 @@
 package scenes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/demo/cluster"
@@ -35,26 +37,34 @@ type guide struct {
 	ctx     context.Context
 	cluster *cluster.Cluster
 	record  *recording.Recorder
-	called  map[string]string // nodes by the names that the scene gave them
-	said    recording.SceneState
-	asking  sync.WaitGroup // writes running in the background
+	options Options
+	gate    *atomic.Pointer[gate] // where the scene waits for the user, if it does
+	names   map[string]string     // node ids by the names that the scene gave them
+	state   recording.SceneState
+	writes  sync.WaitGroup // writes running in the background
+}
+
+// gate is a point at which a scene waits for the user.
+type gate struct {
+	texts int           // how many texts the scene has shown
+	open  chan struct{} // closed to continue
 }
 
 type step func(g *guide) error
 
 const (
-	readLetter   = 45 * time.Millisecond // reading time per character
-	minReadTime  = 1200 * time.Millisecond
-	pollInterval = 20 * time.Millisecond
-	maxTimeouts  = 40 // how many election timeouts a scene waits for a condition
+	readTimePerChar = 45 * time.Millisecond
+	minReadTime     = 1200 * time.Millisecond
+	pollInterval    = 20 * time.Millisecond
+	maxTimeouts     = 40 // how many election timeouts a scene waits for a condition
 )
 
-var errNeverCame = errors.New("what should come did not")
+var errTimeout = errors.New("the cluster did not reach the expected state")
 
 // run plays a scene on a new cluster.
 func (g *guide) run(s Scene) error {
-	g.said = recording.SceneState{Name: s.Name}
-	if err := g.cluster.Restart(cluster.Setup{Nodes: s.nodes, Scale: g.cluster.Setup().Scale}); err != nil {
+	g.state = recording.SceneState{Name: s.Name}
+	if err := g.cluster.Restart(cluster.Setup{Nodes: s.nodes, Scale: cmp.Or(g.options.Scale, g.cluster.Setup().Scale)}); err != nil {
 		return err
 	}
 	for i, do := range s.steps {
@@ -65,21 +75,22 @@ func (g *guide) run(s Scene) error {
 	return nil
 }
 
-// show displays a text and highlights the nodes that it names.
-func (g *guide) show(text string) {
-	g.said.Focus = nil
-	for name, id := range g.called {
+// show displays a text and highlights the nodes that it names. The flags Waiting, Hold and Over
+// come from next.
+func (g *guide) show(text string, next recording.SceneState) {
+	for name, id := range g.names {
 		if strings.Contains(text, "{"+name+"}") {
 			text = strings.ReplaceAll(text, "{"+name+"}", id)
-			g.said.Focus = append(g.said.Focus, id)
+			next.Focus = append(next.Focus, id)
 		}
 	}
-	slices.Sort(g.said.Focus)
-	g.said.Said = append(slices.Clone(g.said.Said), text)
-	g.record.Add(g.said)
+	slices.Sort(next.Focus)
+	next.Name, next.Said = g.state.Name, append(slices.Clone(g.state.Said), text)
+	g.state = next
+	g.record.Add(next)
 }
 
-func (g *guide) pause(d time.Duration) error {
+func (g *guide) sleep(d time.Duration) error {
 	select {
 	case <-time.After(d):
 		return nil
@@ -88,42 +99,75 @@ func (g *guide) pause(d time.Duration) error {
 	}
 }
 
-// patience is how long a follower waits for its leader.
-func (g *guide) patience() time.Duration {
+// electionTimeout is how long a follower waits for its leader.
+func (g *guide) electionTimeout() time.Duration {
 	return time.Duration(g.cluster.Setup().Scale * float64(time.Second))
 }
 
-// say shows a text and pauses for reading.
-func say(text string) step {
+// The nodes keep running while the user reads. So a scene waits only with prompt, when nothing
+// more will happen before its next action. Waiting anywhere else would delay the next text.
+
+// narrate shows a short text while the cluster works toward the next one.
+func narrate(text string) step {
 	return func(g *guide) error {
-		g.show(text)
-		return g.pause(minReadTime + time.Duration(len(text))*readLetter)
+		g.show(text, recording.SceneState{})
+		return nil
+	}
+}
+
+// hold shows a text about a passing state. The scene goes on, but the page stops its playback.
+func hold(text string) step {
+	return func(g *guide) error {
+		g.show(text, recording.SceneState{Hold: g.options.Manual})
+		return nil
+	}
+}
+
+// prompt shows a text and waits until the user has read it.
+func prompt(text string) step {
+	return func(g *guide) error {
+		if !g.options.Manual {
+			g.show(text, recording.SceneState{})
+			return g.sleep(minReadTime + time.Duration(len(text))*readTimePerChar)
+		}
+		at := &gate{texts: len(g.state.Said) + 1, open: make(chan struct{})}
+		g.gate.Store(at)
+		g.show(text, recording.SceneState{Waiting: true})
+		select {
+		case <-at.open:
+		case <-g.ctx.Done():
+			g.gate.CompareAndSwap(at, nil)
+			return g.ctx.Err()
+		}
+		g.state.Waiting = false
+		g.record.Add(g.state)
+		return nil
 	}
 }
 
 // until waits for a condition on the picture.
-func until(shows func(g *guide, p *recording.Picture) bool) step {
+func until(cond func(g *guide, p *recording.Picture) bool) step {
 	return func(g *guide) error {
-		for waited := time.Duration(0); waited < maxTimeouts*g.patience(); waited += pollInterval {
-			is := false
-			g.record.See(func(p *recording.Picture) { is = shows(g, p) })
-			if is {
+		for waited := time.Duration(0); waited < maxTimeouts*g.electionTimeout(); waited += pollInterval {
+			holds := false
+			g.record.See(func(p *recording.Picture) { holds = cond(g, p) })
+			if holds {
 				return nil
 			}
-			if err := g.pause(pollInterval); err != nil {
+			if err := g.sleep(pollInterval); err != nil {
 				return err
 			}
 		}
-		return errNeverCame
+		return errTimeout
 	}
 }
 
-// call names the node that who selects, as soon as there is one.
-func call(name string, who func(g *guide, p *recording.Picture) string) step {
+// pick names the node that who selects, as soon as there is one.
+func pick(name string, who func(g *guide, p *recording.Picture) string) step {
 	return until(func(g *guide, p *recording.Picture) bool {
 		id := who(g, p)
 		if id != "" {
-			g.called[name] = id
+			g.names[name] = id
 		}
 		return id != ""
 	})
@@ -141,7 +185,7 @@ func start(names ...string) step {
 func each(names []string, do func(g *guide, id string) error) step {
 	return func(g *guide) error {
 		for _, name := range names {
-			if err := do(g, g.called[name]); err != nil {
+			if err := do(g, g.names[name]); err != nil {
 				return err
 			}
 		}
@@ -154,31 +198,31 @@ func cutOff(names ...string) step {
 	return func(g *guide) error {
 		var ids []string
 		for _, name := range names {
-			ids = append(ids, g.called[name])
+			ids = append(ids, g.names[name])
 		}
 		return g.cluster.CutOff(ids, true)
 	}
 }
 
-func mend(g *guide) error { return g.cluster.Mend() }
+func heal(g *guide) error { return g.cluster.Mend() }
 
 // write writes a key through a node, and fails unless the write succeeds.
 func write(name, key, value string) step {
 	return func(g *guide) error {
-		if r := g.cluster.Write(g.ctx, g.called[name], key, &value); r.State != cluster.Done {
-			return fmt.Errorf("a write of %s at %s: %s, %s", key, name, r.State, r.Text)
+		if r := g.cluster.Write(g.ctx, g.names[name], key, &value); r.State != cluster.Done {
+			return fmt.Errorf("write %s at %s: %s: %s", key, name, r.State, r.Text)
 		}
 		return nil
 	}
 }
 
-// ask starts a write through a node for each "key=value", without waiting for the responses.
-func ask(name string, values ...string) step {
+// startWrites starts a write through a node for each "key=value", without waiting for the responses.
+func startWrites(name string, values ...string) step {
 	return func(g *guide) error {
 		for _, v := range values {
 			key, value, _ := strings.Cut(v, "=")
-			at := g.called[name]
-			g.asking.Go(func() { g.cluster.Write(g.ctx, at, key, &value) })
+			at := g.names[name]
+			g.writes.Go(func() { g.cluster.Write(g.ctx, at, key, &value) })
 		}
 		return nil
 	}
@@ -186,7 +230,7 @@ func ask(name string, values ...string) step {
 
 // another returns a running node that has no name yet.
 func another(g *guide, p *recording.Picture) string {
-	named := slices.Collect(maps.Values(g.called))
+	named := slices.Collect(maps.Values(g.names))
 	for _, n := range p.Nodes {
 		if n.Up && !slices.Contains(named, n.ID) {
 			return n.ID
@@ -230,7 +274,7 @@ func leads(_ *guide, p *recording.Picture) string {
 // leadsAfter returns the leader once it is a node other than the named one.
 func leadsAfter(name string) func(*guide, *recording.Picture) string {
 	return func(g *guide, p *recording.Picture) string {
-		if id := leads(g, p); id != g.called[name] {
+		if id := leads(g, p); id != g.names[name] {
 			return id
 		}
 		return ""
@@ -249,8 +293,8 @@ func candidate(_ *guide, p *recording.Picture) string {
 // follows reports whether a node follows another.
 func follows(name, leader string) func(*guide, *recording.Picture) bool {
 	return func(g *guide, p *recording.Picture) bool {
-		n := node(p, g.called[name])
-		return n.Role == "follower" && n.Leader == g.called[leader]
+		n := node(p, g.names[name])
+		return n.Role == "follower" && n.Leader == g.names[leader]
 	}
 }
 
@@ -265,7 +309,7 @@ func logOf(p *recording.Picture, id string) []recording.Entry {
 // has reports whether a node's log has an entry with that text.
 func has(name, text string) func(*guide, *recording.Picture) bool {
 	return func(g *guide, p *recording.Picture) bool {
-		return slices.ContainsFunc(logOf(p, g.called[name]), func(e recording.Entry) bool { return e.Text == text })
+		return slices.ContainsFunc(logOf(p, g.names[name]), func(e recording.Entry) bool { return e.Text == text })
 	}
 }
 

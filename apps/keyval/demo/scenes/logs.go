@@ -8,43 +8,48 @@ import (
 
 func overwritten() Scene {
 	return Scene{
-		Name: "overwritten", Title: "A deposed leader's entries", About: "How a log is made the same again",
+		Name: "overwritten", Title: "A deposed leader's entries", About: "How conflicting logs are repaired",
 		nodes: 3,
 		steps: []step{
-			call("old", leads),
+			narrate("Three nodes start and elect a leader."),
+			pick("old", leads),
 			write("old", "color", "green"),
-			say("{old} leads. Look at the logs below: the same entries on each node, and committed. Now {old} is cut off, and does not know it."),
+			until(allShow("color", "green")),
+			prompt("{old} is the leader. The logs show the same committed entries on every node. Next, we isolate {old}, which will not notice right away."),
 			cutOff("old"),
-			ask("old", "color=red", "size=large"),
+			startWrites("old", "color=red", "size=large"),
 			until(has("old", "color = red")), until(has("old", "size = large")),
-			say("Clients still write at {old}. It takes two entries into its log, and sends them, but nobody gets them. They stay dashed: they may be lost."),
-			call("new", leadsAfter("old")),
+			hold("Clients still send writes to {old}. It appends two entries to its log, but they reach no other node. They stay uncommitted (dashed), so they may be lost."),
+			pick("new", leadsAfter("old")),
 			write("new", "color", "blue"),
-			say("The others have elected {new}. It writes blue, at the same places in the log, with a higher term. Two logs now differ, and only one of them is on a majority."),
-			mend,
+			prompt("The others have elected {new}. It has written blue, and its entries use the same log indexes with a higher term. The logs now conflict, and only one version is on a majority. Next, we reconnect {old}."),
+			heal,
+			narrate("{old} is reachable again. {new} sends its entries, with the index and term of the preceding entry."),
 			until(hasNot("old", "color = red")), until(allShow("color", "blue")),
-			say("With the link whole again, {new} sends its entries, and with them the index and term of the entry before. {old} finds where its log differs, drops all from there on, and takes those of {new}."),
-			say("What was overwritten had never been committed, and no client was told that it was. What is committed is never overwritten."),
+			narrate("{old} has replaced its conflicting entries with those of {new}. They were never committed or acknowledged. A committed entry is never overwritten."),
 		},
 	}
 }
 
 func catchUp() Scene {
 	return Scene{
-		Name: "catch-up", Title: "A follower catches up", About: "What a node gets that was away",
+		Name: "catch-up", Title: "A follower catches up", About: "How a restarted node gets the writes that it missed",
 		nodes: 3,
 		steps: []step{
-			call("leader", leads), call("away", another),
+			narrate("Three nodes start and elect a leader."),
+			pick("leader", leads), pick("away", another),
 			write("leader", "fruit", "apple"),
-			say("{leader} leads, and all logs are the same. Now {away} stops."),
+			until(allShow("fruit", "apple")),
+			prompt("{leader} is the leader, and all logs are identical. Next, we stop {away} and write three more times."),
 			kill("away"),
 			write("leader", "fruit", "pear"), write("leader", "color", "blue"), write("leader", "size", "small"),
-			say("Three more writes. Two nodes of three have them, so they are committed and answered. The log of {away} ends before them."),
+			prompt("Two of three nodes have the new entries, so they are committed and acknowledged. They are missing from the log of {away}. Next, we restart it."),
 			start("away"),
+			narrate("{away} is back. {leader} looks for the last entry on which their logs agree."),
 			until(has("away", "size = small")),
-			say("{away} is back. {leader} has asked it for the end of its log, entry by entry backwards until both agree, and has sent all that follows."),
+			hold("{leader} has sent {away} all the entries that it missed."),
 			until(allShow("size", "small")),
-			say("Now {away} has applied them in the same order as all others. That is why it ends with the same keys: each node does the same things in the same order."),
+			narrate("{away} has applied them. Every node applies the same entries in the same order, so they all end up with the same keys."),
 		},
 	}
 }
@@ -55,23 +60,29 @@ func snapshot() Scene {
 		Name: "snapshot", Title: "A snapshot", About: "Why a log does not grow forever",
 		nodes: 3,
 		steps: []step{
-			call("leader", leads), call("away", another),
-			say("A log that only grows would fill any disk. We stop {away}, and have clients write 30 times."),
+			narrate("Three nodes start and elect a leader."),
+			pick("leader", leads), pick("away", another),
+			prompt("A log that only grows would eventually fill the disk. Next, we stop {away} and write 30 times."),
 			kill("away"),
-			ask("leader", many...),
-			until(func(g *guide, p *recording.Picture) bool { return node(p, g.called["leader"]).Snapshot > 0 }),
-			say("{leader} has taken a snapshot: its keys as they are, instead of all the writes that led there. The entries that it covers are dropped, but for a few."),
+			startWrites("leader", many...),
+			narrate("{away} has stopped, and clients write to {leader}."),
+			until(hasSnapshot("leader")),
 			until(func(g *guide, p *recording.Picture) bool {
-				first, own := logOf(p, g.called["leader"]), logOf(p, g.called["away"])
-				return len(first) > 0 && len(own) > 0 && first[0].Index > own[len(own)-1].Index+1
+				leader, away := logOf(p, g.names["leader"]), logOf(p, g.names["away"])
+				return len(leader) > 0 && len(away) > 0 && leader[0].Index > away[len(away)-1].Index+1
 			}),
-			say("Now {away} comes back. The entries that it needs next are gone from the log of {leader}."),
+			prompt("{leader} has taken a snapshot of its keys, and dropped all but the last few entries that it covers. The entries that {away} needs are gone from the log. Next, we restart {away}."),
 			start("away"),
-			until(func(g *guide, p *recording.Picture) bool { return node(p, g.called["away"]).Snapshot > 0 }),
-			say("So {leader} has sent the snapshot itself. {away} has put it in the place of all that it had, and takes the entries behind it from the log, as ever."),
+			narrate("{away} is back. {leader} cannot send the missing entries, so it will send the snapshot instead."),
+			until(hasSnapshot("away")),
+			narrate("{away} has replaced its state with the snapshot. It receives later entries from the log as usual."),
 			until(func(g *guide, p *recording.Picture) bool {
-				return node(p, g.called["away"]).Applied >= node(p, g.called["leader"]).Snapshot
+				return node(p, g.names["away"]).Applied >= node(p, g.names["leader"]).Snapshot
 			}),
 		},
 	}
+}
+
+func hasSnapshot(name string) func(*guide, *recording.Picture) bool {
+	return func(g *guide, p *recording.Picture) bool { return node(p, g.names[name]).Snapshot > 0 }
 }

@@ -4,19 +4,30 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/forkbikash/keyval/apps/keyval/demo/cluster"
 	"github.com/forkbikash/keyval/apps/keyval/demo/recording"
 )
 
 // ErrNoScene means that no scene has the given name.
-var ErrNoScene = errors.New("there is no such scene")
+var ErrNoScene = errors.New("no such scene")
 
 // Player plays scenes on a cluster, one at a time. It is safe for concurrent use.
 type Player struct {
 	cluster *cluster.Cluster
 	record  *recording.Recorder
 	playing chan playing // holds the current scene, which may be over
+	gate    atomic.Pointer[gate]
+}
+
+// Options configure how a scene is played.
+type Options struct {
+	// Scale is that of the scene's cluster; see [cluster.Setup]. Zero keeps the current one.
+	Scale float64
+	// Manual makes the scene wait for [Player.Continue] before each action. Otherwise it waits
+	// for an estimated reading time.
+	Manual bool
 }
 
 type playing struct {
@@ -33,8 +44,11 @@ func NewPlayer(c *cluster.Cluster, record *recording.Recorder) *Player {
 	return p
 }
 
-// Play stops the current scene and starts the named one. An empty name starts none.
-func (p *Player) Play(name string) error {
+// Play is [Player.Start] with default options.
+func (p *Player) Play(name string) error { return p.Start(name, Options{}) }
+
+// Start stops the current scene and starts the named one. An empty name starts none.
+func (p *Player) Start(name string, o Options) error {
 	var scene Scene
 	for _, s := range All() {
 		if s.Name == name {
@@ -43,6 +57,11 @@ func (p *Player) Play(name string) error {
 	}
 	if name != "" && scene.Name == "" {
 		return fmt.Errorf("%w: %q", ErrNoScene, name)
+	}
+	if o.Scale != 0 {
+		if err := (cluster.Setup{Nodes: 3, Scale: o.Scale}).Check(); err != nil {
+			return err
+		}
 	}
 	old := <-p.playing
 	old.cancel()
@@ -57,28 +76,37 @@ func (p *Player) Play(name string) error {
 	}
 	go func() {
 		defer close(next.over)
-		_ = p.play(ctx, scene) // play records the error for the page
+		_ = p.play(ctx, scene, o) // play records the error for the page
 	}()
 	return nil
 }
 
+// Continue resumes a scene that waits after showing the given number of texts. Otherwise it does
+// nothing, so that a double click or a second window cannot skip a step.
+func (p *Player) Continue(texts int) {
+	if at := p.gate.Load(); at != nil && at.texts == texts && p.gate.CompareAndSwap(at, nil) {
+		close(at.open)
+	}
+}
+
 // play runs a scene and records how it ended.
-func (p *Player) play(ctx context.Context, s Scene) error {
-	asking, cancel := context.WithCancel(ctx)
-	g := &guide{ctx: asking, cluster: p.cluster, record: p.record, called: map[string]string{}}
+func (p *Player) play(ctx context.Context, s Scene, o Options) error {
+	running, cancel := context.WithCancel(ctx)
+	g := &guide{ctx: running, cluster: p.cluster, record: p.record, options: o, gate: &p.gate, names: map[string]string{}}
 	p.record.Add(recording.SceneState{Name: s.Name})
 	err := g.run(s)
 	cancel()
-	g.asking.Wait()
+	g.writes.Wait()
+	p.cluster.DelayVotes(false) // the scene may have stopped halfway
 	if ctx.Err() != nil {
 		return err
 	}
-	g.said.Over = true
 	if err != nil {
-		g.show("The cluster did something else than this scene is about. Was something changed meanwhile? Start it again.")
+		g.show("The cluster did not behave as this scene expects, possibly because of a change that you made. Restart the scene.", recording.SceneState{Over: true})
 		return err
 	}
-	g.record.Add(g.said)
+	g.state.Over = true
+	p.record.Add(g.state)
 	return nil
 }
 
