@@ -98,6 +98,8 @@ func splitVote() Scene {
 		steps: []step{
 			narrate("Three nodes start and elect a leader."),
 			pick("leader", leads), pick("one", another), pick("two", another),
+			write("leader", "color", "green"),
+			until(allShow("color", "green")), // a node with a shorter log would get no pre-vote
 			prompt("{leader} is the leader. If it stops, {one} and {two} each wait for a random time, and usually one of them is clearly first. Next, we stop {leader} and delay vote requests, so that both become candidates."),
 			delayVotes(true),
 			kill("leader"),
