@@ -99,7 +99,19 @@ func (p program) helpCommand(c *cli.Context) error {
 		_, err := io.WriteString(p.Stdout, help())
 		return err
 	}
-	return p.app().RunContext(c.Context, append(append([]string{c.App.Name}, c.Args().Slice()...), "-h"))
+	// Pass on only the names of commands: after an argument, -h could be a value, as in put KEY -h.
+	line, commands := []string{c.App.Name}, c.App.Commands
+	for _, word := range c.Args().Slice() {
+		i := slices.IndexFunc(commands, func(cmd *cli.Command) bool { return cmd.Name == word })
+		if i < 0 {
+			break
+		}
+		line, commands = append(line, word), commands[i].Subcommands
+	}
+	if len(line) == 1 {
+		return unknownCommand(c.App, c.Args().First(), false)
+	}
+	return p.app().RunContext(c.Context, append(line, "-h"))
 }
 
 // serveHelpCommand lists the flags of a node.

@@ -104,6 +104,11 @@ func TestServes(t *testing.T) {
 			line: "-id a -haddr :1 serve -id b -haddr-adv h:1 ./d",
 			want: func(c *server.Config) { c.ID, c.HTTPAddr, c.HTTPAdvertise = "b", ":1", "h:1" },
 		},
+		{line: "./d -id node0", want: func(c *server.Config) { c.ID = "node0" }},
+		{line: "-id a serve ./d --id=b", env: "KEYVAL_ID=e", want: func(c *server.Config) { c.ID = "b" }},
+		{line: "-id a ./d -nonvoter -join :11001", want: func(c *server.Config) {
+			c.ID, c.Nonvoter, c.Join = "a", true, []string{"http://localhost:11001"}
+		}},
 		{line: "serve d", want: func(c *server.Config) { c.Dir = "d" }},
 		{line: ".", want: func(c *server.Config) { c.Dir = "." }},
 		{line: `data\node0`, want: func(c *server.Config) { c.Dir = `data\node0` }},
@@ -239,8 +244,8 @@ func TestEverySetting(t *testing.T) {
 
 func TestHelp(t *testing.T) {
 	for golden, lines := range map[string][]string{
-		"help.txt":  {"-h", "help", "--help", "-help", "help -h", "-id x -h -bogus", "-h ./d"},
-		"serve.txt": {"serve -h", "help serve", "serve -id x --help ./d"},
+		"help.txt":  {"-h", "help", "--help", "-help", "help -h", "-id x -h -bogus", "-h ./d", "./d -h"},
+		"serve.txt": {"serve -h", "help serve", "serve -id x --help ./d", "serve ./d -h", "help serve ./d"},
 	} {
 		golden = filepath.Join("testdata", golden)
 		if *update {
@@ -283,6 +288,19 @@ func TestCommandHelp(t *testing.T) {
 	explain("", program{plugs: plugs.Builtin()}.app().Commands)
 }
 
+// Arguments do not turn a request for help into a command that runs.
+func TestHelpAfterArguments(t *testing.T) {
+	for line, command := range map[string]string{
+		"get k -h": "get", "put k v --help": "put", "status x -h": "status", "lock job -h": "lock", "completion bash -h": "completion",
+		"log verify ./d -h": "log", "recover ./d -h": "recover", "help put k": "put", "help lock job true": "lock",
+	} {
+		got, want := invoke(map[string]string{cmdline.EndpointsVariable: "not an address"}, strings.Fields(line)...), invoke(nil, command, "-h")
+		if got != want || got.code != 0 {
+			t.Errorf("keyval %s: got %+v, want the help for %s", line, got, command)
+		}
+	}
+}
+
 func checkWidth(t *testing.T, text string) {
 	t.Helper()
 	for line := range strings.Lines(text) {
@@ -293,7 +311,7 @@ func checkWidth(t *testing.T, text string) {
 }
 
 func TestVersion(t *testing.T) {
-	for _, line := range []string{"-version", "--version", "-version ./d", "-id x -version", "-version serve"} {
+	for _, line := range []string{"-version", "--version", "-version ./d", "./d -version", "-id x -version", "-version serve"} {
 		got := invoke(nil, strings.Fields(line)...)
 		words := strings.Fields(got.stdout)
 		if got.code != 0 || got.cfg != nil || len(words) != 4 || words[0] != "keyval" ||

@@ -149,7 +149,7 @@ func (p program) certIssue(c *cli.Context) error {
 
 // certArgs returns the CA's directory and the certificate's lifetime.
 func certArgs(c *cli.Context) (dir string, valid time.Duration, err error) {
-	if err := cmdline.NoMoreArgs(c, "directory"); err != nil {
+	if _, err := cmdline.OneArg(c, "directory"); err != nil {
 		return "", 0, err
 	}
 	if dir = c.Args().First(); dir == "" {
@@ -197,7 +197,7 @@ const rotateTimeout = time.Minute
 // certRotate authenticates as the node whose data directory it is given. Anyone who can read that
 // directory already has the CA's key.
 func (p program) certRotate(c *cli.Context) error {
-	if err := cmdline.NoMoreArgs(c, "data directory"); err != nil {
+	if _, err := cmdline.OneArg(c, "data directory"); err != nil {
 		return err
 	}
 	dir := c.Args().First()

@@ -88,12 +88,16 @@ func (p program) completionCommand() *cli.Command {
 		Name: "completion", Usage: "print a shell completion script", HideHelp: true,
 		OnUsageError: p.ExplainUsage("keyval completion -h", completionHelp),
 		Action: func(c *cli.Context) error {
+			args, err := cmdline.Args(c, cmdline.Syntax{Max: 1})
+			if err != nil {
+				return err
+			}
 			shells := slices.Sorted(maps.Keys(completionScripts))
 			script, ok := completionScripts[c.Args().First()]
-			if !ok || c.NArg() > 1 {
+			if !ok || len(args) > 1 {
 				return cmdline.Usagef("expected one shell: use keyval completion SHELL with one of %s", strings.Join(shells, ", "))
 			}
-			_, err := io.WriteString(p.Stdout, script)
+			_, err = io.WriteString(p.Stdout, script)
 			return err
 		},
 	}
@@ -121,6 +125,7 @@ type completion struct {
 	command   string           // the name of the last command, or ""
 	synopsis  string           // that command's argument synopsis
 	arguments int              // number of arguments after it
+	literal   bool             // "--" has ended the flags
 	value     *cmdline.Setting // the flag whose value is being completed, or nil
 	connFlags []string         // the connection flags seen so far
 }
@@ -139,7 +144,7 @@ func (p program) complete(ctx context.Context, app *cli.App, words []string) []s
 	switch {
 	case at.value != nil:
 		return p.valuesOf(ctx, at.value, at.connFlags, word)
-	case strings.HasPrefix(word, "-") && at.arguments == 0:
+	case at.isFlag(word):
 		return p.completeFlag(ctx, at, word)
 	case at.arguments > 0:
 		return nil
@@ -181,7 +186,8 @@ func (at *completion) consume(word string) {
 		at.value = nil
 		return
 	}
-	if strings.HasPrefix(word, "-") && at.arguments == 0 {
+	if at.isFlag(word) {
+		at.literal = word == "--"
 		name, value, valued := strings.Cut(word, "=")
 		f := at.flag(name)
 		switch {
@@ -201,6 +207,13 @@ func (at *completion) consume(word string) {
 	if c := at.commands[i]; c.Name != "help" { // help is followed by a command
 		at.commands, at.flags, at.command, at.synopsis = c.Subcommands, c.Flags, c.Name, c.ArgsUsage
 	}
+}
+
+// isFlag reports whether word is a flag of keyval's. The flags after the COMMAND of keyval lock are
+// another program's.
+func (at *completion) isFlag(word string) bool {
+	program := slices.Index(strings.Fields(at.synopsis), "COMMAND")
+	return strings.HasPrefix(word, "-") && !at.literal && (program < 0 || at.arguments <= program)
 }
 
 // note records f if it is a connection flag.

@@ -18,9 +18,9 @@ Nodes:
   keyval [flags] DIR         run a node with the data directory DIR
   keyval serve [flags] DIR   same as above; keyval serve -h lists the flags
   keyval etcd [flags]        run a node with etcd's flags
-  keyval ready               check whether the local node is ready, for probes
+  keyval ready               check or wait until a node is ready
   keyval log COMMAND DIR     inspect, verify or migrate a stopped node's log
-  keyval recover DIR         recover from one node after losing the majority
+  keyval recover DIR         recover from one node after losing the quorum
   keyval cert COMMAND DIR    create TLS certificates
 `
 
@@ -39,9 +39,9 @@ Examples:
 
   # Write through one node and read through the other.
   keyval put greeting hello
-  keyval get -endpoints :11001 greeting
+  keyval get greeting -endpoints :11001
 
-Flags go before arguments and take one dash or two. Commands connect to localhost:11000, or to the
+Flags take one dash or two, and go before or after the arguments; -- ends them. Commands connect to localhost:11000, or to the
 nodes in -endpoints or KEYVAL_ENDPOINTS. A TIME is in seconds unless it has a unit, as in 500ms.
 `
 

@@ -20,18 +20,18 @@ import (
 
 // serveCommand is keyval DIR, and keyval serve DIR.
 func (p program) serveCommand(c *cli.Context, flags *server.Flags) error {
+	args, err := nodeArgs(c)
 	if c.Bool("version") {
 		_, err := fmt.Fprintln(p.Stdout, versionLine())
 		return err
 	}
-	return p.serveNode(c, flags, c.Args().Slice())
+	if err != nil {
+		return err
+	}
+	return p.serveNode(c, flags, args)
 }
 
 func (p program) serveNode(c *cli.Context, flags *server.Flags, args []string) error {
-	// Check the arguments before the flags, so that a misspelled command is reported first.
-	if err := p.checkArgs(c, args); err != nil {
-		return err
-	}
 	cfg, err := flags.Config(p.Getenv)
 	if err != nil {
 		return err
@@ -78,26 +78,39 @@ func (p program) warn(cfg server.Config, logs io.Writer) {
 	}
 }
 
-// checkArgs checks that the only argument, if any, is a data directory.
-func (p program) checkArgs(c *cli.Context, args []string) error {
-	if len(args) == 0 {
-		return nil
+// nodeArgs applies the flags after the data directory, and returns the directory, if there is one.
+// It reports a misspelled command before any other mistake.
+func nodeArgs(c *cli.Context) ([]string, error) {
+	args, err := cmdline.OneArg(c, "data directory")
+	switch dir := c.Args().First(); {
+	case c.NArg() == 0:
+	case dir == "":
+		return nil, cmdline.Usagef("the data directory is an empty string: specify a directory")
+	case c.Command.Name == "serve": // its argument can only be a directory
+	case !isDir(dir, cmdline.IsElsewhere(dir), c.NArg() > 1):
+		return nil, unknownCommand(c.App, dir, err == nil && c.NumFlags() > 0)
 	}
-	dir := args[0]
-	if dir == "" {
-		return cmdline.Usagef("the data directory is an empty string: specify a directory")
-	}
-	// After "serve", an argument can only be a directory.
+	return args, err
+}
+
+// unknownCommand returns the error for a word that is neither a command nor a data directory. It
+// mentions directories only if there is one of that name, or if the word resembles no command and
+// the rest of the command line is a node's flags.
+func unknownCommand(app *cli.App, word string, nodeFlags bool) error {
 	commands := []string{"-version"}
-	for _, cmd := range c.App.Commands {
+	for _, cmd := range app.Commands {
 		if !cmd.Hidden {
 			commands = append(commands, cmd.Name)
 		}
 	}
-	if c.Command.Name != "serve" && !isDir(dir, cmdline.IsElsewhere(dir), len(args) > 1) {
-		return cmdline.Usagef("unknown command %q%s; to serve a directory of that name, use ./%s", dir, cmdline.CommandMeant(dir, commands), dir)
+	meant := cmdline.CommandMeant(word, commands)
+	if info, err := os.Stat(word); err == nil && info.IsDir() {
+		return cmdline.Usagef("unknown command %q%s; to serve the directory of that name, use ./%s", word, meant, word)
 	}
-	return cmdline.NoMoreArgs(c, "data directory")
+	if nodeFlags && meant == "" {
+		return cmdline.Usagef("unknown command %q; to start a node in a new data directory, use ./%s", word, word)
+	}
+	return cmdline.Usagef("unknown command %q%s; see keyval -h", word, meant)
 }
 
 // isDir reports whether a bare argument means a directory rather than a command. A name that other

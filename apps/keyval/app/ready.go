@@ -19,7 +19,8 @@ import (
 )
 
 const readyHead = `keyval ready exits with 0 if the local node is ready, and with 1 if it is not. Use it as a
-probe for containers and service managers: it needs no shell and no login.
+probe for containers and service managers: it needs no shell and no login. With -wait, it waits
+for a node that is starting, as during a rolling upgrade.
 
 Usage:
   keyval ready [flags]
@@ -30,8 +31,9 @@ Flags:
 // probe checks one node, as a service manager does.
 type probe struct {
 	addr    string
-	live    bool // check only liveness
-	timeout time.Duration
+	live    bool          // check only liveness
+	timeout time.Duration // for one check
+	wait    time.Duration // for all checks; 0 checks once
 }
 
 // readyCommand is keyval ready.
@@ -48,6 +50,10 @@ func (p program) readyCommand() *cli.Command {
 			Name: "timeout", Arg: "TIME", NoEnv: true, Usage: "how long to wait for an answer", Default: "5s",
 			Parse: cmdline.Duration(&ask.timeout, time.Millisecond, time.Hour),
 		},
+		{
+			Name: "wait", Arg: "TIME", NoEnv: true, Usage: "how long to keep checking until the node is ready", Shown: "check once",
+			Parse: cmdline.DurationOrNone(&ask.wait, time.Millisecond, 24*time.Hour),
+		},
 	}
 	return p.plain(plainCommand{
 		name: "ready", summary: "check whether the local node is ready", head: readyHead, settings: settings,
@@ -62,8 +68,38 @@ func (p program) readyCommand() *cli.Command {
 	})
 }
 
-// run returns "ready" or "live", or an error that explains why the node is not.
+// probeInterval is the pause between checks with -wait.
+const probeInterval = 100 * time.Millisecond
+
+// run checks the node until it passes or a.wait is over.
 func (a probe) run(ctx context.Context) (string, error) {
+	if a.wait == 0 {
+		return a.check(ctx)
+	}
+	waiting, cancel := context.WithTimeout(ctx, a.wait)
+	defer cancel()
+	reason := fmt.Errorf("the node at %s did not answer", a.addr)
+	for waiting.Err() == nil {
+		state, err := a.check(waiting)
+		if err == nil {
+			return state, nil
+		}
+		if end, _ := waiting.Deadline(); time.Now().Before(end) { // otherwise the check was cut short
+			reason = err
+		}
+		select {
+		case <-waiting.Done():
+		case <-time.After(probeInterval):
+		}
+	}
+	if ctx.Err() != nil {
+		return "", errors.New("interrupted")
+	}
+	return "", fmt.Errorf("gave up after %v: %w", a.wait, reason)
+}
+
+// check returns "ready" or "live", or an error that explains why the node is not.
+func (a probe) check(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
 	state, path := "ready", "/readyz"

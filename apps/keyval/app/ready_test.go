@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -51,6 +52,15 @@ func TestReady(t *testing.T) {
 		}
 	})
 	wall := probed(t, false, http.NotFound)
+	var probes atomic.Int32
+	starting := probed(t, false, func(w http.ResponseWriter, r *http.Request) {
+		switch probes.Add(1) {
+		case 1:
+			panic(http.ErrAbortHandler) // drops the connection
+		case 2:
+			waiting(w, r)
+		}
+	})
 	for _, c := range []struct {
 		name, args, haddr string
 		code              int
@@ -66,6 +76,9 @@ func TestReady(t *testing.T) {
 		{"lives without a leader, over HTTPS", "-live", secure, 0, "live\n"},
 		{"no node", "", freeAddr(t), 1, "connection refused"},
 		{"hangs", "-timeout 50ms", mute, 1, "did not answer within 50ms"},
+		{"waits for a node that is starting", "-wait 60s", starting, 0, "ready\n"},
+		{"waits in vain", "-wait 2s", plain, 1, "gave up after 2s: the node at " + plain + " is not ready: there is no leader\n"},
+		{"the wait ends a check that hangs", "-wait 50ms -timeout 1h", mute, 1, "gave up after 50ms: the node at " + mute + " did not answer\n"},
 		{"another program", "", wall, 1, "GET /readyz returned 404"},
 		{"no address", "", "localhost", 2, "KEYVAL_HADDR"},
 		{"a flag of others", "-endpoints :1", node, 2, "unknown flag -endpoints"},

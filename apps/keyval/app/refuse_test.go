@@ -13,10 +13,17 @@ func TestRefuses(t *testing.T) {
 		// Where to keep data.
 		{line: "serve", want: "no data directory"},
 		{line: "-log-store wal", want: "no data directory"},
-		{line: "./d -id node0 -inmem", want: "flags go before the data directory: put -id node0 -inmem before ./d"},
-		{line: "serve d -id node0", want: "flags go before the data directory: put -id node0 before d"},
+		{line: "./d -idd node0", want: "unknown flag -idd (did you mean -id?); see keyval serve -h"},
+		{line: "serve d -id", want: "-id needs a value"},
+		{line: "serve -- d -id node0", want: "unexpected arguments after the data directory d: -id node0"},
 		{line: "./d ./e", want: "unexpected arguments after the data directory ./d: ./e"},
-		{line: "stauts", want: `unknown command "stauts" (did you mean status?); to serve a directory of that name, use ./stauts`},
+		{line: "stauts", want: `unknown command "stauts" (did you mean status?); see keyval -h`},
+		{line: "stauts -endpoints :11000", want: `unknown command "stauts" (did you mean status?); see keyval -h`},
+		{line: "stauts -h", want: `unknown command "stauts" (did you mean status?); see keyval -h`},
+		{line: "help stauts", want: `unknown command "stauts" (did you mean status?); see keyval -h`},
+		{line: "-id node0 stauts", want: `unknown command "stauts" (did you mean status?); see keyval -h`},
+		{line: "frobnicate", want: `unknown command "frobnicate"; see keyval -h`},
+		{line: "retrieve -consistency stale user1", want: `unknown command "retrieve"; see keyval -h`},
 		{line: "sevre", want: `unknown command "sevre" (did you mean serve?)`},
 		{line: "sevre ./d", want: `unknown command "sevre" (did you mean serve?)`},
 		{line: "-id node0 hlep", want: "(did you mean help?)"},
@@ -28,7 +35,8 @@ func TestRefuses(t *testing.T) {
 		{line: "user rm a", want: `unknown command "user rm" (did you mean delete?)`},
 		{line: "lease ls", want: `unknown command "lease ls" (did you mean list?)`},
 		{line: "token create a", want: `unknown command "token create" (did you mean add?)`},
-		{line: "-inmem node0", want: `unknown command "node0"; to serve a directory of that name, use ./node0`},
+		{line: "-inmem node0", want: `unknown command "node0"; to start a node in a new data directory, use ./node0`},
+		{line: "node0 -id node0", want: "to start a node in a new data directory, use ./node0"},
 		{line: "-forward nowhere stauts", want: `unknown command "stauts"`},
 		{line: "go.mod", want: `unknown command "go.mod"`},
 
@@ -175,7 +183,7 @@ func TestNothingToDo(t *testing.T) {
 // A directory with a plain name is served if it exists, and a misspelled command never creates one.
 func TestPlainNames(t *testing.T) {
 	t.Chdir(t.TempDir())
-	wantRefused(t, invoke(nil, "node0"), "use ./node0")
+	wantRefused(t, invoke(nil, "node0"), `unknown command "node0"; see keyval -h`)
 	if err := os.Mkdir("node0", 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -185,7 +193,7 @@ func TestPlainNames(t *testing.T) {
 	if err := os.MkdirAll("set/of/files", 0o700); err != nil {
 		t.Fatal(err)
 	}
-	wantRefused(t, invoke(nil, "set"), "did you mean put?")
+	wantRefused(t, invoke(nil, "set"), "(did you mean put?); to serve the directory of that name, use ./set")
 	wantRefused(t, invoke(nil, "set", "a", "b"), "did you mean put?")
 	if err := os.WriteFile("set/keyval.json", nil, 0o600); err != nil {
 		t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -23,7 +24,7 @@ import (
 // TestClientCommands replays sessions with a node: these files have each command,
 // what it prints, and its exit code where that is not 0.
 func TestClientCommands(t *testing.T) {
-	for _, name := range []string{"client.txt", "coordination.txt", "access.txt"} {
+	for _, name := range []string{"client.txt", "coordination.txt", "access.txt", "arguments.txt"} {
 		t.Run(name, func(t *testing.T) { replaySession(t, filepath.Join("testdata", name)) })
 	}
 }
@@ -172,4 +173,45 @@ func freeAddr(t *testing.T) string {
 		t.Fatal(err)
 	}
 	return addrs[0]
+}
+
+// Without FILE, keyval debug writes to the current directory, unless that is in a source checkout.
+func TestDebugDefaultFile(t *testing.T) {
+	node := serveInMemory(t)
+	root, temp := t.TempDir(), t.TempDir()
+	if exec.Command("git", "-C", root, "rev-parse").Run() == nil {
+		t.Skip("the temporary directory is in a checkout")
+	}
+	t.Setenv("TMPDIR", temp)
+	t.Setenv("TMP", temp) // on Windows
+	dir := filepath.Join(root, "src")
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(dir)
+	archive := func(in, output string) string {
+		t.Helper()
+		files, err := filepath.Glob(filepath.Join(in, "keyval-debug-*.tar.gz"))
+		if err != nil || len(files) != 1 {
+			t.Fatalf("got the archives %q in %s, %v; want one. The output is %q", files, in, err, output)
+		}
+		if err := os.Remove(files[0]); err != nil {
+			t.Fatal(err)
+		}
+		return files[0]
+	}
+
+	got := replay(t, node, "debug")
+	if want := "wrote " + filepath.Base(archive(dir, got)) + ": it is in " + dir; !strings.HasPrefix(got, want) {
+		t.Errorf("outside a checkout: got %q, want %q", got, want)
+	}
+
+	if err := os.Mkdir(filepath.Join(root, ".git"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	got = replay(t, node, "debug")
+	if want := "wrote " + archive(filepath.Join(temp, "*"), got); !strings.Contains(got, want) || !strings.Contains(got, "source checkout") {
+		t.Errorf("in a checkout: got %q, want the reason and %q", got, want)
+	}
+	archive(dir, replay(t, node, "debug keyval-debug-named.tar.gz"))
 }

@@ -429,7 +429,7 @@ func (f *grantFlags) permission(access string, args []string) (p api.Permission,
 	alone := f.prefix || f.fromKey
 	switch {
 	case len(args) == 0:
-		return p, cmdline.Usagef("no keys given: specify a KEY, or for all keys put -prefix before the role and use '' as KEY")
+		return p, cmdline.Usagef("no keys given: specify a KEY, or -prefix and '' for all keys")
 	case f.prefix && f.fromKey, alone && len(args) > 1:
 		return p, cmdline.Usagef("-prefix, -from-key and END are mutually exclusive")
 	case f.prefix:

@@ -24,8 +24,8 @@ import (
 type command struct {
 	name string // two words for a command in a group, such as "lease grant"
 	// args describes the positional arguments, such as "KEY [VALUE]". If the last ends in "...", it
-	// can be repeated, and everything after the required arguments is taken literally, including
-	// flags. If args contains "[--]", a "--" argument is kept.
+	// can be repeated. COMMAND begins the command line of another program, which is taken literally.
+	// If args contains "[--]", a "--" argument is kept.
 	args               string
 	summary            string // a few words, for the program's help
 	about              string // the details, for the command's own help
@@ -181,13 +181,17 @@ func (p program) run(c *cli.Context, cmd *command, s *session) (err error) {
 
 // parse reads the arguments, flags and environment variables into s.
 func (p program) parse(c *cli.Context, cmd *command, s *session) (err error) {
-	if err := misplacedNodeFlag(c, cmd); err != nil {
+	if err := misplacedFlag(c, cmd); err != nil {
 		return err
 	}
 	if below := c.Command.Subcommands; cmd.args == "" && len(below) > 0 && c.Args().Present() {
 		return cmdline.NoCommandOf(cmd.name, c.Args().First(), below)
 	}
-	if s.args, err = cmd.parseArgs(c.Args().Slice()); err != nil {
+	args, err := cmd.positional(c, s)
+	if err != nil {
+		return err
+	}
+	if s.args, err = cmd.parseArgs(args); err != nil {
 		return err
 	}
 	for _, f := range cmd.settings {
@@ -227,19 +231,43 @@ func (p program) warnMisspeltEndpoints() {
 	}
 }
 
-// misplacedNodeFlag rejects flags before the command name. Those are node flags, and would have no
-// effect.
-func misplacedNodeFlag(c *cli.Context, cmd *command) error {
+// misplacedFlag rejects flags before the command name, which would have no effect. They belong to a
+// node, or to a parent command such as keyval members.
+func misplacedFlag(c *cli.Context, cmd *command) error {
 	for _, before := range c.Lineage()[1:] {
-		if names := before.LocalFlagNames(); before.Command != nil && len(names) > 0 {
+		switch names := before.LocalFlagNames(); {
+		case before.Command == nil || len(names) == 0:
+		case before.Command.Name != c.App.Name:
+			return cmdline.Usagef("-%s is in the middle of the command name: put flags after keyval %s", names[0], cmd.name)
+		default:
 			return cmdline.Usagef("-%s is a node flag, not a flag of %s: see keyval %s -h", names[0], cmd.name, cmd.name)
 		}
 	}
 	return nil
 }
 
-// parseArgs validates the positional arguments. It rejects a flag among them, which would otherwise
-// be mistaken for an argument. Everything after "--" is taken literally.
+// positional applies the flags among the arguments, and returns the other words.
+func (cmd *command) positional(c *cli.Context, s *session) ([]string, error) {
+	words, args := strings.Fields(cmd.args), c.Args().Slice()
+	if i := slices.Index(words, "COMMAND"); i >= 0 {
+		return cmdline.Args(c, cmdline.Syntax{Max: i, Program: true})
+	}
+	most := slices.Index(words, "[--]")
+	if most < 0 {
+		return cmdline.Args(c, cmdline.Syntax{Max: len(words)})
+	}
+	// Earlier releases took any word as the VALUE of keyval elect, even the name of a flag. Such a
+	// command line keeps its meaning.
+	if len(args) == most || slices.Index(args, "--") == most {
+		if value := args[most-1]; cmd.flag(value) != nil || value == "-h" || value == "--help" || value == "-help" {
+			s.note("warning: %s is taken as VALUE: to use it as a flag, put it before %s", value, args[0])
+		}
+		return args, nil
+	}
+	return cmdline.Args(c, cmdline.Syntax{Max: most})
+}
+
+// parseArgs validates the positional arguments, and removes the "--" that ends the flags.
 func (cmd *command) parseArgs(args []string) ([]string, error) {
 	words := strings.Fields(cmd.args)
 	if len(words) == 0 && len(args) > 0 {
@@ -259,12 +287,6 @@ func (cmd *command) parseArgs(args []string) ([]string, error) {
 		}
 		if repeated && i >= needed {
 			break
-		}
-		if f := cmd.flag(arg); f != nil && i > 0 {
-			if f.Arg != "" && !strings.Contains(arg, "=") && i+1 < len(args) {
-				arg += " " + args[i+1]
-			}
-			return nil, cmdline.Usagef("flags go before %s: put %s before %s, or after -- if it is not a flag", strings.Trim(words[0], "[]"), arg, args[0])
 		}
 	}
 	switch {

@@ -7,6 +7,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -178,7 +180,8 @@ const debugAbout = `FILE is a tar.gz with each node's status, members, metrics a
 keyval doctor. It contains no keys, values or secrets; its README.txt lists the contents.
 
 FILE appears only when it is complete, and only you can read it. Use - to write to standard output.
-The default name contains the current time.
+Without FILE, the archive goes to keyval-debug-TIME.tar.gz in the current directory, or in a new
+temporary directory if the current one is in a source checkout.
 `
 
 // debugCommand is keyval debug.
@@ -200,10 +203,6 @@ func debugCommand() *command {
 		},
 	}
 	cmd.run = func(ctx context.Context, s *session) error {
-		file := "keyval-debug-" + time.Now().Format("20060102-150405") + ".tar.gz"
-		if len(s.args) > 0 {
-			file = s.args[0]
-		}
 		archive, err := s.collect(ctx, dir, profiled, cmd.flag("-endpoints").Chosen())
 		if err != nil {
 			return err
@@ -212,15 +211,39 @@ func debugCommand() *command {
 			_, err := archive.WriteTo(w)
 			return err
 		}
-		if file == stdinName {
+		switch {
+		case len(s.args) == 0:
+			return s.writeDefaultArchive(ctx, write)
+		case s.args[0] == stdinName:
 			return s.writeBinary(write)
 		}
-		if err := s.writeFile(ctx, file, write); err != nil {
-			return err
-		}
-		return s.line("wrote", file+": its README.txt lists the contents")
+		return s.done(s.writeFile(ctx, s.args[0], write), "wrote", s.args[0]+": its README.txt lists the contents")
 	}
 	return cmd
+}
+
+// writeDefaultArchive writes the archive of keyval debug under its default name, and says where it
+// is. It avoids a source checkout, where the archive could be committed by accident.
+func (s *session) writeDefaultArchive(ctx context.Context, write func(io.Writer) error) error {
+	file := "keyval-debug-" + time.Now().Format("20060102-150405") + ".tar.gz"
+	dir, err := os.Getwd()
+	if err != nil {
+		return err
+	}
+	if !inCheckout(dir) {
+		return s.done(s.writeFile(ctx, file, write), "wrote", file+": it is in", dir+", and its README.txt lists the contents")
+	}
+	// A private directory keeps other users from planting a link under the predictable name.
+	temp, err := os.MkdirTemp("", "keyval-")
+	if err != nil {
+		return cmdline.Usagef("%s is in a source checkout, and there is no temporary directory (%w): specify a FILE", dir, err)
+	}
+	s.note("%s is in a source checkout, so the archive goes to a temporary directory: specify a FILE to choose another place", dir)
+	file = filepath.Join(temp, file)
+	if err := s.writeFile(ctx, file, write); err != nil {
+		return errors.Join(err, os.Remove(temp))
+	}
+	return s.line("wrote", file+": its README.txt lists the contents")
 }
 
 func (s *session) collect(ctx context.Context, dir string, profiled []string, chosen bool) (*doctor.Archive, error) {

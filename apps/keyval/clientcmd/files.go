@@ -93,21 +93,26 @@ func (s *session) writeFile(ctx context.Context, file string, write func(io.Writ
 	case err == nil && s.isStdout(info):
 		return write(s.stdout)
 	case err == nil && info.IsDir():
-		return cmdline.Usagef("-file %s: it is a directory", file)
+		return cannotWrite(file, errors.New("it is a directory"))
 	case err == nil && !info.Mode().IsRegular():
 		return writeInto(ctx, file, write)
 	case err != nil && !errors.Is(err, os.ErrNotExist):
-		return cmdline.Usagef("-file %s: %w", file, withoutPath(err))
+		return cannotWrite(file, err)
 	}
 	target, err := linkTarget(file)
 	if err != nil {
-		return cmdline.Usagef("-file %s: %w", file, withoutPath(err))
+		return cannotWrite(file, err)
 	}
 	mode := os.FileMode(0o600)
 	if info != nil {
 		mode = info.Mode().Perm()
 	}
 	return replaceFile(file, target, mode, write)
+}
+
+// cannotWrite returns the usage error for an output file, which may come from a flag or an argument.
+func cannotWrite(file string, err error) error {
+	return cmdline.Usagef("cannot write %s: %w", file, withoutPath(err))
 }
 
 // writeBinary writes binary data to standard output. It refuses a terminal, which would damage the
@@ -147,7 +152,7 @@ func writeInto(ctx context.Context, file string, write func(io.Writer) error) er
 		return ctx.Err()
 	case f := <-result:
 		if f.err != nil {
-			return cmdline.Usagef("-file %s: %w", file, withoutPath(f.err))
+			return cannotWrite(file, f.err)
 		}
 		stop := context.AfterFunc(ctx, func() { _ = f.SetWriteDeadline(time.Now()) }) // the reader may have stalled
 		defer stop()
@@ -161,7 +166,7 @@ func replaceFile(file, target string, mode os.FileMode, write func(io.Writer) er
 	dir, name := filepath.Split(target)
 	f, err := os.CreateTemp(cmp.Or(dir, "."), name+".*.tmp")
 	if err != nil {
-		return cmdline.Usagef("-file %s: %w", file, withoutPath(err))
+		return cannotWrite(file, err)
 	}
 	defer func() {
 		if err != nil {
@@ -203,4 +208,15 @@ func withoutPath(err error) error {
 		return about.Err
 	}
 	return err
+}
+
+// inCheckout reports whether dir, an absolute path, is in a version control system's working tree.
+func inCheckout(dir string) bool {
+	for _, name := range []string{".git", ".hg", ".jj", ".svn"} {
+		if _, err := os.Lstat(filepath.Join(dir, name)); err == nil {
+			return true
+		}
+	}
+	parent := filepath.Dir(dir)
+	return parent != dir && inCheckout(parent)
 }

@@ -65,7 +65,7 @@ func (s *session) getItem(ctx context.Context, key string, options []client.Read
 }
 
 const putAbout = `VALUE can be any text. Use "-" to read it from standard input, or -file to read it from a file, byte
-for byte. Put text that looks like a flag after --, as in keyval put KEY -- -5.
+for byte. If VALUE could be the name of a flag, put it after --, as in keyval put KEY -- "$value".
 `
 
 // putCommand is keyval put.
@@ -117,7 +117,7 @@ func (s *session) value(file string) ([]byte, error) {
 	case file != "":
 		return s.readAll(file)
 	case len(s.args) < 2:
-		return nil, cmdline.Usagef(`no value: put it after the key, use "-" to read standard input, or put -file FILE before the key`)
+		return nil, cmdline.Usagef(`no value: put it after the key, use "-" to read standard input, or use -file FILE`)
 	case s.args[1] == stdinName:
 		return s.readAll(stdinName)
 	}

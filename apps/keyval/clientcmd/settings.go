@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/client/api"
@@ -20,13 +21,14 @@ const settingsAbout = `Settings apply to all members. Sizes and durations can ha
 
   keyval settings max_value_bytes=4MiB remove_silent_after_seconds=12h
 
-keyval settings get NAME shows one setting. In keyval settings set NAME=VALUE, set is optional.
+keyval settings NAME shows one setting. The forms keyval settings get NAME and keyval settings set
+NAME=VALUE work too.
 `
 
 // settingsCommand is keyval settings.
 func settingsCommand() *command {
 	return &command{
-		name: "settings", args: "[NAME=VALUE]...", summary: "show or change the cluster's settings",
+		name: "settings", args: "[NAME[=VALUE]]...", summary: "show or change the cluster's settings",
 		about: settingsAbout, formats: []format{formatTable, formatJSON},
 		run: func(ctx context.Context, s *session) error {
 			shown, changes, err := parseSettingsArgs(s.args)
@@ -55,25 +57,28 @@ func settingsCommand() *command {
 // argument may be "get" or "set".
 func parseSettingsArgs(args []string) (shown, changes []string, err error) {
 	all := settingNames()
-	if i := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }); i >= 0 {
-		return nil, nil, cmdline.Usagef("flags go before %s: put %s before it", args[0], strings.Join(args[i:], " "))
-	}
 	switch {
-	case len(args) == 0, args[0] != "get" && args[0] != "set":
-		return all, args, nil
-	case args[0] == "set" && len(args) == 1:
+	case len(args) == 0, len(args) == 1 && args[0] == "get":
+		return all, nil, nil
+	case len(args) == 1 && args[0] == "set":
 		return nil, nil, cmdline.Usagef("nothing to set: use keyval settings set NAME=VALUE")
 	case args[0] == "set":
 		return all, args[1:], nil
-	case len(args) == 1:
-		return all, nil, nil
+	case args[0] == "get":
+		args = args[1:]
+	case slices.ContainsFunc(args, func(arg string) bool { return strings.Contains(arg, "=") }):
+		return all, args, nil
 	}
-	for _, name := range args[1:] {
-		if !slices.Contains(all, name) {
+	for i, name := range args {
+		switch {
+		case slices.Contains(all, name):
+		case i > 0 && strings.IndexFunc(name, unicode.IsDigit) == 0:
+			return nil, nil, cmdline.Usagef("%s is not a setting: to change one, use keyval settings %s=%s", name, args[i-1], name)
+		default:
 			return nil, nil, noSetting(name, all)
 		}
 	}
-	return args[1:], nil, nil
+	return args, nil, nil
 }
 
 func noSetting(name string, all []string) error {

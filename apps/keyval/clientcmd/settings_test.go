@@ -30,7 +30,10 @@ func TestSettingsAsked(t *testing.T) {
 		{"quota_bytes=1 max_sessions=2", all, "quota_bytes=1 max_sessions=2", ""},
 		{"set quota_bytes=1", all, "quota_bytes=1", ""},
 		{"set", "", "", "nothing to set"},
-		{"get -o json", "", "", "flags go before get: put -o json before it"},
+		{"quota_bytes", "quota_bytes", "", ""},
+		{"quota_bytes max_sessions", "quota_bytes max_sessions", "", ""},
+		{"quota_byte", "", "", "did you mean quota_bytes"},
+		{"quota_bytes 4MiB", "", "", "use keyval settings quota_bytes=4MiB"},
 		{"get quota_byte", "", "", "did you mean quota_bytes"},
 	} {
 		shown, changes, err := parseSettingsArgs(strings.Fields(tt.args))

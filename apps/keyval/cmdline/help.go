@@ -63,10 +63,10 @@ func (p Process) ExplainUsage(ask, help string) cli.OnUsageErrorFunc {
 			_, err := io.WriteString(p.Stdout, Wrap(help))
 			return err
 		}
-		if name, ok := strings.CutPrefix(err.Error(), "flag provided but not defined: -"); ok {
+		if name, ok := strings.CutPrefix(err.Error(), unknownFlagPrefix); ok {
 			return Usagef("unknown flag -%s%s; see %s", name, DidYouMean("-"+name, flagNames(c)), ask)
 		}
-		if name, ok := strings.CutPrefix(err.Error(), "flag needs an argument: -"); ok {
+		if name, ok := strings.CutPrefix(err.Error(), missingValuePrefix); ok {
 			return Usagef("-%s needs a value: use -%s=VALUE", name, name)
 		}
 		return Usagef("%w", err)
@@ -105,19 +105,6 @@ func NoCommandOf(group, word string, commands []*cli.Command) error {
 		return Usagef("%s needs a command: %s; see keyval %s -h", group, strings.Join(known, ", "), group)
 	}
 	return Usagef("unknown command \"%s %s\"%s; see keyval %s -h", group, word, CommandMeant(word, known), group)
-}
-
-// NoMoreArgs returns a usage error if a command has more than one argument. what describes that
-// argument.
-func NoMoreArgs(c *cli.Context, what string) error {
-	args := c.Args().Slice()
-	switch {
-	case len(args) < 2:
-		return nil
-	case strings.HasPrefix(args[1], "-"):
-		return Usagef("flags go before the %s: put %s before %s", what, strings.Join(args[1:], " "), args[0])
-	}
-	return Usagef("unexpected arguments after the %s %s: %s", what, args[0], strings.Join(args[1:], " "))
 }
 
 // Wrap wraps help text to the width of a terminal. It refills paragraphs and the second column of

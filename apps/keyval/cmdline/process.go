@@ -44,6 +44,9 @@ func (p Process) NewApp() *cli.App {
 // returns the exit code. args[0] is the program name.
 func (p Process) Run(ctx context.Context, app *cli.App, args []string) int {
 	err := app.RunContext(ctx, args)
+	if late, ok := errors.AsType[flagError](err); ok {
+		err = late.handle()
+	}
 	if err == nil {
 		return 0
 	}

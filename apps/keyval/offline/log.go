@@ -92,12 +92,13 @@ func (p program) logDir(c *cli.Context) (string, error) {
 	return p.stoppedDir(c, "log "+c.Command.Name)
 }
 
-// stoppedDir returns the data directory argument of the named command.
+// stoppedDir returns the data directory argument of the named command, and applies the flags after it.
 func (p program) stoppedDir(c *cli.Context, name string) (string, error) {
-	if err := cmdline.NoMoreArgs(c, "data directory"); err != nil {
+	args, err := cmdline.OneArg(c, "data directory")
+	if err != nil {
 		return "", err
 	}
-	dir, err := p.DataDir(c.Args().Slice())
+	dir, err := p.DataDir(args)
 	if err != nil {
 		return "", err
 	}

@@ -56,6 +56,10 @@ func (p program) recoverCommand() *cli.Command {
 		Name: "recover", Usage: "restore service from one node after losing the quorum", HideHelp: true,
 		Flags: flags,
 		Action: func(c *cli.Context) error {
+			path, err := p.stoppedDir(c, c.Command.Name)
+			if err != nil {
+				return err
+			}
 			for _, s := range settings {
 				if err := s.Resolve(p.Getenv); err != nil {
 					return err
@@ -65,17 +69,13 @@ func (p program) recoverCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			return p.recoverNode(c, peers)
+			return p.recoverNode(c, path, peers)
 		},
 		OnUsageError: p.ExplainUsage("keyval recover -h", recoverHelp),
 	}
 }
 
-func (p program) recoverNode(c *cli.Context, peers *membership.Client) (err error) {
-	path, err := p.stoppedDir(c, c.Command.Name)
-	if err != nil {
-		return err
-	}
+func (p program) recoverNode(c *cli.Context, path string, peers *membership.Client) (err error) {
 	if err := askAsNode(peers, path); err != nil {
 		return err
 	}
