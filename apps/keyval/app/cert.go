@@ -206,6 +206,9 @@ func (p program) certRotate(c *cli.Context) error {
 	}
 	f := authority.Folder(datadir.SecurityDir(dir))
 	if !f.Exists() {
+		if _, err := datadir.Look(dir); errors.Is(err, os.ErrPermission) {
+			return cmdline.Usagef("%w", err)
+		}
 		return cmdline.Usagef("%s has no certificates of a secured cluster: specify the data directory of one of its members", dir)
 	}
 	peers := membership.New(slog.New(slog.DiscardHandler))

@@ -122,6 +122,9 @@ func Encrypted(dir string) ([]string, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
+	if errors.Is(err, fs.ErrPermission) { // omit the file's name: it may not even exist
+		return nil, (&Dir{path: dir}).explain("cannot read", errors.Unwrap(err))
+	}
 	return strings.Fields(string(b)), err
 }
 

@@ -175,6 +175,20 @@ func (d *Dir) store(m Marker) error {
 
 func (d *Dir) file(name string) string { return filepath.Join(d.path, name) }
 
+// ExplainPermission adds the fix to err if it is a permission error, as from opening the log or the
+// snapshots. It returns other errors unchanged.
+func (d *Dir) ExplainPermission(err error) error {
+	if !errors.Is(err, fs.ErrPermission) || errors.As(err, new(explainedError)) {
+		return err
+	}
+	return d.explain("cannot use", err)
+}
+
+// An explainedError already names the directory and the fix.
+type explainedError struct{ error }
+
+func (e explainedError) Unwrap() error { return e.error }
+
 // explain wraps err with the operation that failed and the usual fix.
 func (d *Dir) explain(what string, err error) error {
 	// The operating system's errors repeat the path, which makes the line hard
@@ -184,12 +198,12 @@ func (d *Dir) explain(what string, err error) error {
 	}
 	fix := ""
 	if errors.Is(err, fs.ErrPermission) {
-		fix = ": give it to the user that runs keyval, or use another directory"
+		fix = ": make the user that runs keyval the owner of the directory and its contents, or use another directory"
 	}
 	if errors.Is(err, syscall.EROFS) {
 		fix = ": use a writable directory; with the systemd unit add this one to ReadWritePaths, and in a container mount a volume"
 	}
-	return fmt.Errorf("%s %s: %w%s", what, d.path, err, fix)
+	return explainedError{fmt.Errorf("%s %s: %w%s", what, d.path, err, fix)}
 }
 
 func newIncarnation() (uint64, error) {

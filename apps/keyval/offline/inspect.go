@@ -81,7 +81,7 @@ func (p program) inspectCommand(c *cli.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, dir.Close()) }()
+	defer func() { err = errors.Join(dir.ExplainPermission(err), dir.Close()) }()
 	store, err := p.openLog(dir, given)
 	if err != nil {
 		return fmt.Errorf("%w; run keyval log verify %s for details", err, dir.Path())

@@ -39,7 +39,7 @@ func (p program) migrateCommand(c *cli.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, dir.Close()) }()
+	defer func() { err = errors.Join(dir.ExplainPermission(err), dir.Close()) }()
 	if to.Name != "" {
 		m := &migration{program: p, dir: dir, to: to, given: given}
 		if err := m.run(c.Context); err != nil {

@@ -91,7 +91,7 @@ func (p program) recoverNode(c *cli.Context, path string, peers *membership.Clie
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, dir.Close()) }()
+	defer func() { err = errors.Join(dir.ExplainPermission(err), dir.Close()) }()
 	m := dir.Marker()
 	if !m.Member {
 		return fmt.Errorf("%s does not belong to a cluster member: there is nothing to recover", dir.Path())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"runtime/debug"
 
 	"github.com/hashicorp/raft"
@@ -41,7 +42,7 @@ func (p program) verifyCommand(c *cli.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, dir.Close()) }()
+	defer func() { err = errors.Join(dir.ExplainPermission(err), dir.Close()) }()
 	v := &verifier{program: p, dir: dir}
 	if err := v.run(c.Context, given); err != nil {
 		return err
@@ -117,7 +118,7 @@ func (v *verifier) run(ctx context.Context, given plugs.Choice) (err error) {
 		store, err = v.openLog(v.dir, given)
 		return err
 	})
-	if errors.As(err, new(cmdline.ExitError)) {
+	if errors.As(err, new(cmdline.ExitError)) || errors.Is(err, fs.ErrPermission) { // neither is damage
 		return err
 	}
 	if err != nil {
@@ -166,6 +167,9 @@ func (v *verifier) checkSnapshots() error {
 		err := s.Err
 		if err == nil {
 			err = v.restore(s)
+		}
+		if errors.Is(err, fs.ErrPermission) {
+			return err
 		}
 		if err != nil {
 			v.problem("snapshot "+s.ID, err.Error(), "restore it from a backup; otherwise "+fixRejoin)

@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -114,6 +115,31 @@ func TestUnwritableDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 		result{p.code(t), p.stdout.String(), p.stderr.String()}.expect(t, 1, dir, "permission denied", "another directory")
+	}
+}
+
+// Every command names the fix for a data directory, or a log in it, that its user may not open. None
+// takes it for damage.
+func TestDirectoryWithoutPermission(t *testing.T) {
+	t.Parallel()
+	n := newCluster(t, "", fast...).found()
+	n.term()
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(n.dir)); err != nil {
+		t.Fatal(err)
+	}
+	user := unprivileged(t, dir)
+	serve := []string{errorsOnly, "-haddr", n.haddr, "-raddr", n.raddr}
+	for _, denied := range []string{dir, filepath.Join(dir, "log")} {
+		chmod(t, denied, 0)
+		for _, command := range [][]string{serve, {"log", "verify"}, {"log", "inspect"}, {"log", "migrate", "-to=pebble"}, {"recover"}} {
+			p, err := launchAs(user, "/", []string{"HOME=/"}, append(slices.Clone(command), dir)...)
+			if err != nil {
+				t.Fatal(err)
+			}
+			result{p.code(t), p.stdout.String(), p.stderr.String()}.expect(t, 1, dir, "permission denied", "the user that runs keyval the owner")
+		}
+		chmod(t, denied, 0o700)
 	}
 }
 

@@ -3,6 +3,8 @@
 package process_test
 
 import (
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -20,7 +22,10 @@ func unprivileged(t *testing.T, dir string) *syscall.SysProcAttr {
 	}
 	const nobody = 65534
 	chmod(t, filepath.Dir(dir), 0o755) // which t.TempDir made private
-	if err := os.Chown(dir, nobody, nobody); err != nil {
+	err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+		return errors.Join(err, os.Lchown(path, nobody, nobody))
+	})
+	if err != nil {
 		t.Fatal(err)
 	}
 	if attr == nil {

@@ -44,7 +44,7 @@ type identity struct {
 }
 
 // openStorage opens the data directory and the log store in it.
-func (s *server) openStorage() error {
+func (s *server) openStorage() (err error) {
 	if s.cfg.InMemory() {
 		return s.openMemory()
 	}
@@ -57,6 +57,7 @@ func (s *server) openStorage() error {
 	if err != nil {
 		return err
 	}
+	defer func() { err = dir.ExplainPermission(err) }()
 	opened := false
 	s.onClose(func() error {
 		if !opened {
