@@ -95,6 +95,20 @@ type Usage struct {
 	// Warnings name resources that are running out and members that the leader has not heard
 	// from for a long time, with remedies.
 	Warnings []string `json:"warnings,omitempty"`
+	// Requests counts the requests of the last few seconds; nil if unknown.
+	Requests *RecentRequests `json:"requests,omitempty"`
+}
+
+// RecentRequests counts the requests that a node received in the last Seconds.
+type RecentRequests struct {
+	Seconds int64 `json:"seconds"`
+	// Total counts reads and writes of data, and Failed those with a status of 500 or above.
+	Total  uint64 `json:"total"`
+	Failed uint64 `json:"failed"`
+	// RateLimited counts the requests of any kind that the rate limit refused.
+	RateLimited uint64 `json:"rate_limited"`
+	// LeaderChanged reports whether the node lost or changed its leader in that time.
+	LeaderChanged bool `json:"leader_changed,omitempty"`
 }
 
 // Shadow describes a log store that mirrors the primary one and is compared with it. All

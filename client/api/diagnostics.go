@@ -25,6 +25,21 @@ type Overview struct {
 	Members []MemberOverview `json:"members"`
 	// Findings lists problems, most severe first.
 	Findings []Finding `json:"findings"`
+	// Health summarizes the findings.
+	Health Health `json:"health,omitzero"`
+}
+
+// Health summarizes the findings about a cluster or a member. Its texts are for display, and may
+// change between releases.
+type Health struct {
+	// Severity is "ok", "warning" or "critical".
+	Severity string `json:"severity"`
+	// Title is one line for a cluster, and a short label for a member.
+	Title  string `json:"title"`
+	Detail string `json:"detail,omitempty"`
+	// Isolated reports that the collecting node reaches no other member, so the others may see a
+	// different state.
+	Isolated bool `json:"isolated,omitempty"`
 }
 
 // MemberOverview is what a member reports about itself. Parts that it did not report are nil.
@@ -36,6 +51,8 @@ type MemberOverview struct {
 	Readiness *Readiness `json:"readiness,omitempty"`
 	// Appends is the latency of log writes since the member started.
 	Appends *Latency `json:"appends,omitempty"`
+	// Health summarizes the findings about the member.
+	Health Health `json:"health,omitzero"`
 }
 
 // Finding is a problem and its remedy.

@@ -266,8 +266,10 @@ type Handler struct {
 	origin   *http.CrossOriginProtection
 	nodeID   []string // as a header value, shared by all responses
 
-	forwards   forwardCounts
-	lastBackup atomic.Pointer[time.Time] // when a backup was last sent in full
+	forwards forwardCounts
+
+	streamFailures atomic.Uint64             // see Activity
+	lastBackup     atomic.Pointer[time.Time] // when a backup was last sent in full
 
 	revisions *keptRevisions
 

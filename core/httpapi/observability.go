@@ -66,12 +66,16 @@ type Activity struct {
 
 	// StreamWrites and StreamReads count the stream operations that were served in batches.
 	StreamWrites, StreamReads uint64
+	// StreamFailures counts those that failed with a status of 500 or above.
+	StreamFailures uint64
 
 	// Forwarded counts the forwarded requests that the leader answered, and Unforwarded those that
 	// it did not.
 	Forwarded, Unforwarded uint64
 
 	BackedUp time.Time // when a backup was last sent in full; zero for never
+
+	RateLimited uint64 // requests and stream operations that the rate limit refused
 }
 
 // Activity returns the current gauges and counters.
@@ -79,6 +83,7 @@ func (h *Handler) Activity() Activity {
 	a := Activity{
 		Watches: h.watches.Count(), WatchesBehind: h.watches.Behind(),
 		Forwarded: h.forwards.answered.Load(), Unforwarded: h.forwards.failed.Load(),
+		RateLimited: h.limiter.Refused(), StreamFailures: h.streamFailures.Load(),
 	}
 	a.StreamWrites, a.StreamReads = h.streams.Together()
 	if at := h.lastBackup.Load(); at != nil {

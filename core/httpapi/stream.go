@@ -174,6 +174,9 @@ func (s operations) Fail(err error, with mux.Fields) *mux.Result {
 	defer a.release()
 	a.sender = s.from.last.Load()
 	s.h.fail(a, s.stream, err)
+	if a.status >= http.StatusInternalServerError {
+		s.h.streamFailures.Add(1)
+	}
 	s.h.audit(a, s.stream)
 	return w.result(s.common)
 }

@@ -13,6 +13,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -172,7 +173,13 @@ func TestStreamCarriesNoStream(t *testing.T) {
 // A result makes the same promises about a write as a response does.
 func TestStreamedWriteThatFails(t *testing.T) {
 	n := newFake("n1")
-	c := openStream(t, serve(t, n, Options{}))
+	var observed atomic.Uint64
+	h := New(n, Options{Observe: func(_ string, status int, _ time.Duration) {
+		if status >= 500 {
+			observed.Add(1)
+		}
+	}})
+	c := openStream(t, serveHandler(t, h))
 	for _, test := range []struct {
 		err    error
 		status int
@@ -190,6 +197,9 @@ func TestStreamedWriteThatFails(t *testing.T) {
 			t.Fatal(err)
 		}
 		wantProblem(t, r.Status, r.Fields.Header(), string(r.Body), test.status, test.code)
+	}
+	if got := h.Activity().StreamFailures + observed.Load(); got != 3 {
+		t.Errorf("%d failures were counted, want each of the 3 once", got)
 	}
 }
 

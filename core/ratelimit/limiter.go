@@ -62,6 +62,14 @@ type Limiter struct {
 	mu      sync.Mutex
 	clients map[Client]*client
 	sweepAt int // number of clients that triggers the next sweep
+	refused uint64
+}
+
+// Refused returns the number of requests that have exceeded a limit.
+func (l *Limiter) Refused() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.refused
 }
 
 // client has a token bucket with one token per request. The burst is one second's limit, so an idle
@@ -88,10 +96,12 @@ func (l *Limiter) Begin(who Client, kind Kind, limits Limits) (Place, error) {
 	defer l.mu.Unlock()
 	c := l.find(who)
 	if limits.AtOnce > 0 && c.inFlight[kind] >= limits.AtOnce {
+		l.refused++
 		return Place{}, &ExceededError{After: time.Second, Limit: limits.AtOnce, AtOnce: true}
 	}
 	if limits.PerSecond > 0 {
 		if wait := c.take(limits.PerSecond); wait > 0 {
+			l.refused++
 			return Place{}, &ExceededError{After: wait, Limit: limits.PerSecond}
 		}
 	}

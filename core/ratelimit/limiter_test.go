@@ -50,6 +50,9 @@ func TestAtOnce(t *testing.T) {
 	if _, ok := begin(Request); ok {
 		t.Error("there was a third place")
 	}
+	if got := l.Refused(); got != 1 {
+		t.Errorf("got %d refusals, want 1", got)
+	}
 	if _, ok := begin(Watch); !ok {
 		t.Error("requests take the places of watches")
 	}

@@ -136,11 +136,7 @@ func (s *session) asker(ctx context.Context, dir string) (*doctor.Asker, error) 
 
 func (s *session) printReport(r *doctor.Report) error {
 	for _, f := range r.Findings {
-		owner := f.Node
-		if owner == "" {
-			owner = "cluster"
-		}
-		if err := s.line(fmt.Sprintf("%-8s  %s: %s (%s)\n%10s%s", f.Severity, owner, f.Message, f.Code, "", f.Remedy)); err != nil {
+		if err := s.line(fmt.Sprintf("%s\n%10s%s", f.Headline(), "", f.Remedy)); err != nil {
 			return err
 		}
 	}
@@ -158,22 +154,22 @@ func (s *session) printReport(r *doctor.Report) error {
 		speeds = append(speeds, fmt.Sprintf("%s %.2f ms", l.LogStore, l.MedianMS))
 	}
 	if len(speeds) > 0 {
-		if err := s.line("a write to the log takes on this disk:", strings.Join(speeds, ", ")); err != nil {
+		if err := s.line("log write latency on this disk:", strings.Join(speeds, ", ")); err != nil {
 			return err
 		}
 	}
-	words := "looked at " + strings.Join(r.Members, ", ")
+	summary := "checked " + strings.Join(r.Members, ", ")
 	if len(r.Members) == 0 {
-		words = "looked at no node"
+		summary = "checked no nodes"
 	}
 	switch {
 	case len(r.Findings) > 0:
 	case len(r.Unknown) > 0:
-		words += ": nothing is wrong as far as is known"
+		summary += ": no problems found, but some checks did not run"
 	default:
-		words += ": nothing is wrong"
+		summary += ": no problems found"
 	}
-	return s.line(words)
+	return s.line(summary)
 }
 
 const debugAbout = `FILE is a tar.gz with each node's status, members, metrics and settings, and the findings of

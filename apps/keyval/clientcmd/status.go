@@ -186,7 +186,10 @@ func (s *session) statusTable(answers []api.Status, errs []error, members []api.
 			continue
 		}
 		for _, w := range a.Usage.Warnings {
-			if err := s.line(a.Node.ID+":", w); err != nil {
+			if !strings.Contains(w, " has not answered for ") { // otherwise it names another member
+				w = a.Node.ID + ": " + w
+			}
+			if err := s.line(w); err != nil {
 				return err
 			}
 		}

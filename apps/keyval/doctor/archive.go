@@ -51,7 +51,7 @@ var descriptions = []struct{ pattern, has string }{
 	{"nodes/*/metrics.txt", "its metrics"},
 	{"profiles/*/goroutine.txt", "its goroutine stacks"},
 	{"profiles/*/heap.pb.gz", "its heap profile, for go tool pprof"},
-	{"directory/marker.json", "which node the data directory belongs to"},
+	{"directory/marker.json", "the data directory's node ID and log store"},
 	{"directory/files.txt", "names, sizes and modes of its files"},
 }
 
@@ -149,7 +149,7 @@ func (a *Archive) AddSettings(ctx context.Context, ask *Asker, x *Examination) e
 		}
 		settings, err := decode[api.Settings](ask.get(ctx, m.URL, "/settings"))
 		if err != nil {
-			a.missing = append(a.missing, Unknown{m.ID, "the settings", why(err)})
+			a.missing = append(a.missing, Unknown{m.ID, "settings", why(err)})
 			continue
 		}
 		return a.addJSON("settings.json", settings)
@@ -170,7 +170,7 @@ func (a *Archive) AddProfiles(ctx context.Context, ask *Asker, base string) {
 	for name, path := range map[string]string{"goroutine.txt": "/debug/pprof/goroutine?debug=1", "heap.pb.gz": "/debug/pprof/heap"} {
 		got, err := anonymous.get(ctx, base, path)
 		if err != nil {
-			a.missing = append(a.missing, Unknown{at, "its profile " + name, why(err)})
+			a.missing = append(a.missing, Unknown{at, "profile " + name, why(err)})
 			continue
 		}
 		a.add("profiles/"+folder(at)+"/"+name, got.body)
@@ -184,7 +184,7 @@ func (a *Archive) AddDirectory(dir string) error {
 			return err
 		}
 	} else {
-		a.missing = append(a.missing, Unknown{ThisMachine, "which node the data directory belongs to", err.Error()})
+		a.missing = append(a.missing, Unknown{ThisMachine, "the data directory's node ID", err.Error()})
 	}
 	var list bytes.Buffer
 	table := tabwriter.NewWriter(&list, 0, 0, 2, ' ', 0)

@@ -1,8 +1,6 @@
 package doctor
 
 import (
-	"crypto/x509"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -13,8 +11,6 @@ import (
 )
 
 const (
-	// maxSilence is the longest that the leader goes without contact with a healthy member.
-	maxSilence = 10 * time.Second
 	// maxJoinTime is how long a node may take to catch up before it votes.
 	maxJoinTime = 10 * time.Minute
 	// maxLag exceeds the number of entries that a busy leader commits during an examination.
@@ -29,115 +25,106 @@ func (x *Examination) Judge(r *Report) {
 	for _, m := range x.Members {
 		r.Members = append(r.Members, m.ID)
 		r.Unknown = append(r.Unknown, m.Unknown...)
-		x.judgeSilence(r, m)
+		if m.Err != nil {
+			x.judgeResponse(r, m)
+		}
 		if m.Status != nil {
+			x.judgeContact(r, m)
 			m.judge(r)
 		}
 	}
+	x.judgeQuota(r)
 	if x.Cluster.ClusterID == "" {
 		return // no node reported the membership
 	}
-	x.judgeVoters(r)
-	x.judgeReach(r)
+	x.judgeQuorum(r)
+	x.judgeRoles(r)
+	x.judgeReach(r, httpPort)
+	x.judgeReach(r, raftPort)
+	x.judgeFailures(r)
 	x.judgeClocks(r)
 	x.judgeDifferences(r)
 }
 
-// heard reports whether the leader has had recent Raft contact with m.
-func heard(m *Member) bool {
-	return m.LastContactMS != nil && time.Duration(*m.LastContactMS)*time.Millisecond < maxSilence
-}
-
-func (x *Examination) judgeSilence(r *Report, m *Member) {
-	switch {
-	case m.Err != nil && isUnavailable(m.Err):
-		r.add("not-ready", m.ID, "it is not serving yet: %s", why(m.Err))
-	case m.Err != nil && heard(m):
-		r.add("http-unreachable", m.ID, "%s is unreachable from here, although the leader is in contact with it: %s", m.URL, why(m.Err))
-	case m.Err != nil:
-		r.add("no-answer", m.ID, "it does not answer at %s: %s", m.URL, why(m.Err))
-		if x.Cluster.ClusterID == "" {
-			r.Findings[len(r.Findings)-1].Remedy = "start it, or specify running nodes with -endpoints"
-		}
-		if errors.As(m.Err, new(x509.UnknownAuthorityError)) {
-			r.Findings[len(r.Findings)-1].Remedy = "log in with keyval login " + m.URL
-		}
-	case m.LastContactMS != nil && !heard(m):
-		r.add("unheard", m.ID, "the leader has had no Raft contact with it for %v", (time.Duration(*m.LastContactMS) * time.Millisecond).Round(time.Second))
-	}
-}
-
-// leader returns the member that reports being the leader, or nil.
-func (x *Examination) leader() *Member {
-	for _, m := range x.Members {
-		if m.Status != nil && m.Status.Node.State == "leader" {
-			return m
-		}
+// member returns the member with the given ID, or nil.
+func (x *Examination) member(id string) *Member {
+	if i := slices.IndexFunc(x.Members, func(m *Member) bool { return m.ID == id }); i >= 0 {
+		return x.Members[i]
 	}
 	return nil
 }
 
-func (x *Examination) judgeVoters(r *Report) {
-	voters, answering, led := 0, 0, false
+// leader returns the member that reports being the leader in the newest term, or nil.
+func (x *Examination) leader() (leader *Member) {
 	for _, m := range x.Members {
-		if m.Drained {
-			r.add("drained", m.ID, "it is drained, and leads only when no other member can")
-		}
-		led = led || m.Status != nil && m.Status.Leader != nil
-		if m.Role != "leader" && m.Role != "voter" {
-			x.judgeJoining(r, m)
-			continue
-		}
-		voters++
-		if m.Status != nil || heard(m) {
-			answering++
+		if m.Status != nil && m.Status.Node.State == "leader" && (leader == nil || m.Status.Term > leader.Status.Term) {
+			leader = m
 		}
 	}
-	quorum := voters/2 + 1
-	switch {
-	case !led:
-		r.add("no-leader", "", "no member knows of a leader; %d of %d voters answer, and a majority is %d", answering, voters, quorum)
-	case voters > 2 && answering <= quorum:
-		r.add("no-majority-to-spare", "", "%d of %d voters answer: losing one more stops all writes", answering, voters)
+	return leader
+}
+
+// judgeQuota reports on the quota, which applies to the whole cluster, as the most current member
+// sees it.
+func (x *Examination) judgeQuota(r *Report) {
+	var newest *api.Status
+	for _, m := range x.Members {
+		if s := m.Status; s != nil && s.Usage != nil && (newest == nil || s.AppliedIndex > newest.AppliedIndex) {
+			newest = s
+		}
+	}
+	if newest == nil {
+		return
+	}
+	u := newest.Usage
+	if u.QuotaBytes > 0 && float64(u.StateBytes) >= 0.999*float64(u.QuotaBytes) {
+		r.add("quota-full", "", "the quota of %s is used up", size(u.QuotaBytes))
+	} else if i := slices.IndexFunc(u.Warnings, isQuotaWarning); i >= 0 {
+		r.advise("shortage", "", u.Warnings[i])
+	}
+}
+
+func isQuotaWarning(w string) bool { return strings.Contains(w, "the quota of ") }
+
+// judgeFailures reports members that fail many requests. A missing leader or a full quota makes
+// healthy members fail requests too, and is reported instead.
+func (x *Examination) judgeFailures(r *Report) {
+	if has(r.Findings, "no-leader") || has(r.Findings, "quota-full") {
+		return
+	}
+	for _, m := range x.Members {
+		recent := m.recent()
+		if recent.Failed >= minRefusals && recent.Failed >= recent.Total/10 && m.Status.CaughtUp && !recent.LeaderChanged {
+			r.add("failing", m.ID, "%d of %d requests failed in the last %ds", recent.Failed, recent.Total, recent.Seconds)
+		}
+	}
+}
+
+func (x *Examination) judgeRoles(r *Report) {
+	voters := 0
+	for _, m := range x.Members {
+		if m.Drained {
+			r.add("drained", m.ID, "drained: leads only if no other member can")
+		}
+		if m.votes() {
+			voters++
+		} else {
+			judgeJoining(r, m)
+		}
 	}
 	switch {
 	case voters == 1:
 		r.add("one-voter", "", "the cluster has one voter")
 	case voters == 2:
-		r.add("two-voters", "", "the cluster has two voters, and needs both")
+		r.add("two-voters", "", "the cluster has two voters and needs both")
 	case voters%2 == 0:
-		r.add("even-voters", "", "%d voters tolerate the loss of %d, the same as %d", voters, voters-quorum, voters-1)
+		r.add("even-voters", "", "%d voters tolerate no more failures than %d", voters, voters-1)
 	}
 }
 
-func (x *Examination) judgeJoining(r *Report, m *Member) {
-	if m.Status == nil || !m.Joining {
-		return // a missing answer is reported elsewhere
-	}
-	if up := time.Duration(m.Status.UptimeSeconds) * time.Second; up > maxJoinTime {
-		r.add("joining", m.ID, "it started %v ago and is still joining", up)
-	}
-}
-
-// judgeReach reports ports of a live member that another member cannot reach. Members that are down
-// are reported elsewhere.
-func (x *Examination) judgeReach(r *Report) {
-	for _, from := range x.Members {
-		if from.Diagnostics == nil {
-			continue
-		}
-		for _, p := range from.Diagnostics.Peers {
-			to := slices.IndexFunc(x.Members, func(m *Member) bool { return m.ID == p.ID })
-			if to < 0 || x.Members[to].Err != nil && !heard(x.Members[to]) {
-				continue
-			}
-			if p.HTTPError != "" {
-				r.add("http-unreachable", p.ID, "%s cannot reach it at its HTTP address %s: %s", from.ID, p.HTTPAddr, p.HTTPError)
-			}
-			if p.RaftError != "" {
-				r.add("raft-unreachable", p.ID, "%s cannot reach it at its Raft address %s: %s", from.ID, p.RaftAddr, p.RaftError)
-			}
-		}
+func judgeJoining(r *Report, m *Member) {
+	if m.Status != nil && m.Joining && m.uptime() > maxJoinTime {
+		r.add("joining", m.ID, "still joining after %v", m.uptime())
 	}
 }
 
@@ -169,9 +156,9 @@ func judgeClock(r *Report, nodeID string, c clock, reference *Member) {
 	}
 	switch ahead := c.ahead(reference.clock); {
 	case ahead > maxClockSkew:
-		r.add("clock", nodeID, "its clock is %v ahead of %s", ahead.Round(100*time.Millisecond), reference.ID)
+		r.add("clock", nodeID, "clock is %v ahead of %s", ahead.Round(100*time.Millisecond), reference.ID)
 	case -ahead > maxClockSkew:
-		r.add("clock", nodeID, "its clock is %v behind %s", (-ahead).Round(100*time.Millisecond), reference.ID)
+		r.add("clock", nodeID, "clock is %v behind %s", (-ahead).Round(100*time.Millisecond), reference.ID)
 	}
 }
 
@@ -182,8 +169,8 @@ func (x *Examination) JudgeMachineClock(r *Report) {
 
 // judgeDifferences reports values that should be the same on all members but are not.
 func (x *Examination) judgeDifferences(r *Report) {
-	if words := x.differing(func(s *api.Status) string { return s.Version }); words != "" {
-		r.add("versions", "", "members run %s", words)
+	if values := x.differing(func(s *api.Status) string { return s.Version }); values != "" {
+		r.add("versions", "", "members run different versions: %s", values)
 	}
 	timeout := func(s *api.Status) string {
 		if s.HeartbeatTimeoutMS == 0 {
@@ -191,15 +178,15 @@ func (x *Examination) judgeDifferences(r *Report) {
 		}
 		return (time.Duration(s.HeartbeatTimeoutMS) * time.Millisecond).String()
 	}
-	if words := x.differing(timeout); words != "" {
-		r.add("heartbeats", "", "the heartbeat timeouts are %s", words)
+	if values := x.differing(timeout); values != "" {
+		r.add("heartbeats", "", "heartbeat timeouts differ: %s", values)
 	}
 	leader := x.leader()
 	for _, m := range x.Members {
 		if leader == nil || m.Status == nil || m.Status.AppliedIndex+maxLag >= leader.Status.CommitIndex {
 			continue
 		}
-		r.add("behind", m.ID, "it is %d log entries behind the leader", leader.Status.CommitIndex-m.Status.AppliedIndex)
+		r.add("behind", m.ID, "%d log entries behind the leader", leader.Status.CommitIndex-m.Status.AppliedIndex)
 	}
 }
 

@@ -2,19 +2,14 @@ package doctor
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
-	"net/url"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/address"
-	"github.com/forkbikash/keyval/apps/keyval/certs"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 )
@@ -24,12 +19,16 @@ const (
 	requestTimeout = 3 * time.Second
 	// sampleInterval is the interval over which current log store latency is measured.
 	sampleInterval = time.Second
+	// maxSampleAge is the age up to which an earlier examination can serve as the first sample.
+	maxSampleAge = 30 * time.Second
 	// stragglerTimeout is how long to wait for the remaining endpoints once one has reported the membership.
 	stragglerTimeout = 500 * time.Millisecond
 )
 
 // ErrSeveralClusters is returned when the endpoints belong to different clusters.
 var ErrSeveralClusters = errors.New("the endpoints belong to different clusters")
+
+var errNoAddress = errors.New("its HTTP address is unknown")
 
 // An Examination holds the responses of a cluster's members.
 type Examination struct {
@@ -49,9 +48,15 @@ type Member struct {
 	Metrics     []byte
 	Unknown     []Unknown
 
-	clock clock
-	log   appends // recent
-	total appends // since the member started
+	clock   clock
+	log     appends   // recent
+	total   appends   // since the member started
+	sampled time.Time // when total was fetched
+
+	observed time.Time   // when it responded, failed or probed its peers in the first round
+	lost     bool        // it responded only in the first round
+	returned bool        // it responded only in the second round
+	raft     probeResult // in the second round
 }
 
 // Appends returns the latency of the member's log writes since it started, or nil if unknown.
@@ -73,6 +78,14 @@ func (x *Examination) WithoutMetrics() *Examination {
 // fails or the endpoints belong to different clusters.
 func (a *Asker) Examine(ctx context.Context, endpoints []string) (*Examination, error) {
 	x, known, err := a.members(ctx, endpoints)
+	if err == nil && x.Cluster.ClusterID == "" {
+		if others := a.alternatives(x); len(others) > 0 {
+			if y, k, err := a.members(ctx, others); err == nil && y.Cluster.ClusterID != "" {
+				maps.Copy(known, k)
+				x = y
+			}
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +101,25 @@ func (a *Asker) Examine(ctx context.Context, endpoints []string) (*Examination, 
 		asking.Go(func() { a.examineMember(ctx, m) })
 	}
 	asking.Wait()
+	if x.ambiguous() {
+		a.confirm(ctx, x)
+	}
 	return x, nil
+}
+
+// alternatives returns other nodes to ask for the membership if no endpoint has reported it:
+// a.Fallback, or else the leaders that the endpoints know.
+func (a *Asker) alternatives(x *Examination) (urls []string) {
+	if a.Fallback != nil {
+		return a.Fallback()
+	}
+	for _, m := range x.Members {
+		if s := m.Status; s != nil && s.Leader != nil && s.Leader.ID != s.Node.ID && s.Leader.HTTPAddr != "" {
+			scheme, _, _ := strings.Cut(m.URL, "://")
+			urls = append(urls, scheme+"://"+s.Leader.HTTPAddr)
+		}
+	}
+	return urls
 }
 
 // view is what one endpoint reports about its cluster.
@@ -138,8 +169,12 @@ func (a *Asker) members(ctx context.Context, endpoints []string) (x *Examination
 	}
 	if best == nil {
 		for i, v := range views {
-			_, addr, _ := strings.Cut(endpoints[i], "://")
-			x.Members = append(x.Members, &Member{Member: api.Member{ID: addr}, URL: endpoints[i], Err: v.err})
+			m := &Member{URL: endpoints[i], Err: v.err}
+			_, m.ID, _ = strings.Cut(m.URL, "://")
+			if v.status != nil && isThrottled(v.err) {
+				m.ID, m.Status = v.status.Node.ID, v.status
+			}
+			x.Members = append(x.Members, m)
 		}
 		return x, known, nil
 	}
@@ -150,7 +185,7 @@ func (a *Asker) members(ctx context.Context, endpoints []string) (x *Examination
 			one.URL = "https://" + m.HTTPAddr
 		}
 		if m.HTTPAddr == "" && known[m.ID] == "" {
-			one.Err = errors.New("its HTTP address is not known")
+			one.Err = errNoAddress
 		}
 		x.Members = append(x.Members, one)
 	}
@@ -166,12 +201,12 @@ func fromLeader(c *api.Cluster) bool {
 func (a *Asker) examineMember(ctx context.Context, m *Member) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	got, err := a.get(ctx, m.URL, "/status")
-	if m.Status, m.Err = decode[api.Status](got, err); m.Err != nil {
-		return
+	var got *answer
+	m.Status, got, m.Err = a.status(ctx, m)
+	if !isTimeout(m.Err) { // after a timeout, the silence has already lasted long enough
+		m.observed = time.Now()
 	}
-	if m.Status.Node.ID != m.ID {
-		m.Err, m.Status = fmt.Errorf("a different node, %s, answers at that address", m.Status.Node.ID), nil
+	if m.Err != nil {
 		return
 	}
 	m.clock = clockOf(got)
@@ -184,7 +219,7 @@ func (a *Asker) examineMember(ctx context.Context, m *Member) {
 			return
 		}
 		if m.Diagnostics, diagnostics = decode[api.Diagnostics](got, nil); diagnostics == nil {
-			m.clock = clockIn(got, m.Diagnostics)
+			m.clock, m.observed = clockIn(got, m.Diagnostics), got.received
 		}
 	})
 	asking.Go(func() { metrics = a.measure(ctx, m) })
@@ -193,9 +228,9 @@ func (a *Asker) examineMember(ctx context.Context, m *Member) {
 		what string
 		err  error
 	}{
-		{"whether it is ready", readiness},
-		{"its connectivity and certificate expiry", diagnostics},
-		{"how fast its log store is", metrics},
+		{"readiness", readiness},
+		{"connectivity and certificate expiry", diagnostics},
+		{"log store latency", metrics},
 	} {
 		if one.err != nil {
 			m.Unknown = append(m.Unknown, Unknown{m.ID, one.what, why(one.err)})
@@ -203,153 +238,53 @@ func (a *Asker) examineMember(ctx context.Context, m *Member) {
 	}
 }
 
-// since returns the member's log store totals at the earlier examination. known is false if that
-// examination has none, or if the member has restarted since.
-func (a *Asker) since(m *Member, now appends) (before appends, known bool) {
-	for _, e := range a.Earlier.Members {
-		if e.ID == m.ID && e.total.count <= now.count {
-			before, known = e.total, e.Metrics != nil
-		}
+// status fetches m's status, and checks that the response is from m.
+func (a *Asker) status(ctx context.Context, m *Member) (*api.Status, *answer, error) {
+	got, err := a.get(ctx, m.URL, "/status")
+	status, err := decode[api.Status](got, err)
+	if err == nil && status.Node.ID != m.ID {
+		return nil, nil, fmt.Errorf("a different node, %s, is listening at that address", status.Node.ID)
 	}
-	return before, known
+	return status, got, err
 }
 
-// measure fetches the metrics twice and computes the difference. With an earlier examination it
-// fetches them once.
+// measure determines m's current log store latency from two samples of its metrics. A recent
+// earlier examination provides the first one.
 func (a *Asker) measure(ctx context.Context, m *Member) error {
-	first, err := a.get(ctx, m.URL, "/metrics")
-	if err != nil {
+	if err := a.sample(ctx, m); err != nil {
 		return err
 	}
-	m.Metrics = first.body
 	if a.Earlier != nil {
-		if m.total, err = appendsIn(first.body); err != nil {
-			return err
+		delta := m.total
+		// A lower count means that the member has restarted.
+		if e := a.Earlier.member(m.ID); e != nil && e.Metrics != nil && e.total.count <= m.total.count {
+			delta = m.total.since(e.total)
+			if m.sampled.Sub(e.sampled) <= maxSampleAge {
+				m.log = delta
+				return nil
+			}
 		}
-		if before, known := a.since(m, m.total); known {
-			m.log = m.total.since(before)
+		if delta.fast == delta.count {
+			return nil // no write was slow
 		}
-		return nil
 	}
-	select {
-	case <-time.After(sampleInterval):
-	case <-ctx.Done():
+	before := m.total
+	if !sleep(ctx, sampleInterval) {
 		return ctx.Err()
 	}
-	second, err := a.get(ctx, m.URL, "/metrics")
-	if err != nil {
-		return err
-	}
-	m.Metrics = second.body
-	before, err := appendsIn(first.body)
-	if err != nil {
-		return err
-	}
-	if m.total, err = appendsIn(second.body); err != nil {
+	if err := a.sample(ctx, m); err != nil {
 		return err
 	}
 	m.log = m.total.since(before)
 	return nil
 }
 
-// isUnavailable reports whether err means that a node is running but not serving yet.
-func isUnavailable(err error) bool {
-	var refused *client.Error
-	return errors.As(err, &refused) && refused.Status == http.StatusServiceUnavailable
-}
-
-// maxAnswer limits how much of a response is read into memory.
-const maxAnswer = 16 << 20
-
-// An Asker sends requests to nodes.
-type Asker struct {
-	Transport http.RoundTripper
-	// Header holds the credentials. It is sent only over HTTPS or to a loopback address.
-	Header http.Header
-	// Earlier is an optional earlier examination of the same cluster. If it is set, log store
-	// latency is computed since then, which avoids sampling for a second.
-	Earlier *Examination
-}
-
-// An answer is a response, with the local times at which the request was sent and the response
-// arrived.
-type answer struct {
-	body           []byte
-	header         http.Header
-	sent, received time.Time
-}
-
-// get sends a GET request to the node at base. An error status is returned as a [*client.Error].
-func (a *Asker) get(ctx context.Context, base, path string) (*answer, error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, base+path, nil)
+func (a *Asker) sample(ctx context.Context, m *Member) error {
+	got, err := a.get(ctx, m.URL, "/metrics")
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if maySendCredentials(r.URL) {
-		for name, values := range a.Header {
-			r.Header[name] = values
-		}
-	}
-	got := &answer{sent: time.Now()}
-	resp, err := a.Transport.RoundTrip(r)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close() //nolint:errcheck // read-only
-	got.received, got.header = time.Now(), resp.Header
-	if got.body, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer)); err != nil {
-		return nil, err
-	}
-	if resp.StatusCode == http.StatusOK || path == "/readyz" && resp.StatusCode == http.StatusServiceUnavailable {
-		return got, nil
-	}
-	refused := new(client.Error)
-	if json.Unmarshal(got.body, &refused.Problem) != nil || refused.Code == "" {
-		refused.Problem = api.Problem{Code: "no_node", Detail: "the server is not a keyval node: " + resp.Status}
-	}
-	refused.Status = resp.StatusCode
-	return nil, refused
-}
-
-// decode unmarshals a JSON response.
-func decode[T any](a *answer, err error) (*T, error) {
-	if err != nil {
-		return nil, err
-	}
-	v := new(T)
-	if err := json.Unmarshal(a.body, v); err != nil {
-		return nil, errors.New("the server is not a keyval node: its response is not JSON")
-	}
-	return v, nil
-}
-
-func maySendCredentials(u *url.URL) bool {
-	host := u.Host
-	if u.Port() == "" {
-		host += ":80"
-	}
-	return u.Scheme == "https" || address.IsLoopback(host)
-}
-
-// Why briefly explains why a member does not answer.
-func Why(err error) string { return why(err) }
-
-// why briefly explains an error from get.
-func why(err error) string {
-	var refused *client.Error
-	switch {
-	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Sprintf("nothing within %v", requestTimeout)
-	case errors.As(err, &refused) && refused.Status == http.StatusForbidden:
-		return "requires a user with the metrics right"
-	case errors.As(err, &refused) && refused.Status == http.StatusNotFound:
-		return "its release does not report this"
-	case errors.As(err, &refused):
-		words, _, _ := strings.Cut(refused.Detail, "; log in with ")
-		return words
-	}
-	if words, _ := certs.WhyNot(err); words != "" {
-		return words
-	}
-	return address.PlainError(err).Error()
+	m.Metrics, m.sampled = got.body, got.received
+	m.total, err = appendsIn(got.body)
+	return err
 }

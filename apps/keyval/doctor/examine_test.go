@@ -116,7 +116,7 @@ func TestExamine(t *testing.T) {
 		n.ahead = 3 * time.Second
 		n.frozen["node1:1"] = true
 		r, took = n.examine(t, "http://node0:1", "http://node1:1")
-		if got := codes(r); took > requestTimeout+time.Second || !slices.Equal(got, []string{"no-majority-to-spare", "no-answer", "not-ready", "clock", "slow-log"}) {
+		if got := codes(r); took > requestTimeout+time.Second || !slices.Equal(got, []string{"no-answer", "no-majority-to-spare", "not-ready", "clock", "slow-log"}) {
 			t.Errorf("after %v: %+v", took, r)
 		}
 		for host, times := range n.asked {
@@ -145,14 +145,14 @@ func TestUnknown(t *testing.T) {
 		if got := codes(r); !slices.Equal(got, []string{"not-ready", "clock"}) { // by the Date of another answer
 			t.Errorf("got %+v", r.Findings)
 		}
-		if len(r.Unknown) != 6 || r.Unknown[0].Why != "its release does not report this" || r.Unknown[1].Why != "requires a user with the metrics right" {
+		if len(r.Unknown) != 6 || r.Unknown[0].Why != "not reported by this version" || r.Unknown[1].Why != "requires a user with the metrics right" {
 			t.Errorf("got %+v", r.Unknown)
 		}
 
 		n.denies = "/status"
 		n.frozen["node1:1"] = true
 		if _, err := (&Asker{Transport: n}).Examine(t.Context(), []string{"http://node0:1"}); err != nil {
-			t.Errorf("who may not ask one is told %v", err)
+			t.Errorf("a forbidden request failed the examination: %v", err)
 		}
 	})
 }

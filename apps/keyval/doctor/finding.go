@@ -30,6 +30,11 @@ type Finding struct {
 	Remedy  string `json:"remedy"`
 }
 
+// Headline returns the first of the two lines that keyval doctor prints for f.
+func (f Finding) Headline() string {
+	return fmt.Sprintf("%-8s  %s: %s (%s)", f.Severity, cmp.Or(f.Node, "cluster"), f.Message, f.Code)
+}
+
 // ThisMachine is the Node of findings about the local machine.
 const ThisMachine = "this machine"
 
@@ -64,12 +69,15 @@ func (r *Report) add(code, node, format string, args ...any) {
 	r.Findings = append(r.Findings, Finding{c.Severity, code, node, fmt.Sprintf(format, args...), remedy})
 }
 
+// last returns the finding that was added last.
+func (r *Report) last() *Finding { return &r.Findings[len(r.Findings)-1] }
+
 // advise is like add, for a node's own message of the form "reason: advice".
-func (r *Report) advise(code, node, words string) {
-	reason, advice, found := strings.Cut(words, ": ")
+func (r *Report) advise(code, node, message string) {
+	reason, advice, found := strings.Cut(message, ": ")
 	r.add(code, node, "%s", reason)
 	if found {
-		r.Findings[len(r.Findings)-1].Remedy = advice
+		r.last().Remedy = advice
 	}
 }
 
@@ -106,13 +114,13 @@ type Condition struct {
 	Remedy string
 }
 
-// Conditions lists every kind of finding, most severe first.
+// Conditions lists every kind of finding, most severe first, and causes before their effects.
 var Conditions = []Condition{
-	{"no-leader", Critical, "no leader: writes are unavailable", "start members until a majority answers; if the majority is permanently lost, see keyval recover -h"},
-	{"state", Critical, "a member's state is corrupt, or differs from other members' after the same writes", "stop NODE, empty its data directory and let it join again"},
-	{"log-store", Critical, "a member's log store does not respond in time", "check NODE for a failing disk (dmesg), and if so restart it elsewhere"},
-	{"no-majority-to-spare", Critical, "so many voters are down that one more failure loses the majority", "bring the missing voters back, or replace them"},
-	{"no-answer", Critical, "a member does not answer", "check the machine and the log of NODE and start it; if it is permanently lost, run keyval members remove NODE"},
+	{"no-leader", Critical, "no leader: writes are unavailable", "start members until a majority is up; if the majority is permanently lost, see keyval recover -h"},
+	{"state", Critical, "a member's state is corrupt, or differs from other members' after the same writes", "stop NODE, empty its data directory and rejoin it"},
+	{"log-store", Critical, "a member's log store does not respond in time", "check NODE for a failing disk (dmesg), and replace the disk or the node"},
+	{"no-answer", Critical, "a member is not responding", "check the machine and the log of NODE, and restart it; if it is permanently lost, run keyval members remove NODE"},
+	{"no-majority-to-spare", Critical, "so many voters are down that one more failure loses the majority", "restart or replace the missing voters"},
 	{"quota-full", Critical, "the quota is used up, and writes that add data are refused", "delete keys, or raise the quota with keyval settings quota_bytes=SIZE"},
 	{"certificate-ended", Critical, "a certificate or its CA has expired, and peers refuse the node", "issue NODE a new certificate: see keyval cert issue -h"},
 	{"disk-hangs", Critical, "a write to the data directory's disk hangs", "check for a failing disk (dmesg), and move the node"},
@@ -121,10 +129,11 @@ var Conditions = []Condition{
 	{"volatile-disk", Critical, "the data directory is in memory, and is lost when the machine restarts", "use a directory on a disk"},
 
 	{"shortage", Warning, "the quota, disk space or file descriptors are running out", "give NODE more capacity"},
-	{"not-ready", Warning, "a member is running but not serving requests", "check the log of NODE if this persists"},
-	{"unheard", Warning, "the leader has had no recent Raft contact with a member that answers HTTP", "allow Raft traffic between NODE and the other nodes in both directions"},
-	{"http-unreachable", Warning, "a node cannot reach another at its HTTP address", "check that address (-haddr-adv) and the firewalls between the two"},
 	{"raft-unreachable", Warning, "a node cannot reach another at its Raft address, which it needs to win an election", "check that address (-raddr-adv) and the firewalls between the two"},
+	{"unheard", Warning, "the leader has no Raft contact with a member that responds over HTTP", "allow Raft traffic between NODE and the other nodes in both directions"},
+	{"not-ready", Warning, "a member is running but not serving requests", "if this persists, check the log of NODE"},
+	{"http-unreachable", Warning, "a node cannot reach another at its HTTP address", "check that address (-haddr-adv) and the firewalls between the two"},
+	{"throttled", Warning, "a member refuses requests because clients exceed the rate limit", "slow the clients down, or raise max_requests_per_second or max_requests_at_once with keyval settings"},
 	{"joining", Warning, "a node has been joining for more than ten minutes", "check the log of NODE, or remove it with keyval members remove NODE"},
 	{"behind", Warning, "a member is many log entries behind", "check the disk, CPU and network of NODE"},
 	{"two-voters", Warning, "there are two voters, and the loss of either stops all writes", "add a third node"},
@@ -132,15 +141,16 @@ var Conditions = []Condition{
 	{"clock", Warning, "clocks differ by more than a second: tokens and certificates expire early or late, and logs cannot be correlated", "run a time service, such as chrony, on every machine"},
 	{"slow-log", Warning, "a member's log store currently averages more than 25 ms per write", "check what else uses the disk of NODE; keyval doctor DIR measures it"},
 	{"slow-disk", Warning, "the data directory's disk takes more than 25 ms per log write", "use a disk that syncs faster; keyval bench -log-stores gives a detailed comparison"},
+	{"failing", Warning, "a member fails at least a tenth of its requests", "check the errors that clients receive, and the load and the log of NODE"},
 	{"snapshot-overdue", Warning, "a snapshot is long overdue, and the log keeps growing", "check the log of NODE for the cause: the disk may be full"},
 	{"memory", Warning, "a node uses more than 90% of its memory limit", "give NODE more memory, or lower the quota"},
-	{"heartbeats", Warning, "members have different heartbeat timeouts, which reads with leader consistency depend on", "start all members with the same -heartbeat-timeout"},
+	{"heartbeats", Warning, "members have different heartbeat timeouts, which makes reads with leader consistency unsafe", "start all members with the same -heartbeat-timeout"},
 	{"open-port", Warning, "a port is reachable from other machines without authentication", "secure the cluster with keyval secure, or restrict it to a trusted network and pass -ignore open-port"},
 	{"data-readable", Warning, "other users on the machine can read the data", "run chmod -R go= on the data directory"},
 	{"network-disk", Warning, "the data directory is on a network file system, whose locks and syncs may be unreliable", "use a local disk"},
 
 	{"one-voter", Note, "there is one voter, and losing its disk loses all data", "add two more nodes, or make backups"},
-	{"even-voters", Note, "the number of voters is even, which tolerates no more failures than one voter fewer", "add a voter, or remove one"},
+	{"even-voters", Note, "the number of voters is even, so the last one adds no fault tolerance", "add a voter, or remove one"},
 	{"drained", Note, "a member is drained, as for maintenance", "after the maintenance, run keyval members undrain NODE"},
 	{"versions", Note, "members run different releases", "finish the upgrade"},
 	{"few-files", Note, "a node's open file limit is low, which limits its connections", "raise the limit (LimitNOFILE, ulimit -n)"},

@@ -29,7 +29,7 @@ func healthy(n int) *Examination {
 			URL:    "http://" + id + ":1", clock: clock{true, -time.Millisecond, time.Millisecond},
 			Status: &api.Status{
 				Node: api.Node{ID: id, State: state}, Leader: &api.Node{ID: "node0"}, CommitIndex: 50_000, AppliedIndex: 50_000,
-				Version: "v1", HeartbeatTimeoutMS: 1000, LogStore: "bolt",
+				Version: "v1", HeartbeatTimeoutMS: 1000, LogStore: "bolt", UptimeSeconds: 600, CaughtUp: true,
 				Usage: &api.Usage{StateBytes: 50, QuotaBytes: 1000, OpenFilesLimit: 1 << 20},
 			},
 			Readiness: &api.Readiness{Ready: true, Checks: []api.Check{{Name: "leader", OK: true}}},
@@ -66,7 +66,7 @@ func faults() []fault {
 			for _, m := range x.Members {
 				m.Status.Leader, m.Status.Node.State = nil, "candidate"
 			}
-		}, "3 of 3 voters answer, and a majority is 2"},
+		}, "no leader elected yet: 3 of 3 voters are up"},
 		{"state", 3, func(x *Examination) {
 			x.Members[1].Readiness = check("this node's state differs from that of the majority (node0, node2): stop it", "state")
 		}, "from that of the majority (node0, node2)"},
@@ -74,8 +74,8 @@ func faults() []fault {
 			x.Members[1].Readiness, x.Members[1].Status.DivergedFrom = nil, []string{"node2"}
 		}, "from that of node2"},
 		{"log-store", 3, func(x *Examination) { x.Members[1].Readiness = check("an append hangs", "log_store") }, "an append hangs"},
-		{"no-majority-to-spare no-answer", 3, func(x *Examination) { silent(x.Members[2]) }, "2 of 3 voters answer"},
-		{"no-answer", 5, func(x *Examination) { silent(x.Members[2]) }, "it does not answer at http://node2:1: refused"},
+		{"no-answer no-majority-to-spare", 3, func(x *Examination) { silent(x.Members[2]) }, "2 of 3 voters are up (missing: node2)"},
+		{"no-answer", 5, func(x *Examination) { silent(x.Members[2]) }, "not responding at http://node2:1: refused"},
 		{"quota-full", 3, func(x *Examination) {
 			x.Members[0].Status.Usage = &api.Usage{StateBytes: 900, QuotaBytes: 900, Warnings: []string{"the quota of 900B is used up: delete keys"}}
 		}, "the quota of 900B is used up"},
@@ -83,7 +83,7 @@ func faults() []fault {
 		{"certificate-ends", 3, func(x *Examination) {
 			soon := time.Now().AddDate(0, 0, 2)
 			x.Members[0].Diagnostics.Certificates[0].AuthorityNotAfter = &soon
-		}, "the authority of the certificate for http expires on"},
+		}, "the CA of the http certificate expires on"},
 		{"shortage", 3, func(x *Examination) {
 			x.Members[0].Status.Usage.Warnings = []string{"the disk has 3MiB left: make room"}
 		}, "the disk has 3MiB left"},
@@ -95,14 +95,20 @@ func faults() []fault {
 		{"unheard", 3, func(x *Examination) { x.Members[1].LastContactMS = &long }, "for 5m0s"},
 		{"http-unreachable", 3, func(x *Examination) {
 			x.Members[1].Err, x.Members[1].Status, x.Members[1].Diagnostics = errors.New("refused"), nil, nil
-		}, "unreachable from here, although the leader is in contact with it"},
-		{"http-unreachable raft-unreachable", 3, func(x *Examination) {
+		}, "running, but not reachable from here"},
+		{"raft-unreachable http-unreachable", 3, func(x *Examination) {
 			x.Members[1].Diagnostics.Peers = []api.PeerReach{{ID: "node2", HTTPAddr: "a", RaftAddr: "b", HTTPError: "x", RaftError: "y"}}
-		}, "node1 cannot reach it at its HTTP address a: x"},
+		}, "node1 cannot reach its HTTP address a: x"},
+		{"throttled", 3, func(x *Examination) {
+			x.Members[1].Status.Usage.Requests = &api.RecentRequests{Seconds: 8, Total: 192, RateLimited: 177}
+		}, "refused 177 requests in the last 8s"},
+		{"failing", 3, func(x *Examination) {
+			x.Members[1].Status.Usage.Requests = &api.RecentRequests{Seconds: 8, Total: 192, Failed: 177}
+		}, "177 of 192 requests failed"},
 		{"joining", 4, func(x *Examination) {
 			m := x.Members[3]
 			m.Role, m.Joining, m.Status.UptimeSeconds, m.Readiness = "nonvoter", true, 3600, check("it joins", "member")
-		}, "1h0m0s ago"},
+		}, "after 1h0m0s"},
 		{"behind", 3, func(x *Examination) { x.Members[1].Status.AppliedIndex = 10 }, "49990 log entries"},
 		{"two-voters", 2, func(*Examination) {}, "needs both"},
 		{"clock", 3, func(x *Examination) { x.Members[1].clock = clock{true, 4 * time.Second, 5 * time.Second} }, "4s ahead of node0"},
@@ -111,15 +117,15 @@ func faults() []fault {
 		{"snapshot-overdue", 3, func(x *Examination) {
 			d, at := x.Members[1].Diagnostics, time.Now().Add(-3*time.Hour)
 			d.SnapshotDueSeconds, d.Snapshot = 3600, &api.Snapshot{At: &at}
-		}, "due for 1h0m0s; the last is 3h0m0s old"},
+		}, "due for 1h0m0s; the last one is 3h0m0s old"},
 		{"memory", 3, func(x *Examination) { x.Members[1].Diagnostics.MemoryBytes = 999 }, "999B of its 1000B"},
 		{"heartbeats", 3, func(x *Examination) { x.Members[1].Status.HeartbeatTimeoutMS = 500 }, "1s (node0, node2) and 500ms (node1)"},
 		{"open-port", 3, func(x *Examination) { x.Members[1].Diagnostics.Ports[0].Address = ":11000" }, "http at :11000"},
 		{"one-voter", 1, func(*Examination) {}, "one voter"},
-		{"even-voters", 4, func(*Examination) {}, "4 voters tolerate the loss of 1, the same as 3"},
-		{"drained", 3, func(x *Examination) { x.Members[1].Drained = true }, "it is drained"},
+		{"even-voters", 4, func(*Examination) {}, "4 voters tolerate no more failures than 3"},
+		{"drained", 3, func(x *Examination) { x.Members[1].Drained = true }, "drained: leads only"},
 		{"versions", 3, func(x *Examination) { x.Members[2].Status.Version = "v2" }, "v1 (node0, node1) and v2 (node2)"},
-		{"few-files", 3, func(x *Examination) { x.Members[2].Status.Usage.OpenFilesLimit = 1024 }, "file limit is 1024"},
+		{"few-files", 3, func(x *Examination) { x.Members[2].Status.Usage.OpenFilesLimit = 1024 }, "is only 1024"},
 		{"quota-over-memory", 3, func(x *Examination) { x.Members[2].Status.Usage.QuotaBytes = 4 << 30 }, "the quota is 4GiB"},
 	}
 }

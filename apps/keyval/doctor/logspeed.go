@@ -43,7 +43,7 @@ const (
 	minFreeBytes = 1 << 30
 )
 
-var errHangs = errors.New("the disk hangs")
+var errHangs = errors.New("the disk is not responding")
 
 // scratchDir returns a directory on the same disk as the log, but outside logDir, which belongs to the
 // log store.

@@ -64,14 +64,14 @@ func (m Machine) inspect(r *Report) (logDir string, err error) {
 		logDir = d.LogDir()
 		old, err := d.OldLogs()
 		if err != nil {
-			r.missing("whether there are logs from before a migration", err.Error())
+			r.missing("logs left over from a migration", err.Error())
 		}
 		for _, dir := range old {
-			r.add("old-log", ThisMachine, "%s is the log from before a migration", dir)
+			r.add("old-log", ThisMachine, "%s is left over from a log migration", dir)
 		}
 		snapshots, _ = datadir.Size(d.SnapshotsDir()) // it may not exist yet
 	} else if datadir.Marked(m.Dir) {
-		r.missing("which node the data directory belongs to", err.Error())
+		r.missing("the data directory's node ID", err.Error())
 	}
 	judgeFiles(r, m.Dir, info)
 	environmentOf(logDir, uint64(max(snapshots, 0))).judge(r, logDir)
@@ -99,13 +99,13 @@ func environmentOf(logDir string, snapshots uint64) environment {
 func (s environment) judge(r *Report, logDir string) {
 	if s.free < s.needed {
 		r.add("shortage", ThisMachine, "the disk of %s has %s left, and the log and the next snapshot may need %s", logDir, size(s.free), size(s.needed))
-		r.Findings[len(r.Findings)-1].Remedy = "free up disk space: a node exits when its disk is full"
+		r.last().Remedy = "free up disk space: a node exits when its disk is full"
 	}
 	if s.fileSystem.code != "" {
 		r.add(s.fileSystem.code, ThisMachine, "%s is on %s", logDir, s.fileSystem.name)
 	}
 	if s.clockUnsynced {
-		r.add("clock-free", ThisMachine, "no time service synchronizes its clock")
+		r.add("clock-free", ThisMachine, "the clock is not synchronized by a time service")
 	}
 }
 
@@ -116,7 +116,7 @@ const maxFiles = 10_000
 func judgeFiles(r *Report, dir string, info fs.FileInfo) {
 	l := fileChecker{r: r, owner: ownerOf(info), left: maxFiles, reported: make(map[string]bool)}
 	if err := l.walk(dir, mayEnter(info)); err != nil {
-		r.missing("who may read the data", err.Error()+": run this as the user that runs keyval")
+		r.missing("file permissions", err.Error()+": run this as the user that runs keyval")
 	}
 }
 
@@ -145,7 +145,7 @@ func (l *fileChecker) walk(dir string, open bool) error {
 		}
 		path := filepath.Join(dir, e.Name())
 		if owner := ownerOf(info); owner != l.owner {
-			l.reportOnce("wrong-owner", "%s belongs to the user %d, and the directory to %d", path, owner, l.owner)
+			l.reportOnce("wrong-owner", "%s is owned by user %d, but the directory by user %d", path, owner, l.owner)
 		}
 		if info.IsDir() {
 			if err := l.walk(path, open && mayEnter(info)); err != nil {
@@ -157,9 +157,9 @@ func (l *fileChecker) walk(dir string, open bool) error {
 			continue
 		}
 		if filepath.Base(dir) == filepath.Base(datadir.SecurityDir("")) {
-			l.reportOnce("secrets-readable", "others can read %s", path)
+			l.reportOnce("secrets-readable", "other users can read %s", path)
 		} else {
-			l.reportOnce("data-readable", "others can read %s", path)
+			l.reportOnce("data-readable", "other users can read %s", path)
 		}
 	}
 	return nil
@@ -173,7 +173,7 @@ func (l *fileChecker) reportOnce(code, format string, args ...any) {
 }
 
 func (m Machine) judgeLogStores(ctx context.Context, r *Report, logDir string) {
-	const what = "how fast the disk is"
+	const what = "disk latency"
 	if d, err := datadir.Look(m.Dir); err == nil {
 		m.LogStore = d.Marker().LogStore
 	}
@@ -213,7 +213,7 @@ func (m Machine) judgeLogStores(ctx context.Context, r *Report, logDir string) {
 		r.add("slow-disk", ThisMachine, "%s takes %v per write", own.LogStore, own.median())
 	}
 	if own.median() > minLatencyToCompare && 2*best.MedianMS <= own.MedianMS {
-		r.add("faster-store", ThisMachine, "%s takes %v per write, and %s %v", own.LogStore, own.median(), best.LogStore, best.median())
+		r.add("faster-store", ThisMachine, "%s takes %v per write, but %s only %v", own.LogStore, own.median(), best.LogStore, best.median())
 	}
 }
 

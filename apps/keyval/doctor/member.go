@@ -20,12 +20,17 @@ const (
 	slowWrite = 25 * time.Millisecond
 	// minOpenFiles is the open file limit below which fewer than two thousand remain for connections.
 	minOpenFiles = 4096
+	// minRefusals is how many recent requests must be refused or fail to be worth reporting.
+	minRefusals = 10
 )
 
 // judge adds the problems that a member reports about itself.
 func (m *Member) judge(r *Report) {
 	m.judgeReadiness(r)
 	m.judgeUsage(r)
+	if recent := m.recent(); recent.RateLimited >= minRefusals && !isThrottled(m.Err) {
+		r.add("throttled", m.ID, "the rate limit refused %d requests in the last %ds", recent.RateLimited, recent.Seconds)
+	}
 	if mean := m.log.mean(); mean > slowWrite {
 		r.add("slow-log", m.ID, "%s takes %v per write", m.Status.LogStore, mean.Round(time.Millisecond))
 	}
@@ -34,25 +39,37 @@ func (m *Member) judge(r *Report) {
 	}
 }
 
+// recent returns the member's recent request counts, which are zero if unknown.
+func (m *Member) recent() api.RecentRequests {
+	if m.Status == nil || m.Status.Usage == nil || m.Status.Usage.Requests == nil {
+		return api.RecentRequests{}
+	}
+	return *m.Status.Usage.Requests
+}
+
 func (m *Member) judgeReadiness(r *Report) {
 	if m.Readiness != nil {
 		for _, c := range m.Readiness.Checks {
 			switch {
 			case c.OK || c.Name == "leader": // reported for the cluster as a whole
 			case c.Name == "member" && m.Joining:
-			case c.Name == "state":
+			case c.Name == "state" && len(m.Status.DivergedFrom) > 0:
 				r.advise("state", m.ID, c.Reason)
+			case c.Name == "state":
+				r.add("state", m.ID, "%s", c.Reason)
 			case c.Name == "log_store":
-				r.advise("log-store", m.ID, c.Reason)
+				r.add("log-store", m.ID, "%s", c.Reason)
+			case c.Name == "caught_up":
+				r.add("not-ready", m.ID, "started %v ago and is still catching up: %s", m.uptime(), c.Reason)
 			default:
-				r.advise("not-ready", m.ID, c.Reason)
+				r.add("not-ready", m.ID, "%s", c.Reason)
 			}
 		}
 	}
 	// A member that agrees with the majority stays ready, and the one that diverged reports it.
 	// Without readiness data, fall back to the status.
 	if m.Readiness == nil && len(m.Status.DivergedFrom) > 0 {
-		r.add("state", m.ID, "its state differs from that of %s", strings.Join(m.Status.DivergedFrom, " and "))
+		r.add("state", m.ID, "state differs from that of %s", list(m.Status.DivergedFrom))
 	}
 }
 
@@ -61,20 +78,17 @@ func (m *Member) judgeUsage(r *Report) {
 	if u == nil {
 		return
 	}
-	full := u.QuotaBytes > 0 && float64(u.StateBytes) >= 0.999*float64(u.QuotaBytes)
-	if full {
-		r.add("quota-full", m.ID, "the quota of %s is used up", size(u.QuotaBytes))
-	}
 	for _, w := range u.Warnings {
-		if !full || !strings.Contains(w, "quota") {
+		// The quota concerns the cluster, and the leader's warning concerns the silent member.
+		if !isQuotaWarning(w) && !strings.Contains(w, silenceWarning) {
 			r.advise("shortage", m.ID, w)
 		}
 	}
 	if u.OpenFilesLimit > 0 && u.OpenFilesLimit < minOpenFiles {
-		r.add("few-files", m.ID, "its open file limit is %d, including connections", u.OpenFilesLimit)
+		r.add("few-files", m.ID, "the open file limit, which includes connections, is only %d", u.OpenFilesLimit)
 	}
 	if d := m.Diagnostics; d != nil && d.MemoryLimitBytes > 0 && u.QuotaBytes > d.MemoryLimitBytes {
-		r.add("quota-over-memory", m.ID, "the quota is %s, but its memory limit is %s", size(u.QuotaBytes), size(d.MemoryLimitBytes))
+		r.add("quota-over-memory", m.ID, "the quota is %s, but the memory limit is %s", size(u.QuotaBytes), size(d.MemoryLimitBytes))
 	}
 }
 
@@ -84,14 +98,14 @@ func (m *Member) judgeDiagnostics(r *Report) {
 	d := m.Diagnostics
 	// A snapshot that is due may take two intervals to start, and more time to write.
 	if limit := 3*d.SnapshotIntervalSeconds + 60; d.SnapshotDueSeconds > limit {
-		last := "there is none"
+		last := "none has been taken yet"
 		if d.Snapshot != nil && d.Snapshot.At != nil {
-			last = fmt.Sprintf("the last is %v old", d.AnsweredAt.Sub(*d.Snapshot.At).Round(time.Minute))
+			last = fmt.Sprintf("the last one is %v old", d.AnsweredAt.Sub(*d.Snapshot.At).Round(time.Minute))
 		}
 		r.add("snapshot-overdue", m.ID, "a snapshot has been due for %v; %s", time.Duration(d.SnapshotDueSeconds)*time.Second, last)
 	}
 	if d.MemoryLimitBytes > 0 && d.MemoryBytes > d.MemoryLimitBytes/10*9 {
-		r.add("memory", m.ID, "it uses %s of its %s memory limit", size(d.MemoryBytes), size(d.MemoryLimitBytes))
+		r.add("memory", m.ID, "using %s of its %s memory limit", size(d.MemoryBytes), size(d.MemoryLimitBytes))
 	}
 	for _, c := range d.Certificates {
 		judgeCertificate(r, m.ID, c, d.AnsweredAt)
@@ -105,34 +119,35 @@ func (m *Member) judgeDiagnostics(r *Report) {
 	if len(open) > 0 {
 		r.add("open-port", m.ID, "open without authentication: %s", strings.Join(open, ", "))
 		if len(open) == 1 && strings.HasPrefix(open[0], "metrics") {
-			r.Findings[len(r.Findings)-1].Remedy = "restrict it to the network of your metrics collector, or scrape the HTTP port as a user with the metrics right"
+			r.last().Remedy = "restrict it to the network of your metrics collector, or scrape the HTTP port as a user with the metrics right"
 		}
 	}
 }
 
 func judgeCertificate(r *Report, nodeID string, c api.Certificate, now time.Time) {
-	what, end := "the certificate", c.NotAfter
+	what, end := "the "+c.Port+" certificate", c.NotAfter
 	if a := c.AuthorityNotAfter; a != nil && !a.After(end) {
-		what, end = "the authority of the certificate", *a
+		what, end = "the CA of "+what, *a
 	}
 	code := "certificate-ends"
 	switch left := end.Sub(now); {
 	case left <= 0:
 		code = "certificate-ended"
-		r.add(code, nodeID, "%s for %s expired on %s", what, c.Port, end.Format(time.DateOnly))
+		r.add(code, nodeID, "%s expired on %s", what, end.Format(time.DateOnly))
 	case left < end.Sub(c.NotBefore)/10:
-		r.add(code, nodeID, "%s for %s expires on %s", what, c.Port, end.Format(time.DateOnly))
+		r.add(code, nodeID, "%s expires on %s", what, end.Format(time.DateOnly))
 	default:
 		return
 	}
 	if c.Renewed {
-		r.Findings[len(r.Findings)-1].Remedy = "automatic renewal has not happened: check the log of " + nodeID
+		r.last().Remedy = "automatic renewal has not happened: check the log of " + nodeID
 	}
 }
 
 // appends holds the statistics of a log store's append calls.
 type appends struct {
 	count, seconds float64
+	fast           float64 // how many took at most slowWrite
 	buckets        []bucket
 }
 
@@ -141,13 +156,14 @@ type bucket struct{ upper, count float64 }
 
 // since returns the appends that happened after before.
 func (a appends) since(before appends) appends {
-	return appends{count: a.count - before.count, seconds: a.seconds - before.seconds}
+	return appends{count: a.count - before.count, seconds: a.seconds - before.seconds, fast: a.fast - before.fast}
 }
 
-// mean returns the mean latency, or 0 if there are too few samples.
+// mean returns the mean latency, or 0 if there are too few samples. A very slow disk completes few
+// writes, so those count if they took long enough.
 func (a appends) mean() time.Duration {
 	const few = 3
-	if a.count < few {
+	if a.count == 0 || a.count < few && a.seconds < sampleInterval.Seconds()/2 {
 		return 0
 	}
 	return time.Duration(a.seconds / a.count * float64(time.Second))
@@ -181,7 +197,7 @@ func appendsIn(metrics []byte) (all appends, err error) {
 	parser := expfmt.NewTextParser(model.UTF8Validation)
 	families, err := parser.TextToMetricFamilies(bytes.NewReader(metrics))
 	if err != nil {
-		return all, fmt.Errorf("its metrics cannot be read: %w", err)
+		return all, fmt.Errorf("cannot parse its metrics: %w", err)
 	}
 	for _, m := range families["keyval_log_store_seconds"].GetMetric() {
 		for _, label := range m.GetLabel() {
@@ -190,6 +206,9 @@ func appendsIn(metrics []byte) (all appends, err error) {
 				all.seconds += m.GetHistogram().GetSampleSum()
 				for _, b := range m.GetHistogram().GetBucket() { // a node has one log store
 					all.buckets = append(all.buckets, bucket{b.GetUpperBound(), float64(b.GetCumulativeCount())})
+					if b.GetUpperBound() <= slowWrite.Seconds() {
+						all.fast = float64(b.GetCumulativeCount())
+					}
 				}
 			}
 		}

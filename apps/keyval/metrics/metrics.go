@@ -3,7 +3,9 @@ package metrics
 import (
 	"maps"
 	"net/http"
+	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
 
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/storage/measured"
@@ -148,6 +151,26 @@ func (m *Metrics) Request(route string, status int, took time.Duration) {
 	}
 	s.total.Inc()
 	s.took.Observe(took.Seconds())
+}
+
+// dataRoutes are the prefixes of the routes and etcd methods that read or write data.
+var dataRoutes = []string{"/key", "/txn", "/leases", "/sessions", "/etcdserverpb.KV/", "/etcdserverpb.Lease/"}
+
+// DataRequests returns the number of finished requests that read or write data, and how many of
+// them failed with a status of 500 or above.
+func (m *Metrics) DataRequests() (total, failed uint64) {
+	for key, s := range *m.requests.known.Load() {
+		var value dto.Metric
+		if !slices.ContainsFunc(dataRoutes, func(p string) bool { return strings.HasPrefix(key.route, p) }) || s.total.Write(&value) != nil {
+			continue
+		}
+		n := uint64(value.GetCounter().GetValue())
+		total += n
+		if key.status >= http.StatusInternalServerError {
+			failed += n
+		}
+	}
+	return total, failed
 }
 
 // Lasting counts a long-lived request, whose duration is up to the client and is not a latency.

@@ -136,3 +136,16 @@ func BenchmarkCommit(b *testing.B) {
 		m.Commit(node.Commit{Commands: 5, Replicated: 3 * time.Millisecond})
 	}
 }
+
+func TestDataRequests(t *testing.T) {
+	m := New()
+	m.Request("/key/{key}", 200, 0)
+	m.Request("/key/{key}", 404, 0)
+	m.Request("/txn", 504, 0)
+	m.Request("/etcdserverpb.KV/Put", 503, 0)
+	m.Request("/readyz", 503, 0)
+	m.Request("/status", 200, 0)
+	if total, failed := m.DataRequests(); total != 4 || failed != 2 {
+		t.Errorf("got %d requests and %d failures, want 4 and 2", total, failed)
+	}
+}

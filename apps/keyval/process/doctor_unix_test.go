@@ -40,19 +40,41 @@ func diagnosis(t *testing.T, args ...string) (found []string, r doctor.Report, c
 	return found, r, got.code
 }
 
-// A cluster that is well has no findings, and one with a member dead and another frozen is told
-// so, though the frozen one is asked first.
+// A healthy cluster has no findings. Throttling, a killed member and a frozen one are diagnosed at
+// once, even if the frozen one is the first endpoint.
 func TestDoctor(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "", 3, fast...)
-	await(t, "a cluster that is well", func() error {
+	await(t, "a healthy cluster", func() error {
 		found, r, code := diagnosis(t, "-endpoints="+c.nodes[1].haddr, c.nodes[1].dir)
 		if code != 0 || len(found)+len(r.Unknown) > 0 || len(r.LogStores) != len(durableStores) {
 			return fmt.Errorf("exit code %d, findings %q, unknown %v, log stores %v", code, found, r.Unknown, r.LogStores)
 		}
 		return nil
 	})
+	limit := func(perSecond int) {
+		await(t, "a new rate limit", func() error {
+			if a := c.nodes[0].ask(http.MethodPatch, "/settings", fmt.Sprintf(`{"max_requests_per_second":%d}`, perSecond)); a.status != http.StatusOK {
+				return fmt.Errorf("got %v", a)
+			}
+			return nil
+		})
+	}
+	limit(20)
+	await(t, "a throttled member", func() error {
+		for range 60 {
+			c.nodes[1].ask(http.MethodGet, "/key/k", "")
+		}
+		if found, _, _ := diagnosis(t, "-endpoints="+c.nodes[0].haddr); !slices.Contains(found, "throttled node1") {
+			return fmt.Errorf("findings %q", found)
+		}
+		return nil
+	})
+	limit(0)
 	kill9(c.nodes[1])
+	if found, _, _ := diagnosis(t, "-endpoints="+c.nodes[0].haddr); !slices.Contains(found, "no-answer node1") || strings.Contains(fmt.Sprint(found), "unreachable") {
+		t.Errorf("right after the kill, got %q, want no-answer node1 and no network problems", found)
+	}
 	c.nodes[2].signal(t, syscall.SIGSTOP)
 	defer c.nodes[2].signal(t, syscall.SIGCONT)
 	await(t, "the end of the leader's term", func() error {
@@ -82,7 +104,7 @@ func TestDoctor(t *testing.T) {
 	}
 }
 
-// Whoever gets the archive learns nothing that is stored, nor how to get at it.
+// The archive reveals neither data nor credentials.
 func TestDebugHasNoSecrets(t *testing.T) {
 	t.Parallel()
 	profiles := freeAddr(t)

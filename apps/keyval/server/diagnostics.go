@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"net/http"
 	"runtime"
@@ -13,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
@@ -177,8 +179,10 @@ const overviewEvery = time.Second
 
 // overview polls the status of all members, as keyval doctor does.
 type overview struct {
-	self string // the URL of this node
-	http http.RoundTripper
+	id    string
+	self  string          // the URL of this node
+	peers func() []string // the URLs of the other members
+	http  http.RoundTripper
 
 	asking sync.Mutex // held while polling
 	at     time.Time  // when the last examination began
@@ -187,7 +191,20 @@ type overview struct {
 }
 
 func (s *server) newOverview() *overview {
-	return &overview{self: "http://" + s.cfg.peerHTTPAddr(), http: s.reach.http, last: new(doctor.Examination)}
+	return &overview{
+		id: s.id.nodeID, self: "http://" + s.cfg.peerHTTPAddr(), peers: func() []string { return peerURLs(s.node) },
+		http: s.reach.http, last: new(doctor.Examination),
+	}
+}
+
+// peerURLs returns the URLs of the members other than n.
+func peerURLs(n reachable) (urls []string) {
+	for _, m := range n.Cluster().Members {
+		if m.ID != n.ID() && m.HTTPAddr != "" {
+			urls = append(urls, "http://"+m.HTTPAddr)
+		}
+	}
+	return urls
 }
 
 // RoundTrip sends a request to a node. The scheme is always http, because the dialer adds TLS; see
@@ -203,23 +220,8 @@ func (o *overview) build(ctx context.Context, all bool) api.Overview {
 	if !all {
 		x = x.WithoutMetrics()
 	}
-	report := doctor.NewReport()
-	x.Judge(report)
-	report.Finish(nil)
-	result := api.Overview{At: at, Cluster: x.Cluster, Members: []api.MemberOverview{}, Findings: []api.Finding{}}
-	if result.Cluster.Members == nil {
-		result.Cluster.Members = []api.Member{}
-	}
-	for _, m := range x.Members {
-		one := api.MemberOverview{ID: m.ID, Status: m.Status, Readiness: m.Readiness, Appends: m.Appends()}
-		if m.Err != nil {
-			one.Error = doctor.Why(m.Err)
-		}
-		result.Members = append(result.Members, one)
-	}
-	for _, f := range report.Findings {
-		result.Findings = append(result.Findings, api.Finding{Severity: string(f.Severity), Code: f.Code, Node: f.Node, Message: f.Message, Remedy: f.Remedy})
-	}
+	result := x.Overview(o.id)
+	result.At = at
 	return result
 }
 
@@ -231,7 +233,7 @@ func (o *overview) examine(ctx context.Context) (*doctor.Examination, time.Time)
 		return o.last, o.at
 	}
 	began := time.Now()
-	x, err := (&doctor.Asker{Transport: o, Earlier: o.last}).Examine(ctx, []string{o.self})
+	x, err := (&doctor.Asker{Transport: o, Earlier: o.last, Fallback: o.peers}).Examine(ctx, []string{o.self})
 	if err != nil { // this node cannot even reach itself
 		x = new(doctor.Examination)
 	}
@@ -243,7 +245,10 @@ const (
 	// reachTimeout is how long another node has to answer.
 	reachTimeout = 1500 * time.Millisecond
 	// reachEvery is how long results are cached, so that frequent requests cause no extra probes.
-	reachEvery = 2 * time.Second
+	// The doctor relies on a fresh result when it asks again after this time.
+	reachEvery = 500 * time.Millisecond
+	// reachAttempts limits how many closed connections one Raft probe discards.
+	reachAttempts = 8
 )
 
 // peerProber checks whether this node can reach the other members.
@@ -298,7 +303,7 @@ func errorText(err error) string {
 	case err == nil:
 		return ""
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Sprintf("no answer within %v", reachTimeout)
+		return fmt.Sprintf("no response within %v", reachTimeout)
 	}
 	return address.PlainError(err).Error()
 }
@@ -306,7 +311,7 @@ func errorText(err error) string {
 // byHTTP requests /healthz, which needs no authentication.
 func (r *peerProber) byHTTP(ctx context.Context, p *api.PeerReach) error {
 	if p.HTTPAddr == "" {
-		return errors.New("its HTTP address is not known")
+		return errors.New("its HTTP address is unknown")
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.HTTPAddr+"/healthz", nil)
 	if err != nil {
@@ -323,13 +328,13 @@ func (r *peerProber) byHTTP(ctx context.Context, p *api.PeerReach) error {
 	case "":
 		return errors.New("the server at that address is not a keyval node")
 	default:
-		return fmt.Errorf("the node %s answers there", id)
+		return fmt.Errorf("a different node, %s, is listening at that address", id)
 	}
 }
 
 func (r *peerProber) byRaft(ctx context.Context, n reachable, id string) error {
 	answered := make(chan error, 1)
-	if r.begin(id, func() { answered <- n.Reach(id) }) {
+	if r.begin(id, func() { answered <- reachRaft(n, id) }) {
 		select {
 		case err := <-answered:
 			return err
@@ -337,6 +342,18 @@ func (r *peerProber) byRaft(ctx context.Context, n reachable, id string) error {
 		}
 	}
 	return context.DeadlineExceeded
+}
+
+// reachRaft probes a member. It retries on closed connections, which the transport's pool still holds
+// after the member has restarted.
+func reachRaft(n reachable, id string) (err error) {
+	for range reachAttempts {
+		err = n.Reach(id)
+		if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
+			break
+		}
+	}
+	return err
 }
 
 // begin starts probing a member, unless the previous probe is still in flight.

@@ -82,11 +82,11 @@ func TestReachOthers(t *testing.T) {
 		if took := time.Since(began); took != reachTimeout {
 			t.Errorf("it took %v, want %v", took, reachTimeout)
 		}
-		const late = "no answer within 1.5s"
+		const late = "no response within 1.5s"
 		want := []api.PeerReach{
 			{ID: "well"},
 			{ID: "frozen", HTTPError: late, RaftError: late},
-			{ID: "moved", HTTPError: "the node another answers there", RaftError: "connection refused"},
+			{ID: "moved", HTTPError: "a different node, another, is listening at that address", RaftError: "connection refused"},
 			{ID: "stranger", HTTPError: "the server at that address is not a keyval node"},
 		}
 		if len(got) != len(want) {
@@ -109,7 +109,7 @@ func TestReachOthers(t *testing.T) {
 		}
 		_ = r.close() // has no error
 		if r.begin("well", func() {}) {
-			t.Error("somebody is asked after the end")
+			t.Error("a probe began after close")
 		}
 	})
 }

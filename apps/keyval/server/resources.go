@@ -19,6 +19,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/storage/bytesize"
 )
 
@@ -145,7 +146,7 @@ func (s *server) usage() *api.Usage {
 	u := &api.Usage{
 		StateBytes: state.StateBytes, QuotaBytes: state.QuotaBytes, HistoryBytes: state.HistoryBytes,
 		LogBytes: s.disk.log.Load(), SnapshotBytes: s.disk.snapshots.Load(),
-		OpenFiles: filesInUse(),
+		OpenFiles: filesInUse(), Requests: s.requests.recent(s.countRequests(state)),
 	}
 	if ceiling := openFiles(); ceiling < math.MaxInt32 {
 		u.OpenFilesLimit = ceiling
@@ -158,6 +159,60 @@ func (s *server) usage() *api.Usage {
 	}
 	u.Warnings = slices.Sorted(maps.Values(shortages(u)))
 	return u
+}
+
+// requestCounts holds the node's request counters at one time.
+type requestCounts struct {
+	at                         time.Time
+	total, failed, rateLimited uint64
+	leader                     string
+	term                       uint64
+}
+
+func (s *server) countRequests(state node.Status) requestCounts {
+	c := requestCounts{at: time.Now(), term: state.Term}
+	if state.Leader != nil {
+		c.leader = state.Leader.ID
+	}
+	c.total, c.failed = s.metrics.DataRequests()
+	a := s.activity()
+	c.total += a.StreamReads + a.StreamWrites
+	c.failed += a.StreamFailures
+	c.rateLimited = a.RateLimited
+	return c
+}
+
+// requestWindow keeps the last two samples of the request counters, so that recent counts cover
+// between one and two sampling intervals at no cost to requests.
+type requestWindow struct {
+	mu           sync.Mutex
+	older, newer requestCounts
+}
+
+func (w *requestWindow) advance(now requestCounts) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.older, w.newer = w.newer, now; w.older.at.IsZero() {
+		w.older = now
+	}
+}
+
+// recent returns the counts between the older sample and now, or nil if there is no such sample.
+func (w *requestWindow) recent(now requestCounts) *api.RecentRequests {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	from := w.older
+	if from.at.IsZero() || now.at.Before(from.at) {
+		return nil
+	}
+	since := func(now, before uint64) uint64 { return max(now, before) - before }
+	changed := func(c requestCounts) bool { return c.leader != now.leader || c.term != now.term }
+	failed := since(now.failed, from.failed) // an operation can fail before it is counted
+	return &api.RecentRequests{
+		Seconds: int64(math.Ceil(now.at.Sub(from.at).Seconds())),
+		Total:   max(since(now.total, from.total), failed), Failed: failed, RateLimited: since(now.rateLimited, from.rateLimited),
+		LeaderChanged: changed(from) || changed(w.newer),
+	}
 }
 
 // shortages returns a warning for each resource that is running low, keyed by resource.
@@ -191,6 +246,7 @@ func (s *server) watchUsage(ctx context.Context) {
 	for {
 		s.disk.measure(s.id.dir)
 		s.checkSnapshots()
+		s.requests.advance(s.countRequests(s.node.Status()))
 		now := shortages(s.usage())
 		for what, why := range now {
 			if known[what] == "" {

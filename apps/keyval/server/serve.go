@@ -108,8 +108,9 @@ type server struct {
 	traces    *tracing.Tracer                 // nil for none
 	api       atomic.Pointer[httpapi.Handler] // nil until the node is published
 
-	id   identity
-	disk diskUse
+	id       identity
+	disk     diskUse
+	requests requestWindow
 	// interim answers lookups of this node's HTTP address until the real transport is open. It may
 	// be nil.
 	interim transport.Locator

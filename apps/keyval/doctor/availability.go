@@ -1,0 +1,195 @@
+package doctor
+
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/forkbikash/keyval/client/api"
+)
+
+const (
+	// maxSilence is how long a member that still follows the leader may go without Raft contact.
+	maxSilence = 10 * time.Second
+	// reconnectTime is how long the other members may take to reconnect to one that has restarted.
+	reconnectTime = 10 * time.Second
+)
+
+// judgeResponse reports a member that does not respond to the examination.
+func (x *Examination) judgeResponse(r *Report, m *Member) {
+	switch {
+	case isUnavailable(m.Err):
+		r.add("not-ready", m.ID, "running, but not serving requests: %s", why(m.Err))
+	case isThrottled(m.Err):
+		r.add("throttled", m.ID, "running, but %s", why(m.Err))
+	case x.running(m):
+		r.add("http-unreachable", m.ID, "running, but not reachable from here at %s: %s", m.URL, why(m.Err))
+	default:
+		r.add("no-answer", m.ID, "not responding at %s: %s", m.URL, why(m.Err))
+		f := r.last()
+		switch {
+		case errors.As(m.Err, new(x509.UnknownAuthorityError)):
+			f.Remedy = "log in with keyval login " + m.URL
+		case x.Cluster.ClusterID == "":
+			f.Remedy = "start it, or specify running nodes with -endpoints"
+		case isTimeout(m.Err):
+			f.Remedy = "check the machine and the log of " + m.ID + ": the process may be frozen, or the machine down or disconnected; " +
+				"if it is permanently lost, run keyval members remove " + m.ID
+		}
+		for _, w := range x.Cluster.Warnings {
+			if _, removal, found := strings.Cut(w, "; "); found && strings.HasPrefix(w, m.ID+silenceWarning) {
+				f.Remedy += "; " + removal
+			}
+		}
+	}
+}
+
+// silenceWarning follows a member's ID in the leader's warning about that member.
+const silenceWarning = " has not answered for "
+
+// judgeContact reports a member that responds over HTTP but is out of contact with the leader.
+func (x *Examination) judgeContact(r *Report, m *Member) {
+	if x.heard(m) || m.justStarted() && !m.Status.CaughtUp || !x.hasContacts() {
+		return
+	}
+	leaderless := m.Status.Leader == nil && x.leader() != nil && !m.Joining
+	switch silence, known := m.silence(); {
+	case known && (leaderless || silence >= maxSilence):
+		r.add("unheard", m.ID, "no Raft contact with the leader for %v", silence.Round(time.Second))
+	case leaderless:
+		r.add("unheard", m.ID, "no Raft contact with the leader since its election")
+	}
+}
+
+// justStarted reports whether m has started so recently that Raft connections to it may still fail.
+func (m *Member) justStarted() bool { return m.Status != nil && m.uptime() < reconnectTime }
+
+func (m *Member) uptime() time.Duration { return time.Duration(m.Status.UptimeSeconds) * time.Second }
+
+func (m *Member) votes() bool { return m.Role == "leader" || m.Role == "voter" }
+
+// hasLeader reports whether a member follows a leader that is not known to be down.
+func (x *Examination) hasLeader() bool {
+	return slices.ContainsFunc(x.Members, func(m *Member) bool {
+		if m.Status == nil || m.Status.Leader == nil {
+			return false
+		}
+		l := x.member(m.Status.Leader.ID)
+		return l == nil || x.running(l) || l.raft != probeFailed
+	})
+}
+
+// judgeQuorum reports whether the cluster can accept writes, and could after another failure.
+func (x *Examination) judgeQuorum(r *Report) {
+	voters := 0
+	var missing []string
+	for _, m := range x.Members {
+		if m.votes() {
+			voters++
+			if !x.running(m) {
+				missing = append(missing, m.ID)
+			}
+		}
+	}
+	quorum, up := voters/2+1, voters-len(missing)
+	count := fmt.Sprintf("%d of %d voters %s up", up, voters, plural(up, "is", "are"))
+	if len(missing) > 0 {
+		count += " (missing: " + strings.Join(missing, ", ") + ")"
+	}
+	blind := !slices.ContainsFunc(x.Members, func(m *Member) bool { return m.Status != nil })
+	switch {
+	case up < quorum:
+		r.add("no-leader", "", "no leader: %s, but a majority is %d", count, quorum)
+	case !blind && !x.hasLeader():
+		r.add("no-leader", "", "no leader elected yet: %s", count)
+		r.last().Remedy = "an election takes a few seconds; if this persists, check that the voters can reach each other's Raft addresses"
+	case voters > 2 && up == quorum:
+		r.add("no-majority-to-spare", "", "%s: one more failure stops all writes", count)
+	}
+}
+
+// A port is one of the two addresses at which members probe each other.
+type port struct {
+	code, name string
+	probe      func(api.PeerReach) (addr, failure string)
+}
+
+var (
+	httpPort = port{"http-unreachable", "HTTP", func(p api.PeerReach) (string, string) { return p.HTTPAddr, p.HTTPError }}
+	raftPort = port{"raft-unreachable", "Raft", func(p api.PeerReach) (string, string) { return p.RaftAddr, p.RaftError }}
+)
+
+// A link is the result of one member's probe of another.
+type link struct{ from, to, addr, failure string }
+
+// links returns the probes of running members at p. Members that are down are reported elsewhere.
+func (x *Examination) links(p port) (working, broken []link) {
+	for _, from := range x.Members {
+		if from.Diagnostics == nil {
+			continue
+		}
+		for _, peer := range from.Diagnostics.Peers {
+			to := x.member(peer.ID)
+			if to == nil || !x.running(to) || to.returned || isUnavailable(to.Err) || p.code == raftPort.code && to.justStarted() {
+				continue
+			}
+			l := link{from: from.ID, to: to.ID}
+			if l.addr, l.failure = p.probe(peer); l.failure == "" {
+				working = append(working, l)
+			} else {
+				broken = append(broken, l)
+			}
+		}
+	}
+	return working, broken
+}
+
+// judgeReach reports failed probes, once per member at fault. That is the probed member, unless the
+// probing one reaches none of its peers although they reach each other.
+func (x *Examination) judgeReach(r *Report, p port) {
+	working, broken := x.links(p)
+	for _, m := range x.Members {
+		fromM := func(l link) bool { return l.from == m.ID }
+		out := filter(broken, fromM)
+		othersWork := slices.ContainsFunc(working, func(l link) bool { return l.to != m.ID })
+		if len(out) < 2 || !othersWork || slices.ContainsFunc(working, fromM) {
+			continue
+		}
+		r.add(p.code, m.ID, "cannot reach any other member over %s; %s at %s: %s", p.name, out[0].to, out[0].addr, out[0].failure)
+		r.last().Remedy = "check the firewall and the network of " + m.ID
+		broken = slices.DeleteFunc(broken, fromM)
+	}
+	for _, m := range x.Members {
+		in := filter(broken, func(l link) bool { return l.to == m.ID })
+		if len(in) == 0 {
+			continue
+		}
+		var from []string
+		for _, l := range in {
+			from = append(from, l.from)
+		}
+		r.add(p.code, m.ID, "%s cannot reach its %s address %s: %s", list(from), p.name, in[0].addr, in[0].failure)
+	}
+}
+
+func filter[T any](all []T, keep func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(all), func(v T) bool { return !keep(v) })
+}
+
+// list joins names as in "a, b and c".
+func list(names []string) string {
+	if n := len(names); n > 1 {
+		return strings.Join(names[:n-1], ", ") + " and " + names[n-1]
+	}
+	return strings.Join(names, "")
+}
+
+func plural(n int, one, many string) string {
+	if n == 1 {
+		return one
+	}
+	return many
+}
