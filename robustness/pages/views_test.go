@@ -60,7 +60,7 @@ func TestClusterDies(t *testing.T) {
 	c.Kill(leader)
 	for _, view := range []string{"Keys", "Leases", "Watch"} {
 		p.click(view)
-		warning := fmt.Sprintf("node%d needs attention", leader)
+		warning := fmt.Sprintf("node%d is not responding", leader)
 		p.until("the title warns", "document.title === "+quote("⚠ "+warning+" · "+view+" · keyval"))
 		p.sees(warning)
 	}
@@ -68,7 +68,7 @@ func TestClusterDies(t *testing.T) {
 	p.picture("health banner")
 	p.click("Details")
 	p.until("the banner gives way to the cluster view", "document.querySelector('#health').hidden")
-	p.sees(fmt.Sprintf("node%d needs attention", leader))
+	p.sees(fmt.Sprintf("node%d is not responding", leader))
 	p.sees("check the machine and the log of node") // what to do
 	p.until("another node leads", "[...document.querySelectorAll('.member')].some((m) => /Leader/.test(m.innerText) && /Healthy/.test(m.innerText))")
 	p.checkAccess("a dead member")

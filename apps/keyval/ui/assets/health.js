@@ -16,9 +16,10 @@ import { sentence, time } from './text.js'
  * @typedef {{node: {id: string, state: string}, leader: {id: string} | null, term: number, commit_index: number, applied_index: number,
  *   revision: number, keys: number, log_store: string, version: string, uptime_seconds: number, leaderships?: Leadership[],
  *   shadow?: Shadow, usage?: Usage}} Status
- * @typedef {{id: string, error?: string, status?: Status, appends?: Latency}} Report a member's own report
+ * @typedef {{severity: 'ok' | 'warning' | 'critical', title: string, detail?: string, isolated?: boolean}} Summary
+ * @typedef {{id: string, health?: Summary, error?: string, status?: Status, appends?: Latency}} Report a member's own report
  * @typedef {{node_id: string, at: string, cluster: {cluster_id: string, term: number, leader: string, members: Member[], https?: boolean},
- *   members: Report[], findings: Finding[]}} Overview
+ *   members: Report[], findings: Finding[], health: Summary}} Overview
  */
 
 /**
@@ -58,7 +59,7 @@ export function monitor(update, signal) {
     polling = false
     if (signal.aborted) return
     timer = setTimeout(poll, document.hidden ? hiddenPollInterval : pollInterval)
-    update({ ...state, verdict: state.last && !state.failure ? diagnose(state.last) : describeFailure(state.last, state.failure, failingSince) })
+    update({ ...state, verdict: state.last && !state.failure ? verdictOf(state.last.health) : describeFailure(state.last, state.failure, failingSince) })
   }
 
   document.addEventListener('visibilitychange', poll, { signal })
@@ -75,31 +76,23 @@ function describeFailure(last, failure, since) {
   const reason = `${sentence(messageOf(failure))}.`
   if (!last) return { grade: 'bad', title: 'Cluster status unavailable', text: reason }
   const stale = 'The details below are out of date.'
+  if (failure instanceof Problem && failure.status === 429) {
+    return { grade: 'warn', title: `${last.node_id} is throttling clients`, text: `${reason} ${stale}`, tryOthers: true }
+  }
   if (failure instanceof Problem && failure.status > 0) {
     return { grade: 'bad', title: `${last.node_id} cannot report the cluster's status`, text: `${reason} ${stale}`, tryOthers: true }
   }
   return { grade: 'bad', title: `${last.node_id} has not responded since ${time(since)}`, text: stale, tryOthers: true }
 }
 
+/** @type {Record<Summary['severity'], Verdict['grade']>} */
+const grades = { ok: 'good', warning: 'warn', critical: 'bad' }
+
 /**
- * Summarizes the cluster's health in one line, as seen by the node that serves the page.
- * @param {Overview} o
+ * Converts the server's summary of the cluster or a member for display.
+ * @param {Summary} summary
  * @returns {Verdict}
  */
-function diagnose(o) {
-  const unreachable = o.members.filter((m) => m.error)
-  const hasLeader = o.members.some((m) => m.status?.leader)
-  if (!hasLeader && o.members.length > 1 && unreachable.length >= o.members.length - 1) {
-    return {
-      grade: 'bad', title: `${o.node_id} cannot reach any other member`, tryOthers: true,
-      text: 'It has no leader. If the other members are running, they may have elected one without it.',
-    }
-  }
-  if (!hasLeader) return { grade: 'bad', title: 'No leader: writes are unavailable', text: 'Reads still work, but may return stale data.' }
-  const problems = o.findings.filter((f) => f.severity !== 'note')
-  if (problems.length === 0) return { grade: 'good', title: o.members.length === 1 ? 'The only member is healthy' : `All ${o.members.length} members are healthy` }
-  const grade = problems.some((f) => f.severity === 'critical') ? 'bad' : 'warn'
-  const nodes = [...new Set(problems.flatMap((f) => f.node || []))]
-  if (nodes.length > 0) return { grade, title: `${new Intl.ListFormat('en').format(nodes)} ${nodes.length === 1 ? 'needs' : 'need'} attention` }
-  return { grade, title: grade === 'bad' ? 'The cluster needs attention' : 'The cluster works, but needs attention' }
+export function verdictOf({ severity, title, detail, isolated }) {
+  return { grade: grades[severity], title, text: detail, tryOthers: isolated }
 }

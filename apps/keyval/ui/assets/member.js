@@ -1,6 +1,7 @@
 // @ts-check
 // The card of one member in the cluster view.
 import { el } from './dom.js'
+import { verdictOf } from './health.js'
 import { confirmRemove, confirmTransfer } from './maintenance.js'
 import { hasRight } from './permissions.js'
 import { count, duration, latency, number, sentence, size } from './text.js'
@@ -16,7 +17,7 @@ import { count, duration, latency, number, sentence, size } from './text.js'
  */
 export function memberCard(o, member, newest) {
   const report = o.members.find((m) => m.id === member.id) ?? { id: member.id }
-  const [grade, state] = health(o, report)
+  const { grade, title: state } = verdictOf(report.health ?? { severity: 'warning', title: 'Unknown' })
   return el('li', { class: `panel member ${grade}`, 'data-key': member.id },
     el('header', null,
       el('h3', null, member.id),
@@ -41,19 +42,6 @@ function actions(o, member, report) {
     report.status?.node.state === 'follower' && member.role !== 'nonvoter' && el('button', { type: 'button', onclick: () => confirmTransfer(member.id) }, 'Make leader'),
     o.members.length > 1 && el('button.danger', { type: 'button', 'aria-label': `Remove ${member.id}`, onclick: () => confirmRemove(member.id, voters) }, 'Remove'),
   ]
-}
-
-/**
- * @param {Overview} o
- * @param {Report} report
- */
-function health(o, report) {
-  const own = o.findings.filter((f) => f.node === report.id)
-  if (!report.status) return ['bad', 'Unreachable']
-  if (own.some((f) => f.severity === 'critical')) return ['bad', 'Critical']
-  if (own.some((f) => f.severity === 'warning')) return ['warn', 'Warning']
-  if (!report.status.leader) return ['warn', 'No leader']
-  return ['good', 'Healthy']
 }
 
 /**
