@@ -44,8 +44,9 @@
 // checksum is stripped as usual.
 //
 // A store that panics while it is being opened and verified, as bbolt does on a damaged
-// page, is also reported as damaged. If it panics on one of its own goroutines, as bbolt
-// does without nofreelistsync=false, the process ends.
+// page, is also reported as damaged. The guard cannot recover a panic on one of the store's
+// own goroutines, which ends the process. bbolt rebuilds its freelist on such a goroutine,
+// so packages boltstore and walstore validate their bbolt files before opening them.
 //
 // # The high-water mark
 //

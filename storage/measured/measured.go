@@ -1,76 +1,40 @@
 // Package measured reports the latency of log store calls.
+//
+// Deprecated: use [stall.WrapWith], which reports latencies and detects hangs in one
+// wrapper.
 package measured
 
 import (
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/forkbikash/keyval/storage"
-	"github.com/forkbikash/keyval/storage/internal/optional"
+	"github.com/forkbikash/keyval/storage/stall"
 )
 
 // Call is a kind of call.
-type Call string
+//
+// Deprecated: use [stall.Call].
+type Call = stall.Call
 
-// The kinds of call. Only Append is on the critical path of every write.
+// The kinds of call.
+//
+// Deprecated: use the constants of package stall.
 const (
-	Append   Call = "append"
-	Read     Call = "read"
-	Truncate Call = "truncate"
-	Save     Call = "save" // a term, a vote or any other key
+	Append   = stall.Append
+	Read     = stall.Read
+	Truncate = stall.Truncate
+	Save     = stall.Save
 )
 
 // Calls lists all kinds.
-var Calls = []Call{Append, Read, Truncate, Save}
+//
+// Deprecated: use [stall.Calls].
+var Calls = stall.Calls()
 
-// Wrap calls observe after each call to s that waits for the disk. The returned store
-// implements the same optional hashicorp/raft interfaces as s, and owns s: closing it
-// closes s.
+// Wrap calls observe after each call to s that waits for the disk.
+//
+// Deprecated: use [stall.WrapWith] with [stall.Options.Observe].
 func Wrap(s storage.Store, observe func(c Call, took time.Duration, err error)) storage.Store {
-	return optional.Forward(&store{Store: s, observe: observe}, s)
-}
-
-type store struct {
-	storage.Store
-	observe func(c Call, took time.Duration, err error)
-}
-
-func (s *store) timed(c Call, call func() error) error {
-	began := time.Now()
-	err := call()
-	s.observe(c, time.Since(began), err)
-	return err
-}
-
-func (s *store) StoreLog(l *raft.Log) error {
-	return s.timed(Append, func() error { return s.Store.StoreLog(l) })
-}
-
-func (s *store) StoreLogs(logs []*raft.Log) error {
-	return s.timed(Append, func() error { return s.Store.StoreLogs(logs) })
-}
-
-func (s *store) GetLog(index uint64, l *raft.Log) error {
-	began := time.Now()
-	err := s.Store.GetLog(index, l)
-	took := time.Since(began)
-	if err == raft.ErrLogNotFound { //nolint:errorlint // not a failure; stores return it unwrapped
-		s.observe(Read, took, nil)
-		return err
-	}
-	s.observe(Read, took, err)
-	return err
-}
-
-func (s *store) DeleteRange(low, high uint64) error {
-	return s.timed(Truncate, func() error { return s.Store.DeleteRange(low, high) })
-}
-
-func (s *store) Set(key, value []byte) error {
-	return s.timed(Save, func() error { return s.Store.Set(key, value) })
-}
-
-func (s *store) SetUint64(key []byte, value uint64) error {
-	return s.timed(Save, func() error { return s.Store.SetUint64(key, value) })
+	s, _ = stall.WrapWith(s, stall.Options{Observe: observe})
+	return s
 }

@@ -1,4 +1,4 @@
-package measured_test
+package measured
 
 import (
 	"errors"
@@ -9,11 +9,10 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/storage"
-	"github.com/forkbikash/keyval/storage/measured"
 	"github.com/forkbikash/keyval/storage/memstore"
 )
 
-// slow takes a second for each call that it is asked for, and then fails.
+// slow is a store whose StoreLogs takes a second and then fails.
 type slow struct {
 	storage.Store
 	err error
@@ -30,14 +29,14 @@ func TestCallsAreTimed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		type told struct {
-			call measured.Call
+		type observation struct {
+			call Call
 			took time.Duration
 			err  error
 		}
-		var got []told
-		s := measured.Wrap(slow{inner, errors.ErrUnsupported}, func(c measured.Call, took time.Duration, err error) {
-			got = append(got, told{c, took, err})
+		var got []observation
+		s := Wrap(slow{inner, errors.ErrUnsupported}, func(c Call, took time.Duration, err error) {
+			got = append(got, observation{c, took, err})
 		})
 		defer s.Close() //nolint:errcheck // in memory
 		if err := s.StoreLogs(nil); !errors.Is(err, errors.ErrUnsupported) {
@@ -50,16 +49,16 @@ func TestCallsAreTimed(t *testing.T) {
 		_ = s.SetUint64([]byte("term"), 1)
 		_ = s.Set([]byte("vote"), nil)
 		_ = s.DeleteRange(1, 1)
-		want := []told{
-			{measured.Append, time.Second, errors.ErrUnsupported},
-			{measured.Read, 0, nil},
-			{measured.Append, 0, nil},
-			{measured.Save, 0, nil},
-			{measured.Save, 0, nil},
-			{measured.Truncate, 0, nil},
+		want := []observation{
+			{Append, time.Second, errors.ErrUnsupported},
+			{Read, 0, nil},
+			{Append, 0, nil},
+			{Save, 0, nil},
+			{Save, 0, nil},
+			{Truncate, 0, nil},
 		}
 		if len(got) != len(want) {
-			t.Fatalf("it told of %v", got)
+			t.Fatalf("observed %v, want %v", got, want)
 		}
 		for i := range want {
 			if got[i] != want[i] {

@@ -5,7 +5,7 @@
 // heartbeats continue from other goroutines. So a leader whose disk neither works nor
 // fails keeps its followers but completes no writes for as long as the disk hangs
 // (hashicorp/raft#503). [Wrap] times every call to a store with one shared timer, and
-// needs no support from Raft.
+// needs no support from Raft. [WrapWith] can also report the latency of each call.
 //
 // # When a call hangs
 //

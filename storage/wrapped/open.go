@@ -5,7 +5,6 @@ import (
 
 	"github.com/forkbikash/keyval/storage"
 	"github.com/forkbikash/keyval/storage/guard"
-	"github.com/forkbikash/keyval/storage/measured"
 	"github.com/forkbikash/keyval/storage/shadow"
 	"github.com/forkbikash/keyval/storage/stall"
 )
@@ -26,7 +25,7 @@ type Options struct {
 	Shadow *shadow.Options
 
 	// Observe, if not nil, is called with the duration of each engine call.
-	Observe func(c measured.Call, took time.Duration, err error)
+	Observe func(c stall.Call, took time.Duration, err error)
 }
 
 // Monitors report on the health of a store.
@@ -45,21 +44,23 @@ func Open(open storage.Opener, dir string, so storage.Options, o Options) (stora
 		if err != nil {
 			return nil, err
 		}
-		if o.Observe != nil {
-			s = measured.Wrap(s, o.Observe)
-		}
+		timing := stall.Options{Timeout: o.StallTimeout, Observe: o.Observe, OnFail: func(err error) {
+			if o.OnStall != nil {
+				o.OnStall(err)
+			}
+			if m.Shadow != nil { // a hung store is never closed, so the shadow would keep running
+				m.Shadow.Stop("the primary hangs")
+			}
+		}}
 		if o.Shadow != nil {
+			if o.Observe != nil { // measure the engine, not the shadow's copying
+				s, _ = stall.WrapWith(s, stall.Options{Observe: o.Observe})
+				timing.Observe = nil
+			}
 			s, m.Shadow = shadow.Wrap(s, *o.Shadow)
 		}
-		if o.StallTimeout > 0 {
-			s, m.Stall = stall.Wrap(s, o.StallTimeout, func(err error) {
-				if o.OnStall != nil {
-					o.OnStall(err)
-				}
-				if m.Shadow != nil { // a hung store is never closed, so the shadow would keep running
-					m.Shadow.Stop("the primary hangs")
-				}
-			})
+		if timing.Timeout > 0 || timing.Observe != nil {
+			s, m.Stall = stall.WrapWith(s, timing)
 		}
 		return s, nil
 	}

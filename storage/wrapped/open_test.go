@@ -78,3 +78,39 @@ func TestGuardAlone(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// Each engine call is observed exactly once, whichever other wrappers are present.
+func TestObserve(t *testing.T) {
+	for name, o := range map[string]wrapped.Options{
+		"alone":          {},
+		"with a timeout": {StallTimeout: time.Minute},
+		"with a shadow":  {StallTimeout: time.Minute, Shadow: &shadow.Options{Open: inMemory}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var appends []time.Duration
+				o.Observe = func(c stall.Call, took time.Duration, _ error) {
+					if c == stall.Append {
+						appends = append(appends, took)
+					}
+				}
+				var script faulty.Script
+				open := func(string, storage.Options) (storage.Store, error) { return faulty.Wrap(memstore.New(), &script), nil }
+				s, monitors, err := wrapped.Open(open, t.TempDir(), storage.Options{}, o)
+				if err != nil {
+					t.Fatal(err)
+				}
+				script.Inject(faulty.Fault{On: faulty.StoreLogs, Delay: time.Second})
+				if err := errors.Join(s.StoreLog(&raft.Log{Index: 1, Term: 1}), s.Close()); err != nil {
+					t.Fatal(err)
+				}
+				if len(appends) != 1 || appends[0] != time.Second {
+					t.Errorf("observed appends of %v, want one of 1s", appends)
+				}
+				if got, want := monitors.Stall != nil, o.StallTimeout > 0; got != want {
+					t.Errorf("has a detector: got %v, want %v", got, want)
+				}
+			})
+		})
+	}
+}

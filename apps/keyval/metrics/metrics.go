@@ -16,7 +16,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/forkbikash/keyval/core/node"
-	"github.com/forkbikash/keyval/storage/measured"
+	"github.com/forkbikash/keyval/storage/stall"
 )
 
 // seconds are the latency buckets, ranging from memory to a failing disk.
@@ -81,12 +81,12 @@ func (m *Metrics) Commit(c node.Commit) {
 }
 
 // LogCalls returns a function that records calls to the named log store.
-func (m *Metrics) LogCalls(store string) func(c measured.Call, took time.Duration, err error) {
-	calls, failed := map[measured.Call]prometheus.Observer{}, map[measured.Call]prometheus.Counter{}
-	for _, c := range measured.Calls {
+func (m *Metrics) LogCalls(store string) func(c stall.Call, took time.Duration, err error) {
+	calls, failed := map[stall.Call]prometheus.Observer{}, map[stall.Call]prometheus.Counter{}
+	for _, c := range stall.Calls() {
 		calls[c], failed[c] = m.logCalls.WithLabelValues(store, string(c)), m.logErrors.WithLabelValues(store, string(c))
 	}
-	return func(c measured.Call, took time.Duration, err error) {
+	return func(c stall.Call, took time.Duration, err error) {
 		calls[c].Observe(took.Seconds())
 		if err != nil {
 			failed[c].Inc()
@@ -97,7 +97,7 @@ func (m *Metrics) LogCalls(store string) func(c measured.Call, took time.Duratio
 // LogCall counts a call of a log store without a name.
 //
 // Deprecated: LogCalls tells the stores apart.
-func (m *Metrics) LogCall(c measured.Call, took time.Duration, err error) {
+func (m *Metrics) LogCall(c stall.Call, took time.Duration, err error) {
 	m.LogCalls("")(c, took, err)
 }
 

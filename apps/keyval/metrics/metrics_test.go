@@ -17,7 +17,7 @@ import (
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
-	"github.com/forkbikash/keyval/storage/measured"
+	"github.com/forkbikash/keyval/storage/stall"
 )
 
 type fakeNode struct{}
@@ -64,7 +64,7 @@ func scrape(t *testing.T, m *Metrics) string {
 func TestMetrics(t *testing.T) {
 	m := New()
 	m.Commit(node.Commit{Commands: 5, Followers: time.Millisecond, Disk: 2 * time.Millisecond, Replicated: 3 * time.Millisecond, Applied: time.Second})
-	m.LogCalls("wal")(measured.Append, 30*time.Millisecond, errors.ErrUnsupported)
+	m.LogCalls("wal")(stall.Append, 30*time.Millisecond, errors.ErrUnsupported)
 	m.Request("/key/{key}", 404, time.Second)
 	m.Request("", 404, time.Second)
 	got := scrape(t, m)

@@ -4,86 +4,7 @@ import (
 	"fmt"
 	"sync"
 	"time"
-
-	"github.com/hashicorp/raft"
-
-	"github.com/forkbikash/keyval/storage"
-	"github.com/forkbikash/keyval/storage/internal/optional"
 )
-
-var _ storage.Store = (*store)(nil)
-
-// Wrap requires every call to s to return within timeout, which is at least a
-// millisecond. If a call does not, onFail is called once, from another goroutine; it may
-// be nil. See the package documentation for details.
-//
-// The returned store implements the same optional hashicorp/raft interfaces as s, and
-// owns s: closing it closes s. If a call has hung, Close instead returns that error
-// immediately and leaves s open, because closing it would wait for the call.
-func Wrap(s storage.Store, timeout time.Duration, onFail func(error)) (storage.Store, *Detector) {
-	d := newDetector(timeout, onFail)
-	return optional.Forward(&store{inner: s, detector: d}, s), d
-}
-
-type store struct {
-	inner    storage.Store
-	detector *Detector
-}
-
-func (s *store) FirstIndex() (uint64, error) {
-	return timed(s.detector, "FirstIndex", s.inner.FirstIndex)
-}
-
-func (s *store) LastIndex() (uint64, error) {
-	return timed(s.detector, "LastIndex", s.inner.LastIndex)
-}
-
-func (s *store) Get(key []byte) ([]byte, error) {
-	return timed(s.detector, "Get", func() ([]byte, error) { return s.inner.Get(key) })
-}
-
-func (s *store) GetUint64(key []byte) (uint64, error) {
-	return timed(s.detector, "GetUint64", func() (uint64, error) { return s.inner.GetUint64(key) })
-}
-
-func timed[V any](d *Detector, call string, do func() (V, error)) (v V, err error) {
-	err = d.do(call, func() (err error) {
-		v, err = do()
-		return err
-	})
-	return v, err
-}
-
-func (s *store) GetLog(index uint64, log *raft.Log) error {
-	return s.detector.do("GetLog", func() error { return s.inner.GetLog(index, log) })
-}
-
-func (s *store) StoreLog(log *raft.Log) error {
-	return s.detector.do("StoreLog", func() error { return s.inner.StoreLog(log) })
-}
-
-func (s *store) StoreLogs(logs []*raft.Log) error {
-	return s.detector.do("StoreLogs", func() error { return s.inner.StoreLogs(logs) })
-}
-
-func (s *store) DeleteRange(low, high uint64) error {
-	return s.detector.do("DeleteRange", func() error { return s.inner.DeleteRange(low, high) })
-}
-
-func (s *store) Set(key, value []byte) error {
-	return s.detector.do("Set", func() error { return s.inner.Set(key, value) })
-}
-
-func (s *store) SetUint64(key []byte, value uint64) error {
-	return s.detector.do("SetUint64", func() error { return s.inner.SetUint64(key, value) })
-}
-
-func (s *store) Close() error {
-	if err := s.detector.stop(); err != nil {
-		return err
-	}
-	return s.inner.Close()
-}
 
 // Error is returned by a call that hung and by every later call.
 type Error struct {
@@ -153,8 +74,11 @@ func (d *Detector) Err() error {
 	return nil
 }
 
-// do runs a call and tracks its duration.
+// do runs a call and tracks its duration. A nil Detector only runs the call.
 func (d *Detector) do(name string, run func() error) (err error) {
+	if d == nil {
+		return run()
+	}
 	slot, err := d.begin(name)
 	if err != nil {
 		return err
@@ -241,6 +165,9 @@ func (d *Detector) fail(hung *Error) error {
 
 // stop stops the detector. It returns an error if a call has hung.
 func (d *Detector) stop() error {
+	if d == nil {
+		return nil
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.hung != nil {
