@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forkbikash/keyval/logstore/internal/kit"
 	"github.com/forkbikash/keyval/logstore/logstoretest"
 )
 
@@ -38,12 +39,6 @@ func Main(stores ...Store) {
 	os.Exit(run(os.Args, os.Stdout, os.Stderr, stores)) //nolint:revive // Main is the program's entire main
 }
 
-// The exit codes.
-const (
-	exitFailure = 1
-	exitUsage   = 2
-)
-
 type settings struct {
 	logstoretest.ScorecardOptions
 	dir, only string
@@ -55,10 +50,10 @@ func run(args []string, stdout, stderr io.Writer, stores []Store) int {
 	if errors.Is(err, flag.ErrHelp) {
 		return 0
 	}
-	chosen, choosing := choose(stores, s.only)
+	chosen, choosing := kit.Choose("store", stores, names(stores), s.only)
 	if err := errors.Join(err, choosing); err != nil {
 		_, _ = fmt.Fprintf(stderr, "%s: %s\n", filepath.Base(args[0]), strings.ReplaceAll(err.Error(), "\n", "; "))
-		return exitUsage
+		return kit.ExitUsage
 	}
 	began := time.Now()
 	s.Progress = func(doing string) {
@@ -70,11 +65,11 @@ func run(args []string, stdout, stderr io.Writer, stores []Store) int {
 	}
 	if err != nil {
 		_, _ = fmt.Fprintf(stderr, "%s: %v\n", filepath.Base(args[0]), err)
-		return exitFailure
+		return kit.ExitFailure
 	}
 	_, _ = fmt.Fprintf(stdout, "\n%s has the page, the badges and JSON.\n", s.dir)
 	if s.require && slices.ContainsFunc(card.Stores, func(v logstoretest.Verdict) bool { return !v.Keeps() }) {
-		return exitFailure
+		return kit.ExitFailure
 	}
 	return 0
 }
@@ -92,7 +87,7 @@ func parse(args []string, stdout io.Writer, stores []Store) (s settings, err err
 	f.DurationVar(&s.Speed, "speed", 500*time.Millisecond, "")
 	switch err = f.Parse(args[1:]); {
 	case errors.Is(err, flag.ErrHelp):
-		_, _ = fmt.Fprintf(stdout, usage, names(stores), filepath.Base(args[0]))
+		_, _ = fmt.Fprintf(stdout, usage, strings.Join(names(stores), ", "), filepath.Base(args[0]))
 	case err != nil:
 	case f.NArg() > 0:
 		err = fmt.Errorf("unexpected argument %q: -h lists the flags", f.Arg(0))
@@ -104,24 +99,9 @@ func parse(args []string, stdout io.Writer, stores []Store) (s settings, err err
 	return s, err
 }
 
-func names(stores []Store) string {
-	var all []string
+func names(stores []Store) (all []string) {
 	for _, s := range stores {
 		all = append(all, s.Name)
 	}
-	return strings.Join(all, ", ")
-}
-
-func choose(stores []Store, only string) (chosen []Store, err error) {
-	if only == "" {
-		return stores, nil
-	}
-	for name := range strings.SplitSeq(only, ",") {
-		i := slices.IndexFunc(stores, func(s Store) bool { return s.Name == name })
-		if i < 0 {
-			return nil, fmt.Errorf("-stores: unknown store %q: want one of %s", name, names(stores))
-		}
-		chosen = append(chosen, stores[i])
-	}
-	return chosen, nil
+	return all
 }

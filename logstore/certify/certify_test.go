@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/logstore/internal/kit"
 	"github.com/forkbikash/keyval/logstore/logstoretest"
 )
 
@@ -49,8 +50,8 @@ func TestMain(m *testing.M) {
 func TestRunWritesAll(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "card")
 	var stdout, stderr bytes.Buffer
-	if code := run([]string{"certify", "-dir", dir, "-limit", "1m", "-require", "-seeds", "1", "-cuts", "1", "-speed", "1ms"}, &stdout, &stderr, stores()); code != exitFailure {
-		t.Errorf("with -require: got exit code %d, want %d: %s", code, exitFailure, &stderr)
+	if code := run([]string{"certify", "-dir", dir, "-limit", "1m", "-require", "-seeds", "1", "-cuts", "1", "-speed", "1ms"}, &stdout, &stderr, stores()); code != kit.ExitFailure {
+		t.Errorf("with -require: got exit code %d, want %d: %s", code, kit.ExitFailure, &stderr)
 	}
 	for _, want := range []string{"number-miss: GetUint64 of what is not there", "no disk", "breaks", "  1.0 ("} {
 		if !strings.Contains(stdout.String(), want) {
@@ -95,8 +96,8 @@ func TestUsage(t *testing.T) {
 		"more":           `unexpected argument "more"`,
 	} {
 		var stdout, stderr bytes.Buffer
-		if code := run(append([]string{"certify"}, strings.Fields(args)...), &stdout, &stderr, stores()); code != exitUsage || !strings.Contains(stderr.String(), want) || strings.Count(stderr.String(), "\n") != 1 {
-			t.Errorf("%s: got exit code %d, %q, want %d and a line that says %q", args, code, &stderr, exitUsage, want)
+		if code := run(append([]string{"certify"}, strings.Fields(args)...), &stdout, &stderr, stores()); code != kit.ExitUsage || !strings.Contains(stderr.String(), want) || strings.Count(stderr.String(), "\n") != 1 {
+			t.Errorf("%s: got exit code %d, %q, want %d and a line that says %q", args, code, &stderr, kit.ExitUsage, want)
 		}
 	}
 	var stdout bytes.Buffer

@@ -1,17 +1,15 @@
 package certify
 
 import (
-	"bytes"
 	_ "embed"
 	"fmt"
 	"html"
 	"html/template"
 	"net/url"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/forkbikash/keyval/logstore/internal/kit"
 	"github.com/forkbikash/keyval/logstore/logstoretest"
 )
 
@@ -24,14 +22,8 @@ var badgeText string
 // Write writes a card to the directory dir: scorecard.json, a self-contained index.html,
 // the benchmark chart speed.svg, and a badge NAME.svg for each store.
 func Write(c *logstoretest.Card, dir string) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // meant to be public
-		return err
-	}
-	var doc bytes.Buffer
+	var doc strings.Builder
 	if err := c.JSON(&doc); err != nil {
-		return err
-	}
-	if err := write(dir, "scorecard.json", doc.Bytes()); err != nil {
 		return err
 	}
 	shown := pageOf(c)
@@ -39,38 +31,26 @@ func Write(c *logstoretest.Card, dir string) error {
 	if err != nil {
 		return err
 	}
-	if err := write(dir, "index.html", page); err != nil {
-		return err
-	}
+	files := map[string]string{"scorecard.json": doc.String(), "index.html": page}
 	if shown.Speeds != "" {
-		if err := write(dir, "speed.svg", []byte(shown.Speeds)); err != nil {
-			return err
-		}
+		files["speed.svg"] = string(shown.Speeds)
 	}
 	for _, v := range c.Stores {
-		badge, err := fill(badgeText, badgeOf(v))
-		if err != nil {
-			return err
-		}
-		if err := write(dir, url.PathEscape(v.Name)+".svg", badge); err != nil {
+		if files[url.PathEscape(v.Name)+".svg"], err = fill(badgeText, badgeOf(v)); err != nil {
 			return err
 		}
 	}
-	return nil
+	return kit.WriteFiles(dir, files)
 }
 
-func write(dir, name string, b []byte) error {
-	return os.WriteFile(filepath.Join(dir, name), b, 0o644) //nolint:gosec // meant to be public
-}
-
-func fill(text string, with any) ([]byte, error) {
+func fill(text string, data any) (string, error) {
 	t, err := template.New("").Parse(text)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
-	var b bytes.Buffer
-	err = t.Execute(&b, with)
-	return b.Bytes(), err
+	var b strings.Builder
+	err = t.Execute(&b, data)
+	return b.String(), err
 }
 
 // page is what the template shows.

@@ -6,17 +6,15 @@ import (
 	"io"
 	"os"
 	"runtime"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/logstore/internal/kit"
 )
 
-// crashChildEnv names the test whose child this process is. The child reads orders from
-// descriptor 3 and writes reports to descriptor 4.
+// crashChildEnv names the test whose child this process is.
 const crashChildEnv = "KEYVAL_CRASH_CHILD"
 
 // crashOrder is a command for a child.
@@ -81,7 +79,8 @@ type parentConn struct {
 // crashChild executes orders until there are no more, and then exits.
 func crashChild(open logstore.Opener) {
 	var measured *runner
-	p := &parentConn{in: json.NewDecoder(os.NewFile(3, "orders")), out: json.NewEncoder(os.NewFile(4, "news"))}
+	p := new(parentConn)
+	p.in, p.out = kit.Parent()
 	for {
 		var o crashOrder
 		if err := p.in.Decode(&o); err == io.EOF {
@@ -91,26 +90,26 @@ func crashChild(open logstore.Opener) {
 		}
 		p.watch.limit = o.Limit
 		p.watch.begin()
-		news := crashReport{Event: crashDone}
+		report := crashReport{Event: crashDone}
 		var err error
 		switch {
 		case o.Rule != "":
 			err = checkOrdered(open, o)
 		case o.Speed != "":
-			news.Took, err = speedTurn(open, o, &measured)
+			report.Took, err = speedTurn(open, o, &measured)
 		case o.Want != "":
 			err = crashCompare(open, o.Dir, o.Want)
 		case o.Damaged:
-			news.Said, err = crashInspect(open, o)
+			report.Said, err = crashInspect(open, o)
 		case o.Check:
 			err = crashCheck(open, o, func(has string) { p.sendReport(crashReport{Event: crashRecovers, Has: has}) })
 		default:
 			crashRun(open, o, p)
 		}
 		if err != nil {
-			news.Err = err.Error()
+			report.Err = err.Error()
 		}
-		p.sendReport(news)
+		p.sendReport(report)
 	}
 }
 
@@ -227,7 +226,7 @@ func watchForHang(limit time.Duration, done <-chan struct{}) {
 	}
 	all := make([]byte, 1<<20)
 	all = all[:runtime.Stack(all, true)]
-	fmt.Fprintf(os.Stderr, "no answer within %v%s\n", limit, inStore(string(all)))
+	fmt.Fprintf(os.Stderr, "%s%v%s\n", kit.HangPrefix, limit, kit.InFunction(string(all)))
 	os.Exit(hangCode) //nolint:revive // nothing else ends a store that loops
 }
 
@@ -264,63 +263,4 @@ func (w *watchdog) end() {
 		close(w.done)
 		w.done = nil
 	}
-}
-
-// inStore finds the store function that the kit is blocked in, given the stacks of all
-// goroutines: the innermost one that belongs to neither Go nor the kit. If no kit call is
-// inside the store, it uses the first goroutine.
-func inStore(stacks string) string {
-	goroutines := strings.Split(stacks, "\n\n")
-	slices.SortStableFunc(goroutines, func(a, b string) int {
-		return strings.Count(b, kitPath) - strings.Count(a, kitPath)
-	})
-	for _, goroutine := range goroutines {
-		for line := range strings.SplitSeq(goroutine, "\n") {
-			if name := calledIn(line); name != "" {
-				return ", in " + name
-			}
-		}
-	}
-	return ""
-}
-
-const kitPath = "keyval/logstore/logstoretest."
-
-// calledIn returns the function that a line of a stack names, if it is the store's.
-func calledIn(line string) string {
-	end := strings.LastIndex(line, "(")
-	if end < 0 || strings.HasPrefix(line, "\t") || strings.HasPrefix(line, "created by") || strings.Contains(line, kitPath) ||
-		strings.Contains(line, "keyval/logstore/certify.") || strings.HasPrefix(line, "main.main(") {
-		return ""
-	}
-	name := line[:end]
-	first, _, _ := strings.Cut(name, "/")
-	if !strings.Contains(first, ".") || !strings.Contains(name, "/") && !strings.HasPrefix(name, "main.") {
-		return "" // the standard library, whose paths have no host
-	}
-	if strings.HasPrefix(name, "golang.org/x/sys") {
-		return ""
-	}
-	return name
-}
-
-// endedBy summarizes why a process ended, given its output.
-func endedBy(output string) string {
-	for _, line := range strings.Split(output, "\n") {
-		switch {
-		case strings.HasPrefix(line, "[signal "):
-			what, _, _ := strings.Cut(strings.TrimPrefix(line, "[signal "), " code=")
-			return what + inStore(output)
-		case strings.HasPrefix(line, "panic: "), strings.HasPrefix(line, "fatal error: ") && !strings.Contains(output, "[signal "):
-			return line + inStore(output)
-		case strings.HasPrefix(line, "no answer within "):
-			return line
-		}
-	}
-	return strings.TrimSpace(firstLine(output))
-}
-
-func firstLine(text string) string {
-	line, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
-	return line
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/logstore/internal/kit"
 )
 
 // CrashPromise is a guarantee beyond [logstore.Store] that a store offers and Crash
@@ -110,7 +111,7 @@ func (k *crashKit) runParts(t *testing.T, parts []crashPart) {
 // crashKit holds the state of one call to Crash. Its parts return their failures, so that
 // they can be tested against faulty stores.
 type crashKit struct {
-	child    launch
+	child    kit.Launch
 	logf     func(format string, args ...any)
 	label    string // name used in the figures
 	tmp      string // parent of the mount points; "" means the temporary directory
@@ -138,7 +139,7 @@ func startCrash(t *testing.T, open logstore.Opener, promises ...CrashPromise) *c
 		t.Skipf("a crash cannot be made here: %v", why)
 	}
 	k := &crashKit{
-		child: launchTest(t.Name()), logf: t.Logf, label: t.Name(), limit: crashPatience,
+		child: kit.LaunchTest(t.Name()), logf: t.Logf, label: t.Name(), limit: crashPatience,
 		cutCount: int(crashNumber(t, CrashCutsEnv, 100)),
 		seed:     crashNumber(t, CrashSeedEnv, uint64(time.Now().UnixNano())>>10&0xffffffff),
 	}
@@ -169,7 +170,7 @@ func (k *crashKit) run(t *testing.T, name string, part func() []error) {
 	t.Helper()
 	t.Run(name, func(t *testing.T) {
 		t.Helper()
-		if t.Name() != k.child.id+"/"+strings.ReplaceAll(name, " ", "_") {
+		if t.Name() != k.child.ID+"/"+strings.ReplaceAll(name, " ", "_") {
 			t.Fatal("Crash was called before in this test: each call needs a test or subtest of its own")
 		}
 		k.logf, k.label, k.made, k.causes = t.Logf, t.Name(), 0, 0

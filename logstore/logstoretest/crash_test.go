@@ -7,18 +7,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The child must run nothing but the test whose store it opens.
-func TestCrashChildRunsOneTest(t *testing.T) {
-	for name, want := range map[string]string{
-		"TestCrash":             "^TestCrash$",
-		"TestA/sub.test/again_": `^TestA$/^sub\.test$/^again_$`,
-	} {
-		if got := crashPattern(name); got != want {
-			t.Errorf("%s: got %s, want %s", name, got, want)
-		}
-	}
-}
-
 func crashLog(entries ...*raft.Log) *crashState {
 	s := &crashState{logs: make(map[uint64]*raft.Log)}
 	for _, l := range entries {

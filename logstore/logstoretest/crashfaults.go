@@ -258,7 +258,7 @@ func (k *crashKit) flippedBits() (failures []error) {
 				}
 			}
 			if s.on != nil {
-				_ = s.on.end(false) // it may find the damage only now
+				_ = s.on.end() // it may find the damage only now
 				s.on = nil
 			}
 			return nil
@@ -280,15 +280,15 @@ func (*crashKit) damaged(s *crashSession, flipped func() *crashfs.Disk, o crashO
 	o.Damaged = true
 	receive := func(crashReport) bool { return false }
 	used := s.on != nil
-	news, err := s.order(flipped(), o, receive)
+	report, err := s.order(flipped(), o, receive)
 	if used && errors.Is(err, errCrashDeath) {
 		// The store may have died from damage it found in the background during the
 		// previous check.
-		news, err = s.order(flipped(), o, receive)
+		report, err = s.order(flipped(), o, receive)
 	}
 	switch {
-	case news.Event == crashDone:
-		return news.Said, news.Err, nil // a later death doesn't matter
+	case report.Event == crashDone:
+		return report.Said, report.Err, nil // a later death doesn't matter
 	case errors.Is(err, errCrashDeath):
 		return true, "", nil
 	}

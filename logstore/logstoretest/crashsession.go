@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forkbikash/keyval/logstore/internal/kit"
 	"github.com/forkbikash/keyval/logstore/logstoretest/internal/crashfs"
 )
 
@@ -26,7 +27,7 @@ func crashImpossible() error {
 
 // crashSession is a mount with a child that works on it. A child that dies is replaced.
 type crashSession struct {
-	child launch
+	child kit.Launch
 	limit time.Duration
 	dir   string
 	mount *crashfs.Mounted
@@ -47,7 +48,7 @@ func (k *crashKit) session(do func(*crashSession) error) error {
 	s := &crashSession{child: k.child, limit: k.limit, dir: dir, mount: m}
 	err = do(s)
 	if s.on != nil {
-		err = errors.Join(err, s.on.end(false))
+		err = errors.Join(err, s.on.end())
 	}
 	return errors.Join(err, m.Unmount(), os.Remove(dir))
 }
@@ -68,17 +69,17 @@ func (s *crashSession) order(disk *crashfs.Disk, o crashOrder, receive func(cras
 	}
 	var send any = o
 	for {
-		_ = s.on.enc.Encode(send) // fails if the child has died; receive reports the cause
-		news, err := s.on.receive(s.limit)
+		_ = s.on.Send(send) // fails if the child has died; receive reports the cause
+		report, err := s.on.receive(s.limit)
 		if err != nil {
 			s.on = nil
 			return last, err
 		}
-		last = news
-		stop := receive(news)
+		last = report
+		stop := receive(report)
 		send = crashAnswer{Stop: stop}
-		if news.Event == crashDone {
-			return last, s.on.enc.Encode(send)
+		if report.Event == crashDone {
+			return last, s.on.Send(send)
 		}
 	}
 }
@@ -161,14 +162,14 @@ func (c crashTrial) run(s *crashSession, k *crashKit) error {
 // store's state after the follow-up writes.
 func (c crashTrial) check(s *crashSession, keep crashfs.Keep, recovered func(*crashfs.Disk, string)) error {
 	disk := c.image.Disk(keep)
-	news, err := s.order(disk, c.order, func(n crashReport) bool {
+	report, err := s.order(disk, c.order, func(n crashReport) bool {
 		if n.Event == crashRecovers && recovered != nil {
 			recovered(disk, n.Has)
 		}
 		return false
 	})
-	if err == nil && news.Err != "" {
-		err = errors.New(news.Err)
+	if err == nil && report.Err != "" {
+		err = errors.New(report.Err)
 	}
 	return err
 }

@@ -46,7 +46,7 @@ func TestCrashCatches(t *testing.T) {
 		{ignoresErrors, (*crashKit).diskErrors, "is lost"},
 		{triesAgain, (*crashKit).diskErrors, "is lost"},
 		{goesOn, (*crashKit).diskErrors, "accepted afterwards"},
-		{exitsClean, (*crashKit).fullDisk, "as if all was well"},
+		{exitsClean, (*crashKit).fullDisk, "unexpectedly with code 0"},
 		// A correct diary mistakes damage for the end of the file.
 		{honest, (*crashKit).flippedBits, "is lost"},
 	} {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/logstore/internal/kit"
 )
 
 // A store that exits, loops or blocks fails only the current rule, and the one-line
@@ -24,9 +25,9 @@ func TestRuleCostsOnlyItself(t *testing.T) {
 			go func() { panic("a bug") }()
 			select {}
 		}, "panic: a bug"},
-		"loops":      {loopForEver, "no answer within 300ms"},
-		"waits":      {func() { select {} }, "no answer within 300ms"},
-		"ends":       {func() { os.Exit(0) }, "as if all was well"}, //nolint:revive // the mistake
+		"loops":      {loopForEver, "no response within 300ms"},
+		"waits":      {func() { select {} }, "no response within 300ms"},
+		"ends":       {func() { os.Exit(0) }, "unexpectedly with code 0"}, //nolint:revive // the mistake
 		"is killed":  {func() { dieOf(syscall.SIGKILL) }, "killed"},
 		"is healthy": {func() {}, ""},
 	} {
@@ -47,11 +48,11 @@ func TestRuleCostsOnlyItself(t *testing.T) {
 					if err := os.WriteFile(dir+"/wrong", nil, 0o600); err != nil {
 						t.Fatal(err)
 					}
-					if strings.Contains(tc.says, "no answer") {
+					if strings.HasPrefix(tc.says, kit.HangPrefix) {
 						limit = 300 * time.Millisecond
 					}
 				}
-				return children.check(launchTest(t.Name()), open, crashOrder{Rule: "empty-bounds", Dir: dir, Volatile: true, Limit: limit})
+				return children.check(kit.LaunchTest(t.Name()), open, crashOrder{Rule: "empty-bounds", Dir: dir, Volatile: true, Limit: limit})
 			}
 			for _, wrong := range []bool{false, true, false} {
 				err := check(wrong)
@@ -60,7 +61,7 @@ func TestRuleCostsOnlyItself(t *testing.T) {
 					if err != nil {
 						t.Errorf("a healthy store: %v", err)
 					}
-				case err == nil || !strings.Contains(firstLine(err.Error()), tc.says):
+				case err == nil || !strings.Contains(kit.FirstLine(err.Error()), tc.says):
 					t.Errorf("got %v, want its first line to say %q", err, tc.says)
 				}
 			}
@@ -68,30 +69,6 @@ func TestRuleCostsOnlyItself(t *testing.T) {
 				t.Error(err)
 			}
 		})
-	}
-}
-
-func TestEndedBy(t *testing.T) {
-	const stack = `
-goroutine 7 [running]:
-runtime.throw({0x1, 0x2})
-	/go/src/runtime/panic.go:1
-github.com/boltdb/bolt.(*Bucket).write(0xc000, {0x1})
-	/go/mod/bolt/bucket.go:9
-github.com/forkbikash/keyval/logstore/logstoretest.fill({0x1, 0x2})
-	/keyval/entries.go:1
-main.main()
-	/main.go:3
-`
-	for said, want := range map[string]string{
-		"unexpected fault address 0x1\nfatal error: fault\n[signal SIGSEGV: segmentation violation code=0x1 addr=0x1 pc=0x2]\n" + stack: "SIGSEGV: segmentation violation, in github.com/boltdb/bolt.(*Bucket).write",
-		"badger 1\npanic: a bug\n" + stack: "panic: a bug, in github.com/boltdb/bolt.(*Bucket).write",
-		"no answer within 1s, in x\n":      "no answer within 1s, in x",
-		"the disk is full\nand more":       "the disk is full",
-	} {
-		if got := endedBy(said); got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
 	}
 }
 
@@ -120,7 +97,7 @@ func loopForEver() {
 
 // A program that does not reach the kit when re-executed is not blamed on the store.
 func TestScorecardThatIsNotReached(t *testing.T) {
-	err := reach(launch{"nobody", []string{"-test.run=^$", "-test.no-such-flag"}})
+	err := reach(kit.Launch{ID: "unreached", Args: []string{"-test.run=^$", "-test.no-such-flag"}})
 	if err == nil || !strings.Contains(err.Error(), "no-such-flag") {
 		t.Errorf("got %v, want it to say what the program said", err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/logstore/internal/kit"
 )
 
 // Rule is one requirement on a store.
@@ -164,22 +165,9 @@ func RunVolatile(t *testing.T, open logstore.Opener) {
 // On an idle machine no rule takes more than a few seconds.
 const RuleLimitEnv = "KEYVAL_RULE_LIMIT"
 
-func ruleLimit(t *testing.T) time.Duration {
-	t.Helper()
-	text := os.Getenv(RuleLimitEnv)
-	if text == "" {
-		return patience
-	}
-	limit, err := time.ParseDuration(text)
-	if err != nil || limit <= 0 {
-		t.Fatalf("%s: got %q, want a time such as 30s", RuleLimitEnv, text)
-	}
-	return limit
-}
-
 func runAll(t *testing.T, open logstore.Opener, volatile bool) {
 	t.Helper()
-	child, limit := os.Getenv(crashChildEnv), ruleLimit(t)
+	child, limit := os.Getenv(crashChildEnv), kit.RuleLimit(t, RuleLimitEnv, patience)
 	children := &childPool{}
 	t.Cleanup(func() {
 		if err := children.close(); err != nil {
@@ -199,7 +187,7 @@ func runAll(t *testing.T, open logstore.Opener, volatile bool) {
 			}
 			t.Parallel()
 			o := crashOrder{Rule: r.Name, Dir: t.TempDir(), Volatile: volatile, Limit: limit}
-			if err := children.check(launchTest(t.Name()), open, o); err != nil {
+			if err := children.check(kit.LaunchTest(t.Name()), open, o); err != nil {
 				t.Errorf("%s (%s relies on it): %v", r.Says, r.Relies, err)
 			}
 		})

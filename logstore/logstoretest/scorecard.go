@@ -7,13 +7,13 @@ import (
 	"os/signal"
 	"regexp"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
+	"github.com/forkbikash/keyval/logstore/internal/kit"
 	"github.com/forkbikash/keyval/logstore/logstoretest/internal/crashfs"
 )
 
@@ -114,8 +114,8 @@ func scorecardChild(s Contestant) string { return "scorecard of " + s.Name }
 
 // launchAgain re-executes this program, without the flags that go test adds for its own
 // use.
-func launchAgain(id string) launch {
-	return launch{id, slices.DeleteFunc(slices.Clone(os.Args[1:]), func(arg string) bool {
+func launchAgain(id string) kit.Launch {
+	return kit.Launch{ID: id, Args: slices.DeleteFunc(slices.Clone(os.Args[1:]), func(arg string) bool {
 		return strings.HasPrefix(arg, "-test.paniconexit0") || strings.HasPrefix(arg, "-test.testlogfile") || strings.HasPrefix(arg, "-test.coverprofile")
 	})}
 }
@@ -131,31 +131,15 @@ func reachAll(stores []Contestant) error {
 	return nil
 }
 
-func reach(l launch) error {
+func reach(l kit.Launch) error {
 	p, err := startCrashProcess(l)
 	if err != nil {
 		return err
 	}
-	_ = p.enc.Encode(crashOrder{Limit: patience}) // fails if the child has died; receive reports the cause
-	if _, err := p.receive(patience); err != nil {
+	if _, err := p.execute(crashOrder{Limit: patience}); err != nil {
 		return err
 	}
-	_ = p.enc.Encode(crashAnswer{})
-	return p.end(false)
-}
-
-// versionOf returns the version of module in this build, or "" if it is unknown.
-func versionOf(module string) string {
-	info, ok := debug.ReadBuildInfo()
-	if !ok || module == "" {
-		return ""
-	}
-	for _, d := range info.Deps {
-		if d.Path == module {
-			return d.Version
-		}
-	}
-	return ""
+	return p.end()
 }
 
 // judge evaluates all stores concurrently, because the rules mostly wait for the disk and
@@ -222,7 +206,7 @@ type judgement struct {
 }
 
 func (o ScorecardOptions) begin(s Contestant) *judgement {
-	return &judgement{ScorecardOptions: o, store: s, verdict: Verdict{Name: s.Name, Version: versionOf(s.Module), Volatile: s.Volatile}}
+	return &judgement{ScorecardOptions: o, store: s, verdict: Verdict{Name: s.Name, Version: kit.ModuleVersion(s.Module), Volatile: s.Volatile}}
 }
 
 // parts returns the tasks to run, longest first.
@@ -294,7 +278,7 @@ func (j *judgement) rule(i int, r Rule) {
 	result.Outcome = Kept
 	err = j.children.check(launchAgain(scorecardChild(j.store)), j.store.Open, crashOrder{Rule: r.Name, Dir: dir, Volatile: j.store.Volatile, Limit: j.Limit})
 	if err != nil {
-		result.Outcome, result.Why = Broken, strings.ReplaceAll(firstLine(err.Error()), dir, "DIR")
+		result.Outcome, result.Why = Broken, strings.ReplaceAll(kit.FirstLine(err.Error()), dir, "DIR")
 		j.Progress(j.store.Name + " breaks " + r.Name)
 	}
 	j.fail(os.RemoveAll(dir))
@@ -336,9 +320,9 @@ func bestFailure(failures []error) string {
 	best, most := "", -1
 	for _, err := range failures {
 		text := servedBelow.ReplaceAllString(err.Error(), "")
-		line, worth := firstLine(text), 0
+		line, worth := kit.FirstLine(text), 0
 		if _, cause, ok := strings.Cut(text, "\ncause: "); ok {
-			line += "; cause: " + firstLine(cause)
+			line += "; cause: " + kit.FirstLine(cause)
 			worth += 2
 		}
 		if strings.Contains(line, "is lost") {

@@ -132,22 +132,20 @@ func (r *racer) turn() {
 	if r.on == nil {
 		return
 	}
-	_ = r.on.enc.Encode(r.order) // fails if the child has died; receive reports the cause
-	news, err := r.on.receive(r.order.Limit)
+	report, err := r.on.execute(r.order)
 	if err != nil {
 		r.on = nil
 		return
 	}
-	_ = r.on.enc.Encode(crashAnswer{})
-	if news.Err != "" {
+	if report.Err != "" {
 		r.drop()
 		return
 	}
-	r.took = append(r.took, news.Took...)
+	r.took = append(r.took, report.Took...)
 }
 
 func (r *racer) drop() {
-	_ = r.on.end(true) // kill it, whatever it is doing
+	_ = r.on.Kill() // it may be stuck
 	r.on = nil
 }
 

@@ -2,14 +2,11 @@ package certify
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"runtime/debug"
 	"strings"
 	"text/tabwriter"
 
+	"github.com/forkbikash/keyval/rafttransport/internal/kit"
 	"github.com/forkbikash/keyval/rafttransport/transporttest"
 )
 
@@ -133,9 +130,6 @@ func (c Card) text() string {
 // Write creates dir and writes the scorecard there: scorecard.json, index.html, and a
 // badge for each transport, NAME.svg.
 func (c Card) Write(dir string) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // meant to be public
-		return err
-	}
 	data, err := json.MarshalIndent(c, "", "\t")
 	if err != nil {
 		return err
@@ -144,15 +138,11 @@ func (c Card) Write(dir string) error {
 	if err != nil {
 		return err
 	}
-	errs := []error{write(dir, "scorecard.json", string(data)+"\n"), write(dir, "index.html", page)}
+	files := map[string]string{"scorecard.json": string(data) + "\n", "index.html": page}
 	for _, r := range c.Transports {
-		errs = append(errs, write(dir, fileName(r.Name)+".svg", r.badge()))
+		files[fileName(r.Name)+".svg"] = r.badge()
 	}
-	return errors.Join(errs...)
-}
-
-func write(dir, name, text string) error {
-	return os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644) //nolint:gosec // meant to be public
+	return kit.WriteFiles(dir, files)
 }
 
 // fileName replaces the characters of name that are unsafe in file names or URLs.
@@ -163,21 +153,4 @@ func fileName(name string) string {
 		}
 		return '-'
 	}, name)
-}
-
-// versionOf returns the version of module in this build, or "" if it is unknown.
-func versionOf(module string) string {
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return ""
-	}
-	for _, m := range info.Deps {
-		if m.Path == module {
-			if m.Replace != nil {
-				return m.Replace.Version
-			}
-			return m.Version
-		}
-	}
-	return ""
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/rafttransport"
+	"github.com/forkbikash/keyval/rafttransport/internal/kit"
 	"github.com/forkbikash/keyval/rafttransport/memtransport"
 	"github.com/forkbikash/keyval/rafttransport/transporttest"
 )
@@ -58,8 +59,8 @@ func TestScorecard(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out, progress bytes.Buffer
-	if got := run([]string{"certify", "-dir", dir, "-docs", docs, "-limit", "10s", "-require"}, &out, &progress, contestants()); got != exitFailure {
-		t.Fatalf("got exit code %d, want %d for a broken rule: %s%s", got, exitFailure, &out, &progress)
+	if got := run([]string{"certify", "-dir", dir, "-docs", docs, "-limit", "10s", "-require"}, &out, &progress, contestants()); got != kit.ExitFailure {
+		t.Fatalf("got exit code %d, want %d for a broken rule: %s%s", got, kit.ExitFailure, &out, &progress)
 	}
 	read := func(name string) string {
 		text, err := os.ReadFile(filepath.Join(dir, name))
@@ -123,20 +124,20 @@ func TestCommandLine(t *testing.T) {
 		says string
 	}{
 		"help":              {[]string{"-h"}, contestants(), 0, "whole"},
-		"unknown flag":      {[]string{"-x"}, contestants(), exitUsage, "-x"},
-		"an argument":       {[]string{"x"}, contestants(), exitUsage, `unexpected argument "x"`},
-		"no time":           {[]string{"-limit", "0s"}, contestants(), exitUsage, "-limit must be above 0"},
-		"unknown transport": {[]string{"-transports", "whole,other"}, contestants(), exitUsage, `unknown transport "other": want one of whole`},
-		"one name twice":    {nil, twice, exitUsage, "unique name"},
-		"no place in docs":  {[]string{"-docs", plain}, contestants(), exitUsage, "it needs the lines " + docsBegin},
-		"no docs":           {[]string{"-docs", plain + "x"}, contestants(), exitUsage, "no such file"},
+		"unknown flag":      {[]string{"-x"}, contestants(), kit.ExitUsage, "-x"},
+		"an argument":       {[]string{"x"}, contestants(), kit.ExitUsage, `unexpected argument "x"`},
+		"no time":           {[]string{"-limit", "0s"}, contestants(), kit.ExitUsage, "-limit must be above 0"},
+		"unknown transport": {[]string{"-transports", "whole,other"}, contestants(), kit.ExitUsage, `unknown transport "other": want one of whole`},
+		"one name twice":    {nil, twice, kit.ExitUsage, "unique name"},
+		"no place in docs":  {[]string{"-docs", plain}, contestants(), kit.ExitUsage, "it needs the lines " + docsBegin},
+		"no docs":           {[]string{"-docs", plain + "x"}, contestants(), kit.ExitUsage, "no such file"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var out bytes.Buffer
 			if got := run(append([]string{"certify"}, tc.args...), &out, &out, tc.of); got != tc.code || !strings.Contains(out.String(), tc.says) {
 				t.Errorf("got exit code %d and %q, want %d and %q", got, &out, tc.code, tc.says)
 			}
-			if lines := strings.Count(out.String(), "\n"); tc.code == exitUsage && lines != 1 {
+			if lines := strings.Count(out.String(), "\n"); tc.code == kit.ExitUsage && lines != 1 {
 				t.Errorf("got %d lines, want 1", lines)
 			}
 		})

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forkbikash/keyval/rafttransport/internal/kit"
 	"github.com/forkbikash/keyval/rafttransport/transporttest"
 )
 
@@ -39,12 +40,6 @@ func Main(transports ...Transport) {
 	os.Exit(run(os.Args, os.Stdout, os.Stderr, transports)) //nolint:revive // Main is the program's entire main
 }
 
-// The exit codes.
-const (
-	exitFailure = 1
-	exitUsage   = 2
-)
-
 type settings struct {
 	dir, docs, only string
 	limit           time.Duration
@@ -67,7 +62,7 @@ func run(args []string, stdout, stderr io.Writer, transports []Transport) int {
 	}
 	if err := errors.Join(err, choosing); err != nil {
 		_, _ = fmt.Fprintf(stderr, "%s: %s\n", program, strings.ReplaceAll(err.Error(), "\n", "; "))
-		return exitUsage
+		return kit.ExitUsage
 	}
 	c, err := judge(chosen, s.limit, stderr)
 	if err == nil {
@@ -79,11 +74,11 @@ func run(args []string, stdout, stderr io.Writer, transports []Transport) int {
 	}
 	if err != nil {
 		_, _ = fmt.Fprintf(stderr, "%s: %v\n", program, err)
-		return exitFailure
+		return kit.ExitFailure
 	}
 	_, _ = fmt.Fprintf(stdout, "\n%s has the page, the badges and JSON.\n", s.dir)
 	if s.require && slices.ContainsFunc(c.Transports, func(r Result) bool { return !r.keeps() }) {
-		return exitFailure
+		return kit.ExitFailure
 	}
 	return 0
 }
@@ -116,30 +111,18 @@ func names(transports []Transport) (all []string) {
 }
 
 // choose returns the transports that only names, or all.
-func choose(all []Transport, only string) (chosen []Transport, err error) {
+func choose(all []Transport, only string) ([]Transport, error) {
 	known := names(all)
-	for i, name := range known {
-		if name == "" || slices.Contains(known[:i], name) {
-			return nil, fmt.Errorf("each transport needs a unique name: %q is empty or a duplicate", name)
-		}
+	if slices.Contains(known, "") {
+		return nil, errors.New("each transport needs a unique name: one is empty")
 	}
-	if only == "" {
-		return all, nil
-	}
-	for name := range strings.SplitSeq(only, ",") {
-		i := slices.Index(known, name)
-		if i < 0 {
-			return nil, fmt.Errorf("-transports: unknown transport %q: want one of %s", name, strings.Join(known, ", "))
-		}
-		chosen = append(chosen, all[i])
-	}
-	return chosen, nil
+	return kit.Choose("transport", all, known, only)
 }
 
 func judge(transports []Transport, limit time.Duration, progress io.Writer) (Card, error) {
 	c := Card{
 		Measured: time.Now().UTC().Format(time.DateOnly), On: runtime.GOOS + "/" + runtime.GOARCH,
-		Raft: versionOf("github.com/hashicorp/raft"),
+		Raft: kit.ModuleVersion("github.com/hashicorp/raft"),
 	}
 	for _, t := range transports {
 		r, err := survey(t, limit, progress)
@@ -167,7 +150,7 @@ func survey(t Transport, limit time.Duration, progress io.Writer) (Result, error
 	if checked > 0 { // otherwise this is a child process for another transport
 		tell("")
 	}
-	r := Result{Name: t.Name, Version: versionOf(t.Module), Seconds: int(time.Since(began).Seconds())}
+	r := Result{Name: t.Name, Version: kit.ModuleVersion(t.Module), Seconds: int(time.Since(began).Seconds())}
 	for _, v := range verdicts {
 		found := RuleResult{Rule: v.Rule.Name, Outcome: Kept, Why: v.Broken}
 		switch {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/rafttransport"
+	"github.com/forkbikash/keyval/rafttransport/internal/kit"
 	"github.com/forkbikash/keyval/rafttransport/memtransport"
 )
 
@@ -24,10 +25,10 @@ func TestRuleCostsOnlyItself(t *testing.T) {
 	}{
 		"is healthy":   {func() {}, "kept, kept, kept"},
 		"panics":       {func() { panic("a bug") }, "kept, a panic: a bug, kept"},
-		"panics apart": {func() { go func() { panic("a bug") }(); select {} }, "kept, it ended the process: panic: a bug, kept"},
+		"panics apart": {func() { go func() { panic("a bug") }(); select {} }, "kept, the process exited: panic: a bug, kept"},
 		"waits":        {func() { select {} }, "kept, it hangs: something still waits after 300ms, kept"},
-		"ends":         {func() { os.Exit(0) }, "kept, it ended the process: without a word, kept"}, //nolint:revive // the mistake
-		"panics later": {func() { late.Store(true) }, "kept, kept, what was left behind after pre-vote, pre-vote: it ended the process: panic: a late bug"},
+		"ends":         {func() { os.Exit(0) }, "kept, the process exited: no output, kept"}, //nolint:revive // the mistake
+		"panics later": {func() { late.Store(true) }, "kept, kept, what was left behind after pre-vote, pre-vote: the process exited: panic: a late bug"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			open := func(c rafttransport.Config) (rafttransport.Transport, error) {
@@ -52,8 +53,8 @@ func TestRuleCostsOnlyItself(t *testing.T) {
 			var found []string
 			for _, prefix = range []string{"right", "wrong", "right"} {
 				verdict := "kept"
-				if err := processes.check(launch{t.Name(), []string{onlyTest(t.Name())}}, order{Rule: "pre-vote", Limit: 300 * time.Millisecond}); err != nil {
-					verdict, _, _ = strings.Cut(firstLine(err.Error()), ", in ")
+				if err := processes.check(kit.LaunchTest(t.Name()), order{Rule: "pre-vote", Limit: 300 * time.Millisecond}); err != nil {
+					verdict, _, _ = strings.Cut(kit.FirstLine(err.Error()), ", in ")
 				}
 				found = append(found, verdict)
 			}

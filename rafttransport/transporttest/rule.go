@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/rafttransport"
+	"github.com/forkbikash/keyval/rafttransport/internal/kit"
 )
 
 // Rule is one requirement on a transport.
@@ -119,11 +120,11 @@ func (r Rule) within(patience time.Duration, bind func() string, open rafttransp
 
 func panicError(p any) error {
 	stack := string(debug.Stack())
-	return fmt.Errorf("a panic: %v%s\n%s", p, inside(stack), stack)
+	return fmt.Errorf("a panic: %v%s\n%s", p, kit.InFunction(stack), stack)
 }
 
 func hangError(patience time.Duration, stacks string) error {
-	return fmt.Errorf("it hangs: something still waits after %v%s\n%s", patience, inside(stacks), stacks)
+	return fmt.Errorf("it hangs: something still waits after %v%s\n%s", patience, kit.InFunction(stacks), stacks)
 }
 
 // Run checks a transport against every rule, each in a subtest named after the rule.
@@ -146,25 +147,12 @@ const RuleLimitEnv = "KEYVAL_RULE_LIMIT"
 
 const usualLimit = 30 * time.Second
 
-func ruleLimit(t *testing.T) time.Duration {
-	t.Helper()
-	text := os.Getenv(RuleLimitEnv)
-	if text == "" {
-		return usualLimit
-	}
-	limit, err := time.ParseDuration(text)
-	if err != nil || limit <= 0 {
-		t.Fatalf("%s: got %q, want a time such as 10s", RuleLimitEnv, text)
-	}
-	return limit
-}
-
 // RunAt is Run for a transport whose addresses are not HOST:PORT. For each node, bind
 // generates an address that no other has, as [rafttransport.Config.Bind] takes it. It is
 // called from several goroutines at once.
 func RunAt(t *testing.T, bind func() string, open rafttransport.Opener) {
 	t.Helper()
-	limit := ruleLimit(t)
+	limit := kit.RuleLimit(t, RuleLimitEnv, usualLimit)
 	s := subject{bind: bind, open: open}
 	processes := &children{subject: s}
 	t.Cleanup(func() {
@@ -182,7 +170,7 @@ func RunAt(t *testing.T, bind func() string, open rafttransport.Opener) {
 			}
 			checked := make(chan error, 1)
 			check := func() {
-				checked <- processes.check(launch{t.Name(), []string{onlyTest(t.Name()), "-test.count=1"}}, order{Rule: r.Name, Limit: r.limit(limit)})
+				checked <- processes.check(kit.LaunchTest(t.Name()), order{Rule: r.Name, Limit: r.limit(limit)})
 			}
 			if r.waits {
 				go check()
@@ -240,7 +228,7 @@ func Survey(c Contestant, limit time.Duration, told func(Verdict)) ([]Verdict, e
 				slots <- struct{}{}
 				defer func() { <-slots }()
 			}
-			v := judged(r, processes.check(launch{c.Name, os.Args[1:]}, order{Rule: r.Name, Limit: r.limit(limit)}))
+			v := judged(r, processes.check(kit.Launch{ID: c.Name, Args: os.Args[1:]}, order{Rule: r.Name, Limit: r.limit(limit)}))
 			telling.Lock()
 			defer telling.Unlock()
 			verdicts[i] = v
@@ -256,7 +244,7 @@ func Survey(c Contestant, limit time.Duration, told func(Verdict)) ([]Verdict, e
 func judged(r Rule, err error) Verdict {
 	v := Verdict{Rule: r, Lacks: errors.Is(err, errLacks)}
 	if err != nil && !v.Lacks {
-		v.Broken = strings.TrimSuffix(firstLine(err.Error()), " (-want +got):")
+		v.Broken = strings.TrimSuffix(kit.FirstLine(err.Error()), " (-want +got):")
 	}
 	return v
 }
