@@ -118,7 +118,7 @@ func snapshotReleased(l *lab) error {
 		returned.Store(true)
 		sent <- err
 	}()
-	<-begun
+	l.await(begun)
 	if err := b.stop(); err != nil {
 		return err
 	}

@@ -106,7 +106,7 @@ func heartbeatPassesAppend(l *lab) error {
 // slow to end well afterwards.
 func beatBeside(a, b *node, busy <-chan struct{}, release chan<- struct{}, slow chan error) error {
 	b.SetHeartbeatHandler(answerBeat)
-	<-busy
+	a.lab.await(busy)
 	var err error
 	for range 3 {
 		err = errors.Join(err, wantBeat(a, b, "a heartbeat", beat(), true))

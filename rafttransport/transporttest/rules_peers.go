@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"sync"
 
 	"github.com/hashicorp/raft"
 
@@ -223,31 +224,28 @@ func comesBack(change func(*rafttransport.Config)) func(*lab) error {
 	}
 }
 
-// deadline waits for all at once.
+// deadline sends every kind of request at once, so that their timeouts overlap.
 func deadline(l *lab) error {
 	a, b, err := l.pair(unanswered)
 	if err != nil {
 		return err
 	}
-	results := make(chan error)
-	want := func(name string, call func() error) {
-		go func() {
+	exchanges := exchangesOf(a.Transport)
+	errs := make([]error, 1+len(exchanges))
+	var calls sync.WaitGroup
+	wantFailure := func(i int, name string, call func() error) {
+		calls.Go(func() {
 			if call() == nil {
-				results <- fmt.Errorf("%s: it was not answered and did not fail", name)
+				errs[i] = fmt.Errorf("%s: got no error for an unanswered request", name)
 			}
-			results <- nil
-		}()
+		})
 	}
-	waiting := 1
-	want("a pipeline", func() error { return pipelineTo(a, b.id, b.LocalAddr()) })
-	for _, e := range exchangesOf(a.Transport) {
-		waiting++
-		want(e.name, func() error { return a.ask(b, filled(e.req), e.resp, nil) })
+	wantFailure(0, "pipeline", func() error { return pipelineTo(a, b.id, b.LocalAddr()) })
+	for i, e := range exchanges {
+		wantFailure(1+i, e.name, func() error { return a.ask(b, filled(e.req), e.resp, nil) })
 	}
-	for range waiting {
-		err = errors.Join(err, <-results)
-	}
-	return err
+	calls.Wait()
+	return errors.Join(errs...)
 }
 
 // untrustedPeerRules apply to transports that any client can connect to: those whose

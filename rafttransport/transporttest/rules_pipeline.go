@@ -139,6 +139,8 @@ func pipeMany(a, b *node, judge func(i uint64, f raft.AppendFuture) error) error
 				}
 			case err := <-failed:
 				return err
+			case <-a.lab.over: // the check has timed out
+				return nil
 			}
 		}
 		return nil
@@ -261,6 +263,8 @@ func pipelineBounded(l *lab) error {
 					return err
 				}
 				over = true
+			case <-l.over: // the check has timed out
+				return nil
 			}
 		}
 		return nil

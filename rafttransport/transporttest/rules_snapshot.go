@@ -161,12 +161,16 @@ func snapshotClosed(l *lab) error {
 		stuck := readerFunc(func([]byte) (int, error) { <-l.over; return 0, io.EOF })
 		_ = a.install(b, 1<<20, io.MultiReader(&tape{end: 1 << 19}, stuck)) // it fails
 	}()
-	<-begun
+	l.await(begun)
 	if err := b.stop(); err != nil {
 		return err
 	}
-	if err := <-read; err == nil {
-		return errors.New("it reads as if the snapshot ended there")
+	select {
+	case err := <-read:
+		if err == nil {
+			return errors.New("the receiver got io.EOF in the middle of the snapshot, want an error")
+		}
+	case <-l.over: // the check has timed out
 	}
 	return nil
 }
