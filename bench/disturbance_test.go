@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
@@ -100,9 +99,8 @@ func BenchmarkDisturbance(b *testing.B) {
 func build(b *testing.B) (program string) {
 	b.Helper()
 	program = filepath.Join(b.TempDir(), "keyval")
-	build := exec.Command("go", "build", "-o", program, "github.com/forkbikash/keyval/apps/keyval")
-	if out, err := build.CombinedOutput(); err != nil {
-		b.Fatalf("%s: %v\n%s", build, err, out)
+	if err := fleet.Build(program, "", "github.com/forkbikash/keyval/apps/keyval"); err != nil {
+		b.Fatal(err)
 	}
 	return program
 }

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"path/filepath"
-	"strings"
 	"time"
 
 	"go.etcd.io/etcd/client/v3"
@@ -23,27 +21,17 @@ import (
 // They connect to the leader when that is faster.
 func etcd(name, program string, shared bool) Peer {
 	return Peer{Name: name, Start: func(ctx context.Context, dir string, nodes int) (Cluster, error) {
-		addrs, err := fleet.FreeAddrs(2 * nodes)
+		members, err := fleet.EtcdMembers(dir, nodes, false)
 		if err != nil {
 			return nil, err
 		}
-		c := &etcdCluster{endpoints: addrs[:nodes], shared: shared}
-		peers := make([]string, nodes)
-		for i, addr := range addrs[nodes:] {
-			peers[i] = fmt.Sprintf("node%d=http://%s", i, addr)
-		}
-		for i, addr := range c.endpoints {
-			name := fmt.Sprintf("node%d", i)
-			_, raft, _ := strings.Cut(peers[i], "=")
-			p, err := fleet.Start(filepath.Join(dir, name+".log"), program,
-				"--name", name, "--data-dir", filepath.Join(dir, name), "--log-level", "warn",
-				"--listen-client-urls", "http://"+addr, "--advertise-client-urls", "http://"+addr,
-				"--listen-peer-urls", raft, "--initial-advertise-peer-urls", raft,
-				"--initial-cluster", strings.Join(peers, ","))
+		c := &etcdCluster{shared: shared}
+		for _, m := range members {
+			p, err := fleet.Start(m.Log, program, m.Flags...)
 			if err != nil {
 				return nil, errors.Join(err, c.Close())
 			}
-			c.nodes = append(c.nodes, p)
+			c.endpoints, c.nodes = append(c.endpoints, m.Client), append(c.nodes, p)
 		}
 		if _, err = c.leader(ctx); err != nil {
 			err = errors.Join(err, c.Close())

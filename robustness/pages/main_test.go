@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
+
+	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
 var (
@@ -58,11 +60,8 @@ func run(m *testing.M) (code int, err error) {
 		return 0, err
 	}
 	defer os.RemoveAll(dir) //nolint:errcheck // it is the system's temporary directory
-	if keyval = os.Getenv("KEYVAL_TEST_BINARY"); keyval == "" {
-		keyval = filepath.Join(dir, "keyval")
-		if err := command("../../apps/keyval", "go", "build", "-o", keyval, "."); err != nil {
-			return 0, err
-		}
+	if keyval, err = fleet.TestProgram(filepath.Join(dir, "keyval"), "../../apps/keyval", "."); err != nil {
+		return 0, err
 	}
 	var closed func()
 	if browser, closed, err = startBrowser(program, filepath.Join(dir, "profile")); err != nil {

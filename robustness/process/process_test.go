@@ -4,11 +4,12 @@ package process
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
 func TestMain(m *testing.M) {
@@ -20,8 +21,8 @@ func TestMain(m *testing.M) {
 // secured, and one through untrusted clients alone.
 func TestFaults(t *testing.T) {
 	binary := filepath.Join(t.TempDir(), "keyval")
-	if out, err := exec.Command("go", "build", "-o", binary, "github.com/forkbikash/keyval/apps/keyval").CombinedOutput(); err != nil {
-		t.Fatalf("build the binary: %v\n%s", err, out)
+	if err := fleet.Build(binary, "", "github.com/forkbikash/keyval/apps/keyval"); err != nil {
+		t.Fatal(err)
 	}
 	for seed, only := range []string{"", "", "", "abuse"} {
 		o := Choose(uint64(seed))

@@ -1,4 +1,5 @@
-// Package fleet runs clusters of processes on free loopback ports. It is for benchmarks, which
-// need real node processes and their resource usage. It can also run programs other than
-// keyval.
+// Package fleet builds programs and runs clusters of their processes on free loopback ports.
+// It is for tests and benchmarks that need real node processes or their resource usage.
+// [StartCluster] starts keyval, [EtcdMembers] configures a cluster with etcd's flags, and
+// [Start] runs any program.
 package fleet

@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"hash/fnv"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strconv"
 	"syscall"
 	"testing"
+
+	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
 var (
@@ -57,14 +58,12 @@ func buildWith(name, dir, pkg string, race bool) (string, error) {
 	if runtime.GOOS == "windows" {
 		program += ".exe"
 	}
-	args, env := []string{"build", "-o", program}, os.Environ()
+	args := []string{pkg}
 	if race {
-		args, env = append(args, "-race"), append(env, "CGO_ENABLED=1")
+		args = []string{"-race", pkg}
 	}
-	cmd := exec.Command("go", append(args, pkg)...)
-	cmd.Dir, cmd.Env = dir, env
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build %s: %w\n%s", name, err, out)
+	if err := fleet.Build(program, dir, args...); err != nil {
+		return "", err
 	}
 	return program, nil
 }

@@ -25,6 +25,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/robustness/process"
 	"github.com/forkbikash/keyval/robustness/report"
 )
@@ -169,11 +170,7 @@ func (s *soak) build() error {
 
 func (s *soak) buildProgram(name string) (path string, err error) {
 	path = filepath.Join(s.work, name)
-	out, err := exec.Command("go", "build", "-o", path, "github.com/forkbikash/keyval/apps/"+name).CombinedOutput() //nolint:gosec // name is a constant
-	if err != nil {
-		return "", fmt.Errorf("build %s: %w\n%s", name, err, out)
-	}
-	return path, nil
+	return path, fleet.Build(path, "", "github.com/forkbikash/keyval/apps/"+name)
 }
 
 // once performs one run and adds it to the report, along with the nodes' files if the run

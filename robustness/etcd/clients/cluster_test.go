@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -63,31 +62,19 @@ func startProgram(t *testing.T, program string, nodes int, with *certificates, b
 // configure returns the cluster that startProgram starts.
 func configure(t *testing.T, program string, nodes int, with *certificates, before ...string) *cluster {
 	t.Helper()
-	dir := t.TempDir()
-	addrs, err := fleet.FreeAddrs(2 * nodes)
+	members, err := fleet.EtcdMembers(t.TempDir(), nodes, with != nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	slices.Sort(addrs) // as the names are, for who sorts what is printed
-	c, scheme := new(cluster), "http://"
+	c := new(cluster)
 	if with != nil {
-		c.ca, scheme = with.ca, "https://"
+		c.ca = with.ca
 	}
-	var all []string
-	for i := range nodes {
-		m := &member{name: fmt.Sprintf("node%d", i+1), client: addrs[2*i], peer: addrs[2*i+1], program: program}
-		m.log = filepath.Join(dir, m.name+".log")
-		all = append(all, m.name+"="+scheme+m.peer)
-		c.nodes = append(c.nodes, m)
-	}
-	for _, m := range c.nodes {
-		client, peer := scheme+m.client, scheme+m.peer
-		m.args = append(slices.Concat(before, with.flags()),
-			"--name", m.name, "--data-dir", filepath.Join(dir, m.name), "--log-level", "warn",
-			"--listen-client-urls", client, "--advertise-client-urls", client,
-			"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-			"--initial-cluster", strings.Join(all, ","), "--strict-reconfig-check=false",
-		)
+	for _, m := range members {
+		c.nodes = append(c.nodes, &member{
+			name: m.Name, client: m.Client, peer: m.Peer, program: program, log: m.Log,
+			args: slices.Concat(before, with.flags(), m.Flags, []string{"--strict-reconfig-check=false"}),
+		})
 	}
 	return c
 }

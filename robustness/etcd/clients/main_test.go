@@ -5,9 +5,10 @@ package clients
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
 // programs is a directory with etcdctl and with keyval, which is also called etcd there: so it takes
@@ -28,18 +29,15 @@ func buildAndRun(m *testing.M) (code int, err error) {
 		return 0, err
 	}
 	defer os.RemoveAll(programs) //nolint:errcheck // it is the system's temporary directory
-	if err := build(".", "etcdctl", "go.etcd.io/etcd/etcdctl/v3"); err != nil {
+	if err := fleet.Build(filepath.Join(programs, "etcdctl"), ".", "go.etcd.io/etcd/etcdctl/v3"); err != nil {
 		return 0, err
 	}
 	if err := makePatient(); err != nil {
 		return 0, err
 	}
-	if given := os.Getenv("KEYVAL_TEST_BINARY"); given != "" {
-		if given, err = filepath.Abs(given); err == nil {
-			err = os.Symlink(given, filepath.Join(programs, "etcd"))
-		}
-	} else {
-		err = build("../../../apps/keyval", "etcd", ".")
+	program, err := fleet.TestProgram(keyval(), "../../../apps/keyval", ".")
+	if err == nil && program != keyval() {
+		err = os.Symlink(program, keyval())
 	}
 	if err != nil {
 		return 0, err
@@ -48,14 +46,4 @@ func buildAndRun(m *testing.M) (code int, err error) {
 		return 0, err
 	}
 	return m.Run(), nil
-}
-
-// build builds the package pkg, as the go command names it in dir.
-func build(dir, name, pkg string) error {
-	cmd := exec.Command("go", "build", "-o", filepath.Join(programs, name), pkg)
-	cmd.Dir = dir
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("build %s: %w\n%s", name, err, out)
-	}
-	return nil
 }

@@ -6,15 +6,16 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
 	"k8s.io/klog/v2"
+
+	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
 // program is the keyval under test: the one that KEYVAL_TEST_BINARY names, or one that TestMain builds.
-var program = os.Getenv("KEYVAL_TEST_BINARY")
+var program string
 
 func TestMain(m *testing.M) {
 	flag.Parse()
@@ -31,19 +32,13 @@ func TestMain(m *testing.M) {
 }
 
 func buildAndRun(m *testing.M) (code int, err error) {
-	if program != "" {
-		return m.Run(), nil
-	}
 	dir, err := os.MkdirTemp("", "keyval-kubernetes-")
 	if err != nil {
 		return 0, err
 	}
 	defer os.RemoveAll(dir) //nolint:errcheck // it is the system's temporary directory
-	program = filepath.Join(dir, "keyval")
-	build := exec.Command("go", "build", "-o", program, ".")
-	build.Dir = "../../../apps/keyval"
-	if out, err := build.CombinedOutput(); err != nil {
-		return 0, fmt.Errorf("build keyval: %w\n%s", err, out)
+	if program, err = fleet.TestProgram(filepath.Join(dir, "keyval"), "../../../apps/keyval", "."); err != nil {
+		return 0, err
 	}
 	return m.Run(), nil
 }

@@ -5,11 +5,9 @@ package differential
 import (
 	"context"
 	"crypto/tls"
-	"fmt"
 	"net/http"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -81,29 +79,12 @@ func startKeyval(t *testing.T, secured bool) []*node {
 // stand before etcd's flags.
 func startAll(t *testing.T, program string, n int, trust *tls.Config, before []string, flags ...string) (all []*node) {
 	t.Helper()
-	dir := t.TempDir()
-	addrs, err := fleet.FreeAddrs(2 * n)
+	members, err := fleet.EtcdMembers(t.TempDir(), n, trust != nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	scheme := "http://"
-	if trust != nil {
-		scheme = "https://"
-	}
-	var peers []string
-	for i := range n {
-		peers = append(peers, fmt.Sprintf("node%d=%s%s", i+1, scheme, addrs[n+i]))
-	}
-	for i, addr := range addrs[:n] {
-		name, _, _ := strings.Cut(peers[i], "=")
-		client, peer := scheme+addr, scheme+addrs[n+i]
-		m := &node{name: name, addr: addr, program: program, trust: trust, log: filepath.Join(dir, name+".log")}
-		m.args = slices.Concat(before, []string{
-			"--name", name, "--data-dir", filepath.Join(dir, name), "--log-level", "warn",
-			"--listen-client-urls", client, "--advertise-client-urls", client,
-			"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-			"--initial-cluster", strings.Join(peers, ","),
-		}, flags)
+	for _, e := range members {
+		m := &node{name: e.Name, addr: e.Client, program: program, trust: trust, log: e.Log, args: slices.Concat(before, e.Flags, flags)}
 		m.run(t)
 		all = append(all, m)
 	}

@@ -6,10 +6,11 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
 var (
@@ -22,7 +23,7 @@ var (
 const etcdEnv = "KEYVAL_TEST_ETCD"
 
 // keyval is the program under test: the one that KEYVAL_TEST_BINARY names, or one that TestMain builds.
-var keyval = os.Getenv("KEYVAL_TEST_BINARY")
+var keyval string
 
 func TestMain(m *testing.M) {
 	flag.Parse()
@@ -35,7 +36,7 @@ func TestMain(m *testing.M) {
 }
 
 func buildAndRun(m *testing.M) (code int, err error) {
-	if keyval != "" || os.Getenv(etcdEnv) == "" {
+	if os.Getenv(etcdEnv) == "" {
 		return m.Run(), nil
 	}
 	dir, err := os.MkdirTemp("", "keyval-differential-")
@@ -43,11 +44,8 @@ func buildAndRun(m *testing.M) (code int, err error) {
 		return 0, err
 	}
 	defer os.RemoveAll(dir) //nolint:errcheck // it is the system's temporary directory
-	keyval = filepath.Join(dir, "keyval")
-	build := exec.Command("go", "build", "-o", keyval, ".")
-	build.Dir = "../../../../apps/keyval"
-	if out, err := build.CombinedOutput(); err != nil {
-		return 0, fmt.Errorf("build keyval: %w\n%s", err, out)
+	if keyval, err = fleet.TestProgram(filepath.Join(dir, "keyval"), "../../../../apps/keyval", "."); err != nil {
+		return 0, err
 	}
 	return m.Run(), nil
 }
