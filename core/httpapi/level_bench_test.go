@@ -20,7 +20,10 @@ import (
 // HTTP, with each level in turns. An operation is a turn of every level.
 func BenchmarkReadLevels(b *testing.B) {
 	const clients, each = 64, 10
-	url := benchCluster(b)
+	h := New(benchCluster(b), Options{})
+	s := httptest.NewServer(h)
+	b.Cleanup(func() { s.Close(); h.Close() })
+	url := s.URL
 	transport := &http.Transport{MaxIdleConnsPerHost: clients}
 	defer transport.CloseIdleConnections()
 	client := &http.Client{Transport: transport}
@@ -64,9 +67,8 @@ func benchRead(b *testing.B, client *http.Client, url string) {
 	_ = resp.Body.Close() // it was only read
 }
 
-// benchCluster returns the URL of the leader of three nodes with a key, which
-// talk TCP.
-func benchCluster(b *testing.B) string {
+// benchCluster returns the leader of three nodes that have a key and talk TCP.
+func benchCluster(b *testing.B) *node.Node {
 	open := func(id string, bootstrap bool) *node.Node {
 		trans, err := raft.NewTCPTransport("127.0.0.1:0", nil, 3, 10*time.Second, io.Discard)
 		if err != nil {
@@ -97,8 +99,5 @@ func benchCluster(b *testing.B) string {
 			b.Fatal(err)
 		}
 	}
-	h := New(leader, Options{})
-	s := httptest.NewServer(h)
-	b.Cleanup(func() { s.Close(); h.Close() })
-	return s.URL
+	return leader
 }

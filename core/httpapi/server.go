@@ -363,9 +363,12 @@ func (a *response) withTimeout(r *http.Request, d time.Duration) (context.Contex
 }
 
 // While it serves a request, net/http reads in the background to detect a disconnect (see its
-// startBackgroundRead). That costs a goroutine and two wake-ups per request, a tenth of the cost of
-// a small write on a leader with many clients. Most responses are sent before a client would give
-// up, so lazyConn delays that read until a request has taken a while.
+// startBackgroundRead). That costs a goroutine and two wake-ups per request. Most responses are sent
+// before a client would give up, so lazyConn delays that read until a request has taken a while.
+//
+// This depends on how net/http reads, but it pays: with 64 clients, a leader needs 4 to 10 % less
+// CPU time for a small write, and about 20 % less for a linearizable read. Stale reads gain nothing.
+// BenchmarkLazyRead shows whether that still holds for a new release of Go.
 
 // Listener wraps l for a server from [NewServer], to reduce the cost of each request. With it, a
 // request's context does not end when the client disconnects. This package's handlers detect that
