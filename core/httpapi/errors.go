@@ -108,9 +108,6 @@ const (
 
 const outcomeUnknown = "unknown"
 
-// isRead reports whether r only reads, and so has no outcome.
-func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
-
 // outcomeOf returns the outcome to report for a request that failed midway.
 func outcomeOf(r *http.Request) string {
 	if isRead(r) {

@@ -359,6 +359,9 @@ func (h *Handler) checkCluster(r *http.Request) error {
 	}
 }
 
+// isRead reports whether r only reads.
+func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
+
 // checkQuery refuses unknown query parameters, so that a response is never silently weaker than
 // what was requested.
 func checkQuery(r *http.Request, res *resource) error {
