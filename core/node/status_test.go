@@ -82,7 +82,14 @@ func TestDivergence(t *testing.T) {
 			}
 		}
 
+		awaitAll := func() {
+			for _, n := range nodes {
+				net.await("all entries on "+n.ID(), func() bool { return n.state().Revision() == net.leader().state().Revision() })
+			}
+		}
+
 		write(2 * checkpointEvery)
+		awaitAll()
 		compare()
 		for _, n := range nodes {
 			expect("at first", n, "")
@@ -96,10 +103,12 @@ func TestDivergence(t *testing.T) {
 		state.Apply(index, term, []*pb.Command{command.Write(command.Put([]byte("stray"), nil))})
 		write(checkpointEvery)
 		newest, _ := net.leader().state().Index()
-		net.await("all entries on n2", func() bool {
-			applied, _ := wrong.state().Index()
-			return applied >= newest
-		})
+		for _, n := range nodes {
+			net.await("all entries on "+n.ID(), func() bool {
+				applied, _ := n.state().Index()
+				return applied >= newest
+			})
+		}
 		net.isolate(wrong) // so that only checkpoints are at the same index
 		write(3)
 		compare()
@@ -114,9 +123,7 @@ func TestDivergence(t *testing.T) {
 		net.kill(wrong)
 		nodes[2] = net.join(net.config("n2"))
 		write(1)
-		for _, n := range nodes {
-			net.await("all entries on "+n.ID(), func() bool { return n.state().Revision() == net.leader().state().Revision() })
-		}
+		awaitAll()
 		compare()
 		for _, n := range nodes {
 			expect("after it joined again", n, "")
