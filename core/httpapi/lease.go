@@ -83,9 +83,7 @@ func (h *Handler) getLease(w *response, r *http.Request, id uint64, info readInf
 			continue
 		}
 		if read := h.node.Get([]byte(k)); read.Found {
-			lease.Keys = append(lease.Keys, api.KeyValue{
-				Key: k, CreateRevision: read.CreateRevision, ModRevision: read.ModRevision, Version: read.Version, Lease: lease.ID,
-			})
+			lease.Keys = append(lease.Keys, wireKeyOf(k, lease.ID, read))
 		}
 	}
 	return h.sendJSON(w, http.StatusOK, typeJSON, lease)

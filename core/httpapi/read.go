@@ -171,7 +171,20 @@ func validUTF8[T string | []byte](s T) bool {
 	return false
 }
 
-// appendKeyValue appends the JSON of an api.KeyValue.
+// wireKeyValue converts a key for a response.
+func wireKeyValue(kv fsm.KeyValue) api.KeyValue {
+	return api.KeyValue{
+		Key: kv.Key, Value: kv.Value,
+		CreateRevision: kv.CreateRevision, ModRevision: kv.ModRevision, Version: kv.Version, Lease: formatLease(kv.Lease),
+	}
+}
+
+// wireKeyOf converts a key of a lease, without its value.
+func wireKeyOf(key, lease string, r node.Read) api.KeyValue {
+	return api.KeyValue{Key: key, CreateRevision: r.CreateRevision, ModRevision: r.ModRevision, Version: r.Version, Lease: lease}
+}
+
+// appendKeyValue appends the JSON of wireKeyValue(kv), without the cost of encoding/json.
 func appendKeyValue(b []byte, kv fsm.KeyValue, withValue bool) []byte {
 	asText := validUTF8(kv.Key) && (!withValue || validUTF8(kv.Value))
 	b = append(b, `{"key":`...)

@@ -157,16 +157,26 @@ func FuzzTxn(f *testing.F) {
 
 // The hand-written encoders produce what the wire types would.
 func TestKeyValueJSON(t *testing.T) {
+	// Reflection sets every field, so that a new one is tested too.
+	full := fsm.KeyValue{Key: "a", Value: []byte("<&>\u2028")}
+	for field, v := range reflect.ValueOf(&full).Elem().Fields() {
+		if v.IsZero() {
+			v.SetUint(uint64(field.Index[0]))
+		}
+		if got := reflect.ValueOf(wireKeyValue(full)).FieldByName(field.Name); !got.IsValid() || got.IsZero() {
+			t.Errorf("wireKeyValue drops %s", field.Name)
+		}
+	}
 	for _, kv := range []fsm.KeyValue{
-		{Key: "a", Value: []byte("<&>\u2028"), CreateRevision: 1, ModRevision: 2, Version: 3, Lease: 4},
+		full,
 		{Key: "\xff", Value: []byte("a")},
 		{Key: "a", Value: []byte("\xff")},
 		{Key: "a", Value: []byte{}},
 	} {
 		for _, withValue := range []bool{true, false} {
-			want := api.KeyValue{Key: kv.Key, CreateRevision: kv.CreateRevision, ModRevision: kv.ModRevision, Version: kv.Version, Lease: formatLease(kv.Lease)}
-			if withValue {
-				want.Value = kv.Value
+			want := wireKeyValue(kv)
+			if !withValue {
+				want.Value = nil
 			}
 			var got api.KeyValue
 			if err := json.Unmarshal(appendKeyValue(nil, kv, withValue), &got); err != nil || !reflect.DeepEqual(got, want) {

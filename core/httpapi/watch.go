@@ -146,10 +146,7 @@ func (h *Handler) watchFailure(err error) *failure {
 }
 
 func wireEvent(e fsm.Event) api.Event {
-	wire := api.Event{Type: api.EventPut, ID: formatPosition(e.Position), KeyValue: api.KeyValue{
-		Key: e.Key, Value: e.Value, CreateRevision: e.CreateRevision, ModRevision: e.ModRevision, Version: e.Version,
-		Lease: formatLease(e.Lease),
-	}}
+	wire := api.Event{Type: api.EventPut, ID: formatPosition(e.Position), KeyValue: wireKeyValue(e.KeyValue)}
 	if e.Deleted {
 		wire.Type, wire.Value = api.EventDelete, nil
 	}

@@ -108,24 +108,6 @@ func (n *Node) notLeader(ctx context.Context) error {
 	return &NotLeaderError{Leader: leader}
 }
 
-// Get reads key from this node's state, which may be behind the leader's.
-func (n *Node) Get(key []byte) Read {
-	return n.read(n.state().Get(key))
-}
-
-func (n *Node) read(kv fsm.KeyValue, revision uint64, found bool) Read {
-	return Read{
-		Value:          kv.Value,
-		Found:          found,
-		CreateRevision: kv.CreateRevision,
-		ModRevision:    kv.ModRevision,
-		Version:        kv.Version,
-		Lease:          kv.Lease,
-		Revision:       revision,
-		Term:           n.Term(),
-	}
-}
-
 const (
 	// maxBacklogWait is the longest expected queueing delay for a write. A write that would wait
 	// longer is rejected immediately, so its client finds out sooner and accepted writes are

@@ -132,18 +132,6 @@ type Check struct {
 	Reason string // why the check failed; empty if OK
 }
 
-// Read is the answer to a read of one key.
-type Read struct {
-	Value          []byte // must not be modified
-	Found          bool
-	CreateRevision uint64
-	ModRevision    uint64
-	Version        uint64 // writes since creation
-	Lease          uint64 // lease the key is attached to; 0 for none
-	Revision       uint64 // of the store when it was read
-	Term           uint64
-}
-
 // Leader returns the leader, or false if this node knows of none.
 func (n *Node) Leader() (Peer, bool) {
 	addr, id := n.raft.LeaderWithID()
