@@ -210,6 +210,7 @@ lint: lint-go lint-proto lint-js ## run the linters, go vet, and see that genera
 lint-go: GOLANGCI = $(LINT_TOOLS)/golangci-lint
 lint-go: tools-lint
 	$(GOLANGCI) run $$($(GO) list -m -f '{{.Dir}}/...')
+	CGO_ENABLED=1 $(GOLANGCI) run ./apps/keyval/timerslack
 	for module in tools tools/package; do \
 		(cd "$$module" && GOWORK=off $(GOLANGCI) run ./...) || exit; \
 	done
