@@ -18,7 +18,7 @@ import (
 // Store is a log store to evaluate.
 type Store = logstoretest.Contestant
 
-const usage = `Judges log stores for hashicorp/raft: %s
+const usage = `Checks log stores for hashicorp/raft: %s
 
 Usage: %s [flags]
 
@@ -67,7 +67,7 @@ func run(args []string, stdout, stderr io.Writer, stores []Store) int {
 		_, _ = fmt.Fprintf(stderr, "%s: %v\n", filepath.Base(args[0]), err)
 		return kit.ExitFailure
 	}
-	_, _ = fmt.Fprintf(stdout, "\n%s has the page, the badges and JSON.\n", s.dir)
+	_, _ = fmt.Fprintf(stdout, "\nWrote the page, badges and JSON to %s.\n", s.dir)
 	if s.require && slices.ContainsFunc(card.Stores, func(v logstoretest.Verdict) bool { return !v.Keeps() }) {
 		return kit.ExitFailure
 	}
@@ -92,7 +92,7 @@ func parse(args []string, stdout io.Writer, stores []Store) (s settings, err err
 	case f.NArg() > 0:
 		err = fmt.Errorf("unexpected argument %q: -h lists the flags", f.Arg(0))
 	case s.Seeds < 1 || s.Cuts < 1 || s.Limit <= 0 || s.First < 1:
-		err = errors.New("-seeds, -seed, -cuts and -limit must be above 0")
+		err = errors.New("-seeds, -seed, -cuts and -limit must be positive")
 	case s.Speed == 0:
 		s.Speed = -1 // disables benchmarks
 	}

@@ -53,7 +53,7 @@ func TestRunWritesAll(t *testing.T) {
 	if code := run([]string{"certify", "-dir", dir, "-limit", "1m", "-require", "-seeds", "1", "-cuts", "1", "-speed", "1ms"}, &stdout, &stderr, stores()); code != kit.ExitFailure {
 		t.Errorf("with -require: got exit code %d, want %d: %s", code, kit.ExitFailure, &stderr)
 	}
-	for _, want := range []string{"number-miss: GetUint64 of what is not there", "no disk", "breaks", "  1.0 ("} {
+	for _, want := range []string{"number-miss: GetUint64 of a missing key", "no disk", "breaks", "  1.0 ("} {
 		if !strings.Contains(stdout.String(), want) {
 			t.Errorf("got %s, want it to say %q", &stdout, want)
 		}
@@ -91,7 +91,7 @@ func read(t *testing.T, dir, name string) []byte {
 func TestUsage(t *testing.T) {
 	for args, want := range map[string]string{
 		"-stores nobody": `unknown store "nobody"`,
-		"-seeds 0":       "must be above 0",
+		"-seeds 0":       "must be positive",
 		"-cuts x":        "invalid value",
 		"more":           `unexpected argument "more"`,
 	} {

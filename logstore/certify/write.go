@@ -91,7 +91,7 @@ type badge struct {
 }
 
 func badgeOf(v logstoretest.Verdict) badge {
-	b := badge{Says: "keeps Raft's log", Color: "#2e7d32"}
+	b := badge{Says: "all checks pass", Color: "#2e7d32"}
 	if !v.Keeps() {
 		b = badge{Says: "faults found", Color: "#b3261e"}
 	}

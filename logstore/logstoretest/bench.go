@@ -66,7 +66,7 @@ func logLength(b *testing.B) uint64 {
 	if s := os.Getenv("STORAGETEST_ENTRIES"); s != "" {
 		n, err := strconv.ParseUint(s, 10, 32)
 		if err != nil || n < 2 {
-			b.Fatalf("STORAGETEST_ENTRIES=%s: want a number of 2 or more", s)
+			b.Fatalf("STORAGETEST_ENTRIES=%s: want a number of at least 2", s)
 		}
 		return n
 	}

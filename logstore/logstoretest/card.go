@@ -92,16 +92,16 @@ func (v Verdict) count(ofRaft bool, outcomes ...Outcome) (n int) {
 func (v Verdict) Summary() string {
 	var said []string
 	if lost := v.loses(); len(lost) > 0 {
-		said = append(said, "loses data or does not open after "+strings.Join(lost, ", "))
+		said = append(said, "loses data or fails to open after "+strings.Join(lost, ", "))
 	}
 	if n := v.count(true, Broken); n > 0 {
 		said = append(said, fmt.Sprintf("breaks %d of %d rules that Raft relies on", n, v.count(true, Broken, Kept)))
 	}
 	if len(said) == 0 {
-		said = append(said, "keeps all that Raft relies on")
+		said = append(said, "passes all checks that Raft relies on")
 	}
 	if n := v.count(false, Broken); n > 0 {
-		said = append(said, fmt.Sprintf("breaks %d of %d rules of package logstore's own", n, v.count(false, Broken, Kept)))
+		said = append(said, fmt.Sprintf("breaks %d of %d other rules of package logstore", n, v.count(false, Broken, Kept)))
 	}
 	return strings.Join(said, "; ")
 }

@@ -133,10 +133,10 @@ func startCrash(t *testing.T, open logstore.Opener, promises ...CrashPromise) *c
 	} else if strings.HasPrefix(child, t.Name()+"/") {
 		return nil // the child's call may come later in this test
 	} else if child != "" {
-		t.Skip("another test's crashes are being made")
+		t.Skip("this child process serves another test")
 	}
 	if why := crashImpossible(); why != nil {
-		t.Skipf("a crash cannot be made here: %v", why)
+		t.Skipf("cannot simulate crashes here: %v", why)
 	}
 	k := &crashKit{
 		child: kit.LaunchTest(t.Name()), logf: t.Logf, label: t.Name(), limit: crashPatience,
@@ -171,7 +171,7 @@ func (k *crashKit) run(t *testing.T, name string, part func() []error) {
 	t.Run(name, func(t *testing.T) {
 		t.Helper()
 		if t.Name() != k.child.ID+"/"+strings.ReplaceAll(name, " ", "_") {
-			t.Fatal("Crash was called before in this test: each call needs a test or subtest of its own")
+			t.Fatal("Crash was already called in this test: give each call its own test or subtest")
 		}
 		k.logf, k.label, k.made, k.causes = t.Logf, t.Name(), 0, 0
 		failures := part()

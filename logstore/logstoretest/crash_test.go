@@ -38,7 +38,7 @@ func TestCrashLegal(t *testing.T) {
 		{"deleted in part", crashLog(one, two, three), crashLog(one), crashLog(one, two), ""},
 		{"deleted too much", crashLog(one, two, three), crashLog(one, two), crashLog(one), "entry 2 (term 1) is lost"},
 		{"lost", crashLog(one, two), crashLog(one, two), crashLog(one), "entry 2 (term 1) is lost"},
-		{"deleted and back", crashLog(one), crashLog(one), crashLog(one, two), "entry 2 (term 1) is there"},
+		{"deleted and back", crashLog(one), crashLog(one), crashLog(one, two), "entry 2 (term 1) is present"},
 		{"other data", crashLog(one, two), crashLog(one, two, three), crashLog(one, crashEntry(2, "x")), "entry 2 differs"},
 		{"other index", crashLog(one), crashLog(one), &crashState{first: 1, last: 1, logs: map[uint64]*raft.Log{1: two}}, "entry 1 differs"},
 		{"new vote", voted(1, "a"), voted(2, "b"), voted(2, "b"), ""},

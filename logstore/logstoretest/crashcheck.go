@@ -16,7 +16,7 @@ func crashCheck(open logstore.Opener, o crashOrder, recovered func(string)) erro
 	before, after, _ := crashStates(o.Seed, o.Acked, o.Begun)
 	s, err := open(o.Dir, logstore.Options{})
 	if err != nil {
-		return fmt.Errorf("does not open: %w", err)
+		return fmt.Errorf("failed to open: %w", err)
 	}
 	got, err := readCrashState(s)
 	if err == nil {
@@ -33,7 +33,7 @@ func crashCheck(open logstore.Opener, o crashOrder, recovered func(string)) erro
 		return fmt.Errorf("close: %w", err)
 	}
 	if err := crashCompare(open, o.Dir, got.String()); err != nil {
-		return fmt.Errorf("written to and reopened after the crash: %w", err)
+		return fmt.Errorf("after recovery, more writes and a reopen: %w", err)
 	}
 	return nil
 }
@@ -42,7 +42,7 @@ func crashCheck(open logstore.Opener, o crashOrder, recovered func(string)) erro
 func crashCompare(open logstore.Opener, dir, want string) error {
 	s, err := open(dir, logstore.Options{})
 	if err != nil {
-		return fmt.Errorf("does not open: %w", err)
+		return fmt.Errorf("failed to open: %w", err)
 	}
 	got, err := readCrashState(s)
 	if err == nil && got.String() != want {
@@ -52,7 +52,7 @@ func crashCompare(open logstore.Opener, dir, want string) error {
 }
 
 // errCrashBounds indicates that the bounds of a log are inconsistent.
-var errCrashBounds = errors.New("bounds that make no sense")
+var errCrashBounds = errors.New("inconsistent bounds")
 
 // readCrashState reads the whole store. A hole is an error, and so is an entry outside
 // the bounds.
@@ -66,18 +66,18 @@ func readCrashState(s logstore.Store) (*crashState, error) {
 		return nil, fmt.Errorf("LastIndex: %w", err)
 	}
 	if (got.first == 0) != (got.last == 0) || got.first > got.last || got.last-got.first > 10_000 {
-		return nil, fmt.Errorf("%w: the log goes from %d to %d", errCrashBounds, got.first, got.last)
+		return nil, fmt.Errorf("%w: the log spans %d to %d", errCrashBounds, got.first, got.last)
 	}
 	for i := got.first; i <= got.last && i > 0; i++ {
 		l := new(raft.Log)
 		if err := s.GetLog(i, l); err != nil {
-			return nil, fmt.Errorf("the log goes from %d to %d, and GetLog(%d) says: %w", got.first, got.last, i, err)
+			return nil, fmt.Errorf("the log spans %d to %d, but GetLog(%d) failed: %w", got.first, got.last, i, err)
 		}
 		got.logs[i] = l
 	}
 	for _, i := range []uint64{got.first - min(got.first, 1), got.last + 1} {
 		if err := s.GetLog(i, new(raft.Log)); err == nil {
-			return nil, fmt.Errorf("%w: the log goes from %d to %d, and GetLog has an entry %d", errCrashBounds, got.first, got.last, i)
+			return nil, fmt.Errorf("%w: the log spans %d to %d, but GetLog returns entry %d", errCrashBounds, got.first, got.last, i)
 		}
 	}
 	return got, got.readVote(s)
@@ -108,14 +108,14 @@ func (s *crashState) legal(before, after *crashState, atomicVote bool) error {
 	for i, want := range before.logs {
 		// An entry may be missing or different only because of the operation in flight.
 		if s.logs[i] == nil && after.logs[i] != nil {
-			return fmt.Errorf("acknowledged entry %d (term %d) is lost: the log goes from %d to %d, acknowledged were %d to %d",
+			return fmt.Errorf("acknowledged entry %d (term %d) is lost: the log spans %d to %d, want %d to %d",
 				i, want.Term, s.first, s.last, before.first, before.last)
 		}
 	}
 	for i, got := range s.logs {
 		old, new := before.logs[i], after.logs[i]
 		if old == nil && new == nil {
-			return fmt.Errorf("entry %d (term %d) is there, which was deleted or never written: the log goes from %d to %d, acknowledged were %d to %d",
+			return fmt.Errorf("entry %d (term %d) is present but was deleted or never written: the log spans %d to %d, want %d to %d",
 				i, got.Term, s.first, s.last, before.first, before.last)
 		}
 		if (old == nil || !sameCrashEntry(got, old)) && (new == nil || !sameCrashEntry(got, new)) {
@@ -149,7 +149,7 @@ func (s *crashState) writeOn(store logstore.Store, index uint64) error {
 	for i := range uint64(2) {
 		l := &raft.Log{Index: index + i, Term: 1 << 40, Data: crashBytes(rng, 700)}
 		if err := store.StoreLog(l); err != nil {
-			return fmt.Errorf("takes no entry after the crash: %w", err)
+			return fmt.Errorf("failed to append after the crash: %w", err)
 		}
 		s.add(l)
 	}
@@ -160,7 +160,7 @@ func (s *crashState) writeOn(store logstore.Store, index uint64) error {
 		store.Set(crashVoteCand, []byte(s.voteCand)),
 	)
 	if err != nil {
-		return fmt.Errorf("takes no vote after the crash: %w", err)
+		return fmt.Errorf("failed to store a vote after the crash: %w", err)
 	}
 	return nil
 }

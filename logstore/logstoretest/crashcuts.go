@@ -135,23 +135,23 @@ func (m crashMoment) trials(seed uint64, rng *rand.Rand) (all []crashTrial) {
 		all = append(all, crashTrial{
 			image: m.image, keep: keep,
 			order: crashOrder{Seed: seed, Acked: m.acked, Begun: m.begun},
-			label: fmt.Sprintf("%s, %s survived", m.why, left),
+			label: fmt.Sprintf("%s, %s", m.why, left),
 		})
 	}
 	partial := crashfs.Keep{Some: rand.New(rand.NewPCG(rng.Uint64(), 5))}
 	if m.why == beforeWrite {
-		add("any part of what was not synced", partial)
+		add("some unsynced data lost", partial)
 		return all
 	}
-	add("nothing that was not synced", crashfs.Keep{})
+	add("all unsynced data lost", crashfs.Keep{})
 	if len(m.image.Pending()) == 0 {
 		return all
 	}
 	switch rng.IntN(4) {
 	case 0:
-		add("everything", crashfs.Everything)
+		add("no data lost", crashfs.Everything)
 	case 1:
-		add("any part of what was not synced", partial)
+		add("some unsynced data lost", partial)
 	}
 	return all
 }

@@ -49,7 +49,7 @@ func (k *crashKit) diskErrors() []error {
 		return []error{err}
 	}
 	var faults []crashFault
-	for op, name := range []string{crashfs.OpWrite: "write", crashfs.OpName: "change of names", crashfs.OpSync: "sync"} {
+	for op, name := range []string{crashfs.OpWrite: "write", crashfs.OpName: "directory change", crashfs.OpSync: "sync"} {
 		op := crashfs.Op(op)
 		tries := max(4, k.cutCount/12)
 		if op == crashfs.OpName {
@@ -153,14 +153,14 @@ func (k *crashKit) withFault(s *crashSession, seed uint64, f crashFault) (crashT
 	r := &crashRecorder{disk: disk}
 	var image *crashfs.Image
 	var accepted []string
-	ended := "the store bore it"
+	ended := "the store tolerated it"
 	_, err := s.order(disk, crashOrder{Seed: seed, Ops: faultOps, Promises: k.promises}, func(n crashReport) bool {
 		r.note(n)
 		switch n.Event {
 		case crashAccepted:
 			accepted = append(accepted, n.Err)
 		case crashFails:
-			ended = "the store said: " + n.Err
+			ended = "the store returned: " + n.Err
 		case crashDone:
 			return true
 		}
@@ -173,12 +173,12 @@ func (k *crashKit) withFault(s *crashSession, seed uint64, f crashFault) (crashT
 	})
 	switch {
 	case errors.Is(err, errCrashDeath):
-		ended = "the process ended"
+		ended = "the process exited"
 		image = disk.Image()
 	case err != nil:
 		return crashTrial{}, err
 	case len(accepted) > 0:
-		return crashTrial{}, fmt.Errorf("%s, and accepted afterwards: %v", ended, accepted)
+		return crashTrial{}, fmt.Errorf("%s, but later accepted: %v", ended, accepted)
 	}
 	return crashTrial{
 		image: image,

@@ -124,13 +124,13 @@ func (c *crashScript) next() crashOp {
 
 func (c *crashScript) choose() crashOp {
 	if c.count == 0 {
-		return crashOp{what: "opening for the first time"}
+		return crashOp{what: "creating the store"}
 	}
 	s := c.state
 	length := len(s.logs)
 	switch dice := c.rng.IntN(100); {
 	case dice < 8:
-		return crashOp{what: "closing and opening"}
+		return crashOp{what: "reopening"}
 	case dice < 22:
 		return c.vote()
 	case dice < 38 && length > 2:

@@ -135,7 +135,7 @@ func (k *crashKit) hung(err error) error {
 	if k.hangs++; k.hangs < maxHangs {
 		return nil
 	}
-	return fmt.Errorf("given up after %d checks, since the store hung %d times", k.made, k.hangs)
+	return fmt.Errorf("gave up after %d checks because the store hung %d times", k.made, k.hangs)
 }
 
 func (c crashTrial) run(s *crashSession, k *crashKit) error {
@@ -153,7 +153,7 @@ func (c crashTrial) run(s *crashSession, k *crashKit) error {
 	}
 	c.image, c.keep = second, crashfs.Keep{}
 	if err := c.check(s, c.keep, nil); err != nil {
-		return fmt.Errorf("after a second cut, of the store that had recovered and was written to: %w", k.caused(s, c, err))
+		return fmt.Errorf("after recovery, more writes and a second cut: %w", k.caused(s, c, err))
 	}
 	return nil
 }
@@ -176,7 +176,7 @@ func (c crashTrial) check(s *crashSession, keep crashfs.Keep, recovered func(*cr
 
 func (k *crashKit) explain(c crashTrial, err error) error {
 	_, _, inFlight := crashStates(c.order.Seed, c.order.Acked, c.order.Begun)
-	return fmt.Errorf("%s, after %d operations, in flight %s: %w\n(%s=%d, script %d)",
+	return fmt.Errorf("%s, after %d operations, in flight: %s: %w\n(%s=%d, script %d)",
 		c.label, c.order.Acked, inFlight, err, CrashSeedEnv, k.seed, c.order.Seed)
 }
 
@@ -198,11 +198,11 @@ func (k *crashKit) caused(s *crashSession, c crashTrial, err error) error {
 	with := func(keep crashfs.Keep) bool { return c.check(s, keep, nil) == nil }
 	switch {
 	case len(names) > 0 && with(crashfs.Keep{Names: true}):
-		return fmt.Errorf("%w\ncause: the name of %s was never synced: who makes a file must sync its directory, too", err, strings.Join(names, ", "))
+		return fmt.Errorf("%w\ncause: the directory entry of %s was never synced: sync the directory after creating a file", err, strings.Join(names, ", "))
 	case len(data) > 0 && with(crashfs.Keep{Data: true}):
 		return fmt.Errorf("%w\ncause: %s: %s", err, what, strings.Join(data, ", "))
 	case len(names) > 0 && len(data) > 0 && with(crashfs.Keep{Names: true, Data: true}):
-		return fmt.Errorf("%w\ncause: %s: %s, whose names were not synced either", err, what, strings.Join(data, ", "))
+		return fmt.Errorf("%w\ncause: %s: %s, whose directory entries were not synced either", err, what, strings.Join(data, ", "))
 	}
 	return err
 }

@@ -108,7 +108,7 @@ func bounded(s logstore.Store, first, last uint64) error {
 func lacks(s logstore.Store, indexes ...uint64) error {
 	for _, i := range indexes {
 		if err := s.GetLog(i, new(raft.Log)); err != raft.ErrLogNotFound { //nolint:errorlint // the rule
-			return fmt.Errorf("GetLog(%d): got %v, want raft.ErrLogNotFound itself", i, err)
+			return fmt.Errorf("GetLog(%d): got %v, want raft.ErrLogNotFound, unwrapped", i, err)
 		}
 	}
 	return nil

@@ -124,7 +124,7 @@ func checkOrdered(open logstore.Opener, o crashOrder) error {
 	rules := Rules()
 	i := slices.IndexFunc(rules, func(r Rule) bool { return r.Name == o.Rule })
 	if i < 0 {
-		return fmt.Errorf("there is no rule %s", o.Rule)
+		return fmt.Errorf("unknown rule %s", o.Rule)
 	}
 	return rules[i].checkWithin(open, o.Dir, o.Volatile, o.Limit/4)
 }

@@ -134,7 +134,7 @@ func (l *lab) steps(steps ...func(logstore.Store) error) error {
 	}
 	for i, do := range steps {
 		if err := l.with(logstore.Options{}, do); err != nil {
-			return fmt.Errorf("opening %d: %w", i+1, err)
+			return fmt.Errorf("open %d: %w", i+1, err)
 		}
 	}
 	return nil
@@ -188,7 +188,7 @@ func runAll(t *testing.T, open logstore.Opener, volatile bool) {
 			t.Parallel()
 			o := crashOrder{Rule: r.Name, Dir: t.TempDir(), Volatile: volatile, Limit: limit}
 			if err := children.check(kit.LaunchTest(t.Name()), open, o); err != nil {
-				t.Errorf("%s (%s relies on it): %v", r.Says, r.Relies, err)
+				t.Errorf("%s (required by %s): %v", r.Says, r.Relies, err)
 			}
 		})
 	}
@@ -239,7 +239,7 @@ func checkWrapper(wrap func(logstore.Store) logstore.Store) error {
 
 func forwardsMonotonic(wrap func(logstore.Store) logstore.Store) error {
 	if _, ok := wrap(blank{}).(raft.MonotonicLogStore); ok {
-		return errors.New("the wrapper has IsMonotonic, which the wrapped store has not")
+		return errors.New("the wrapper has IsMonotonic, but the wrapped store does not")
 	}
 	for _, want := range []bool{true, false} {
 		m, ok := wrap(monotonicBlank{answer: want}).(raft.MonotonicLogStore)
@@ -247,7 +247,7 @@ func forwardsMonotonic(wrap func(logstore.Store) logstore.Store) error {
 			return errors.New("the wrapper hides IsMonotonic")
 		}
 		if got := m.IsMonotonic(); got != want {
-			return fmt.Errorf("IsMonotonic of the wrapper is %v, that of the wrapped store %v", got, want)
+			return fmt.Errorf("IsMonotonic: the wrapper returns %v, but the wrapped store returns %v", got, want)
 		}
 	}
 	return nil
@@ -255,7 +255,7 @@ func forwardsMonotonic(wrap func(logstore.Store) logstore.Store) error {
 
 func forwardsTracking(wrap func(logstore.Store) logstore.Store) error {
 	if _, ok := wrap(blank{}).(commitTracker); ok {
-		return errors.New("the wrapper has GetCommitIndex, which the wrapped store has not")
+		return errors.New("the wrapper has GetCommitIndex, but the wrapped store does not")
 	}
 	staged := new(uint64)
 	c, ok := wrap(trackingBlank{staged: staged}).(commitTracker)
@@ -266,7 +266,7 @@ func forwardsTracking(wrap func(logstore.Store) logstore.Store) error {
 		return fmt.Errorf("StageCommitIndex(7): the wrapped store got %d, error %v", *staged, err)
 	}
 	if got, err := c.GetCommitIndex(); got != 8 || !errors.Is(err, errTracking) {
-		return fmt.Errorf("GetCommitIndex: got %d, error %v; want those of the wrapped store", got, err)
+		return fmt.Errorf("GetCommitIndex: got %d, error %v; want the wrapped store's results", got, err)
 	}
 	return nil
 }

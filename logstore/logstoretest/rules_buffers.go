@@ -12,12 +12,12 @@ import (
 
 func bufferRules() []Rule {
 	return []Rule{
-		{Name: "entry-not-changed", Says: "an entry that is stored is not changed, since Raft shares it with replication", Relies: "raft.go:dispatchLogs", check: entryNotChanged},
-		{Name: "entry-not-kept", Says: "the buffers of an entry that was stored are not kept", Relies: "logstore/logstore.go:Store", check: entryNotKept},
-		{Name: "entry-not-reused", Says: "GetLog does not read into buffers that an earlier one returned", Relies: "replication.go:setNewLogs", check: entryNotReused},
-		{Name: "entry-not-lent", Says: "the buffers that GetLog returned are the caller's to change", Relies: "logstore/logstore.go:Store", check: entryNotLent},
-		{Name: "value-not-kept", Says: "the buffers of Set are not kept", Relies: "logstore/logstore.go:Store", check: valueNotKept},
-		{Name: "value-not-lent", Says: "the buffer that Get returned is the caller's to change", Relies: "logstore/logstore.go:Store", check: valueNotLent},
+		{Name: "entry-not-changed", Says: "storing an entry does not modify it, because Raft shares it with replication", Relies: "raft.go:dispatchLogs", check: entryNotChanged},
+		{Name: "entry-not-kept", Says: "the store does not retain the buffers of a stored entry", Relies: "logstore/logstore.go:Store", check: entryNotKept},
+		{Name: "entry-not-reused", Says: "GetLog does not overwrite buffers that an earlier call returned", Relies: "replication.go:setNewLogs", check: entryNotReused},
+		{Name: "entry-not-lent", Says: "the caller may modify the buffers that GetLog returns", Relies: "logstore/logstore.go:Store", check: entryNotLent},
+		{Name: "value-not-kept", Says: "the store does not retain the buffers passed to Set", Relies: "logstore/logstore.go:Store", check: valueNotKept},
+		{Name: "value-not-lent", Says: "the caller may modify the buffer that Get returns", Relies: "logstore/logstore.go:Store", check: valueNotLent},
 	}
 }
 

@@ -14,12 +14,12 @@ import (
 func concurrencyRules() []Rule {
 	const replicates = "replication.go:setNewLogs"
 	return []Rule{
-		{Name: "readers-together", Says: "several may read at once", Relies: replicates, check: during(1, 10, func(logstore.Store, int) error { return nil })},
-		{Name: "read-while-appending", Says: "reads go on while the log grows", Relies: replicates, check: during(1, 10, grow)},
-		{Name: "read-while-cutting", Says: "reads go on while both ends of the log are cut", Relies: replicates, check: during(8, 10, churn)},
-		{Name: "cut-while-appending", Says: "the beginning is cut while the end grows: Raft compacts beside its main loop", Relies: "snapshot.go:takeSnapshot", check: cutWhileAppending},
-		{Name: "stable-while-appending", Says: "the stable store is used while the log grows", Relies: promised, check: stableWhileAppending},
-		{Name: "close-while-reading", Says: "Close while others read makes errors at worst", Relies: promised, check: closeWhileReading},
+		{Name: "readers-together", Says: "concurrent reads are safe", Relies: replicates, check: during(1, 10, func(logstore.Store, int) error { return nil })},
+		{Name: "read-while-appending", Says: "reads work during appends", Relies: replicates, check: during(1, 10, grow)},
+		{Name: "read-while-cutting", Says: "reads work while both ends of the log are truncated", Relies: replicates, check: during(8, 10, churn)},
+		{Name: "cut-while-appending", Says: "a prefix can be deleted during appends, because Raft compacts outside its main loop", Relies: "snapshot.go:takeSnapshot", check: cutWhileAppending},
+		{Name: "stable-while-appending", Says: "the stable store works during appends", Relies: promised, check: stableWhileAppending},
+		{Name: "close-while-reading", Says: "Close during reads causes errors at worst", Relies: promised, check: closeWhileReading},
 	}
 }
 
@@ -96,17 +96,17 @@ func readAll(s logstore.Store, from, to uint64) error {
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("GetLog(%d) while others use the store: %w", i, err)
+			return fmt.Errorf("GetLog(%d) during concurrent use: %w", i, err)
 		}
 		if err := sameEntry(&got, entry(i, 1)); err != nil {
 			return err
 		}
 	}
 	if first, err := s.FirstIndex(); err != nil || first == 0 || first > from {
-		return fmt.Errorf("FirstIndex while others use the store: got %d, error %v; want 1 to %d", first, err, from)
+		return fmt.Errorf("FirstIndex during concurrent use: got %d, error %v; want 1 to %d", first, err, from)
 	}
 	if last, err := s.LastIndex(); err != nil || last < to {
-		return fmt.Errorf("LastIndex while others use the store: got %d, error %v; want %d or more", last, err, to)
+		return fmt.Errorf("LastIndex during concurrent use: got %d, error %v; want %d or more", last, err, to)
 	}
 	return nil
 }

@@ -18,21 +18,21 @@ func deleteRules() []Rule {
 		recovers = "api.go:RecoverCluster"
 	)
 	return []Rule{
-		{Name: "delete-empty", Says: "DeleteRange(0, 0) on an empty store is no error", Relies: recovers, check: deleteEmpty},
-		{Name: "delete-prefix", Says: "DeleteRange of the beginning takes both ends along", Relies: compacts, check: deleting(1, 4, 5, 10)},
-		{Name: "delete-suffix", Says: "DeleteRange of the end takes both ends along", Relies: diverges, check: deleting(8, 10, 1, 7)},
-		{Name: "delete-all", Says: "DeleteRange of everything leaves an empty store", Relies: "snapshot.go:removeOldLogs", check: deleting(1, 10, 1, 0)},
-		{Name: "delete-first", Says: "DeleteRange of the first entry alone takes it", Relies: compacts, check: deleting(1, 1, 2, 10)},
-		{Name: "delete-last", Says: "DeleteRange of the last entry alone takes it", Relies: diverges, check: deleting(10, 10, 1, 9)},
-		{Name: "delete-below", Says: "DeleteRange may begin below the log", Relies: "logstore/logstore.go:Store", check: deleting(0, 4, 5, 10)},
-		{Name: "delete-above", Says: "DeleteRange may end above the log, where a follower thinks it ends after a failed append", Relies: diverges, check: deleting(8, 12, 1, 7)},
-		{Name: "delete-every-index", Says: "DeleteRange of every index there can be leaves an empty store", Relies: "logstore/logstore.go:Store", check: deleting(0, math.MaxUint64, 1, 0)},
-		{Name: "delete-absent", Says: "DeleteRange of what is not there is no error and changes nothing", Relies: diverges, check: deleting(11, 20, 1, 10)},
-		{Name: "delete-inverted", Says: "DeleteRange from high to low changes nothing", Relies: "logstore/logstore.go:Store", check: deletingInverted},
-		{Name: "delete-prefix-across", Says: "a beginning is cut exactly, also across segments, blocks and pages", Relies: compacts, check: cutAcross(func(s logstore.Store) error { return s.DeleteRange(1, 77) }, 78, 160)},
-		{Name: "delete-suffix-across", Says: "an end is cut exactly, also across segments, blocks and pages", Relies: diverges, check: cutAcross(func(s logstore.Store) error { return s.DeleteRange(78, 160) }, 1, 77)},
-		{Name: "delete-large", Says: "DeleteRange of thousands of entries takes each of them", Relies: compacts, check: deleteLarge},
-		{Name: "delete-stepwise", Says: "cutting both ends again and again leaves the middle", Relies: compacts, check: deleteStepwise},
+		{Name: "delete-empty", Says: "DeleteRange(0, 0) on an empty store succeeds", Relies: recovers, check: deleteEmpty},
+		{Name: "delete-prefix", Says: "DeleteRange of a prefix includes both bounds", Relies: compacts, check: deleting(1, 4, 5, 10)},
+		{Name: "delete-suffix", Says: "DeleteRange of a suffix includes both bounds", Relies: diverges, check: deleting(8, 10, 1, 7)},
+		{Name: "delete-all", Says: "DeleteRange of the whole log leaves the store empty", Relies: "snapshot.go:removeOldLogs", check: deleting(1, 10, 1, 0)},
+		{Name: "delete-first", Says: "DeleteRange can delete only the first entry", Relies: compacts, check: deleting(1, 1, 2, 10)},
+		{Name: "delete-last", Says: "DeleteRange can delete only the last entry", Relies: diverges, check: deleting(10, 10, 1, 9)},
+		{Name: "delete-below", Says: "DeleteRange may start before the first entry", Relies: "logstore/logstore.go:Store", check: deleting(0, 4, 5, 10)},
+		{Name: "delete-above", Says: "DeleteRange may end after the last entry, as it does on a follower after a failed append", Relies: diverges, check: deleting(8, 12, 1, 7)},
+		{Name: "delete-every-index", Says: "DeleteRange from 0 to the maximum uint64 leaves the store empty", Relies: "logstore/logstore.go:Store", check: deleting(0, math.MaxUint64, 1, 0)},
+		{Name: "delete-absent", Says: "DeleteRange of missing entries succeeds and changes nothing", Relies: diverges, check: deleting(11, 20, 1, 10)},
+		{Name: "delete-inverted", Says: "DeleteRange with reversed bounds changes nothing", Relies: "logstore/logstore.go:Store", check: deletingInverted},
+		{Name: "delete-prefix-across", Says: "a prefix is deleted exactly, even if it spans segments, blocks or pages", Relies: compacts, check: cutAcross(func(s logstore.Store) error { return s.DeleteRange(1, 77) }, 78, 160)},
+		{Name: "delete-suffix-across", Says: "a suffix is deleted exactly, even if it spans segments, blocks or pages", Relies: diverges, check: cutAcross(func(s logstore.Store) error { return s.DeleteRange(78, 160) }, 1, 77)},
+		{Name: "delete-large", Says: "DeleteRange of thousands of entries deletes all of them", Relies: compacts, check: deleteLarge},
+		{Name: "delete-stepwise", Says: "repeatedly truncating both ends leaves the middle intact", Relies: compacts, check: deleteStepwise},
 	}
 }
 
@@ -148,15 +148,15 @@ func deleteStepwise(l *lab) error {
 func reappendRules() []Rule {
 	const diverges, snapshot = "raft.go:appendEntries", "raft.go:installSnapshot"
 	return []Rule{
-		{Name: "append-after-prefix", Says: "a log whose beginning was cut is appended to at its end, reopened or not", Relies: diverges, check: appendAfterPrefix},
-		{Name: "overwrite", Says: "what is stored after the end was cut replaces what was there", Relies: diverges, check: overwrite(12)},
-		{Name: "overwrite-shorter", Says: "what was cut does not return behind a shorter new end", Relies: diverges, check: overwrite(8)},
-		{Name: "overwrite-reopened", Says: "the end may be replaced after reopening", Relies: diverges, check: overwriteReopened},
-		{Name: "overwrite-often", Says: "the end may be replaced by one leader after the other", Relies: diverges, check: overwriteOften},
-		{Name: "restart-same", Says: "an emptied log may begin again where it began", Relies: snapshot, check: restartAt(100)},
-		{Name: "restart-above", Says: "an emptied log may go on at a higher index, as behind a snapshot", Relies: snapshot, check: restartAt(5000)},
-		{Name: "restart-below", Says: "an emptied log may go on at a lower index", Relies: "raft.go:restoreUserSnapshot", check: restartAt(3)},
-		{Name: "restart-reopened", Says: "an emptied log may go on anywhere after reopening", Relies: snapshot, check: restartReopened},
+		{Name: "append-after-prefix", Says: "appends continue at the end after a prefix is deleted, with or without reopening", Relies: diverges, check: appendAfterPrefix},
+		{Name: "overwrite", Says: "entries stored after a suffix is deleted replace the old ones", Relies: diverges, check: overwrite(12)},
+		{Name: "overwrite-shorter", Says: "deleted entries do not reappear after a shorter suffix replaces them", Relies: diverges, check: overwrite(8)},
+		{Name: "overwrite-reopened", Says: "a suffix can be replaced after reopening", Relies: diverges, check: overwriteReopened},
+		{Name: "overwrite-often", Says: "successive leaders can each replace the suffix", Relies: diverges, check: overwriteOften},
+		{Name: "restart-same", Says: "an emptied log can restart at its original first index", Relies: snapshot, check: restartAt(100)},
+		{Name: "restart-above", Says: "an emptied log can restart at a higher index, as it does after a snapshot", Relies: snapshot, check: restartAt(5000)},
+		{Name: "restart-below", Says: "an emptied log can restart at a lower index", Relies: "raft.go:restoreUserSnapshot", check: restartAt(3)},
+		{Name: "restart-reopened", Says: "an emptied log can restart at any index after reopening", Relies: snapshot, check: restartReopened},
 	}
 }
 

@@ -15,9 +15,9 @@ import (
 
 func largeRules() []Rule {
 	return []Rule{
-		{Name: "many", Says: "a log of 100,000 entries has them all", Relies: "replication.go:setNewLogs", Large: true, check: many(0)},
-		{Name: "many-cut", Says: "a log of 100,000 entries can be cut to its last ones", Relies: "snapshot.go:compactLogsWithTrailing", Large: true, check: many(90_123)},
-		{Name: "space", Says: "the space of what was cut is given back or used again", Relies: "snapshot.go:compactLogs", Large: true, check: spaceGivenBack},
+		{Name: "many", Says: "a log of 100,000 entries can be read back", Relies: "replication.go:setNewLogs", Large: true, check: many(0)},
+		{Name: "many-cut", Says: "a log of 100,000 entries can be compacted to its last entries", Relies: "snapshot.go:compactLogsWithTrailing", Large: true, check: many(90_123)},
+		{Name: "space", Says: "the disk space of deleted entries is freed or reused", Relies: "snapshot.go:compactLogs", Large: true, check: spaceGivenBack},
 	}
 }
 
@@ -102,7 +102,7 @@ func (l *lab) shrinksTo(most int64) error {
 			return nil
 		}
 		if time.Since(began) > l.patience {
-			return fmt.Errorf("the directory has %d bytes, error %v; want at most %d", used, err, most)
+			return fmt.Errorf("the directory uses %d bytes, error %v; want at most %d", used, err, most)
 		}
 	}
 }

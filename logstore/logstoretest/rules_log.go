@@ -14,17 +14,17 @@ import (
 
 func logRules() []Rule {
 	return []Rule{
-		{Name: "empty-bounds", Says: "an empty store has FirstIndex and LastIndex 0, with no error", Relies: "api.go:HasExistingState", check: emptyBounds},
-		{Name: "empty-get", Says: "GetLog on an empty store returns raft.ErrLogNotFound itself", Relies: "replication.go:replicateTo", check: emptyGet},
-		{Name: "one-entry", Says: "an entry that StoreLog took is there", Relies: "api.go:BootstrapCluster", check: oneEntry},
-		{Name: "log-miss", Says: "GetLog below and above the log returns raft.ErrLogNotFound itself", Relies: "replication.go:replicateTo", check: logMiss},
-		{Name: "first-index", Says: "a log may begin at any index, as behind a snapshot", Relies: "raft.go:appendEntries", check: beginsAnywhere},
-		{Name: "batch", Says: "entries stored together are all there", Relies: "raft.go:dispatchLogs", check: storedTogether(10)},
-		{Name: "empty-batch", Says: "storing no entries is no error and changes nothing", Relies: "logstore/logstore.go:Store", check: emptyBatch},
-		{Name: "large-batch", Says: "thousands of entries stored together are all there", Relies: "raft.go:dispatchLogs", check: storedTogether(3000)},
-		{Name: "one-by-one", Says: "entries stored one by one are all there", Relies: "raft.go:dispatchLogs", check: oneByOne},
-		{Name: "append-after-reopen", Says: "a log that was reopened is appended to at its end", Relies: "raft.go:appendEntries", check: appendAfterReopen},
-		{Name: "reopen-often", Says: "a store that is reopened for every entry has them all", Relies: "api.go:NewRaft", Durable: true, check: reopenOften},
+		{Name: "empty-bounds", Says: "FirstIndex and LastIndex of an empty store return 0 and no error", Relies: "api.go:HasExistingState", check: emptyBounds},
+		{Name: "empty-get", Says: "GetLog on an empty store returns raft.ErrLogNotFound, unwrapped", Relies: "replication.go:replicateTo", check: emptyGet},
+		{Name: "one-entry", Says: "an entry stored with StoreLog can be read back", Relies: "api.go:BootstrapCluster", check: oneEntry},
+		{Name: "log-miss", Says: "GetLog before or after the log returns raft.ErrLogNotFound, unwrapped", Relies: "replication.go:replicateTo", check: logMiss},
+		{Name: "first-index", Says: "a log may start at any index, as it does after a snapshot", Relies: "raft.go:appendEntries", check: beginsAnywhere},
+		{Name: "batch", Says: "all entries of a batch can be read back", Relies: "raft.go:dispatchLogs", check: storedTogether(10)},
+		{Name: "empty-batch", Says: "storing an empty batch succeeds and changes nothing", Relies: "logstore/logstore.go:Store", check: emptyBatch},
+		{Name: "large-batch", Says: "a batch of thousands of entries can be read back", Relies: "raft.go:dispatchLogs", check: storedTogether(3000)},
+		{Name: "one-by-one", Says: "entries stored one at a time can all be read back", Relies: "raft.go:dispatchLogs", check: oneByOne},
+		{Name: "append-after-reopen", Says: "appends continue at the end of the log after reopening", Relies: "raft.go:appendEntries", check: appendAfterReopen},
+		{Name: "reopen-often", Says: "no entry is lost when the store is reopened after each append", Relies: "api.go:NewRaft", Durable: true, check: reopenOften},
 	}
 }
 
@@ -125,23 +125,23 @@ func reopenOften(l *lab) error {
 func fieldRules() []Rule {
 	d, at := []byte("data"), time.Unix(1700000000, 0)
 	return []Rule{
-		{Name: "appended-at-zero", Says: "an AppendedAt that is zero stays so", Relies: "log.go:emitLogStoreMetrics", check: zeroTime},
-		{Name: "term", Says: "the term is kept, to the largest there is", Relies: "raft.go:appendEntries", check: keeps(
+		{Name: "appended-at-zero", Says: "a zero AppendedAt is read back as zero", Relies: "log.go:emitLogStoreMetrics", check: zeroTime},
+		{Name: "term", Says: "the term is preserved, up to the maximum uint64", Relies: "raft.go:appendEntries", check: keeps(
 			&raft.Log{Term: 1, Data: d}, &raft.Log{Term: 1 << 40, Data: d}, &raft.Log{Term: math.MaxUint64, Data: d})},
-		{Name: "type", Says: "the type is kept, whichever it is", Relies: "raft.go:processConfigurationLogEntry", check: keepsTypes},
+		{Name: "type", Says: "every entry type is preserved", Relies: "raft.go:processConfigurationLogEntry", check: keepsTypes},
 		{Name: "data-empty", Says: "an entry may have no data", Relies: "raft.go:runLeader", check: keeps(
 			&raft.Log{Term: 1, Type: raft.LogNoop}, &raft.Log{Term: 1, Data: []byte{}})},
-		{Name: "data-bytes", Says: "data may be any bytes", Relies: "api.go:ApplyLog", check: keeps(
+		{Name: "data-bytes", Says: "data may contain arbitrary bytes", Relies: "api.go:ApplyLog", check: keeps(
 			&raft.Log{Term: 1, Data: []byte{0}}, &raft.Log{Term: 1, Data: allBytes()}, &raft.Log{Term: 1, Data: []byte("end\n\r\x00\x00")})},
-		{Name: "data-large", Says: "an entry of 1 MiB is kept", Relies: "api.go:ApplyLog", check: keepsLarge},
-		{Name: "batch-large", Says: "a batch of 8 MiB is kept", Relies: "raft.go:dispatchLogs", check: keepsLargeBatch},
-		{Name: "extensions", Says: "Extensions are kept, and may be any bytes", Relies: "api.go:ApplyLog", check: keeps(
+		{Name: "data-large", Says: "a 1 MiB entry can be read back", Relies: "api.go:ApplyLog", check: keepsLarge},
+		{Name: "batch-large", Says: "an 8 MiB batch can be read back", Relies: "raft.go:dispatchLogs", check: keepsLargeBatch},
+		{Name: "extensions", Says: "Extensions are preserved and may contain arbitrary bytes", Relies: "api.go:ApplyLog", check: keeps(
 			&raft.Log{Term: 1, Data: d}, &raft.Log{Term: 1, Extensions: []byte{}}, &raft.Log{Term: 1, Extensions: allBytes()})},
-		{Name: "appended-at", Says: "AppendedAt is kept", Relies: "log.go:emitLogStoreMetrics", check: keeps(
+		{Name: "appended-at", Says: "AppendedAt is preserved", Relies: "log.go:emitLogStoreMetrics", check: keeps(
 			&raft.Log{Term: 1, AppendedAt: at}, &raft.Log{Term: 1, AppendedAt: at.In(time.FixedZone("east", 5*3600+1800))})},
-		{Name: "appended-at-nano", Says: "AppendedAt is kept to the nanosecond", Relies: "log.go:Log", check: keeps(
+		{Name: "appended-at-nano", Says: "AppendedAt is preserved to the nanosecond", Relies: "log.go:Log", check: keeps(
 			&raft.Log{Term: 1, AppendedAt: at.Add(1)}, &raft.Log{Term: 1, AppendedAt: at.Add(987654321)})},
-		{Name: "get-reused", Says: "GetLog leaves nothing of what its argument held", Relies: "log_cache.go:GetLog", check: getReused},
+		{Name: "get-reused", Says: "GetLog overwrites every field of its argument", Relies: "log_cache.go:GetLog", check: getReused},
 	}
 }
 
@@ -211,11 +211,11 @@ func getReused(l *lab) error {
 
 func gapRules() []Rule {
 	return []Rule{
-		{Name: "gap", Says: "a store that does not say it is monotonic takes a gap, as a snapshot of the user leaves", Relies: "raft.go:restoreUserSnapshot", check: gapTaken},
-		{Name: "gap-miss", Says: "GetLog within a gap returns raft.ErrLogNotFound itself", Relies: "replication.go:setPreviousLog", check: gapMiss},
-		{Name: "gap-refused", Says: "a store that says it is monotonic refuses a gap", Relies: "log.go:MonotonicLogStore", check: gapRefused},
-		{Name: "gap-refused-whole", Says: "of a batch that is refused for a gap within it, nothing is stored", Relies: "raft.go:appendEntries", check: gapRefusedWhole},
-		{Name: "monotonic-steady", Says: "IsMonotonic always answers the same", Relies: "raft.go:installSnapshot", check: monotonicSteady},
+		{Name: "gap", Says: "a store that is not monotonic accepts a gap, such as the one left by restoring a user snapshot", Relies: "raft.go:restoreUserSnapshot", check: gapTaken},
+		{Name: "gap-miss", Says: "GetLog within a gap returns raft.ErrLogNotFound, unwrapped", Relies: "replication.go:setPreviousLog", check: gapMiss},
+		{Name: "gap-refused", Says: "a monotonic store rejects a gap", Relies: "log.go:MonotonicLogStore", check: gapRefused},
+		{Name: "gap-refused-whole", Says: "when a batch is rejected because it contains a gap, none of its entries is stored", Relies: "raft.go:appendEntries", check: gapRefusedWhole},
+		{Name: "monotonic-steady", Says: "IsMonotonic always returns the same value", Relies: "raft.go:installSnapshot", check: monotonicSteady},
 	}
 }
 
@@ -235,7 +235,7 @@ func gapTaken(l *lab) error {
 				return err
 			}
 			if err := s.StoreLogs(entries(7, 9, 1)); err != nil {
-				return fmt.Errorf("storing 7 to 9 after 3, though IsMonotonic is false: %w", err)
+				return fmt.Errorf("storing 7 to 9 after 3 failed although IsMonotonic is false: %w", err)
 			}
 			return nil
 		},
@@ -276,7 +276,7 @@ func gapRefused(l *lab) error {
 			}
 			for _, from := range []uint64{5, 7, 1 << 40} {
 				if err := s.StoreLogs(entries(from, from+2, 1)); err == nil {
-					return fmt.Errorf("storing %d after 3: got no error, though IsMonotonic is true", from)
+					return fmt.Errorf("storing %d after 3: got no error although IsMonotonic is true", from)
 				}
 			}
 			return nil
@@ -291,7 +291,7 @@ func gapRefusedWhole(l *lab) error {
 				return err
 			}
 			if err := s.StoreLogs(append(entries(4, 5, 1), entries(7, 8, 1)...)); err == nil {
-				return errors.New("storing 4, 5, 7 and 8: got no error, though IsMonotonic is true")
+				return errors.New("storing 4, 5, 7 and 8: got no error although IsMonotonic is true")
 			}
 			return nil
 		},
@@ -317,7 +317,7 @@ func monotonicSteady(l *lab) error {
 	}
 	for _, a := range answers {
 		if a != answers[0] {
-			return fmt.Errorf("when opened, after storing, reopened, after deleting all and reopened again, IsMonotonic is %v", answers)
+			return fmt.Errorf("IsMonotonic changed across storing, deleting and reopening: got %v", answers)
 		}
 	}
 	return nil
@@ -337,13 +337,13 @@ const (
 
 func optionalRules() []Rule {
 	return []Rule{
-		{Name: "commit-index-empty", Says: "a store that tracks commits has commit index 0 when it is empty", Relies: readsCommit, check: tracking(
+		{Name: "commit-index-empty", Says: "an empty store that tracks commits has commit index 0", Relies: readsCommit, check: tracking(
 			func(logstore.Store, commitTracker) error { return nil }, exactly(0))},
-		{Name: "commit-index", Says: "a staged commit index is kept with the entries stored next", Relies: stagesCommit, check: tracking(
+		{Name: "commit-index", Says: "a staged commit index is stored with the next entries", Relies: stagesCommit, check: tracking(
 			func(s logstore.Store, c commitTracker) error {
 				return errors.Join(s.StoreLogs(entries(1, 5, 1)), c.StageCommitIndex(5), s.StoreLogs(entries(6, 8, 1)))
 			}, exactly(5))},
-		{Name: "commit-index-bounded", Says: "the commit index is never above LastIndex", Relies: stagesCommit, check: tracking(
+		{Name: "commit-index-bounded", Says: "the commit index never exceeds LastIndex", Relies: stagesCommit, check: tracking(
 			func(s logstore.Store, c commitTracker) error {
 				return errors.Join(s.StoreLogs(entries(1, 5, 1)), c.StageCommitIndex(100), s.StoreLogs(entries(6, 8, 1)))
 			}, func(got uint64) bool { return got <= 8 })},

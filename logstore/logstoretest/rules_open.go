@@ -18,12 +18,12 @@ import (
 func openRules() []Rule {
 	const opener, options = "logstore/logstore.go:Opener", "logstore/logstore.go:Options"
 	return []Rule{
-		{Name: "unknown-setting", Says: "a setting that is not understood is a logstore.ArgError that names it", Relies: options, check: unknownSetting},
-		{Name: "unknown-setting-touches-nothing", Says: "a setting that is not understood is refused before the directory is touched", Relies: options, check: unknownTouchesNothing},
-		{Name: "no-directory", Says: "opening in a directory that is not there is an error, and does not make it", Relies: opener, Durable: true, check: noDirectory},
-		{Name: "two-opens", Says: "opening a store that is open is an error, at once", Relies: opener, Durable: true, check: twoOpens(logstore.Options{})},
-		{Name: "two-opens-read-only", Says: "opening a store for reading that is open for writing is an error, at once", Relies: opener, Durable: true, check: twoOpens(logstore.Options{ReadOnly: true})},
-		{Name: "two-opens-harmless", Says: "an open that was refused does no harm to the store that is open", Relies: opener, Durable: true, check: refusedOpenIsHarmless},
+		{Name: "unknown-setting", Says: "an unknown setting returns a logstore.ArgError that names it", Relies: options, check: unknownSetting},
+		{Name: "unknown-setting-touches-nothing", Says: "an unknown setting is rejected before the directory is modified", Relies: options, check: unknownTouchesNothing},
+		{Name: "no-directory", Says: "opening a missing directory fails and does not create it", Relies: opener, Durable: true, check: noDirectory},
+		{Name: "two-opens", Says: "opening a store that is already open fails immediately", Relies: opener, Durable: true, check: twoOpens(logstore.Options{})},
+		{Name: "two-opens-read-only", Says: "a read-only open fails immediately while the store is open for writing", Relies: opener, Durable: true, check: twoOpens(logstore.Options{ReadOnly: true})},
+		{Name: "two-opens-harmless", Says: "a rejected second open does not affect the open store", Relies: opener, Durable: true, check: refusedOpenIsHarmless},
 	}
 }
 
@@ -83,7 +83,7 @@ func (l *lab) refuses(o logstore.Options) error {
 	case err := <-answer:
 		return err
 	case <-time.After(l.patience):
-		return fmt.Errorf("it still waits after %v", l.patience)
+		return fmt.Errorf("the second open is still blocked after %v", l.patience)
 	}
 }
 
@@ -105,9 +105,9 @@ const promised = "logstore/logstore.go:Store"
 
 func closeRules() []Rule {
 	return []Rule{
-		{Name: "close-twice", Says: "Close is safe twice", Relies: promised, check: closeTwice},
-		{Name: "read-after-close", Says: "reads return an error after Close, one that is no miss", Relies: promised, check: readAfterClose},
-		{Name: "write-after-close", Says: "writes return an error after Close, and change nothing", Relies: promised, check: writeAfterClose},
+		{Name: "close-twice", Says: "Close can be called twice", Relies: promised, check: closeTwice},
+		{Name: "read-after-close", Says: "reads after Close fail with an error other than not found", Relies: promised, check: readAfterClose},
+		{Name: "write-after-close", Says: "writes after Close fail and change nothing", Relies: promised, check: writeAfterClose},
 	}
 }
 
@@ -176,7 +176,7 @@ func readAfterClose(l *lab) error {
 	}
 	for name, err := range reads(s) {
 		if err == nil || err == raft.ErrLogNotFound || err.Error() == "not found" { //nolint:errorlint // the rule
-			return fmt.Errorf("%s: got %v, want an error that is not a miss", name, err)
+			return fmt.Errorf("%s: got %v, want an error other than not found", name, err)
 		}
 	}
 	return nil
@@ -196,15 +196,15 @@ func writeAfterClose(l *lab) error {
 func readOnlyRules() []Rule {
 	const options = "logstore/logstore.go:Options"
 	return []Rule{
-		{Name: "read-only-missing", Says: "opening for reading what is not there is an error", Relies: options, check: readOnlyMissing},
-		{Name: "read-only-makes-nothing", Says: "opening for reading what is not there makes nothing", Relies: options, check: readOnlyMakesNothing},
-		{Name: "read-only", Says: "opened for reading, all is there", Relies: options, Durable: true, check: reading(filled)},
-		{Name: "read-only-writes", Says: "opened for reading, every write is an error and does nothing", Relies: options, Durable: true, check: reading(func(s logstore.Store) error {
+		{Name: "read-only-missing", Says: "a read-only open of a missing store fails", Relies: options, check: readOnlyMissing},
+		{Name: "read-only-makes-nothing", Says: "a read-only open of a missing store creates no files", Relies: options, check: readOnlyMakesNothing},
+		{Name: "read-only", Says: "a read-only store returns all data", Relies: options, Durable: true, check: reading(filled)},
+		{Name: "read-only-writes", Says: "writes to a read-only store fail and change nothing", Relies: options, Durable: true, check: reading(func(s logstore.Store) error {
 			return errors.Join(wantErrors(writes(s)), filled(s))
 		})},
-		{Name: "read-only-changes-nothing", Says: "opened for reading, no file changes", Relies: options, Durable: true, check: readOnlyChangesNothing},
-		{Name: "write-after-read-only", Says: "a store that was opened for reading can be written afterwards", Relies: options, Durable: true, check: writeAfterReadOnly},
-		{Name: "read-only-after-crash", Says: "opened for reading after the process was killed, all is there: what a write-ahead log has, too", Relies: options, Durable: true, check: readOnlyAfterCrash},
+		{Name: "read-only-changes-nothing", Says: "a read-only store modifies no files", Relies: options, Durable: true, check: readOnlyChangesNothing},
+		{Name: "write-after-read-only", Says: "a store can be opened for writing after a read-only open", Relies: options, Durable: true, check: writeAfterReadOnly},
+		{Name: "read-only-after-crash", Says: "a read-only open after the process was killed returns all data, including data in a write-ahead log", Relies: options, Durable: true, check: readOnlyAfterCrash},
 	}
 }
 

@@ -19,27 +19,27 @@ const (
 func stableRules() []Rule {
 	const asks, votes = "raft.go:requestVote", "raft.go:persistVote"
 	return []Rule{
-		{Name: "value-miss", Says: `Get of what is not there returns an error that reads exactly "not found"`, Relies: asks, check: valueMiss},
-		{Name: "number-miss", Says: `GetUint64 of what is not there returns an error that reads exactly "not found"`, Relies: "api.go:HasExistingState", check: numberMiss},
-		{Name: "value", Says: "a value that was set is there", Relies: asks, check: values("key", "value")},
-		{Name: "value-newest", Says: "the newest value counts", Relies: votes, check: values("key", "old", "key", "new")},
-		{Name: "value-empty", Says: "an empty value is there, and is no miss", Relies: asks, check: values("key", "", "other", "value")},
-		{Name: "value-bytes", Says: "keys and values may be any bytes", Relies: votes, check: values("a\x00b\xff", "1\x00\xff", "a\x00c", "2", "a", "3")},
-		{Name: "value-long", Says: "a value of 64 KiB is kept", Relies: votes, check: values("key", string(bytes.Repeat([]byte("long"), 16<<10)))},
-		{Name: "value-exact-key", Says: "a key is compared whole", Relies: asks, check: exactKey},
-		{Name: "number", Says: "a number is kept, and the newest counts", Relies: "api.go:NewRaft", check: numbers(pair{"n", 1}, pair{"other", 7}, pair{"n", 2})},
-		{Name: "number-zero", Says: "0 is a number, and no miss", Relies: "api.go:NewRaft", check: numbers(pair{"n", 0})},
-		{Name: "number-largest", Says: "a number is kept, to the largest there is", Relies: "raft.go:setCurrentTerm", check: numbers(pair{"n", math.MaxUint64}, pair{"m", 1 << 63}, pair{"k", 1 << 32})},
-		{Name: "vote", Says: "a vote is kept as Raft writes it: term, then candidate", Relies: votes, check: votesOf(1)},
-		{Name: "vote-newest", Says: "the newest vote counts, over many terms", Relies: asks, check: votesOf(4)},
-		{Name: "vote-beside-log", Says: "emptying the log leaves the votes", Relies: asks, check: voteBesideLog},
-		{Name: "log-beside-vote", Says: "voting leaves the log", Relies: votes, check: logBesideVote},
+		{Name: "value-miss", Says: `Get of a missing key returns an error with the exact text "not found"`, Relies: asks, check: valueMiss},
+		{Name: "number-miss", Says: `GetUint64 of a missing key returns an error with the exact text "not found"`, Relies: "api.go:HasExistingState", check: numberMiss},
+		{Name: "value", Says: "Get returns the value stored with Set", Relies: asks, check: values("key", "value")},
+		{Name: "value-newest", Says: "Get returns the latest value", Relies: votes, check: values("key", "old", "key", "new")},
+		{Name: "value-empty", Says: "an empty value is not treated as missing", Relies: asks, check: values("key", "", "other", "value")},
+		{Name: "value-bytes", Says: "keys and values may contain arbitrary bytes", Relies: votes, check: values("a\x00b\xff", "1\x00\xff", "a\x00c", "2", "a", "3")},
+		{Name: "value-long", Says: "a 64 KiB value can be read back", Relies: votes, check: values("key", string(bytes.Repeat([]byte("long"), 16<<10)))},
+		{Name: "value-exact-key", Says: "keys match exactly, not by prefix or regardless of case", Relies: asks, check: exactKey},
+		{Name: "number", Says: "GetUint64 returns the latest number stored with SetUint64", Relies: "api.go:NewRaft", check: numbers(pair{"n", 1}, pair{"other", 7}, pair{"n", 2})},
+		{Name: "number-zero", Says: "a stored 0 is not treated as missing", Relies: "api.go:NewRaft", check: numbers(pair{"n", 0})},
+		{Name: "number-largest", Says: "numbers are preserved, up to the maximum uint64", Relies: "raft.go:setCurrentTerm", check: numbers(pair{"n", math.MaxUint64}, pair{"m", 1 << 63}, pair{"k", 1 << 32})},
+		{Name: "vote", Says: "a vote is preserved when written as Raft writes it: term, then candidate", Relies: votes, check: votesOf(1)},
+		{Name: "vote-newest", Says: "the latest vote is preserved across several terms", Relies: asks, check: votesOf(4)},
+		{Name: "vote-beside-log", Says: "emptying the log does not affect the vote", Relies: asks, check: voteBesideLog},
+		{Name: "log-beside-vote", Says: "voting does not affect the log", Relies: votes, check: logBesideVote},
 	}
 }
 
 func wantMiss(err error) error {
 	if err == nil || err.Error() != "not found" {
-		return fmt.Errorf("got error %v, want one that reads exactly %q", err, "not found")
+		return fmt.Errorf("got error %v, want the exact text %q", err, "not found")
 	}
 	return nil
 }
@@ -114,7 +114,7 @@ func exactKey(l *lab) error {
 			for _, other := range []string{"key", "key11", "KEY1", "1"} {
 				_, err := s.Get([]byte(other))
 				if err := wantMiss(err); err != nil {
-					return fmt.Errorf("key %q beside key1: %w", other, err)
+					return fmt.Errorf("key %q with only key1 set: %w", other, err)
 				}
 			}
 			return nil

@@ -63,7 +63,7 @@ func TestEachRuleCatchesItsWrongStore(t *testing.T) {
 		})
 	}
 	for name := range all {
-		t.Errorf("there is no rule %s", name)
+		t.Errorf("unknown rule %s", name)
 	}
 }
 
@@ -105,8 +105,8 @@ func TestOpenThatWaitsIsCaught(t *testing.T) {
 				first = false
 				return &twisted{session: s.(*session), close: func() error { close(closed); return s.Close() }}, err
 			}, t.TempDir(), false)
-			if err == nil || !strings.Contains(err.Error(), "still waits") {
-				t.Errorf("got %v, want it to say that the open still waits", err)
+			if err == nil || !strings.Contains(err.Error(), "still blocked") {
+				t.Errorf("got %v, want a blocked open", err)
 			}
 			synctest.Wait()
 		})
@@ -145,8 +145,8 @@ func TestWrapperThatHidesIsCaught(t *testing.T) {
 		want error
 	}{
 		"hides":    {func(s logstore.Store) logstore.Store { return hides{s} }, errors.New("the wrapper hides IsMonotonic")},
-		"invents":  {func(s logstore.Store) logstore.Store { return claims{s, false} }, errors.New("the wrapper has IsMonotonic, which the wrapped store has not")},
-		"lies":     {asks(func(s logstore.Store, _ raft.MonotonicLogStore) logstore.Store { return claims{s, true} }), errors.New("IsMonotonic of the wrapper is true, that of the wrapped store false")},
+		"invents":  {func(s logstore.Store) logstore.Store { return claims{s, false} }, errors.New("the wrapper has IsMonotonic, but the wrapped store does not")},
+		"lies":     {asks(func(s logstore.Store, _ raft.MonotonicLogStore) logstore.Store { return claims{s, true} }), errors.New("IsMonotonic: the wrapper returns true, but the wrapped store returns false")},
 		"forwards": {asks(func(s logstore.Store, m raft.MonotonicLogStore) logstore.Store { return claims{s, m.IsMonotonic()} }), nil},
 	} {
 		if got := checkWrapper(c.wrap); fmt.Sprint(got) != fmt.Sprint(c.want) {

@@ -107,7 +107,7 @@ func serveScorecard(stores []Contestant, child string) error {
 			crashChild(s.Open) // which ends the process
 		}
 	}
-	return fmt.Errorf("there is no store for the child %q", child)
+	return fmt.Errorf("no store matches child process %q", child)
 }
 
 func scorecardChild(s Contestant) string { return "scorecard of " + s.Name }
@@ -125,7 +125,7 @@ func launchAgain(id string) kit.Launch {
 func reachAll(stores []Contestant) error {
 	for _, s := range stores {
 		if err := reach(launchAgain(scorecardChild(s))); err != nil {
-			return fmt.Errorf("%s: this program, started again with its arguments, does not come to Scorecard: %w", s.Name, err)
+			return fmt.Errorf("%s: this program did not reach Scorecard when re-executed with the same arguments: %w", s.Name, err)
 		}
 	}
 	return nil

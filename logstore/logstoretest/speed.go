@@ -217,7 +217,7 @@ func (c *Card) speedText(w io.Writer) error {
 		return nil
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	_, _ = fmt.Fprint(t, "\nas many times as long as the quickest (median)") // Flush has the error, here and below
+	_, _ = fmt.Fprint(t, "\ntime relative to the fastest (median)") // Flush has the error, here and below
 	for _, v := range c.Stores {
 		if len(v.Speeds) > 0 {
 			_, _ = fmt.Fprint(t, "\t", v.Name)

@@ -108,7 +108,7 @@ func (c Card) findings(ofRaft bool) (all []finding) {
 func (c Card) text() string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 3, ' ', 0)
-	_, _ = fmt.Fprintln(w, "TRANSPORT\tWHAT RAFT NEEDS\tKEYVAL'S OWN CONTRACT")
+	_, _ = fmt.Fprintln(w, "TRANSPORT\tRAFT'S RULES\tKEYVAL'S RULES")
 	for _, r := range c.Transports {
 		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\n", r.title(), r.score(true), r.score(false))
 	}
@@ -116,7 +116,7 @@ func (c Card) text() string {
 	for _, part := range []struct {
 		ofRaft bool
 		title  string
-	}{{true, "Raft breaks"}, {false, "keyval's own contract"}} {
+	}{{true, "Broken rules that Raft relies on"}, {false, "Broken rules of keyval's contract"}} {
 		for i, f := range c.findings(part.ofRaft) {
 			if i == 0 {
 				fmt.Fprintf(&b, "\n%s:\n", part.title)

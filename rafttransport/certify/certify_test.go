@@ -126,10 +126,10 @@ func TestCommandLine(t *testing.T) {
 		"help":              {[]string{"-h"}, contestants(), 0, "whole"},
 		"unknown flag":      {[]string{"-x"}, contestants(), kit.ExitUsage, "-x"},
 		"an argument":       {[]string{"x"}, contestants(), kit.ExitUsage, `unexpected argument "x"`},
-		"no time":           {[]string{"-limit", "0s"}, contestants(), kit.ExitUsage, "-limit must be above 0"},
+		"no time":           {[]string{"-limit", "0s"}, contestants(), kit.ExitUsage, "-limit must be positive"},
 		"unknown transport": {[]string{"-transports", "whole,other"}, contestants(), kit.ExitUsage, `unknown transport "other": want one of whole`},
 		"one name twice":    {nil, twice, kit.ExitUsage, "unique name"},
-		"no place in docs":  {[]string{"-docs", plain}, contestants(), kit.ExitUsage, "it needs the lines " + docsBegin},
+		"no place in docs":  {[]string{"-docs", plain}, contestants(), kit.ExitUsage, "add the lines " + docsBegin},
 		"no docs":           {[]string{"-docs", plain + "x"}, contestants(), kit.ExitUsage, "no such file"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 // Transport is a transport to evaluate. Its name must be unique.
 type Transport = transporttest.Contestant
 
-const usage = `Judges transports for hashicorp/raft: %s
+const usage = `Checks transports for hashicorp/raft: %s
 
 Usage: %s [flags]
 
@@ -76,7 +76,7 @@ func run(args []string, stdout, stderr io.Writer, transports []Transport) int {
 		_, _ = fmt.Fprintf(stderr, "%s: %v\n", program, err)
 		return kit.ExitFailure
 	}
-	_, _ = fmt.Fprintf(stdout, "\n%s has the page, the badges and JSON.\n", s.dir)
+	_, _ = fmt.Fprintf(stdout, "\nWrote the page, badges and JSON to %s.\n", s.dir)
 	if s.require && slices.ContainsFunc(c.Transports, func(r Result) bool { return !r.keeps() }) {
 		return kit.ExitFailure
 	}
@@ -96,9 +96,9 @@ func parse(args []string) (s settings, err error) {
 	case f.NArg() > 0:
 		err = fmt.Errorf("unexpected argument %q: -h lists the flags", f.Arg(0))
 	case s.limit <= 0:
-		err = errors.New("-limit must be above 0, such as 20s")
+		err = errors.New("-limit must be positive, such as 20s")
 	case s.dir == "":
-		err = errors.New("-dir needs the name of a directory")
+		err = errors.New("-dir must name a directory")
 	}
 	return s, err
 }

@@ -50,11 +50,11 @@ type cell struct{ Mark, Class, Title string }
 func cellOf(r RuleResult) cell {
 	switch r.Outcome {
 	case Kept:
-		return cell{"✓", "kept", "kept"}
+		return cell{"✓", "kept", "passed"}
 	case Broken:
 		return cell{"✗", "broken", r.Why}
 	}
-	return cell{"–", "lacks", "the transport does not have what this is about"}
+	return cell{"–", "lacks", "the transport lacks this feature"}
 }
 
 const badgeSVG = `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="20" role="img" aria-label="%[5]s: %[6]s">
@@ -102,7 +102,7 @@ func readDocs(file string) (string, error) {
 	}
 	begin, end := strings.Index(string(text), docsBegin), strings.Index(string(text), docsEnd)
 	if begin < 0 || end < begin {
-		return "", fmt.Errorf("-docs %s: it needs the lines %s and %s, between which the tables go", file, docsBegin, docsEnd)
+		return "", fmt.Errorf("-docs %s: add the lines %s and %s to mark where the tables go", file, docsBegin, docsEnd)
 	}
 	return string(text), nil
 }
@@ -117,7 +117,7 @@ func writeDocs(file, text string, c Card) error {
 // markdown returns a table of all transports and tables of the rules they break.
 func (c Card) markdown() string {
 	var b strings.Builder
-	row(&b, "transport", "what Raft needs", "keyval's own contract")
+	row(&b, "transport", "Raft's rules", "keyval's rules")
 	b.WriteString("|---|---|---|\n")
 	for _, r := range c.Transports {
 		row(&b, code(r.title()), r.score(true), r.score(false))
@@ -125,13 +125,13 @@ func (c Card) markdown() string {
 	for _, part := range []struct {
 		ofRaft bool
 		title  string
-	}{{true, "Where Raft breaks"}, {false, "Where keyval asks for more than Raft"}} {
+	}{{true, "Broken rules that Raft relies on"}, {false, "Broken rules of keyval's contract"}} {
 		broken := c.findings(part.ofRaft)
 		if len(broken) == 0 {
 			continue
 		}
 		fmt.Fprintf(&b, "\n**%s:**\n\n", part.title)
-		row(&b, "what must hold", "broken by")
+		row(&b, "rule", "broken by")
 		b.WriteString("|---|---|\n")
 		for _, rule := range transporttest.Rules() {
 			var by []string

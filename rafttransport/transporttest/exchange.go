@@ -47,7 +47,7 @@ func exchanges() []exchange {
 	}
 }
 
-var errNoPreVote = errors.New("it has no RequestPreVote, without which hashicorp/raft silently runs elections without pre-vote")
+var errNoPreVote = errors.New("RequestPreVote is not implemented")
 
 // ask sends req from t to the node id at addr, by the method that is for it.
 func ask(t rafttransport.Transport, id raft.ServerID, addr raft.ServerAddress, req, resp any, data io.Reader) error {
@@ -70,7 +70,7 @@ func ask(t rafttransport.Transport, id raft.ServerID, addr raft.ServerAddress, r
 		}
 		return t.InstallSnapshot(id, addr, req, resp.(*raft.InstallSnapshotResponse), data)
 	}
-	return fmt.Errorf("the kit does not know how to send %T", req)
+	return fmt.Errorf("the kit cannot send %T", req)
 }
 
 // bareAnswer returns the zero response for req.
@@ -155,7 +155,7 @@ func fill(v reflect.Value, n *int) {
 	case reflect.String:
 		v.SetString(fmt.Sprint("é", *n))
 	default:
-		panic(fmt.Sprintf("the kit does not know how to fill a %s", v.Type()))
+		panic(fmt.Sprintf("the kit cannot fill a %s", v.Type()))
 	}
 }
 
@@ -181,6 +181,6 @@ func (d *firstDifference) PopStep()                { d.path = d.path[:len(d.path
 
 func (d *firstDifference) Report(r cmp.Result) {
 	if path := d.path.String(); !r.Equal() && d.where == "" && path != "" {
-		d.where = ", at first in " + path
+		d.where = ", first in " + path
 	}
 }

@@ -74,7 +74,7 @@ func (l *lab) start(c rafttransport.Config, handle func(raft.RPC)) (*node, error
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.ended {
-		return nil, errors.Join(errors.New("the check is over"), n.Close())
+		return nil, errors.Join(errors.New("the check has ended"), n.Close())
 	}
 	l.nodes = append(l.nodes, n)
 	if handle != nil {
@@ -99,7 +99,7 @@ func (n *node) listen(l *lab, c rafttransport.Config) error {
 			return nil
 		}
 		if try == tries && given != "" && l.opens(c) {
-			return fmt.Errorf("the address %s stays taken after Close: %w", c.Bind, err)
+			return fmt.Errorf("the address %s is still in use after Close: %w", c.Bind, err)
 		}
 		if try == tries {
 			return fmt.Errorf("open at %s: %w", c.Bind, err)
@@ -114,7 +114,7 @@ func (l *lab) address() (string, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.made[addr] {
-		return "", fmt.Errorf("the function that makes up addresses gave %s a second time", addr)
+		return "", fmt.Errorf("the bind function returned %s twice", addr)
 	}
 	if l.made == nil {
 		l.made = map[string]bool{}

@@ -60,7 +60,7 @@ func (s subject) check(o order) error {
 	rules := Rules()
 	i := slices.IndexFunc(rules, func(r Rule) bool { return r.Name == o.Rule })
 	if i < 0 {
-		return fmt.Errorf("there is no rule %s", o.Rule)
+		return fmt.Errorf("unknown rule %s", o.Rule)
 	}
 	var mu sync.Mutex
 	bind := func() string {
@@ -106,7 +106,7 @@ func (c *children) check(l kit.Launch, o order) error {
 		if again := c.checkAnew(l, o); again != nil && !errors.Is(again, errLacks) {
 			return again
 		}
-		return fmt.Errorf("what was left behind after %s: %w", strings.Join(p.passed, ", "), err)
+		return fmt.Errorf("leftover work from %s: %w", strings.Join(p.passed, ", "), err)
 	}
 	return err
 }

@@ -24,11 +24,11 @@ func TestRuleCostsOnlyItself(t *testing.T) {
 		want  string // of the three checks
 	}{
 		"is healthy":   {func() {}, "kept, kept, kept"},
-		"panics":       {func() { panic("a bug") }, "kept, a panic: a bug, kept"},
+		"panics":       {func() { panic("a bug") }, "kept, panic: a bug, kept"},
 		"panics apart": {func() { go func() { panic("a bug") }(); select {} }, "kept, the process exited: panic: a bug, kept"},
-		"waits":        {func() { select {} }, "kept, it hangs: something still waits after 300ms, kept"},
+		"waits":        {func() { select {} }, "kept, the check hangs: still blocked after 300ms, kept"},
 		"ends":         {func() { os.Exit(0) }, "kept, the process exited: no output, kept"}, //nolint:revive // the mistake
-		"panics later": {func() { late.Store(true) }, "kept, kept, what was left behind after pre-vote, pre-vote: the process exited: panic: a late bug"},
+		"panics later": {func() { late.Store(true) }, "kept, kept, leftover work from pre-vote, pre-vote: the process exited: panic: a late bug"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			open := func(c rafttransport.Config) (rafttransport.Transport, error) {
@@ -90,8 +90,8 @@ func TestAddressIsNamed(t *testing.T) {
 			bind func() string
 			open rafttransport.Opener
 		}{
-			"the address node2 stays taken after Close":                        {names(), keeps},
-			"the function that makes up addresses gave the same a second time": {func() string { return "the same" }, net.Open},
+			"the address node2 is still in use after Close": {names(), keeps},
+			"the bind function returned the same twice":     {func() string { return "the same" }, net.Open},
 		} {
 			for _, r := range peerRules() {
 				if r.Name != "restart" {

@@ -46,9 +46,9 @@ func (r Rule) OfRaft() bool { return !strings.HasPrefix(r.Relies, "rafttransport
 // broken returns the test failure message for the rule.
 func (r Rule) broken(err error) string {
 	if r.OfRaft() {
-		return fmt.Sprintf("%s (%s relies on it): %v", r.Says, r.Relies, err)
+		return fmt.Sprintf("%s (required by %s): %v", r.Says, r.Relies, err)
 	}
-	return fmt.Sprintf("%s (keyval's own contract, %s): %v", r.Says, r.Relies, err)
+	return fmt.Sprintf("%s (required by keyval's contract, %s): %v", r.Says, r.Relies, err)
 }
 
 // Rules returns the table, the simple rules first. A transport that breaks a simple rule
@@ -75,7 +75,7 @@ func (r Rule) Check(bind func() string, open rafttransport.Opener) error {
 }
 
 // errLacks indicates that the rule covers a feature the transport lacks.
-var errLacks = errors.New("the transport has no such thing")
+var errLacks = errors.New("the transport lacks this feature")
 
 // limit returns the time limit for this rule, given the usual one.
 func (r Rule) limit(usual time.Duration) time.Duration {
@@ -112,7 +112,7 @@ func (r Rule) within(patience time.Duration, bind func() string, open rafttransp
 	case <-limit.C:
 		hangs := hangError(patience, own.stacks())
 		if taken := l.stillTaken(); taken != "" {
-			hangs = fmt.Errorf("the address %s stays taken after Close, and %w", taken, hangs)
+			hangs = fmt.Errorf("the address %s is still in use after Close, and %w", taken, hangs)
 		}
 		return errors.Join(hangs, l.end())
 	}
@@ -120,11 +120,11 @@ func (r Rule) within(patience time.Duration, bind func() string, open rafttransp
 
 func panicError(p any) error {
 	stack := string(debug.Stack())
-	return fmt.Errorf("a panic: %v%s\n%s", p, kit.InFunction(stack), stack)
+	return fmt.Errorf("panic: %v%s\n%s", p, kit.InFunction(stack), stack)
 }
 
 func hangError(patience time.Duration, stacks string) error {
-	return fmt.Errorf("it hangs: something still waits after %v%s\n%s", patience, kit.InFunction(stacks), stacks)
+	return fmt.Errorf("the check hangs: still blocked after %v%s\n%s", patience, kit.InFunction(stacks), stacks)
 }
 
 // Run checks a transport against every rule, each in a subtest named after the rule.

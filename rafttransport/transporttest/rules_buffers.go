@@ -12,10 +12,10 @@ import (
 // bufferRules cover memory ownership. In-process transports break them most easily.
 func bufferRules() []Rule {
 	return []Rule{
-		{Name: "request-not-kept", Says: "a request that arrived does not change when its sender reuses it", Relies: "replication.go:replicateTo", check: requestNotKept},
-		{Name: "request-not-lent", Says: "what is done to a request that arrived is not done to the sender's: it shares entries with its log", Relies: "log_cache.go:GetLog", check: requestNotLent},
-		{Name: "answer-not-lent", Says: "what is done to an answer that arrived is not done to what was answered", Relies: "raft.go:getRPCHeader", check: answerNotLent},
-		{Name: "snapshot-released", Says: "the snapshot's reader is not read after InstallSnapshot has returned: Raft closes it", Relies: "replication.go:sendLatestSnapshot", check: snapshotReleased},
+		{Name: "request-not-kept", Says: "a received request does not change when the sender reuses its own", Relies: "replication.go:replicateTo", check: requestNotKept},
+		{Name: "request-not-lent", Says: "modifying a received request does not affect the sender's, which shares entries with its log", Relies: "log_cache.go:GetLog", check: requestNotLent},
+		{Name: "answer-not-lent", Says: "modifying a received response does not affect the responder's copy", Relies: "raft.go:getRPCHeader", check: answerNotLent},
+		{Name: "snapshot-released", Says: "the snapshot's reader is not used after InstallSnapshot returns, because Raft closes it", Relies: "replication.go:sendLatestSnapshot", check: snapshotReleased},
 	}
 }
 
@@ -86,7 +86,7 @@ func answerNotLent(l *lab) error {
 		if err := a.ask(b, filled(new(raft.AppendEntriesRequest)), &got, nil); err != nil {
 			return err
 		}
-		if err := same("answer", &got, filled(new(raft.AppendEntriesResponse))); err != nil {
+		if err := same("response", &got, filled(new(raft.AppendEntriesResponse))); err != nil {
 			return err
 		}
 		clear(got.ID)
@@ -123,13 +123,13 @@ func snapshotReleased(l *lab) error {
 		return err
 	}
 	if err := <-sent; err == nil {
-		return errors.New("there is no error, though the other side is gone")
+		return errors.New("got no error although the receiver has stopped")
 	}
 	if err := a.stop(); err != nil {
 		return err
 	}
 	if late.Load() {
-		return fmt.Errorf("it was read afterwards, at byte %d", data.at)
+		return fmt.Errorf("the reader was used after InstallSnapshot returned, at byte %d", data.at)
 	}
 	return nil
 }

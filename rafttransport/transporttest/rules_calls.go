@@ -15,17 +15,17 @@ const promised = "rafttransport/transport.go:Transport"
 // fieldRules are two for each exchange, and some for what all have in common.
 func fieldRules() []Rule {
 	rules := []Rule{
-		{Name: "pre-vote", Says: "it has RequestPreVote: without it Raft silently runs elections without pre-vote", Relies: promised, check: preVote},
+		{Name: "pre-vote", Says: "the transport implements RequestPreVote; otherwise Raft silently holds elections without pre-vote", Relies: promised, check: preVote},
 	}
 	for i, e := range exchanges() {
 		kind := reflect.TypeOf(e.req).Elem().Name()
 		rules = append(rules,
-			Rule{Name: e.name, Says: "a " + kind + " arrives with every field", Relies: e.takes, optional: true, check: carries(i, false)},
-			Rule{Name: e.name + "-answer", Says: "the answer to a " + kind + " arrives with every field", Relies: e.sends, optional: true, check: carries(i, true)})
+			Rule{Name: e.name, Says: "every field of " + kind + " arrives", Relies: e.takes, optional: true, check: carries(i, false)},
+			Rule{Name: e.name + "-answer", Says: "every field of the response to " + kind + " arrives", Relies: e.sends, optional: true, check: carries(i, true)})
 	}
 	return append(rules,
-		Rule{Name: "zero-fields", Says: "a field that is zero arrives as zero, a time among them", Relies: "log.go:emitLogStoreMetrics", check: zeroFields},
-		Rule{Name: "answer-reused", Says: "nothing is left of what the answer's struct held", Relies: "replication.go:replicateTo", check: answerReused})
+		Rule{Name: "zero-fields", Says: "zero fields arrive as zero, including times", Relies: "log.go:emitLogStoreMetrics", check: zeroFields},
+		Rule{Name: "answer-reused", Says: "a response overwrites every field of the struct that receives it", Relies: "replication.go:replicateTo", check: answerReused})
 }
 
 func preVote(l *lab) error {
@@ -57,7 +57,7 @@ func carries(which int, back bool) func(*lab) error {
 				return err
 			}
 			if back {
-				err = same("answer", e.resp, fullAnswer(e.req))
+				err = same("response", e.resp, fullAnswer(e.req))
 			} else {
 				err = same("request", last(b.requests()), e.req)
 			}
@@ -91,7 +91,7 @@ func zeroFields(l *lab) error {
 		if err := a.ask(b, e.req, e.resp, nil); err != nil {
 			return fmt.Errorf("%s: %w", e.name, err)
 		}
-		err := errors.Join(same("request", last(b.requests()), e.req), same("answer", e.resp, bareAnswer(e.req)))
+		err := errors.Join(same("request", last(b.requests()), e.req), same("response", e.resp, bareAnswer(e.req)))
 		if err != nil {
 			return fmt.Errorf("%s: %w", e.name, err)
 		}
@@ -108,18 +108,18 @@ func answerReused(l *lab) error {
 		return err
 	}
 	used := filled(new(raft.AppendEntriesResponse))
-	return errors.Join(a.ask(b, filled(new(raft.AppendEntriesRequest)), used, nil), same("answer", used, bare))
+	return errors.Join(a.ask(b, filled(new(raft.AppendEntriesRequest)), used, nil), same("response", used, bare))
 }
 
 func callRules() []Rule {
 	return []Rule{
-		{Name: "error", Says: "an error of the other side arrives as an error that says the same", Relies: "raft.go:electSelf", check: errorArrives},
-		{Name: "after-error", Says: "a request after one that failed there has its own answer", Relies: "replication.go:replicateTo", check: afterError},
-		{Name: "together", Says: "requests of many callers, both ways, each have their own answer", Relies: "raft.go:startStopReplication", check: together},
-		{Name: "beside-slow", Says: "a request that waits for its answer holds up no other to the same node", Relies: "raft.go:electSelf", check: besideSlow},
-		{Name: "respond", Says: "Respond does not wait, though who asked is gone: Raft's main loop calls it", Relies: "raft.go:processRPC", check: respondLate},
-		{Name: "local-address", Says: "LocalAddr is the address to advertise, if there is one, as it was given", Relies: "api.go:NewRaft", check: localAddress},
-		{Name: "encode-peer", Says: "DecodePeer returns the address that EncodePeer of another node was given", Relies: "raft.go:appendEntries", check: encodePeer},
+		{Name: "error", Says: "a remote error arrives as an error with the same text", Relies: "raft.go:electSelf", check: errorArrives},
+		{Name: "after-error", Says: "a request that follows a remote error gets its own response", Relies: "replication.go:replicateTo", check: afterError},
+		{Name: "together", Says: "concurrent requests in both directions each get their own response", Relies: "raft.go:startStopReplication", check: together},
+		{Name: "beside-slow", Says: "a slow request does not block other requests to the same node", Relies: "raft.go:electSelf", check: besideSlow},
+		{Name: "respond", Says: "Respond does not block when the caller is gone, because Raft's main loop calls it", Relies: "raft.go:processRPC", check: respondLate},
+		{Name: "local-address", Says: "LocalAddr returns the advertised address unchanged, if one is set", Relies: "api.go:NewRaft", check: localAddress},
+		{Name: "encode-peer", Says: "DecodePeer returns the address that another node passed to EncodePeer", Relies: "raft.go:appendEntries", check: encodePeer},
 	}
 }
 
@@ -171,7 +171,7 @@ func wantEcho(from, to *node, term uint64) error {
 		return err
 	}
 	if resp.Term != term {
-		return fmt.Errorf("the answer to request %d is that to %d", term, resp.Term)
+		return fmt.Errorf("request %d got the response to request %d", term, resp.Term)
 	}
 	return nil
 }
@@ -225,7 +225,7 @@ func besideSlow(l *lab) error {
 	select {
 	case first = <-held:
 	case err := <-slow:
-		return fmt.Errorf("the first request: %w", errors.Join(err, errors.New("it did not arrive")))
+		return fmt.Errorf("the first request: %w", errors.Join(err, errors.New("not delivered")))
 	}
 	if err := wantEcho(a, b, 2); err != nil {
 		return err

@@ -11,13 +11,13 @@ import (
 func closeRules() []Rule {
 	const shuts = "api.go:Shutdown"
 	return []Rule{
-		{Name: "close-twice", Says: "Close is safe twice", Relies: promised, check: closeTwice},
-		{Name: "after-close", Says: "what is asked after Close fails", Relies: promised, check: afterClose},
-		{Name: "close-calls", Says: "Close ends what waits for another node", Relies: shuts, check: closeEnds(func(a, b *node) (first, second *node) { return a, b })},
-		{Name: "close-callers", Says: "Close ends what waits for this node, elsewhere", Relies: shuts, check: closeEnds(func(a, b *node) (first, second *node) { return b, a })},
-		{Name: "close-pipeline", Says: "Close ends requests in a pipeline that are not answered", Relies: promised, optional: true, check: closePipeline},
-		{Name: "close-consumer", Says: "the channel of Consumer is not closed: Raft would read from it without end", Relies: "raft.go:runFollower", check: closeConsumer},
-		{Name: "close-goroutines", Says: "Close leaves no goroutine", Relies: promised, check: closeGoroutines},
+		{Name: "close-twice", Says: "Close can be called twice", Relies: promised, check: closeTwice},
+		{Name: "after-close", Says: "requests after Close fail", Relies: promised, check: afterClose},
+		{Name: "close-calls", Says: "Close aborts this node's pending requests", Relies: shuts, check: closeEnds(func(a, b *node) (first, second *node) { return a, b })},
+		{Name: "close-callers", Says: "Close aborts other nodes' pending requests to this node", Relies: shuts, check: closeEnds(func(a, b *node) (first, second *node) { return b, a })},
+		{Name: "close-pipeline", Says: "Close fails unanswered pipelined requests", Relies: promised, optional: true, check: closePipeline},
+		{Name: "close-consumer", Says: "Close leaves the Consumer channel open; Raft would spin on a closed one", Relies: "raft.go:runFollower", check: closeConsumer},
+		{Name: "close-goroutines", Says: "Close leaves no goroutines running", Relies: promised, check: closeGoroutines},
 	}
 }
 
@@ -63,7 +63,7 @@ func closeEnds(order func(a, b *node) (first, second *node)) func(*lab) error {
 		}
 		for range cap(results) {
 			if err := <-results; err == nil {
-				return errors.New("what was not answered did not fail")
+				return errors.New("got no error for an unanswered request")
 			}
 		}
 		return second.stop()
@@ -86,7 +86,7 @@ func closePipeline(l *lab) error {
 			return err
 		}
 		if f.Error() == nil {
-			return errors.New("what was not answered did not fail")
+			return errors.New("got no error for an unanswered request")
 		}
 		return nil
 	})
@@ -102,7 +102,7 @@ func closeConsumer(l *lab) error {
 	}
 	select {
 	case rpc, open := <-a.Consumer():
-		return fmt.Errorf("got %+v from it, open %t", rpc, open)
+		return fmt.Errorf("received %+v from Consumer (channel open: %t)", rpc, open)
 	default:
 		return nil
 	}
@@ -137,5 +137,5 @@ func closeGoroutines(l *lab) error {
 		}
 		time.Sleep(pause)
 	}
-	return fmt.Errorf("still there:\n%s", own.stacks())
+	return fmt.Errorf("goroutines are still running after Close:\n%s", own.stacks())
 }

@@ -11,10 +11,10 @@ import (
 func heartbeatRules() []Rule {
 	// Raft allows a transport to give heartbeats to Consumer, and has more elections then.
 	return []Rule{
-		{Name: "heartbeat", Says: "a heartbeat is given to the handler of SetHeartbeatHandler, whether it names the leader in its header or as older nodes do", Relies: promised, check: heartbeat},
-		{Name: "heartbeat-only", Says: "an AppendEntries with anything more in it is not: the handler runs beside Raft's main loop", Relies: "raft.go:processHeartbeat", check: heartbeatOnly},
-		{Name: "heartbeat-passes-append", Says: "heartbeats pass while the node is busy with another request and more are waiting", Relies: promised, check: heartbeatPassesAppend},
-		{Name: "heartbeat-passes-snapshot", Says: "heartbeats pass while the node does not read on in a snapshot", Relies: promised, check: heartbeatPassesSnapshot},
+		{Name: "heartbeat", Says: "heartbeats go to the SetHeartbeatHandler handler, whether they name the leader in the header or in the legacy field", Relies: promised, check: heartbeat},
+		{Name: "heartbeat-only", Says: "other AppendEntries requests do not go to the heartbeat handler, which runs outside Raft's main loop", Relies: "raft.go:processHeartbeat", check: heartbeatOnly},
+		{Name: "heartbeat-passes-append", Says: "heartbeats get through while the node is busy with a request and others are queued", Relies: promised, check: heartbeatPassesAppend},
+		{Name: "heartbeat-passes-snapshot", Says: "heartbeats get through while a snapshot transfer is stalled", Relies: promised, check: heartbeatPassesSnapshot},
 	}
 }
 
@@ -41,7 +41,7 @@ func wantBeat(from, to *node, what string, req *raft.AppendEntriesRequest, want 
 		return err
 	}
 	if got := resp.Term == beatTerm; got != want {
-		return fmt.Errorf("%s was given to the handler of heartbeats: got %t, want %t", what, got, want)
+		return fmt.Errorf("%s went to the heartbeat handler: got %t, want %t", what, got, want)
 	}
 	return nil
 }
@@ -54,7 +54,7 @@ func heartbeat(l *lab) error {
 	b.SetHeartbeatHandler(answerBeat)
 	older := beat()
 	older.Leader, older.Addr = older.Addr, nil //nolint:staticcheck // deprecated, and still sent
-	return errors.Join(wantBeat(a, b, "a heartbeat", beat(), true), wantBeat(a, b, "a heartbeat of an older node", older, true))
+	return errors.Join(wantBeat(a, b, "a heartbeat", beat(), true), wantBeat(a, b, "a heartbeat in the legacy format", older, true))
 }
 
 func heartbeatOnly(l *lab) error {
@@ -64,9 +64,9 @@ func heartbeatOnly(l *lab) error {
 	}
 	b.SetHeartbeatHandler(answerBeat)
 	for what, add := range map[string]func(*raft.AppendEntriesRequest){
-		"a request with an entry":          func(r *raft.AppendEntriesRequest) { r.Entries = []*raft.Log{{Index: 1, Term: 1}} },
-		"a request with a commit index":    func(r *raft.AppendEntriesRequest) { r.LeaderCommitIndex = 1 },
-		"a request behind an entry before": func(r *raft.AppendEntriesRequest) { r.PrevLogEntry, r.PrevLogTerm = 1, 1 },
+		"a request with an entry":         func(r *raft.AppendEntriesRequest) { r.Entries = []*raft.Log{{Index: 1, Term: 1}} },
+		"a request with a commit index":   func(r *raft.AppendEntriesRequest) { r.LeaderCommitIndex = 1 },
+		"a request with a previous entry": func(r *raft.AppendEntriesRequest) { r.PrevLogEntry, r.PrevLogTerm = 1, 1 },
 	} {
 		req := beat()
 		add(req)

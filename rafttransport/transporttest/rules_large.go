@@ -12,9 +12,9 @@ import (
 func largeRules() []Rule {
 	const takes, sends = "raft.go:installSnapshot", "replication.go:sendLatestSnapshot"
 	return []Rule{
-		{Name: "large-batch", Says: "a request of 64 entries of 128 KiB arrives whole", Relies: "replication.go:setNewLogs", check: largeBatch},
-		{Name: "snapshot-refused", Says: "an answer that comes before all is read ends the transfer", Relies: sends, check: snapshotRefused},
-		{Name: "snapshot-large", Says: "a snapshot of 64 MiB arrives whole", Relies: takes, check: snapshot(64<<20, plain)},
+		{Name: "large-batch", Says: "a request with 64 entries of 128 KiB arrives intact", Relies: "replication.go:setNewLogs", check: largeBatch},
+		{Name: "snapshot-refused", Says: "an early response aborts a snapshot transfer", Relies: sends, check: snapshotRefused},
+		{Name: "snapshot-large", Says: "a 64 MiB snapshot arrives intact", Relies: takes, check: snapshot(64<<20, plain)},
 	}
 }
 
@@ -33,7 +33,7 @@ func largeBatch(l *lab) error {
 	}
 	got := b.requests()[0].(*raft.AppendEntriesRequest)
 	if !slices.EqualFunc(got.Entries, req.Entries, func(a, b *raft.Log) bool { return a.Index == b.Index && bytes.Equal(a.Data, b.Data) }) {
-		return errors.New("other entries arrived")
+		return errors.New("the received entries differ from those sent")
 	}
 	return nil
 }
@@ -48,7 +48,7 @@ func snapshotRefused(l *lab) error {
 	}
 	const size = 64 << 20
 	if err := a.install(b, size, &tape{end: size}); err == nil {
-		return errors.New("there is no error")
+		return errors.New("got no error")
 	}
 	return nil
 }

@@ -20,9 +20,9 @@ func contains(err error, text string) bool { return strings.Contains(err.Error()
 // address. Reaching another node is harmful: one disk could count as two.
 func identityRules() []Rule {
 	return []Rule{
-		{Name: "other-node", Says: "a request reaches the node that it names, not another at its address", Relies: promised, check: otherNode},
-		{Name: "other-node-connected", Says: "so it does when there is a connection to that address already", Relies: promised, check: otherNodeConnected},
-		{Name: "new-owner", Says: "an address may go over to another node", Relies: promised, check: newOwner},
+		{Name: "other-node", Says: "a request reaches only the node that it names, not another node at that address", Relies: promised, check: otherNode},
+		{Name: "other-node-connected", Says: "a request reaches only the node that it names, even over an existing connection", Relies: promised, check: otherNodeConnected},
+		{Name: "new-owner", Says: "another node can take over an address", Relies: promised, check: newOwner},
 	}
 }
 
@@ -36,10 +36,10 @@ func wantUnreachable(from, to *node, id raft.ServerID) error {
 		}
 	}
 	if err := pipelineTo(from, id, to.LocalAddr()); err == nil {
-		return fmt.Errorf("a pipeline: node %s answered for node %s", to.id, id)
+		return fmt.Errorf("pipeline: node %s answered for node %s", to.id, id)
 	}
 	if got := to.requests()[before:]; len(got) > 0 {
-		return fmt.Errorf("node %s was given %T, which was for node %s", to.id, got[0], id)
+		return fmt.Errorf("node %s received a %T meant for node %s", to.id, got[0], id)
 	}
 	return nil
 }
@@ -89,7 +89,7 @@ func newOwner(l *lab) error {
 			return err
 		}
 		if err := ask(a.Transport, old, b.LocalAddr(), &raft.RequestVoteRequest{}, new(raft.RequestVoteResponse), nil); err == nil {
-			return fmt.Errorf("node %s answered for node %s, which was there before", b.id, old)
+			return fmt.Errorf("node %s answered for node %s, the previous owner of its address", b.id, old)
 		}
 	}
 	return nil
@@ -98,9 +98,9 @@ func newOwner(l *lab) error {
 func clusterRules() []Rule {
 	const connects = "rafttransport/transport.go:Config"
 	return []Rule{
-		{Name: "other-cluster", Says: "a node of another cluster is refused, whoever connects", Relies: connects, check: otherCluster},
-		{Name: "other-cluster-logged", Says: "it is logged on both sides in one line that names the other cluster, however often it tries", Relies: connects, check: otherClusterLogged},
-		{Name: "no-cluster", Says: "a node that has no cluster yet may talk to any", Relies: connects, check: noCluster},
+		{Name: "other-cluster", Says: "a node of another cluster is rejected, whichever side connects", Relies: connects, check: otherCluster},
+		{Name: "other-cluster-logged", Says: "both sides log a rejection once, naming the other cluster, regardless of retries", Relies: connects, check: otherClusterLogged},
+		{Name: "no-cluster", Says: "a node without a cluster ID can talk to any cluster", Relies: connects, check: noCluster},
 	}
 }
 
@@ -127,7 +127,7 @@ func otherClusterLogged(l *lab) error {
 	}
 	for range 3 {
 		if err := away.ask(home, &raft.RequestVoteRequest{}, new(raft.RequestVoteResponse), nil); err == nil {
-			return errors.New("the node was not refused")
+			return errors.New("the node was not rejected")
 		}
 	}
 	l.poll(func() bool {
@@ -139,7 +139,7 @@ func otherClusterLogged(l *lab) error {
 	}
 	for n, other := range map[*node]string{home: awayCluster, away: homeCluster} {
 		if lines := n.log.having(other); len(lines) != 1 {
-			return fmt.Errorf("the node of cluster %s logged %d lines with the word %s, want 1: %q", n.config.ClusterID, len(lines), other, n.log.having(""))
+			return fmt.Errorf("the node of cluster %s logged %d lines that mention %s, want 1: %q", n.config.ClusterID, len(lines), other, n.log.having(""))
 		}
 	}
 	return nil
@@ -161,10 +161,10 @@ func noCluster(l *lab) error {
 func peerRules() []Rule {
 	const sends = "replication.go:replicateTo"
 	return []Rule{
-		{Name: "nobody", Says: "a request to an address where nobody is fails", Relies: sends, check: nobody},
-		{Name: "restart", Says: "a node that restarted at its address is reached again", Relies: sends, check: comesBack(func(*rafttransport.Config) {})},
-		{Name: "moved", Says: "a node that restarted at another address is reached there", Relies: sends, check: comesBack(func(c *rafttransport.Config) { c.Bind = "" })},
-		{Name: "deadline", Says: "a request that is never answered fails within a minute, whichever it is", Relies: sends, waits: true, check: deadline},
+		{Name: "nobody", Says: "a request to an address with no listener fails", Relies: sends, check: nobody},
+		{Name: "restart", Says: "a node is reachable after it restarts at the same address", Relies: sends, check: comesBack(func(*rafttransport.Config) {})},
+		{Name: "moved", Says: "a node is reachable after it restarts at a new address", Relies: sends, check: comesBack(func(c *rafttransport.Config) { c.Bind = "" })},
+		{Name: "deadline", Says: "an unanswered request of any kind fails within a minute", Relies: sends, waits: true, check: deadline},
 	}
 }
 
@@ -187,7 +187,7 @@ func nobody(l *lab) error {
 	}
 	for _, e := range exchangesOf(a.Transport) {
 		if err := a.ask(b, filled(e.req), e.resp, nil); err == nil {
-			return fmt.Errorf("%s: there is no error", e.name)
+			return fmt.Errorf("%s: got no error", e.name)
 		}
 	}
 	return nil
@@ -200,7 +200,7 @@ func (l *lab) again(from, n *node, change func(*rafttransport.Config)) (*node, e
 		return nil, err
 	}
 	if err := wantEcho(from, n, 1); err == nil {
-		return nil, errors.New("it answers though it is down")
+		return nil, errors.New("got a response from a stopped node")
 	}
 	config := n.config
 	change(&config)
@@ -252,9 +252,9 @@ func deadline(l *lab) error {
 // addresses are HOST:PORT or a Unix socket path.
 func untrustedPeerRules() []Rule {
 	return []Rule{
-		{Name: "strangers", Says: "who does not speak the protocol is hung up on, and disturbs nobody", Relies: promised, optional: true, check: untrustedPeers},
-		{Name: "stranger-silent", Says: "who says nothing is hung up on within a minute, and disturbs nobody", Relies: promised, waits: true, optional: true, check: silentPeer},
-		{Name: "listener-silent", Says: "a request to an address where something listens and says nothing fails within a minute", Relies: "replication.go:replicateTo", waits: true, optional: true, check: listenerSilent},
+		{Name: "strangers", Says: "a client that does not speak the protocol is disconnected without affecting other nodes", Relies: promised, optional: true, check: untrustedPeers},
+		{Name: "stranger-silent", Says: "a client that sends nothing is disconnected within a minute without affecting other nodes", Relies: promised, waits: true, optional: true, check: silentPeer},
+		{Name: "listener-silent", Says: "a request to a listener that never responds fails within a minute", Relies: "replication.go:replicateTo", waits: true, optional: true, check: listenerSilent},
 	}
 }
 
@@ -297,7 +297,7 @@ func disturb(a, b *node, times int, sends string) error {
 		_, _ = io.WriteString(c, sends) // b may hang up at the first byte
 	}
 	if err := wantEcho(a, b, 1); err != nil {
-		return fmt.Errorf("another node beside it: %w", err)
+		return fmt.Errorf("concurrent request from another node: %w", err)
 	}
 	for _, c := range open {
 		_, _ = io.Copy(io.Discard, c) // to the end, or a reset
@@ -350,11 +350,11 @@ func listenerSilent(l *lab) error {
 	}
 	silent, err := net.Listen(kind, string(b.LocalAddr()))
 	if err != nil {
-		return fmt.Errorf("the address %s stays taken after Close: %w", b.LocalAddr(), err)
+		return fmt.Errorf("the address %s is still in use after Close: %w", b.LocalAddr(), err)
 	}
 	defer silent.Close()
 	if err := a.ask(b, new(raft.RequestVoteRequest), new(raft.RequestVoteResponse), nil); err == nil {
-		return errors.New("there is no error")
+		return errors.New("got no error")
 	}
 	return nil
 }

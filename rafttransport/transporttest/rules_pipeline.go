@@ -13,16 +13,16 @@ import (
 func pipelineRules() []Rule {
 	const decodes, sends = "replication.go:pipelineDecode", "replication.go:pipelineSend"
 	return []Rule{
-		{Name: "pipeline", Says: "a pipeline opens, or its error is exactly raft.ErrPipelineReplicationNotSupported", Relies: "replication.go:replicate", check: pipelineOpens},
-		{Name: "pipeline-fields", Says: "a request in a pipeline and its answer arrive with every field", Relies: sends, optional: true, check: pipelineFields},
-		{Name: "pipeline-order", Says: "requests in a pipeline are taken in the order in which they were sent", Relies: "raft.go:appendEntries", optional: true, check: pipelineOrder},
-		{Name: "pipeline-answers", Says: "answers come back in that order, each with its request and when it was sent", Relies: decodes, optional: true, check: pipelineAnswers},
-		{Name: "pipeline-error", Says: "an error of the other side is that of the request's future", Relies: decodes, optional: true, check: pipelineError},
-		{Name: "pipeline-bounded", Says: "a pipeline whose requests are not answered takes fewer than 4096, then lets the sender wait", Relies: sends, optional: true, check: pipelineBounded},
-		{Name: "pipeline-deserted", Says: "a sender does not wait for ever when nobody takes the answers", Relies: "replication.go:pipelineReplicate", optional: true, check: pipelineDeserted},
-		{Name: "pipeline-close", Says: "closing a pipeline ends what waits in it", Relies: "replication.go:pipelineReplicate", optional: true, check: pipelineClose},
-		{Name: "pipeline-peer-gone", Says: "requests in a pipeline to a node that goes away fail, and none of them reads as a success", Relies: decodes, optional: true, check: pipelinePeerGone},
-		{Name: "pipeline-deadline", Says: "a request in a pipeline that is never answered is handed back within a minute, and not as a success", Relies: decodes, waits: true, optional: true, check: pipelineDeadline},
+		{Name: "pipeline", Says: "opening a pipeline succeeds or returns raft.ErrPipelineReplicationNotSupported, unwrapped", Relies: "replication.go:replicate", check: pipelineOpens},
+		{Name: "pipeline-fields", Says: "a pipelined request and its response arrive with every field", Relies: sends, optional: true, check: pipelineFields},
+		{Name: "pipeline-order", Says: "pipelined requests are delivered in the order they were sent", Relies: "raft.go:appendEntries", optional: true, check: pipelineOrder},
+		{Name: "pipeline-answers", Says: "pipelined responses arrive in order, each with its request and start time", Relies: decodes, optional: true, check: pipelineAnswers},
+		{Name: "pipeline-error", Says: "a remote error is returned by the request's future", Relies: decodes, optional: true, check: pipelineError},
+		{Name: "pipeline-bounded", Says: "a pipeline blocks the sender before 4096 requests are unanswered", Relies: sends, optional: true, check: pipelineBounded},
+		{Name: "pipeline-deserted", Says: "a sender does not block forever when pipeline responses are not being read", Relies: "replication.go:pipelineReplicate", optional: true, check: pipelineDeserted},
+		{Name: "pipeline-close", Says: "closing a pipeline unblocks its sender", Relies: "replication.go:pipelineReplicate", optional: true, check: pipelineClose},
+		{Name: "pipeline-peer-gone", Says: "pipelined requests to a node that stops fail, and none reports success", Relies: decodes, optional: true, check: pipelinePeerGone},
+		{Name: "pipeline-deadline", Says: "an unanswered pipelined request completes within a minute and does not report success", Relies: decodes, waits: true, optional: true, check: pipelineDeadline},
 	}
 }
 
@@ -85,7 +85,7 @@ func pipelineOpens(l *lab) error {
 	case err == raft.ErrPipelineReplicationNotSupported: //nolint:errorlint // as Raft does
 		return nil
 	case err != nil:
-		return fmt.Errorf("got the error %q, want none or exactly %q", err, raft.ErrPipelineReplicationNotSupported)
+		return fmt.Errorf("got error %q, want none or exactly %q", err, raft.ErrPipelineReplicationNotSupported)
 	}
 	return errors.Join(pipelineOne(p), p.Close())
 }
@@ -104,7 +104,7 @@ func pipelineFields(l *lab) error {
 		if err := f.Error(); err != nil {
 			return err
 		}
-		return errors.Join(same("request", last(b.requests()), req), same("answer", f.Response(), fullAnswer(req)))
+		return errors.Join(same("request", last(b.requests()), req), same("response", f.Response(), fullAnswer(req)))
 	})
 }
 
@@ -157,7 +157,7 @@ func pipelineOrder(l *lab) error {
 	}
 	for i, req := range b.requests() {
 		if got := req.(*raft.AppendEntriesRequest).PrevLogEntry; got != uint64(i)+1 {
-			return fmt.Errorf("request %d was taken in the place of %d", got, i+1)
+			return fmt.Errorf("request %d was delivered at position %d", got, i+1)
 		}
 	}
 	return nil
@@ -174,10 +174,10 @@ func pipelineAnswers(l *lab) error {
 			return err
 		}
 		if req, resp := f.Request().PrevLogEntry, f.Response().LastLog; req != i || resp != i {
-			return fmt.Errorf("answer %d is to request %d and belongs to %d", i, req, resp)
+			return fmt.Errorf("future %d has request %d and response %d", i, req, resp)
 		}
 		if at := f.Start(); at.Before(began) || at.After(time.Now()) {
-			return fmt.Errorf("request %d was sent at %v, which is not when it was", i, at)
+			return fmt.Errorf("request %d has the wrong start time %v", i, at)
 		}
 		return nil
 	})
@@ -246,7 +246,7 @@ func pipelineBounded(l *lab) error {
 		sent := make(chan error, 1)
 		go func() { sent <- flood(p, most, &taken, &stop) }()
 		if n := settled(&taken); n == most {
-			return fmt.Errorf("it took %d requests of 16 KiB without an answer", n)
+			return fmt.Errorf("the pipeline accepted %d requests of 16 KiB without a response", n)
 		}
 		stop.Store(true)
 		close(release)
@@ -256,7 +256,7 @@ func pipelineBounded(l *lab) error {
 			case f := <-p.Consumer():
 				answered++
 				if err := f.Error(); err != nil {
-					return fmt.Errorf("answer %d: %w", answered, err)
+					return fmt.Errorf("response %d: %w", answered, err)
 				}
 			case err := <-sent:
 				if err != nil {
@@ -301,7 +301,7 @@ func pipelineClose(l *lab) error {
 			return err
 		}
 		if err := <-sent; err == nil {
-			return errors.New("a pipeline that was closed goes on to take requests")
+			return errors.New("a closed pipeline still accepts requests")
 		}
 		return nil
 	})
@@ -321,10 +321,10 @@ func pipelinePeerGone(l *lab) error {
 			return err
 		}
 		if err := f.Error(); err == nil {
-			return errors.New("there is no error")
+			return errors.New("got no error")
 		}
 		if f.Response().Success { // Raft looks at nothing else
-			return errors.New("the answer says success")
+			return errors.New("the response reports success")
 		}
 		return nil
 	})
@@ -343,7 +343,7 @@ func pipelineDeadline(l *lab) error {
 		select {
 		case f := <-p.Consumer():
 			if f.Response().Success {
-				return errors.New("the answer says success")
+				return errors.New("the response reports success")
 			}
 		case <-l.over: // the check hangs
 		}

@@ -17,15 +17,15 @@ import (
 func snapshotRules() []Rule {
 	const takes, sends = "raft.go:installSnapshot", "replication.go:sendLatestSnapshot"
 	return []Rule{
-		{Name: "snapshot-empty", Says: "a snapshot may have no bytes", Relies: takes, check: snapshot(0, plain)},
-		{Name: "snapshot-byte", Says: "a snapshot may be one byte", Relies: takes, check: snapshot(1, plain)},
-		{Name: "snapshot-short-reads", Says: "a snapshot arrives whole when its reader gives little at a time", Relies: sends, check: snapshot(500, iotest.OneByteReader)},
-		{Name: "snapshot-eof-with-data", Says: "a snapshot arrives whole when its reader gives the last bytes together with io.EOF", Relies: sends, check: snapshot(1<<20+1, iotest.DataErrReader)},
-		{Name: "snapshot-size", Says: "no more than Size is read, and the other side reads to an end there", Relies: promised, check: snapshotSize},
-		{Name: "snapshot-streamed", Says: "the first bytes of a snapshot arrive before the last are read: it may be larger than memory", Relies: takes, check: snapshotStreamed},
-		{Name: "snapshot-closed", Says: "Close ends the reading of a snapshot that does not go on", Relies: takes, check: snapshotClosed},
-		{Name: "snapshot-fails", Says: "an error of the snapshot's reader is returned, and the other side does not get a whole snapshot", Relies: takes, check: snapshotCut(iotest.ErrReader(errors.New("the disk is gone")), "the disk is gone")},
-		{Name: "snapshot-ends-early", Says: "a snapshot that ends before Size is an error on both sides", Relies: takes, check: snapshotCut(iotest.ErrReader(io.EOF), "")},
+		{Name: "snapshot-empty", Says: "a snapshot may be empty", Relies: takes, check: snapshot(0, plain)},
+		{Name: "snapshot-byte", Says: "a snapshot may be a single byte", Relies: takes, check: snapshot(1, plain)},
+		{Name: "snapshot-short-reads", Says: "a snapshot arrives intact when its reader returns short reads", Relies: sends, check: snapshot(500, iotest.OneByteReader)},
+		{Name: "snapshot-eof-with-data", Says: "a snapshot arrives intact when its reader returns the last bytes together with io.EOF", Relies: sends, check: snapshot(1<<20+1, iotest.DataErrReader)},
+		{Name: "snapshot-size", Says: "the sender reads at most Size bytes, and the receiver gets io.EOF after them", Relies: promised, check: snapshotSize},
+		{Name: "snapshot-streamed", Says: "snapshots are streamed, because they may be larger than memory", Relies: takes, check: snapshotStreamed},
+		{Name: "snapshot-closed", Says: "Close unblocks the receiver of a stalled snapshot", Relies: takes, check: snapshotClosed},
+		{Name: "snapshot-fails", Says: "an error from the snapshot's reader is returned, and the receiver does not get a complete snapshot", Relies: takes, check: snapshotCut(iotest.ErrReader(errors.New("the disk is gone")), "the disk is gone")},
+		{Name: "snapshot-ends-early", Says: "a snapshot shorter than Size fails on both sides", Relies: takes, check: snapshotCut(iotest.ErrReader(io.EOF), "")},
 	}
 }
 
@@ -62,7 +62,7 @@ func (t *tape) Write(p []byte) (int, error) {
 	for left := p; len(left) > 0; {
 		want := t.next(len(left))
 		if len(want) == 0 || !bytes.Equal(left[:len(want)], want) {
-			return 0, fmt.Errorf("the snapshot is another in the %d bytes from %d on", len(want), t.at)
+			return 0, fmt.Errorf("the snapshot differs in the %d bytes at offset %d", len(want), t.at)
 		}
 		t.at += int64(len(want))
 		left = left[len(want):]
@@ -85,7 +85,7 @@ func (n *node) install(to *node, size int64, data io.Reader) error {
 	var resp raft.InstallSnapshotResponse
 	err := n.ask(to, &raft.InstallSnapshotRequest{Size: size}, &resp, data)
 	if err == nil && !resp.Success {
-		err = errors.New("the answer lacks its success")
+		err = errors.New("the response does not report success")
 	}
 	return err
 }
@@ -111,7 +111,7 @@ func snapshotSize(l *lab) error {
 		return err
 	}
 	if got, err := io.ReadAll(data); err != nil || string(got) != rest {
-		return fmt.Errorf("left in the reader: got %q, error %v, want %q", got, err, rest)
+		return fmt.Errorf("data left in the reader: got %q, error %v, want %q", got, err, rest)
 	}
 	return nil
 }
@@ -196,7 +196,7 @@ func snapshotCut(rest io.Reader, want string) func(*lab) error {
 			return err
 		}
 		if whole.Load() {
-			return errors.New("the other side got a whole snapshot")
+			return errors.New("the receiver got a complete snapshot")
 		}
 		return nil
 	}

@@ -76,7 +76,7 @@ func TestEachRuleCatchesItsWrongTransport(t *testing.T) {
 		})
 	}
 	for name := range all {
-		t.Errorf("there is no rule %s", name)
+		t.Errorf("unknown rule %s", name)
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/forkbikash/keyval/logstore/logstoretest"
 )
 
-// The page is what the results say, and both have every rule and an answer to every finding.
+// The page matches the results, which cover every rule, and every finding has an answer.
 func TestPage(t *testing.T) {
 	c, err := load(resultsFile)
 	if err != nil {
@@ -17,12 +17,12 @@ func TestPage(t *testing.T) {
 	for _, s := range c.Stores {
 		for _, r := range logstoretest.Rules() {
 			if outcome(s, r.Name) == "" {
-				t.Errorf("%s was not held to %s: run make scorecard", s.Name, r.Name)
+				t.Errorf("%s was not checked against %s: run make scorecard", s.Name, r.Name)
 			}
 		}
 		for _, f := range s.Findings() {
 			if !slices.ContainsFunc(answers(), func(a answer) bool { return a.store == s.Name && slices.Contains(a.breaks, f.Name) }) {
-				t.Errorf("%s breaks %s, and nothing says what is done about it: %s", s.Name, f.Name, f.Text)
+				t.Errorf("%s breaks %s, but answers.go has no entry for it: %s", s.Name, f.Name, f.Text)
 			}
 		}
 	}
@@ -31,6 +31,6 @@ func TestPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(text) != page(c) {
-		t.Errorf("%s is not what %s says: run make scorecard", pageFile, resultsFile)
+		t.Errorf("%s does not match %s: run make scorecard", pageFile, resultsFile)
 	}
 }

@@ -27,7 +27,7 @@ const fsName = "crashfs"
 // Mount mounts at the directory dir. It needs /dev/fuse, and root or fusermount.
 func Mount(dir string) (*Mounted, error) {
 	if _, err := os.Stat("/dev/fuse"); err != nil {
-		return nil, fmt.Errorf("FUSE is not there: %w", err)
+		return nil, fmt.Errorf("FUSE is unavailable: %w", err)
 	}
 	t := newTree()
 	server, err := fuse.NewServer(t, dir, &fuse.MountOptions{
@@ -41,12 +41,12 @@ func Mount(dir string) (*Mounted, error) {
 		ExplicitDataCacheControl: true,                                      // all changes come through the kernel, which knows what it has
 	})
 	if err != nil {
-		return nil, fmt.Errorf("FUSE cannot be mounted: %w", err)
+		return nil, fmt.Errorf("mount FUSE: %w", err)
 	}
 	keepFromChildren()
 	go server.Serve() // until Unmount, which waits for it
 	if err := server.WaitMount(); err != nil {
-		return nil, errors.Join(fmt.Errorf("FUSE cannot be mounted: %w", err), server.Unmount())
+		return nil, errors.Join(fmt.Errorf("mount FUSE: %w", err), server.Unmount())
 	}
 	return &Mounted{server: server, tree: t}, nil
 }

@@ -11,7 +11,7 @@ type Mounted struct{}
 
 // Mount returns an error.
 func Mount(string) (*Mounted, error) {
-	return nil, errors.New("it needs FUSE as Linux has it")
+	return nil, errors.New("FUSE on Linux is required")
 }
 
 // Attach is never called, because nothing is mounted.
