@@ -20,7 +20,7 @@ import (
 var errCleartext = errors.New("keyval: passwords and tokens require HTTPS, unless the node is on this machine")
 
 func cleartextError(e *endpoint) error {
-	return fmt.Errorf("%w: write https:// before the address of %s", errCleartext, e.url)
+	return fmt.Errorf("%w: put https:// before the address of %s", errCleartext, e.url)
 }
 
 // authorization returns the Authorization header and, for a pinned token, the TLS

@@ -149,7 +149,7 @@ func (c *Client) doWithRetries(ctx context.Context, r *call) (response, error) {
 		}
 		sleep(ctx, max(hold, backoff(try)))
 		if ctx.Err() != nil {
-			return response{}, fmt.Errorf("%w: %w; at last: %w", outcome, ctx.Err(), err)
+			return response{}, fmt.Errorf("%w: %w; last error: %w", outcome, ctx.Err(), err)
 		}
 		if a, err = c.try(ctx, r, within); err == nil {
 			return a, nil

@@ -14,14 +14,14 @@ import (
 // Check validates HOST:PORT. An empty HOST means every interface.
 func Check(s string) error {
 	if strings.Contains(s, "://") {
-		return errors.New("write host:port, without a scheme")
+		return errors.New("expected host:port, without a scheme")
 	}
 	host, port, err := net.SplitHostPort(s)
 	if err != nil {
 		if strings.Count(s, ":") > 1 && !strings.Contains(s, "[") {
-			return errors.New("write an IPv6 address in brackets, such as [::1]:11000")
+			return errors.New("put an IPv6 address in brackets, such as [::1]:11000")
 		}
-		return errors.New("write host:port, such as localhost:11000")
+		return errors.New("expected host:port, such as localhost:11000")
 	}
 	if strings.ContainsFunc(host, notInHost) || strings.HasPrefix(host, "-") {
 		return fmt.Errorf("%q is not a host", host)
@@ -35,7 +35,7 @@ func CheckHost(s string) error {
 		return nil
 	}
 	if _, _, err := net.SplitHostPort(s); err == nil {
-		return errors.New("write the host without its port")
+		return errors.New("expected a host without a port")
 	}
 	if s == "" || strings.ContainsFunc(s, notInHost) || strings.Contains(s, ":") || strings.HasPrefix(s, "-") {
 		return fmt.Errorf("%q is not a host", s)
@@ -53,7 +53,7 @@ func checkPort(port string) error {
 		return fmt.Errorf("port %q is not a number from 1 to 65535", port)
 	}
 	if n == 0 {
-		return errors.New("port 0 would change at each start: give a number from 1 to 65535")
+		return errors.New("port 0 would change at each start: use a number from 1 to 65535")
 	}
 	return nil
 }
@@ -64,7 +64,7 @@ func CheckReachable(s string) error {
 		return err
 	}
 	if IsWildcard(s) {
-		return errors.New("it stands for every interface and cannot be connected to: name this host")
+		return errors.New("it means all interfaces and cannot be connected to: use this host's name or address")
 	}
 	return nil
 }
@@ -74,11 +74,11 @@ func CheckReachable(s string) error {
 func CheckRaft(s string) error {
 	switch {
 	case s == "":
-		return errors.New("write an address, such as localhost:12000")
+		return errors.New("expected an address, such as localhost:12000")
 	case strings.ContainsFunc(s, unicode.IsControl) || strings.TrimSpace(s) != s:
 		return errors.New("an address must not contain control characters or surrounding spaces")
 	case s[0] == '-':
-		return errors.New("an address does not begin with a dash: is the flag's value missing?")
+		return errors.New("an address cannot begin with a dash: is the flag's value missing?")
 	}
 	return nil
 }
@@ -95,7 +95,7 @@ func URL(e string) (string, error) {
 		case u.Scheme != "http":
 			return "", fmt.Errorf("%q: only http:// is supported", e)
 		case u.User != nil || u.RawQuery != "" || u.Fragment != "" || strings.Trim(u.Path, "/") != "":
-			return "", fmt.Errorf("%q: write http://host:port and nothing after it", e)
+			return "", fmt.Errorf("%q: expected only http://host:port", e)
 		}
 		addr = u.Host
 	}

@@ -34,16 +34,16 @@ Usage:
   keyval cert rotate [flags] DIR              replace the CA of a secured cluster without
                                               downtime; DIR is a member's data directory
 
-Flags of issue:
+Flags for issue:
   -host HOST[,NAME...]     the host of the node's Raft address, followed by its other names,
                            such as the host of its HTTP address. Repeat for each node
   -client NAME             the client's name. Repeat for each client
   -out DIR                 where to write the files (default: the CA's directory)
 
-Flags of rotate:
+Flags for rotate:
   -endpoints ADDR,...      HTTP addresses of the cluster's nodes (default: localhost:11000)
 
-Flags of init and issue:
+Flags for init and issue:
   -days N                  how long the certificate is valid (default: 3650 for a CA,
                            otherwise 365)
   -h, -help                print this text
@@ -97,7 +97,7 @@ func (p program) certInit(c *cli.Context) error {
 	if err != nil {
 		return certError(err)
 	}
-	_, err = fmt.Fprintf(p.Stdout, "%s is a certificate authority now; make a certificate for each node: keyval cert issue -host HOST %s\n", file, dir)
+	_, err = fmt.Fprintf(p.Stdout, "created the certificate authority %s; issue a certificate for each node with keyval cert issue -host HOST %s\n", file, dir)
 	return err
 }
 
@@ -129,7 +129,7 @@ func (p program) certIssue(c *cli.Context) error {
 		if err != nil {
 			return certError(err)
 		}
-		if _, err := fmt.Fprintf(p.Stdout, "%s.crt and %s.key are for the node at %s until %s\n",
+		if _, err := fmt.Fprintf(p.Stdout, "%s.crt and %s.key: issued for the node at %s, valid until %s\n",
 			base, base, strings.Join(hosts, ", "), until.Format(time.DateOnly)); err != nil {
 			return err
 		}
@@ -140,7 +140,7 @@ func (p program) certIssue(c *cli.Context) error {
 		if err != nil {
 			return certError(err)
 		}
-		if _, err := fmt.Fprintf(p.Stdout, "%s.crt and %s.key are for the client %s until %s\n", base, base, name, until.Format(time.DateOnly)); err != nil {
+		if _, err := fmt.Fprintf(p.Stdout, "%s.crt and %s.key: issued for the client %s, valid until %s\n", base, base, name, until.Format(time.DateOnly)); err != nil {
 			return err
 		}
 	}
@@ -209,7 +209,7 @@ func (p program) certRotate(c *cli.Context) error {
 		if _, err := datadir.Look(dir); errors.Is(err, os.ErrPermission) {
 			return cmdline.Usagef("%w", err)
 		}
-		return cmdline.Usagef("%s has no certificates of a secured cluster: specify the data directory of one of its members", dir)
+		return cmdline.Usagef("%s does not belong to a secured cluster: specify a member's data directory", dir)
 	}
 	peers := membership.New(slog.New(slog.DiscardHandler))
 	var err error
@@ -224,8 +224,8 @@ func (p program) certRotate(c *cli.Context) error {
 		addr := strings.TrimPrefix(url, "http://")
 		err = peers.Call(c.Context, rotateTimeout, http.MethodPost, addr, authority.RotatePath, struct{}{}, &struct{}{})
 		if err == nil {
-			_, err = fmt.Fprintln(p.Stdout, "the cluster has another certificate authority: log in again with keyval login, and write new join tokens\n"+
-				"passwords and other tokens stay valid: if a copy of the founder's directory was lost, revoke the token root.token, too")
+			_, err = fmt.Fprintln(p.Stdout, "replaced the certificate authority: log in again with keyval login, and create new join tokens\n"+
+				"passwords and other tokens stay valid: if a copy of the first node's data directory was exposed, also revoke the token in root.token")
 			return err
 		}
 		if refused := (*membership.Refusal)(nil); errors.As(err, &refused) {

@@ -11,8 +11,8 @@ import (
 func TestCertCommands(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, c := range []struct{ line, want string }{
-		{"cert init ca", "is a certificate authority now"},
-		{"cert issue -host node1.example,10.0.0.1 -host ::1 ca", "are for the node at node1.example, 10.0.0.1 until "},
+		{"cert init ca", "created the certificate authority"},
+		{"cert issue -host node1.example,10.0.0.1 -host ::1 ca", "issued for the node at node1.example, 10.0.0.1, valid until "},
 		{"cert issue -host node1.example -days 1 -out renewed ca", "renewed"},
 		{"cert -h", "Usage:"},
 	} {
@@ -41,17 +41,17 @@ func TestCertCommands(t *testing.T) {
 		{"cert init", "no directory: use keyval cert init [flags] DIR"},
 		{"cert init ca", "never overwritten"},
 		{"cert init new -days 0", `-days "0": must be a whole number from 1 to`},
-		{"cert issue ca -host node2:12000", "write the host without its port"},
+		{"cert issue ca -host node2:12000", "expected a host without a port"},
 		{"cert issue ca -client ca", `-client "ca" is not a valid file name`},
-		{"cert rotate ca -endpoints :11000", "has no certificates of a secured cluster"},
+		{"cert rotate ca -endpoints :11000", "does not belong to a secured cluster"},
 		{"cert init -days 0 new", `-days "0": must be a whole number from 1 to`},
 		{"cert issue ca", "use -host HOST"},
 		{"cert issue -host node1.example ca", "never overwritten"},
 		{"cert issue -host node2 nowhere", "create one with keyval cert init nowhere"},
-		{"cert issue -host node2:12000 ca", "write the host without its port"},
+		{"cert issue -host node2:12000 ca", "expected a host without a port"},
 		{"cert issue -host node2,,x ca", `"" is not a host`},
 		{"cert rotate", "no data directory: use keyval cert rotate [flags] DIR"},
-		{"cert rotate ca", "has no certificates of a secured cluster"},
+		{"cert rotate ca", "does not belong to a secured cluster"},
 	} {
 		t.Run(c.line, func(t *testing.T) { wantRefused(t, invoke(nil, strings.Fields(c.line)...), c.want) })
 	}

@@ -46,7 +46,7 @@ func checkValidity(c *x509.Certificate) error {
 	case now.After(c.NotAfter):
 		return fmt.Errorf("the certificate expired on %s: issue a new one", c.NotAfter.Format(time.DateTime))
 	case now.Before(c.NotBefore):
-		return fmt.Errorf("the certificate is not valid before %s: is the clock of this machine right?", c.NotBefore.Format(time.DateTime))
+		return fmt.Errorf("the certificate is not valid before %s: is this machine's clock correct?", c.NotBefore.Format(time.DateTime))
 	}
 	return nil
 }
@@ -60,11 +60,11 @@ func WhyNot(err error) (words string, commandLine bool) {
 	var invalid x509.CertificateInvalidError
 	switch {
 	case errors.As(err, &header) && string(header.RecordHeader[:4]) == "HTTP":
-		return "it serves plain HTTP: write http:// before its address", true
+		return "it serves plain HTTP: put http:// before its address", true
 	case errors.As(err, &header):
 		return "it does not speak TLS: is this a node's HTTP address?", true
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return "its certificate is from an authority that is not trusted here: give the right CA file with -ca", true
+		return "its certificate is from an untrusted CA: pass the right CA certificate with -ca", true
 	case errors.As(err, &name):
 		return fmt.Sprintf("%v: use one of its names, or issue a certificate for this one", name), true
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && invalid.Cert != nil:

@@ -11,7 +11,7 @@ import (
 func TestForClientGoesByTheClock(t *testing.T) {
 	later := issue(t, newAuthority(t), "later", day, "alice")
 	synctest.Test(t, func(t *testing.T) {
-		if _, err := ForClient(later); err == nil || !strings.Contains(err.Error(), "is the clock of this machine right?") {
+		if _, err := ForClient(later); err == nil || !strings.Contains(err.Error(), "is this machine's clock correct?") {
 			t.Errorf("a certificate of later: got %v", err)
 		}
 		f := issue(t, newAuthority(t), "alice", day, "alice")

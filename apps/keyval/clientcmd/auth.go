@@ -96,9 +96,9 @@ func (s *session) access(a api.Access) error {
 	case s.format == formatJSON:
 		return s.json(a)
 	case a.Enforced:
-		return s.line("everybody must log in, and do what they have a right to")
+		return s.line("authentication is enabled: clients must log in, and permissions are enforced")
 	}
-	return s.line("nobody has to log in, and everybody may do everything")
+	return s.line("authentication is disabled: all requests are allowed")
 }
 
 const passwordAbout = `Prompts for the password, or reads it as a line from standard input. It is never an argument, which
@@ -143,7 +143,7 @@ func userCommands() []*command {
 		{
 			name: "user grant-role", args: "NAME ROLE", summary: "grant a role to a user",
 			run: func(ctx context.Context, s *session) error {
-				return s.done(s.GrantRole(ctx, s.args[0], s.args[1]), "user", s.args[0], "has the role", s.args[1])
+				return s.done(s.GrantRole(ctx, s.args[0], s.args[1]), "user", s.args[0], "now has the role", s.args[1])
 			},
 		},
 		{
@@ -450,7 +450,7 @@ func (f *grantFlags) permission(access string, args []string) (p api.Permission,
 func describeGrant(g api.Grant, withAccess bool) string {
 	switch {
 	case g.Permission == nil && withAccess:
-		return "use the right " + g.Right
+		return "use the " + g.Right + " right"
 	case g.Permission == nil:
 		return g.Right
 	case withAccess:
@@ -477,7 +477,7 @@ func describeKeys(p api.Permission) string {
 	case p.To == "":
 		return shown(p.From) + " and after"
 	}
-	return shown(p.From) + " to below " + shown(p.To)
+	return shown(p.From) + " up to " + shown(p.To) + " (exclusive)"
 }
 
 // roles prints roles, with a row for each permission.

@@ -53,7 +53,7 @@ func backupCommands() []*command {
 		},
 		{
 			name: "backup verify", args: "FILE", summary: "verify a backup and print a summary",
-			about: "Needs no cluster. The exit code is 1 if the file is corrupt or truncated.\n", allowMixedClusters: true, skipLogin: true,
+			about: "Does not need a cluster. The exit code is 1 if the file is corrupt or truncated.\n", allowMixedClusters: true, skipLogin: true,
 			formats: []format{formatTable, formatJSON}, settings: from.decryptSettings(),
 			run: func(ctx context.Context, s *session) error {
 				f, err := s.open(s.args[0])
@@ -196,15 +196,15 @@ func (s *session) restore(ctx context.Context, backup io.Reader, d fsm.Descripti
 	if err != nil {
 		return explainUnknownOutcome(err, "restore it again")
 	}
-	owner := "the users are those of before"
+	users := "kept the existing users"
 	if o.Access {
-		owner = "the users are those of the backup"
+		users = "restored the backup's users"
 	}
-	if err := s.line(fmt.Sprintf("restored %s of revision %d, at revision %d; %s", keyCount(d.Keys), d.Revision, revision, owner)); err != nil || !o.Access || d.Users == 0 {
+	if err := s.line(fmt.Sprintf("restored %s from revision %d, at revision %d; %s", keyCount(d.Keys), d.Revision, revision, users)); err != nil || !o.Access || d.Users == 0 {
 		return err
 	}
-	s.note("earlier logins and tokens have ended, and token files of another cluster do not work here: log in with a password from the backup. " +
-		"If root has none, set one on the machine of a node: keyval user passwd -endpoints HOST:PORT -ca DIR/security/ca.crt -cert DIR/security/node.crt -key DIR/security/node.key root")
+	s.note("earlier logins and tokens are no longer valid, and token files from another cluster do not work here: log in with a password from the backup. " +
+		"If root has none, set one on a node's machine: keyval user passwd -endpoints HOST:PORT -ca DIR/security/ca.crt -cert DIR/security/node.crt -key DIR/security/node.key root")
 	return nil
 }
 
@@ -242,7 +242,12 @@ func (s *session) compareBackup(ctx context.Context, backup io.Reader) error {
 		}
 	}
 	added = total - same - change
-	return s.line(fmt.Sprintf("%s would come, %d change, %d go and %d stay; nothing was changed", keyCount(added), change, gone, same))
+	return s.line(dryRunSummary(added, change, gone, same))
+}
+
+// dryRunSummary describes how a restore or an import would change the cluster's keys.
+func dryRunSummary(added, changed, deleted, same uint64) string {
+	return fmt.Sprintf("would add %s, change %d, delete %d and keep %d; nothing was changed", keyCount(added), changed, deleted, same)
 }
 
 // openTwice opens a file so that it can be read twice. Standard input is copied to a private

@@ -30,7 +30,7 @@ slow operation.
 
 The command uses its own keys and deletes them afterwards. Ctrl-C ends a run early.
 
-  # How long do writes take at 2,000 a second?
+  # What is the latency at 2,000 writes per second?
   keyval bench -rate 2000
 
   # Which log store suits this machine's disk?
@@ -94,7 +94,7 @@ func (f *benchFlags) workSettings() []*cmdline.Setting {
 			Parse: cmdline.Count(&f.Keys, 1, 100_000_000),
 		},
 		{
-			Name: "read-ratio", Arg: "PART", NoEnv: true, Usage: "fraction of operations that are reads, from 0 to 1", Default: "0",
+			Name: "read-ratio", Arg: "RATIO", NoEnv: true, Usage: "fraction of operations that are reads, from 0 to 1", Default: "0",
 			Parse: fraction(&f.ReadRatio),
 		},
 		{
@@ -471,7 +471,7 @@ func newBenchProgress(s *session, f *benchFlags) *benchProgress {
 func (l *benchProgress) begin(name string, turn int) {
 	l.label = name
 	if l.f.turns > 1 {
-		l.label = fmt.Sprintf("%s, turn %d of %d", name, turn+1, l.f.turns)
+		l.label = fmt.Sprintf("%s, run %d of %d", name, turn+1, l.f.turns)
 	}
 	l.show("warming up")
 }

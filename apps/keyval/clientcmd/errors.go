@@ -46,7 +46,7 @@ func failure(ctx context.Context, err error) error {
 	case errors.As(err, &refused) && (refused.Status == http.StatusBadRequest || refused.Code == "certificate_required"):
 		return cmdline.ExitError{Code: cmdline.ExitUsage, Err: errors.New(cause(err))}
 	case errors.Is(err, client.ErrUnavailable):
-		return cmdline.ExitError{Code: cmdline.ExitFailure, Err: fmt.Errorf("not served in time: %s%s", cause(err), otherPort(err))}
+		return cmdline.ExitError{Code: cmdline.ExitFailure, Err: fmt.Errorf("request timed out: %s%s", cause(err), otherPort(err))}
 	}
 	return cmdline.ExitError{Code: cmdline.ExitFailure, Err: errors.New(cause(err))}
 }
@@ -88,7 +88,7 @@ func describeConflict(err error) string {
 // cause returns the text of the client's last error, without the "keyval: " prefix.
 func cause(err error) string {
 	text := err.Error()
-	if _, last, tried := strings.Cut(text, "; at last: "); tried {
+	if _, last, tried := strings.Cut(text, "; last error: "); tried {
 		text = last
 	}
 	text = strings.TrimPrefix(text, "keyval: ")

@@ -98,7 +98,7 @@ func (f *etcdFlags) password(ctx context.Context, s *session) (string, error) {
 	if f.passwordFile != "" {
 		return cmdline.SecretFile(f.passwordFile)
 	}
-	return s.questions.Secret(ctx, "password of "+f.user+" in etcd")
+	return s.questions.Secret(ctx, "etcd password for "+f.user)
 }
 
 func (f *etcdFlags) openFile(s *session) (etcdsource.Source, error) {

@@ -232,7 +232,7 @@ func (i *etcdImport) reportChanges(ctx context.Context, revision uint64) error {
 		return fmt.Errorf("the import completed, but checking etcd for later changes failed: %w", err)
 	}
 	if since := now.Revision() - revision; since > 0 {
-		i.note("etcd has changed %d times since it was read: stop writing to it, then import again", since)
+		i.note("etcd has had %s since it was read: stop writing to it, then import again", counted(int(since), "write"))
 	}
 	return nil
 }
@@ -260,7 +260,7 @@ func (i *etcdImport) mergeKeys(ctx context.Context, from etcdsource.Contents) er
 	}
 	show.End()
 	if leased > 0 {
-		return i.line("stored", keyCount(to.stored)+", and left out", keyCount(leased), "with a lease")
+		return i.line("stored", keyCount(to.stored)+" and skipped", keyCount(leased), "with a lease")
 	}
 	return i.line("stored", keyCount(to.stored))
 }
@@ -347,9 +347,9 @@ func (i *etcdImport) preview(ctx context.Context, from etcdsource.Contents) erro
 		return err
 	}
 	if show.End(); i.merge {
-		return i.line(fmt.Sprintf("%s would come, %d change and %d stay; nothing was changed", keyCount(added), change, unchanged+others))
+		return i.line(fmt.Sprintf("would add %s, change %d and keep %d; nothing was changed", keyCount(added), change, unchanged+others))
 	}
-	return i.line(fmt.Sprintf("%s would come, %d change, %d go and %d stay; nothing was changed", keyCount(added), change, others, unchanged))
+	return i.line(dryRunSummary(added, change, others, unchanged))
 }
 
 // listed iterates over the cluster's keys.
@@ -499,13 +499,13 @@ func (i *etcdImport) addUser(ctx context.Context, u etcdsource.User, present map
 
 func (i *etcdImport) reportAccess(r *accessReport) error {
 	if len(r.other) > 0 {
-		i.note("these already exist with other permissions than in etcd, and were not changed: %s", strings.Join(r.other, ", "))
+		i.note("kept these existing users and roles, whose permissions differ from those in etcd: %s", strings.Join(r.other, ", "))
 	}
 	if len(r.without) > 0 {
-		i.note("these have no password here, since only a snapshot file contains passwords: %s. Set one with keyval user passwd NAME", strings.Join(r.without, ", "))
+		i.note("these users have no password, since only a snapshot file contains passwords: %s. Set one with keyval user passwd NAME", strings.Join(r.without, ", "))
 	}
 	if len(r.invalid) > 0 {
-		i.note("these were not imported: %s. Rename them in etcd, or create them here under other names (%s)", strings.Join(r.invalid, ", "), r.refusal)
+		i.note("skipped %s. Rename them in etcd, or create them here under other names (%s)", strings.Join(r.invalid, ", "), r.refusal)
 	}
 	if r.users+r.roles+r.passwords == 0 {
 		return nil

@@ -45,8 +45,8 @@ func TestImportOfNames(t *testing.T) {
 		added []string
 		left  string
 	}{
-		{false, []string{"system:reader []", "bob [system:reader]", "system:node []"}, `not imported: role "a\nb".`},
-		{true, []string{"bob []"}, `not imported: role "system:reader", role "a\nb", user "system:node".`},
+		{false, []string{"system:reader []", "bob [system:reader]", "system:node []"}, `skipped role "a\nb".`},
+		{true, []string{"bob []"}, `skipped role "system:reader", role "a\nb", user "system:node".`},
 	} {
 		var mu sync.Mutex
 		var added []string

@@ -92,7 +92,7 @@ func (s *session) export(ctx context.Context, to io.Writer, format interchange.F
 		show.Update(min(done, total)) // keys may have been added since the count
 	}
 	if show.End(); leased > 0 {
-		s.note("left out %s with a lease", keyCount(leased))
+		s.note("skipped %s with a lease", keyCount(leased))
 	}
 	return w.Close()
 }

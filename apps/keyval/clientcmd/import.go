@@ -184,7 +184,7 @@ func (i *importer) read(ctx context.Context, what string, reported bool, take fu
 	emit := func() {
 		if !announced {
 			show.End()
-			i.note("%s is read as %s", i.label(), r)
+			i.note("reading %s as %s", i.label(), r)
 		}
 		announced = true
 	}
@@ -235,7 +235,7 @@ func (s *session) note(format string, args ...any) {
 
 func (i *importer) report(done string, count uint64) error {
 	if i.leased > 0 {
-		return i.line(done, keyCount(count)+", and left out", keyCount(i.leased), "with a lease")
+		return i.line(done, keyCount(count)+" and skipped", keyCount(i.leased), "with a lease")
 	}
 	return i.line(done, keyCount(count))
 }

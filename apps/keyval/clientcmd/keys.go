@@ -254,7 +254,7 @@ func (s *session) warnEvicted(holders []recipes.Holder) {
 		if h.Leads {
 			what = "the leadership of"
 		}
-		_, _ = fmt.Fprintf(s.stderr, "keyval: this took %s %q from %s, which is being told to stop\n", what, h.Name, cell(string(h.Value), cmdline.MaxShown))
+		_, _ = fmt.Fprintf(s.stderr, "keyval: %s has lost %s %q and is being told to stop\n", cell(string(h.Value), cmdline.MaxShown), what, h.Name)
 	}
 }
 

@@ -63,7 +63,7 @@ func keepLease(ctx context.Context, s *session) error {
 		return err
 	}
 	defer l.Detach()
-	if err := errors.Join(s.line("renewing lease", l.ID()+", which lasts", l.TTL()), s.stdout.Flush()); err != nil {
+	if err := errors.Join(s.line("renewing lease", l.ID(), "with a TTL of", l.TTL()), s.stdout.Flush()); err != nil {
 		return err
 	}
 	return hold(ctx, l)

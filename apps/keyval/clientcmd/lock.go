@@ -159,7 +159,7 @@ func electCommand() *command {
 				Name: "once", NoEnv: true, Parse: cmdline.Bool(&once),
 				Usage: "print the current leader and exit; the exit code is 3 if there is none",
 			},
-			ttlSetting(&ttl), wait.setting("an election takes a moment", cmdline.Duration),
+			ttlSetting(&ttl), wait.setting("allow time for the election itself", cmdline.Duration),
 		},
 		runsCommand: func(args []string) bool { return slices.Contains(args, "--") },
 		run: func(ctx context.Context, s *session) error {
@@ -246,7 +246,7 @@ func (s *session) leader(l recipes.Leader) (err error) {
 	case s.format == formatRaw:
 		err = s.line(string(l.Value))
 	case l.Token == 0:
-		err = s.line("nobody leads")
+		err = s.line("no leader")
 	default:
 		err = s.line(cell(string(l.Value), cmdline.MaxShown), "leads, token", strconv.FormatUint(l.Token, 10))
 	}

@@ -340,7 +340,7 @@ func whoamiCommand() *command {
 			case s.format == formatJSON:
 				return s.json(self)
 			case self.Name == "" && !self.Enforced:
-				return s.line("anybody: access is not enforced")
+				return s.line("not logged in: authentication is disabled")
 			case s.format == formatRaw:
 				return s.line(self.Name)
 			}
@@ -400,15 +400,15 @@ func (s *session) askAuthority(ctx context.Context, l *client.Login, shown tls.C
 	if authority == "" {
 		return cmdline.Usagef("%s presents a certificate from an untrusted CA: pass the CA certificate with -ca", l.Endpoints[0])
 	}
-	what := "is not known here yet"
+	what := "is not trusted yet"
 	if changed {
 		what = "has changed since the last login: the cluster was recreated, or the node is an impostor"
 	}
 	if !s.questions.OnTerminal() {
-		return cmdline.Usagef("the authority of %s %s: if it is the right one, confirm it with -fingerprint %s, or log in with one of the cluster's token files", l.Endpoints[0], what, authority)
+		return cmdline.Usagef("the certificate authority of %s %s: if you trust it, confirm it with -fingerprint %s, or log in with one of the cluster's token files", l.Endpoints[0], what, authority)
 	}
-	_, _ = fmt.Fprintf(s.stderr, "The authority of %s %s.\nIts fingerprint is %s,\nwhich every token file of the cluster begins with.\n", l.Endpoints[0], what, authority)
-	answer, err := s.questions.Text(ctx, "Is that right (yes/no)")
+	_, _ = fmt.Fprintf(s.stderr, "The certificate authority of %s %s.\nIts fingerprint is %s.\nThe cluster's token files begin with the same fingerprint.\n", l.Endpoints[0], what, authority)
+	answer, err := s.questions.Text(ctx, "Trust this certificate authority (yes/no)")
 	if err != nil {
 		return err
 	}

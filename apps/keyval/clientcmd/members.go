@@ -175,17 +175,17 @@ func changeCommand(name, summary, about string, to api.MemberChange) *command {
 func changed(m api.Member, to api.MemberChange) string {
 	switch {
 	case to.Drained != nil && !*to.Drained:
-		return "may lead"
+		return "is no longer drained"
 	case to.Drained != nil && m.Role == "leader":
-		return "is drained, and leads until another can"
+		return "is drained, but remains the leader until another member can take over"
 	case to.Drained != nil:
-		return "is drained, and leaves it to others to lead"
+		return "is drained"
 	case *to.Votes && m.Joining:
-		return "votes as soon as it has caught up"
+		return "will be a voter once it has caught up"
 	case *to.Votes:
-		return "votes"
+		return "is a voter"
 	}
-	return "does not vote"
+	return "is a nonvoter"
 }
 
 func badNode(id string, err error) error { return cmdline.Usagef("NODE %q: %w", id, err) }

@@ -83,7 +83,7 @@ func (s *session) printSecuredNeeds(e api.Encryption) {
 	}
 	_, _ = fmt.Fprintf(s.stderr, `Clients of the secured cluster need:
   the address    %s
-  the authority  security/ca.crt from the data directory of a node, as in curl --cacert
+  the CA         security/ca.crt from a node's data directory, as in curl --cacert
   a user         keyval user add NAME, and for a program keyval token add -user NAME
 Users log in with: %s
 `, strings.Join(urls, ","), login)
@@ -104,7 +104,7 @@ func (s *session) secure(ctx context.Context, prepare, yes bool) error {
 	}
 	if prepare {
 		s.printSecuredNeeds(e)
-		return s.line("all nodes take plain text and TLS: move the clients to https://, and call keyval secure to refuse plain text")
+		return s.line("all nodes accept plain text and TLS: move the clients to https://, then run keyval secure to refuse plain text")
 	}
 	as := s.Client
 	if e.Step != api.EncryptionRequire {
@@ -206,7 +206,7 @@ func (s *session) unsecure(ctx context.Context, prepare, yes bool) error {
 	plain := s.withScheme("http")
 	_, _ = fmt.Fprintf(s.stderr, "Clients of the open cluster need the address %s, and no certificate, password or token.\n", strings.Join(plain, ","))
 	if prepare {
-		return s.line("all nodes take plain text and TLS: move the clients to http://, and call keyval secure -off to end TLS")
+		return s.line("all nodes accept plain text and TLS: move the clients to http://, then run keyval secure -off to disable TLS")
 	}
 	// The last step turns TLS off, so it needs a plain connection.
 	c, err := s.connect(route{endpoints: plain})

@@ -203,7 +203,7 @@ const noAnswer = "no answer"
 // silence explains why a node did not answer.
 func silence(err error) string {
 	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Sprintf("nothing within %v", statusTimeout)
+		return fmt.Sprintf("timed out after %v", statusTimeout)
 	}
 	return fmt.Sprint(cause(address.PlainError(err)), otherPort(err))
 }

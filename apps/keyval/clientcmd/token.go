@@ -28,7 +28,7 @@ func tokenCommands() []*command {
 		joinTokenCommand(),
 		{
 			name: "token new", summary: "print a new token for nodes that bootstrap a cluster together",
-			about: "Needs no cluster. Pass the same token file to each node, with -secure,\n" +
+			about: "Does not need a cluster. Pass the same token file to each node, with -secure,\n" +
 				"-bootstrap-expect and -join-token-file. Anyone who has the token can join as a node.\n",
 			allowMixedClusters: true, skipLogin: true,
 			run: func(_ context.Context, s *session) error {

@@ -15,10 +15,10 @@ import (
 )
 
 const watchAbout = `Without KEY or a range, watches all keys. Each change is printed once and in order, even when nodes
-fail, with an ID that you can pass to -since to resume. Ctrl-C ends the watch with exit code 0. While no
-node serves the watch, it says so on standard error and waits, forever or for an explicit -timeout.
+fail, with an ID that you can pass to -since to resume. Ctrl-C ends the watch with exit code 0. If no node
+is available, the command reports that on standard error and waits, forever or until an explicit -timeout.
 
-If the cluster is replaced or restored, it says so on standard error, prints the current keys, and
+If the cluster is replaced or restored, the command reports that too, prints the current keys, and
 continues with their changes.
 `
 
@@ -88,10 +88,10 @@ func (s *session) watch(ctx context.Context, r client.Range, since string, limit
 // reportInterruption reports that the watch was interrupted or, if why is nil, that it has resumed.
 func (s *session) reportInterruption(why error) {
 	if why == nil {
-		_, _ = fmt.Fprintln(s.stderr, "keyval: a node serves the watch again; no events were missed")
+		_, _ = fmt.Fprintln(s.stderr, "keyval: the watch has resumed; no events were missed")
 		return
 	}
-	_, _ = fmt.Fprintf(s.stderr, "keyval: no node serves the watch, waiting for one: %s\n", cause(address.PlainError(why)))
+	_, _ = fmt.Fprintf(s.stderr, "keyval: the watch was interrupted, waiting for a node: %s\n", cause(address.PlainError(why)))
 }
 
 // watcher prints the changes in a range.

@@ -68,7 +68,7 @@ func (q *Questions) NewSecret(ctx context.Context, what string) (string, error) 
 	if err != nil || q.terminal == nil {
 		return first, err
 	}
-	second, err := q.Secret(ctx, "repeat it")
+	second, err := q.Secret(ctx, "repeat the "+what)
 	if err == nil && first != second {
 		err = Usagef("the passwords do not match: nothing was changed")
 	}

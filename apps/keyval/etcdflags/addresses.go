@@ -55,7 +55,7 @@ func (g *given) addresses(own string, alone, remote bool) (a addresses, err erro
 		return a, err
 	}
 	if slices.ContainsFunc(a.metrics, func(p endpoint) bool { return p.https }) {
-		return a, g.invalid("listen-metrics-urls", "metrics are served in plain HTTP: write http://")
+		return a, g.invalid("listen-metrics-urls", "metrics are served in plain HTTP: use http://")
 	}
 	return a, nil
 }
@@ -141,9 +141,9 @@ func parseEndpoint(text string) (endpoint, error) {
 	case err != nil:
 		return endpoint{}, fmt.Errorf("%s is not a URL", text)
 	case u.Scheme == "unix" || u.Scheme == "unixs":
-		return endpoint{}, fmt.Errorf("%s: keyval does not serve Unix sockets: write http://HOST:PORT", text)
+		return endpoint{}, fmt.Errorf("%s: keyval does not serve Unix sockets: use http://HOST:PORT", text)
 	case u.Scheme != "http" && u.Scheme != "https" || u.User != nil || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "":
-		return endpoint{}, fmt.Errorf("%s: write http://HOST:PORT or https://HOST:PORT, and nothing after it", text)
+		return endpoint{}, fmt.Errorf("%s: use only http://HOST:PORT or https://HOST:PORT", text)
 	}
 	return endpoint{u.Host, u.Scheme == "https"}, address.Check(u.Host)
 }
@@ -192,7 +192,7 @@ func (g *given) members() (members, error) {
 		}
 		member, at, ok := strings.Cut(part, "=")
 		if !ok || member == "" {
-			return nil, g.invalid(name, "%s: write NAME=URL for each node, separated by commas", part)
+			return nil, g.invalid(name, "%s: use NAME=URL for each node, separated by commas", part)
 		}
 		p, err := parseEndpoint(at)
 		if err != nil {

@@ -79,7 +79,7 @@ func read(args, environ []string) (*given, error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(g.text)) {
 		if _, err := strconv.ParseBool(g.text[name]); known[name] && err != nil {
-			return nil, g.invalid(name, "write true or false")
+			return nil, g.invalid(name, "must be true or false")
 		}
 	}
 	return g, nil
@@ -129,7 +129,7 @@ func explain(err error) error {
 		return cmdline.Usagef("there is no flag --%s%s; keyval etcd -h lists them", name, cmdline.DidYouMean(name, slices.Sorted(maps.Keys(known))))
 	}
 	if name, ok := strings.CutPrefix(err.Error(), "flag needs an argument: -"); ok {
-		return cmdline.Usagef("--%s needs a value: write --%s=VALUE", name, name)
+		return cmdline.Usagef("--%s needs a value: use --%s=VALUE", name, name)
 	}
 	return cmdline.Usagef("%w", err)
 }

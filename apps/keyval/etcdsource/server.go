@@ -231,7 +231,7 @@ func (s *server) explain(err error) error {
 	case errors.Is(about, rpctypes.ErrUserEmpty), errors.Is(about, rpctypes.ErrInvalidAuthToken):
 		return errors.New("etcd requires a login: name the user with -from-user")
 	case errors.Is(about, rpctypes.ErrAuthFailed):
-		return fmt.Errorf("etcd does not let %s log in: the name or the password is wrong", s.user)
+		return fmt.Errorf("cannot log in to etcd as %s: wrong name or password", s.user)
 	case errors.Is(about, rpctypes.ErrPermissionDenied):
 		return fmt.Errorf("%w to some of this data: log in as a user with the root role, or use a -prefix that you may read", ErrDenied)
 	case isServerError(err):
@@ -267,9 +267,9 @@ func (s *server) unreachable(text string) error {
 func explainDialError(err error) string {
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return "its certificate is from an authority that is not trusted here: give that authority's certificate with -from-ca"
+		return "its certificate is from an untrusted CA: pass the CA certificate with -from-ca"
 	case errors.As(err, new(tls.RecordHeaderError)), errors.Is(err, io.EOF):
-		return "it does not speak TLS: write http:// before its address"
+		return "it does not speak TLS: put http:// before its address"
 	}
 	return address.PlainError(err).Error()
 }

@@ -233,7 +233,7 @@ func TestServerErrors(t *testing.T) {
 	}{
 		"nobody there":     {change: func(c *Config) { c.Addresses = free }, want: "connection refused"},
 		"no login":         {fake: &fake{password: "secret"}, want: "-from-user"},
-		"a wrong password": {fake: &fake{password: "secret"}, change: func(c *Config) { c.User = "root" }, want: "the name or the password is wrong"},
+		"a wrong password": {fake: &fake{password: "secret"}, change: func(c *Config) { c.User = "root" }, want: "wrong name or password"},
 		"no right":         {fake: &fake{fault: always(rpctypes.ErrGRPCPermissionDenied)}, want: ErrDenied.Error()},
 		"compacted":        {fake: &fake{fault: always(rpctypes.ErrGRPCCompacted)}, want: ErrCompacted.Error()},
 		"no leader":        {fake: &fake{fault: always(rpctypes.ErrGRPCNoLeader)}, change: func(c *Config) { c.Patience = time.Millisecond }, want: "etcd: no leader"},

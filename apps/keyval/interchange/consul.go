@@ -32,7 +32,7 @@ func consulItem(fields []strictjson.Field, n *notes) (item Item, err error) {
 			}
 		case "flags":
 			if !isZero(f.Value) {
-				n.add("left out Consul's flags, which keyval does not support")
+				n.add("skipped Consul's flags, which keyval does not support")
 			}
 		case "session":
 			item.Leased = !isZero(f.Value)

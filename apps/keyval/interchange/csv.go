@@ -220,7 +220,7 @@ func (t *table) item(row []cell, n *notes) (item Item, err error) {
 			if name := strings.TrimSpace(t.names[i].text); name == "" {
 				return item, fmt.Errorf("%s is in an unnamed column", shortened(c.text))
 			}
-			n.add("left out the column " + shortened(t.names[i].text))
+			n.add("skipped the column " + shortened(t.names[i].text))
 		}
 	}
 	key, err := t.text(row[t.key])

@@ -263,8 +263,8 @@ func TestVariablesWithBackslashes(t *testing.T) {
 
 func TestNotesOfWhatIsLeftOut(t *testing.T) {
 	for file, want := range map[string]string{
-		"key,value,remark\na,1,x\nb,2,y\n":                              `left out the column "remark"`,
-		`[{"key":"a","flags":7,"value":"MQ=="}]`:                        "left out Consul's flags",
+		"key,value,remark\na,1,x\nb,2,y\n":                              `skipped the column "remark"`,
+		`[{"key":"a","flags":7,"value":"MQ=="}]`:                        "skipped Consul's flags",
 		`{"kvs":[{"key":"YQ==","value":"MQ=="}],"more":true,"count":2}`: "partial listing",
 		`{"revision":1,"items":[],"cursor":"x"}`:                        "partial listing",
 		`[{"key":"a","flags":0,"value":"MQ=="}]`:                        "",

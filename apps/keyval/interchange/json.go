@@ -178,7 +178,7 @@ func (d *document) pair(key string, line int, recordFields *[]string) error {
 	if kind := strictjson.Kind(p.Peek()); kind != "" && kind != "a string" {
 		return refusef(at, "the value of %s is %s: values are strings, in double quotes", shortened(key), kind)
 	}
-	value, err := p.String("a value in double quotes was expected")
+	value, err := p.String("expected a value in double quotes")
 	if err != nil {
 		return jsonError(text, at, err)
 	}
@@ -344,7 +344,7 @@ func (in jsonInput) list(end byte, one func() error) error {
 			break
 		}
 		if c != ',' {
-			return refusef(in.lines.now(), "a comma or a closing bracket was expected")
+			return refusef(in.lines.now(), "expected a comma or a closing bracket")
 		}
 		if _, _, err = in.next(); err != nil {
 			return err
@@ -367,7 +367,7 @@ func (in jsonInput) name() (name string, line int, err error) {
 		return "", 0, err
 	}
 	p := strictjson.NewParser(text)
-	b, err := p.String("a name in double quotes was expected")
+	b, err := p.String("expected a name in double quotes")
 	if err != nil {
 		return "", 0, jsonError(text, line, err)
 	}

@@ -137,7 +137,7 @@ func parseRange(text string) (r entryRange, err error) {
 		r.to, err = strconv.ParseUint(high, 10, 64)
 	}
 	if err != nil || text == "" || r.from == 0 || r.from > r.to {
-		return r, errors.New("write FROM:TO, such as 10:20, 10: or :20")
+		return r, errors.New("expected FROM:TO, such as 10:20, 10: or :20")
 	}
 	return r, nil
 }

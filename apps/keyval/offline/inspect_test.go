@@ -89,7 +89,7 @@ func TestInspectOfNothing(t *testing.T) {
 	mustDo(t, d.Close())
 	untouched(t, path, func() {
 		wantRun(t, keyval("log", "inspect", path), "node7\n", "empty", "0, never voted", "members    none")
-		wantRun(t, keyval("log", "verify", path), "is whole: an empty log, 0 snapshots, term 0 and no vote")
+		wantRun(t, keyval("log", "verify", path), "is intact: an empty log, 0 snapshots, term 0 and no vote")
 	})
 }
 
@@ -102,21 +102,21 @@ func TestLogRefuses(t *testing.T) {
 		{[]string{}, "log needs a command: inspect, verify, migrate"},
 		{[]string{"inspekt", path}, `unknown command "log inspekt" (did you mean inspect?); see keyval log -h`},
 		{[]string{path}, "unknown command"},
-		{[]string{"inspect"}, "no data directory: write keyval log inspect [flags] DIR"},
+		{[]string{"inspect"}, "no data directory: use keyval log inspect [flags] DIR"},
 		{[]string{"inspect", "-jsno", path}, "unknown flag -jsno (did you mean -json?); see keyval log -h"},
 		{[]string{"inspect", path, "-jsno"}, "unknown flag -jsno (did you mean -json?); see keyval log -h"},
 		{[]string{"inspect", path, "-json", "-entries", "9:1"}, `-entries "9:1"`},
 		{[]string{"migrate", path, "-to", "wall"}, "(did you mean wal?)"},
 		{[]string{"verify", path, path}, "unexpected arguments after the data directory"},
-		{[]string{"inspect", "-entries", "9:1", path}, `-entries "9:1": write FROM:TO`},
-		{[]string{"inspect", "-entries", "x", path}, `write FROM:TO`},
-		{[]string{"inspect", "-entries=", path}, `write FROM:TO`},
-		{[]string{"inspect", "-log-store", "wal", path}, "has its log in bolt, but -log-store says wal"},
-		{[]string{"verify", "-log-store", "wal", path}, "has its log in bolt, but -log-store says wal"},
+		{[]string{"inspect", "-entries", "9:1", path}, `-entries "9:1": expected FROM:TO`},
+		{[]string{"inspect", "-entries", "x", path}, `expected FROM:TO`},
+		{[]string{"inspect", "-entries=", path}, `expected FROM:TO`},
+		{[]string{"inspect", "-log-store", "wal", path}, "uses the log store bolt, but -log-store is wal"},
+		{[]string{"verify", "-log-store", "wal", path}, "uses the log store bolt, but -log-store is wal"},
 		{[]string{"inspect", "-log-store", "bolt:x=y", path}, "it takes freelist=map|array"},
 		{[]string{"verify", "-log-store", "bolt:x=y", path}, "it takes freelist=map|array"},
 		{[]string{"verify", "-log-store", "blot", path}, "(did you mean bolt?)"},
-		{[]string{"migrate", path}, "no target log store: write keyval log migrate -to NAME DIR, with one of bolt, pebble, wal"},
+		{[]string{"migrate", path}, "no target log store: use keyval log migrate -to NAME DIR, with one of bolt, pebble, wal"},
 		{[]string{"migrate", "-to", "wall", path}, "(did you mean wal?)"},
 		{[]string{"migrate", "-to", "inmem", path}, "stores nothing on disk"},
 		{[]string{"migrate", "-to", "wal:x=y", path}, "it takes segment="},

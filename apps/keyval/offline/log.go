@@ -33,12 +33,12 @@ Usage:
                                               move the log to another log store
   keyval log migrate -prune DIR               remove logs left by migrations
 
-Flags of inspect:
+Flags for inspect:
   -entries FROM:TO         also print these log entries, decoded; either bound can be
                            omitted, as in FROM: or :TO
   -json                    print one JSON document
 
-Flags of migrate:
+Flags for migrate:
   -to NAME[:ARG]           the log store to move to: %s
   -prune                   remove the old log, which is kept by default
 
@@ -103,7 +103,7 @@ func (p program) stoppedDir(c *cli.Context, name string) (string, error) {
 		return "", err
 	}
 	if dir == "" {
-		return "", cmdline.Usagef("no data directory: write keyval %s [flags] DIR", name)
+		return "", cmdline.Usagef("no data directory: use keyval %s [flags] DIR", name)
 	}
 	return dir, nil
 }
@@ -142,7 +142,7 @@ func (p program) durableNames() string {
 func (p program) openLog(dir *datadir.Dir, given plugs.Choice) (storage.Store, error) {
 	m := dir.Marker()
 	if given.Name != "" && given.Name != m.LogStore {
-		return nil, cmdline.Usagef("%s has its log in %s, but -log-store says %s: omit the flag, or give that store's settings",
+		return nil, cmdline.Usagef("%s uses the log store %s, but -log-store is %s: omit the flag, or use it for that store's settings",
 			dir.Path(), m.LogStore, given.Name)
 	}
 	empty, err := isEmpty(dir.LogDir())
@@ -221,7 +221,7 @@ func (p program) openWhole(dir *datadir.Dir, what plugs.Choice) (storage.Store, 
 
 func (p program) leftOut(what plugs.Choice, more string) {
 	// Use standard error, because standard output may be JSON. The note is only informational.
-	_, _ = fmt.Fprintf(p.Stderr, "note: %s, opened for reading, leaves out what a node that was killed left in its write-ahead log%s: all is read from a copy that was opened for writing\n",
+	_, _ = fmt.Fprintf(p.Stderr, "note: %s does not replay its write-ahead log in read-only mode, and the node was not shut down cleanly%s: reading a recovered copy instead\n",
 		what.Name, more)
 }
 

@@ -69,7 +69,7 @@ func killedMember(t *testing.T, mode guard.Mode) string {
 
 func wantNoted(t *testing.T, got outcome, want string) {
 	t.Helper()
-	if got.code != 0 || !strings.Contains(got.stderr, "bolt, opened for reading, leaves out") || !strings.Contains(got.stdout, want) {
+	if got.code != 0 || !strings.Contains(got.stderr, "bolt does not replay its write-ahead log") || !strings.Contains(got.stdout, want) {
 		t.Errorf("got %+v, want exit code 0, a note on the write-ahead log, and %q", got, want)
 	}
 }
@@ -83,9 +83,9 @@ func TestKilledNodeIsReadWhole(t *testing.T) {
 		t.Run(string(mode), func(t *testing.T) {
 			path := killedMember(t, mode)
 			untouched(t, path, func() {
-				wantNoted(t, keyvalWith(table, "log", "verify", path), "is whole: 25 log entries, 1 to 25")
+				wantNoted(t, keyvalWith(table, "log", "verify", path), "is intact: 25 log entries, 1 to 25")
 			})
-			wantNoted(t, keyvalWith(table, "log", "migrate", "-to", "wal", path), "entries 1 to 25, compared")
+			wantNoted(t, keyvalWith(table, "log", "migrate", "-to", "wal", path), "copied and verified entries 1 to 25")
 			wantLog(t, path, "wal", 1, 25)
 		})
 	}

@@ -24,5 +24,5 @@ func TestKilledNodeOnItsOwnDisk(t *testing.T) {
 	lost := filepath.Join(filepath.Dir(logs[0]), "lost+found")
 	mustDo(t, os.Mkdir(lost, 0o700))
 	mustDo(t, syscall.Mkfifo(filepath.Join(lost, "pipe"), 0o600)) // which cannot be copied, even by root
-	wantNoted(t, keyvalWith(table, "log", "verify", path), "is whole: 25 log entries, 1 to 25")
+	wantNoted(t, keyvalWith(table, "log", "verify", path), "is intact: 25 log entries, 1 to 25")
 }

@@ -33,7 +33,7 @@ func (p program) migrateCommand(c *cli.Context) (err error) {
 	}
 	prune := c.Bool("prune")
 	if to.Name == "" && !prune {
-		return cmdline.Usagef("no target log store: write keyval log migrate -to NAME DIR, with one of %s", p.durableNames())
+		return cmdline.Usagef("no target log store: use keyval log migrate -to NAME DIR, with one of %s", p.durableNames())
 	}
 	dir, err := datadir.OpenExisting(path)
 	if err != nil {
@@ -57,7 +57,7 @@ func (p program) prune(dir *datadir.Dir, remove bool) error {
 	}
 	if !remove {
 		for _, o := range old {
-			p.Say("%s is kept: once the node runs well, remove it with keyval log migrate -prune %s", o, dir.Path())
+			p.Say("kept the old log in %s: once the node is running well, remove it with keyval log migrate -prune %s", o, dir.Path())
 		}
 		return nil
 	}
@@ -106,7 +106,7 @@ func (m *migration) before(step string) error {
 func (m *migration) run(ctx context.Context) (err error) {
 	marker := m.dir.Marker()
 	if marker.LogStore == m.to.Name {
-		m.Say("%s has its log in %s", m.dir.Path(), m.to.Name)
+		m.Say("%s already uses the log store %s", m.dir.Path(), m.to.Name)
 		return nil
 	}
 	from, err := m.openLog(m.dir, m.given)
@@ -137,8 +137,7 @@ func (m *migration) run(ctx context.Context) (err error) {
 	if err := m.dir.Switch(draft); err != nil {
 		return err
 	}
-	m.Say("%s has its log in %s now, before in %s: %s, compared one by one",
-		m.dir.Path(), m.to.Name, marker.LogStore, spanText(span))
+	m.Say("migrated %s from %s to %s: copied and verified %s", m.dir.Path(), marker.LogStore, m.to.Name, spanText(span))
 	return nil
 }
 

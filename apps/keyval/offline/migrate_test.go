@@ -63,12 +63,12 @@ func TestMigrate(t *testing.T) {
 			t.Run(from+" to "+to, func(t *testing.T) {
 				path := member(t, from, filled(t, 25))
 				wantRun(t, keyval("log", "migrate", "-to", to, path),
-					"has its log in "+to+" now, before in "+from+": entries 1 to 25, compared one by one",
-					filepath.Join(path, "log")+" is kept", "keyval log migrate -prune "+path)
+					"from "+from+" to "+to+": copied and verified entries 1 to 25",
+					"kept the old log in "+filepath.Join(path, "log"), "keyval log migrate -prune "+path)
 				wantLog(t, path, to, 1, 25)
-				wantRun(t, keyval("log", "verify", path), "note: "+filepath.Join(path, "log"), "is whole")
+				wantRun(t, keyval("log", "verify", path), "note: "+filepath.Join(path, "log"), "is intact")
 
-				wantRun(t, keyval("log", "migrate", "-to", to, path), "has its log in "+to)
+				wantRun(t, keyval("log", "migrate", "-to", to, path), "already uses the log store "+to)
 				wantRun(t, keyval("log", "migrate", "-prune", path), "removed "+filepath.Join(path, "log"))
 				wantRun(t, keyval("log", "migrate", "-prune", path), "has no old logs")
 				wantRun(t, keyval("log", "migrate", "-prune", "-to", from, path), "removed "+filepath.Join(path, "log.2"))
@@ -90,7 +90,7 @@ func TestMigrateNothing(t *testing.T) {
 				if opened {
 					inLog(t, path, func(storage.Store) {})
 				}
-				wantRun(t, keyval("log", "migrate", "-to", to, path), "an empty log, compared")
+				wantRun(t, keyval("log", "migrate", "-to", to, path), "copied and verified an empty log")
 				inLog(t, path, func(s storage.Store) {
 					if st, err := migrate.ReadState(s); err != nil || st != (migrate.State{}) {
 						t.Errorf("got %v, %v", st, err)
@@ -115,9 +115,9 @@ func TestMigrateGap(t *testing.T) {
 				wantFailed(t, keyval("log", "migrate", "-to", "wal", path), "entries 1 to 20 are missing", "is unchanged")
 			})
 			addSnapshot(t, path, 20, "c1")
-			wantRun(t, keyval("log", "migrate", "-to", "wal", path), "entries 21 to 30, compared")
+			wantRun(t, keyval("log", "migrate", "-to", "wal", path), "copied and verified entries 21 to 30")
 			wantLog(t, path, "wal", 21, 30)
-			wantRun(t, keyval("log", "verify", path), "is whole")
+			wantRun(t, keyval("log", "verify", path), "is intact")
 		})
 	}
 }

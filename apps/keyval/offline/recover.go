@@ -156,12 +156,12 @@ func (p program) printRemains(m datadir.Marker, r *node.Remains, self node.Membe
 	p.Say("newest   entry %d of term %d", r.Index, r.Term)
 	p.Say("state    %s at revision %d", counted(int(r.Keys), "key", "keys"), r.Revision) //nolint:gosec // they fit in memory
 	if self.Role != node.RoleVoter {
-		p.Say("\nThis node did not vote: it may lack much of what the cluster had.")
+		p.Say("\nThis node was not a voter, so it may be missing many of the cluster's writes.")
 	}
-	p.Say("\nThe recovery makes a new cluster with this state, whose only member is %s.", m.NodeID)
+	p.Say("\nRecovery creates a new cluster with this state, whose only member is %s.", m.NodeID)
 	p.Say("- Every write that only other nodes have is lost, even if it was acknowledged.")
 	p.Say("- A write that was never acknowledged may be present.")
-	p.Say("- If a majority of the others is running, and only unreachable from here, there will be two clusters.")
+	p.Say("- If a majority of the others is still running but unreachable from here, there will be two clusters.")
 	if len(others) > 0 {
 		ids := make([]string, len(others))
 		for i, other := range others {
@@ -185,7 +185,7 @@ func (p program) refound(dir *datadir.Dir, r *node.Remains, survivor node.Peer) 
 	if err := dir.Recover(id); err != nil {
 		return err
 	}
-	p.Say("\n%s is the only member of cluster %s now. Start it without -join, and then the others.", survivor.ID, id)
+	p.Say("\n%s is now the only member of cluster %s. Start it without -join, then start the others.", survivor.ID, id)
 	return nil
 }
 
@@ -254,7 +254,7 @@ func refuseIfAlive(ctx context.Context, peers *membership.Client, m datadir.Mark
 		}
 	}
 	if led || alive > own && alive > voters/2 {
-		return fmt.Errorf("cluster %s is not lost: %d of its %d voters are available%s: start it, and remove lost members with DELETE /cluster/ID",
+		return fmt.Errorf("cluster %s is not lost: %d of its %d voters are available%s: start this node, and remove lost members with keyval members remove NODE",
 			m.ClusterID, alive, voters, counted)
 	}
 	return nil
@@ -263,7 +263,7 @@ func refuseIfAlive(ctx context.Context, peers *membership.Client, m datadir.Mark
 // tlsAdvice returns how to reach a node that would answer with the right TLS settings, or "".
 func tlsAdvice(err error) string {
 	if errors.As(err, new(*membership.Refusal)) {
-		return "it serves HTTPS or requires a certificate: give its CA with -ca, and your certificate with -cert and -key"
+		return "it serves HTTPS or requires a certificate: pass its CA with -ca, and your certificate with -cert and -key"
 	}
 	if errors.As(err, new(tls.RecordHeaderError)) {
 		return "it serves plain HTTP: omit -ca, -cert and -key"

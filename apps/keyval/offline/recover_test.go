@@ -52,7 +52,7 @@ func TestRecover(t *testing.T) {
 			untouched(t, path, func() {
 				wantRun(t, keyval("recover", "-dry-run", path), append(said, "Nothing was changed")...)
 			})
-			wantRun(t, keyval("recover", path), append(said, "node0 is the only member of cluster ")...)
+			wantRun(t, keyval("recover", path), append(said, "node0 is now the only member of cluster ")...)
 			wantRecovered(t, path)
 
 			// What it was, killed before it wrote the marker.
@@ -121,7 +121,7 @@ func TestRecoverRefuses(t *testing.T) {
 		wantFailed(t, keyval("recover", "-dry-run", path), "in use by another keyval")
 	})
 	t.Run("no directory", func(t *testing.T) {
-		if got := keyval("recover"); got.code != cmdline.ExitUsage || !strings.Contains(got.stderr, "write keyval recover [flags] DIR") {
+		if got := keyval("recover"); got.code != cmdline.ExitUsage || !strings.Contains(got.stderr, "use keyval recover [flags] DIR") {
 			t.Errorf("got %+v", got)
 		}
 		if _, err := os.Stat("recover"); err == nil {

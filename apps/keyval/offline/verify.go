@@ -49,12 +49,12 @@ func (p program) verifyCommand(c *cli.Context) (err error) {
 	}
 	switch v.problems {
 	case 0:
-		p.Say("%s is whole: %s", dir.Path(), v.summary())
+		p.Say("%s is intact: %s", dir.Path(), v.summary())
 		return nil
 	case 1:
 		return fmt.Errorf("%s has a problem, listed above", dir.Path())
 	}
-	return fmt.Errorf("%s has %d problems, the first of them listed above", dir.Path(), v.problems)
+	return fmt.Errorf("%s has %d problems; the first ones are listed above", dir.Path(), v.problems)
 }
 
 // verifier checks everything in a data directory.
@@ -110,7 +110,7 @@ func (v *verifier) run(ctx context.Context, given plugs.Choice) (err error) {
 	m := v.dir.Marker()
 	if _, ok := v.durable()[m.LogStore]; !ok {
 		v.problem(v.dir.Path(), fmt.Sprintf("the marker names a log store %q, which this binary does not have", m.LogStore),
-			"use the binary that made the directory, or restore the marker")
+			"use the binary that created the directory, or restore the marker")
 		return nil
 	}
 	var store storage.Store
@@ -122,8 +122,8 @@ func (v *verifier) run(ctx context.Context, given plugs.Choice) (err error) {
 		return err
 	}
 	if err != nil {
-		v.problem(v.dir.LogDir(), fmt.Sprintf("the marker says that this is a log of %s, but it cannot be opened: %v", m.LogStore, err),
-			"if the marker is another node's, restore its own; otherwise "+fixRejoin)
+		v.problem(v.dir.LogDir(), fmt.Sprintf("the marker names the log store %s, but the log cannot be opened: %v", m.LogStore, err),
+			"if the marker belongs to another node, restore the right one; otherwise "+fixRejoin)
 		return nil
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
@@ -144,7 +144,7 @@ func (v *verifier) run(ctx context.Context, given plugs.Choice) (err error) {
 // storePanic is a panic that a damaged file caused in a log store.
 type storePanic struct{ what any }
 
-func (p storePanic) Error() string { return fmt.Sprintf("the log store panics: %v", p.what) }
+func (p storePanic) Error() string { return fmt.Sprintf("the log store panicked: %v", p.what) }
 
 // catchPanic turns a panic or memory fault into an error. bbolt trusts the pages of its file, and
 // may follow a damaged one anywhere, even out of the file.
@@ -218,7 +218,7 @@ func (v *verifier) checkOldLogs() error {
 	}
 	old, err := v.dir.OldLogs()
 	for _, dir := range old {
-		v.note(dir, "is the log before a migration: keyval log migrate -prune "+v.dir.Path()+" removes it")
+		v.note(dir, "this log is left over from a migration: keyval log migrate -prune "+v.dir.Path()+" removes it")
 	}
 	return err
 }
@@ -235,7 +235,7 @@ func (v *verifier) checkLog(ctx context.Context, store storage.Store) (err error
 	m := v.dir.Marker()
 	if v.last == 0 {
 		if m.Member && v.covered == 0 {
-			v.problem(v.dir.LogDir(), fmt.Sprintf("the marker says that this is a member of cluster %s, but its log is empty", m.ClusterID),
+			v.problem(v.dir.LogDir(), fmt.Sprintf("the marker lists this node as a member of cluster %s, but its log is empty", m.ClusterID),
 				"restore the log; otherwise "+fixRejoin)
 		}
 		return nil
@@ -276,19 +276,19 @@ func (v *verifier) checkMissing(index, before uint64) {
 	case from+1 < index:
 		v.problem(fmt.Sprintf("log entries %d to %d", from+1, index-1), "they are missing, and no readable snapshot has them", fixRejoin)
 	case before > 0:
-		v.note(fmt.Sprintf("log entries %d to %d", before+1, index-1), fmt.Sprintf("they are missing, and the snapshot up to %d has them", v.covered))
+		v.note(fmt.Sprintf("log entries %d to %d", before+1, index-1), fmt.Sprintf("they are missing, but the snapshot at entry %d covers them", v.covered))
 	}
 }
 
 func (v *verifier) checkEntry(index uint64, e *raft.Log) {
 	if e.Index != index {
-		v.problem(entryAt(index), fmt.Sprintf("it says that it is entry %d", e.Index), fixRejoin)
+		v.problem(entryAt(index), fmt.Sprintf("it has the wrong index, %d", e.Index), fixRejoin)
 	}
 	if e.Term < v.lastTerm {
 		v.problem(entryAt(index), fmt.Sprintf("its term %d is lower than an earlier entry's, %d", e.Term, v.lastTerm), fixRejoin)
 	}
 	if index == v.covered && e.Term != v.coveredTerm || index > v.covered && e.Term < v.coveredTerm {
-		v.problem(entryAt(index), fmt.Sprintf("its term %d is inconsistent with the snapshot up to %d, of term %d", e.Term, v.covered, v.coveredTerm), fixRejoin)
+		v.problem(entryAt(index), fmt.Sprintf("its term %d is inconsistent with the snapshot at entry %d, term %d", e.Term, v.covered, v.coveredTerm), fixRejoin)
 	}
 	v.lastTerm = max(v.lastTerm, e.Term)
 	if _, err := viewEntry(e); err != nil {
@@ -321,7 +321,7 @@ func (v *verifier) checkEnd(newest uint64) {
 	case newest != v.last:
 		v.problem(entryAt(v.last), "it should be the last entry of the log, but it is missing", fixRejoin)
 	case v.last < v.covered:
-		v.note(v.dir.LogDir(), fmt.Sprintf("the log ends with %d, before the snapshot up to %d: the node drops it when it starts", v.last, v.covered))
+		v.note(v.dir.LogDir(), fmt.Sprintf("the log ends at entry %d, before the snapshot at entry %d: the node discards the log when it starts", v.last, v.covered))
 	}
 }
 

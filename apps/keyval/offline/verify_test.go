@@ -17,11 +17,11 @@ func TestVerifyOfWhatIsWhole(t *testing.T) {
 		t.Run(store, func(t *testing.T) {
 			path := member(t, store, filled(t, 25))
 			untouched(t, path, func() {
-				wantRun(t, keyval("log", "verify", path), "is whole: 25 log entries, 1 to 25, 0 snapshots, term 3")
+				wantRun(t, keyval("log", "verify", path), "is intact: 25 log entries, 1 to 25, 0 snapshots, term 3")
 			})
 			addSnapshot(t, path, 20, "c1")
 			inLog(t, path, func(s storage.Store) { mustDo(t, s.DeleteRange(1, 12)) })
-			wantRun(t, keyval("log", "verify", path), "is whole: 13 log entries, 13 to 25, 1 snapshot, term 3")
+			wantRun(t, keyval("log", "verify", path), "is intact: 13 log entries, 13 to 25, 1 snapshot, term 3")
 		})
 	}
 }
@@ -31,9 +31,9 @@ func TestVerifyNotes(t *testing.T) {
 	path := member(t, "bolt", filled(t, 30))
 	addSnapshot(t, path, 20, "c1")
 	inLog(t, path, func(s storage.Store) { mustDo(t, s.DeleteRange(11, 20)) })
-	wantRun(t, keyval("log", "verify", path), "note: log entries 11 to 20: they are missing, and the snapshot up to 20 has them", "is whole")
+	wantRun(t, keyval("log", "verify", path), "note: log entries 11 to 20: they are missing, but the snapshot at entry 20 covers them", "is intact")
 	inLog(t, path, func(s storage.Store) { mustDo(t, s.DeleteRange(15, 30)) })
-	wantRun(t, keyval("log", "verify", path), "the log ends with 10, before the snapshot up to 20", "is whole")
+	wantRun(t, keyval("log", "verify", path), "the log ends at entry 10, before the snapshot at entry 20", "is intact")
 }
 
 func overwrite(index uint64, change func(*raft.Log)) func(*testing.T, string) {
@@ -99,7 +99,7 @@ func TestVerifyFindsDamage(t *testing.T) {
 		{"a snapshot of another term", func(t *testing.T, path string) {
 			addSnapshot(t, path, 12, "c1")
 			overwrite(12, func(e *raft.Log) { e.Term = 1 })(t, path)
-		}, []string{"problem: log entry 12: its term 1 is inconsistent with the snapshot up to 12, of term 2"}},
+		}, []string{"problem: log entry 12: its term 1 is inconsistent with the snapshot at entry 12, term 2"}},
 		{"a damaged state", func(t *testing.T, path string) {
 			edit(t, filepath.Join(addSnapshot(t, path, 12, "c1"), "state.bin"), flip(60))
 		}, []string{"problem: snapshot 2-12-", "checksum mismatch", "restore it from a backup"}},
@@ -117,10 +117,10 @@ func TestVerifyFindsDamage(t *testing.T) {
 		}, []string{"problem: log entry 2: it belongs to cluster c1, but the marker says \"c9\"", "restore the right one"}},
 		{"the marker of another store", func(t *testing.T, path string) {
 			edit(t, filepath.Join(path, "keyval.json"), func(b []byte) []byte { return bytes.Replace(b, []byte("bolt"), []byte("wal"), 1) })
-		}, []string{"problem: ", "log: the marker says that this is a log of wal, but it cannot be opened", "restore its own"}},
+		}, []string{"problem: ", "log: the marker names the log store wal, but the log cannot be opened", "restore the right one"}},
 		{"the marker of a store that is not here", func(t *testing.T, path string) {
 			edit(t, filepath.Join(path, "keyval.json"), func(b []byte) []byte { return bytes.Replace(b, []byte("bolt"), []byte("rock"), 1) })
-		}, []string{`names a log store "rock", which this binary does not have`, "use the binary that made the directory"}},
+		}, []string{`names a log store "rock", which this binary does not have`, "use the binary that created the directory"}},
 		{"a log that is gone", func(t *testing.T, path string) { mustDo(t, os.RemoveAll(filepath.Join(path, "log"))) }, []string{"a member of cluster c1, but its log is empty"}},
 		{"a term below the log's", func(t *testing.T, path string) {
 			inLog(t, path, func(s storage.Store) { mustDo(t, s.SetUint64([]byte("CurrentTerm"), 1)) })

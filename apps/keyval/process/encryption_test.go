@@ -241,8 +241,8 @@ func TestStrangersAtASecuredNode(t *testing.T) {
 			t.Errorf("%s: got %s, %s, %v, want %d and %s", c.url, resp.Status, body, err, c.status, c.want)
 		}
 	}
-	run(t, "get", "-endpoints", n.haddr, "user1").expect(t, 2, "write https:// before its address")
-	run(t, "put", "-endpoints", n.haddr, "user1", "robin").expect(t, 2, "write https:// before its address")
+	run(t, "get", "-endpoints", n.haddr, "user1").expect(t, 2, "put https:// before its address")
+	run(t, "put", "-endpoints", n.haddr, "user1", "robin").expect(t, 2, "put https:// before its address")
 	run(t, "get", "-endpoints", n.haddr, "-ca", s.files.CA, "user1").expect(t, 2, "-cert and -key")
 
 	// It is no node.

@@ -180,7 +180,7 @@ func TestDeletionTakesLocks(t *testing.T) {
 	c := startCluster(t, "inmem", 1)
 	holder, pid := c.lock("job", "/bin/sh", "-c", "echo $$; exec sleep 1000")
 	deletion := runIn(t, c.dir, "del", "-endpoints", c.nodes[0].haddr, "-o", "raw", "-from", "", "-to", "")
-	if deletion.code != 0 || deletion.stdout != "1\n" || !strings.Contains(deletion.stderr, `took the lock "job" from`) {
+	if deletion.code != 0 || deletion.stdout != "1\n" || !strings.Contains(deletion.stderr, `has lost the lock "job"`) {
 		t.Errorf("del: %+v", deletion)
 	}
 	if code := holder.code(t); code != 1 || !strings.Contains(holder.stderr.String(), "its key _locks/job/") || !strings.Contains(holder.stderr.String(), " was deleted") {

@@ -54,7 +54,7 @@ func TestRollingMigrationUnderWrites(t *testing.T) {
 			}
 			w.awaitMore(t, 50) // so that it is behind when it comes back
 			succeeds(t, "verify", n.dir)
-			if got := succeeds(t, "migrate", "-to", to, n.dir); !strings.Contains(got, "has its log in "+to+" now, before in "+store) {
+			if got := succeeds(t, "migrate", "-to", to, n.dir); !strings.Contains(got, "from "+store+" to "+to+": copied") {
 				t.Errorf("got %q", got)
 			}
 			succeeds(t, "verify", n.dir)

@@ -49,7 +49,7 @@ func TestClusterIsReplaced(t *testing.T) {
 	if text := watch.stderr.String(); strings.Count(text, "replaced or restored") != 1 {
 		t.Errorf("the watch said %q, want once that the cluster was replaced or restored", text)
 	}
-	await(t, "the election to be open", func() error { return printed(observer, "nobody leads") })
+	await(t, "the election to be open", func() error { return printed(observer, "no leader") })
 	if code := leader.code(t); code != 1 || !strings.Contains(leader.stderr.String(), "replaced or restored") {
 		t.Errorf("the old leader ended with %d: %s", code, leader.stderr.String())
 	}

@@ -136,7 +136,7 @@ func (f *Flags) clusterSettings(p plugs.Table) []*cmdline.Setting {
 			Parse: p.ParseTransport(&f.cfg.Transport),
 		},
 		{
-			Name: "forward", Arg: "HOW",
+			Name: "forward", Arg: "MODE",
 			Usage:   "how a follower handles a request for the leader: proxy forwards it, redirect returns 307, reject returns 421",
 			Default: httpapi.Proxy.String(),
 			Parse:   forward(&f.cfg.Forward),
@@ -170,7 +170,7 @@ func (f *Flags) certSettings() []*cmdline.Setting {
 			Parse: cmdline.Text(&c.Key, cmdline.CheckFile),
 		},
 		{
-			Name: "raft-verify", Arg: "HOW",
+			Name: "raft-verify", Arg: "MODE",
 			Usage: "how to verify a peer when dialing: name requires its certificate to match the host of its Raft address; " +
 				"ca checks only the issuer",
 			Shown: string(certs.VerifyName),
@@ -211,7 +211,7 @@ func (f *Flags) logSettings() []*cmdline.Setting {
 	r := &f.cfg.Raft
 	return []*cmdline.Setting{
 		{
-			Name: "log-guard", Arg: "HOW",
+			Name: "log-guard", Arg: "MODE",
 			Usage: "integrity checks for a log store on disk: on; strict, which also protects the last entry but makes appends about twice as slow; " +
 				"or off; a directory keeps its last setting",
 			Shown: string(guard.On),
@@ -448,7 +448,7 @@ func (f *Flags) securedSettings() []*cmdline.Setting {
 	return []*cmdline.Setting{
 		{
 			Name: "secure",
-			Usage: "found a secured cluster, which issues its own certificates, encrypts all traffic and requires a login, or secure the node in DIR; " +
+			Usage: "create a secured cluster, which issues its own certificates, encrypts all traffic and requires a login, or secure the node in DIR; " +
 				"the directory remembers this setting",
 			Parse: cmdline.Bool(&f.cfg.Secure),
 		},
@@ -535,7 +535,7 @@ const helpHead = `keyval serve runs a node.
 
 Usage:
   keyval serve [flags] DIR
-  keyval [flags] DIR         the same
+  keyval [flags] DIR         same as above
 
 The node keeps its data in DIR. Each flag defaults to the environment variable in brackets,
 and DIR to KEYVAL_DIR; empty variables are ignored. A TIME is in seconds unless it has a

@@ -319,7 +319,7 @@ func httpsRequired(host string) api.Problem {
 		url = "https://" + host
 	}
 	return *newProblem(http.StatusBadRequest, "https_required",
-		"this node requires HTTPS: log in with keyval login "+url+", or write https:// before its address and trust its authority (-ca, curl --cacert); "+
+		"this node requires HTTPS: log in with keyval login "+url+", or put https:// before its address and trust its authority (-ca, curl --cacert); "+
 			"a joining node needs -join-token-file, or -http-cert and -http-key if the cluster has certificates from elsewhere")
 }
 

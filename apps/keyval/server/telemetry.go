@@ -226,7 +226,7 @@ func (f *Flags) traceSettings() []*cmdline.Setting {
 			},
 		},
 		{
-			Name: "trace-ratio", Arg: "PART",
+			Name: "trace-ratio", Arg: "RATIO",
 			Usage: "fraction of requests to trace, from 0 to 1, in addition to those that are already part of a trace; " +
 				"without -trace-endpoint, OpenTelemetry's environment variables select the collector",
 			Shown: "1",

@@ -70,7 +70,7 @@ func TestMove(t *testing.T) {
 	}
 	// What is written meanwhile comes with the next.
 	etcd.put(t, "late", "x")
-	if said := c.keyval(t, "import", "-dry-run", from); !strings.HasPrefix(said, "1 key would come, 0 change, 0 go and 1001 stay") {
+	if said := c.keyval(t, "import", "-dry-run", from); !strings.HasPrefix(said, "would add 1 key, change 0, delete 0 and keep 1001") {
 		t.Errorf("what is new is said to be %s", said)
 	}
 	// The import goes on when its cluster loses the leader.
