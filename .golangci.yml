@@ -5,7 +5,7 @@ run:
   allow-parallel-runners: true
 
 linters:
-  enable: # beside errcheck, govet, ineffassign, staticcheck and unused
+  enable: # in addition to errcheck, govet, ineffassign, staticcheck and unused
     - depguard
     - errorlint
     - fatcontext
@@ -22,8 +22,8 @@ linters:
   settings:
     depguard:
       rules:
-        # Who may import whom among our own modules is tested, from the import
-        # graph: imports_test.go of each module.
+        # Imports between our own modules are checked against the import graph by each module's
+        # imports_test.go.
         superseded:
           deny:
             - { pkg: log$, desc: use log/slog }
@@ -46,20 +46,20 @@ linters:
             - { pkg: github.com/forkbikash/keyval/storage/storagetest, desc: kits are for tests }
             - { pkg: github.com/forkbikash/keyval/transport/transporttest, desc: kits are for tests }
     errcheck:
-      exclude-functions: # giving up a connection: nothing is lost when that fails
+      exclude-functions: # no data is lost if closing a connection fails
         - (net.Conn).Close
         - (net.Listener).Close
     errorlint:
-      errorf: false # to wrap an error is to promise it
+      errorf: false # wrapping an error makes it part of the API
     forbidigo:
       analyze-types: true
       forbid:
-        # Leases, reads and retries go by the monotonic clock, which nobody sets. A time
-        # that went through one of these has lost it.
+        # Leases, reads and retries use the monotonic clock, which cannot be set. These
+        # functions drop the monotonic reading.
         - pattern: ^time\.Time\.(Unix|UnixMilli|UnixMicro|UnixNano|Round|Truncate|UTC|Local|In)$
-          msg: it goes by the clock that can be set
+          msg: it uses the wall clock, which can jump
         - pattern: ^time\.(Unix|UnixMilli|UnixMicro|Date|Parse|ParseInLocation)$
-          msg: it goes by the clock that can be set
+          msg: it uses the wall clock, which can jump
     nolintlint:
       require-explanation: true
       require-specific: true
@@ -75,7 +75,7 @@ linters:
         - name: unused-parameter
         - name: var-declaration
     staticcheck:
-      checks: [all, -QF*] # a quick fix is an offer, not a finding
+      checks: [all, -QF*] # a quick fix is a suggestion, not a finding
 
   exclusions:
     rules:

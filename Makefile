@@ -1,5 +1,5 @@
-# Needs Go, git and a POSIX shell. What else a target needs is built once from
-# tools/ into bin/tools. CONTRIBUTING.md says when to use which.
+# Needs Go, git and a POSIX shell. Other tools are built once from tools/ into bin/tools.
+# CONTRIBUTING.md explains when to use each target.
 
 GO      ?= go
 MODULES := $(GO) run ./modules
@@ -8,7 +8,7 @@ PACKAGE := github.com/forkbikash/keyval/apps/keyval
 .DEFAULT_GOAL := build
 .PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate controls scorecard scorecard-transports etcd-suites etcd-diff fuzz bench-results bench-recovery bench-sizes bench-backup bench-peers bench-etcd bench-freshness bench-handovers bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
 
-help: ## print this
+help: ## print this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-14s %s\n", $$1, $$2 }' Makefile
 
 # The program.
@@ -16,7 +16,7 @@ help: ## print this
 VERSION ?= $(patsubst apps/keyval/%,%,$(shell git describe --tags --always --dirty --match 'apps/keyval/v*'))
 LINK     = $(GO) build -trimpath -ldflags '-s -w -X $(PACKAGE)/app.version=$(VERSION)'
 
-build: ## build bin/keyval as it is released: it knows its version, and needs no cgo
+build: ## build bin/keyval like a release: with its version, and without cgo
 	CGO_ENABLED=0 $(LINK) -o bin/ $(PACKAGE)
 
 PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
@@ -32,11 +32,11 @@ dist/%: FORCE
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct)
 
 # The same commit gives the same bytes, wherever and whenever it is packaged.
-package: build cross ## make archives, .deb, .rpm, images and lists of modules in dist/packages: PLATFORMS=linux/amd64
+package: build cross ## build archives, .deb, .rpm, images and module lists in dist/packages: PLATFORMS=linux/amd64
 	cd tools/package && GOWORK=off $(GO) run . -version '$(VERSION)' -time '$(SOURCE_DATE_EPOCH)' \
 		-keyval bin/keyval $(PLATFORMS)
 
-package-check: ## install, upgrade, run and remove packages in roots of their own: needs root and debootstrap
+package-check: ## install, upgrade, run and remove packages in isolated root file systems: needs root and debootstrap
 	$(MAKE) package PLATFORMS=linux/amd64
 	sh scripts/debianroot.sh bin/debian
 	cd tools/package && VERSION='$(VERSION)' SOURCE_DATE_EPOCH='$(SOURCE_DATE_EPOCH)' GOWORK=off $(GO) test -count=1 -v .
@@ -44,32 +44,32 @@ package-check: ## install, upgrade, run and remove packages in roots of their ow
 DIR       ?= data
 LOG_STORE ?=
 KEYVAL     = bin/keyval
-# Not ?=, for some shells export a HOST, which is the machine's name.
+# Not ?=, because some shells export HOST as the machine's name.
 HOST       = localhost
 
 cluster: build ## run three local nodes until Ctrl-C: DIR=data LOG_STORE=wal HOST=localhost
 	@HOST='$(HOST)' sh scripts/cluster.sh '$(KEYVAL)' '$(DIR)' $(LOG_STORE:%=-log-store=%)
 
-clean: ## delete what was built, the tools too
+clean: ## delete all build output, including the tools
 	rm -rf bin dist
 
-# Modules with a workspace of their own: as others would write them, or with what only
-# a comparison needs.
+# Modules with their own workspace: those written as third parties would write them, and those
+# with dependencies that only a comparison needs.
 APART := $(wildcard examples/*) bench/peers bench/handovers deploy/kubernetes robustness/etcd/clients robustness/etcd/kubernetes robustness/pages robustness/stores
-# These run without the race detector, which would spend minutes on the engines of others and on simulated
-# power cuts. Our own part of the log stores has its tests in the folders below storage, which run with it.
+# These run without the race detector, which would spend minutes on third-party engines and
+# simulated power cuts. Our own log store code is tested in the directories below storage, which
+# run with it.
 STORES   := storage sqlitestore apps/keyval-sqlite apps/keyval/offline logstore/logstoretest
 RACELESS := deploy/kubernetes robustness/etcd/clients robustness/etcd/kubernetes robustness/pages robustness/stores
 
 # Tests.
 
-# The race detector needs cgo and a C compiler. CI always asks for it.
+# The race detector needs cgo and a C compiler. CI always enables it.
 RACE      ?= $(filter true,$(CI))
 TESTFLAGS ?=
 
-# Some tests run the built program, whose source the test cache does not see: an old result
-# would prove nothing, so each test runs. A test in a file with the build constraint long is
-# left to test-long.
+# Some tests run the built program, whose source the test cache does not track, so results are
+# never cached. Tests in files with the build constraint long run only in test-long.
 TESTS = GO='$(GO)' GOTESTSUM='$(TEST_TOOLS)/gotestsum' RACE='$(RACE)' RACELESS='$(RACELESS)' STORES='$(STORES)' APART='$(APART)' \
 	sh scripts/test.sh
 
@@ -79,21 +79,21 @@ test: tools-test ## run the quick tests of all modules: PKG=./core/node RACE=1 T
 test-long: tools-test tools-etcd build ## run only the tests that make test leaves out
 	@KEYVAL_TEST_ETCD="$${KEYVAL_TEST_ETCD:-$(ETCD_TOOLS)/server}" BINARY='$(CURDIR)/bin/keyval' $(TESTS) long '$(PKG)' $(TESTFLAGS)
 
-test-all: ## run all tests, also those that need root, Chromium, FUSE and other programs
+test-all: ## run all tests, including those that need root, Chromium, FUSE and other programs
 	@$(MAKE) -k test test-long
 
-race: ## run the quick tests, looking for data races
+race: ## run the quick tests with the race detector
 	@$(MAKE) test RACE=1
 
 CUTS    ?= 1000
-# A file, to which certify and corruption add how much they did. Corruption goes on from
-# there; what certify does is never the same.
+# A file to which certify and corruption append their totals. Corruption resumes from there;
+# certify tries different cases on each run.
 FIGURES ?=
 
-# At CUTS moments each the power goes, for every durable log store, unguarded and
-# guarded, and as many bits flip under the guarded ones. Needs Linux with FUSE.
-# Then all is tried with each log store that the other tests try with one of them.
-certify: ## take the power away from the log stores, damage them, test all with each: CUTS=1000
+# Cuts the power at CUTS points for every durable log store, with and without the guard, and
+# flips as many bits under the guarded ones. Needs Linux with FUSE. Then the tests that normally
+# use one log store run with each of them.
+certify: ## test the log stores under power cuts and corruption, and run all tests with each: CUTS=1000
 	cd storage && KEYVAL_FIGURES=$(abspath $(FIGURES)) KEYVAL_CRASH_CUTS=$(CUTS) $(GO) test -tags long -count=1 -timeout 2h -v -run '^TestCrash' .
 	cd storage && KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h -run '^TestRules' .
 	cd sqlitestore && KEYVAL_FIGURES=$(abspath $(FIGURES)) KEYVAL_CRASH_CUTS=$(CUTS) $(GO) test -tags long -count=1 -timeout 1h -v -run '^TestCrash' .
@@ -103,7 +103,7 @@ certify: ## take the power away from the log stores, damage them, test all with 
 HOURS  ?= 1
 REPORT ?= soak
 
-soak: ## have clusters live through faults, and report: HOURS=1 REPORT=soak
+soak: ## run clusters under faults, and write a report: HOURS=1 REPORT=soak
 	$(GO) run ./robustness/cmd/soak -hours $(HOURS) -report $(REPORT)
 
 CASES ?= 5000
@@ -113,28 +113,29 @@ corruption: ## damage a node's files, and write the table in docs/reliability.md
 
 SCORECARD = $(CURDIR)/bin/scorecard/stores
 
-# Takes eight minutes on two processors that do little else.
-scorecard: ## hold the log stores to every rule, measure them, and write docs/bench/log-stores.md
+# Takes eight minutes on two otherwise idle processors.
+scorecard: ## check the log stores against every rule, measure them, and write docs/bench/log-stores.md
 	cd robustness/stores && $(GO) run . -dir '$(SCORECARD)'
 	cd robustness/stores/page && $(GO) run . '$(SCORECARD)'
 
-# Minutes go to transports that wait for ever, and hardly any processor.
-scorecard-transports: ## hold transports to every rule, and write docs/bench/transports.md
+# Takes minutes, because some transports hang, but uses little CPU.
+scorecard-transports: ## check transports against every rule, and write docs/bench/transports.md
 	$(GO) run ./robustness/cmd/transports -dir bin/scorecard/transports -docs docs/bench/transports.md
 
 SEED ?= 1
 
-# Without the race detector, which takes ten times as long and has its own runs in
-# the tests. What a failed run leaves is in the directory that it names.
+# Runs without the race detector, which takes ten times as long and is covered by the tests. A
+# failed run prints the directory that holds its artifacts.
 simulate: HOURS = 10
 simulate: ## run clusters under faults in virtual time: HOURS=10 SEED=1 RESULTS=file
 	@sh scripts/simulate.sh '$(GO)' $(HOURS) $(SEED) $(RESULTS)
 
-controls: ## break one rule after the other, and see that the simulation notices
+controls: ## break each rule in turn, and check that the simulation detects it
 	cd robustness && $(GO) test -tags keyval_unsafe -count=1 -timeout 30m -v -run '^TestBrokenRule$$' ./sim
 
-# The last line says how many tests of others passed. What does not, and why, is in the README there.
-etcd-suites: build tools-etcd tools-kubernetes ## compare keyval with etcd through etcdctl, and run the tests that etcd and Kubernetes have
+# The last line says how many third-party tests passed. The README there lists the failures and
+# their reasons.
+etcd-suites: build tools-etcd tools-kubernetes ## compare keyval with etcd through etcdctl, and run the test suites of etcd and Kubernetes
 	@failed=; for module in clients kubernetes; do \
 		(cd robustness/etcd/$$module && KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval KEYVAL_TEST_ETCD=$(ETCD_TOOLS)/server \
 			KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h .) || failed=1; done; \
@@ -149,8 +150,8 @@ FUZZTIME ?= 10s
 fuzz: ## run each fuzz target: FUZZTIME=10s
 	@GO='$(GO)' sh scripts/fuzz.sh $(FUZZTIME)
 
-# Measurements, which want the machine for themselves. The results are in docs/bench, and
-# make plots brings them into the documentation.
+# Benchmarks, which need an idle machine. The results are in docs/bench, and make plots copies
+# them into the documentation.
 
 BENCH     ?= .
 BENCHTIME ?= 1s
@@ -163,35 +164,35 @@ bench-recovery: ## measure starts after a crash, with up to ten million keys, in
 	@sh scripts/measured.sh docs/bench/recovery.txt 'make bench-recovery' \
 		$(GO) test -run '^$$' -bench Recovery -benchtime 1x -timeout 1h ./bench
 
-bench-sizes: ## measure what people do with 1, 10 and 100 times as much, in ten minutes
+bench-sizes: ## measure common operations at 1, 10 and 100 times the size, in ten minutes
 	@sh scripts/measured.sh docs/bench/sizes.txt 'make bench-sizes' \
 		$(GO) test -run '^$$' -bench Sizes -benchtime 1x -timeout 1h ./bench
 
-bench-backup: ## measure writes while backups are made, with up to a million keys, in two minutes
+bench-backup: ## measure writes during backups, with up to a million keys, in two minutes
 	@sh scripts/measured.sh docs/bench/backup.txt 'make bench-backup' \
 		$(GO) test -run '^$$' -bench Backup -benchtime 1x -timeout 1h ./bench
 
 PEERS_FLAGS ?=
 PEERS        = cd bench/peers && exec $(GO) run . -keyval $(CURDIR)/bin/keyval -etcd $(ETCD_TOOLS)/server -etcd-benchmark $(ETCD_TOOLS)/benchmark
 
-bench-peers: build tools-etcd ## measure keyval beside etcd, in turns, in eight minutes: PEERS_FLAGS='-rounds 1'
+bench-peers: build tools-etcd ## measure keyval and etcd alternately, in eight minutes: PEERS_FLAGS='-rounds 1'
 	@sh scripts/measured.sh docs/bench/peers.txt 'make bench-peers$(if $(PEERS_FLAGS), PEERS_FLAGS="$(PEERS_FLAGS)")' \
 		sh -c '$(PEERS) -run "op=(write|read|leader)" $(PEERS_FLAGS)'
 
-bench-etcd: build tools-etcd ## have the benchmark that etcd brings measure keyval and etcd, in turns, in five minutes
+bench-etcd: build tools-etcd ## run etcd's benchmark against keyval and etcd alternately, in five minutes
 	@sh scripts/measured.sh docs/bench/etcd.txt 'make bench-etcd$(if $(PEERS_FLAGS), PEERS_FLAGS="$(PEERS_FLAGS)")' sh -c '$(PEERS) -run op=benchmark -peers etcd,keyval-etcd-api,nothing-etcd-api $(PEERS_FLAGS)'
 
-bench-freshness: build tools-etcd ## measure how soon followers show a write, beside etcd, in a minute
+bench-freshness: build tools-etcd ## measure how soon followers show a write, compared with etcd, in a minute
 	@sh scripts/measured.sh docs/bench/freshness.txt 'make bench-freshness' sh -c '$(PEERS) -run shown -rounds 5'
 
 bench-handovers: ## count the goroutines and threads that a write wakes, and each line that does it: CLIENTS=64
 	@cd bench/handovers && $(GO) run . -clients '$(CLIENTS)' $(HANDOVERS_FLAGS)
 
-pictures: build ## take the pictures in docs/learn and docs/web again, in three minutes: needs Chromium
+pictures: build ## retake the screenshots in docs/learn and docs/web, in three minutes: needs Chromium
 	cd robustness/pages && CI=true KEYVAL_DOCS=$(CURDIR)/docs KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval \
 		$(GO) test -tags long -count=1 -timeout 30m -v -run '^TestPictures' .
 
-plots: ## draw the results, and write the tables of docs/performance.md
+plots: ## plot the results, and write the tables of docs/performance.md
 	cd tools && GOWORK=off $(GO) run ./plots
 
 CLIENTS ?= 1
@@ -204,7 +205,7 @@ bench-compare: tools-generate ## compare speed with another revision: BASE=main 
 
 # The source.
 
-lint: lint-go lint-proto lint-js ## run the linters, go vet, and see that generated code is current
+lint: lint-go lint-proto lint-js ## run the linters, go vet, and check that generated code is current
 
 # The linters include go vet.
 lint-go: GOLANGCI = $(LINT_TOOLS)/golangci-lint
@@ -222,7 +223,7 @@ lint-proto: tools-buf tools-generate
 	$(BUF_TOOLS)/buf lint
 	PATH="$(GENERATE_TOOLS):$$PATH" sh scripts/generated.sh $(BUF_TOOLS)/buf
 
-# Node.js and npm are needed for this alone, and for the tests of the pages.
+# Node.js and npm are needed only for this and for the tests of the pages.
 JS_TOOLS = tools/js/node_modules
 
 lint-js: $(JS_TOOLS)/.package-lock.json ## check the types of the pages' JavaScript, and lint it
@@ -244,7 +245,7 @@ generate: tools-buf tools-generate ## generate Go from the .proto files
 tidy: ## complete each go.mod and go.sum (plain go mod tidy cannot)
 	cd tools && GOWORK=off $(MODULES) tidy
 
-tidy-check: ## see that each go.mod and go.sum is complete
+tidy-check: ## check that each go.mod and go.sum is complete
 	cd tools && GOWORK=off $(MODULES) tidy-check
 	cd tools && GOWORK=off $(GO) mod tidy -diff
 	cd tools/lint && GOWORK=off $(GO) mod tidy -diff
@@ -258,22 +259,22 @@ tidy-check: ## see that each go.mod and go.sum is complete
 standalone: ## build and vet each module outside the workspace
 	cd tools && GOWORK=off $(MODULES) standalone
 
-install-check: ## go install the program from a proxy that has the working tree
+install-check: ## go install the program from a proxy that serves the working tree
 	cd tools && GOWORK=off $(MODULES) install-check apps/keyval
 
-# Commits whose users were promised that all goes on working: the first release, and where
-# later exported names, routes and flags had come to be used.
+# Commits that keyval must stay compatible with: the first release, and later commits whose
+# exported names, routes and flags came into use.
 RELEASES := d1b1f53 aba24ca 7df5069 ec7a4f1 b50ed3e 4f40cf6 f923032
-# Each was held to those before it, so that the newest stands for all.
+# Each was checked against its predecessors, so checking the newest covers all.
 RELEASED ?= $(lastword $(RELEASES))
 
-promises: tools-promises ## see that what was written for earlier releases still works
+promises: tools-promises ## check compatibility with earlier releases
 	@sh scripts/promises.sh '$(GO)' '$(PROMISES_TOOLS)' $(RELEASED)
 
 VULNDB ?= https://vuln.go.dev
 
-# What others run or import. The rest of the workspace tests and measures that.
-vulncheck: tools-vuln ## look for known vulnerabilities in what keyval calls: VULNDB=file:///a/copy
+# The modules that users run or import. The rest of the workspace tests and measures them.
+vulncheck: tools-vuln ## look for known vulnerabilities in code that keyval calls: VULNDB=file:///a/copy
 	@sh scripts/vulncheck.sh '$(VULN_TOOLS)/govulncheck' '$(VULNDB)' \
 		-C apps/keyval $(foreach module,apps/keyval apps/keyval-sqlite client core logstore rafttransport sqlitestore storage transport,github.com/forkbikash/keyval/$(module)/...)
 
@@ -281,12 +282,11 @@ vulncheck: tools-vuln ## look for known vulnerabilities in what keyval calls: VU
 require: # make the modules require each other at VERSION
 	cd tools && GOWORK=off $(MODULES) require $(VERSION)
 
-release: ## say how to release, or do it: VERSION=v0.2.0 DRY_RUN=0
+release: ## print the release commands, or run them: VERSION=v0.2.0 DRY_RUN=0
 	@GO='$(GO)' VERSION='$(if $(filter command line environment,$(origin VERSION)),$(VERSION))' DRY_RUN=$(or $(DRY_RUN),1) sh scripts/release.sh
 
-# The tools. Each group is a module of its own, so that none forces another's
-# dependencies, and lies in a folder named after what it is built from, so that
-# it is built again when that has changed and only then.
+# The tools. Each group is a separate module, so that their dependencies do not conflict. Its
+# directory is named after a hash of its inputs, so that it is rebuilt only when they change.
 
 tools = $(CURDIR)/bin/tools/$(1)-$(shell ($(GO) version; cat tools/$(2)/go.mod tools/$(2)/go.sum) | git hash-object --stdin | cut -c1-12)
 
@@ -299,13 +299,13 @@ VULN_TOOLS     := $(call tools,vuln,vuln)
 GENERATE_TOOLS := $(call tools,generate,.)
 
 .PHONY: tools-prometheus
-tools-prometheus: ## unpack Debian's prometheus and promtool, which tests of the alerts call
+tools-prometheus: ## unpack Debian's prometheus and promtool, for the alert tests
 	@sh scripts/unpack.sh prometheus $(CURDIR)/bin/tools/prometheus
 
 KUBERNETES := 1.34.3
 
 .PHONY: tools-kubernetes
-tools-kubernetes: ## install the control plane of Kubernetes from conda-forge, which a test runs: needs micromamba
+tools-kubernetes: ## install the Kubernetes control plane from conda-forge, for a test: needs micromamba
 	@sh robustness/etcd/kubernetes/install.sh $(KUBERNETES) $(CURDIR)/bin/tools/kubernetes
 
 .PHONY: tools-lint tools-buf tools-test tools-etcd tools-promises tools-vuln tools-generate

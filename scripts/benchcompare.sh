@@ -1,7 +1,7 @@
 #!/bin/sh
 # usage: benchcompare.sh BENCHSTAT BASE PACKAGE BENCH COUNT
 #
-# Measures the revision BASE and the working tree in turns, and has benchstat compare them.
+# Benchmarks the revision BASE and the working tree alternately, and compares them with benchstat.
 set -eu
 
 benchstat=$1 base=$2 package=$3 bench=$4 count=$5

@@ -1,8 +1,8 @@
 #!/bin/sh
 # usage: [HOST=localhost] cluster.sh KEYVAL DIR [FLAG...]
 #
-# Runs three nodes on this machine, at the address HOST, with their data in DIR
-# and prints what each has to say behind its name. Ctrl-C stops them.
+# Runs three local nodes at the address HOST, with their data in DIR, and prefixes
+# each node's output with its name. Ctrl-C stops them.
 set -eu
 
 keyval=$1 dir=$2 host=${HOST:-localhost}
@@ -13,16 +13,16 @@ pids=
 stop() {
 	for pid in $pids; do kill -TERM "$pid" 2>/dev/null || :; done
 }
-trap : INT # which the terminal sends to the nodes as well
+trap : INT # the terminal also sends it to the nodes
 trap stop TERM HUP
 trap 'rm -rf "$pipes"' EXIT
 
-# label prints its input line by line, at once, which neither sed nor awk promises.
+# label prints each input line immediately, which neither sed nor awk guarantees.
 label() {
 	while IFS= read -r line; do printf '%s | %s\n' "$1" "$line"; done
 }
 
-# start runs a node behind a pipe, not in a pipeline, for the sake of its pid.
+# start runs a node behind a pipe, not in a pipeline, so that its pid is known.
 start() {
 	name=$1
 	shift
@@ -38,7 +38,7 @@ start node0 "$@" -haddr "$host":11000 -raddr "$host":12000
 start node1 "$@" -haddr "$host":11001 -raddr "$host":12001 -join "$host":11000
 start node2 "$@" -haddr "$host":11002 -raddr "$host":12002 -join "$host":11000
 
-# A trapped signal ends a wait early, so each is asked for again until it is gone.
+# A trapped signal ends a wait early, so wait again until each node has exited.
 failed=0
 for pid in $pids; do
 	while :; do

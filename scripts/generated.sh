@@ -1,7 +1,7 @@
 #!/bin/sh
 # usage: generated.sh BUF
 #
-# Fails, and shows why, unless the generated code is what generating it now gives.
+# Fails and shows the differences if the generated code is out of date.
 set -eu
 
 buf=$1

@@ -1,8 +1,8 @@
 #!/bin/sh
 # usage: measured.sh FILE LABEL COMMAND...
 #
-# Runs a benchmark, and keeps what it prints in FILE, below the date, the machine and
-# LABEL, which is how to do it again. A benchmark that fails leaves FILE as it was.
+# Runs a benchmark and saves its output in FILE, below the date, the machine and LABEL,
+# the command that repeats it. A failed benchmark leaves FILE unchanged.
 set -eu
 
 file=$1 label=$2

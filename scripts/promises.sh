@@ -12,12 +12,12 @@ old=$(mktemp -d)
 trap 'rm -rf "$old"' EXIT
 broken=0
 
-# They are the newest versions that this program writes and reads, and go up.
+# These are the newest versions that the program writes and reads, so they increase.
 allowed='\(command.Version\|datadir.Format\): value changed'
 
-# A type that moved to another module leaves an alias, which is the same type to whoever
-# uses it. apidiff compares where types are declared: a line that says nothing else is no
-# change. The moved type itself is held to what it was where it is declared now.
+# A type that moved to another module leaves an alias, which is the same type for its
+# users. apidiff compares where types are declared, so a line that reports only that is
+# ignored. The moved type itself is compared with its old form in its new module.
 aliased() {
 	awk '{
 		line = $0
@@ -36,14 +36,14 @@ modules() { # in go.work
 	"$go" work edit -json | sed -n 's|.*"DiskPath": "\./\(.*\)".*|\1|p'
 }
 
-commands() { # that a program knows, a line each
+commands() { # of a program, one per line
 	"$1" __complete ''
 	for group in lease log cert; do
 		"$1" __complete "$group" '' | sed "s/^/$group /"
 	done
 }
 
-flags() { # commands with one flag each, and those that go before any
+flags() { # commands with one flag each, and the global flags
 	"$1" __complete -
 	commands "$1" | while read -r command; do
 		# shellcheck disable=SC2086 # it may be two words
@@ -63,7 +63,7 @@ for commit in "$@"; do
 		(cd "$old/$commit/$module" && "$tools/apidiff" -m -w "$old/api" "$path") 2>"$old/said" || { cat "$old/said" >&2; exit 1; }
 		(cd "$module" && "$tools/apidiff" -m -incompatible "$old/api" "$path") 2>"$old/said" >"$old/changes" || { cat "$old/said" >&2; exit 1; }
 		if aliased <"$old/changes" | grep -v "$allowed"; then
-			echo "$path: programs that use this break" >&2
+			echo "$path: these changes break programs that use it" >&2
 			broken=1
 		fi
 	done
@@ -73,7 +73,7 @@ for commit in "$@"; do
 	(cd "$old/$commit" && "$go" build -o "$old/then" "$package")
 	flags "$old/then" | sort >"$old/had"
 	if comm -23 "$old/had" "$old/flags" | grep .; then
-		echo "these flags are gone, which scripts use" >&2
+		echo "these flags were removed, which breaks scripts" >&2
 		broken=1
 	fi
 done

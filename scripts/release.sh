@@ -2,11 +2,11 @@
 # usage: VERSION=v0.2.0 DRY_RUN=0 release.sh
 #
 # Releases every module of the workspace at one version, in two steps: first the
-# modules that others require, then those that require them, so that nobody can
-# ask for a program whose libraries are not there yet. With DRY_RUN=1 it prints
-# the commands and changes nothing.
+# libraries, then the modules that require them, so that a program is never
+# available before its libraries. With DRY_RUN=1 it prints the commands and
+# changes nothing.
 #
-# A tag is forever: the module proxies keep what they saw under it.
+# A tag is permanent: module proxies cache its contents.
 set -eu
 
 GO=${GO:-go}

@@ -1,10 +1,10 @@
 #!/bin/sh
 # usage: simulate.sh GO HOURS SEED [RESULTS]
 #
-# Simulates clusters under faults for HOURS of virtual time, in runs of half an hour from
-# SEED on. Each has a process and a processor to itself, which costs less than several
-# goroutines at a time that wait for each other. What comes of a run is a line of the file
-# RESULTS, and those that are in it are not made again.
+# Simulates clusters under faults for HOURS of virtual time, in half-hour runs starting at
+# SEED. Each run has its own process and processor, which is cheaper than parallel goroutines
+# that wait for each other. Each result is a line in the file RESULTS, and runs that are
+# already listed there are skipped.
 set -eu
 
 go=$1 hours=$2 seed=$3 results=${4:-$(mktemp)}

@@ -2,20 +2,20 @@
 # usage: test.sh quick|long 'FOLDERS' [FLAG...]
 #
 # Runs the quick tests, or the long ones: those in files with the build constraint long.
-# FOLDERS are such as ./core/node or ./core/..., and empty for all modules. The flags are
-# those of go test. The environment has GO and GOTESTSUM, RACE if the race detector is on,
-# STORES and APART (see the Makefile), in RACELESS what the race detector leaves out, and in
-# BINARY the program that those tests run, or nothing if they build it.
+# FOLDERS are patterns such as ./core/node or ./core/..., or empty for all modules. The flags go
+# to go test. The environment sets GO and GOTESTSUM, RACE to enable the race detector, STORES
+# and APART (see the Makefile), RACELESS for what runs without the race detector, and BINARY
+# for the program that the tests run (empty if they build it).
 set -u
 
 level=$1 folders=$2
 shift 2
 failed=
-# By default each program with the race detector sleeps for a second before it exits.
+# By default, a program built with the race detector sleeps for a second before it exits.
 export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
 
-# group tests PACKAGES, which share a module or the workspace, as seen from DIR. A failed
-# group does not keep the others from being tested.
+# group tests PACKAGES, which share a module or the workspace, relative to DIR. The other
+# groups still run if one fails.
 group() { # DIR 'PACKAGES' [FLAG...]
 	dir=$1 packages=$2
 	shift 2
@@ -64,7 +64,7 @@ if [ -n "$folders" ]; then
 		esac
 	done
 else
-	# Packages begin in the order in which they are named: those first that take longest.
+	# Packages start in the order listed, so the slowest come first.
 	stores=$(printf '/%s$|' $STORES)
 	group . "./apps/keyval/process ./apps/keyval/walkthrough $("$GO" list work | grep -vE "${stores%|}")" "$@"
 	for module in $APART; do group "$module" ./... "$@"; done

@@ -1,12 +1,12 @@
 #!/bin/sh
-# Unpacks a Debian package into a folder, unless that is there: sh unpack.sh PACKAGE FOLDER.
+# Unpacks a Debian package into a folder, unless the folder exists: sh unpack.sh PACKAGE FOLDER.
 # Nothing is installed, so none of its services is started.
 set -eu
 package=$1 to=$2
 [ ! -d "$to" ] || exit 0
 for tool in apt-get dpkg-deb; do
 	command -v "$tool" >/dev/null || {
-		echo "$tool is missing, which unpacks Debian's $package: install that, or run this on Debian" >&2
+		echo "$tool is needed to unpack Debian's $package: install it, or run this on Debian" >&2
 		exit 1
 	}
 done

@@ -1,9 +1,9 @@
 #!/bin/sh
 # usage: vulncheck.sh GOVULNCHECK DATABASE ARGUMENT...
 #
-# Runs govulncheck with the arguments. It fails if the packages call what is known to be vulnerable, also in Go's own library. Where
-# the database cannot be reached, it says in a line that begins with NOT CHECKED that nothing
-# is known, and does not fail: no change can mend that.
+# Runs govulncheck with the arguments, and fails if the packages call code with a known
+# vulnerability, including in the standard library. If the database is unreachable, it prints a
+# line that begins with NOT CHECKED and succeeds, because no code change can fix that.
 set -u
 
 govulncheck=$1 database=$2
@@ -23,7 +23,7 @@ not_checked() {
 reachable || not_checked
 "$govulncheck" -db "$database" "$@"
 code=$?
-# It has one code for whatever keeps it from looking, also for packages that do not build.
+# It uses one exit code for every failure to scan, including packages that do not build.
 if [ $code -eq 1 ]; then
 	reachable || not_checked
 fi

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Runs after the package is installed or upgraded: with "configure" and the old version from dpkg,
-# with the number of versions that are there now from rpm.
+# Runs after the package is installed or upgraded. dpkg passes "configure" and the old version;
+# rpm passes the number of versions now installed.
 set -e
 
 case "$1" in
@@ -15,10 +15,10 @@ if ! getent passwd keyval >/dev/null; then
 fi
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
-	# Only this node: which of several is restarted when is for whoever upgrades them.
+	# Restart only this node: the operator decides the order of a rolling upgrade.
 	[ -z "$upgraded" ] || systemctl try-restart keyval.service
 fi
-# It is not started the first time: alone it would found a cluster, and then could join no other.
+# Do not start on first install: the node would bootstrap its own cluster and could not join another.
 if [ -z "$upgraded" ]; then
 	echo "keyval: say in /etc/keyval.env which cluster it belongs to, then: systemctl enable --now keyval"
 fi

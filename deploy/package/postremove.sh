@@ -1,6 +1,6 @@
 #!/bin/sh
-# Runs after the package was removed, upgraded or purged. Data goes only when somebody asks for
-# that, which dpkg calls purge and rpm does not know.
+# Runs after the package is removed, upgraded or purged. Data is deleted only by dpkg's purge;
+# rpm has no equivalent.
 set -e
 
 case "$1" in

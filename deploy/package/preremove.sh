@@ -1,6 +1,6 @@
 #!/bin/sh
-# Runs before the package is removed or upgraded: with "remove" from dpkg, with 0 from rpm if no
-# version will be left.
+# Runs before the package is removed or upgraded. On removal, dpkg passes "remove", and rpm
+# passes 0 if no version will be left.
 set -e
 
 case "$1" in

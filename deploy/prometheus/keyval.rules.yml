@@ -1,18 +1,18 @@
-# Alerts for a keyval cluster. docs/alerts.md says of each what to do, and which ways of
-# discovery they work with.
+# Alerts for a keyval cluster. docs/alerts.md explains how to respond to each, and which
+# service discovery methods they work with.
 
 groups:
   - name: keyval
     rules:
-      # One series for each node that answers, however often Prometheus has discovered it. If a
-      # target has the label node or cluster, Prometheus renames that of keyval to exported_*.
+      # One series for each node that responds, even if Prometheus discovered it several times. If a
+      # target has the label node or cluster, Prometheus renames keyval's label to exported_*.
       - record: instance:keyval_node_info:present
         expr: |
           topk by (job, instance) (1, group by (job, instance, namespace, pod, cluster, exported_cluster, member) (
             label_replace(label_replace(keyval_node_info, "member", "$1", "node", "(.+)"), "member", "$1", "exported_node", "(.+)")
           ))
 
-      # The targets that are known to be nodes, also while they are down.
+      # The targets that are known to be nodes, even while they are down.
       - record: instance:keyval_node_info:seen1d
         expr: |
           last_over_time(instance:keyval_node_info:present[1d])
@@ -50,7 +50,7 @@ groups:
           description: "{{ $labels.instance }} found that members differ at the same log entry."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalstatediffers
 
-      # The target of a node is down; or it is gone, as that of a deleted pod is, and the node is
+      # A node's target is down, or has disappeared (as with a deleted pod) while the node is
       # still a member.
       - alert: KeyvalNodeDown
         expr: |

@@ -1,4 +1,4 @@
-# Scrapes a cluster and looks after it. docs/metrics.md tells more.
+# Scrapes a cluster and evaluates its alerts. See docs/metrics.md.
 
 global:
   scrape_interval: 15s
@@ -8,11 +8,11 @@ rule_files:
   - keyval.rules.yml
 
 scrape_configs:
-  # Any name will do. With one that begins with keyval, a node that has never answered alerts, too.
+  # Any name works. If it begins with keyval, a node that has never responded also raises an alert.
   - job_name: keyval
     static_configs:
       - targets: ["10.0.0.1:11000", "10.0.0.2:11000", "10.0.0.3:11000"]
-    # For a secured cluster, the token of a user with the right metrics, and its authority:
+    # For a secured cluster, set the token of a user with the metrics right, and the cluster's CA:
     # scheme: https
     # authorization: {credentials_file: /etc/prometheus/keyval.token}
     # tls_config: {ca_file: /etc/prometheus/keyval-ca.crt}

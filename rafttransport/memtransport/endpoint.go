@@ -230,7 +230,7 @@ func (e *endpoint) handle(r *request) answer {
 	select {
 	case a := <-answers:
 		if a.Error != nil {
-			a.Error = errors.New(a.Error.Error()) // only the text crosses a wire
+			a.Error = errors.New(a.Error.Error()) // a real network carries only the text
 		}
 		return answer{response: deepCopy(a.Response), err: a.Error, ofRaft: true}
 	case <-e.ctx.Done():

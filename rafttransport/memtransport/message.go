@@ -250,7 +250,7 @@ func (r *request) arrive() {
 	peer := n.at(r.target)
 	if peer == nil || !peer.begin() {
 		n.trace(r.Message, Refused, 0)
-		r.answer(answer{err: errors.New("connection refused: nobody is there")})
+		r.answer(answer{err: errors.New("connection refused: no listener at that address")})
 		return
 	}
 	defer peer.work.Done()

@@ -125,7 +125,7 @@ var wrongCalls = map[string]wrong{
 	"no-cluster":           misconfigured(func(c *rafttransport.Config) { c.ClusterID = cmp.Or(c.ClusterID, "none") }),
 
 	"nobody": sends(func(_ *twisted, c call) error {
-		if err := c.send(); err != nil && !contains(err, "nobody is there") {
+		if err := c.send(); err != nil && !contains(err, "no listener at that address") {
 			return err
 		}
 		return nil
@@ -137,7 +137,7 @@ var wrongCalls = map[string]wrong{
 				return err
 			}
 			err := c.send()
-			if err != nil && contains(err, "nobody is there") {
+			if err != nil && contains(err, "no listener at that address") {
 				down.set(c.addr, fmt.Errorf("%s is down", c.addr))
 			}
 			return err

@@ -6,7 +6,7 @@
 
 // The bytes of a keyval log entry, after its one-byte format version.
 //
-// Field numbers are forever: a log written today is replayed by every later
+// Field numbers are permanent: a log written today is replayed by every later
 // release. Add fields and operations, never renumber or reuse one, and raise
 // command.Version when an older release could not apply the result.
 
@@ -27,16 +27,16 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Encryption is how the nodes of a cluster talk to each other, and to clients. Nodes
-// understand each other that are at neighbouring steps.
+// Encryption is how the nodes of a cluster talk to each other and to clients. Nodes at adjacent
+// steps are compatible.
 type Encryption int32
 
 const (
-	// As the flags of each node say.
+	// Each node's flags decide.
 	Encryption_ENCRYPTION_UNSPECIFIED Encryption = 0
-	// Plain text and TLS are both taken, and nodes call each other in plain text.
+	// Both plain text and TLS are accepted, and nodes call each other in plain text.
 	Encryption_ENCRYPTION_ACCEPTED Encryption = 1
-	// Both are taken, and nodes call each other with TLS.
+	// Both are accepted, and nodes call each other with TLS.
 	Encryption_ENCRYPTION_SENT Encryption = 2
 	// Plain text is refused.
 	Encryption_ENCRYPTION_REQUIRED Encryption = 3
@@ -85,18 +85,18 @@ func (Encryption) EnumDescriptor() ([]byte, []int) {
 	return file_command_commandpb_command_proto_rawDescGZIP(), []int{0}
 }
 
-// Right is for what is no key.
+// Right allows operations that are not about keys.
 type Right int32
 
 const (
 	Right_RIGHT_UNSPECIFIED Right = 0
-	// To admit nodes to the cluster, and to remove them.
+	// Add and remove members.
 	Right_RIGHT_MEMBERS Right = 1
-	// To change the cluster's settings.
+	// Change the cluster's settings.
 	Right_RIGHT_SETTINGS Right = 2
-	// To read everything at once, and to put it back.
+	// Back up and restore all data.
 	Right_RIGHT_BACKUP Right = 3
-	// To read how the nodes are, and no key.
+	// Read the nodes' status and metrics, but no keys.
 	Right_RIGHT_METRICS Right = 4
 )
 
@@ -260,11 +260,11 @@ type Token_Kind int32
 
 const (
 	Token_KIND_UNSPECIFIED Token_Kind = 0
-	// Made for a program.
+	// Created for a program.
 	Token_KIND_PROGRAM Token_Kind = 1
-	// Made by logging in.
+	// Created by logging in.
 	Token_KIND_LOGIN Token_Kind = 2
-	// For machines that join, and nothing else. It belongs to whoever made it.
+	// Only for joining the cluster. It belongs to the user who created it.
 	Token_KIND_JOIN Token_Kind = 3
 )
 
@@ -312,7 +312,7 @@ func (Token_Kind) EnumDescriptor() ([]byte, []int) {
 }
 
 // Entry is one Raft log entry: commands that were proposed at about the same
-// time, applied in order, each succeeding or failing by itself.
+// time, applied in order, each succeeding or failing independently.
 type Entry struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Commands      []*Command             `protobuf:"bytes,1,rep,name=commands,proto3" json:"commands,omitempty"`
@@ -364,18 +364,18 @@ type Command struct {
 	// with the request's number in it, or a key that the client chose.
 	SessionId uint64 `protobuf:"varint,1,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
 	RequestId uint64 `protobuf:"varint,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// The client has the answers to all of the session's requests up to this one.
+	// The client has received the responses to all of the session's requests up to this one.
 	Acknowledged   uint64 `protobuf:"varint,3,opt,name=acknowledged,proto3" json:"acknowledged,omitempty"`
 	IdempotencyKey []byte `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	// Hash of the request, by which a key that is used for another is noticed.
+	// Hash of the request, to detect a key that is reused for a different request.
 	Fingerprint uint64 `protobuf:"fixed64,5,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
-	// Answers to requests with a key are numbered from 1. This is the least number
-	// that the one to this request can have: 1 more than there had been when the
-	// client first sent it. So it is known whether the answer can have been given
-	// and forgotten. 0 does not tell. Since version 2.
+	// Responses to requests with a key are numbered from 1. This is the lowest number that this
+	// request's response can have: 1 more than the count when the client first sent it. It shows
+	// whether the response may have been sent and since forgotten. 0 means unknown. Since version
+	// 2.
 	EarliestAnswer uint64 `protobuf:"varint,6,opt,name=earliest_answer,json=earliestAnswer,proto3" json:"earliest_answer,omitempty"`
-	// The user who asks, by id; 0 is a node, or anybody where access is open. What the
-	// user has no right to is refused when it is applied. Since version 3.
+	// ID of the requesting user; 0 is a node, or any client while access is not enforced.
+	// Permissions are checked when the command is applied. Since version 3.
 	User uint64 `protobuf:"varint,7,opt,name=user,proto3" json:"user,omitempty"`
 	// Types that are valid to be assigned to Op:
 	//
@@ -857,11 +857,11 @@ type Mutation struct {
 	Action isMutation_Action `protobuf_oneof:"action"`
 	// Lease that a put attaches the key to; 0 for none.
 	Lease uint64 `protobuf:"varint,5,opt,name=lease,proto3" json:"lease,omitempty"`
-	// The rest is for transactions, since version 4. A put keeps the value or the lease that
-	// the key has, and so the key must exist.
+	// The remaining fields are for transactions, since version 4. These two make a put keep the
+	// key's current value or lease, so the key must exist.
 	KeepValue bool `protobuf:"varint,6,opt,name=keep_value,json=keepValue,proto3" json:"keep_value,omitempty"`
 	KeepLease bool `protobuf:"varint,7,opt,name=keep_lease,json=keepLease,proto3" json:"keep_lease,omitempty"`
-	// The answer has what was there before.
+	// Include the previous keys and values in the result.
 	Previous      bool `protobuf:"varint,8,opt,name=previous,proto3" json:"previous,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1025,8 +1025,8 @@ func (*Delete) Descriptor() ([]byte, []int) {
 	return file_command_commandpb_command_proto_rawDescGZIP(), []int{5}
 }
 
-// DeleteRange removes the keys from the mutation's key, which may be empty, to
-// below this one. Empty means all that follow.
+// DeleteRange removes the keys from the mutation's key, which may be empty, up to but not
+// including to. An empty to means no upper bound.
 type DeleteRange struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	To            []byte                 `protobuf:"bytes,1,opt,name=to,proto3" json:"to,omitempty"`
@@ -1078,8 +1078,8 @@ type Txn struct {
 	Compare []*Compare             `protobuf:"bytes,1,rep,name=compare,proto3" json:"compare,omitempty"`
 	Success []*Operation           `protobuf:"bytes,2,rep,name=success,proto3" json:"success,omitempty"`
 	Failure []*Operation           `protobuf:"bytes,3,rep,name=failure,proto3" json:"failure,omitempty"`
-	// The transaction can read 128 MiB instead of 16 MiB. Only that of the outermost one counts.
-	// Since version 5.
+	// The transaction can read 128 MiB instead of 16 MiB. Only the outermost transaction's flag
+	// counts. Since version 5.
 	LargeAnswer   bool `protobuf:"varint,4,opt,name=large_answer,json=largeAnswer,proto3" json:"large_answer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1143,9 +1143,8 @@ func (x *Txn) GetLargeAnswer() bool {
 	return false
 }
 
-// Compare holds when what the key has stands in this relation to what is given.
-// A key that does not exist has version and revisions 0, and no value: no
-// comparison with one holds.
+// Compare holds when the key's field has the given relation to the target. A missing key has
+// version and revisions 0 and no value, so every value comparison fails.
 type Compare struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Key      []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -1159,8 +1158,8 @@ type Compare struct {
 	//	*Compare_Exists
 	//	*Compare_Lease
 	Target isCompare_Target `protobuf_oneof:"target"`
-	// It must hold for all keys from this one on, and where there are none, as for one that
-	// does not exist. Since version 4.
+	// The comparison must hold for all keys in the range that starts at key. An empty range
+	// compares like a missing key. Since version 4.
 	All           *KeysBelow `protobuf:"bytes,9,opt,name=all,proto3" json:"all,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1319,7 +1318,7 @@ func (*Compare_Exists) isCompare_Target() {}
 
 func (*Compare_Lease) isCompare_Target() {}
 
-// KeysBelow is where a range of keys ends. Empty means that it does not.
+// KeysBelow is the exclusive end of a key range. Empty means no upper bound.
 type KeysBelow struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	To            []byte                 `protobuf:"bytes,1,opt,name=to,proto3" json:"to,omitempty"`
@@ -1460,7 +1459,7 @@ type Operation_Mutation struct {
 }
 
 type Operation_Get struct {
-	// Reads the key, as the steps before left it.
+	// Reads the key, including the changes of earlier steps.
 	Get []byte `protobuf:"bytes,2,opt,name=get,proto3,oneof"`
 }
 
@@ -1469,7 +1468,7 @@ type Operation_Scan struct {
 }
 
 type Operation_Txn struct {
-	// Its comparisons are about the state before the outermost transaction. Since version 4.
+	// Its comparisons see the state before the outermost transaction. Since version 4.
 	Txn *Txn `protobuf:"bytes,4,opt,name=txn,proto3,oneof"`
 }
 
@@ -1481,20 +1480,19 @@ func (*Operation_Scan) isOperation_Step() {}
 
 func (*Operation_Txn) isOperation_Step() {}
 
-// Scan reads the keys from one, which may be empty, to below another; an empty one means all
-// that follow.
+// Scan reads the keys in [from, to). from may be empty; an empty to means no upper bound.
 type Scan struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	From  []byte                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
 	To    []byte                 `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
-	// The most keys that are read; 0 for all. They are counted in any case.
+	// Maximum number of keys to read; 0 for all. The count is not limited.
 	Limit     uint64 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	KeysOnly  bool   `protobuf:"varint,4,opt,name=keys_only,json=keysOnly,proto3" json:"keys_only,omitempty"`
 	CountOnly bool   `protobuf:"varint,5,opt,name=count_only,json=countOnly,proto3" json:"count_only,omitempty"`
-	// The revision to read at; 0 is what the steps before left.
+	// The revision to read at; 0 reads the current state, including earlier steps.
 	Revision uint64 `protobuf:"varint,6,opt,name=revision,proto3" json:"revision,omitempty"`
-	// The transaction is refused once the history was compacted this far, unless the scan names
-	// the newest revision. etcd refuses a revision one compaction earlier. Since version 5.
+	// The transaction is refused once the history has been compacted this far, unless the scan
+	// names the newest revision. etcd refuses a revision one compaction earlier. Since version 5.
 	RefusedAfter *Compact `protobuf:"bytes,7,opt,name=refused_after,json=refusedAfter,proto3" json:"refused_after,omitempty"`
 	// Since version 5.
 	Selection     *Selection `protobuf:"bytes,8,opt,name=selection,proto3" json:"selection,omitempty"`
@@ -1588,17 +1586,17 @@ func (x *Scan) GetSelection() *Selection {
 	return nil
 }
 
-// Selection leaves out keys of a scan that its caller would drop. An entry of an older version
-// goes without it, so the caller still filters, sorts and cuts what it gets.
+// Selection omits keys from a scan that its caller would drop. Entries of older versions lack
+// it, so the caller still filters, sorts and truncates the result.
 type Selection struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only keys with revisions from one to below another; 0 is no bound.
+	// Select only keys with revisions in [from, below); 0 is no bound.
 	ModFrom     uint64 `protobuf:"varint,1,opt,name=mod_from,json=modFrom,proto3" json:"mod_from,omitempty"`
 	ModBelow    uint64 `protobuf:"varint,2,opt,name=mod_below,json=modBelow,proto3" json:"mod_below,omitempty"`
 	CreateFrom  uint64 `protobuf:"varint,3,opt,name=create_from,json=createFrom,proto3" json:"create_from,omitempty"`
 	CreateBelow uint64 `protobuf:"varint,4,opt,name=create_below,json=createBelow,proto3" json:"create_below,omitempty"`
-	// Only so many of those, the first in an order. Keys that are equal in it ascend. Without a
-	// limit, all come in the order of their keys.
+	// Return only the first limit of those keys in the given order. Ties are in ascending key
+	// order. Without a limit, all keys are returned in key order.
 	Limit      uint64          `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`
 	Order      Selection_Order `protobuf:"varint,6,opt,name=order,proto3,enum=keyval.command.v1.Selection_Order" json:"order,omitempty"`
 	Descending bool            `protobuf:"varint,7,opt,name=descending,proto3" json:"descending,omitempty"`
@@ -1694,13 +1692,13 @@ func (x *Selection) GetValuesDropped() bool {
 	return false
 }
 
-// GrantLease makes a lease.
+// GrantLease creates a lease.
 type GrantLease struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Time that the lease lasts after its grant and each renewal, in
-	// milliseconds. The state only tells it to whoever watches the clock.
+	// How long the lease lasts after its grant and each renewal, in milliseconds. The state
+	// machine only reports it to the code that tracks expiry.
 	TtlMs uint64 `protobuf:"varint,1,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
-	// The id that it is to have; 0 for any. Since version 4.
+	// The requested ID; 0 for any. Since version 4.
 	Id            uint64 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1750,7 +1748,7 @@ func (x *GrantLease) GetId() uint64 {
 	return 0
 }
 
-// KeepLease renews a lease: it gives it a new generation.
+// KeepLease renews a lease by giving it a new generation.
 type KeepLease struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1799,8 +1797,8 @@ func (x *KeepLease) GetId() uint64 {
 type RevokeLease struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Only in this generation is the lease ended, so that a renewal that came
-	// first wins; 0 matches any.
+	// The lease is revoked only if it has this generation, so that an earlier renewal wins; 0
+	// matches any.
 	Generation    uint64 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1905,7 +1903,7 @@ func (x *Compact) GetLossless() uint32 {
 	return 0
 }
 
-// OpenSession makes a session, whose requests are applied exactly once.
+// OpenSession creates a session, whose requests are applied exactly once.
 type OpenSession struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1987,7 +1985,7 @@ func (x *CloseSession) GetId() uint64 {
 	return 0
 }
 
-// Configure changes those of the cluster's settings that are present.
+// Configure changes the cluster settings that are present in the message.
 type Configure struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Settings *Settings              `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
@@ -2188,7 +2186,7 @@ func (x *Settings) GetRemoveSilentAfterSeconds() uint64 {
 	return 0
 }
 
-// InitCluster names the cluster, once. A different second name is refused.
+// InitCluster names the cluster, once. A second, different name is refused.
 type InitCluster struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -2233,7 +2231,7 @@ func (x *InitCluster) GetClusterId() string {
 	return ""
 }
 
-// Member is what the cluster knows of a node beyond Raft's own configuration.
+// Member is a node's metadata beyond Raft's own configuration.
 type Member struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Id       string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2248,11 +2246,10 @@ type Member struct {
 	Joining bool `protobuf:"varint,7,opt,name=joining,proto3" json:"joining,omitempty"`
 	// Name of the node's transport.
 	Transport string `protobuf:"bytes,8,opt,name=transport,proto3" json:"transport,omitempty"`
-	// The last change of the cluster's encryption that the node has carried out. Since
-	// version 3.
+	// The last change of the cluster's encryption that the node has completed. Since version 3.
 	EncryptionChange uint64 `protobuf:"varint,9,opt,name=encryption_change,json=encryptionChange,proto3" json:"encryption_change,omitempty"`
-	// Since version 4. A nonvoting member is never promoted by itself. A drained one does not
-	// lead as long as another can.
+	// Since version 4. A nonvoting member is never promoted automatically. A drained member does
+	// not lead as long as another can.
 	Nonvoting bool `protobuf:"varint,10,opt,name=nonvoting,proto3" json:"nonvoting,omitempty"`
 	Drained   bool `protobuf:"varint,11,opt,name=drained,proto3" json:"drained,omitempty"`
 	// Since version 6. Absent until the leader has seen the member's certificate.
@@ -2431,7 +2428,7 @@ func (x *MemberKey) GetHash() []byte {
 	return nil
 }
 
-// SetMember records a member, replacing what was recorded under its id.
+// SetMember records a member, replacing any record with the same ID.
 type SetMember struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Member        *Member                `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
@@ -2476,8 +2473,8 @@ func (x *SetMember) GetMember() *Member {
 	return nil
 }
 
-// RemoveMember forgets a member. With tombstone, its incarnation is
-// remembered as removed, so that its node cannot come back by itself.
+// RemoveMember deletes a member's record. With tombstone, its incarnation is marked as removed,
+// so that the node cannot rejoin automatically.
 type RemoveMember struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2539,8 +2536,8 @@ func (x *RemoveMember) GetTombstone() bool {
 	return false
 }
 
-// SetMinVersion raises the command version that the cluster may use. It never
-// goes down, and never above what a member can apply.
+// SetMinVersion raises the command version that the cluster may use. The version never
+// decreases, and never exceeds what any member can apply.
 type SetMinVersion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Version       uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
@@ -2585,7 +2582,7 @@ func (x *SetMinVersion) GetVersion() uint32 {
 	return 0
 }
 
-// SetEncryption says where the cluster is to go, or takes it there by a step.
+// SetEncryption sets the cluster's encryption goal, or takes one step toward it.
 type SetEncryption struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Change:
@@ -2593,9 +2590,9 @@ type SetEncryption struct {
 	//	*SetEncryption_Goal
 	//	*SetEncryption_Step
 	Change isSetEncryption_Change `protobuf_oneof:"change"`
-	// The authority that nodes have their certificates from, by its fingerprint, with a
-	// step that brings one. While nobody sends anything encrypted yet, the step can be taken
-	// again with another authority: the first may be lost with its node.
+	// Fingerprint of the authority that issues node certificates, for a step that introduces one.
+	// Until nodes send encrypted traffic, the step can be repeated with another authority,
+	// because the first may be lost with its node.
 	Authority     string `protobuf:"bytes,3,opt,name=authority,proto3" json:"authority,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2672,8 +2669,8 @@ type SetEncryption_Goal struct {
 }
 
 type SetEncryption_Step struct {
-	// Each member must have carried out the step before. Only a cluster that was founded
-	// at the last one begins there.
+	// Every member must have completed the previous step. Only a cluster that was bootstrapped
+	// at the last step starts there.
 	Step Encryption `protobuf:"varint,2,opt,name=step,proto3,enum=keyval.command.v1.Encryption,oneof"`
 }
 
@@ -2681,13 +2678,13 @@ func (*SetEncryption_Goal) isSetEncryption_Change() {}
 
 func (*SetEncryption_Step) isSetEncryption_Change() {}
 
-// User is somebody who can log in. Only the cluster gives ids, and none twice.
+// User is an account that can log in. The cluster assigns IDs and never reuses one.
 type User struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// Hash of the password, which says how it was made; empty for a user without one,
-	// who has tokens or a certificate.
+	// Hash of the password, including its algorithm and parameters; empty for a user who has only
+	// tokens or a certificate.
 	Password string `protobuf:"bytes,3,opt,name=password,proto3" json:"password,omitempty"`
 	// Ascending.
 	Roles         []string `protobuf:"bytes,4,rep,name=roles,proto3" json:"roles,omitempty"`
@@ -2753,7 +2750,7 @@ func (x *User) GetRoles() []string {
 	return nil
 }
 
-// Role is what its users may do. The role root may do everything.
+// Role is a set of permissions and rights. The role root may do everything.
 type Role struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -2816,8 +2813,8 @@ func (x *Role) GetRights() []Right {
 	return nil
 }
 
-// Permission is for the keys from one, which may be empty, to below another; an empty
-// one means all that follow.
+// Permission covers the keys in [from, to). from may be empty; an empty to means no upper
+// bound.
 type Permission struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	From          []byte                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
@@ -2886,16 +2883,16 @@ func (x *Permission) GetWrite() bool {
 	return false
 }
 
-// Token lets whoever has its secret pass for a user, or a machine join the cluster.
+// Token lets the holder of its secret act as a user, or lets a machine join the cluster.
 type Token struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	User  uint64                 `protobuf:"varint,2,opt,name=user,proto3" json:"user,omitempty"`
 	Kind  Token_Kind             `protobuf:"varint,3,opt,name=kind,proto3,enum=keyval.command.v1.Token_Kind" json:"kind,omitempty"`
 	Name  string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
-	// SHA-256 of the secret, which is drawn and long: nobody can guess it.
+	// SHA-256 of the secret, which is random and too long to guess.
 	SecretHash []byte `protobuf:"bytes,5,opt,name=secret_hash,json=secretHash,proto3" json:"secret_hash,omitempty"`
-	// Unix times in milliseconds by the clock of a node; 0 is never.
+	// Unix times in milliseconds, by a node's clock; 0 means never.
 	CreatedMs int64 `protobuf:"varint,6,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
 	EndsMs    int64 `protobuf:"varint,7,opt,name=ends_ms,json=endsMs,proto3" json:"ends_ms,omitempty"`
 	// When it was last used, to the hour.
@@ -2990,7 +2987,7 @@ func (x *Token) GetUsedMs() int64 {
 	return 0
 }
 
-// ChangeAccess changes who may do what.
+// ChangeAccess changes users, roles, tokens or their enforcement.
 type ChangeAccess struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Change:
@@ -3172,7 +3169,7 @@ type isChangeAccess_Change interface {
 }
 
 type ChangeAccess_AddUser struct {
-	// Its id is given by the cluster.
+	// The cluster assigns its ID.
 	AddUser *User `protobuf:"bytes,1,opt,name=add_user,json=addUser,proto3,oneof"`
 }
 
@@ -3205,12 +3202,12 @@ type ChangeAccess_Grant struct {
 }
 
 type ChangeAccess_Revoke struct {
-	// A permission is known by its keys, and granted or taken as a whole.
+	// A permission is identified by its keys, and is granted or revoked as a whole.
 	Revoke *RolePermission `protobuf:"bytes,9,opt,name=revoke,proto3,oneof"`
 }
 
 type ChangeAccess_AddToken struct {
-	// Its id is given by the cluster.
+	// The cluster assigns its ID.
 	AddToken *Token `protobuf:"bytes,10,opt,name=add_token,json=addToken,proto3,oneof"`
 }
 
@@ -3417,7 +3414,7 @@ func (x *RolePermission) GetRight() Right {
 	return Right_RIGHT_UNSPECIFIED
 }
 
-// RevokeTokens ends the tokens of these ids. One that does not exist has ended.
+// RevokeTokens revokes the tokens with these IDs. A missing token counts as revoked.
 type RevokeTokens struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ids           []uint64               `protobuf:"varint,1,rep,packed,name=ids,proto3" json:"ids,omitempty"`
@@ -3462,7 +3459,7 @@ func (x *RevokeTokens) GetIds() []uint64 {
 	return nil
 }
 
-// UseToken notes when a token was last used.
+// UseToken records when a token was last used.
 type UseToken struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3515,7 +3512,7 @@ func (x *UseToken) GetUsedMs() int64 {
 	return 0
 }
 
-// Enforce switches users and roles on, or off.
+// Enforce enables or disables access control.
 type Enforce struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	On            bool                   `protobuf:"varint,1,opt,name=on,proto3" json:"on,omitempty"`
@@ -3560,8 +3557,8 @@ func (x *Enforce) GetOn() bool {
 	return false
 }
 
-// StageBackup keeps a part of a backup for [RestoreBackup]. Parts come in their order. One
-// at 0 drops what was kept before; if it is empty, nothing is kept.
+// StageBackup stages a part of a backup for [RestoreBackup]. Parts must arrive in order. A part
+// at offset 0 discards the staged parts; if it is empty, nothing remains staged.
 type StageBackup struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3622,13 +3619,12 @@ func (x *StageBackup) GetPart() []byte {
 	return nil
 }
 
-// RestoreBackup replaces all keys, leases and settings by those of the backup whose parts
-// were kept.
+// RestoreBackup replaces all keys, leases and settings with those of the staged backup.
 type RestoreBackup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Size  uint64                 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
-	// Users, roles and tokens are replaced, too.
+	// Also replace users, roles and tokens.
 	Access        bool `protobuf:"varint,3,opt,name=access,proto3" json:"access,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

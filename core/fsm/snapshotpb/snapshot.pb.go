@@ -7,9 +7,8 @@
 // The payloads of a keyval snapshot's blocks. The framing around them is
 // described in package fsm.
 //
-// Field numbers are forever: every later release reads today's snapshots. A
-// reader refuses fields that it does not know, so a new field also needs a new
-// version in the file's first bytes.
+// Field numbers are permanent: every later release reads today's snapshots. A reader rejects
+// unknown fields, so a new field also needs a new version in the file's first bytes.
 
 package snapshotpb
 
@@ -40,31 +39,30 @@ type Header struct {
 	MinVersion uint32 `protobuf:"varint,5,opt,name=min_version,json=minVersion,proto3" json:"min_version,omitempty"`
 	// Ascending by id.
 	Members []*commandpb.Member `protobuf:"bytes,6,rep,name=members,proto3" json:"members,omitempty"`
-	// In the order of their removal.
+	// In order of removal.
 	RemovedIncarnations []uint64 `protobuf:"varint,7,rep,packed,name=removed_incarnations,json=removedIncarnations,proto3" json:"removed_incarnations,omitempty"`
-	// The oldest revision that can be read. The blocks of keys show the state at
-	// it, and the blocks of changes lead from there to the newest revision.
+	// The oldest revision that can be read. The key blocks hold the state at that revision, and
+	// the change blocks lead from there to the newest revision.
 	OldestRevision uint64              `protobuf:"varint,8,opt,name=oldest_revision,json=oldestRevision,proto3" json:"oldest_revision,omitempty"`
 	Settings       *commandpb.Settings `protobuf:"bytes,9,opt,name=settings,proto3" json:"settings,omitempty"`
-	// The newest id that a lease or session was given.
+	// The last ID assigned to a lease or session.
 	LastId uint64 `protobuf:"varint,10,opt,name=last_id,json=lastId,proto3" json:"last_id,omitempty"`
-	// How many answers to requests with a key were given. Since version 2.
+	// Number of responses to requests with an idempotency key. Since version 2.
 	Answered uint64 `protobuf:"varint,11,opt,name=answered,proto3" json:"answered,omitempty"`
-	// Whether users and roles are enforced, and how often who may do what was changed.
-	// Since version 3.
+	// Whether access control is enforced, and the number of changes to it. Since version 3.
 	Enforced      bool   `protobuf:"varint,12,opt,name=enforced,proto3" json:"enforced,omitempty"`
 	AccessChanges uint64 `protobuf:"varint,13,opt,name=access_changes,json=accessChanges,proto3" json:"access_changes,omitempty"`
-	// Where the cluster's encryption is, where it is to go, how many steps were taken, and
-	// whose certificates it goes with. Since version 3.
+	// The cluster's current encryption step, its goal, the number of steps taken, and the
+	// authority of its certificates. Since version 3.
 	Encryption        commandpb.Encryption `protobuf:"varint,14,opt,name=encryption,proto3,enum=keyval.command.v1.Encryption" json:"encryption,omitempty"`
 	EncryptionGoal    commandpb.Encryption `protobuf:"varint,15,opt,name=encryption_goal,json=encryptionGoal,proto3,enum=keyval.command.v1.Encryption" json:"encryption_goal,omitempty"`
 	EncryptionChanges uint64               `protobuf:"varint,16,opt,name=encryption_changes,json=encryptionChanges,proto3" json:"encryption_changes,omitempty"`
-	// Id of the restoration of a backup that made this state; 0 for none. Since version 3.
+	// ID of the backup restore that produced this state; 0 for none. Since version 3.
 	Restored            uint64 `protobuf:"varint,20,opt,name=restored,proto3" json:"restored,omitempty"`
 	EncryptionAuthority string `protobuf:"bytes,17,opt,name=encryption_authority,json=encryptionAuthority,proto3" json:"encryption_authority,omitempty"`
-	// The newest compaction that had nothing to forget; 0 for none. Since version 4.
+	// The newest compaction that had nothing to discard; 0 for none. Since version 4.
 	LosslessCompaction uint32 `protobuf:"varint,21,opt,name=lossless_compaction,json=losslessCompaction,proto3" json:"lossless_compaction,omitempty"`
-	// The settings that were set explicitly: bit N is for the field of number N. Since version 5.
+	// The settings that were set explicitly: bit N is for field number N. Since version 5.
 	ExplicitSettings uint64 `protobuf:"varint,22,opt,name=explicit_settings,json=explicitSettings,proto3" json:"explicit_settings,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -240,8 +238,8 @@ func (x *Header) GetExplicitSettings() uint64 {
 	return 0
 }
 
-// Keys is a block of keys or of changes. Keys ascend, within a block and from one
-// to the next; changes are in their order.
+// Keys is a block of keys or of changes. Keys are in ascending order, within and across blocks;
+// changes are in the order they were applied.
 type Keys struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Keys          []*Key                 `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
@@ -416,8 +414,8 @@ func (x *Version) GetLease() uint64 {
 	return 0
 }
 
-// Others is a block of what is replicated beside keys and members, each kind in
-// its order and behind the ones before.
+// Others is a block of replicated state other than keys and members. Each kind is ordered, and
+// follows the kinds before it.
 type Others struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Leases   []*Lease               `protobuf:"bytes,1,rep,name=leases,proto3" json:"leases,omitempty"`
@@ -508,7 +506,7 @@ type Lease struct {
 	Id         uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	TtlMs      uint64                 `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
 	Generation uint64                 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
-	// The user whose it is; 0 for anybody's. Since version 3.
+	// ID of the owning user; 0 if any user may use it. Since version 3.
 	Owner         uint64 `protobuf:"varint,4,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -575,7 +573,7 @@ func (x *Lease) GetOwner() uint64 {
 type Session struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Index of the newest log entry with a request of it.
+	// Index of the newest log entry with a request of this session.
 	Used         uint64 `protobuf:"varint,2,opt,name=used,proto3" json:"used,omitempty"`
 	Acknowledged uint64 `protobuf:"varint,3,opt,name=acknowledged,proto3" json:"acknowledged,omitempty"`
 	// As in a lease.
@@ -642,7 +640,7 @@ func (x *Session) GetOwner() uint64 {
 	return 0
 }
 
-// Answer is what a request was answered, by its number in a session or by its
+// Answer is the saved response to a request, identified by its number in a session or by its
 // idempotency key.
 type Answer struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -650,9 +648,9 @@ type Answer struct {
 	Request     uint64                 `protobuf:"varint,2,opt,name=request,proto3" json:"request,omitempty"`
 	Key         []byte                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
 	Fingerprint uint64                 `protobuf:"fixed64,4,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
-	// A Result. The checksum covers its bytes, so it is carried as it is.
+	// An encoded Result. The checksum covers these bytes, so they are copied unchanged.
 	Result []byte `protobuf:"bytes,5,opt,name=result,proto3" json:"result,omitempty"`
-	// The user that a key belongs to; 0 for anybody. Since version 3.
+	// ID of the user who owns the idempotency key; 0 for any user. Since version 3.
 	User          uint64 `protobuf:"varint,6,opt,name=user,proto3" json:"user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -730,7 +728,7 @@ func (x *Answer) GetUser() uint64 {
 	return 0
 }
 
-// Result is what a command gave.
+// Result is the result of a command.
 type Result struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Revision  uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
@@ -738,7 +736,7 @@ type Result struct {
 	Id        uint64                 `protobuf:"varint,3,opt,name=id,proto3" json:"id,omitempty"`
 	Succeeded bool                   `protobuf:"varint,4,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
 	Steps     []*Step                `protobuf:"bytes,5,rep,name=steps,proto3" json:"steps,omitempty"`
-	// The steps were too long to be remembered. Since version 4.
+	// The steps were too large to be saved. Since version 4.
 	Gone          bool `protobuf:"varint,6,opt,name=gone,proto3" json:"gone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -816,15 +814,15 @@ func (x *Result) GetGone() bool {
 	return false
 }
 
-// Step is what an operation of a transaction gave.
+// Step is the result of one operation of a transaction.
 type Step struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Key     *Key                   `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	Deleted uint64                 `protobuf:"varint,2,opt,name=deleted,proto3" json:"deleted,omitempty"`
-	// XXH64 of the key's value, where that is left out. Since version 2.
+	// XXH64 of the key's value, if the value is omitted. Since version 2.
 	ValueHash uint64 `protobuf:"fixed64,3,opt,name=value_hash,json=valueHash,proto3" json:"value_hash,omitempty"`
-	// Since version 4: what was there before, what a scan read and how many keys it counted,
-	// and the outcome of a nested transaction.
+	// Since version 4: the previous keys and values, the keys that a scan read and counted, and
+	// the outcome of a nested transaction.
 	Previous      []*Item `protobuf:"bytes,4,rep,name=previous,proto3" json:"previous,omitempty"`
 	Items         []*Item `protobuf:"bytes,5,rep,name=items,proto3" json:"items,omitempty"`
 	Count         uint64  `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`
@@ -973,8 +971,7 @@ func (x *Item) GetValueHash() uint64 {
 	return 0
 }
 
-// Staged is a block of a backup that is to be restored, of which each part has its own.
-// Since version 3.
+// Staged is a block with one part of a backup that is staged for a restore. Since version 3.
 type Staged struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1027,8 +1024,8 @@ func (x *Staged) GetPart() []byte {
 	return nil
 }
 
-// Trailer is the last block. It tells a whole snapshot from one cut short, and a
-// restored state from one that differs.
+// Trailer is the last block. It is used to detect a truncated snapshot, and a restored state
+// that differs from the original.
 type Trailer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Keys          uint64                 `protobuf:"varint,1,opt,name=keys,proto3" json:"keys,omitempty"`

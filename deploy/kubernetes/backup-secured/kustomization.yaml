@@ -1,4 +1,4 @@
-# The same of a secured cluster, with the token in the secret keyval-backup.
+# Nightly backups of a secured cluster, with the token in the secret keyval-backup.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

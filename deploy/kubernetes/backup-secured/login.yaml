@@ -1,4 +1,4 @@
-# Before the backup, it logs in.
+# Logs in before the backup.
 - op: copy
   from: /spec/jobTemplate/spec/template/spec/initContainers/0
   path: /spec/jobTemplate/spec/template/spec/initContainers/0

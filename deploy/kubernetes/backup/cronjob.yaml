@@ -24,7 +24,7 @@ spec:
             - name: backup
               image: keyval
               imagePullPolicy: IfNotPresent
-              # Each job has a pod of another name.
+              # Each job's pod has a different name.
               args: [backup, /backups/$(POD_NAME).backup]
               env:
                 - name: POD_NAME
@@ -46,7 +46,7 @@ spec:
                 - name: tmp
                   mountPath: /tmp
           containers:
-            # Runs once the backup is whole. Here is the place to copy it elsewhere, too.
+            # Runs once the backup is complete. To copy it elsewhere too, do so here.
             - name: rotate
               image: busybox:1.37
               command:

@@ -1,5 +1,5 @@
-# Has the nodes serve metrics at a port of their own, without a login, and Prometheus find
-# them by the annotations. Name it under components.
+# Serves metrics on a separate port without a login, and adds annotations for Prometheus
+# discovery. List it under components.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

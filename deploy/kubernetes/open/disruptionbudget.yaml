@@ -1,4 +1,4 @@
-# Whoever drains machines takes one node at a time, and waits until it is back.
+# Draining machines evicts one node at a time, and waits until it is back.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -1,4 +1,4 @@
-# A cluster that serves everybody in its namespace. docs/kubernetes.md tells how to use it.
+# A cluster that serves any client in its namespace. See docs/kubernetes.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

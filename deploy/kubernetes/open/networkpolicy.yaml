@@ -1,5 +1,5 @@
-# An open cluster serves whoever reaches it: here that is this namespace. The Raft port is
-# for the nodes alone. Networks without policies ignore this.
+# An open cluster serves any client that reaches it, so allow only this namespace. Only nodes
+# may use the Raft port. Networks without policy support ignore this.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

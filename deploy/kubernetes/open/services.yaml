@@ -11,7 +11,7 @@ spec:
       port: 11000
       targetPort: http
 ---
-# Gives each node a name of its own. Nodes must find each other before they are ready.
+# Gives each node its own DNS name. Nodes must find each other before they are ready.
 apiVersion: v1
 kind: Service
 metadata:

@@ -5,14 +5,14 @@ metadata:
 spec:
   serviceName: keyval-peers
   replicas: 3
-  # New nodes wait for each other until they have a cluster, so none may wait to be
-  # started. Updates go one by one all the same, and wait until each node is ready.
+  # New nodes wait for each other to form a cluster, so they must start in parallel.
+  # Updates still replace one node at a time, and wait until each is ready.
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
-  # For the others to learn the new address of a node before the next one goes.
+  # Lets the other nodes learn a node's new address before the next one stops.
   minReadySeconds: 5
-  # Whoever deletes or shrinks the StatefulSet by mistake loses nothing.
+  # Deleting or shrinking the StatefulSet by mistake loses no data.
   persistentVolumeClaimRetentionPolicy:
     whenDeleted: Retain
     whenScaled: Retain
@@ -24,11 +24,11 @@ spec:
       labels:
         app.kubernetes.io/name: keyval
     spec:
-      # Of preStop, and half a minute in which a node finishes its requests and has
-      # another lead.
+      # Covers preStop, plus 30 seconds for the node to finish its requests and transfer
+      # leadership.
       terminationGracePeriodSeconds: 45
       automountServiceAccountToken: false
-      # Variables such as KEYVAL_PORT, which Kubernetes makes of services, are not keyval's.
+      # Variables that Kubernetes derives from services, such as KEYVAL_PORT, are not keyval settings.
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -38,8 +38,8 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
-      # One node a machine, where there are enough of them. A machine that is gone
-      # does not keep its node from moving to another.
+      # One node per machine, if there are enough machines. A lost machine does not
+      # prevent its node from moving to another.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -74,13 +74,13 @@ spec:
               value: 0.0.0.0:11000
             - name: KEYVAL_RADDR
               value: 0.0.0.0:12000
-            # A node is known by its name, which stays when its address changes.
+            # A node is identified by its name, which stays the same when its address changes.
             - name: KEYVAL_HADDR_ADV
               value: $(POD_NAME).keyval-peers.$(POD_NAMESPACE).svc:11000
             - name: KEYVAL_RADDR_ADV
               value: $(POD_NAME).keyval-peers.$(POD_NAMESPACE).svc:12000
-            # The nodes that found the cluster. It stays so however many there are later: a
-            # node with an empty volume asks these, and founds nothing unless all are as new.
+            # The nodes that bootstrap the cluster. Do not change this when scaling: a node with
+            # an empty volume asks these nodes, and bootstraps only if all of them are new too.
             - name: KEYVAL_BOOTSTRAP_EXPECT
               value: "3"
             - name: KEYVAL_JOIN
@@ -88,14 +88,14 @@ spec:
                 keyval-0.keyval-peers.$(POD_NAMESPACE).svc:11000,\
                 keyval-1.keyval-peers.$(POD_NAMESPACE).svc:11000,\
                 keyval-2.keyval-peers.$(POD_NAMESPACE).svc:11000"
-            # By these, clients reach the nodes of a secured cluster through the service, and
-            # browsers those of an open one. For an ingress, add its host as KEYVAL_ALLOWED_HOSTS.
+            # The names by which clients reach a secured cluster through the service, and browsers
+            # reach an open one. For an ingress, add its host as KEYVAL_ALLOWED_HOSTS.
             - name: KEYVAL_CERT_HOSTS
               value: keyval,keyval.$(POD_NAMESPACE),keyval.$(POD_NAMESPACE).svc,keyval.$(POD_NAMESPACE).svc.cluster.local
-            # A directory in the volume, so that it is the node's own, and closed to others.
+            # A subdirectory of the volume, so that the node owns it and can keep it private.
             - name: KEYVAL_DIR
               value: /var/lib/keyval/node
-            # Whoever logs in with kubectl exec is still logged in after an update.
+            # Keeps a login made with kubectl exec across updates.
             - name: HOME
               value: /var/lib/keyval
           ports:
@@ -103,7 +103,7 @@ spec:
               containerPort: 11000
             - name: raft
               containerPort: 12000
-          # Before HTTP answers, a node opens its log, and reads its newest snapshot.
+          # A node opens its log and reads its newest snapshot before it serves HTTP.
           startupProbe:
             exec:
               command: [keyval, ready, -live]
@@ -124,11 +124,11 @@ spec:
             failureThreshold: 2
           lifecycle:
             preStop:
-              # It goes on to serve until nobody is sent here any more.
+              # Keep serving until no more traffic is routed here.
               sleep:
                 seconds: 5
-          # All keys are in memory. No limit on processor time: a node that has to pause
-          # loses the lead.
+          # All keys are in memory. There is no CPU limit, because a throttled node
+          # loses leadership.
           resources:
             requests:
               cpu: 500m

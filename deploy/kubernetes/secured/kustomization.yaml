@@ -1,5 +1,5 @@
-# The same cluster with certificates of its own, encrypted, for those who log in. It
-# waits until there is a secret keyval-join, which docs/kubernetes.md has you make.
+# The same cluster with its own certificates, TLS and authentication. It waits until
+# the secret keyval-join exists; docs/kubernetes.md shows how to create it.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,8 +1,8 @@
 #!/bin/bash
 # each.sh PACKAGE... builds the tests of the packages, which the module in this folder requires,
-# and runs those that tests.txt names, each in a process and a network of its own. QUICK=1 leaves
-# out the slow ones, and RUN=PATTERN those whose lines it does not match; ALL=1 runs what there is, to
-# find the names that belong in tests.txt.
+# and runs those listed in tests.txt, each in its own process and network. QUICK=1 skips the slow
+# ones, and RUN=PATTERN selects only matching lines. ALL=1 runs every test, to find the names
+# that belong in tests.txt.
 set -eu -o pipefail
 export NS=$(dirname "$(realpath "$0")")/ns.sh BIN=${TMPDIR:-/tmp}/etcd-suites/$(basename "$PWD")
 export LOGS=$(mktemp -d "${TMPDIR:-/tmp}/etcd-suites.XXXXXX")

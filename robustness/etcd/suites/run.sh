@@ -1,5 +1,5 @@
 #!/bin/sh
-# run.sh SERVER runs both suites against a keyval or an etcd, that of Kubernetes also with three members.
+# run.sh SERVER runs both suites against keyval or etcd, the Kubernetes suite also with three members.
 server=$(realpath -e "${1:?must be a keyval or an etcd}") && cd "$(dirname "$0")" || exit
 said=$(mktemp)
 trap 'rm "$said"' EXIT

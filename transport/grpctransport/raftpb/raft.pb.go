@@ -10,14 +10,14 @@
 // Nodes of two releases talk to each other during an upgrade: add fields, never
 // renumber or reuse one.
 //
-// Every call carries who it is from and for in its metadata:
+// The metadata of every call identifies the caller and the intended node:
 //
 //   keyval-cluster-bin  the caller's cluster; empty before it has joined one
 //   keyval-node-bin     the caller's id
-//   keyval-want-bin     the id of the node that it means; empty for whoever answers
+//   keyval-want-bin     the id of the intended node; empty for any node
 //
-// A node that is not meant answers FAILED_PRECONDITION with a Refusal among the
-// details. The error of a request that Raft refused is UNKNOWN with its text.
+// Any other node responds with FAILED_PRECONDITION and a Refusal in the details. If Raft
+// refuses a request, the status is UNKNOWN with the text of Raft's error.
 
 package raftpb
 
@@ -36,7 +36,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Refusal says who answered.
+// Refusal identifies the node that refused a call.
 type Refusal struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -89,7 +89,7 @@ func (x *Refusal) GetNode() string {
 	return ""
 }
 
-// Header is who sends a message, and in which version of Raft's protocol.
+// Header identifies the sender of a message and its Raft protocol version.
 type Header struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	ProtocolVersion int64                  `protobuf:"varint,1,opt,name=protocol_version,json=protocolVersion,proto3" json:"protocol_version,omitempty"`

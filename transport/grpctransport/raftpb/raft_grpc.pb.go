@@ -10,14 +10,14 @@
 // Nodes of two releases talk to each other during an upgrade: add fields, never
 // renumber or reuse one.
 //
-// Every call carries who it is from and for in its metadata:
+// The metadata of every call identifies the caller and the intended node:
 //
 //   keyval-cluster-bin  the caller's cluster; empty before it has joined one
 //   keyval-node-bin     the caller's id
-//   keyval-want-bin     the id of the node that it means; empty for whoever answers
+//   keyval-want-bin     the id of the intended node; empty for any node
 //
-// A node that is not meant answers FAILED_PRECONDITION with a Refusal among the
-// details. The error of a request that Raft refused is UNKNOWN with its text.
+// Any other node responds with FAILED_PRECONDITION and a Refusal in the details. If Raft
+// refuses a request, the status is UNKNOWN with the text of Raft's error.
 
 package raftpb
 
@@ -45,14 +45,13 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type RaftServiceClient interface {
-	// AppendEntries answers each request of the stream, in their order. An error
-	// ends it.
+	// AppendEntries responds to the requests of the stream in order. An error ends the stream.
 	AppendEntries(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[AppendEntriesRequest, AppendEntriesResponse], error)
 	RequestVote(ctx context.Context, in *RequestVoteRequest, opts ...grpc.CallOption) (*RequestVoteResponse, error)
 	RequestPreVote(ctx context.Context, in *RequestPreVoteRequest, opts ...grpc.CallOption) (*RequestPreVoteResponse, error)
 	TimeoutNow(ctx context.Context, in *TimeoutNowRequest, opts ...grpc.CallOption) (*TimeoutNowResponse, error)
-	// InstallSnapshot takes the request in the first message, and in each further
-	// one the next bytes of the snapshot, until there were as many as its size.
+	// InstallSnapshot receives the request in the first message and the snapshot's data in the
+	// following ones, until size bytes have arrived.
 	InstallSnapshot(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[InstallSnapshotRequest, InstallSnapshotResponse], error)
 }
 
@@ -124,14 +123,13 @@ type RaftService_InstallSnapshotClient = grpc.ClientStreamingClient[InstallSnaps
 // All implementations must embed UnimplementedRaftServiceServer
 // for forward compatibility.
 type RaftServiceServer interface {
-	// AppendEntries answers each request of the stream, in their order. An error
-	// ends it.
+	// AppendEntries responds to the requests of the stream in order. An error ends the stream.
 	AppendEntries(grpc.BidiStreamingServer[AppendEntriesRequest, AppendEntriesResponse]) error
 	RequestVote(context.Context, *RequestVoteRequest) (*RequestVoteResponse, error)
 	RequestPreVote(context.Context, *RequestPreVoteRequest) (*RequestPreVoteResponse, error)
 	TimeoutNow(context.Context, *TimeoutNowRequest) (*TimeoutNowResponse, error)
-	// InstallSnapshot takes the request in the first message, and in each further
-	// one the next bytes of the snapshot, until there were as many as its size.
+	// InstallSnapshot receives the request in the first message and the snapshot's data in the
+	// following ones, until size bytes have arrived.
 	InstallSnapshot(grpc.ClientStreamingServer[InstallSnapshotRequest, InstallSnapshotResponse]) error
 	mustEmbedUnimplementedRaftServiceServer()
 }

@@ -1,8 +1,8 @@
 #!/bin/bash
 # launch.sh is linked as etcd and as etcdctl in the folder where the suite looks for them. It starts
-# the program real/NAME beside it, at ports that ns.sh lets pass instead of those from 20000 on. With
-# EXPECT_TLS=1 it encrypts what the suite has in plain text. (The suite hands its programs few variables,
-# among them those that begin with EXPECT_.)
+# the program real/NAME next to it, on ports that ns.sh allows instead of 20000 and up. With
+# EXPECT_TLS=1 it uses TLS where the suite uses plain text. (The suite passes only a few variables
+# to its programs, including those that begin with EXPECT_.)
 set -- "${@//localhost:20/localhost:23}"
 if [ -n "${EXPECT_TLS:-}" ]; then
 	set -- "${@//http:/https:}"
