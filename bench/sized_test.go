@@ -79,7 +79,7 @@ func (s *sized) importKeys(ctx context.Context) (time.Duration, error) {
 
 func (s *sized) exportKeys(ctx context.Context) (time.Duration, error) { return s.run(ctx, "export") }
 
-// run runs a command of the program, whose output nobody reads.
+// run runs a keyval command and discards its output.
 func (s *sized) run(ctx context.Context, args ...string) (time.Duration, error) {
 	cmd := exec.CommandContext(ctx, s.program, args...)
 	cmd.Env = append(os.Environ(), "KEYVAL_ENDPOINTS="+s.cluster.Endpoints()[0])
@@ -137,7 +137,7 @@ func (s *sized) restart(ctx context.Context) (time.Duration, error) {
 	return timed(func() error { return s.cluster.Restart(ctx, 0) })
 }
 
-// deleteAll deletes all keys while somebody else reads.
+// deleteAll deletes all keys while another client reads.
 func (s *sized) deleteAll(ctx context.Context) (time.Duration, error) {
 	ctx, stop := context.WithCancel(ctx)
 	var reading sync.WaitGroup
@@ -153,7 +153,7 @@ func (s *sized) deleteAll(ctx context.Context) (time.Duration, error) {
 		_, err := s.client.DeleteRange(ctx, client.Prefix(sizedPrefix))
 		return err
 	})
-	time.Sleep(time.Second) // what the deletion leaves to be done disturbs nobody either
+	time.Sleep(time.Second) // cleanup after the deletion must not disturb readers either
 	stop()
 	reading.Wait()
 	return took, err

@@ -35,9 +35,9 @@ tag() {
 
 [ -n "${VERSION-}" ] || {
 	VERSION=vX.Y.Z DRY_RUN=1
-	echo "name the version to see it checked: make release VERSION=v0.2.0"
+	echo "pass a version to check it: make release VERSION=v0.2.0"
 }
-[ "$DRY_RUN" = 1 ] && echo "these are the commands; DRY_RUN=0 runs them"
+[ "$DRY_RUN" = 1 ] && echo "dry run: printing the commands; DRY_RUN=0 runs them"
 
 programs=
 for dir in $("$GO" list -m -f '{{.Dir}}'); do
@@ -69,4 +69,4 @@ run git push origin HEAD
 refs=
 tag "$libraries"
 tag "$programs"
-echo "make package VERSION=$VERSION makes the packages of it, in dist/packages"
+echo "make package VERSION=$VERSION builds its packages in dist/packages"

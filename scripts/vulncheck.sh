@@ -16,7 +16,7 @@ reachable() {
 }
 
 not_checked() {
-	echo "NOT CHECKED for vulnerabilities: $database cannot be reached. Run make vulncheck where it can, or with VULNDB=file:///... and a copy of it"
+	echo "NOT CHECKED for vulnerabilities: $database cannot be reached. Run make vulncheck with network access, or set VULNDB=file:///... to a local copy"
 	exit 0
 }
 

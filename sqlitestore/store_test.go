@@ -53,7 +53,7 @@ func TestQueryBesideTheStore(t *testing.T) {
 	for _, name := range []string{"log.db", "log.db-wal"} {
 		info, err := os.Stat(filepath.Join(dir, name))
 		if err != nil || runtime.GOOS != "windows" && info.Mode().Perm() != 0o600 {
-			t.Errorf("%s: got %v, error %v; want that nobody else reads it", name, info, err)
+			t.Errorf("%s: got %v, error %v; want it readable only by its owner", name, info, err)
 		}
 	}
 	if err := s.SetUint64([]byte("CurrentTerm"), 7); err != nil {

@@ -54,7 +54,7 @@ func TestRightsWhenApplied(t *testing.T) {
 		}
 		applyNewest(s, command.Enforce(false))
 		if r := applyNewest(s, put); r.Err != nil {
-			t.Errorf("%s: where everybody may write, it gave %+v", name, r)
+			t.Errorf("%s: with write access for all, got %+v", name, r)
 		}
 	}
 }

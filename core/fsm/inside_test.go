@@ -25,7 +25,7 @@ func checkInside(t rapid.TB, s *State) {
 			if listed++; live {
 				sum += xxhash.Sum64String(string(rec))
 			} else if !s.remembered(at) {
-				t.Fatalf("%q is a tombstone that nobody needs", rec.key())
+				t.Fatalf("%q is an unneeded tombstone", rec.key())
 			}
 		}
 	}

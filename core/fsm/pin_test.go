@@ -69,7 +69,7 @@ func TestKeptRevisionsAreBounded(t *testing.T) {
 		s.Release(revision)
 	}
 	if s.kept.bytes != 0 || len(s.kept.all) != 0 {
-		t.Errorf("%d bytes are kept for nobody", s.kept.bytes)
+		t.Errorf("%d bytes are retained with no reader", s.kept.bytes)
 	}
 	checkDropped(t, s)
 }

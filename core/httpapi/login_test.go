@@ -36,7 +36,7 @@ func TestLogin(t *testing.T) {
 			sent := loginOf(t, resp)
 			for _, headers := range []string{sent, "Authorization: Bearer " + login.Secret} {
 				if _, body := askAs(t, s.elsewhere, "GET", "/login", headers, ""); body != `{"name":"anna","enforced":true,"roles":["a"],"rights":["members","settings"]}`+"\n" {
-					t.Errorf("whoever logged in is %s", body)
+					t.Errorf("the logged-in user is %s", body)
 				}
 			}
 			resp, body = askAs(t, at, "DELETE", "/login", sent, "")

@@ -292,7 +292,7 @@ func TestStreamOutlastsServerTimeouts(t *testing.T) {
 		}
 		time.Sleep(2 * opstream.IdleTimeout)
 		if !c.Ended() {
-			t.Error("a stream that nobody uses goes on")
+			t.Error("an idle stream stays open")
 		}
 	})
 }

@@ -225,7 +225,7 @@ func TestDrainedNodeLeadsAsLastResort(t *testing.T) {
 		leader.up = false
 		next := net.leader()
 		if took := time.Since(before); took > time.Second {
-			t.Errorf("nobody led for %v", took)
+			t.Errorf("no leader for %v", took)
 		}
 		back := net.start(leader.cfg)
 		if err := next.SetDrained(t.Context(), back.ID(), false); err != nil {
@@ -330,7 +330,7 @@ func TestDrainedNodesElectOneOfThem(t *testing.T) {
 		began := time.Now()
 		net.put(net.leader(), "k", "v")
 		if took := time.Since(began); took > 6*time.Second {
-			t.Errorf("nobody led for %v", took)
+			t.Errorf("no leader for %v", took)
 		}
 		back := net.start(nodes[4].cfg)
 		net.await("the one that may lead", func() bool { return net.leader() == back })

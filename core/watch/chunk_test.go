@@ -50,7 +50,7 @@ func TestChunksAreShared(t *testing.T) {
 		w.Leave()
 	}
 	if lines.bytes != 0 || len(lines.kept) != 0 {
-		t.Errorf("%d bytes are kept for nobody", lines.bytes)
+		t.Errorf("%d bytes are retained with no reader", lines.bytes)
 	}
 }
 

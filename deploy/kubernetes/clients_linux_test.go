@@ -29,7 +29,7 @@ func (c *cluster) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 		to, host = to[i:i+1], c.m.set.Spec.ServiceName
 	}
 	if len(to) == 0 {
-		return nil, fmt.Errorf("there is nobody behind %s", addr)
+		return nil, fmt.Errorf("no pod behind %s", addr)
 	}
 	p := to[rand.IntN(len(to))]
 	for _, s := range c.m.services {

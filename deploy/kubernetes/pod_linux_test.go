@@ -42,9 +42,9 @@ type pod struct {
 	root  string // of its file system
 	box   *sandbox
 	names net.PacketConn
-	// unplug takes the pod's network away at once. Left to itself, the kernel keeps it for up to
-	// two minutes while it tells somebody who is gone that a connection is closed. For as long,
-	// the pod that has the address next shares it with one that refuses connections.
+	// unplug removes the pod's network immediately. Otherwise the kernel keeps it for up to two
+	// minutes while it tries to close connections to peers that are gone. During that time, the
+	// next pod with this address shares it with one that refuses connections.
 	unplug func()
 
 	process *exec.Cmd
@@ -52,7 +52,7 @@ type pod struct {
 	exited  chan struct{}
 
 	ready   atomic.Pointer[time.Time] // since when its probe says so; nil if it does not
-	leaving atomic.Bool               // the services send nobody there any more
+	leaving atomic.Bool               // the services no longer route clients here
 	failed  atomic.Pointer[string]    // why Kubernetes would restart it
 	probing sync.WaitGroup
 	stop    context.CancelFunc // of the probes
@@ -239,7 +239,7 @@ func (p *pod) ended() bool {
 
 // terminate is what happens to the container of a pod that is deleted.
 func (p *pod) terminate() error {
-	// Whoever sends clients here learns of it while the container is already being stopped.
+	// The proxies that route clients here learn of it only once the container is stopping.
 	time.AfterFunc(time.Second/speed, func() { p.leaving.Store(true) })
 	if l := p.container().Lifecycle; l != nil && l.PreStop != nil {
 		time.Sleep(time.Duration(l.PreStop.Sleep.Seconds) * time.Second / speed)
@@ -272,7 +272,7 @@ func (p *pod) remove() {
 		p.unplug()
 	}
 	if p.names != nil {
-		_ = p.names.Close() // nobody asks any more
+		_ = p.names.Close() // no more lookups
 	}
 	p.box.close()
 }

@@ -20,5 +20,5 @@ if [ -d /run/systemd/system ]; then
 fi
 # Do not start on first install: the node would bootstrap its own cluster and could not join another.
 if [ -z "$upgraded" ]; then
-	echo "keyval: say in /etc/keyval.env which cluster it belongs to, then: systemctl enable --now keyval"
+	echo "keyval: configure its cluster in /etc/keyval.env, then run: systemctl enable --now keyval"
 fi

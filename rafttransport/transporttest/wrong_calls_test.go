@@ -61,7 +61,7 @@ var wrongCalls = map[string]wrong{
 			return cmp.Or(stale, err)
 		}
 	}),
-	"together": twist(func(t *twisted) { // answers whoever asked last
+	"together": twist(func(t *twisted) { // responds to the most recent caller
 		var mu sync.Mutex
 		var asked []any
 		t.send = func(c call) error {

@@ -183,7 +183,7 @@ func (o *Op) describe() string {
 		}
 	}
 	if o.Failed {
-		b.WriteString(": it was not so")
+		b.WriteString(": comparison failed")
 	}
 	switch o.Outcome {
 	case Done:

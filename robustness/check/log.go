@@ -72,11 +72,11 @@ func (w *Watch) inOrder(v *Verdict) bool {
 		c := &w.Changes[i]
 		r, n := c.position()
 		if r != c.Revision {
-			v.add(WatchOrder, "%s: event %s says that it is of revision %d", w.Name, c.ID, c.Revision)
+			v.add(WatchOrder, "%s: event %s claims revision %d", w.Name, c.ID, c.Revision)
 			return false
 		}
 		if r < revision || r == revision && n <= number {
-			v.add(WatchOrder, "%s: event %s (%s) comes at place %d, after revision %d", w.Name, c.ID, c.Item, i, revision)
+			v.add(WatchOrder, "%s: event %s (%s) is at position %d, after revision %d", w.Name, c.ID, c.Item, i, revision)
 			return false
 		}
 		revision, number = r, n
@@ -98,13 +98,13 @@ func (l *changeLog) compare(v *Verdict, w *Watch) {
 			if len(got) > 0 {
 				delivered = got[0].ID + " " + got[0].Item.String()
 			}
-			v.add(WatchOrder, "%s told %s where another watch has %s %s", w.Name, delivered, want.ID, want.Item)
+			v.add(WatchOrder, "%s delivered %s where another watch has %s %s", w.Name, delivered, want.ID, want.Item)
 			return
 		}
 		got = got[1:]
 	}
 	if len(got) > 0 && got[0].Revision <= upTo {
-		v.add(WatchOrder, "%s told %s %s, which no other watch has", w.Name, got[0].ID, got[0].Item)
+		v.add(WatchOrder, "%s delivered %s %s, which no other watch has", w.Name, got[0].ID, got[0].Item)
 	}
 }
 
@@ -183,11 +183,11 @@ func (l *changeLog) checkOnce(v *Verdict, ops []Op, recorded func(key string) bo
 		o := writer[c.Value]
 		switch before := first[c.Value]; {
 		case o == nil:
-			v.add(Once, "revision %d has %s, which nobody wrote", c.Revision, c.Item)
+			v.add(Once, "revision %d has %s, which no client wrote", c.Revision, c.Item)
 		case before != nil && (before.Key == c.Key || before.Revision != c.Revision):
 			v.add(Once, "%s was applied at revision %d and again at %d", o.describe(), before.Revision, c.Revision)
 		case o.Outcome == Refused || o.Failed:
-			v.add(Once, "%s has had no effect, its client was told, and revision %d has it", o.describe(), c.Revision)
+			v.add(Once, "%s was reported as not applied, but revision %d has it", o.describe(), c.Revision)
 		}
 		first[c.Value] = c
 	}
@@ -227,7 +227,7 @@ func (l *changeLog) checkDeletions(v *Verdict, ops []Op, recorded func(key strin
 				continue
 			}
 			if unknown[key]--; unknown[key] < 0 {
-				v.add(Once, "revision %d deletes %s, which nobody asked for, or was done before", c.Revision, key)
+				v.add(Once, "revision %d deletes %s, which no client requested, or which was already applied", c.Revision, key)
 			}
 		}
 	}
@@ -340,7 +340,7 @@ func (h *History) checkLeases(v *Verdict) {
 		for _, c := range w.Changes {
 			l := leases[c.Key]
 			if l != nil && c.Deleted && c.At < l.Until {
-				v.add(LeaseEarly, "%s told at %v that %s was gone, and its lease %s was to last until %v", w.Name, c.At, c.Key, l.ID, l.Until)
+				v.add(LeaseEarly, "%s reported at %v that %s was deleted, but its lease %s was valid until %v", w.Name, c.At, c.Key, l.ID, l.Until)
 			}
 		}
 	}

@@ -68,7 +68,7 @@ var register = porcupine.Model{
 		case !c.known:
 			s += ": unknown"
 		case c.failed:
-			s += ": it was not so"
+			s += ": comparison failed"
 		}
 		return s
 	},

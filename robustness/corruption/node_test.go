@@ -17,7 +17,7 @@ import (
 	"github.com/forkbikash/keyval/transport/memtransport"
 )
 
-// patience bounds what takes milliseconds, unless somebody stops the machine.
+// patience bounds steps that take milliseconds unless the machine stalls.
 const patience = 5 * time.Minute
 
 // served is a node that runs in this process, alone in its cluster.

@@ -33,7 +33,7 @@ type kind string
 
 const (
 	harmless kind = "harmless" // all is there
-	repaired kind = "repaired" // what nobody was told of is gone
+	repaired kind = "repaired" // only unacknowledged data is gone
 	refused  kind = "refused"  // it does not start, and says why
 	broken   kind = "broken"   // the process broke
 	wrong    kind = "wrong"    // it serves, and not what it had

@@ -162,7 +162,7 @@ func (c *Cluster) startNodes(ctx context.Context) error {
 	return nil
 }
 
-var errEnded = errors.New("the process has ended")
+var errEnded = errors.New("process exited")
 
 // awaitVoter waits until the node is a voter and has caught up with the leader.
 func (c *Cluster) awaitVoter(ctx context.Context, n *node) error {
@@ -177,9 +177,9 @@ func (c *Cluster) awaitVoter(ctx context.Context, n *node) error {
 		case <-n.exited:
 			return fmt.Errorf("%s: %w: %s", n.id, errEnded, n.lastOutput())
 		case <-c.canceled:
-			return errors.New("the run was given up")
+			return errors.New("run aborted")
 		case <-ctx.Done():
-			return fmt.Errorf("%s does not come to vote: %w; it says: %s", n.id, err, n.lastOutput())
+			return fmt.Errorf("%s did not become a voter: %w; output: %s", n.id, err, n.lastOutput())
 		case <-time.After(pollInterval):
 		}
 	}
@@ -204,7 +204,7 @@ func (c *Cluster) isVoter(ctx context.Context, n *node) error {
 			return nil
 		}
 	}
-	return errors.New("it is no voter")
+	return errors.New("not a voter")
 }
 
 // ownerOf returns the ID of the node at the other end of a connection, or "".

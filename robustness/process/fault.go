@@ -75,7 +75,7 @@ func kinds() []kind {
 }
 
 // errNotApplicable marks a need that this type of cluster cannot meet on any machine.
-var errNotApplicable = errors.New("the cluster is of another kind")
+var errNotApplicable = errors.New("not applicable to this kind of cluster")
 
 // probe determines which needs can be met, and creates the router if one is wanted.
 func (c *Cluster) probe() {

@@ -33,7 +33,7 @@ func (s *injector) backUp(ctx context.Context) {
 	}
 	revision, items, err := contents(file)
 	if err != nil {
-		s.c.fail("a backup that did not break off cannot be restored: %v", err)
+		s.c.fail("a complete backup cannot be restored: %v", err)
 		return
 	}
 	read := check.Op{Call: from, Return: s.c.now(), Outcome: check.Done, Revision: revision, Current: true}
@@ -122,7 +122,7 @@ func (c *Cluster) restore(ctx context.Context) error {
 	}
 	now, err := c.readAll(ctx)
 	if err == nil && !maps.Equal(now, was) {
-		err = fmt.Errorf("%d keys were restored and there are %d, or others", len(was), len(now))
+		err = fmt.Errorf("the %d restored keys differ from the %d now present", len(was), len(now))
 	}
 	c.record("restore", "", from, fmt.Sprintf("%d keys, %d tries, %d leaders killed", len(was), tries, kills))
 	return err
@@ -196,7 +196,7 @@ func (c *Cluster) mustSee(ctx context.Context, before, after map[string]string) 
 		case maps.Equal(now, after):
 			restored = true
 		case restored || !maps.Equal(now, before):
-			c.fail("while a backup was restored, somebody read %d keys that were neither those before (%d) nor those after (%d)", len(now), len(before), len(after))
+			c.fail("during a restore, a client read %d keys that were neither those before (%d) nor those after (%d)", len(now), len(before), len(after))
 			return
 		}
 	}

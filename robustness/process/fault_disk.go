@@ -100,7 +100,7 @@ func (s *injector) migrate(_ context.Context, n *node) {
 	if moving.Err() != nil && limit < nodeTimeout {
 		note += ", cut short"
 	} else if err != nil {
-		s.c.fail("%s does not migrate to %s: %v: %s", n.id, to, err, out)
+		s.c.fail("%s failed to migrate to %s: %v: %s", n.id, to, err, out)
 	}
 	s.c.must(n.start())
 	s.c.record("migrate", n.id, from, note)
@@ -119,7 +119,7 @@ func (s *injector) failSync(ctx context.Context, n *node) {
 		select {
 		case <-gone:
 		case <-time.After(nodeTimeout):
-			s.c.fail("%s goes on after %s", n.id, call)
+			s.c.fail("%s kept running after %s", n.id, call)
 		}
 		break
 	}

@@ -43,7 +43,7 @@ func (s *injector) stopAndRestart(ctx context.Context, name string, by syscall.S
 	took := s.c.now() - from
 	for _, n := range serving {
 		if by == syscall.SIGTERM && n.code != 0 {
-			s.c.fail("%s was asked to end, and did with %d: %s", n.id, n.code, n.lastOutput())
+			s.c.fail("%s was asked to stop, and exited with status %d: %s", n.id, n.code, n.lastOutput())
 		}
 	}
 	wait(ctx, s.between(0, 3*time.Second))
@@ -105,7 +105,7 @@ func (s *injector) drain(ctx context.Context) {
 	defer cancel()
 	for s.c.setDrained(ctx, n, false) != nil { // it may be down or being replaced
 		if !wait(ctx, pollInterval) {
-			s.c.fail("%s cannot be told to lead again", n.id)
+			s.c.fail("%s could not be undrained", n.id)
 			return
 		}
 	}

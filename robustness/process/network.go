@@ -281,7 +281,7 @@ func otherEnd(c *net.TCPConn) (string, error) {
 		return "", err
 	}
 	if n < inode+4 {
-		return "", fmt.Errorf("the kernel says %d bytes of a socket", n)
+		return "", fmt.Errorf("the kernel returned %d bytes of socket information", n)
 	}
 	return fmt.Sprintf("socket:[%d]", binary.NativeEndian.Uint32(answer[inode:])), nil
 }

@@ -101,7 +101,7 @@ func (n *node) launch(wanted bool) error {
 		n.mu.Unlock()
 		close(exited)
 		if unexpected {
-			n.c.fail("%s ended by itself with %v: %s", n.id, cmd.ProcessState, n.lastOutput())
+			n.c.fail("%s exited unexpectedly with %v: %s", n.id, cmd.ProcessState, n.lastOutput())
 		}
 	})
 	return nil
@@ -141,7 +141,7 @@ func stop(by syscall.Signal, nodes ...*node) error {
 		case <-gone[i]:
 		case <-deadline:
 			n.signal(syscall.SIGQUIT) // dump the goroutine stacks
-			return fmt.Errorf("%s does not end after %v", n.id, by)
+			return fmt.Errorf("%s did not exit after %v", n.id, by)
 		}
 	}
 	return nil

@@ -67,7 +67,7 @@ func (c *Cluster) awaitFile(ctx context.Context, n *node, name string) ([]byte, 
 		case <-n.exited:
 			return nil, fmt.Errorf("%s: %w: %s", n.id, errEnded, n.lastOutput())
 		case <-ctx.Done():
-			return nil, fmt.Errorf("%s has made no credentials: %w; it says: %s", n.id, err, n.lastOutput())
+			return nil, fmt.Errorf("%s created no credentials: %w; output: %s", n.id, err, n.lastOutput())
 		case <-time.After(pollInterval):
 		}
 	}

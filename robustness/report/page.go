@@ -152,7 +152,7 @@ func (r Run) Chart() chart { //nolint:revive // only the page's template calls i
 	}
 	for _, g := range r.Gaps {
 		b := span(g.From, g.To)
-		b.Text = "nobody could write for " + seconds(g.To-g.From)
+		b.Text = "writes were unavailable for " + seconds(g.To-g.From)
 		c.Gaps = append(c.Gaps, b)
 	}
 	for i, f := range r.Faults {

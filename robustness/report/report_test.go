@@ -64,7 +64,7 @@ func TestReportGrows(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"1 of 2 runs broke a promise", "lost: &lt;k&gt;", "kill node1, 0.9 s", `points="500.0,`, "nobody could write for 1.5 s"} {
+	for _, want := range []string{"1 of 2 runs broke a promise", "lost: &lt;k&gt;", "kill node1, 0.9 s", `points="500.0,`, "writes were unavailable for 1.5 s"} {
 		if !strings.Contains(string(page), want) {
 			t.Errorf("the page lacks %q", want)
 		}

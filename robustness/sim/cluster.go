@@ -134,7 +134,7 @@ func (c *cluster) bootstrap(ctx context.Context) error {
 			}
 		}
 		if err := m.start(i == 0); err != nil {
-			return fmt.Errorf("%s does not start: %w", m.id, err)
+			return fmt.Errorf("%s failed to start: %w", m.id, err)
 		}
 	}
 	if err := c.awaitVoters(ctx); err != nil {
@@ -176,7 +176,7 @@ func (c *cluster) awaitVoters(ctx context.Context) error {
 			return nil
 		}
 		if !sleep(ctx, 100*time.Millisecond) {
-			return fmt.Errorf("not all nodes vote and answer: %s", state)
+			return fmt.Errorf("not all nodes are responsive voters: %s", state)
 		}
 	}
 }
@@ -213,7 +213,7 @@ func (c *cluster) loses(m *machine) bool {
 
 // reportDown records a node failure that no fault explains.
 func (c *cluster) reportDown(m *machine, why error) {
-	why = fmt.Errorf("%s is down through no fault: %w", m.id, why)
+	why = fmt.Errorf("%s is down without an injected fault: %w", m.id, why)
 	c.trace("%v", why)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -230,7 +230,7 @@ func (c *cluster) restart(m *machine) {
 		if err == nil {
 			return
 		}
-		c.trace("%s does not start: %v", m.id, err)
+		c.trace("%s failed to start: %v", m.id, err)
 		switch damaged := strings.Contains(err.Error(), "is damaged"); {
 		case damaged && c.loses(m):
 			c.replace(m)

@@ -332,7 +332,7 @@ func (m *machine) stop() {
 	p.etcd.Drain(ctx)
 	p.handler.Close()
 	if err := errors.Join(p.node.Close(), p.store.Close()); err != nil {
-		m.sim.trace("%s did not stop well: %v", m.id, err)
+		m.sim.trace("%s did not stop cleanly: %v", m.id, err)
 	}
 	p.checkShadow()
 	p.listener.die()
@@ -343,7 +343,7 @@ func (m *machine) stop() {
 // since both received the same writes.
 func (p *process) checkShadow() {
 	if r := p.shadow.Report(); r.Differences > 0 && !p.disk.wasDamaged() {
-		p.machine.sim.reportDown(p.machine, fmt.Errorf("an honest log store in its shadow was found to differ: %s", strings.Join(r.Examples, "; ")))
+		p.machine.sim.reportDown(p.machine, fmt.Errorf("a correct shadow log store was reported to differ: %s", strings.Join(r.Examples, "; ")))
 	}
 }
 

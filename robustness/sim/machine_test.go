@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// A killed node tells nobody what became of a write that was on its way to its disk.
+// A killed node does not report the outcome of a write that was on its way to disk.
 func TestKilledNodeTellsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(Config{Seed: 1, Nodes: 3})

@@ -37,7 +37,7 @@ func (c *cluster) admit(ctx context.Context, m *machine) error {
 func (p *process) settle() {
 	m := p.machine
 	if err := m.peers().JoinVia(p.ctx, m.sim.endpoints(), p.node.Record()); err != nil && p.ctx.Err() == nil {
-		m.sim.trace("%s does not settle: %v", m.id, err)
+		m.sim.trace("%s did not settle: %v", m.id, err)
 	}
 }
 

@@ -258,7 +258,7 @@ func (s crashStore) SetUint64(key []byte, value uint64) error {
 	}
 	m.yield()
 	if saved, err := s.GetUint64(key); isTerm && err == nil && saved > value {
-		m.sim.reportDown(m, fmt.Errorf("it goes back from term %d to %d", saved, value))
+		m.sim.reportDown(m, fmt.Errorf("it regressed from term %d to %d", saved, value))
 	}
 	return s.orEnd(s.Store.SetUint64(key, value))
 }

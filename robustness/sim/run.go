@@ -109,7 +109,7 @@ func (r *Result) simulate(config Config) {
 		}
 		return r.Stuck == nil
 	}
-	if !within(time.Minute, "the cluster does not form", c.bootstrap) {
+	if !within(time.Minute, "the cluster did not form", c.bootstrap) {
 		return
 	}
 	o := workload.Options{Endpoints: c.endpoints(), Transport: c.client, GRPC: c.etcdClient, Seed: config.Seed, DoubtClocks: config.WildClocks, Cue: c.awaitLeader}
@@ -125,8 +125,8 @@ func (r *Result) simulate(config Config) {
 	r.Faults = c.injectFaults(config.Length)
 	w.Stop()
 	c.trace("the faults are over")
-	within(2*time.Minute, "the cluster does not recover", c.awaitVoters)
-	within(2*time.Minute, "the cluster does not settle", w.Settle)
+	within(2*time.Minute, "the cluster did not recover", c.awaitVoters)
+	within(2*time.Minute, "the cluster did not settle", w.Settle)
 }
 
 // Err returns the failures of the run, or nil if it passed.

@@ -104,7 +104,7 @@ func (w *Workload) awaitAll(ctx context.Context, s *session, last uint64) error 
 			if !sleep(ctx, w.opts.Pause) {
 				w.unwatch()
 				x.ended.Wait()
-				return fmt.Errorf("%s has told of revision %d, not of %d: %w", x.recorded.Name, x.seen.Load(), last, cmp.Or(x.err, ctx.Err()))
+				return fmt.Errorf("%s reached revision %d, not %d: %w", x.recorded.Name, x.seen.Load(), last, cmp.Or(x.err, ctx.Err()))
 			}
 		}
 	}
@@ -134,7 +134,7 @@ func (s *session) awaitSameState(ctx context.Context) error {
 			return nil
 		}
 		if !sleep(ctx, s.w.opts.Pause) {
-			return fmt.Errorf("the nodes do not come to the same state: %v", states)
+			return fmt.Errorf("the nodes did not converge: %v", states)
 		}
 	}
 }

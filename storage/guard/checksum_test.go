@@ -69,7 +69,7 @@ func TestEveryFieldIsInTheChecksum(t *testing.T) {
 		}
 	}
 	if fields := reflect.TypeFor[raft.Log]().NumField(); fields != 6 {
-		t.Errorf("raft.Log has %d fields, and 6 are in the checksum: a new one must get in", fields)
+		t.Errorf("raft.Log has %d fields, and 6 are in the checksum: add the new field to it", fields)
 	}
 }
 

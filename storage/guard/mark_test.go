@@ -77,7 +77,7 @@ func TestDamagedMarkIsAnErrorOrTheOtherRecord(t *testing.T) {
 		damaged[i] ^= 0x04
 		got, err := decodeMark(damaged)
 		if err == nil && !reflect.DeepEqual(got.rec, first) && !reflect.DeepEqual(got.rec, second) {
-			t.Fatalf("byte %d damaged: got %+v, which nobody wrote", i, got)
+			t.Fatalf("byte %d damaged: got %+v, which was never written", i, got)
 		}
 		if i < headSize && err == nil {
 			t.Errorf("byte %d of the head damaged: got no error", i)

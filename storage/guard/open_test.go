@@ -59,7 +59,7 @@ func TestSyncAfterAnUncleanStopOnly(t *testing.T) {
 		}
 		return g
 	}
-	g := again("dir", "snapshots") // nobody knows what was before
+	g := again("dir", "snapshots") // the earlier value is unknown
 	if err := g.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +113,7 @@ func TestPutOnAStoreThatWasBare(t *testing.T) {
 	if err := errors.Join(g.StoreLogs(logs(6, 8, 1)), g.Close()); err != nil {
 		t.Fatal(err)
 	}
-	damage(t, disk, 5) // has no checksum: nobody can know
+	damage(t, disk, 5) // has no checksum, so it is undetectable
 	mustOpen(t, disk, d.restart(), On)
 	damage(t, disk, 6)
 	if _, err := open(disk, d.restart(), On); !contains(err, "log entry 6") {

@@ -39,7 +39,7 @@ func TestCertificatesOfOthers(t *testing.T) {
 	}
 	for name, c := range map[string]*x509.Certificate{"none": parse(), "of another system": parse("spiffe://example.org/db")} {
 		if got, named, err := nodecert.Of(c); named || err != nil {
-			t.Errorf("%s: got %+v, %v, %v, want nobody", name, got, named, err)
+			t.Errorf("%s: got %+v, %v, %v, want no identity", name, got, named, err)
 		}
 	}
 	one := nodecert.Node{ID: "a"}.URI().String()

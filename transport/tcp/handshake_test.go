@@ -332,7 +332,7 @@ func TestLocate(t *testing.T) {
 			asks := open(t, transport.Config{ID: "a", TLS: conf, Logger: book.Logger()})
 			for _, cluster := range []string{"", "c"} {
 				n := open(t, transport.Config{ID: "b", ClusterID: cluster, HTTPAddr: someHTTP, TLS: conf, Logger: book.Logger()})
-				for range 2 { // nobody serves Raft there
+				for range 2 { // Raft is not served there
 					if got, err := asks.Locate(t.Context(), n.LocalAddr()); err != nil || got != someHTTP {
 						t.Errorf("of a node of cluster %q: got %q, %v", cluster, got, err)
 					}

@@ -249,7 +249,7 @@ func TestCloseUnblocksEverything(t *testing.T) {
 			testbed.Dial(t, b)
 
 			var calls sync.WaitGroup
-			calls.Go(func() { // never answered: nobody consumes
+			calls.Go(func() { // never answered: there is no consumer
 				if err := testbed.Vote(a, b.LocalAddr()); err == nil {
 					t.Error("a vote came from a closed transport")
 				}

@@ -34,7 +34,7 @@ func TestUnverified(t *testing.T) {
 		t.Error("a client that checks the node took its certificate")
 	}
 	if web.TellsNodes() {
-		t.Error("a certificate that everybody can make proves that somebody is a node")
+		t.Error("an unverified certificate was accepted as a node's")
 	}
 	if err := web.Close(); err != nil {
 		t.Error(err)

@@ -434,8 +434,8 @@ func TestOldPasswords(t *testing.T) {
 	}
 }
 
-// Who shows a certificate needs no password. One that names nobody is refused in a way that has no
-// client log in again and again.
+// A client with a certificate needs no password. A certificate that names no user is rejected
+// with an error that does not make clients retry the login forever.
 func TestCertificates(t *testing.T) {
 	named := "root"
 	n := startNodes(t, 1, withPasswords, func(_ *node.Node, o *httpapi.Options) {

@@ -56,7 +56,7 @@ func TestOneLoginForEachCluster(t *testing.T) {
 	}
 	info, err := os.Stat(file)
 	if err != nil || os.PathSeparator == '/' && info.Mode().Perm() != 0o600 {
-		t.Errorf("got %v, %v, want a file that nobody else can read", info, err)
+		t.Errorf("got %v, %v, want a file that only its owner can read", info, err)
 	}
 	all, err := client.ReadLogins(file)
 	if err != nil {

@@ -75,7 +75,7 @@ func (a *asker) onStream(t *testing.T, n *node, o mux.Operation) int {
 	return r.Status
 }
 
-// Every way to a node obeys the rights of whoever asks, also those that have just changed.
+// Every path to a node enforces the caller's rights, including rights that have just changed.
 func TestRightsAtEachNode(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 3, steady...)

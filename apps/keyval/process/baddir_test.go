@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// A member's directory is refused to whoever takes it for something else, and
-// serves its node as if nothing had been.
+// A member's directory is refused when opened with mismatched settings, and still works for its
+// own node afterwards.
 func TestMembersDirectoryIsRefusedToOthers(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := newCluster(t, store, fast...)

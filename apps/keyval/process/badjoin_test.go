@@ -225,7 +225,7 @@ func babble(t *testing.T) string {
 			if err != nil {
 				return
 			}
-			_, _ = io.WriteString(conn, "\x00\x17SSH or something\r\n\r\n") // whoever called may be gone
+			_, _ = io.WriteString(conn, "\x00\x17SSH or something\r\n\r\n") // the caller may be gone
 			_ = conn.Close()
 		}
 	}()

@@ -17,8 +17,8 @@ func buildExample(t *testing.T, example string) string {
 	return program
 }
 
-// A node with a log store that somebody else wrote is a node like any other: it
-// leads, dies with kill -9, comes back and catches up.
+// A node with a third-party log store behaves like any other: it leads, dies with kill -9,
+// restarts and catches up.
 func TestClusterMixesCustomLogStore(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "", fast...)

@@ -9,9 +9,8 @@ import (
 	"testing"
 )
 
-// Nodes on a transport that somebody else wrote, whose addresses are no HOST:PORT,
-// make a cluster like any other: they join, forward, and outlive kill -9 of the
-// leader, which leaves its socket behind.
+// Nodes on a third-party transport, whose addresses are not HOST:PORT, form a normal cluster:
+// they join, forward, and survive kill -9 of the leader, which leaves its socket behind.
 func TestClusterOnCustomTransport(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("the example is for Unix sockets")

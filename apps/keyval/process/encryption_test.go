@@ -28,8 +28,8 @@ func (n *node) awaitRenewed(times int) {
 	})
 }
 
-// A cluster goes on while everything that its nodes trust each other by is
-// replaced, and whoever has only what was replaced is kept out.
+// A cluster keeps serving while all its certificates are replaced, and the old ones are
+// rejected afterwards.
 func TestCertificatesAreRenewedWhileItServes(t *testing.T) {
 	t.Parallel()
 	before, after := newAuthority(t), newAuthority(t)
@@ -82,8 +82,8 @@ func TestCertificatesAreRenewedWhileItServes(t *testing.T) {
 	c.members(c.nodes...)
 }
 
-// A node that lost the flags with its certificates, or the environment that had them, does not
-// open its ports to everybody. It does when it is told to, and then goes on so.
+// A node that lost its certificate flags, or the environment that set them, does not fall back
+// to plain text. It does so when told to, and remembers that.
 func TestNoPlainTextByMistake(t *testing.T) {
 	t.Parallel()
 	a := newAuthority(t)
@@ -110,7 +110,7 @@ func TestNoPlainTextByMistake(t *testing.T) {
 	}
 }
 
-// expectRefusal sees that n hangs up on whoever shows that certificate.
+// expectRefusal checks that n disconnects a client that presents the certificate.
 func (n *node) expectRefusal(t *testing.T, cert, key string) {
 	t.Helper()
 	pair, err := tls.X509KeyPair([]byte(cert), []byte(key))
@@ -208,7 +208,7 @@ func TestClientFollowsTheLeaderOverHTTPS(t *testing.T) {
 	}
 }
 
-// Whoever asks wrongly learns how to ask, and nothing else.
+// A client that connects the wrong way learns how to connect, and nothing else.
 func TestStrangersAtASecuredNode(t *testing.T) {
 	t.Parallel()
 	s := newSecuredCluster(t, steady...)

@@ -184,7 +184,7 @@ func TestLastingCallsHaveNoTime(t *testing.T) {
 	}
 }
 
-// Nobody takes the place of an etcd by mistake, or loses its data.
+// Keyval does not replace an etcd by mistake, or lose its data.
 func TestDirectoryOfAnEtcd(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -171,7 +171,7 @@ func leaseKey(t *testing.T, kv *client.Client, key string, ttl time.Duration) (l
 	return l
 }
 
-// watchExpiry sees a lease end, after a revision, that nobody renews.
+// watchExpiry checks that a lease that is not renewed expires after revision begin.
 func watchExpiry(t *testing.T, kv *client.Client, begin uint64, l *client.Lease) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()

@@ -52,7 +52,7 @@ func TestLockCommand(t *testing.T) {
 	// A signal is the command's to answer, and the next one waits for it.
 	first, _ := c.lock("job", "/bin/sh", "-c", `trap 'echo asked; exit 7' TERM; echo $$; while :; do sleep 0.05; done`)
 	if r := runIn(t, c.dir, "lock", "-endpoints", c.nodes[0].haddr, "-wait=0", "job", "/bin/true"); r.code != 3 {
-		t.Errorf("somebody else had the lock: %+v", r)
+		t.Errorf("another client held the lock: %+v", r)
 	}
 	next := c.command("lock", "job", "/bin/sh", "-c", "echo $KEYVAL_FENCING_TOKEN")
 	first.terminate(t)
@@ -63,7 +63,7 @@ func TestLockCommand(t *testing.T) {
 		t.Errorf("the next ended with %d: %s", code, next.tail())
 	}
 
-	// Nobody holds the lock for a command whose keyval was killed.
+	// The lock is released if the command's keyval process is killed.
 	orphaned, pid := c.lock("-ttl=5s", "job", "/bin/sh", "-c", "echo $$; exec sleep 1000")
 	orphaned.kill()
 	awaitGone(t, pid)
@@ -84,7 +84,7 @@ const workers = `
 setsid sleep 1000 >/dev/null 2>&1 & echo $! >> pids
 echo $$; `
 
-// Whatever a command has started has ended before anybody else has the lock, however the
+// All of a command's child processes exit before another client gets the lock, however the
 // command or keyval ended.
 func TestLockEndsWhatACommandStarted(t *testing.T) {
 	t.Parallel()
@@ -149,7 +149,7 @@ func childrenOf(t *testing.T, parent int) (pids []int) {
 	return pids
 }
 
-// As process 1 of a container keyval is the parent of whoever lost theirs.
+// As process 1 of a container, keyval inherits orphaned processes.
 func TestLockAsFirstProcess(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
@@ -174,7 +174,7 @@ func TestLockAsFirstProcess(t *testing.T) {
 	}
 }
 
-// Whoever deletes all keys is told whose locks these were, and their commands end.
+// Deleting all keys reports whose locks were deleted, and their commands end.
 func TestDeletionTakesLocks(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "inmem", 1)

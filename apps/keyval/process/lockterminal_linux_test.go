@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// terminal is a shell with job control, and whoever types.
+// terminal is a shell with job control, and its simulated user.
 type terminal struct {
 	t      *testing.T
 	keys   *os.File
@@ -104,7 +104,7 @@ func TestLockOnATerminal(t *testing.T) {
 			term.types("\x1a") // Ctrl-Z
 			term.shows("Stopped")
 			if next := c.command("lock", "-wait=10s", test.name, "/bin/true"); next.code(t) != 3 {
-				t.Errorf("somebody else had the lock of a command that was stopped: %s", next.tail())
+				t.Errorf("another client held the lock of a command that was stopped: %s", next.tail())
 			}
 			term.types("fg\nthat\n")
 			term.shows("got that")

@@ -23,7 +23,8 @@ func (o *ownCluster) logIn(n *node) {
 	o.does(0, "", "login", "-token-file", file, n.haddr)
 }
 
-// does runs a command as whoever is logged in. Its output, or the error, has words.
+// does runs a command as the logged-in user, and checks that its output or error contains
+// words.
 func (o *ownCluster) does(code int, words string, args ...string) {
 	o.t.Helper()
 	got := runIn(o.t, o.dir, args...)

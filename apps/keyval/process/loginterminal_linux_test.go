@@ -24,7 +24,7 @@ func (t *terminal) hides(hidden bool) {
 	})
 }
 
-// At a terminal, who logs in sees whose cluster it is, and nobody sees the password.
+// A login at a terminal shows the cluster's identity, and does not echo the password.
 func TestLoginAtATerminal(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 1, steady...)

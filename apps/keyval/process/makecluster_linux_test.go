@@ -80,13 +80,13 @@ func startGroup(t *testing.T, dir, home string, args ...string) *process {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) // nobody is left, if all is well
+		_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) // normally no process is left
 		<-p.exited
 	})
 	return p
 }
 
-// interruptGroup does what Ctrl-C does, and waits until nobody is left.
+// interruptGroup simulates Ctrl-C, and waits until all processes have exited.
 func interruptGroup(t *testing.T, p *process) {
 	t.Helper()
 	if err := syscall.Kill(-p.cmd.Process.Pid, syscall.SIGINT); err != nil {

@@ -36,8 +36,7 @@ var ports struct {
 	given map[int]bool
 }
 
-// freeAddr returns a loopback address that nobody listens at, and that no other
-// test of this process was given.
+// freeAddr returns an unused loopback address that no other test of this process was given.
 func freeAddr(t *testing.T) string {
 	t.Helper()
 	return freeOn(t, host(), firstPort, firstWildcard)

@@ -34,7 +34,7 @@ func found(pattern, text string) (all []string) {
 
 const alertNames = `(?m)^ *- alert: (\w+)$`
 
-// Whoever is called goes by the link of the alert, and by names that a node serves.
+// The on-call engineer relies on each alert's link, and on names that a node really serves.
 func TestAlertsAreExplained(t *testing.T) {
 	t.Parallel()
 	rules := readText(t, rulesFile)

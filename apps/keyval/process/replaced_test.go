@@ -10,8 +10,8 @@ import (
 	"github.com/forkbikash/keyval/client"
 )
 
-// Another cluster takes the place of the one that they know. All who watch say so or
-// begin anew, and nobody waits for revisions that it does not have.
+// Another cluster replaces the one that the clients know. Every watcher reports that or starts
+// over, and no client waits for revisions that the new cluster lacks.
 func TestClusterIsReplaced(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "")

@@ -50,11 +50,11 @@ func (o *ownCluster) secrets() secrets {
 	return all
 }
 
-// random is the part of a token that nobody can guess.
+// random returns the secret part of a token.
 func random(token string) string { return token[strings.LastIndexByte(token, '_')+1:] }
 
-// Whoever reads logs, error messages, stack traces, the process list or a disk without the folder
-// for secrets learns none. They go through every call, as good and as bad input.
+// No secret appears in logs, error messages, stack traces, the process list, or on disk outside
+// the secrets folder. The secrets are sent to every endpoint, as valid and as invalid input.
 func TestSecretsAreNowhere(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 2, append(slices.Clone(steady), "-log-level=debug", "-audit-log=stderr")...)
@@ -106,7 +106,7 @@ func TestSecretsAreNowhere(t *testing.T) {
 	}
 }
 
-// everyCall sends the secrets of somebody to each call that there is.
+// everyCall sends a user's secrets to every endpoint.
 func (o *ownCluster) everyCall(all secrets, token, password, wrong, next string) {
 	t := o.t
 	t.Helper()

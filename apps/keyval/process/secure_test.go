@@ -116,7 +116,7 @@ func TestSecuredCluster(t *testing.T) {
 		}
 	}
 
-	// Whoever knows the fingerprint reaches any of them, and without a token learns nothing.
+	// A client with the fingerprint reaches every node, but learns nothing without a token.
 	for _, n := range o.nodes {
 		stranger := &http.Client{Transport: &http.Transport{TLSClientConfig: o.root.TLS()}, Timeout: patience}
 		for path, want := range map[string]int{"/key/user1": 401, "/cluster": 401, "/healthz": 200, "/readyz": 200} {

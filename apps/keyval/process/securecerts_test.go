@@ -76,7 +76,7 @@ func nodeFrom(from, until time.Duration, name nodecert.Node) x509.Certificate {
 	}
 }
 
-// Only a certificate that is a node's now lets anybody in as a node, at either port.
+// Only a current node certificate authenticates a caller as a node, on either port.
 func TestWrongCertificatesAtASecuredNode(t *testing.T) {
 	t.Parallel()
 	o, other := startOwn(t, 1, steady...), startOwn(t, 1, steady...)

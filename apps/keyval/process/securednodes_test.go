@@ -103,7 +103,7 @@ func TestWrongJoinTokens(t *testing.T) {
 	}
 }
 
-// certify asks n for a certificate with a token, which makes nobody a member.
+// certify uses a token to request a certificate from n, which does not add a member.
 func certify(t *testing.T, n *node, token string) answer {
 	t.Helper()
 	parsed, err := pinned.Parse(token)

@@ -98,7 +98,8 @@ func TestShadowOfAnHonestStore(t *testing.T) {
 	})
 }
 
-// A candidate that lies is found out on every node, and nobody is told its lies.
+// A candidate store that returns wrong data is detected on every node, and its data never
+// reaches a client.
 func TestShadowOfALiar(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "wal", append(append([]string{"-shadow-log-store=lying"}, busyLog...), fast...)...)

@@ -283,7 +283,8 @@ func TestLeaderDiesInEachStep(t *testing.T) {
 	c.awaitSameState()
 }
 
-// Whoever joins while both ways are open does as the others do, without a token.
+// A node that joins while both plain text and TLS are accepted follows the others, without a
+// token.
 func TestNodesJoinBetweenSteps(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "", 1, steady...)

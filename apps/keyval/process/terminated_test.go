@@ -43,8 +43,7 @@ func TestTerminatedNodeFinishesRequests(t *testing.T) {
 	})
 }
 
-// A client that takes its time keeps a leader from ending, and nobody else from
-// writing.
+// A slow client delays the leader's exit, but does not block other clients' writes.
 func TestTerminatedLeaderHandsOverDespiteASlowRequest(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := startCluster(t, store, 3, steady...)
@@ -124,8 +123,8 @@ func (w *slowWrite) finish(t *testing.T) int {
 	return resp.StatusCode
 }
 
-// All nodes of a cluster are stopped one after the other, down to the last,
-// which has nobody to hand over to, and come back.
+// All nodes of a cluster are stopped in turn, down to the last, which has no peer to transfer
+// leadership to. Then they restart.
 func TestTerminatedClusterComesBack(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := startCluster(t, store, 3, fast...)

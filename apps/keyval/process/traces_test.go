@@ -94,7 +94,7 @@ func TestTraceOfWrite(t *testing.T) {
 	}
 
 	want := fmt.Sprintf(`PUT /key/{key} at %[1]s
-  pass on to the leader at %[1]s
+  forward to leader at %[1]s
     PUT /key/{key} at %[2]s
       applied at %[2]s
       gathered at %[2]s

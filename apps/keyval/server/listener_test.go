@@ -18,7 +18,7 @@ import (
 )
 
 func TestListenAtSeveral(t *testing.T) {
-	addrs, err := fleet.FreeAddrs(2) // which nobody else takes after Close
+	addrs, err := fleet.FreeAddrs(2) // not reused by others after Close
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func TestListenAtSeveral(t *testing.T) {
 		there.Close()
 	}
 
-	waits, err := net.Dial("tcp", both[1].Addr().String()) // which nobody accepts
+	waits, err := net.Dial("tcp", both[1].Addr().String()) // never accepted
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestListenAtSeveral(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := waits.Read(make([]byte, 1)); err == nil {
-		t.Error("a connection that nobody accepted is open after Close")
+		t.Error("an unaccepted connection is still open after Close")
 	}
 	if _, err := l.Accept(); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("Accept after Close: got %v", err)
@@ -62,7 +62,7 @@ func TestListenAtSeveral(t *testing.T) {
 	}
 	if c, err := net.Dial("tcp", both[0].Addr().String()); err == nil {
 		_, err = io.WriteString(c, "x")
-		t.Errorf("somebody listens still: %v", err)
+		t.Errorf("still listening: %v", err)
 	}
 }
 

@@ -116,7 +116,7 @@ func (t *Tracer) passOn(ctx context.Context, leader node.Peer) (http.Header, fun
 	if !trace.SpanFromContext(ctx).IsRecording() {
 		return nil, nil
 	}
-	ctx, span := t.spans.Start(ctx, "pass on to the leader", trace.WithSpanKind(trace.SpanKindClient),
+	ctx, span := t.spans.Start(ctx, "forward to leader", trace.WithSpanKind(trace.SpanKindClient),
 		trace.WithAttributes(attribute.String("keyval.member", leader.ID)))
 	header := http.Header{}
 	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(header))
@@ -132,7 +132,7 @@ func (t *Tracer) wait(ctx context.Context, o node.ReadOptions) func(error) {
 	if !trace.SpanFromContext(ctx).IsRecording() {
 		return nil
 	}
-	_, span := t.spans.Start(ctx, "wait for what the read must show",
+	_, span := t.spans.Start(ctx, "wait for read index",
 		trace.WithAttributes(attribute.String("keyval.consistency", o.Consistency.String())))
 	return func(err error) { end(span, err) }
 }

@@ -12,7 +12,7 @@ func TestLogStores(t *testing.T) { walk(t, "docs/log-stores.md") }
 
 func TestOperations(t *testing.T) { walk(t, "docs/operations.md") }
 
-// Whoever reads it has a cluster.
+// The page assumes a running cluster.
 func TestAlerts(t *testing.T) {
 	walk(t, "docs/alerts.md",
 		"go install ./apps/keyval", "keyval -id node0 ~/node0",
@@ -21,5 +21,5 @@ func TestAlerts(t *testing.T) {
 		"keyval put user1 batman")
 }
 
-// Whoever reads it comes from the README, and has the program.
+// The page assumes that the program was installed as in the README.
 func TestCLUSTERING(t *testing.T) { walk(t, "CLUSTERING.md", "go install ./apps/keyval") }

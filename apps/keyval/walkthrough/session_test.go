@@ -111,7 +111,7 @@ func (s *session) end() {
 		case <-time.After(patience):
 			s.t.Errorf("%s did not stop:\n%s", n.text, n.output())
 		}
-		n.signal(syscall.SIGKILL) // the group, whoever is left in it
+		n.signal(syscall.SIGKILL) // any process left in the group
 		<-n.done
 		if s.t.Failed() {
 			s.t.Logf("%s said:\n%s", n.text, n.output())
@@ -201,7 +201,7 @@ func (s *session) shell(ctx context.Context, c command) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "bash", "-c", s.net.real(s.leases.real(c.text)))
 	cmd.Dir = s.root
 	cmd.Env = append(slices.Clip(s.env), "HOME="+home)
-	if c.machine != "" { // where nobody has changed the default, and a login counts
+	if c.machine != "" { // there the default is unchanged, and a login applies
 		cmd.Env = append(cmd.Env, "KEYVAL_ENDPOINTS=", "XDG_CONFIG_HOME=")
 	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

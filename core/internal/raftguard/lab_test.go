@@ -157,6 +157,6 @@ func (l *lab) leader(nodes ...*node) *node {
 			}
 		}
 	}
-	l.Fatal("nobody leads")
+	l.Fatal("no leader")
 	return nil
 }

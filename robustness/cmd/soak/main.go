@@ -191,7 +191,7 @@ func (s *soak) once(ctx context.Context, seed uint64) error {
 		return nil // interrupted: the next soak repeats this seed
 	}
 	if err != nil {
-		r.Broken = []string{"the cluster does not form: " + err.Error()}
+		r.Broken = []string{"the cluster did not form: " + err.Error()}
 	} else {
 		describe(&r, result)
 	}

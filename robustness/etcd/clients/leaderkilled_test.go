@@ -17,9 +17,10 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
-// TestLeaderKilled has etcdctl and clients of etcd's concurrency package go on while one leader after
-// the other is killed: nobody shares a lock or an office, nothing is lost that was acknowledged, and
-// watches tell all of it once. KEYVAL_TEST_MATRIX=full does so over each log store, else it is one.
+// TestLeaderKilled runs etcdctl and clients of etcd's concurrency package while leaders are
+// killed one after another. No two clients hold a lock or win an election at once, no
+// acknowledged write is lost, and watches deliver every change once. KEYVAL_TEST_MATRIX=full
+// tests every log store instead of one.
 func TestLeaderKilled(t *testing.T) {
 	t.Parallel()
 	stores, err := fleet.DurableLogStores(t.Context(), filepath.Join(programs, "keyval"))

@@ -45,7 +45,8 @@ func startEtcd(t *testing.T) *cluster {
 	return startProgram(t, cmp.Or(os.Getenv(etcdEnv), keyval()), 1, nil)
 }
 
-// Whoever moves sees the same keys with the same revisions and leases, and revisions that go on.
+// After a migration, clients see the same keys, revisions and leases, and revisions keep
+// increasing.
 func TestMove(t *testing.T) {
 	t.Parallel()
 	etcd := startEtcd(t)

@@ -16,7 +16,7 @@ import (
 
 const (
 	written = "written/"
-	// last is written when all is done. Whoever watches ends with it.
+	// last is the final key written. Watchers stop when they see it.
 	last = written + "last"
 )
 

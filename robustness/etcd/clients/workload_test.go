@@ -127,7 +127,7 @@ func command(w *workload, _ *clientv3.Client, worker int, succeeded func()) {
 	}
 }
 
-// counter is read and then written by whoever holds the lock.
+// counter is read and then written by the lock's holder.
 const counter = "counter"
 
 func lock(w *workload, client *clientv3.Client, worker int, succeeded func()) {

@@ -4,7 +4,7 @@ set -eu
 version=$1 to=$2
 [ "$(cat "$to/version" 2>/dev/null)" != "$version" ] || exit 0
 command -v micromamba >/dev/null || {
-	echo "micromamba is missing, which installs kubernetes-server $version from conda-forge: put it on the PATH" >&2
+	echo "micromamba is needed to install kubernetes-server $version from conda-forge: put it on the PATH" >&2
 	exit 1
 }
 rm -rf "$to"

@@ -29,7 +29,7 @@ func (s *stretch) newest() uint64 {
 	return s.changes[len(s.changes)-1].revision
 }
 
-// last is created when all is done. Whoever watches ends with it.
+// last is the final pod created. Watchers stop when they see it.
 var last = podNamed("created", "last")
 
 // follow watches all pods, and again from where it was when a watch ends. The cache gives up its

@@ -24,7 +24,7 @@ type workload struct {
 
 	mu           sync.Mutex
 	acknowledged []change
-	newest       uint64           // resourceVersion that anybody has seen
+	newest       uint64           // highest resourceVersion seen by any client
 	created      map[string]bool  // paths of pods that stay
 	counted      map[string]int64 // additions to each counter
 	lists        []snapshot

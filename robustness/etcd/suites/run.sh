@@ -1,6 +1,6 @@
 #!/bin/sh
 # run.sh SERVER runs both suites against keyval or etcd, the Kubernetes suite also with three members.
-server=$(realpath -e "${1:?must be a keyval or an etcd}") && cd "$(dirname "$0")" || exit
+server=$(realpath -e "${1:?must be the path of keyval or etcd}") && cd "$(dirname "$0")" || exit
 said=$(mktemp)
 trap 'rm "$said"' EXIT
 {

@@ -87,7 +87,7 @@ func TestAfterTellsOfMore(t *testing.T) {
 	select {
 	case <-more:
 	default:
-		t.Fatal("an event came, and nobody was told")
+		t.Fatal("an event arrived without a notification")
 	}
 	events, _ = r.After(0)
 	if last := events[len(events)-1].Seq; len(events) != 2 || last != 2 {

@@ -37,7 +37,7 @@ func newRun(t *testing.T, seed, part uint64, etcd *node, keyval []*node) *run {
 // errNotSent is the answer to a request that leaves different states, as is known.
 var errNotSent = errors.New("not sent")
 
-// client is who sends a request: nobody in particular, or a user with a token of each.
+// client is the sender of a request: anonymous, or a user with a token for each server.
 type client struct{ name, etcd, keyval string }
 
 // nobody is a client of secured clusters that is not logged in.

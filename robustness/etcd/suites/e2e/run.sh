@@ -1,7 +1,7 @@
 #!/bin/sh
 # run.sh SERVER runs etcd's own end-to-end tests against keyval or etcd.
 set -e
-server=$(realpath -e "${1:?must be a keyval or an etcd}")
+server=$(realpath -e "${1:?must be the path of keyval or etcd}")
 cd "$(dirname "$0")"
 export GOWORK=off GOFLAGS="$(go env GOFLAGS) -tags=e2e" E2E_TEST_MINIMAL=1
 bin=$(mktemp -d "${TMPDIR:-/tmp}/etcd-suites.XXXXXX")

@@ -1,7 +1,7 @@
 #!/bin/sh
 # run.sh SERVER runs the Kubernetes storage tests against keyval or etcd.
 set -e
-server=$(realpath -e "${1:?must be a keyval or an etcd}")
+server=$(realpath -e "${1:?must be the path of keyval or etcd}")
 cd "$(dirname "$0")"
 bin=$(mktemp -d "${TMPDIR:-/tmp}/etcd-suites.XXXXXX")
 trap 'rm -r "$bin"' EXIT

@@ -98,7 +98,7 @@ func (e *Etcd) start(running context.Context, m member, flags []string) error {
 		err := cmd.Wait()
 		if running.Err() == nil {
 			text, _ := os.ReadFile(log.Name())
-			e.err <- fmt.Errorf("%s ended by itself: %v\n%s", m.name, err, text)
+			e.err <- fmt.Errorf("%s exited unexpectedly: %v\n%s", m.name, err, text)
 		}
 	})
 	return nil
