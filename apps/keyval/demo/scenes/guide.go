@@ -239,13 +239,6 @@ func another(g *guide, p *recording.Picture) string {
 	return ""
 }
 
-// picture returns the current picture, with only its nodes filled in.
-func picture(g *guide) *recording.Picture {
-	var is recording.Picture
-	g.record.See(func(p *recording.Picture) { is.Nodes = slices.Clone(p.Nodes) })
-	return &is
-}
-
 func node(p *recording.Picture, id string) recording.Node {
 	i := slices.IndexFunc(p.Nodes, func(n recording.Node) bool { return n.ID == id })
 	if i < 0 {
