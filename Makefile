@@ -207,11 +207,11 @@ bench-compare: tools-generate ## compare speed with another revision: BASE=main 
 
 lint: lint-go lint-proto lint-js ## run the linters, go vet, and check that generated code is current
 
-# The linters include go vet.
+# The linters include go vet. With -trimpath, cached cgo output may name the files of another clone.
 lint-go: GOLANGCI = $(LINT_TOOLS)/golangci-lint
 lint-go: tools-lint
 	$(GOLANGCI) run $$($(GO) list -m -f '{{.Dir}}/...')
-	CGO_ENABLED=1 $(GOLANGCI) run ./apps/keyval/timerslack
+	CGO_ENABLED=1 GOFLAGS="$$GOFLAGS -trimpath=false" $(GOLANGCI) run ./apps/keyval/timerslack
 	for module in tools tools/package; do \
 		(cd "$$module" && GOWORK=off $(GOLANGCI) run ./...) || exit; \
 	done
@@ -264,7 +264,7 @@ install-check: ## go install the program from a proxy that serves the working tr
 
 # Commits that keyval must stay compatible with: the first release, and later commits whose
 # exported names, routes and flags came into use.
-RELEASES := d1b1f53 aba24ca 7df5069 ec7a4f1 b50ed3e 4f40cf6 f923032
+RELEASES := d1b1f53 aba24ca 7df5069 ec7a4f1 b50ed3e 4f40cf6 f923032 942d331
 # Each was checked against its predecessors, so checking the newest covers all.
 RELEASED ?= $(lastword $(RELEASES))
 
