@@ -51,7 +51,24 @@ func (t memberTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 		t.node.proveLeadership(args.Term)
 		t.node.reportStored(id, args)
 	}
+	if err != nil && !raftguard.IsHeartbeat(args) {
+		t.node.awaitReturn(id, args.Term)
+	}
 	return err
+}
+
+// awaitReturn delays the failure of a request to a silent member until that member answers a
+// heartbeat. hashicorp/raft doubles its pause after each failure, up to ten seconds (replicateTo in
+// its replication.go), so a member that returns would wait that long for its entries. It does not
+// delay a leadership transfer, or anything after the term or the membership has ended.
+func (n *Node) awaitReturn(id raft.ServerID, term uint64) {
+	isMember := func(s raft.Server) bool { return s.ID == id }
+	for n.silences.has(id) && n.raft.State() == raft.Leader && n.Term() == term &&
+		len(n.handingOver) == 0 && slices.ContainsFunc(n.servers(), isMember) {
+		if !await.Sleep(n.ctx, n.cfg.Timing.HeartbeatTimeout/20) {
+			return
+		}
+	}
 }
 
 // AppendEntriesPipeline implements raft.Transport.
@@ -283,7 +300,7 @@ func (n *Node) noteReachability(id raft.ServerID, target raft.ServerAddress, err
 	log := n.log.With("member", string(id), "raft_addr", string(target))
 	if err == nil {
 		if delete(s.m, id); !last.logged.IsZero() {
-			log.Info("a member answers again", "after", now.Sub(last.since).Round(time.Second))
+			log.Info("a member is responding again", "after", now.Sub(last.since).Round(time.Second))
 		}
 		return
 	}

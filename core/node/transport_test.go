@@ -1,7 +1,10 @@
 package node
 
 import (
+	"slices"
+	"strconv"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -52,6 +55,25 @@ func TestReach(t *testing.T) {
 		net.isolate(lost)
 		if leader.Reach(lost.ID()) == nil || lost.Reach(leader.ID()) == nil {
 			t.Error("a member is reached that is cut off")
+		}
+	})
+}
+
+// A member that was away gets its entries at once, however long Raft would have paused by then.
+func TestReturningMemberCatchesUpAtOnce(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		nodes, leader := net.cluster(3), net.leader()
+		away := nodes[(slices.Index(nodes, leader)+1)%3]
+		for i := range 5 {
+			net.isolate(away)
+			value := strconv.Itoa(i)
+			net.put(leader, "k", value)
+			time.Sleep(time.Minute + time.Duration(i)*2*time.Second)
+			net.heal(away)
+			time.Sleep(time.Second)
+			if got := string(away.Get([]byte("k")).Value); got != value {
+				t.Errorf("a second after its return %s shows %q, want %q", away.ID(), got, value)
+			}
 		}
 	})
 }

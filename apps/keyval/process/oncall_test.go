@@ -54,7 +54,7 @@ func TestOneMemberIsDown(t *testing.T) {
 	await(t, "the leader to miss a member", said("a member does not answer"))
 	c.expectAllNamed(leader, dead)
 	dead.start()
-	await(t, "the leader to hear it again", said("a member answers again"))
+	await(t, "the leader to hear it again", said("a member is responding again"))
 	if n := strings.Count(leader.stderr.String(), "level=ERROR"); n > 0 {
 		t.Errorf("the leader logged %d errors:\n%s", n, leader.tail())
 	}
