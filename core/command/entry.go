@@ -95,7 +95,7 @@ func (d *Decoder) Decode(b []byte) ([]*pb.Command, error) {
 		}
 		c := entry.bytes(1)
 		if entry.bad {
-			return nil, fmt.Errorf("%w: it is cut short", ErrCorrupt)
+			return nil, fmt.Errorf("%w: it is truncated", ErrCorrupt)
 		}
 		if plain == len(d.plain) {
 			d.plain = append(d.plain, newPlain())

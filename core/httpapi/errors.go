@@ -236,7 +236,7 @@ func asFailure(err error) *failure {
 		f.leader = wirePeer(notLeader.Leader)
 		return f
 	case errors.Is(err, node.ErrNoLeader):
-		return unavailable(codeNoLeader, "%v; nothing was changed. Try again soon: if this persists, too few members are up or reachable", err)
+		return unavailable(codeNoLeader, "%v; nothing was changed. Try again soon. If this persists, too few members are up or reachable", err)
 	case errors.Is(err, node.ErrBusy):
 		return unavailable(codeBusy, "%v; nothing was changed, try again", err)
 	case errors.Is(err, node.ErrClosed):

@@ -440,7 +440,7 @@ func (n *Node) promote(ctx context.Context, a admission) error {
 	if err := n.awaitConfigChange(n.raft.AddVoter(a.id, a.addr, 0, n.changeTimeout())); err != nil {
 		return unknownOnceBegun(err)
 	}
-	n.log.Info("a node has caught up and votes", "id", a.id, "address", a.addr)
+	n.log.Info("a node has caught up and is now a voter", "id", a.id, "address", a.addr)
 	return unknownOnceBegun(n.propose(ctx, command.SetMember(asJoined(recorded))))
 }
 

@@ -447,7 +447,7 @@ func (w silenceWatch) check(removedAfter time.Duration) (all []Silent) {
 }
 
 // errReturned means that a silent member has responded.
-var errReturned = errors.New("the member answers again")
+var errReturned = errors.New("the member is responding again")
 
 // removeSilent removes a member that has been silent for as long as the settings allow, if enough
 // other members respond. It first waits for the member once more, because this process may have

@@ -111,7 +111,7 @@ func (a probe) check(ctx context.Context) (string, error) {
 	case errors.Is(err, context.DeadlineExceeded):
 		return "", fmt.Errorf("the node at %s did not answer within %v", a.addr, a.timeout)
 	case err != nil:
-		return "", fmt.Errorf("no node answers at %s: %w: set -haddr or KEYVAL_HADDR to its HTTP address", a.addr, address.PlainError(err))
+		return "", fmt.Errorf("no node answers at %s: %w; start the node, or give its HTTP address with -haddr or KEYVAL_HADDR", a.addr, address.PlainError(err))
 	case status == http.StatusOK:
 		return state, nil
 	}

@@ -67,7 +67,7 @@ func relay(ctx context.Context) error {
 	others := ownChildren()
 	worker, alive, err := reexec()
 	if err != nil {
-		return fmt.Errorf("start this program again: %w", err)
+		return fmt.Errorf("cannot re-execute keyval: %w", err)
 	}
 	defer alive.Close() //nolint:errcheck // nothing was written
 	for {

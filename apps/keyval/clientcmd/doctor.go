@@ -19,8 +19,8 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/doctor"
 )
 
-const doctorAbout = `Queries every member of the cluster, including which other members it can reach, and reports current
-and upcoming problems. With DIR, a node's existing or future data directory, it also checks this
+const doctorAbout = `Checks every member of the cluster, including whether it can reach the others, and reports existing
+and potential problems. With DIR, a node's existing or future data directory, it also checks this
 machine: the write latency of each log store, free space, file permissions, and the clock. The node
 can keep running.
 
@@ -158,8 +158,11 @@ func (s *session) printReport(r *doctor.Report) error {
 			return err
 		}
 	}
-	summary := "checked " + strings.Join(r.Members, ", ")
-	if len(r.Members) == 0 {
+	checked := slices.DeleteFunc(slices.Clone(r.Members), func(id string) bool {
+		return slices.ContainsFunc(r.Findings, func(f doctor.Finding) bool { return f.Code == "no-answer" && f.Node == id })
+	})
+	summary := "checked " + strings.Join(checked, ", ")
+	if len(checked) == 0 {
 		summary = "checked no nodes"
 	}
 	switch {
@@ -193,7 +196,7 @@ func debugCommand() *command {
 				Parse: cmdline.Text(&dir, cmdline.CheckFile),
 			},
 			{
-				Name: "metrics-addr", Arg: "ADDR,...", NoEnv: true, Usage: "the nodes' -metrics-addr addresses, to fetch profiles from",
+				Name: "metrics-addr", Arg: "ADDR,...", NoEnv: true, Usage: "addresses to fetch profiles from (each node's -metrics-addr)",
 				Parse: endpoints(&profiled),
 			},
 		},

@@ -65,7 +65,7 @@ func (s *session) getItem(ctx context.Context, key string, options []client.Read
 }
 
 const putAbout = `VALUE can be any text. Use "-" to read it from standard input, or -file to read it from a file, byte
-for byte. If VALUE could be the name of a flag, put it after --, as in keyval put KEY -- "$value".
+for byte. If VALUE might look like a flag, put it after --, as in keyval put KEY -- "$value".
 `
 
 // putCommand is keyval put.
@@ -518,6 +518,6 @@ func suggestStale(cmd *command, asked, reported error) error {
 	}
 	exit := cmdline.ExitError{Code: cmdline.ExitFailure}
 	errors.As(reported, &exit)
-	exit.Err = fmt.Errorf("%w: use -consistency stale to read a node's local state without contacting the others", reported)
+	exit.Err = fmt.Errorf("%w; use -consistency stale to read a node's local state without contacting the others", reported)
 	return exit
 }

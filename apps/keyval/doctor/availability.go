@@ -36,8 +36,8 @@ func (x *Examination) judgeResponse(r *Report, m *Member) {
 		case x.Cluster.ClusterID == "":
 			f.Remedy = "start it, or specify running nodes with -endpoints"
 		case isTimeout(m.Err):
-			f.Remedy = "check the machine and the log of " + m.ID + ": the process may be frozen, or the machine down or disconnected; " +
-				"if it is permanently lost, run keyval members remove " + m.ID
+			f.Remedy = "check the machine and the log of " + m.ID + ": the process may be frozen, or the machine down or disconnected" +
+				ifLost + m.ID
 		}
 		for _, w := range x.Cluster.Warnings {
 			if _, removal, found := strings.Cut(w, "; "); found && strings.HasPrefix(w, m.ID+silenceWarning) {
@@ -46,6 +46,9 @@ func (x *Examination) judgeResponse(r *Report, m *Member) {
 		}
 	}
 }
+
+// ifLost ends the remedy for a member that does not respond. The member's ID follows.
+const ifLost = "; if it is permanently lost, run keyval members remove "
 
 // silenceWarning follows a member's ID in the leader's warning about that member.
 const silenceWarning = " has not answered for "
@@ -103,6 +106,11 @@ func (x *Examination) judgeQuorum(r *Report) {
 	switch {
 	case up < quorum:
 		r.add("no-leader", "", "no leader: %s, but a majority is %d", count, quorum)
+		for i, f := range r.Findings {
+			if f.Code == "no-answer" { // removing a member needs a majority
+				r.Findings[i].Remedy, _, _ = strings.Cut(f.Remedy, ifLost)
+			}
+		}
 	case !blind && !x.hasLeader():
 		r.add("no-leader", "", "no leader elected yet: %s", count)
 		r.last().Remedy = "an election takes a few seconds; if this persists, check that the voters can reach each other's Raft addresses"

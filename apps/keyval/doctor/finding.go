@@ -119,7 +119,7 @@ var Conditions = []Condition{
 	{"no-leader", Critical, "no leader: writes are unavailable", "start members until a majority is up; if the majority is permanently lost, see keyval recover -h"},
 	{"state", Critical, "a member's state is corrupt, or differs from other members' after the same writes", "stop NODE, empty its data directory and rejoin it"},
 	{"log-store", Critical, "a member's log store does not respond in time", "check NODE for a failing disk (dmesg), and replace the disk or the node"},
-	{"no-answer", Critical, "a member is not responding", "check the machine and the log of NODE, and restart it; if it is permanently lost, run keyval members remove NODE"},
+	{"no-answer", Critical, "a member is not responding", "check the machine and the log of NODE, and restart it" + ifLost + "NODE"},
 	{"no-majority-to-spare", Critical, "so many voters are down that one more failure loses the majority", "restart or replace the missing voters"},
 	{"quota-full", Critical, "the quota is used up, and writes that add data are refused", "delete keys, or raise the quota with keyval settings quota_bytes=SIZE"},
 	{"certificate-ended", Critical, "a certificate or its CA has expired, and peers refuse the node", "issue NODE a new certificate: see keyval cert issue -h"},

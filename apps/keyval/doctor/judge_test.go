@@ -198,3 +198,18 @@ func TestEveryConditionIsDocumented(t *testing.T) {
 		}
 	}
 }
+
+// Removing a member is advised only while a majority could do it.
+func TestRemovalNeedsAMajority(t *testing.T) {
+	for down, want := range map[int]bool{1: true, 2: false} {
+		x, r := healthy(3), NewReport()
+		for _, m := range x.Members[3-down:] {
+			long := int64(300_000)
+			m.Err, m.Status, m.Diagnostics, m.Readiness, m.LastContactMS = errors.New("refused"), nil, nil, nil, &long
+		}
+		x.Judge(r)
+		if got := strings.Contains(fmt.Sprint(r.Findings), "keyval members remove"); got != want {
+			t.Errorf("%d of 3 down: removal is advised: %v, want %v, in %v", down, got, want, r.Findings)
+		}
+	}
+}

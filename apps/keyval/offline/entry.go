@@ -59,7 +59,7 @@ func viewEntry(e *raft.Log) (entryView, error) {
 		}
 	case raft.LogNoop, raft.LogBarrier:
 	default:
-		err = fmt.Errorf("its type %d is not one that keyval writes", e.Type)
+		err = fmt.Errorf("unknown entry type %d", e.Type)
 	}
 	if err != nil {
 		v.Error = err.Error()
