@@ -60,8 +60,8 @@
 // either may vote twice in one term.
 //
 // Syncing the mark on every append would double the cost of an append. With [On] it is
-// written in the background: 5 ms after the last append when the log is idle, and every
-// 50 ms otherwise. No append is acknowledged while the mark lacks an entry acknowledged
+// written in the background, 50 ms after the first append that it lacks, and so at most
+// every 50 ms. No append is acknowledged while the mark lacks an entry acknowledged
 // 100 ms earlier. This leaves a window: entries acknowledged in the last 100 ms before a
 // crash can be lost undetected. There is no such window with [Strict], nor for terms and
 // votes, which reach the mark before they are acknowledged. The mark is updated durably

@@ -10,14 +10,9 @@ const (
 	// lacks one that was acknowledged longer ago than this.
 	window = 100 * time.Millisecond
 
-	// maxLag is the longest the mark goes unwritten under continuous appends. The rest of
-	// the window is left for the disk.
+	// maxLag is how long after an append the mark is written. That one write covers all appends in
+	// between. The rest of the window is left for the disk.
 	maxLag = window / 2
-
-	// idleAfter is how long after the last append the log counts as idle and the mark is
-	// written. With a shorter value the mark would be written between any two appends,
-	// and their syncs would delay each other.
-	idleAfter = 5 * time.Millisecond
 )
 
 // highWaterMark tracks the highest acknowledged index of a log. Except in strict mode,
@@ -34,18 +29,19 @@ type highWaterMark struct {
 	rec     record    // what the file should contain
 	pending time.Time // time of the oldest acknowledgement not covered by a write; zero if none
 	writes  time.Time // value of pending for the write in progress; zero if none
-	touched time.Time // time of the latest acknowledgement
 
-	wake chan struct{}
+	due  *time.Timer // fires maxLag after pending
 	quit chan struct{}
 	done chan struct{}
 }
 
 func newHighWaterMark(m *mark, rec record, strict bool, fail func(error)) *highWaterMark {
+	due := time.NewTimer(maxLag)
+	due.Stop()
 	return &highWaterMark{
 		strict: strict, fail: fail, mark: m, rec: rec,
 		writing: newDiskMutex(),
-		wake:    make(chan struct{}, 1), quit: make(chan struct{}), done: make(chan struct{}),
+		due:     due, quit: make(chan struct{}), done: make(chan struct{}),
 	}
 }
 
@@ -80,13 +76,9 @@ func (w *highWaterMark) raise(first, last, term uint64) error {
 	now := time.Now()
 	overdue := tooOld(w.writes, now) || tooOld(w.pending, now)
 	w.rec.extend(first, last, term)
-	w.touched = now
 	if w.pending.IsZero() {
 		w.pending = now
-		select {
-		case w.wake <- struct{}{}:
-		default:
-		}
+		w.due.Reset(maxLag)
 	}
 	w.mu.Unlock()
 	if overdue {
@@ -139,35 +131,10 @@ func (w *highWaterMark) run() error {
 		select {
 		case <-w.quit:
 			return nil
-		case <-w.wake:
+		case <-w.due.C:
 		}
-		for {
-			wait, behind := w.due()
-			if !behind {
-				break
-			}
-			if wait > 0 {
-				select {
-				case <-w.quit:
-					return nil
-				case <-time.After(wait):
-				}
-				continue
-			}
-			if err := w.flush(); err != nil {
-				return err
-			}
+		if err := w.flush(); err != nil {
+			return err
 		}
 	}
-}
-
-// due reports whether the mark is behind and, if so, how long until it must be written.
-func (w *highWaterMark) due() (wait time.Duration, behind bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.pending.IsZero() {
-		return 0, false
-	}
-	now := time.Now()
-	return min(w.touched.Add(idleAfter).Sub(now), w.pending.Add(maxLag).Sub(now)), true
 }

@@ -76,7 +76,7 @@ func raise(t *testing.T, w *highWaterMark, index uint64) {
 	}
 }
 
-func TestMarkIsWrittenAtOnceWhenIdle(t *testing.T) {
+func TestMarkIsWrittenAfterTheLastAppend(t *testing.T) {
 	f := &clockedFile{}
 	inBubble(t, f, false, func(t *testing.T, w *highWaterMark) {
 		raise(t, w, 7)
@@ -84,8 +84,8 @@ func TestMarkIsWrittenAtOnceWhenIdle(t *testing.T) {
 			t.Errorf("got a sync in the path of the append")
 		}
 		time.Sleep(time.Second)
-		if durable, syncs := f.seen(); durable != 7 || len(syncs) != 1 || syncs[0] != idleAfter {
-			t.Errorf("got a mark of %d after syncs at %v, want 7 after one at %v", durable, syncs, idleAfter)
+		if durable, syncs := f.seen(); durable != 7 || len(syncs) != 1 || syncs[0] != maxLag {
+			t.Errorf("got a mark of %d after syncs at %v, want 7 after one at %v", durable, syncs, maxLag)
 		}
 		raise(t, w, 8)
 		time.Sleep(time.Second)
@@ -126,6 +126,20 @@ func TestMarkIsNeverBehindTheWindow(t *testing.T) {
 	}
 }
 
+// Appends with pauses between them share a sync of the mark, too.
+func TestSparseAppendsShareASync(t *testing.T) {
+	f := &clockedFile{}
+	inBubble(t, f, false, func(t *testing.T, w *highWaterMark) {
+		for index := uint64(1); index <= 50; index++ {
+			raise(t, w, index)
+			time.Sleep(11 * time.Millisecond)
+		}
+		if durable, syncs := f.seen(); durable != 50 || len(syncs) != 10 {
+			t.Errorf("got a mark of %d after %d syncs, want 50 after 10", durable, len(syncs))
+		}
+	})
+}
+
 func TestStrictMarkIsWrittenBeforeTheAcknowledgement(t *testing.T) {
 	f := &clockedFile{takes: time.Millisecond}
 	inBubble(t, f, true, func(t *testing.T, w *highWaterMark) {
@@ -143,7 +157,7 @@ func TestLoweringWaitsForAWriteUnderWay(t *testing.T) {
 	f := &clockedFile{held: 20 * time.Millisecond}
 	inBubble(t, f, false, func(t *testing.T, w *highWaterMark) {
 		raise(t, w, 9)
-		time.Sleep(idleAfter + time.Millisecond) // the write of 9 has begun
+		time.Sleep(maxLag + time.Millisecond) // the write of 9 has begun
 		if err := w.set(func(r *record) { r.high = 4 }); err != nil {
 			t.Fatal(err)
 		}
