@@ -6,7 +6,6 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
@@ -129,53 +128,8 @@ func decode(b []byte) (*pb.Command, error) {
 		return nil, fmt.Errorf("%w: %v", ErrCorrupt, err)
 	}
 	// This release never writes unknown fields, so a newer one did.
-	if HasUnknown(c) {
+	if !commandSchema().covers(b) && HasUnknown(c) {
 		return nil, ErrUnknownVersion
 	}
 	return c, nil
-}
-
-// HasUnknown reports whether m holds, at any depth, a field, oneof case or enum value that this
-// build does not know.
-func HasUnknown(m proto.Message) bool {
-	return holdsUnknown(m.ProtoReflect())
-}
-
-func hasUnknown(m proto.Message) bool {
-	return len(m.ProtoReflect().GetUnknown()) > 0
-}
-
-func holdsUnknown(m protoreflect.Message) bool {
-	found := len(m.GetUnknown()) > 0 || missingOneof(m)
-	m.Range(func(field protoreflect.FieldDescriptor, v protoreflect.Value) bool {
-		switch {
-		case found || field.IsMap():
-		case field.Enum() != nil && field.IsList():
-			for i := range v.List().Len() {
-				found = found || field.Enum().Values().ByNumber(v.List().Get(i).Enum()) == nil
-			}
-		case field.Enum() != nil:
-			found = field.Enum().Values().ByNumber(v.Enum()) == nil
-		case field.Message() == nil:
-		case field.IsList():
-			for i := range v.List().Len() {
-				found = found || holdsUnknown(v.List().Get(i).Message())
-			}
-		default:
-			found = holdsUnknown(v.Message())
-		}
-		return !found
-	})
-	return found
-}
-
-// missingOneof reports whether m has a oneof with no case set.
-func missingOneof(m protoreflect.Message) bool {
-	oneofs := m.Descriptor().Oneofs()
-	for i := range oneofs.Len() {
-		if o := oneofs.Get(i); !o.IsSynthetic() && m.WhichOneof(o) == nil {
-			return true
-		}
-	}
-	return false
 }
