@@ -27,6 +27,8 @@ type leaderLog struct {
 	leads    func() bool // called on Raft's own goroutine
 	fail     func(error)
 	onStored func(index uint64) // called after each write; may be nil
+	idle     chan struct{}      // unbuffered: wakes a goroutine that waits in work
+	stopped  <-chan struct{}
 
 	mu      sync.Mutex
 	writing bool
@@ -55,9 +57,26 @@ func (l *leaderLog) StoreLogs(logs []*raft.Log) error {
 	l.queue = append(l.queue, logs...)
 	if !l.writing {
 		l.writing = true
-		go l.write()
+		select {
+		case l.idle <- struct{}{}:
+		default:
+			go l.work()
+		}
 	}
 	return nil
+}
+
+// work writes the queue, and then stays for later entries. A new goroutine would have to grow its
+// stack for each write.
+func (l *leaderLog) work() {
+	for {
+		l.write()
+		select {
+		case <-l.idle:
+		case <-l.stopped:
+			return
+		}
+	}
 }
 
 // write stores queued entries until the queue is empty.

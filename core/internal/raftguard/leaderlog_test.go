@@ -39,7 +39,7 @@ func TestLeaderLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &gatedStore{InmemStore: raft.NewInmemStore(), turn: make(chan error)}
 		leads := true
-		l := &leaderLog{Store: s, leads: func() bool { return leads }, fail: func(err error) { t.Errorf("failed: %v", err) }}
+		l := &leaderLog{Store: s, stopped: t.Context().Done(), idle: make(chan struct{}), leads: func() bool { return leads }, fail: func(err error) { t.Errorf("failed: %v", err) }}
 		for i := range uint64(3) {
 			if err := l.StoreLog(logOf(i+1, raft.LogCommand)); err != nil {
 				t.Fatal(err)
@@ -110,7 +110,7 @@ func TestLeaderLogFails(t *testing.T) {
 		s := &gatedStore{InmemStore: raft.NewInmemStore(), turn: make(chan error)}
 		broken := errors.New("input/output error")
 		var failed error
-		l := &leaderLog{Store: s, leads: func() bool { return true }, fail: func(err error) { failed = err }}
+		l := &leaderLog{Store: s, stopped: t.Context().Done(), idle: make(chan struct{}), leads: func() bool { return true }, fail: func(err error) { failed = err }}
 		if err := l.StoreLog(logOf(1, raft.LogCommand)); err != nil {
 			t.Fatal(err)
 		}

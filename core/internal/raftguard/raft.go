@@ -83,6 +83,7 @@ func New(c Config) *Raft {
 	r := &Raft{config: c, stopped: make(chan struct{})}
 	r.size.overdue = make(chan struct{}, 1)
 	r.stored.Store, r.stored.fail, r.stored.onStored = c.Store, c.Fail, c.Stored
+	r.stored.idle, r.stored.stopped = make(chan struct{}), r.stopped
 	r.stored.leads = func() bool { return r.started.Load() && r.State() == raft.Leader }
 	r.Log = &replacedLog{LogStore: &r.stored, end: func() uint64 {
 		if !r.started.Load() {
