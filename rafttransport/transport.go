@@ -126,3 +126,17 @@ type Locator interface {
 	// being read.
 	Locate(ctx context.Context, target raft.ServerAddress) (httpAddr string, err error)
 }
+
+// A Notifier is a [raft.AppendPipeline] that can also send notices: AppendEntries requests without
+// entries, which get no response. A leader announces commits with them, at half the cost of a
+// request. It is optional: detect it with a type assertion.
+type Notifier interface {
+	// Notify sends args in order with the pipeline's requests, and reports whether it did. It
+	// never waits for the peer, and may be called concurrently with the pipeline's methods. It
+	// may decline any notice, and must decline one whose PrevLogEntry the pipeline's requests
+	// have not reached yet. The caller then sends an ordinary request.
+	//
+	// A notice has no future. If the peer rejects one, a later request of the pipeline fails
+	// or is rejected too. The caller must not modify args afterwards.
+	Notify(args *raft.AppendEntriesRequest) bool
+}

@@ -21,6 +21,9 @@ type (
 	// Switchable is a [Transport] whose encryption can change while it is in use.
 	Switchable = rafttransport.Switchable
 
+	// A Notifier is a pipeline that can send requests that get no response.
+	Notifier = rafttransport.Notifier
+
 	// Locator is a [Transport] that lets nodes discover each other from their Raft
 	// addresses alone.
 	Locator = rafttransport.Locator

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/rafttransport"
 )
 
 // maxInFlight is how many requests a pipeline holds that it has not handed back. Further
@@ -29,8 +31,9 @@ type pipeline struct {
 	slots chan struct{} // one is taken for each request in flight
 	done  chan raft.AppendFuture
 
-	mu   sync.Mutex // orders sending and closing
-	sent chan *future
+	mu      sync.Mutex // orders sending and closing
+	sent    chan *future
+	through uint64 // the last index that the requests so far cover
 }
 
 // AppendEntriesPipeline implements raft.Transport.
@@ -56,7 +59,10 @@ func (e *endpoint) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAdd
 	return p, nil
 }
 
-var errResponsesUnread = errors.New("pipeline responses are not being read")
+var (
+	errResponsesUnread = errors.New("pipeline responses are not being read")
+	errNoticeRefused   = errors.New("the peer refused a notice")
+)
 
 // AppendEntries implements raft.AppendPipeline. It waits for a free slot, but with a
 // timeout, because Raft may stop reading responses in the middle of a request.
@@ -73,13 +79,37 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	if p.ctx.Err() != nil {
 		return nil, context.Cause(p.ctx)
 	}
+	p.through = args.PrevLogEntry + uint64(len(args.Entries))
+	return p.send(args, resp, false), nil
+}
+
+var _ rafttransport.Notifier = (*pipeline)(nil)
+
+// Notify implements rafttransport.Notifier. It leaves half of the slots to requests.
+func (p *pipeline) Notify(args *raft.AppendEntriesRequest) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(args.Entries) > 0 || args.PrevLogEntry > p.through || p.whole.Err() != nil || len(p.slots) >= maxInFlight/2 {
+		return false
+	}
+	select {
+	case p.slots <- struct{}{}:
+		p.send(args, new(raft.AppendEntriesResponse), true)
+		return true
+	default:
+		return false
+	}
+}
+
+// send sends a request. The caller must hold mu and a slot.
+func (p *pipeline) send(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, notice bool) *future {
 	f := &future{
 		request: p.owner.request(p.id, p.target, args), start: time.Now(),
-		args: args, resp: resp, over: make(chan struct{}),
+		args: args, resp: resp, notice: notice, over: make(chan struct{}),
 	}
 	f.request.send(&p.fifo)
 	p.sent <- f // never blocks: sent has the same capacity as slots
-	return f, nil
+	return f
 }
 
 // Consumer implements raft.AppendPipeline.
@@ -115,6 +145,13 @@ func (p *pipeline) await(f *future) {
 		p.breakConn(a.err)
 	}
 	f.finish(a)
+	if f.notice {
+		if f.err != nil || !f.resp.Success {
+			p.breakConn(errNoticeRefused)
+		}
+		<-p.slots
+		return
+	}
 	select {
 	case p.done <- f:
 		<-p.slots
@@ -128,6 +165,7 @@ type future struct {
 	start   time.Time
 	args    *raft.AppendEntriesRequest
 	resp    *raft.AppendEntriesResponse
+	notice  bool // it is not handed back
 	err     error
 	over    chan struct{} // closed once resp and err are set
 }

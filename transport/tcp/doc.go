@@ -1,5 +1,5 @@
-// Package tcp carries Raft RPCs over TCP: hashicorp/raft's own network transport on a
-// stream layer that admits only peers that complete a handshake.
+// Package tcp carries Raft RPCs over TCP, in the wire format of hashicorp/raft's own
+// network transport, and admits only peers that complete a handshake.
 //
 // Before any Raft traffic, both ends state their cluster and node id, and the dialer
 // states which node it wants (see handshake.go for the frames). The wrong node, a node of

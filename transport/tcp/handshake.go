@@ -24,7 +24,10 @@ import (
 //	kind     1 byte    hello, or a verdict
 //	cluster  2 bytes of length, big endian, and the id; may be empty
 //	node     likewise
-//	want     likewise: the node that the dialer means to reach; empty in a reply
+//	want     likewise: the node that the dialer means to reach
+//
+// In a reply that accepts, want lists the additions to the protocol that the node offers,
+// separated by spaces. Releases without any leave it empty, and ignore it.
 //
 // A dialer may instead ask for the node's HTTP address, which is returned in want. The
 // connection then closes. Releases that predate this request just close the connection.
@@ -34,6 +37,8 @@ import (
 const (
 	magic   = "\xc1keyval"
 	version = 2
+
+	offerNotices = "notices"
 
 	prefixLen = len(magic) + 1
 
@@ -149,27 +154,27 @@ func describeReadError(err error, got int) error {
 
 // introduce is the dialer's half of the handshake. It wants a node by its id, or
 // any if want is empty.
-func introduce(c io.ReadWriter, self identity.Node, want string) error {
+func introduce(c io.ReadWriter, self identity.Node, want string) (offers string, err error) {
 	if _, err := c.Write((frame{kindHello, self, want}).encode()); err != nil {
-		return err
+		return "", err
 	}
 	reply, err := readFrame(c)
 	if err != nil {
-		return err
+		return "", err
 	}
 	if reply.kind != kindAccepted && reply.kind != kindOtherCluster && reply.kind != kindOtherNode {
-		return untrustedf("sent a reply of unknown kind %d", reply.kind)
+		return "", untrustedf("sent a reply of unknown kind %d", reply.kind)
 	}
 	if err := self.Reach(reply.from, want); err != nil {
-		return &untrustedError{reason: err.Error()}
+		return "", &untrustedError{reason: err.Error()}
 	}
 	if err := reply.from.Proven(certificate(c)); err != nil {
-		return &untrustedError{reason: err.Error()}
+		return "", &untrustedError{reason: err.Error()}
 	}
 	if reply.kind != kindAccepted {
-		return untrustedf("refuses this node without giving a reason")
+		return "", untrustedf("refuses this node without giving a reason")
 	}
-	return nil
+	return reply.want, nil
 }
 
 // receive is the acceptor's half of the handshake. It replies only to a peer that speaks
@@ -203,7 +208,11 @@ func receive(c io.ReadWriter, self identity.Node, http string) (identity.Node, e
 			verdict = kindOtherCluster
 		}
 	}
-	if _, werr := c.Write((frame{verdict, self, ""}).encode()); werr != nil && err == nil {
+	reply := frame{verdict, self, ""}
+	if verdict == kindAccepted {
+		reply.want = offerNotices
+	}
+	if _, werr := c.Write(reply.encode()); werr != nil && err == nil {
 		return hello.from, werr
 	}
 	if err != nil {

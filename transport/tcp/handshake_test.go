@@ -106,7 +106,7 @@ func TestWhoIsAccepted(t *testing.T) {
 				}
 				accepted <- err
 			}()
-			err := introduce(a, identity.Node{Cluster: tt.dialer, ID: "a"}, "b")
+			_, err := introduce(a, identity.Node{Cluster: tt.dialer, ID: "a"}, "b")
 			a.Close()
 			for end, got := range map[string]error{"dialer": err, "acceptor": <-accepted} {
 				if (got == nil) != (tt.want == "") || got != nil && !strings.Contains(got.Error(), tt.want) {
@@ -139,7 +139,7 @@ func TestDialerChecksTheReply(t *testing.T) {
 				io.Reader
 				io.Writer
 			}{bytes.NewReader(tt.reply), io.Discard}
-			if err := introduce(c, identity.Node{Cluster: "x", ID: "a"}, "b"); err == nil || !strings.Contains(err.Error(), tt.want) {
+			if _, err := introduce(c, identity.Node{Cluster: "x", ID: "a"}, "b"); err == nil || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("got %v, want an error with %q", err, tt.want)
 			}
 		})

@@ -8,7 +8,9 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -19,8 +21,6 @@ import (
 	"github.com/forkbikash/keyval/transport/internal/secure"
 	"github.com/forkbikash/keyval/transport/internal/throttle"
 )
-
-var _ raft.StreamLayer = (*layer)(nil)
 
 const (
 	// handshakeTimeout bounds connection setup, including TLS and the handshake, at both
@@ -33,15 +33,14 @@ const (
 	maxWaiting = 64
 )
 
-// keepAlive detects a dead machine within half a minute. Raft itself waits without a
-// deadline for the next request on an accepted connection.
+// keepAlive detects a dead machine within half a minute. An accepted connection
+// waits for its next request without a deadline.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3}
 
-// layer is the stream layer under raft's network transport. Its Accept and Dial return
-// only connections whose peer has passed the handshake. Go sets TCP_NODELAY on both.
+// layer accepts and dials connections, and hands out only those whose peer has passed the
+// handshake. Go sets TCP_NODELAY on both.
 type layer struct {
 	listener net.Listener
-	addr     advertised
 	self     identity.Node
 	http     string // this node's HTTP address
 	settings settings
@@ -51,8 +50,8 @@ type layer struct {
 
 	checker transport.PeerChecker // rechecks open connections; may be nil
 
-	ready chan *conn      // introduced, for Accept
-	ctx   context.Context // done once Close has begun
+	serve func(*conn)     // handles an accepted connection, and closes it
+	ctx   context.Context // done once close has begun
 	stop  context.CancelFunc
 	loops sync.WaitGroup // the accept loop and the handshakes
 
@@ -66,7 +65,7 @@ type layer struct {
 	encryption transport.Encryption
 }
 
-func listen(c transport.Config, addr advertised, s settings, encryption transport.Encryption, log *slog.Logger) (*layer, error) {
+func listen(c transport.Config, s settings, encryption transport.Encryption, log *slog.Logger) (*layer, error) {
 	config := net.ListenConfig{KeepAliveConfig: keepAlive}
 	listener, err := config.Listen(context.Background(), "tcp", c.Bind)
 	if err != nil {
@@ -74,14 +73,12 @@ func listen(c transport.Config, addr advertised, s settings, encryption transpor
 	}
 	l := &layer{
 		listener: listener,
-		addr:     addr,
 		self:     identity.Node{Cluster: c.ClusterID, ID: c.ID},
 		http:     c.HTTPAddr,
 		settings: s,
 		limit:    min(s.timeout, handshakeTimeout),
 		dialer:   net.Dialer{KeepAliveConfig: keepAlive},
 		warnings: throttle.New(log),
-		ready:    make(chan *conn),
 		conns:    map[*conn]struct{}{},
 		idle:     make(chan struct{}),
 
@@ -89,28 +86,13 @@ func listen(c transport.Config, addr advertised, s settings, encryption transpor
 		encryption: encryption,
 	}
 	l.ctx, l.stop = context.WithCancel(context.Background())
-	l.loops.Go(l.acceptLoop)
 	return l, nil
 }
 
-// advertised is the address that peers dial.
-type advertised string
-
-func (advertised) Network() string  { return "tcp" }
-func (a advertised) String() string { return string(a) }
-
-// Addr implements raft.StreamLayer; Raft advertises it to peers.
-func (l *layer) Addr() net.Addr { return l.addr }
-
-// Accept returns the next peer that has introduced itself. It fails only when the layer
-// is closed, because Raft would log any other error and retry.
-func (l *layer) Accept() (net.Conn, error) {
-	select {
-	case c := <-l.ready:
-		return c, nil
-	case <-l.ctx.Done():
-		return nil, net.ErrClosed
-	}
+// start begins to accept connections.
+func (l *layer) start(serve func(*conn)) {
+	l.serve = serve
+	l.loops.Go(l.acceptLoop)
 }
 
 // acceptLoop accepts connections. Handshakes run on their own goroutines, so it never
@@ -141,18 +123,15 @@ func (l *layer) acceptLoop() {
 	}
 }
 
-// admit hands c to Accept once its peer has introduced itself, or closes it.
+// admit serves c once its peer has introduced itself, or closes it.
 func (l *layer) admit(c *conn) {
 	peer, err := l.answer(c)
 	if !l.settle(c) && l.ctx.Err() == nil {
 		err = untrustedf("was evicted: %d newer connections were waiting to introduce themselves", maxWaiting)
 	}
 	if err == nil {
-		select {
-		case l.ready <- c:
-			return
-		case <-l.ctx.Done():
-		}
+		go l.serve(c) // drain waits for it
+		return
 	}
 	_ = c.Close()
 	if l.ctx.Err() == nil && !errors.Is(err, errLocated) {
@@ -234,14 +213,10 @@ func (l *layer) signalIdle() {
 	}
 }
 
-// Close stops listening, closes every connection and waits for the handshakes. It does
-// not wait for raft's handlers of accepted connections: drain does.
-func (l *layer) Close() error {
+// close stops listening, closes every connection and waits for the handshakes. It does
+// not wait for the handlers of accepted connections: drain does. It is called once.
+func (l *layer) close() error {
 	l.mu.Lock()
-	if l.closed {
-		l.mu.Unlock()
-		return nil
-	}
 	l.closed = true
 	l.stop()
 	err := l.listener.Close()
@@ -254,7 +229,7 @@ func (l *layer) Close() error {
 	return err
 }
 
-// drain waits until Raft has closed all accepted connections.
+// drain waits until the handlers have closed all accepted connections.
 func (l *layer) drain(limit time.Duration) error {
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
@@ -269,7 +244,7 @@ func (l *layer) drain(limit time.Duration) error {
 }
 
 // conn is a connection that its layer tracks until it is closed, so that closing the
-// layer closes it too. Raft leaves accepted and pooled connections open when it closes.
+// layer closes it too.
 type conn struct {
 	net.Conn // raw at first, then wrapped in TLS and limits
 
@@ -278,16 +253,19 @@ type conn struct {
 	raw     net.Conn
 	owner   *layer
 	inbound bool
-	out     *outgoing // nil if inbound
 	forget  sync.Once
 	recheck secure.Recheck
 
+	// retired means that no new request may start on this dialed connection.
+	retired atomic.Bool
+
+	notices    bool // the peer accepts notices
 	encrypted  bool
 	introduced bool // guarded by the layer's mu; once set, the fields above are fixed
 }
 
 // Close may be called more than once. For an inbound connection it is the last thing that
-// raft's handler does, which tells the layer that the handler has ended.
+// its handler does, which tells the layer that the handler has ended.
 func (c *conn) Close() error {
 	c.recheck.Stop()
 	err := c.Conn.Close()
@@ -295,18 +273,13 @@ func (c *conn) Close() error {
 	return err
 }
 
-// Dial connects to target, which has the form that withID returns, and completes the
-// handshake within timeout.
-func (l *layer) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	want, address := splitID(target)
+// dial connects to a peer and completes the handshake.
+func (l *layer) dial(to peer) (*conn, error) {
+	want, address := string(to.id), string(to.address)
 	if err := identity.Check("node", want); err != nil {
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}
-	limit := l.limit
-	if timeout > 0 {
-		limit = min(limit, timeout)
-	}
-	deadline := time.Now().Add(limit)
+	deadline := time.Now().Add(l.limit)
 	ctx, cancel := context.WithDeadline(l.ctx, deadline)
 	defer cancel()
 	c, err := l.connect(ctx, want, address, deadline)
@@ -347,13 +320,14 @@ func (l *layer) dialHandshake(c *conn, want, address string, deadline time.Time)
 	if err := l.call(c, address, deadline); err != nil {
 		return err
 	}
-	if err := introduce(c, l.self, want); err != nil {
+	offers, err := introduce(c, l.self, want)
+	if err != nil {
 		return err
 	}
-	c.out = &outgoing{Conn: c.Conn}
+	c.notices = slices.Contains(strings.Fields(offers), offerNotices)
 	// The peer sends only answers here. The next request dials again, and the handshake decides.
-	c.recheck.Start(l.checker, certificate(c), func(error) { c.out.retired.Store(true) })
-	c.Conn = c.out
+	c.recheck.Start(l.checker, certificate(c), func(error) { c.retired.Store(true) })
+	c.Conn = &outgoing{Conn: c.Conn}
 	if err := l.introduced(c); err != nil {
 		return err
 	}

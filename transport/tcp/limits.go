@@ -10,7 +10,7 @@ import (
 )
 
 // incoming is a connection that carries a peer's requests. It adds the size limit and
-// deadline that Raft's reader lacks.
+// deadline that the decoder lacks.
 type incoming struct {
 	net.Conn
 	requests    requests
@@ -45,19 +45,9 @@ const maxResponseBytes = 1 << 20
 type outgoing struct {
 	net.Conn
 	got atomic.Int64 // bytes read since the last write
-
-	// retired indicates that no new request may start on this connection. A pipeline
-	// checks it itself.
-	retired   atomic.Bool
-	pipelined bool
 }
 
-// Write fails on a retired connection only at the start of a request. On a pooled
-// connection, that is the first write after a response.
 func (c *outgoing) Write(p []byte) (int, error) {
-	if c.retired.Load() && !c.pipelined && c.got.Load() > 0 {
-		return 0, errRetired
-	}
 	c.got.Store(0)
 	return c.Conn.Write(p)
 }
@@ -70,9 +60,9 @@ func (c *outgoing) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// requests tracks the framing of the stream that Raft reads from a peer: one byte for the
+// requests tracks the framing of the stream of requests from a peer: one byte for the
 // request type, then a MessagePack map from field names to values, and for a snapshot as
-// many more bytes as its Size field specifies. Raft's decoder trusts any length and
+// many more bytes as its Size field specifies. go-msgpack trusts any length and
 // allocates for it, even before the data arrives. requests bounds each request, so that a
 // misbehaving member cannot exhaust memory.
 type requests struct {
@@ -100,10 +90,8 @@ const (
 	// fields.
 	maxValues = 1 << 17
 
-	// installSnapshot is rpcInstallSnapshot in raft's net_transport.go, and
-	// sizeField the field of its request that says how many bytes follow.
-	installSnapshot = 2
-	sizeField       = "Size"
+	// sizeField is the field of an InstallSnapshot request that says how many bytes follow.
+	sizeField = "Size"
 
 	// timeField is the field of an entry that holds a time, in up to maxTime bytes.
 	timeField = "AppendedAt"

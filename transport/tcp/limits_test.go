@@ -136,7 +136,8 @@ func TestMisbehavingMember(t *testing.T) {
 			var c *net.TCPConn
 			testbed.Until(t, "an introduction, for which a busy machine may take longer than the timeout", func() bool {
 				c = testbed.Dial(t, n)
-				return introduce(c, identity.Node{ID: "mad"}, "n") == nil
+				_, err := introduce(c, identity.Node{ID: "mad"}, "n")
+				return err == nil
 			})
 			if _, err := io.WriteString(c, sends); err != nil {
 				t.Fatal(err)
@@ -145,7 +146,7 @@ func TestMisbehavingMember(t *testing.T) {
 				_, err = c.Write(bytes.Repeat([]byte{0x80}, 1<<16))
 			}
 			_, _ = io.Copy(io.Discard, c) // until it hangs up
-			book.Wait(t, "failed to decode incoming command", c.LocalAddr().String())
+			book.Wait(t, "failed to serve a peer's request", c.LocalAddr().String())
 			peer := open(t, transport.Config{ID: "peer"})
 			testbed.Until(t, "a vote for a good peer", func() bool { return testbed.Vote(peer, n.LocalAddr()) == nil })
 		})

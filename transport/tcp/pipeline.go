@@ -1,16 +1,15 @@
 package tcp
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/transport"
 )
 
 // maxUnread is how many unread responses a pipeline buffers. Raft stops reading at the
@@ -20,31 +19,38 @@ const maxUnread = 1024
 
 var errResponsesUnread = errors.New("pipeline responses are not being read")
 
-// pipeline sends requests without waiting for earlier responses. It uses the same wire
-// format as Raft's own pipeline (newNetPipeline in its net_transport.go), which passes
-// each response through three goroutines; here the reader hands it directly to Raft. That
-// matters because every log entry passes through here once per follower.
+// maxUnconfirmed bounds the bytes that may precede a notice without the peer being known to have
+// read them. A socket's buffer holds several times as much, so a notice never blocks.
+const maxUnconfirmed = 8 << 10
+
+var _ transport.Notifier = (*pipeline)(nil)
+
+// pipeline sends requests without waiting for earlier responses. Its reader hands each response
+// directly to Raft, because every log entry passes through here once per follower.
 type pipeline struct {
 	owner     *network
-	dial      func() (net.Conn, error) // redials the same peer
-	out       *outgoing                // nil if the connection cannot be replaced
-	to        *bufio.Writer
-	encoder   *codec.Encoder
+	to        peer
 	slots     chan struct{} // semaphore with one token per request in flight
 	answers   chan raft.AppendFuture
 	lateTimer *time.Timer
 
-	mu       sync.Mutex
-	conn     net.Conn
-	sent     []*future // awaiting a response
-	answered time.Time // time of the last response
-	ended    error
-	done     chan struct{} // closed when ended is set
+	writing sync.Mutex // held while a message is written; acquired before mu
+	through uint64     // the last index that the requests written so far cover
+
+	mu        sync.Mutex
+	link      link
+	sent      []*future // awaiting a response
+	written   int64     // estimated bytes of all messages
+	confirmed int64     // the part of written that precedes the last response
+	answered  time.Time // time of the last response
+	ended     error
+	done      chan struct{} // closed when ended is set
 }
 
 // future is a sent request and its response.
 type future struct {
 	start time.Time
+	end   int64 // the pipeline's written, including this request
 	req   *raft.AppendEntriesRequest
 	resp  *raft.AppendEntriesResponse
 	done  sync.WaitGroup
@@ -54,39 +60,31 @@ type future struct {
 // AppendEntriesPipeline implements raft.Transport. It returns Raft's errors unwrapped,
 // because Raft compares them with [raft.ErrPipelineReplicationNotSupported].
 func (n *network) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	s := n.layer.settings
-	if s.inflight == 1 {
+	if n.layer.settings.inflight == 1 {
 		return nil, raft.ErrPipelineReplicationNotSupported
 	}
-	dial := func() (net.Conn, error) { return n.layer.Dial(withID(id, target), s.timeout) }
-	conn, err := dial()
+	to := peer{id, target}
+	l, err := n.dial(to)
 	if err != nil {
 		return nil, err
 	}
-	p, err := n.pipelineOn(conn)
-	if err != nil {
-		return nil, err
-	}
-	p.dial = dial
-	return p, nil
+	return n.pipelineOn(to, l)
 }
 
-func (n *network) pipelineOn(conn net.Conn) (*pipeline, error) {
+func (n *network) pipelineOn(to peer, l link) (raft.AppendPipeline, error) {
 	s := n.layer.settings
 	p := &pipeline{
 		owner:   n,
-		conn:    conn,
-		out:     pipelined(conn),
-		to:      bufio.NewWriterSize(conn, writeBuffer),
+		to:      to,
+		link:    l,
 		slots:   make(chan struct{}, s.inflight),
 		answers: make(chan raft.AppendFuture, maxUnread),
 		done:    make(chan struct{}),
 	}
-	p.encoder = codec.NewEncoder(p.to, msgpackHandle())
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.closed {
-		_ = conn.Close()
+		_ = l.Close()
 		return nil, raft.ErrTransportShutdown
 	}
 	n.pipelines[p] = struct{}{}
@@ -105,7 +103,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	case <-p.done:
 		return nil, p.ended
 	}
-	if p.out != nil && p.out.retired.Load() {
+	if p.current().retired.Load() {
 		if err := p.renew(); err != nil {
 			p.end(err)
 			return nil, p.ended
@@ -118,23 +116,54 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 		p.mu.Unlock()
 		return nil, p.ended
 	}
+	p.written += sizeOf(args)
+	f.end = p.written
 	p.sent = append(p.sent, f)
+	l := p.link
 	p.mu.Unlock()
-	if err := p.send(args); err != nil {
+
+	p.writing.Lock()
+	defer p.writing.Unlock()
+	if err := l.writeRequest(appendEntries, args, nil); err != nil {
 		p.end(err)
 		return nil, p.ended
 	}
+	p.through = args.PrevLogEntry + uint64(len(args.Entries))
 	return f, nil
 }
 
-func (p *pipeline) send(args *raft.AppendEntriesRequest) error {
-	if err := p.to.WriteByte(appendEntries); err != nil {
-		return err
+// Notify implements transport.Notifier.
+func (p *pipeline) Notify(args *raft.AppendEntriesRequest) bool {
+	if len(args.Entries) > 0 || !p.writing.TryLock() {
+		return false
 	}
-	if err := p.encoder.Encode(args); err != nil {
-		return err
+	defer p.writing.Unlock()
+	p.mu.Lock()
+	l := p.link
+	ok := l.notices && !l.retired.Load() && p.ended == nil &&
+		args.PrevLogEntry <= p.through && p.written-p.confirmed <= maxUnconfirmed
+	if ok {
+		p.written += sizeOf(args)
 	}
-	return p.to.Flush()
+	p.mu.Unlock()
+	if !ok {
+		return false
+	}
+	err := l.writeRequest(notice, args, nil)
+	if err != nil {
+		p.end(err)
+	}
+	return err == nil
+}
+
+// sizeOf returns an upper bound of the encoded size of a request.
+func sizeOf(r *raft.AppendEntriesRequest) int64 {
+	const requestOverhead, entryOverhead = 160, 100
+	n := requestOverhead + len(r.ID) + len(r.Addr) + len(r.Leader) //nolint:staticcheck // deprecated, and still sent
+	for _, l := range r.Entries {
+		n += entryOverhead + len(l.Data) + len(l.Extensions)
+	}
+	return int64(n)
 }
 
 // Consumer implements raft.AppendPipeline.
@@ -152,7 +181,7 @@ func (p *pipeline) Close() error {
 // end ends the pipeline. Only the first error is kept.
 func (p *pipeline) end(err error) {
 	p.mu.Lock()
-	first, conn := p.ended == nil, p.conn
+	first, l := p.ended == nil, p.link
 	if first {
 		p.ended = err
 		close(p.done)
@@ -160,7 +189,7 @@ func (p *pipeline) end(err error) {
 	}
 	p.mu.Unlock()
 	if first {
-		_ = conn.Close() // read then fails and notifies the waiters
+		_ = l.raw.Close() // read then fails and notifies the waiters
 	}
 }
 
@@ -182,28 +211,24 @@ func (p *pipeline) checkTimeout() {
 
 // read reads responses until an error ends the pipeline.
 func (p *pipeline) read() {
-	conn := p.current()
-	decoder := codec.NewDecoder(bufio.NewReader(conn), msgpackHandle())
+	l := p.current()
 	for {
-		var refused string
-		err := decoder.Decode(&refused)
-		if now := p.current(); err != nil && now != conn {
-			conn, decoder = now, codec.NewDecoder(bufio.NewReader(now), msgpackHandle())
+		_, err := l.in.Peek(1)
+		if now := p.current(); err != nil && now != l {
+			l = now
 			continue
 		}
 		f := p.first()
 		if f == nil {
 			err = errors.Join(err, errUnexpectedResponse)
 		} else if err == nil {
-			err = decoder.Decode(f.resp)
+			f.err, err = l.readResponse(f.resp)
 		}
 		if err != nil {
 			p.end(err)
 			p.abandon()
+			_ = l.Close()
 			return
-		}
-		if refused != "" {
-			f.err = errors.New(refused)
 		}
 		p.drop()
 		if !p.answer(f) {
@@ -228,6 +253,7 @@ func (p *pipeline) first() *future {
 func (p *pipeline) drop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.confirmed = p.sent[0].end
 	p.sent = slices.Delete(p.sent, 0, 1) // there are few
 	p.answered = time.Now()
 }
@@ -256,17 +282,6 @@ func (p *pipeline) abandon() {
 	}
 }
 
-// closePipelines ends all pipelines and prevents new ones.
-func (n *network) closePipelines() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.closed = true
-	for p := range n.pipelines {
-		p.end(raft.ErrTransportShutdown)
-	}
-	clear(n.pipelines)
-}
-
 // Error implements raft.Future. It waits for the response or the end of the pipeline.
 func (f *future) Error() error {
 	f.done.Wait()
@@ -277,35 +292,10 @@ func (f *future) Start() time.Time                      { return f.start }
 func (f *future) Request() *raft.AppendEntriesRequest   { return f.req }
 func (f *future) Response() *raft.AppendEntriesResponse { return f.resp }
 
-// These must match Raft's net_transport.go.
-
-const (
-	appendEntries = 0       // rpcAppendEntries
-	writeBuffer   = 1 << 18 // connSendBufferSize
-)
-
-// msgpackHandle returns the MessagePack settings of Raft's network transport.
-func msgpackHandle() *codec.MsgpackHandle {
-	h := new(codec.MsgpackHandle)
-	h.TimeNotBuiltin = true
-	return h
-}
-
-// pipelined marks c as belonging to a pipeline, and returns its outgoing side, which
-// signals when c must be replaced. It returns nil if c cannot be replaced.
-func pipelined(c net.Conn) *outgoing {
-	own, ok := c.(*conn)
-	if !ok {
-		return nil
-	}
-	own.out.pipelined = true
-	return own.out
-}
-
-func (p *pipeline) current() net.Conn {
+func (p *pipeline) current() link {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.conn
+	return p.link
 }
 
 // renew switches to a new connection once all in-flight requests have been answered.
@@ -326,19 +316,18 @@ func (p *pipeline) renew() error {
 			return p.ended
 		}
 	}
-	conn, err := p.dial()
+	l, err := p.owner.dial(p.to)
 	if err != nil {
 		return err
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.ended != nil {
-		_ = conn.Close()
+		_ = l.Close()
 		return p.ended
 	}
-	before := p.conn
-	p.conn, p.out = conn, pipelined(conn)
-	p.to.Reset(conn)
+	before := p.link
+	p.link = l
 	_ = before.Close() // makes read switch to the new connection
 	return nil
 }

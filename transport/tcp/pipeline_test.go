@@ -2,6 +2,7 @@ package tcp
 
 import (
 	"bufio"
+	"fmt"
 	"io"
 	"net"
 	"testing"
@@ -10,6 +11,9 @@ import (
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
 
 // pipelineTo returns a pipeline, and the peer's end of its connection.
@@ -17,7 +21,7 @@ func pipelineTo(t *testing.T, s settings) (raft.AppendPipeline, net.Conn) {
 	t.Helper()
 	n := &network{layer: &layer{settings: s}, pipelines: map[*pipeline]struct{}{}}
 	here, there := net.Pipe()
-	p, err := n.pipelineOn(here)
+	p, err := n.pipelineOn(peer{}, newLink(&conn{Conn: here, raw: here, owner: n.layer, notices: true}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,4 +88,84 @@ func TestPipelineWithHalfAnAnswer(t *testing.T) {
 			t.Error("there was no answer, and no error")
 		}
 	})
+}
+
+// noticeRig is a pipeline that has sent entry 1 to a peer. The peer accepts requests of term 1, and
+// reports their commit indexes.
+type noticeRig struct {
+	raft.AppendPipeline
+	transport.Notifier
+	commits chan uint64
+}
+
+func newNoticeRig(t *testing.T, to transport.Transport) noticeRig {
+	t.Helper()
+	commits := make(chan uint64, 1000)
+	testbed.Serve(t, to, func(rpc raft.RPC) {
+		r := rpc.Command.(*raft.AppendEntriesRequest)
+		commits <- r.LeaderCommitIndex
+		rpc.Respond(&raft.AppendEntriesResponse{Success: r.Term == 1}, nil)
+	})
+	p, err := open(t, transport.Config{ID: "leader"}).AppendEntriesPipeline("", to.LocalAddr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := noticeRig{p, p.(transport.Notifier), commits}
+	if r.Notify(commitOf(1)) {
+		t.Fatal("a notice was sent before its entry")
+	}
+	if err := r.call(&raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{{Index: 1}}}); err != nil {
+		t.Fatal(err)
+	}
+	<-commits
+	return r
+}
+
+// call sends a request, and checks that the next response is its own.
+func (r noticeRig) call(args *raft.AppendEntriesRequest) error {
+	sent, err := r.AppendEntries(args, new(raft.AppendEntriesResponse))
+	if err != nil {
+		return err
+	}
+	if got := <-r.Consumer(); got != sent {
+		return fmt.Errorf("got the response to %+v", got.Request())
+	}
+	return sent.Error()
+}
+
+func commitOf(index uint64) *raft.AppendEntriesRequest {
+	return &raft.AppendEntriesRequest{Term: 1, PrevLogEntry: index, PrevLogTerm: 1, LeaderCommitIndex: index}
+}
+
+// Notices get no response, and only so many may be sent before the next one.
+func TestNotices(t *testing.T) {
+	r := newNoticeRig(t, open(t, transport.Config{ID: "follower"}))
+	for range 2 {
+		sent := 0
+		for r.Notify(commitOf(1)) {
+			if sent++; <-r.commits != 1 || sent > maxUnconfirmed/100 {
+				t.Fatalf("notice %d is wrong, or one too many", sent)
+			}
+		}
+		if err := r.call(commitOf(1)); err != nil || sent == 0 {
+			t.Fatalf("after %d notices: %v, want some and no error", sent, err)
+		}
+		<-r.commits
+	}
+}
+
+func TestRefusedNoticeEndsThePipeline(t *testing.T) {
+	r := newNoticeRig(t, open(t, transport.Config{ID: "follower"}))
+	if !r.Notify(&raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 1}) {
+		t.Fatal("the notice was not sent")
+	}
+	if r.call(commitOf(1)) == nil {
+		t.Error("the next request succeeded")
+	}
+}
+
+func TestNoNoticesToOlderReleases(t *testing.T) {
+	if r := newNoticeRig(t, openOlder(t)); r.Notify(commitOf(1)) {
+		t.Error("a notice was sent to a peer that does not offer them")
+	}
 }

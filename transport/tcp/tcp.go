@@ -1,19 +1,13 @@
 package tcp
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"net"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/transport"
@@ -56,18 +50,14 @@ func Open(c transport.Config) (transport.Transport, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	l, err := listen(c, advertised(addr), o, transport.Encryption{TLS: conf}, log)
-	if err != nil {
+	n := &network{
+		addr: raft.ServerAddress(addr), log: log, requests: make(chan raft.RPC),
+		idle: map[peer][]link{}, pipelines: map[*pipeline]struct{}{},
+	}
+	if n.layer, err = listen(c, o, transport.Encryption{TLS: conf}, log); err != nil {
 		return nil, err
 	}
-	n := &network{layer: l, bridge: bridge{log: log}, pipelines: map[*pipeline]struct{}{}}
-	n.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream:          l,
-		Logger:          n.bridge.logger(),
-		MaxPool:         o.pool,
-		MaxRPCsInFlight: o.inflight,
-		Timeout:         o.timeout,
-	})
+	n.layer.start(n.serve)
 	return n, nil
 }
 
@@ -80,57 +70,61 @@ func OpenTLS(c transport.Config) (transport.Transport, error) {
 	return Open(c)
 }
 
-// network is Raft's network transport, fixed where it falls short of the
-// [transport.Transport] contract.
+// network implements [transport.Transport].
 type network struct {
-	*raft.NetworkTransport
-	layer  *layer
-	bridge bridge
+	layer      *layer
+	addr       raft.ServerAddress // that peers dial
+	log        *slog.Logger
+	requests   chan raft.RPC
+	heartbeats atomic.Pointer[func(raft.RPC)]
 
 	close    sync.Once
 	closeErr error
 
 	mu        sync.Mutex
 	closed    bool
+	idle      map[peer][]link
 	pipelines map[*pipeline]struct{}
 	readers   sync.WaitGroup // of the pipelines
 }
 
-// Close implements io.Closer. raft's own Close leaves accepted and pooled
-// connections open, and pipelines waiting; here they all end.
+// LocalAddr implements raft.Transport.
+func (n *network) LocalAddr() raft.ServerAddress { return n.addr }
+
+// EncodePeer implements raft.Transport.
+func (*network) EncodePeer(_ raft.ServerID, address raft.ServerAddress) []byte {
+	return []byte(address)
+}
+
+// DecodePeer implements raft.Transport.
+func (*network) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
+
+// Close implements io.Closer. It ends all connections, requests and pipelines.
 func (n *network) Close() error {
 	n.close.Do(func() {
-		n.bridge.closing.Store(true)
-		// Raft tells its handlers to stop and then closes the layer, which unblocks them.
-		// Only then is it safe to wait for the rest.
-		err := n.NetworkTransport.Close()
-		n.closePipelines()
+		err := n.layer.close()
+		n.closeLinks()
 		n.readers.Wait()
-		n.CloseStreams()
 		n.closeErr = errors.Join(err, n.layer.drain(closeLimit))
 	})
 	return n.closeErr
 }
 
-// exactReader reads left more bytes of r; an earlier end is an error.
-type exactReader struct {
-	r    io.Reader
-	left int64
-}
-
-func (e *exactReader) Read(p []byte) (int, error) {
-	if e.left <= 0 {
-		return 0, io.EOF
+// closeLinks ends the pipelines and idle connections, and prevents new ones.
+func (n *network) closeLinks() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.closed = true
+	for p := range n.pipelines {
+		p.end(raft.ErrTransportShutdown)
 	}
-	if int64(len(p)) > e.left {
-		p = p[:e.left]
+	for _, idle := range n.idle {
+		for _, l := range idle {
+			_ = l.Close()
+		}
 	}
-	n, err := e.r.Read(p)
-	e.left -= int64(n)
-	if errors.Is(err, io.EOF) && e.left > 0 {
-		err = fmt.Errorf("the snapshot ends %d bytes early: %w", e.left, io.ErrUnexpectedEOF)
-	}
-	return n, err
+	clear(n.pipelines)
+	clear(n.idle)
 }
 
 // settings are the parsed options of transport.Config.Arg.
@@ -164,109 +158,4 @@ func parse(arg string) (settings, error) {
 		"message":  options.Size(&s.message, 64<<20, 64<<30),
 	})
 	return s, err
-}
-
-// Raft passes both the node id and the address with each request. Its network transport
-// uses only the address, both to dial and to find a pooled connection. But an address may
-// be an alias of another node, or be reassigned later. A request that reaches the wrong
-// node is harmful: one disk could count as two, and a leader could mistake its own
-// heartbeat for another leader's. So the address passed to Raft's transport is prefixed
-// with the id. Dial splits the two and verifies the peer, and connections are pooled per
-// node and address.
-
-// idEnd separates the id from the address. No valid id contains it; see identity.Check.
-const idEnd = "\x00"
-
-// withID returns the address that Raft's transport uses for the node id at target. An
-// empty id matches any node.
-func withID(id raft.ServerID, target raft.ServerAddress) raft.ServerAddress {
-	if id == "" {
-		return target
-	}
-	return raft.ServerAddress(id) + idEnd + target
-}
-
-// splitID undoes withID. An id that contains idEnd is kept intact, so that identity.Check
-// rejects it.
-func splitID(joined raft.ServerAddress) (id, address string) {
-	s := string(joined)
-	if i := strings.LastIndex(s, idEnd); i >= 0 {
-		return s[:i], s[i+len(idEnd):]
-	}
-	return "", s
-}
-
-// AppendEntries implements raft.Transport. Heartbeats go through it too.
-func (n *network) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	return retryRetired(func() error {
-		return n.NetworkTransport.AppendEntries(id, withID(id, target), args, resp)
-	})
-}
-
-// RequestVote implements raft.Transport.
-func (n *network) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return retryRetired(func() error {
-		return n.NetworkTransport.RequestVote(id, withID(id, target), args, resp)
-	})
-}
-
-// RequestPreVote implements raft.WithPreVote.
-func (n *network) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return retryRetired(func() error {
-		return n.NetworkTransport.RequestPreVote(id, withID(id, target), args, resp)
-	})
-}
-
-// TimeoutNow implements raft.Transport.
-func (n *network) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return retryRetired(func() error {
-		return n.NetworkTransport.TimeoutNow(id, withID(id, target), args, resp)
-	})
-}
-
-// InstallSnapshot sends exactly args.Size bytes of data. Raft's own version sends
-// everything in data, so the peer would parse any excess as the next request; and if data
-// ends early, it waits for a response that cannot come.
-func (n *network) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	return retryRetired(func() error {
-		return n.NetworkTransport.InstallSnapshot(id, withID(id, target), args, resp, &exactReader{data, args.Size})
-	})
-}
-
-// bridge forwards the log messages of Raft's network transport to slog.
-type bridge struct {
-	log *slog.Logger
-
-	// closing demotes all messages to debug, because the transport logs an error for each
-	// connection that Close closes.
-	closing atomic.Bool
-}
-
-// logger returns an hclog.Logger that writes to b.
-func (b *bridge) logger() hclog.Logger {
-	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Level: hclog.Off, Output: io.Discard})
-	l.RegisterSink(b)
-	return l
-}
-
-// Accept implements hclog.SinkAdapter.
-func (b *bridge) Accept(_ string, level hclog.Level, msg string, args ...any) {
-	to := slog.LevelDebug
-	if !b.closing.Load() && !slices.ContainsFunc(args, closedHere) {
-		switch {
-		case level >= hclog.Error:
-			to = slog.LevelError
-		case level == hclog.Warn:
-			to = slog.LevelWarn
-		case level == hclog.Info:
-			to = slog.LevelInfo
-		}
-	}
-	b.log.Log(context.Background(), to, msg, args...)
-}
-
-// closedHere reports whether arg is the error of a connection that this node has closed on purpose.
-func closedHere(arg any) bool {
-	err, ok := arg.(error)
-	return ok && errors.Is(err, net.ErrClosed)
 }

@@ -115,22 +115,6 @@ func TestOptions(t *testing.T) {
 	}
 }
 
-func TestSplitID(t *testing.T) {
-	for _, tt := range []struct {
-		id     raft.ServerID
-		target raft.ServerAddress
-	}{
-		{"node1", "localhost:12000"},
-		{"[::1]:12000", "[::1]:12000"},
-		{"", "localhost:12000"},
-		{"a\x00b", "localhost:12000"},
-	} {
-		if id, target := splitID(withID(tt.id, tt.target)); id != string(tt.id) || target != string(tt.target) {
-			t.Errorf("%q at %q came back as %q at %q", tt.id, tt.target, id, target)
-		}
-	}
-}
-
 // TestPeerUnderAnotherID: a pooled connection to b is not reused for c at the same
 // address.
 func TestPeerUnderAnotherID(t *testing.T) {
@@ -200,36 +184,6 @@ func TestIDThatNoNodeHas(t *testing.T) {
 		if err := testbed.VoteOf(raft.ServerID(id), a, a.LocalAddr()); err == nil || !strings.HasSuffix(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
-	}
-}
-
-func TestBridge(t *testing.T) {
-	var book testbed.Book
-	b := &bridge{log: book.Logger()}
-	log := b.logger()
-	log.With("local", "a:1").Error("failed", "error", errors.New("why"))
-	log.Error("closed here", "error", &net.OpError{Op: "read", Err: net.ErrClosed})
-	log.Warn("hm")
-	log.Info("so")
-	log.Debug("detail")
-	log.Trace("more detail")
-	for _, want := range [][]string{
-		{"level=ERROR", "msg=failed", "local=a:1", "error=why"},
-		{"level=DEBUG", "closed here"},
-		{"level=WARN", "msg=hm"},
-		{"level=INFO", "msg=so"},
-		{"level=DEBUG", "msg=detail"},
-		{"level=DEBUG", `msg="more detail"`},
-	} {
-		if len(book.Having(want...)) != 1 {
-			t.Errorf("no line with %q in %q", want, book.Having())
-		}
-	}
-
-	b.closing.Store(true)
-	log.Error("cut by Close")
-	if len(book.Having("level=DEBUG", "cut by Close")) != 1 {
-		t.Error("what raft logs while it closes is still an error")
 	}
 }
 
@@ -305,13 +259,8 @@ func checkClosed(t *testing.T, n *network, peer raft.ServerAddress) {
 	if _, err := n.AppendEntriesPipeline("peer", peer); !errors.Is(err, raft.ErrTransportShutdown) {
 		t.Errorf("a pipeline after Close: got %v, want %v", err, raft.ErrTransportShutdown)
 	}
-	if _, err := n.layer.Accept(); !errors.Is(err, net.ErrClosed) {
-		t.Errorf("Accept after Close: got %v, want %v", err, net.ErrClosed)
-	}
 }
 
-// TestCloseCutsPooledConnections: raft keeps both ends of an idle connection
-// open when it closes.
 func TestCloseCutsPooledConnections(t *testing.T) {
 	noLeak(t)
 	var book testbed.Book

@@ -66,7 +66,7 @@ func (l *layer) setEncryption(e transport.Encryption) {
 		case c.inbound:
 			c.raw.Close()
 		default:
-			c.out.retired.Store(true)
+			c.retired.Store(true)
 		}
 	}
 }
@@ -136,18 +136,4 @@ func (b *replayConn) Read(p []byte) (int, error) {
 	n := copy(p, b.first)
 	b.first = b.first[n:]
 	return n, nil
-}
-
-// errRetired indicates that nothing was sent and that the caller should use another
-// connection.
-var errRetired = errors.New("the connection predates an encryption change")
-
-// retryRetired retries a call to Raft's transport that got a retired connection from the pool.
-// The pool drops each connection that fails, so the loop terminates.
-func retryRetired(call func() error) error {
-	for {
-		if err := call(); !errors.Is(err, errRetired) {
-			return err
-		}
-	}
 }

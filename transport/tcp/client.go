@@ -1,0 +1,164 @@
+package tcp
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// A peer is a node at an address. Connections are pooled by both, because an address may be an
+// alias of another node, or be reassigned. A request that reaches the wrong node is harmful: one
+// disk could count as two, and a leader could mistake its own heartbeat for another leader's. An
+// empty id matches any node.
+type peer struct {
+	id      raft.ServerID
+	address raft.ServerAddress
+}
+
+// A link is a dialed connection.
+type link struct {
+	*conn
+	*stream
+}
+
+// responseBuffer is the size of the buffers that responses are written to and read from.
+const responseBuffer = 4 << 10
+
+func newLink(c *conn) link { return link{c, newStream(c, responseBuffer, bufferSize)} }
+
+func (n *network) dial(to peer) (link, error) {
+	c, err := n.layer.dial(to)
+	if err != nil {
+		return link{}, err
+	}
+	return newLink(c), nil
+}
+
+// acquire returns an idle connection to a peer, or a new one.
+func (n *network) acquire(to peer) (link, error) {
+	for {
+		l, ok := n.popIdle(to)
+		if !ok {
+			return n.dial(to)
+		}
+		if !l.retired.Load() {
+			return l, nil
+		}
+		_ = l.Close()
+	}
+}
+
+func (n *network) popIdle(to peer) (l link, ok bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	idle := n.idle[to]
+	if len(idle) == 0 {
+		return link{}, false
+	}
+	last := len(idle) - 1
+	l, idle[last] = idle[last], link{}
+	n.idle[to] = idle[:last]
+	return l, true
+}
+
+// release keeps l for the next request, or closes it.
+func (n *network) release(to peer, l link) {
+	n.mu.Lock()
+	keep := !n.closed && len(n.idle[to]) < n.layer.settings.pool
+	if keep {
+		n.idle[to] = append(n.idle[to], l)
+	}
+	n.mu.Unlock()
+	if !keep {
+		_ = l.Close()
+	}
+}
+
+// exchange sends a request and reads its response, within timeout. See [stream.readResponse].
+func (l link) exchange(kind byte, request, response any, data io.Reader, timeout time.Duration) (refusal, err error) {
+	if err := l.SetDeadline(time.Now().Add(timeout)); err != nil {
+		return nil, err
+	}
+	if err := l.writeRequest(kind, request, data); err != nil {
+		return nil, err
+	}
+	if _, err := l.in.Peek(1); err != nil {
+		return nil, err
+	}
+	return l.readResponse(response)
+}
+
+func (n *network) call(to peer, kind byte, request, response any) error {
+	l, err := n.acquire(to)
+	if err != nil {
+		return err
+	}
+	refusal, err := l.exchange(kind, request, response, nil, n.layer.settings.timeout)
+	if err != nil {
+		_ = l.Close()
+		return err
+	}
+	n.release(to, l)
+	return refusal
+}
+
+// AppendEntries implements raft.Transport. Heartbeats go through it too.
+func (n *network) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	return n.call(peer{id, target}, appendEntries, args, resp)
+}
+
+// RequestVote implements raft.Transport.
+func (n *network) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	return n.call(peer{id, target}, requestVote, args, resp)
+}
+
+// RequestPreVote implements raft.WithPreVote.
+func (n *network) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	return n.call(peer{id, target}, requestPreVote, args, resp)
+}
+
+// TimeoutNow implements raft.Transport.
+func (n *network) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+	return n.call(peer{id, target}, timeoutNow, args, resp)
+}
+
+// InstallSnapshot implements raft.Transport. It sends exactly args.Size bytes of data, and allows
+// one timeout for each [raft.DefaultTimeoutScale] of them. The connection is not reused, because
+// the peer may respond without having read them all.
+func (n *network) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	l, err := n.acquire(peer{id, target})
+	if err != nil {
+		return err
+	}
+	defer l.Close() //nolint:errcheck // the exchange is complete
+	timeout := n.layer.settings.timeout * time.Duration(max(1, args.Size/raft.DefaultTimeoutScale))
+	refusal, err := l.exchange(installSnapshot, args, resp, &exactReader{data, args.Size}, timeout)
+	if err != nil {
+		return err
+	}
+	return refusal
+}
+
+// exactReader reads left more bytes of r; an earlier end is an error.
+type exactReader struct {
+	r    io.Reader
+	left int64
+}
+
+func (e *exactReader) Read(p []byte) (int, error) {
+	if e.left <= 0 {
+		return 0, io.EOF
+	}
+	if int64(len(p)) > e.left {
+		p = p[:e.left]
+	}
+	n, err := e.r.Read(p)
+	e.left -= int64(n)
+	if errors.Is(err, io.EOF) && e.left > 0 {
+		err = fmt.Errorf("the snapshot ends %d bytes early: %w", e.left, io.ErrUnexpectedEOF)
+	}
+	return n, err
+}
