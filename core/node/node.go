@@ -16,21 +16,22 @@ import (
 // Node is one member of a cluster. Its methods may be called from any
 // goroutine.
 type Node struct {
-	cfg      Config
-	opened   time.Time
-	log      *slog.Logger
-	raft     *raftguard.Raft
-	replica  *replica
-	batcher  *batcher
-	leaseIDs leaseIDs
-	contacts contacts
-	silences silences
-	silent   atomic.Pointer[[]Silent] // the other members, while this node leads; see Node.Silent
-	logged   loggedMembers
-	moved    moved
-	reports  commitReports
-	compared comparisons
-	requests requests
+	cfg       Config
+	opened    time.Time
+	log       *slog.Logger
+	raft      *raftguard.Raft
+	replica   *replica
+	batcher   *batcher
+	leaseIDs  leaseIDs
+	contacts  contacts
+	notifiers notifiers
+	silences  silences
+	silent    atomic.Pointer[[]Silent] // the other members, while this node leads; see Node.Silent
+	logged    loggedMembers
+	moved     moved
+	reports   commitReports
+	compared  comparisons
+	requests  requests
 
 	elections elections
 

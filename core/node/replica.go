@@ -58,13 +58,9 @@ func (r *replica) Apply(l *raft.Log) any { return r.ApplyBatch([]*raft.Log{l})[0
 // error once the replica has failed. A failed replica applies nothing more, because skipping an
 // entry would make it diverge.
 func (r *replica) ApplyBatch(logs []*raft.Log) []any {
-	defer r.changed.Send()
 	answers, last := make([]any, len(logs)), logs[len(logs)-1]
 	at := &position{last.Index, last.Term}
 	r.committed.Store(at)
-	if t := r.broadcaster.Load(); t != nil {
-		t.committed(at)
-	}
 	if b := r.batcher.Load(); b != nil && r.awaited.Load() > 0 {
 		b.noteCommitted()
 	}
@@ -78,6 +74,10 @@ func (r *replica) ApplyBatch(logs []*raft.Log) []any {
 			continue
 		}
 		answers[i] = results
+	}
+	r.changed.Send()
+	if t := r.broadcaster.Load(); t != nil {
+		t.committed(at)
 	}
 	return answers
 }

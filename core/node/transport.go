@@ -77,7 +77,7 @@ func (t memberTransport) AppendEntriesPipeline(id raft.ServerID, target raft.Ser
 	if err != nil {
 		return nil, err
 	}
-	return t.node.observePipeline(id, p), nil
+	return t.node.observePipeline(id, t.node.notifiers.add(id, p)), nil
 }
 
 // InstallSnapshot implements raft.Transport.
@@ -297,6 +297,9 @@ func (n *Node) noteReachability(id raft.ServerID, target raft.ServerAddress, err
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	last, silent := s.m[id]
+	if err == nil && !silent {
+		return
+	}
 	log := n.log.With("member", string(id), "raft_addr", string(target))
 	if err == nil {
 		if delete(s.m, id); !last.logged.IsZero() {

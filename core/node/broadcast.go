@@ -1,0 +1,202 @@
+package node
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/transport"
+)
+
+// hashicorp/raft sends followers the commit index with the next entry, or up to two CommitTimeouts
+// later (replicate in its replication.go). A lone write therefore becomes visible late on
+// followers, and a shorter timeout would keep an idle leader busy. So when no entry follows, the
+// leader broadcasts the commit index at once, in a request without entries. Where the transport
+// allows, that is a notice on the pipeline that carried the entry, which needs no goroutine and no
+// response.
+
+// broadcastInterval is the maximum gap between entries under a continuous write load. Such entries
+// carry the commit index of their predecessors, so the leader checks only this often whether the
+// last one needs a broadcast. Writers must not pay for it.
+const broadcastInterval = time.Millisecond
+
+// broadcastCommits sends the commit index to the followers. ctx ends when this node stops leading
+// in term.
+func (n *Node) broadcastCommits(ctx context.Context, term uint64) {
+	t := &commitBroadcaster{node: n, term: term, header: n.raft.Header(), peers: map[raft.ServerID]*followerCommit{}}
+	n.replica.broadcaster.Store(t)
+	defer n.replica.broadcaster.Store(nil)
+	for {
+		changed := t.wake.Next()
+		if at := n.replica.committed.Load(); at != nil {
+			t.broadcast(at)
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+		await.Sleep(ctx, broadcastInterval)
+	}
+}
+
+// commitBroadcaster sends one request at a time to each follower.
+type commitBroadcaster struct {
+	node   *Node
+	term   uint64
+	header raft.RPCHeader
+	wake   await.Signal // signals a commit that another entry may soon follow
+
+	mu    sync.Mutex
+	last  uint64 // last commit index broadcast
+	peers map[raft.ServerID]*followerCommit
+}
+
+// committed is called for each commit once it is applied. A lone write is broadcast immediately.
+func (t *commitBroadcaster) committed(at *position) {
+	if t.node.batcher.pause() < broadcastInterval {
+		t.wake.Send()
+	} else {
+		t.broadcast(at)
+	}
+}
+
+// broadcast sends a commit index to every responsive follower, unless a later entry for the state
+// machine will carry it anyway.
+func (t *commitBroadcaster) broadcast(at *position) {
+	n := t.node
+	if at.term != t.term || n.lastVisibleIndex(n.raft.LastIndex(), at.index) > at.index {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if at.index <= t.last {
+		return
+	}
+	t.last = at.index
+	for _, s := range n.servers() {
+		if s.ID == n.raftID() || time.Since(n.contacts.last(s.ID).sent) > n.cfg.Timing.HeartbeatTimeout {
+			continue
+		}
+		// A notice needs none of raftguard's checks: an applied entry is stored here and committed.
+		if n.notifiers.notify(s.ID, t.request(at.index)) {
+			continue
+		}
+		p := t.peers[s.ID]
+		if p == nil {
+			p = new(followerCommit)
+			t.peers[s.ID] = p
+		}
+		if p.begin(at.index) {
+			n.wg.Go(func() { t.notifyFollower(s, p) })
+		}
+	}
+}
+
+// followerCommit is the commit index to send to one follower.
+type followerCommit struct {
+	mu     sync.Mutex
+	commit uint64
+	busy   bool // a goroutine is sending it
+}
+
+// notifyFollower sends s the latest commit index until s acknowledges it. It retries if s does not
+// have the entry yet. If that persists, or s does not respond, it leaves the job to Raft.
+func (t *commitBroadcaster) notifyFollower(s raft.Server, p *followerCommit) {
+	for wait := time.Millisecond; ; wait *= 2 {
+		commit := p.newest()
+		known, err := t.send(s, commit)
+		gaveUp := err != nil || !known && (wait > t.node.cfg.Timing.CommitTimeout || !await.Sleep(t.node.ctx, wait))
+		if p.end(commit, known, gaveUp) {
+			return
+		}
+		if known {
+			wait = time.Millisecond / 2
+		}
+	}
+}
+
+// begin records index, and reports whether the caller must send it.
+func (p *followerCommit) begin(index uint64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	began := !p.busy
+	p.commit, p.busy = index, true
+	return began
+}
+
+func (p *followerCommit) newest() uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.commit
+}
+
+// end reports whether nothing is left to send after commit.
+func (p *followerCommit) end(commit uint64, known, gaveUp bool) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.busy = !gaveUp && (!known || p.commit != commit)
+	return !p.busy
+}
+
+// send reports whether s now knows that index is committed.
+func (t *commitBroadcaster) send(s raft.Server, index uint64) (known bool, err error) {
+	var resp raft.AppendEntriesResponse
+	err = t.node.raft.Transport.AppendEntries(s.ID, s.Address, t.request(index), &resp)
+	return resp.Success, err
+}
+
+// request returns the request that announces the commit of index.
+func (t *commitBroadcaster) request(index uint64) *raft.AppendEntriesRequest {
+	return &raft.AppendEntriesRequest{
+		RPCHeader: t.header, Leader: t.header.Addr, //nolint:staticcheck // deprecated, and still sent
+		Term: t.term, PrevLogEntry: index, PrevLogTerm: t.term, LeaderCommitIndex: index,
+	}
+}
+
+// notifiers holds the open pipelines that can send notices, by follower.
+type notifiers struct{ pipelines sync.Map }
+
+// notify reports whether it has sent args to id as a notice.
+func (n *notifiers) notify(id raft.ServerID, args *raft.AppendEntriesRequest) bool {
+	p, ok := n.pipelines.Load(id)
+	return ok && p.(*noticePipeline).notifier.Notify(args)
+}
+
+// add registers the pipeline to id if it can send notices, and returns the pipeline for Raft.
+func (n *notifiers) add(id raft.ServerID, p raft.AppendPipeline) raft.AppendPipeline {
+	notifier, ok := p.(transport.Notifier)
+	if !ok {
+		return p
+	}
+	added := &noticePipeline{p, notifier, n, id}
+	n.pipelines.Store(id, added)
+	return added
+}
+
+// noticePipeline also sends Raft's own requests without entries as notices. Raft repeats one every
+// CommitTimeout, and learns nothing from the response that heartbeats do not tell it.
+type noticePipeline struct {
+	raft.AppendPipeline
+	notifier transport.Notifier
+	owner    *notifiers
+	id       raft.ServerID
+}
+
+// AppendEntries implements raft.AppendPipeline. It returns no future for a notice: Raft ignores
+// that result (pipelineSend in its replication.go).
+func (p *noticePipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	if len(args.Entries) == 0 && p.notifier.Notify(args) {
+		return nil, nil
+	}
+	return p.AppendPipeline.AppendEntries(args, resp)
+}
+
+// Close implements raft.AppendPipeline.
+func (p *noticePipeline) Close() error {
+	p.owner.pipelines.CompareAndDelete(p.id, p)
+	return p.AppendPipeline.Close()
+}

@@ -1,0 +1,153 @@
+package node
+
+import (
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/internal/raftguard"
+)
+
+// Followers show a write as soon as it is acknowledged, even if no later entry carries the commit
+// index.
+func TestFollowersLearnOfALoneWrite(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		nodes, leader := net.cluster(3), net.leader()
+		for i := range 20 {
+			time.Sleep(time.Second)
+			value := fmt.Sprint(i)
+			net.put(leader, "k", value)
+			time.Sleep(2 * time.Millisecond)
+			for _, n := range nodes {
+				if got := string(n.Get([]byte("k")).Value); got != value {
+					t.Errorf("write %s: 2 ms later %s shows %q", value, n.ID(), got)
+				}
+			}
+		}
+	})
+}
+
+// Back-to-back writes carry the commit index themselves; only the last needs a broadcast.
+func TestSequentialWritesCarryCommitIndex(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		nodes := net.cluster(3)
+		leader := net.leader()
+		time.Sleep(time.Second)
+		const writes = 50
+		for i := range writes {
+			net.put(leader, "k", fmt.Sprint(i))
+		}
+		time.Sleep(2 * time.Millisecond)
+		for _, n := range nodes {
+			if got, want := string(n.Get([]byte("k")).Value), fmt.Sprint(writes-1); got != want {
+				t.Errorf("2 ms later %s shows %q, want %q", n.ID(), got, want)
+			}
+		}
+	})
+}
+
+// lateEntries is a transport that delays requests to n1 that have entries.
+type lateEntries struct{ slowLink }
+
+func (l lateEntries) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if id == "n1" && len(args.Entries) > 0 {
+		time.Sleep(5 * time.Millisecond)
+	}
+	return l.slowLink.AppendEntries(id, target, args, resp)
+}
+
+// A follower that is told of a commit before it has the entry learns of it soon after.
+func TestCommitBroadcastIsRetried(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		net.wrap = func(l raft.LoopbackTransport) raft.Transport { return lateEntries{slowLink{l}} }
+		late, leader := net.cluster(3)[1], net.leader()
+		for i := range 20 {
+			time.Sleep(time.Second)
+			value := fmt.Sprint(i)
+			net.put(leader, "k", value)
+			time.Sleep(20 * time.Millisecond)
+			if got := string(late.Get([]byte("k")).Value); got != value {
+				t.Errorf("write %s: 15 ms after it had the entry, %s shows %q", value, late.ID(), got)
+			}
+		}
+	})
+}
+
+// noticeLink is a transport with notices. It counts the other requests without entries.
+type noticeLink struct {
+	raft.LoopbackTransport
+	empty *atomic.Int32
+}
+
+func (l noticeLink) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if len(args.Entries) == 0 && !raftguard.IsHeartbeat(args) {
+		l.empty.Add(1)
+	}
+	return l.LoopbackTransport.AppendEntries(id, target, args, resp)
+}
+
+func (l noticeLink) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
+	return &noticeLinkPipeline{link: l, id: id, target: target, answers: make(chan raft.AppendFuture, 16)}, nil
+}
+
+// noticeLinkPipeline delivers each request before it returns.
+type noticeLinkPipeline struct {
+	link    noticeLink
+	id      raft.ServerID
+	target  raft.ServerAddress
+	answers chan raft.AppendFuture
+}
+
+type doneFuture struct {
+	args *raft.AppendEntriesRequest
+	resp *raft.AppendEntriesResponse
+}
+
+func (doneFuture) Error() error                            { return nil }
+func (doneFuture) Start() time.Time                        { return time.Now() }
+func (f doneFuture) Request() *raft.AppendEntriesRequest   { return f.args }
+func (f doneFuture) Response() *raft.AppendEntriesResponse { return f.resp }
+
+func (p *noticeLinkPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	if err := p.link.AppendEntries(p.id, p.target, args, resp); err != nil {
+		return nil, err
+	}
+	time.Sleep(time.Millisecond) // so that all followers have an entry before it is committed
+	p.answers <- doneFuture{args, resp}
+	return doneFuture{args, resp}, nil
+}
+
+func (p *noticeLinkPipeline) Notify(args *raft.AppendEntriesRequest) bool {
+	return p.link.LoopbackTransport.AppendEntries(p.id, p.target, args, new(raft.AppendEntriesResponse)) == nil
+}
+
+func (p *noticeLinkPipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
+func (*noticeLinkPipeline) Close() error                         { return nil }
+
+// With notices, followers learn of commits without any other empty request.
+func TestCommitsAreSentAsNotices(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		var empty atomic.Int32
+		net.wrap = func(l raft.LoopbackTransport) raft.Transport { return noticeLink{l, &empty} }
+		nodes, leader := net.cluster(3), net.leader()
+		time.Sleep(time.Second)
+		empty.Store(0)
+		for i := range 10 {
+			time.Sleep(time.Second)
+			value := fmt.Sprint(i)
+			net.put(leader, "k", value)
+			time.Sleep(2 * time.Millisecond)
+			for _, n := range nodes {
+				if got := string(n.Get([]byte("k")).Value); got != value {
+					t.Errorf("write %s: 2 ms later %s shows %q", value, n.ID(), got)
+				}
+			}
+		}
+		if got := empty.Load(); got != 0 {
+			t.Errorf("got %d requests without entries, want only notices", got)
+		}
+	})
+}
