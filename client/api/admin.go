@@ -14,7 +14,8 @@ type MemberChange struct {
 // changes those that are not nil.
 type Settings struct {
 	// HistoryRevisions is how many recent revisions can be read and watched, and HistoryBytes
-	// limits the size of the overwritten values that they retain.
+	// limits the size of the overwritten values that they retain. While a client compacts the
+	// history, each applies only if it was set; [Usage] has the limits in effect.
 	HistoryRevisions *uint64 `json:"history_revisions,omitempty"`
 	HistoryBytes     *uint64 `json:"history_bytes,omitempty"`
 	// QuotaBytes limits the total size of keys, values and leases. At the limit, writes that

@@ -83,6 +83,12 @@ type Usage struct {
 	StateBytes   uint64 `json:"state_bytes"`
 	QuotaBytes   uint64 `json:"quota_bytes"`
 	HistoryBytes uint64 `json:"history_bytes"`
+	// HistoryLimitBytes and HistoryLimitRevisions are the limits on the history that are in
+	// effect; 0 revisions means no limit. They can exceed the [Settings] while HistoryHeld is
+	// set, which means that the history is kept for a client that compacts it.
+	HistoryLimitBytes     uint64 `json:"history_limit_bytes"`
+	HistoryLimitRevisions uint64 `json:"history_limit_revisions"`
+	HistoryHeld           bool   `json:"history_held,omitempty"`
 	// LogBytes and SnapshotBytes are disk usage, measured every five seconds. FreeBytes is the
 	// free disk space, or nil if unknown.
 	LogBytes      uint64  `json:"log_bytes"`

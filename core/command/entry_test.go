@@ -47,6 +47,7 @@ func everyCommand() []*pb.Command {
 		OpenSession(), CloseSession(4), InSession(Noop(), 4, 2, 1),
 		Configure(&pb.Settings{QuotaBytes: proto.Uint64(1 << 30)}),
 		StageBackup(1, 2, []byte("part")), RestoreBackup(1, 6, true),
+		RenewHistoryHold(), ReleaseHistoryHold(0), CapHistoryHold(1),
 		As(Write(Delete([]byte("key"))), 7),
 		AddUser(&pb.User{Name: "anna", Password: "hash", Roles: []string{"root", "app"}}), DeleteUser("anna"), SetPassword("anna", "hash"),
 		GrantRole("anna", "app"), RevokeRole("anna", "app"), DeleteRole("app"),
@@ -253,6 +254,7 @@ func TestNewCommandsWaitForTheCluster(t *testing.T) {
 			Txn(nil, []*pb.Operation{Do(&pb.Mutation{Previous: true})}, nil), Write(&pb.Mutation{KeepValue: true}),
 		},
 		6: {SetMember(&pb.Member{Id: "node0", Nonvoting: true, Key: &pb.MemberKey{Authority: "a"}})},
+		7: {RenewHistoryHold(), ReleaseHistoryHold(0), CapHistoryHold(0)},
 	} {
 		for _, c := range all {
 			for version := byte(firstVersion); version <= Version; version++ {

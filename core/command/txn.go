@@ -87,6 +87,27 @@ func CompactLossless(number uint32) *pb.Command {
 	return &pb.Command{Op: &pb.Command_Compact{Compact: &pb.Compact{Lossless: number}}}
 }
 
+// RenewHistoryHold returns a command that begins or renews the hold on the history, as a compaction
+// does. Package fsm describes the hold.
+func RenewHistoryHold() *pb.Command {
+	return holdHistory(&pb.HoldHistory{Change: &pb.HoldHistory_Renew{Renew: &pb.Noop{}}})
+}
+
+// ReleaseHistoryHold returns a command that ends the hold on the history, if it was last renewed at
+// the given revision.
+func ReleaseHistoryHold(renewed uint64) *pb.Command {
+	return holdHistory(&pb.HoldHistory{Change: &pb.HoldHistory_Release{Release: renewed}})
+}
+
+// CapHistoryHold returns a command that caps the size of a held history. Zero removes the cap.
+func CapHistoryHold(maxBytes uint64) *pb.Command {
+	return holdHistory(&pb.HoldHistory{Change: &pb.HoldHistory_MaxBytes{MaxBytes: maxBytes}})
+}
+
+func holdHistory(h *pb.HoldHistory) *pb.Command {
+	return &pb.Command{Op: &pb.Command_HoldHistory{HoldHistory: h}}
+}
+
 // ReadsOnly reports whether t changes nothing, whichever branch is taken.
 func ReadsOnly(t *pb.Txn) bool {
 	for _, branch := range [][]*pb.Operation{t.GetSuccess(), t.GetFailure()} {

@@ -170,6 +170,8 @@ func (s *State) restoreBackup(c *pb.Command, n *State) (*State, error) {
 	n.access.Store(rules)
 	n.index, n.term, n.version, n.sweeps, n.kept.maxBytes = s.index, s.term, s.version, s.sweeps, s.kept.maxBytes
 	n.restored = c.GetRestoreBackup().GetId()
+	// The hold is for the running cluster's clients, and its revision means nothing in the backup.
+	n.hold = hold{active: s.hold.active, maxBytes: s.hold.maxBytes}
 	n.forgetRequests(s.dedup.answered)
 	n.beginAfter(s)
 	n.reassignLeases(then, s)

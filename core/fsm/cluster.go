@@ -195,7 +195,7 @@ func (c *cluster) hashed() *cluster {
 	if c.explicit != 0 { // since version 5
 		b = appendFrame(b, 'p', c.explicit)
 	}
-	c.hash, c.limits = xxhash.Sum64(b), limitsOf(c.settings)
+	c.hash, c.limits = xxhash.Sum64(b), limitsOf(c)
 	return c
 }
 

@@ -106,6 +106,11 @@
 // part of applying an entry, so all replicas drop the same revision at the same entry. Memory is
 // freed a few changes at a time.
 //
+// A client that compacts the history expects it to reach back to its last compaction. Each
+// compaction therefore puts a hold on the history, which replaces the limits that were never set by
+// a byte budget that follows from the quota ([State.HistoryLimits]). The leader proposes what
+// depends on time or memory: it releases a hold that is not renewed, and caps the budget.
+//
 // A range delete cuts the range out of the ordered index along one path, and is one change in the
 // log. Watches and snapshots see one deletion per key, in key order. [State.Sweep] cleans up
 // incrementally; until it is done, the state has no checksum. The keys of a lease are scattered, so

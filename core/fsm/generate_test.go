@@ -201,6 +201,11 @@ var bareCommands = rapid.Custom(func(t *rapid.T) *pb.Command {
 			return command.CompactLossless(rapid.Uint32Range(0, 3).Draw(t, "number"))
 		}
 		return command.Compact(rapid.Uint64Range(0, 20).Draw(t, "compacted"))
+	case 23:
+		return rapid.SampledFrom([]*pb.Command{
+			command.RenewHistoryHold(), command.ReleaseHistoryHold(rapid.Uint64Range(0, 5).Draw(t, "renewed")),
+			command.CapHistoryHold(0), command.CapHistoryHold(1), command.CapHistoryHold(100 << 20),
+		}).Draw(t, "hold")
 	}
 	return command.Write(rapid.SliceOfN(mutations, 0, 5).Draw(t, "mutations")...)
 })

@@ -145,11 +145,14 @@ const (
 
 // compactTo discards the history before a revision, which itself stays readable until a later
 // compaction. It rejects a revision that is already compacted, so that two compacting clients
-// notice each other.
+// notice each other. That rejection still renews the hold: otherwise a client whose revisions the
+// default limits always discard first would never get one.
 func (s *State) compactTo(c *pb.Compact) error {
-	switch h, revision := &s.history, c.GetRevision(); {
-	case revision > s.revision:
+	if c.GetRevision() > s.revision {
 		return ErrFutureRevision
+	}
+	s.renewHold()
+	switch h, revision := &s.history, c.GetRevision(); {
 	case revision == 0 && h.oldest == 0 && c.GetLossless() > h.lossless:
 		h.lossless = c.GetLossless()
 		return nil
@@ -169,15 +172,15 @@ func (h *history) reached(c *pb.Compact) bool {
 	return h.oldest > 0 || h.lossless >= c.GetLossless()
 }
 
-// compact forgets the revisions beyond what the settings keep.
+// compact forgets the revisions beyond the limits in effect.
 func (s *State) compact() {
-	h, keep := &s.history, &s.cluster.limits
-	if s.revision > keep.historyRevisions {
-		h.forget(s.revision - keep.historyRevisions)
+	h, keep := &s.history, s.historyLimits()
+	if s.revision > orUnlimited(keep.Revisions) {
+		h.forget(s.revision - keep.Revisions)
 	}
-	if s.revision > h.oldest+1 && h.held() > keep.historyBytes {
+	if s.revision > h.oldest+1 && h.held() > keep.Bytes {
 		all := h.change(h.next - 1).held
-		fits := h.search(func(c *change) bool { return all-c.held <= keep.historyBytes })
+		fits := h.search(func(c *change) bool { return all-c.held <= keep.Bytes })
 		h.forget(min(h.change(fits).revision, s.revision-1))
 	}
 }

@@ -57,6 +57,8 @@ func (m *model) apply(c *pb.Command) (r Result) {
 		r = m.transact(op.Txn)
 	case *pb.Command_Compact:
 		r.Err = m.compactTo(op.Compact)
+	case *pb.Command_HoldHistory:
+		r.Err = m.changeHold(op.HoldHistory)
 	case *pb.Command_GrantLease, *pb.Command_KeepLease, *pb.Command_RevokeLease, *pb.Command_OpenSession, *pb.Command_CloseSession:
 		r = m.applyOther(c)
 	default:
@@ -89,6 +91,10 @@ func (m *model) applyCluster(c *pb.Command) (deleted uint64, err error) {
 			return 0, errRefused
 		}
 		proto.Merge(m.settings, op.Configure.GetSettings())
+		if changed := op.Configure.GetSettings(); m.version >= version5 {
+			m.revisionsSet = m.revisionsSet || changed.HistoryRevisions != nil
+			m.bytesSet = m.bytesSet || changed.HistoryBytes != nil
+		}
 	case *pb.Command_SetMinVersion:
 		v := op.SetMinVersion.GetVersion()
 		if v < m.minVersion || v > m.minVersion && len(m.members) == 0 {
@@ -149,6 +155,9 @@ func (m *model) differs(s *State) error {
 	}
 	if oldest, lossless := s.Compacted(); oldest != m.oldest || lossless != m.lossless {
 		return fmt.Errorf("it is compacted to %d and %d, want %d and %d", oldest, lossless, m.oldest, m.lossless)
+	}
+	if got, want := s.HistoryLimits(), m.historyLimits(); got != want {
+		return fmt.Errorf("the history's limits are %+v, want %+v", got, want)
 	}
 	if s.ClusterID() != m.clusterID || s.MinVersion() != m.minVersion {
 		return fmt.Errorf("cluster is %q at command version %d, want %q at %d", s.ClusterID(), s.MinVersion(), m.clusterID, m.minVersion)
@@ -649,6 +658,9 @@ type modelPast struct {
 	lossless uint32 // the newest compaction while there was nothing to forget
 	past     map[uint64]map[string]KeyValue
 	changes  []modelChange
+
+	hold                   hold
+	revisionsSet, bytesSet bool
 }
 
 type modelChange struct {
@@ -658,12 +670,51 @@ type modelChange struct {
 
 // compact forgets the oldest revisions, at the end of each entry.
 func (m *model) compact() {
-	for m.revision > m.oldest+m.settings.GetHistoryRevisions() || m.revision > m.oldest+1 && m.held() > m.settings.GetHistoryBytes() {
+	l := m.historyLimits()
+	for l.Revisions > 0 && m.revision > m.oldest+l.Revisions || m.revision > m.oldest+1 && m.held() > l.Bytes {
 		m.oldest++
 	}
 }
 
+func (m *model) historyLimits() HistoryLimits {
+	l := HistoryLimits{
+		Revisions: m.settings.GetHistoryRevisions(), Bytes: m.settings.GetHistoryBytes(),
+		Held: m.hold.active, Renewed: m.hold.renewed, Cap: m.hold.maxBytes,
+	}
+	if l.Held && !m.revisionsSet && l.Revisions == 100_000 {
+		l.Revisions = 0
+	}
+	if l.Held && !m.bytesSet && l.Bytes == 64<<20 {
+		l.Budget = 1 << 30
+		if quota := int64(m.settings.GetQuotaBytes()); quota > 0 {
+			l.Budget = uint64(max(0, min(quota/4, quota-int64(m.size()))))
+		}
+		l.Bytes = max(l.Bytes, min(l.Budget, cmp.Or(l.Cap, l.Budget)))
+	}
+	return l
+}
+
+func (m *model) changeHold(c *pb.HoldHistory) error {
+	if m.version < version7 {
+		return ErrMinVersion
+	}
+	switch c.GetChange().(type) {
+	case *pb.HoldHistory_Renew:
+		m.hold.active, m.hold.renewed = true, m.revision
+	case *pb.HoldHistory_Release:
+		if c.GetRelease() == m.hold.renewed {
+			m.hold.active = false
+		}
+	default:
+		m.hold.maxBytes = c.GetMaxBytes()
+	}
+	return nil
+}
+
 func (m *model) compactTo(c *pb.Compact) error {
+	if m.version >= version7 && c.GetRevision() <= m.revision {
+		m.hold.active, m.hold.renewed = true, m.revision
+	}
 	switch revision := c.GetRevision(); {
 	case revision > m.revision:
 		return ErrFutureRevision

@@ -90,6 +90,9 @@ func (s *restorer) header(raw []byte) error {
 	s.dedup.answered, s.restored = h.GetAnswered(), h.GetRestored()
 	s.rules.Enforced, s.rules.Changes = h.GetEnforced(), h.GetAccessChanges()
 	s.State.revision, s.history.oldest, s.history.lossless = h.GetOldestRevision(), h.GetOldestRevision(), h.GetLosslessCompaction()
+	if s.since(version7) {
+		s.hold = hold{h.GetHistoryHeld(), h.GetHoldRenewed(), h.GetHoldMaxBytes()}
+	}
 	c, err := newCluster().withSettings(h.GetSettings())
 	if err != nil {
 		return err

@@ -10,6 +10,8 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
+const defaultQuota = 4 << 30
+
 // settings holds the default and the allowed range of each setting. Changing a default in a release
 // makes replicas that start from an empty log diverge. Settings added after version 1 are absent
 // until they are set, which older releases cannot do, so the checksum matches theirs.
@@ -19,7 +21,7 @@ var settings = map[protoreflect.Name]struct {
 }{
 	"history_revisions":    {100_000, 1, 1 << 40, version1},
 	"history_bytes":        {64 << 20, 0, 1 << 50, version1},
-	"quota_bytes":          {4 << 30, 0, math.MaxUint64, version1},
+	"quota_bytes":          {defaultQuota, 0, math.MaxUint64, version1},
 	"max_key_bytes":        {4 << 10, 1, maxKey, version1},
 	"max_value_bytes":      {1 << 20, 0, 32 << 20, version1},
 	"max_operations":       {128, 1, 1 << 20, version1},
@@ -36,6 +38,7 @@ var settings = map[protoreflect.Name]struct {
 // limits holds the settings in the form that writes use.
 type limits struct {
 	historyRevisions, historyBytes uint64
+	defaultRevisions, defaultBytes bool // that limit of the history was never set
 	quota                          uint64
 	key, value, operations         int
 	requests, requestBytes         uint64
@@ -154,8 +157,10 @@ func (c *cluster) withSettings(changed *pb.Settings) (*cluster, error) {
 	}), nil
 }
 
-func limitsOf(s *pb.Settings) limits {
+func limitsOf(c *cluster) limits {
+	s := c.settings
 	return limits{
+		defaultRevisions: c.hasDefaultFor("history_revisions"), defaultBytes: c.hasDefaultFor("history_bytes"),
 		historyRevisions: s.GetHistoryRevisions(), historyBytes: s.GetHistoryBytes(),
 		quota: s.GetQuotaBytes(),
 		key:   int(s.GetMaxKeyBytes()), value: int(s.GetMaxValueBytes()), operations: int(s.GetMaxOperations()),
@@ -192,8 +197,9 @@ func (s *State) Settings() *pb.Settings {
 
 // HasDefault reports whether the named setting has its default value and was never set explicitly.
 // Before version 5, a setting that was set to its default counts as never set.
-func (s *State) HasDefault(name string) bool {
-	c := s.currentCluster()
+func (s *State) HasDefault(name string) bool { return s.currentCluster().hasDefaultFor(name) }
+
+func (c *cluster) hasDefaultFor(name string) bool {
 	f := c.settings.ProtoReflect().Descriptor().Fields().ByName(protoreflect.Name(name))
 	return f != nil && c.hasDefault(f)
 }

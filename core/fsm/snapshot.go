@@ -147,6 +147,9 @@ func (sn *Snapshot) header(summary Summary) *snapshotpb.Header {
 		EncryptionChanges:   sn.cluster.encryption.Changes,
 		EncryptionAuthority: sn.cluster.encryption.Authority,
 		LosslessCompaction:  sn.pin.history.lossless,
+		HistoryHeld:         sn.others.hold.active,
+		HoldRenewed:         sn.others.hold.renewed,
+		HoldMaxBytes:        sn.others.hold.maxBytes,
 	}
 }
 
@@ -228,13 +231,14 @@ type others struct {
 	access   *access.Rules
 	staged   staged
 	restored uint64
+	hold     hold
 }
 
 func (s *State) copyOthers() others {
 	o := others{
 		lastID: s.lastID, answered: s.dedup.answered, leases: s.leases.list(),
 		sessions: slices.Clone(s.dedup.sessions), keyed: s.dedup.keyed.clone(), access: s.Access(),
-		staged: s.staged, restored: s.restored,
+		staged: s.staged, restored: s.restored, hold: s.hold,
 	}
 	for i := range o.sessions {
 		o.sessions[i].answers = o.sessions[i].answers.clone()

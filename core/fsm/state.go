@@ -24,6 +24,7 @@ type State struct {
 	lastID   uint64 // of a lease or session
 	space    *keyspace
 	history  history
+	hold     hold
 	cluster  *cluster                     // immutable, replaced by every change
 	shared   atomic.Pointer[cluster]      // cluster, for readers that do not hold mu
 	access   atomic.Pointer[access.Rules] // also read without mu; never nil
@@ -192,6 +193,8 @@ func (s *State) apply(c *pb.Command, r *Result) (err error) {
 		r.ID, err = s.changeAccess(op.ChangeAccess)
 	case *pb.Command_Compact:
 		err = s.compactTo(op.Compact)
+	case *pb.Command_HoldHistory:
+		err = s.changeHold(op.HoldHistory)
 	case *pb.Command_StageBackup:
 		err = s.stage(op.StageBackup)
 	default:

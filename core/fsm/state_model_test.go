@@ -61,7 +61,7 @@ func (r *replicas) apply(t *rapid.T) {
 }
 
 func (r *replicas) upgrade(t *rapid.T) {
-	r.version = rapid.SampledFrom([]uint32{version1, version2, version2, newest}).Draw(t, "version")
+	r.version = rapid.SampledFrom([]uint32{version1, version2, version2, version6, newest, newest}).Draw(t, "version")
 }
 
 func (r *replicas) applyAll(t *rapid.T, entry []*pb.Command) {

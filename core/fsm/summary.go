@@ -64,10 +64,11 @@ type sums struct {
 	version                           uint32
 	answered                          uint64
 	cluster, access, staged, restored uint64
+	hold                              hold
 }
 
 func (s *State) sums() sums {
-	return sums{s.revision, s.sum, s.otherSum, s.lastID, s.version, s.dedup.answered, s.cluster.hash, s.Access().Hash(), s.staged.sum, s.restored}
+	return sums{s.revision, s.sum, s.otherSum, s.lastID, s.version, s.dedup.answered, s.cluster.hash, s.Access().Hash(), s.staged.sum, s.restored, s.hold}
 }
 
 // checksum covers everything that is replicated, so equal states have equal checksums. Records and
@@ -97,6 +98,9 @@ func (c sums) checksum(h *history, settledSince []*bulk) uint64 {
 	}
 	if c.version >= version4 {
 		b = appendFrame(b, 'c', uint64(h.lossless))
+	}
+	if c.version >= version7 {
+		b = c.hold.appendTo(b)
 	}
 	return c.cluster + xxhash.Sum64(b)
 }

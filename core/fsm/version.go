@@ -17,6 +17,8 @@ const (
 	version5 = 5
 	// Members are bound to a key pair, and join tokens end with their owner's permission or their authority.
 	version6 = 6
+	// The history is held beyond its default limits for a client that compacts it.
+	version7 = 7
 
 	newest = command.Version
 )

@@ -315,7 +315,8 @@ func (c *Scan) Changes() (changed iter.Seq[Changed], revision uint64) {
 }
 
 // Fading reports whether at least half of the history's capacity has been used since a revision. A
-// reader that still needs the changes after it should read them soon.
+// reader that still needs the changes after it should read them soon. A hold does not count, because
+// it can end at any entry.
 func (c *Scan) Fading(revision uint64) bool {
 	c.state.mu.RLock()
 	defer c.state.mu.RUnlock()

@@ -45,6 +45,10 @@ type Config struct {
 	// Snapshots hold any state; see [HasState].
 	Bootstrap bool
 
+	// MemoryBytes is the memory that the process may use, or 0 if unknown. As leader, the node keeps
+	// the history that is held for a compacting client within it; see [HistoryRoom].
+	MemoryBytes uint64
+
 	// Raft's timings and limits; zero means the default. See [Timing].
 	Timing Timing
 

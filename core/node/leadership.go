@@ -82,7 +82,9 @@ func (n *Node) lead(ctx context.Context) {
 	now := time.Now()
 	n.ledSince.Store(&now)
 	n.established.Store(term)
+	hold := holdKeeper{node: n}
 	for await.Sleep(ctx, reconcileInterval) {
+		hold.check(ctx)
 		n.reconcile(ctx)
 	}
 }

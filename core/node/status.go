@@ -40,6 +40,8 @@ type Status struct {
 	HistoryBytes uint64 // bytes of superseded versions
 	ClusterID    string
 
+	HistoryLimits fsm.HistoryLimits // in effect
+
 	LogStore       string
 	Transport      string
 	CommandVersion uint32 // newest version that this node can apply
@@ -168,6 +170,7 @@ func (n *Node) Status() Status {
 		StateBytes:     state.Size(),
 		QuotaBytes:     state.Settings().GetQuotaBytes(),
 		HistoryBytes:   state.HistorySize(),
+		HistoryLimits:  state.HistoryLimits(),
 		ClusterID:      n.cfg.ClusterID,
 		LogStore:       n.cfg.LogStoreName,
 		Transport:      n.cfg.TransportName,

@@ -48,7 +48,7 @@ func settingsCommand() *command {
 			if err != nil {
 				return err
 			}
-			return s.showSettings(known, shown)
+			return s.showSettings(ctx, known, shown)
 		},
 	}
 }
@@ -85,17 +85,46 @@ func noSetting(name string, all []string) error {
 	return cmdline.Usagef("unknown setting %s%s: must be one of %s", name, cmdline.DidYouMean(name, all), strings.Join(all, ", "))
 }
 
-func (s *session) showSettings(known api.Settings, names []string) error {
+func (s *session) showSettings(ctx context.Context, known api.Settings, names []string) error {
 	all := settingValues(known)
 	if s.format == formatJSON {
 		maps.DeleteFunc(all, func(name string, _ uint64) bool { return !slices.Contains(names, name) })
 		return s.json(all)
 	}
 	rows := [][]string{{"SETTING", "VALUE"}}
+	var usage api.Usage
+	if slices.Contains(names, "history_revisions") || slices.Contains(names, "history_bytes") {
+		usage = s.anyUsage(ctx)
+	}
 	for _, name := range names {
-		rows = append(rows, []string{name, shownSetting(name, all[name])})
+		rows = append(rows, []string{name, shownSetting(name, all[name]) + heldLimit(name, all[name], &usage)})
 	}
 	return s.table(rows...)
+}
+
+// anyUsage returns the usage of the first node that reports it within a second, or the zero value.
+func (s *session) anyUsage(ctx context.Context) api.Usage {
+	for _, endpoint := range s.endpoints {
+		soon, cancel := context.WithTimeout(ctx, time.Second)
+		status, err := s.Status(soon, endpoint)
+		cancel()
+		if err == nil && status.Usage != nil {
+			return *status.Usage
+		}
+	}
+	return api.Usage{}
+}
+
+// heldLimit describes the limit that replaces a setting while a client compacts the history.
+func heldLimit(name string, value uint64, u *api.Usage) string {
+	switch {
+	case !u.HistoryHeld:
+	case name == "history_revisions" && u.HistoryLimitRevisions == 0:
+		return "; now unlimited, because a client compacts the history"
+	case name == "history_bytes" && u.HistoryLimitBytes > value:
+		return "; now " + shownSetting(name, u.HistoryLimitBytes) + ", because a client compacts the history"
+	}
+	return ""
 }
 
 // settingValues returns the settings keyed by their names in the HTTP API.

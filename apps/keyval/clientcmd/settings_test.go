@@ -3,6 +3,8 @@ package clientcmd
 import (
 	"strings"
 	"testing"
+
+	"github.com/forkbikash/keyval/client/api"
 )
 
 func TestParseSettings(t *testing.T) {
@@ -40,6 +42,27 @@ func TestSettingsAsked(t *testing.T) {
 		if strings.Join(shown, " ") != tt.shown || strings.Join(changes, " ") != tt.changes ||
 			(err == nil) != (tt.says == "") || err != nil && !strings.Contains(err.Error(), tt.says) {
 			t.Errorf("settings %s: got %q, %q, %v", tt.args, shown, changes, err)
+		}
+	}
+}
+
+func TestHeldLimit(t *testing.T) {
+	held := api.Usage{HistoryHeld: true, HistoryLimitBytes: 1 << 30}
+	set := api.Usage{HistoryHeld: true, HistoryLimitBytes: 100, HistoryLimitRevisions: 100}
+	for _, tt := range []struct {
+		name  string
+		usage api.Usage
+		want  string
+	}{
+		{"history_revisions", api.Usage{}, ""},
+		{"history_revisions", held, "; now unlimited"},
+		{"history_revisions", set, ""},
+		{"history_bytes", held, "; now 1073741824 (1GiB)"},
+		{"history_bytes", set, ""},
+		{"quota_bytes", held, ""},
+	} {
+		if got, _, _ := strings.Cut(heldLimit(tt.name, 100, &tt.usage), ","); got != tt.want {
+			t.Errorf("%s with %+v: got %q, want %q", tt.name, tt.usage, got, tt.want)
 		}
 	}
 }

@@ -105,7 +105,7 @@ func (s *Server) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.Comp
 		if r.Revision > etcdRevision(s.node.Revision()) {
 			return nil, fsm.ErrFutureRevision
 		}
-	case r.Revision <= s.compacted():
+	case r.Revision <= min(2, s.compacted()): // the state machine rejects the others, and renews the hold
 		return nil, &fsm.CompactedError{Oldest: s.node.Oldest()}
 	}
 	result, err := s.propose(ctx, compactCommand(r.Revision))

@@ -238,6 +238,10 @@ var usageGauges = []gauge{
 	one("keyval_quota_bytes", "The quota, above which writes that add data are refused; 0 means no limit.",
 		func(l *readings) float64 { return float64(l.usage.QuotaBytes) }),
 	one("keyval_history_bytes", "Replaced values that can still be read.", func(l *readings) float64 { return float64(l.usage.HistoryBytes) }),
+	one("keyval_history_limit_bytes", "The limit on keyval_history_bytes that is in effect. It can exceed the setting while a client compacts the history.",
+		func(l *readings) float64 { return float64(l.usage.HistoryLimitBytes) }),
+	one("keyval_history_limit_revisions", "The limit on the history's revisions that is in effect; 0 means no limit.",
+		func(l *readings) float64 { return float64(l.usage.HistoryLimitRevisions) }),
 	one("keyval_log_bytes", "The Raft log on disk.", func(l *readings) float64 { return float64(l.usage.LogBytes) }),
 	one("keyval_snapshot_bytes", "Snapshots on disk.", func(l *readings) float64 { return float64(l.usage.SnapshotBytes) }),
 	{

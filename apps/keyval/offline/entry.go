@@ -229,6 +229,8 @@ func viewCommand(c *pb.Command) commandView {
 		return commandView{Op: "set_encryption", Detail: op.SetEncryption.String()}
 	case *pb.Command_Compact:
 		return commandView{Op: "compact", Detail: fmt.Sprint(op.Compact.GetRevision())}
+	case *pb.Command_HoldHistory:
+		return commandView{Op: "hold_history", Detail: holdWords(op.HoldHistory)}
 	case *pb.Command_StageBackup:
 		return commandView{Op: "stage_backup", Detail: fmt.Sprintf("%d offset=%d bytes=%d", op.StageBackup.GetId(), op.StageBackup.GetOffset(), len(op.StageBackup.GetPart()))}
 	case *pb.Command_RestoreBackup:
@@ -383,4 +385,14 @@ func stepWords(o *pb.Operation) string {
 		return "(" + txnWords(step.Txn) + ")"
 	}
 	return "get " + cmdline.Shortened(string(o.GetGet()))
+}
+
+func holdWords(h *pb.HoldHistory) string {
+	switch change := h.GetChange().(type) {
+	case *pb.HoldHistory_Release:
+		return fmt.Sprintf("release renewed=%d", change.Release)
+	case *pb.HoldHistory_MaxBytes:
+		return fmt.Sprintf("max_bytes=%d", change.MaxBytes)
+	}
+	return "renew"
 }

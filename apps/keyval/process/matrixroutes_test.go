@@ -71,7 +71,7 @@ var publicMethods = map[string]string{"etcdserverpb.Auth": "Authenticate AuthSta
 
 // harmlessCommands take no access away. Every other command needs a row.
 var harmlessCommands = strings.Fields(`noop write txn compact configure stage_backup grant_lease keep_lease revoke_lease
-	open_session close_session init_cluster set_min_version add_user add_role grant_role use_token`)
+	open_session close_session init_cluster set_min_version hold_history add_user add_role grant_role use_token`)
 
 // spelledOut formats each pair of a key and a word of its value.
 func spelledOut(format string, tables ...map[string]string) (all []string) {

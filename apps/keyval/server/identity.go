@@ -317,7 +317,7 @@ func (s *server) nodeConfig() node.Config {
 		ClusterID: s.id.clusterID, Incarnation: s.id.incarnation,
 		Store: s.id.store, Snapshots: s.id.snapshots, Transport: s.id.transport,
 		LogStoreName: s.id.logStore, TransportName: s.transportName(),
-		EncryptionChange: change, Nonvoter: s.cfg.Nonvoter,
+		EncryptionChange: change, Nonvoter: s.cfg.Nonvoter, MemoryBytes: s.limits.total,
 
 		Bootstrap: s.id.founding,
 		Timing:    timing,

@@ -36,8 +36,9 @@ const (
 
 // resources are the limits that the environment puts on the process.
 type resources struct {
-	memory int64 // for in-flight request and response bodies
-	conns  int   // HTTP connections
+	memory int64  // for in-flight request and response bodies
+	conns  int    // HTTP connections
+	total  uint64 // memory of the process; 0 if unknown
 }
 
 // findResources determines the limits. Unless GOMEMLIMIT is set, it also sets Go's memory limit to
@@ -52,7 +53,11 @@ func findResources(log *slog.Logger) resources {
 		}
 	}
 	limit = min(limit, memoryOfProcess())
-	return resources{memory: min(defaultRequestMemory, limit/memoryShare), conns: connsWithin(openFiles())}
+	total := memoryLimit()
+	if limit < math.MaxInt64 && (total == 0 || uint64(limit) < total) {
+		total = uint64(limit)
+	}
+	return resources{memory: min(defaultRequestMemory, limit/memoryShare), conns: connsWithin(openFiles()), total: total}
 }
 
 // connsWithin returns how many HTTP connections fit within a limit on open files.
@@ -142,9 +147,16 @@ func sizeOf(dir string) uint64 {
 
 // usage returns the resource usage for GET /status.
 func (s *server) usage() *api.Usage {
+	u, _ := s.usageAndShortages()
+	return u
+}
+
+// usageAndShortages also returns the warnings keyed by resource.
+func (s *server) usageAndShortages() (*api.Usage, map[string]string) {
 	state := s.node.Status()
 	u := &api.Usage{
 		StateBytes: state.StateBytes, QuotaBytes: state.QuotaBytes, HistoryBytes: state.HistoryBytes,
+		HistoryLimitBytes: state.HistoryLimits.Bytes, HistoryLimitRevisions: state.HistoryLimits.Revisions, HistoryHeld: state.HistoryLimits.Held,
 		LogBytes: s.disk.log.Load(), SnapshotBytes: s.disk.snapshots.Load(),
 		OpenFiles: filesInUse(), Requests: s.requests.recent(s.countRequests(state)),
 	}
@@ -157,8 +169,32 @@ func (s *server) usage() *api.Usage {
 			u.FreeBytes = free
 		}
 	}
-	u.Warnings = slices.Sorted(maps.Values(shortages(u)))
-	return u
+	short := shortages(u)
+	if why := historyShortage(&state, s.limits.total); why != "" {
+		short["history"] = why
+	}
+	u.Warnings = slices.Sorted(maps.Values(short))
+	return u, short
+}
+
+// historyShortage returns a warning if the history that is held for a compacting client is about to
+// exceed this node's memory, or to be cut short. A limit that an operator set causes no warning.
+func historyShortage(s *node.Status, memory uint64) string {
+	l, room := s.HistoryLimits, node.HistoryRoom(memory, s.StateBytes)
+	full := func(limit uint64) bool { return s.HistoryBytes >= limit/100*warnPercent }
+	budget, remedy := l.Budget, "raise quota_bytes with PATCH /settings"
+	if l.Cap != 0 && l.Cap < budget {
+		budget, remedy = l.Cap, "give the nodes more memory"
+	}
+	switch {
+	case budget == 0:
+	case memory != 0 && budget > room+memory/20 && full(room): // the margin covers the leader's delay
+		return fmt.Sprintf("the history may grow to %s, but this node's %s of memory have room for %s: give it as much memory as the leader, or set history_bytes with PATCH /settings",
+			sizeText(l.Bytes), sizeText(memory), sizeText(room))
+	case full(l.Bytes):
+		return fmt.Sprintf("the history is near its limit of %s, so watchers and listings may have to start over: %s, or compact more often", sizeText(l.Bytes), remedy)
+	}
+	return ""
 }
 
 // requestCounts holds the node's request counters at one time.
@@ -247,7 +283,7 @@ func (s *server) watchUsage(ctx context.Context) {
 		s.disk.measure(s.id.dir)
 		s.checkSnapshots()
 		s.requests.advance(s.countRequests(s.node.Status()))
-		now := shortages(s.usage())
+		_, now := s.usageAndShortages()
 		for what, why := range now {
 			if known[what] == "" {
 				s.log.Warn("a resource is running low", "what", what, "reason", why)

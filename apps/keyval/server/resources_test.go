@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/node"
 )
 
 func TestConnsWithin(t *testing.T) {
@@ -101,5 +103,31 @@ func TestShortages(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestHistoryShortage(t *testing.T) {
+	const mib = 1 << 20
+	held := fsm.HistoryLimits{Held: true, Bytes: 1024 * mib, Budget: 1024 * mib}
+	capped := fsm.HistoryLimits{Held: true, Bytes: 400 * mib, Budget: 1024 * mib, Cap: 400 * mib}
+	for _, c := range []struct {
+		name            string
+		limits          fsm.HistoryLimits
+		history, memory uint64 // in MiB
+		want            string
+	}{
+		{"not held", fsm.HistoryLimits{Bytes: 64 * mib}, 64, 100, ""},
+		{"set explicitly", fsm.HistoryLimits{Held: true, Bytes: 64 * mib}, 64, 100, ""},
+		{"plenty", held, 900, 8192, ""},
+		{"budget used", held, 1000, 8192, "raise quota_bytes"},
+		{"budget used, memory unknown", held, 1000, 0, "raise quota_bytes"},
+		{"cap used", capped, 400, 600, "give the nodes more memory"},
+		{"small follower, little history", held, 100, 600, ""},
+		{"small follower", held, 380, 600, "600MiB of memory have room for 400MiB"},
+	} {
+		got := historyShortage(&node.Status{HistoryBytes: c.history * mib, HistoryLimits: c.limits}, c.memory*mib)
+		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
 	}
 }

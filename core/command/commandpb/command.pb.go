@@ -308,7 +308,7 @@ func (x Token_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Token_Kind.Descriptor instead.
 func (Token_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{31, 0}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{32, 0}
 }
 
 // Entry is one Raft log entry: commands that were proposed at about the same
@@ -397,6 +397,7 @@ type Command struct {
 	//	*Command_StageBackup
 	//	*Command_RestoreBackup
 	//	*Command_Compact
+	//	*Command_HoldHistory
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -650,6 +651,15 @@ func (x *Command) GetCompact() *Compact {
 	return nil
 }
 
+func (x *Command) GetHoldHistory() *HoldHistory {
+	if x != nil {
+		if x, ok := x.Op.(*Command_HoldHistory); ok {
+			return x.HoldHistory
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -726,6 +736,10 @@ type Command_Compact struct {
 	Compact *Compact `protobuf:"bytes,33,opt,name=compact,proto3,oneof"` // since version 4
 }
 
+type Command_HoldHistory struct {
+	HoldHistory *HoldHistory `protobuf:"bytes,34,opt,name=hold_history,json=holdHistory,proto3,oneof"` // since version 7
+}
+
 func (*Command_Noop) isCommand_Op() {}
 
 func (*Command_Write) isCommand_Op() {}
@@ -761,6 +775,8 @@ func (*Command_StageBackup) isCommand_Op() {}
 func (*Command_RestoreBackup) isCommand_Op() {}
 
 func (*Command_Compact) isCommand_Op() {}
+
+func (*Command_HoldHistory) isCommand_Op() {}
 
 // Noop changes nothing. A new leader proposes one, so that everything
 // committed before its term becomes visible.
@@ -1848,7 +1864,8 @@ func (x *RevokeLease) GetGeneration() uint64 {
 	return 0
 }
 
-// Compact gives up the history before a revision, which can still be read.
+// Compact gives up the history before a revision, which can still be read. Since version 7 it also
+// renews the hold on the history, even if the revision is already compacted.
 type Compact struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Revision uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
@@ -1903,6 +1920,109 @@ func (x *Compact) GetLossless() uint32 {
 	return 0
 }
 
+// HoldHistory changes the hold on the history, which keeps the revisions since a client's last
+// compaction beyond the default limits. Only leaders propose it.
+type HoldHistory struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Types that are valid to be assigned to Change:
+	//
+	//	*HoldHistory_Renew
+	//	*HoldHistory_Release
+	//	*HoldHistory_MaxBytes
+	Change        isHoldHistory_Change `protobuf_oneof:"change"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldHistory) Reset() {
+	*x = HoldHistory{}
+	mi := &file_command_commandpb_command_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldHistory) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldHistory) ProtoMessage() {}
+
+func (x *HoldHistory) ProtoReflect() protoreflect.Message {
+	mi := &file_command_commandpb_command_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldHistory.ProtoReflect.Descriptor instead.
+func (*HoldHistory) Descriptor() ([]byte, []int) {
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *HoldHistory) GetChange() isHoldHistory_Change {
+	if x != nil {
+		return x.Change
+	}
+	return nil
+}
+
+func (x *HoldHistory) GetRenew() *Noop {
+	if x != nil {
+		if x, ok := x.Change.(*HoldHistory_Renew); ok {
+			return x.Renew
+		}
+	}
+	return nil
+}
+
+func (x *HoldHistory) GetRelease() uint64 {
+	if x != nil {
+		if x, ok := x.Change.(*HoldHistory_Release); ok {
+			return x.Release
+		}
+	}
+	return 0
+}
+
+func (x *HoldHistory) GetMaxBytes() uint64 {
+	if x != nil {
+		if x, ok := x.Change.(*HoldHistory_MaxBytes); ok {
+			return x.MaxBytes
+		}
+	}
+	return 0
+}
+
+type isHoldHistory_Change interface {
+	isHoldHistory_Change()
+}
+
+type HoldHistory_Renew struct {
+	// Begins or renews the hold, as a compaction does.
+	Renew *Noop `protobuf:"bytes,1,opt,name=renew,proto3,oneof"`
+}
+
+type HoldHistory_Release struct {
+	// Ends the hold if it was last renewed at this revision.
+	Release uint64 `protobuf:"varint,2,opt,name=release,proto3,oneof"`
+}
+
+type HoldHistory_MaxBytes struct {
+	// Caps the size of a held history; 0 removes the cap.
+	MaxBytes uint64 `protobuf:"varint,3,opt,name=max_bytes,json=maxBytes,proto3,oneof"`
+}
+
+func (*HoldHistory_Renew) isHoldHistory_Change() {}
+
+func (*HoldHistory_Release) isHoldHistory_Change() {}
+
+func (*HoldHistory_MaxBytes) isHoldHistory_Change() {}
+
 // OpenSession creates a session, whose requests are applied exactly once.
 type OpenSession struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1912,7 +2032,7 @@ type OpenSession struct {
 
 func (x *OpenSession) Reset() {
 	*x = OpenSession{}
-	mi := &file_command_commandpb_command_proto_msgTypes[17]
+	mi := &file_command_commandpb_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1924,7 +2044,7 @@ func (x *OpenSession) String() string {
 func (*OpenSession) ProtoMessage() {}
 
 func (x *OpenSession) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[17]
+	mi := &file_command_commandpb_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1937,7 +2057,7 @@ func (x *OpenSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSession.ProtoReflect.Descriptor instead.
 func (*OpenSession) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{17}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{18}
 }
 
 // CloseSession forgets a session.
@@ -1950,7 +2070,7 @@ type CloseSession struct {
 
 func (x *CloseSession) Reset() {
 	*x = CloseSession{}
-	mi := &file_command_commandpb_command_proto_msgTypes[18]
+	mi := &file_command_commandpb_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1962,7 +2082,7 @@ func (x *CloseSession) String() string {
 func (*CloseSession) ProtoMessage() {}
 
 func (x *CloseSession) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[18]
+	mi := &file_command_commandpb_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1975,7 +2095,7 @@ func (x *CloseSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSession.ProtoReflect.Descriptor instead.
 func (*CloseSession) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{18}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CloseSession) GetId() uint64 {
@@ -1998,7 +2118,7 @@ type Configure struct {
 
 func (x *Configure) Reset() {
 	*x = Configure{}
-	mi := &file_command_commandpb_command_proto_msgTypes[19]
+	mi := &file_command_commandpb_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2010,7 +2130,7 @@ func (x *Configure) String() string {
 func (*Configure) ProtoMessage() {}
 
 func (x *Configure) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[19]
+	mi := &file_command_commandpb_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2023,7 +2143,7 @@ func (x *Configure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Configure.ProtoReflect.Descriptor instead.
 func (*Configure) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{19}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Configure) GetSettings() *Settings {
@@ -2074,7 +2194,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_command_commandpb_command_proto_msgTypes[20]
+	mi := &file_command_commandpb_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2086,7 +2206,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[20]
+	mi := &file_command_commandpb_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2099,7 +2219,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{20}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Settings) GetHistoryRevisions() uint64 {
@@ -2196,7 +2316,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_command_commandpb_command_proto_msgTypes[21]
+	mi := &file_command_commandpb_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2208,7 +2328,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[21]
+	mi := &file_command_commandpb_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2221,7 +2341,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{21}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *InitCluster) GetClusterId() string {
@@ -2260,7 +2380,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_command_commandpb_command_proto_msgTypes[22]
+	mi := &file_command_commandpb_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2272,7 +2392,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[22]
+	mi := &file_command_commandpb_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2285,7 +2405,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{22}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Member) GetId() string {
@@ -2386,7 +2506,7 @@ type MemberKey struct {
 
 func (x *MemberKey) Reset() {
 	*x = MemberKey{}
-	mi := &file_command_commandpb_command_proto_msgTypes[23]
+	mi := &file_command_commandpb_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2398,7 +2518,7 @@ func (x *MemberKey) String() string {
 func (*MemberKey) ProtoMessage() {}
 
 func (x *MemberKey) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[23]
+	mi := &file_command_commandpb_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2411,7 +2531,7 @@ func (x *MemberKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberKey.ProtoReflect.Descriptor instead.
 func (*MemberKey) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{23}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *MemberKey) GetAuthority() string {
@@ -2438,7 +2558,7 @@ type SetMember struct {
 
 func (x *SetMember) Reset() {
 	*x = SetMember{}
-	mi := &file_command_commandpb_command_proto_msgTypes[24]
+	mi := &file_command_commandpb_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2450,7 +2570,7 @@ func (x *SetMember) String() string {
 func (*SetMember) ProtoMessage() {}
 
 func (x *SetMember) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[24]
+	mi := &file_command_commandpb_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2463,7 +2583,7 @@ func (x *SetMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMember.ProtoReflect.Descriptor instead.
 func (*SetMember) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{24}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SetMember) GetMember() *Member {
@@ -2487,7 +2607,7 @@ type RemoveMember struct {
 
 func (x *RemoveMember) Reset() {
 	*x = RemoveMember{}
-	mi := &file_command_commandpb_command_proto_msgTypes[25]
+	mi := &file_command_commandpb_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2499,7 +2619,7 @@ func (x *RemoveMember) String() string {
 func (*RemoveMember) ProtoMessage() {}
 
 func (x *RemoveMember) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[25]
+	mi := &file_command_commandpb_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2512,7 +2632,7 @@ func (x *RemoveMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMember.ProtoReflect.Descriptor instead.
 func (*RemoveMember) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{25}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RemoveMember) GetId() string {
@@ -2547,7 +2667,7 @@ type SetMinVersion struct {
 
 func (x *SetMinVersion) Reset() {
 	*x = SetMinVersion{}
-	mi := &file_command_commandpb_command_proto_msgTypes[26]
+	mi := &file_command_commandpb_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2559,7 +2679,7 @@ func (x *SetMinVersion) String() string {
 func (*SetMinVersion) ProtoMessage() {}
 
 func (x *SetMinVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[26]
+	mi := &file_command_commandpb_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2572,7 +2692,7 @@ func (x *SetMinVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMinVersion.ProtoReflect.Descriptor instead.
 func (*SetMinVersion) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{26}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SetMinVersion) GetVersion() uint32 {
@@ -2600,7 +2720,7 @@ type SetEncryption struct {
 
 func (x *SetEncryption) Reset() {
 	*x = SetEncryption{}
-	mi := &file_command_commandpb_command_proto_msgTypes[27]
+	mi := &file_command_commandpb_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2612,7 +2732,7 @@ func (x *SetEncryption) String() string {
 func (*SetEncryption) ProtoMessage() {}
 
 func (x *SetEncryption) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[27]
+	mi := &file_command_commandpb_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2625,7 +2745,7 @@ func (x *SetEncryption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetEncryption.ProtoReflect.Descriptor instead.
 func (*SetEncryption) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{27}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SetEncryption) GetChange() isSetEncryption_Change {
@@ -2694,7 +2814,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_command_commandpb_command_proto_msgTypes[28]
+	mi := &file_command_commandpb_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2706,7 +2826,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[28]
+	mi := &file_command_commandpb_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2719,7 +2839,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{28}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *User) GetId() uint64 {
@@ -2764,7 +2884,7 @@ type Role struct {
 
 func (x *Role) Reset() {
 	*x = Role{}
-	mi := &file_command_commandpb_command_proto_msgTypes[29]
+	mi := &file_command_commandpb_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2776,7 +2896,7 @@ func (x *Role) String() string {
 func (*Role) ProtoMessage() {}
 
 func (x *Role) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[29]
+	mi := &file_command_commandpb_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2789,7 +2909,7 @@ func (x *Role) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Role.ProtoReflect.Descriptor instead.
 func (*Role) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{29}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Role) GetName() string {
@@ -2827,7 +2947,7 @@ type Permission struct {
 
 func (x *Permission) Reset() {
 	*x = Permission{}
-	mi := &file_command_commandpb_command_proto_msgTypes[30]
+	mi := &file_command_commandpb_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2839,7 +2959,7 @@ func (x *Permission) String() string {
 func (*Permission) ProtoMessage() {}
 
 func (x *Permission) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[30]
+	mi := &file_command_commandpb_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2852,7 +2972,7 @@ func (x *Permission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Permission.ProtoReflect.Descriptor instead.
 func (*Permission) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{30}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Permission) GetFrom() []byte {
@@ -2903,7 +3023,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_command_commandpb_command_proto_msgTypes[31]
+	mi := &file_command_commandpb_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2915,7 +3035,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[31]
+	mi := &file_command_commandpb_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2928,7 +3048,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{31}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Token) GetId() uint64 {
@@ -3012,7 +3132,7 @@ type ChangeAccess struct {
 
 func (x *ChangeAccess) Reset() {
 	*x = ChangeAccess{}
-	mi := &file_command_commandpb_command_proto_msgTypes[32]
+	mi := &file_command_commandpb_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3024,7 +3144,7 @@ func (x *ChangeAccess) String() string {
 func (*ChangeAccess) ProtoMessage() {}
 
 func (x *ChangeAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[32]
+	mi := &file_command_commandpb_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3037,7 +3157,7 @@ func (x *ChangeAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAccess.ProtoReflect.Descriptor instead.
 func (*ChangeAccess) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{32}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ChangeAccess) GetChange() isChangeAccess_Change {
@@ -3259,7 +3379,7 @@ type SetPassword struct {
 
 func (x *SetPassword) Reset() {
 	*x = SetPassword{}
-	mi := &file_command_commandpb_command_proto_msgTypes[33]
+	mi := &file_command_commandpb_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3271,7 +3391,7 @@ func (x *SetPassword) String() string {
 func (*SetPassword) ProtoMessage() {}
 
 func (x *SetPassword) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[33]
+	mi := &file_command_commandpb_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3284,7 +3404,7 @@ func (x *SetPassword) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPassword.ProtoReflect.Descriptor instead.
 func (*SetPassword) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{33}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SetPassword) GetUser() string {
@@ -3311,7 +3431,7 @@ type UserRole struct {
 
 func (x *UserRole) Reset() {
 	*x = UserRole{}
-	mi := &file_command_commandpb_command_proto_msgTypes[34]
+	mi := &file_command_commandpb_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3323,7 +3443,7 @@ func (x *UserRole) String() string {
 func (*UserRole) ProtoMessage() {}
 
 func (x *UserRole) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[34]
+	mi := &file_command_commandpb_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3336,7 +3456,7 @@ func (x *UserRole) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserRole.ProtoReflect.Descriptor instead.
 func (*UserRole) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{34}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *UserRole) GetUser() string {
@@ -3365,7 +3485,7 @@ type RolePermission struct {
 
 func (x *RolePermission) Reset() {
 	*x = RolePermission{}
-	mi := &file_command_commandpb_command_proto_msgTypes[35]
+	mi := &file_command_commandpb_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3377,7 +3497,7 @@ func (x *RolePermission) String() string {
 func (*RolePermission) ProtoMessage() {}
 
 func (x *RolePermission) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[35]
+	mi := &file_command_commandpb_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3390,7 +3510,7 @@ func (x *RolePermission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolePermission.ProtoReflect.Descriptor instead.
 func (*RolePermission) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{35}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RolePermission) GetRole() string {
@@ -3424,7 +3544,7 @@ type RevokeTokens struct {
 
 func (x *RevokeTokens) Reset() {
 	*x = RevokeTokens{}
-	mi := &file_command_commandpb_command_proto_msgTypes[36]
+	mi := &file_command_commandpb_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3436,7 +3556,7 @@ func (x *RevokeTokens) String() string {
 func (*RevokeTokens) ProtoMessage() {}
 
 func (x *RevokeTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[36]
+	mi := &file_command_commandpb_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3449,7 +3569,7 @@ func (x *RevokeTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokens.ProtoReflect.Descriptor instead.
 func (*RevokeTokens) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{36}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RevokeTokens) GetIds() []uint64 {
@@ -3470,7 +3590,7 @@ type UseToken struct {
 
 func (x *UseToken) Reset() {
 	*x = UseToken{}
-	mi := &file_command_commandpb_command_proto_msgTypes[37]
+	mi := &file_command_commandpb_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3482,7 +3602,7 @@ func (x *UseToken) String() string {
 func (*UseToken) ProtoMessage() {}
 
 func (x *UseToken) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[37]
+	mi := &file_command_commandpb_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3495,7 +3615,7 @@ func (x *UseToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseToken.ProtoReflect.Descriptor instead.
 func (*UseToken) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{37}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *UseToken) GetId() uint64 {
@@ -3522,7 +3642,7 @@ type Enforce struct {
 
 func (x *Enforce) Reset() {
 	*x = Enforce{}
-	mi := &file_command_commandpb_command_proto_msgTypes[38]
+	mi := &file_command_commandpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3534,7 +3654,7 @@ func (x *Enforce) String() string {
 func (*Enforce) ProtoMessage() {}
 
 func (x *Enforce) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[38]
+	mi := &file_command_commandpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3547,7 +3667,7 @@ func (x *Enforce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enforce.ProtoReflect.Descriptor instead.
 func (*Enforce) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{38}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Enforce) GetOn() bool {
@@ -3570,7 +3690,7 @@ type StageBackup struct {
 
 func (x *StageBackup) Reset() {
 	*x = StageBackup{}
-	mi := &file_command_commandpb_command_proto_msgTypes[39]
+	mi := &file_command_commandpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3582,7 +3702,7 @@ func (x *StageBackup) String() string {
 func (*StageBackup) ProtoMessage() {}
 
 func (x *StageBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[39]
+	mi := &file_command_commandpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3595,7 +3715,7 @@ func (x *StageBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageBackup.ProtoReflect.Descriptor instead.
 func (*StageBackup) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{39}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *StageBackup) GetId() uint64 {
@@ -3632,7 +3752,7 @@ type RestoreBackup struct {
 
 func (x *RestoreBackup) Reset() {
 	*x = RestoreBackup{}
-	mi := &file_command_commandpb_command_proto_msgTypes[40]
+	mi := &file_command_commandpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3644,7 +3764,7 @@ func (x *RestoreBackup) String() string {
 func (*RestoreBackup) ProtoMessage() {}
 
 func (x *RestoreBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[40]
+	mi := &file_command_commandpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3657,7 +3777,7 @@ func (x *RestoreBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreBackup.ProtoReflect.Descriptor instead.
 func (*RestoreBackup) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{40}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RestoreBackup) GetId() uint64 {
@@ -3687,7 +3807,7 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\n" +
 	"\x1fcommand/commandpb/command.proto\x12\x11keyval.command.v1\"?\n" +
 	"\x05Entry\x126\n" +
-	"\bcommands\x18\x01 \x03(\v2\x1a.keyval.command.v1.CommandR\bcommands\"\x8a\v\n" +
+	"\bcommands\x18\x01 \x03(\v2\x1a.keyval.command.v1.CommandR\bcommands\"\xcf\v\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"session_id\x18\x01 \x01(\x04R\tsessionId\x12\x1d\n" +
@@ -3718,7 +3838,8 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x0eset_encryption\x18\x1e \x01(\v2 .keyval.command.v1.SetEncryptionH\x00R\rsetEncryption\x12C\n" +
 	"\fstage_backup\x18\x1f \x01(\v2\x1e.keyval.command.v1.StageBackupH\x00R\vstageBackup\x12I\n" +
 	"\x0erestore_backup\x18  \x01(\v2 .keyval.command.v1.RestoreBackupH\x00R\rrestoreBackup\x126\n" +
-	"\acompact\x18! \x01(\v2\x1a.keyval.command.v1.CompactH\x00R\acompactB\x04\n" +
+	"\acompact\x18! \x01(\v2\x1a.keyval.command.v1.CompactH\x00R\acompact\x12C\n" +
+	"\fhold_history\x18\" \x01(\v2\x1e.keyval.command.v1.HoldHistoryH\x00R\vholdHistoryB\x04\n" +
 	"\x02op\"\x06\n" +
 	"\x04Noop\"B\n" +
 	"\x05Write\x129\n" +
@@ -3809,7 +3930,12 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"generation\"A\n" +
 	"\aCompact\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x1a\n" +
-	"\blossless\x18\x02 \x01(\rR\blossless\"\r\n" +
+	"\blossless\x18\x02 \x01(\rR\blossless\"\x83\x01\n" +
+	"\vHoldHistory\x12/\n" +
+	"\x05renew\x18\x01 \x01(\v2\x17.keyval.command.v1.NoopH\x00R\x05renew\x12\x1a\n" +
+	"\arelease\x18\x02 \x01(\x04H\x00R\arelease\x12\x1d\n" +
+	"\tmax_bytes\x18\x03 \x01(\x04H\x00R\bmaxBytesB\b\n" +
+	"\x06change\"\r\n" +
 	"\vOpenSession\"\x1e\n" +
 	"\fCloseSession\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\"e\n" +
@@ -3983,7 +4109,7 @@ func file_command_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_command_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_command_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_command_commandpb_command_proto_goTypes = []any{
 	(Encryption)(0),        // 0: keyval.command.v1.Encryption
 	(Right)(0),             // 1: keyval.command.v1.Right
@@ -4007,91 +4133,94 @@ var file_command_commandpb_command_proto_goTypes = []any{
 	(*KeepLease)(nil),      // 19: keyval.command.v1.KeepLease
 	(*RevokeLease)(nil),    // 20: keyval.command.v1.RevokeLease
 	(*Compact)(nil),        // 21: keyval.command.v1.Compact
-	(*OpenSession)(nil),    // 22: keyval.command.v1.OpenSession
-	(*CloseSession)(nil),   // 23: keyval.command.v1.CloseSession
-	(*Configure)(nil),      // 24: keyval.command.v1.Configure
-	(*Settings)(nil),       // 25: keyval.command.v1.Settings
-	(*InitCluster)(nil),    // 26: keyval.command.v1.InitCluster
-	(*Member)(nil),         // 27: keyval.command.v1.Member
-	(*MemberKey)(nil),      // 28: keyval.command.v1.MemberKey
-	(*SetMember)(nil),      // 29: keyval.command.v1.SetMember
-	(*RemoveMember)(nil),   // 30: keyval.command.v1.RemoveMember
-	(*SetMinVersion)(nil),  // 31: keyval.command.v1.SetMinVersion
-	(*SetEncryption)(nil),  // 32: keyval.command.v1.SetEncryption
-	(*User)(nil),           // 33: keyval.command.v1.User
-	(*Role)(nil),           // 34: keyval.command.v1.Role
-	(*Permission)(nil),     // 35: keyval.command.v1.Permission
-	(*Token)(nil),          // 36: keyval.command.v1.Token
-	(*ChangeAccess)(nil),   // 37: keyval.command.v1.ChangeAccess
-	(*SetPassword)(nil),    // 38: keyval.command.v1.SetPassword
-	(*UserRole)(nil),       // 39: keyval.command.v1.UserRole
-	(*RolePermission)(nil), // 40: keyval.command.v1.RolePermission
-	(*RevokeTokens)(nil),   // 41: keyval.command.v1.RevokeTokens
-	(*UseToken)(nil),       // 42: keyval.command.v1.UseToken
-	(*Enforce)(nil),        // 43: keyval.command.v1.Enforce
-	(*StageBackup)(nil),    // 44: keyval.command.v1.StageBackup
-	(*RestoreBackup)(nil),  // 45: keyval.command.v1.RestoreBackup
+	(*HoldHistory)(nil),    // 22: keyval.command.v1.HoldHistory
+	(*OpenSession)(nil),    // 23: keyval.command.v1.OpenSession
+	(*CloseSession)(nil),   // 24: keyval.command.v1.CloseSession
+	(*Configure)(nil),      // 25: keyval.command.v1.Configure
+	(*Settings)(nil),       // 26: keyval.command.v1.Settings
+	(*InitCluster)(nil),    // 27: keyval.command.v1.InitCluster
+	(*Member)(nil),         // 28: keyval.command.v1.Member
+	(*MemberKey)(nil),      // 29: keyval.command.v1.MemberKey
+	(*SetMember)(nil),      // 30: keyval.command.v1.SetMember
+	(*RemoveMember)(nil),   // 31: keyval.command.v1.RemoveMember
+	(*SetMinVersion)(nil),  // 32: keyval.command.v1.SetMinVersion
+	(*SetEncryption)(nil),  // 33: keyval.command.v1.SetEncryption
+	(*User)(nil),           // 34: keyval.command.v1.User
+	(*Role)(nil),           // 35: keyval.command.v1.Role
+	(*Permission)(nil),     // 36: keyval.command.v1.Permission
+	(*Token)(nil),          // 37: keyval.command.v1.Token
+	(*ChangeAccess)(nil),   // 38: keyval.command.v1.ChangeAccess
+	(*SetPassword)(nil),    // 39: keyval.command.v1.SetPassword
+	(*UserRole)(nil),       // 40: keyval.command.v1.UserRole
+	(*RolePermission)(nil), // 41: keyval.command.v1.RolePermission
+	(*RevokeTokens)(nil),   // 42: keyval.command.v1.RevokeTokens
+	(*UseToken)(nil),       // 43: keyval.command.v1.UseToken
+	(*Enforce)(nil),        // 44: keyval.command.v1.Enforce
+	(*StageBackup)(nil),    // 45: keyval.command.v1.StageBackup
+	(*RestoreBackup)(nil),  // 46: keyval.command.v1.RestoreBackup
 }
 var file_command_commandpb_command_proto_depIdxs = []int32{
 	6,  // 0: keyval.command.v1.Entry.commands:type_name -> keyval.command.v1.Command
 	7,  // 1: keyval.command.v1.Command.noop:type_name -> keyval.command.v1.Noop
 	8,  // 2: keyval.command.v1.Command.write:type_name -> keyval.command.v1.Write
-	26, // 3: keyval.command.v1.Command.init_cluster:type_name -> keyval.command.v1.InitCluster
-	29, // 4: keyval.command.v1.Command.set_member:type_name -> keyval.command.v1.SetMember
-	30, // 5: keyval.command.v1.Command.remove_member:type_name -> keyval.command.v1.RemoveMember
-	31, // 6: keyval.command.v1.Command.set_min_version:type_name -> keyval.command.v1.SetMinVersion
+	27, // 3: keyval.command.v1.Command.init_cluster:type_name -> keyval.command.v1.InitCluster
+	30, // 4: keyval.command.v1.Command.set_member:type_name -> keyval.command.v1.SetMember
+	31, // 5: keyval.command.v1.Command.remove_member:type_name -> keyval.command.v1.RemoveMember
+	32, // 6: keyval.command.v1.Command.set_min_version:type_name -> keyval.command.v1.SetMinVersion
 	12, // 7: keyval.command.v1.Command.txn:type_name -> keyval.command.v1.Txn
 	18, // 8: keyval.command.v1.Command.grant_lease:type_name -> keyval.command.v1.GrantLease
 	19, // 9: keyval.command.v1.Command.keep_lease:type_name -> keyval.command.v1.KeepLease
 	20, // 10: keyval.command.v1.Command.revoke_lease:type_name -> keyval.command.v1.RevokeLease
-	22, // 11: keyval.command.v1.Command.open_session:type_name -> keyval.command.v1.OpenSession
-	23, // 12: keyval.command.v1.Command.close_session:type_name -> keyval.command.v1.CloseSession
-	24, // 13: keyval.command.v1.Command.configure:type_name -> keyval.command.v1.Configure
-	37, // 14: keyval.command.v1.Command.change_access:type_name -> keyval.command.v1.ChangeAccess
-	32, // 15: keyval.command.v1.Command.set_encryption:type_name -> keyval.command.v1.SetEncryption
-	44, // 16: keyval.command.v1.Command.stage_backup:type_name -> keyval.command.v1.StageBackup
-	45, // 17: keyval.command.v1.Command.restore_backup:type_name -> keyval.command.v1.RestoreBackup
+	23, // 11: keyval.command.v1.Command.open_session:type_name -> keyval.command.v1.OpenSession
+	24, // 12: keyval.command.v1.Command.close_session:type_name -> keyval.command.v1.CloseSession
+	25, // 13: keyval.command.v1.Command.configure:type_name -> keyval.command.v1.Configure
+	38, // 14: keyval.command.v1.Command.change_access:type_name -> keyval.command.v1.ChangeAccess
+	33, // 15: keyval.command.v1.Command.set_encryption:type_name -> keyval.command.v1.SetEncryption
+	45, // 16: keyval.command.v1.Command.stage_backup:type_name -> keyval.command.v1.StageBackup
+	46, // 17: keyval.command.v1.Command.restore_backup:type_name -> keyval.command.v1.RestoreBackup
 	21, // 18: keyval.command.v1.Command.compact:type_name -> keyval.command.v1.Compact
-	9,  // 19: keyval.command.v1.Write.mutations:type_name -> keyval.command.v1.Mutation
-	10, // 20: keyval.command.v1.Mutation.delete:type_name -> keyval.command.v1.Delete
-	11, // 21: keyval.command.v1.Mutation.delete_range:type_name -> keyval.command.v1.DeleteRange
-	13, // 22: keyval.command.v1.Txn.compare:type_name -> keyval.command.v1.Compare
-	15, // 23: keyval.command.v1.Txn.success:type_name -> keyval.command.v1.Operation
-	15, // 24: keyval.command.v1.Txn.failure:type_name -> keyval.command.v1.Operation
-	2,  // 25: keyval.command.v1.Compare.relation:type_name -> keyval.command.v1.Compare.Relation
-	14, // 26: keyval.command.v1.Compare.all:type_name -> keyval.command.v1.KeysBelow
-	9,  // 27: keyval.command.v1.Operation.mutation:type_name -> keyval.command.v1.Mutation
-	16, // 28: keyval.command.v1.Operation.scan:type_name -> keyval.command.v1.Scan
-	12, // 29: keyval.command.v1.Operation.txn:type_name -> keyval.command.v1.Txn
-	21, // 30: keyval.command.v1.Scan.refused_after:type_name -> keyval.command.v1.Compact
-	17, // 31: keyval.command.v1.Scan.selection:type_name -> keyval.command.v1.Selection
-	3,  // 32: keyval.command.v1.Selection.order:type_name -> keyval.command.v1.Selection.Order
-	25, // 33: keyval.command.v1.Configure.settings:type_name -> keyval.command.v1.Settings
-	28, // 34: keyval.command.v1.Member.key:type_name -> keyval.command.v1.MemberKey
-	27, // 35: keyval.command.v1.SetMember.member:type_name -> keyval.command.v1.Member
-	0,  // 36: keyval.command.v1.SetEncryption.goal:type_name -> keyval.command.v1.Encryption
-	0,  // 37: keyval.command.v1.SetEncryption.step:type_name -> keyval.command.v1.Encryption
-	35, // 38: keyval.command.v1.Role.permissions:type_name -> keyval.command.v1.Permission
-	1,  // 39: keyval.command.v1.Role.rights:type_name -> keyval.command.v1.Right
-	4,  // 40: keyval.command.v1.Token.kind:type_name -> keyval.command.v1.Token.Kind
-	33, // 41: keyval.command.v1.ChangeAccess.add_user:type_name -> keyval.command.v1.User
-	38, // 42: keyval.command.v1.ChangeAccess.set_password:type_name -> keyval.command.v1.SetPassword
-	39, // 43: keyval.command.v1.ChangeAccess.grant_role:type_name -> keyval.command.v1.UserRole
-	39, // 44: keyval.command.v1.ChangeAccess.revoke_role:type_name -> keyval.command.v1.UserRole
-	34, // 45: keyval.command.v1.ChangeAccess.add_role:type_name -> keyval.command.v1.Role
-	40, // 46: keyval.command.v1.ChangeAccess.grant:type_name -> keyval.command.v1.RolePermission
-	40, // 47: keyval.command.v1.ChangeAccess.revoke:type_name -> keyval.command.v1.RolePermission
-	36, // 48: keyval.command.v1.ChangeAccess.add_token:type_name -> keyval.command.v1.Token
-	41, // 49: keyval.command.v1.ChangeAccess.revoke_tokens:type_name -> keyval.command.v1.RevokeTokens
-	42, // 50: keyval.command.v1.ChangeAccess.use_token:type_name -> keyval.command.v1.UseToken
-	43, // 51: keyval.command.v1.ChangeAccess.enforce:type_name -> keyval.command.v1.Enforce
-	35, // 52: keyval.command.v1.RolePermission.permission:type_name -> keyval.command.v1.Permission
-	1,  // 53: keyval.command.v1.RolePermission.right:type_name -> keyval.command.v1.Right
-	54, // [54:54] is the sub-list for method output_type
-	54, // [54:54] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	22, // 19: keyval.command.v1.Command.hold_history:type_name -> keyval.command.v1.HoldHistory
+	9,  // 20: keyval.command.v1.Write.mutations:type_name -> keyval.command.v1.Mutation
+	10, // 21: keyval.command.v1.Mutation.delete:type_name -> keyval.command.v1.Delete
+	11, // 22: keyval.command.v1.Mutation.delete_range:type_name -> keyval.command.v1.DeleteRange
+	13, // 23: keyval.command.v1.Txn.compare:type_name -> keyval.command.v1.Compare
+	15, // 24: keyval.command.v1.Txn.success:type_name -> keyval.command.v1.Operation
+	15, // 25: keyval.command.v1.Txn.failure:type_name -> keyval.command.v1.Operation
+	2,  // 26: keyval.command.v1.Compare.relation:type_name -> keyval.command.v1.Compare.Relation
+	14, // 27: keyval.command.v1.Compare.all:type_name -> keyval.command.v1.KeysBelow
+	9,  // 28: keyval.command.v1.Operation.mutation:type_name -> keyval.command.v1.Mutation
+	16, // 29: keyval.command.v1.Operation.scan:type_name -> keyval.command.v1.Scan
+	12, // 30: keyval.command.v1.Operation.txn:type_name -> keyval.command.v1.Txn
+	21, // 31: keyval.command.v1.Scan.refused_after:type_name -> keyval.command.v1.Compact
+	17, // 32: keyval.command.v1.Scan.selection:type_name -> keyval.command.v1.Selection
+	3,  // 33: keyval.command.v1.Selection.order:type_name -> keyval.command.v1.Selection.Order
+	7,  // 34: keyval.command.v1.HoldHistory.renew:type_name -> keyval.command.v1.Noop
+	26, // 35: keyval.command.v1.Configure.settings:type_name -> keyval.command.v1.Settings
+	29, // 36: keyval.command.v1.Member.key:type_name -> keyval.command.v1.MemberKey
+	28, // 37: keyval.command.v1.SetMember.member:type_name -> keyval.command.v1.Member
+	0,  // 38: keyval.command.v1.SetEncryption.goal:type_name -> keyval.command.v1.Encryption
+	0,  // 39: keyval.command.v1.SetEncryption.step:type_name -> keyval.command.v1.Encryption
+	36, // 40: keyval.command.v1.Role.permissions:type_name -> keyval.command.v1.Permission
+	1,  // 41: keyval.command.v1.Role.rights:type_name -> keyval.command.v1.Right
+	4,  // 42: keyval.command.v1.Token.kind:type_name -> keyval.command.v1.Token.Kind
+	34, // 43: keyval.command.v1.ChangeAccess.add_user:type_name -> keyval.command.v1.User
+	39, // 44: keyval.command.v1.ChangeAccess.set_password:type_name -> keyval.command.v1.SetPassword
+	40, // 45: keyval.command.v1.ChangeAccess.grant_role:type_name -> keyval.command.v1.UserRole
+	40, // 46: keyval.command.v1.ChangeAccess.revoke_role:type_name -> keyval.command.v1.UserRole
+	35, // 47: keyval.command.v1.ChangeAccess.add_role:type_name -> keyval.command.v1.Role
+	41, // 48: keyval.command.v1.ChangeAccess.grant:type_name -> keyval.command.v1.RolePermission
+	41, // 49: keyval.command.v1.ChangeAccess.revoke:type_name -> keyval.command.v1.RolePermission
+	37, // 50: keyval.command.v1.ChangeAccess.add_token:type_name -> keyval.command.v1.Token
+	42, // 51: keyval.command.v1.ChangeAccess.revoke_tokens:type_name -> keyval.command.v1.RevokeTokens
+	43, // 52: keyval.command.v1.ChangeAccess.use_token:type_name -> keyval.command.v1.UseToken
+	44, // 53: keyval.command.v1.ChangeAccess.enforce:type_name -> keyval.command.v1.Enforce
+	36, // 54: keyval.command.v1.RolePermission.permission:type_name -> keyval.command.v1.Permission
+	1,  // 55: keyval.command.v1.RolePermission.right:type_name -> keyval.command.v1.Right
+	56, // [56:56] is the sub-list for method output_type
+	56, // [56:56] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_command_commandpb_command_proto_init() }
@@ -4118,6 +4247,7 @@ func file_command_commandpb_command_proto_init() {
 		(*Command_StageBackup)(nil),
 		(*Command_RestoreBackup)(nil),
 		(*Command_Compact)(nil),
+		(*Command_HoldHistory)(nil),
 	}
 	file_command_commandpb_command_proto_msgTypes[4].OneofWrappers = []any{
 		(*Mutation_Put)(nil),
@@ -4138,12 +4268,17 @@ func file_command_commandpb_command_proto_init() {
 		(*Operation_Scan)(nil),
 		(*Operation_Txn)(nil),
 	}
-	file_command_commandpb_command_proto_msgTypes[20].OneofWrappers = []any{}
-	file_command_commandpb_command_proto_msgTypes[27].OneofWrappers = []any{
+	file_command_commandpb_command_proto_msgTypes[17].OneofWrappers = []any{
+		(*HoldHistory_Renew)(nil),
+		(*HoldHistory_Release)(nil),
+		(*HoldHistory_MaxBytes)(nil),
+	}
+	file_command_commandpb_command_proto_msgTypes[21].OneofWrappers = []any{}
+	file_command_commandpb_command_proto_msgTypes[28].OneofWrappers = []any{
 		(*SetEncryption_Goal)(nil),
 		(*SetEncryption_Step)(nil),
 	}
-	file_command_commandpb_command_proto_msgTypes[32].OneofWrappers = []any{
+	file_command_commandpb_command_proto_msgTypes[33].OneofWrappers = []any{
 		(*ChangeAccess_AddUser)(nil),
 		(*ChangeAccess_DeleteUser)(nil),
 		(*ChangeAccess_SetPassword)(nil),
@@ -4164,7 +4299,7 @@ func file_command_commandpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_commandpb_command_proto_rawDesc), len(file_command_commandpb_command_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   41,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -64,8 +64,13 @@ type Header struct {
 	LosslessCompaction uint32 `protobuf:"varint,21,opt,name=lossless_compaction,json=losslessCompaction,proto3" json:"lossless_compaction,omitempty"`
 	// The settings that were set explicitly: bit N is for field number N. Since version 5.
 	ExplicitSettings uint64 `protobuf:"varint,22,opt,name=explicit_settings,json=explicitSettings,proto3" json:"explicit_settings,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Whether the history is held for a client that compacts it, the revision at which the hold was
+	// last renewed, and the cap on its size. Since version 7.
+	HistoryHeld   bool   `protobuf:"varint,23,opt,name=history_held,json=historyHeld,proto3" json:"history_held,omitempty"`
+	HoldRenewed   uint64 `protobuf:"varint,24,opt,name=hold_renewed,json=holdRenewed,proto3" json:"hold_renewed,omitempty"`
+	HoldMaxBytes  uint64 `protobuf:"varint,25,opt,name=hold_max_bytes,json=holdMaxBytes,proto3" json:"hold_max_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Header) Reset() {
@@ -234,6 +239,27 @@ func (x *Header) GetLosslessCompaction() uint32 {
 func (x *Header) GetExplicitSettings() uint64 {
 	if x != nil {
 		return x.ExplicitSettings
+	}
+	return 0
+}
+
+func (x *Header) GetHistoryHeld() bool {
+	if x != nil {
+		return x.HistoryHeld
+	}
+	return false
+}
+
+func (x *Header) GetHoldRenewed() uint64 {
+	if x != nil {
+		return x.HoldRenewed
+	}
+	return 0
+}
+
+func (x *Header) GetHoldMaxBytes() uint64 {
+	if x != nil {
+		return x.HoldMaxBytes
 	}
 	return 0
 }
@@ -1082,7 +1108,7 @@ var File_fsm_snapshotpb_snapshot_proto protoreflect.FileDescriptor
 
 const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x1dfsm/snapshotpb/snapshot.proto\x12\x12keyval.snapshot.v1\x1a\x1fcommand/commandpb/command.proto\"\xb3\x06\n" +
+	"\x1dfsm/snapshotpb/snapshot.proto\x12\x12keyval.snapshot.v1\x1a\x1fcommand/commandpb/command.proto\"\x9f\a\n" +
 	"\x06Header\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1a\n" +
@@ -1108,7 +1134,10 @@ const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\brestored\x18\x14 \x01(\x04R\brestored\x121\n" +
 	"\x14encryption_authority\x18\x11 \x01(\tR\x13encryptionAuthority\x12/\n" +
 	"\x13lossless_compaction\x18\x15 \x01(\rR\x12losslessCompaction\x12+\n" +
-	"\x11explicit_settings\x18\x16 \x01(\x04R\x10explicitSettings\"3\n" +
+	"\x11explicit_settings\x18\x16 \x01(\x04R\x10explicitSettings\x12!\n" +
+	"\fhistory_held\x18\x17 \x01(\bR\vhistoryHeld\x12!\n" +
+	"\fhold_renewed\x18\x18 \x01(\x04R\vholdRenewed\x12$\n" +
+	"\x0ehold_max_bytes\x18\x19 \x01(\x04R\fholdMaxBytes\"3\n" +
 	"\x04Keys\x12+\n" +
 	"\x04keys\x18\x01 \x03(\v2\x17.keyval.snapshot.v1.KeyR\x04keys\"N\n" +
 	"\x03Key\x12\x10\n" +

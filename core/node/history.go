@@ -1,0 +1,112 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/forkbikash/keyval/core/command"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
+)
+
+const (
+	// holdVersion is the first entry version in which the history can be held.
+	holdVersion = 7
+
+	// holdTimeout is how long the history is held after a client's last compaction. Kubernetes
+	// compacts every five minutes, and within ten after an API server fails.
+	holdTimeout = 30 * time.Minute
+
+	// capSteps is the number of steps into which the memory is divided for the cap on the history,
+	// so that not every write changes the cap.
+	capSteps = 32
+)
+
+// compactorKeys announce that Kubernetes will compact the history. Its API server first does so ten
+// minutes after it starts. It writes compact_rev_key every five minutes, and creates the namespace
+// at once in a new cluster.
+var compactorKeys = [][]byte{[]byte("compact_rev_key"), []byte("/registry/namespaces/kube-system")}
+
+// HistoryRoom returns how many bytes of history fit beside a state of the given size in a node's
+// memory. A third of the memory is left for garbage, snapshots and requests.
+func HistoryRoom(memory, stateBytes uint64) uint64 {
+	usable := memory / 3 * 2
+	return usable - min(usable, stateBytes)
+}
+
+// holdKeeper makes the decisions about a held history that the state machine cannot make, because
+// they depend on time or memory. It proposes them, so all members still discard the same revisions.
+// It lasts for one leadership: a new leader gives a hold its full time again.
+type holdKeeper struct {
+	node    *Node
+	renewed uint64    // see [fsm.HistoryLimits]
+	since   time.Time // when that renewal was first seen; zero without a hold
+}
+
+// check begins, releases or caps the hold if necessary.
+func (k *holdKeeper) check(ctx context.Context) {
+	n, state := k.node, k.node.state()
+	if state.MinVersion() < holdVersion {
+		return
+	}
+	l := state.HistoryLimits()
+	k.observe(l)
+	switch maxBytes := historyCap(l, n.cfg.MemoryBytes, state.Size()); {
+	case announcesCompactor(state, l.Renewed):
+		k.propose(ctx, command.RenewHistoryHold())
+	case !l.Held:
+	case time.Since(k.since) >= holdTimeout:
+		if k.propose(ctx, command.ReleaseHistoryHold(l.Renewed)) {
+			n.log.Info("no client compacts the history any more: its usual limits apply again", "waited", holdTimeout)
+		}
+	case maxBytes != l.Cap:
+		if k.propose(ctx, command.CapHistoryHold(maxBytes)) && l.Cap == 0 {
+			n.log.Info("limiting the history to what fits in this node's memory", "limit_bytes", state.HistoryLimits().Bytes, "memory_bytes", n.cfg.MemoryBytes)
+		}
+	}
+}
+
+// observe restarts the timeout if the hold has begun or was renewed.
+func (k *holdKeeper) observe(l fsm.HistoryLimits) {
+	switch {
+	case !l.Held:
+		k.since = time.Time{}
+	case k.since.IsZero() || l.Renewed != k.renewed:
+		k.since, k.renewed = time.Now(), l.Renewed
+	}
+}
+
+// propose only logs a failure, because the next check tries again.
+func (k *holdKeeper) propose(ctx context.Context, c *pb.Command) bool {
+	err := k.node.propose(ctx, c)
+	if err != nil {
+		k.node.log.Debug("failed to change the hold on the history", "error", err)
+	}
+	return err == nil
+}
+
+// announcesCompactor reports whether one of compactorKeys was written after a revision.
+func announcesCompactor(state *fsm.State, after uint64) bool {
+	for _, key := range compactorKeys {
+		if kv, _, found := state.Get(key); found && kv.ModRevision > after {
+			return true
+		}
+	}
+	return false
+}
+
+// historyCap returns the cap that a held history needs to fit in memory, or 0 if it needs none. It
+// lowers a cap at once, but raises it only with a step to spare, so that the cap does not flap.
+func historyCap(l fsm.HistoryLimits, memory, stateBytes uint64) uint64 {
+	if memory == 0 {
+		return 0
+	}
+	room, step := HistoryRoom(memory, stateBytes), max(1, memory/capSteps)
+	switch {
+	case l.Cap != 0 && l.Cap <= max(1, room) && room < l.Cap+2*step:
+		return l.Cap
+	case room >= l.Budget:
+		return 0
+	}
+	return max(1, room-room%step)
+}

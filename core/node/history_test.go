@@ -1,0 +1,102 @@
+package node
+
+import (
+	"testing"
+	"time"
+
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/fsm"
+)
+
+// foundIdle starts a cluster of one node that is cheap to run for hours of virtual time.
+func (net *network) foundIdle(memory uint64) *testNode {
+	net.t.Helper()
+	cfg := net.config("n0")
+	cfg.Bootstrap, cfg.MemoryBytes, cfg.Timing.HeartbeatTimeout = true, memory, 20*time.Second
+	n := net.start(cfg)
+	net.leader()
+	return n
+}
+
+func TestHoldEndsWithoutCompactions(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		n := net.foundIdle(0)
+		for revision := range uint64(2) {
+			net.put(n, "a", "1")
+			if err := n.Node.propose(t.Context(), command.Compact(revision+1)); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(holdTimeout - time.Minute)
+			if !n.Status().HistoryLimits.Held {
+				t.Fatalf("the hold ended too soon after compaction %d", revision+1)
+			}
+		}
+		net.await("the end of the hold", func() bool { return !n.Status().HistoryLimits.Held })
+	})
+}
+
+// Kubernetes gets its history before its first compaction, but the keys that it leaves behind do
+// not hold it for ever.
+func TestKubernetesAnnouncesItsCompactions(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		n := net.foundIdle(0)
+		for _, step := range []struct {
+			key  string
+			held bool
+		}{{"/registry/other", false}, {"/registry/namespaces/kube-system", true}, {"compact_rev_key", true}} {
+			net.put(n, step.key, "0")
+			time.Sleep(2 * reconcileInterval)
+			if got := n.Status().HistoryLimits.Held; got != step.held {
+				t.Fatalf("after a write of %s: got held %t, want %t", step.key, got, step.held)
+			}
+			if !step.held {
+				continue
+			}
+			time.Sleep(holdTimeout + time.Minute)
+			before := n.Status().CommitIndex
+			time.Sleep(time.Minute)
+			if s := n.Status(); s.HistoryLimits.Held || s.CommitIndex != before {
+				t.Fatalf("long after a write of %s: got %+v and %d new entries, want no hold and none", step.key, s.HistoryLimits, s.CommitIndex-before)
+			}
+		}
+	})
+}
+
+func TestLeaderCapsTheHistoryForAll(t *testing.T) {
+	const memory = 768 << 20
+	bubble(t, func(t *testing.T, net *network) {
+		cfg := net.config("n0")
+		cfg.Bootstrap, cfg.MemoryBytes = true, memory
+		small := net.start(cfg)
+		large := net.join(net.config("n1"))
+		net.put(small, "compact_rev_key", "0")
+		net.await("the cap at the follower", func() bool {
+			l := large.Status().HistoryLimits
+			return l.Bytes > memory/2 && l.Bytes < memory*2/3
+		})
+		small.HandOver()
+		net.await("the full budget under a large leader", func() bool { return small.Status().HistoryLimits.Bytes == 1<<30 })
+	})
+}
+
+func TestHistoryCap(t *testing.T) {
+	const memory, step = 960, 960 / capSteps // room for 640
+	for _, test := range []struct {
+		name                             string
+		memory, state, budget, cap, want uint64
+	}{
+		{"unknown memory", 0, 0, 1000, 300, 0},
+		{"the budget fits", memory, 40, 600, 0, 0},
+		{"it does not fit", memory, 41, 600, 0, 600 - step},
+		{"the state fills the memory", memory, 900, 600, 0, 1},
+		{"it still does", memory, 900, 600, 1, 1},
+		{"the state grew", memory, 341, 600, 300, 300 - step},
+		{"it shrank a little", memory, 300, 600, 300, 300},
+		{"it shrank a lot", memory, 100, 600, 300, 540},
+		{"the cap is no longer needed", memory, 0, 600, 300, 0},
+	} {
+		if got := historyCap(fsm.HistoryLimits{Budget: test.budget, Cap: test.cap}, test.memory, test.state); got != test.want {
+			t.Errorf("%s: got %d, want %d", test.name, got, test.want)
+		}
+	}
+}
