@@ -28,9 +28,10 @@ const (
 var compactorKeys = [][]byte{[]byte("compact_rev_key"), []byte("/registry/namespaces/kube-system")}
 
 // HistoryRoom returns how many bytes of history fit beside a state of the given size in a node's
-// memory. A third of the memory is left for garbage, snapshots and requests.
+// memory. Both must fit twice, with a fifth of the memory left for garbage and requests, because a
+// follower keeps its old state while it restores a snapshot.
 func HistoryRoom(memory, stateBytes uint64) uint64 {
-	usable := memory / 3 * 2
+	usable := memory / 5 * 2
 	return usable - min(usable, stateBytes)
 }
 

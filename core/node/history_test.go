@@ -72,7 +72,7 @@ func TestLeaderCapsTheHistoryForAll(t *testing.T) {
 		net.put(small, "compact_rev_key", "0")
 		net.await("the cap at the follower", func() bool {
 			l := large.Status().HistoryLimits
-			return l.Bytes > memory/2 && l.Bytes < memory*2/3
+			return l.Bytes > memory/3 && l.Bytes < memory*2/5
 		})
 		small.HandOver()
 		net.await("the full budget under a large leader", func() bool { return small.Status().HistoryLimits.Bytes == 1<<30 })
@@ -80,7 +80,7 @@ func TestLeaderCapsTheHistoryForAll(t *testing.T) {
 }
 
 func TestHistoryCap(t *testing.T) {
-	const memory, step = 960, 960 / capSteps // room for 640
+	const memory, step = 1600, 1600 / capSteps // room for 640
 	for _, test := range []struct {
 		name                             string
 		memory, state, budget, cap, want uint64
@@ -92,7 +92,7 @@ func TestHistoryCap(t *testing.T) {
 		{"it still does", memory, 900, 600, 1, 1},
 		{"the state grew", memory, 341, 600, 300, 300 - step},
 		{"it shrank a little", memory, 300, 600, 300, 300},
-		{"it shrank a lot", memory, 100, 600, 300, 540},
+		{"it shrank a lot", memory, 100, 600, 300, 500},
 		{"the cap is no longer needed", memory, 0, 600, 300, 0},
 	} {
 		if got := historyCap(fsm.HistoryLimits{Budget: test.budget, Cap: test.cap}, test.memory, test.state); got != test.want {

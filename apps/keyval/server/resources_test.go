@@ -121,9 +121,9 @@ func TestHistoryShortage(t *testing.T) {
 		{"plenty", held, 900, 8192, ""},
 		{"budget used", held, 1000, 8192, "raise quota_bytes"},
 		{"budget used, memory unknown", held, 1000, 0, "raise quota_bytes"},
-		{"cap used", capped, 400, 600, "give the nodes more memory"},
-		{"small follower, little history", held, 100, 600, ""},
-		{"small follower", held, 380, 600, "600MiB of memory have room for 400MiB"},
+		{"cap used", capped, 400, 1000, "give the nodes more memory"},
+		{"small follower, little history", held, 100, 1000, ""},
+		{"small follower", held, 380, 1000, "1000MiB of memory have room for 400MiB"},
 	} {
 		got := historyShortage(&node.Status{HistoryBytes: c.history * mib, HistoryLimits: c.limits}, c.memory*mib)
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
