@@ -39,6 +39,10 @@ func (s *Server) unary(ctx context.Context, request any, info *grpc.UnaryServerI
 	if s.Observe != nil {
 		defer func(began time.Time) { s.Observe(info.FullMethod, httpStatus(err), time.Since(began)) }(time.Now())
 	}
+	if conn := http2ConnOf(ctx); conn != nil {
+		conn.addCalls(1)
+		defer conn.addCalls(-1)
+	}
 	c := s.callerOf(ctx)
 	if longLived[info.FullMethod] {
 		c = s.HTTP.CallerOf(asHTTPRequest(ctx)) // authentication may be enabled before the call ends
@@ -214,6 +218,10 @@ func httpStatus(err error) int {
 func (s *Server) stream(by any, on grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
 	if s.Observe != nil {
 		defer func(began time.Time) { s.Observe(info.FullMethod, httpStatus(err), time.Since(began)) }(time.Now())
+	}
+	if conn := http2ConnOf(on.Context()); conn != nil {
+		conn.addCalls(1)
+		defer conn.addCalls(-1)
 	}
 	c := s.HTTP.CallerOf(asHTTPRequest(on.Context())) // authentication may be enabled before the stream ends
 	defer func() { s.audit(on.Context(), c, info.FullMethod, nil, err) }()

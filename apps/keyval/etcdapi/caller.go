@@ -43,8 +43,11 @@ func asHTTPRequest(ctx context.Context) *http.Request {
 	r := &http.Request{Header: http.Header{}}
 	if p, ok := peer.FromContext(ctx); ok {
 		r.RemoteAddr = p.Addr.String()
-		if encrypted, ok := p.AuthInfo.(credentials.TLSInfo); ok {
-			r.TLS = &encrypted.State
+		switch info := p.AuthInfo.(type) {
+		case credentials.TLSInfo:
+			r.TLS = &info.State
+		case http2Info:
+			r.TLS = &info.conn.state
 		}
 	}
 	for _, name := range []string{rpctypes.TokenFieldNameGRPC, rpctypes.TokenFieldNameSwagger} {

@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -94,11 +95,14 @@ type Server struct {
 	methods map[string]*method
 	json    map[string]*jsonCall // by path
 	origin  *http.CrossOriginProtection
-	grpc    *grpc.Server // serves hijacked connections
-	http2   *grpc.Server // serves calls on connections that net/http owns
-	conns   *listener
 	sockets *sockets
 	changes watchChanges
+
+	grpc     *grpc.Server // serves conns
+	conns    *listener    // hijacked connections
+	tls      *grpc.Server // serves tlsConns
+	tlsConns *listener    // connections from ConfigureHTTP2
+	http2    *grpc.Server // serves calls on connections that net/http owns
 
 	anonymous *Caller // shared by all calls without authentication and limits
 	tokens    tokenCache
@@ -130,6 +134,11 @@ const (
 	// workers is the number of goroutines that are reused for calls, so that their stacks need
 	// not grow again. Additional concurrent calls get their own goroutines.
 	workers = 256
+
+	// These limits of a TLS connection are those of [httpapi.NewServer].
+	maxStreams     = 10_000
+	maxHeaderBytes = 64 << 10
+	idleTimeout    = 3 * time.Minute
 )
 
 // New returns a server for c. Call [Server.Drain] before closing the node.
@@ -146,27 +155,35 @@ func New(c Config) *Server {
 	s := &Server{Config: c, node: c.Node, cluster: idOf(c.Node.Status().ClusterID), member: idOf(c.Node.ID())}
 	s.changes = s.newWatchChanges(c.HTTP.Watches())
 	s.anonymous = c.HTTP.CallerOf(&http.Request{Header: http.Header{}})
-	s.grpc, s.http2 = newServers(
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingEvery}),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 2 * time.Hour, Timeout: 20 * time.Second}),
-		grpc.MaxRecvMsgSize(maxValue+maxOverhead),
-		grpc.MaxSendMsgSize(1<<31-1),
-		grpc.MaxConcurrentStreams(1<<32-1),
-		grpc.Creds(fromHTTP{}), grpc.ForceServerCodecV2(newCodec()), grpc.NumStreamWorkers(workers),
-		grpc.UnaryInterceptor(s.unary), grpc.StreamInterceptor(s.stream),
-	)
+	s.newGRPCServers()
 	s.health = health.NewServer() // reports SERVING until the server is drained, as in etcd
 	s.ending, s.end = context.WithCancel(context.Background())
 	s.methods = s.register()
 	s.json, s.origin = jsonCalls(s.services()), http.NewCrossOriginProtection()
-	s.conns, s.sockets = newListener(), newSockets()
+	s.conns, s.tlsConns, s.sockets = newListener(), newListener(), newSockets()
 	go func() { _ = s.grpc.Serve(s.conns) }() // until it is stopped
+	go func() { _ = s.tls.Serve(s.tlsConns) }()
 	return s
 }
 
-// newServers returns two gRPC servers with the same options.
-func newServers(o ...grpc.ServerOption) (one, other *grpc.Server) {
-	return grpc.NewServer(o...), grpc.NewServer(o...)
+// newGRPCServers creates a gRPC server for each way in which calls arrive.
+func (s *Server) newGRPCServers() {
+	newServer := func(more ...grpc.ServerOption) *grpc.Server {
+		return grpc.NewServer(append(more,
+			grpc.MaxRecvMsgSize(maxValue+maxOverhead), grpc.MaxSendMsgSize(1<<31-1),
+			grpc.Creds(fromHTTP{}), grpc.ForceServerCodecV2(newCodec()), grpc.NumStreamWorkers(workers),
+			grpc.UnaryInterceptor(s.unary), grpc.StreamInterceptor(s.stream),
+		)...)
+	}
+	alive := keepalive.ServerParameters{Time: 2 * time.Hour, Timeout: 20 * time.Second}
+	s.http2 = newServer()
+	s.grpc = newServer(grpc.KeepaliveParams(alive), grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingEvery}))
+	alive.MaxConnectionIdle = idleTimeout
+	s.tls = newServer(
+		grpc.KeepaliveParams(alive), grpc.MaxConcurrentStreams(maxStreams), grpc.MaxHeaderListSize(maxHeaderBytes),
+		// Like net/http, it does not limit pings. Zero would mean the default.
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Nanosecond, PermitWithoutStream: true}),
+	)
 }
 
 // service is a gRPC service and its implementation.
@@ -194,6 +211,7 @@ func (s *Server) register() map[string]*method {
 	all := map[string]*method{}
 	for _, d := range s.services() {
 		s.grpc.RegisterService(d.ServiceDesc, d.impl)
+		s.tls.RegisterService(d.ServiceDesc, d.impl)
 		s.http2.RegisterService(d.ServiceDesc, d.impl)
 		for _, m := range d.Methods {
 			name := "/" + d.ServiceName + "/" + m.MethodName
@@ -230,8 +248,14 @@ func (s *Server) Drain(ctx context.Context) {
 	s.health.Shutdown()
 	s.end()
 	context.AfterFunc(ctx, s.http2.Stop)
-	defer context.AfterFunc(ctx, s.grpc.Stop)()
-	s.grpc.GracefulStop()
+	var stopping sync.WaitGroup
+	for _, g := range []*grpc.Server{s.grpc, s.tls} {
+		stopping.Go(func() {
+			defer context.AfterFunc(ctx, g.Stop)()
+			g.GracefulStop()
+		})
+	}
+	stopping.Wait()
 	s.sockets.drain(ctx)
 }
 
@@ -260,8 +284,15 @@ func (s *Server) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.Method == "PRI" && r.RequestURI == "*" && r.ProtoMajor == 2:
-			s.hijackConn(w, r)
-		case r.ProtoMajor == 2 && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc"):
+			if taken, offered := r.Context().Value(offerKey{}).(**Server); offered {
+				*taken = s
+			} else {
+				s.hijackConn(w, r)
+			}
+		case r.ProtoMajor == 2 && isGRPCType(r.Header.Get("Content-Type")):
+			if wasRefused(r) { // sends GOAWAY, so that later calls come on a new connection
+				w.Header().Set("Connection", "close")
+			}
 			// Calls may run indefinitely.
 			control := http.NewResponseController(w)
 			_ = control.SetReadDeadline(time.Time{})
@@ -364,6 +395,9 @@ type fromHTTP struct{}
 
 // ServerHandshake implements credentials.TransportCredentials.
 func (fromHTTP) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	if conn, ok := c.(*http2Conn); ok {
+		return c, http2Info{conn}, nil
+	}
 	if encrypted, ok := c.(*replayConn).Conn.(*tls.Conn); ok {
 		return c, credentials.TLSInfo{State: encrypted.ConnectionState()}, nil
 	}

@@ -29,9 +29,18 @@ import (
 // encrypted serves a node with HTTPS, too, and returns the server and how to connect to it.
 func encrypted(t *testing.T, n Node, h *httpapi.Handler) (s *Server, web *httptest.Server) {
 	t.Helper()
+	return encryptedWith(t, n, h, func(h http.Handler) *http.Server {
+		web := httpapi.NewServer(h, httpapi.Options{})
+		ConfigureHTTP2(web, nil)
+		return web
+	})
+}
+
+func encryptedWith(t *testing.T, n Node, h *httpapi.Handler, newServer func(http.Handler) *http.Server) (s *Server, web *httptest.Server) {
+	t.Helper()
 	s = New(Config{Node: n, HTTP: h})
 	web = httptest.NewUnstartedServer(nil)
-	web.Config = httpapi.NewServer(s.Handler(h), httpapi.Options{})
+	web.Config = newServer(s.Handler(h))
 	web.EnableHTTP2 = true
 	web.StartTLS()
 	t.Cleanup(func() {
@@ -78,9 +87,18 @@ func (n slowNode) Propose(ctx context.Context, c *commandpb.Command) (fsm.Result
 
 // A node that stops finishes the calls that it has begun, also those over HTTPS.
 func TestDrainOverHTTPS(t *testing.T) {
+	t.Run("gRPC's transport", func(t *testing.T) { testDrainOverHTTPS(t, false) })
+	t.Run("net/http", func(t *testing.T) { testDrainOverHTTPS(t, true) })
+}
+
+func testDrainOverHTTPS(t *testing.T, perRequest bool) {
 	n := startNodes(t, 1)[0]
 	slow := slowNode{n.Node, make(chan struct{}), make(chan struct{})}
-	s, web := encrypted(t, slow, n.server.HTTP)
+	s, web := encryptedWith(t, slow, n.server.HTTP, func(h http.Handler) *http.Server {
+		web := httpapi.NewServer(h, httpapi.Options{})
+		ConfigureHTTP2(web, func(*tls.ConnectionState) bool { return perRequest })
+		return web
+	})
 	kv := pb.NewKVClient(connect(t, web, grpc.WithTransportCredentials(credentials.NewTLS(trusting(web)))))
 	written := make(chan error, 1)
 	go func() {

@@ -30,7 +30,7 @@ type world struct {
 	nodes []*virtualNode
 
 	secured bool // nodes know each other, and users can log in
-	http2   bool // net/http serves HTTP/2, as it does with TLS
+	http2   bool // net/http serves HTTP/2, as it does for a proxy with TLS
 }
 
 type virtualNode struct {

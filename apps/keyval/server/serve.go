@@ -297,6 +297,8 @@ func (s *server) serveHTTP(l net.Listener) *http.Server {
 	}
 	web := httpapi.NewServer(s.cfg.checkHost(h), httpapi.Options{Logger: s.log, MaxConns: s.limits.conns})
 	web.ErrorLog = slog.NewLogLogger(handshakeLog{s.log.Handler()}, slog.LevelWarn)
+	// In a cluster with its own CA, securedHandler checks a certificate again for each request.
+	etcdapi.ConfigureHTTP2(web, func(c *tls.ConnectionState) bool { return s.steps != nil && len(c.PeerCertificates) > 0 })
 	var all []net.Listener
 	switch {
 	case s.steps != nil:

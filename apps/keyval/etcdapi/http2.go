@@ -1,0 +1,207 @@
+package etcdapi
+
+// gRPC's own HTTP/2 transport serves a call for about half of what net/http's costs, but it serves
+// nothing else. Over TLS, both negotiate the same protocol, so this file decides for each connection
+// which of them gets it.
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/http"
+	"net/url"
+	"sync"
+
+	"google.golang.org/grpc/peer"
+)
+
+// ConfigureHTTP2 makes web hand TLS connections that come directly from a gRPC library to the
+// gRPC transport of the [Server] behind web's handler. Other clients, which may mix gRPC with other
+// requests, stay with net/http. Call it once web is configured, and before it serves.
+//
+// The calls on such a connection bypass the middleware in front of [Server.Handler]. Instead, the
+// connection passes through it once, as the request "PRI *". If the middleware's decision about a
+// client can change later, perRequest must report true, which keeps the connection with net/http.
+// It may be nil.
+func ConfigureHTTP2(web *http.Server, perRequest func(*tls.ConnectionState) bool) {
+	r := &router{perRequest: perRequest, inner: newInnerServer(web)}
+	web.TLSNextProto = map[string]func(*http.Server, *tls.Conn, http.Handler){"h2": r.serve}
+	// This returns when the connections have ended, which web's Shutdown and Close see to.
+	web.RegisterOnShutdown(func() { _ = r.inner.Shutdown(context.Background()) })
+}
+
+// router serves the connections that have negotiated HTTP/2.
+type router struct {
+	perRequest func(*tls.ConnectionState) bool
+	inner      *http.Server
+}
+
+// serve returns when the connection is closed. Until then web counts it toward its limit, waits
+// for it in Shutdown, and closes it in Close.
+func (r *router) serve(web *http.Server, conn *tls.Conn, h http.Handler) {
+	c := newHTTP2Conn(web, conn, h)
+	if r.perRequest != nil && r.perRequest(&c.state) {
+		r.serveHTTP(c)
+		return
+	}
+	var isGRPC bool
+	var err error
+	if c.read, isGRPC, err = sniff(conn, web.ReadHeaderTimeout, web.IdleTimeout); err != nil {
+		return
+	}
+	if isGRPC {
+		if s := c.offer(); s != nil {
+			c.setState(http.StateActive) // a new connection cannot become idle directly
+			c.setState(http.StateIdle)
+			s.tlsConns.add(c)
+			<-c.closed
+			return
+		}
+		c.refused = true
+	}
+	r.serveHTTP(c)
+}
+
+func (r *router) serveHTTP(c *http2Conn) {
+	l := &singleListener{conn: c}
+	_ = r.inner.Serve(l) // returns once it has accepted c, or is shut down
+	if l.conn == nil {
+		<-c.closed
+	}
+}
+
+// newInnerServer returns the server for the connections that gRPC does not get. Package net/http
+// serves HTTP/2 over TLS only on a *tls.Conn, which cannot replay what was read from it. So this
+// server takes the decrypted stream for unencrypted HTTP/2, and passes the requests to web.
+func newInnerServer(web *http.Server) *http.Server {
+	inner := &http.Server{
+		ReadHeaderTimeout: web.ReadHeaderTimeout, ReadTimeout: web.ReadTimeout,
+		WriteTimeout: web.WriteTimeout, IdleTimeout: web.IdleTimeout,
+		MaxHeaderBytes: web.MaxHeaderBytes, HTTP2: web.HTTP2, ErrorLog: web.ErrorLog,
+		Protocols: new(http.Protocols),
+
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			c := r.Context().Value(http2ConnKey{}).(*http2Conn)
+			r.TLS = &c.state
+			c.handler.ServeHTTP(w, r)
+		}),
+		ConnContext: func(_ context.Context, c net.Conn) context.Context { return c.(*http2Conn).ctx },
+		ConnState: func(c net.Conn, state http.ConnState) {
+			if state == http.StateActive || state == http.StateIdle { // web reports the others
+				c.(*http2Conn).setState(state)
+			}
+		},
+	}
+	inner.Protocols.SetUnencryptedHTTP2(true)
+	return inner
+}
+
+// singleListener accepts one connection, and is then closed.
+type singleListener struct{ conn net.Conn }
+
+// Accept implements net.Listener.
+func (l *singleListener) Accept() (net.Conn, error) {
+	c := l.conn
+	if c == nil {
+		return nil, net.ErrClosed
+	}
+	l.conn = nil
+	return c, nil
+}
+
+// Close implements net.Listener.
+func (*singleListener) Close() error { return nil }
+
+// Addr implements net.Listener.
+func (*singleListener) Addr() net.Addr { return &net.TCPAddr{} }
+
+// http2Conn is a TLS connection that has negotiated HTTP/2.
+type http2Conn struct {
+	replayConn
+	web     *http.Server
+	handler http.Handler    // web's
+	ctx     context.Context // web's for this connection, with the value of http2ConnKey
+	state   tls.ConnectionState
+	closed  chan struct{}
+	refused bool // it is from a gRPC library, but the middleware refused the offer
+
+	mu    sync.Mutex
+	calls int // in flight on gRPC's transport
+}
+
+type http2ConnKey struct{}
+
+func newHTTP2Conn(web *http.Server, conn *tls.Conn, h http.Handler) *http2Conn {
+	c := &http2Conn{web: web, handler: h, state: conn.ConnectionState(), closed: make(chan struct{})}
+	c.replayConn = replayConn{Conn: conn, read: conn, free: sync.OnceFunc(func() { close(c.closed) })}
+	ctx := context.Background()
+	if base, ok := h.(interface{ BaseContext() context.Context }); ok { // as net/http passes it
+		ctx = base.BaseContext()
+	}
+	c.ctx = context.WithValue(ctx, http2ConnKey{}, c)
+	return c
+}
+
+// setState tells web whether the connection is idle. At its limit, web closes idle connections.
+func (c *http2Conn) setState(state http.ConnState) {
+	if c.web.ConnState != nil {
+		c.web.ConnState(c.Conn, state)
+	}
+}
+
+// addCalls counts calls that begin or end.
+func (c *http2Conn) addCalls(n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.calls == 0 {
+		c.setState(http.StateActive)
+	}
+	if c.calls += n; c.calls == 0 {
+		c.setState(http.StateIdle)
+	}
+}
+
+// http2Info is the credentials.AuthInfo of an http2Conn on gRPC's transport.
+type http2Info struct{ conn *http2Conn }
+
+// AuthType implements credentials.AuthInfo.
+func (http2Info) AuthType() string { return "tls" }
+
+// http2ConnOf returns the connection of a call, or nil if it is not an http2Conn on gRPC's
+// transport.
+func http2ConnOf(ctx context.Context) *http2Conn {
+	if p, ok := peer.FromContext(ctx); ok {
+		info, _ := p.AuthInfo.(http2Info)
+		return info.conn
+	}
+	return nil
+}
+
+// offer passes the connection through the middleware. It returns the server behind it, or nil if
+// the middleware refused.
+func (c *http2Conn) offer() *Server {
+	r := &http.Request{
+		Method: "PRI", RequestURI: "*", URL: &url.URL{Path: "*"}, Proto: "HTTP/2.0", ProtoMajor: 2,
+		Header: http.Header{}, Body: http.NoBody, TLS: &c.state,
+	}
+	var taken *Server
+	c.handler.ServeHTTP(discardResponse{}, r.WithContext(context.WithValue(c.ctx, offerKey{}, &taken)))
+	return taken
+}
+
+// offerKey is the context key for where [Server.Handler] stores the server that takes a connection.
+type offerKey struct{}
+
+// wasRefused reports whether gRPC's transport would have the connection of r if the middleware had
+// not refused it, as it does while the node starts.
+func wasRefused(r *http.Request) bool {
+	c, _ := r.Context().Value(http2ConnKey{}).(*http2Conn)
+	return c != nil && c.refused
+}
+
+// discardResponse is the ResponseWriter of an offer.
+type discardResponse struct{}
+
+func (discardResponse) Header() http.Header         { return http.Header{} }
+func (discardResponse) WriteHeader(int)             {}
+func (discardResponse) Write(b []byte) (int, error) { return len(b), nil }

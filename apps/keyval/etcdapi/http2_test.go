@@ -1,0 +1,266 @@
+package etcdapi
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/iotest"
+	"testing/synctest"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/credentials"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+
+	"github.com/forkbikash/keyval/core/httpapi"
+)
+
+// middleware stands in front of a server, and counts the gRPC calls that net/http serves.
+type middleware struct {
+	refuse atomic.Bool
+	calls  atomic.Int32
+}
+
+func (m *middleware) wrap(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if m.refuse.Load() || r.TLS == nil {
+			w.WriteHeader(http.StatusForbidden)
+			return
+		}
+		if isGRPCType(r.Header.Get("Content-Type")) {
+			m.calls.Add(1)
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// behind serves a new node with HTTPS behind m.
+func behind(t *testing.T, m *middleware, o httpapi.Options, perRequest func(*tls.ConnectionState) bool) *httptest.Server {
+	t.Helper()
+	n := startNodes(t, 1)[0]
+	_, web := encryptedWith(t, n.Node, n.server.HTTP, func(h http.Handler) *http.Server {
+		web := httpapi.NewServer(m.wrap(h), o)
+		ConfigureHTTP2(web, perRequest)
+		return web
+	})
+	return web
+}
+
+func connectTLS(t *testing.T, web *httptest.Server, o ...grpc.DialOption) *grpc.ClientConn {
+	t.Helper()
+	return connect(t, web, append(o, grpc.WithTransportCredentials(credentials.NewTLS(trusting(web))))...)
+}
+
+func mustPut(t *testing.T, conn *grpc.ClientConn) {
+	t.Helper()
+	if _, err := pb.NewKVClient(conn).Put(t.Context(), &pb.PutRequest{Key: []byte("a"), Value: make([]byte, 100<<10)}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestTLSTransport(t *testing.T) {
+	for _, test := range []struct {
+		name       string
+		options    []grpc.DialOption
+		perRequest bool
+		want       int32 // calls that net/http serves
+	}{
+		{name: "defaults"},
+		{name: "other settings", options: []grpc.DialOption{
+			grpc.WithStaticStreamWindowSize(1 << 20), grpc.WithStaticConnWindowSize(1 << 20),
+			grpc.WithMaxHeaderListSize(1 << 20), grpc.WithUserAgent("kube-apiserver"),
+		}},
+		{name: "checked for each request", perRequest: true, want: 2},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			var m middleware
+			web := behind(t, &m, httpapi.Options{}, func(*tls.ConnectionState) bool { return test.perRequest })
+			conn := connectTLS(t, web, test.options...)
+			mustPut(t, conn)
+			r, err := pb.NewClusterClient(conn).MemberList(t.Context(), &pb.MemberListRequest{})
+			if err != nil || !strings.HasPrefix(r.Members[0].ClientURLs[0], "https://") {
+				t.Errorf("got %v, %v, want an https URL", r, err)
+			}
+			if got := m.calls.Load(); got != test.want {
+				t.Errorf("net/http served %d calls, want %d", got, test.want)
+			}
+		})
+	}
+}
+
+// The middleware can refuse a client. Once it stops refusing, the client moves to gRPC's transport.
+func TestTLSMiddlewareRefuses(t *testing.T) {
+	var m middleware
+	m.refuse.Store(true)
+	conn := connectTLS(t, behind(t, &m, httpapi.Options{}, nil))
+	for range 2 {
+		_, err := pb.NewKVClient(conn).Put(t.Context(), &pb.PutRequest{Key: []byte("a")})
+		if err == nil || !strings.Contains(err.Error(), "403") {
+			t.Fatalf("got %v, want status 403", err)
+		}
+	}
+	m.refuse.Store(false)
+	await(t, "a call bypasses net/http", func() bool {
+		before := m.calls.Load()
+		mustPut(t, conn)
+		return m.calls.Load() == before
+	})
+}
+
+// A proxy forwards the headers of a gRPC library, and then other requests on the same connection.
+func TestTLSMixedConnection(t *testing.T) {
+	web := behind(t, new(middleware), httpapi.Options{}, nil)
+	var dials atomic.Int32
+	client := web.Client()
+	client.Transport.(*http.Transport).DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		dials.Add(1)
+		return new(net.Dialer).DialContext(ctx, network, addr)
+	}
+	for _, path := range []string{healthpb.Health_Check_FullMethodName, "/keys", healthpb.Health_Check_FullMethodName} {
+		r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, web.URL+path, nil)
+		isCall := path != "/keys"
+		if isCall {
+			r.Method, r.Body = http.MethodPost, io.NopCloser(bytes.NewReader(make([]byte, 5))) // an empty message
+			r.Header = http.Header{"Content-Type": {"application/grpc"}, "User-Agent": {"grpc-go/1.86.0"}, "Te": {"trailers"}}
+		}
+		resp, err := client.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = io.ReadAll(resp.Body)
+		_ = resp.Body.Close()
+		if err != nil || resp.ProtoMajor != 2 || resp.StatusCode != http.StatusOK || isCall && resp.Trailer.Get("Grpc-Status") != "0" {
+			t.Errorf("%s: got %s %s, %v, %v", path, resp.Proto, resp.Status, resp.Trailer, err)
+		}
+	}
+	if dials.Load() != 1 {
+		t.Errorf("got %d connections, want 1", dials.Load())
+	}
+}
+
+// At the connection limit, an idle connection makes room, and one with a call does not.
+func TestTLSConnectionLimit(t *testing.T) {
+	const limit = 8
+	web := behind(t, new(middleware), httpapi.Options{MaxConns: limit}, nil)
+	watch := func(conn *grpc.ClientConn) {
+		w, err := healthpb.NewHealthClient(conn).Watch(t.Context(), &healthpb.HealthCheckRequest{})
+		if err == nil {
+			_, err = w.Recv()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		mustPut(t, conn) // its end leaves the connection busy
+	}
+	for range limit - 1 {
+		watch(connectTLS(t, web))
+	}
+	idle := connectTLS(t, web)
+	mustPut(t, idle)
+	watch(connectTLS(t, web))
+	await(t, "the idle connection is closed", func() bool { return idle.GetState() != connectivity.Ready })
+	resp, err := web.Client().Get(web.URL + "/keys")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = resp.Body.Close()
+	if resp.StatusCode != http.StatusServiceUnavailable {
+		t.Errorf("over the limit: got %s, want 503", resp.Status)
+	}
+}
+
+// clientFrames returns what write writes.
+func clientFrames(write func(*http2.Framer) error) []byte {
+	var b bytes.Buffer
+	if err := write(http2.NewFramer(&b, nil)); err != nil {
+		panic(err)
+	}
+	return b.Bytes()
+}
+
+func headersFrame(contentType, userAgent string) []byte {
+	var block bytes.Buffer
+	e := hpack.NewEncoder(&block)
+	_ = e.WriteField(hpack.HeaderField{Name: "content-type", Value: contentType})
+	_ = e.WriteField(hpack.HeaderField{Name: "user-agent", Value: userAgent})
+	return clientFrames(func(f *http2.Framer) error {
+		return f.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: block.Bytes(), EndHeaders: true})
+	})
+}
+
+func TestSniff(t *testing.T) {
+	var (
+		magic    = []byte(http2.ClientPreface)
+		settings = clientFrames(func(f *http2.Framer) error { return f.WriteSettings() })
+		noPush   = clientFrames(func(f *http2.Framer) error { return f.WriteSettings(http2.Setting{ID: http2.SettingEnablePush}) })
+		ack      = clientFrames((*http2.Framer).WriteSettingsAck)
+		ping     = clientFrames(func(f *http2.Framer) error { return f.WritePing(false, [8]byte{1}) })
+		pong     = clientFrames(func(f *http2.Framer) error { return f.WritePing(true, [8]byte{1}) })
+		goAway   = clientFrames(func(f *http2.Framer) error { return f.WriteGoAway(0, http2.ErrCodeNo, nil) })
+		data     = clientFrames(func(f *http2.Framer) error { return f.WriteData(1, false, ack) })
+		call     = headersFrame("application/grpc", "grpc-go/1.86.0")
+		other    = headersFrame("application/json", "grpc-go/1.86.0")
+		byHand   = headersFrame("application/grpc", "node")
+		large    = headersFrame("application/grpc", strings.Repeat("~", maxSniffed))
+		many     = bytes.Repeat(settings, maxSniffed/len(settings))
+	)
+	type frames = [][]byte
+	for _, test := range []struct {
+		name                  string
+		sent, replay, answers frames // no replay means a timeout
+		isGRPC                bool
+	}{
+		{"gRPC library", frames{magic, settings, ack, call, data, ack}, frames{magic, settings, call, data, ack}, frames{settings}, true},
+		{"idle at first", frames{magic, settings, ack, ping, call, ping}, frames{magic, settings, call, ping}, frames{settings, pong}, true},
+		{"proxy", frames{magic, noPush, call, ack}, frames{magic, noPush, call, ack}, nil, false},
+		{"late acknowledgment", frames{magic, settings, other, data, ack, ack}, frames{magic, settings, other, data, ack}, frames{settings}, false},
+		{"gRPC without a library", frames{magic, settings, ack, byHand}, frames{magic, settings, byHand}, frames{settings}, false},
+		{"large headers", frames{magic, settings, large, ack}, frames{magic, settings, large}, frames{settings}, false},
+		{"many frames", frames{magic, many, ack, call}, frames{magic, many, call}, frames{settings}, false},
+		{"not HTTP/2", frames{call, call}, frames{call, call}, nil, false},
+		{"no settings", frames{magic}, nil, frames{goAway}, false},
+		{"no request", frames{magic, settings, ack}, nil, frames{settings, goAway}, false},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				client, server := net.Pipe()
+				answers := make(chan []byte)
+				go func() { _, _ = client.Write(slices.Concat(test.sent...)) }()
+				go func() {
+					all, _ := io.ReadAll(client)
+					answers <- all
+				}()
+				replay, isGRPC, err := sniff(server, time.Second, time.Minute)
+				if isGRPC != test.isGRPC || errors.Is(err, os.ErrDeadlineExceeded) != (test.replay == nil) {
+					t.Errorf("got %t, %v, want %t", isGRPC, err, test.isGRPC)
+				}
+				if err == nil {
+					time.Sleep(time.Hour) // no deadline remains
+					time.AfterFunc(time.Second, func() { _ = client.Close() })
+					got, err := io.ReadAll(iotest.OneByteReader(replay))
+					if want := slices.Concat(test.replay...); err != nil || !bytes.Equal(got, want) {
+						t.Errorf("replay: got %.200q, %v, want %.200q", got, err, want)
+					}
+				}
+				_ = server.Close()
+				if got, want := <-answers, slices.Concat(test.answers...); !bytes.Equal(got, want) {
+					t.Errorf("answers: got %q, want %q", got, want)
+				}
+			})
+		})
+	}
+}
