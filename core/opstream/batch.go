@@ -316,8 +316,20 @@ func (s *stream) propose(p *plainWrites) bool {
 	if !s.begin(len(taken.commands), taken.bytes) {
 		return false
 	}
-	s.serving.Go(func() { s.servePlain(&taken) })
+	select {
+	case s.proposals <- &taken:
+	default:
+		s.serving.Go(func() { s.servePlain(&taken) })
+	}
 	return true
+}
+
+// proposeLoop serves batches of writes one at a time, which is all that a quiet stream needs. A new
+// goroutine would have to grow its stack for each.
+func (s *stream) proposeLoop() {
+	for p := range s.proposals {
+		s.servePlain(p)
+	}
 }
 
 func (s *stream) servePlain(p *plainWrites) {

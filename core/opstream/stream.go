@@ -26,7 +26,8 @@ type stream struct {
 	ctx       context.Context // of the operations; ends when no result can be sent
 	cancel    context.CancelFunc
 	serving   sync.WaitGroup
-	held      atomic.Int64 // bytes of the server's memory reserved for operation bodies
+	proposals chan *plainWrites // to the goroutine that runs proposeLoop, if it is idle
+	held      atomic.Int64      // bytes of the server's memory reserved for operation bodies
 
 	mu      sync.Mutex
 	changed *sync.Cond // signals changes to the fields below
@@ -57,7 +58,10 @@ func (s *Server) Serve(ctx context.Context, conn Conn, api API) {
 	if revocable, has := api.(Revocable); has {
 		defer revocable.AfterRevoked(func(why error) { st.stop(revokedError{why}) })()
 	}
+	st.proposals = make(chan *plainWrites)
+	st.serving.Go(st.proposeLoop)
 	err := st.read()
+	close(st.proposals)
 	notify := errors.Is(err, ErrEnded) || errors.Is(err, ErrIdle) || errors.Is(err, mux.ErrMalformed) || errors.As(err, new(revokedError))
 	if errors.Is(err, io.EOF) { // the client waits for results
 		defer conn.AfterGone(st.ctx, st.cancel)()
