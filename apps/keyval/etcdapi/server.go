@@ -135,6 +135,11 @@ const (
 	// not grow again. Additional concurrent calls get their own goroutines.
 	workers = 256
 
+	// The flow control windows, in bytes. If they are not fixed, gRPC estimates them by sending a
+	// ping for each request that arrives alone. Only streamWindow limits what is buffered.
+	streamWindow = 1 << 20
+	connWindow   = 16 << 20
+
 	// These limits of a TLS connection are those of [httpapi.NewServer].
 	maxStreams     = 10_000
 	maxHeaderBytes = 64 << 10
@@ -171,6 +176,7 @@ func (s *Server) newGRPCServers() {
 	newServer := func(more ...grpc.ServerOption) *grpc.Server {
 		return grpc.NewServer(append(more,
 			grpc.MaxRecvMsgSize(maxValue+maxOverhead), grpc.MaxSendMsgSize(1<<31-1),
+			grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(connWindow),
 			grpc.Creds(fromHTTP{}), grpc.ForceServerCodecV2(newCodec()), grpc.NumStreamWorkers(workers),
 			grpc.UnaryInterceptor(s.unary), grpc.StreamInterceptor(s.stream),
 		)...)
