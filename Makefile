@@ -6,7 +6,7 @@ MODULES := $(GO) run ./modules
 PACKAGE := github.com/forkbikash/keyval/apps/keyval
 
 .DEFAULT_GOAL := build
-.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate controls scorecard scorecard-transports etcd-suites etcd-diff fuzz bench-results bench-recovery bench-sizes bench-backup bench-peers bench-etcd bench-freshness bench-handovers bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
+.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate controls scorecard scorecard-transports etcd-suites etcd-diff fuzz bench-results bench-recovery bench-sizes bench-backup bench-peers bench-etcd bench-freshness bench-kubernetes bench-kubernetes-writes bench-kubernetes-puts bench-kubernetes-nodes bench-handovers bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
 
 help: ## print this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-14s %s\n", $$1, $$2 }' Makefile
@@ -185,6 +185,25 @@ bench-etcd: build tools-etcd ## run etcd's benchmark against keyval and etcd alt
 bench-freshness: build tools-etcd ## measure how soon followers show a write, compared with etcd, in a minute
 	@sh scripts/measured.sh docs/bench/freshness.txt 'make bench-freshness' sh -c '$(PEERS) -run shown -rounds 5'
 
+KUBERNETES_FLAGS ?=
+
+# $(call kubernetes-bench,NAME,FLAGS) runs a benchmark of bench/peers/kubernetes, and names the result after the target.
+kubernetes-bench = sh scripts/measured.sh docs/bench/$(@:bench-%=%).txt 'make $@$(if $(KUBERNETES_FLAGS), KUBERNETES_FLAGS="$(KUBERNETES_FLAGS)")' \
+	sh -c 'cd bench/peers && exec $(GO) run ./kubernetes $(1) -keyval $(CURDIR)/bin/keyval -etcd $(ETCD_TOOLS)/server $(2) $(KUBERNETES_FLAGS)'
+
+bench-kubernetes: build tools-etcd tools-kubernetes tools-kwok ## measure keyval and etcd under a real control plane: KUBERNETES_FLAGS='-rounds 1 -tls off'
+	@$(call kubernetes-bench,control-plane,-kubernetes $(CURDIR)/bin/tools/kubernetes/bin -kwok $(KWOK_TOOLS)/kwok \
+		-kwok-module "$(shell cd tools/kwok && GOWORK=off $(GO) mod download sigs.k8s.io/kwok && GOWORK=off $(GO) list -m -f '{{.Dir}}' sigs.k8s.io/kwok)")
+
+bench-kubernetes-writes: build tools-etcd ## measure CPU and latency at 0 to 2,000 conditional writes a second, beside etcd
+	@$(call kubernetes-bench,writes)
+
+bench-kubernetes-puts: build tools-etcd ## run etcd's benchmark with few clients and with mutual TLS, beside etcd
+	@$(call kubernetes-bench,puts,-etcd-benchmark $(ETCD_TOOLS)/benchmark)
+
+bench-kubernetes-nodes: build tools-etcd ## find how many Kubernetes nodes keyval and etcd carry with a p99 below 50 ms
+	@$(call kubernetes-bench,nodes)
+
 bench-handovers: ## count the goroutines and threads that a write wakes, and each line that does it: CLIENTS=64
 	@cd bench/handovers && $(GO) run . -clients '$(CLIENTS)' $(HANDOVERS_FLAGS)
 
@@ -252,6 +271,7 @@ tidy-check: ## check that each go.mod and go.sum is complete
 	cd tools/buf && GOWORK=off $(GO) mod tidy -diff
 	cd tools/test && GOWORK=off $(GO) mod tidy -diff
 	cd tools/etcd && GOWORK=off $(GO) mod tidy -diff
+	cd tools/kwok && GOWORK=off $(GO) mod tidy -diff
 	cd tools/promises && GOWORK=off $(GO) mod tidy -diff
 	cd tools/vuln && GOWORK=off $(GO) mod tidy -diff
 	cd tools/package && GOWORK=off $(GO) mod tidy -diff
@@ -294,6 +314,7 @@ LINT_TOOLS     := $(call tools,lint,lint)
 BUF_TOOLS      := $(call tools,buf,buf)
 TEST_TOOLS     := $(call tools,test,test)
 ETCD_TOOLS     := $(call tools,etcd,etcd)
+KWOK_TOOLS     := $(call tools,kwok,kwok)
 PROMISES_TOOLS := $(call tools,promises,promises)
 VULN_TOOLS     := $(call tools,vuln,vuln)
 GENERATE_TOOLS := $(call tools,generate,.)
@@ -308,11 +329,12 @@ KUBERNETES := 1.34.3
 tools-kubernetes: ## install the Kubernetes control plane from conda-forge, for a test: needs micromamba
 	@sh robustness/etcd/kubernetes/install.sh $(KUBERNETES) $(CURDIR)/bin/tools/kubernetes
 
-.PHONY: tools-lint tools-buf tools-test tools-etcd tools-promises tools-vuln tools-generate
+.PHONY: tools-lint tools-buf tools-test tools-etcd tools-kwok tools-promises tools-vuln tools-generate
 tools-lint:     $(LINT_TOOLS)
 tools-buf:      $(BUF_TOOLS)
 tools-test:     $(TEST_TOOLS)
 tools-etcd:     $(ETCD_TOOLS)
+tools-kwok:     $(KWOK_TOOLS)
 tools-promises: $(PROMISES_TOOLS)
 tools-vuln:     $(VULN_TOOLS)
 tools-generate: $(GENERATE_TOOLS)
@@ -321,10 +343,11 @@ $(LINT_TOOLS):     FROM = lint
 $(BUF_TOOLS):      FROM = buf
 $(TEST_TOOLS):     FROM = test
 $(ETCD_TOOLS):     FROM = etcd
+$(KWOK_TOOLS):     FROM = kwok
 $(PROMISES_TOOLS): FROM = promises
 $(VULN_TOOLS):     FROM = vuln
 $(GENERATE_TOOLS): FROM = .
-$(LINT_TOOLS) $(BUF_TOOLS) $(TEST_TOOLS) $(ETCD_TOOLS) $(PROMISES_TOOLS) $(VULN_TOOLS) $(GENERATE_TOOLS):
+$(LINT_TOOLS) $(BUF_TOOLS) $(TEST_TOOLS) $(ETCD_TOOLS) $(KWOK_TOOLS) $(PROMISES_TOOLS) $(VULN_TOOLS) $(GENERATE_TOOLS):
 	@echo 'building $(@F), which takes a while the first time'
 	@rm -rf $(@D)/$(firstword $(subst -, ,$(@F)))-*
 	@cd tools/$(FROM) && GOWORK=off CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-s -w' -o $@.new/ tool

@@ -4,13 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/exec"
-	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/load"
+	"github.com/forkbikash/keyval/bench/peers/etcdtool"
 )
 
 // viaTool prefixes the operations that etcd's benchmark tool measures, against etcd or any
@@ -67,7 +64,7 @@ func (c Case) measureTool(ctx context.Context, on Cluster, program string) (m Me
 		return m, errors.New("the peer does not serve etcd's API")
 	}
 	args := []string{
-		"--endpoints=" + strings.Join(speaks.EtcdEndpoints(), ","), "--precise",
+		"--endpoints=" + strings.Join(speaks.EtcdEndpoints(), ","),
 		fmt.Sprint("--clients=", c.Clients), fmt.Sprint("--conns=", min(c.Clients, 64)),
 	}
 	total := 0
@@ -84,29 +81,7 @@ func (c Case) measureTool(ctx context.Context, on Cluster, program string) (m Me
 		}
 	}
 	before := on.CPU()
-	out, err := exec.CommandContext(ctx, program, args...).Output()
-	if err != nil {
-		return m, fmt.Errorf("%s %s: %w", program, strings.Join(args, " "), err)
-	}
+	m.Writes, err = etcdtool.Run(ctx, program, args...)
 	m.Case, m.CPU = c, (on.CPU()-before)/time.Duration(total)
-	m.Writes, err = toolFigures(string(out))
 	return m, err
-}
-
-var toolLine = regexp.MustCompile(`(Requests/sec|\d+%) *(?:in|:)\s*([0-9.]+)`)
-
-// toolFigures reads the last summary that the benchmark has printed.
-func toolFigures(out string) (l load.Latency, err error) {
-	found := map[string]float64{}
-	for _, line := range toolLine.FindAllStringSubmatch(out, -1) {
-		found[line[1]], err = strconv.ParseFloat(line[2], 64)
-		if err != nil {
-			return l, err
-		}
-	}
-	if len(found) < 4 {
-		return l, fmt.Errorf("the benchmark printed no figures: %.300q", out)
-	}
-	of := func(percent string) time.Duration { return time.Duration(found[percent] * float64(time.Second)) }
-	return load.Latency{Count: 1, PerSecond: found["Requests/sec"], P50: of("50%"), P90: of("90%"), P99: of("99%")}, nil
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 )
 
 func main() {
@@ -21,7 +22,10 @@ func run(docs string) error {
 	dir := filepath.Join(docs, "bench")
 	var errs []error
 	summary, details := make(map[string]string), make(map[string]string)
-	for _, name := range []string{"clusters.txt", "recovery.txt", "sizes.txt", "backup.txt", "peers.txt", "etcd.txt", "freshness.txt"} {
+	for _, name := range []string{
+		"clusters.txt", "recovery.txt", "sizes.txt", "backup.txt", "peers.txt", "etcd.txt", "freshness.txt",
+		"kubernetes.txt", "kubernetes-writes.txt", "kubernetes-puts.txt", "kubernetes-nodes.txt",
+	} {
 		f, err := read(filepath.Join(dir, name))
 		if errors.Is(err, os.ErrNotExist) {
 			fmt.Printf("%s not found: leaving its charts and tables unchanged\n", name)
@@ -29,6 +33,10 @@ func run(docs string) error {
 		}
 		if err != nil {
 			errs = append(errs, err)
+			continue
+		}
+		if strings.HasPrefix(name, "kubernetes") {
+			summary[name] = f.about() + "\n\n" + f.tables["case"]
 			continue
 		}
 		for _, c := range charts {

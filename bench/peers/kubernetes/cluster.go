@@ -1,0 +1,237 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"github.com/forkbikash/keyval/apps/keyval/fleet"
+)
+
+const members = 3
+
+// A store describes how to start a cluster.
+type store struct {
+	name    string
+	command []string // takes etcd's flags
+	tls     bool
+	parent  string // of the cluster's directory
+}
+
+func (s store) String() string {
+	if s.tls {
+		return s.name + " with mutual TLS"
+	}
+	return s.name
+}
+
+// A cluster is a running store.
+type cluster struct {
+	processes
+	endpoints []string
+	tls       *tls.Config // nil in plain text
+	clients   []*clientv3.Client
+}
+
+// with starts a new cluster, calls f when all members serve reads, and removes the cluster.
+func (s store) with(ctx context.Context, f func(*cluster) error) (err error) {
+	c := new(cluster)
+	if c.dir, err = os.MkdirTemp(s.parent, "keyval-kubernetes-"); err != nil {
+		return err
+	}
+	defer func() {
+		for _, client := range c.clients {
+			_ = client.Close() // no request is pending
+		}
+		err = errors.Join(err, c.exited())
+		c.kill()
+		err = errors.Join(err, os.RemoveAll(c.dir))
+	}()
+	config, err := writeCertificates(c.dir)
+	if err != nil {
+		return err
+	}
+	if s.tls {
+		c.tls = config
+	}
+	if err := c.startMembers(s); err != nil {
+		return err
+	}
+	for _, endpoint := range c.endpoints {
+		if err := c.awaitMember(ctx, endpoint); err != nil {
+			return err
+		}
+	}
+	return f(c)
+}
+
+func (c *cluster) startMembers(s store) error {
+	addrs, err := fleet.FreeAddrs(2 * members)
+	if err != nil {
+		return err
+	}
+	scheme, common := "http://", []string{"--log-level=warn", fmt.Sprint("--quota-backend-bytes=", int64(8<<30))}
+	if s.tls {
+		scheme = "https://"
+		for _, prefix := range []string{"--", "--peer-"} {
+			common = append(common, prefix+"client-cert-auth", prefix+"trusted-ca-file="+c.path(caCert),
+				prefix+"cert-file="+c.path(serverCert), prefix+"key-file="+c.path(serverKey))
+		}
+	}
+	var initial []string
+	for i := range members {
+		c.endpoints = append(c.endpoints, scheme+addrs[i])
+		initial = append(initial, fmt.Sprintf("member%d=%s%s", i, scheme, addrs[members+i]))
+	}
+	for i, client := range c.endpoints {
+		name, peer, _ := strings.Cut(initial[i], "=")
+		args := slices.Concat(s.command[1:], common, []string{
+			"--name=" + name, "--data-dir=" + c.path(name), "--initial-cluster=" + strings.Join(initial, ","),
+			"--listen-client-urls=" + client, "--advertise-client-urls=" + client,
+			"--listen-peer-urls=" + peer, "--initial-advertise-peer-urls=" + peer,
+		})
+		if err := c.start(name, s.command[0], args...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *cluster) awaitMember(ctx context.Context, endpoint string) error {
+	return c.await(ctx, "a read at "+endpoint, 100*time.Millisecond, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		client, err := c.dial(endpoint) // a new one, since gRPC backs off after a refused connection
+		if err != nil {
+			return err
+		}
+		defer client.Close() //nolint:errcheck // it was only queried
+		_, err = client.Get(ctx, "/registry/health")
+		return err
+	})
+}
+
+func (c *cluster) dial(endpoints ...string) (*clientv3.Client, error) {
+	return clientv3.New(clientv3.Config{Endpoints: endpoints, TLS: c.tls, Logger: zap.NewNop()})
+}
+
+// connect returns a client that uses all members in turn. It is closed with the cluster.
+func (c *cluster) connect() (*clientv3.Client, error) {
+	client, err := c.dial(c.endpoints...)
+	if err == nil {
+		c.clients = append(c.clients, client)
+	}
+	return client, err
+}
+
+// leader returns the index of the leader.
+func (c *cluster) leader(ctx context.Context) (leader int, err error) {
+	client, err := c.dial(c.endpoints...)
+	if err != nil {
+		return 0, err
+	}
+	defer client.Close() //nolint:errcheck // it was only queried
+	err = c.await(ctx, "a leader", 100*time.Millisecond, func(ctx context.Context) error {
+		for i, endpoint := range c.endpoints {
+			if s, err := client.Status(ctx, endpoint); err == nil && s.Leader == s.Header.MemberId {
+				leader = i
+				return nil
+			}
+		}
+		return errors.New("no member is the leader")
+	})
+	return leader, err
+}
+
+// processes is a group of programs that keep their files in one directory.
+type processes struct {
+	dir     string
+	running []process
+}
+
+type process struct {
+	name string
+	*fleet.Process
+}
+
+func (g *processes) path(name string) string { return filepath.Join(g.dir, name) }
+
+func (g *processes) start(name, program string, args ...string) error {
+	p, err := fleet.Start(g.path(name+".log"), program, args...)
+	if err == nil {
+		g.running = append(g.running, process{name, p})
+	}
+	return err
+}
+
+func (g *processes) kill() {
+	for _, p := range slices.Backward(g.running) {
+		p.Kill()
+	}
+}
+
+// exited returns an error with the end of its log if a program has exited.
+func (g *processes) exited() error {
+	for _, p := range g.running {
+		select {
+		case <-p.Exited():
+			log, _ := os.ReadFile(g.path(p.name + ".log")) // a missing log is an empty one
+			return fmt.Errorf("%s has exited: %s", p.name, bytes.TrimSpace(log[max(0, len(log)-1000):]))
+		default:
+		}
+	}
+	return nil
+}
+
+// awaitTimeout is far more than a busy machine needs.
+const awaitTimeout = 5 * time.Minute
+
+// await polls until cond returns nil. It gives up if a program exits.
+func (g *processes) await(ctx context.Context, want string, interval time.Duration, cond func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
+	defer cancel()
+	for {
+		err := cond(ctx)
+		if err == nil {
+			return nil
+		}
+		if exited := g.exited(); exited != nil {
+			return fmt.Errorf("waiting for %s: %w", want, exited)
+		}
+		if stopped := sleep(ctx, interval); stopped != nil {
+			return fmt.Errorf("waiting for %s: %w; last error: %w", want, stopped, err)
+		}
+	}
+}
+
+// cpu returns the CPU time that all programs have used.
+func (g *processes) cpu() (all time.Duration) {
+	for _, p := range g.running {
+		all += cpuTime(p.Process)
+	}
+	return all
+}
+
+// cpuRate returns a function that reports the CPU use since this call, in ms a second.
+func (g *processes) cpuRate() func() float64 {
+	start, before := time.Now(), g.cpu()
+	return func() float64 { return ms(g.cpu()-before) / time.Since(start).Seconds() }
+}
+
+// peakMB returns the peak memory of the largest program.
+func (g *processes) peakMB() (most float64) {
+	for _, p := range g.running {
+		most = max(most, float64(p.Memory())/1e6)
+	}
+	return most
+}

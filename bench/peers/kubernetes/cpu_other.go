@@ -1,0 +1,11 @@
+//go:build !linux
+
+package main
+
+import (
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/fleet"
+)
+
+func cpuTime(p *fleet.Process) time.Duration { return p.CPU() }

@@ -1,0 +1,11 @@
+// Command kubernetes measures keyval and etcd as the store of Kubernetes.
+//
+//	kubernetes control-plane  a real control plane creates nodes and pods
+//	kubernetes writes         conditional writes arrive at random, at fixed rates
+//	kubernetes puts           etcd's benchmark tool, with few clients and with mutual TLS
+//	kubernetes nodes          a search for the most nodes that the store carries
+//
+// Every store has three members, which start with the same etcd flags and serve etcd's
+// client. The stores take turns, each turn on a new cluster. The command prints each turn
+// in Go's benchmark format, and then a Markdown table of the medians.
+package main
