@@ -97,7 +97,7 @@ func (b *controlPlaneBenchmark) measureRollout(ctx context.Context, c *cluster, 
 
 // measureIdle measures a cluster in which only leases are renewed.
 func (b *controlPlaneBenchmark) measureIdle(ctx context.Context, c *cluster, p *controlPlane) (result, error) {
-	if err := sleep(ctx, b.idle/10); err != nil { // the last events are written
+	if err := p.awaitIdle(ctx); err != nil {
 		return result{}, err
 	}
 	before, err := p.storeRequests(ctx)
@@ -281,11 +281,32 @@ func (p *controlPlane) readyPods(ctx context.Context) (ready int, err error) {
 	return ready, err
 }
 
+// awaitIdle waits until the rate-limited controllers have caught up: until only leases are
+// written for two seconds.
+func (p *controlPlane) awaitIdle(ctx context.Context) error {
+	last := -1.0
+	return p.await(ctx, "the controllers to finish", 2*time.Second, func(ctx context.Context) error {
+		totals, err := p.storeRequests(ctx)
+		if err != nil {
+			return err
+		}
+		writes := totals["update"].exceptLeases + totals["create"].exceptLeases
+		if writes != last {
+			last = writes
+			return errors.New("they are still writing")
+		}
+		return nil
+	})
+}
+
 // requestTotals is the number and the total duration of requests to the store.
-type requestTotals struct{ count, seconds float64 }
+type requestTotals struct {
+	count, seconds float64
+	exceptLeases   float64 // the part of count for other resources
+}
 
 func (t requestTotals) since(before requestTotals) requestTotals {
-	return requestTotals{t.count - before.count, t.seconds - before.seconds}
+	return requestTotals{t.count - before.count, t.seconds - before.seconds, t.exceptLeases - before.exceptLeases}
 }
 
 func (t requestTotals) meanMS() float64 { return 1000 * t.seconds / t.count }
@@ -314,10 +335,14 @@ func parseStoreRequests(metrics string) (map[string]requestTotals, error) {
 			return nil, fmt.Errorf("metric %q: %w", line, err)
 		}
 		t := all[m[2]]
-		if m[1] == "sum" {
+		switch {
+		case m[1] == "sum":
 			t.seconds += value
-		} else {
+		case strings.Contains(line, `"leases`):
 			t.count += value
+		default:
+			t.count += value
+			t.exceptLeases += value
 		}
 		all[m[2]] = t
 	}

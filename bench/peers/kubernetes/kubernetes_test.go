@@ -72,12 +72,12 @@ func TestParseStoreRequests(t *testing.T) {
 etcd_request_duration_seconds_bucket{group="",operation="update",resource="pods",le="0.005"} 7
 etcd_request_duration_seconds_sum{group="",operation="update",resource="pods"} 0.5
 etcd_request_duration_seconds_count{group="",operation="update",resource="pods"} 10
-etcd_request_duration_seconds_sum{group="apps",operation="update",resource="deployments"} 1.5
-etcd_request_duration_seconds_count{group="apps",operation="update",resource="deployments"} 1e+06
+etcd_request_duration_seconds_sum{group="coordination.k8s.io",operation="update",resource="leases"} 1.5
+etcd_request_duration_seconds_count{group="coordination.k8s.io",operation="update",resource="leases"} 1e+06
 etcd_request_duration_seconds_count{operation="create"} 3
 etcd_requests_total{operation="create"} 99
 `)
-	if want := map[string]requestTotals{"update": {1_000_010, 2}, "create": {3, 0}}; err != nil || !maps.Equal(got, want) {
+	if want := map[string]requestTotals{"update": {1_000_010, 2, 10}, "create": {3, 0, 3}}; err != nil || !maps.Equal(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
 	}
 }
