@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 
 	"github.com/klauspost/compress/zstd"
 	"google.golang.org/protobuf/proto"
@@ -119,25 +120,16 @@ type blockReader struct {
 	r       io.Reader
 	start   int64 // offset of the current block
 	next    int64 // offset after it
-	decoder *zstd.Decoder
+	decoder decompressor
 	payload bytes.Buffer
 	raw     []byte
 }
 
-func newBlockReader(r io.Reader) (*blockReader, error) {
-	decoder, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
-		zstd.WithDecoderMaxMemory(maxRaw), zstd.WithDecodeAllCapLimit(true))
-	if err != nil {
-		return nil, err
-	}
-	return &blockReader{r: r, decoder: decoder}, nil
-}
-
-func (b *blockReader) close() { b.decoder.Close() }
+func (b *blockReader) close() { b.decoder.close() }
 
 // damaged returns an error about the current block.
 func (b *blockReader) damaged(format string, args ...any) error {
-	return fmt.Errorf("%w: in the block at byte %d: %w", ErrSnapshot, b.start, fmt.Errorf(format, args...))
+	return (&frame{start: b.start}).damaged(format, args...)
 }
 
 func (b *blockReader) full(p []byte) error {
@@ -173,38 +165,35 @@ func (b *blockReader) magic() (version uint32, err error) {
 
 // block reads the next block. Its raw bytes are overwritten by the next call.
 func (b *blockReader) block() (kind byte, raw []byte, err error) {
-	b.start = b.next
-	var h [blockHeader]byte
-	if err := b.full(h[:]); err != nil {
+	b.payload.Reset()
+	f, err := b.frame(&b.payload)
+	if err != nil {
 		return 0, nil, err
 	}
-	size, rawSize := int64(binary.LittleEndian.Uint32(h[1:])), int64(binary.LittleEndian.Uint32(h[5:]))
+	b.raw, err = b.decoder.appendRaw(b.raw[:0], &f, b.payload.Bytes())
+	return f.kind(), b.raw, err
+}
+
+// frame reads the next block's header, and appends its unchecked payload to payloads.
+func (b *blockReader) frame(payloads *bytes.Buffer) (frame, error) {
+	b.start = b.next
+	f := frame{start: b.start}
+	if err := b.full(f.header[:]); err != nil {
+		return frame{}, err
+	}
+	size, rawSize := int64(binary.LittleEndian.Uint32(f.header[1:])), int64(binary.LittleEndian.Uint32(f.header[5:]))
 	if size > maxPayload || rawSize > maxRaw || rawSize > size*maxExpansion {
-		return 0, nil, b.damaged("its length of %d for %d bytes is impossible", size, rawSize)
+		return frame{}, b.damaged("its length of %d for %d bytes is impossible", size, rawSize)
 	}
 	// The buffer grows with what arrives, not with what the length claims.
-	b.payload.Reset()
-	n, err := io.CopyN(&b.payload, b.r, size)
+	n, err := io.CopyN(payloads, b.r, size)
 	b.next += n
 	if errors.Is(err, io.EOF) {
-		return 0, nil, b.damaged("it ends at byte %d: %w", b.next, io.ErrUnexpectedEOF)
+		return frame{}, b.damaged("it ends at byte %d: %w", b.next, io.ErrUnexpectedEOF)
 	} else if err != nil {
-		return 0, nil, b.damaged("%w", err)
+		return frame{}, b.damaged("%w", err)
 	}
-	if got, want := blockSum(h[:], b.payload.Bytes()), binary.LittleEndian.Uint32(h[9:]); got != want {
-		return 0, nil, b.damaged("its checksum is %08x, not %08x", got, want)
-	}
-	if int64(cap(b.raw)) < rawSize {
-		b.raw = make([]byte, 0, rawSize)
-	}
-	raw, err = b.decoder.DecodeAll(b.payload.Bytes(), b.raw[:0:rawSize])
-	if err != nil {
-		return 0, nil, b.damaged("%w", err)
-	}
-	if int64(len(raw)) != rawSize {
-		return 0, nil, b.damaged("it holds %d bytes, not %d", len(raw), rawSize)
-	}
-	return h[0], raw, nil
+	return f, nil
 }
 
 // end checks that nothing follows.
@@ -217,4 +206,52 @@ func (b *blockReader) end() error {
 		return b.damaged("%w", err)
 	}
 	return nil
+}
+
+// frame is a block's offset and header.
+type frame struct {
+	start  int64
+	header [blockHeader]byte
+}
+
+func (f *frame) kind() byte   { return f.header[0] }
+func (f *frame) size() int    { return int(binary.LittleEndian.Uint32(f.header[1:])) }
+func (f *frame) rawSize() int { return int(binary.LittleEndian.Uint32(f.header[5:])) }
+
+// damaged returns an error about the block.
+func (f *frame) damaged(format string, args ...any) error {
+	return fmt.Errorf("%w: in the block at byte %d: %w", ErrSnapshot, f.start, fmt.Errorf(format, args...))
+}
+
+// decompressor checks and decompresses payloads. The zero value is ready to use.
+type decompressor struct{ zstd *zstd.Decoder }
+
+// appendRaw appends a block's raw bytes to raw.
+func (d *decompressor) appendRaw(raw []byte, f *frame, payload []byte) (_ []byte, err error) {
+	if got, want := blockSum(f.header[:], payload), binary.LittleEndian.Uint32(f.header[9:]); got != want {
+		return nil, f.damaged("its checksum is %08x, not %08x", got, want)
+	}
+	if d.zstd == nil {
+		d.zstd, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
+			zstd.WithDecoderMaxMemory(maxRaw), zstd.WithDecodeAllCapLimit(true))
+		if err != nil {
+			return nil, err
+		}
+	}
+	from, size := len(raw), f.rawSize()
+	raw = slices.Grow(raw, size)
+	decoded, err := d.zstd.DecodeAll(payload, raw[from:from:from+size])
+	if err != nil {
+		return nil, f.damaged("%w", err)
+	}
+	if len(decoded) != size {
+		return nil, f.damaged("it holds %d bytes, not %d", len(decoded), size)
+	}
+	return append(raw, decoded...), nil // already in place, unless zstd has moved it
+}
+
+func (d *decompressor) close() {
+	if d.zstd != nil {
+		d.zstd.Close()
+	}
 }

@@ -1,9 +1,9 @@
 // Package fsm is keyval's replicated state: keys with their revisions and recent history, leases,
 // remembered answers, member records and cluster settings.
 //
-// It is deterministic: it has no I/O other than the snapshot stream, no clock, no goroutines and no
-// observable randomness. Replicas that have applied the same entries are equal, which they can
-// check with [State.Summary].
+// It is deterministic: it has no I/O other than the snapshot stream, no clock and no observable
+// randomness, and only [Restore] starts goroutines. Replicas that have applied the same entries are
+// equal, which they can check with [State.Summary].
 //
 // # Writing
 //
@@ -97,7 +97,8 @@
 //     and bytes. It changes only when a key is created, deleted or resized. Deleted keys that are
 //     still in the history have a second one, so that readers of a queue need not skip them.
 //   - A change log holds each change with the version it superseded. It feeds the watchers, and a
-//     reader at an older revision walks it backward from a key's newest change (MVCC).
+//     reader at an older revision walks it backward from a key's newest change (MVCC). Skip
+//     pointers make that walk logarithmic in the number of the key's changes.
 //
 // Nothing is copied per batch, and a reader never blocks a writer for longer than it takes to
 // collect one chunk of records.
@@ -121,7 +122,8 @@
 //
 // A snapshot is a stream of zstd-compressed, checksummed blocks, and a trailer with the state's
 // checksum. A damaged one is rejected with the byte offset. A restored state is built separately
-// and swapped in when it is complete.
+// and swapped in when it is complete. Blocks are checked and turned into records in parallel, and
+// added to the state in order.
 //
 // A snapshot holds the state at the oldest revision in the history, and all later changes, which a
 // restore replays. Entries are still applied while it is written. What the history drops meanwhile

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"slices"
 	"sort"
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
@@ -18,6 +19,8 @@ type change struct {
 	revision uint64
 	at       slot
 	back     uint32 // how far back the key's previous change is; 0 if it is gone
+	skip     uint32 // how far back the key's change is that lies 2^(rank+1)-1 changes earlier; see link
+	rank     uint8
 	deleted  bool
 }
 
@@ -66,6 +69,47 @@ func (h *history) add(c change, held, sum uint64) {
 	}
 	h.next++
 	*h.change(h.next - 1) = c
+}
+
+// link connects c, the next change, to its key's previous change. The skip pointers form a
+// skew-binary list (Myers, An applicative random-access stack, 1983): two adjacent skips of equal
+// rank are spanned by one of the next rank. A skip of 0 leads to a change that is gone.
+func (h *history) link(c *change, previous uint64) {
+	if previous < h.first {
+		return
+	}
+	c.back = uint32(h.next - previous)
+	c.skip = c.back
+	p := h.change(previous)
+	middle := previous - uint64(p.skip)
+	if p.skip == 0 || middle < h.first {
+		return
+	}
+	if m := h.change(middle); m.rank == p.rank {
+		c.rank, c.skip = p.rank+1, 0
+		if target := middle - uint64(m.skip); m.skip != 0 && target >= h.first {
+			c.skip = uint32(h.next - target)
+		}
+	}
+}
+
+// undo returns an entry's version without its changes that are numbered from floor on and made
+// after revision. It also returns the number of steps, which is logarithmic in those changes.
+func (h *history) undo(e *entry, floor, revision uint64) (rec record, steps int) {
+	undone := func(n uint64) bool { return n >= floor && h.change(n).revision > revision }
+	if !undone(e.last) {
+		return e.rec, 0
+	}
+	for n := e.last; ; steps++ {
+		switch c := h.change(n); {
+		case c.skip != 0 && undone(n-uint64(c.skip)):
+			n -= uint64(c.skip)
+		case c.back != 0 && undone(n-uint64(c.back)):
+			n -= uint64(c.back)
+		default:
+			return c.old, steps
+		}
+	}
 }
 
 // held returns the bytes that the changes since oldest keep alive.
@@ -129,10 +173,13 @@ func (h *history) after(revision uint64) uint64 {
 }
 
 // from returns a copy with the changes from number n on, for reading without the lock.
-func (h *history) from(n uint64) history {
-	c := *h
-	c.first, c.floor = n, n
-	c.blocks = append([]*[blockChanges]change(nil), h.blocks[n/blockChanges-h.first/blockChanges:]...)
+func (h *history) from(n uint64) history { return h.slice(n, h.next) }
+
+// slice is like from, but ends before the change end.
+func (h *history) slice(n, end uint64) history {
+	c, base := *h, h.first/blockChanges
+	c.first, c.floor, c.next = n, n, end
+	c.blocks = slices.Clone(h.blocks[n/blockChanges-base : min(end/blockChanges-base+1, uint64(len(h.blocks)))])
 	return c
 }
 

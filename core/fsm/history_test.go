@@ -100,3 +100,52 @@ func TestListEndsWithItsRevision(t *testing.T) {
 		}
 	}
 }
+
+// Finding an old version of a key takes few steps however often the key has changed since, also
+// while the history drops its oldest changes.
+func TestOldVersionsAreFoundInFewSteps(t *testing.T) {
+	const kept, most = 2000, 35
+	s := applied(t, command.Configure(&pb.Settings{HistoryRevisions: proto.Uint64(kept)}))
+	key := []byte("hot")
+	for i := range 5 * kept {
+		applyAll(t, s, command.Write(command.Put(key, nil)))
+		if i%777 != 0 {
+			continue
+		}
+		at, _ := s.find(key)
+		for revision := max(1, s.Oldest()); revision <= s.Revision(); revision++ {
+			rec, steps := s.history.undo(s.space.entry(at), s.history.floor, revision)
+			if rec.mod() != revision || steps > most {
+				t.Fatalf("at revision %d of %d: got version %d in %d steps, want at most %d", revision, s.Revision(), rec.mod(), steps, most)
+			}
+		}
+	}
+}
+
+// Count takes a long history in chunks, and a transaction counts a narrow range by its keys.
+func TestCountAtOldRevision(t *testing.T) {
+	s := New()
+	put := func(prefix string, n int) {
+		for from := 0; from < n; from += 100 {
+			var puts []*pb.Mutation
+			for i := range 100 {
+				puts = append(puts, command.Put(fmt.Appendf(nil, "%s%06d", prefix, from+i), nil))
+			}
+			applyAll(t, s, command.Write(puts...))
+		}
+	}
+	put("a", 2*bulkKeys)
+	want, then := s.Keys(), s.Revision()
+	applyAll(t, s, command.Write(command.Delete([]byte("a000001"))))
+	put("b", countChunk)
+	applyAll(t, s, command.Write(command.DeleteRange([]byte("a000005"), []byte("b"))))
+	put("a", 100)
+	for r, want := range map[Range]uint64{{}: want, Prefix("a00000"): 10, Prefix("b"): 0, Prefix("b00000"): 0} {
+		if got, _, err := s.Count(r, then); got != want || err != nil {
+			t.Errorf("Count(%q) = %d, %v, want %d", r, got, err, want)
+		}
+		if got := s.countIn(&pb.Scan{From: []byte(r.From), To: []byte(r.To), Revision: then}); uint64(got) != want {
+			t.Errorf("a transaction counts %d keys in %q, want %d", got, r, want)
+		}
+	}
+}

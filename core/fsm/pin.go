@@ -66,16 +66,7 @@ func (s *State) pinned(p *pin, at slot) (rec record, live bool) {
 // before returns an entry's version before the change floor. The history must hold all its changes
 // since then.
 func (s *State) before(at slot, floor uint64) record {
-	e := s.space.entry(at)
-	rec := e.rec
-	for n := e.last; n >= max(s.history.first, floor); {
-		c := s.history.change(n)
-		rec = c.old
-		if c.back == 0 {
-			break
-		}
-		n -= uint64(c.back)
-	}
+	rec, _ := s.history.undo(s.space.entry(at), max(s.history.first, floor), 0)
 	return rec
 }
 

@@ -52,6 +52,8 @@ const (
 	defaultLimit = 1000
 	// pageChunk is how many keys are examined while holding the lock.
 	pageChunk = 1000
+	// countChunk is how many changes Count takes from the history at a time.
+	countChunk = 32 << 10
 )
 
 // GetAt returns key as it was at a revision, 0 being the newest. The error is
@@ -124,6 +126,9 @@ func (s *State) extend(page *Page, q Query) (err error) {
 	if next != "" && !q.Contains(next) {
 		next = ""
 	}
+	if next != "" { // the range has all that were found
+		page.Items = slices.Grow(page.Items, len(found))
+	}
 	for _, at := range found {
 		if !q.Contains(s.space.entries.key(at)) {
 			break
@@ -141,41 +146,49 @@ func (s *State) extend(page *Page, q Query) (err error) {
 }
 
 // Count returns the number of keys in the range at a revision, 0 being the newest, and that
-// revision. Its cost depends on the changes since the revision, not on the number of keys. The
-// error is [ErrFutureRevision] or a *[CompactedError].
+// revision. Its cost depends on the changes since the revision, not on the number of keys, and
+// writes proceed while it examines them. The error is [ErrFutureRevision] or a *[CompactedError].
 func (s *State) Count(r Range, revision uint64) (keys, at uint64, err error) {
 	s.mu.RLock()
 	if at, err = s.readable(revision); err != nil {
 		s.mu.RUnlock()
 		return 0, 0, err
 	}
-	n, since := s.counted(r, at)
-	s.mu.RUnlock()
-	return uint64(n + since.difference(r)), at, nil
+	n, from, end := s.counted(r, at), s.history.after(at), s.history.next
+	for {
+		chunk := s.history.slice(from, min(from+countChunk, end))
+		s.mu.RUnlock()
+		if n, from = n+chunk.difference(r, from), chunk.next; from == end {
+			return uint64(n), at, nil
+		}
+		s.mu.RLock()
+		if _, err := s.readable(at); err != nil {
+			s.mu.RUnlock()
+			return 0, 0, err
+		}
+	}
 }
 
-// counted returns the number of live keys in a range plus those deleted in bulk since a revision,
-// and the changes since then, from which the caller computes the difference.
-func (s *State) counted(r Range, revision uint64) (keys int, since history) {
+// counted returns the number of live keys in a range plus those deleted in bulk since a revision.
+// The caller adds the difference that the other changes make.
+func (s *State) counted(r Range, revision uint64) (keys int) {
 	keys = s.space.live.count(r)
 	for _, b := range s.history.bulksAfter(revision) {
 		keys += b.trees.count(r)
 	}
-	return keys, s.history.from(s.history.after(revision))
+	return keys
 }
 
-// difference returns the number of keys in a range that these changes deleted individually, minus
-// those they created.
-func (h *history) difference(r Range) (keys int) {
-	for i := h.first; i < h.next; i++ {
-		c := h.change(i)
-		if c.rec == "" || !r.Contains(c.rec.key()) {
-			continue
-		}
-		if c.old != "" {
+// difference returns the number of keys in a range that the changes from number n on deleted
+// individually, minus those they created.
+func (h *history) difference(r Range, n uint64) (keys int) {
+	for ; n < h.next; n++ {
+		switch c := h.change(n); {
+		case c.rec == "" || c.old != "" && !c.deleted: // a bulk, or an update
+		case !r.Contains(c.rec.key()):
+		case c.deleted:
 			keys++
-		}
-		if !c.deleted {
+		default:
 			keys--
 		}
 	}
@@ -197,19 +210,7 @@ func (s *State) readable(revision uint64) (uint64, error) {
 
 // versionAt returns an entry's version at a readable revision.
 func (s *State) versionAt(at slot, revision uint64) (rec record, live bool) {
-	e := s.space.entry(at)
-	rec = e.rec
-	for n := e.last; n >= s.history.floor; {
-		c := s.history.change(n)
-		if c.revision <= revision {
-			break
-		}
-		rec = c.old
-		if c.back == 0 {
-			break
-		}
-		n -= uint64(c.back)
-	}
+	rec, _ = s.history.undo(s.space.entry(at), s.history.floor, revision)
 	return rec, rec != "" && rec.live()
 }
 

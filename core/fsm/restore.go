@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"runtime"
 
-	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/core/access"
@@ -15,14 +15,17 @@ import (
 )
 
 // Restore builds a state from a snapshot. r must end where the snapshot does. The error wraps
-// [ErrSnapshot], [ErrSnapshotVersion] or r's error.
-func Restore(r io.Reader) (*State, error) { return restore(r, bulkKeys) }
+// [ErrSnapshot], [ErrSnapshotVersion] or r's error. A large snapshot is decoded in parallel.
+func Restore(r io.Reader) (*State, error) {
+	return restoreAhead(r, bulkKeys, min(2*runtime.GOMAXPROCS(0), maxBatches))
+}
 
-func restore(r io.Reader, bulkFrom int) (*State, error) {
-	b, err := newBlockReader(r)
-	if err != nil {
-		return nil, err
-	}
+// restore is Restore without goroutines, for use while an entry is applied.
+func restore(r io.Reader, bulkFrom int) (*State, error) { return restoreAhead(r, bulkFrom, 1) }
+
+// restoreAhead restores a snapshot, and decodes up to the given number of batches at once.
+func restoreAhead(r io.Reader, bulkFrom, batches int) (*State, error) {
+	b := &blockReader{r: r}
 	defer b.close()
 	version, err := b.magic()
 	if err != nil {
@@ -35,46 +38,65 @@ func restore(r io.Reader, bulkFrom int) (*State, error) {
 	if kind != blockSnapshotHeader {
 		return nil, b.damaged("it is of kind %q, not the header", kind)
 	}
-	s := &restorer{State: New(), b: b}
+	s := &restorer{State: New()}
 	s.version, s.bulkFrom = version, bulkFrom
 	if err := s.header(raw); err != nil {
 		return nil, b.damaged("%w", err)
 	}
+	l := &loader{b: b, table: s.space.table, batches: make([]batch, batches)}
+	defer l.close()
+	if err := s.load(l); err != nil {
+		return nil, err
+	}
+	if err := b.end(); err != nil {
+		return nil, err
+	}
+	return s.State, nil
+}
+
+// load adds the blocks up to the trailer.
+func (s *restorer) load(l *loader) error {
 	for {
-		kind, raw, err := b.block()
-		if err != nil {
-			return nil, err
-		}
-		switch kind {
-		case blockKeys:
-			err = eachKey(raw, s.key)
-		case blockChangeLog:
-			err = eachKey(raw, s.change)
-		case blockOthers:
-			err = s.others(raw)
-		case blockStaged:
-			err = s.part(raw)
-		case blockTrailer:
-			if err := s.trailer(raw); err != nil {
-				return nil, b.damaged("%w", err)
+		batch := l.next()
+		for i := range batch.blocks {
+			block := &batch.blocks[i]
+			if err := s.block(block); err != nil {
+				return block.damaged("%w", err)
 			}
-			if err := b.end(); err != nil {
-				return nil, err
+			if block.kind() == blockTrailer {
+				return nil
 			}
-			return s.State, nil
-		default:
-			err = fmt.Errorf("its kind %q is unknown", kind)
 		}
-		if err != nil {
-			return nil, b.damaged("%w", err)
+		if batch.err != nil {
+			return batch.err
 		}
 	}
+}
+
+func (s *restorer) block(b *loadedBlock) error {
+	switch b.kind() {
+	case blockKeys:
+		for _, k := range b.keys {
+			if err := s.key(k); err != nil {
+				return err
+			}
+		}
+		return b.invalid
+	case blockChangeLog:
+		return eachKey(b.raw, s.change)
+	case blockOthers:
+		return s.others(b.raw)
+	case blockStaged:
+		return s.part(b.raw)
+	case blockTrailer:
+		return s.trailer(b.raw)
+	}
+	return fmt.Errorf("its kind %q is unknown", b.kind())
 }
 
 // restorer builds a state from a snapshot's blocks. State.revision is the revision reached so far.
 type restorer struct {
 	*State
-	b        *blockReader
 	revision uint64 // the revision that the blocks must end at
 	last     string // last key added
 	rules    access.Records
@@ -114,19 +136,19 @@ func (s *restorer) header(raw []byte) error {
 }
 
 // key adds a key as it was at the oldest revision. Keys ascend.
-func (s *restorer) key(k keyMessage) error {
+func (s *restorer) key(k loadedKey) error {
+	key, f := k.rec.key(), k.rec.fields()
 	switch {
-	case string(k.key) <= s.last || s.changed():
-		return fmt.Errorf("key %q is out of order", k.key)
-	case len(k.key) > maxKey || len(k.value) > maxValue:
+	case key <= s.last || s.changed():
+		return fmt.Errorf("key %q is out of order", key)
+	case len(key) > maxKey || len(f.value) > maxValue:
 		return ErrTooLarge
-	case k.create == 0 || k.create > k.mod || k.mod > s.history.oldest || k.version == 0:
-		return fmt.Errorf("key %q has impossible revisions", k.key)
+	case f.create == 0 || f.create > f.mod || f.mod > s.history.oldest || f.version == 0:
+		return fmt.Errorf("key %q has impossible revisions", key)
 	}
-	rec := newRecord(k.key, k.fields)
-	s.countLive(rec, xxhash.Sum64String(string(rec)))
-	s.addToIndex(s.space.insert(s.space.table.hash(k.key), rec), k.lease)
-	s.last = rec.key()
+	s.countLive(k.rec, k.sum)
+	s.addToIndex(s.space.insert(k.hash, k.rec), f.lease)
+	s.last = key
 	return nil
 }
 
@@ -262,15 +284,13 @@ func Verify(r io.Reader) error {
 
 // Describe is like Verify, but also returns the snapshot's metadata.
 func Describe(r io.Reader) (Description, error) {
-	b, err := newBlockReader(r)
+	b := &blockReader{r: r}
+	defer b.close()
+	version, err := b.magic()
 	if err != nil {
 		return Description{}, err
 	}
-	defer b.close()
-	var d Description
-	if d.Version, err = b.magic(); err != nil {
-		return Description{}, err
-	}
+	d := Description{Version: version}
 	for {
 		kind, raw, err := b.block()
 		if err == nil {

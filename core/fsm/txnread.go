@@ -22,13 +22,7 @@ func (s *State) previous(m *pb.Mutation) (was []KeyValue) {
 // scan reads keys as the earlier operations left them, or at a revision, and counts the keys in the
 // range.
 func (s *State) scan(q *pb.Scan) (items []KeyValue, count uint64) {
-	r := Range{string(q.GetFrom()), string(q.GetTo())}
-	if q.GetRevision() == 0 {
-		count = uint64(s.space.live.count(r))
-	} else {
-		keys, since := s.counted(r, q.GetRevision())
-		count = uint64(keys + since.difference(r))
-	}
+	count = uint64(s.countIn(q))
 	if q.GetCountOnly() {
 		return nil, count
 	}
@@ -40,6 +34,27 @@ func (s *State) scan(q *pb.Scan) (items []KeyValue, count uint64) {
 		items = append(items, kv)
 	}
 	return items, count
+}
+
+// changesPerKey is about how many changes can be examined in the time it takes to find a key's
+// version at an older revision.
+const changesPerKey = 16
+
+// countIn counts the keys in the range of a scan. A transaction holds the lock throughout, so at an
+// older revision it examines the keys or the changes since, whichever is cheaper.
+func (s *State) countIn(q *pb.Scan) (keys int) {
+	r, revision := Range{string(q.GetFrom()), string(q.GetTo())}, q.GetRevision()
+	if revision == 0 {
+		return s.space.live.count(r)
+	}
+	since := s.history.after(revision)
+	if uint64(s.listedThen(r, revision).count(r))*changesPerKey >= s.history.next-since {
+		return s.counted(r, revision) + s.history.difference(r, since)
+	}
+	for range s.recordsIn(q) {
+		keys++
+	}
+	return keys
 }
 
 // recordsIn yields the keys in the range of a scan, in their order.

@@ -150,9 +150,7 @@ func (s *State) advance(at slot, old, rec record, revision uint64) {
 	}
 	e := s.space.entry(at)
 	c := change{rec: rec, old: old, revision: revision, at: at, deleted: !live}
-	if e.last >= s.history.first {
-		c.back = uint32(s.history.next - e.last)
-	}
+	s.history.link(&c, e.last)
 	e.rec, e.last = rec, s.history.next
 	s.history.add(c, changeBytes+uint64(len(old)), changeSum(is, was))
 }
