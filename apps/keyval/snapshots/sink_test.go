@@ -260,3 +260,34 @@ func changed(r *rand.Rand, s aState) aState {
 	}
 	return next
 }
+
+// A large snapshot in one file is verified by its index. Damage to the state is still found, and
+// damage to the index is harmless.
+func TestOpenByIndex(t *testing.T) {
+	for file, wantErr := range map[string]bool{stateFile: true, indexFile: false} {
+		base, r := t.TempDir(), rand.New(rand.NewPCG(1, 2))
+		s, whole := mustOpenSharing(t, base, 1, func(bool) error { return nil }), aState{newBlock(r), newBlock(r)}
+		id, err := writeState(s, 5, whole)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, rc, err := s.Open(id)
+		if _, byIndex := rc.(*state); err != nil || !byIndex || rc.Close() != nil {
+			t.Fatalf("got a %T and %v, want the pieces of the index", rc, err)
+		}
+		name := filepath.Join(s.dir, id, file)
+		b, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b[len(b)/2] ^= 1
+		if err := os.WriteFile(name, b, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if !wantErr {
+			expectState(t, s, base, id, whole.bytes())
+		} else if _, _, err := s.Open(id); err == nil {
+			t.Errorf("a snapshot with a damaged %s was opened", file)
+		}
+	}
+}

@@ -108,9 +108,23 @@ func (s store) open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if p == nil {
-		return s.FileSnapshotStore.Open(id)
+	if p != nil {
+		return s.openParts(id, p)
 	}
+	// The hashes of the pieces are several times as fast as Raft's CRC-64. That still decides if
+	// they do not match, because the index may be what is damaged.
+	if p, _ = readList(filepath.Join(dir, indexFile)); p != nil {
+		if info, err := os.Stat(filepath.Join(dir, stateFile)); err == nil && info.Size() == p.size {
+			if meta, state, err := s.openParts(id, p); err == nil {
+				return meta, state, nil
+			}
+		}
+	}
+	return s.FileSnapshotStore.Open(id)
+}
+
+// openParts verifies the pieces of a snapshot, and then opens it.
+func (s store) openParts(id string, p *parts) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	all, err := s.FileSnapshotStore.List()
 	if err != nil {
 		return nil, nil, err
@@ -119,7 +133,7 @@ func (s store) open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if at < 0 {
 		return nil, nil, errors.New("meta.json cannot be read")
 	}
-	state, err := openState(dir, p)
+	state, err := openState(filepath.Join(s.dir, id), p)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/internal/await"
 )
 
 // hashicorp/raft bounds the log only by its number of entries, but one entry can hold mebibytes. So
@@ -20,6 +22,9 @@ const (
 
 	// snapshotPause is how long to wait before retrying a failed snapshot.
 	snapshotPause = 10 * time.Second
+
+	// replayPause is the interval at which the progress of the replay is checked.
+	replayPause = time.Second
 
 	// markBytes is the granularity with which the size of the applied log is tracked.
 	markBytes = 1 << 20
@@ -54,6 +59,13 @@ func (s *logSize) add(logs []*raft.Log) {
 		default:
 		}
 	}
+}
+
+// index returns the last entry that was applied.
+func (s *logSize) index() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.applied.index
 }
 
 // pin records that a snapshot of the applied state has begun.
@@ -105,11 +117,12 @@ func (r *Raft) snapshotBytes() uint64 {
 	return minSnapshotBytes + r.config.StateBytes()/stateDivisor
 }
 
-// boundLog takes a snapshot whenever the size of the log makes one due.
-func (r *Raft) boundLog() {
+// boundLog takes a snapshot whenever the size of the log makes one due. stored is the last
+// entry that the node had when it started.
+func (r *Raft) boundLog(stored uint64) {
 	for {
 		var again <-chan time.Time
-		if r.size.isDue(r.snapshotBytes()) && r.Raft.Snapshot().Error() != nil {
+		if r.size.isDue(r.snapshotBytes()) && r.awaitReplay(stored) && r.Raft.Snapshot().Error() != nil {
 			// Raft has logged why. The disk may be full, or the membership changing.
 			again = time.After(snapshotPause)
 		}
@@ -124,6 +137,18 @@ func (r *Raft) boundLog() {
 			return
 		}
 	}
+}
+
+// awaitReplay waits until the entries up to stored are applied, or applying them pauses. A snapshot
+// in the middle would slow the start down, and leave the rest of the log for the next start. It
+// returns false if Raft stops.
+func (r *Raft) awaitReplay(stored uint64) bool {
+	for before, now := uint64(0), r.size.index(); before < now && now < stored; before, now = now, r.size.index() {
+		if !await.Sleep(r.ctx, replayPause) {
+			return false
+		}
+	}
+	return true
 }
 
 // sizedSnapshots makes Raft keep fewer trailing entries when a snapshot completes and the log it

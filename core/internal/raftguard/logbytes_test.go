@@ -3,6 +3,7 @@ package raftguard
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -38,4 +39,23 @@ func TestLogBytes(t *testing.T) {
 		}
 		return shows
 	})
+}
+
+// A snapshot waits for the replay of the log, but not for entries that are never applied.
+func TestSnapshotAwaitsReplay(t *testing.T) {
+	for _, stored := range []uint64{50, 1000} {
+		synctest.Test(t, func(t *testing.T) {
+			r := &Raft{ctx: t.Context()}
+			r.size.add([]*raft.Log{{Index: 1}})
+			go func() {
+				for i := range uint64(49) {
+					time.Sleep(replayPause / 7)
+					r.size.add([]*raft.Log{{Index: i + 2}})
+				}
+			}()
+			if !r.awaitReplay(stored) || r.size.index() != 50 {
+				t.Errorf("with %d entries stored, it waited until entry %d, want 50", stored, r.size.index())
+			}
+		})
+	}
 }

@@ -1,18 +1,19 @@
 package raftguard
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
 
 // history is what a starting node has from earlier runs.
 type history struct {
-	snaps       raft.SnapshotStore
 	logs        raft.LogStore
 	metas       []*raft.SnapshotMeta // newest first
 	first, last uint64               // of the log; 0 when it is empty
@@ -20,40 +21,76 @@ type history struct {
 
 // repairHistory checks that snaps and logs together hold every entry, and prepares them for
 // hashicorp/raft. The returned store hides unreadable snapshots, which Raft would otherwise try
-// again.
+// again, and keeps the verified one open for Raft. The caller must release it.
 //
 // This file can be deleted when NewRaft returns an error where entries are missing.
-func repairHistory(snaps raft.SnapshotStore, logs raft.LogStore, log *slog.Logger) (raft.SnapshotStore, error) {
+func repairHistory(snaps raft.SnapshotStore, logs raft.LogStore, log *slog.Logger) (*checkedSnapshots, error) {
 	h, err := readHistory(snaps, logs)
 	if err != nil {
 		return nil, err
 	}
-	damaged, err := h.checkSnapshots(log)
+	checked := &checkedSnapshots{SnapshotStore: snaps, damaged: make(map[string]bool)}
+	if err = h.checkSnapshots(log, checked); err == nil {
+		err = h.dropCovered(log, checked.damaged)
+	}
 	if err != nil {
+		checked.release()
 		return nil, err
 	}
-	if err := h.dropCovered(log, damaged); err != nil {
-		return nil, err
-	}
-	if len(damaged) == 0 {
-		return snaps, nil
-	}
-	return withoutDamaged{snaps, damaged}, nil
+	return checked, nil
 }
 
-// withoutDamaged is a snapshot store that hides its damaged snapshots.
-type withoutDamaged struct {
+// checkedSnapshots is a snapshot store that hides its damaged snapshots. Opening a snapshot reads
+// all of it, so Raft gets the one that was opened for the check.
+type checkedSnapshots struct {
 	raft.SnapshotStore
 	damaged map[string]bool // by id
+	opened  atomic.Pointer[openSnapshot]
 }
 
-func (s withoutDamaged) List() ([]*raft.SnapshotMeta, error) {
+// openSnapshot is a snapshot that is open at its beginning.
+type openSnapshot struct {
+	io.Reader
+	io.Closer
+	id   string
+	meta *raft.SnapshotMeta
+}
+
+func (s *checkedSnapshots) List() ([]*raft.SnapshotMeta, error) {
 	metas, err := s.SnapshotStore.List()
 	return slices.DeleteFunc(metas, func(m *raft.SnapshotMeta) bool { return s.damaged[m.ID] }), err
 }
 
+func (s *checkedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	if o := s.opened.Load(); o != nil && o.id == id && s.opened.CompareAndSwap(o, nil) {
+		return o.meta, o, nil
+	}
+	return s.SnapshotStore.Open(id)
+}
+
+// check opens a snapshot, which verifies its checksum if the store keeps one, and leaves it open.
+func (s *checkedSnapshots) check(id string) error {
+	meta, rc, err := s.SnapshotStore.Open(id)
+	if err != nil {
+		return err
+	}
+	first := make([]byte, 1)
+	if _, err := io.ReadFull(rc, first); err != nil {
+		return errors.Join(fmt.Errorf("read: %w", err), rc.Close())
+	}
+	s.opened.Store(&openSnapshot{io.MultiReader(bytes.NewReader(first), rc), rc, id, meta})
+	return nil
+}
+
+// release closes the checked snapshot, unless Raft has taken it.
+func (s *checkedSnapshots) release() {
+	if o := s.opened.Swap(nil); o != nil {
+		_ = o.Close() // it was only read
+	}
+}
+
 func readHistory(snaps raft.SnapshotStore, logs raft.LogStore) (h history, err error) {
-	h.snaps, h.logs = snaps, logs
+	h.logs = logs
 	if h.metas, err = snaps.List(); err != nil {
 		return h, fmt.Errorf("list snapshots: %w", err)
 	}
@@ -68,31 +105,30 @@ func readHistory(snaps raft.SnapshotStore, logs raft.LogStore) (h history, err e
 
 // checkSnapshots refuses to start with an unreadable snapshot, unless the log reaches back to an
 // older readable one or to its own beginning. On its own, hashicorp/raft silently falls back and
-// loses the entries in between (restoreSnapshot in its api.go). It returns the ids of the snapshots
-// newer than the one to start from.
-func (h history) checkSnapshots(log *slog.Logger) (map[string]bool, error) {
-	damaged := make(map[string]bool)
+// loses the entries in between (restoreSnapshot in its api.go). It marks the snapshots that are newer
+// than the one to start from as damaged.
+func (h history) checkSnapshots(log *slog.Logger, checked *checkedSnapshots) error {
 	var errs error
 	lost := uint64(0) // newest index that only a damaged snapshot holds
 	good := uint64(0)
 	for _, m := range h.metas {
-		err := readable(h.snaps, m.ID)
+		err := checked.check(m.ID)
 		if err == nil {
 			good = m.Index
 			break
 		}
 		log.Error("a snapshot cannot be read", "id", m.ID, "error", err)
-		damaged[m.ID] = true
+		checked.damaged[m.ID] = true
 		errs = errors.Join(errs, fmt.Errorf("snapshot %s: %w", m.ID, err))
 		lost = max(lost, m.Index)
 	}
 	if errs != nil && !h.logHas(good+1, lost) {
-		return nil, fmt.Errorf("the newest snapshot is damaged and the log (%d to %d) does not reach back to an older one (up to %d): restore it, or let this node join again with an empty data directory: %w", h.first, h.last, good, errs)
+		return fmt.Errorf("the newest snapshot is damaged and the log (%d to %d) does not reach back to an older one (up to %d): restore it, or let this node join again with an empty data directory: %w", h.first, h.last, good, errs)
 	}
 	if h.first > good+1 {
-		return nil, fmt.Errorf("entries %d to %d are missing: the log begins at %d and no snapshot reaches it: restore the snapshots, or let this node join again with an empty data directory", good+1, h.first-1, h.first)
+		return fmt.Errorf("entries %d to %d are missing: the log begins at %d and no snapshot reaches it: restore the snapshots, or let this node join again with an empty data directory", good+1, h.first-1, h.first)
 	}
-	return damaged, nil
+	return nil
 }
 
 // logHas reports whether the log has every entry from low to high. A store that allows gaps has one
@@ -104,17 +140,4 @@ func (h history) logHas(low, high uint64) bool {
 		}
 	}
 	return true
-}
-
-// readable opens a snapshot, which verifies its checksum if the store keeps one.
-func readable(snaps raft.SnapshotStore, id string) error {
-	_, rc, err := snaps.Open(id)
-	if err != nil {
-		return err
-	}
-	var b [1]byte
-	if _, err := io.ReadFull(rc, b[:]); err != nil {
-		return errors.Join(fmt.Errorf("read: %w", err), rc.Close())
-	}
-	return rc.Close()
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 )
@@ -133,5 +134,27 @@ func TestDamagedSnapshotOfAWholeLog(t *testing.T) {
 		}
 		_, err := l.tryStart("node", setup{store: store, snapshots: unreadable{snapshotAt(l.T, 2, 1, `["a","b"]`)}})
 		return err != nil
+	})
+}
+
+// countedOpens counts how often snapshots are opened.
+type countedOpens struct {
+	raft.SnapshotStore
+	n int
+}
+
+func (s *countedOpens) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	s.n++
+	return s.SnapshotStore.Open(id)
+}
+
+// A store verifies a whole snapshot each time it is opened, so a start opens it once.
+func TestSnapshotIsOpenedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &lab{t, false, map[string]*raft.InmemTransport{}}
+		snapshots := &countedOpens{SnapshotStore: snapshotAt(t, 4, 2, `["old"]`)}
+		if n := l.start("node", setup{snapshots: snapshots}); snapshots.n != 1 || n.AppliedIndex() != 4 {
+			t.Errorf("opened %d times and restored up to %d, want once and 4", snapshots.n, n.AppliedIndex())
+		}
 	})
 }

@@ -108,6 +108,7 @@ func (r *Raft) Start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	defer snaps.release()
 	if c.Bootstrap {
 		self := raft.Server{ID: c.Raft.LocalID, Address: c.Address}
 		err := raft.BootstrapCluster(c.Raft, c.Store, withoutFirstTerm{c.Store}, snaps, r.Transport, raft.Configuration{Servers: []raft.Server{self}})
@@ -128,7 +129,8 @@ func (r *Raft) Start(ctx context.Context) error {
 	}
 	r.started.Store(true)
 	r.guard.Attach(r.Raft)
-	r.work.Go(r.boundLog)
+	stored := r.LastIndex()
+	r.work.Go(func() { r.boundLog(stored) })
 	r.work.Go(r.noticeSilence)
 	r.work.Go(r.campaignIfRemoved)
 	return nil
