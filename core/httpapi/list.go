@@ -392,10 +392,11 @@ func (h *Handler) pageOf(w *response, r *http.Request, l listing, body []byte) (
 			return page, body, err
 		}
 		h.memory.release(w, 0) // from an earlier attempt
-		if err := h.memory.reserve(w, r, sizeOf(page, l.Query)); err != nil {
+		size := sizeOf(page, l.Query)
+		if err := h.memory.reserve(w, r, size); err != nil {
 			return page, body, err
 		}
-		text, more := appendPage(body, page, l.Query)
+		text, more := appendPage(slices.Grow(body, size), page, l.Query)
 		switch {
 		case !more && l.atLeast != 0:
 			h.revisions.finish(page.Revision)

@@ -56,13 +56,13 @@ func (s *Server) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeRespon
 	if err := mayRead(ctx, keys); err != nil {
 		return nil, err
 	}
-	return s.readWithRetry(ctx, r, keys)
+	return s.readWithRetry(ctx, r, keys, 0)
 }
 
 // readWithRetry calls read, and retries if the newest revision is compacted during the read.
-func (s *Server) readWithRetry(ctx context.Context, r *pb.RangeRequest, keys fsm.Range) (*pb.RangeResponse, error) {
+func (s *Server) readWithRetry(ctx context.Context, r *pb.RangeRequest, keys fsm.Range, count uint64) (*pb.RangeResponse, error) {
 	for {
-		answer, err := s.read(r, keys)
+		answer, err := s.read(r, keys, count)
 		if r.Revision != 0 || !errors.As(err, new(*fsm.CompactedError)) || ctx.Err() != nil {
 			return answer, err
 		}
@@ -102,8 +102,9 @@ func (s *Server) nodeRevision(revision int64) (uint64, error) {
 	return uint64(revision) - 1, nil
 }
 
-// read serves r from this node's state.
-func (s *Server) read(r *pb.RangeRequest, keys fsm.Range) (*pb.RangeResponse, error) {
+// read serves r from this node's state. count is the number of keys in the range, or 0 if that is
+// not known yet.
+func (s *Server) read(r *pb.RangeRequest, keys fsm.Range, count uint64) (*pb.RangeResponse, error) {
 	at, err := s.nodeRevision(r.Revision)
 	switch {
 	case err != nil:
@@ -123,8 +124,9 @@ func (s *Server) read(r *pb.RangeRequest, keys fsm.Range) (*pb.RangeResponse, er
 	if err != nil {
 		return nil, err
 	}
-	count := uint64(len(items))
-	if more {
+	if !more {
+		count = uint64(len(items))
+	} else if count == 0 {
 		if count, _, err = s.node.Count(keys, at); err != nil {
 			return nil, err
 		}
@@ -165,7 +167,7 @@ func foundAs(key []byte, r node.Read) *mvccpb.KeyValue {
 	}
 }
 
-// pageKeys is how many keys are read under one hold of the state's lock.
+// pageKeys is how many keys are read from the state at a time.
 const pageKeys = 10_000
 
 // list reads the keys that r needs at one revision, and reports whether the range has more.
@@ -174,19 +176,23 @@ func (s *Server) list(r *pb.RangeRequest, keys fsm.Range, at uint64) (items []fs
 	if inOrder(r) && !filters(r) {
 		limit = r.Limit
 	}
+	var pages [][]fsm.KeyValue
+	listed := int64(0)
 	for q := (fsm.Query{Range: keys, Revision: at, KeysOnly: r.KeysOnly && r.SortTarget != pb.RangeRequest_VALUE}); ; {
 		if q.Limit = pageKeys; limit > 0 {
-			q.Limit = int(min(pageKeys, limit-int64(len(items))))
+			q.Limit = int(min(pageKeys, limit-listed))
 		}
 		page, err := s.node.List(q)
 		if err != nil {
 			return nil, false, 0, err
 		}
-		items = append(items, page.Items...)
-		if page.Next == "" || limit > 0 && int64(len(items)) == limit {
+		if listed += int64(len(page.Items)); page.Next == "" || limit > 0 && listed == limit {
+			if items = page.Items; len(pages) > 0 {
+				items = slices.Concat(append(pages, items)...)
+			}
 			return items, page.Next != "", page.Revision, nil
 		}
-		q.From, q.Revision = page.Next, page.Revision
+		pages, q.From, q.Revision = append(pages, page.Items), page.Next, page.Revision
 	}
 }
 
@@ -287,7 +293,7 @@ func (s *Server) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServer)
 		return err
 	}
 	if !inOrder(r) { // sorting needs the whole range
-		answer, err := s.readWithRetry(ctx, r, keys)
+		answer, err := s.readWithRetry(ctx, r, keys, 0)
 		if err != nil {
 			return err
 		}
@@ -295,6 +301,7 @@ func (s *Server) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServer)
 	}
 	part := proto.CloneOf(r)
 	var header *pb.ResponseHeader
+	left := uint64(0) // keys not sent yet, once the first part has counted them
 	for sent, limit := int64(0), int64(firstPart); ; {
 		if err := cmp.Or(ctx.Err(), callerIn(ctx).Check(toRead(keys))); err != nil { // access may have ended
 			return err
@@ -302,14 +309,14 @@ func (s *Server) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServer)
 		if part.Limit = limit; r.Limit > 0 {
 			part.Limit = min(limit, r.Limit-sent)
 		}
-		answer, err := s.readWithRetry(ctx, part, rangeOf(part.Key, part.RangeEnd))
+		answer, err := s.readWithRetry(ctx, part, rangeOf(part.Key, part.RangeEnd), left)
 		if err != nil {
 			return err
 		}
 		if header == nil {
 			header = answer.Header
 		}
-		if part.Revision == 0 {
+		if part.Revision <= 0 {
 			part.Revision = header.Revision
 		}
 		sent += int64(len(answer.Kvs))
@@ -321,6 +328,7 @@ func (s *Server) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServer)
 			answer.Count += sent - int64(len(answer.Kvs))
 		} else {
 			part.Key = slices.Concat(answer.Kvs[len(answer.Kvs)-1].Key, []byte{0})
+			left = uint64(answer.Count) - uint64(len(answer.Kvs))
 			answer.Header, answer.Count, answer.More = nil, 0, false
 			limit = min(2*limit, max(1, limit*partBytes/int64(size)))
 		}

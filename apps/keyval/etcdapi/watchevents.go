@@ -199,13 +199,17 @@ func (ws *watchStream) sendChanges(w *watcher, r *changesResponse, more bool) er
 // [grpc.ServerStream] sends it like any other message.
 type encoded [][]byte
 
-// codec is gRPC's protobuf codec, except that it passes encoded messages through.
+// codec is gRPC's protobuf codec, except that it passes encoded messages through and does not
+// copy the values of long ranges.
 type codec struct{ encoding.CodecV2 }
 
 func newCodec() codec { return codec{encoding.GetCodecV2("proto")} }
 
 // Marshal implements encoding.CodecV2.
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
+	if r, streamed := longRange(v); r != nil {
+		return encodeRange(r, streamed)
+	}
 	parts, is := v.(encoded)
 	if !is {
 		return c.CodecV2.Marshal(v)
