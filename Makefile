@@ -6,7 +6,7 @@ MODULES := $(GO) run ./modules
 PACKAGE := github.com/forkbikash/keyval/apps/keyval
 
 .DEFAULT_GOAL := build
-.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate controls scorecard scorecard-transports etcd-suites etcd-diff fuzz bench-results bench-recovery bench-sizes bench-backup bench-peers bench-etcd bench-freshness bench-kubernetes bench-kubernetes-writes bench-kubernetes-puts bench-kubernetes-nodes bench-handovers bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
+.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate controls scorecard scorecard-transports etcd-suites etcd-diff fuzz bench-results bench-recovery bench-sizes bench-backup bench-peers bench-etcd bench-freshness bench-kubernetes bench-kubernetes-writes bench-kubernetes-puts bench-kubernetes-nodes bench-millions bench-handovers bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
 
 help: ## print this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-14s %s\n", $$1, $$2 }' Makefile
@@ -203,6 +203,12 @@ bench-kubernetes-puts: build tools-etcd ## run etcd's benchmark with few clients
 
 bench-kubernetes-nodes: build tools-etcd ## find how many Kubernetes nodes keyval and etcd carry with a p99 below 50 ms
 	@$(call kubernetes-bench,nodes)
+
+KEYS ?= 3200000
+
+bench-millions: build tools-etcd ## measure one node with many keys, beside etcd, in ten minutes and 12 GB: KEYS=3200000
+	@sh scripts/measured.sh docs/bench/millions.txt 'make bench-millions KEYS=$(KEYS)$(if $(PEERS_FLAGS), PEERS_FLAGS="$(PEERS_FLAGS)")' \
+		sh -c '$(PEERS) -millions $(KEYS) $(PEERS_FLAGS)'
 
 bench-handovers: ## count the goroutines and threads that a write wakes, and each line that does it: CLIENTS=64
 	@cd bench/handovers && $(GO) run . -clients '$(CLIENTS)' $(HANDOVERS_FLAGS)

@@ -27,6 +27,7 @@ func main() {
 	flag.StringVar(&p.dir, "dir", "", "where the clusters keep their data (default: the temporary directory)")
 	which := flag.String("run", "", "run only the cases that match this regular `expression`, such as op=write/nodes=3")
 	names := flag.String("peers", "", "run only these peers, such as keyval,etcd")
+	millions := flag.Int("millions", 0, "instead of the cases, measure one node of etcd and of keyval with this many `keys`")
 	serve := flag.String("serve-nothing", "", "run the server of the peer 'nothing' at this `address`")
 	serveEtcd := flag.String("serve-nothing-etcd", "", "run the server of the peer 'nothing-etcd-api' at this `address`")
 	flag.Parse()
@@ -39,7 +40,9 @@ func main() {
 		os.Exit(1)
 	}
 	err := p.choose(table(programs), *names, *which)
-	if err == nil {
+	if err == nil && *millions > 0 {
+		err = p.measureMillions(ctx, programs, *millions)
+	} else if err == nil {
 		err = p.run(ctx)
 	}
 	stop()

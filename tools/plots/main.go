@@ -23,7 +23,7 @@ func run(docs string) error {
 	var errs []error
 	summary, details := make(map[string]string), make(map[string]string)
 	for _, name := range []string{
-		"clusters.txt", "recovery.txt", "sizes.txt", "backup.txt", "peers.txt", "etcd.txt", "freshness.txt",
+		"clusters.txt", "recovery.txt", "sizes.txt", "backup.txt", "millions.txt", "peers.txt", "etcd.txt", "freshness.txt",
 		"kubernetes.txt", "kubernetes-writes.txt", "kubernetes-puts.txt", "kubernetes-nodes.txt",
 	} {
 		f, err := read(filepath.Join(dir, name))

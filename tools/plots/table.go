@@ -53,6 +53,10 @@ var grids = []grid{
 		columns: []column{{"once", "times=1", "ms"}, {"10 times", "times=10", "ms"}, {"100 times", "times=100", "ms"}},
 	},
 	{
+		name: "millions", from: "millions.txt", selection: selection{what: "Millions"}, rows: "what",
+		columns: []column{{"etcd", "peer=etcd", "value"}, {"keyval", "peer=keyval", "value"}},
+	},
+	{
 		name: "backup", from: "backup.txt", selection: selection{what: "Backup"}, rows: "during",
 		columns: []column{
 			{"p50 µs, 100,000 keys", "keys=100000", "p50-µs"},
