@@ -203,8 +203,9 @@ func (l *large) fill(ctx context.Context) error {
 	for w := range writers {
 		filling.Go(func() {
 			random, value := rand.NewChaCha8([32]byte{byte(w)}), make([]byte, largeValue)
-			for from := 0; errs[w] == nil; {
-				if from = int(next.Add(batch)) - batch; from >= l.Keys {
+			for errs[w] == nil {
+				from := int(next.Add(batch)) - batch
+				if from >= l.Keys {
 					return
 				}
 				var puts []clientv3.Op

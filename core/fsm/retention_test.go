@@ -13,7 +13,7 @@ import (
 func TestHistoryLimits(t *testing.T) {
 	const mib = 1 << 20
 	compact := command.Compact(1)
-	set := func(s *pb.Settings) *pb.Command { return command.Configure(s) }
+	set := command.Configure
 	for _, test := range []struct {
 		name             string
 		commands         []*pb.Command

@@ -64,7 +64,7 @@ func TestKubernetesAnnouncesItsCompactions(t *testing.T) {
 
 func TestLeaderCapsTheHistoryForAll(t *testing.T) {
 	const memory = 768 << 20
-	bubble(t, func(t *testing.T, net *network) {
+	bubble(t, func(_ *testing.T, net *network) {
 		cfg := net.config("n0")
 		cfg.Bootstrap, cfg.MemoryBytes = true, memory
 		small := net.start(cfg)

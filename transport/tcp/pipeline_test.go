@@ -111,7 +111,7 @@ func newNoticeRig(t *testing.T, to transport.Transport) noticeRig {
 		t.Fatal(err)
 	}
 	r := noticeRig{p, p.(transport.Notifier), commits}
-	if r.Notify(commitOf(1)) {
+	if r.Notify(firstCommit()) {
 		t.Fatal("a notice was sent before its entry")
 	}
 	if err := r.call(&raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{{Index: 1}}}); err != nil {
@@ -133,8 +133,8 @@ func (r noticeRig) call(args *raft.AppendEntriesRequest) error {
 	return sent.Error()
 }
 
-func commitOf(index uint64) *raft.AppendEntriesRequest {
-	return &raft.AppendEntriesRequest{Term: 1, PrevLogEntry: index, PrevLogTerm: 1, LeaderCommitIndex: index}
+func firstCommit() *raft.AppendEntriesRequest {
+	return &raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 1, PrevLogTerm: 1, LeaderCommitIndex: 1}
 }
 
 // Notices get no response, and only so many may be sent before the next one.
@@ -142,12 +142,12 @@ func TestNotices(t *testing.T) {
 	r := newNoticeRig(t, open(t, transport.Config{ID: "follower"}))
 	for range 2 {
 		sent := 0
-		for r.Notify(commitOf(1)) {
+		for r.Notify(firstCommit()) {
 			if sent++; <-r.commits != 1 || sent > maxUnconfirmed/100 {
 				t.Fatalf("notice %d is wrong, or one too many", sent)
 			}
 		}
-		if err := r.call(commitOf(1)); err != nil || sent == 0 {
+		if err := r.call(firstCommit()); err != nil || sent == 0 {
 			t.Fatalf("after %d notices: %v, want some and no error", sent, err)
 		}
 		<-r.commits
@@ -159,13 +159,13 @@ func TestRefusedNoticeEndsThePipeline(t *testing.T) {
 	if !r.Notify(&raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 1}) {
 		t.Fatal("the notice was not sent")
 	}
-	if r.call(commitOf(1)) == nil {
+	if r.call(firstCommit()) == nil {
 		t.Error("the next request succeeded")
 	}
 }
 
 func TestNoNoticesToOlderReleases(t *testing.T) {
-	if r := newNoticeRig(t, openOlder(t)); r.Notify(commitOf(1)) {
+	if r := newNoticeRig(t, openOlder(t)); r.Notify(firstCommit()) {
 		t.Error("a notice was sent to a peer that does not offer them")
 	}
 }
