@@ -18,8 +18,6 @@ require (
 	pgregory.net/rapid v1.3.0
 )
 
-require github.com/forkbikash/keyval/rafttransport v0.1.0 // indirect
-
 require (
 	github.com/armon/go-metrics v0.4.1 // indirect
 	github.com/fatih/color v1.13.0 // indirect

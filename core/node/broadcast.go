@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/core/internal/await"
-	"github.com/forkbikash/keyval/transport"
 )
 
 // hashicorp/raft sends followers the commit index with the next entry, or up to two CommitTimeouts
@@ -157,6 +156,11 @@ func (t *commitBroadcaster) request(index uint64) *raft.AppendEntriesRequest {
 	}
 }
 
+// notifier is rafttransport.Notifier, which core does not import.
+type notifier interface {
+	Notify(*raft.AppendEntriesRequest) bool
+}
+
 // notifiers holds the open pipelines that can send notices, by follower.
 type notifiers struct{ pipelines sync.Map }
 
@@ -168,11 +172,11 @@ func (n *notifiers) notify(id raft.ServerID, args *raft.AppendEntriesRequest) bo
 
 // add registers the pipeline to id if it can send notices, and returns the pipeline for Raft.
 func (n *notifiers) add(id raft.ServerID, p raft.AppendPipeline) raft.AppendPipeline {
-	notifier, ok := p.(transport.Notifier)
+	notices, ok := p.(notifier)
 	if !ok {
 		return p
 	}
-	added := &noticePipeline{p, notifier, n, id}
+	added := &noticePipeline{p, notices, n, id}
 	n.pipelines.Store(id, added)
 	return added
 }
@@ -181,7 +185,7 @@ func (n *notifiers) add(id raft.ServerID, p raft.AppendPipeline) raft.AppendPipe
 // CommitTimeout, and learns nothing from the response that heartbeats do not tell it.
 type noticePipeline struct {
 	raft.AppendPipeline
-	notifier transport.Notifier
+	notifier notifier
 	owner    *notifiers
 	id       raft.ServerID
 }
