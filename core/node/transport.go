@@ -12,7 +12,6 @@ import (
 
 	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/raftguard"
-	"github.com/forkbikash/keyval/core/internal/rule"
 )
 
 // memberTransport wraps a node's transport. It redirects requests to members that have moved, and
@@ -63,9 +62,6 @@ func (t memberTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 // its replication.go), so a member that returns would wait that long for its entries. It does not
 // delay a leadership transfer, or anything after the term or the membership has ended.
 func (n *Node) awaitReturn(id raft.ServerID, term uint64) {
-	if rule.Off("heartbeat-term") || rule.Off("commit-bound") {
-		return // these controls provoke their faults during Raft's pause
-	}
 	isMember := func(s raft.Server) bool { return s.ID == id }
 	for n.silences.has(id) && n.raft.State() == raft.Leader && n.Term() == term &&
 		len(n.handingOver) == 0 && slices.ContainsFunc(n.servers(), isMember) {

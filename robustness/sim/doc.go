@@ -15,7 +15,8 @@
 //
 // These overlap: kills, power loss, pauses and busy CPUs; partitions that heal at any time,
 // mostly after another node has become the leader; slow, stalled and damaged disks, and new
-// leaders whose first write is slow; leadership transfers whose message arrives late; and
+// leaders whose first write is slow; deposed leaders that return during the election;
+// elections that one node misses; leadership transfers whose message arrives late; and
 // members that are replaced, drained or temporarily demoted.
 //
 // # Controls

@@ -15,10 +15,11 @@ type elections struct {
 	deposed *trigger // a leader was cut off from the others
 	stood   *trigger // a node became a candidate in a new term
 
-	mu   sync.Mutex
-	last uint64        // the latest term with a candidate
-	term uint64        // the term of the newest leader
-	slow time.Duration // how long a leader's first entry takes to write
+	mu        sync.Mutex
+	last      uint64        // the latest term with a candidate
+	candidate *machine      // the first in that term
+	term      uint64        // the term of the newest leader
+	slow      time.Duration // how long a leader's first entry takes to write
 }
 
 func newElections() *elections {
@@ -39,14 +40,28 @@ func (s *elections) write(term uint64) {
 }
 
 // save is called before a node saves a term. The first node to save it is the candidate.
-func (s *elections) save(term uint64) {
+func (s *elections) save(m *machine, term uint64) {
 	s.mu.Lock()
 	stands := term > s.last
-	s.last = max(s.last, term)
+	if stands {
+		s.last, s.candidate = term, m
+	}
 	s.mu.Unlock()
 	if stands {
 		s.stood.fire()
 	}
+}
+
+// awaitCandidate returns the next node that becomes a candidate, or nil if none does within limit.
+func (s *elections) awaitCandidate(limit time.Duration) *machine {
+	select {
+	case <-s.stood.fired():
+	case <-time.After(limit):
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.candidate
 }
 
 // awaitLeader blocks until a new leader is elected. It returns false if ctx ends first.
@@ -137,6 +152,13 @@ func (m *missed) by(from, to string) (next <-chan struct{}, entries time.Duratio
 	return m.next, m.entries
 }
 
+// isMissedBy reports whether node is missing an election.
+func (m *missed) isMissedBy(node string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.next != nil && m.node == node
+}
+
 // hold blocks a request while messages between the two nodes are held back.
 func (m *missed) hold(from, to string, request *raft.AppendEntriesRequest) {
 	next, entries := m.by(from, to)
@@ -167,48 +189,69 @@ func (m *missed) end() {
 }
 
 // missLeader transfers leadership while one node, whose processor is busy, does not hear
-// about it. The other nodes are then cut off from the new leader and elect another.
+// about it. The other nodes are then cut off from the new leader and elect another. The node
+// is still saving the first of these terms when it is asked to vote in the second.
 func (c *cluster) missLeader() (string, func()) {
 	old := c.leader()
-	if old == nil {
+	if old == nil || len(c.machines) < 3 {
 		return "", nil
 	}
-	misses := c.machines[len(c.machines)-1] // on a tie, the first machine becomes leader
-	if misses == old.machine {
-		misses = c.machines[len(c.machines)-2]
+	heir, misses := c.randomPair()
+	for heir == old.machine || misses == old.machine {
+		heir, misses = c.randomPair()
 	}
 	if !c.missed.begin(old.machine.id, misses.id, c.soon()) {
 		return "", nil
 	}
 	misses.taken.Store(int64(100 * time.Millisecond))
-	isolated := make(chan *machine, 1)
+	elected := make(chan struct{})
 	c.running.Go(func() {
+		defer close(elected)
 		defer c.missed.end()
-		next := c.handOver(old)
-		if next == nil || next.machine == misses {
-			isolated <- nil
+		if !c.handOver(old, heir) {
 			return
 		}
-		c.cutOff(next.machine, true, misses)
-		isolated <- next.machine
-		c.elections.stood.await(10 * time.Second)
+		c.cutOff(heir, true, misses)
+		if next := c.elections.awaitCandidate(10 * time.Second); next != nil && next != misses {
+			misses.termDelay.Store(int64(c.between(100*time.Millisecond, 500*time.Millisecond)))
+		}
 	})
 	return misses.id, func() {
-		if m := <-isolated; m != nil {
-			c.cutOff(m, false, misses)
-		}
+		<-elected
+		c.cutOff(heir, false, misses)
 		misses.taken.Store(0)
 	}
 }
 
-// handOver transfers leadership away from p and returns the new leader, or nil.
-func (c *cluster) handOver(p *process) *process {
+// returnLeader cuts the leader off until another node becomes a candidate. The old leader
+// returns with entries that no other node has, while its successor writes its first entry
+// slowly and waits for the processor in the middle of its requests.
+func (c *cluster) returnLeader() (string, func()) {
+	old := c.leader()
+	if old == nil {
+		return "", nil
+	}
+	c.cutOff(old.machine, true)
+	next := c.elections.awaitCandidate(5 * time.Second)
+	c.cutOff(old.machine, false)
+	if next != nil {
+		_, end := c.slowFirstWrite()
+		next.taken.Store(int64(200 * time.Millisecond))
+		c.elections.led.await(3 * time.Second)
+		next.taken.Store(0)
+		end()
+	}
+	return old.machine.id, nil
+}
+
+// handOver transfers leadership from p to heir, and reports whether a new leader was elected.
+func (c *cluster) handOver(p *process, heir *machine) bool {
 	led := c.elections.led.fired()
-	c.running.Go(p.node.HandOver)
+	c.running.Go(func() { _, _ = p.node.MoveLeadership(p.ctx, heir.id) }) // other faults may prevent it
 	select {
 	case <-led:
-		return c.leader()
+		return true
 	case <-time.After(3 * time.Second):
-		return nil
+		return false
 	}
 }

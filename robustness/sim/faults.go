@@ -25,6 +25,7 @@ var faults = []fault{
 	{"one-way partition", 3, (*cluster).cutOneWay},
 	{"isolation", 3, (*cluster).isolate},
 	{"deposed leader", 3, (*cluster).depose},
+	{"returning leader", 1, (*cluster).returnLeader},
 	{"missed leader", 1, (*cluster).missLeader},
 	{"flapping link", 1, (*cluster).flap},
 	{"bad network", 3, (*cluster).degradeNetwork},

@@ -40,6 +40,8 @@ type machine struct {
 	snaps raft.SnapshotStore
 	taken atomic.Int64 // longest wait for the processor, in nanoseconds
 
+	termDelay atomic.Int64 // how long the next saving of a term waits for the processor
+
 	incarnation uint64
 
 	changing chan struct{} // a mutex for starting and stopping; synctest treats it as durably blocking

@@ -254,7 +254,8 @@ func (s crashStore) SetUint64(key []byte, value uint64) error {
 	m := s.process.machine
 	isTerm := string(key) == "CurrentTerm" // as hashicorp/raft calls it
 	if isTerm {
-		m.sim.elections.save(value)
+		m.sim.elections.save(m, value)
+		time.Sleep(time.Duration(m.termDelay.Swap(0)))
 	}
 	m.yield()
 	if saved, err := s.GetUint64(key); isTerm && err == nil && saved > value {

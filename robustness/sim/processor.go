@@ -50,6 +50,15 @@ func (b busy) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raf
 	return b.Transport.RequestVote(id, target, args, resp)
 }
 
+// RequestPreVote implements raft.WithPreVote. A node that misses an election cannot campaign, which
+// would bring it to the term that it missed.
+func (b busy) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	if b.machine.sim.missed.isMissedBy(b.machine.id) {
+		return errRefused
+	}
+	return b.WithPreVote.RequestPreVote(id, target, args, resp)
+}
+
 // TimeoutNow implements raft.Transport. Half of the time, the network delivers a late
 // duplicate, possibly under a different leader.
 func (b busy) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
