@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/tap"
 
 	"github.com/forkbikash/keyval/transport/grpctransport/raftpb"
+	"github.com/forkbikash/keyval/transport/internal/heartbeat"
 	"github.com/forkbikash/keyval/transport/internal/hostport"
 	"github.com/forkbikash/keyval/transport/internal/identity"
 )
@@ -119,7 +120,7 @@ type service struct {
 // receives its text.
 func ask[Resp any](ctx context.Context, n *network, answer chan raft.RPCResponse, command any, data io.Reader) (*Resp, error) {
 	rpc := raft.RPC{Command: command, Reader: data, RespChan: answer}
-	if handle := n.heartbeat.Load(); handle != nil && *handle != nil && isHeartbeat(command) {
+	if handle := n.heartbeat.Load(); handle != nil && *handle != nil && heartbeat.Is(command) {
 		(*handle)(rpc)
 	} else {
 		select {
@@ -141,20 +142,6 @@ func ask[Resp any](ctx context.Context, n *network, answer chan raft.RPCResponse
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-}
-
-// isHeartbeat uses the same test as handleCommand in Raft's net_transport.go.
-func isHeartbeat(command any) bool {
-	req, ok := command.(*raft.AppendEntriesRequest)
-	if !ok {
-		return false
-	}
-	leader := req.Addr
-	if len(leader) == 0 {
-		leader = req.Leader //nolint:staticcheck // deprecated, and still sent
-	}
-	return req.Term != 0 && leader != nil && req.PrevLogEntry == 0 && req.PrevLogTerm == 0 &&
-		len(req.Entries) == 0 && req.LeaderCommitIndex == 0
 }
 
 func newResponseChan() chan raft.RPCResponse { return make(chan raft.RPCResponse, 1) }

@@ -7,6 +7,8 @@ import (
 	"net"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/transport/internal/heartbeat"
 )
 
 // Consumer implements raft.Transport.
@@ -89,7 +91,7 @@ func readRPC(s *stream, kind byte) (rpc raft.RPC, err error) {
 
 // deliver passes a request to Raft. A heartbeat bypasses the queue, which a slow disk may block.
 func (n *network) deliver(rpc raft.RPC) error {
-	if handle := n.heartbeats.Load(); handle != nil && *handle != nil && isHeartbeat(rpc.Command) {
+	if handle := n.heartbeats.Load(); handle != nil && *handle != nil && heartbeat.Is(rpc.Command) {
 		(*handle)(rpc)
 		return nil
 	}
@@ -99,13 +101,6 @@ func (n *network) deliver(rpc raft.RPC) error {
 	case <-n.layer.ctx.Done():
 		return raft.ErrTransportShutdown
 	}
-}
-
-// isHeartbeat is the test of raft.NetworkTransport (handleCommand in its net_transport.go).
-func isHeartbeat(command any) bool {
-	r, ok := command.(*raft.AppendEntriesRequest)
-	return ok && r.Term != 0 && (len(r.Addr) > 0 || r.Leader != nil) && //nolint:staticcheck // deprecated, and still sent
-		r.PrevLogEntry == 0 && r.PrevLogTerm == 0 && len(r.Entries) == 0 && r.LeaderCommitIndex == 0
 }
 
 func (n *network) await(responses <-chan raft.RPCResponse) (raft.RPCResponse, error) {
