@@ -7,11 +7,15 @@ package etcdapi
 import (
 	"context"
 	"crypto/tls"
+	"io"
 	"net"
 	"net/http"
 	"net/url"
+	"strings"
 	"sync"
+	"time"
 
+	"golang.org/x/net/http2"
 	"google.golang.org/grpc/peer"
 )
 
@@ -40,6 +44,10 @@ type router struct {
 // for it in Shutdown, and closes it in Close.
 func (r *router) serve(web *http.Server, conn *tls.Conn, h http.Handler) {
 	c := newHTTP2Conn(web, conn, h)
+	if !adequateForHTTP2(&c.state) {
+		refuseInadequate(conn)
+		return
+	}
 	if r.perRequest != nil && r.perRequest(&c.state) {
 		r.serveHTTP(c)
 		return
@@ -60,6 +68,28 @@ func (r *router) serve(web *http.Server, conn *tls.Conn, h http.Handler) {
 		c.refused = true
 	}
 	r.serveHTTP(c)
+}
+
+// adequateForHTTP2 reports whether RFC 9113, section 9.2, allows HTTP/2 on a connection: with
+// TLS 1.2, it requires an ephemeral key exchange and an AEAD cipher. Go's default suites include
+// others. Neither gRPC's transport nor the inner server can check this, since they do not see TLS.
+func adequateForHTTP2(state *tls.ConnectionState) bool {
+	if state.Version != tls.VersionTLS12 {
+		return state.Version > tls.VersionTLS12
+	}
+	suite := tls.CipherSuiteName(state.CipherSuite)
+	return strings.HasPrefix(suite, "TLS_ECDHE_") && (strings.Contains(suite, "_GCM_") || strings.Contains(suite, "_CHACHA20_"))
+}
+
+// refuseInadequate tells a client why its connection is about to be closed.
+func refuseInadequate(conn *tls.Conn) {
+	reason := "HTTP/2 prohibits the cipher suite " + tls.CipherSuiteName(conn.ConnectionState().CipherSuite) +
+		": use TLS 1.3, or ECDHE with GCM or ChaCha20"
+	f := http2.NewFramer(conn, nil)
+	if conn.SetDeadline(time.Now().Add(time.Second)) == nil && f.WriteSettings() == nil &&
+		f.WriteGoAway(0, http2.ErrCodeInadequateSecurity, []byte(reason)) == nil {
+		_, _ = io.CopyN(io.Discard, conn, maxHeaderBytes) // closing with unread data would reset the connection
+	}
 }
 
 func (r *router) serveHTTP(c *http2Conn) {

@@ -102,6 +102,45 @@ func TestTLSTransport(t *testing.T) {
 	}
 }
 
+func TestTLSProhibitedCipherSuites(t *testing.T) {
+	web := behind(t, new(middleware), httpapi.Options{}, nil)
+	offering := func(suites ...uint16) *tls.Config {
+		c := trusting(web)
+		c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS12
+		c.CipherSuites, c.NextProtos = suites, []string{"h2"}
+		return c
+	}
+	for _, c := range []*tls.Config{
+		offering(tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256),
+		offering(tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256),
+	} {
+		mustPut(t, connect(t, web, grpc.WithTransportCredentials(credentials.NewTLS(c))))
+	}
+
+	conn, err := tls.Dial("tcp", web.Listener.Addr().String(), offering(tls.TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA, tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	f := http2.NewFramer(conn, conn)
+	_, err = io.WriteString(conn, http2.ClientPreface)
+	if err := errors.Join(err, f.WriteSettings(), conn.SetDeadline(time.Now().Add(30*time.Second))); err != nil {
+		t.Fatal(err)
+	}
+	for {
+		frame, err := f.ReadFrame()
+		if err != nil {
+			t.Fatalf("got %v, want GOAWAY", err)
+		}
+		if away, ok := frame.(*http2.GoAwayFrame); ok {
+			if away.ErrCode != http2.ErrCodeInadequateSecurity {
+				t.Errorf("got %v, want INADEQUATE_SECURITY", away.ErrCode)
+			}
+			return
+		}
+	}
+}
+
 // The middleware can refuse a client. Once it stops refusing, the client moves to gRPC's transport.
 func TestTLSMiddlewareRefuses(t *testing.T) {
 	var m middleware
