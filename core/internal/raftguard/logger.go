@@ -36,6 +36,9 @@ var perElection = map[string]bool{
 	"Election timeout reached, restarting election": true, "pre-vote campaign failed, waiting for election timeout": true,
 }
 
+// partialSnapshot is logged whenever the snapshots are listed while one is being written.
+const partialSnapshot = "found temporary snapshot"
+
 // repeated reports whether a message adds nothing new.
 func (s slogSink) repeated(msg string) bool {
 	switch {
@@ -46,7 +49,7 @@ func (s slogSink) repeated(msg string) bool {
 	case perElection[msg]:
 		return s.electing.Load()
 	}
-	return perAttempt[msg]
+	return perAttempt[msg] || msg == partialSnapshot
 }
 
 func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any) {

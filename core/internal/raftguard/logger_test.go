@@ -23,3 +23,20 @@ func TestLoggerInJSON(t *testing.T) {
 		}
 	}
 }
+
+func TestNoWarningWhileASnapshotIsWritten(t *testing.T) {
+	var out bytes.Buffer
+	log := Logger(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelWarn})))
+	store, err := raft.NewFileSnapshotStoreWithLogger(t.TempDir(), 1, log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sink, err := store.Create(raft.SnapshotVersionMax, 1, 1, raft.Configuration{}, 1, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = store.List()
+	if err := errors.Join(err, sink.Cancel()); err != nil || out.Len() > 0 {
+		t.Errorf("got %v and the log %q, want neither", err, out.String())
+	}
+}
