@@ -290,7 +290,7 @@ install-check: ## go install the program from a proxy that serves the working tr
 
 # Commits that keyval must stay compatible with: the first release, and later commits whose
 # exported names, routes and flags came into use.
-RELEASES := d1b1f53 aba24ca 7df5069 ec7a4f1 b50ed3e 4f40cf6 f923032 942d331
+RELEASES := d1b1f53 aba24ca 7df5069 ec7a4f1 b50ed3e 4f40cf6 f923032 942d331 8ae748f
 # Each was checked against its predecessors, so checking the newest covers all.
 RELEASED ?= $(lastword $(RELEASES))
 

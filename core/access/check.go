@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"fmt"
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
@@ -22,6 +23,10 @@ func (r *Rules) Check(u *User, c *pb.Command) error {
 		return nil
 	case *pb.Command_Txn:
 		return u.checkTxn(op.Txn)
+	case *pb.Command_Revert: // the result reveals which keys differ
+		return cmp.Or(u.checkWriteAll(op.Revert.GetFrom(), op.Revert.GetTo()), u.CheckReadAll(op.Revert.GetFrom(), op.Revert.GetTo()))
+	case *pb.Command_Purge: // it also compacts
+		return cmp.Or(u.checkWriteAll(op.Purge.GetFrom(), op.Purge.GetTo()), u.CheckRight(pb.Right_RIGHT_SETTINGS))
 	case *pb.Command_Configure:
 		return u.CheckRight(pb.Right_RIGHT_SETTINGS)
 	case *pb.Command_Compact: // all users share the history
@@ -75,6 +80,13 @@ func (u *User) CheckWrite(key []byte) error {
 	return &DeniedError{User: u.Name(), From: string(key), Write: true}
 }
 
+func (u *User) checkWriteAll(from, to []byte) error {
+	if u.MayWriteAll(from, to) {
+		return nil
+	}
+	return &DeniedError{User: u.Name(), From: string(from), To: string(to), Range: true, Write: true}
+}
+
 func (u *User) checkMutation(m *pb.Mutation) error {
 	all, isRange := m.GetAction().(*pb.Mutation_DeleteRange)
 	if !isRange {
@@ -86,8 +98,8 @@ func (u *User) checkMutation(m *pb.Mutation) error {
 		return u.CheckWrite(m.GetKey())
 	}
 	to := all.DeleteRange.GetTo()
-	if !u.MayWriteAll(m.GetKey(), to) {
-		return &DeniedError{User: u.Name(), From: string(m.GetKey()), To: string(to), Range: true, Write: true}
+	if err := u.checkWriteAll(m.GetKey(), to); err != nil {
+		return err
 	}
 	if m.GetPrevious() {
 		return u.CheckReadAll(m.GetKey(), to)

@@ -133,6 +133,24 @@ func SentAfter(c *pb.Command, answered uint64) *pb.Command {
 	return c
 }
 
+// WithMessage gives c a message, which the history shows with its changes, and returns c. The
+// message must be UTF-8.
+func WithMessage(c *pb.Command, message string) *pb.Command {
+	c.Message = message
+	return c
+}
+
+// Revert returns a command that gives keys the values that they had at an earlier revision.
+func Revert(r *pb.Revert) *pb.Command {
+	return &pb.Command{Op: &pb.Command_Revert{Revert: r}}
+}
+
+// Purge returns a command that removes the earlier versions of the keys in [from, to). An empty to
+// means no upper bound.
+func Purge(from, to []byte) *pb.Command {
+	return &pb.Command{Op: &pb.Command_Purge{Purge: &pb.Purge{From: from, To: to}}}
+}
+
 // StageBackup returns a command that stages a part of a backup. Parts must come in order, and
 // offset 0 discards the parts staged before. id identifies the restore.
 func StageBackup(id, offset uint64, part []byte) *pb.Command {

@@ -3,6 +3,7 @@ package command
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -21,6 +22,8 @@ var (
 
 	// ErrCorrupt means that an entry is not one that keyval wrote.
 	ErrCorrupt = errors.New("log entry is not a keyval command")
+
+	errTruncated = fmt.Errorf("%w: it is truncated", ErrCorrupt)
 )
 
 // Append adds c to an entry and returns the extended buffer. An empty entry is started in the
@@ -56,6 +59,21 @@ func Append(entry []byte, c *pb.Command) ([]byte, error) {
 	return b, nil
 }
 
+const (
+	// timeVersion is the first version whose entries have a time.
+	timeVersion = 8
+	// maxTime is the end of the year 9998 in Unix milliseconds. RFC 3339 cannot express much more.
+	maxTime = 253_370_764_799_999
+)
+
+// AppendTime completes an entry with the time at which it is proposed, if its version has one.
+func AppendTime(entry []byte, t time.Time) []byte {
+	if entry[0] < timeVersion {
+		return entry
+	}
+	return appendNumber(entry, 2, uint64(min(max(0, t.UnixMilli()), maxTime)))
+}
+
 // Size returns the number of bytes that c adds to an entry.
 func Size(c *pb.Command) int {
 	s, ok := plainSizes(c)
@@ -76,6 +94,15 @@ func Decode(b []byte) ([]*pb.Command, error) { return new(Decoder).Decode(b) }
 type Decoder struct {
 	commands []*pb.Command
 	plain    []*plain
+	time     int64
+}
+
+// Time returns when the entry that was last decoded was proposed, or zero if it does not say.
+func (d *Decoder) Time() time.Time {
+	if d.time == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(d.time)
 }
 
 // Decode is like the function [Decode], but its result is valid only until the next call.
@@ -86,15 +113,21 @@ func (d *Decoder) Decode(b []byte) ([]*pb.Command, error) {
 	if b[0] < firstVersion || b[0] > Version {
 		return nil, fmt.Errorf("%w (entry version %d, this build knows up to %d)", ErrUnknownVersion, b[0], Version)
 	}
-	d.commands = d.commands[:0]
+	d.commands, d.time = d.commands[:0], 0
 	plain := 0
 	for entry := (fields{rest: b[1:]}); len(entry.rest) > 0; {
+		if b[0] >= timeVersion && entry.next(2, protowire.VarintType) {
+			if d.time = int64(min(entry.number(2), maxTime)); entry.bad {
+				return nil, errTruncated
+			}
+			continue
+		}
 		if !entry.next(1, protowire.BytesType) {
 			return nil, unknownField(entry.rest)
 		}
 		c := entry.bytes(1)
 		if entry.bad {
-			return nil, fmt.Errorf("%w: it is truncated", ErrCorrupt)
+			return nil, errTruncated
 		}
 		if plain == len(d.plain) {
 			d.plain = append(d.plain, newPlain())

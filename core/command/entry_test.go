@@ -48,6 +48,8 @@ func everyCommand() []*pb.Command {
 		Configure(&pb.Settings{QuotaBytes: proto.Uint64(1 << 30)}),
 		StageBackup(1, 2, []byte("part")), RestoreBackup(1, 6, true),
 		RenewHistoryHold(), ReleaseHistoryHold(0), CapHistoryHold(1),
+		WithMessage(Write(Put([]byte("key"), nil)), "why"), Purge([]byte("a"), []byte("b")),
+		Revert(&pb.Revert{From: []byte("a"), To: []byte("b"), Revision: 1, ExpectedRevision: 2, Partial: true}),
 		As(Write(Delete([]byte("key"))), 7),
 		AddUser(&pb.User{Name: "anna", Password: "hash", Roles: []string{"root", "app"}}), DeleteUser("anna"), SetPassword("anna", "hash"),
 		GrantRole("anna", "app"), RevokeRole("anna", "app"), DeleteRole("app"),
@@ -118,6 +120,26 @@ func TestDecodeGivesBackWhatWasWritten(t *testing.T) {
 			t.Fatal(err)
 		}
 		checkEqual(t, got, want[len(want)-len(got):])
+	}
+}
+
+func TestEntryHasATime(t *testing.T) {
+	now := time.UnixMilli(1_800_000_000_123)
+	var d Decoder
+	for _, tt := range []struct {
+		version     byte
+		given, want time.Time
+	}{
+		{8, now, now},
+		{7, now, time.Time{}},
+		{8, time.Unix(-1, 0), time.Time{}},
+		{8, now.AddDate(9000, 0, 0), time.UnixMilli(maxTime)},
+	} {
+		entry := entryOf(t, Noop())
+		entry[0] = tt.version
+		if got, err := d.Decode(AppendTime(entry, tt.given)); err != nil || len(got) != 1 || !d.Time().Equal(tt.want) {
+			t.Errorf("version %d at %v: got %v at %v, %v, want one command at %v", tt.version, tt.given, got, d.Time(), err, tt.want)
+		}
 	}
 }
 
@@ -255,6 +277,7 @@ func TestNewCommandsWaitForTheCluster(t *testing.T) {
 		},
 		6: {SetMember(&pb.Member{Id: "node0", Nonvoting: true, Key: &pb.MemberKey{Authority: "a"}})},
 		7: {RenewHistoryHold(), ReleaseHistoryHold(0), CapHistoryHold(0)},
+		8: {WithMessage(Noop(), "why"), Revert(&pb.Revert{}), Purge(nil, nil), Configure(&pb.Settings{JournalBytes: proto.Uint64(0)})},
 	} {
 		for _, c := range all {
 			for version := byte(firstVersion); version <= Version; version++ {

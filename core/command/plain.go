@@ -117,7 +117,7 @@ type sizes struct{ command, write, mutation int }
 // plainSizes returns false for a command that is not plain.
 func plainSizes(c *pb.Command) (s sizes, ok bool) {
 	op, ok := c.GetOp().(*pb.Command_Write)
-	if !ok || len(op.Write.GetMutations()) != 1 {
+	if !ok || len(op.Write.GetMutations()) != 1 || c.Message != "" {
 		return s, false
 	}
 	m := op.Write.Mutations[0]

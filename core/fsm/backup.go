@@ -97,7 +97,8 @@ func restoresBackup(c *pb.Command) bool { return c.GetRestoreBackup() != nil }
 func (s *State) applyAround(at int, e Entry, results []Result) {
 	read := s.readBackup(e.Commands[at])
 	next := s.restoreWith(read, at, e, results)
-	next.ApplyEntry(Entry{e.Index, e.Term, e.Version, e.Commands[at+1:]}, results[at+1:])
+	e.Commands = e.Commands[at+1:]
+	next.ApplyEntry(e, results[at+1:])
 }
 
 // readBackup decodes the backup that c restores, without blocking users of the state. It returns
@@ -175,6 +176,10 @@ func (s *State) restoreBackup(c *pb.Command, n *State) (*State, error) {
 	n.forgetRequests(s.dedup.answered)
 	n.beginAfter(s)
 	n.reassignLeases(then, s)
+	if n.purged = s.purged; s.since(version8) {
+		n.clock.advance(s.clock.now, n.revision)
+		n.clock.stamp(n.revision, s.noteOf(c))
+	}
 	return n, nil
 }
 

@@ -25,9 +25,9 @@ import (
 //
 // The payload is a snapshotpb message compressed with zstd; the raw length is its uncompressed
 // size. The CRC covers the block's other bytes. A snapshot has one header block, then blocks of
-// keys, changes, others and staged backup parts, and ends with one trailer. Every byte is checked,
-// and the encoding does not depend on the writer: equal states at the same index give equal
-// snapshots.
+// keys, changes, others, the journal and staged backup parts, and ends with one trailer. Every byte
+// is checked, and the encoding does not depend on the writer: equal states at the same index give
+// equal snapshots.
 //
 // The version is that of the state, and so of the newest log entry in it. A node that can apply the
 // entries can read the snapshot.
@@ -38,6 +38,7 @@ const (
 	blockKeys           = 'K'
 	blockChangeLog      = 'C'
 	blockOthers         = 'O'
+	blockJournal        = 'J'
 	blockStaged         = 'B'
 	blockSnapshotHeader = 'H'
 	blockTrailer        = 'T'

@@ -47,12 +47,13 @@ type settling struct {
 // deleteRange deletes the range's keys in their order, and counts them.
 func (s *State) deleteRange(r Range, revision uint64) (deleted uint64) {
 	n := s.space.live.count(r)
-	switch {
-	case n == 0:
+	if n == 0 {
 		return 0
-	case n >= s.bulkFrom || s.singleDeletes >= maxSingleDeletes && n >= lateBulkKeys:
+	}
+	s.journalRange(r, n, revision)
+	if n >= s.bulkFrom || s.singleDeletes >= maxSingleDeletes && n >= lateBulkKeys {
 		s.deleteBulk(&bulk{Range: r, revision: revision, trees: s.space.live.cut(r)})
-	default:
+	} else {
 		found, _ := s.space.live.take(r.From, n)
 		for _, at := range found {
 			s.deleteSlot(at, revision)

@@ -3,6 +3,7 @@ package fsm
 import (
 	"errors"
 	"fmt"
+	"time"
 )
 
 // Errors that reject a command. They are deterministic: every replica returns the same one, and the
@@ -21,6 +22,12 @@ var (
 	// ErrAnswerTooLarge means that a transaction would read too many bytes, examine too many keys,
 	// or read too many ranges at old revisions. The error that wraps it names the limit.
 	ErrAnswerTooLarge = errors.New("the transaction reads too much")
+
+	// ErrMessage means that a command's message exceeds [MaxMessage].
+	ErrMessage = fmt.Errorf("the message is longer than %d bytes", MaxMessage)
+
+	// ErrRevertTooLarge means that the range of a revert has too many keys.
+	ErrRevertTooLarge = fmt.Errorf("a revert can cover at most %d keys: revert smaller ranges", maxRevertKeys)
 
 	// ErrNoKey means that a put would keep the value or the lease of a key that does not exist.
 	ErrNoKey = errors.New("the key does not exist")
@@ -128,4 +135,55 @@ type CompactedError struct {
 
 func (e *CompactedError) Error() string {
 	return fmt.Sprintf("the revision is compacted: the oldest available revision is %d", e.Oldest)
+}
+
+// BeforeHistoryError means that a moment precedes the first revision with a time. The history of a
+// cluster begins when it is created, or when all its members support version 8.
+type BeforeHistoryError struct {
+	// Revision and Time are where the history begins. Time is zero if it has not begun.
+	Revision uint64
+	Time     time.Time
+}
+
+func (e *BeforeHistoryError) Error() string {
+	if e.Time.IsZero() {
+		return "changes have no times while a member runs an older release: upgrade all nodes first"
+	}
+	return fmt.Sprintf("the history begins later, at %s with revision %d", e.Time.UTC().Format(time.RFC3339), e.Revision)
+}
+
+// KeyList names some of the keys that an error is about.
+type KeyList struct {
+	Keys  []string // the first hundred
+	Count int
+}
+
+func (l *KeyList) add(key string) {
+	if l.Count++; len(l.Keys) < 100 {
+		l.Keys = append(l.Keys, key)
+	}
+}
+
+// ChangedError rejects a revert because keys have changed after the expected revision.
+type ChangedError struct {
+	KeyList
+	Expected uint64
+}
+
+func (e *ChangedError) Error() string {
+	return fmt.Sprintf("%d of the keys changed after revision %d", e.Count, e.Expected)
+}
+
+// IncompleteError rejects a revert because the journal no longer has the versions of the listed
+// keys at the target revision, or may lack keys that were deleted since.
+type IncompleteError struct {
+	KeyList
+	Deletions bool // deleted keys may be missing
+}
+
+func (e *IncompleteError) Error() string {
+	if e.Count == 0 {
+		return "the history may lack keys that were deleted since that revision"
+	}
+	return fmt.Sprintf("the history no longer has the versions of %d of the keys at that revision", e.Count)
 }

@@ -317,6 +317,8 @@ const (
 	fieldSucceeded = 4
 	fieldSteps     = 5
 	fieldGone      = 6
+	fieldWritten   = 7
+	fieldSkipped   = 8
 
 	fieldStepDeleted   = 2 // of snapshotpb.Step, whose field 1 is the key
 	fieldValueHash     = 3 // the same in snapshotpb.Item
@@ -365,7 +367,8 @@ func encodeResult(r *Result, withValues bool) string {
 	if len(b) > maxRememberedSteps && slices.ContainsFunc(r.Steps, hasMany) {
 		b = appendNumber(b[:before], fieldGone, 1)
 	}
-	return string(b)
+	b = appendNumber(b, fieldWritten, r.Written)
+	return string(appendNumber(b, fieldSkipped, r.Skipped))
 }
 
 // hasMany reports whether an operation can have read many keys.
@@ -431,7 +434,10 @@ func (s *State) decodeResult(encoded string) (Result, error) {
 	if !found {
 		return Result{}, ErrAnswerGone
 	}
-	return Result{Revision: m.GetRevision(), Deleted: m.GetDeleted(), ID: m.GetId(), Succeeded: m.GetSucceeded(), Steps: steps}, nil
+	return Result{
+		Revision: m.GetRevision(), Deleted: m.GetDeleted(), Written: m.GetWritten(), Skipped: m.GetSkipped(),
+		ID: m.GetId(), Succeeded: m.GetSucceeded(), Steps: steps,
+	}, nil
 }
 
 func (s *State) decodeSteps(all []*snapshotpb.Step) (steps []StepResult, found bool) {

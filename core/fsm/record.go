@@ -53,6 +53,15 @@ func (kv KeyValue) record() record {
 	})
 }
 
+// message converts a record for the generated code. It returns nil for the empty record.
+func (r record) message() *snapshotpb.Version {
+	if r == "" {
+		return nil
+	}
+	f := r.fields()
+	return &snapshotpb.Version{CreateRevision: f.create, ModRevision: f.mod, Version: f.version, Value: bytesOf(f.value), Lease: f.lease}
+}
+
 // keyValueOf converts a key that the generated code decoded.
 func keyValueOf(k *snapshotpb.Key) KeyValue {
 	v := k.GetVersion()

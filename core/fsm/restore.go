@@ -38,7 +38,7 @@ func restoreAhead(r io.Reader, bulkFrom, batches int) (*State, error) {
 	if kind != blockSnapshotHeader {
 		return nil, b.damaged("it is of kind %q, not the header", kind)
 	}
-	s := &restorer{State: New()}
+	s := &restorer{State: New(), notes: map[note]*note{}}
 	s.version, s.bulkFrom = version, bulkFrom
 	if err := s.header(raw); err != nil {
 		return nil, b.damaged("%w", err)
@@ -86,6 +86,8 @@ func (s *restorer) block(b *loadedBlock) error {
 		return eachKey(b.raw, s.change)
 	case blockOthers:
 		return s.others(b.raw)
+	case blockJournal:
+		return s.journalBlock(b.raw)
 	case blockStaged:
 		return s.part(b.raw)
 	case blockTrailer:
@@ -101,6 +103,7 @@ type restorer struct {
 	last     string // last key added
 	rules    access.Records
 	deleted  []slot // pending deletions of the current revision, in key order
+	notes    map[note]*note
 }
 
 func (s *restorer) header(raw []byte) error {
@@ -114,6 +117,9 @@ func (s *restorer) header(raw []byte) error {
 	s.State.revision, s.history.oldest, s.history.lossless = h.GetOldestRevision(), h.GetOldestRevision(), h.GetLosslessCompaction()
 	if s.since(version7) {
 		s.hold = hold{h.GetHistoryHeld(), h.GetHoldRenewed(), h.GetHoldMaxBytes()}
+	}
+	if s.since(version8) {
+		s.clock.now, s.purged = h.GetTimeMs(), h.GetPurged()
 	}
 	c, err := newCluster().withSettings(h.GetSettings())
 	if err != nil {
@@ -208,6 +214,7 @@ func (s *restorer) trailer(raw []byte) (err error) {
 		return err
 	}
 	s.flushDeletions()
+	s.clock.findDayAgo()
 	if s.State.revision != s.revision {
 		return fmt.Errorf("the changes end at revision %d, not %d", s.State.revision, s.revision)
 	}

@@ -33,13 +33,15 @@ var settings = map[protoreflect.Name]struct {
 	"max_requests_at_once":    {0, 0, 1 << 30, version3},
 
 	"remove_silent_after_seconds": {0, 0, 1 << 30, version4},
+
+	"journal_bytes": {defaultJournalBytes, 0, maxJournalBytes, version8},
 }
 
 // limits holds the settings in the form that writes use.
 type limits struct {
 	historyRevisions, historyBytes uint64
 	defaultRevisions, defaultBytes bool // that limit of the history was never set
-	quota                          uint64
+	quota, journalBytes            uint64
 	key, value, operations         int
 	requests, requestBytes         uint64
 	sessions                       int
@@ -162,8 +164,8 @@ func limitsOf(c *cluster) limits {
 	return limits{
 		defaultRevisions: c.hasDefaultFor("history_revisions"), defaultBytes: c.hasDefaultFor("history_bytes"),
 		historyRevisions: s.GetHistoryRevisions(), historyBytes: s.GetHistoryBytes(),
-		quota: s.GetQuotaBytes(),
-		key:   int(s.GetMaxKeyBytes()), value: int(s.GetMaxValueBytes()), operations: int(s.GetMaxOperations()),
+		quota: s.GetQuotaBytes(), journalBytes: c.value(settingField("journal_bytes")),
+		key: int(s.GetMaxKeyBytes()), value: int(s.GetMaxValueBytes()), operations: int(s.GetMaxOperations()),
 		requests: s.GetIdempotencyRequests(), requestBytes: s.GetIdempotencyBytes(),
 		sessions:  int(s.GetMaxSessions()),
 		perSecond: s.GetMaxRequestsPerSecond(), atOnce: s.GetMaxRequestsAtOnce(),
@@ -200,6 +202,11 @@ func (s *State) Settings() *pb.Settings {
 func (s *State) HasDefault(name string) bool { return s.currentCluster().hasDefaultFor(name) }
 
 func (c *cluster) hasDefaultFor(name string) bool {
-	f := c.settings.ProtoReflect().Descriptor().Fields().ByName(protoreflect.Name(name))
+	f := settingField(name)
 	return f != nil && c.hasDefault(f)
+}
+
+// settingField returns the field of the named setting, or nil.
+func settingField(name string) protoreflect.FieldDescriptor {
+	return new(pb.Settings).ProtoReflect().Descriptor().Fields().ByName(protoreflect.Name(name))
 }

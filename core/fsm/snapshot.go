@@ -97,6 +97,11 @@ func (sn *Snapshot) write(b *blockWriter) error {
 	if err := (&othersWriter{b: b}).write(&sn.others); err != nil {
 		return err
 	}
+	if sn.version >= version8 {
+		if err := (&journalWriter{b: b}).write(&sn.others.clock, &sn.others.journal); err != nil {
+			return err
+		}
+	}
 	for _, p := range sn.others.staged.parts {
 		if err := b.message(blockStaged, &snapshotpb.Staged{Id: sn.others.staged.id, Part: p.data}); err != nil {
 			return err
@@ -150,6 +155,8 @@ func (sn *Snapshot) header(summary Summary) *snapshotpb.Header {
 		HistoryHeld:         sn.others.hold.active,
 		HoldRenewed:         sn.others.hold.renewed,
 		HoldMaxBytes:        sn.others.hold.maxBytes,
+		TimeMs:              sn.others.clock.now,
+		Purged:              sn.others.purged,
 	}
 }
 
@@ -220,8 +227,8 @@ func (c *cursor) next() bool {
 	return true
 }
 
-// others is the rest of a snapshot, apart from keys and members. It is small, so it is copied when
-// the snapshot is taken.
+// others is the rest of a snapshot, apart from keys and members. It is small or immutable, so it is
+// copied when the snapshot is taken.
 type others struct {
 	lastID   uint64
 	answered uint64
@@ -232,6 +239,9 @@ type others struct {
 	staged   staged
 	restored uint64
 	hold     hold
+	clock    clock
+	journal  journal
+	purged   uint64
 }
 
 func (s *State) copyOthers() others {
@@ -239,6 +249,7 @@ func (s *State) copyOthers() others {
 		lastID: s.lastID, answered: s.dedup.answered, leases: s.leases.list(),
 		sessions: slices.Clone(s.dedup.sessions), keyed: s.dedup.keyed.clone(), access: s.Access(),
 		staged: s.staged, restored: s.restored, hold: s.hold,
+		clock: s.clock.view(), journal: s.journal.view(), purged: s.purged,
 	}
 	for i := range o.sessions {
 		o.sessions[i].answers = o.sessions[i].answers.clone()

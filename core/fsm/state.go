@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/forkbikash/keyval/core/access"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
@@ -25,6 +26,9 @@ type State struct {
 	space    *keyspace
 	history  history
 	hold     hold
+	clock    clock
+	journal  journal
+	purged   uint64                       // index of the newest entry that purged versions
 	cluster  *cluster                     // immutable, replaced by every change
 	shared   atomic.Pointer[cluster]      // cluster, for readers that do not hold mu
 	access   atomic.Pointer[access.Rules] // also read without mu; never nil
@@ -39,6 +43,8 @@ type State struct {
 	bulkFrom      int     // number of keys from which a range is deleted in bulk, and a lease gets its own tree
 	sweeps        int     // minimum sweep budget per entry; 0 disables sweeping
 	singleDeletes int     // keys that this entry deleted one by one
+	journaled     int     // keys of this entry's range deletions that the journal has taken
+	note          *note   // of the current command
 	held          int     // keys in the results of this entry
 	unsettled     []*bulk // see settle
 	dropped       []*bulk // bulks whose entries are still to be freed
@@ -62,8 +68,11 @@ func New() *State {
 type Result struct {
 	// Revision of the change, or the newest one when nothing changed.
 	Revision uint64
-	// Deleted counts what the command removed: keys, or the member's record.
+	// Deleted counts what the command removed: keys, purged versions, or the member's record.
 	Deleted uint64
+	// Written counts the keys that a revert wrote. Skipped counts those that it left out, because
+	// of a lease or an incomplete history.
+	Written, Skipped uint64
 	// ID is the id of the lease, session, user or token that was created.
 	ID uint64
 	// Succeeded reports whether a transaction's comparisons held. Steps holds the results of the
@@ -87,6 +96,9 @@ type Entry struct {
 	// entries.
 	Version  uint32
 	Commands []*pb.Command
+	// Time is when the leader proposed the entry. The state's time never goes back, so an earlier
+	// or zero time has no effect.
+	Time time.Time
 }
 
 // ApplyEntry applies the commands of e. Each succeeds or fails independently; results[i] is the
@@ -111,12 +123,15 @@ func (s *State) ApplyEntry(e Entry, results []Result) []Result {
 func (s *State) begin(e Entry) {
 	s.index, s.term = e.Index, e.Term
 	s.upgradeTo(e.Version)
+	if s.since(version8) {
+		s.clock.advance(e.Time.UnixMilli(), s.revision)
+	}
 }
 
 // applyAll applies commands one after the other.
 func (s *State) applyAll(commands []*pb.Command, results []Result) {
 	before := s.history.next
-	s.singleDeletes, s.held = 0, 0
+	s.singleDeletes, s.journaled, s.held = 0, 0, 0
 	for i, c := range commands {
 		r := &results[i]
 		if r.Err = s.authorize(c); r.Err != nil {
@@ -133,6 +148,8 @@ func (s *State) applyAll(commands []*pb.Command, results []Result) {
 		}
 	}
 	s.compact()
+	s.clock.forget(s.history.oldest)
+	s.journal.evict(s.cluster.limits.journalBytes)
 	if s.sweeps > 0 {
 		s.unswept.Store(s.sweep(min(2*int(s.history.next-before), sweepAtMost)+s.sweeps) == 0)
 	}
@@ -157,7 +174,23 @@ func (s *State) Advance(index, term uint64) {
 }
 
 // apply carries out c, or refuses it and changes nothing.
-func (s *State) apply(c *pb.Command, r *Result) (err error) {
+func (s *State) apply(c *pb.Command, r *Result) error {
+	if !s.since(version8) {
+		return s.applyOp(c, r)
+	}
+	if len(c.GetMessage()) > MaxMessage {
+		return ErrMessage
+	}
+	before := s.revision
+	s.note = s.noteOf(c)
+	err := s.applyOp(c, r)
+	if s.revision != before {
+		s.clock.stamp(s.revision, s.note)
+	}
+	return err
+}
+
+func (s *State) applyOp(c *pb.Command, r *Result) (err error) {
 	switch op := c.GetOp().(type) {
 	case *pb.Command_Write:
 		r.Deleted, err = s.write(op.Write.GetMutations())
@@ -195,6 +228,10 @@ func (s *State) apply(c *pb.Command, r *Result) (err error) {
 		err = s.compactTo(op.Compact)
 	case *pb.Command_HoldHistory:
 		err = s.changeHold(op.HoldHistory)
+	case *pb.Command_Revert:
+		err = s.revert(op.Revert, r)
+	case *pb.Command_Purge:
+		r.Deleted, err = s.purge(op.Purge)
 	case *pb.Command_StageBackup:
 		err = s.stage(op.StageBackup)
 	default:

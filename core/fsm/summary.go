@@ -65,10 +65,14 @@ type sums struct {
 	answered                          uint64
 	cluster, access, staged, restored uint64
 	hold                              hold
+	clock, journal, purged            uint64
 }
 
 func (s *State) sums() sums {
-	return sums{s.revision, s.sum, s.otherSum, s.lastID, s.version, s.dedup.answered, s.cluster.hash, s.Access().Hash(), s.staged.sum, s.restored, s.hold}
+	return sums{
+		s.revision, s.sum, s.otherSum, s.lastID, s.version, s.dedup.answered, s.cluster.hash, s.Access().Hash(), s.staged.sum, s.restored,
+		s.hold, s.clock.checksum(), s.journal.checksum(), s.purged,
+	}
 }
 
 // checksum covers everything that is replicated, so equal states have equal checksums. Records and
@@ -101,6 +105,11 @@ func (c sums) checksum(h *history, settledSince []*bulk) uint64 {
 	}
 	if c.version >= version7 {
 		b = c.hold.appendTo(b)
+	}
+	if c.version >= version8 {
+		b = appendFrame(b, 't', c.clock)
+		b = appendFrame(b, 'j', c.journal)
+		b = appendFrame(b, 'p', c.purged)
 	}
 	return c.cluster + xxhash.Sum64(b)
 }

@@ -19,6 +19,8 @@ const (
 	version6 = 6
 	// The history is held beyond its default limits for a client that compacts it.
 	version7 = 7
+	// Revisions have a time, an author and a message. Adds the journal, reverts and purges.
+	version8 = 8
 
 	newest = command.Version
 )

@@ -67,9 +67,11 @@ func (s *State) mutate(m *pb.Mutation, revision uint64) (deleted uint64, changed
 	switch action := m.GetAction().(type) {
 	case *pb.Mutation_Put:
 		s.put(m.Key, fieldsOfPut(m), revision)
+		s.journalLast()
 		return 0, true
 	case *pb.Mutation_Delete:
 		if s.delete(m.Key, revision) {
+			s.journalLast()
 			deleted = 1
 		}
 	case *pb.Mutation_DeleteRange:

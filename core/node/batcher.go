@@ -24,6 +24,9 @@ const (
 	maxEntryCommands = 512
 	maxEntryBytes    = 1 << 20
 
+	// timeBytes is the room that an entry needs for its time.
+	timeBytes = 8
+
 	// Proposers block once about this many commands are queued.
 	maxCommandsWaiting = 8 * maxEntryCommands
 
@@ -181,7 +184,7 @@ func (b *batcher) openEntry(size int) *entry {
 		return nil
 	}
 	// Expect about the size of the previous entry.
-	e := &entry{data: make([]byte, 1, max(1+size, b.size*5/4)), begun: time.Now(), answered: make(chan struct{})}
+	e := &entry{data: make([]byte, 1, max(1+size+timeBytes, b.size*5/4)), begun: time.Now(), answered: make(chan struct{})}
 	e.data[0] = version
 	if b.waiting = append(b.waiting, e); n == 0 {
 		b.entriesReady <- struct{}{}
@@ -316,6 +319,7 @@ func (b *batcher) take() *entry {
 	e := b.waiting[0]
 	b.waiting[0], b.waiting = nil, b.waiting[1:]
 	e.sent = time.Now()
+	e.data = command.AppendTime(e.data, e.sent)
 	b.inFlight = append(b.inFlight, e)
 	b.size = len(e.data)
 	if !b.lateTimerSet {

@@ -185,7 +185,9 @@ func (p *pace) expected(entries float64) time.Duration {
 // sheddable reports whether an overloaded node may reject c. Client writes are most of the load and
 // can be retried. Dropping lease renewals would release locks, and the node's own commands keep the
 // cluster running.
-func sheddable(c *pb.Command) bool { return c.GetWrite() != nil || c.GetTxn() != nil }
+func sheddable(c *pb.Command) bool {
+	return c.GetWrite() != nil || c.GetTxn() != nil || c.GetRevert() != nil
+}
 
 // overloaded reports whether a new proposal would be answered too late. This is load shedding:
 // ProposeAll rejects it with ErrBusy.

@@ -58,11 +58,12 @@ func (r *Remains) add(l *raft.Log, members *raft.Configuration) (err error) {
 	r.Index, r.Term = l.Index, l.Term
 	switch l.Type {
 	case raft.LogCommand:
-		commands, err := command.Decode(l.Data)
+		var entries command.Decoder
+		commands, err := entries.Decode(l.Data)
 		if err != nil {
 			return err
 		}
-		r.state.ApplyEntry(fsm.Entry{Index: l.Index, Term: l.Term, Version: command.VersionOf(l.Data), Commands: commands}, nil)
+		r.state.ApplyEntry(fsm.Entry{Index: l.Index, Term: l.Term, Version: command.VersionOf(l.Data), Time: entries.Time(), Commands: commands}, nil)
 		if next := r.state.Successor(); next != nil {
 			r.state = next
 		}

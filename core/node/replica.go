@@ -97,7 +97,7 @@ func (r *replica) applyOne(l *raft.Log) ([]fsm.Result, error) {
 		return nil, r.fail(fmt.Errorf("log entry %d: %w", l.Index, err))
 	}
 	var results []fsm.Result
-	entry := fsm.Entry{Index: l.Index, Term: l.Term, Version: command.VersionOf(l.Data), Commands: commands}
+	entry := fsm.Entry{Index: l.Index, Term: l.Term, Version: command.VersionOf(l.Data), Time: r.entries.Time(), Commands: commands}
 	if r.awaited.Load() == 0 {
 		r.scratch = state.ApplyEntry(entry, r.scratch)
 		r.countdowns.applied(commands, r.scratch, state)

@@ -231,6 +231,11 @@ func viewCommand(c *pb.Command) commandView {
 		return commandView{Op: "compact", Detail: fmt.Sprint(op.Compact.GetRevision())}
 	case *pb.Command_HoldHistory:
 		return commandView{Op: "hold_history", Detail: holdWords(op.HoldHistory)}
+	case *pb.Command_Revert:
+		r := op.Revert
+		return commandView{Op: "revert", Detail: fmt.Sprintf("from=%q to=%q revision=%d expected=%d partial=%v", r.GetFrom(), r.GetTo(), r.GetRevision(), r.GetExpectedRevision(), r.GetPartial())}
+	case *pb.Command_Purge:
+		return commandView{Op: "purge", Detail: fmt.Sprintf("from=%q to=%q", op.Purge.GetFrom(), op.Purge.GetTo())}
 	case *pb.Command_StageBackup:
 		return commandView{Op: "stage_backup", Detail: fmt.Sprintf("%d offset=%d bytes=%d", op.StageBackup.GetId(), op.StageBackup.GetOffset(), len(op.StageBackup.GetPart()))}
 	case *pb.Command_RestoreBackup:

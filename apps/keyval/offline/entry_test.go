@@ -38,6 +38,8 @@ func TestCommandsAreShown(t *testing.T) {
 			`txn if lease of all from "key" to "to" = 3 then get_range "key" to "to", (then get "key") else delete "key" previous`,
 		},
 		{command.Compact(5), "compact 5"},
+		{command.Revert(&pb.Revert{From: []byte("a"), Revision: 3}), `revert from="a" to="" revision=3 expected=0 partial=false`},
+		{command.Purge([]byte("a"), []byte("b")), `purge from="a" to="b"`},
 		{command.RenewHistoryHold(), "hold_history renew"},
 		{command.ReleaseHistoryHold(5), "hold_history release renewed=5"},
 		{command.CapHistoryHold(9), "hold_history max_bytes=9"},

@@ -308,14 +308,16 @@ func (x Token_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Token_Kind.Descriptor instead.
 func (Token_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{32, 0}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{34, 0}
 }
 
 // Entry is one Raft log entry: commands that were proposed at about the same
 // time, applied in order, each succeeding or failing independently.
 type Entry struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Commands      []*Command             `protobuf:"bytes,1,rep,name=commands,proto3" json:"commands,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Commands []*Command             `protobuf:"bytes,1,rep,name=commands,proto3" json:"commands,omitempty"`
+	// When the leader proposed the entry, in Unix milliseconds. Since version 8.
+	TimeMs        uint64 `protobuf:"varint,2,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -357,6 +359,13 @@ func (x *Entry) GetCommands() []*Command {
 	return nil
 }
 
+func (x *Entry) GetTimeMs() uint64 {
+	if x != nil {
+		return x.TimeMs
+	}
+	return 0
+}
+
 // Command is one proposal.
 type Command struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -377,6 +386,8 @@ type Command struct {
 	// ID of the requesting user; 0 is a node, or any client while access is not enforced.
 	// Permissions are checked when the command is applied. Since version 3.
 	User uint64 `protobuf:"varint,7,opt,name=user,proto3" json:"user,omitempty"`
+	// The reason for the change, for its history. Since version 8.
+	Message string `protobuf:"bytes,8,opt,name=message,proto3" json:"message,omitempty"`
 	// Types that are valid to be assigned to Op:
 	//
 	//	*Command_Noop
@@ -398,6 +409,8 @@ type Command struct {
 	//	*Command_RestoreBackup
 	//	*Command_Compact
 	//	*Command_HoldHistory
+	//	*Command_Revert
+	//	*Command_Purge
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -480,6 +493,13 @@ func (x *Command) GetUser() uint64 {
 		return x.User
 	}
 	return 0
+}
+
+func (x *Command) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
 }
 
 func (x *Command) GetOp() isCommand_Op {
@@ -660,6 +680,24 @@ func (x *Command) GetHoldHistory() *HoldHistory {
 	return nil
 }
 
+func (x *Command) GetRevert() *Revert {
+	if x != nil {
+		if x, ok := x.Op.(*Command_Revert); ok {
+			return x.Revert
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetPurge() *Purge {
+	if x != nil {
+		if x, ok := x.Op.(*Command_Purge); ok {
+			return x.Purge
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -740,6 +778,14 @@ type Command_HoldHistory struct {
 	HoldHistory *HoldHistory `protobuf:"bytes,34,opt,name=hold_history,json=holdHistory,proto3,oneof"` // since version 7
 }
 
+type Command_Revert struct {
+	Revert *Revert `protobuf:"bytes,35,opt,name=revert,proto3,oneof"` // since version 8
+}
+
+type Command_Purge struct {
+	Purge *Purge `protobuf:"bytes,36,opt,name=purge,proto3,oneof"` // since version 8
+}
+
 func (*Command_Noop) isCommand_Op() {}
 
 func (*Command_Write) isCommand_Op() {}
@@ -777,6 +823,10 @@ func (*Command_RestoreBackup) isCommand_Op() {}
 func (*Command_Compact) isCommand_Op() {}
 
 func (*Command_HoldHistory) isCommand_Op() {}
+
+func (*Command_Revert) isCommand_Op() {}
+
+func (*Command_Purge) isCommand_Op() {}
 
 // Noop changes nothing. A new leader proposes one, so that everything
 // committed before its term becomes visible.
@@ -2023,6 +2073,140 @@ func (*HoldHistory_Release) isHoldHistory_Change() {}
 
 func (*HoldHistory_MaxBytes) isHoldHistory_Change() {}
 
+// Revert gives the keys in [from, to) the values that they had at a revision, at one new revision.
+// It leaves out keys that have a lease, or had one then. An empty to means no upper bound.
+type Revert struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	From     []byte                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	To       []byte                 `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	Revision uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
+	// The revert is rejected if one of the keys has changed after this revision; 0 for no condition.
+	ExpectedRevision uint64 `protobuf:"varint,4,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"`
+	// Leave out the keys whose history is incomplete, instead of rejecting the revert.
+	Partial       bool `protobuf:"varint,5,opt,name=partial,proto3" json:"partial,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Revert) Reset() {
+	*x = Revert{}
+	mi := &file_command_commandpb_command_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Revert) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Revert) ProtoMessage() {}
+
+func (x *Revert) ProtoReflect() protoreflect.Message {
+	mi := &file_command_commandpb_command_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Revert.ProtoReflect.Descriptor instead.
+func (*Revert) Descriptor() ([]byte, []int) {
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *Revert) GetFrom() []byte {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *Revert) GetTo() []byte {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
+func (x *Revert) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *Revert) GetExpectedRevision() uint64 {
+	if x != nil {
+		return x.ExpectedRevision
+	}
+	return 0
+}
+
+func (x *Revert) GetPartial() bool {
+	if x != nil {
+		return x.Partial
+	}
+	return false
+}
+
+// Purge removes the earlier versions of the keys in [from, to) from the history and the journal.
+// An empty to means no upper bound.
+type Purge struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	From          []byte                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	To            []byte                 `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Purge) Reset() {
+	*x = Purge{}
+	mi := &file_command_commandpb_command_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Purge) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Purge) ProtoMessage() {}
+
+func (x *Purge) ProtoReflect() protoreflect.Message {
+	mi := &file_command_commandpb_command_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Purge.ProtoReflect.Descriptor instead.
+func (*Purge) Descriptor() ([]byte, []int) {
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *Purge) GetFrom() []byte {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *Purge) GetTo() []byte {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
 // OpenSession creates a session, whose requests are applied exactly once.
 type OpenSession struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2032,7 +2216,7 @@ type OpenSession struct {
 
 func (x *OpenSession) Reset() {
 	*x = OpenSession{}
-	mi := &file_command_commandpb_command_proto_msgTypes[18]
+	mi := &file_command_commandpb_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2044,7 +2228,7 @@ func (x *OpenSession) String() string {
 func (*OpenSession) ProtoMessage() {}
 
 func (x *OpenSession) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[18]
+	mi := &file_command_commandpb_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2057,7 +2241,7 @@ func (x *OpenSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSession.ProtoReflect.Descriptor instead.
 func (*OpenSession) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{18}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{20}
 }
 
 // CloseSession forgets a session.
@@ -2070,7 +2254,7 @@ type CloseSession struct {
 
 func (x *CloseSession) Reset() {
 	*x = CloseSession{}
-	mi := &file_command_commandpb_command_proto_msgTypes[19]
+	mi := &file_command_commandpb_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2082,7 +2266,7 @@ func (x *CloseSession) String() string {
 func (*CloseSession) ProtoMessage() {}
 
 func (x *CloseSession) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[19]
+	mi := &file_command_commandpb_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2095,7 +2279,7 @@ func (x *CloseSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSession.ProtoReflect.Descriptor instead.
 func (*CloseSession) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{19}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CloseSession) GetId() uint64 {
@@ -2118,7 +2302,7 @@ type Configure struct {
 
 func (x *Configure) Reset() {
 	*x = Configure{}
-	mi := &file_command_commandpb_command_proto_msgTypes[20]
+	mi := &file_command_commandpb_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2130,7 +2314,7 @@ func (x *Configure) String() string {
 func (*Configure) ProtoMessage() {}
 
 func (x *Configure) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[20]
+	mi := &file_command_commandpb_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2143,7 +2327,7 @@ func (x *Configure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Configure.ProtoReflect.Descriptor instead.
 func (*Configure) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{20}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Configure) GetSettings() *Settings {
@@ -2188,13 +2372,15 @@ type Settings struct {
 	MaxRequestsAtOnce    *uint64 `protobuf:"varint,11,opt,name=max_requests_at_once,json=maxRequestsAtOnce,proto3,oneof" json:"max_requests_at_once,omitempty"`
 	// Since version 4. How long a member may be silent until it is removed by itself; 0 for ever.
 	RemoveSilentAfterSeconds *uint64 `protobuf:"varint,12,opt,name=remove_silent_after_seconds,json=removeSilentAfterSeconds,proto3,oneof" json:"remove_silent_after_seconds,omitempty"`
-	unknownFields            protoimpl.UnknownFields
-	sizeCache                protoimpl.SizeCache
+	// Since version 8. The size of the journal, which keeps changes beyond the history.
+	JournalBytes  *uint64 `protobuf:"varint,13,opt,name=journal_bytes,json=journalBytes,proto3,oneof" json:"journal_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_command_commandpb_command_proto_msgTypes[21]
+	mi := &file_command_commandpb_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2206,7 +2392,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[21]
+	mi := &file_command_commandpb_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2219,7 +2405,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{21}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Settings) GetHistoryRevisions() uint64 {
@@ -2306,6 +2492,13 @@ func (x *Settings) GetRemoveSilentAfterSeconds() uint64 {
 	return 0
 }
 
+func (x *Settings) GetJournalBytes() uint64 {
+	if x != nil && x.JournalBytes != nil {
+		return *x.JournalBytes
+	}
+	return 0
+}
+
 // InitCluster names the cluster, once. A second, different name is refused.
 type InitCluster struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2316,7 +2509,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_command_commandpb_command_proto_msgTypes[22]
+	mi := &file_command_commandpb_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2328,7 +2521,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[22]
+	mi := &file_command_commandpb_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2341,7 +2534,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{22}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *InitCluster) GetClusterId() string {
@@ -2380,7 +2573,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_command_commandpb_command_proto_msgTypes[23]
+	mi := &file_command_commandpb_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2392,7 +2585,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[23]
+	mi := &file_command_commandpb_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2405,7 +2598,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{23}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Member) GetId() string {
@@ -2506,7 +2699,7 @@ type MemberKey struct {
 
 func (x *MemberKey) Reset() {
 	*x = MemberKey{}
-	mi := &file_command_commandpb_command_proto_msgTypes[24]
+	mi := &file_command_commandpb_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2518,7 +2711,7 @@ func (x *MemberKey) String() string {
 func (*MemberKey) ProtoMessage() {}
 
 func (x *MemberKey) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[24]
+	mi := &file_command_commandpb_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2531,7 +2724,7 @@ func (x *MemberKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberKey.ProtoReflect.Descriptor instead.
 func (*MemberKey) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{24}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *MemberKey) GetAuthority() string {
@@ -2558,7 +2751,7 @@ type SetMember struct {
 
 func (x *SetMember) Reset() {
 	*x = SetMember{}
-	mi := &file_command_commandpb_command_proto_msgTypes[25]
+	mi := &file_command_commandpb_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2570,7 +2763,7 @@ func (x *SetMember) String() string {
 func (*SetMember) ProtoMessage() {}
 
 func (x *SetMember) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[25]
+	mi := &file_command_commandpb_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2583,7 +2776,7 @@ func (x *SetMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMember.ProtoReflect.Descriptor instead.
 func (*SetMember) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{25}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SetMember) GetMember() *Member {
@@ -2607,7 +2800,7 @@ type RemoveMember struct {
 
 func (x *RemoveMember) Reset() {
 	*x = RemoveMember{}
-	mi := &file_command_commandpb_command_proto_msgTypes[26]
+	mi := &file_command_commandpb_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2619,7 +2812,7 @@ func (x *RemoveMember) String() string {
 func (*RemoveMember) ProtoMessage() {}
 
 func (x *RemoveMember) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[26]
+	mi := &file_command_commandpb_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2632,7 +2825,7 @@ func (x *RemoveMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMember.ProtoReflect.Descriptor instead.
 func (*RemoveMember) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{26}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RemoveMember) GetId() string {
@@ -2667,7 +2860,7 @@ type SetMinVersion struct {
 
 func (x *SetMinVersion) Reset() {
 	*x = SetMinVersion{}
-	mi := &file_command_commandpb_command_proto_msgTypes[27]
+	mi := &file_command_commandpb_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2679,7 +2872,7 @@ func (x *SetMinVersion) String() string {
 func (*SetMinVersion) ProtoMessage() {}
 
 func (x *SetMinVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[27]
+	mi := &file_command_commandpb_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2692,7 +2885,7 @@ func (x *SetMinVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMinVersion.ProtoReflect.Descriptor instead.
 func (*SetMinVersion) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{27}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetMinVersion) GetVersion() uint32 {
@@ -2720,7 +2913,7 @@ type SetEncryption struct {
 
 func (x *SetEncryption) Reset() {
 	*x = SetEncryption{}
-	mi := &file_command_commandpb_command_proto_msgTypes[28]
+	mi := &file_command_commandpb_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2732,7 +2925,7 @@ func (x *SetEncryption) String() string {
 func (*SetEncryption) ProtoMessage() {}
 
 func (x *SetEncryption) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[28]
+	mi := &file_command_commandpb_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2745,7 +2938,7 @@ func (x *SetEncryption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetEncryption.ProtoReflect.Descriptor instead.
 func (*SetEncryption) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{28}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SetEncryption) GetChange() isSetEncryption_Change {
@@ -2814,7 +3007,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_command_commandpb_command_proto_msgTypes[29]
+	mi := &file_command_commandpb_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2826,7 +3019,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[29]
+	mi := &file_command_commandpb_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2839,7 +3032,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{29}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *User) GetId() uint64 {
@@ -2884,7 +3077,7 @@ type Role struct {
 
 func (x *Role) Reset() {
 	*x = Role{}
-	mi := &file_command_commandpb_command_proto_msgTypes[30]
+	mi := &file_command_commandpb_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2896,7 +3089,7 @@ func (x *Role) String() string {
 func (*Role) ProtoMessage() {}
 
 func (x *Role) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[30]
+	mi := &file_command_commandpb_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2909,7 +3102,7 @@ func (x *Role) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Role.ProtoReflect.Descriptor instead.
 func (*Role) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{30}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Role) GetName() string {
@@ -2947,7 +3140,7 @@ type Permission struct {
 
 func (x *Permission) Reset() {
 	*x = Permission{}
-	mi := &file_command_commandpb_command_proto_msgTypes[31]
+	mi := &file_command_commandpb_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2959,7 +3152,7 @@ func (x *Permission) String() string {
 func (*Permission) ProtoMessage() {}
 
 func (x *Permission) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[31]
+	mi := &file_command_commandpb_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2972,7 +3165,7 @@ func (x *Permission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Permission.ProtoReflect.Descriptor instead.
 func (*Permission) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{31}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Permission) GetFrom() []byte {
@@ -3023,7 +3216,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_command_commandpb_command_proto_msgTypes[32]
+	mi := &file_command_commandpb_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3035,7 +3228,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[32]
+	mi := &file_command_commandpb_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3048,7 +3241,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{32}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Token) GetId() uint64 {
@@ -3132,7 +3325,7 @@ type ChangeAccess struct {
 
 func (x *ChangeAccess) Reset() {
 	*x = ChangeAccess{}
-	mi := &file_command_commandpb_command_proto_msgTypes[33]
+	mi := &file_command_commandpb_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3144,7 +3337,7 @@ func (x *ChangeAccess) String() string {
 func (*ChangeAccess) ProtoMessage() {}
 
 func (x *ChangeAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[33]
+	mi := &file_command_commandpb_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3157,7 +3350,7 @@ func (x *ChangeAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAccess.ProtoReflect.Descriptor instead.
 func (*ChangeAccess) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{33}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ChangeAccess) GetChange() isChangeAccess_Change {
@@ -3379,7 +3572,7 @@ type SetPassword struct {
 
 func (x *SetPassword) Reset() {
 	*x = SetPassword{}
-	mi := &file_command_commandpb_command_proto_msgTypes[34]
+	mi := &file_command_commandpb_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3391,7 +3584,7 @@ func (x *SetPassword) String() string {
 func (*SetPassword) ProtoMessage() {}
 
 func (x *SetPassword) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[34]
+	mi := &file_command_commandpb_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3404,7 +3597,7 @@ func (x *SetPassword) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPassword.ProtoReflect.Descriptor instead.
 func (*SetPassword) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{34}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SetPassword) GetUser() string {
@@ -3431,7 +3624,7 @@ type UserRole struct {
 
 func (x *UserRole) Reset() {
 	*x = UserRole{}
-	mi := &file_command_commandpb_command_proto_msgTypes[35]
+	mi := &file_command_commandpb_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3443,7 +3636,7 @@ func (x *UserRole) String() string {
 func (*UserRole) ProtoMessage() {}
 
 func (x *UserRole) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[35]
+	mi := &file_command_commandpb_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3456,7 +3649,7 @@ func (x *UserRole) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserRole.ProtoReflect.Descriptor instead.
 func (*UserRole) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{35}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *UserRole) GetUser() string {
@@ -3485,7 +3678,7 @@ type RolePermission struct {
 
 func (x *RolePermission) Reset() {
 	*x = RolePermission{}
-	mi := &file_command_commandpb_command_proto_msgTypes[36]
+	mi := &file_command_commandpb_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3497,7 +3690,7 @@ func (x *RolePermission) String() string {
 func (*RolePermission) ProtoMessage() {}
 
 func (x *RolePermission) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[36]
+	mi := &file_command_commandpb_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3510,7 +3703,7 @@ func (x *RolePermission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolePermission.ProtoReflect.Descriptor instead.
 func (*RolePermission) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{36}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RolePermission) GetRole() string {
@@ -3544,7 +3737,7 @@ type RevokeTokens struct {
 
 func (x *RevokeTokens) Reset() {
 	*x = RevokeTokens{}
-	mi := &file_command_commandpb_command_proto_msgTypes[37]
+	mi := &file_command_commandpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3556,7 +3749,7 @@ func (x *RevokeTokens) String() string {
 func (*RevokeTokens) ProtoMessage() {}
 
 func (x *RevokeTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[37]
+	mi := &file_command_commandpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3569,7 +3762,7 @@ func (x *RevokeTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokens.ProtoReflect.Descriptor instead.
 func (*RevokeTokens) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{37}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RevokeTokens) GetIds() []uint64 {
@@ -3590,7 +3783,7 @@ type UseToken struct {
 
 func (x *UseToken) Reset() {
 	*x = UseToken{}
-	mi := &file_command_commandpb_command_proto_msgTypes[38]
+	mi := &file_command_commandpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3602,7 +3795,7 @@ func (x *UseToken) String() string {
 func (*UseToken) ProtoMessage() {}
 
 func (x *UseToken) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[38]
+	mi := &file_command_commandpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3615,7 +3808,7 @@ func (x *UseToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseToken.ProtoReflect.Descriptor instead.
 func (*UseToken) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{38}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *UseToken) GetId() uint64 {
@@ -3642,7 +3835,7 @@ type Enforce struct {
 
 func (x *Enforce) Reset() {
 	*x = Enforce{}
-	mi := &file_command_commandpb_command_proto_msgTypes[39]
+	mi := &file_command_commandpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3654,7 +3847,7 @@ func (x *Enforce) String() string {
 func (*Enforce) ProtoMessage() {}
 
 func (x *Enforce) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[39]
+	mi := &file_command_commandpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3667,7 +3860,7 @@ func (x *Enforce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enforce.ProtoReflect.Descriptor instead.
 func (*Enforce) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{39}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Enforce) GetOn() bool {
@@ -3690,7 +3883,7 @@ type StageBackup struct {
 
 func (x *StageBackup) Reset() {
 	*x = StageBackup{}
-	mi := &file_command_commandpb_command_proto_msgTypes[40]
+	mi := &file_command_commandpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3702,7 +3895,7 @@ func (x *StageBackup) String() string {
 func (*StageBackup) ProtoMessage() {}
 
 func (x *StageBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[40]
+	mi := &file_command_commandpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3715,7 +3908,7 @@ func (x *StageBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageBackup.ProtoReflect.Descriptor instead.
 func (*StageBackup) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{40}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *StageBackup) GetId() uint64 {
@@ -3752,7 +3945,7 @@ type RestoreBackup struct {
 
 func (x *RestoreBackup) Reset() {
 	*x = RestoreBackup{}
-	mi := &file_command_commandpb_command_proto_msgTypes[41]
+	mi := &file_command_commandpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3764,7 +3957,7 @@ func (x *RestoreBackup) String() string {
 func (*RestoreBackup) ProtoMessage() {}
 
 func (x *RestoreBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_command_commandpb_command_proto_msgTypes[41]
+	mi := &file_command_commandpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3777,7 +3970,7 @@ func (x *RestoreBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreBackup.ProtoReflect.Descriptor instead.
 func (*RestoreBackup) Descriptor() ([]byte, []int) {
-	return file_command_commandpb_command_proto_rawDescGZIP(), []int{41}
+	return file_command_commandpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RestoreBackup) GetId() uint64 {
@@ -3805,9 +3998,10 @@ var File_command_commandpb_command_proto protoreflect.FileDescriptor
 
 const file_command_commandpb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1fcommand/commandpb/command.proto\x12\x11keyval.command.v1\"?\n" +
+	"\x1fcommand/commandpb/command.proto\x12\x11keyval.command.v1\"X\n" +
 	"\x05Entry\x126\n" +
-	"\bcommands\x18\x01 \x03(\v2\x1a.keyval.command.v1.CommandR\bcommands\"\xcf\v\n" +
+	"\bcommands\x18\x01 \x03(\v2\x1a.keyval.command.v1.CommandR\bcommands\x12\x17\n" +
+	"\atime_ms\x18\x02 \x01(\x04R\x06timeMs\"\xd0\f\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"session_id\x18\x01 \x01(\x04R\tsessionId\x12\x1d\n" +
@@ -3817,7 +4011,8 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x0fidempotency_key\x18\x04 \x01(\fR\x0eidempotencyKey\x12 \n" +
 	"\vfingerprint\x18\x05 \x01(\x06R\vfingerprint\x12'\n" +
 	"\x0fearliest_answer\x18\x06 \x01(\x04R\x0eearliestAnswer\x12\x12\n" +
-	"\x04user\x18\a \x01(\x04R\x04user\x12-\n" +
+	"\x04user\x18\a \x01(\x04R\x04user\x12\x18\n" +
+	"\amessage\x18\b \x01(\tR\amessage\x12-\n" +
 	"\x04noop\x18\x10 \x01(\v2\x17.keyval.command.v1.NoopH\x00R\x04noop\x120\n" +
 	"\x05write\x18\x11 \x01(\v2\x18.keyval.command.v1.WriteH\x00R\x05write\x12C\n" +
 	"\finit_cluster\x18\x12 \x01(\v2\x1e.keyval.command.v1.InitClusterH\x00R\vinitCluster\x12=\n" +
@@ -3839,7 +4034,9 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\fstage_backup\x18\x1f \x01(\v2\x1e.keyval.command.v1.StageBackupH\x00R\vstageBackup\x12I\n" +
 	"\x0erestore_backup\x18  \x01(\v2 .keyval.command.v1.RestoreBackupH\x00R\rrestoreBackup\x126\n" +
 	"\acompact\x18! \x01(\v2\x1a.keyval.command.v1.CompactH\x00R\acompact\x12C\n" +
-	"\fhold_history\x18\" \x01(\v2\x1e.keyval.command.v1.HoldHistoryH\x00R\vholdHistoryB\x04\n" +
+	"\fhold_history\x18\" \x01(\v2\x1e.keyval.command.v1.HoldHistoryH\x00R\vholdHistory\x123\n" +
+	"\x06revert\x18# \x01(\v2\x19.keyval.command.v1.RevertH\x00R\x06revert\x120\n" +
+	"\x05purge\x18$ \x01(\v2\x18.keyval.command.v1.PurgeH\x00R\x05purgeB\x04\n" +
 	"\x02op\"\x06\n" +
 	"\x04Noop\"B\n" +
 	"\x05Write\x129\n" +
@@ -3935,14 +4132,23 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x05renew\x18\x01 \x01(\v2\x17.keyval.command.v1.NoopH\x00R\x05renew\x12\x1a\n" +
 	"\arelease\x18\x02 \x01(\x04H\x00R\arelease\x12\x1d\n" +
 	"\tmax_bytes\x18\x03 \x01(\x04H\x00R\bmaxBytesB\b\n" +
-	"\x06change\"\r\n" +
+	"\x06change\"\x8f\x01\n" +
+	"\x06Revert\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\fR\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\fR\x02to\x12\x1a\n" +
+	"\brevision\x18\x03 \x01(\x04R\brevision\x12+\n" +
+	"\x11expected_revision\x18\x04 \x01(\x04R\x10expectedRevision\x12\x18\n" +
+	"\apartial\x18\x05 \x01(\bR\apartial\"+\n" +
+	"\x05Purge\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\fR\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\fR\x02to\"\r\n" +
 	"\vOpenSession\"\x1e\n" +
 	"\fCloseSession\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\"e\n" +
 	"\tConfigure\x127\n" +
 	"\bsettings\x18\x01 \x01(\v2\x1b.keyval.command.v1.SettingsR\bsettings\x12\x1f\n" +
 	"\vas_defaults\x18\x02 \x01(\bR\n" +
-	"asDefaults\"\xdc\x06\n" +
+	"asDefaults\"\x98\a\n" +
 	"\bSettings\x120\n" +
 	"\x11history_revisions\x18\x01 \x01(\x04H\x00R\x10historyRevisions\x88\x01\x01\x12(\n" +
 	"\rhistory_bytes\x18\x02 \x01(\x04H\x01R\fhistoryBytes\x88\x01\x01\x12$\n" +
@@ -3958,7 +4164,8 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	" \x01(\x04H\tR\x14maxRequestsPerSecond\x88\x01\x01\x124\n" +
 	"\x14max_requests_at_once\x18\v \x01(\x04H\n" +
 	"R\x11maxRequestsAtOnce\x88\x01\x01\x12B\n" +
-	"\x1bremove_silent_after_seconds\x18\f \x01(\x04H\vR\x18removeSilentAfterSeconds\x88\x01\x01B\x14\n" +
+	"\x1bremove_silent_after_seconds\x18\f \x01(\x04H\vR\x18removeSilentAfterSeconds\x88\x01\x01\x12(\n" +
+	"\rjournal_bytes\x18\r \x01(\x04H\fR\fjournalBytes\x88\x01\x01B\x14\n" +
 	"\x12_history_revisionsB\x10\n" +
 	"\x0e_history_bytesB\x0e\n" +
 	"\f_quota_bytesB\x10\n" +
@@ -3970,7 +4177,8 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\r_max_sessionsB\x1a\n" +
 	"\x18_max_requests_per_secondB\x17\n" +
 	"\x15_max_requests_at_onceB\x1e\n" +
-	"\x1c_remove_silent_after_seconds\",\n" +
+	"\x1c_remove_silent_after_secondsB\x10\n" +
+	"\x0e_journal_bytes\",\n" +
 	"\vInitCluster\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\x87\x03\n" +
@@ -4109,7 +4317,7 @@ func file_command_commandpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_commandpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_command_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_command_commandpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_command_commandpb_command_proto_goTypes = []any{
 	(Encryption)(0),        // 0: keyval.command.v1.Encryption
 	(Right)(0),             // 1: keyval.command.v1.Right
@@ -4134,93 +4342,97 @@ var file_command_commandpb_command_proto_goTypes = []any{
 	(*RevokeLease)(nil),    // 20: keyval.command.v1.RevokeLease
 	(*Compact)(nil),        // 21: keyval.command.v1.Compact
 	(*HoldHistory)(nil),    // 22: keyval.command.v1.HoldHistory
-	(*OpenSession)(nil),    // 23: keyval.command.v1.OpenSession
-	(*CloseSession)(nil),   // 24: keyval.command.v1.CloseSession
-	(*Configure)(nil),      // 25: keyval.command.v1.Configure
-	(*Settings)(nil),       // 26: keyval.command.v1.Settings
-	(*InitCluster)(nil),    // 27: keyval.command.v1.InitCluster
-	(*Member)(nil),         // 28: keyval.command.v1.Member
-	(*MemberKey)(nil),      // 29: keyval.command.v1.MemberKey
-	(*SetMember)(nil),      // 30: keyval.command.v1.SetMember
-	(*RemoveMember)(nil),   // 31: keyval.command.v1.RemoveMember
-	(*SetMinVersion)(nil),  // 32: keyval.command.v1.SetMinVersion
-	(*SetEncryption)(nil),  // 33: keyval.command.v1.SetEncryption
-	(*User)(nil),           // 34: keyval.command.v1.User
-	(*Role)(nil),           // 35: keyval.command.v1.Role
-	(*Permission)(nil),     // 36: keyval.command.v1.Permission
-	(*Token)(nil),          // 37: keyval.command.v1.Token
-	(*ChangeAccess)(nil),   // 38: keyval.command.v1.ChangeAccess
-	(*SetPassword)(nil),    // 39: keyval.command.v1.SetPassword
-	(*UserRole)(nil),       // 40: keyval.command.v1.UserRole
-	(*RolePermission)(nil), // 41: keyval.command.v1.RolePermission
-	(*RevokeTokens)(nil),   // 42: keyval.command.v1.RevokeTokens
-	(*UseToken)(nil),       // 43: keyval.command.v1.UseToken
-	(*Enforce)(nil),        // 44: keyval.command.v1.Enforce
-	(*StageBackup)(nil),    // 45: keyval.command.v1.StageBackup
-	(*RestoreBackup)(nil),  // 46: keyval.command.v1.RestoreBackup
+	(*Revert)(nil),         // 23: keyval.command.v1.Revert
+	(*Purge)(nil),          // 24: keyval.command.v1.Purge
+	(*OpenSession)(nil),    // 25: keyval.command.v1.OpenSession
+	(*CloseSession)(nil),   // 26: keyval.command.v1.CloseSession
+	(*Configure)(nil),      // 27: keyval.command.v1.Configure
+	(*Settings)(nil),       // 28: keyval.command.v1.Settings
+	(*InitCluster)(nil),    // 29: keyval.command.v1.InitCluster
+	(*Member)(nil),         // 30: keyval.command.v1.Member
+	(*MemberKey)(nil),      // 31: keyval.command.v1.MemberKey
+	(*SetMember)(nil),      // 32: keyval.command.v1.SetMember
+	(*RemoveMember)(nil),   // 33: keyval.command.v1.RemoveMember
+	(*SetMinVersion)(nil),  // 34: keyval.command.v1.SetMinVersion
+	(*SetEncryption)(nil),  // 35: keyval.command.v1.SetEncryption
+	(*User)(nil),           // 36: keyval.command.v1.User
+	(*Role)(nil),           // 37: keyval.command.v1.Role
+	(*Permission)(nil),     // 38: keyval.command.v1.Permission
+	(*Token)(nil),          // 39: keyval.command.v1.Token
+	(*ChangeAccess)(nil),   // 40: keyval.command.v1.ChangeAccess
+	(*SetPassword)(nil),    // 41: keyval.command.v1.SetPassword
+	(*UserRole)(nil),       // 42: keyval.command.v1.UserRole
+	(*RolePermission)(nil), // 43: keyval.command.v1.RolePermission
+	(*RevokeTokens)(nil),   // 44: keyval.command.v1.RevokeTokens
+	(*UseToken)(nil),       // 45: keyval.command.v1.UseToken
+	(*Enforce)(nil),        // 46: keyval.command.v1.Enforce
+	(*StageBackup)(nil),    // 47: keyval.command.v1.StageBackup
+	(*RestoreBackup)(nil),  // 48: keyval.command.v1.RestoreBackup
 }
 var file_command_commandpb_command_proto_depIdxs = []int32{
 	6,  // 0: keyval.command.v1.Entry.commands:type_name -> keyval.command.v1.Command
 	7,  // 1: keyval.command.v1.Command.noop:type_name -> keyval.command.v1.Noop
 	8,  // 2: keyval.command.v1.Command.write:type_name -> keyval.command.v1.Write
-	27, // 3: keyval.command.v1.Command.init_cluster:type_name -> keyval.command.v1.InitCluster
-	30, // 4: keyval.command.v1.Command.set_member:type_name -> keyval.command.v1.SetMember
-	31, // 5: keyval.command.v1.Command.remove_member:type_name -> keyval.command.v1.RemoveMember
-	32, // 6: keyval.command.v1.Command.set_min_version:type_name -> keyval.command.v1.SetMinVersion
+	29, // 3: keyval.command.v1.Command.init_cluster:type_name -> keyval.command.v1.InitCluster
+	32, // 4: keyval.command.v1.Command.set_member:type_name -> keyval.command.v1.SetMember
+	33, // 5: keyval.command.v1.Command.remove_member:type_name -> keyval.command.v1.RemoveMember
+	34, // 6: keyval.command.v1.Command.set_min_version:type_name -> keyval.command.v1.SetMinVersion
 	12, // 7: keyval.command.v1.Command.txn:type_name -> keyval.command.v1.Txn
 	18, // 8: keyval.command.v1.Command.grant_lease:type_name -> keyval.command.v1.GrantLease
 	19, // 9: keyval.command.v1.Command.keep_lease:type_name -> keyval.command.v1.KeepLease
 	20, // 10: keyval.command.v1.Command.revoke_lease:type_name -> keyval.command.v1.RevokeLease
-	23, // 11: keyval.command.v1.Command.open_session:type_name -> keyval.command.v1.OpenSession
-	24, // 12: keyval.command.v1.Command.close_session:type_name -> keyval.command.v1.CloseSession
-	25, // 13: keyval.command.v1.Command.configure:type_name -> keyval.command.v1.Configure
-	38, // 14: keyval.command.v1.Command.change_access:type_name -> keyval.command.v1.ChangeAccess
-	33, // 15: keyval.command.v1.Command.set_encryption:type_name -> keyval.command.v1.SetEncryption
-	45, // 16: keyval.command.v1.Command.stage_backup:type_name -> keyval.command.v1.StageBackup
-	46, // 17: keyval.command.v1.Command.restore_backup:type_name -> keyval.command.v1.RestoreBackup
+	25, // 11: keyval.command.v1.Command.open_session:type_name -> keyval.command.v1.OpenSession
+	26, // 12: keyval.command.v1.Command.close_session:type_name -> keyval.command.v1.CloseSession
+	27, // 13: keyval.command.v1.Command.configure:type_name -> keyval.command.v1.Configure
+	40, // 14: keyval.command.v1.Command.change_access:type_name -> keyval.command.v1.ChangeAccess
+	35, // 15: keyval.command.v1.Command.set_encryption:type_name -> keyval.command.v1.SetEncryption
+	47, // 16: keyval.command.v1.Command.stage_backup:type_name -> keyval.command.v1.StageBackup
+	48, // 17: keyval.command.v1.Command.restore_backup:type_name -> keyval.command.v1.RestoreBackup
 	21, // 18: keyval.command.v1.Command.compact:type_name -> keyval.command.v1.Compact
 	22, // 19: keyval.command.v1.Command.hold_history:type_name -> keyval.command.v1.HoldHistory
-	9,  // 20: keyval.command.v1.Write.mutations:type_name -> keyval.command.v1.Mutation
-	10, // 21: keyval.command.v1.Mutation.delete:type_name -> keyval.command.v1.Delete
-	11, // 22: keyval.command.v1.Mutation.delete_range:type_name -> keyval.command.v1.DeleteRange
-	13, // 23: keyval.command.v1.Txn.compare:type_name -> keyval.command.v1.Compare
-	15, // 24: keyval.command.v1.Txn.success:type_name -> keyval.command.v1.Operation
-	15, // 25: keyval.command.v1.Txn.failure:type_name -> keyval.command.v1.Operation
-	2,  // 26: keyval.command.v1.Compare.relation:type_name -> keyval.command.v1.Compare.Relation
-	14, // 27: keyval.command.v1.Compare.all:type_name -> keyval.command.v1.KeysBelow
-	9,  // 28: keyval.command.v1.Operation.mutation:type_name -> keyval.command.v1.Mutation
-	16, // 29: keyval.command.v1.Operation.scan:type_name -> keyval.command.v1.Scan
-	12, // 30: keyval.command.v1.Operation.txn:type_name -> keyval.command.v1.Txn
-	21, // 31: keyval.command.v1.Scan.refused_after:type_name -> keyval.command.v1.Compact
-	17, // 32: keyval.command.v1.Scan.selection:type_name -> keyval.command.v1.Selection
-	3,  // 33: keyval.command.v1.Selection.order:type_name -> keyval.command.v1.Selection.Order
-	7,  // 34: keyval.command.v1.HoldHistory.renew:type_name -> keyval.command.v1.Noop
-	26, // 35: keyval.command.v1.Configure.settings:type_name -> keyval.command.v1.Settings
-	29, // 36: keyval.command.v1.Member.key:type_name -> keyval.command.v1.MemberKey
-	28, // 37: keyval.command.v1.SetMember.member:type_name -> keyval.command.v1.Member
-	0,  // 38: keyval.command.v1.SetEncryption.goal:type_name -> keyval.command.v1.Encryption
-	0,  // 39: keyval.command.v1.SetEncryption.step:type_name -> keyval.command.v1.Encryption
-	36, // 40: keyval.command.v1.Role.permissions:type_name -> keyval.command.v1.Permission
-	1,  // 41: keyval.command.v1.Role.rights:type_name -> keyval.command.v1.Right
-	4,  // 42: keyval.command.v1.Token.kind:type_name -> keyval.command.v1.Token.Kind
-	34, // 43: keyval.command.v1.ChangeAccess.add_user:type_name -> keyval.command.v1.User
-	39, // 44: keyval.command.v1.ChangeAccess.set_password:type_name -> keyval.command.v1.SetPassword
-	40, // 45: keyval.command.v1.ChangeAccess.grant_role:type_name -> keyval.command.v1.UserRole
-	40, // 46: keyval.command.v1.ChangeAccess.revoke_role:type_name -> keyval.command.v1.UserRole
-	35, // 47: keyval.command.v1.ChangeAccess.add_role:type_name -> keyval.command.v1.Role
-	41, // 48: keyval.command.v1.ChangeAccess.grant:type_name -> keyval.command.v1.RolePermission
-	41, // 49: keyval.command.v1.ChangeAccess.revoke:type_name -> keyval.command.v1.RolePermission
-	37, // 50: keyval.command.v1.ChangeAccess.add_token:type_name -> keyval.command.v1.Token
-	42, // 51: keyval.command.v1.ChangeAccess.revoke_tokens:type_name -> keyval.command.v1.RevokeTokens
-	43, // 52: keyval.command.v1.ChangeAccess.use_token:type_name -> keyval.command.v1.UseToken
-	44, // 53: keyval.command.v1.ChangeAccess.enforce:type_name -> keyval.command.v1.Enforce
-	36, // 54: keyval.command.v1.RolePermission.permission:type_name -> keyval.command.v1.Permission
-	1,  // 55: keyval.command.v1.RolePermission.right:type_name -> keyval.command.v1.Right
-	56, // [56:56] is the sub-list for method output_type
-	56, // [56:56] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	23, // 20: keyval.command.v1.Command.revert:type_name -> keyval.command.v1.Revert
+	24, // 21: keyval.command.v1.Command.purge:type_name -> keyval.command.v1.Purge
+	9,  // 22: keyval.command.v1.Write.mutations:type_name -> keyval.command.v1.Mutation
+	10, // 23: keyval.command.v1.Mutation.delete:type_name -> keyval.command.v1.Delete
+	11, // 24: keyval.command.v1.Mutation.delete_range:type_name -> keyval.command.v1.DeleteRange
+	13, // 25: keyval.command.v1.Txn.compare:type_name -> keyval.command.v1.Compare
+	15, // 26: keyval.command.v1.Txn.success:type_name -> keyval.command.v1.Operation
+	15, // 27: keyval.command.v1.Txn.failure:type_name -> keyval.command.v1.Operation
+	2,  // 28: keyval.command.v1.Compare.relation:type_name -> keyval.command.v1.Compare.Relation
+	14, // 29: keyval.command.v1.Compare.all:type_name -> keyval.command.v1.KeysBelow
+	9,  // 30: keyval.command.v1.Operation.mutation:type_name -> keyval.command.v1.Mutation
+	16, // 31: keyval.command.v1.Operation.scan:type_name -> keyval.command.v1.Scan
+	12, // 32: keyval.command.v1.Operation.txn:type_name -> keyval.command.v1.Txn
+	21, // 33: keyval.command.v1.Scan.refused_after:type_name -> keyval.command.v1.Compact
+	17, // 34: keyval.command.v1.Scan.selection:type_name -> keyval.command.v1.Selection
+	3,  // 35: keyval.command.v1.Selection.order:type_name -> keyval.command.v1.Selection.Order
+	7,  // 36: keyval.command.v1.HoldHistory.renew:type_name -> keyval.command.v1.Noop
+	28, // 37: keyval.command.v1.Configure.settings:type_name -> keyval.command.v1.Settings
+	31, // 38: keyval.command.v1.Member.key:type_name -> keyval.command.v1.MemberKey
+	30, // 39: keyval.command.v1.SetMember.member:type_name -> keyval.command.v1.Member
+	0,  // 40: keyval.command.v1.SetEncryption.goal:type_name -> keyval.command.v1.Encryption
+	0,  // 41: keyval.command.v1.SetEncryption.step:type_name -> keyval.command.v1.Encryption
+	38, // 42: keyval.command.v1.Role.permissions:type_name -> keyval.command.v1.Permission
+	1,  // 43: keyval.command.v1.Role.rights:type_name -> keyval.command.v1.Right
+	4,  // 44: keyval.command.v1.Token.kind:type_name -> keyval.command.v1.Token.Kind
+	36, // 45: keyval.command.v1.ChangeAccess.add_user:type_name -> keyval.command.v1.User
+	41, // 46: keyval.command.v1.ChangeAccess.set_password:type_name -> keyval.command.v1.SetPassword
+	42, // 47: keyval.command.v1.ChangeAccess.grant_role:type_name -> keyval.command.v1.UserRole
+	42, // 48: keyval.command.v1.ChangeAccess.revoke_role:type_name -> keyval.command.v1.UserRole
+	37, // 49: keyval.command.v1.ChangeAccess.add_role:type_name -> keyval.command.v1.Role
+	43, // 50: keyval.command.v1.ChangeAccess.grant:type_name -> keyval.command.v1.RolePermission
+	43, // 51: keyval.command.v1.ChangeAccess.revoke:type_name -> keyval.command.v1.RolePermission
+	39, // 52: keyval.command.v1.ChangeAccess.add_token:type_name -> keyval.command.v1.Token
+	44, // 53: keyval.command.v1.ChangeAccess.revoke_tokens:type_name -> keyval.command.v1.RevokeTokens
+	45, // 54: keyval.command.v1.ChangeAccess.use_token:type_name -> keyval.command.v1.UseToken
+	46, // 55: keyval.command.v1.ChangeAccess.enforce:type_name -> keyval.command.v1.Enforce
+	38, // 56: keyval.command.v1.RolePermission.permission:type_name -> keyval.command.v1.Permission
+	1,  // 57: keyval.command.v1.RolePermission.right:type_name -> keyval.command.v1.Right
+	58, // [58:58] is the sub-list for method output_type
+	58, // [58:58] is the sub-list for method input_type
+	58, // [58:58] is the sub-list for extension type_name
+	58, // [58:58] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_command_commandpb_command_proto_init() }
@@ -4248,6 +4460,8 @@ func file_command_commandpb_command_proto_init() {
 		(*Command_RestoreBackup)(nil),
 		(*Command_Compact)(nil),
 		(*Command_HoldHistory)(nil),
+		(*Command_Revert)(nil),
+		(*Command_Purge)(nil),
 	}
 	file_command_commandpb_command_proto_msgTypes[4].OneofWrappers = []any{
 		(*Mutation_Put)(nil),
@@ -4273,12 +4487,12 @@ func file_command_commandpb_command_proto_init() {
 		(*HoldHistory_Release)(nil),
 		(*HoldHistory_MaxBytes)(nil),
 	}
-	file_command_commandpb_command_proto_msgTypes[21].OneofWrappers = []any{}
-	file_command_commandpb_command_proto_msgTypes[28].OneofWrappers = []any{
+	file_command_commandpb_command_proto_msgTypes[23].OneofWrappers = []any{}
+	file_command_commandpb_command_proto_msgTypes[30].OneofWrappers = []any{
 		(*SetEncryption_Goal)(nil),
 		(*SetEncryption_Step)(nil),
 	}
-	file_command_commandpb_command_proto_msgTypes[33].OneofWrappers = []any{
+	file_command_commandpb_command_proto_msgTypes[35].OneofWrappers = []any{
 		(*ChangeAccess_AddUser)(nil),
 		(*ChangeAccess_DeleteUser)(nil),
 		(*ChangeAccess_SetPassword)(nil),
@@ -4299,7 +4513,7 @@ func file_command_commandpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_commandpb_command_proto_rawDesc), len(file_command_commandpb_command_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   42,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

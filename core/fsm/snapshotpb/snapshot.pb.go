@@ -66,9 +66,13 @@ type Header struct {
 	ExplicitSettings uint64 `protobuf:"varint,22,opt,name=explicit_settings,json=explicitSettings,proto3" json:"explicit_settings,omitempty"`
 	// Whether the history is held for a client that compacts it, the revision at which the hold was
 	// last renewed, and the cap on its size. Since version 7.
-	HistoryHeld   bool   `protobuf:"varint,23,opt,name=history_held,json=historyHeld,proto3" json:"history_held,omitempty"`
-	HoldRenewed   uint64 `protobuf:"varint,24,opt,name=hold_renewed,json=holdRenewed,proto3" json:"hold_renewed,omitempty"`
-	HoldMaxBytes  uint64 `protobuf:"varint,25,opt,name=hold_max_bytes,json=holdMaxBytes,proto3" json:"hold_max_bytes,omitempty"`
+	HistoryHeld  bool   `protobuf:"varint,23,opt,name=history_held,json=historyHeld,proto3" json:"history_held,omitempty"`
+	HoldRenewed  uint64 `protobuf:"varint,24,opt,name=hold_renewed,json=holdRenewed,proto3" json:"hold_renewed,omitempty"`
+	HoldMaxBytes uint64 `protobuf:"varint,25,opt,name=hold_max_bytes,json=holdMaxBytes,proto3" json:"hold_max_bytes,omitempty"`
+	// The latest time of any applied entry, in Unix milliseconds, and the index of the newest entry
+	// that purged versions. Since version 8.
+	TimeMs        int64  `protobuf:"varint,26,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
+	Purged        uint64 `protobuf:"varint,27,opt,name=purged,proto3" json:"purged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -260,6 +264,20 @@ func (x *Header) GetHoldRenewed() uint64 {
 func (x *Header) GetHoldMaxBytes() uint64 {
 	if x != nil {
 		return x.HoldMaxBytes
+	}
+	return 0
+}
+
+func (x *Header) GetTimeMs() int64 {
+	if x != nil {
+		return x.TimeMs
+	}
+	return 0
+}
+
+func (x *Header) GetPurged() uint64 {
+	if x != nil {
+		return x.Purged
 	}
 	return 0
 }
@@ -763,7 +781,10 @@ type Result struct {
 	Succeeded bool                   `protobuf:"varint,4,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
 	Steps     []*Step                `protobuf:"bytes,5,rep,name=steps,proto3" json:"steps,omitempty"`
 	// The steps were too large to be saved. Since version 4.
-	Gone          bool `protobuf:"varint,6,opt,name=gone,proto3" json:"gone,omitempty"`
+	Gone bool `protobuf:"varint,6,opt,name=gone,proto3" json:"gone,omitempty"`
+	// Of a revert. Since version 8.
+	Written       uint64 `protobuf:"varint,7,opt,name=written,proto3" json:"written,omitempty"`
+	Skipped       uint64 `protobuf:"varint,8,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -838,6 +859,20 @@ func (x *Result) GetGone() bool {
 		return x.Gone
 	}
 	return false
+}
+
+func (x *Result) GetWritten() uint64 {
+	if x != nil {
+		return x.Written
+	}
+	return 0
+}
+
+func (x *Result) GetSkipped() uint64 {
+	if x != nil {
+		return x.Skipped
+	}
+	return 0
 }
 
 // Step is the result of one operation of a transaction.
@@ -997,6 +1032,225 @@ func (x *Item) GetValueHash() uint64 {
 	return 0
 }
 
+// Journal is a block of the times of revisions, and of the journal. Each kind ascends by revision,
+// changes within their class. Since version 8.
+type Journal struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The last revision of each minute. They have neither author nor message.
+	Marks []*Stamp `protobuf:"bytes,1,rep,name=marks,proto3" json:"marks,omitempty"`
+	// Each stands for the revisions from its own up to that of the next.
+	Stamps  []*Stamp  `protobuf:"bytes,2,rep,name=stamps,proto3" json:"stamps,omitempty"`
+	Changes []*Change `protobuf:"bytes,3,rep,name=changes,proto3" json:"changes,omitempty"`
+	// For each group of keys, the newest deletion that the journal lacks. Only one block has them.
+	Lost          []uint64 `protobuf:"varint,4,rep,packed,name=lost,proto3" json:"lost,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Journal) Reset() {
+	*x = Journal{}
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Journal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Journal) ProtoMessage() {}
+
+func (x *Journal) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Journal.ProtoReflect.Descriptor instead.
+func (*Journal) Descriptor() ([]byte, []int) {
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Journal) GetMarks() []*Stamp {
+	if x != nil {
+		return x.Marks
+	}
+	return nil
+}
+
+func (x *Journal) GetStamps() []*Stamp {
+	if x != nil {
+		return x.Stamps
+	}
+	return nil
+}
+
+func (x *Journal) GetChanges() []*Change {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+func (x *Journal) GetLost() []uint64 {
+	if x != nil {
+		return x.Lost
+	}
+	return nil
+}
+
+// Stamp says when a revision was made, by which user, and why.
+type Stamp struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Revision      uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
+	TimeMs        int64                  `protobuf:"varint,2,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
+	Author        string                 `protobuf:"bytes,3,opt,name=author,proto3" json:"author,omitempty"`
+	Message       string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Stamp) Reset() {
+	*x = Stamp{}
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Stamp) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Stamp) ProtoMessage() {}
+
+func (x *Stamp) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
+func (*Stamp) Descriptor() ([]byte, []int) {
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Stamp) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *Stamp) GetTimeMs() int64 {
+	if x != nil {
+		return x.TimeMs
+	}
+	return 0
+}
+
+func (x *Stamp) GetAuthor() string {
+	if x != nil {
+		return x.Author
+	}
+	return ""
+}
+
+func (x *Stamp) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+// Change is a change in the journal. A creation has no before, and a deletion no after.
+type Change struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Class         uint32                 `protobuf:"varint,1,opt,name=class,proto3" json:"class,omitempty"`
+	Stamp         *Stamp                 `protobuf:"bytes,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	Key           []byte                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	Before        *Version               `protobuf:"bytes,4,opt,name=before,proto3" json:"before,omitempty"`
+	After         *Version               `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Change) Reset() {
+	*x = Change{}
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Change) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Change) ProtoMessage() {}
+
+func (x *Change) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Change.ProtoReflect.Descriptor instead.
+func (*Change) Descriptor() ([]byte, []int) {
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Change) GetClass() uint32 {
+	if x != nil {
+		return x.Class
+	}
+	return 0
+}
+
+func (x *Change) GetStamp() *Stamp {
+	if x != nil {
+		return x.Stamp
+	}
+	return nil
+}
+
+func (x *Change) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *Change) GetBefore() *Version {
+	if x != nil {
+		return x.Before
+	}
+	return nil
+}
+
+func (x *Change) GetAfter() *Version {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
 // Staged is a block with one part of a backup that is staged for a restore. Since version 3.
 type Staged struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1008,7 +1262,7 @@ type Staged struct {
 
 func (x *Staged) Reset() {
 	*x = Staged{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[11]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1020,7 +1274,7 @@ func (x *Staged) String() string {
 func (*Staged) ProtoMessage() {}
 
 func (x *Staged) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[11]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1033,7 +1287,7 @@ func (x *Staged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staged.ProtoReflect.Descriptor instead.
 func (*Staged) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{11}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Staged) GetId() uint64 {
@@ -1062,7 +1316,7 @@ type Trailer struct {
 
 func (x *Trailer) Reset() {
 	*x = Trailer{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[12]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1074,7 +1328,7 @@ func (x *Trailer) String() string {
 func (*Trailer) ProtoMessage() {}
 
 func (x *Trailer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[12]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1087,7 +1341,7 @@ func (x *Trailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trailer.ProtoReflect.Descriptor instead.
 func (*Trailer) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{12}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Trailer) GetKeys() uint64 {
@@ -1108,7 +1362,7 @@ var File_fsm_snapshotpb_snapshot_proto protoreflect.FileDescriptor
 
 const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x1dfsm/snapshotpb/snapshot.proto\x12\x12keyval.snapshot.v1\x1a\x1fcommand/commandpb/command.proto\"\x9f\a\n" +
+	"\x1dfsm/snapshotpb/snapshot.proto\x12\x12keyval.snapshot.v1\x1a\x1fcommand/commandpb/command.proto\"\xd0\a\n" +
 	"\x06Header\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1a\n" +
@@ -1137,7 +1391,9 @@ const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\x11explicit_settings\x18\x16 \x01(\x04R\x10explicitSettings\x12!\n" +
 	"\fhistory_held\x18\x17 \x01(\bR\vhistoryHeld\x12!\n" +
 	"\fhold_renewed\x18\x18 \x01(\x04R\vholdRenewed\x12$\n" +
-	"\x0ehold_max_bytes\x18\x19 \x01(\x04R\fholdMaxBytes\"3\n" +
+	"\x0ehold_max_bytes\x18\x19 \x01(\x04R\fholdMaxBytes\x12\x17\n" +
+	"\atime_ms\x18\x1a \x01(\x03R\x06timeMs\x12\x16\n" +
+	"\x06purged\x18\x1b \x01(\x04R\x06purged\"3\n" +
 	"\x04Keys\x12+\n" +
 	"\x04keys\x18\x01 \x03(\v2\x17.keyval.snapshot.v1.KeyR\x04keys\"N\n" +
 	"\x03Key\x12\x10\n" +
@@ -1174,14 +1430,16 @@ const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\x03key\x18\x03 \x01(\fR\x03key\x12 \n" +
 	"\vfingerprint\x18\x04 \x01(\x06R\vfingerprint\x12\x16\n" +
 	"\x06result\x18\x05 \x01(\fR\x06result\x12\x12\n" +
-	"\x04user\x18\x06 \x01(\x04R\x04user\"\xb0\x01\n" +
+	"\x04user\x18\x06 \x01(\x04R\x04user\"\xe4\x01\n" +
 	"\x06Result\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x18\n" +
 	"\adeleted\x18\x02 \x01(\x04R\adeleted\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\x04R\x02id\x12\x1c\n" +
 	"\tsucceeded\x18\x04 \x01(\bR\tsucceeded\x12.\n" +
 	"\x05steps\x18\x05 \x03(\v2\x18.keyval.snapshot.v1.StepR\x05steps\x12\x12\n" +
-	"\x04gone\x18\x06 \x01(\bR\x04gone\"\xb4\x02\n" +
+	"\x04gone\x18\x06 \x01(\bR\x04gone\x12\x18\n" +
+	"\awritten\x18\a \x01(\x04R\awritten\x12\x18\n" +
+	"\askipped\x18\b \x01(\x04R\askipped\"\xb4\x02\n" +
 	"\x04Step\x12)\n" +
 	"\x03key\x18\x01 \x01(\v2\x17.keyval.snapshot.v1.KeyR\x03key\x12\x18\n" +
 	"\adeleted\x18\x02 \x01(\x04R\adeleted\x12\x1d\n" +
@@ -1195,7 +1453,23 @@ const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\x04Item\x12)\n" +
 	"\x03key\x18\x01 \x01(\v2\x17.keyval.snapshot.v1.KeyR\x03key\x12\x1d\n" +
 	"\n" +
-	"value_hash\x18\x03 \x01(\x06R\tvalueHash\",\n" +
+	"value_hash\x18\x03 \x01(\x06R\tvalueHash\"\xb7\x01\n" +
+	"\aJournal\x12/\n" +
+	"\x05marks\x18\x01 \x03(\v2\x19.keyval.snapshot.v1.StampR\x05marks\x121\n" +
+	"\x06stamps\x18\x02 \x03(\v2\x19.keyval.snapshot.v1.StampR\x06stamps\x124\n" +
+	"\achanges\x18\x03 \x03(\v2\x1a.keyval.snapshot.v1.ChangeR\achanges\x12\x12\n" +
+	"\x04lost\x18\x04 \x03(\x04R\x04lost\"n\n" +
+	"\x05Stamp\x12\x1a\n" +
+	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x17\n" +
+	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x16\n" +
+	"\x06author\x18\x03 \x01(\tR\x06author\x12\x18\n" +
+	"\amessage\x18\x04 \x01(\tR\amessage\"\xc9\x01\n" +
+	"\x06Change\x12\x14\n" +
+	"\x05class\x18\x01 \x01(\rR\x05class\x12/\n" +
+	"\x05stamp\x18\x02 \x01(\v2\x19.keyval.snapshot.v1.StampR\x05stamp\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\fR\x03key\x123\n" +
+	"\x06before\x18\x04 \x01(\v2\x1b.keyval.snapshot.v1.VersionR\x06before\x121\n" +
+	"\x05after\x18\x05 \x01(\v2\x1b.keyval.snapshot.v1.VersionR\x05after\",\n" +
 	"\x06Staged\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04part\x18\x02 \x01(\fR\x04part\"9\n" +
@@ -1215,7 +1489,7 @@ func file_fsm_snapshotpb_snapshot_proto_rawDescGZIP() []byte {
 	return file_fsm_snapshotpb_snapshot_proto_rawDescData
 }
 
-var file_fsm_snapshotpb_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_fsm_snapshotpb_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_fsm_snapshotpb_snapshot_proto_goTypes = []any{
 	(*Header)(nil),             // 0: keyval.snapshot.v1.Header
 	(*Keys)(nil),               // 1: keyval.snapshot.v1.Keys
@@ -1228,39 +1502,48 @@ var file_fsm_snapshotpb_snapshot_proto_goTypes = []any{
 	(*Result)(nil),             // 8: keyval.snapshot.v1.Result
 	(*Step)(nil),               // 9: keyval.snapshot.v1.Step
 	(*Item)(nil),               // 10: keyval.snapshot.v1.Item
-	(*Staged)(nil),             // 11: keyval.snapshot.v1.Staged
-	(*Trailer)(nil),            // 12: keyval.snapshot.v1.Trailer
-	(*commandpb.Member)(nil),   // 13: keyval.command.v1.Member
-	(*commandpb.Settings)(nil), // 14: keyval.command.v1.Settings
-	(commandpb.Encryption)(0),  // 15: keyval.command.v1.Encryption
-	(*commandpb.Role)(nil),     // 16: keyval.command.v1.Role
-	(*commandpb.User)(nil),     // 17: keyval.command.v1.User
-	(*commandpb.Token)(nil),    // 18: keyval.command.v1.Token
+	(*Journal)(nil),            // 11: keyval.snapshot.v1.Journal
+	(*Stamp)(nil),              // 12: keyval.snapshot.v1.Stamp
+	(*Change)(nil),             // 13: keyval.snapshot.v1.Change
+	(*Staged)(nil),             // 14: keyval.snapshot.v1.Staged
+	(*Trailer)(nil),            // 15: keyval.snapshot.v1.Trailer
+	(*commandpb.Member)(nil),   // 16: keyval.command.v1.Member
+	(*commandpb.Settings)(nil), // 17: keyval.command.v1.Settings
+	(commandpb.Encryption)(0),  // 18: keyval.command.v1.Encryption
+	(*commandpb.Role)(nil),     // 19: keyval.command.v1.Role
+	(*commandpb.User)(nil),     // 20: keyval.command.v1.User
+	(*commandpb.Token)(nil),    // 21: keyval.command.v1.Token
 }
 var file_fsm_snapshotpb_snapshot_proto_depIdxs = []int32{
-	13, // 0: keyval.snapshot.v1.Header.members:type_name -> keyval.command.v1.Member
-	14, // 1: keyval.snapshot.v1.Header.settings:type_name -> keyval.command.v1.Settings
-	15, // 2: keyval.snapshot.v1.Header.encryption:type_name -> keyval.command.v1.Encryption
-	15, // 3: keyval.snapshot.v1.Header.encryption_goal:type_name -> keyval.command.v1.Encryption
+	16, // 0: keyval.snapshot.v1.Header.members:type_name -> keyval.command.v1.Member
+	17, // 1: keyval.snapshot.v1.Header.settings:type_name -> keyval.command.v1.Settings
+	18, // 2: keyval.snapshot.v1.Header.encryption:type_name -> keyval.command.v1.Encryption
+	18, // 3: keyval.snapshot.v1.Header.encryption_goal:type_name -> keyval.command.v1.Encryption
 	2,  // 4: keyval.snapshot.v1.Keys.keys:type_name -> keyval.snapshot.v1.Key
 	3,  // 5: keyval.snapshot.v1.Key.version:type_name -> keyval.snapshot.v1.Version
 	5,  // 6: keyval.snapshot.v1.Others.leases:type_name -> keyval.snapshot.v1.Lease
 	6,  // 7: keyval.snapshot.v1.Others.sessions:type_name -> keyval.snapshot.v1.Session
 	7,  // 8: keyval.snapshot.v1.Others.answers:type_name -> keyval.snapshot.v1.Answer
-	16, // 9: keyval.snapshot.v1.Others.roles:type_name -> keyval.command.v1.Role
-	17, // 10: keyval.snapshot.v1.Others.users:type_name -> keyval.command.v1.User
-	18, // 11: keyval.snapshot.v1.Others.tokens:type_name -> keyval.command.v1.Token
+	19, // 9: keyval.snapshot.v1.Others.roles:type_name -> keyval.command.v1.Role
+	20, // 10: keyval.snapshot.v1.Others.users:type_name -> keyval.command.v1.User
+	21, // 11: keyval.snapshot.v1.Others.tokens:type_name -> keyval.command.v1.Token
 	9,  // 12: keyval.snapshot.v1.Result.steps:type_name -> keyval.snapshot.v1.Step
 	2,  // 13: keyval.snapshot.v1.Step.key:type_name -> keyval.snapshot.v1.Key
 	10, // 14: keyval.snapshot.v1.Step.previous:type_name -> keyval.snapshot.v1.Item
 	10, // 15: keyval.snapshot.v1.Step.items:type_name -> keyval.snapshot.v1.Item
 	9,  // 16: keyval.snapshot.v1.Step.steps:type_name -> keyval.snapshot.v1.Step
 	2,  // 17: keyval.snapshot.v1.Item.key:type_name -> keyval.snapshot.v1.Key
-	18, // [18:18] is the sub-list for method output_type
-	18, // [18:18] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	12, // 18: keyval.snapshot.v1.Journal.marks:type_name -> keyval.snapshot.v1.Stamp
+	12, // 19: keyval.snapshot.v1.Journal.stamps:type_name -> keyval.snapshot.v1.Stamp
+	13, // 20: keyval.snapshot.v1.Journal.changes:type_name -> keyval.snapshot.v1.Change
+	12, // 21: keyval.snapshot.v1.Change.stamp:type_name -> keyval.snapshot.v1.Stamp
+	3,  // 22: keyval.snapshot.v1.Change.before:type_name -> keyval.snapshot.v1.Version
+	3,  // 23: keyval.snapshot.v1.Change.after:type_name -> keyval.snapshot.v1.Version
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_fsm_snapshotpb_snapshot_proto_init() }
@@ -1274,7 +1557,7 @@ func file_fsm_snapshotpb_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_snapshotpb_snapshot_proto_rawDesc), len(file_fsm_snapshotpb_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

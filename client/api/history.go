@@ -1,0 +1,139 @@
+package api
+
+import (
+	"encoding/json"
+	"time"
+)
+
+// HeaderMessage gives a write a message, which its history shows. The value is percent-encoded
+// UTF-8 of at most 512 bytes; text without a percent sign can be sent unencoded.
+const HeaderMessage = "Keyval-Message"
+
+// Moment is a revision and the time at which it was made. The time is absent if it is not known.
+type Moment struct {
+	Revision uint64    `json:"revision"`
+	Time     time.Time `json:"time,omitzero"`
+}
+
+// Change is a change of one key. Its JSON has "encoding" for the key, as described at [Base64].
+type Change struct {
+	Key      string `json:"key"`
+	Revision uint64 `json:"revision"`
+	// Time is when the leader proposed the change. It is absent for a change that precedes the
+	// history.
+	Time time.Time `json:"time,omitzero"`
+	// Author is the name of the user who made the change, if there was one.
+	Author  string `json:"author,omitempty"`
+	Message string `json:"message,omitempty"`
+	// Approximate means that only the version that the change wrote is still kept. Before is then
+	// unknown, the author and the message may be, and Time may be up to a minute late.
+	Approximate bool `json:"approximate,omitempty"`
+	// Before is absent for a creation, and After for a deletion.
+	Before *KeyValue `json:"before,omitempty"`
+	After  *KeyValue `json:"after,omitempty"`
+}
+
+// History is the response to GET /history: a page of changes, newest first.
+type History struct {
+	// Revision is the cluster's newest.
+	Revision uint64   `json:"revision"`
+	Changes  []Change `json:"changes"`
+	// Cursor requests the next page. It is absent on the last page.
+	Cursor string `json:"cursor,omitempty"`
+	// Begin is where the history begins. After Complete it has every change; before, only those that
+	// the journal has kept.
+	Begin    Moment `json:"begin"`
+	Complete Moment `json:"complete"`
+}
+
+// Difference is a key at an earlier revision and now. Its JSON has "encoding" for the key, as
+// described at [Base64].
+type Difference struct {
+	Key string `json:"key"`
+	// Before and After are absent if the key did not exist.
+	Before *KeyValue `json:"before,omitempty"`
+	After  *KeyValue `json:"after,omitempty"`
+	// Unknown means that the history no longer tells what the key was.
+	Unknown bool `json:"unknown,omitempty"`
+}
+
+// Diff is the response to GET /diff: a page of the keys whose values differ, in bytewise order.
+type Diff struct {
+	// From is the earlier revision, and Revision the later. They are the same for all pages.
+	From     uint64       `json:"from"`
+	Revision uint64       `json:"revision"`
+	Items    []Difference `json:"items"`
+	// Cursor requests the next page. It is absent on the last page.
+	Cursor string `json:"cursor,omitempty"`
+	// Incomplete means that keys that were deleted since From may be missing.
+	Incomplete bool `json:"incomplete,omitempty"`
+}
+
+// Reverted is the response to POST /revert.
+type Reverted struct {
+	// Revision is the revision after the revert or, for a dry run, the one that was examined.
+	Revision uint64 `json:"revision"`
+	// To is the revision that the keys were reverted to.
+	To uint64 `json:"to"`
+	// Written and Deleted count the changed keys. Skipped counts the keys that differ but were left
+	// out: those with a lease and, in a partial revert, those with an incomplete history.
+	Written uint64 `json:"written"`
+	Deleted uint64 `json:"deleted"`
+	Skipped uint64 `json:"skipped"`
+	DryRun  bool   `json:"dry_run,omitempty"`
+}
+
+// Purged is the response to DELETE /history.
+type Purged struct {
+	Revision uint64 `json:"revision"`
+	// Versions counts the earlier versions that were removed.
+	Versions uint64 `json:"versions"`
+}
+
+type (
+	plainChange     Change
+	plainDifference Difference
+
+	jsonChange struct {
+		plainChange
+		Encoding string `json:"encoding,omitempty"`
+	}
+	jsonDifference struct {
+		plainDifference
+		Encoding string `json:"encoding,omitempty"`
+	}
+)
+
+// MarshalJSON implements [json.Marshaler].
+func (c Change) MarshalJSON() ([]byte, error) {
+	j := jsonChange{plainChange: plainChange(c)}
+	j.Encoding = encode(&j.Key)
+	return marshal(j)
+}
+
+// UnmarshalJSON implements [json.Unmarshaler].
+func (c *Change) UnmarshalJSON(b []byte) error {
+	var j jsonChange
+	if err := json.Unmarshal(b, &j); err != nil {
+		return err
+	}
+	*c = Change(j.plainChange)
+	return decode(j.Encoding, &c.Key)
+}
+
+// MarshalJSON implements [json.Marshaler].
+func (d Difference) MarshalJSON() ([]byte, error) {
+	j := jsonDifference{plainDifference: plainDifference(d)}
+	j.Encoding = encode(&j.Key)
+	return marshal(j)
+}
+
+// UnmarshalJSON implements [json.Unmarshaler].
+func (d *Difference) UnmarshalJSON(b []byte) error {
+	var j jsonDifference
+	if err := json.Unmarshal(b, &j); err != nil {
+		return err
+	}
+	*d = Difference(j.plainDifference)
+	return decode(j.Encoding, &d.Key)
+}

@@ -1,0 +1,223 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// Change is a change of one key, with its origin.
+type Change struct {
+	Key      string
+	Revision uint64
+	// Time is zero for a revision from before version 8.
+	Time time.Time
+	// Approximate means that the change itself is no longer kept, but the version that it wrote is.
+	// It was made shortly before Time, and Author, Message and Before are unknown.
+	Approximate     bool
+	Author, Message string
+	// Before is nil for a creation, and After for a deletion.
+	Before, After *KeyValue
+}
+
+// ChangeQuery asks for a page of changes, newest first.
+type ChangeQuery struct {
+	Range
+	// After excludes the revisions up to and including it.
+	After uint64
+	// From is where to start. For the first page, set only its Revision, to the newest one wanted.
+	From ChangeCursor
+	// Limit is the maximum number of changes in the page; 0 means 1,000.
+	Limit int
+}
+
+// ChangeCursor is a position among changes: at a revision, after some of its changes.
+type ChangeCursor struct {
+	Revision uint64
+	// N changes of the revision were examined in the history, or those up to Key in the journal. If
+	// a revision leaves the history between two pages, its changes are listed again.
+	N   int
+	Key string
+}
+
+// ChangePage is a page of changes.
+type ChangePage struct {
+	Changes []Change
+	// Next starts the next page. Its Revision is 0 on the last page.
+	Next ChangeCursor
+	// Revision is the state's newest.
+	Revision uint64
+	// Begin is the revision after which changes have times. Complete is the one after which all
+	// changes are kept; before it, only those in the journal are. Unknown times are zero.
+	Begin, Complete Moment
+}
+
+// Moment is a revision and its time.
+type Moment struct {
+	Revision uint64
+	Time     time.Time
+}
+
+// changeReader collects a page of changes from views of the state.
+type changeReader struct {
+	ChangeQuery
+	ChangePage
+	state   *State
+	log     history
+	clock   clock
+	journal journal
+	current record // of a single key
+}
+
+// Changes returns changes from the history and, beyond it, from the journal. Writes proceed while it
+// searches them.
+func (s *State) Changes(q ChangeQuery) ChangePage {
+	if q.Limit <= 0 {
+		q.Limit = defaultLimit
+	}
+	for {
+		r := s.changeReader(q)
+		done, known := r.readHistory()
+		if !known { // the history has moved on
+			continue
+		}
+		if !done {
+			r.readJournal()
+		}
+		return r.ChangePage
+	}
+}
+
+func (s *State) changeReader(q ChangeQuery) *changeReader {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	r := &changeReader{ChangeQuery: q, state: s, log: s.history.from(s.history.floor), clock: s.clock.view(), journal: s.journal.view()}
+	if q.Range == Single(q.Range.From) {
+		r.current, _ = s.newest(bytesOf(q.Range.From))
+	}
+	r.Revision = s.revision
+	complete, _ := r.clock.stampOf(r.log.oldest)
+	r.Complete = Moment{complete.revision, timeOf(complete.time)}
+	if len(r.clock.marks) == 0 {
+		r.Begin.Revision = s.revision
+	} else if r.Begin = (Moment{r.clock.marks[0].revision, timeOf(r.clock.marks[0].time)}); r.Complete.Revision == r.Begin.Revision {
+		r.Complete = r.Begin
+	}
+	return r
+}
+
+// readHistory reads the revisions in the history. done means that the page is full, and known is
+// false if a bulk deletion was dropped in the meantime.
+func (r *changeReader) readHistory() (done, known bool) {
+	log := &r.log
+	first := log.after(max(r.After, log.oldest))
+	for end := log.after(max(r.From.Revision, log.oldest)); end > first; {
+		revision := log.change(end - 1).revision
+		start, matches := end, false
+		for ; start > first && log.change(start-1).revision == revision; start-- {
+			rec := log.change(start - 1).rec
+			matches = matches || rec == "" || r.Contains(rec.key())
+		}
+		if matches {
+			if done, known = r.readRevision(revision, start, end); done || !known {
+				return done, known
+			}
+		}
+		end = start
+	}
+	return false, true
+}
+
+// readRevision reads the changes [start, end), which make up a revision.
+func (r *changeReader) readRevision(revision, start, end uint64) (done, known bool) {
+	f, skip := eventReader{Range: r.Range, limit: r.Limit - len(r.Changes), at: Position{Revision: revision}}, 0
+	if revision == r.From.Revision && r.From.N > 0 {
+		f.at.N = r.From.N
+		start, skip = r.log.within(f.at, end)
+	}
+	for n := start; n < end && !done; n, skip = n+1, 0 {
+		if c := r.log.change(n); c.rec != "" {
+			done = !f.add(c)
+			continue
+		}
+		all, known := r.state.addBulk(&f, r.log.bulk(n), skip)
+		if !known {
+			return false, false
+		}
+		done = !all
+	}
+	st, _ := r.clock.stampOf(revision)
+	for _, e := range f.events {
+		c := newChange(e.Key, st, e.old)
+		if !e.Deleted {
+			c.After = new(e.KeyValue)
+		}
+		r.Changes = append(r.Changes, c)
+	}
+	if done {
+		r.Next = ChangeCursor{Revision: revision, N: f.at.N - 1}
+	}
+	return done, true
+}
+
+func newChange(key string, st stamp, before record) Change {
+	n := st.note.value()
+	return Change{Key: key, Revision: st.revision, Time: timeOf(st.time), Author: n.author, Message: n.message, Before: before.optional()}
+}
+
+// optional converts a live record, or returns nil for the empty one.
+func (r record) optional() *KeyValue {
+	if r == "" {
+		return nil
+	}
+	return new(r.keyValue())
+}
+
+// readJournal reads the revisions before the history.
+func (r *changeReader) readJournal() {
+	upTo := min(r.From.Revision, r.log.oldest)
+	edits := r.journal.edits(r.Range, r.After, upTo)
+	orphans := r.orphans(edits, upTo)
+	edits = slices.DeleteFunc(append(edits, orphans...), func(e *edit) bool {
+		return e.revision == r.From.Revision && e.key() <= r.From.Key
+	})
+	slices.SortFunc(edits, func(a, b *edit) int {
+		if a.revision != b.revision {
+			return cmp.Compare(b.revision, a.revision)
+		}
+		return cmp.Compare(a.key(), b.key())
+	})
+	for i, e := range edits {
+		// A cursor cannot separate two changes of one key in one revision.
+		same := i > 0 && edits[i-1].revision == e.revision
+		if len(r.Changes) >= r.Limit && (!same || edits[i-1].key() != e.key()) {
+			if r.Next.Revision = e.revision; same {
+				r.Next.Key = edits[i-1].key()
+			}
+			return
+		}
+		c := newChange(e.key(), e.stamp, e.before)
+		c.After = e.after.optional()
+		if slices.Contains(orphans, e) {
+			st, exact := r.clock.stampOf(e.revision)
+			c.Time, c.Approximate = timeOf(st.time), true
+			if exact {
+				c.Author, c.Message = st.note.value().author, st.note.value().message
+			}
+		}
+		r.Changes = append(r.Changes, c)
+	}
+}
+
+// orphans returns an edit for the current version of a single key, if the change that wrote it is
+// no longer kept. The history of an existing key is thus never empty.
+func (r *changeReader) orphans(edits []*edit, upTo uint64) []*edit {
+	if r.current == "" || !r.current.live() {
+		return nil
+	}
+	mod := r.current.mod()
+	if mod <= r.After || mod > upTo || slices.ContainsFunc(edits, func(e *edit) bool { return e.revision == mod }) {
+		return nil
+	}
+	return []*edit{{stamp: stamp{revision: mod}, after: r.current}}
+}

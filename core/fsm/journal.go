@@ -1,0 +1,406 @@
+package fsm
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
+)
+
+const (
+	defaultJournalBytes = 32 << 20
+	// maxJournalBytes bounds the time for which a revert or a purge scans the journal.
+	maxJournalBytes = 1 << 30
+
+	// editBytes is the overhead counted for an edit, in addition to its versions and its note.
+	editBytes = 96
+	// maxJournaledDeletes is how many keys the journal takes from the range deletions of one entry.
+	// Larger deletions must not cost time for each key.
+	maxJournaledDeletes = 10_000
+	// keyGroups is the number of groups for which the journal tracks lost deletions.
+	keyGroups = 256
+)
+
+// class ranks a change by how many versions its key gets. The journal evicts in this order.
+type class uint8
+
+const (
+	classBusy      class = iota // 64 or more versions a day
+	classCreated                // the key's first version, which it or its next change also holds
+	classFrequent               // 16 or more a day
+	classTransient              // the deletion of a key that was created within a day
+	classRegular                // 4 or more a day
+	classDaily                  // 1 or more a day
+	classRare                   // fewer, or the key had not changed for a day
+	classes
+)
+
+// journal keeps changes beyond the history, within a fixed number of bytes. Each class is a queue,
+// so a write costs one append and no lookup. Reads scan the journal without the lock.
+//
+// A key can have gaps, so an edit holds both of its versions.
+type journal struct {
+	classes [classes]editQueue
+	bytes   uint64
+	sum     uint64
+	// lost holds the revision of the newest deletion that the journal lacks, for each group of keys.
+	// For earlier revisions, it is not certain which keys of the group existed.
+	lost [keyGroups]uint64
+}
+
+type editQueue struct {
+	queue[edit]
+	bytes  uint64
+	popped uint64 // bytes since the last release
+}
+
+// edit is a change in the journal.
+type edit struct {
+	stamp
+	before, after record // live versions; empty if the key did not exist
+	// ends means that the key was deleted or got a lease, so the journal has no later edit of it.
+	ends bool
+}
+
+func (e *edit) key() string { return cmp.Or(e.after, e.before).key() }
+
+func (e *edit) bytes() uint64 { return editBytes + uint64(len(e.before)+len(e.after)) + e.note.bytes() }
+
+// hash leaves out the contents of the versions. The checksum covered them while they were in the
+// history.
+func (e *edit) hash(c class) uint64 {
+	return mix(e.stamp.hash()+uint64(c), uint64(len(e.before))<<32|uint64(len(e.after)))
+}
+
+// journalLast adds the newest change of the history to the journal.
+func (s *State) journalLast() {
+	if !s.since(version8) {
+		return
+	}
+	if c := s.history.change(s.history.next - 1); c.deleted {
+		s.journalChange(c.old, "", c.revision)
+	} else {
+		s.journalChange(c.old, c.rec, c.revision)
+	}
+}
+
+// journalRange adds the deletion of a range with n keys to the journal, before they are deleted.
+func (s *State) journalRange(r Range, n int, revision uint64) {
+	switch {
+	case !s.since(version8):
+	case s.journaled+n > maxJournaledDeletes:
+		lost := s.journal.groupsOf(r)
+		for i := range lost {
+			lost[i] = revision
+		}
+	default:
+		s.journaled += n
+		s.eachLive(r, func(rec record) bool {
+			s.journalChange(rec, "", revision)
+			return true
+		})
+	}
+}
+
+// journalChange leaves out a key with a lease, because a revert does too.
+func (s *State) journalChange(before, after record, revision uint64) {
+	c := classCreated
+	if before != "" {
+		f := before.fields()
+		if f.lease != 0 && !after.permanent() {
+			return
+		}
+		c = s.clock.classify(f, after == "")
+	} else if !after.permanent() {
+		return
+	}
+	s.journal.add(c, edit{stamp: stamp{revision, s.clock.now, s.note}, before: before, after: after})
+	s.journal.evict(s.cluster.limits.journalBytes)
+}
+
+// permanent reports whether r is a version without a lease.
+func (r record) permanent() bool { return r != "" && r.fields().lease == 0 }
+
+// classify returns the class of a change that replaces or deletes a version.
+func (c *clock) classify(old fields, deleted bool) class {
+	perDay := old.version
+	switch {
+	case old.mod <= c.dayAgo:
+		return classRare
+	case old.create <= c.dayAgo:
+		created, _ := c.markOf(old.create)
+		perDay /= uint64(max(1, (c.now-created.time)/day))
+	case deleted:
+		return classTransient
+	}
+	switch {
+	case perDay >= 64:
+		return classBusy
+	case perDay >= 16:
+		return classFrequent
+	case perDay >= 4:
+		return classRegular
+	case perDay >= 1:
+		return classDaily
+	}
+	return classRare
+}
+
+func (j *journal) add(c class, e edit) {
+	q, size := &j.classes[c], e.bytes()
+	e.ends = !e.after.permanent()
+	q.push(e)
+	q.bytes += size
+	j.bytes += size
+	j.sum += e.hash(c)
+}
+
+// evict drops the oldest edits of the first classes until the journal fits in a budget. A class
+// keeps a sixteenth, so that each has some recent edits. The first two get no more than an eighth:
+// they would fill any budget, and make every snapshot larger.
+func (j *journal) evict(budget uint64) {
+	for c := range classFrequent {
+		for j.classes[c].bytes > budget/8 {
+			j.pop(c)
+		}
+	}
+	for c := class(0); j.bytes > budget; {
+		if j.classes[c].bytes > budget/16 {
+			j.pop(c)
+		} else {
+			c++
+		}
+	}
+}
+
+func (j *journal) pop(c class) {
+	const releaseAfter = 256 << 10
+	q := &j.classes[c]
+	q.popped += j.discount(c, q.at(0))
+	if q.pop(); q.popped > releaseAfter {
+		q.release()
+		q.popped = 0
+	}
+}
+
+// discount accounts for the removal of an edit, and returns its size.
+func (j *journal) discount(c class, e *edit) uint64 {
+	size := e.bytes()
+	j.classes[c].bytes -= size
+	j.bytes -= size
+	j.sum -= e.hash(c)
+	if e.ends {
+		lost := &j.lost[groupOf(e.key())]
+		*lost = max(*lost, e.revision)
+	}
+	return size
+}
+
+// remove removes the edits of a range, and calls removed for each.
+func (j *journal) remove(r Range, removed func(*edit)) {
+	for c := range classes {
+		all := j.classes[c].queue
+		j.classes[c].queue = queue[edit]{}
+		for i := range all.len {
+			if e := all.at(i); r.Contains(e.key()) {
+				j.discount(c, e)
+				removed(e)
+			} else {
+				j.classes[c].push(*e)
+			}
+		}
+	}
+}
+
+// directory returns a key up to its first slash, not counting a leading one. It is empty if there
+// is none.
+func directory(key string) string {
+	if i := strings.IndexByte(key[min(1, len(key)):], '/'); i >= 0 {
+		return key[:i+2]
+	}
+	return ""
+}
+
+// groupOf groups keys by directory, so that the deletions of a queue do not cast doubt on the
+// history of the configuration next to it.
+func groupOf(key string) uint64 { return xxhash.Sum64String(directory(key)) % keyGroups }
+
+// groupsOf returns the part of lost that covers a range.
+func (j *journal) groupsOf(r Range) []uint64 {
+	if dir := directory(r.From); r == Single(r.From) || dir != "" && r.To != "" && r.To <= Prefix(dir).To {
+		g := groupOf(r.From)
+		return j.lost[g : g+1]
+	}
+	return j.lost[:]
+}
+
+// revisionAt returns the newest revision in the journal up to a time, or 0.
+func (j *journal) revisionAt(t int64) (revision uint64) {
+	for c := range classes {
+		q := &j.classes[c]
+		if i := q.search(func(e *edit) bool { return e.time > t }); i > 0 {
+			revision = max(revision, q.at(i-1).revision)
+		}
+	}
+	return revision
+}
+
+// edits returns the edits of a range with revisions in (after, upTo], in no particular order.
+func (j *journal) edits(r Range, after, upTo uint64) (found []*edit) {
+	for c := range classes {
+		q := &j.classes[c]
+		for i := q.search(func(e *edit) bool { return e.revision > after }); i < q.len && q.at(i).revision <= upTo; i++ {
+			if e := q.at(i); r.Contains(e.key()) {
+				found = append(found, e)
+			}
+		}
+	}
+	return found
+}
+
+func (j *journal) checksum() uint64 {
+	sum := j.sum
+	for _, revision := range j.lost {
+		sum += mix(sum, revision)
+	}
+	return sum
+}
+
+// view returns a copy for reading without the lock.
+func (j *journal) view() journal {
+	v := *j
+	for c := range classes {
+		v.classes[c].queue = j.classes[c].view()
+	}
+	return v
+}
+
+// JournalSize returns the bytes that count toward the journal's budget.
+func (s *State) JournalSize() uint64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.journal.bytes
+}
+
+// journalWriter writes a clock and a journal in blocks.
+type journalWriter struct {
+	b    *blockWriter
+	m    snapshotpb.Journal
+	size uint64
+	err  error
+}
+
+func (w *journalWriter) write(c *clock, j *journal) error {
+	const stampBytes = 24
+	w.m.Lost = j.lost[:]
+	for i := range c.marks {
+		w.reserve(stampBytes)
+		w.m.Marks = append(w.m.Marks, c.marks[i].message())
+	}
+	for i := range c.stamps.len {
+		st := c.stamps.at(i)
+		w.reserve(stampBytes + st.note.bytes())
+		w.m.Stamps = append(w.m.Stamps, st.message())
+	}
+	for c := range classes {
+		for i := range j.classes[c].len {
+			e := j.classes[c].at(i)
+			w.reserve(e.bytes())
+			w.m.Changes = append(w.m.Changes, &snapshotpb.Change{
+				Class: uint32(c), Stamp: e.message(), Key: bytesOf(e.key()), Before: e.before.message(), After: e.after.message(),
+			})
+		}
+	}
+	w.flush()
+	return w.err
+}
+
+// reserve makes room in the block. An edit with two large values gets a block of its own.
+func (w *journalWriter) reserve(size uint64) {
+	if w.size > 0 && w.size+size > blockTarget {
+		w.flush()
+	}
+	w.size += size
+}
+
+func (w *journalWriter) flush() {
+	if w.err == nil {
+		w.err = w.b.message(blockJournal, &w.m)
+	}
+	w.m.Reset()
+	w.size = 0
+}
+
+func (st *stamp) message() *snapshotpb.Stamp {
+	n := st.note.value()
+	return &snapshotpb.Stamp{Revision: st.revision, TimeMs: st.time, Author: n.author, Message: n.message}
+}
+
+var errJournal = errors.New("its journal is invalid")
+
+// journalBlock restores a block of the clock and the journal.
+func (s *restorer) journalBlock(raw []byte) error {
+	var m snapshotpb.Journal
+	if err := unmarshalKnown(raw, &m); err != nil {
+		return err
+	}
+	if n := len(m.GetLost()); !s.since(version8) || n != 0 && n != keyGroups {
+		return errJournal
+	}
+	copy(s.journal.lost[:], m.GetLost())
+	c := &s.clock
+	for _, mark := range m.GetMarks() {
+		if n := len(c.marks); n > 0 && !s.follows(mark, &c.marks[n-1]) {
+			return errJournal
+		}
+		c.addMark(s.stamp(mark))
+	}
+	for _, st := range m.GetStamps() {
+		if n := c.stamps.len; len(c.marks) == 0 || n > 0 && !s.follows(st, c.stamps.at(n-1)) {
+			return errJournal
+		}
+		c.addStamp(s.stamp(st))
+	}
+	for _, change := range m.GetChanges() {
+		if err := s.edit(change); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *restorer) edit(m *snapshotpb.Change) error {
+	e := edit{stamp: s.stamp(m.GetStamp())}
+	if m.GetBefore() != nil {
+		e.before = keyValueOf(&snapshotpb.Key{Key: m.GetKey(), Version: m.GetBefore()}).record()
+	}
+	if m.GetAfter() != nil {
+		e.after = keyValueOf(&snapshotpb.Key{Key: m.GetKey(), Version: m.GetAfter()}).record()
+	}
+	if m.GetClass() >= uint32(classes) || e.before == "" && e.after == "" || len(m.GetKey()) == 0 {
+		return errJournal
+	}
+	c := class(m.GetClass()) //nolint:gosec // it is below classes
+	if q := &s.journal.classes[c]; q.len > 0 && !s.follows(m.GetStamp(), &q.at(q.len-1).stamp) {
+		return errJournal
+	}
+	s.journal.add(c, e)
+	return nil
+}
+
+// follows reports whether m can come after last.
+func (s *restorer) follows(m *snapshotpb.Stamp, last *stamp) bool {
+	return last.revision <= m.GetRevision() && m.GetRevision() <= s.revision && last.time <= m.GetTimeMs()
+}
+
+// stamp converts a stamp. Equal notes share their memory.
+func (s *restorer) stamp(m *snapshotpb.Stamp) stamp {
+	n := note{m.GetAuthor(), m.GetMessage()}
+	if n != (note{}) && s.notes[n] == nil {
+		s.notes[n] = new(n)
+	}
+	return stamp{m.GetRevision(), m.GetTimeMs(), s.notes[n]}
+}
