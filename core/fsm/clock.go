@@ -32,7 +32,9 @@ type clock struct {
 	// marks holds the revision at which the clock started, and the last revision of each minute
 	// since. Its elements are never modified.
 	marks []stamp
-	sum   uint64 // of stamps and marks
+	// sum covers the stamps. It leaves out now and the marks, so that an entry that changes nothing,
+	// such as a new leader's first, keeps the state's checksum.
+	sum uint64
 
 	dayAgo uint64 // the newest revision that is a day old, or that precedes the clock
 }
@@ -91,7 +93,7 @@ func (c *clock) advance(to int64, revision uint64) {
 	c.now = max(c.now, to)
 	switch {
 	case len(c.marks) == 0:
-		c.addMark(stamp{revision: revision, time: c.now})
+		c.marks = append(c.marks, stamp{revision: revision, time: c.now})
 	case c.now/minute == before/minute:
 		return
 	case c.stamps.len > 0:
@@ -103,7 +105,7 @@ func (c *clock) advance(to int64, revision uint64) {
 // markMinute marks the end of a minute, if it has a revision.
 func (c *clock) markMinute(revision uint64) {
 	if revision > c.marks[len(c.marks)-1].revision {
-		c.addMark(stamp{revision: revision, time: c.stamps.at(c.stamps.len - 1).time})
+		c.marks = append(c.marks, stamp{revision: revision, time: c.stamps.at(c.stamps.len - 1).time})
 	}
 	if len(c.marks) < maxMarks {
 		return
@@ -111,17 +113,10 @@ func (c *clock) markMinute(revision uint64) {
 	all := c.marks
 	c.marks = make([]stamp, 0, maxMarks)
 	for i, m := range all { // drop every other mark of the older half
-		if i < maxMarks/2 && i%2 == 1 {
-			c.sum -= m.hash()
-		} else {
+		if i >= maxMarks/2 || i%2 == 0 {
 			c.marks = append(c.marks, m)
 		}
 	}
-}
-
-func (c *clock) addMark(m stamp) {
-	c.marks = append(c.marks, m)
-	c.sum += m.hash()
 }
 
 // findDayAgo derives dayAgo from the marks. It changes only with the minute, so a restored state
@@ -182,8 +177,6 @@ func (c *clock) stampOf(revision uint64) (st stamp, exact bool) {
 	st.revision = revision
 	return st, exact
 }
-
-func (c *clock) checksum() uint64 { return mix(c.sum, uint64(c.now)) } //nolint:gosec // only hashed
 
 // view returns a copy for reading without the lock.
 func (c *clock) view() clock {

@@ -1,9 +1,9 @@
 // Package fsm is keyval's replicated state: keys with their revisions and recent history, leases,
 // remembered answers, member records and cluster settings.
 //
-// It is deterministic: it has no I/O other than the snapshot stream, no clock and no observable
-// randomness, and only [Restore] starts goroutines. Replicas that have applied the same entries are
-// equal, which they can check with [State.Summary].
+// It is deterministic: it has no I/O other than the snapshot stream, no clock but the log's times and
+// no observable randomness, and only [Restore] starts goroutines. Replicas that have applied the same
+// entries are equal, which they can check with [State.Summary].
 //
 // # Writing
 //
@@ -37,15 +37,15 @@
 // hash of what the client sent, computed by the node that received it.
 //
 //   - A session does not expire by time; a new one evicts the longest idle (Raft thesis, 6.3).
-//   - The window counts answers, not time. Time would need a clock, and a window long enough for
-//     every client would be unbounded.
+//   - The window counts answers, not time. A window long enough for every client would be
+//     unbounded.
 //   - An answer holds at most 128 bytes of the values that a transaction read; the rest comes from
 //     the history. Otherwise sixteen refused writes to a 1 MiB key would evict all other answers.
 //     Beyond 64 KiB, the state remembers only that the transaction was applied.
 //
 // # Leases
 //
-// The state has no clock. The leader reads [State.Leases], times each lease's TTL from when it
+// The state does not time leases. The leader reads [State.Leases], times each lease's TTL from when it
 // first saw the lease's generation, and then proposes to revoke that generation. A renewal starts a
 // new generation, so a renewal that is applied first wins. A new leader gives every lease its full
 // TTL again. When a lease ends, its keys are deleted at one revision.
@@ -78,6 +78,23 @@
 // position has been compacted, it gets a [CompactedError]. A [Scan] reports every key that changes,
 // so watchers of unchanged keys need no history. Positions stay valid after a node restores a
 // snapshot, because snapshots include the history.
+//
+// # Time and the journal
+//
+// The leader puts its time into each entry, and the state keeps the later of it and the previous
+// time. A revision's time, author and message are stored beside the records, once for consecutive
+// revisions that share them. Beyond the history, the state remembers the last revision of each
+// minute. [State.RevisionAt] turns a time into a revision.
+//
+// The history forgets by age, so a busy key pushes out all others. The journal beside it keeps each
+// change with both its versions, in one of a few queues that the key's number of versions a day
+// selects, and evicts from the busiest queue first. A write thus costs an append and no lookup.
+// [State.Changes] and [State.Diff] read both. Where the journal has a gap they say so, and never
+// guess.
+//
+// A revert names only a range and a revision. Each replica derives the same writes from its own
+// history and journal, which is why both are replicated. A purge removes a range's superseded
+// versions from everything that a snapshot holds; see [State.Purged].
 //
 // # Data structures
 //

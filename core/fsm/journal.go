@@ -356,7 +356,7 @@ func (s *restorer) journalBlock(raw []byte) error {
 		if n := len(c.marks); n > 0 && !s.follows(mark, &c.marks[n-1]) {
 			return errJournal
 		}
-		c.addMark(s.stamp(mark))
+		c.marks = append(c.marks, s.stamp(mark))
 	}
 	for _, st := range m.GetStamps() {
 		if n := c.stamps.len; len(c.marks) == 0 || n > 0 && !s.follows(st, c.stamps.at(n-1)) {

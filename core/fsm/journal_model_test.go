@@ -139,6 +139,9 @@ func (c *chronicle) check(t *rapid.T) {
 	if got, complete := c.busy.SummaryNow(); complete && got != c.quiet.Summary() {
 		t.Fatalf("the replicas are at %+v and %+v", got, c.quiet.Summary())
 	}
+	if a, b := &c.busy.clock, &c.quiet.clock; a.now != b.now || a.dayAgo != b.dayAgo || !slices.Equal(a.marks, b.marks) {
+		t.Fatalf("the replicas have the clocks %+v and %+v", a, b)
+	}
 	if got, budget := c.busy.JournalSize(), c.busy.Settings().GetJournalBytes(); got > budget {
 		t.Fatalf("the journal has %d bytes, want at most %d", got, budget)
 	}

@@ -71,6 +71,11 @@ func TestChangesHaveAuthors(t *testing.T) {
 	}
 	s.do(put(alice, ""), put(bob, "why"), put(0, ""), put(bob, ""))
 	s.must(command.DeleteUser("alice"))
+	before := s.Summary().Checksum
+	s.now = s.now.Add(time.Hour)
+	if s.must(command.Noop()); s.Summary().Checksum != before {
+		t.Error("an entry without a change has changed the checksum")
+	}
 	var got []string
 	for _, c := range allChanges(restored(t, s.State), Range{}, 0) {
 		got = append(got, c.Author+":"+c.Message)
