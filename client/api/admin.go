@@ -41,6 +41,9 @@ type Settings struct {
 	// RemoveSilentAfterSeconds is how long a member may be unreachable before the leader
 	// removes it. Zero means never.
 	RemoveSilentAfterSeconds *uint64 `json:"remove_silent_after_seconds,omitempty"`
+	// JournalBytes limits the journal, which keeps changes beyond the history. It is absent
+	// while a member runs a release without one.
+	JournalBytes *uint64 `json:"journal_bytes,omitempty"`
 }
 
 // Steps of an [Encryption].

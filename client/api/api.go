@@ -89,6 +89,8 @@ type Usage struct {
 	HistoryLimitBytes     uint64 `json:"history_limit_bytes"`
 	HistoryLimitRevisions uint64 `json:"history_limit_revisions"`
 	HistoryHeld           bool   `json:"history_held,omitempty"`
+	// JournalBytes is the size of the changes that are kept beyond the history.
+	JournalBytes uint64 `json:"journal_bytes"`
 	// LogBytes and SnapshotBytes are disk usage, measured every five seconds. FreeBytes is the
 	// free disk space, or nil if unknown.
 	LogBytes      uint64  `json:"log_bytes"`
@@ -286,6 +288,13 @@ type Problem struct {
 	// NewestRevision is the cluster's newest revision. It is set if the request asked for a
 	// newer one, which means that the cluster was replaced or restored to an older state.
 	NewestRevision *uint64 `json:"newest_revision,omitempty"`
+	// Begin is where the history begins. It is set if the request named an earlier moment.
+	Begin *Moment `json:"begin,omitempty"`
+	// Count is the number of keys that prevent a revert. Keys holds the first hundred, encoded
+	// as Encoding says; [Problem.KeyNames] decodes them.
+	Count    int       `json:"count,omitempty"`
+	Keys     *[]string `json:"keys,omitempty"`
+	Encoding string    `json:"encoding,omitempty"`
 }
 
 // ProblemType is the media type of a [Problem].

@@ -2,12 +2,47 @@ package api
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 )
+
+// HistoryVersion is the MinVersion of a [Status] from which changes have times, authors and messages.
+const HistoryVersion = 8
 
 // HeaderMessage gives a write a message, which its history shows. The value is percent-encoded
 // UTF-8 of at most 512 bytes; text without a percent sign can be sent unencoded.
 const HeaderMessage = "Keyval-Message"
+
+// MaxMessage is the maximum length of a message, in bytes.
+const MaxMessage = 512
+
+// CheckMessage returns an error unless a message is one line of text of at most [MaxMessage] bytes.
+func CheckMessage(message string) error {
+	switch {
+	case len(message) > MaxMessage:
+		return fmt.Errorf("the message has %d bytes: the limit is %d", len(message), MaxMessage)
+	case !utf8.ValidString(message):
+		return errors.New("the message is not valid UTF-8")
+	case strings.ContainsFunc(message, unicode.IsControl):
+		return errors.New("the message has a control character: write one line of text")
+	}
+	return nil
+}
+
+// ParseMessage decodes and checks the value of [HeaderMessage].
+func ParseMessage(value string) (string, error) {
+	message, err := url.PathUnescape(value)
+	if err != nil {
+		return "", errors.New("the message is not percent-encoded: write a percent sign as %25")
+	}
+	return message, CheckMessage(message)
+}
 
 // Moment is a revision and the time at which it was made. The time is absent if it is not known.
 type Moment struct {
@@ -69,6 +104,20 @@ type Diff struct {
 	Incomplete bool `json:"incomplete,omitempty"`
 }
 
+// RevertRequest is the body of POST /revert. It has either To or ToRevision.
+type RevertRequest struct {
+	To time.Time `json:"to,omitzero"`
+	// ToRevision 0 is the state before the first write.
+	ToRevision *uint64 `json:"to_revision,omitempty"`
+	// ExpectedRevision rejects the revert if one of its keys has changed after that revision. 0 is
+	// no condition.
+	ExpectedRevision uint64 `json:"expected_revision,omitempty"`
+	// Partial leaves out the keys with an incomplete history, instead of rejecting the revert.
+	Partial bool `json:"partial,omitempty"`
+	// DryRun only reports what the revert would do.
+	DryRun bool `json:"dry_run,omitempty"`
+}
+
 // Reverted is the response to POST /revert.
 type Reverted struct {
 	// Revision is the revision after the revert or, for a dry run, the one that was examined.
@@ -88,6 +137,33 @@ type Purged struct {
 	Revision uint64 `json:"revision"`
 	// Versions counts the earlier versions that were removed.
 	Versions uint64 `json:"versions"`
+}
+
+// SetKeys sets Keys and Encoding.
+func (p *Problem) SetKeys(keys []string) {
+	if p.Keys, p.Encoding = nil, ""; len(keys) > 0 {
+		p.Keys = new(slices.Clone(keys))
+		p.Encoding = encode(pointers(*p.Keys)...)
+	}
+}
+
+// KeyNames returns the decoded Keys, or nil if they are absent or malformed.
+func (p *Problem) KeyNames() []string {
+	if p.Keys == nil {
+		return nil
+	}
+	keys := slices.Clone(*p.Keys)
+	if decode(p.Encoding, pointers(keys)...) != nil {
+		return nil
+	}
+	return keys
+}
+
+func pointers(texts []string) (all []*string) {
+	for i := range texts {
+		all = append(all, &texts[i])
+	}
+	return all
 }
 
 type (

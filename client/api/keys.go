@@ -111,6 +111,11 @@ type Keys struct {
 	Cursor string `json:"cursor,omitempty"`
 	// Count is the number of keys, if only the count was requested.
 	Count *uint64 `json:"count,omitempty"`
+	// In a listing at an earlier moment, Unknown names the keys of this page for which the history
+	// no longer tells what they were. Incomplete means that keys that were deleted since may be
+	// missing.
+	Unknown    []Difference `json:"unknown,omitempty"`
+	Incomplete bool         `json:"incomplete,omitempty"`
 }
 
 // codings are the content codings that compressing proxies append to ETags.

@@ -76,6 +76,7 @@ var permissions = []struct {
 		http: []string{
 			"GET /key", "POST /key", "DELETE /key", "GET /key/{key}", "PUT /key/{key}", "DELETE /key/{key}",
 			"GET /keys", "DELETE /keys", "POST /txn", "GET /watch",
+			"GET /history", "DELETE /history", "GET /diff", "POST /revert",
 			"GET /leases", "POST /leases", "GET /leases/{id}", "DELETE /leases/{id}", "POST /leases/{id}/keepalive",
 			"POST /sessions", "DELETE /sessions/{id}",
 			"GET /status", "GET /cluster", "GET /overview", "GET /settings", "GET /encryption", "GET /access",

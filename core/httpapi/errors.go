@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,6 +48,8 @@ const (
 	codeMalformedFrame         = "malformed_frame"         // a frame on a stream is not an operation
 	codeUnsupportedOperation   = "unsupported_operation"   // a stream does not carry this call
 	codeFutureRevision         = "future_revision"         // a revision that this node has not reached
+	codeFutureTime             = "future_time"             // a revert to a time that has not come
+	codeInvalidMessage         = "invalid_message"         // a Keyval-Message that is too long or is not text
 	codeUnreadableBody         = "unreadable_body"         // the body ended early or is wrongly framed
 
 	codeCrossOrigin      = "cross_origin"       // 403: a browser sent it for a page on another site
@@ -57,6 +60,10 @@ const (
 	codeRequestTimeout   = "request_timeout"    // 408: timed out reading the body
 	codeCompacted        = "compacted"          // 410: the revision was compacted; oldest_revision is still available
 
+	codeChanged           = "changed"            // 409: keys changed after the expected revision of a revert
+	codeHistoryIncomplete = "history_incomplete" // 409 for a revert, 410 for a read: earlier versions are no longer known
+	codeBeforeHistory     = "before_history"     // 410: the moment precedes the history
+
 	codePreconditionFailed = "precondition_failed" // 412: If-Match or If-None-Match does not hold
 
 	// 413; the detail names the limit.
@@ -64,6 +71,7 @@ const (
 	codeValueTooLarge     = "value_too_large"
 	codeBodyTooLarge      = "body_too_large"
 	codeTooManyOperations = "too_many_operations"
+	codeRevertTooLarge    = "revert_too_large"
 	codeAnswerTooLarge    = "answer_too_large" // what a transaction would read
 
 	codeRangeNotSatisfiable = "range_not_satisfiable" // 416: the value ends before the Range begins
@@ -128,6 +136,9 @@ type failure struct {
 	allow   string  // the Allow header of a 405
 	retry   bool    // send Retry-After
 	closing bool    // close the connection after this response
+
+	keys  fsm.KeyList // that prevent a revert
+	begin *api.Moment // of the history
 
 	after time.Duration // the value of Retry-After, if more than a second
 }
@@ -202,10 +213,13 @@ func (h *Handler) fail(w *response, r *http.Request, err error) {
 }
 
 func (f *failure) problem() api.Problem {
-	return api.Problem{
+	p := api.Problem{
 		Type: "about:blank", Title: http.StatusText(f.status), Status: f.status,
 		Detail: f.detail, Code: f.code, Outcome: f.outcome, Leader: f.leader, OldestRevision: f.oldest, NewestRevision: f.newest,
+		Begin: f.begin, Count: f.keys.Count,
 	}
+	p.SetKeys(f.keys.Keys)
+	return p
 }
 
 // asFailure converts any error to a failure. It checks for an unknown outcome before the other node
@@ -289,7 +303,7 @@ func refusalStatus(c node.RefusalCode) int {
 
 // refusedCommand converts the error of a command that the state machine refused.
 func refusedCommand(err error) *failure {
-	if f := accessFailure(err); f != nil {
+	if f := cmp.Or(accessFailure(err), pastFailure(err)); f != nil {
 		return f
 	}
 	var compacted *fsm.CompactedError

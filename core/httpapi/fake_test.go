@@ -173,6 +173,13 @@ func (f *fakeNode) MoveLeadership(_ context.Context, id string) (string, error) 
 
 func (n stateNode) Snapshot() *fsm.Snapshot { return n.state.Snapshot() }
 
+func (n stateNode) MinVersion() uint32                         { return command.Version }
+func (n stateNode) Time() time.Time                            { return n.state.Time() }
+func (n stateNode) RevisionAt(t time.Time) (uint64, error)     { return n.state.RevisionAt(t) }
+func (n stateNode) Changes(q fsm.ChangeQuery) fsm.ChangePage   { return n.state.Changes(q) }
+func (n stateNode) Diff(q fsm.DiffQuery) (fsm.DiffPage, error) { return n.state.Diff(q) }
+func (n stateNode) DryRun(c *commandpb.Command) fsm.Result     { return n.state.DryRun(c) }
+
 func (n stateNode) Get(key []byte) node.Read {
 	kv, revision, found := n.state.Get(key)
 	return node.Read{Value: kv.Value, Found: found, ModRevision: kv.ModRevision, Revision: revision, Term: 7}
@@ -183,7 +190,7 @@ func (n stateNode) Propose(_ context.Context, c *commandpb.Command) (fsm.Result,
 	defer n.mu.Unlock()
 	n.proposals = append(n.proposals, c)
 	return n.state.ApplyEntry(fsm.Entry{
-		Index: uint64(len(n.proposals)), Term: 7, Version: command.Version, Commands: []*commandpb.Command{c},
+		Index: uint64(len(n.proposals)), Term: 7, Version: command.Version, Time: time.Now(), Commands: []*commandpb.Command{c},
 	}, nil)[0], nil
 }
 

@@ -79,7 +79,7 @@ func wirePeer(p node.Peer) *api.Node {
 
 // Request headers that are forwarded to the leader: for all requests, and for reads.
 var (
-	forwardedHeaders     = []string{ifMatch, ifNoneMatch, api.HeaderIdempotencyKey, api.HeaderAnswered, api.HeaderSession}
+	forwardedHeaders     = []string{ifMatch, ifNoneMatch, api.HeaderIdempotencyKey, api.HeaderAnswered, api.HeaderSession, api.HeaderMessage}
 	forwardedReadHeaders = append([]string{"Accept", headerRange, headerIfRange}, forwardedHeaders...)
 )
 

@@ -84,6 +84,7 @@ type optional struct {
 	}
 	snapshots interface{ Snapshot() *fsm.Snapshot }
 	revisions revisionKeeper
+	history   historian
 
 	// Cluster administration.
 	silence interface{ Silent() []node.Silent }
@@ -110,6 +111,7 @@ func optionalOf(n Node) optional {
 	setIfImplemented(&o.readIndex, n)
 	setIfImplemented(&o.snapshots, n)
 	setIfImplemented(&o.revisions, n)
+	setIfImplemented(&o.history, n)
 	setIfImplemented(&o.silence, n)
 	setIfImplemented(&o.members, n)
 	setIfImplemented(&o.leadership, n)
@@ -366,6 +368,7 @@ type response struct {
 	status   int                // valid once started
 	code     string             // problem code, if the request failed
 	body     []byte             // request body, if it is needed for the audit log
+	readOnly bool               // it is a dry run, which the audit log leaves out
 	route    string             // empty if no route matched
 	needs    access.Requirement // of the route, once the request is admitted
 	probe    *probe             // checks whether the client is still connected; may be nil

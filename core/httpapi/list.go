@@ -29,7 +29,7 @@ const (
 	maxNewest = 10
 )
 
-var listParams = slices.Concat(readParams, rangeParams, []string{"limit", "cursor", "keys_only", "count_only", "newest_before", "delimiter", "rev"})
+var listParams = slices.Concat(readParams, rangeParams, atParams, []string{"limit", "cursor", "keys_only", "count_only", "newest_before", "delimiter", "rev"})
 
 func (h *Handler) parseGetKeys(r *http.Request, _ string) (l listing, o node.ReadOptions, err error) {
 	if l, err = parseListing(r.URL.RawQuery); err != nil {
@@ -42,6 +42,9 @@ func (h *Handler) parseGetKeys(r *http.Request, _ string) (l listing, o node.Rea
 
 // getKeys returns a page of keys, or their count.
 func (h *Handler) getKeys(w *response, r *http.Request, l listing, info readInfo) (err error) {
+	if l.past != nil {
+		return h.getKeysAt(w, r, *l.past, info)
+	}
 	if err := h.mayReadAll(w, r, l.From, l.To); err != nil {
 		return err
 	}
@@ -79,14 +82,19 @@ type listing struct {
 	countOnly    bool
 	newestBefore uint64 // the newest keys created before this revision, if it is not 0
 	atLeast      uint64 // revision to wait for, since another node may have issued the cursor
+
+	past *pastQuery // replaces the other fields in a listing at a moment
 }
 
 func parseListing(query string) (l listing, err error) {
 	p := parseParameters(query)
+	if l.past = parsePastListing(p); l.past != nil {
+		return l, p.err
+	}
 	l.Query = fsm.Query{
 		Range:    p.keys(),
 		Revision: p.revision(),
-		Limit:    int(p.number("limit", "a number of keys from 1 to "+strconv.Itoa(maxPage), 1, maxPage)),
+		Limit:    p.limit(),
 		KeysOnly: p.flag("keys_only"),
 	}
 	l.countOnly = p.flag("count_only")
@@ -112,6 +120,20 @@ func parseListing(query string) (l listing, err error) {
 	}
 	l.Range, l.Revision, l.atLeast = c.rest, c.revision, c.revision
 	return l, p.err
+}
+
+// parsePastListing returns nil unless the query or its cursor names a moment.
+func parsePastListing(p *parameters) *pastQuery {
+	q := &pastQuery{kind: pastKeys, since: p.moment("at")}
+	if !q.since.given && !q.setCursor(p.text("cursor")) {
+		return nil
+	}
+	if p.flag("count_only") || slices.ContainsFunc([]string{"rev", "newest_before", "delimiter"}, p.has) {
+		p.fail("a listing at a moment cannot be combined with rev, count_only, newest_before or delimiter")
+	}
+	q.Range = p.keys()
+	q.parsePage(p)
+	return q
 }
 
 // parseNewest parses newest_before. It excludes values, whose size would be unbounded, and cursors,
@@ -177,6 +199,9 @@ func (h *Handler) sendCount(w *response, info readInfo, q fsm.Query) error {
 
 // historyFailure converts the error of a read at a revision that this node does not have.
 func historyFailure(err error) error {
+	if f := pastFailure(err); f != nil {
+		return f
+	}
 	var compacted *fsm.CompactedError
 	switch {
 	case errors.As(err, &compacted):
@@ -197,7 +222,7 @@ func parseDeleteKeys(r *http.Request, _ string) (*commandpb.Mutation, error) {
 	switch {
 	case p.err != nil:
 		return nil, p.err
-	case p.text("prefix") == "" && !(p.has("from") && p.has("to")):
+	case !p.hasBounds():
 		return nil, badRequest(codeInvalidParameter, "a range delete needs explicit bounds: give a prefix, or both from and to (leave one empty for an open end)")
 	}
 	m := command.DeleteRange([]byte(keys.From), []byte(keys.To))

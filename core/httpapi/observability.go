@@ -249,11 +249,11 @@ func isAdminRequest(r *http.Request) bool {
 // audit logs the outcome of a request that was refused, or that tried to change membership, access
 // rules or settings. Only the node that the client is connected to logs it.
 func (h *Handler) audit(w *response, r *http.Request) {
-	managed := h.opts.Audit != nil && isAdminRequest(r)
+	managed := h.opts.Audit != nil && isAdminRequest(r) && !w.readOnly
 	if h.opts.Audit == nil || w.status < http.StatusBadRequest && !managed || forwarded(r) && (h.isPeer(r) || !h.rules().Enforced()) {
 		return
 	}
-	e := audit.Event{From: r.RemoteAddr, Request: r.Method + " " + r.URL.EscapedPath(), Status: w.status, Code: w.code}
+	e := audit.Event{From: r.RemoteAddr, Request: r.Method + " " + auditedTarget(r), Status: w.status, Code: w.code}
 	switch {
 	case w.status == http.StatusUnauthorized && hasCredentials(r):
 		e.Kind = audit.LoginFailed
@@ -341,4 +341,5 @@ var auditedFields = map[string]bool{
 	"id": true, "addr": true, "http_addr": true, "incarnation": true, "announce": true,
 	"cluster_id": true, "log_store": true, "transport": true, "command_version": true, "encryption_change": true, "goal": true,
 	"size": true, "access": true, "revision": true, "drained": true, "votes": true, "nonvoter": true,
+	"to": true, "to_revision": true, "expected_revision": true, "partial": true, "dry_run": true,
 }

@@ -105,6 +105,9 @@ type proposal struct {
 	// run changes the membership, and responds.
 	run func(ctx context.Context) error
 
+	// look evaluates command on any node, if it changes nothing.
+	look func(c *commandpb.Command) fsm.Result
+
 	reply   replyFunc         // for command and build
 	as      *access.User      // the acting user; nil means the sender
 	request *http.Request     // the request for the leader; nil means the client's
@@ -162,7 +165,13 @@ func (h *Handler) commit(w *response, r *http.Request, body []byte, p proposal) 
 		if err := setIdempotency(r, body, p.command); err != nil {
 			return err
 		}
+		if err := h.setMessage(r, p.command); err != nil {
+			return err
+		}
 		if txn := p.command.GetTxn(); txn != nil && h.optional.evaluator != nil && command.ReadsOnly(txn) {
+			p.look = h.optional.evaluator.Look
+		}
+		if p.look != nil {
 			return h.evaluate(w, r, p)
 		}
 		c.forward = h.forward()
@@ -193,20 +202,26 @@ func (h *Handler) propose(ctx context.Context, w *response, r *http.Request, p p
 	return h.sendResult(w, result, p.reply)
 }
 
-// evaluate serves a read-only transaction on any node, as a linearizable read. It is safe to repeat,
-// so its idempotency key is ignored.
+// evaluate serves a read-only transaction or a dry run on any node, as a linearizable read. It is safe
+// to repeat, so its idempotency key is ignored.
 func (h *Handler) evaluate(w *response, r *http.Request, p proposal) error {
-	ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
-	defer cancel()
-	if _, err := h.barrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}); err != nil {
-		return readFailure(err)
+	if err := h.catchUp(w, r); err != nil {
+		return err
 	}
 	u, err := h.userOf(w, r)
 	if err != nil {
 		return err
 	}
-	result := h.optional.evaluator.Look(command.As(&commandpb.Command{Op: p.command.Op}, u.ID()))
+	result := p.look(command.As(&commandpb.Command{Op: p.command.Op}, u.ID()))
 	return h.sendResult(w, result, p.reply)
+}
+
+// catchUp waits until this node's state has every acknowledged write.
+func (h *Handler) catchUp(w *response, r *http.Request) error {
+	ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
+	defer cancel()
+	_, err := h.barrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable})
+	return readFailure(err)
 }
 
 // read returns the handler of a route that reads the state. Answer is called once this node's state

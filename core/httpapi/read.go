@@ -30,15 +30,19 @@ const (
 type keyRead struct {
 	key      string
 	revision uint64 // 0 for the latest
+	at       moment
 }
 
 func (h *Handler) parseGetKey(r *http.Request, key string) (k keyRead, o node.ReadOptions, err error) {
 	if k.key = key; len(key) > h.node.Limits().Key {
 		return k, o, checkKey([]byte(key), h.node.Limits())
 	}
-	if strings.Contains(r.URL.RawQuery, "rev") {
+	if strings.Contains(r.URL.RawQuery, "rev") || strings.Contains(r.URL.RawQuery, "at") || strings.Contains(r.URL.RawQuery, "%") {
 		p := parseParameters(r.URL.RawQuery)
-		if k.revision = p.revision(); p.err != nil {
+		if k.revision, k.at = p.revision(), p.moment("at"); k.revision != 0 && k.at.given {
+			p.fail("rev cannot be combined with at or at_revision: give only one")
+		}
+		if p.err != nil {
 			return k, o, p.err
 		}
 	}
@@ -52,9 +56,15 @@ func (h *Handler) getKey(w *response, r *http.Request, k keyRead, info readInfo)
 		return err
 	}
 	var read node.Read
-	if revision == 0 {
+	switch {
+	case k.at.given:
+		read, err = h.readAt(w, r, key, k.at)
+	case revision != 0:
+		read, err = h.node.GetAt([]byte(key), revision)
+	default:
 		read = h.node.Get([]byte(key))
-	} else if read, err = h.node.GetAt([]byte(key), revision); err != nil {
+	}
+	if err != nil {
 		return historyFailure(err)
 	}
 	info.asJSON = !wantsBytes(r.Header["Accept"])

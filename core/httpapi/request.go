@@ -87,6 +87,11 @@ func (p *parameters) revision() uint64 {
 	return p.number("rev", "a revision: give a whole number, such as the Keyval-Revision of an answer, or leave it out for the newest", 1, 1<<63)
 }
 
+// limit returns the limit parameter, or 0 for the default.
+func (p *parameters) limit() int {
+	return int(p.number("limit", "a number of keys from 1 to "+strconv.Itoa(maxPage), 1, maxPage)) //nolint:gosec // it is at most maxPage
+}
+
 var rangeParams = []string{"prefix", "from", "to"}
 
 // keys returns the range that prefix, or from and to, specify. The default is all keys.
@@ -99,6 +104,9 @@ func (p *parameters) keys() fsm.Range {
 	}
 	return fsm.Prefix(p.text("prefix"))
 }
+
+// hasBounds reports whether a range is explicit, as a write requires.
+func (p *parameters) hasBounds() bool { return p.text("prefix") != "" || p.has("from") && p.has("to") }
 
 // wantsBytes reports whether the client explicitly accepts the raw value and does not prefer JSON.
 func wantsBytes(accept []string) bool {

@@ -77,14 +77,15 @@ type routes struct {
 func (h *Handler) newRoutes() routes {
 	keyed := []string{api.HeaderIdempotencyKey, api.HeaderAnswered}
 	idempotent := append([]string{api.HeaderSession}, keyed...)
-	keys := &resource{get: emptyKey, post: write(h, pathArg, h.readJSON, h.postKeys), delete: emptyKey, allow: "POST", headers: idempotent}
+	described := append([]string{api.HeaderMessage}, idempotent...)
+	keys := &resource{get: emptyKey, post: write(h, pathArg, h.readJSON, h.postKeys), delete: emptyKey, allow: "POST", headers: described}
 	r := routes{
 		key: &resource{
 			get:    read(h, h.parseGetKey, h.getKey),
 			put:    write(h, h.parsePutKey, h.readBody, h.putKey),
 			delete: write(h, h.parseDeleteKey, noBody, h.deleteKey),
-			allow:  "GET, HEAD, PUT, DELETE", params: append([]string{"rev"}, readParams...), writeParams: []string{"lease", "prev"},
-			headers: append([]string{ifMatch, ifNoneMatch}, idempotent...),
+			allow:  "GET, HEAD, PUT, DELETE", params: slices.Concat([]string{"rev"}, atParams, readParams), writeParams: []string{"lease", "prev"},
+			headers: append([]string{ifMatch, ifNoneMatch}, described...),
 		},
 		member: &resource{
 			patch:  ifSupported(h.optional.members, "changing members", change(h, h.readJSON, h.patchMember)),
@@ -105,7 +106,12 @@ func (h *Handler) newRoutes() routes {
 			"/keys": {
 				get:    read(h, h.parseGetKeys, h.getKeys),
 				delete: write(h, parseDeleteKeys, noBody, h.deleteKeys),
-				allow:  "GET, HEAD, DELETE", params: listParams, writeParams: append([]string{"prev"}, rangeParams...), headers: idempotent,
+				allow:  "GET, HEAD, DELETE", params: listParams, writeParams: append([]string{"prev"}, rangeParams...), headers: described,
+			},
+			pathHistory: {
+				get:    read(h, h.parsePast(pastChanges), h.getHistory),
+				delete: write(h, parseExplicitRange, noBody, h.deleteHistory),
+				allow:  "GET, HEAD, DELETE", params: historyParams, writeParams: keyOrRangeParams, headers: idempotent,
 			},
 			"/leases": {
 				get:   read(h, h.parseRead, h.getLeases),
@@ -117,7 +123,9 @@ func (h *Handler) newRoutes() routes {
 				patch: write(h, pathArg, h.readJSON, h.patchSettings),
 				allow: "GET, HEAD, PATCH", params: readParams, headers: idempotent,
 			},
-			"/txn":      {post: write(h, pathArg, h.readJSON, h.postTxn), allow: "POST", headers: idempotent},
+			"/txn":      {post: write(h, pathArg, h.readJSON, h.postTxn), allow: "POST", headers: described},
+			"/diff":     {get: read(h, h.parsePast(pastDiff), h.getDiff), allow: "GET, HEAD", params: historyParams},
+			pathRevert:  {post: write(h, parseExplicitRange, h.readJSON, h.postRevert), allow: "POST", writeParams: keyOrRangeParams, headers: described},
 			"/compact":  {post: write(h, pathArg, h.readJSON, h.postCompact), allow: "POST", headers: idempotent},
 			"/sessions": {post: change(h, noBody, h.postSession), allow: "POST", headers: keyed},
 			pathStream:  {post: h.postStream, allow: "POST"},
@@ -280,7 +288,7 @@ func (h *Handler) find(u *url.URL) (res *resource, arg string, err error) {
 	}
 	return nil, "", &failure{
 		status: http.StatusNotFound, code: codeNotFound,
-		detail: "there is nothing at " + quote(path) + ": keyval serves /key, /keys, /txn, /leases, /sessions, /watch, /stream, /settings, /encryption, /access, /users, /roles, /tokens, /login, /status, /cluster, /overview, /join, /backup, /restore, /metrics, /diagnostics, /healthz and /readyz; /openapi.json describes each",
+		detail: "there is nothing at " + quote(path) + ": keyval serves /key, /keys, /txn, /history, /diff, /revert, /leases, /sessions, /watch, /stream, /settings, /encryption, /access, /users, /roles, /tokens, /login, /status, /cluster, /overview, /join, /backup, /restore, /metrics, /diagnostics, /healthz and /readyz; /openapi.json describes each",
 	}
 }
 
@@ -393,7 +401,7 @@ func checkQuery(r *http.Request, res *resource) error {
 
 // Headers that would change the meaning of a write, and that only some calls support. Reads may
 // ignore them.
-var unsupportedHeaders = []string{api.HeaderIdempotencyKey, api.HeaderAnswered, api.HeaderSession, ifMatch, ifNoneMatch, "Content-Encoding"}
+var unsupportedHeaders = []string{api.HeaderIdempotencyKey, api.HeaderAnswered, api.HeaderSession, api.HeaderMessage, ifMatch, ifNoneMatch, "Content-Encoding"}
 
 // notEncoded is the Content-Encoding that means no encoding.
 var notEncoded = []string{"identity"}

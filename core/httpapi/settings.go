@@ -16,7 +16,7 @@ import (
 
 func (h *Handler) getSettings(w *response, _ *http.Request, _ string, info readInfo) error {
 	h.setStateHeaders(w, info)
-	return h.sendJSON(w, http.StatusOK, typeJSON, wireSettings(h.node.Settings()))
+	return h.sendJSON(w, http.StatusOK, typeJSON, h.settings())
 }
 
 // patchSettings changes the settings that the body names.
@@ -26,7 +26,7 @@ func (h *Handler) patchSettings(_ *response, _ *http.Request, _ string, body []b
 		return proposal{}, err
 	}
 	return proposal{command: command.Configure(changed), reply: func(w *response, _ fsm.Result) error {
-		return h.sendJSON(w, http.StatusOK, typeJSON, wireSettings(h.node.Settings()))
+		return h.sendJSON(w, http.StatusOK, typeJSON, h.settings())
 	}}, nil
 }
 
@@ -55,8 +55,17 @@ func decodeSettings(body []byte) (*commandpb.Settings, error) {
 		MaxKeyBytes: s.MaxKeyBytes, MaxValueBytes: s.MaxValueBytes, MaxOperations: s.MaxOperations,
 		IdempotencyRequests: s.IdempotencyRequests, IdempotencyBytes: s.IdempotencyBytes, MaxSessions: s.MaxSessions,
 		MaxRequestsPerSecond: s.MaxRequestsPerSecond, MaxRequestsAtOnce: s.MaxRequestsAtOnce,
-		RemoveSilentAfterSeconds: s.RemoveSilentAfterSeconds,
+		RemoveSilentAfterSeconds: s.RemoveSilentAfterSeconds, JournalBytes: s.JournalBytes,
 	}, nil
+}
+
+// settings returns the settings that the cluster supports, so that a client can write them all back.
+func (h *Handler) settings() api.Settings {
+	s := wireSettings(h.node.Settings())
+	if h.checkHistory() != nil {
+		s.JournalBytes = nil
+	}
+	return s
 }
 
 func wireSettings(s *commandpb.Settings) api.Settings {
@@ -65,7 +74,7 @@ func wireSettings(s *commandpb.Settings) api.Settings {
 		MaxKeyBytes: s.MaxKeyBytes, MaxValueBytes: s.MaxValueBytes, MaxOperations: s.MaxOperations,
 		IdempotencyRequests: s.IdempotencyRequests, IdempotencyBytes: s.IdempotencyBytes, MaxSessions: s.MaxSessions,
 		MaxRequestsPerSecond: s.MaxRequestsPerSecond, MaxRequestsAtOnce: s.MaxRequestsAtOnce,
-		RemoveSilentAfterSeconds: s.RemoveSilentAfterSeconds,
+		RemoveSilentAfterSeconds: s.RemoveSilentAfterSeconds, JournalBytes: s.JournalBytes,
 	}
 }
 

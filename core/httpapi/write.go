@@ -347,7 +347,7 @@ func unchanged(r *http.Request, revision uint64, asJSON bool) bool {
 const maxIdempotencyKey = 255 // bytes
 
 // setIdempotency copies the request's Idempotency-Key or session position, if any, to c. With a
-// key, it adds a fingerprint of the method, path, query, conditions and body.
+// key, it adds a fingerprint of the method, path, query, conditions, message and body.
 func setIdempotency(r *http.Request, body []byte, c *commandpb.Command) error {
 	given := r.Header[api.HeaderIdempotencyKey]
 	if session := r.Header[api.HeaderSession]; session != nil {
@@ -375,6 +375,9 @@ func setIdempotency(r *http.Request, body []byte, c *commandpb.Command) error {
 	}
 	for _, part := range []string{r.Method, r.URL.Path, r.URL.RawQuery, r.Header.Get(ifMatch), r.Header.Get(ifNoneMatch)} {
 		note(part)
+	}
+	if message := r.Header.Get(api.HeaderMessage); message != "" { // otherwise earlier releases get the same
+		note(message)
 	}
 	_, _ = fingerprint.Write(body)
 	command.WithKey(c, []byte(given[0]), fingerprint.Sum64())

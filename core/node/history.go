@@ -52,7 +52,7 @@ func (k *holdKeeper) check(ctx context.Context) {
 	}
 	l := state.HistoryLimits()
 	k.observe(l)
-	switch maxBytes := historyCap(l, n.cfg.MemoryBytes, state.Size()); {
+	switch maxBytes := historyCap(l, n.cfg.MemoryBytes, state.Size()+state.JournalSize()); {
 	case announcesCompactor(state, l.Renewed):
 		k.propose(ctx, command.RenewHistoryHold())
 	case !l.Held:

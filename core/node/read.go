@@ -500,6 +500,24 @@ func (n *Node) Compacted() (oldest uint64, lossless uint32) { return n.state().C
 // Look runs a read-only transaction on this node's state, as [fsm.State.Look] does.
 func (n *Node) Look(c *pb.Command) fsm.Result { return n.state().Look(c) }
 
+// MinVersion returns the newest command version that the cluster may use.
+func (n *Node) MinVersion() uint32 { return n.state().MinVersion() }
+
+// Time returns the time of this node's state, as [fsm.State.Time] does.
+func (n *Node) Time() time.Time { return n.state().Time() }
+
+// RevisionAt returns the revision at a time, as [fsm.State.RevisionAt] does.
+func (n *Node) RevisionAt(t time.Time) (uint64, error) { return n.state().RevisionAt(t) }
+
+// Changes reads a page of changes from this node's state, as [fsm.State.Changes] does.
+func (n *Node) Changes(q fsm.ChangeQuery) fsm.ChangePage { return n.state().Changes(q) }
+
+// Diff compares two revisions of this node's state, as [fsm.State.Diff] does.
+func (n *Node) Diff(q fsm.DiffQuery) (fsm.DiffPage, error) { return n.state().Diff(q) }
+
+// DryRun evaluates a revert on this node's state, as [fsm.State.DryRun] does.
+func (n *Node) DryRun(c *pb.Command) fsm.Result { return n.state().DryRun(c) }
+
 // News returns a channel that is closed on the next change of this node's state. To avoid missing a
 // change, get the channel first and then check the state.
 func (n *Node) News() <-chan struct{} { return n.replica.changed.Next() }

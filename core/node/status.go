@@ -38,6 +38,7 @@ type Status struct {
 	StateBytes   uint64 // bytes that count toward QuotaBytes
 	QuotaBytes   uint64 // 0 means no limit
 	HistoryBytes uint64 // bytes of superseded versions
+	JournalBytes uint64 // bytes of the changes that are kept beyond the history
 	ClusterID    string
 
 	HistoryLimits fsm.HistoryLimits // in effect
@@ -170,6 +171,7 @@ func (n *Node) Status() Status {
 		StateBytes:     state.Size(),
 		QuotaBytes:     state.Settings().GetQuotaBytes(),
 		HistoryBytes:   state.HistorySize(),
+		JournalBytes:   state.JournalSize(),
 		HistoryLimits:  state.HistoryLimits(),
 		ClusterID:      n.cfg.ClusterID,
 		LogStore:       n.cfg.LogStoreName,

@@ -271,8 +271,6 @@ type plainWrites struct {
 	answers  []func(*fsm.Result) *mux.Result // of calls; nil for the others
 }
 
-var sessionField = []byte("\n" + api.HeaderSession + ": ")
-
 // take adds o if it is a plain write.
 func (p *plainWrites) take(o userOp, l fsm.Limits) bool {
 	key, ok := plainKey(o.Target, l)
@@ -288,15 +286,34 @@ func (p *plainWrites) take(o userOp, l fsm.Limits) bool {
 	default:
 		return false
 	}
-	if len(o.fields) > 0 {
-		session, only := bytes.CutPrefix(o.fields, sessionField)
-		id, request, acknowledged, ok := api.ParseSession(string(session))
-		if !only || !ok {
-			return false
-		}
-		command.InSession(c, id, request, acknowledged)
+	if !applyFields(c, o.fields) {
+		return false
 	}
 	p.append(o, c, nil)
+	return true
+}
+
+// applyFields copies a session position and a message to c. It reports false for any other field,
+// and for one that is invalid or repeated.
+func applyFields(c *commandpb.Command, fields mux.Fields) bool {
+	for name, value := range fields.All() {
+		switch {
+		case string(name) == api.HeaderSession && c.GetSessionId() == 0:
+			id, request, acknowledged, ok := api.ParseSession(string(value))
+			if !ok {
+				return false
+			}
+			command.InSession(c, id, request, acknowledged)
+		case string(name) == api.HeaderMessage && c.GetMessage() == "":
+			message, err := api.ParseMessage(string(value))
+			if err != nil || message == "" {
+				return false
+			}
+			command.WithMessage(c, message)
+		default:
+			return false
+		}
+	}
 	return true
 }
 

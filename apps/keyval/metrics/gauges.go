@@ -242,6 +242,7 @@ var usageGauges = []gauge{
 		func(l *readings) float64 { return float64(l.usage.HistoryLimitBytes) }),
 	one("keyval_history_limit_revisions", "The limit on the history's revisions that is in effect; 0 means no limit.",
 		func(l *readings) float64 { return float64(l.usage.HistoryLimitRevisions) }),
+	one("keyval_journal_bytes", "Changes that are kept beyond the history.", func(l *readings) float64 { return float64(l.usage.JournalBytes) }),
 	one("keyval_log_bytes", "The Raft log on disk.", func(l *readings) float64 { return float64(l.usage.LogBytes) }),
 	one("keyval_snapshot_bytes", "Snapshots on disk.", func(l *readings) float64 { return float64(l.usage.SnapshotBytes) }),
 	{

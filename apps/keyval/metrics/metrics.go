@@ -154,7 +154,7 @@ func (m *Metrics) Request(route string, status int, took time.Duration) {
 }
 
 // dataRoutes are the prefixes of the routes and etcd methods that read or write data.
-var dataRoutes = []string{"/key", "/txn", "/leases", "/sessions", "/etcdserverpb.KV/", "/etcdserverpb.Lease/"}
+var dataRoutes = []string{"/key", "/txn", "/history", "/diff", "/revert", "/leases", "/sessions", "/etcdserverpb.KV/", "/etcdserverpb.Lease/"}
 
 // DataRequests returns the number of finished requests that read or write data, and how many of
 // them failed with a status of 500 or above.

@@ -30,6 +30,7 @@ import (
 // guardedRoutes refuse a credential that is neither a user's nor a member's, whatever the request says.
 var guardedRoutes = map[string]string{
 	"/key": "POST", "/key/{key}": "GET PUT DELETE", "/keys": "GET DELETE", "/txn": "POST", "/compact": "POST",
+	"/history": "GET DELETE", "/diff": "GET", "/revert": "POST",
 	"/leases": "GET POST", "/leases/{id}": "GET DELETE", "/leases/{id}/keepalive": "POST",
 	"/sessions": "POST", "/sessions/{id}": "DELETE", "/stream": "POST", "/watch": "GET",
 
@@ -70,7 +71,7 @@ var guardedMethods = map[string]string{
 var publicMethods = map[string]string{"etcdserverpb.Auth": "Authenticate AuthStatus", "grpc.health.v1.Health": "Check List Watch"}
 
 // harmlessCommands take no access away. Every other command needs a row.
-var harmlessCommands = strings.Fields(`noop write txn compact configure stage_backup grant_lease keep_lease revoke_lease
+var harmlessCommands = strings.Fields(`noop write txn revert purge compact configure stage_backup grant_lease keep_lease revoke_lease
 	open_session close_session init_cluster set_min_version hold_history add_user add_role grant_role use_token`)
 
 // spelledOut formats each pair of a key and a word of its value.

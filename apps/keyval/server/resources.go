@@ -155,7 +155,7 @@ func (s *server) usage() *api.Usage {
 func (s *server) usageAndShortages() (*api.Usage, map[string]string) {
 	state := s.node.Status()
 	u := &api.Usage{
-		StateBytes: state.StateBytes, QuotaBytes: state.QuotaBytes, HistoryBytes: state.HistoryBytes,
+		StateBytes: state.StateBytes, QuotaBytes: state.QuotaBytes, HistoryBytes: state.HistoryBytes, JournalBytes: state.JournalBytes,
 		HistoryLimitBytes: state.HistoryLimits.Bytes, HistoryLimitRevisions: state.HistoryLimits.Revisions, HistoryHeld: state.HistoryLimits.Held,
 		LogBytes: s.disk.log.Load(), SnapshotBytes: s.disk.snapshots.Load(),
 		OpenFiles: filesInUse(), Requests: s.requests.recent(s.countRequests(state)),
@@ -180,7 +180,7 @@ func (s *server) usageAndShortages() (*api.Usage, map[string]string) {
 // historyShortage returns a warning if the history that is held for a compacting client is about to
 // exceed this node's memory, or to be cut short. A limit that an operator set causes no warning.
 func historyShortage(s *node.Status, memory uint64) string {
-	l, room := s.HistoryLimits, node.HistoryRoom(memory, s.StateBytes)
+	l, room := s.HistoryLimits, node.HistoryRoom(memory, s.StateBytes+s.JournalBytes)
 	full := func(limit uint64) bool { return s.HistoryBytes >= limit/100*warnPercent }
 	budget, remedy := l.Budget, "raise quota_bytes with PATCH /settings"
 	if l.Cap != 0 && l.Cap < budget {

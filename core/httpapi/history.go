@@ -1,0 +1,459 @@
+package httpapi
+
+import (
+	"cmp"
+	"encoding/base64"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/buffer"
+	"github.com/forkbikash/keyval/core/node"
+)
+
+// historian is a node that knows when its keys changed.
+type historian interface {
+	MinVersion() uint32
+	Time() time.Time
+	RevisionAt(t time.Time) (uint64, error)
+	Changes(q fsm.ChangeQuery) fsm.ChangePage
+	Diff(q fsm.DiffQuery) (fsm.DiffPage, error)
+	DryRun(c *commandpb.Command) fsm.Result
+}
+
+var (
+	keyOrRangeParams = append([]string{"key"}, rangeParams...)
+	atParams         = []string{"at", "at_revision"}
+	historyParams    = slices.Concat(readParams, keyOrRangeParams,
+		[]string{"since", "since_revision", "until", "until_revision", "limit", "cursor", "keys_only"})
+)
+
+// checkHistory returns an error unless all members record times, authors and messages. A follower
+// checks this itself, because an older leader would ignore a message.
+func (h *Handler) checkHistory() error {
+	switch {
+	case h.optional.history == nil:
+		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node does not support the history of changes"}
+	case h.optional.history.MinVersion() < api.HistoryVersion:
+		return command.ErrTooNew
+	}
+	return nil
+}
+
+// moment is a time or a revision in a request.
+type moment struct {
+	given    bool
+	time     time.Time // zero for a revision
+	revision uint64
+}
+
+// moment parses the parameter name, which is a time, or its twin, which is a revision.
+func (p *parameters) moment(name string) (m moment) {
+	twin := name + "_revision"
+	switch {
+	case p.has(name) && p.has(twin):
+		p.fail("%s cannot be combined with %s: give either a time or a revision", name, twin)
+	case p.has(twin):
+		return moment{given: true, revision: p.number(twin, "a revision: give a whole number", 0, math.MaxInt64)}
+	case p.has(name):
+		text := p.text(name)
+		if m.time, m.given = parseTime(text); !m.given {
+			p.fail("%s=%s is not a time: give %s, or use %s", name, url.QueryEscape(text[:min(len(text), 64)]), timeFormats, twin)
+		}
+	}
+	return m
+}
+
+const timeFormats = "one since 1970 in RFC 3339, such as 2026-12-23T03:10:00Z, or in Unix seconds"
+
+// parseTime parses RFC 3339 or Unix seconds. In a query, an unescaped + arrives as a space.
+func parseTime(text string) (t time.Time, ok bool) {
+	const maxSeconds = 253402300799 // the end of the year 9999
+	if strings.Trim(text, "0123456789.") != "" {
+		t, err := time.Parse(time.RFC3339, strings.ToUpper(strings.Replace(text, " ", "+", 1)))
+		return t, err == nil && t.Unix() >= 0
+	}
+	seconds, err := strconv.ParseFloat(text, 64)
+	if err != nil || seconds > maxSeconds {
+		return t, false
+	}
+	return time.UnixMilli(int64(math.Round(seconds * 1000))), true
+}
+
+// revisionAt returns the revision that a read at m sees. A moment in the future means now.
+func (h *Handler) revisionAt(w *response, r *http.Request, m moment) (uint64, error) {
+	if !m.time.IsZero() {
+		return h.optional.history.RevisionAt(m.time)
+	}
+	if m.revision > h.node.Revision() { // this node may only be behind
+		if err := h.catchUp(w, r); err != nil {
+			return 0, err
+		}
+	}
+	return min(m.revision, h.node.Revision()), nil
+}
+
+// keyOrRange returns the range that key, prefix, or from and to specify. The default is all keys.
+func (p *parameters) keyOrRange() fsm.Range {
+	switch {
+	case !p.has("key"):
+		return p.keys()
+	case slices.ContainsFunc(rangeParams, p.has):
+		p.fail("key cannot be combined with prefix, from or to: give either a key or a range")
+	case p.text("key") == "":
+		p.fail("key is empty: a key must have at least one byte")
+	}
+	return fsm.Single(p.text("key"))
+}
+
+// pastKind identifies the call that a [pastQuery] belongs to. It is the first byte of a cursor.
+type pastKind byte
+
+const (
+	pastKeys pastKind = cursorVersion + 1 + iota
+	pastChanges
+	pastDiff
+)
+
+// pastQuery is a parsed request for a page of changes, differences or earlier keys.
+type pastQuery struct {
+	kind pastKind
+	fsm.Range
+	since, until moment
+	limit        int
+	keysOnly     bool
+
+	// Where the page starts, if it is not the first.
+	n   int
+	key string
+}
+
+// parsePast returns the parse step of GET /history or GET /diff.
+func (h *Handler) parsePast(kind pastKind) func(*http.Request, string) (pastQuery, node.ReadOptions, error) {
+	return func(r *http.Request, _ string) (q pastQuery, o node.ReadOptions, err error) {
+		p := parseParameters(r.URL.RawQuery)
+		q = pastQuery{kind: kind, Range: p.keyOrRange(), since: p.moment("since"), until: p.moment("until")}
+		if q.parsePage(p); kind == pastDiff && !q.since.given {
+			p.fail("a diff needs a moment to compare with: give since or since_revision")
+		}
+		o, err = parseReadOptions(r.URL.RawQuery, h.opts.Consistency)
+		return q, o, cmp.Or(p.err, err)
+	}
+}
+
+// parsePage parses the size and the position of the page. The moments of a cursor replace those in
+// the query, so that all pages cover the same revisions.
+func (q *pastQuery) parsePage(p *parameters) {
+	q.limit, q.keysOnly = p.limit(), p.flag("keys_only")
+	if !p.has("cursor") || p.err != nil {
+		return
+	}
+	named := q.Range
+	switch {
+	case !q.setCursor(p.text("cursor")):
+		p.err = badRequest(codeInvalidCursor, "invalid cursor %s: restart the listing without it", quote(p.text("cursor")))
+	case q.Range != named && slices.ContainsFunc(keyOrRangeParams, p.has):
+		p.err = badRequest(codeInvalidCursor, "the cursor belongs to another listing: give the same range with it, or none")
+	}
+}
+
+// appendCursor appends the JSON field that requests the page at a position.
+func (q *pastQuery) appendCursor(b []byte, since, until uint64, n int, key string) []byte {
+	c := []byte{byte(q.kind)}
+	for _, number := range []uint64{since, until, uint64(n), uint64(len(key)), uint64(len(q.From))} { //nolint:gosec // n is a count
+		c = binary.AppendUvarint(c, number)
+	}
+	c = append(append(append(c, key...), q.From...), q.To...)
+	return append(base64.RawURLEncoding.AppendEncode(append(b, `,"cursor":"`...), c), '"')
+}
+
+// setCursor reverses appendCursor, and reports whether the cursor is valid.
+func (q *pastQuery) setCursor(text string) bool {
+	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
+	if err != nil || len(b) == 0 || pastKind(b[0]) != q.kind {
+		return false
+	}
+	b = b[1:]
+	var numbers [5]uint64
+	for i := range numbers {
+		var size int
+		if numbers[i], size = binary.Uvarint(b); size <= 0 || numbers[i] > math.MaxInt64 {
+			return false
+		}
+		b = b[size:]
+	}
+	key, from := numbers[3], numbers[3]+numbers[4]
+	if from > uint64(len(b)) || numbers[2] > math.MaxInt32 {
+		return false
+	}
+	q.since, q.until = moment{given: true, revision: numbers[0]}, moment{given: true, revision: numbers[1]}
+	q.n, q.key, q.Range = int(numbers[2]), string(b[:key]), fsm.Range{From: string(b[key:from]), To: string(b[from:])}
+	return q.key == "" || q.Contains(q.key)
+}
+
+// admitPast checks that the sender may read the history of a range, and that there is one.
+func (h *Handler) admitPast(w *response, r *http.Request, keys fsm.Range) error {
+	if err := h.mayReadAll(w, r, keys.From, keys.To); err != nil {
+		return err
+	}
+	return h.checkHistory()
+}
+
+// getHistory returns a page of changes.
+func (h *Handler) getHistory(w *response, r *http.Request, q pastQuery, info readInfo) error {
+	if err := h.admitPast(w, r, q.Range); err != nil {
+		return err
+	}
+	query, err := h.changeQuery(w, r, q)
+	if err != nil {
+		return err
+	}
+	page, size := h.changesThatFit(query, q.keysOnly)
+	if err := h.memory.reserve(w, r, size); err != nil {
+		return err
+	}
+	body := buffer.Get()
+	defer buffer.Put(body)
+	b := strconv.AppendUint(append(slices.Grow(*body, size), `{"revision":`...), page.Revision, 10)
+	b = appendList(append(b, `,"changes":`...), page.Changes, func(b []byte, c *fsm.Change) []byte { return appendChange(b, c, q.keysOnly) })
+	if next := page.Next; next.Revision != 0 {
+		b = q.appendCursor(b, query.After, next.Revision, next.N, next.Key)
+	}
+	b = appendMoment(append(b, `,"begin":`...), page.Begin)
+	*body = append(appendMoment(append(b, `,"complete":`...), page.Complete), "}\n"...)
+	setReadHeaders(w.Header(), info, node.Read{Revision: page.Revision, Term: h.node.Term()})
+	h.send(w, http.StatusOK, typeJSON, *body)
+	return nil
+}
+
+// changeQuery resolves the moments of q. A time before the history begins is no error.
+func (h *Handler) changeQuery(w *response, r *http.Request, q pastQuery) (query fsm.ChangeQuery, err error) {
+	query = fsm.ChangeQuery{Range: q.Range, Limit: q.limit, From: fsm.ChangeCursor{Revision: h.node.Revision(), N: q.n, Key: q.key}}
+	var early *fsm.BeforeHistoryError
+	if query.After, err = h.revisionAt(w, r, q.since); errors.As(err, &early) {
+		query.After, err = early.Revision, nil // earlier changes have no time to compare
+	}
+	if err != nil || !q.until.given {
+		return query, err
+	}
+	if query.From.Revision, err = h.revisionAt(w, r, q.until); errors.As(err, &early) {
+		return query, nil
+	}
+	return query, err
+}
+
+// changesThatFit reads a page of at most about maxPageBytes, and estimates its size. Only the state
+// can make a cursor, so a page that is too large is read again with a lower limit.
+func (h *Handler) changesThatFit(q fsm.ChangeQuery, keysOnly bool) (fsm.ChangePage, int) {
+	for {
+		page := h.optional.history.Changes(q)
+		n, size := fitting(page.Changes, func(c *fsm.Change) int {
+			return len(c.Key) + len(c.Author) + len(c.Message) + versionSize(c.Before, keysOnly) + versionSize(c.After, keysOnly)
+		})
+		if n == len(page.Changes) || q.Limit != 0 && n >= q.Limit {
+			return page, size
+		}
+		q.Limit = n
+	}
+}
+
+// itemOverhead estimates the numbers and field names in the JSON of an object.
+const itemOverhead = 100
+
+// fitting returns how many items make up a page, at least one if there is any, and their size.
+func fitting[T any](items []T, sizeOf func(*T) int) (n, size int) {
+	for ; n < len(items) && size <= maxPageBytes; n++ {
+		size += itemOverhead + sizeOf(&items[n])
+	}
+	return n, size
+}
+
+// versionSize estimates the length of a version's JSON.
+func versionSize(kv *fsm.KeyValue, keysOnly bool) int {
+	switch {
+	case kv == nil:
+		return 0
+	case keysOnly:
+		return itemOverhead + len(kv.Key)
+	}
+	return itemOverhead + len(kv.Key) + len(kv.Value)/2*3
+}
+
+// getDiff returns a page of the keys that differ between two moments.
+func (h *Handler) getDiff(w *response, r *http.Request, q pastQuery, info readInfo) error {
+	then, page, err := h.compare(w, r, q)
+	if err != nil {
+		return err
+	}
+	body := buffer.Get()
+	defer buffer.Put(body)
+	b := fmt.Appendf(*body, `{"from":%d,"revision":%d,"items":`, then, page.Now)
+	b = appendList(b, page.Items, func(b []byte, d *fsm.Difference) []byte { return appendDifference(b, d, q.keysOnly) })
+	*body = q.appendEnd(b, then, page)
+	setReadHeaders(w.Header(), info, node.Read{Revision: page.Now, Term: h.node.Term()})
+	h.send(w, http.StatusOK, typeJSON, *body)
+	return nil
+}
+
+// getKeysAt returns a page of the keys that existed at a moment.
+func (h *Handler) getKeysAt(w *response, r *http.Request, q pastQuery, info readInfo) error {
+	then, page, err := h.compare(w, r, q)
+	if err != nil {
+		return err
+	}
+	var known, unknown []fsm.Difference
+	for _, d := range page.Items {
+		if d.Unknown {
+			unknown = append(unknown, d)
+		} else {
+			known = append(known, d)
+		}
+	}
+	body := buffer.Get()
+	defer buffer.Put(body)
+	b := fmt.Appendf(*body, `{"revision":%d,"items":`, then)
+	b = appendList(b, known, func(b []byte, d *fsm.Difference) []byte { return appendKeyValue(b, *d.Then, !q.keysOnly) })
+	if unknown != nil {
+		b = appendList(append(b, `,"unknown":`...), unknown, func(b []byte, d *fsm.Difference) []byte { return appendDifference(b, d, true) })
+	}
+	*body = q.appendEnd(b, then, page)
+	setReadHeaders(w.Header(), info, node.Read{Revision: then, Term: h.node.Term()})
+	h.send(w, http.StatusOK, typeJSON, *body)
+	return nil
+}
+
+// readAt reads one key at a moment.
+func (h *Handler) readAt(w *response, r *http.Request, key string, at moment) (node.Read, error) {
+	then, page, err := h.compare(w, r, pastQuery{kind: pastKeys, Range: fsm.Single(key), since: at, keysOnly: true})
+	read := node.Read{Revision: then, Term: h.node.Term()}
+	switch {
+	case err != nil, len(page.Items) == 0 && !page.Incomplete:
+		return read, err
+	case len(page.Items) == 0, page.Items[0].Unknown:
+		return read, &failure{
+			status: http.StatusGone, code: codeHistoryIncomplete,
+			detail: fmt.Sprintf("the history no longer tells what the key %s was at revision %d: its history lists the versions that are left", quote(key), then),
+		}
+	}
+	read.Found, read.Value, read.ModRevision = true, page.Items[0].Then.Value, page.Items[0].Then.ModRevision
+	return read, nil
+}
+
+// compare reads a page of differences or earlier keys, and reserves the memory for its response. It
+// also returns the earlier revision.
+func (h *Handler) compare(w *response, r *http.Request, q pastQuery) (then uint64, page fsm.DiffPage, err error) {
+	if err := h.admitPast(w, r, q.Range); err != nil {
+		return 0, page, err
+	}
+	query := fsm.DiffQuery{Range: fsm.Range{From: cmp.Or(q.key, q.From), To: q.To}, Past: q.kind == pastKeys, Limit: q.limit}
+	if query.Then, err = h.revisionAt(w, r, q.since); err == nil && q.until.given && !query.Past {
+		query.Now, err = h.revisionAt(w, r, q.until)
+		switch {
+		case err != nil:
+		case query.Now < query.Then:
+			err = badRequest(codeInvalidParameter, "until is before since: swap them")
+		case query.Now == 0: // which the state would take for the newest
+			return 0, page, nil
+		}
+	}
+	if err == nil {
+		page, err = h.optional.history.Diff(query)
+	}
+	if err != nil {
+		return 0, page, historyFailure(err)
+	}
+	n, size := fitting(page.Items, func(d *fsm.Difference) int {
+		if query.Past {
+			d.Now = nil
+		}
+		return len(d.Key) + versionSize(d.Then, q.keysOnly) + versionSize(d.Now, q.keysOnly)
+	})
+	if n < len(page.Items) {
+		page.Items, page.Next = page.Items[:n], page.Items[n].Key
+	}
+	return query.Then, page, h.memory.reserve(w, r, size)
+}
+
+// appendEnd completes the JSON of a page of differences or earlier keys.
+func (q *pastQuery) appendEnd(b []byte, then uint64, page fsm.DiffPage) []byte {
+	if page.Next != "" {
+		b = q.appendCursor(b, then, page.Now, 0, page.Next)
+	}
+	if page.Incomplete {
+		b = append(b, `,"incomplete":true`...)
+	}
+	return append(b, "}\n"...)
+}
+
+func appendList[T any](b []byte, items []T, appendItem func([]byte, *T) []byte) []byte {
+	b = append(b, '[')
+	for i := range items {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = appendItem(b, &items[i])
+	}
+	return append(b, ']')
+}
+
+// appendChange appends the JSON of an api.Change, without the cost of encoding/json.
+func appendChange(b []byte, c *fsm.Change, keysOnly bool) []byte {
+	b = strconv.AppendUint(append(appendKeyField(b, c.Key), `,"revision":`...), c.Revision, 10)
+	if !c.Time.IsZero() {
+		b = append(c.Time.UTC().AppendFormat(append(b, `,"time":"`...), time.RFC3339Nano), '"')
+	}
+	if c.Author != "" {
+		b, _ = appendString(append(b, `,"author":`...), c.Author)
+	}
+	if c.Message != "" {
+		b, _ = appendString(append(b, `,"message":`...), c.Message)
+	}
+	if c.Approximate {
+		b = append(b, `,"approximate":true`...)
+	}
+	return append(appendVersions(b, c.Before, c.After, keysOnly), '}')
+}
+
+// appendDifference appends the JSON of an api.Difference.
+func appendDifference(b []byte, d *fsm.Difference, keysOnly bool) []byte {
+	if b = appendVersions(appendKeyField(b, d.Key), d.Then, d.Now, keysOnly); d.Unknown {
+		b = append(b, `,"unknown":true`...)
+	}
+	return append(b, '}')
+}
+
+// appendKeyField starts an object with a key.
+func appendKeyField(b []byte, key string) []byte {
+	b, inBase64 := appendString(append(b, `{"key":`...), key)
+	if inBase64 {
+		b = append(b, `,"encoding":"base64"`...)
+	}
+	return b
+}
+
+func appendVersions(b []byte, before, after *fsm.KeyValue, keysOnly bool) []byte {
+	if before != nil {
+		b = appendKeyValue(append(b, `,"before":`...), *before, !keysOnly)
+	}
+	if after != nil {
+		b = appendKeyValue(append(b, `,"after":`...), *after, !keysOnly)
+	}
+	return b
+}
+
+func appendMoment(b []byte, m fsm.Moment) []byte {
+	text, _ := json.Marshal(api.Moment{Revision: m.Revision, Time: m.Time.UTC()}) // the log has only times that marshal
+	return append(b, text...)
+}

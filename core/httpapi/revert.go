@@ -1,0 +1,164 @@
+package httpapi
+
+import (
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
+)
+
+const (
+	pathHistory = "/history"
+	pathRevert  = "/revert"
+)
+
+// parseExplicitRange parses the range of a revert or a purge, which has no default.
+func parseExplicitRange(r *http.Request, _ string) (fsm.Range, error) {
+	p := parseParameters(r.URL.RawQuery)
+	keys := p.keyOrRange()
+	if !p.has("key") && !p.hasBounds() {
+		p.fail("this call needs explicit bounds: give a key, a prefix, or both from and to (leave one empty for an open end)")
+	}
+	return keys, p.err
+}
+
+const revertExample = `{"to":"2026-12-23T03:10:00Z"} or {"to_revision":12}`
+
+// postRevert gives the keys of a range their earlier values.
+func (h *Handler) postRevert(w *response, r *http.Request, keys fsm.Range, body []byte) (proposal, error) {
+	var req struct {
+		api.RevertRequest
+		To json.RawMessage `json:"to"` // also Unix seconds
+	}
+	if err := decodeObject(body, &req, revertExample); err != nil {
+		return proposal{}, err
+	}
+	w.readOnly = req.DryRun
+	to, err := h.revertTarget(w, r, req.To, req.ToRevision)
+	if err != nil {
+		return proposal{}, err
+	}
+	p := proposal{
+		command: command.Revert(&commandpb.Revert{
+			From: []byte(keys.From), To: []byte(keys.To), Revision: to, ExpectedRevision: req.ExpectedRevision, Partial: req.Partial,
+		}),
+		reply: func(w *response, result fsm.Result) error {
+			return h.sendJSON(w, http.StatusOK, typeJSON, api.Reverted{
+				Revision: result.Revision, To: to, Written: result.Written, Deleted: result.Deleted, Skipped: result.Skipped, DryRun: req.DryRun,
+			})
+		},
+	}
+	if req.DryRun {
+		p.look = h.optional.history.DryRun
+	}
+	return p, nil
+}
+
+// revertTarget returns the revision that a revert names. It resolves a time on a current state.
+func (h *Handler) revertTarget(w *response, r *http.Request, to json.RawMessage, revision *uint64) (uint64, error) {
+	switch byTime := to != nil && string(to) != "null"; {
+	case byTime == (revision != nil):
+		return 0, badRequest(codeMissingField, `give exactly one of "to" and "to_revision": send a JSON object such as %s`, revertExample)
+	case !byTime:
+		return *revision, h.checkHistory()
+	}
+	text := string(to)
+	_ = json.Unmarshal(to, &text) // a number stays text
+	t, ok := parseTime(text)
+	if !ok {
+		return 0, badRequest(codeInvalidType, `"to" is not a time: give %s, or use "to_revision"`, timeFormats)
+	}
+	if err := h.catchUp(w, r); err != nil {
+		return 0, err
+	}
+	if err := h.checkHistory(); err != nil {
+		return 0, err
+	}
+	if now := h.opts.Now(); t.After(now) && t.After(h.optional.history.Time()) {
+		return 0, badRequest(codeFutureTime, "cannot revert to %s, which is in the future: this node's time is %s; nothing was changed",
+			t.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
+	}
+	at, err := h.optional.history.RevisionAt(t)
+	return at, historyFailure(err)
+}
+
+// deleteHistory purges the earlier versions of a range.
+func (h *Handler) deleteHistory(_ *response, _ *http.Request, keys fsm.Range, _ []byte) (proposal, error) {
+	return proposal{command: command.Purge([]byte(keys.From), []byte(keys.To)), reply: func(w *response, result fsm.Result) error {
+		return h.sendJSON(w, http.StatusOK, typeJSON, api.Purged{Revision: result.Revision, Versions: result.Deleted})
+	}}, h.checkHistory()
+}
+
+// setMessage copies the request's message, if any, to c.
+func (h *Handler) setMessage(r *http.Request, c *commandpb.Command) error {
+	given := r.Header[api.HeaderMessage]
+	if given == nil {
+		return nil
+	}
+	message, err := api.ParseMessage(given[0])
+	if len(given) > 1 {
+		err = errors.New("it must be given once")
+	}
+	switch {
+	case err != nil:
+		return badRequest(codeInvalidMessage, "invalid %s: %v; nothing was changed", api.HeaderMessage, err)
+	case message == "":
+		return nil
+	}
+	command.WithMessage(c, message)
+	return h.checkHistory()
+}
+
+// pastFailure converts the errors of a revert, and of a moment before the history. It returns nil for
+// other errors.
+func pastFailure(err error) *failure {
+	var early *fsm.BeforeHistoryError
+	var changed *fsm.ChangedError
+	var incomplete *fsm.IncompleteError
+	switch {
+	case errors.As(err, &early) && early.Time.IsZero():
+		return accessFailure(command.ErrTooNew)
+	case errors.As(err, &early):
+		return &failure{
+			status: http.StatusGone, code: codeBeforeHistory, begin: &api.Moment{Revision: early.Revision, Time: early.Time.UTC()},
+			detail: err.Error() + ": choose a later moment",
+		}
+	case errors.As(err, &changed):
+		return &failure{
+			status: http.StatusConflict, code: codeChanged, keys: changed.KeyList,
+			detail: err.Error() + "; nothing was changed: review the differences again",
+		}
+	case errors.As(err, &incomplete):
+		return &failure{
+			status: http.StatusConflict, code: codeHistoryIncomplete, keys: incomplete.KeyList,
+			detail: err.Error() + "; nothing was changed: choose a later moment, or make the revert partial to leave those keys out",
+		}
+	case errors.Is(err, fsm.ErrRevertTooLarge):
+		return tooLarge(codeRevertTooLarge, "%v; nothing was changed", err)
+	case errors.Is(err, fsm.ErrMessage):
+		return badRequest(codeInvalidMessage, "%v; nothing was changed", err)
+	}
+	return nil
+}
+
+// auditedTarget returns the path of a request and, for a revert or a purge, its range.
+func auditedTarget(r *http.Request) string {
+	path := r.URL.EscapedPath()
+	if isRead(r) || path != pathRevert && path != pathHistory {
+		return path
+	}
+	keys := url.Values{}
+	for _, name := range keyOrRangeParams {
+		if given := r.URL.Query()[name]; given != nil {
+			keys.Set(name, given[0][:min(len(given[0]), maxDetails/16)])
+		}
+	}
+	return strings.TrimSuffix(path+"?"+keys.Encode(), "?")
+}
