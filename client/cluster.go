@@ -62,6 +62,14 @@ func (c *Client) Members(ctx context.Context) (members api.Cluster, err error) {
 	return members, err
 }
 
+// Timeline returns the events and figures of a period, which any one node collects from all
+// members. It needs no leader. The zero query asks for the last hour.
+func (c *Client) Timeline(ctx context.Context, q api.TimelineQuery) (t api.Timeline, err error) {
+	const collecting = 2 * time.Second // the node's wait for a member that does not answer
+	err = c.doJSON(ctx, &call{method: http.MethodGet, path: "/timeline?" + q.Encode(), extraTime: collecting}, &t)
+	return t, err
+}
+
 // RemoveMember removes a member from the cluster. Unless force is true, the cluster refuses if
 // too few of the other voters are responding.
 func (c *Client) RemoveMember(ctx context.Context, id string, force bool) error {

@@ -2,6 +2,8 @@
 // clients. Field names are stable: fields may be added, but are never renamed.
 package api
 
+import "time"
+
 // Headers that keyval sets on its responses.
 const (
 	// HeaderRevision is the revision that the response reflects.
@@ -67,6 +69,9 @@ type Status struct {
 	// index.
 	DivergedFrom  []string `json:"diverged_from,omitempty"`
 	UptimeSeconds int64    `json:"uptime_seconds"`
+	// HistoryTime is the time of the newest log entry that the node has applied. It never goes
+	// back, so later changes carry at least this time. It is absent until all members record times.
+	HistoryTime time.Time `json:"history_time,omitzero"`
 	// Leaderships lists the latest leader changes that the node has seen since it started,
 	// newest first.
 	Leaderships []Leadership `json:"leaderships,omitempty"`

@@ -1,22 +1,56 @@
 package api
 
-import "time"
+import (
+	"net/url"
+	"strconv"
+	"time"
+)
+
+// TimelineQuery holds the parameters of GET /timeline. Zero fields take the defaults.
+type TimelineQuery struct {
+	// Since and Until are the period: since and until, in RFC 3339 or Unix seconds. By default it
+	// ends now, and begins an hour before its end.
+	Since, Until time.Time
+	// StepSeconds is the least length of a [Point], up to 86400: step. It is rounded up to a
+	// multiple of 10.
+	StepSeconds int
+	// Points is the most steps that the period is divided into, up to 2000 and by default 360:
+	// points. A period that begins within a step has one more.
+	Points int
+	// Limit is the most events, up to 10000 and by default 1000: limit. The newest are kept.
+	Limit int
+	// Local asks for one node's records as the input of merging: local. They have no outages, no
+	// combined points and no limit, and include some events around the period.
+	Local bool
+}
+
+// Encode returns q as the query of a URL.
+func (q TimelineQuery) Encode() string {
+	v := url.Values{}
+	for name, t := range map[string]time.Time{"since": q.Since, "until": q.Until} {
+		if !t.IsZero() {
+			v.Set(name, t.UTC().Format(time.RFC3339Nano))
+		}
+	}
+	for name, n := range map[string]int{"step": q.StepSeconds, "points": q.Points, "limit": q.Limit} {
+		if n != 0 {
+			v.Set(name, strconv.Itoa(n))
+		}
+	}
+	if q.Local {
+		v.Set("local", "true")
+	}
+	return v.Encode()
+}
 
 // Timeline is the response to GET /timeline: what happened in a cluster during a period, as its
 // members recorded it. The node that is asked collects and merges their records. It needs no
 // leader, and responds within a few seconds even if members do not.
 //
-// The query has these parameters, all optional:
-//
-//	since   the start, in RFC 3339 or Unix seconds; by default an hour before until
-//	until   the end, in the same formats; by default now
-//	step    the length of a point in seconds; rounded up to a multiple of 10
-//	points  the most points for each member, from 1 to 2000, by default 360; step grows to fit
-//	limit   the most events, from 1 to 10000, by default 1000; the newest are kept
-//	local   true returns only the records of the node that is asked
+// [TimelineQuery] has the parameters.
 //
 // Times are by the clock of the member that recorded them. Members keep figures for a day, and
-// the last few thousand events however old they are.
+// their last 5000 events however old they are.
 type Timeline struct {
 	// NodeID is the node that collected the timeline, and At is the time on its clock.
 	NodeID string    `json:"node_id"`
@@ -53,7 +87,7 @@ const (
 	// HiddenFigures means that all points are left out. They need the right metrics.
 	HiddenFigures = "figures"
 	// HiddenAccess means that events about users and roles, and the users who caused other
-	// events, are left out. They need the role root.
+	// events, are left out. They need the role root, and a node whose rules are current.
 	HiddenAccess = "access"
 )
 
@@ -65,6 +99,8 @@ type MemberTimeline struct {
 	Error string `json:"error,omitempty"`
 	// Warning is why the member cannot save its records, or empty. It still has them in memory.
 	Warning string `json:"warning,omitempty"`
+	// Leader is the leader that the member knows now, or empty.
+	Leader string `json:"leader,omitempty"`
 	// Begins is the time of the oldest event that the member has; zero if it did not answer.
 	Begins time.Time `json:"begins,omitzero"`
 	// Points are the member's figures, oldest first. A step in which the member was not running
@@ -82,7 +118,7 @@ type Point struct {
 	// Writes counts the commands that the member committed as the leader.
 	Writes uint64 `json:"writes"`
 	// Refused counts the writes that the member turned away because the cluster could not take
-	// them: no leader, overload, a rate limit, a full quota or disk. They were not applied.
+	// them: no leader, overload, a rate limit, a full quota. They were not applied.
 	// Failed counts those that ended with an unknown outcome or an internal error. Both count
 	// each attempt, on the member that the client was connected to.
 	Refused uint64 `json:"refused"`
@@ -124,7 +160,7 @@ type TimelineEvent struct {
 	Message string `json:"message"`
 	// SeenBy lists the members that recorded the event.
 	SeenBy []string `json:"seen_by"`
-	// ID is the same on all members that recorded the event. It is empty if only one can have.
+	// ID identifies the event. It is opaque.
 	ID string `json:"id,omitempty"`
 
 	// User is who caused the event, if known.

@@ -79,7 +79,7 @@ var permissions = []struct {
 			"GET /history", "DELETE /history", "GET /diff", "POST /revert",
 			"GET /leases", "POST /leases", "GET /leases/{id}", "DELETE /leases/{id}", "POST /leases/{id}/keepalive",
 			"POST /sessions", "DELETE /sessions/{id}",
-			"GET /status", "GET /cluster", "GET /overview", "GET /settings", "GET /encryption", "GET /access",
+			"GET /status", "GET /cluster", "GET /overview", "GET /timeline", "GET /settings", "GET /encryption", "GET /access",
 			"GET /users/{name}", "PUT /users/{name}/password", "GET /roles/{name}",
 			"GET /tokens", "POST /tokens", "DELETE /tokens/{id}", "GET /login", "DELETE /login",
 		},

@@ -50,6 +50,9 @@ func (h *Handler) getBackup(w *response, r *http.Request, _ string, info readInf
 	}
 	now := h.opts.Now()
 	h.lastBackup.Store(&now)
+	if h.opts.OnBackup != nil {
+		h.opts.OnBackup(h.auditUser(w, r), revision)
+	}
 	return nil
 }
 

@@ -40,6 +40,7 @@ func (h *Handler) getStatus(w *response, _ *http.Request, _ string) error {
 		CommandVersion: s.CommandVersion,
 		MinVersion:     s.MinVersion,
 		CaughtUp:       s.CaughtUp,
+		HistoryTime:    s.HistoryTime.UTC(),
 		DivergedFrom:   s.DivergedFrom,
 		UptimeSeconds:  int64(h.opts.Now().Sub(h.start) / time.Second),
 		Shadow:         h.opts.Shadow(),

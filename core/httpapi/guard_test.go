@@ -271,7 +271,7 @@ func TestIdleRequestsStayOpen(t *testing.T) {
 func TestOutdatedNodeServesOnlyDiagnosis(t *testing.T) {
 	served := map[string]bool{
 		"GET /healthz": true, "GET /readyz": true, "GET /openapi.json": true, "GET /login": true, "GET /encryption": true,
-		"GET /status": true, "GET /cluster": true, "GET /overview": true, "GET /metrics": true, "GET /diagnostics": true,
+		"GET /status": true, "GET /cluster": true, "GET /overview": true, "GET /timeline": true, "GET /metrics": true, "GET /diagnostics": true,
 		"POST /stream": true, // which ends at once, or refuses each operation
 	}
 	// Requests that are well-formed enough to get as far as the node.

@@ -176,6 +176,20 @@ type Options struct {
 	// and the data derived from them. Nil disables the endpoint.
 	Overview func(ctx context.Context, all bool) api.Overview
 
+	// Timeline returns the response to GET /timeline, without the node id and the time. The query's
+	// period, points and limit are set. Hidden names what the client may not see. Nil disables the
+	// endpoint.
+	Timeline func(ctx context.Context, q api.TimelineQuery, hidden []string) api.Timeline
+
+	// OnLostWrite is called with the problem code of each write that the cluster could not serve,
+	// on the node that the client is connected to. Refused means that it was certainly not applied.
+	// It must not block. It may be nil.
+	OnLostWrite func(code string, refused bool)
+
+	// OnBackup is called when a backup has been sent in full. User is empty while access is not
+	// enforced. It may be nil.
+	OnBackup func(user string, revision uint64)
+
 	// Observe is called with the route (such as /key/{key}), status and duration of each request,
 	// including stream operations that are served individually. It may be nil.
 	Observe func(route string, status int, took time.Duration)
@@ -368,7 +382,7 @@ type response struct {
 	status   int                // valid once started
 	code     string             // problem code, if the request failed
 	body     []byte             // request body, if it is needed for the audit log
-	readOnly bool               // it is a dry run, which the audit log leaves out
+	readOnly bool               // it changes nothing despite its method, so the audit log and lost writes leave it out
 	route    string             // empty if no route matched
 	needs    access.Requirement // of the route, once the request is admitted
 	probe    *probe             // checks whether the client is still connected; may be nil

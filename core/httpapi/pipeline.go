@@ -49,6 +49,9 @@ func (h *Handler) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	if err := h.serve(w, r); err != nil {
 		h.fail(w, r, err)
 	}
+	if w.status >= http.StatusTooManyRequests && isClientWrite(w, r) {
+		h.reportLostWrite(w)
+	}
 	h.audit(w, r)
 }
 
@@ -172,6 +175,7 @@ func (h *Handler) commit(w *response, r *http.Request, body []byte, p proposal) 
 			p.look = h.optional.evaluator.Look
 		}
 		if p.look != nil {
+			w.readOnly = true
 			return h.evaluate(w, r, p)
 		}
 		c.forward = h.forward()

@@ -146,6 +146,7 @@ func (h *Handler) clusterRoutes() map[string]*resource {
 		"/status":       {get: h.getStatus, allow: "GET, HEAD"},
 		"/cluster":      {get: h.getCluster, allow: "GET, HEAD"},
 		"/overview":     {get: h.getOverview, allow: "GET, HEAD"},
+		"/timeline":     {get: h.getTimeline, allow: "GET, HEAD", params: timelineParams},
 		"/healthz":      {get: h.getHealth, allow: "GET, HEAD", anyQuery: true},
 		"/readyz":       {get: h.getReady, allow: "GET, HEAD", anyQuery: true},
 		"/metrics":      {get: h.getMetrics, allow: "GET, HEAD", anyQuery: true},
@@ -288,7 +289,7 @@ func (h *Handler) find(u *url.URL) (res *resource, arg string, err error) {
 	}
 	return nil, "", &failure{
 		status: http.StatusNotFound, code: codeNotFound,
-		detail: "there is nothing at " + quote(path) + ": keyval serves /key, /keys, /txn, /history, /diff, /revert, /leases, /sessions, /watch, /stream, /settings, /encryption, /access, /users, /roles, /tokens, /login, /status, /cluster, /overview, /join, /backup, /restore, /metrics, /diagnostics, /healthz and /readyz; /openapi.json describes each",
+		detail: "there is nothing at " + quote(path) + ": keyval serves /key, /keys, /txn, /history, /diff, /revert, /leases, /sessions, /watch, /stream, /settings, /encryption, /access, /users, /roles, /tokens, /login, /status, /cluster, /overview, /timeline, /join, /backup, /restore, /metrics, /diagnostics, /healthz and /readyz; /openapi.json describes each",
 	}
 }
 

@@ -128,6 +128,9 @@ func TestDescribedAnswers(t *testing.T) {
 		Metrics:  http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) }),
 		Diagnose: func(context.Context) api.Diagnostics { return api.Diagnostics{} },
 		Overview: func(context.Context, bool) api.Overview { return api.Overview{} },
+		Timeline: func(context.Context, api.TimelineQuery, []string) api.Timeline {
+			return api.Timeline{Outages: []api.Outage{}, Events: []api.TimelineEvent{}, Points: []api.Point{}, Members: []api.MemberTimeline{}}
+		},
 	})
 	defer h.Close()
 	called, login, backup := map[string]bool{}, "", backupOf(t, fsm.New())
@@ -194,6 +197,7 @@ func TestDescribedAnswers(t *testing.T) {
 		{"GET", "/metrics", "", ""},
 		{"GET", "/diagnostics", "", ""},
 		{"GET", "/overview", "", ""},
+		{"GET", "/timeline?since=0&until=2026-12-23T03:10:00Z&step=10&points=5&limit=1&local=true", "", ""},
 		{"GET", "/backup?consistency=stale&max_stale=1h&min_revision=1", "", ""},
 		{"PUT", "/restore/1?offset=0", "", backup},
 		{"POST", "/restore/1", "", fmt.Sprintf(`{"size":%d,"access":false}`, len(backup))},

@@ -149,6 +149,10 @@ func (s operations) Fail(err error, with mux.Fields) *mux.Result {
 	}
 	var refused *opstream.RefusedError
 	var missing *opstream.NoKeyError
+	writes := !errors.Is(err, opstream.ErrEnded) // a read in a batch fails only for a missing key
+	if over, is := errors.AsType[*opstream.QuotaError](err); is {
+		writes = over.Method != http.MethodGet && over.Method != http.MethodHead
+	}
 	switch {
 	case errors.As(err, &refused):
 		if refused.Revision > 0 {
@@ -176,6 +180,9 @@ func (s operations) Fail(err error, with mux.Fields) *mux.Result {
 	s.h.fail(a, s.stream, err)
 	if a.status >= http.StatusInternalServerError {
 		s.h.streamFailures.Add(1)
+	}
+	if writes && a.code != codeTooStale && !forwarded(s.stream) { // too_stale ends the stream itself
+		s.h.reportLostWrite(a)
 	}
 	s.h.audit(a, s.stream)
 	return w.result(s.common)

@@ -76,6 +76,14 @@ type Config struct {
 	// when its own write completes, and for the others when they acknowledge it. It must not block.
 	// It may be nil.
 	OnStored func(member string, index uint64)
+
+	// OnEvent is called with what the node observes of leaders and other members. It must not
+	// block or call the node. It may be nil.
+	OnEvent func(Event)
+
+	// OnChange is called after each log entry that may have changed settings, members, users,
+	// roles or encryption, also when the log is replayed. It must not block. It may be nil.
+	OnChange func(Change)
 }
 
 // RaftLogger returns a logger for hashicorp/raft components that writes to l, at l's level.

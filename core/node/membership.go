@@ -393,6 +393,7 @@ func (n *Node) watchSilence(ctx context.Context) {
 		after := time.Duration(n.state().Settings().GetRemoveSilentAfterSeconds()) * time.Second //nolint:gosec // at most 2^30
 		all := w.check(after)
 		n.silent.Store(&all)
+		n.witnessContacts(all)
 		for _, m := range all {
 			if after > 0 && time.Since(m.Since) >= after {
 				n.removeSilent(ctx, m)

@@ -34,6 +34,7 @@ type Node struct {
 	requests  requests
 
 	elections elections
+	witness   witness
 
 	confirmRounds *rounds // leadership confirmations, on the leader
 	askRounds     *rounds // read index requests to the leader, on a follower
@@ -89,7 +90,7 @@ func Open(cfg Config) (*Node, error) {
 	n.confirmRounds, n.askRounds = newRounds(n.ctx), newRounds(n.ctx)
 	n.close = sync.OnceValue(n.shutdown)
 
-	n.replica.closing = n.ctx
+	n.replica.closing, n.replica.onChange = n.ctx, cfg.OnChange
 	n.replica.version.Store(versionIn(cfg.Store))
 	n.startupLog.last, _ = cfg.Store.LastIndex() // Raft reports the error when it starts
 	leadership := make(chan bool, 16)
@@ -99,6 +100,7 @@ func Open(cfg Config) (*Node, error) {
 		return nil, err
 	}
 	n.elections.observe(n.raft.Raft)
+	n.reportEvents()
 	n.batcher = newBatcher(n.raft.Apply, cfg.Timing.EntryCommands, &n.replica.version, &n.replica.awaited)
 	n.batcher.commits.observe, n.batcher.commits.proposed = cfg.OnCommit, cfg.OnProposal
 	n.replica.batcher.Store(n.batcher)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +25,8 @@ type replica struct {
 	changed   await.Signal  // when state has changed
 	clusterID string
 	onFail    func(error)
+	onChange  func(Change) // may be nil
+	onInstall atomic.Pointer[func(index uint64)]
 	closing   context.Context // ends when the node closes
 	failed    atomic.Pointer[error]
 
@@ -96,6 +99,9 @@ func (r *replica) applyOne(l *raft.Log) ([]fsm.Result, error) {
 	if err != nil {
 		return nil, r.fail(fmt.Errorf("log entry %d: %w", l.Index, err))
 	}
+	if r.onChange != nil && slices.ContainsFunc(commands, changesSetup) {
+		defer r.reportChange(l, commands, state, setupOf(state))
+	}
 	var results []fsm.Result
 	entry := fsm.Entry{Index: l.Index, Term: l.Term, Version: command.VersionOf(l.Data), Time: r.entries.Time(), Commands: commands}
 	if r.awaited.Load() == 0 {
@@ -159,6 +165,10 @@ func (r *replica) Restore(rc io.ReadCloser) error {
 	r.checkpoints.forget()
 	r.replace(state)
 	r.changed.Send()
+	if installed := r.onInstall.Load(); installed != nil {
+		index, _ := state.Index()
+		(*installed)(index)
+	}
 	return nil
 }
 

@@ -42,6 +42,7 @@ type Status struct {
 	ClusterID    string
 
 	HistoryLimits fsm.HistoryLimits // in effect
+	HistoryTime   time.Time         // see [fsm.State.Time]
 
 	LogStore       string
 	Transport      string
@@ -173,6 +174,7 @@ func (n *Node) Status() Status {
 		HistoryBytes:   state.HistorySize(),
 		JournalBytes:   state.JournalSize(),
 		HistoryLimits:  state.HistoryLimits(),
+		HistoryTime:    state.Time(),
 		ClusterID:      n.cfg.ClusterID,
 		LogStore:       n.cfg.LogStoreName,
 		Transport:      n.cfg.TransportName,

@@ -293,6 +293,7 @@ func (n *Node) noteReachability(id raft.ServerID, target raft.ServerAddress, err
 	if n.ctx.Err() != nil {
 		return
 	}
+	n.witnessAnswer(id, err)
 	s, now := &n.silences, time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()

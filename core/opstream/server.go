@@ -41,6 +41,16 @@ type NoKeyError struct{ Key string }
 
 func (e *NoKeyError) Error() string { return "there is no such key" }
 
+// QuotaError wraps the error with which the quota has refused an operation.
+type QuotaError struct {
+	Method string // the operation's
+	Err    error
+}
+
+func (e *QuotaError) Error() string { return e.Err.Error() }
+
+func (e *QuotaError) Unwrap() error { return e.Err }
+
 // Node is what single-key operations need from a node.
 type Node interface {
 	Limits() fsm.Limits

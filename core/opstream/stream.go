@@ -102,7 +102,7 @@ func (s *stream) read() error {
 			return s.endReason(err)
 		}
 		if err := s.quota.Begin(); err != nil {
-			if !s.refuse(&o, err) {
+			if !s.refuse(&o, &QuotaError{o.Method, err}) {
 				return s.ctx.Err()
 			}
 			continue

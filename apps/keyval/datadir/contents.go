@@ -15,6 +15,7 @@ const (
 	logName       = "log"
 	snapshotsName = "snapshots"
 	shadowName    = "shadow"
+	timelineName  = "timeline"
 	securityName  = "security"
 	encryptedName = "encrypted"
 	tempSuffix    = ".tmp"

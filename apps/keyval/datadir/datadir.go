@@ -44,6 +44,10 @@ func (d *Dir) LogDir() string { return d.file(d.Marker().logDir()) }
 // and may not exist.
 func (d *Dir) ShadowDir() string { return d.file(shadowName) }
 
+// TimelineDir returns the directory for the node's events and figures. It holds nothing that the
+// node needs, and may not exist.
+func (d *Dir) TimelineDir() string { return d.file(timelineName) }
+
 // SnapshotsDir returns the directory of the snapshots. It may not exist.
 func (d *Dir) SnapshotsDir() string { return d.file(snapshotsName) }
 

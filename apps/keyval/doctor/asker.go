@@ -73,6 +73,11 @@ func (a *Asker) get(ctx context.Context, base, path string) (*answer, error) {
 	return nil, refused
 }
 
+// Timeline requests GET /timeline from the node at base.
+func (a *Asker) Timeline(ctx context.Context, base string, q api.TimelineQuery) (*api.Timeline, error) {
+	return decode[api.Timeline](a.get(ctx, base, "/timeline?"+q.Encode()))
+}
+
 // decode unmarshals a JSON response.
 func decode[T any](a *answer, err error) (*T, error) {
 	if err != nil {

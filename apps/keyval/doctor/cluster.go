@@ -43,6 +43,7 @@ func (x *Examination) Judge(r *Report) {
 	x.judgeReach(r, raftPort)
 	x.judgeFailures(r)
 	x.judgeClocks(r)
+	x.judgeHistoryTime(r)
 	x.judgeDifferences(r)
 }
 
@@ -159,6 +160,24 @@ func judgeClock(r *Report, nodeID string, c clock, reference *Member) {
 		r.add("clock", nodeID, "clock is %v ahead of %s", ahead.Round(100*time.Millisecond), reference.ID)
 	case -ahead > maxClockSkew:
 		r.add("clock", nodeID, "clock is %v behind %s", (-ahead).Round(100*time.Millisecond), reference.ID)
+	}
+}
+
+// judgeHistoryTime reports a history that is ahead of every member's clock. While the clock that
+// caused it is still wrong, judgeClocks reports that instead.
+func (x *Examination) judgeHistoryTime(r *Report) {
+	var history, fastest time.Time
+	for _, m := range x.Members {
+		if m.Status != nil && m.Status.HistoryTime.After(history) {
+			history = m.Status.HistoryTime
+		}
+		if now := time.Now().Add(m.clock.upper); m.clock.known && now.After(fastest) {
+			fastest = now
+		}
+	}
+	if ahead := history.Sub(fastest); !fastest.IsZero() && ahead > maxClockSkew {
+		r.add("history-ahead", "", "the history is %v ahead of the members' clocks: changes carry the time %s until then",
+			ahead.Round(time.Second), history.UTC().Format(time.RFC3339))
 	}
 }
 

@@ -113,6 +113,9 @@ func faults() []fault {
 		{"two-voters", 2, func(*Examination) {}, "needs both"},
 		{"clock", 3, func(x *Examination) { x.Members[1].clock = clock{true, 4 * time.Second, 5 * time.Second} }, "4s ahead of node0"},
 		{"clock", 3, func(x *Examination) { x.Members[2].clock = clock{true, -5 * time.Second, -4 * time.Second} }, "4s behind node0"},
+		{"history-ahead", 3, func(x *Examination) {
+			x.Members[1].Status.HistoryTime = time.Now().Add(90*time.Minute + 30*time.Second)
+		}, "the history is 1h30m"},
 		{"slow-log", 3, func(x *Examination) { x.Members[1].log = appends{count: 10, seconds: 0.5} }, "bolt takes 50ms"},
 		{"snapshot-overdue", 3, func(x *Examination) {
 			d, at := x.Members[1].Diagnostics, time.Now().Add(-3*time.Hour)

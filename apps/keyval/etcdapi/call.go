@@ -47,7 +47,11 @@ func (s *Server) unary(ctx context.Context, request any, info *grpc.UnaryServerI
 	if longLived[info.FullMethod] {
 		c = s.HTTP.CallerOf(asHTTPRequest(ctx)) // authentication may be enabled before the call ends
 	}
-	defer func() { s.audit(ctx, c, info.FullMethod, request, err) }()
+	defer func() {
+		if s.audit(ctx, c, info.FullMethod, request, err); err != nil {
+			s.noteLostWrite(request, err)
+		}
+	}()
 	place, err := c.Begin(kindOf(info.FullMethod))
 	if err != nil {
 		return nil, asStatus(err)

@@ -83,7 +83,10 @@ type Config struct {
 	// Observe is called after each call with its method, the HTTP status for its code, and its
 	// duration. It may be nil.
 	Observe func(method string, status int, took time.Duration)
-	Logger  *slog.Logger // nil discards
+
+	// OnLostWrite is as in [httpapi.Options]. It may be nil.
+	OnLostWrite func(code string, refused bool)
+	Logger      *slog.Logger // nil discards
 }
 
 // Server serves the API.

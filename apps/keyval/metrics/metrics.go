@@ -19,7 +19,8 @@ import (
 	"github.com/forkbikash/keyval/storage/stall"
 )
 
-// seconds are the latency buckets, ranging from memory to a failing disk.
+// seconds are the latency buckets, ranging from memory to a failing disk. The timeline stores
+// counts by these buckets, so they must not change.
 var seconds = []float64{0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10}
 
 // Metrics holds the metrics of one node.
@@ -78,6 +79,19 @@ func (m *Metrics) Commit(c node.Commit) {
 	s.applied.Observe(c.Applied.Seconds())
 	s.total.Observe((c.Gathered + c.Replicated + c.Applied).Seconds())
 	m.commands.Add(float64(c.Commands))
+}
+
+// Commits returns the number of commands that this node has committed, and of their log entries
+// in each latency bucket. The last bucket has no upper bound.
+func (m *Metrics) Commits() (commands uint64, entries []uint64) {
+	var count, total dto.Metric
+	_ = m.commands.Write(&count) // these fail only for labels that are inconsistent
+	_ = m.stages.total.(prometheus.Metric).Write(&total)
+	var below uint64
+	for _, b := range total.GetHistogram().GetBucket() {
+		entries, below = append(entries, b.GetCumulativeCount()-below), b.GetCumulativeCount()
+	}
+	return uint64(count.GetCounter().GetValue()), append(entries, total.GetHistogram().GetSampleCount()-below)
 }
 
 // LogCalls returns a function that records calls to the named log store.

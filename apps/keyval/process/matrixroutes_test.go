@@ -39,7 +39,7 @@ var guardedRoutes = map[string]string{
 	"/roles": "GET POST", "/roles/{name}": "GET DELETE", "/roles/{name}/grant": "POST", "/roles/{name}/revoke": "POST",
 	"/tokens": "GET POST", "/tokens/{id}": "DELETE", "/login": "GET DELETE",
 
-	"/cluster": "GET", "/cluster/{id}": "PATCH DELETE", "/leader": "POST", "/overview": "GET",
+	"/cluster": "GET", "/cluster/{id}": "PATCH DELETE", "/leader": "POST", "/overview": "GET", "/timeline": "GET",
 	"/backup": "GET", "/restore/{id}": "PUT POST DELETE", "/metrics": "GET", "/diagnostics": "GET",
 
 	"/read-index": "GET", "/checksums": "GET", "/token-use": "POST", "/call": "POST",

@@ -62,16 +62,29 @@ func (s *server) ports() []api.Port {
 
 // certificates lists the certificates that the node presents.
 func (s *server) certificates() (all []api.Certificate) {
-	add := func(port string, conf *tls.Config, roots *x509.CertPool) {
-		if len(conf.Certificates) == 0 || conf.Certificates[0].Leaf == nil {
-			return
-		}
-		own := conf.Certificates[0].Leaf
-		c := api.Certificate{Port: port, NotBefore: own.NotBefore, NotAfter: own.NotAfter, Renewed: s.steps != nil}
-		if end, known := authorityEnd(conf.Certificates[0], roots); known {
+	s.eachCertificate(func(p presented) {
+		c := api.Certificate{Port: p.port, NotBefore: p.Leaf.NotBefore, NotAfter: p.Leaf.NotAfter, Renewed: s.steps != nil}
+		if end, known := authorityEnd(p.Certificate, p.roots); known {
 			c.AuthorityNotAfter = &end
 		}
 		all = append(all, c)
+	})
+	return all
+}
+
+// presented is the certificate of a port, with the authorities that the node trusts there.
+type presented struct {
+	tls.Certificate
+	port  string
+	roots *x509.CertPool
+}
+
+// eachCertificate calls f for each certificate that the node presents.
+func (s *server) eachCertificate(f func(presented)) {
+	add := func(port string, conf *tls.Config, roots *x509.CertPool) {
+		if len(conf.Certificates) > 0 && conf.Certificates[0].Leaf != nil {
+			f(presented{conf.Certificates[0], port, roots})
+		}
 	}
 	var web *https
 	var peers *tls.Config
@@ -92,7 +105,6 @@ func (s *server) certificates() (all []api.Certificate) {
 			add("raft", conf, conf.RootCAs)
 		}
 	}
-	return all
 }
 
 // authorityEnd returns when the CA that issued c expires.

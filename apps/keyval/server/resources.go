@@ -128,6 +128,7 @@ const (
 // it is done once per interval and not for each request.
 type diskUse struct {
 	log, snapshots atomic.Uint64
+	free           atomic.Pointer[uint64] // nil if unknown
 	newest         atomic.Pointer[newestSnapshot]
 }
 
@@ -274,7 +275,8 @@ func shortages(u *api.Usage) map[string]string {
 
 func sizeText(n uint64) string { return bytesize.Format(int64(min(n, math.MaxInt64))) }
 
-// watchUsage logs once when a resource runs low, and once when it recovers.
+// watchUsage samples the figures of the timeline. It logs once when a resource runs low, and once
+// when it recovers.
 func (s *server) watchUsage(ctx context.Context) {
 	var known map[string]string
 	tick := time.NewTicker(usageInterval)
@@ -283,7 +285,8 @@ func (s *server) watchUsage(ctx context.Context) {
 		s.disk.measure(s.id.dir)
 		s.checkSnapshots()
 		s.requests.advance(s.countRequests(s.node.Status()))
-		_, now := s.usageAndShortages()
+		usage, now := s.usageAndShortages()
+		s.sampleTimeline(usage)
 		for what, why := range now {
 			if known[what] == "" {
 				s.log.Warn("a resource is running low", "what", what, "reason", why)

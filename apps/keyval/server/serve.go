@@ -24,6 +24,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/metrics"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
+	"github.com/forkbikash/keyval/apps/keyval/timeline"
 	"github.com/forkbikash/keyval/apps/keyval/timerslack"
 	"github.com/forkbikash/keyval/apps/keyval/tracing"
 	"github.com/forkbikash/keyval/apps/keyval/ui"
@@ -63,7 +64,9 @@ func serveOnce(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io
 	s.limits = findResources(s.log)
 	defer func() {
 		notify("STOPPING=1")
+		s.failure = err
 		err = errors.Join(err, s.closeInTime(err))
+		s.timeline.Close(err) // if the closers did not get that far
 	}()
 	if err := s.openUnlessHung(ctx); err != nil && (ctx.Err() == nil || isStall(err)) {
 		if membership.WasRemoved(err) {
@@ -105,6 +108,7 @@ type server struct {
 	secured   *secured    // nil unless the cluster has its own CA
 	steps     *steps      // nil for a node with certificates from files
 	metrics   *metrics.Metrics
+	timeline  timeline.Recorder
 	traces    *tracing.Tracer                 // nil for none
 	api       atomic.Pointer[httpapi.Handler] // nil until the node is published
 
@@ -118,6 +122,7 @@ type server struct {
 	node    *node.Node
 	gate    *gate
 	closers []func() error
+	failure error // why the node stops; set before the closers run
 
 	complete atomic.Bool   // all nodes of -bootstrap-expect have joined
 	served   chan struct{} // closed after logReady
@@ -343,10 +348,13 @@ func (s *server) openTransport() error {
 
 func (s *server) openNode() error {
 	s.openTraces()
+	s.loadTimeline()
+	started := time.Now()
 	n, err := node.Open(s.nodeConfig())
 	if err != nil {
 		return err
 	}
+	s.timeline.Start(started, s.cfg.Version)
 	s.node = n
 	s.onClose(n.Close)
 	if s.secured != nil {
@@ -365,6 +373,7 @@ func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
 		Forward: s.cfg.Forward, Consistency: s.cfg.Consistency, Version: s.cfg.Version, Logger: s.log,
 		Checks: s.checks, Shadow: s.shadowStatus, Usage: s.usage, Memory: s.limits.memory,
 		Metrics: metricsHandler, Observe: s.metrics.Request, Diagnose: s.diagnose, Overview: s.newOverview().build,
+		Timeline: s.newTimelineCollector().collect, OnLostWrite: s.timeline.LostWrite, OnBackup: s.timeline.Backup,
 		Audit: s.audit.trail,
 	}
 	if s.traces != nil {
@@ -392,7 +401,7 @@ func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
 	}
 	h := httpapi.New(s.node, o)
 	s.api.Store(h)
-	etcd = etcdapi.New(etcdapi.Config{Node: s.node, HTTP: h, Progress: s.cfg.WatchProgress, Observe: s.etcdCall, Logger: s.log})
+	etcd = etcdapi.New(etcdapi.Config{Node: s.node, HTTP: h, Progress: s.cfg.WatchProgress, Observe: s.etcdCall, OnLostWrite: s.timeline.LostWrite, Logger: s.log})
 	served := etcd.Handler(h)
 	web.RegisterOnShutdown(h.EndStreams)
 	if s.steps != nil {
@@ -455,6 +464,7 @@ func (s *server) keep(peers *membership.Client) {
 	s.onClose(func() error {
 		cancel()
 		running.Wait()
+		s.timeline.Sample(s.reading)
 		return nil
 	})
 }

@@ -42,12 +42,12 @@ func (s *server) openGuarded(dir *datadir.Dir) (storage.Store, error) {
 	}
 	store, err := s.openStore(m.LogStore, dir.LogDir(), s.wrappedBy(wrapped.Options{
 		Guard: guard.Options{
-			Mode: mode, OnFail: s.fail,
+			Mode: mode, OnFail: s.failLog,
 			AlsoSync: []string{dir.Path(), dir.SnapshotsDir()}, // the latter may be a link
 			Snapshot: snapshot,
 		},
 		StallTimeout: s.cfg.StallTimeout, OnStall: s.failHung,
-		Shadow: s.shadowOptions(dir.ShadowDir()), Observe: s.metrics.LogCalls(m.LogStore),
+		Shadow: s.shadowOptions(dir.ShadowDir()), Observe: s.logCalls(m.LogStore),
 	}))
 	if err != nil || mode != guard.Off {
 		return store, err
@@ -117,6 +117,7 @@ func wireLatency(l shadow.Latency) api.Latency {
 // Raft.
 func (s *server) failHung(err error) {
 	err = fmt.Errorf("%w: this node is stopping so that another can lead", err)
+	s.timeline.SyncFailed(err)
 	s.hung <- err // it is called once
 	s.fail(err)
 }

@@ -1,0 +1,167 @@
+package clientcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/moment"
+	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
+)
+
+// eventsCommand is keyval events.
+func eventsCommand() *command {
+	var q api.TimelineQuery
+	at := func(to *time.Time) func(string) error {
+		return func(text string) (err error) {
+			*to, err = moment.Parse(text, time.Now())
+			return err
+		}
+	}
+	return &command{
+		name: "events", summary: "show outages, elections and other events",
+		about: "Prints what the members have recorded, oldest first: outages, events and a summary of the figures.\n" +
+			"It needs no leader, and names the members that do not answer. Times are in the local time zone.\n" +
+			"A MOMENT is written like " + moment.Examples + ".\n",
+		formats: []format{formatTable, formatJSON},
+		settings: []*cmdline.Setting{
+			{Name: "since", Arg: "MOMENT", NoEnv: true, Usage: "start of the period", Shown: "an hour before its end", Parse: at(&q.Since)},
+			{Name: "until", Arg: "MOMENT", NoEnv: true, Usage: "end of the period", Shown: "now", Parse: at(&q.Until)},
+			{Name: "limit", Arg: "N", NoEnv: true, Usage: "show only the newest N events", Default: "1000", Parse: cmdline.Count(&q.Limit, 1, 10_000)},
+		},
+		run: func(ctx context.Context, s *session) error { return s.events(ctx, q) },
+	}
+}
+
+func (s *session) events(ctx context.Context, q api.TimelineQuery) error {
+	switch {
+	case q.Until.IsZero() && q.Since.After(time.Now()):
+		return cmdline.Usagef("-since is in the future, at %s: give an earlier time", q.Since.Format(time.DateTime))
+	case !q.Until.IsZero() && q.Since.After(q.Until):
+		return cmdline.Usagef("-since (%s) is after -until (%s): swap them, or add a date", q.Since.Format(time.DateTime), q.Until.Format(time.DateTime))
+	}
+	t, err := s.Timeline(ctx, q)
+	if refused := (*client.Error)(nil); errors.As(err, &refused) && refused.Code == "not_found" {
+		return errors.New("the node runs an older release without a timeline: upgrade it, or choose another with -endpoints")
+	}
+	if err != nil {
+		return err
+	}
+	if s.format == formatJSON {
+		return s.json(t)
+	}
+	for _, o := range t.Outages {
+		if err := s.line("Outage at "+localTime(o.Since)+".", oneLine(o.Message)); err != nil {
+			return err
+		}
+	}
+	if len(t.Outages) > 0 {
+		_ = s.line() // the next write reports an error
+	}
+	if err := s.table(eventRows(t)...); err != nil {
+		return err
+	}
+	if rows := figureRows(t); len(rows) > 1 {
+		if err := errors.Join(s.line(), s.table(rows...)); err != nil {
+			return err
+		}
+	}
+	for _, gap := range timelineGaps(t) {
+		if err := s.line(gap); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func localTime(t time.Time) string { return t.Local().Format(time.DateTime) }
+
+// oneLine quotes text from a node if it is not safe for a terminal.
+func oneLine(text string) string { return cell(text, len(text)) }
+
+func eventRows(t api.Timeline) [][]string {
+	if len(t.Events) == 0 {
+		return [][]string{{"no events from " + localTime(t.Since) + " to " + localTime(t.Until)}}
+	}
+	rows := [][]string{{"TIME", "SEVERITY", "EVENT"}}
+	for _, e := range t.Events {
+		text := e.Message
+		if e.User != "" {
+			text += " (by " + e.User + ")"
+		}
+		if e.Count > 1 && e.Until.Sub(e.At) >= time.Second {
+			text += " (until " + e.Until.Local().Format(time.TimeOnly) + ")"
+		}
+		rows = append(rows, []string{localTime(e.At), oneLine(e.Severity), oneLine(text)})
+	}
+	return rows
+}
+
+// figureRows summarizes each member's points, and the cluster's.
+func figureRows(t api.Timeline) [][]string {
+	rows := [][]string{{"NODE", "WRITES", "REFUSED", "FAILED", "WORST P50", "WORST P99", "MAX LAG", "MAX DISK", "MAX MEMORY"}}
+	add := func(name string, points []api.Point) {
+		var sum api.Point
+		for _, p := range points {
+			sum.Writes, sum.Refused, sum.Failed = sum.Writes+p.Writes, sum.Refused+p.Refused, sum.Failed+p.Failed
+			sum.P50MS, sum.P99MS, sum.LagEntries = max(sum.P50MS, p.P50MS), max(sum.P99MS, p.P99MS), max(sum.LagEntries, p.LagEntries)
+			sum.DiskBytes, sum.MemoryBytes = max(sum.DiskBytes, p.DiskBytes), max(sum.MemoryBytes, p.MemoryBytes)
+		}
+		count := func(n uint64) string { return strconv.FormatUint(n, 10) }
+		size := func(n uint64) string { return cmdline.SizeText(int64(min(n, math.MaxInt64))) }
+		latency := func(ms float64) string {
+			if ms == 0 {
+				return "-"
+			}
+			return fmt.Sprintf("%.1f ms", ms)
+		}
+		if len(points) > 0 {
+			rows = append(rows, []string{
+				oneLine(name), count(sum.Writes), count(sum.Refused), count(sum.Failed),
+				latency(sum.P50MS), latency(sum.P99MS), count(sum.LagEntries), size(sum.DiskBytes), size(sum.MemoryBytes),
+			})
+		}
+	}
+	for _, m := range t.Members {
+		add(m.ID, m.Points)
+	}
+	if len(rows) > 2 {
+		add("all", t.Points)
+	}
+	return rows
+}
+
+// timelineGaps says what a timeline lacks, and why.
+func timelineGaps(t api.Timeline) (gaps []string) {
+	var begins time.Time
+	for _, m := range t.Members {
+		if m.Error != "" {
+			gaps = append(gaps, oneLine("the records of "+m.ID+" are missing: "+m.Error))
+		}
+		if m.Warning != "" {
+			gaps = append(gaps, oneLine(m.ID+" "+m.Warning))
+		}
+		if begins.IsZero() || !m.Begins.IsZero() && m.Begins.Before(begins) {
+			begins = m.Begins
+		}
+	}
+	if begins.After(t.Since) {
+		gaps = append(gaps, "the timeline begins at "+localTime(begins))
+	}
+	if t.OmittedEvents > 0 {
+		gaps = append(gaps, fmt.Sprintf("older events are not shown (%d): raise -limit, or choose an earlier -until", t.OmittedEvents))
+	}
+	if slices.Contains(t.Hidden, api.HiddenFigures) {
+		gaps = append(gaps, "figures are not shown: they require the right metrics")
+	}
+	if slices.Contains(t.Hidden, api.HiddenAccess) {
+		gaps = append(gaps, "users and roles are not shown: they require the role root, and a node in contact with a leader")
+	}
+	return gaps
+}

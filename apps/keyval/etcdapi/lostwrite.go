@@ -1,0 +1,51 @@
+package etcdapi
+
+import (
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/forkbikash/keyval/core/command"
+)
+
+// noteLostWrite reports a call that ended with err to Config.OnLostWrite, if it is a write that the
+// cluster could not serve.
+func (s *Server) noteLostWrite(request any, err error) {
+	if reason, refused := whyLost(err); reason != "" && s.OnLostWrite != nil && s.writes(request) {
+		s.OnLostWrite(reason, refused)
+	}
+}
+
+func (s *Server) writes(request any) bool {
+	switch r := request.(type) {
+	case *pb.PutRequest, *pb.DeleteRangeRequest, *pb.LeaseGrantRequest, *pb.LeaseRevokeRequest:
+		return true
+	case *pb.TxnRequest:
+		c, err := s.txnCommand(r)
+		return err == nil && !command.ReadsOnly(c.GetTxn())
+	}
+	return false
+}
+
+// whyLost returns the problem code that the HTTP API has for an error, and whether the write was
+// certainly not applied. The code is empty for a client's own mistake.
+func whyLost(err error) (reason string, refused bool) {
+	switch code := status.Code(err); {
+	case sameStatus(err, rpctypes.ErrGRPCNoLeader):
+		return "no_leader", true
+	case sameStatus(err, rpctypes.ErrGRPCNoSpace):
+		return "quota_exceeded", true
+	case sameStatus(err, rpctypes.ErrGRPCRequestTooManyRequests):
+		return "busy", true
+	case sameStatus(err, rpctypes.ErrGRPCStopped):
+		return "shutting_down", true
+	case code == codes.ResourceExhausted:
+		return "too_many_requests", true
+	case code == codes.Unavailable, code == codes.DeadlineExceeded, code == codes.Canceled:
+		return "outcome_unknown", false
+	case code == codes.Unknown, code == codes.Internal:
+		return "internal", false
+	}
+	return "", false
+}

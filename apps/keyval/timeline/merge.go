@@ -1,0 +1,215 @@
+package timeline
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/forkbikash/keyval/client/api"
+)
+
+// sameIncident is how far apart the observations of two members may be to count as one event.
+const sameIncident = time.Minute
+
+func emptyTimeline(q api.TimelineQuery) api.Timeline {
+	return api.Timeline{
+		Since: q.Since.UTC(), Until: q.Until.UTC(), StepSeconds: stepOf(q),
+		Outages: []api.Outage{}, Events: []api.TimelineEvent{}, Points: []api.Point{}, Members: []api.MemberTimeline{},
+	}
+}
+
+// overlaps reports whether something that began at the given time, and may last until another,
+// touches the period of q.
+func overlaps(at, until time.Time, q api.TimelineQuery) bool {
+	return !at.After(q.Until) && !later(at, until).Before(q.Since)
+}
+
+// Missing returns the part of a member that did not answer, for [Merge].
+func Missing(id, why string) api.Timeline {
+	return api.Timeline{Members: []api.MemberTimeline{{ID: id, Error: why, Points: []api.Point{}}}}
+}
+
+// Merge combines the results of [Recorder.Local] on each member. It modifies them.
+func Merge(q api.TimelineQuery, parts []api.Timeline) api.Timeline {
+	t := emptyTimeline(q)
+	var seen []api.TimelineEvent
+	for _, part := range parts {
+		t.Members = append(t.Members, part.Members...)
+		seen = append(seen, part.Events...)
+	}
+	byTime := func(a, b api.TimelineEvent) int { return a.At.Compare(b.At) }
+	slices.SortStableFunc(seen, byTime)
+	dateCrashes(seen)
+	slices.SortStableFunc(seen, byTime)
+	for _, o := range outages(seen, t.Members) {
+		if overlaps(o.Since, cmp.Or(o.Until, q.Until), q) {
+			t.Outages = append(t.Outages, o)
+		}
+	}
+	for _, e := range distinct(seen) {
+		if overlaps(e.At, e.Until, q) {
+			t.Events = append(t.Events, e)
+		}
+	}
+	mergeFigures(&t)
+	return t
+}
+
+// dateCrashes moves each crash to when the others missed the member. The member itself knows only
+// its last sample, which may be seconds older.
+func dateCrashes(seen []api.TimelineEvent) {
+	for i, crash := range seen {
+		if crash.Kind != api.KindNodeCrashed {
+			continue
+		}
+		for _, e := range seen[i+1:] {
+			if e.At.Sub(crash.At) > pauseGap || e.Node == crash.Node && e.Kind == api.KindNodeStarted {
+				break
+			}
+			if e.Node == crash.Node && (e.Kind == api.KindMemberSilent || e.Kind == api.KindLeaderLost && e.Until.IsZero()) {
+				seen[i].At = e.At
+				break
+			}
+		}
+	}
+}
+
+// distinct returns sorted events once each, with the earliest time at which a member saw them.
+func distinct(seen []api.TimelineEvent) (once []api.TimelineEvent) {
+	type subject struct {
+		node string
+		term uint64
+	}
+	byID, latest := map[string]int{}, map[subject]int{} // indexes in once
+	for _, e := range seen {
+		i, known := byID[e.ID]
+		about := subject{e.Node, e.Term}
+		switch e.Kind {
+		case api.KindLeaderLost, api.KindMemberSilent, api.KindMemberBack:
+			if e.Reason == reasonReplaced {
+				continue // the next election says it all
+			}
+			i, known = latest[about]
+			known = known && once[i].Kind == e.Kind && e.At.Sub(once[i].At) < sameIncident &&
+				once[i].Until.IsZero() == e.Until.IsZero() && !slices.Equal(once[i].SeenBy, e.SeenBy)
+			if !known {
+				latest[about] = len(once)
+			}
+		case api.KindNodeStarted:
+			delete(latest, about)
+		}
+		if !known {
+			byID[e.ID], once = len(once), append(once, e)
+			continue
+		}
+		once[i].SeenBy = slices.Compact(slices.Sorted(slices.Values(slices.Concat(once[i].SeenBy, e.SeenBy))))
+		once[i].Until = later(once[i].Until, e.Until)
+		describe(&once[i])
+	}
+	return once
+}
+
+// reasons explains the problem codes of lost writes.
+var reasons = map[string]string{
+	"no_leader":          "there was no leader",
+	"not_leader":         "the leader had changed",
+	"leader_unreachable": "it could not reach the leader",
+	"busy":               "the leader was overloaded",
+	"too_many_requests":  "clients exceeded the rate limit",
+	"quota_exceeded":     "the quota was used up",
+	"shutting_down":      "a node was stopping",
+	"not_caught_up":      "it had not caught up since its start",
+	"too_stale":          "it was out of contact with the leader",
+	"outcome_unknown":    "no answer came in time, so the outcome is unknown",
+	"internal":           "an internal error; its log has the details",
+}
+
+// describe sets the message of an event whose text depends on its count or on who saw it.
+func describe(e *api.TimelineEvent) {
+	switch why := cmp.Or(reasons[e.Reason], e.Reason); e.Kind {
+	case api.KindLeaderLost:
+		e.Message = list(e.SeenBy) + " lost contact with the leader " + e.Node
+		if slices.Contains(e.SeenBy, e.Node) {
+			e.Message = e.Node + " lost its majority and stopped leading"
+		}
+		if !e.Until.IsZero() {
+			e.Message += " for " + durationText(e.Until.Sub(e.At))
+		}
+	case api.KindMemberSilent:
+		e.Message = e.Node + " stopped answering " + list(e.SeenBy)
+	case api.KindMemberBack:
+		e.Message = e.Node + " answers " + list(e.SeenBy) + " again"
+	case api.KindWritesRefused:
+		e.Message = fmt.Sprintf("%s refused %s: %s", e.Node, writes(e.Count), why)
+	case api.KindWritesFailed:
+		e.Message = fmt.Sprintf("%s failed on %s: %s", writes(e.Count), e.Node, why)
+	case api.KindSyncSlow:
+		e.Message = fmt.Sprintf("%s needed a second or more for %s to its log", e.Node, writes(e.Count))
+	}
+}
+
+func writes(n uint64) string {
+	if n == 1 {
+		return "1 write"
+	}
+	return fmt.Sprintf("%d writes", n)
+}
+
+// durationText rounds d to what matters at its length.
+func durationText(d time.Duration) string {
+	switch {
+	case d < time.Second:
+		return d.Round(time.Millisecond).String()
+	case d < 10*time.Second:
+		return d.Round(100 * time.Millisecond).String()
+	}
+	return d.Round(time.Second).String()
+}
+
+// mergeFigures derives the cluster's points and their total from the members' points.
+func mergeFigures(t *api.Timeline) {
+	byStart := pointSet{}
+	for _, m := range t.Members {
+		for i, p := range m.Points {
+			sum := byStart.at(p.At.Unix())
+			combine(sum, p)
+			sum.Seconds = max(sum.Seconds, p.Seconds)
+			m.Points[i].Latencies = nil
+		}
+	}
+	if t.Points = byStart.sorted(); len(t.Points) == 0 {
+		return
+	}
+	whole := pointSet{}
+	total := whole.at(t.Points[0].At.Unix())
+	for i, p := range t.Points {
+		combine(total, p)
+		total.Seconds += p.Seconds
+		t.Points[i].Latencies = nil
+	}
+	t.Total = &whole.sorted()[0]
+	t.Total.Latencies = nil
+}
+
+// Restrict removes from t what the client may not see, and then the oldest events beyond limit.
+// Hidden is as in [api.Timeline].
+func Restrict(t *api.Timeline, hidden []string, limit int) {
+	t.Hidden = hidden
+	if slices.Contains(hidden, api.HiddenFigures) {
+		t.Points, t.Total = []api.Point{}, nil
+		for i := range t.Members {
+			t.Members[i].Points = []api.Point{}
+		}
+	}
+	if slices.Contains(hidden, api.HiddenAccess) {
+		t.Events = slices.DeleteFunc(t.Events, func(e api.TimelineEvent) bool {
+			return e.Kind == api.KindUserChanged || e.Kind == api.KindRoleChanged
+		})
+		for i := range t.Events {
+			t.Events[i].User = ""
+		}
+	}
+	t.OmittedEvents = max(0, len(t.Events)-limit)
+	t.Events = append([]api.TimelineEvent{}, t.Events[t.OmittedEvents:]...)
+}

@@ -1,0 +1,232 @@
+package timeline
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/forkbikash/keyval/client/api"
+)
+
+// slack allows for clocks that differ, and for members that notice a change a little later.
+const slack = time.Second
+
+// explainsOutages reports whether outages are derived from e.
+func explainsOutages(e api.TimelineEvent) bool {
+	switch e.Kind {
+	case api.KindLeaderElected, api.KindLeaderLost, api.KindMemberSilent, api.KindMemberBack, api.KindMemberRemoved,
+		api.KindNodeStarted, api.KindNodeStopped, api.KindNodeCrashed, api.KindNodePaused, api.KindSyncFailed:
+		return true
+	}
+	return false
+}
+
+// leadership is one leader's term.
+type leadership struct {
+	leader string
+	since  time.Time
+	losses []api.TimelineEvent // by each member that lost the leader for good
+}
+
+// leaderships returns the terms that had a leader, in order.
+func leaderships(seen []api.TimelineEvent) (all []*leadership) {
+	byTerm := map[uint64]*leadership{}
+	for _, e := range seen {
+		if e.Kind == api.KindLeaderElected && byTerm[e.Term] == nil {
+			byTerm[e.Term] = &leadership{leader: e.Node, since: e.At}
+		}
+	}
+	for _, e := range seen {
+		if l := byTerm[e.Term]; l != nil && e.Kind == api.KindLeaderLost && e.Until.IsZero() {
+			l.losses = append(l.losses, e)
+		}
+	}
+	for _, term := range slices.Sorted(maps.Keys(byTerm)) {
+		all = append(all, byTerm[term])
+	}
+	return all
+}
+
+// end returns when the leadership was last confirmed, or zero if that is unknown, and whether it
+// was handed over. During has the events until the next election.
+func (l *leadership) end(during []api.TimelineEvent, members int) (at time.Time, orderly bool) {
+	for _, e := range l.losses { // oldest first: a member that was cut off lost it early
+		if at, orderly = e.At, e.Reason == reasonReplaced; slices.Contains(e.SeenBy, l.leader) {
+			return at, orderly // the leader knows best
+		}
+	}
+	down := map[string]time.Time{}
+	for _, e := range during {
+		switch e.Kind {
+		case api.KindNodeStopped, api.KindNodeCrashed:
+			if e.Node == l.leader {
+				return later(at, e.At), orderly
+			}
+			if down[e.Node] = e.At; at.IsZero() && 2*len(down) > members {
+				at = e.At
+			}
+		case api.KindNodeStarted:
+			delete(down, e.Node)
+		}
+	}
+	return at, orderly
+}
+
+// between returns the sorted events from one time up to another. A zero time is no limit.
+func between(seen []api.TimelineEvent, from, to time.Time) []api.TimelineEvent {
+	index := func(t time.Time) int {
+		i, _ := slices.BinarySearchFunc(seen, t, func(e api.TimelineEvent, t time.Time) int { return e.At.Compare(t) })
+		return i
+	}
+	if !to.IsZero() {
+		seen = seen[:index(to)]
+	}
+	return seen[index(from):]
+}
+
+// outages returns the gaps between leaderships, from the sorted events of all members.
+func outages(seen []api.TimelineEvent, members []api.MemberTimeline) (all []api.Outage) {
+	led := slices.ContainsFunc(members, func(m api.MemberTimeline) bool { return m.Leader != "" })
+	terms, absent := leaderships(seen), absences{pending: seen, by: map[string]api.TimelineEvent{}}
+	var causes [][]string
+	for i, l := range terms {
+		var o api.Outage
+		if i+1 < len(terms) {
+			o.Until, o.Leader = terms[i+1].since, terms[i+1].leader
+		} else if led {
+			break
+		}
+		var orderly bool
+		o.Since, orderly = l.end(between(seen, l.since, o.Until), len(members))
+		if gap := o.Until.Sub(o.Since); o.Since.IsZero() || !o.Until.IsZero() && (gap <= 0 || orderly && gap < slack) {
+			continue
+		}
+		var why []string
+		o.Nodes, why = blame(l, absent.during(o, l.leader))
+		all, causes = append(all, o), append(causes, why)
+	}
+	countLostWrites(all, seen)
+	for i := range all {
+		all[i].Message = outageText(all[i], causes[i])
+	}
+	return all
+}
+
+// absences tracks which members are away, as it reads sorted events.
+type absences struct {
+	pending []api.TimelineEvent
+	by      map[string]api.TimelineEvent // the most telling event of each absent member
+}
+
+// telling ranks the events that show a member's absence: its own account comes first.
+var telling = map[string]int{
+	api.KindMemberSilent: 1, api.KindNodePaused: 2, api.KindNodeCrashed: 3, api.KindNodeStopped: 3, api.KindSyncFailed: 4,
+}
+
+func noteAbsence(by map[string]api.TimelineEvent, e api.TimelineEvent) {
+	if telling[e.Kind] > 0 && telling[e.Kind] >= telling[by[e.Node].Kind] {
+		by[e.Node] = e
+	}
+}
+
+// during returns the members that were away in an outage. Outages must be passed in order.
+func (a *absences) during(o api.Outage, leader string) map[string]api.TimelineEvent {
+	for ; len(a.pending) > 0 && a.pending[0].At.Before(o.Since); a.pending = a.pending[1:] {
+		switch e := a.pending[0]; e.Kind {
+		case api.KindMemberBack, api.KindNodeStarted, api.KindMemberRemoved, api.KindLeaderElected:
+			delete(a.by, e.Node)
+		default:
+			noteAbsence(a.by, e)
+		}
+	}
+	away := maps.Clone(a.by)
+	maps.DeleteFunc(away, func(_ string, e api.TimelineEvent) bool {
+		// Only a leader is sure to notice a return.
+		unsure := e.Kind == api.KindMemberSilent && !slices.Contains(e.SeenBy, leader) && o.Since.Sub(e.At) > slack
+		return unsure || e.Kind == api.KindNodePaused && e.Until.Before(o.Since)
+	})
+	for _, e := range between(a.pending, o.Since, o.Until) {
+		noteAbsence(away, e)
+	}
+	// A leader that was cut off blames all others. If they elected one of theirs without it, they
+	// were not away.
+	if _, cutOff := away[leader]; cutOff && o.Leader != "" && o.Leader != leader {
+		maps.DeleteFunc(away, func(_ string, e api.TimelineEvent) bool {
+			return e.Kind == api.KindMemberSilent && slices.Equal(e.SeenBy, []string{leader})
+		})
+	}
+	return away
+}
+
+// blame returns the members that caused an outage, and phrases that say how.
+func blame(l *leadership, away map[string]api.TimelineEvent) (nodes, why []string) {
+	steppedDown := slices.ContainsFunc(l.losses, func(e api.TimelineEvent) bool { return slices.Contains(e.SeenBy, l.leader) })
+	if _, known := away[l.leader]; !known && len(l.losses) > 0 && (!steppedDown || len(away) == 0) {
+		away[l.leader] = api.TimelineEvent{Kind: api.KindLeaderLost}
+	}
+	nodes = slices.AppendSeq([]string{}, maps.Keys(away))
+	slices.Sort(nodes)
+	names := map[string][]string{} // by what they did
+	for _, id := range nodes {
+		did := cmp.Or(absenceTexts[away[id].Kind], "stopped answering")
+		if id == l.leader {
+			id = "the leader " + id
+		}
+		names[did] = append(names[did], id)
+	}
+	for _, did := range slices.Sorted(maps.Keys(names)) {
+		why = append(why, list(names[did])+" "+did)
+	}
+	return nodes, why
+}
+
+var absenceTexts = map[string]string{
+	api.KindNodePaused: "froze", api.KindNodeCrashed: "ended without a clean stop",
+	api.KindNodeStopped: "stopped", api.KindSyncFailed: "could not write to disk",
+}
+
+// countLostWrites adds each series of lost writes to the last outage that it began in or near.
+func countLostWrites(all []api.Outage, seen []api.TimelineEvent) {
+	for _, e := range seen {
+		if e.Kind != api.KindWritesRefused && e.Kind != api.KindWritesFailed || e.Reason == "too_many_requests" || e.Reason == "quota_exceeded" {
+			continue
+		}
+		after, _ := slices.BinarySearchFunc(all, e.At, func(o api.Outage, t time.Time) int { return o.Since.Compare(t) })
+		i := after - 1
+		if i < 0 || !all[i].Until.IsZero() && e.At.Sub(all[i].Until) > slack {
+			if i = after; i == len(all) || all[i].Since.Sub(e.At) > slack {
+				continue
+			}
+		}
+		if e.Kind == api.KindWritesRefused {
+			all[i].Refused += e.Count
+		} else {
+			all[i].Failed += e.Count
+		}
+	}
+}
+
+func outageText(o api.Outage, why []string) string {
+	text := "There is no leader"
+	if !o.Until.IsZero() {
+		text = "There was no leader for " + durationText(o.Until.Sub(o.Since))
+	}
+	if why != nil {
+		text += ": " + strings.Join(why, ", and ")
+	}
+	if o.Leader != "" {
+		text += ". Then " + o.Leader + " was elected"
+	}
+	switch {
+	case o.Refused > 0 && o.Failed > 0:
+		return fmt.Sprintf("%s. Clients had %s refused, and %d more ended with an unknown outcome.", text, writes(o.Refused), o.Failed)
+	case o.Refused > 0:
+		return fmt.Sprintf("%s. Clients had %s refused.", text, writes(o.Refused))
+	case o.Failed > 0:
+		return fmt.Sprintf("%s. Clients had %s end with an unknown outcome.", text, writes(o.Failed))
+	}
+	return text + ". No running member recorded a refused or failed write."
+}

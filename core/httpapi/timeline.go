@@ -1,0 +1,105 @@
+package httpapi
+
+import (
+	"math"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/access"
+)
+
+var timelineParams = []string{"since", "until", "step", "points", "limit", "local"}
+
+// getTimeline delegates to Options.Timeline, which queries the other members.
+func (h *Handler) getTimeline(w *response, r *http.Request, _ string) error {
+	if h.opts.Timeline == nil {
+		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node has no timeline"}
+	}
+	now := h.opts.Now()
+	q, err := parseTimeline(r.URL.RawQuery, now)
+	if err != nil {
+		return err
+	}
+	var hidden []string
+	if h.checkAccess(w, r, meeting(access.NeedsMetrics)) != nil {
+		hidden = append(hidden, api.HiddenFigures)
+	}
+	if h.checkAccess(w, r, h.maySeeUsers) != nil {
+		hidden = append(hidden, api.HiddenAccess)
+	}
+	t := h.opts.Timeline(r.Context(), q, hidden)
+	t.NodeID, t.At = h.node.ID(), now
+	return h.sendJSON(w, http.StatusOK, typeJSON, t)
+}
+
+// maySeeUsers allows what GET /users allows, and other nodes, which filter for their own clients.
+// The rest of the timeline is for outages, and so is served by outdated rules too.
+func (h *Handler) maySeeUsers(s *sender) error {
+	switch fresh := h.optional.freshness; {
+	case s.node:
+		return nil
+	case !fresh.CaughtUp() || fresh.CheckAccessCurrent() != nil:
+		return forbidden("this node's rules may be outdated")
+	}
+	return s.meets(access.NeedsRoot)
+}
+
+// parseTimeline returns a query whose period, points and limit are set.
+func parseTimeline(query string, now time.Time) (api.TimelineQuery, error) {
+	p := parseParameters(query)
+	q := api.TimelineQuery{
+		Until:       p.instant("until", now),
+		StepSeconds: int(p.number("step", "a number of seconds from 1 to 86400", 1, 86400)),
+		Points:      int(p.number("points", "a number from 1 to 2000", 1, 2000)),
+		Limit:       int(p.number("limit", "a number from 1 to 10000", 1, 10_000)),
+		Local:       p.flag("local"),
+	}
+	q.Since = p.instant("since", time.Unix(max(0, q.Until.Unix()-3600), 0))
+	if q.Since.After(q.Until) {
+		p.fail("since (%s) is after until (%s): swap them, or check the clocks", q.Since.UTC().Format(time.RFC3339), q.Until.UTC().Format(time.RFC3339))
+	}
+	setDefault(&q.Points, 360)
+	setDefault(&q.Limit, 1000)
+	return q, p.err
+}
+
+// lastSecond is the end of the year 9998, so that a time can be written in RFC 3339 in any zone.
+const lastSecond = 253370764799
+
+// instant parses a time in RFC 3339 or Unix seconds.
+func (p *parameters) instant(name string, absent time.Time) time.Time {
+	if !p.has(name) {
+		return absent
+	}
+	text := p.text(name)
+	t, err := time.Parse(time.RFC3339Nano, strings.ReplaceAll(text, " ", "+")) // a + that was not escaped
+	if seconds, notNumber := strconv.ParseFloat(text, 64); notNumber == nil && seconds >= 0 && seconds <= lastSecond {
+		t, err = time.UnixMicro(int64(math.Round(seconds*1e6))), nil
+	}
+	if err != nil || t.Unix() < 0 || t.Unix() > lastSecond {
+		p.fail("%s=%s is not a time from 1970 on in RFC 3339, such as 2026-12-23T03:10:00Z, or in Unix seconds", name, quote(text))
+		return absent
+	}
+	return t
+}
+
+// isClientWrite reports whether r is a write of data from a client of this node.
+func isClientWrite(w *response, r *http.Request) bool {
+	first, _, _ := strings.Cut(strings.TrimPrefix(w.route, "/"), "/")
+	return (first == "key" || first == "keys" || first == "txn" || first == "revert" || first == "leases") && !isRead(r) && !w.readOnly && !forwarded(r)
+}
+
+// reportLostWrite passes the outcome of a write to Options.OnLostWrite, if the cluster could not
+// serve it.
+func (h *Handler) reportLostWrite(w *response) {
+	switch {
+	case h.opts.OnLostWrite == nil:
+	case w.code == codeTooManyRequests, w.status == http.StatusServiceUnavailable, w.status == http.StatusInsufficientStorage:
+		h.opts.OnLostWrite(w.code, true)
+	case w.status >= http.StatusInternalServerError:
+		h.opts.OnLostWrite(w.code, false)
+	}
+}

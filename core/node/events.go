@@ -1,0 +1,233 @@
+package node
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/access"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
+)
+
+// Event is something that a node has observed; see Config.OnEvent.
+type Event struct {
+	Kind   EventKind
+	Member string
+	At     time.Time
+	Term   uint64 // of the leader that was found or lost
+	Index  uint64 // of the snapshot that was installed
+}
+
+// EventKind says what an [Event] means.
+type EventKind int
+
+// The kinds of events.
+const (
+	// LeaderFound means that the node has learned that Member leads.
+	LeaderFound EventKind = iota + 1
+	// LeaderLost means that Member's leadership was last confirmed at At. Member may be the node.
+	LeaderLost
+	// LeaderReplaced is like LeaderLost, but Member was in contact until the end, as in a
+	// leadership transfer.
+	LeaderReplaced
+	// MemberSilent means that Member has not answered the node since At. Only leaders and
+	// candidates send requests, so only they notice.
+	MemberSilent
+	// MemberBack means that Member answers again.
+	MemberBack
+	// SnapshotInstalled means that the node has replaced its state with the leader's snapshot.
+	SnapshotInstalled
+)
+
+// witness derives events from Raft's observations and from the outcomes of requests.
+type witness struct {
+	mu      sync.Mutex
+	leader  raft.ServerID
+	term    uint64 // in which leader leads
+	unheard map[raft.ServerID]unheard
+}
+
+// unheard describes a member that has failed to answer.
+type unheard struct {
+	since    time.Time
+	reported bool
+}
+
+// reportEvents starts to call Config.OnEvent. Raft must be running.
+func (n *Node) reportEvents() {
+	if n.cfg.OnEvent == nil {
+		return
+	}
+	n.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
+		if _, is := o.Data.(raft.LeaderObservation); is {
+			n.witnessLeader()
+		}
+		return false
+	}))
+	n.witnessLeader() // it may have been heard from already
+	installed := func(index uint64) {
+		n.cfg.OnEvent(Event{Kind: SnapshotInstalled, Member: n.cfg.ID, At: time.Now(), Index: index})
+	}
+	n.replica.onInstall.Store(&installed) // the node's own snapshot is loaded by now
+}
+
+// witnessLeader reports a change of the leader.
+func (n *Node) witnessLeader() {
+	w := &n.witness
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	_, leader := n.raft.LeaderWithID()
+	if leader == w.leader || n.ctx.Err() != nil {
+		return
+	}
+	if w.leader == n.raftID() {
+		n.witnessStepDown()
+	} else if w.leader != "" {
+		e := Event{Kind: LeaderReplaced, Member: string(w.leader), At: n.raft.LastContact(), Term: w.term}
+		if e.At.IsZero() {
+			e.At = time.Now()
+		}
+		if time.Since(e.At) >= n.cfg.Timing.lease() {
+			e.Kind = LeaderLost
+			w.note(w.leader, unheard{since: e.At})
+		}
+		n.cfg.OnEvent(e)
+	}
+	if w.leader = leader; leader == "" {
+		return
+	}
+	w.term = n.Term()
+	n.cfg.OnEvent(Event{Kind: LeaderFound, Member: string(leader), At: time.Now(), Term: w.term})
+	if leader != n.raftID() {
+		n.witnessBack(leader)
+		clear(w.unheard) // a follower sends no requests, so it would not notice their return
+	}
+}
+
+// witnessStepDown reports the end of this node's leadership, and the members whose silence ended
+// it. The caller holds the witness's lock.
+func (n *Node) witnessStepDown() {
+	w, timing := &n.witness, n.cfg.Timing
+	e := Event{Kind: LeaderLost, Member: n.cfg.ID, At: time.Now(), Term: w.term}
+	if n.handedOver.Load() == w.term {
+		e.Kind = LeaderReplaced
+	} else if ack := n.contacts.lastQuorum(); ack.term == w.term && n.hasOtherVoters() {
+		e.At = ack.at
+	}
+	n.cfg.OnEvent(e)
+	if e.Kind == LeaderReplaced || time.Since(e.At) > 2*timing.HeartbeatTimeout {
+		return // a running leader steps down sooner: this node was paused, and the others are not to blame
+	}
+	for _, s := range n.servers() {
+		if sent := n.contacts.last(s.ID).sent; !sent.IsZero() && time.Since(sent) >= timing.lease() {
+			n.witnessSilent(s.ID, sent)
+		}
+	}
+}
+
+// witnessAnswer is called with the outcome of each heartbeat and vote request.
+func (n *Node) witnessAnswer(id raft.ServerID, err error) {
+	if n.cfg.OnEvent == nil {
+		return
+	}
+	w := &n.witness
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch u, known := w.unheard[id]; {
+	case err == nil:
+		n.witnessBack(id)
+	case w.leader != "" && w.leader != n.raftID(): // a request from before this node followed
+	case !known:
+		w.note(id, unheard{since: time.Now()})
+	case time.Since(u.since) >= n.cfg.Timing.HeartbeatTimeout:
+		n.witnessSilent(id, u.since)
+	}
+}
+
+// witnessContacts reports, on the leader, the members whose requests hang instead of failing. It
+// measures against the last quorum, so that a pause of this node blames no other.
+func (n *Node) witnessContacts(members []Silent) {
+	if n.cfg.OnEvent == nil {
+		return
+	}
+	w := &n.witness
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, m := range members {
+		if w.leader == n.raftID() && n.contacts.lastQuorum().at.Sub(m.Since) >= 2*n.cfg.Timing.HeartbeatTimeout {
+			n.witnessSilent(raft.ServerID(m.ID), m.Since)
+		}
+	}
+}
+
+// witnessSilent reports a silence once. The caller holds the witness's lock.
+func (n *Node) witnessSilent(id raft.ServerID, since time.Time) {
+	if w := &n.witness; !w.unheard[id].reported {
+		w.note(id, unheard{since, true})
+		n.cfg.OnEvent(Event{Kind: MemberSilent, Member: string(id), At: since})
+	}
+}
+
+// witnessBack ends a silence. The caller holds the witness's lock.
+func (n *Node) witnessBack(id raft.ServerID) {
+	if n.witness.unheard[id].reported {
+		n.cfg.OnEvent(Event{Kind: MemberBack, Member: string(id), At: time.Now()})
+	}
+	delete(n.witness.unheard, id)
+}
+
+func (w *witness) note(id raft.ServerID, u unheard) {
+	if w.unheard == nil {
+		w.unheard = make(map[raft.ServerID]unheard)
+	}
+	w.unheard[id] = u
+}
+
+// Change describes a log entry that may have changed a cluster's [Setup]; see Config.OnChange. It
+// is the same on all nodes, and whenever the entry is applied.
+type Change struct {
+	Index, Term uint64
+	At          time.Time // when the leader appended the entry; zero if the log store does not keep that
+	User        uint64    // who made the change; 0 for a node, an anonymous client or several users
+	Restored    bool      // a backup was restored
+
+	Before, After Setup
+}
+
+// Setup is the part of the replicated state that administrators manage.
+type Setup struct {
+	Settings   *pb.Settings
+	Members    []*pb.Member
+	Access     *access.Rules
+	Encryption fsm.Encryption
+}
+
+func setupOf(s *fsm.State) Setup { return Setup{s.Settings(), s.Members(), s.Access(), s.Encryption()} }
+
+// changesSetup reports whether c may change a Setup in more than its tokens, which every login
+// changes.
+func changesSetup(c *pb.Command) bool {
+	switch op := c.GetOp().(type) {
+	case *pb.Command_SetMember, *pb.Command_RemoveMember, *pb.Command_Configure, *pb.Command_SetEncryption, *pb.Command_RestoreBackup:
+		return true
+	case *pb.Command_ChangeAccess:
+		a := op.ChangeAccess
+		return a.GetAddToken() == nil && a.GetUseToken() == nil && a.GetRevokeTokens() == nil
+	}
+	return false
+}
+
+// reportChange passes an entry to Config.OnChange once it is applied to state. Before is the setup
+// that state had.
+func (r *replica) reportChange(l *raft.Log, commands []*pb.Command, state *fsm.State, before Setup) {
+	now := r.state.Load()
+	c := Change{Index: l.Index, Term: l.Term, At: l.AppendedAt, Restored: now != state, Before: before, After: setupOf(now)}
+	c.User = commands[slices.IndexFunc(commands, changesSetup)].GetUser()
+	if slices.ContainsFunc(commands, func(other *pb.Command) bool { return changesSetup(other) && other.GetUser() != c.User }) {
+		c.User = 0
+	}
+	r.onChange(c)
+}
