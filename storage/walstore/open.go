@@ -13,7 +13,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 	wal "github.com/hashicorp/raft-wal"
 	walfs "github.com/hashicorp/raft-wal/fs"
-	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
 	bolterrors "go.etcd.io/bbolt/errors"
 
@@ -58,7 +57,7 @@ func openOn(vfs types.VFS, dir string, o storage.Options, segmentSize int64) (st
 		wal.WithSegmentSize(int(segmentSize)),
 		wal.WithLogger(hclogOf(o.Logger)),
 		wal.WithMetaStore(meta),
-		wal.WithSegmentFiler(segment.NewFiler(dir, vfs)),
+		wal.WithSegmentFiler(newFiler(dir, vfs)),
 	)
 	if errors.Is(err, bolterrors.ErrTimeout) { // held by a program that does not use our lock file
 		err = dirlock.InUse(dir)
