@@ -95,6 +95,7 @@ func Open(cfg Config) (*Node, error) {
 	n.startupLog.last, _ = cfg.Store.LastIndex() // Raft reports the error when it starts
 	leadership := make(chan bool, 16)
 	n.raft = n.newRaft(leadership)
+	n.replica.lags = n.raft.SnapshotLags
 	if err := n.raft.Start(n.ctx); err != nil {
 		n.cancel()
 		return nil, err

@@ -28,6 +28,7 @@ type replica struct {
 	onChange  func(Change) // may be nil
 	onInstall atomic.Pointer[func(index uint64)]
 	closing   context.Context // ends when the node closes
+	lags      func() bool     // whether a snapshot has fallen behind the log; may be nil
 	failed    atomic.Pointer[error]
 
 	entries command.Decoder
@@ -149,7 +150,7 @@ func (r *replica) Snapshot() (raft.FSMSnapshot, error) {
 	if failed := r.failed.Load(); failed != nil {
 		return nil, *failed
 	}
-	return pinned{r.state.Load().Snapshot(), r.closing}, nil
+	return pinned{r.state.Load().Snapshot(), r.closing, r.lags}, nil
 }
 
 // Restore replaces the state with the one in rc, once that has been read completely.
@@ -184,10 +185,13 @@ func (r *replica) noteVersion(state *fsm.State) {
 type pinned struct {
 	*fsm.Snapshot
 	closing context.Context
+	lags    func() bool
 }
 
 func (p pinned) Persist(sink raft.SnapshotSink) error {
-	return persist(p.Snapshot, throttle.NewWriter(cancelableWriter{p.closing, sink}), sink)
+	to := throttle.NewWriter(cancelableWriter{p.closing, sink})
+	to.Urgent = p.lags
+	return persist(p.Snapshot, to, sink)
 }
 
 // cancelableWriter aborts a snapshot when the node closes. hashicorp/raft would wait for it, and

@@ -20,6 +20,11 @@ const (
 	minSnapshotBytes = 64 << 20
 	stateDivisor     = 4
 
+	// A snapshot lags once the log has grown since it began by 1/lagDivisor of what makes the next
+	// one due, and by at least minLagBytes.
+	minLagBytes = 32 << 20
+	lagDivisor  = 4
+
 	// snapshotPause is how long to wait before retrying a failed snapshot.
 	snapshotPause = 10 * time.Second
 
@@ -107,6 +112,15 @@ func (s *logSize) isDue(due uint64) bool {
 	defer s.mu.Unlock()
 	s.due = due
 	return due > 0 && s.applied.bytes-s.covered >= due
+}
+
+// SnapshotLags reports whether the snapshot that is being written has fallen behind the log. A
+// node that crashed now would replay everything since the previous one.
+func (r *Raft) SnapshotLags() bool {
+	s := &r.size
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.due > 0 && s.applied.bytes-s.pinned.bytes >= max(minLagBytes, s.due/lagDivisor)
 }
 
 // snapshotBytes returns how many bytes of log make a snapshot due; 0 means no limit.

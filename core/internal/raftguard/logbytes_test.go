@@ -59,3 +59,25 @@ func TestSnapshotAwaitsReplay(t *testing.T) {
 		})
 	}
 }
+
+func TestSnapshotLags(t *testing.T) {
+	mebibyte := []*raft.Log{{Index: 1, Data: make([]byte, 1<<20)}}
+	for _, test := range []struct {
+		name string
+		due  uint64
+		want int // MiB of log from which the snapshot lags; 0 for never
+	}{{"small state", 64 << 20, 32}, {"large state", 800 << 20, 200}, {"no limit", 0, 0}} {
+		r, got := new(Raft), 0
+		r.size.isDue(test.due)
+		r.size.add(mebibyte)
+		r.size.pin()
+		for n := 1; n < 1000 && got == 0; n++ {
+			if r.size.add(mebibyte); r.SnapshotLags() {
+				got = n
+			}
+		}
+		if got != test.want {
+			t.Errorf("%s: the snapshot lags from %d MiB, want %d", test.name, got, test.want)
+		}
+	}
+}

@@ -9,6 +9,9 @@ import (
 // Writer forwards writes, and sleeps twice as long as it took to produce and write the data.
 // Writing a large state thus uses a third of a CPU, and other writes get CPU time promptly.
 type Writer struct {
+	// Urgent, if set, suspends the sleeping while it returns true.
+	Urgent func() bool
+
 	to   io.Writer
 	last time.Time
 	owed time.Duration
@@ -30,7 +33,9 @@ func (w *Writer) Write(b []byte) (int, error) {
 	n, err := w.to.Write(b)
 	now := time.Now()
 	if w.owed += sleepFactor * now.Sub(w.last); w.owed >= minSleep && err == nil {
-		time.Sleep(min(w.owed, maxSleep))
+		if w.Urgent == nil || !w.Urgent() {
+			time.Sleep(min(w.owed, maxSleep))
+		}
 		w.owed, now = 0, time.Now()
 	}
 	w.last = now

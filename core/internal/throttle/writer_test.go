@@ -32,6 +32,22 @@ func TestWriterRestsTwiceAsLongAsItWorks(t *testing.T) {
 	})
 }
 
+func TestWriterDoesNotRestWhileUrgent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		w := NewWriter(slow(time.Millisecond))
+		for i := range 100 {
+			w.Urgent = func() bool { return i < 90 }
+			if _, err := w.Write([]byte("piece")); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if took, want := time.Since(began), 120*time.Millisecond; took != want {
+			t.Errorf("work of 100ms, a tenth of it not urgent, took %v, want %v", took, want)
+		}
+	})
+}
+
 func TestWriterReturnsErrorImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, closed := io.Pipe()
