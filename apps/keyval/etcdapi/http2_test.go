@@ -121,7 +121,7 @@ func TestTLSProhibitedCipherSuites(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer conn.Close()
+	defer conn.Close() //nolint:errcheck // the server has closed it
 	f := http2.NewFramer(conn, conn)
 	_, err = io.WriteString(conn, http2.ClientPreface)
 	if err := errors.Join(err, f.WriteSettings(), conn.SetDeadline(time.Now().Add(30*time.Second))); err != nil {
