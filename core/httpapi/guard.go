@@ -16,6 +16,7 @@ import (
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // sweepEvery bounds how long a stream stays open after this node has learned that its client
@@ -83,7 +84,7 @@ func (gs *guards) add(g *guard) {
 	}
 	if !gs.ticking {
 		gs.ticking = true
-		time.AfterFunc(sweepEvery, gs.sweep)
+		time.AfterFunc(tick.Until(sweepEvery), gs.sweep)
 	}
 }
 
@@ -107,7 +108,7 @@ func (gs *guards) sweep() {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	if gs.ticking = len(gs.all) > 0; gs.ticking {
-		time.AfterFunc(sweepEvery, gs.sweep)
+		time.AfterFunc(tick.Until(sweepEvery), gs.sweep)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // leaderCheckInterval is how often a stream checks whether the leader has changed.
@@ -69,7 +70,11 @@ func (l *Link) checkLeader(s *stream, replaced bool) {
 		time.AfterFunc(time.Minute, s.cancel) // what was sent may yet be answered
 		return
 	}
-	time.AfterFunc(leaderCheckInterval, func() { l.checkLeader(s, otherLeads) })
+	next := leaderCheckInterval
+	if !otherLeads {
+		next = tick.Until(leaderCheckInterval)
+	}
+	time.AfterFunc(next, func() { l.checkLeader(s, otherLeads) })
 }
 
 func (l *Link) open(s *stream) {

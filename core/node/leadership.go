@@ -11,6 +11,7 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // runLeadership runs lead whenever this node is the leader.
@@ -83,7 +84,7 @@ func (n *Node) lead(ctx context.Context) {
 	n.ledSince.Store(&now)
 	n.established.Store(term)
 	hold := holdKeeper{node: n}
-	for await.Sleep(ctx, reconcileInterval) {
+	for tick.Wait(ctx, reconcileInterval) {
 		hold.check(ctx)
 		n.reconcile(ctx)
 	}

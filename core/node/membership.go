@@ -16,7 +16,7 @@ import (
 
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
-	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // record converts r to a member record.
@@ -399,7 +399,7 @@ func (n *Node) watchSilence(ctx context.Context) {
 				n.removeSilent(ctx, m)
 			}
 		}
-		if !await.Sleep(ctx, reconcileInterval) {
+		if !tick.Wait(ctx, reconcileInterval) {
 			return
 		}
 	}

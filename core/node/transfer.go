@@ -12,6 +12,7 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/raftguard"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // transferTimeout bounds the leadership transfer of a closing leader. A transfer can hang
@@ -241,7 +242,7 @@ func (n *Node) yieldLeadership(ctx context.Context) {
 	pause, failed := time.Duration(0), soon
 	for await.Sleep(ctx, pause) {
 		if n.mayLead(n.raftID()) {
-			pause = reconcileInterval
+			pause = tick.Until(reconcileInterval)
 			continue
 		}
 		pause = soon

@@ -24,6 +24,7 @@ import (
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/ratelimit"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // method is a unary gRPC method.
@@ -365,13 +366,14 @@ func lostAccess(why error) error {
 
 // checkLeader ends a call once too many consecutive checks have found no leader.
 func (s *Server) checkLeader(ctx context.Context, end context.CancelCauseFunc, missed int) {
+	next := leaderCheckInterval
 	if _, known := s.node.Leader(); known {
-		missed = 0
+		missed, next = 0, tick.Until(leaderCheckInterval)
 	} else if missed++; missed == maxLeaderMisses {
 		end(rpctypes.ErrGRPCNoLeader)
 	}
 	if ctx.Err() == nil {
-		time.AfterFunc(leaderCheckInterval, func() { s.checkLeader(ctx, end, missed) })
+		time.AfterFunc(next, func() { s.checkLeader(ctx, end, missed) })
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // Keeper maintains a running node's membership. It tells the leader what has changed since the last
@@ -38,11 +39,9 @@ func (k *Keeper) Run(ctx context.Context) {
 	pause := k.Patience
 	var nextAsk time.Time
 	lost := false // the warning that no member answers has been logged
-	tick := time.NewTicker(keeperInterval)
-	defer tick.Stop()
 	for {
 		select {
-		case <-tick.C:
+		case <-time.After(tick.Until(keeperInterval)):
 		case <-ctx.Done():
 			return
 		case <-k.Node.Removed():
@@ -179,11 +178,11 @@ type comparedNode interface {
 
 // CompareStates periodically compares the state of n with the other members', until ctx is done.
 func CompareStates(ctx context.Context, n comparedNode, c *Client) {
-	tick := time.NewTicker(compareInterval)
-	defer tick.Stop()
+	ticker := time.NewTicker(compareInterval)
+	defer ticker.Stop()
 	for {
 		select {
-		case <-tick.C:
+		case <-ticker.C:
 			compareOnce(ctx, n, c)
 		case <-ctx.Done():
 			return

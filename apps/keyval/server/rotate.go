@@ -21,6 +21,7 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/tick"
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
@@ -38,14 +39,7 @@ const (
 // bindKeys records the key that each member presents at its address, while this node leads and
 // until ctx is done. After that, not even the holder of the CA key can impersonate the member.
 func (s *server) bindKeys(ctx context.Context) {
-	tick := time.NewTicker(bindEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for tick.Wait(ctx, bindEvery) {
 		if leader, _ := s.node.Leader(); leader.ID != s.id.nodeID || !s.steps.Required() || s.node.Registry().MinVersion() < authority.KeysVersion {
 			continue
 		}

@@ -24,6 +24,7 @@ import (
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/httpapi"
+	"github.com/forkbikash/keyval/core/tick"
 	"github.com/forkbikash/keyval/transport"
 )
 
@@ -226,16 +227,9 @@ const failingFor = 5 * time.Second
 
 // follow applies the cluster's steps until ctx is done. On the leader it also proposes them.
 func (w *steps) follow(ctx context.Context) {
-	tick := time.NewTicker(followEvery)
-	defer tick.Stop()
 	var failing time.Time // when the failures began
 	reported := ""        // the last error logged, to avoid repeating it
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for tick.Wait(ctx, followEvery) {
 		// Until it has caught up, a node sees steps that were taken long ago.
 		if !w.s.node.CaughtUp() {
 			continue

@@ -24,7 +24,13 @@ func (r *Raft) noticeSilence() {
 	silence := func() time.Duration { return time.Since(r.LastContact()) }
 	patience := func() time.Duration { return timeout + rand.N(timeout/2) } // jitter avoids split votes
 	longest := patience()
-	for await.Sleep(r.ctx, max(timeout/4, longest-silence())) {
+	pause := func() time.Duration {
+		if r.State() == raft.Leader {
+			return timeout // Raft counts stepping down as a contact (runLeader in its raft.go)
+		}
+		return max(timeout/4, longest-silence())
+	}
+	for await.Sleep(r.ctx, pause()) {
 		if _, leader := r.LeaderWithID(); leader != "" && r.State() == raft.Follower && silence() >= longest {
 			r.StandAtOnce()
 			longest = patience()
