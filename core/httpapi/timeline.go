@@ -1,9 +1,7 @@
 package httpapi
 
 import (
-	"math"
 	"net/http"
-	"strconv"
 	"strings"
 	"time"
 
@@ -66,21 +64,14 @@ func parseTimeline(query string, now time.Time) (api.TimelineQuery, error) {
 	return q, p.err
 }
 
-// lastSecond is the end of the year 9998, so that a time can be written in RFC 3339 in any zone.
-const lastSecond = 253370764799
-
-// instant parses a time in RFC 3339 or Unix seconds.
+// instant parses a time that a response can repeat.
 func (p *parameters) instant(name string, absent time.Time) time.Time {
 	if !p.has(name) {
 		return absent
 	}
-	text := p.text(name)
-	t, err := time.Parse(time.RFC3339Nano, strings.ReplaceAll(text, " ", "+")) // a + that was not escaped
-	if seconds, notNumber := strconv.ParseFloat(text, 64); notNumber == nil && seconds >= 0 && seconds <= lastSecond {
-		t, err = time.UnixMicro(int64(math.Round(seconds*1e6))), nil
-	}
-	if err != nil || t.Unix() < 0 || t.Unix() > lastSecond {
-		p.fail("%s=%s is not a time from 1970 on in RFC 3339, such as 2026-12-23T03:10:00Z, or in Unix seconds", name, quote(text))
+	t, ok := parseTime(p.text(name))
+	if !ok || t.UTC().Year() > 9999 {
+		p.fail("%s=%s is not a time: give %s", name, quote(p.text(name)), timeFormats)
 		return absent
 	}
 	return t

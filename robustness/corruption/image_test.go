@@ -24,7 +24,7 @@ type files map[string][]byte
 func readFiles(dir string) (files, error) {
 	all := make(files)
 	err := filepath.WalkDir(dir, func(path string, e os.DirEntry, err error) error {
-		if err != nil || e.IsDir() {
+		if err != nil || e.IsDir() || filepath.Base(filepath.Dir(path)) == "timeline" { // it holds no data, and has its own tests
 			return err
 		}
 		name, err := filepath.Rel(dir, path)

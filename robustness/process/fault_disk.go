@@ -45,7 +45,7 @@ func (s *injector) damage(ctx context.Context, n *node) {
 func (s *injector) corrupt(dir string) (string, error) {
 	var files []string
 	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
-		if err != nil || e.IsDir() {
+		if err != nil || e.IsDir() || filepath.Base(filepath.Dir(path)) == "timeline" { // it holds no data
 			return err
 		}
 		info, err := e.Info()

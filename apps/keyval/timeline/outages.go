@@ -14,6 +14,9 @@ import (
 // slack allows for clocks that differ, and for members that notice a change a little later.
 const slack = time.Second
 
+// requestTimeout is how long a write that was sent to a frozen leader takes to fail.
+const requestTimeout = 10 * time.Second
+
 // explainsOutages reports whether outages are derived from e.
 func explainsOutages(e api.TimelineEvent) bool {
 	switch e.Kind {
@@ -195,8 +198,11 @@ func countLostWrites(all []api.Outage, seen []api.TimelineEvent) {
 			continue
 		}
 		after, _ := slices.BinarySearchFunc(all, e.At, func(o api.Outage, t time.Time) int { return o.Since.Compare(t) })
-		i := after - 1
-		if i < 0 || !all[i].Until.IsZero() && e.At.Sub(all[i].Until) > slack {
+		i, late := after-1, slack
+		if e.Kind == api.KindWritesFailed {
+			late += requestTimeout
+		}
+		if i < 0 || !all[i].Until.IsZero() && e.At.Sub(all[i].Until) > late {
 			if i = after; i == len(all) || all[i].Since.Sub(e.At) > slack {
 				continue
 			}

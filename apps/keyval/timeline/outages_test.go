@@ -1,0 +1,118 @@
+package timeline
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/node"
+)
+
+func second(s float64) time.Time { return time.Unix(1_000_000, 0).Add(time.Duration(s * 1e9)).UTC() }
+
+// play records a script on the members a, b and c, of which a leads in term 1. A line is
+// "SECOND OBSERVERS WHAT [MEMBER [TERM]]". Members in down do not answer, and those in led know a
+// leader in the end.
+func play(t *testing.T, script, down, led string, q api.TimelineQuery) api.Timeline {
+	t.Helper()
+	recorders := map[rune]*Recorder{'a': load("a", ""), 'b': load("b", ""), 'c': load("c", "")}
+	observed := map[string]node.EventKind{
+		"found": node.LeaderFound, "lost": node.LeaderLost, "replaced": node.LeaderReplaced, "silent": node.MemberSilent, "back": node.MemberBack,
+	}
+	for line := range strings.SplitSeq("0 abc found a 1;"+script, ";") {
+		f := append(strings.Fields(line), "", "")
+		at, err := strconv.ParseFloat(f[0], 64)
+		must(t, err)
+		term, _ := strconv.ParseUint(f[4], 10, 64)
+		for _, id := range f[1] {
+			if kind := observed[f[2]]; kind != 0 {
+				recorders[id].Observe(node.Event{Kind: kind, Member: f[3], Term: term, At: second(at)})
+			} else {
+				recorders[id].add(api.TimelineEvent{At: second(at), Kind: f[2], Node: string(id), Reason: f[3], Count: term, Message: f[2]})
+			}
+		}
+	}
+	var parts []api.Timeline
+	for _, id := range "abc" {
+		part := recorders[id].Local(q)
+		if strings.ContainsRune(led, id) {
+			part.Members[0].Leader = "any"
+		}
+		if strings.ContainsRune(down, id) {
+			part = Missing(string(id), "timed out")
+		}
+		parts = append(parts, part)
+	}
+	return Merge(q, parts)
+}
+
+func TestOutages(t *testing.T) {
+	const killed = "10 bc lost a 1; 10 bc silent a; 10.5 c writes_refused no_leader 7; 12 bc found b 2; 20 c writes_failed outcome_unknown 1"
+	const quorum = "10 a lost a 1; 10 a silent b; 10.1 a silent c; 11 a writes_refused no_leader 40; 12 a writes_refused too_many_requests 9"
+	for name, c := range map[string]struct {
+		script, down, led string
+		want              []string
+	}{
+		"a killed leader": {killed, "a", "bc", []string{
+			"10-12 [a] There was no leader for 2s: the leader a stopped answering. Then b was elected. Clients had 7 writes refused, and 1 more ended with an unknown outcome.",
+		}},
+		"and its own account": {killed + "; 6 a node_crashed; 60 a node_started; 61 a found b 2", "", "abc", []string{
+			"10-12 [a] There was no leader for 2s: the leader a ended without a clean stop.",
+		}},
+		"a lost quorum": {quorum, "bc", "", []string{
+			"10- [b c] There is no leader: b and c stopped answering. Clients had 40 writes refused.",
+		}},
+		"and its return": {quorum + "; 29 a back b; 30 ab found a 2", "c", "ab", []string{
+			"10-30 [b c] There was no leader for 20s: b and c stopped answering. Then a was elected.",
+		}},
+		"a leader that is cut off": {"10 a lost a 1; 10 a silent b; 10 a silent c; 10 bc lost a 1; 10 bc silent a; 12 bc found c 2", "", "bc", []string{
+			"10-12 [a] There was no leader for 2s: the leader a stopped answering.",
+		}},
+		"all lose power": {"10 abc node_crashed; 50 abc node_started; 52 abc found c 2", "", "abc", []string{
+			"10-52 [a b c] There was no leader for 42s: the leader a, b and c ended without a clean stop. Then c was elected. No running",
+		}},
+		"and the leader stays down, long after a follower's glitch": {
+			"3 b lost a 1; 5 b found a 1; 10 bc node_crashed; 50 bc node_started; 52 bc found c 2", "a", "bc",
+			[]string{"10-52 [b c] "},
+		},
+		"a follower that is cut off":   {"10 c lost a 1; 10 c silent a; 10 c silent b; 10 a silent c", "", "ab", nil},
+		"a transfer":                   {"10 abc replaced a 1; 10.02 abc found b 2", "", "abc", nil},
+		"a transfer before a shutdown": {"9.9 bc replaced a 1; 10.02 bc found b 2; 10.1 b silent a", "a", "bc", nil},
+	} {
+		var got []string
+		for _, o := range play(t, c.script, c.down, c.led, always).Outages {
+			until := ""
+			if !o.Until.IsZero() {
+				until = fmt.Sprint(o.Until.Sub(second(0)).Seconds())
+			}
+			got = append(got, fmt.Sprintf("%v-%s %v %s", o.Since.Sub(second(0)).Seconds(), until, o.Nodes, o.Message))
+		}
+		if !slices.EqualFunc(got, c.want, strings.HasPrefix) {
+			t.Errorf("%s:\n got %q\nwant %q", name, got, c.want)
+		}
+	}
+}
+
+func TestEventsAppearOnce(t *testing.T) {
+	const script = "6 a node_crashed; 10 b lost a 1; 10.1 c lost a 1; 10.2 bc silent a; 12 b found b 2; 12.1 c found b 2; 60 a node_started; 61 a found b 2; 61 b back a; 70 b silent a"
+	got := play(t, script, "", "abc", always)
+	wantMessages(t, got.Events, "a became the leader in term 1", "node_crashed", "b and c lost contact with the leader a", "a stopped answering b and c",
+		"b became the leader in term 2", "node_started", "a answers b again", "a stopped answering b")
+	if crash, election := got.Events[1].At, got.Events[4].At; !crash.Equal(second(10)) || !election.Equal(second(12)) {
+		t.Errorf("got the crash at %v and the election at %v, want the seconds 10 and 12", crash, election)
+	}
+	// A member that learns of an old election does not move it into the period.
+	got = play(t, script, "", "abc", api.TimelineQuery{Since: second(50), Until: second(65)})
+	if wantMessages(t, got.Events, "node_started", "a answers b again"); len(got.Outages) > 0 {
+		t.Errorf("got the outages %+v from before the period", got.Outages)
+	}
+	// An outage that contains the period is whole.
+	got = play(t, script, "", "abc", api.TimelineQuery{Since: second(11), Until: second(11.5)})
+	if len(got.Outages) != 1 || !got.Outages[0].Until.Equal(second(12)) {
+		t.Errorf("got the outages %+v, want one until second 12", got.Outages)
+	}
+}
