@@ -33,6 +33,16 @@ type Store interface {
 	io.Closer
 }
 
+// A Scrubber is a [Store] that can erase deleted entries from its files. keyval uses it
+// after a purge; without it, purged values may stay in the store's files. A wrapper
+// forwards it.
+type Scrubber interface {
+	// Scrub returns once no file of the store holds the data of an entry that was deleted
+	// before the call. It changes no entry or value, even if it is interrupted by a
+	// crash. It may run concurrently with other methods, and may be retried if it fails.
+	Scrub() error
+}
+
 // Options are the settings that every log store takes. The zero value works.
 type Options struct {
 	// Arg is the text after the colon in -log-store=name:arg. The store defines its

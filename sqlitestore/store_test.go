@@ -180,3 +180,30 @@ func TestRefusalsSayWhereAndWhy(t *testing.T) {
 		}
 	}
 }
+
+func TestScrub(t *testing.T) {
+	dir, secret := t.TempDir(), "a leaked password"
+	s := open(t, dir, logstore.Options{})
+	leaks := func() (found bool) {
+		for _, name := range []string{"log.db", "log.db-wal"} {
+			b, _ := os.ReadFile(filepath.Join(dir, name))
+			found = found || strings.Contains(string(b), secret)
+		}
+		return found
+	}
+	store(t, s, 1, 5, 3000)
+	if err := s.StoreLog(&raft.Log{Index: 6, Data: []byte(strings.Repeat(secret, 1000))}); err != nil {
+		t.Fatal(err)
+	}
+	store(t, s, 7, 9, 100)
+	if err := s.DeleteRange(1, 7); err != nil || !leaks() {
+		t.Fatalf("after DeleteRange: got %v, want the secret still in the files", err)
+	}
+	if err := s.(logstore.Scrubber).Scrub(); err != nil || leaks() {
+		t.Errorf("after Scrub: got %v, and the secret is in the files: %v", err, leaks())
+	}
+	store(t, s, 10, 10, 100)
+	if err := s.GetLog(8, new(raft.Log)); err != nil {
+		t.Error(err)
+	}
+}

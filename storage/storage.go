@@ -8,6 +8,9 @@ type (
 	// Store is a Raft log store: the log, the vote, and a way to close both.
 	Store = logstore.Store
 
+	// A Scrubber is a Store that can erase deleted entries from its files.
+	Scrubber = logstore.Scrubber
+
 	// Options are the settings that every log store takes. The zero value works.
 	Options = logstore.Options
 

@@ -32,6 +32,9 @@ type Store struct {
 	gate lifecycle.Gate
 	lock *dirlock.Lock
 	db   *raftboltdb.BoltStore
+
+	dir     string
+	options *bbolt.Options
 }
 
 // FirstIndex returns the lowest index, or 0 if the log is empty.
@@ -165,7 +168,7 @@ func Open(dir string, o storage.Options) (storage.Store, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open bolt log store in %s: %w", dir, err), lock.Release())
 	}
-	return &Store{gate: lifecycle.Gate{ReadOnly: o.ReadOnly}, lock: lock, db: db}, nil
+	return &Store{gate: lifecycle.Gate{ReadOnly: o.ReadOnly}, lock: lock, db: db, dir: dir, options: bolt}, nil
 }
 
 func boltOptions(o storage.Options) (*bbolt.Options, error) {

@@ -277,7 +277,29 @@ func number(s raft.StableStore, key string) (n uint64, found bool, err error) {
 // isMiss compares as hashicorp/raft does.
 func isMiss(err error) bool { return err != nil && err.Error() == "not found" }
 
+// keyPurged holds the last purge that a keyval node has finished. Without it the node would repeat
+// that work, and remove the source of the migration.
+const keyPurged = "keyval/Purged"
+
+func copyPurged(from, to storage.Store) error {
+	want, _, err := number(from, keyPurged)
+	if err != nil {
+		return err
+	}
+	got, _, err := number(to, keyPurged)
+	if err == nil && got != want {
+		err = to.SetUint64([]byte(keyPurged), want)
+	}
+	if err != nil {
+		return fmt.Errorf("write %s: %w", keyPurged, err)
+	}
+	return nil
+}
+
 func copyValues(from, to storage.Store) error {
+	if err := copyPurged(from, to); err != nil {
+		return err
+	}
 	want, err := ReadState(from)
 	if err != nil {
 		return err

@@ -47,11 +47,14 @@ func Open(dir string, o storage.Options) (storage.Store, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	db, err := openTree(dir, o.ReadOnly, func() *pebble.Options { return treeOptions(o, memtable, cache) })
+	open := func() (*pebble.DB, error) {
+		return openTree(dir, o.ReadOnly, func() *pebble.Options { return treeOptions(o, memtable, cache) })
+	}
+	db, err := open()
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open pebble log store in %s: %w", dir, err), lock.Release())
 	}
-	s := &Store{gate: lifecycle.Gate{ReadOnly: o.ReadOnly}, lock: lock, db: db, logger: slogLogger{o.Logger}}
+	s := &Store{gate: lifecycle.Gate{ReadOnly: o.ReadOnly}, lock: lock, db: db, open: open, logger: slogLogger{o.Logger}}
 	if s.bounds, err = s.readBounds(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open pebble log store in %s: %w", dir, err), s.Close())
 	}

@@ -25,6 +25,7 @@ type Store struct {
 	gate   lifecycle.Gate
 	lock   *dirlock.Lock
 	db     *pebble.DB
+	open   func() (*pebble.DB, error)
 	logger slogLogger
 
 	reclaimer *reclaimer // nil when open for reading
@@ -261,10 +262,7 @@ func (s *Store) GetUint64(key []byte) (uint64, error) {
 // Close closes the tree and releases the directory.
 func (s *Store) Close() error {
 	return s.gate.Close(func() error {
-		if s.reclaimer != nil {
-			s.reclaimer.close()
-		}
-		return errors.Join(s.db.Close(), s.lock.Release())
+		return errors.Join(s.closeTree(), s.lock.Release())
 	})
 }
 

@@ -28,6 +28,9 @@ type metaStore struct {
 	readOnly bool
 	vfs      types.VFS // holds the segment files
 	db       *bbolt.DB
+
+	seal   bool                // Load seals the newest segment
+	sealed []types.SegmentInfo // the sealed segments after that
 }
 
 var (
@@ -67,6 +70,10 @@ func (m *metaStore) Load(dir string) (types.PersistentState, error) {
 		return state, err
 	}
 	settled, err := repairSeal(m.vfs, dir, state)
+	if err == nil && m.seal {
+		settled, err = sealTail(m.vfs, dir, settled)
+		m.sealed = settled.Segments[:max(len(settled.Segments)-1, 0)]
+	}
 	if err == nil && len(settled.Segments) != len(state.Segments) {
 		err = m.CommitState(settled)
 	}

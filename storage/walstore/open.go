@@ -52,17 +52,29 @@ func openOn(vfs types.VFS, dir string, o storage.Options, segmentSize int64) (st
 	if err != nil {
 		return nil, err
 	}
-	meta := &metaStore{readOnly: o.ReadOnly, vfs: vfs}
+	s := &Store{
+		gate: lifecycle.Gate{ReadOnly: o.ReadOnly}, lock: lock,
+		vfs: vfs, dir: dir, segmentSize: int(segmentSize), logger: hclogOf(o.Logger),
+	}
+	if s.wal, err = s.open(&metaStore{readOnly: o.ReadOnly, vfs: vfs}); err != nil {
+		return nil, errors.Join(err, lock.Release())
+	}
+	return s, nil
+}
+
+// open opens raft-wal in the locked directory.
+func (s *Store) open(meta *metaStore) (*wal.WAL, error) {
+	dir := s.dir
 	w, err := wal.Open(dir,
-		wal.WithSegmentSize(int(segmentSize)),
-		wal.WithLogger(hclogOf(o.Logger)),
+		wal.WithSegmentSize(s.segmentSize),
+		wal.WithLogger(s.logger),
 		wal.WithMetaStore(meta),
-		wal.WithSegmentFiler(newFiler(dir, vfs)),
+		wal.WithSegmentFiler(newFiler(dir, s.vfs)),
 	)
 	if errors.Is(err, bolterrors.ErrTimeout) { // held by a program that does not use our lock file
 		err = dirlock.InUse(dir)
 	}
-	if err == nil && !o.ReadOnly {
+	if err == nil && !meta.readOnly {
 		// raft-wal syncs the directory on the first append to a segment it created, but
 		// not to one it found. A process killed in between leaves a segment whose
 		// directory entry is only in the page cache.
@@ -71,9 +83,9 @@ func openOn(vfs types.VFS, dir string, o storage.Options, segmentSize int64) (st
 		}
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("open wal log store in %s: %w", dir, err), meta.Close(), lock.Release())
+		return nil, errors.Join(fmt.Errorf("open wal log store in %s: %w", dir, err), meta.Close())
 	}
-	return &Store{gate: lifecycle.Gate{ReadOnly: o.ReadOnly}, lock: lock, wal: w}, nil
+	return w, nil
 }
 
 // hclogOf returns a logger that forwards raft-wal's messages to l, or discards them if l

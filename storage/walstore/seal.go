@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"time"
 
@@ -93,16 +94,17 @@ func zeroFrom(vfs types.VFS, dir, name string, off int64) error {
 	if err != nil {
 		return err
 	}
-	if err := zeroFileFrom(f, off); err != nil {
-		return errors.Join(fmt.Errorf("remove the index at the end of %s: %w", name, err), f.Close())
+	if err := zeroSpan(f, off, math.MaxInt64); err != nil {
+		return errors.Join(fmt.Errorf("zero the end of %s: %w", name, err), f.Close())
 	}
 	return errors.Join(f.Sync(), f.Close())
 }
 
-func zeroFileFrom(f types.WritableFile, off int64) error {
+// zeroSpan zeroes f from off up to end, or to the end of the file if that comes first.
+func zeroSpan(f types.WritableFile, off, end int64) error {
 	buf := make([]byte, 64<<10)
-	for {
-		n, err := f.ReadAt(buf, off)
+	for off < end {
+		n, err := f.ReadAt(buf[:min(int64(len(buf)), end-off)], off)
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
@@ -118,9 +120,10 @@ func zeroFileFrom(f types.WritableFile, off int64) error {
 		}
 		off += int64(n)
 		if errors.Is(err, io.EOF) {
-			return nil
+			break
 		}
 	}
+	return nil
 }
 
 // shortFS presents files as if they were truncated at end.

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
 	"github.com/hashicorp/raft-wal/segment"
+	"github.com/hashicorp/raft-wal/types"
 
 	"github.com/forkbikash/keyval/storage"
 	"github.com/forkbikash/keyval/storage/internal/dirlock"
@@ -32,6 +34,11 @@ type Store struct {
 	gate lifecycle.Gate
 	lock *dirlock.Lock
 	wal  *wal.WAL
+
+	vfs         types.VFS
+	dir         string
+	segmentSize int
+	logger      hclog.Logger
 }
 
 // IsMonotonic tells Raft that the log must not have gaps.

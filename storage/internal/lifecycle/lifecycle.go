@@ -7,6 +7,7 @@ package lifecycle
 
 import (
 	"errors"
+	"fmt"
 	"sync"
 )
 
@@ -26,6 +27,7 @@ type Gate struct {
 
 	mu     sync.RWMutex
 	closed bool
+	broken error // why the engine could not be reopened
 	err    error
 }
 
@@ -35,6 +37,10 @@ func (g *Gate) Enter() error {
 	if g.closed {
 		g.mu.RUnlock()
 		return ErrClosed
+	}
+	if err := g.broken; err != nil {
+		g.mu.RUnlock()
+		return err
 	}
 	return nil
 }
@@ -53,6 +59,25 @@ func (g *Gate) EnterWrite() error {
 
 // Leave ends a call admitted by Enter or EnterWrite.
 func (g *Gate) Leave() { g.mu.RUnlock() }
+
+// Reopen waits for calls in progress, and blocks others while reopen replaces the engine.
+// If that fails, all later calls except Close fail too.
+func (g *Gate) Reopen(reopen func() error) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	switch {
+	case g.closed:
+		return ErrClosed
+	case g.ReadOnly:
+		return ErrReadOnly
+	case g.broken != nil:
+		return g.broken
+	}
+	if err := reopen(); err != nil {
+		g.broken = fmt.Errorf("reopen the log store: %w", err)
+	}
+	return g.broken
+}
 
 // Close waits for calls in progress and then runs release, the first time only. Every
 // call returns the result of release.

@@ -1,5 +1,4 @@
-// Package optional gives a wrapper exactly the optional hashicorp/raft interfaces of the
-// store it wraps.
+// Package optional gives a wrapper exactly the optional interfaces of the store it wraps.
 package optional
 
 import (
@@ -8,14 +7,33 @@ import (
 	"github.com/forkbikash/keyval/storage"
 )
 
-// Forward returns wrapper, adding IsMonotonic if inner has it; in v1.7.3 that is the only
-// optional interface. Always providing the method and sometimes returning false is not
-// equivalent, because Raft checks for the method itself.
+// Forward returns wrapper, adding IsMonotonic and Scrub if inner has them. In v1.7.3 the
+// former is hashicorp/raft's only optional interface. Always providing the method and
+// sometimes returning false is not equivalent, because Raft checks for the method itself.
+//
+// Scrub bypasses the wrapper: it changes no entry, may take long, and may be retried.
 func Forward(wrapper, inner storage.Store) storage.Store {
-	if m, ok := inner.(raft.MonotonicLogStore); ok {
-		return &monotonic{Store: wrapper, inner: m}
+	m, isMonotonic := inner.(raft.MonotonicLogStore)
+	s, scrubs := inner.(storage.Scrubber)
+	switch {
+	case isMonotonic && scrubs:
+		return &monotonicScrubber{monotonic{wrapper, m}, s}
+	case isMonotonic:
+		return &monotonic{wrapper, m}
+	case scrubs:
+		return &scrubber{wrapper, s}
 	}
 	return wrapper
+}
+
+type scrubber struct {
+	storage.Store
+	storage.Scrubber
+}
+
+type monotonicScrubber struct {
+	monotonic
+	storage.Scrubber
 }
 
 type monotonic struct {

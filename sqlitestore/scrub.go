@@ -1,0 +1,34 @@
+package sqlitestore
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/forkbikash/keyval/logstore"
+)
+
+var _ logstore.Scrubber = (*Store)(nil)
+
+// Scrub rebuilds the database and empties its write-ahead log, because both keep deleted entries.
+// Other calls wait meanwhile. It fails, without harm, while another program is reading.
+func (s *Store) Scrub() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.writable(); err != nil {
+		return err
+	}
+	// The copy stays in memory, so that no entry is written outside the directory.
+	if _, err := s.db.Exec("PRAGMA temp_store = MEMORY; VACUUM; PRAGMA busy_timeout = 0"); err != nil {
+		return s.fail(err)
+	}
+	var busy, frames, moved int
+	err := s.db.QueryRow("PRAGMA wal_checkpoint(TRUNCATE)").Scan(&busy, &frames, &moved)
+	_, reset := s.db.Exec(fmt.Sprintf("PRAGMA busy_timeout = %d", busyTimeout.Milliseconds()))
+	if err := errors.Join(err, reset); err != nil {
+		return s.fail(err)
+	}
+	if busy != 0 {
+		return fmt.Errorf("another program is reading %s: end its transaction", fileName)
+	}
+	return nil
+}

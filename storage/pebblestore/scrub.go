@@ -1,0 +1,53 @@
+package pebblestore
+
+import (
+	"context"
+
+	"github.com/forkbikash/keyval/storage"
+)
+
+var _ storage.Scrubber = (*Store)(nil)
+
+// Scrub rewrites the tables without the deleted entries, and removes the write-ahead logs that
+// pebble keeps for reuse. Other calls wait only while the tree is reopened.
+func (s *Store) Scrub() error {
+	// Opening writes the write-ahead logs to tables, and reuses none of them.
+	if err := s.gate.Reopen(s.reopen); err != nil {
+		return err
+	}
+	if err := s.compact(); err != nil {
+		return err
+	}
+	// pebble removes files in the background, and only Close waits for that.
+	return s.gate.Reopen(s.reopen)
+}
+
+func (s *Store) compact() error {
+	if err := s.gate.EnterWrite(); err != nil {
+		return err
+	}
+	defer s.gate.Leave()
+	return s.db.Compact(context.Background(), []byte{logPrefix}, []byte{logPrefix + 1}, false)
+}
+
+func (s *Store) reopen() (err error) {
+	if err := s.closeTree(); err != nil {
+		return err
+	}
+	if s.db, err = s.open(); err == nil {
+		s.reclaimer = startReclaimer(s)
+	}
+	return err
+}
+
+// closeTree stops the reclaimer and closes the tree, unless a failed reopen has done so.
+func (s *Store) closeTree() error {
+	if s.reclaimer != nil {
+		s.reclaimer.close()
+	}
+	db := s.db
+	if s.db, s.reclaimer = nil, nil; db == nil {
+		return nil
+	}
+	return db.Close()
+}
