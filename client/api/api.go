@@ -62,6 +62,9 @@ type Status struct {
 	// CaughtUp reports whether the node has applied everything that was committed when it
 	// started.
 	CaughtUp bool `json:"caught_up"`
+	// PurgePending reports whether the node's log or snapshots may still hold versions that
+	// were purged up to AppliedIndex.
+	PurgePending bool `json:"purge_pending,omitempty"`
 	// HeartbeatTimeoutMS should be the same on all nodes: reads of the level "leader"
 	// rely on it.
 	HeartbeatTimeoutMS int64 `json:"heartbeat_timeout_ms,omitempty"`

@@ -41,6 +41,7 @@ func (h *Handler) getStatus(w *response, _ *http.Request, _ string) error {
 		MinVersion:     s.MinVersion,
 		CaughtUp:       s.CaughtUp,
 		HistoryTime:    s.HistoryTime.UTC(),
+		PurgePending:   s.PurgePending,
 		DivergedFrom:   s.DivergedFrom,
 		UptimeSeconds:  int64(h.opts.Now().Sub(h.start) / time.Second),
 		Shadow:         h.opts.Shadow(),

@@ -72,6 +72,10 @@ type Config struct {
 	// longer than the cluster's settings allow. It may be nil.
 	OnRemoveSilent func(member string, silent time.Duration)
 
+	// OnPurge is called after a purge, once the older entries and snapshots are gone, to remove any
+	// other copies of them. It is called again later if it fails. It may be nil.
+	OnPurge func(context.Context) error
+
 	// OnStored is called on the leader when a member has stored the log up to index: for the leader
 	// when its own write completes, and for the others when they acknowledge it. It must not block.
 	// It may be nil.

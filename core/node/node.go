@@ -112,6 +112,8 @@ func Open(cfg Config) (*Node, error) {
 		n.raft.StandAtOnce()
 	}
 	n.wg.Go(n.sweep)
+	n.loadPurged()
+	n.wg.Go(n.finishPurges)
 	return n, nil
 }
 

@@ -41,6 +41,7 @@ type replica struct {
 
 	unswept     chan struct{} // holds a value when the state needs sweeping
 	checkpoints checkpoints
+	purges      purges
 	countdowns  countdowns // of leases, while this node leads
 }
 
@@ -79,6 +80,7 @@ func (r *replica) ApplyBatch(logs []*raft.Log) []any {
 		}
 		answers[i] = results
 	}
+	r.purges.note(r.state.Load().Purged())
 	r.changed.Send()
 	if t := r.broadcaster.Load(); t != nil {
 		t.committed(at)
@@ -150,6 +152,8 @@ func (r *replica) Snapshot() (raft.FSMSnapshot, error) {
 	if failed := r.failed.Load(); failed != nil {
 		return nil, *failed
 	}
+	index, _ := r.state.Load().Index()
+	r.purges.pinned.Store(index)
 	return pinned{r.state.Load().Snapshot(), r.closing, r.lags}, nil
 }
 
@@ -165,6 +169,7 @@ func (r *replica) Restore(rc io.ReadCloser) error {
 	}
 	r.checkpoints.forget()
 	r.replace(state)
+	r.purges.note(state.Purged())
 	r.changed.Send()
 	if installed := r.onInstall.Load(); installed != nil {
 		index, _ := state.Index()

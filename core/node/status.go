@@ -49,7 +49,8 @@ type Status struct {
 	CommandVersion uint32 // newest version that this node can apply
 	MinVersion     uint32 // newest version that the cluster may use
 
-	CaughtUp bool // see Node.CaughtUp
+	CaughtUp     bool // see Node.CaughtUp
+	PurgePending bool // its files may still hold versions that were purged up to AppliedIndex
 
 	HeartbeatTimeout time.Duration // should be the same on all nodes; see ReadLeader
 
@@ -181,6 +182,7 @@ func (n *Node) Status() Status {
 		CommandVersion: command.Version,
 		MinVersion:     state.MinVersion(),
 		CaughtUp:       n.CaughtUp(),
+		PurgePending:   n.purgePending(),
 
 		Elections:     n.elections.candidacies.Load(),
 		LeaderChanges: n.elections.leaderChanges.Load(),

@@ -40,6 +40,7 @@ type cluster struct {
 	losing *machine // the machine whose disk is lost or damaged
 	over   bool     // the run has ended: start nothing new
 	down   error    // the first node failure that no fault explains
+	purged uint64   // the last acknowledged purge is at this index or later
 }
 
 // maxEvents is the number of recent events that are kept.

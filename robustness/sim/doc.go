@@ -17,7 +17,8 @@
 // mostly after another node has become the leader; slow, stalled and damaged disks, and new
 // leaders whose first write is slow; deposed leaders that return during the election;
 // elections that one node misses; leadership transfers whose message arrives late; and
-// members that are replaced, drained or temporarily demoted.
+// members that are replaced, drained or temporarily demoted. Purges make every member drop
+// its log and older snapshots in the middle of all that.
 //
 // # Controls
 //

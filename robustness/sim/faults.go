@@ -43,6 +43,7 @@ var faults = []fault{
 	{"mislabelled snapshot", 1, (*cluster).mislabelOne},
 	{"drain", 2, (*cluster).drainOne},
 	{"demotion", 1, (*cluster).demoteOne},
+	{"purge", 2, (*cluster).purge},
 }
 
 func (c *cluster) drawFault() fault {

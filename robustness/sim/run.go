@@ -127,6 +127,7 @@ func (r *Result) simulate(config Config) {
 	c.trace("the faults are over")
 	within(2*time.Minute, "the cluster did not recover", c.awaitVoters)
 	within(2*time.Minute, "the cluster did not settle", w.Settle)
+	within(2*time.Minute, "a purge was not finished", c.awaitPurged)
 }
 
 // Err returns the failures of the run, or nil if it passed.

@@ -42,6 +42,22 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return s.store.Open(id)
 }
 
+// Fence implements node.SnapshotPurger.
+func (s *snapshots) Fence(index uint64) {
+	if store, ok := s.store.(node.SnapshotPurger); ok {
+		store.Fence(index)
+	}
+}
+
+// Purge implements node.SnapshotPurger.
+func (s *snapshots) Purge(index uint64) (done bool, err error) {
+	if store, ok := s.store.(node.SnapshotPurger); ok && !s.killed.Load() {
+		return store.Purge(index)
+	}
+	all, err := s.List()
+	return len(all) > 0 && all[0].Index >= index, err
+}
+
 type snapshotSink struct {
 	raft.SnapshotSink
 	of *snapshots

@@ -16,6 +16,7 @@
 //   - A block is read and compared before it is shared, and rewritten if it is damaged.
 //   - A file is dropped if less than four fifths of it is needed, so unused blocks take at most a
 //     quarter of the state's size.
+//   - After a purge no older file is shared, because its unused blocks may hold purged versions.
 //   - The data directory is marked only while files are shared. Older releases refuse it then.
 //
 // A damaged file affects all snapshots that share it. A node reads the whole snapshot at each

@@ -269,6 +269,9 @@ func (s *sink) linkFiles() error {
 			continue
 		}
 		name := linkName(s.baseID, s.base.files[i])
+		if writtenBefore(name, s.store.fence.Load()) {
+			continue // its unused blocks may hold purged versions
+		}
 		if os.Link(s.base.open[i].Name(), filepath.Join(s.dir, name)) != nil {
 			continue // not every file system has hard links
 		}

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -35,7 +36,7 @@ func OpenShared(base string, log *slog.Logger, note func(shared bool) error) (ra
 	if err := tidy(dir); err != nil {
 		return nil, fmt.Errorf("snapshots in %s: %w", base, err)
 	}
-	return store{files, dir, log, note, roomFrom, shareFrom}, nil
+	return store{files, dir, log, note, new(atomic.Uint64), roomFrom, shareFrom}, nil
 }
 
 // store trusts the term and index in the name of a snapshot's directory. hashicorp/raft silently
@@ -43,9 +44,10 @@ func OpenShared(base string, log *slog.Logger, note func(shared bool) error) (ra
 // digit would give the state the wrong index.
 type store struct {
 	*raft.FileSnapshotStore
-	dir  string
-	log  *slog.Logger
-	note func(shared bool) error // nil disables sharing
+	dir   string
+	log   *slog.Logger
+	note  func(shared bool) error // nil disables sharing
+	fence *atomic.Uint64          // files of snapshots before this index are not shared
 
 	roomFrom, shareFrom int64 // default to the constants of the same names
 }

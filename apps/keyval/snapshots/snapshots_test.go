@@ -334,3 +334,38 @@ func FuzzDecodeParts(f *testing.F) {
 		}
 	})
 }
+
+// A snapshot from after a purge is not enough if it shares a file from before.
+func TestPurge(t *testing.T) {
+	s, base, ids, state := sharingPair(t)
+	const purge = 2
+	if done, err := s.Purge(purge); done || err != nil || !equalSets(names(t, base), ids) {
+		t.Fatalf("with an older file in use: got %v, %v and %v, want nothing done", done, err, names(t, base))
+	}
+	s.Fence(purge)
+	id, err := writeState(s, 3, state)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Mkdir(filepath.Join(s.dir, ids[0]+partial), 0o700); err != nil { // its removal failed
+		t.Fatal(err)
+	}
+	if done, err := s.Purge(purge); !done || err != nil || !equalSets(names(t, base), []string{id}) {
+		t.Fatalf("got %v, %v and %v, want only %s", done, err, names(t, base), id)
+	}
+	if links, _ := filepath.Glob(filepath.Join(s.dir, id, ids[0]+"*")); len(links) > 0 {
+		t.Errorf("the snapshot still shares %v", links)
+	}
+	expectState(t, s, base, id, state.bytes())
+
+	damaged, err := writeState(s, 4, aState{[]byte("small")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(s.dir, damaged, stateFile), []byte("smell"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if done, err := s.Purge(4); done || err != nil || len(names(t, base)) != 2 {
+		t.Errorf("with a damaged snapshot: got %v, %v and %v, want nothing done", done, err, names(t, base))
+	}
+}
