@@ -47,3 +47,20 @@ func TestCrashDamage(t *testing.T) {
 
 // TestManyFlippedBitsAreNoticed is TestFlippedBitIsNoticed with more of them.
 func TestManyFlippedBitsAreNoticed(t *testing.T) { flipBits(t, 150) }
+
+// scrubbing is a store that is scrubbed after each deletion.
+type scrubbing struct{ storage.Store }
+
+func (s scrubbing) DeleteRange(low, high uint64) error {
+	if err := s.Store.DeleteRange(low, high); err != nil {
+		return err
+	}
+	return s.Store.(storage.Scrubber).Scrub()
+}
+
+func (scrubbing) IsMonotonic() bool { return true }
+
+// TestCrashInScrub simulates power loss while wal overwrites deleted entries in place.
+func TestCrashInScrub(t *testing.T) {
+	storagetest.Crash(t, wrappedBy(set(walstore.Open, "segment=64KiB"), func(s storage.Store) storage.Store { return scrubbing{s} }))
+}

@@ -31,6 +31,11 @@
 // to tell lost writes from those still queued at a crash, and so sync a mark of its own,
 // possibly on the primary's disk.
 //
+// # Scrubbing
+//
+// The store's Scrub reaches only the primary, because it would otherwise wait for the
+// candidate. [Shadow.Scrub] is for the candidate.
+//
 // # Gaps
 //
 // After installing a snapshot, Raft leaves a gap in the log, unless the store is

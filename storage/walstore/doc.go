@@ -12,6 +12,8 @@
 //     and short logs; larger ones mean fewer rotations. It applies to new segments only.
 //     A segment grows beyond this size to hold its last append.
 //
+// [Store.Scrub] overwrites the deleted entries that share a segment with others.
+//
 // A read-only open changes nothing in the directory. After a crash, raft-wal would create
 // a missing segment and remove leftover ones; here it gets a file system that keeps the
 // new segment in memory and lists nothing to remove. A writer's lock is respected.
