@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
@@ -20,8 +21,10 @@ func eventsCommand() *command {
 	var q api.TimelineQuery
 	at := func(to *time.Time) func(string) error {
 		return func(text string) (err error) {
-			*to, err = moment.Parse(text, time.Now())
-			return err
+			if *to, err = moment.Parse(text, time.Now()); err != nil { // the flag's error already quotes the text
+				return errors.New(strings.TrimPrefix(err.Error(), strconv.Quote(text)+" is "))
+			}
+			return nil
 		}
 	}
 	return &command{

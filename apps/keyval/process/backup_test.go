@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
 )
 
 // A backup is of one revision, though others write, and comes back whole though leaders are
@@ -80,6 +81,7 @@ func TestBackupAndRestore(t *testing.T) {
 		break
 	}
 	c.awaitSameState()
+	c.nodes[0].awaitEvents(api.KindBackup, api.KindRestore)
 }
 
 // writePairs writes two keys at a time, which are always equal.

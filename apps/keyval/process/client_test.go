@@ -217,6 +217,29 @@ func (n *node) cluster() (c api.Cluster, err error) {
 	return c, err
 }
 
+// awaitEvents waits until the timeline at n has the records of all members, and these kinds of
+// events.
+func (n *node) awaitEvents(kinds ...string) {
+	n.c.t.Helper()
+	await(n.c.t, "events at "+n.id, func() error {
+		var all api.Timeline
+		if err := n.getJSON("/timeline", &all); err != nil {
+			return err
+		}
+		for _, m := range all.Members {
+			if m.Error != "" {
+				return fmt.Errorf("the records of %s are missing: %s", m.ID, m.Error)
+			}
+		}
+		for _, kind := range kinds {
+			if !slices.ContainsFunc(all.Events, func(e api.TimelineEvent) bool { return e.Kind == kind }) {
+				return fmt.Errorf("no %s in %+v", kind, all.Events)
+			}
+		}
+		return nil
+	})
+}
+
 // awaitReady waits until the node says that it may be given traffic.
 func (n *node) awaitReady() {
 	n.c.t.Helper()

@@ -104,6 +104,7 @@ func TestSecuredCluster(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 3, fast...)
 	o.follower().put("user1", "batman")
+	o.follower().awaitEvents(api.KindCertificate, api.KindUserChanged, api.KindAccessChanged)
 	for _, n := range o.nodes {
 		n.awaitAuthorityKey()
 		for _, name := range []string{"ca.crt", "ca.key", "node.crt", "node.key"} {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/forkbikash/keyval/client/api"
 )
 
 // forgetful are settings that make snapshots all the time and keep little log.
@@ -29,6 +31,7 @@ func TestSnapshotsBringUpNewAndRestartedNodes(t *testing.T) {
 		fresh := c.join(c.nodes[0])
 		c.awaitKeys(acked, fresh)
 		fresh.awaitInstalled()
+		fresh.awaitEvents(api.KindSnapshotInstalled)
 		c.join(c.nodes[0])
 		c.members(c.nodes...)
 

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/forkbikash/keyval/client/api"
 )
 
 // faultyStores is keyval with the log stores of the folder of that name, which is
@@ -94,6 +96,7 @@ func TestLeaderWhoseDiskHangs(t *testing.T) {
 	}
 	hangs.start()
 	hangs.awaitReady()
+	hangs.awaitEvents(api.KindSyncFailed, api.KindNodeStopped)
 	c.awaitKeys(acked, c.nodes...)
 	c.awaitSameState()
 }

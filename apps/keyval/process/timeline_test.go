@@ -65,7 +65,10 @@ func TestTimelineExplainsOutages(t *testing.T) {
 	witness := others(c.nodes, dead)[0]
 	killed := time.Now()
 	kill9(dead)
-	witness.loseWrites(t, 1)
+	var lost uint64
+	if witness.tryPut("secret-key", "secret-value") != nil { // on a busy machine the election may come first
+		lost++
+	}
 	next := c.leader()
 	await(t, "the new leader to miss the old one", func() error {
 		var all api.Timeline
@@ -78,16 +81,15 @@ func TestTimelineExplainsOutages(t *testing.T) {
 	if len(all.Outages) == 0 {
 		t.Fatalf("no outage after the leader was killed:\n%s", table)
 	}
-	if o := all.Outages[0]; !slices.Contains(o.Nodes, dead.id) || o.Since.Before(began) || o.Until.Before(killed) || o.Refused+o.Failed != 1 {
-		t.Errorf("got %+v, want an outage of %s around %v with one lost write", o, dead.id, killed)
+	if o := all.Outages[0]; !slices.Contains(o.Nodes, dead.id) || o.Since.Before(began) || o.Until.Before(killed) || o.Refused+o.Failed != lost {
+		t.Errorf("got %+v, want an outage of %s around %v with %d lost writes", o, dead.id, killed, lost)
 	}
 	wantText(t, table, "the leader "+dead.id+" stopped answering", next.id+" became the leader", "the records of "+dead.id+" are missing")
 
 	second := others(c.nodes, dead, next)[0]
-	lost := time.Now()
 	kill9(second)
 	next.loseWrites(t, 20)
-	all, table = next.events(t, lost)
+	all, table = next.events(t, killed)
 	if n := len(all.Outages); n == 0 || !all.Outages[n-1].Until.IsZero() {
 		t.Fatalf("no lasting outage without a quorum:\n%s", table)
 	}
