@@ -28,7 +28,9 @@ type call struct {
 	session    string      // the write's position in the session, if it uses one
 	key        string      // otherwise its idempotency key
 	after      string      // how many writes with such a key the cluster had answered before the first attempt
+	message    string      // percent-encoded
 	body       []byte
+	dryRun     bool          // it only reads, although it is a POST
 	idempotent bool          // serving it twice has the same effect as serving it once
 	secret     bool          // the body must not be sent in cleartext
 	extraTime  time.Duration // added to the client's timeout
@@ -43,7 +45,7 @@ type call struct {
 	fresh bool // it waits for the newest revision that the client has seen
 }
 
-func (r *call) reads() bool { return r.method == http.MethodGet }
+func (r *call) reads() bool { return r.method == http.MethodGet || r.dryRun }
 
 // repeatable reports whether the request can be retried even if it may have been served.
 func (r *call) repeatable() bool { return r.reads() || r.idempotent || r.key != "" || r.session != "" }
@@ -53,6 +55,7 @@ func (r *call) fields() mux.Fields {
 	f := mux.FieldsOf(r.header)
 	for _, one := range [...]struct{ name, value string }{
 		{"Accept", r.accept}, {api.HeaderSession, r.session}, {api.HeaderIdempotencyKey, r.key}, {api.HeaderAnswered, r.after},
+		{api.HeaderMessage, r.message},
 	} {
 		if one.value != "" {
 			f = f.With(one.name, one.value)

@@ -14,13 +14,17 @@ import (
 var (
 	// ErrNotFound means that the key does not exist.
 	ErrNotFound = errors.New("keyval: the key does not exist")
-	// ErrConflict means that a [Condition] did not hold. Nothing was changed, unless the error
-	// also matches [ErrUnknownOutcome]: then an earlier attempt of the same write got no
-	// response and may still be applied.
+	// ErrConflict means that a [Condition], or the expected revision of a revert, did not hold.
+	// Nothing was changed, unless the error also matches [ErrUnknownOutcome]: then an earlier
+	// attempt of the same write got no response and may still be applied.
 	ErrConflict = errors.New("keyval: the condition on the key does not hold")
 	// ErrCompacted means that the cluster no longer has the requested history. [Error] holds
 	// the oldest revision that remains.
 	ErrCompacted = errors.New("keyval: the revision has been compacted")
+	// ErrHistoryIncomplete means that the history no longer tells what keys were at a [Moment].
+	ErrHistoryIncomplete = errors.New("keyval: the versions of that moment are no longer known")
+	// ErrBeforeHistory means that a [Moment] precedes the history. [Error] holds where it begins.
+	ErrBeforeHistory = errors.New("keyval: the history begins later")
 	// ErrReplaced means that a different cluster now answers, or that the cluster was restored
 	// to an older state. Earlier revisions, leases and watch events are invalid. The next call
 	// goes to the current cluster. The error also matches [ErrCompacted]: in both cases, read
@@ -76,7 +80,11 @@ func (e *Error) Is(target error) bool {
 	case ErrNotFound:
 		return e.Code == "key_not_found"
 	case ErrConflict:
-		return e.Code == "precondition_failed"
+		return e.Code == "precondition_failed" || e.Code == "changed"
+	case ErrHistoryIncomplete:
+		return e.Code == "history_incomplete"
+	case ErrBeforeHistory:
+		return e.Code == "before_history"
 	case ErrCompacted:
 		return e.Code == "compacted"
 	case ErrLeaseNotFound:
@@ -136,6 +144,8 @@ func dependsOnState(err error) bool {
 	var answered *Error
 	switch {
 	case errors.Is(err, ErrReplaced), errors.Is(err, ErrSeveralClusters): // the old cluster may have applied it
+		return true
+	case errors.Is(err, ErrConflict), errors.Is(err, ErrHistoryIncomplete):
 		return true
 	case !errors.As(err, &answered):
 		return false

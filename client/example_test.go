@@ -156,3 +156,37 @@ func ExampleClient_GrantLease() {
 	// <nil>
 	// true
 }
+
+// A bad change is found and undone, unless the keys change again in the meantime.
+func ExampleClient_Revert() {
+	c, err := client.New([]string{"localhost:11000"}, client.Options{})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer c.Close()
+	ctx := context.Background()
+	config, good := client.Prefix("config/"), client.Time(time.Now().Add(-2*time.Hour))
+
+	var seen uint64
+	for page, err := range c.History(ctx, config, client.Since(good)) {
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		for _, change := range page.Changes {
+			fmt.Println(change.Time, change.Author, change.Key, change.Message)
+			seen = max(seen, change.Revision)
+		}
+	}
+
+	done, err := c.Revert(client.WithMessage(ctx, "latency rose"), config, good, client.RevertOptions{ExpectedRevision: seen})
+	switch {
+	case errors.Is(err, client.ErrConflict):
+		fmt.Println("the keys have changed again")
+	case err != nil:
+		fmt.Println(err)
+	default:
+		fmt.Println("restored", done.Written, "keys and deleted", done.Deleted)
+	}
+}

@@ -64,7 +64,7 @@ func writeKey[O PutOption](ctx context.Context, c *Client, method, key string, v
 	for _, o := range options {
 		o.apply(r)
 	}
-	return c.write(ctx, r)
+	return c.write(ctx, r.withMessage(ctx))
 }
 
 // DeleteRange deletes the keys in r atomically.
@@ -72,7 +72,8 @@ func (c *Client) DeleteRange(ctx context.Context, r Range) (Written, error) {
 	if err := r.checkDelete(); err != nil {
 		return Written{}, err
 	}
-	return c.write(ctx, &call{method: http.MethodDelete, path: "/keys?" + r.query().Encode()})
+	del := &call{method: http.MethodDelete, path: "/keys?" + r.query().Encode()}
+	return c.write(ctx, del.withMessage(ctx))
 }
 
 var onlyRevision = []byte(`{"revision":`)
@@ -146,20 +147,25 @@ const maxRestarts = 3
 // which [Client.Watch] can continue without a gap. There is at least one page, which may be
 // empty. An error ends the sequence.
 func (c *Client) List(ctx context.Context, r Range, options ...ReadOption) iter.Seq2[api.Keys, error] {
-	return func(yield func(api.Keys, error) bool) {
+	return pages(ctx, c, "/keys", r, options, func(page api.Keys) string { return page.Cursor })
+}
+
+// pages reads a listing, and follows the cursor of each page.
+func pages[P any](ctx context.Context, c *Client, path string, r Range, options []ReadOption, cursor func(P) string) iter.Seq2[P, error] {
+	return func(yield func(P, error) bool) {
 		if err := r.check(); err != nil {
-			yield(api.Keys{}, err)
+			yield(*new(P), err)
 			return
 		}
-		read := c.read("/keys", r.query(), options)
+		read := c.read(path, r.query(), options)
 		for {
-			var page api.Keys
+			var page P
 			err := c.doJSON(ctx, read, &page)
-			if !yield(page, err) || err != nil || page.Cursor == "" {
+			if !yield(page, err) || err != nil || cursor(page) == "" {
 				return
 			}
 			read.bound, read.fresh = true, false
-			read.query.Set("cursor", page.Cursor)
+			read.query.Set("cursor", cursor(page))
 			read.buildPath()
 		}
 	}

@@ -84,7 +84,7 @@ func (c *Client) read(path string, q url.Values, options []ReadOption) *call {
 		o(q)
 	}
 	r := &call{method: http.MethodGet, state: c.state.Load(), base: path, query: q}
-	r.bound = q.Has(paramMinRevision) || q.Has(paramRevision)
+	r.bound = q.Has(paramMinRevision) || q.Has(paramRevision) || namesRevision(q)
 	level := q.Get(paramConsistency)
 	switch {
 	case q.Has(paramMinRevision), level != "" && level != levelStale: // these need no min_revision added

@@ -47,7 +47,8 @@ func (t *Txn) Commit(ctx context.Context) (api.TxnResponse, error) {
 	if err != nil {
 		return done, fmt.Errorf("keyval: the transaction is not valid: %w", err)
 	}
-	err = t.client.change(ctx, &call{method: http.MethodPost, path: "/txn", body: body, bound: t.bound()}, &done)
+	commit := &call{method: http.MethodPost, path: "/txn", body: body, bound: t.bound()}
+	err = t.client.change(ctx, commit.withMessage(ctx), &done)
 	return done, err
 }
 

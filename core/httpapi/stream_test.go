@@ -58,6 +58,7 @@ func TestStreamMatchesRequests(t *testing.T) {
 		{"PUT", "/key/a", "Keyval-Session: 9/1/0", "2"},
 		{"PUT", "/key/a", "Keyval-Session: 9", "2"},
 		{"PUT", "/key/a", "Idempotency-Key: k", "3"},
+		{"PUT", "/key/a", "Keyval-Message: %0A", "3"},
 		{"PUT", "/key/a", "Traceparent: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-00", "3"},
 		{"PUT", "/key/a", `If-Match: "1"`, "4"},
 		{"PUT", "/key/a?lease=1", "", "5"},

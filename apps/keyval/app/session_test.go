@@ -24,7 +24,7 @@ import (
 // TestClientCommands replays sessions with a node: these files have each command,
 // what it prints, and its exit code where that is not 0.
 func TestClientCommands(t *testing.T) {
-	for _, name := range []string{"client.txt", "coordination.txt", "access.txt", "arguments.txt"} {
+	for _, name := range []string{"client.txt", "coordination.txt", "access.txt", "arguments.txt", "history.txt"} {
 		t.Run(name, func(t *testing.T) { replaySession(t, filepath.Join("testdata", name)) })
 	}
 }
@@ -82,6 +82,9 @@ func (l *leaseNames) ids(command string) string {
 	return command
 }
 
+// timestamp matches the times of the history.
+var timestamp = regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)`)
+
 // replay runs a command line, and returns all that it prints. It may end with
 // <<< TEXT, as in bash.
 func replay(t *testing.T, node server.Config, line string) string {
@@ -108,6 +111,7 @@ func replay(t *testing.T, node server.Config, line string) string {
 		fmt.Fprintf(&out, "exit code %d\n", code)
 	}
 	text := strings.NewReplacer(node.HTTPAddr, "localhost:11000", node.RaftAddr, "localhost:12000", buildVersion(), "VERSION").Replace(out.String())
+	text = timestamp.ReplaceAllString(text, "TIME")
 	if text != "" && !strings.HasSuffix(text, "\n") {
 		text += "\n"
 	}

@@ -316,8 +316,10 @@ func (cmd *command) flag(arg string) *cmdline.Setting {
 func groups() []group {
 	return []group{
 		{name: "Keys", commands: []*command{
-			getCommand(), putCommand(), delCommand(), listCommand(), txnCommand(), watchCommand(), exportCommand(), importCommand(),
+			getCommand(), withMessage(putCommand()), withMessage(delCommand()), listCommand(), withMessage(txnCommand()),
+			watchCommand(), exportCommand(), importCommand(),
 		}},
+		{name: "History", commands: []*command{historyCommand(), diffCommand(), revertCommand(), purgeCommand()}},
 		{name: "Coordination", commands: append(leaseCommands(), lockCommand(), electCommand())},
 		{name: "Cluster", brief: map[string]string{"members": "transfer leadership; drain, promote, demote or remove a member"}, commands: slices.Concat(
 			[]*command{statusCommand(), membersCommand()}, memberCommands(), []*command{settingsCommand(), secureCommand(), benchCommand(), eventsCommand(), doctorCommand(), debugCommand()}, backupCommands(), []*command{restoreCommand()})},

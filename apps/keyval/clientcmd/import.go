@@ -53,7 +53,8 @@ func importCommand() *command {
 		},
 	}
 	encoding := encodingSetting(&from.Encoding)
-	return &command{
+	var cmd *command
+	cmd = withMessage(&command{
 		name: "import", args: "[FILE]", summary: "import keys from a file or from etcd",
 		about: importAbout,
 		settings: append([]*cmdline.Setting{
@@ -65,7 +66,7 @@ func importCommand() *command {
 			size,
 		}, etcd.settings()...),
 		run: func(ctx context.Context, s *session) error {
-			if err := etcd.check(s.args, format, encoding, size); err != nil {
+			if err := etcd.check(s.args, format, encoding, size, cmd.flag("-m")); err != nil {
 				return err
 			}
 			if etcd.source.Given() {
@@ -81,7 +82,8 @@ func importCommand() *command {
 			}
 			return i.run(ctx)
 		},
-	}
+	})
+	return cmd
 }
 
 // encodingSetting returns the -encoding flag, for text input.

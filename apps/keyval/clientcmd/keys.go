@@ -15,28 +15,47 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
+const getAbout = `Prints the value byte for byte. A newline is added only on a terminal. With -prefix, it prints a table
+as keyval list does.
+
+` + momentAbout
+
 // getCommand is keyval get.
 func getCommand() *command {
-	var read readFlags
-	return &command{
-		name: "get", args: "KEY", summary: "print the value of a key",
-		about:   "Prints the value byte for byte. A newline is added only on a terminal.\n",
-		formats: []format{formatRaw, formatTable, formatJSON}, settings: read.settings(),
-		run: func(ctx context.Context, s *session) error {
-			options, err := read.options()
-			if err != nil {
-				return err
-			}
-			if s.format == formatRaw {
-				return s.getRaw(ctx, s.args[0], options)
-			}
-			kv, err := s.getItem(ctx, s.args[0], options)
-			if err != nil {
-				return err
-			}
-			return s.printKeys([]api.KeyValue{kv}, keyHeading(true))
-		},
+	var prefix prefixFlag
+	var f listFlags
+	cmd := &command{
+		name: "get", args: "[KEY]", summary: "print the value of a key",
+		about:   getAbout,
+		formats: []format{formatRaw, formatTable, formatJSON}, settings: append(f.pastSettings(), prefix.setting()),
 	}
+	cmd.run = func(ctx context.Context, s *session) error {
+		keys, err := prefix.keys(s)
+		switch {
+		case err != nil:
+			return err
+		case prefix.flag.Given():
+			if !cmd.flag("-o").Given() {
+				s.format = formatTable
+			}
+			return s.list(ctx, keys, &f)
+		case len(s.args) == 0:
+			return cmdline.Usagef("get needs KEY: use keyval get [flags] KEY")
+		}
+		options, err := s.readOptions(ctx, &f.readFlags)
+		if err != nil {
+			return err
+		}
+		if s.format == formatRaw {
+			return s.getRaw(ctx, s.args[0], options)
+		}
+		kv, err := s.getItem(ctx, s.args[0], options)
+		if err != nil {
+			return err
+		}
+		return s.printKeys([]api.KeyValue{kv}, keyHeading(true))
+	}
+	return cmd
 }
 
 func (s *session) getRaw(ctx context.Context, key string, options []client.ReadOption) error {
@@ -59,6 +78,9 @@ func (s *session) getItem(ctx context.Context, key string, options []client.Read
 		}
 		if len(page.Items) == 1 {
 			return page.Items[0], nil
+		}
+		if len(page.Unknown) > 0 || page.Incomplete {
+			return api.KeyValue{}, fmt.Errorf("the history no longer tells what the key %s was at revision %d", cmdline.Shortened(key), page.Revision)
 		}
 	}
 	return api.KeyValue{}, cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("key %s not found", cmdline.Shortened(key))}
@@ -273,7 +295,8 @@ func (s *session) deleted(done client.Written, err error) error {
 
 const listAbout = `Without PREFIX, lists all keys. The table truncates long values; -o json prints each key in full, one
 per line, and -o raw prints only the keys, one per line. The listing is from a single revision.
-`
+
+` + momentAbout
 
 // listFlags are the flags of keyval list.
 type listFlags struct {
@@ -295,17 +318,19 @@ func listCommand() *command {
 		name: "list", args: "[PREFIX]", summary: "list the keys that begin with PREFIX",
 		about:    listAbout,
 		formats:  []format{formatTable, formatJSON, formatRaw},
-		settings: append(settings, f.readFlags.settings()...),
-		run:      func(ctx context.Context, s *session) error { return s.list(ctx, f) },
+		settings: append(settings, f.pastSettings()...),
+		run: func(ctx context.Context, s *session) error {
+			keys, err := f.keysOrAll(s, client.Prefix)
+			if err != nil {
+				return err
+			}
+			return s.list(ctx, keys, f)
+		},
 	}
 }
 
-func (s *session) list(ctx context.Context, f *listFlags) error {
-	keys, err := f.keysOrAll(s, client.Prefix)
-	if err != nil {
-		return err
-	}
-	options, err := f.options()
+func (s *session) list(ctx context.Context, keys client.Range, f *listFlags) error {
+	options, err := s.readOptions(ctx, &f.readFlags)
 	if err != nil {
 		return err
 	}
@@ -322,6 +347,7 @@ func (s *session) list(ctx context.Context, f *listFlags) error {
 	}
 	options = append(options, client.PageSize(int(min(left, pageSize))))
 	heading := keyHeading(!f.keysOnly)
+	var missing gaps
 	for page, err := range s.List(ctx, keys, options...) {
 		if err != nil {
 			return err
@@ -330,12 +356,15 @@ func (s *session) list(ctx context.Context, f *listFlags) error {
 		if err := s.printKeys(items, heading); err != nil {
 			return err
 		}
+		missing.add(page)
 		if left -= uint64(len(items)); left == 0 {
 			break
 		}
-		heading = nil
+		if len(items) > 0 {
+			heading = nil
+		}
 	}
-	return nil
+	return missing.err()
 }
 
 // printKeys prints a page of keys. heading is nil for all but the first page.
@@ -364,6 +393,9 @@ func (s *session) printKeys(items []api.KeyValue, heading []string) error {
 const pageSize = 1000
 
 func (s *session) countKeys(ctx context.Context, keys client.Range, f *listFlags, options []client.ReadOption) error {
+	if f.at.given() {
+		return cmdline.Usagef("-count cannot be combined with -at: use -rev")
+	}
 	if f.limit > 0 || f.keysOnly {
 		return cmdline.Usagef("-count counts all keys: remove -limit and -keys-only")
 	}
@@ -444,11 +476,26 @@ type readFlags struct {
 	maxStale    time.Duration
 	minRevision uint64
 	revision    uint64
+	at          momentFlag
 
 	levelFlag *cmdline.Setting
 }
 
 func (f *readFlags) settings() []*cmdline.Setting {
+	return append(f.levelSettings(), &cmdline.Setting{
+		Name: "rev", Arg: "N", NoEnv: true,
+		Usage: "read the store as it was at this revision",
+		Parse: cmdline.Count(&f.revision, 1, math.MaxInt64),
+	})
+}
+
+// pastSettings adds -at to the settings.
+func (f *readFlags) pastSettings() []*cmdline.Setting {
+	return append(f.settings(), f.at.setting("at", "read the keys as they were at this moment; it reaches further back than -rev"))
+}
+
+// levelSettings returns the flags for the consistency alone.
+func (f *readFlags) levelSettings() []*cmdline.Setting {
 	f.levelFlag = &cmdline.Setting{
 		Name: "consistency", Arg: "LEVEL", NoEnv: true,
 		Usage: "read consistency: linearizable sees every acknowledged write; strong does too, by going through the log; " +
@@ -467,11 +514,6 @@ func (f *readFlags) settings() []*cmdline.Setting {
 			Name: "min-revision", Arg: "N", NoEnv: true,
 			Usage: "wait until the serving node has reached this revision",
 			Parse: cmdline.Count(&f.minRevision, 1, math.MaxInt64),
-		},
-		{
-			Name: "rev", Arg: "N", NoEnv: true,
-			Usage: "read the store as it was at this revision",
-			Parse: cmdline.Count(&f.revision, 1, math.MaxInt64),
 		},
 	}
 }
@@ -497,6 +539,18 @@ func (f *readFlags) options() ([]client.ReadOption, error) {
 		options = append(options, client.MinRevision(f.minRevision))
 	}
 	return options, nil
+}
+
+// readOptions returns the options of a command with [readFlags.pastSettings].
+func (s *session) readOptions(ctx context.Context, f *readFlags) ([]client.ReadOption, error) {
+	options, err := f.options()
+	switch {
+	case err != nil || !f.at.given():
+		return options, err
+	case f.revision > 0:
+		return nil, cmdline.Usagef("-at and -rev are mutually exclusive")
+	}
+	return append(options, client.At(f.at.Moment)), s.requireHistory(ctx)
 }
 
 // noLeaderCodes are the error codes of reads that need a leader and find none.

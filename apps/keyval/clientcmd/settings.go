@@ -1,6 +1,7 @@
 package clientcmd
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -94,7 +95,7 @@ func (s *session) showSettings(ctx context.Context, known api.Settings, names []
 	rows := [][]string{{"SETTING", "VALUE"}}
 	var usage api.Usage
 	if slices.Contains(names, "history_revisions") || slices.Contains(names, "history_bytes") {
-		usage = s.anyUsage(ctx)
+		usage = *cmp.Or(s.anyStatus(ctx).Usage, &usage)
 	}
 	for _, name := range names {
 		rows = append(rows, []string{name, shownSetting(name, all[name]) + heldLimit(name, all[name], &usage)})
@@ -102,17 +103,17 @@ func (s *session) showSettings(ctx context.Context, known api.Settings, names []
 	return s.table(rows...)
 }
 
-// anyUsage returns the usage of the first node that reports it within a second, or the zero value.
-func (s *session) anyUsage(ctx context.Context) api.Usage {
+// anyStatus returns the status of the first node that reports it within a second, or the zero value.
+func (s *session) anyStatus(ctx context.Context) api.Status {
 	for _, endpoint := range s.endpoints {
 		soon, cancel := context.WithTimeout(ctx, time.Second)
 		status, err := s.Status(soon, endpoint)
 		cancel()
-		if err == nil && status.Usage != nil {
-			return *status.Usage
+		if err == nil {
+			return status
 		}
 	}
-	return api.Usage{}
+	return api.Status{}
 }
 
 // heldLimit describes the limit that replaces a setting while a client compacts the history.

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/forkbikash/keyval/core/command"
 )
@@ -127,6 +128,8 @@ func TestRollingUpgrade(t *testing.T) {
 		replace(first, binary) // the founder, of the first release, leads
 		replace(c.nodes[0], binary)
 		replace(last, c.program) // now one of today leads, and sends it what it missed
+		c.expectNoHistory()
+		upgraded := time.Now()
 		replace(last, binary)
 		for _, n := range c.nodes {
 			await(t, "the newest formats", func() error {
@@ -137,6 +140,7 @@ func TestRollingUpgrade(t *testing.T) {
 				return err
 			})
 		}
+		c.expectHistorySince(t.Context(), upgraded)
 		under("upgraded", func(*writes) {
 			kill9(c.nodes...)
 			c.startAll(c.nodes...)

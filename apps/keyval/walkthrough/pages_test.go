@@ -8,6 +8,8 @@ func TestAPI(t *testing.T) { walk(t, "docs/api.md") }
 
 func TestCommandLine(t *testing.T) { walk(t, "docs/cli.md") }
 
+func TestHistory(t *testing.T) { walk(t, "docs/history.md") }
+
 func TestLogStores(t *testing.T) { walk(t, "docs/log-stores.md") }
 
 func TestOperations(t *testing.T) { walk(t, "docs/operations.md") }

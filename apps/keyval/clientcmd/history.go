@@ -1,0 +1,404 @@
+package clientcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/moment"
+	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
+	entry "github.com/forkbikash/keyval/core/command"
+)
+
+const momentAbout = `A MOMENT is a revision, such as r123, or a time in the local zone, such as
+` + moment.Examples + `.
+`
+
+// momentFlag is a flag that takes a time or a revision.
+type momentFlag struct {
+	client.Moment
+	*cmdline.Setting
+}
+
+var revisionPattern = regexp.MustCompile(`^[rR]\d+$`)
+
+func (f *momentFlag) setting(name, usage string) *cmdline.Setting {
+	f.Setting = &cmdline.Setting{Name: name, Arg: "MOMENT", NoEnv: true, Usage: usage, Parse: func(text string) error {
+		if revisionPattern.MatchString(text) {
+			var revision uint64
+			err := cmdline.Count(&revision, 0, math.MaxInt64)(text[1:])
+			f.Moment = client.Revision(revision)
+			return err
+		}
+		t, err := moment.Parse(text, time.Now())
+		f.Moment = client.Time(t)
+		return momentError(text, err)
+	}}
+	return f.Setting
+}
+
+// momentError adds revisions to the spellings that an error of [moment.Parse] suggests. It drops the
+// text, which the caller prints too.
+func momentError(text string, err error) error {
+	if err == nil {
+		return nil
+	}
+	if ambiguous, is := errors.AsType[*moment.AmbiguousError](err); is && revisionPattern.MatchString("r"+text) {
+		ambiguous.Choices = append([]string{"r" + text}, ambiguous.Choices...)
+	}
+	return errors.New(strings.TrimPrefix(err.Error(), strconv.Quote(text)+" is "))
+}
+
+// given reports whether the command has the flag, and it was given.
+func (f *momentFlag) given() bool { return f.Setting != nil && f.Given() }
+
+// zonedTime formats a time in the local zone, in a form that a moment flag accepts.
+func zonedTime(t time.Time) string { return t.Local().Format("2006-01-02T15:04:05-07:00") }
+
+// describeMoment returns a revision and, if it is known, its time.
+func describeMoment(m api.Moment) string {
+	if m.Time.IsZero() {
+		return fmt.Sprintf("r%d", m.Revision)
+	}
+	return fmt.Sprintf("%s (r%d)", zonedTime(m.Time), m.Revision)
+}
+
+// withMessage adds the flag -m to a command that writes keys.
+func withMessage(cmd *command) *command {
+	var message string
+	cmd.settings = append(cmd.settings, &cmdline.Setting{
+		Name: "m", Arg: "TEXT", NoEnv: true,
+		Usage: "the reason for the change, which keyval history shows",
+		Parse: cmdline.Text(&message, api.CheckMessage),
+	})
+	run := cmd.run
+	cmd.run = func(ctx context.Context, s *session) error {
+		if message == "" {
+			return run(ctx, s)
+		}
+		if err := s.requireHistory(ctx); err != nil {
+			return err
+		}
+		return run(client.WithMessage(ctx, message), s)
+	}
+	return cmd
+}
+
+// requireHistory fails if a member runs a release without the history. Such a node would drop a
+// message, and the others would make the command retry until it times out. A new cluster gets a
+// second to learn the versions of its members.
+func (s *session) requireHistory(ctx context.Context) error {
+	for end := time.Now().Add(time.Second); ; time.Sleep(50 * time.Millisecond) {
+		status := s.anyStatus(ctx)
+		switch {
+		case status.MinVersion >= api.HistoryVersion, status.CommandVersion == 0: // 0: no node answered
+			return nil
+		case status.CommandVersion >= api.HistoryVersion && (!status.CaughtUp || status.Leader == nil): // it cannot tell
+			return nil
+		case time.Now().After(end):
+			return entry.ErrTooNew
+		}
+	}
+}
+
+// prefixFlag selects keys for a command that otherwise takes one KEY.
+type prefixFlag struct {
+	prefix string
+	flag   *cmdline.Setting
+}
+
+func (f *prefixFlag) setting() *cmdline.Setting {
+	f.flag = &cmdline.Setting{
+		Name: "prefix", Arg: "PREFIX", NoEnv: true,
+		Usage: "all keys with this prefix",
+		Parse: cmdline.Text(&f.prefix, cmdline.AnyText),
+	}
+	return f.flag
+}
+
+// keys returns the range that the argument or the flag selects. The default is all keys.
+func (f *prefixFlag) keys(s *session) (client.Range, error) {
+	switch {
+	case len(s.args) == 0:
+		return client.Prefix(f.prefix), nil
+	case f.flag.Given():
+		return client.Range{}, cmdline.Usagef("specify either %q or -prefix, not both", s.args[0])
+	}
+	return client.Key(s.args[0]), nil
+}
+
+const historyAbout = `Lists the changes of KEY, of the keys with a prefix, or of all keys, newest first. Deleted keys are
+included. Recent changes are all kept; of older ones, those of rarely changed keys are kept longest.
+A note on standard error says where the history begins, and from when it is complete.
+
+` + momentAbout
+
+// historyFlags are the flags of keyval history.
+type historyFlags struct {
+	prefixFlag
+	readFlags
+	since, until momentFlag
+	patch        bool
+	limit        uint64
+}
+
+// historyCommand is keyval history.
+func historyCommand() *command {
+	f := &historyFlags{}
+	return &command{
+		name: "history", args: "[KEY]", summary: "show who changed what, and when",
+		about:   historyAbout,
+		formats: []format{formatTable, formatJSON},
+		settings: append([]*cmdline.Setting{
+			f.prefixFlag.setting(),
+			f.since.setting("since", "only changes after this moment"),
+			f.until.setting("until", "only changes up to this moment"),
+			{Name: "p", NoEnv: true, Usage: "show the differences between the values", Parse: cmdline.Bool(&f.patch)},
+			{Name: "limit", Arg: "N", NoEnv: true, Usage: "list at most N changes", Parse: cmdline.Count(&f.limit, 1, math.MaxInt64)},
+		}, f.levelSettings()...),
+		run: func(ctx context.Context, s *session) error {
+			keys, err := f.keys(s)
+			if err != nil {
+				return err
+			}
+			options, err := f.options()
+			if err != nil {
+				return err
+			}
+			if f.since.given() {
+				options = append(options, client.Since(f.since.Moment))
+			}
+			if f.until.given() {
+				options = append(options, client.Until(f.until.Moment))
+			}
+			if err := s.requireHistory(ctx); err != nil {
+				return err
+			}
+			return s.history(ctx, keys, f, options)
+		},
+	}
+}
+
+func (s *session) history(ctx context.Context, keys client.Range, f *historyFlags, options []client.ReadOption) error {
+	limit := cmp.Or(f.limit, math.MaxInt64)
+	var listed uint64
+	var last api.History
+	for page, err := range s.History(ctx, keys, append(options, client.PageSize(int(min(limit, pageSize))))...) {
+		if err != nil {
+			return err
+		}
+		changes := page.Changes[:min(uint64(len(page.Changes)), limit-listed)]
+		if err := cmp.Or(s.printChanges(changes, f.patch, listed == 0), s.stdout.Flush()); err != nil {
+			return err
+		}
+		if last, listed = page, listed+uint64(len(changes)); listed == limit {
+			break
+		}
+	}
+	extent := "the history begins at " + describeMoment(last.Begin)
+	if last.Complete.Revision <= last.Begin.Revision {
+		extent += " and is complete"
+	} else {
+		extent += " and is complete after " + describeMoment(last.Complete)
+	}
+	if listed == 0 {
+		extent = "no changes found; " + extent
+	}
+	s.note("%s", extent)
+	return nil
+}
+
+// printChanges prints a page of changes. Only the first has a heading.
+func (s *session) printChanges(changes []api.Change, patch, first bool) error {
+	var rows [][]string
+	if first && len(changes) > 0 {
+		rows = append(rows, []string{"TIME", "REVISION", "AUTHOR", "CHANGE", "KEY", "VALUE", "MESSAGE"})
+	}
+	for i := range changes {
+		switch c := &changes[i]; {
+		case s.format == formatJSON:
+			if err := s.json(c); err != nil {
+				return err
+			}
+		case patch:
+			text := changeHeading(c) + "\n" + unifiedDiff(c.Key, side{c.Before, c.Approximate}, side{kv: c.After})
+			if !first || i > 0 {
+				text = "\n" + text
+			}
+			if _, err := s.stdout.WriteString(text); err != nil {
+				return err
+			}
+		default:
+			rows = append(rows, changeRow(c))
+		}
+	}
+	if s.format == formatJSON || patch {
+		return nil
+	}
+	return s.table(rows...)
+}
+
+func changeRow(c *api.Change) []string {
+	value := func(kv *api.KeyValue) string { return cell(string(kv.Value), cmdline.MaxShown) }
+	var kind, values string
+	switch {
+	case c.After == nil && c.Before == nil:
+		kind, values = "deleted", "-"
+	case c.After == nil:
+		kind, values = "deleted", value(c.Before)
+	case c.Before != nil:
+		kind, values = "changed", value(c.Before)+" -> "+value(c.After)
+	case c.After.Version > 1:
+		kind, values = "changed", "? -> "+value(c.After)
+	default:
+		kind, values = "created", value(c.After)
+	}
+	return []string{changeTime(c), fmt.Sprintf("r%d", c.Revision), optionalCell(c.Author), kind, cell(c.Key, len(c.Key)), values, optionalCell(c.Message)}
+}
+
+// changeHeading returns the line above the differences of a change.
+func changeHeading(c *api.Change) string {
+	heading := fmt.Sprintf("r%d", c.Revision)
+	if !c.Time.IsZero() {
+		heading += " at " + changeTime(c)
+	}
+	if c.Author != "" {
+		heading += " by " + optionalCell(c.Author)
+	}
+	if c.Message != "" {
+		heading += ": " + optionalCell(c.Message)
+	}
+	return heading
+}
+
+func changeTime(c *api.Change) string {
+	switch {
+	case c.Time.IsZero():
+		return "-"
+	case c.Approximate:
+		return "~" + zonedTime(c.Time)
+	}
+	return zonedTime(c.Time)
+}
+
+func optionalCell(text string) string {
+	if text == "" {
+		return "-"
+	}
+	return cell(text, len(text))
+}
+
+const diffAbout = `Compares KEY, the keys with a prefix, or all keys with their values at an earlier moment. Text is shown
+as a unified diff, and binary values by their sizes.
+
+` + momentAbout
+
+// diffCommand is keyval diff.
+func diffCommand() *command {
+	var prefix prefixFlag
+	var read readFlags
+	var from, to momentFlag
+	return &command{
+		name: "diff", args: "[KEY]", summary: "show what is different since a moment",
+		about:   diffAbout,
+		formats: []format{formatTable, formatJSON},
+		settings: append([]*cmdline.Setting{
+			prefix.setting(),
+			from.setting("from", "the earlier moment; required"),
+			to.setting("to", "compare with this moment in the recent history, instead of now"),
+		}, read.levelSettings()...),
+		run: func(ctx context.Context, s *session) error {
+			keys, err := prefix.keys(s)
+			if err != nil {
+				return err
+			}
+			options, err := read.options()
+			switch {
+			case err != nil:
+				return err
+			case !from.given():
+				return cmdline.Usagef("diff needs -from MOMENT, such as -from 2h or -from r123")
+			case to.given():
+				options = append(options, client.Until(to.Moment))
+			}
+			if err := s.requireHistory(ctx); err != nil {
+				return err
+			}
+			return s.printDiff(s.Diff(ctx, keys, from.Moment, options...), func(d *api.Difference) string {
+				return unifiedDiff(d.Key, side{d.Before, d.Unknown}, side{kv: d.After})
+			})
+		},
+	}
+}
+
+// printDiff prints differences as JSON, or as the text that describe returns.
+func (s *session) printDiff(pages iter.Seq2[api.Diff, error], describe func(*api.Difference) string) error {
+	incomplete := false
+	for page, err := range pages {
+		for i := 0; i < len(page.Items) && err == nil; i++ {
+			if s.format == formatJSON {
+				err = s.json(page.Items[i])
+			} else {
+				_, err = s.stdout.WriteString(describe(&page.Items[i]))
+			}
+		}
+		if err := cmp.Or(err, s.stdout.Flush()); err != nil {
+			return err
+		}
+		incomplete = incomplete || page.Incomplete
+	}
+	if incomplete {
+		s.note("warning: %s", missingDeletions)
+	}
+	return nil
+}
+
+const missingDeletions = "the history may lack keys that were deleted since that moment"
+
+// gaps collects what a listing at a moment could not tell.
+type gaps struct {
+	unknown    []string // the first few keys
+	count      int
+	incomplete bool
+}
+
+func (g *gaps) add(page api.Keys) {
+	for _, d := range page.Unknown {
+		if g.count++; len(g.unknown) < 100 {
+			g.unknown = append(g.unknown, d.Key)
+		}
+	}
+	g.incomplete = g.incomplete || page.Incomplete
+}
+
+// err returns an error if the listing has gaps, so that a script does not take it for complete.
+func (g *gaps) err() error {
+	switch {
+	case g.count > 0:
+		return fmt.Errorf("the history no longer tells what these keys were at that moment: %s", keyNames(g.unknown, g.count))
+	case g.incomplete:
+		return errors.New(missingDeletions)
+	}
+	return nil
+}
+
+// keyNames lists the first keys of count.
+func keyNames(keys []string, count int) string {
+	var names []string
+	for _, key := range keys {
+		names = append(names, strconv.Quote(key))
+	}
+	if count > len(keys) {
+		names = append(names, fmt.Sprintf("and %d more", count-len(keys)))
+	}
+	return strings.Join(names, ", ")
+}

@@ -1,0 +1,86 @@
+package clientcmd
+
+import (
+	"bytes"
+	"fmt"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/rogpeppe/go-internal/diff"
+
+	"github.com/forkbikash/keyval/client/api"
+)
+
+// maxDiffBytes is the size above which values are not compared line by line. Below it, the anchored
+// diff takes O(n log n) time for any input.
+const maxDiffBytes = 1 << 20
+
+// side is one of the two versions in a diff.
+type side struct {
+	kv      *api.KeyValue // nil if the key does not exist
+	unknown bool
+}
+
+func (v side) value() []byte {
+	if v.kv == nil {
+		return nil
+	}
+	return v.kv.Value
+}
+
+func (v side) label() string {
+	switch {
+	case v.unknown:
+		return "no longer known"
+	case v.kv == nil:
+		return "does not exist"
+	}
+	return fmt.Sprintf("r%d", v.kv.ModRevision)
+}
+
+// unifiedDiff describes how a key differs between two versions, in lines that are safe for a terminal.
+func unifiedDiff(key string, from, to side) string {
+	name := cell(key, len(key))
+	heading := fmt.Sprintf("--- %s (%s)\n+++ %s (%s)\n", name, from.label(), name, to.label())
+	a, b := from.value(), to.value()
+	switch {
+	case bytes.Equal(a, b):
+		return heading
+	case !isText(a) || !isText(b):
+		return heading + fmt.Sprintf("binary value: %d -> %d bytes\n", len(a), len(b))
+	case max(len(a), len(b)) > maxDiffBytes:
+		return heading + fmt.Sprintf("too large to compare: %d -> %d bytes\n", len(a), len(b))
+	}
+	// Most values have no final newline, which is worth a remark only if the other version has one.
+	if !bytes.HasSuffix(a, newline) && !bytes.HasSuffix(b, newline) {
+		a, b = terminated(a), terminated(b)
+	}
+	_, hunks, _ := bytes.Cut(diff.Diff("", a, "", b), []byte("\n+++ \n"))
+	return heading + escapeUnprintable(string(hunks))
+}
+
+var newline = []byte("\n")
+
+func terminated(text []byte) []byte {
+	if len(text) == 0 {
+		return nil
+	}
+	return append(text[:len(text):len(text)], '\n')
+}
+
+func isText(value []byte) bool { return utf8.Valid(value) && bytes.IndexByte(value, 0) < 0 }
+
+// escapeUnprintable writes unprintable characters, other than tabs and newlines, as Go escapes.
+func escapeUnprintable(text string) string {
+	var b strings.Builder
+	for _, r := range text {
+		if r == '\n' || r == '\t' || unicode.IsPrint(r) {
+			b.WriteRune(r)
+		} else {
+			b.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
+		}
+	}
+	return b.String()
+}

@@ -1,0 +1,245 @@
+package clientcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
+)
+
+// targetFlags select the keys of a revert or a purge, for which all keys are never the default.
+type targetFlags struct {
+	prefixFlag
+	all bool
+}
+
+func (f *targetFlags) settings() []*cmdline.Setting {
+	return []*cmdline.Setting{f.setting(), {Name: "all", NoEnv: true, Usage: "all keys", Parse: cmdline.Bool(&f.all)}}
+}
+
+func (f *targetFlags) target(s *session, name string) (client.Range, error) {
+	switch named := len(s.args) > 0 || f.flag.Given(); {
+	case f.all && named:
+		return client.Range{}, cmdline.Usagef("-all cannot be combined with a KEY or -prefix")
+	case f.all:
+		return client.Between("", ""), nil
+	case !named:
+		return client.Range{}, cmdline.Usagef("%s needs a KEY, -prefix PREFIX or -all", name)
+	case f.flag.Given() && f.prefix == "":
+		return client.Range{}, cmdline.Usagef("an empty prefix would %s all keys: to do that, use -all", name)
+	}
+	return f.keys(s)
+}
+
+const revertAbout = `Gives keys the values that they had at an earlier moment, brings back those that were deleted since,
+and deletes those that were created since, all at one new revision. Keys with a lease are skipped.
+
+-dry-run shows the differences, and prints a command that applies exactly those. If a key has changed
+in the meantime, that command changes nothing, lists the keys and exits with 3.
+
+` + momentAbout
+
+// revertCommand is keyval revert.
+func revertCommand() *command {
+	var f targetFlags
+	var to momentFlag
+	var o client.RevertOptions
+	cmd := &command{
+		name: "revert", args: "[KEY]", summary: "give keys their values of an earlier moment",
+		about:   revertAbout,
+		formats: []format{formatTable, formatJSON},
+		settings: append(f.settings(), []*cmdline.Setting{
+			to.setting("to", "the moment to go back to; required"),
+			{Name: "dry-run", NoEnv: true, Usage: "change nothing; show what would change", Parse: cmdline.Bool(&o.DryRun)},
+			{
+				Name: "expect", Arg: "REV", NoEnv: true,
+				Usage: "only if none of the keys has changed after this revision",
+				Parse: func(text string) error {
+					return cmdline.Count(&o.ExpectedRevision, 1, math.MaxInt64)(strings.TrimPrefix(text, "r"))
+				},
+			},
+			{Name: "partial", NoEnv: true, Usage: "skip keys whose earlier values are no longer known, instead of failing", Parse: cmdline.Bool(&o.Partial)},
+		}...),
+	}
+	cmd.run = func(ctx context.Context, s *session) error {
+		keys, err := f.target(s, cmd.name)
+		if err != nil {
+			return err
+		}
+		if !to.given() {
+			return cmdline.Usagef("revert needs -to MOMENT, such as -to 2h or -to r123")
+		}
+		if err := s.requireHistory(ctx); err != nil {
+			return err
+		}
+		done, err := s.Revert(ctx, keys, to.Moment, o)
+		if err == nil && o.DryRun {
+			err = s.printDiff(s.Diff(ctx, keys, client.Revision(done.To), client.Until(client.Revision(done.Revision)), client.Linearizable()), undoing)
+		}
+		if err != nil {
+			return revertFailure(err)
+		}
+		return s.reverted(cmd, done)
+	}
+	return withMessage(cmd)
+}
+
+// undoing describes what a revert does to a key.
+func undoing(d *api.Difference) string {
+	switch {
+	case d.Before != nil && d.Before.Lease != "", d.After != nil && d.After.Lease != "":
+		return "skipping " + cell(d.Key, len(d.Key)) + ": it has or had a lease\n"
+	case d.Unknown:
+		return "skipping " + cell(d.Key, len(d.Key)) + ": its earlier value is no longer known\n"
+	}
+	return unifiedDiff(d.Key, side{kv: d.After}, side{kv: d.Before})
+}
+
+// reverted prints the result of a revert or of its dry run.
+func (s *session) reverted(cmd *command, done api.Reverted) error {
+	if s.format == formatJSON {
+		return s.json(done)
+	}
+	counts := fmt.Sprintf("%d written, %d deleted", done.Written, done.Deleted)
+	if done.Skipped > 0 {
+		counts += fmt.Sprintf(", %d skipped", done.Skipped)
+	}
+	switch changed := keyCount(done.Written + done.Deleted); {
+	case done.Written+done.Deleted == 0 && done.Skipped == 0:
+		return s.line(fmt.Sprintf("nothing to revert: at revision %d, the keys are as they were at r%d", done.Revision, done.To))
+	case !done.DryRun:
+		return s.line(fmt.Sprintf("reverted %s to r%d (%s), revision %d", changed, done.To, counts, done.Revision))
+	default:
+		return s.line(fmt.Sprintf("would revert %s to r%d (%s), as of revision %d; to apply exactly this, run:\n  %s",
+			changed, done.To, counts, done.Revision, s.applyCommand(cmd, done)))
+	}
+}
+
+// applyCommand returns the command line that carries out a dry run.
+func (s *session) applyCommand(cmd *command, dry api.Reverted) string {
+	words := []string{"keyval", cmd.name}
+	for _, f := range cmd.settings {
+		switch {
+		case !f.Given(), slices.Contains([]string{"to", "dry-run", "expect"}, f.Name):
+		case !f.IsBoolFlag():
+			words = append(words, "-"+f.Name, shellWord(f.String()))
+		case f.String() == "true":
+			words = append(words, "-"+f.Name)
+		default:
+			words = append(words, "-"+f.Name+"="+f.String())
+		}
+	}
+	words = append(words, fmt.Sprintf("-to r%d -expect %d", dry.To, dry.Revision))
+	for _, key := range s.args {
+		if strings.HasPrefix(key, "-") {
+			words = append(words, "--")
+		}
+		words = append(words, shellWord(key))
+	}
+	return strings.Join(words, " ")
+}
+
+var plainWord = regexp.MustCompile(`^[\w./:,@+-]+$`)
+
+// shellWord quotes text for a POSIX shell, without unprintable characters.
+func shellWord(text string) string {
+	switch {
+	case plainWord.MatchString(text):
+		return text
+	case isText([]byte(text)) && !strings.ContainsAny(text, "\n\t") && escapeUnprintable(text) == text:
+		return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+	}
+	quoted := []byte("$'")
+	for _, c := range []byte(text) {
+		if c < ' ' || c > '~' || c == '\'' || c == '\\' {
+			quoted = fmt.Appendf(quoted, `\%03o`, c)
+		} else {
+			quoted = append(quoted, c)
+		}
+	}
+	return string(quoted) + "'"
+}
+
+// revertFailure lists the keys that prevented a revert.
+func revertFailure(err error) error {
+	refused, is := errors.AsType[*client.Error](err)
+	if !is || errors.Is(err, client.ErrUnknownOutcome) {
+		return err
+	}
+	count, keys := keyCount(uint64(max(0, refused.Count))), keyNames(refused.KeyNames(), refused.Count)
+	switch {
+	case errors.Is(err, client.ErrConflict):
+		return cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("nothing was reverted, because %s changed after the expected revision: %s; repeat the dry run", count, keys)}
+	case !errors.Is(err, client.ErrHistoryIncomplete):
+		return err
+	case refused.Count == 0:
+		return errors.New("nothing was reverted, because " + missingDeletions + "; choose a later one, or use -partial to revert the known keys")
+	}
+	return fmt.Errorf("nothing was reverted, because the history lacks the earlier values of %s: %s; choose a later moment, or use -partial to skip those", count, keys)
+}
+
+const purgeAbout = `Removes all earlier versions of keys from the history on every node, for example a leaked secret. The
+current value stays, so change or delete the key first. A purge cannot be undone, and needs the right
+settings. Watchers that have not yet seen the last purged change must list their keys again.
+
+Existing backups and exports still hold the old versions.
+`
+
+// purgeCommand is keyval purge.
+func purgeCommand() *command {
+	var f targetFlags
+	var yes bool
+	return &command{
+		name: "purge", args: "[KEY]", summary: "remove earlier versions of keys for good",
+		about:   purgeAbout,
+		formats: []format{formatTable, formatJSON}, settings: append(f.settings(), yesSetting(&yes)),
+		run: func(ctx context.Context, s *session) error {
+			keys, err := f.target(s, "purge")
+			if err != nil {
+				return err
+			}
+			if err := s.requireHistory(ctx); err != nil {
+				return err
+			}
+			if err := s.confirm(ctx, "a purge cannot be undone"+s.remaining(ctx, keys), yes); err != nil {
+				return err
+			}
+			done, err := s.Purge(ctx, keys)
+			if err != nil {
+				return err
+			}
+			s.note("existing backups and exports still hold the purged versions, and a restore brings them back")
+			switch {
+			case s.format == formatJSON:
+				return s.json(done)
+			case done.Versions == 1:
+				return s.line("purged 1 version")
+			}
+			return s.line("purged", done.Versions, "versions")
+		},
+	}
+}
+
+// remaining returns the part of the warning about the current values that a purge leaves.
+func (s *session) remaining(ctx context.Context, keys client.Range) string {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	switch n, _, err := s.Count(ctx, keys, client.Linearizable()); {
+	case err != nil: // a purge needs no permission to read
+		return ", and current values stay"
+	case n == 0:
+		return ""
+	case n == 1:
+		return ", and the current value stays: if it is the secret, change or delete the key first"
+	default:
+		return ", and the current values of " + keyCount(n) + " stay: if one is the secret, change or delete it first"
+	}
+}
