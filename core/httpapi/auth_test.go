@@ -370,6 +370,7 @@ func TestRules(t *testing.T) {
 		{"ben", "GET", "/status", ""},
 		{"ben", "GET", "/cluster", ""},
 		{"ben", "GET", "/overview", ""},
+		{"ben", "GET", "/timeline", ""},
 		{"anna", "DELETE", "/cluster/n9", ""},
 		{"anna", "PATCH", "/cluster/n9", `{"votes":false}`},
 		{"anna", "POST", "/leader", `{"id":"n1"}`},

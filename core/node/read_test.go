@@ -38,20 +38,20 @@ func (n *testNode) read(t *testing.T, within time.Duration, o ReadOptions) (time
 	return n.ReadBarrier(ctx, o)
 }
 
-// witness checks reads against what was seen before they began.
-type witness struct {
+// readWitness checks reads against what was seen before they began.
+type readWitness struct {
 	mu            sync.Mutex
 	acked, linear uint64 // newest revisions of writes, and of linearizable reads as well
 	served        map[string]int
 }
 
-func (h *witness) floors() (acked, linear uint64) {
+func (h *readWitness) floors() (acked, linear uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.acked, h.linear
 }
 
-func (h *witness) add(what string, revision uint64, linearizable, write bool) {
+func (h *readWitness) add(what string, revision uint64, linearizable, write bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.served[what]++
@@ -71,7 +71,7 @@ func TestReadsShowWhatWasAcknowledged(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T, net *network) {
 				nodes := net.cluster(3 + 2*int(seed%2))
-				h := &witness{served: map[string]int{}}
+				h := &readWitness{served: map[string]int{}}
 				ctx, stop := context.WithCancel(t.Context())
 				var clients sync.WaitGroup
 				for _, n := range nodes {
@@ -95,7 +95,7 @@ func TestReadsShowWhatWasAcknowledged(t *testing.T) {
 	}
 }
 
-func keepWriting(ctx context.Context, n *testNode, h *witness) {
+func keepWriting(ctx context.Context, n *testNode, h *readWitness) {
 	for ctx.Err() == nil {
 		short, cancel := context.WithTimeout(ctx, time.Second)
 		result, err := n.Propose(short, command.Write(command.Put([]byte("k"), []byte("v"))))
@@ -107,7 +107,7 @@ func keepWriting(ctx context.Context, n *testNode, h *witness) {
 	}
 }
 
-func keepReading(ctx context.Context, t *testing.T, n *testNode, o ReadOptions, h *witness) {
+func keepReading(ctx context.Context, t *testing.T, n *testNode, o ReadOptions, h *readWitness) {
 	for ctx.Err() == nil {
 		acked, floor := h.floors()
 		if o.Consistency == ReadLeader {
