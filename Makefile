@@ -213,7 +213,7 @@ bench-millions: build tools-etcd ## measure one node with many keys, beside etcd
 bench-handovers: ## count the goroutines and threads that a write wakes, and each line that does it: CLIENTS=64
 	@cd bench/handovers && $(GO) run . -clients '$(CLIENTS)' $(HANDOVERS_FLAGS)
 
-pictures: build ## retake the screenshots in docs/learn and docs/web, in three minutes: needs Chromium
+pictures: build ## retake the screenshots in docs/learn and docs/web, in seven minutes: needs Chromium
 	cd robustness/pages && CI=true KEYVAL_DOCS=$(CURDIR)/docs KEYVAL_TEST_BINARY=$(CURDIR)/bin/keyval \
 		$(GO) test -tags long -count=1 -timeout 30m -v -run '^TestPictures' .
 

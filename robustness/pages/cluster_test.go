@@ -32,11 +32,11 @@ func start(t *testing.T, nodes int) *fleet.Cluster {
 func page(c *fleet.Cluster, i int, view string) string { return c.Endpoints()[i] + "/ui/#/" + view }
 
 // ask sends a request to the API, and fails unless the answer is 200. It repeats a request that was not
-// carried out since the cluster had no leader or too much to do.
-func ask(t *testing.T, method, address, body string) string {
+// carried out since the cluster had no leader or too much to do. Header has pairs of names and values.
+func ask(t *testing.T, method, address, body string, header ...string) string {
 	t.Helper()
 	for end := time.Now().Add(waitLimit); ; time.Sleep(50 * time.Millisecond) {
-		status, answer := askOnce(t, method, address, body)
+		status, answer := askOnce(t, method, address, body, header...)
 		if status == http.StatusOK {
 			return answer
 		}
@@ -46,11 +46,14 @@ func ask(t *testing.T, method, address, body string) string {
 	}
 }
 
-func askOnce(t *testing.T, method, address, body string) (status int, answer string) {
+func askOnce(t *testing.T, method, address, body string, header ...string) (status int, answer string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, address, bytes.NewBufferString(body))
 	if err != nil {
 		t.Fatal(err)
+	}
+	for i := 0; i < len(header); i += 2 {
+		r.Header.Set(header[i], header[i+1])
 	}
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {

@@ -3,10 +3,15 @@
 package pages
 
 import (
+	"context"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
@@ -78,12 +83,14 @@ func TestPicturesOfPage(t *testing.T) {
 	c := start(t, 3)
 	node := c.Endpoints()[0]
 	ask(t, "POST", node+"/key", `{"config/cache.json":"{}","config/mail.json":"{}","motd":"Welcome!","services/web/port":"8443"}`)
-	for _, hosts := range []string{`"a.example"`, `"a.example","b.example"`, `"a.example","c.example"`} {
-		ask(t, "PUT", node+"/key/config/web.json", `{"port":8443,"hosts":[`+hosts+`],"limits":{"rate":100,"burst":20}}`)
+	for _, v := range []struct{ hosts, message string }{
+		{`"a.example"`, ""}, {`"a.example","b.example"`, "add a second host"}, {`"a.example","c.example"`, "replace b, whose disk failed"},
+	} {
+		ask(t, "PUT", node+"/key/config/web.json", `{"port":8443,"hosts":[`+v.hosts+`]}`, "Keyval-Message", v.message)
 	}
 	keys := open(t, page(c, 0, "keys/config%2F?key=config%2Fweb%2Ejson"))
 	keys.emulate(1100, "dark")
-	keys.size(1100, 600)
+	keys.size(1100, 800)
 	keys.sees("3 versions")
 	save(t, do(keys, chromedp.CaptureScreenshot()), filepath.Join(docs, "web", "keys.png"))
 
@@ -94,4 +101,57 @@ func TestPicturesOfPage(t *testing.T) {
 	cluster.sees("check the machine and the log of node2")
 	cluster.until("two are well, and what led to that is over", "document.querySelectorAll('.badge.state.good').length === 2 && document.querySelectorAll('.findings li').length === 2")
 	save(t, do(cluster, chromedp.CaptureScreenshot()), filepath.Join(docs, "web", "cluster.png"))
+}
+
+// The charts need minutes of figures, so this test lets time pass.
+func TestPicturesOfTimeline(t *testing.T) {
+	docs := needDocs(t)
+	c := start(t, 3)
+	leader, err := c.Leader(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	survivor, other := (leader+1)%3, (leader+2)%3
+	node := c.Endpoints()[survivor]
+	ask(t, "PUT", node+"/key/config/db.json", `{"pool":40,"timeout":"5s"}`)
+	ctx, stop := context.WithCancel(t.Context())
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	defer stop()
+	for i := range 30 {
+		clients.Go(func() { reportStatus(ctx, fmt.Sprintf("%s/key/status/worker-%d", node, i)) })
+	}
+	time.Sleep(100 * time.Second)
+	ask(t, "PUT", node+"/key/config/db.json", `{"pool":400,"timeout":"5s"}`, "Keyval-Message", "raise the pool size for the sale")
+	time.Sleep(15 * time.Second)
+	c.Kill(leader)
+	c.Kill(other)
+	time.Sleep(19 * time.Second)
+	for _, i := range []int{leader, other} {
+		if err := c.Restart(t.Context(), i); err != nil {
+			t.Fatal(err)
+		}
+	}
+	time.Sleep(65 * time.Second)
+
+	p := open(t, page(c, survivor, "timeline?range=3m"))
+	p.emulate(1200, "light")
+	p.size(1200, 1090)
+	p.sees("Writes were unavailable")
+	p.drag(0.38, 0.68)
+	p.sees("Clear selection")
+	p.sees(`"pool": 400`)
+	p.sees("All 3 members are healthy")
+	p.until("the change is marked, and all are counted", "document.querySelector('.marker.key') && !document.body.innerText.includes('Reading the changes')")
+	save(t, do(p, chromedp.CaptureScreenshot()), filepath.Join(docs, "web", "timeline.png"))
+}
+
+// reportStatus writes a key twice a second until ctx ends. It ignores failures, which the timeline is to show.
+func reportStatus(ctx context.Context, address string) {
+	for ; ctx.Err() == nil; time.Sleep(500 * time.Millisecond) {
+		r, _ := http.NewRequestWithContext(ctx, http.MethodPut, address, strings.NewReader(time.Now().Format(time.RFC3339Nano))) // the address is valid
+		if resp, err := http.DefaultClient.Do(r); err == nil {
+			_ = resp.Body.Close()
+		}
+	}
 }

@@ -55,8 +55,10 @@ func TestEdit(t *testing.T) {
 	p.click("New key")
 	p.enter("dialog input", "motd")
 	p.enter("dialog textarea", "mine\nsecond line")
+	p.enter("dialog [name=message]", "100% <b>größer</b>")
 	p.click("Create")
 	p.sees("revision 1")
+	p.sees("100% <b>größer</b>")
 	if got := ask(t, "GET", node+"/key/motd", ""); got != `{"motd":"mine\nsecond line"}`+"\n" {
 		t.Fatalf("after the key was created: %q", got)
 	}
@@ -81,6 +83,13 @@ func TestEdit(t *testing.T) {
 	p.until("there is a question", "document.querySelector('dialog')")
 	p.click("Delete")
 	p.sees("This key was deleted.")
+	p.click("Keys")
+	p.sees("There are no keys yet.")
+	p.click("Deleted keys")
+	p.until("the deleted key is listed", "document.querySelector('.deleted a')?.innerText.startsWith('motd')")
+	p.eval("document.querySelector('.deleted a').click()")
+	p.until("its history ends with the deletion", "document.querySelector('.versions li')?.innerText.startsWith('deleted')")
+	p.picture("deleted key")
 	p.click("Restore revision 3")
 	p.until("there is a question", "document.querySelector('dialog')")
 	p.click("Restore")
@@ -193,7 +202,7 @@ func TestVersions(t *testing.T) {
 	ask(t, "PUT", node+"/key/port", "value 6")
 	p.sees("6 versions")
 	p.until("the choice stays", "document.activeElement === "+from+" && "+from+".value === '2'")
-	if got := p.eval("performance.getEntriesByType('resource').filter((r) => r.name.includes('since=0&')).length"); got != 1.0 {
+	if got := p.eval("performance.getEntriesByType('resource').filter((r) => r.name.includes('/history?') && !r.name.includes('since_revision')).length"); got != 1.0 {
 		t.Errorf("all versions were read %v times, want once", got)
 	}
 }

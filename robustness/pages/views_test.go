@@ -18,11 +18,12 @@ func TestViews(t *testing.T) {
 	lease := grant(t, node)
 	ask(t, "PUT", node+"/key/_locks/deploy/"+lease+"?lease="+lease, "ann at laptop")
 	for name, view := range map[string]struct{ address, shows string }{
-		"cluster": {"cluster", "All 3 members are healthy"},
-		"keys":    {"keys", "6 keys in total"},
-		"value":   {"keys/?key=config%2Ejson", "Restore revision 1"},
-		"leases":  {"leases", "ann at laptop"},
-		"watch":   {"watch", "Live"},
+		"timeline": {"timeline", "The history begins at"},
+		"cluster":  {"cluster", "All 3 members are healthy"},
+		"keys":     {"keys", "6 keys in total"},
+		"value":    {"keys/?key=config%2Ejson", "Restore revision 1"},
+		"leases":   {"leases", "ann at laptop"},
+		"watch":    {"watch", "Live"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := open(t, page(c, 1, view.address))
@@ -58,7 +59,7 @@ func TestClusterDies(t *testing.T) {
 	p.until("the title shows the health", "document.title === '✓ Healthy · Cluster · keyval'")
 	p.click("Keys")
 	c.Kill(leader)
-	for _, view := range []string{"Keys", "Leases", "Watch"} {
+	for _, view := range []string{"Timeline", "Keys", "Leases", "Watch"} {
 		p.click(view)
 		warning := fmt.Sprintf("node%d is not responding", leader)
 		p.until("the title warns", "document.title === "+quote("⚠ "+warning+" · "+view+" · keyval"))

@@ -1,5 +1,6 @@
 // @ts-check
 // Calls to the public HTTP API. URLs are relative, because a proxy may serve the node under a path prefix.
+import { escape, fromText, fromWire } from './bytes.js'
 
 /** The window event that signals that authentication is required. */
 export const loginRequired = 'keyval-login-required'
@@ -7,7 +8,8 @@ export const loginRequired = 'keyval-login-required'
 /** An error response of the API, or the reason that there was no response. */
 export class Problem extends Error {
   /**
-   * @param {{status?: number, code?: string, detail?: string, outcome?: string, oldest_revision?: number}} details
+   * @param {{status?: number, code?: string, detail?: string, outcome?: string, oldest_revision?: number,
+ *   keys?: string[], count?: number, encoding?: string}} details
    * @param {string} [fallback]
    */
   constructor(details, fallback = '') {
@@ -16,6 +18,8 @@ export class Problem extends Error {
     this.code = details.code ?? ''
     this.unknown = details.outcome === 'unknown'
     this.oldest = details.oldest_revision ?? 0
+    this.keys = (details.keys ?? []).map((key) => fromWire(key, details.encoding)) // the first of those that prevent a revert
+    this.keyCount = details.count ?? this.keys.length
   }
 }
 
@@ -82,21 +86,22 @@ async function read(response) {
 
 /**
  * @param {string} path with its query
- * @param {{method?: string, body?: unknown, timeout?: number, signal?: AbortSignal, discard?: boolean}} [options]
- *   discard drops a successful response unread, for example one that contains a secret
+ * @param {{method?: string, body?: unknown, timeout?: number, signal?: AbortSignal, discard?: boolean, message?: string, readOnly?: boolean}} [options]
+ *   discard drops a successful response unread, for example one that contains a secret; message goes into the history of a write
  * @returns {Promise<any>} the parsed response
  */
-export async function call(path, { method = 'GET', body, timeout = 15_000, signal, discard } = {}) {
+export async function call(path, { method = 'GET', body, timeout = 15_000, signal, discard, message, readOnly = method === 'GET' } = {}) {
   const limits = [AbortSignal.timeout(timeout)]
   if (signal) limits.push(signal)
   try {
-    const response = await send(path, { method, body: body === undefined ? undefined : JSON.stringify(body), signal: AbortSignal.any(limits) })
+    const headers = message ? { 'Keyval-Message': escape(fromText(message)) } : undefined
+    const response = await send(path, { method, headers, body: body === undefined ? undefined : JSON.stringify(body), signal: AbortSignal.any(limits) })
     return await (discard ? response.body?.cancel() : read(response))
   } catch (err) {
     if (err instanceof Problem || signal?.aborted) throw err
     const timedOut = err instanceof DOMException && err.name === 'TimeoutError'
     const reason = timedOut ? `the node did not respond within ${timeout / 1000} seconds` : 'the node is not responding'
-    throw new Problem(method === 'GET' ? {} : { outcome: 'unknown' }, method === 'GET' ? reason : `${reason}; the change may still have been applied`)
+    throw new Problem(readOnly ? {} : { outcome: 'unknown' }, readOnly ? reason : `${reason}; the change may still have been applied`)
   }
 }
 

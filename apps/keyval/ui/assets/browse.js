@@ -4,15 +4,17 @@ import { messageOf, sleep } from './api.js'
 import { escape, fromText, name, toText, unescape } from './bytes.js'
 import { el, show } from './dom.js'
 import { edit } from './edit.js'
+import { historyFailure, scanChanges } from './history.js'
 import { canReadAll, permissionList, readableIn, writableIn } from './permissions.js'
 import { query } from './ranges.js'
 import { countKeys, listFolder, listFolderIn, maxPage, search, waitForChange } from './store.js'
-import { count, number } from './text.js'
+import { count, number, time } from './text.js'
 
 /** @typedef {import('./bytes.js').Bytes} Bytes */
 /**
  * @typedef {{prefix: Bytes, find: Bytes, pages: number}} Query pages grows with each "Show more"
  * @typedef {{entries: import('./store.js').Entry[], more: boolean, total: number, scanned: number, revision: number}} Listing
+ * @typedef {{changes: import('./history.js').Change[], note: string}} Deleted the deletions of keys that no longer exist
  */
 
 /**
@@ -25,6 +27,12 @@ export function addressOf(prefix, key, find) {
   return `#/keys/${escape(prefix)}${params && `?${params}`}`
 }
 
+/**
+ * Returns the address of a key in its folder.
+ * @param {Bytes} key
+ */
+export const keyAddress = (key) => addressOf(folderOf(key), key)
+
 /** @param {string} rest the part of an address after #/keys/ */
 export function parseAddress(rest) {
   const [, prefix = '', find = '', key] = /^([^?]*)\??(?:find=([^&]*)&?)?(?:key=(.*))?$/.exec(rest) ?? []
@@ -35,6 +43,8 @@ const pageSize = 100
 const maxPages = (maxPage / pageSize) - 1
 const scannedPerPage = 100_000 // names that a search reads before it offers to continue
 const typingDelay = 200 // ms
+/** @type {Deleted} */
+const searching = { changes: [], note: 'Searching the history…' }
 
 /**
  * Shows a list of keys in a panel, and keeps it up to date.
@@ -50,6 +60,8 @@ export function keyList(panel) {
   let listing
   /** @type {unknown} */
   let failure
+  /** @type {Deleted | undefined} undefined unless the user has asked for them */
+  let deleted
 
   const prefixInput = searchField('grow', 'Key prefix', (text) => addressOf(text, selected, q.find))
   const findInput = searchField('find', 'Search within names', (text) => addressOf(q.prefix, selected, text))
@@ -63,7 +75,15 @@ export function keyList(panel) {
     breadcrumbs(q.prefix),
     !!failure && el('p.notice.bad', null, `${listing ? 'This list may be out of date' : 'Cannot list the keys'}: ${messageOf(failure)}.`),
     listing ? listView(q, listing, selected, () => restart({ ...q, pages: q.pages + 1 })) : !failure && el('p.empty', null, q.find ? 'Searching…' : 'Loading…'),
+    listing && readableIn(q.prefix).length > 0 && el('div.deleted', { 'data-key': 'deleted' },
+      el('button.plain.toggle', { type: 'button', 'aria-expanded': String(Boolean(deleted)), onclick: toggleDeleted }, 'Deleted keys'),
+      deleted && deletedView(q, deleted, selected)),
   )
+  const toggleDeleted = () => {
+    deleted = deleted ? undefined : searching
+    draw()
+    if (deleted) void restart(q)
+  }
 
   /** @param {Query} next */
   const restart = async (next) => {
@@ -78,6 +98,13 @@ export function keyList(panel) {
         listing = loaded
         failure = undefined
         draw()
+        if (deleted) {
+          const found = await findDeleted(next, signal)
+          if (signal.aborted) return
+          deleted &&= found
+          draw()
+          await sleep(2000, signal)
+        }
         await waitUntilStale(next, loaded, signal)
       } catch (err) {
         if (signal.aborted) return
@@ -98,6 +125,7 @@ export function keyList(panel) {
       selected = key
       if (q.pages === 0 || prefix !== q.prefix || find !== q.find) {
         listing = failure = undefined
+        deleted &&= searching
         if (document.activeElement !== prefixInput) prefixInput.value = toText(prefix) ?? name(prefix)
         if (document.activeElement !== findInput) findInput.value = toText(find) ?? name(find)
         newKey.hidden = writableIn(prefix).length === 0
@@ -137,6 +165,35 @@ async function load({ prefix, find, pages }, signal) {
   }
   return { ...totals, ...await (canReadAll(prefix) ? listFolder(prefix, limit, signal) : listFolderIn(prefix, ranges, limit, signal)) }
 }
+
+/**
+ * Finds the keys whose last change in the history is a deletion, newest first.
+ * @param {Query} q
+ * @param {AbortSignal} signal
+ * @returns {Promise<Deleted>}
+ */
+async function findDeleted({ prefix, find }, signal) {
+  try {
+    const { byKey, unread } = await scanChanges(readableIn(prefix), prefix, {}, signal)
+    const all = [...byKey.values()].map(([last]) => last).filter((c) => !c.after && fold(c.key).includes(fold(find))).sort((a, b) => b.revision - a.revision)
+    const note = unread.length > 0 || all.length > pageSize ? 'There may be more. Enter a longer prefix to see them.' : all.length === 0 ? 'The history has no deleted keys here.' : ''
+    return { changes: all.slice(0, pageSize), note }
+  } catch (err) {
+    return { changes: [], note: historyFailure(err) }
+  }
+}
+
+/**
+ * @param {Query} q
+ * @param {Deleted} deleted
+ * @param {Bytes | null} selected
+ */
+const deletedView = (q, { changes, note }, selected) => [
+  el('ul.entries', null, changes.map(({ key, at }) => el('li', { 'data-key': escape(key) },
+    el('a', { href: addressOf(q.prefix, key, q.find), 'aria-current': key === selected && 'true' },
+      name(key.slice(folderOf(q.prefix).length)) || name(key), !!at && el('span.muted', null, `deleted at ${time(at)}`))))),
+  note && el('p.muted', null, note),
+]
 
 /**
  * Prepares a name for a case-insensitive comparison.

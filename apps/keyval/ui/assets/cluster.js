@@ -36,7 +36,7 @@ function draw(main, { verdict, last, before, failure }) {
  * Links to the pages of the other members.
  * @param {Overview} o
  */
-function otherMembers(o) {
+export function otherMembers(o) {
   const others = o.cluster.members.filter((m) => m.id !== o.node_id && m.http_addr)
   if (others.length === 0) return null
   return el('p.row', null, 'Try another member: ', others.map((m) => el('a.button', { href: pageOf(o, m) }, m.id)))

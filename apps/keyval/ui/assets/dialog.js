@@ -6,18 +6,26 @@ import { sentence } from './text.js'
 /**
  * Opens a dialog with a form, and closes it after a successful submit.
  * @param {string} title
- * @param {(form: {close: () => void, fail: (...content: import('./dom.js').Children[]) => void}) => {body: import('./dom.js').Children[], action: string, danger?: boolean,
+ * @param {(form: {close: () => void, fail: (...content: import('./dom.js').Children[]) => void, allow: (allowed: boolean) => void, closed: AbortSignal}) =>
+ *   {body: import('./dom.js').Children[], action: string, danger?: boolean,
  *   submit: (closed: AbortSignal) => Promise<boolean | void>, wide?: boolean, typed?: () => string}} build submit returns false to keep the dialog open;
- *   typed returns the input that closing it would discard
+ *   typed returns the input that closing it would discard; allow enables or disables the action
  */
 export function openDialog(title, build) {
   const dialog = /** @type {HTMLDialogElement} */ (document.createElement('dialog'))
   const problem = el('div.problem', { role: 'alert' })
   const close = () => dialog.close()
-  const fail = (/** @type {import('./dom.js').Children[]} */ ...content) => show(problem, el('div.notice.bad', null, ...content))
-  const { body, action, danger, submit, wide, typed } = build({ close, fail })
-  const button = /** @type {HTMLButtonElement} */ (el('button.primary', { type: 'submit', class: danger ? 'primary danger' : 'primary' }, action))
+  const fail = (/** @type {import('./dom.js').Children[]} */ ...content) => {
+    show(problem, el('div.notice.bad', null, ...content))
+    dialog.scrollTop = 0
+  }
+  const button = /** @type {HTMLButtonElement} */ (el('button.primary', { type: 'submit' }))
   const closed = new AbortController()
+  let allowed = true
+  const allow = (/** @type {boolean} */ now) => { button.disabled = !(allowed = now) }
+  const { body, action, danger, submit, wide, typed } = build({ close, fail, allow, closed: closed.signal })
+  button.append(action)
+  button.classList.toggle('danger', Boolean(danger))
   const onsubmit = async (/** @type {Event} */ event) => {
     event.preventDefault()
     button.disabled = true
@@ -27,7 +35,7 @@ export function openDialog(title, build) {
     } catch (err) {
       fail(sentence(messageOf(err)))
     } finally {
-      button.disabled = false
+      button.disabled = !allowed
     }
   }
   if (wide) dialog.className = 'wide'

@@ -1,5 +1,6 @@
 // @ts-check
 import { el } from './dom.js'
+import { readable } from './formats.js'
 import { count } from './text.js'
 
 /** @typedef {[kind: string, line: string]} Line kind is "-" for a removed line, "+" for an added one, and " " for an unchanged one */
@@ -89,11 +90,15 @@ const maxLines = 2000 // lines; many more take seconds to render
 const kinds = /** @type {Record<string, [string, string]>} */ ({ '-': ['del', 'removed: '], '+': ['ins', 'added: '], ' ': ['span', ''] })
 
 /**
- * @param {string} a
- * @param {string} b
+ * Shows how two values differ, in the best format that fits both.
+ * @param {import('./bytes.js').Bytes | undefined} a undefined if the key did not exist
+ * @param {import('./bytes.js').Bytes | undefined} b
+ * @param {string} [title] for screen readers
  */
-export function differenceView(a, b) {
-  const lines = difference(a, b)
+export function valueDifference(a, b, title = 'Difference') {
+  const [x, y] = readable(a ?? b ?? '', b ?? a ?? '')
+  const whole = (/** @type {string} */ kind) => x.split('\n').map((line) => /** @type {Line} */ ([kind, line]))
+  const lines = a === undefined ? whole('+') : b === undefined ? whole('-') : difference(x, y)
   if (lines.every(([kind]) => kind === ' ')) return el('p.muted', null, 'No differences.')
   const near = lines.map((_, i) => lines.slice(Math.max(0, i - contextLines), i + contextLines + 1).some(([kind]) => kind !== ' '))
   /** @type {HTMLElement[]} */
@@ -106,6 +111,6 @@ export function differenceView(a, b) {
     else if (i === 0 || near[i - 1]) shown.push(el('span.muted', null, '⋯\n'))
   }
   const rest = lines.slice(i).filter(([kind]) => kind !== ' ').length
-  return el('pre.difference', { tabindex: '0', role: 'region', 'aria-label': 'Difference' }, shown,
+  return el('pre.difference', { tabindex: '0', role: 'region', 'aria-label': title }, shown,
     rest > 0 && el('span.muted', null, `⋯ ${count(rest, 'more line differs', 'more lines differ')}\n`))
 }

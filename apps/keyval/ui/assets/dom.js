@@ -22,6 +22,24 @@ export function el(name, attributes, ...children) {
   const [tag, ...classes] = name.split('.')
   const node = document.createElement(tag)
   if (classes.length > 0) node.className = classes.join(' ')
+  return fill(node, attributes, children)
+}
+
+/**
+ * Like el, for an SVG element.
+ * @param {string} tag
+ * @param {Record<string, unknown> | null} [attributes]
+ * @param {Children[]} children
+ */
+export const svg = (tag, attributes, ...children) => fill(document.createElementNS('http://www.w3.org/2000/svg', tag), attributes, children)
+
+/**
+ * @template {Element} E
+ * @param {E} node
+ * @param {Record<string, unknown> | null | undefined} attributes
+ * @param {Children[]} children
+ */
+function fill(node, attributes, children) {
   for (const [key, value] of Object.entries(attributes ?? {})) {
     if (value === false || value == null) continue
     if (typeof value === 'function') Reflect.set(node, key, value)
@@ -92,7 +110,7 @@ function counterpart(at, node) {
  * @param {Node} node
  */
 function update(old, node) {
-  if (!(old instanceof HTMLElement) || !(node instanceof HTMLElement)) {
+  if (!(old instanceof Element) || !(node instanceof Element)) {
     if (old.nodeValue !== node.nodeValue) old.nodeValue = node.nodeValue
     return
   }
@@ -101,7 +119,7 @@ function update(old, node) {
     const value = node.getAttribute(name) ?? ''
     if (old.getAttribute(name) !== value && !userState.has(name)) old.setAttribute(name, value)
   }
-  for (const name of handlers) if (old[name] !== node[name]) Reflect.set(old, name, node[name])
+  for (const name of handlers) if (Reflect.get(old, name) !== Reflect.get(node, name)) Reflect.set(old, name, Reflect.get(node, name))
   if (old instanceof HTMLOptionElement && node.hasAttribute('selected')) old.selected = true // the attribute only sets the initial state
   reconcile(old, [...node.childNodes])
 }

@@ -1,10 +1,9 @@
 // @ts-check
 // Creates, edits and deletes keys. Concurrent changes are shown instead of overwritten.
 import { fromHex, fromText, name, toHex, toText } from './bytes.js'
-import { differenceView } from './diff.js'
+import { valueDifference } from './diff.js'
 import { openDialog } from './dialog.js'
 import { announce, el } from './dom.js'
-import { readable } from './formats.js'
 import { syntaxError } from './json.js'
 import { merge } from './merge.js'
 import { replace } from './store.js'
@@ -26,6 +25,19 @@ function asTyped(value) {
   return { kind: 'Value (binary, in hexadecimal)', typed: toHex(value), read: fromHex }
 }
 
+const maxMessage = 512 // bytes
+
+/** Returns a field for the message of a write. Its text function throws if the message is too long. */
+export function messageField() {
+  const input = /** @type {HTMLInputElement} */ (el('input', { name: 'message', autocomplete: 'off', placeholder: 'The reason for this change, shown in the history' }))
+  const text = () => {
+    const bytes = fromText(input.value.trim()).length
+    if (bytes > maxMessage) throw new Error(`The message has ${bytes} bytes. Shorten it to ${maxMessage}.`)
+    return input.value.trim()
+  }
+  return { field: el('label.field', null, el('span', null, 'Message (optional)'), input), input, text }
+}
+
 /**
  * @param {{item?: Item, prefix?: Bytes, done: (key: Bytes) => void}} options an item to edit, or a prefix for a new key
  */
@@ -34,6 +46,7 @@ export function edit({ item, prefix = '', done }) {
   const key = /** @type {HTMLInputElement} */ (el('input', { value: toText(prefix) ?? '', required: true, autocomplete: 'off', spellcheck: 'false' }))
   const value = /** @type {HTMLTextAreaElement} */ (el('textarea', { rows: 14, spellcheck: 'false' }))
   value.value = form.typed
+  const message = messageField()
   let stored = item // the stored value that this dialog last saw
   /** @type {string | undefined} */
   let accepted // a text that may be stored although it is not valid JSON
@@ -41,8 +54,8 @@ export function edit({ item, prefix = '', done }) {
   openDialog(item ? `Edit ${name(item.key)}` : 'New key', ({ fail }) => ({
     wide: true,
     action: item ? 'Save' : 'Create',
-    body: [!item && el('label.field', null, el('span', null, 'Key'), key), el('label.field', null, el('span', null, form.kind), value)],
-    typed: () => JSON.stringify([key.value, value.value]),
+    body: [!item && el('label.field', null, el('span', null, 'Key'), key), el('label.field', null, el('span', null, form.kind), value), message.field],
+    typed: () => JSON.stringify([key.value, value.value, message.input.value]),
     submit: async () => {
       const written = form.read(value.value)
       if (written === null) throw new Error('Invalid hexadecimal: each byte needs two digits from 0 to f.')
@@ -53,7 +66,7 @@ export function edit({ item, prefix = '', done }) {
         fail(el('strong', null, 'This is not valid JSON.'), el('p', null, `${invalid}. Nothing was written. Save again to store it anyway.`))
         return false
       }
-      const result = await replace(target, stored?.key === target ? stored.revision : 0, written)
+      const result = await replace(target, stored?.key === target ? stored.revision : 0, written, message.text())
       if (result.done) {
         announce('Saved')
         done(target)
@@ -87,7 +100,7 @@ export function edit({ item, prefix = '', done }) {
  */
 function conflict(fail, title, remedy, stored, written) {
   fail(el('strong', null, title), el('p', null, `Nothing was written. ${remedy} Differences from the current revision, ${stored.revision}:`),
-    differenceView(...readable(stored.value, written)))
+    valueDifference(stored.value, written))
 }
 
 /**
@@ -97,20 +110,22 @@ function conflict(fail, title, remedy, stored, written) {
  * @param {Item} old
  */
 export function restore(key, revision, old) {
+  const message = messageField()
   openDialog(`Restore revision ${old.revision}?`, () => ({
     action: 'Restore',
-    body: [el('p', null, el('code', null, name(key)), ' will get the value of that revision. The current value stays in the history.')],
-    submit: () => ifUnchanged(replace(key, revision, old.value)),
+    body: [el('p', null, el('code', null, name(key)), ' will get the value of that revision. The current value stays in the history.'), message.field],
+    submit: () => ifUnchanged(replace(key, revision, old.value, message.text())),
   }))
 }
 
 /** @param {Item} item */
 export function remove(item) {
+  const message = messageField()
   openDialog('Delete this key?', () => ({
     action: 'Delete',
     danger: true,
-    body: [el('p', null, el('code', null, name(item.key)), ' will be deleted. You can restore it as long as it is in the history.')],
-    submit: () => ifUnchanged(replace(item.key, item.revision, null)),
+    body: [el('p', null, el('code', null, name(item.key)), ' will be deleted. You can restore it as long as it is in the history.'), message.field],
+    submit: () => ifUnchanged(replace(item.key, item.revision, null, message.text())),
   }))
 }
 

@@ -8,6 +8,7 @@ import { open as openKeys } from './keys.js'
 import { open as openLeases } from './leases.js'
 import { showLoginForm, showUser } from './login.js'
 import { loadUser } from './permissions.js'
+import { open as openTimeline } from './timeline.js'
 import { open as openWatch } from './watch.js'
 
 /** @import {Health} from './health.js' */
@@ -15,6 +16,7 @@ import { open as openWatch } from './watch.js'
 
 /** @type {Record<string, {title: string, open: (main: HTMLElement) => View}>} */
 const views = {
+  timeline: { title: 'Timeline', open: openTimeline },
   cluster: { title: 'Cluster', open: openCluster },
   keys: { title: 'Keys', open: openKeys },
   leases: { title: 'Leases', open: openLeases },
@@ -35,8 +37,8 @@ let health
 
 /** @param {boolean} [reopen] whether to open the view again even if it is the current one */
 function route(reopen) {
-  const [, name, rest] = /^#\/([a-z]*)\/?(.*)$/.exec(location.hash) ?? ['', 'cluster', '']
-  const chosen = Object.hasOwn(views, name) ? name : 'cluster'
+  const [, name, rest] = /^#\/([a-z]*)\/?(.*)$/.exec(location.hash) ?? ['', '', '']
+  const chosen = Object.hasOwn(views, name) ? name : 'timeline'
   if (reopen || viewName !== chosen) {
     view?.close()
     show(byId('tabs'), Object.entries(views).map(([id, v]) => el('a', { href: `#/${id}`, 'aria-current': id === chosen && 'page' }, v.title)))

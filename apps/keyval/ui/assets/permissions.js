@@ -70,6 +70,9 @@ export const writableIn = (prefix) => readableIn(prefix).flatMap((range) => inte
 /** @param {Bytes} prefix */
 export const canReadAll = (prefix) => readableIn(prefix).some(({ from, to }) => from === prefix && to === prefixEnd(prefix))
 
+/** @param {Bytes} prefix */
+export const canWriteAll = (prefix) => writableIn(prefix).some(({ from, to }) => from === prefix && to === prefixEnd(prefix))
+
 /** @param {Bytes} key */
 export const canRead = (key) => allowed('read').some((range) => contains(range, key))
 

@@ -8,7 +8,6 @@ import { prefixEnd, query } from './ranges.js'
 /** @typedef {import('./bytes.js').Bytes} Bytes */
 /**
  * @typedef {{key: Bytes, value: Bytes, created: number, revision: number, version: number, lease: string}} Item
- * @typedef {{deleted: boolean, item: Item}} Change
  * @typedef {{folder: boolean, key: Bytes}} Entry
  * @typedef {import('./ranges.js').Range} Range
  */
@@ -137,51 +136,20 @@ export async function waitForChange(keys, since, signal) {
   }
 }
 
-const maxVersions = 200
-
-/**
- * Reads the newest versions of a key, newest first. In the result, whole is false if there were older ones,
- * and next is where a later call resumes.
- * @typedef {{changes: Change[], whole: boolean, next: string}} History
- * @param {Bytes} key
- * @param {number} upTo a revision that the node has reached
- * @param {AbortSignal} signal
- * @param {History} [known] the result of the previous call
- * @returns {Promise<History>}
- */
-export async function history(key, upTo, signal, known = { changes: [], whole: true, next: '0' }) {
-  let { changes, whole, next } = known
-  for (;;) {
-    let response
-    try {
-      response = await call(`/watch?key=${escape(key)}&since=${next}&wait=1ms`, { signal })
-    } catch (err) {
-      if (!(err instanceof Problem) || !err.oldest || next === String(err.oldest)) throw err
-      next = String(err.oldest)
-      whole = false
-      continue
-    }
-    const more = response.events.map((/** @type {any} */ e) => ({ deleted: e.type === 'delete', item: itemOf(e) }))
-    changes = [...more.reverse(), ...changes]
-    whole &&= changes.length <= maxVersions
-    changes = changes.slice(0, maxVersions)
-    next = response.next // a response holds about 1 MiB, so there may be more
-    if (more.length === 0 || response.revision >= upTo && next === String(response.revision)) return { changes, whole, next }
-  }
-}
-
 /**
  * Writes or deletes a key if it is still at the given revision. Revision 0 means that it must not exist.
  * @param {Bytes} key
  * @param {number} revision
  * @param {Bytes | null} value null deletes it
+ * @param {string} [message] for the history
  * @returns {Promise<{done: true} | {done: false, item: Item | undefined}>} on a conflict, the current item
  */
-export async function replace(key, revision, value) {
+export async function replace(key, revision, value, message) {
   const named = { key: toBase64(key), encoding: 'base64' }
   const wanted = value === null ? { op: 'delete', ...named } : { op: 'put', ...named, value: toBase64(value), ...(revision > 0 && { keep_lease: true }) }
   const response = await call('/txn', {
     method: 'POST',
+    message,
     body: { compare: [{ ...named, target: 'mod_revision', op: '=', value: revision }], success: [wanted], failure: [{ op: 'get', ...named }] },
   })
   if (response.succeeded) return { done: true }

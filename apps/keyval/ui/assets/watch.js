@@ -1,7 +1,7 @@
 // @ts-check
 // The stream of changes under a prefix.
 import { messageOf } from './api.js'
-import { addressOf } from './browse.js'
+import { keyAddress } from './browse.js'
 import { escape, fromText, name, oneLine, toText, truncate, unescape } from './bytes.js'
 import { el, show } from './dom.js'
 import { follow } from './events.js'
@@ -49,7 +49,7 @@ export function open(main) {
       el('tbody', null, changes.map((c) => el('tr', { 'data-key': c.id },
         el('td', null, time(c.at)), el('td', null, number(c.revision)),
         el('td', null, el('span', { class: c.action === 'deleted' ? 'badge bad' : 'badge good' }, c.action)),
-        el('td.long', null, el('a.mono', { href: addressOf(c.key.slice(0, c.key.lastIndexOf('/') + 1), c.key) }, name(c.key))),
+        el('td.long', null, el('a.mono', { href: keyAddress(c.key) }, name(c.key))),
         el('td.long.mono', null, c.value)))),
     )))
   }

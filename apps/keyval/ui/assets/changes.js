@@ -1,0 +1,224 @@
+// @ts-check
+// The keys that changed in a span of time, with their authors, messages and differences.
+import { sleep } from './api.js'
+import { keyAddress } from './browse.js'
+import { escape, fromText, name, oneLine, toText } from './bytes.js'
+import { valueDifference } from './diff.js'
+import { el, show } from './dom.js'
+import { actionOf, groupChanges, historyFailure, joinScans, scanChanges, unrecorded, withValues } from './history.js'
+import { stamp } from './period.js'
+import { canReadAll, canWrite, canWriteAll, permissionList, readableIn } from './permissions.js'
+import { revertChange, revertPrefix } from './revert.js'
+import { count, number, time } from './text.js'
+
+/** @import {Bytes} from './bytes.js' */
+/** @import {Change, Group, Moment, Scan} from './history.js' */
+/** @import {Span} from './period.js' */
+/** @typedef {{scan?: Scan, groups: Group[], failure?: unknown, scanning?: boolean}} Found */
+
+const pageSize = 10 // groups
+const openDifferences = 3 // shown without a click
+const maxEarlier = 20 // changes listed for one key
+const typingDelay = 200 // ms
+const rescanAfter = 60_000 // ms; until then, only new changes are read
+
+/**
+ * Keeps finding the keys that changed in a span, until the signal aborts.
+ * @param {Bytes} prefix
+ * @param {() => Span & {live?: boolean}} span
+ * @param {AbortSignal} signal
+ * @param {(found: Found) => void} update
+ */
+export async function followChanges(prefix, span, signal, update) {
+  /** @type {Found} */
+  let found = { groups: [] }
+  let scannedAt = 0
+  const progress = (/** @type {Scan} */ scan) => signal.aborted || update({ scan, groups: groupChanges(scan, prefix), scanning: true })
+  await sleep(prefix ? typingDelay : 0, signal)
+  while (!signal.aborted) {
+    const { from, to, live } = span()
+    try {
+      const known = Date.now() - scannedAt < rescanAfter && !found.failure ? found.scan : undefined
+      const bounds = { since: stamp(from), until: live ? undefined : stamp(to), after: known?.revision }
+      const read = await scanChanges(readableIn(prefix), prefix, bounds, signal, found.scan ? undefined : progress)
+      const scan = known ? joinScans(read, known) : read
+      if (!known) scannedAt = Date.now()
+      found = { scan, groups: groupChanges(scan, prefix) }
+    } catch (failure) {
+      found = { ...found, failure }
+    }
+    if (signal.aborted) return
+    update(found)
+    await sleep(2000 + 200 * (found.scan?.requests ?? 0), signal) // long scans are repeated less often
+    while (document.hidden && !signal.aborted) await sleep(1000, signal)
+  }
+}
+
+/**
+ * Shows the time, the author and the message of a change.
+ * @param {Change} change
+ */
+export function origin({ at, approximate, author, message }) {
+  return [
+    el('span.muted.number', null, at ? `${approximate ? 'about ' : ''}${time(at)}` : 'time unknown'),
+    author && el('span', null, el('span.muted', null, 'by '), oneLine(fromText(author))),
+    message && el('q', null, oneLine(fromText(message))),
+  ]
+}
+
+const grades = { created: 'good', changed: 'accent', deleted: 'bad' }
+
+/** @param {Change} change */
+export const actionBadge = (change) => el('span', { class: `badge ${grades[actionOf(change)]}` }, actionOf(change))
+
+/**
+ * Says where the history begins.
+ * @param {{begin?: Moment, complete?: Moment}} history
+ */
+export function beginning({ begin, complete }) {
+  if (!begin?.time) return unrecorded
+  const thinned = complete && complete.revision > begin.revision
+  const since = complete?.time ? time(complete.time) : `revision ${number(complete?.revision ?? 0)}`
+  return `The history begins at ${time(begin.time)}.${thinned ? ` Before ${since}, it may lack changes, mostly those of busy keys.` : ''}`
+}
+
+/**
+ * Shows changed keys in a panel.
+ * @param {HTMLElement} panel
+ * @param {{address: (prefix: Bytes) => string, widen: () => void, reload: () => void}} timeline address is that of the same span with another prefix
+ * @param {AbortSignal} signal
+ */
+export function changeList(panel, timeline, signal) {
+  /** @type {{prefix: Bytes, span: Span, found?: Found}} */
+  let state
+  let pages = 1
+  let result = '' // of the last revert
+  /** @type {Map<string, boolean>} what the user has expanded or collapsed */
+  const expanded = new Map()
+  /** @type {Map<string, Change | string>} changes with their values, or a text to show instead */
+  const values = new Map()
+
+  const input = /** @type {HTMLInputElement} */ (el('input.grow', { type: 'search', placeholder: 'Key prefix', 'aria-label': 'Key prefix', autocomplete: 'off', spellcheck: 'false' }))
+  input.oninput = () => location.replace(timeline.address(fromText(input.value)))
+  const reverted = (/** @type {string} */ text) => {
+    result = text
+    timeline.reload()
+  }
+  const revertAll = el('button', { type: 'button', onclick: () => revertPrefix(state.prefix, state.span.from, state.found?.scan?.begin, reverted) }, 'Bring back all')
+  const list = el('div')
+  panel.append(el('header', null, el('h2', { id: 'changes' }, 'Changed keys'), input, revertAll), list)
+
+  /** @param {string} id @param {Change} change */
+  const difference = (id, change) => {
+    if (!values.has(id)) {
+      values.set(id, 'Loading…')
+      void withValues(change, signal).catch(historyFailure).then((loaded) => {
+        values.set(id, loaded ?? 'The history no longer has this change.')
+        if (!signal.aborted) draw()
+      })
+    }
+    const loaded = values.get(id) ?? ''
+    if (typeof loaded === 'string') return el('p.muted', null, loaded)
+    if (loaded.approximate) return el('p.muted', null, 'The history no longer has the earlier value.')
+    return valueDifference(loaded.before?.value, loaded.after?.value, `Difference for ${name(change.key)} at revision ${change.revision}`)
+  }
+
+  /** @param {string} id @param {boolean} open @param {string} label */
+  const toggle = (id, open, label) => el('button.plain.toggle', {
+    type: 'button', 'aria-expanded': String(open), onclick: () => { expanded.set(id, !open); values.delete(id); draw() },
+  }, label)
+
+  /** @param {Change} change @param {boolean} byDefault whether its difference is shown @param {HTMLElement} [title] */
+  const changeView = (change, byDefault, title) => {
+    const id = `${change.revision} ${escape(change.key)}`
+    const open = expanded.get(id) ?? byDefault
+    const undoable = canWrite(change.key) && !change.approximate && !(change.before?.lease || change.after?.lease)
+    return el('div.change', { 'data-key': title ? 'newest' : id },
+      el('div.row', null, el('p.row.what', null, title, actionBadge(change), origin(change)), toggle(id, open, 'Difference'),
+        undoable && el('button', { type: 'button', onclick: () => revertChange(change, reverted) }, actionOf(change) === 'created' ? 'Undo' : 'Bring back')),
+      open && difference(id, change))
+  }
+
+  /** @param {Group} group @param {number} i */
+  const groupView = (group, i) => {
+    const { changes, cut, busy } = group
+    const id = `${group.keys ? `folder ${busy}` : 'key'} ${escape(group.name)}`
+    if (group.keys) return el('li', { 'data-key': id }, folderView(group, timeline.address))
+    const open = expanded.get(id) ?? false
+    const title = el('a.mono', { href: keyAddress(group.name) }, name(group.name))
+    return el('li', { 'data-key': id },
+      changeView(changes[0], !busy && i < openDifferences, title),
+      changes.length > 1 && toggle(id, open, `${cut ? 'At least ' : ''}${count(changes.length - 1, 'earlier change')}`),
+      open && el('div.earlier', null, changes.slice(1, 1 + maxEarlier).map((c) => changeView(c, false)),
+        changes.length > 1 + maxEarlier && el('p.muted', null, 'Select a shorter time to see the others.')))
+  }
+
+  const draw = () => {
+    const { prefix, found } = state
+    const [quiet, busy] = [false, true].map((kind) => found?.groups.filter((g) => g.busy === kind) ?? [])
+    const limit = pages * pageSize
+    revertAll.hidden = !prefix || !canWriteAll(prefix) || !found?.groups.length
+    show(list,
+      permissionList(timeline.address),
+      result && el('p.notice.good', null, result),
+      !!found?.failure && el('p.notice.warn', null, historyFailure(found.failure)),
+      !found && el('p.empty', null, 'Loading…'),
+      found?.scan && found.groups.length === 0 && emptyView(prefix, state.span, found.scan, timeline.widen),
+      el('ul.groups', { 'data-key': 'quiet' }, quiet.slice(0, limit).map(groupView)),
+      busy.length > 0 && el('h3', null, 'Busy keys', el('span.muted', null, ' change often or have a lease')),
+      el('ul.groups', { 'data-key': 'busy' }, busy.slice(0, limit).map(groupView)),
+      Math.max(quiet.length, busy.length) > limit && el('p.more', { 'data-key': 'more' }, el('button', { type: 'button', onclick: () => { pages++; draw() } }, 'Show more')),
+      found && footer(found, prefix),
+    )
+  }
+
+  return {
+    /** @param {Bytes} prefix @param {Span} span @param {Found} [found] undefined while it is loading */
+    show(prefix, span, found) {
+      if (!found) {
+        pages = 1
+        result = ''
+        values.clear()
+      }
+      if (document.activeElement !== input) input.value = toText(prefix) ?? name(prefix)
+      state = { prefix, span, found }
+      draw()
+    },
+  }
+}
+
+/**
+ * @param {Group} group
+ * @param {(prefix: Bytes) => string} address
+ */
+function folderView({ name: folder, keys = 0, changes, cut }, address) {
+  const total = `${cut ? 'at least ' : ''}${count(changes.length, 'change')} of ${count(keys, 'key')}`
+  return el('p.row.what', null, el('a.mono', { href: address(folder) }, `${name(folder)}…`), el('span.badge', null, total), el('span.muted', null, 'last'), origin(changes[0]))
+}
+
+/**
+ * @param {Bytes} prefix
+ * @param {Span} span
+ * @param {Scan} scan
+ * @param {() => void} widen
+ */
+function emptyView(prefix, span, { begin }, widen) {
+  if (readableIn(prefix).length === 0) return el('p.empty', null, `You do not have permission to read ${prefix ? 'keys with this prefix' : 'any keys'}.`)
+  const begins = begin?.time ? Date.parse(begin.time) : Infinity
+  if (span.to < begins) return el('p.empty', null, 'This time is before the history begins.')
+  return el('div.empty', null, el('p', null, `No keys ${prefix ? 'with this prefix ' : ''}${canReadAll(prefix) ? '' : 'that you can read '}changed in this time.`),
+    span.from > begins && el('button', { type: 'button', onclick: widen }, 'Look further back'))
+}
+
+/**
+ * @param {Found} found
+ * @param {Bytes} prefix
+ */
+function footer({ scan, groups, scanning }, prefix) {
+  if (!scan?.begin) return null
+  const hint = !prefix && groups.some((g) => canWrite(g.changes[0].key))
+  return el('footer.muted', null,
+    scanning ? el('p', null, 'Reading the changes of busy keys…')
+      : scan.unread.length > 0 && el('p', null, el('strong', null, 'There were too many changes to list them all.'), ' Select a shorter time, or enter a prefix.'),
+    el('p', null, beginning(scan), hint && ' To bring back several keys at once, enter their prefix.'))
+}

@@ -1,0 +1,189 @@
+// @ts-check
+// Tells what happened in words: incidents, which it derives from outages and events, and the events themselves.
+import { fromText, oneLine } from './bytes.js'
+import { el } from './dom.js'
+import { between, minute, overlaps, second, spanText } from './period.js'
+import { count, duration, number, sentence, time } from './text.js'
+
+/** @import {Span} from './period.js' */
+/**
+ * The response to GET /timeline, and its parts.
+ * @typedef {{at: string, until?: string, kind: string, severity: 'critical' | 'warning' | 'note', node?: string, message: string,
+ *   seen_by: string[], user?: string, count?: number}} Event
+ * @typedef {{since: string, until?: string, nodes: string[] | null, refused: number, failed: number, message: string}} Outage
+ * @typedef {{at: string, seconds: number, writes: number, refused: number, failed: number, p50_ms?: number, p99_ms?: number,
+ *   lag_entries: number, disk_bytes: number, memory_bytes: number}} Point
+ * @typedef {{id: string, error?: string, warning?: string, begins?: string, points: Point[] | null}} Member
+ * @typedef {{node_id: string, at: string, since: string, until: string, step_seconds: number, outages: Outage[], events: Event[], omitted_events?: number,
+ *   points: Point[] | null, members: Member[], hidden?: string[]}} Timeline
+ */
+/**
+ * @typedef {Span & {open: boolean, node: string, cause: Event}} Absence a time in which a member was down; open if it has not ended
+ * @typedef {Span & {open: boolean, subject: string, grade: 'bad' | 'warn', title: string, text: string}} Incident
+ */
+
+/** @param {Event} event @returns {Span} */
+export const spanOf = ({ at, until }) => ({ from: Date.parse(at), to: Date.parse(until ?? at) })
+
+/** @param {Timeline} timeline */
+export const outageSpans = ({ outages, at }) => outages.map((o) => ({ ...o, from: Date.parse(o.since), to: Date.parse(o.until ?? at), open: !o.until }))
+
+const leaves = new Set(['member_silent', 'node_crashed', 'node_stopped', 'sync_failed'])
+const returns = new Set(['member_back', 'node_started', 'member_removed'])
+
+/**
+ * Returns the times in which members were down or could not be reached.
+ * @param {Timeline} timeline
+ * @returns {Absence[]}
+ */
+export function absences(timeline) {
+  const { events, members, at } = timeline
+  const outages = outageSpans(timeline)
+  // A leader that was cut off blames all others. The outage names the members that were really away.
+  const mistaken = (/** @type {Event} */ e) => e.kind === 'member_silent' &&
+    outages.some((o) => overlaps(widened(o, second), spanOf(e)) && !o.nodes?.includes(e.node ?? '') && e.seen_by.every((id) => o.nodes?.includes(id)))
+  /** @type {Absence[]} */
+  const all = []
+  for (const event of events.filter((e) => !mistaken(e))) {
+    const { node = '', kind } = event
+    const { from, to } = spanOf(event)
+    const last = all.findLast((a) => a.node === node)
+    if (returns.has(kind) && last?.open) Object.assign(last, { to: from, open: false })
+    if (!leaves.has(kind) && kind !== 'node_paused') continue
+    if (!last || (!last.open && from > last.to)) all.push({ node, from, to, open: !event.until, cause: event })
+    else if (last.cause.kind === 'member_silent') last.cause = event // the member's own record is more exact
+  }
+  // If a member answers, it is back, even though the record of its return is missing.
+  const missing = (/** @type {string} */ id) => members.some((m) => m.id === id && m.error)
+  return all.filter((a) => !a.open || missing(a.node)).map((a) => (a.open ? { ...a, to: Date.parse(at) } : a))
+}
+
+/** @param {Span} span @param {number} margin */
+const widened = ({ from, to }, margin) => ({ from: from - margin, to: to + margin })
+
+/** @param {Span} span */
+const lengthOf = ({ from, to }) => duration((to - from) / second)
+
+/** @param {string} text */
+const statement = (text) => text.replace(/[^.]$/, '$&.')
+
+/** @param {Event[]} events */
+function lostWrites(events) {
+  const sum = (/** @type {string} */ kind) => events.filter((e) => e.kind === kind).reduce((n, e) => n + (e.count ?? 0), 0)
+  const [refused, failed] = [sum('writes_refused'), sum('writes_failed')]
+  return [refused > 0 && `${count(refused, 'write was', 'writes were')} refused`, failed > 0 && `${count(failed, 'write')} failed`].filter(Boolean).join(', and ')
+}
+
+/** An absence that exceeds an outage by no more than this is no incident of its own. */
+const explainedBy = 10 * second
+
+/**
+ * Returns the outages, and the absences and lost writes that no outage explains.
+ * @param {Timeline} timeline
+ * @returns {Incident[]}
+ */
+function incidents(timeline) {
+  const outages = outageSpans(timeline)
+  const losses = timeline.events.filter((e) => e.kind === 'writes_refused' || e.kind === 'writes_failed')
+  const during = (/** @type {Span} */ span) => losses.filter((e) => overlaps(spanOf(e), widened(span, 2 * second)))
+  // The members that do not answer may have a leader of their own.
+  const where = 2 * timeline.members.filter((m) => m.error).length > timeline.members.length ? ` on ${timeline.node_id}` : ''
+  /** @type {Incident[]} */
+  const all = outages.map((o) => ({
+    from: o.from, to: o.to, open: o.open, subject: 'outage', grade: 'bad', text: o.message,
+    title: o.open ? `Writes have been unavailable${where} for ${lengthOf(o)}` : `Writes were unavailable for ${lengthOf(o)}`,
+  }))
+  for (const a of absences(timeline)) {
+    if (outages.some((o) => o.nodes?.includes(a.node) && o.from - explainedBy <= a.from && a.to <= o.to + explainedBy)) continue
+    const state = a.cause.kind === 'member_silent' ? 'unreachable' : a.cause.kind === 'node_paused' ? 'paused' : 'down'
+    const effect = outages.some((o) => overlaps(o, a)) ? '' : `The cluster kept a leader. ${statement(lostWrites(during(a)) || 'The other members refused no writes')}`
+    const title = `${a.node} ${a.open ? 'has been' : 'was'} ${state} for ${lengthOf(a)}`
+    all.push({ from: a.from, to: a.to, open: a.open, subject: `member ${a.node}`, grade: 'warn', title, text: `${statement(a.cause.message)} ${effect}` })
+  }
+  const explained = new Set(all.flatMap(during))
+  for (const burst of bursts(losses.filter((e) => !explained.has(e)))) {
+    all.push({ ...burst, open: false, subject: 'writes', grade: 'warn', title: lostWrites(burst.events), text: statement(burst.events[0].message) })
+  }
+  return all
+}
+
+/**
+ * Returns the incidents of a period, and those of the last day outside it.
+ * @param {Timeline | undefined} period
+ * @param {Timeline | undefined} lastDay
+ */
+export function recentIncidents(period, lastDay) {
+  const [inPeriod, inDay] = [period, lastDay].map((timeline) => (timeline ? incidents(timeline) : []))
+  if (!period) return inDay
+  const outside = inDay.filter((i) => i.from < Date.parse(period.since) || i.to > Date.parse(period.until) && period.until !== period.at)
+  // An incident that crosses an edge of the period is in both, and only the day has all its events.
+  return [...outside, ...inPeriod.filter((i) => !outside.some((o) => o.subject === i.subject && overlaps(o, i)))]
+}
+
+/**
+ * Merges events that are less than a minute apart.
+ * @param {Event[]} events oldest first
+ */
+function bursts(events) {
+  /** @type {(Span & {events: Event[]})[]} */
+  const all = []
+  for (const event of events) {
+    const [span, last] = [spanOf(event), all.at(-1)]
+    if (!last || span.from > last.to + minute) all.push({ ...span, events: [event] })
+    else Object.assign(last, { to: Math.max(last.to, span.to), events: [...last.events, event] })
+  }
+  return all
+}
+
+/**
+ * Returns the span to examine for an incident. A cause precedes its effect, so it starts earlier.
+ * @param {Span} incident
+ */
+const surroundings = ({ from, to }) => between(from - 5 * minute, to + 10 * second)
+
+const shownIncidents = 2
+const maxIncidents = 50
+
+/**
+ * Lists incidents: those that go on, then outages, then the others, each newest first.
+ * @param {Incident[]} all
+ * @param {(span: Span) => string} address of the timeline with a span selected
+ * @param {() => void} followed is called when the user follows such a link
+ */
+export function incidentList(all, address, followed) {
+  if (all.length === 0) return null
+  const rank = (/** @type {Incident} */ i) => Number(i.open) * 2 + Number(i.grade === 'bad')
+  const items = all.toSorted((a, b) => rank(b) - rank(a) || b.from - a.from).slice(0, maxIncidents).map((i) => el('li', { class: `notice incident ${i.grade}` },
+    el('div.grow', null,
+      el('p.row', null, el('strong', null, i.title), el('span.number', null, i.open ? `since ${time(i.from)}` : spanText(i))),
+      el('p', null, i.text)),
+    el('a.button', { href: address(surroundings(i)), onclick: followed }, 'What changed?')))
+  return el('section.incidents', { 'aria-label': 'Incidents' }, el('ul', null, items.slice(0, shownIncidents)),
+    items.length > shownIncidents && el('details', null, el('summary', null, count(all.length - shownIncidents, 'more incident')), el('ul', null, items.slice(shownIncidents))))
+}
+
+/** @param {Event} event */
+export function eventText({ message, user }) {
+  return oneLine(fromText(user && !message.includes(user) ? `${message}, by ${user}` : message))
+}
+
+/**
+ * Lists the events of a span, newest first.
+ * @param {Timeline} timeline
+ * @param {Span} span
+ * @param {number} limit
+ * @param {() => void} showMore
+ */
+export function eventList({ events, omitted_events: omitted, hidden }, span, limit, showMore) {
+  const all = events.filter((e) => overlaps(spanOf(e), span)).reverse()
+  return [
+    all.length === 0 && el('p.empty', null, 'No events in this time.'),
+    el('ol.events', { 'data-key': 'events' }, all.slice(0, limit).map((e) => el('li', { class: e.severity },
+      el('time.muted.number', { datetime: e.at }, time(e.at)),
+      el('span', null, e.severity !== 'note' && el('span.sr-only', null, `${sentence(e.severity)}: `), eventText(e))))),
+    all.length > limit && el('p.more', null, el('button', { type: 'button', onclick: showMore }, 'Show more events')),
+    (omitted || hidden?.includes('access')) && el('footer.muted', null,
+      !!omitted && el('p', null, `The oldest ${number(omitted)} events of this period are not shown. Zoom in to see them.`),
+      hidden?.includes('access') && el('p', null, 'Events about users and roles need the role root.')),
+  ]
+}

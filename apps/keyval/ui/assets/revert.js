@@ -1,0 +1,146 @@
+// @ts-check
+// Brings keys back to an earlier state. The dialog shows a dry run, and reverts only if the keys are still as it saw them.
+import { call, messageOf, Problem } from './api.js'
+import { escape, fromWire, name } from './bytes.js'
+import { openDialog } from './dialog.js'
+import { valueDifference } from './diff.js'
+import { announce, el, show } from './dom.js'
+import { messageField } from './edit.js'
+import { actionOf } from './history.js'
+import { stamp } from './period.js'
+import { itemOf } from './store.js'
+import { count, number, sentence, time } from './text.js'
+
+/** @import {Bytes} from './bytes.js' */
+/** @import {Item} from './store.js' */
+/**
+ * @typedef {{revision: number, to: number, written: number, deleted: number, skipped: number}} Outcome
+ * @typedef {{key: Bytes, before?: Item, after?: Item, unknown: boolean}} Difference
+ * @typedef {Outcome & {differences: Difference[], incomplete?: Problem}} Plan incomplete is why the revert must be partial
+ * @typedef {{to: string} | {to_revision: number}} Target
+ */
+
+const shownKeys = 20
+
+/**
+ * Brings a key back to its state before a change.
+ * @param {import('./history.js').Change} change
+ * @param {(result: string) => void} done
+ */
+export function revertChange(change, done) {
+  const when = change.at ? `the change at ${time(change.at)}` : `revision ${number(change.revision)}`
+  const action = actionOf(change) === 'created' ? 'Undo' : 'Bring back'
+  confirmRevert(`${action} ${name(change.key)}?`, `The key returns to its state before ${when}.`, action,
+    `key=${escape(change.key)}`, { to_revision: change.revision - 1 }, done)
+}
+
+/**
+ * Brings the keys with a prefix back to their state at a time, or where the history begins if that is later.
+ * @param {Bytes} prefix
+ * @param {number} at
+ * @param {import('./history.js').Moment | undefined} begin
+ * @param {(result: string) => void} done
+ */
+export function revertPrefix(prefix, at, begin, done) {
+  const early = begin?.time && at <= Date.parse(begin.time)
+  const when = early ? `${time(begin.time ?? at)}, where the history begins` : time(at)
+  confirmRevert(`Bring back all keys with the prefix ${name(prefix)}?`, `The keys return to their state at ${when}. All later changes are undone in one transaction.`,
+    'Bring back', `prefix=${escape(prefix)}`, early ? { to_revision: begin.revision } : { to: stamp(at) }, done)
+}
+
+/**
+ * @param {string} title
+ * @param {string} text
+ * @param {string} action
+ * @param {string} keys the query that selects the keys
+ * @param {Target} target
+ * @param {(result: string) => void} done
+ */
+function confirmRevert(title, text, action, keys, target, done) {
+  const preview = el('div.stack.preview', null, el('p.muted', null, 'Checking what would change…'))
+  const message = messageField()
+  /** @type {Plan} */
+  let plan
+  openDialog(title, ({ fail, allow, closed }) => {
+    const check = async () => {
+      allow(false)
+      try {
+        plan = await dryRun(keys, target, closed)
+        show(preview, ...planView(plan))
+        allow(plan.written + plan.deleted > 0)
+      } catch (err) {
+        show(preview, el('p.notice.bad', { role: 'alert' }, `${sentence(messageOf(err))}.`))
+      }
+    }
+    const submit = async () => {
+      try {
+        const body = { to_revision: plan.to, expected_revision: plan.revision, partial: Boolean(plan.incomplete) }
+        const outcome = await call(`/revert?${keys}`, { method: 'POST', body, message: message.text(), timeout: 60_000 })
+        const result = `Reverted ${count(outcome.written + outcome.deleted, 'key')} in revision ${number(outcome.revision)}.`
+        announce(result)
+        done(result)
+        return true
+      } catch (err) {
+        if (!(err instanceof Problem) || err.status !== 409) throw err
+        const changed = err.code === 'changed'
+        fail(el('strong', null, changed ? 'These keys have changed since the preview:' : `${sentence(err.message)}.`), keyList(err),
+          el('p', null, 'Nothing was written. The preview below is now up to date.'))
+        await check()
+        return false
+      }
+    }
+    void check()
+    return { wide: true, action, body: [el('p', null, text), preview, message.field], submit }
+  })
+}
+
+/**
+ * @param {string} keys
+ * @param {Target} target
+ * @param {AbortSignal} signal
+ * @returns {Promise<Plan>}
+ */
+async function dryRun(keys, target, signal) {
+  const run = (/** @type {boolean} */ partial) => call(`/revert?${keys}`, { method: 'POST', body: { ...target, dry_run: true, partial }, signal, readOnly: true })
+  /** @type {Problem | undefined} */
+  let incomplete
+  const outcome = await run(false).catch((err) => {
+    if (!(err instanceof Problem) || err.code !== 'history_incomplete') throw err
+    incomplete = err
+    return run(true)
+  })
+  const diff = await call(`/diff?${keys}&since_revision=${outcome.to}&limit=${shownKeys}&consistency=linearizable`, { signal })
+  const differences = (diff.items ?? []).map((/** @type {any} */ d) => ({
+    key: fromWire(d.key, d.encoding), before: d.before && itemOf(d.before), after: d.after && itemOf(d.after), unknown: Boolean(d.unknown),
+  }))
+  return { ...outcome, differences, incomplete }
+}
+
+/** @param {Problem} problem */
+function keyList({ keys, keyCount }) {
+  return el('ul', null, keys.slice(0, shownKeys).map((key) => el('li', null, el('code', null, name(key)))),
+    keyCount > Math.min(keys.length, shownKeys) && el('li', null, `and ${number(keyCount - Math.min(keys.length, shownKeys))} more`))
+}
+
+/** @param {Plan} plan */
+function planView({ written, deleted, skipped, differences, incomplete }) {
+  const effects = [written > 0 && `writes ${count(written, 'key')}`, deleted > 0 && `deletes ${count(deleted, 'key')}`].filter(Boolean)
+  const summary = effects.length > 0 ? `This ${effects.join(' and ')}.` : skipped > 0 ? 'There is nothing that can be brought back.' : 'There is nothing to bring back: the values are already the same.'
+  const unlisted = written + deleted + skipped - differences.length
+  return [
+    el('p', { role: 'status' }, el('strong', null, summary), skipped > 0 && ` ${count(skipped, 'key is', 'keys are')} skipped.`),
+    incomplete && el('div.notice.warn', null,
+      el('p', null, 'The history of that time is incomplete. Keys whose earlier state is unknown are skipped, and some deleted keys may not return.'), keyList(incomplete)),
+    differences.length > 0 && el('ul.stack', null, differences.map(differenceItem)),
+    unlisted > 0 && el('p.muted', null, `${count(unlisted, 'more key is', 'more keys are')} not shown.`),
+  ]
+}
+
+/** @param {Difference} difference */
+function differenceItem({ key, before, after, unknown }) {
+  const skipped = unknown ? 'skipped: earlier value unknown' : (before?.lease || after?.lease) && 'skipped: has a lease'
+  const [grade, effect] = skipped ? ['warn', skipped] : !before ? ['bad', 'will be deleted'] : !after ? ['good', 'will be recreated'] : ['accent', 'will be changed']
+  return el('li.change', { 'data-key': escape(key) },
+    el('p.row', null, el('code', null, name(key)), el('span', { class: `badge ${grade}` }, effect)),
+    !skipped && valueDifference(after?.value, before?.value, `Difference for ${name(key)}`))
+}

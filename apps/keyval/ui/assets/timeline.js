@@ -1,0 +1,214 @@
+// @ts-check
+// The timeline view: incidents in words, charts and events on one time axis, and the keys that changed in a selected time.
+import { messageOf, Problem } from './api.js'
+import { brush, momentLength } from './brush.js'
+import { name } from './bytes.js'
+import { changeList } from './changes.js'
+import { backdrop, band, percent, tracks } from './charts.js'
+import { otherMembers } from './cluster.js'
+import { el, show, svg } from './dom.js'
+import { eventList, eventText, incidentList, recentIncidents, spanOf } from './incidents.js'
+import { between, day, hour, minute, overlaps, parsePlace, periodOf, second, spanText, timelineAddress, validLength } from './period.js'
+import { count, duration, time } from './text.js'
+import { loader, readTimeline } from './timelinedata.js'
+
+/** @import {Health} from './health.js' */
+/** @import {Place, Span} from './period.js' */
+/** @import {State} from './timelinedata.js' */
+
+const lengths = /** @type {const} */ ([['15 min', 15 * minute], ['1 hour', hour], ['6 hours', 6 * hour], ['1 day', day], ['1 week', 7 * day]])
+const eventsPerPage = 12
+
+/** @param {HTMLElement} main */
+export function open(main) {
+  const closed = new AbortController()
+  /** @type {State} */
+  const state = { place: parsePlace('', hour), skew: 0, now: Date.now(), events: eventsPerPage }
+  const period = () => periodOf(state.place, state.now)
+  const address = (/** @type {Partial<Place>} */ change) => timelineAddress({ ...state.place, ...change })
+  const visit = (/** @type {Partial<Place>} */ change) => { location.hash = address(change) }
+
+  const [top, controls, rows, caption, events] = ['div.stack', 'header', 'div', 'div.caption', 'div'].map((tag) => el(tag))
+  const [behind, inFront] = [0, 1].map(() => svg('svg', { class: 'layer', 'aria-hidden': 'true' }))
+  const area = el('div.layer.brush', { tabindex: '0', role: 'slider', 'aria-label': 'Selected time', 'aria-describedby': 'keys-help', 'aria-valuemin': 0, 'aria-valuemax': 100 })
+  const plots = el('div.tracks', null, behind, rows, inFront, area)
+  const selected = el('div.row.selected')
+  const keysPanel = el('section.panel.changes', { 'aria-labelledby': 'changes' })
+  const charts = el('section.panel', { 'aria-label': 'Charts' }, controls, plots, caption)
+  show(main, el('div.stack.timeline', null, top, charts, selected,
+    el('div.details', null, keysPanel, el('section.panel', { 'aria-labelledby': 'events' }, el('header', null, el('h2', { id: 'events' }, 'Events')), events))))
+
+  const drawCharts = () => {
+    const { timeline, hover, place } = state
+    const [shown, selection] = [period(), state.draft ?? place.selection]
+    plots.hidden = !timeline
+    show(caption, ...captionView(state, shown))
+    if (!timeline) return
+    const focus = state.draft ?? (hover ? { from: hover, to: hover } : selection ?? shown)
+    const scene = { timeline, period: shown, focus, member: place.member, groups: state.inPeriod?.groups ?? [], choose: (/** @type {string} */ member) => visit({ member }) }
+    show(behind, backdrop(scene))
+    show(rows, tracks(scene))
+    show(inFront, selection && band('selection', shown, selection), hover && svg('line', { class: 'cursor', x1: `${percent(shown, hover)}%`, x2: `${percent(shown, hover)}%`, y2: '100%' }))
+    area.setAttribute('aria-valuenow', String(Math.max(0, Math.min(100, Math.round(percent(shown, selection?.from ?? shown.to))))))
+    area.setAttribute('aria-valuetext', selection ? spanText(selection) : 'nothing selected')
+  }
+  const draw = () => {
+    const { place, timeline } = state
+    const span = place.selection ?? period()
+    show(top, ...summaryView(state, (selection) => address(revealing(selection, state)), () => charts.scrollIntoView()))
+    show(controls, ...controlsView(state, visit))
+    drawCharts()
+    show(selected, ...selectionView(place, span, visit))
+    keys.show(place.prefix, span, place.selection ? state.inSelection : state.inPeriod)
+    show(events, ...timeline ? eventList(timeline, span, state.events, () => { state.events *= 4; draw() }) : [el('p.empty', null, state.failure ? 'Not available.' : 'Loading…')])
+  }
+
+  const load = loader(state, draw, closed.signal)
+  // Nothing is loaded until the node's time is known. A new cluster would leave most of an hour empty.
+  const usualLength = readTimeline(state, 'local=true&points=1&limit=1', closed.signal)
+    .then(({ members }) => (Date.parse(members[0].begins ?? '') > state.now - 15 * minute ? 15 * minute : hour), () => hour)
+  const widen = () => {
+    const { from, to } = state.place.selection ?? period()
+    visit(revealing(between(from - Math.max(3 * (to - from), 5 * minute), to), state))
+  }
+  const keys = changeList(keysPanel, { address: (prefix) => address({ prefix }), widen, reload: () => load(true) }, closed.signal)
+  brush(area, {
+    period,
+    selection: () => state.draft ?? state.place.selection,
+    marks: () => marks(state).map((m) => m.from),
+    hover: (at) => { state.hover = at; drawCharts() },
+    draft: (span) => { state.draft = span; state.hover = undefined; drawCharts() },
+    select: (selection) => {
+      const { live, to } = period()
+      const next = address({ selection, end: live ? undefined : to })
+      if (next !== location.hash) location.hash = next
+      else state.draft = undefined
+    },
+  })
+
+  draw()
+  return {
+    /** @param {string} rest the part of the address after #/timeline */
+    async go(rest) {
+      const place = parsePlace(rest, await usualLength)
+      if (closed.signal.aborted) return
+      Object.assign(state, { place, draft: undefined, events: eventsPerPage })
+      load()
+      draw()
+    },
+    /** @param {Health} health */
+    health(health) {
+      state.health = health
+      draw()
+    },
+    close: () => closed.abort(),
+  }
+}
+
+/**
+ * Returns the change of place that selects a span in the shortest period that shows it well.
+ * @param {Span} selection
+ * @param {State} state
+ * @returns {Partial<Place>}
+ */
+function revealing(selection, { now }) {
+  const needed = 1.5 * (selection.to - selection.from)
+  const length = lengths.find(([, l]) => l >= needed)?.[1] ?? validLength(needed)
+  return { selection, length, end: selection.from >= now - length ? undefined : Math.round(selection.to + length / 4) }
+}
+
+/**
+ * Returns the events and the changes of quiet keys in the period.
+ * @param {State} state
+ */
+function marks({ timeline, inPeriod }) {
+  const changes = inPeriod?.groups.filter((g) => !g.busy).flatMap((g) => g.changes) ?? []
+  return [
+    ...changes.flatMap(({ at, key, after }) => (at ? { from: at, to: at, text: () => `${name(key)} was ${after ? 'written' : 'deleted'}` } : [])),
+    ...timeline?.events.map((e) => ({ ...spanOf(e), text: () => eventText(e) })) ?? [],
+  ]
+}
+
+/**
+ * Shows the present health, and the incidents of the period and of the last day.
+ * @param {State} state
+ * @param {(span: Span) => string} address
+ * @param {() => void} followed
+ */
+function summaryView({ health, timeline, lastDay }, address, followed) {
+  const all = recentIncidents(timeline, lastDay)
+  const verdict = health?.verdict
+  const troubled = verdict && verdict.grade !== 'good'
+  return [
+    el('div', { class: troubled ? `row verdict ${verdict.grade}` : 'row calm' },
+      el('div.grow', null,
+        el('h1', null, verdict?.title ?? 'Timeline'),
+        troubled ? verdict.text && el('p', null, verdict.text) : lastDay && el('p.muted', null, all.length > 0 ? `${count(all.length, 'recent incident')}:` : 'No incidents in the last 24 hours.'),
+        troubled && verdict.tryOthers && health.last && otherMembers(health.last)),
+      troubled && el('a.button', { href: '#/cluster' }, 'Details')),
+    incidentList(all, address, followed),
+  ]
+}
+
+/**
+ * @param {State} state
+ * @param {(change: Partial<Place>) => void} visit
+ */
+function controlsView({ place, now, failure }, visit) {
+  const { to, live } = periodOf(place, now)
+  const move = (/** @type {number} */ by) => visit({ end: to + by < now ? Math.round((to + by) / second) * second : undefined, selection: undefined })
+  const resize = (/** @type {number} */ length) => visit({ length, end: undefined, ...!place.selection && !live && { end: to } })
+  return [
+    el('div.segments', { role: 'group', 'aria-label': 'Length of the period' }, lengths.map(([label, length]) =>
+      el('button', { type: 'button', 'aria-pressed': String(length === place.length), onclick: () => resize(length) }, label))),
+    el('span.grow'),
+    live && !failure && el('span.badge.good', null, 'Live'),
+    el('div.segments', { role: 'group', 'aria-label': 'Move the period', 'data-key': 'move' },
+      el('button', { type: 'button', onclick: () => move(-place.length / 2) }, 'Earlier'),
+      el('button', { type: 'button', disabled: live, onclick: () => move(place.length / 2) }, 'Later'),
+      el('button', { type: 'button', disabled: live, onclick: () => move(Infinity) }, 'Now')),
+  ]
+}
+
+/**
+ * Says what is under the pointer, and what the charts lack.
+ * @param {State} state
+ * @param {Span} period
+ */
+function captionView(state, period) {
+  const { timeline, failure, hover, draft, now, place } = state
+  const old = failure instanceof Problem && failure.code === 'not_found'
+  const problem = !!failure && el('p.notice.warn', null, old ? 'This node runs an older release, which keeps no timeline. The other views work.'
+    : `${timeline ? `The charts end at ${time(now)}` : 'Cannot read the timeline'}: ${messageOf(failure)}.`)
+  if (!timeline) return [problem || el('p.empty', null, 'Loading…')]
+  const reach = momentLength(period) / 2
+  const near = hover ? marks(state).filter((m) => overlaps(m, { from: hover - reach, to: hover + reach })) : []
+  const pointed = draft ? spanText(draft) : hover && [time(hover), ...near.slice(0, 3).map((m) => m.text()), near.length > 3 && `${near.length - 3} more`].filter(Boolean).join(' · ')
+  const figures = timeline.hidden?.includes('figures') ? 'Charts of writes, latency, lag, disk and memory need the right metrics.'
+    : timeline.members.some((m) => m.id === place.member) ? `The figures are only those of ${place.member}.`
+      : period.from < now - day - hour && 'Members keep figures for a day.'
+  return [
+    el('p.pointed', null, pointed || el('span.muted', null, 'Click or drag to select a time.',
+      el('span.keys-help', { id: 'keys-help' }, ' Arrow keys move it, with Shift they extend it, and Page Up and Down jump between events.'))),
+    problem,
+    figures && el('p.muted', null, figures),
+    ...timeline.members.filter((m) => m.error || m.warning).map((m) =>
+      el('p.muted', null, m.error ? `The records of ${m.id} are missing: ${m.error}.` : `${m.id} cannot save its records: ${m.warning}.`)),
+  ]
+}
+
+/**
+ * @param {Place} place
+ * @param {Span} span
+ * @param {(change: Partial<Place>) => void} visit
+ */
+function selectionView({ selection }, span, visit) {
+  const length = span.to - span.from
+  const zoomed = validLength(1.5 * length)
+  return [
+    el('h2.number', null, spanText(span)),
+    el('span.muted.grow', null, selection ? `${duration(length / second)} selected` : 'the whole period'),
+    selection && el('button', { type: 'button', onclick: () => visit({ length: zoomed, end: Math.round(span.to + (zoomed - length) / 2) }) }, 'Zoom in'),
+    selection && el('button', { type: 'button', onclick: () => visit({ selection: undefined }) }, 'Clear selection'),
+  ]
+}

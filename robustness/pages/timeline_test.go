@@ -1,0 +1,196 @@
+//go:build long
+
+package pages
+
+import (
+	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/chromedp/cdproto/input"
+	"github.com/chromedp/chromedp"
+)
+
+// drag drags the mouse along the time axis, whose ends are 0 and 1.
+func (p *tab) drag(from, to float64) {
+	p.Helper()
+	p.until("the charts are shown", "document.querySelector('.brush')?.checkVisibility()")
+	box := p.eval("document.querySelector('.brush').getBoundingClientRect().toJSON()").(map[string]any)
+	for _, step := range []struct {
+		kind input.DispatchMouseEventType
+		at   float64
+	}{{"mousePressed", from}, {"mouseMoved", to}, {"mouseReleased", to}} {
+		call(p, input.DispatchMouseEvent, input.DispatchMouseEventParams{
+			Type: step.kind, Button: "left", ClickCount: 1, X: box["x"].(float64) + step.at*box["width"].(float64), Y: box["y"].(float64) + 10,
+		})
+	}
+}
+
+// confirm submits the dialog once it allows that.
+func (p *tab) confirm() {
+	p.Helper()
+	p.until("the dialog can be submitted", "document.querySelector('dialog [type=submit]:enabled')")
+	p.eval("document.querySelector('dialog [type=submit]').click()")
+}
+
+// firstChange is the text of the first changed key in the timeline.
+const firstChange = "(document.querySelector('.changes .groups > li')?.innerText ?? '')"
+
+// A user opens the page after an outage, finds the setting that changed before it among busy keys, and brings its
+// old value back.
+func TestIncident(t *testing.T) {
+	c := start(t, 3)
+	leader, err := c.Leader(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	survivor, other := (leader+1)%3, (leader+2)%3
+	node := c.Endpoints()[survivor]
+	ask(t, "PUT", node+"/key/config/db/pool", "40")
+	ask(t, "PUT", node+"/key/config/db/pool", "400", "Keyval-Message", "raise <i>pool</i> size")
+	for round := range 25 { // more changes than the page reads
+		var keys []string
+		for i := range 1000 {
+			keys = append(keys, fmt.Sprintf(`"status/%d":"%d"`, i, round))
+		}
+		ask(t, "POST", node+"/key", "{"+strings.Join(keys, ",")+"}")
+	}
+	c.Kill(leader)
+	c.Kill(other)
+	eventually(t, "a write is refused", func() bool {
+		status, _ := askOnce(t, "PUT", node+"/key/order", "1")
+		return status == http.StatusServiceUnavailable
+	})
+
+	p := open(t, node)
+	p.emulate(1280, "light")
+	p.sees(fmt.Sprintf("Writes have been unavailable on node%d for", survivor))
+	p.sees(fmt.Sprintf("node%d cannot reach any other member", survivor))
+	p.sees(fmt.Sprintf("The records of node%d are missing", leader))
+	p.sees("raise <i>pool</i> size")
+	p.picture("timeline without a quorum")
+	for _, i := range []int{leader, other} {
+		if err := c.Restart(t.Context(), i); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	do(p, chromedp.Reload())
+	const incident = "(document.querySelector('.incident')?.innerText ?? '')"
+	p.until("the incident tells what happened, to which member, and what clients noticed", fmt.Sprintf(
+		`[/Writes were unavailable for \d/, /\d\d:\d\d:\d\d to /, /the leader node%d/, /\d+ writes? refused/].every((r) => r.test(%s))`, leader, incident))
+	p.click("What changed?")
+	p.sees("Clear selection")
+	p.until("the setting comes first, with its difference", `/^config.db.pool[^]*raise <i>pool<.i> size[^]*- 40\n[^]*\+ 400/.test(`+firstChange+")")
+	p.until("the busy keys take one line", "document.querySelectorAll('[data-key=busy] > li').length === 1")
+	p.checkAccess("an incident")
+	p.picture("incident")
+
+	p.click("Bring back")
+	p.sees("This writes 1 key.")
+	p.checkAccess("a dry run")
+	if got := value(t, node, "config/db/pool"); got != "400" {
+		t.Errorf("after the dry run the value is %q, want 400", got)
+	}
+	p.enter("dialog [name=message]", "too many connections")
+	p.confirm()
+	p.sees("Reverted 1 key")
+	p.click("config/db/pool")
+	p.until("the old value is back", "document.querySelector('.content')?.innerText === '40'")
+	p.sees("too many connections")
+}
+
+// A revert of a prefix changes nothing if a key has changed since the dry run.
+func TestRevertPrefix(t *testing.T) {
+	c := start(t, 1)
+	node := c.Endpoints()[0]
+	ask(t, "POST", node+"/key", `{"app/changed":"old","app/deleted":"old","other":"old"}`)
+	p := open(t, page(c, 0, "timeline"))
+	p.sees("app/deleted")
+	from := p.eval("new Date().toISOString()").(string)
+	p.eval("location.hash = '#/timeline?from=" + from + "&to=' + new Date(Date.now() + 600_000).toISOString()")
+	p.sees("No keys changed in this time.")
+	ask(t, "POST", node+"/key", `{"app/changed":"new","app/created":"new","other":"new"}`)
+	ask(t, "DELETE", node+"/key/app/deleted", "")
+	p.enter(".changes input", "app/")
+	p.until("the deletion is listed", `/^app.deleted\s+deleted/.test(`+firstChange+")")
+	p.click("Bring back all")
+	p.sees("This writes 2 keys and deletes 1 key.")
+
+	ask(t, "PUT", node+"/key/app/changed", "newer")
+	p.confirm()
+	p.until("the conflict lists the key", "document.querySelector('dialog .problem li')?.innerText === 'app/changed'")
+	p.sees("- newer")
+	p.picture("revert conflict")
+	if got := value(t, node, "app/changed"); got != "newer" {
+		t.Errorf("after the conflict the value is %q, want newer", got)
+	}
+	p.confirm()
+	p.sees("Reverted 3 keys")
+	if status, _ := askOnce(t, "GET", node+"/key/app/created", ""); status != http.StatusNotFound {
+		t.Errorf("the created key: got %d, want 404", status)
+	}
+	for key, want := range map[string]string{"app/changed": "old", "app/deleted": "old", "other": "new"} {
+		if got := value(t, node, key); got != want {
+			t.Errorf("%s: got %q, want %q", key, got, want)
+		}
+	}
+}
+
+// The mouse and the keyboard select a time, and the address holds it.
+func TestSelection(t *testing.T) {
+	c := start(t, 1)
+	ask(t, "PUT", c.Endpoints()[0]+"/key/motd", "hello")
+	p := open(t, page(c, 0, "timeline?range=nonsense&from=1&to=%ff&end=2026-99"))
+	p.sees("motd")
+	p.drag(0.25, 0.5) // of 15 minutes, since the cluster is new
+	p.sees("4 min selected")
+	p.sees("This time is before the history begins.")
+	do(p, chromedp.Reload())
+	p.sees("4 min selected")
+	p.drag(0.5, 0.5)
+	p.until("a click selects a moment", `/ \d+ s selected/.test(' ' + document.querySelector('.selected .muted').innerText)`)
+
+	p.eval("document.querySelector('.brush').focus()")
+	p.press("PageDown", 34)
+	p.until("the next event is selected", "document.querySelector('.events')?.innerText.includes('node0 started') && "+firstChange+".startsWith('motd')")
+	p.press("Escape", 27)
+	p.sees("the whole period")
+}
+
+// Versions stay available while a member or the node itself runs a release without the history.
+func TestOlderRelease(t *testing.T) {
+	c := start(t, 1)
+	node := c.Endpoints()[0]
+	ask(t, "PUT", node+"/key/port", "80")
+	ask(t, "PUT", node+"/key/port", "8080")
+	target, err := url.Parse(node)
+	if err != nil {
+		t.Fatal(err)
+	}
+	older := http.NewServeMux()
+	rest := httputil.NewSingleHostReverseProxy(target)
+	rest.ErrorLog = log.New(io.Discard, "", 0) // closing the tab cancels its requests
+	older.Handle("/", rest)
+	older.HandleFunc("/timeline", func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, `{"code":"not_found"}`, http.StatusNotFound)
+	})
+	older.HandleFunc("/history", func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, `{"code":"upgrade_first"}`, http.StatusServiceUnavailable)
+	})
+	proxy := httptest.NewServer(older)
+	t.Cleanup(proxy.Close)
+
+	p := open(t, proxy.URL+"/ui/")
+	p.sees("The only member is healthy")
+	p.sees("This node runs an older release")
+	p.sees("once all members are upgraded")
+	p.eval("location.hash = '#/keys/?key=port'")
+	p.sees("Restore revision 1")
+}
