@@ -190,7 +190,8 @@ const purgeAbout = `Removes all earlier versions of keys from the history on eve
 current value stays, so change or delete the key first. A purge cannot be undone, and needs the right
 settings. Watchers that have not yet seen the last purged change must list their keys again.
 
-Existing backups and exports still hold the old versions.
+Each member then removes them from its log and snapshots. The command waits up to 10 seconds for that,
+and names the members that have not finished. Existing backups and exports still hold the old versions.
 `
 
 // purgeCommand is keyval purge.
@@ -216,6 +217,7 @@ func purgeCommand() *command {
 			if err != nil {
 				return err
 			}
+			s.awaitPurge(ctx)
 			s.note("existing backups and exports still hold the purged versions, and a restore brings them back")
 			switch {
 			case s.format == formatJSON:

@@ -117,4 +117,20 @@ func purgeLeavesNoFile(t *testing.T, store, other string) {
 			t.Errorf("%s repeats a finished purge: %v\n%s", n.id, err, n.tail())
 		}
 	}
+
+	// The command waits for the running members, and names the other.
+	leader = c.leader()
+	leader.put("password", secret)
+	leader.put("password", "changed again")
+	down = others(c.nodes, leader)[0]
+	kill9(down)
+	r := run(t, "purge", "-yes", "-endpoints", leader.haddr, "password")
+	if r.code != 0 || !strings.Contains(r.stderr, down.id+" (") {
+		t.Errorf("keyval purge ended with %d, and does not name %s:\n%s", r.code, down.id, r.stderr)
+	}
+	for _, n := range others(c.nodes, down) {
+		if found := n.filesWith(secret); len(found) > 0 && !strings.Contains(r.stderr, n.id+" (") {
+			t.Errorf("keyval purge does not name %s, which has the secret in %v:\n%s", n.id, found, r.stderr)
+		}
+	}
 }

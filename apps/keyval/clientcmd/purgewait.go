@@ -1,0 +1,71 @@
+package clientcmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/forkbikash/keyval/client/api"
+)
+
+const (
+	// purgeWait is how long keyval purge waits for the members. A large state takes longer.
+	purgeWait = 10 * time.Second
+	purgePoll = 100 * time.Millisecond
+)
+
+// awaitPurge waits until the members have removed an acknowledged purge's versions from their files,
+// and names those that have not. That is no error, because they finish on their own.
+func (s *session) awaitPurge(ctx context.Context) {
+	const check = "keyval status -all -o json shows purge_pending until a member has finished"
+	ctx, cancel := context.WithTimeout(ctx, purgeWait+2*statusTimeout)
+	defer cancel()
+	c, err := s.Members(ctx)
+	if err != nil {
+		s.note("cannot tell whether the members' files still hold the purged versions: %v; %s", err, check)
+		return
+	}
+	var urls []string
+	for _, m := range c.Members {
+		urls = append(urls, memberURL(c, m))
+	}
+	var index uint64 // of the purge or later; 0 until the leader has answered
+	for end := time.Now().Add(purgeWait); ; time.Sleep(purgePoll) {
+		answers, errs := s.ask(ctx, urls)
+		if at := slices.IndexFunc(answers, func(a api.Status) bool { return a.Node.State == "leader" }); index == 0 && at >= 0 {
+			index = answers[at].AppliedIndex
+		}
+		unfinished, working := unfinishedPurges(c.Members, answers, errs, index)
+		if len(unfinished) == 0 {
+			return
+		}
+		if !working || time.Now().After(end) || ctx.Err() != nil {
+			s.note("the purged versions may still be in the files of %s: each member removes them on its own when it can; %s", strings.Join(unfinished, ", "), check)
+			return
+		}
+	}
+}
+
+// unfinishedPurges describes the members that have not finished the purges up to index, and reports
+// whether any of them answers.
+func unfinishedPurges(members []api.Member, answers []api.Status, errs []error, index uint64) (unfinished []string, working bool) {
+	for i, m := range members {
+		var why string
+		switch a := answers[i]; {
+		case errs[i] != nil:
+			why = silence(errs[i])
+		case index == 0:
+			why = "the leader does not answer"
+		case a.AppliedIndex < index:
+			why = "is behind the leader"
+		case a.PurgePending:
+			why = "has not finished"
+		default:
+			continue
+		}
+		unfinished, working = append(unfinished, fmt.Sprintf("%s (%s)", m.ID, why)), working || errs[i] == nil
+	}
+	return unfinished, working
+}
