@@ -59,7 +59,7 @@ func TestScrub(t *testing.T) {
 			candidate := &shadow.Options{Open: func() (storage.Store, error) { return d.open(beside, storage.Options{}) }}
 			s, m, err := wrapped.Open(d.open, dir, storage.Options{}, wrapped.Options{StallTimeout: time.Hour, Shadow: candidate})
 			check(err)
-			defer s.Close()
+			t.Cleanup(func() { check(s.Close()) })
 			scrub := func(secret string) {
 				t.Helper()
 				if len(filesWith(t, dir, secret)) == 0 {
@@ -87,18 +87,18 @@ func TestScrub(t *testing.T) {
 			scrub(tail)
 			check(<-appended, s.Close())
 
-			s, err = guarded(d.open)(dir, storage.Options{})
+			reopened, err := guarded(d.open)(dir, storage.Options{})
 			check(err)
 			for _, want := range batch(201, 230, "") {
 				var got raft.Log
-				if err := s.GetLog(want.Index, &got); err != nil || !bytes.Equal(got.Data, want.Data) {
+				if err := reopened.GetLog(want.Index, &got); err != nil || !bytes.Equal(got.Data, want.Data) {
 					t.Errorf("entry %d: got %q, %v", want.Index, got.Data, err)
 				}
 			}
-			if term, err := s.GetUint64([]byte("CurrentTerm")); term != 7 {
+			if term, err := reopened.GetUint64([]byte("CurrentTerm")); term != 7 {
 				t.Errorf("the term is %d, %v, want 7", term, err)
 			}
-			check(s.Close())
+			check(reopened.Close())
 		})
 	}
 }
