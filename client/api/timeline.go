@@ -29,7 +29,7 @@ func (q TimelineQuery) Encode() string {
 	v := url.Values{}
 	for name, t := range map[string]time.Time{"since": q.Since, "until": q.Until} {
 		if !t.IsZero() {
-			v.Set(name, t.UTC().Format(time.RFC3339Nano))
+			v.Set(name, t.UTC().Format(time.RFC3339Nano)) //nolint:forbidigo // a calendar time that is shown or recorded, not a timeout
 		}
 	}
 	for name, n := range map[string]int{"step": q.StepSeconds, "points": q.Points, "limit": q.Limit} {

@@ -40,7 +40,7 @@ func (h *Handler) getStatus(w *response, _ *http.Request, _ string) error {
 		CommandVersion: s.CommandVersion,
 		MinVersion:     s.MinVersion,
 		CaughtUp:       s.CaughtUp,
-		HistoryTime:    s.HistoryTime.UTC(),
+		HistoryTime:    s.HistoryTime.UTC(), //nolint:forbidigo // a calendar time that is shown or recorded, not a timeout
 		PurgePending:   s.PurgePending,
 		DivergedFrom:   s.DivergedFrom,
 		UptimeSeconds:  int64(h.opts.Now().Sub(h.start) / time.Second),

@@ -55,9 +55,9 @@ func parseTimeline(query string, now time.Time) (api.TimelineQuery, error) {
 		Limit:       int(p.number("limit", "a number from 1 to 10000", 1, 10_000)),
 		Local:       p.flag("local"),
 	}
-	q.Since = p.instant("since", time.Unix(max(0, q.Until.Unix()-3600), 0))
+	q.Since = p.instant("since", time.Unix(max(0, q.Until.Unix()-3600), 0)) //nolint:forbidigo // a calendar time that is shown or recorded, not a timeout
 	if q.Since.After(q.Until) {
-		p.fail("since (%s) is after until (%s): swap them, or check the clocks", q.Since.UTC().Format(time.RFC3339), q.Until.UTC().Format(time.RFC3339))
+		p.fail("since (%s) is after until (%s): swap them, or check the clocks", q.Since.UTC().Format(time.RFC3339), q.Until.UTC().Format(time.RFC3339)) //nolint:forbidigo // a calendar time that is shown or recorded, not a timeout
 	}
 	setDefault(&q.Points, 360)
 	setDefault(&q.Limit, 1000)
@@ -70,7 +70,7 @@ func (p *parameters) instant(name string, absent time.Time) time.Time {
 		return absent
 	}
 	t, ok := parseTime(p.text(name))
-	if !ok || t.UTC().Year() > 9999 {
+	if !ok || t.UTC().Year() > 9999 { //nolint:forbidigo // a calendar time that is shown or recorded, not a timeout
 		p.fail("%s=%s is not a time: give %s", name, quote(p.text(name)), timeFormats)
 		return absent
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/moment"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/storage/bytesize"
 )
 
 // eventsCommand is keyval events.
@@ -117,7 +118,7 @@ func figureRows(t api.Timeline) [][]string {
 			sum.DiskBytes, sum.MemoryBytes = max(sum.DiskBytes, p.DiskBytes), max(sum.MemoryBytes, p.MemoryBytes)
 		}
 		count := func(n uint64) string { return strconv.FormatUint(n, 10) }
-		size := func(n uint64) string { return cmdline.SizeText(int64(min(n, math.MaxInt64))) }
+		size := func(n uint64) string { return bytesize.Format(int64(min(n, math.MaxInt64))) }
 		latency := func(ms float64) string {
 			if ms == 0 {
 				return "-"

@@ -31,8 +31,8 @@ func load(id, dir string) *Recorder {
 	return r
 }
 
-func start(id, dir string) *Recorder {
-	r := load(id, dir)
+func start(dir string) *Recorder {
+	r := load("a", dir)
 	r.Start(time.Now(), "")
 	return r
 }
@@ -73,7 +73,7 @@ func must(t *testing.T, err error) {
 func TestRecordsSurviveRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "timeline")
-		r := start("a", dir)
+		r := start(dir)
 		sampleAfter(r, 0, Reading{})
 		for range 3 {
 			r.LostWrite("busy", true)
@@ -83,12 +83,12 @@ func TestRecordsSurviveRestarts(t *testing.T) {
 		kill(r)
 
 		time.Sleep(time.Minute)
-		r = start("a", dir)
+		r = start(dir)
 		sampleAfter(r, 0, Reading{})
 		sampleAfter(r, 5*time.Second, Reading{Writes: 2})
 		r.Close(nil)
 		time.Sleep(time.Second)
-		start("a", dir).Close(errors.New("disk\nfull"))
+		start(dir).Close(errors.New("disk\nfull"))
 
 		got := load("a", dir).Local(always)
 		wantMessages(t, got.Events, "a started", "a refused 3 writes: the leader was overloaded", "a ended without a clean stop",
@@ -106,7 +106,7 @@ func TestRecordsSurviveRestarts(t *testing.T) {
 func TestDamageCostsOnlyTheDamagedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
-		r := start("a", dir)
+		r := start(dir)
 		for i := range uint64(6) {
 			r.Backup("", i)
 			sampleAfter(r, 5*time.Second, Reading{Writes: i})
@@ -132,7 +132,7 @@ func TestDamageCostsOnlyTheDamagedRecords(t *testing.T) {
 			}
 			must(t, os.WriteFile(path, intact[:len(intact)-5], 0o600))
 		}
-		start("a", dir).Close(nil) // must not append to half a line
+		start(dir).Close(nil) // must not append to half a line
 		got := load("a", dir).Local(always).Events
 		wantMessages(t, got[len(got)-3:], "a ended without a clean stop", "a started", "a stopped")
 	})
@@ -142,7 +142,7 @@ func TestFailingDiskLosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "timeline")
 		must(t, os.WriteFile(dir, nil, 0o600)) // in the way of the directory
-		r := start("a", dir)
+		r := start(dir)
 		sampleAfter(r, 0, Reading{})
 		sampleAfter(r, 5*time.Second, Reading{Writes: 1})
 		synctest.Wait()
