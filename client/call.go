@@ -54,7 +54,10 @@ func (r *call) repeatable() bool { return r.reads() || r.idempotent || r.key != 
 func (r *call) fields() mux.Fields {
 	f := mux.FieldsOf(r.header)
 	for _, one := range [...]struct{ name, value string }{
-		{"Accept", r.accept}, {api.HeaderSession, r.session}, {api.HeaderIdempotencyKey, r.key}, {api.HeaderAnswered, r.after},
+		{"Accept", r.accept},
+		{api.HeaderSession, r.session},
+		{api.HeaderIdempotencyKey, r.key},
+		{api.HeaderAnswered, r.after},
 		{api.HeaderMessage, r.message},
 	} {
 		if one.value != "" {

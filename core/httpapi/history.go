@@ -1,3 +1,4 @@
+//nolint:forbidigo // the times of the history are wall-clock times
 package httpapi
 
 import (
