@@ -99,11 +99,12 @@ export function keyList(panel) {
         failure = undefined
         draw()
         if (deleted) {
+          const began = performance.now()
           const found = await findDeleted(next, signal)
           if (signal.aborted) return
           deleted &&= found
           draw()
-          await sleep(2000, signal)
+          await sleep(10 * (performance.now() - began), signal) // limits the load of long scans
         }
         await waitUntilStale(next, loaded, signal)
       } catch (err) {

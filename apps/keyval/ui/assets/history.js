@@ -201,7 +201,8 @@ const quietKeys = 20
  */
 
 /**
- * Groups changes by key, and crowded folders as a whole. The group with the newest change comes first.
+ * Groups changes by key, and crowded folders as a whole. The group with the newest change comes first, except that
+ * busy groups are sorted by name: they would otherwise swap places all the time.
  * @param {Scan} scan
  * @param {Bytes} prefix
  * @returns {Group[]}
@@ -213,8 +214,8 @@ export function groupChanges({ byKey, cut, unread }, prefix) {
     return { name, changes, cut: more, busy: more || changes.length > quietChanges || Boolean((changes[0].after ?? changes[0].before)?.lease) }
   })
   // A setting must not vanish into a folder of busy keys, so the two kinds are folded separately.
-  const groups = [false, true].flatMap((busy) => fold(keys.filter((g) => g.busy === busy), prefix, unread, true))
-  return groups.sort((a, b) => b.changes[0].revision - a.changes[0].revision)
+  const [quiet, busy] = [false, true].map((kind) => fold(keys.filter((g) => g.busy === kind), prefix, unread, true))
+  return [...quiet.sort((a, b) => b.changes[0].revision - a.changes[0].revision), ...busy.sort((a, b) => (a.name < b.name ? -1 : 1))]
 }
 
 /**

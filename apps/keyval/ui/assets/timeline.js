@@ -143,11 +143,17 @@ function summaryView({ health, timeline, lastDay }, address, followed) {
     el('div', { class: troubled ? `row verdict ${verdict.grade}` : 'row calm' },
       el('div.grow', null,
         el('h1', null, verdict?.title ?? 'Timeline'),
-        troubled ? verdict.text && el('p', null, verdict.text) : lastDay && el('p.muted', null, all.length > 0 ? `${count(all.length, 'recent incident')}:` : 'No incidents in the last 24 hours.'),
+        troubled ? verdict.text && el('p', null, verdict.text) : lastDay && el('p.muted', null, all.length > 0 ? `${count(all.length, 'recent incident')}:` : calmText(lastDay)),
         troubled && verdict.tryOthers && health.last && otherMembers(health.last)),
       troubled && el('a.button', { href: '#/cluster' }, 'Details')),
     incidentList(all, address, followed),
   ]
+}
+
+/** @param {import('./incidents.js').Timeline} lastDay */
+function calmText({ members, since }) {
+  const begins = Math.min(...members.flatMap((m) => (m.begins ? Date.parse(m.begins) : [])))
+  return Number.isFinite(begins) && begins > Date.parse(since) ? `No incidents since the records began at ${time(begins)}.` : 'No incidents in the last 24 hours.'
 }
 
 /**
