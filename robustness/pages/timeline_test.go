@@ -4,8 +4,7 @@ package pages
 
 import (
 	"fmt"
-	"io"
-	"log"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -84,7 +83,7 @@ func TestIncident(t *testing.T) {
 	do(p, chromedp.Reload())
 	const incident = "(document.querySelector('.incident')?.innerText ?? '')"
 	p.until("the incident tells what happened, to which member, and what clients noticed", fmt.Sprintf(
-		`[/Writes were unavailable for \d/, /\d\d:\d\d:\d\d to /, /the leader node%d/, /\d+ writes? refused/].every((r) => r.test(%s))`, leader, incident))
+		`[/Writes were unavailable for \d/, /\d\d:\d\d:\d\d/, /the leader node%d/, /\d+ writes? refused/].every((r) => r.test(%s))`, leader, incident))
 	p.click("What changed?")
 	p.sees("Clear selection")
 	p.until("the setting comes first, with its difference", `/^config.db.pool[^]*raise <i>pool<.i> size[^]*- 40\n[^]*\+ 400/.test(`+firstChange+")")
@@ -157,7 +156,14 @@ func TestSelection(t *testing.T) {
 	p.drag(0.5, 0.5)
 	p.until("a click selects a moment", `/ \d+ s selected/.test(' ' + document.querySelector('.selected .muted').innerText)`)
 
+	p.click("Zoom in")
+	p.until("the period has left the present", "location.hash.includes('end=') && !"+button("Now")+".disabled")
+	p.click("Now")
+	p.sees("motd")
+	p.until("the events are loaded", "document.querySelector('.events').innerText.includes('node0 started')")
 	p.eval("document.querySelector('.brush').focus()")
+	p.press("Home", 36)
+	p.sees("Clear selection")
 	p.press("PageDown", 34)
 	p.until("the next event is selected", "document.querySelector('.events')?.innerText.includes('node0 started') && "+firstChange+".startsWith('motd')")
 	p.press("Escape", 27)
@@ -176,7 +182,7 @@ func TestOlderRelease(t *testing.T) {
 	}
 	older := http.NewServeMux()
 	rest := httputil.NewSingleHostReverseProxy(target)
-	rest.ErrorLog = log.New(io.Discard, "", 0) // closing the tab cancels its requests
+	rest.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError) // closing the tab cancels its requests
 	older.Handle("/", rest)
 	older.HandleFunc("/timeline", func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, `{"code":"not_found"}`, http.StatusNotFound)

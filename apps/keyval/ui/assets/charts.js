@@ -148,7 +148,7 @@ const gauges = [
 /**
  * Draws a line for each member. The readout is that of the highest.
  * @param {Scene} scene
- * @param {{color: string, steps: Step[]}[]} members
+ * @param {{id: string, color: string, steps: Step[]}[]} members
  * @param {typeof gauges[0]} gauge
  */
 function memberChart({ period, focus }, members, { title, field, least, base, scale, format }) {
@@ -156,7 +156,7 @@ function memberChart({ period, focus }, members, { title, field, least, base, sc
   const [worst] = members.map((m) => ({ ...m, seen: within(m.steps, focus) })).filter((m) => m.seen.length > 0)
     .map((m) => ({ ...m, most: highest(m.seen, (s) => s[field]) })).sort((a, b) => b.most - a.most)
   return chart('', title, scale(top), members.map((m) => curve(`line ${m.color}`, period, m.steps, (s) => s[field] / top)),
-    worst ? legend(worst.color, `${worst.seen.length > 1 && worst.most > 0 ? 'up to ' : ''}${format(worst.most)}`) : 'no data')
+    worst ? [legend(worst.color, `${worst.seen.length > 1 && worst.most > 0 ? 'up to ' : ''}${format(worst.most)}`), el('span.sr-only', null, ` on ${worst.id}`)] : 'no data')
 }
 
 /** Severities differ in shape as well as in color. */
@@ -189,8 +189,10 @@ function lasted(spans, focus, state) {
  * @param {Span[]} absent
  */
 function memberLane({ timeline, period, focus, member: chosen, choose }, { id, color, error, steps: running }, absent) {
-  const label = timeline.hidden?.includes('figures') ? el('span', { title: id }, id)
-    : el('button', { class: `plain legend ${color}`, type: 'button', title: `Show only the figures of ${id}`, 'aria-pressed': String(id === chosen), onclick: () => choose(id === chosen ? '' : id) }, el('span', null, id))
+  const text = (/** @type {string} */ title) => el('span.id', { title }, el('bdi', null, id))
+  const label = timeline.hidden?.includes('figures') ? text(id)
+    : el('button', { class: `plain legend ${color}`, type: 'button', 'aria-pressed': String(id === chosen), onclick: () => choose(id === chosen ? '' : id) },
+      text(`Show only the figures of ${id}`))
   return track('lane', label, [
     svg('svg', { viewBox: '0 0 100 100', preserveAspectRatio: 'none' }, curve(`line running ${color}`, period, running, () => 0.51)),
     ...absent.map((span) => band('absent', period, span)),

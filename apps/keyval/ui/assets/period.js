@@ -91,8 +91,10 @@ export function between(a, b) {
 
 /** @param {Span} span */
 export function spanText({ from, to }) {
-  const sameDay = new Date(from).toDateString() === new Date(to).toDateString()
-  return `${time(from)} to ${sameDay ? new Date(to).toLocaleTimeString('en-GB') : time(to)}`
+  const [start, end] = [new Date(from), new Date(to)]
+  const clock = end.toLocaleTimeString('en-GB')
+  if (start.toDateString() !== end.toDateString()) return `${time(from)} to ${end.toLocaleDateString('en-CA')} ${clock}`
+  return time(from) === time(to) ? time(from) : `${time(from)} to ${clock}`
 }
 
 const tickSteps = [10 * second, 30 * second, minute, 2 * minute, 5 * minute, 10 * minute, 30 * minute, hour, 3 * hour, 6 * hour, day, 4 * day, 14 * day]
