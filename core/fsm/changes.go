@@ -25,8 +25,8 @@ type ChangeQuery struct {
 	Range
 	// After excludes the revisions up to and including it.
 	After uint64
-	// From is where to start. For the first page, set only its Revision, to the newest one wanted.
-	From ChangeCursor
+	// Start is where to start. For the first page, set only its Revision, to the newest one wanted.
+	Start ChangeCursor
 	// Limit is the maximum number of changes in the page; 0 means 1,000.
 	Limit int
 }
@@ -92,8 +92,8 @@ func (s *State) changeReader(q ChangeQuery) *changeReader {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	r := &changeReader{ChangeQuery: q, state: s, log: s.history.from(s.history.floor), clock: s.clock.view(), journal: s.journal.view()}
-	if q.Range == Single(q.Range.From) {
-		r.current, _ = s.newest(bytesOf(q.Range.From))
+	if q.Range == Single(q.From) {
+		r.current, _ = s.newest(bytesOf(q.From))
 	}
 	r.Revision = s.revision
 	complete, _ := r.clock.stampOf(r.log.oldest)
@@ -111,7 +111,7 @@ func (s *State) changeReader(q ChangeQuery) *changeReader {
 func (r *changeReader) readHistory() (done, known bool) {
 	log := &r.log
 	first := log.after(max(r.After, log.oldest))
-	for end := log.after(max(r.From.Revision, log.oldest)); end > first; {
+	for end := log.after(max(r.Start.Revision, log.oldest)); end > first; {
 		revision := log.change(end - 1).revision
 		start, matches := end, false
 		for ; start > first && log.change(start-1).revision == revision; start-- {
@@ -131,8 +131,8 @@ func (r *changeReader) readHistory() (done, known bool) {
 // readRevision reads the changes [start, end), which make up a revision.
 func (r *changeReader) readRevision(revision, start, end uint64) (done, known bool) {
 	f, skip := eventReader{Range: r.Range, limit: r.Limit - len(r.Changes), at: Position{Revision: revision}}, 0
-	if revision == r.From.Revision && r.From.N > 0 {
-		f.at.N = r.From.N
+	if revision == r.Start.Revision && r.Start.N > 0 {
+		f.at.N = r.Start.N
 		start, skip = r.log.within(f.at, end)
 	}
 	for n := start; n < end && !done; n, skip = n+1, 0 {
@@ -175,12 +175,16 @@ func (r record) optional() *KeyValue {
 
 // readJournal reads the revisions before the history.
 func (r *changeReader) readJournal() {
-	upTo := min(r.From.Revision, r.log.oldest)
-	edits := r.journal.edits(r.Range, r.After, upTo)
-	orphans := r.orphans(edits, upTo)
-	edits = slices.DeleteFunc(append(edits, orphans...), func(e *edit) bool {
-		return e.revision == r.From.Revision && e.key() <= r.From.Key
-	})
+	upTo := min(r.Start.Revision, r.log.oldest)
+	wanted := func(e *edit) bool {
+		key := e.key()
+		return r.Contains(key) && (e.revision < r.Start.Revision || key > r.Start.Key)
+	}
+	edits := r.journal.edits(r.After, upTo, r.Limit+1, wanted)
+	orphan := r.orphan(edits, upTo)
+	if orphan != nil && wanted(orphan) {
+		edits = append(edits, orphan)
+	}
 	slices.SortFunc(edits, func(a, b *edit) int {
 		if a.revision != b.revision {
 			return cmp.Compare(b.revision, a.revision)
@@ -198,7 +202,7 @@ func (r *changeReader) readJournal() {
 		}
 		c := newChange(e.key(), e.stamp, e.before)
 		c.After = e.after.optional()
-		if slices.Contains(orphans, e) {
+		if e == orphan {
 			st, exact := r.clock.stampOf(e.revision)
 			c.Time, c.Approximate = timeOf(st.time), true
 			if exact {
@@ -209,9 +213,9 @@ func (r *changeReader) readJournal() {
 	}
 }
 
-// orphans returns an edit for the current version of a single key, if the change that wrote it is
-// no longer kept. The history of an existing key is thus never empty.
-func (r *changeReader) orphans(edits []*edit, upTo uint64) []*edit {
+// orphan returns an edit for the current version of a single key, if the change that wrote it is no
+// longer kept. The history of an existing key is thus never empty.
+func (r *changeReader) orphan(edits []*edit, upTo uint64) *edit {
 	if r.current == "" || !r.current.live() {
 		return nil
 	}
@@ -219,5 +223,5 @@ func (r *changeReader) orphans(edits []*edit, upTo uint64) []*edit {
 	if mod <= r.After || mod > upTo || slices.ContainsFunc(edits, func(e *edit) bool { return e.revision == mod }) {
 		return nil
 	}
-	return []*edit{{stamp: stamp{revision: mod}, after: r.current}}
+	return &edit{stamp: stamp{revision: mod}, after: r.current}
 }

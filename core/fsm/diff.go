@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"sync"
 )
@@ -178,10 +179,11 @@ func (c *comparison) openJournal(from string) error {
 		return clock.tooEarly()
 	}
 	c.journal = &journal
-	for _, e := range journal.edits(Range{from, c.To}, c.then, orUnlimited(0)) {
-		if e.before != "" && e.before.create() <= c.then {
-			c.earlier = append(c.earlier, e.before)
-		}
+	existed := func(e *edit) bool {
+		return e.before != "" && Range{from, c.To}.Contains(e.before.key()) && e.before.create() <= c.then
+	}
+	for _, e := range journal.edits(c.then, math.MaxUint64, math.MaxInt, existed) {
+		c.earlier = append(c.earlier, e.before)
 	}
 	slices.SortFunc(c.earlier, func(a, b record) int { return cmp.Compare(a.key(), b.key()) })
 	return nil

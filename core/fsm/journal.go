@@ -107,17 +107,17 @@ func (s *State) journalRange(r Range, n int, revision uint64) {
 
 // journalChange leaves out a key with a lease, because a revert does too.
 func (s *State) journalChange(before, after record, revision uint64) {
-	c := classCreated
+	e, c := edit{stamp{revision, s.clock.now, s.note}, before, after, !after.permanent()}, classCreated
 	if before != "" {
 		f := before.fields()
-		if f.lease != 0 && !after.permanent() {
+		if f.lease != 0 && e.ends {
 			return
 		}
-		c = s.clock.classify(f, after == "")
-	} else if !after.permanent() {
+		c = s.clock.classify(&f, after == "")
+	} else if e.ends {
 		return
 	}
-	s.journal.add(c, edit{stamp: stamp{revision, s.clock.now, s.note}, before: before, after: after})
+	s.journal.add(c, &e)
 	s.journal.evict(s.cluster.limits.journalBytes)
 }
 
@@ -125,7 +125,7 @@ func (s *State) journalChange(before, after record, revision uint64) {
 func (r record) permanent() bool { return r != "" && r.fields().lease == 0 }
 
 // classify returns the class of a change that replaces or deletes a version.
-func (c *clock) classify(old fields, deleted bool) class {
+func (c *clock) classify(old *fields, deleted bool) class {
 	perDay := old.version
 	switch {
 	case old.mod <= c.dayAgo:
@@ -149,10 +149,9 @@ func (c *clock) classify(old fields, deleted bool) class {
 	return classRare
 }
 
-func (j *journal) add(c class, e edit) {
+func (j *journal) add(c class, e *edit) {
 	q, size := &j.classes[c], e.bytes()
-	e.ends = !e.after.permanent()
-	q.push(e)
+	q.push(*e)
 	q.bytes += size
 	j.bytes += size
 	j.sum += e.hash(c)
@@ -248,12 +247,17 @@ func (j *journal) revisionAt(t int64) (revision uint64) {
 	return revision
 }
 
-// edits returns the edits of a range with revisions in (after, upTo], in no particular order.
-func (j *journal) edits(r Range, after, upTo uint64) (found []*edit) {
+// edits returns the selected edits with revisions in (after, upTo], in no particular order. They
+// include at least the newest n, and all others of the same revisions.
+func (j *journal) edits(after, upTo uint64, n int, selected func(*edit) bool) (found []*edit) {
 	for c := range classes {
-		q := &j.classes[c]
-		for i := q.search(func(e *edit) bool { return e.revision > after }); i < q.len && q.at(i).revision <= upTo; i++ {
-			if e := q.at(i); r.Contains(e.key()) {
+		q, before := &j.classes[c], len(found)
+		for i := q.search(func(e *edit) bool { return e.revision > upTo }) - 1; i >= 0; i-- {
+			e := q.at(i)
+			if e.revision <= after || len(found)-before >= n && e.revision < found[len(found)-1].revision {
+				break
+			}
+			if selected(e) {
 				found = append(found, e)
 			}
 		}
@@ -387,7 +391,8 @@ func (s *restorer) edit(m *snapshotpb.Change) error {
 	if q := &s.journal.classes[c]; q.len > 0 && !s.follows(m.GetStamp(), &q.at(q.len-1).stamp) {
 		return errJournal
 	}
-	s.journal.add(c, e)
+	e.ends = !e.after.permanent()
+	s.journal.add(c, &e)
 	return nil
 }
 

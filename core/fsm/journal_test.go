@@ -56,9 +56,9 @@ func revertOf(r Range, revision, expected uint64) *pb.Command {
 }
 
 func allChanges(s *State, r Range, limit int) (all []Change) {
-	for q := (ChangeQuery{Range: r, From: ChangeCursor{Revision: s.Revision()}, Limit: limit}); q.From.Revision != 0; {
+	for q := (ChangeQuery{Range: r, Start: ChangeCursor{Revision: s.Revision()}, Limit: limit}); q.Start.Revision != 0; {
 		page := s.Changes(q)
-		all, q.From = append(all, page.Changes...), page.Next
+		all, q.Start = append(all, page.Changes...), page.Next
 	}
 	return all
 }

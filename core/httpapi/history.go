@@ -241,7 +241,7 @@ func (h *Handler) getHistory(w *response, r *http.Request, q pastQuery, info rea
 
 // changeQuery resolves the moments of q. A time before the history begins is no error.
 func (h *Handler) changeQuery(w *response, r *http.Request, q pastQuery) (query fsm.ChangeQuery, err error) {
-	query = fsm.ChangeQuery{Range: q.Range, Limit: q.limit, From: fsm.ChangeCursor{Revision: h.node.Revision(), N: q.n, Key: q.key}}
+	query = fsm.ChangeQuery{Range: q.Range, Limit: q.limit, Start: fsm.ChangeCursor{Revision: h.node.Revision(), N: q.n, Key: q.key}}
 	var early *fsm.BeforeHistoryError
 	if query.After, err = h.revisionAt(w, r, q.since); errors.As(err, &early) {
 		query.After, err = early.Revision, nil // earlier changes have no time to compare
@@ -249,7 +249,7 @@ func (h *Handler) changeQuery(w *response, r *http.Request, q pastQuery) (query 
 	if err != nil || !q.until.given {
 		return query, err
 	}
-	if query.From.Revision, err = h.revisionAt(w, r, q.until); errors.As(err, &early) {
+	if query.Start.Revision, err = h.revisionAt(w, r, q.until); errors.As(err, &early) {
 		return query, nil
 	}
 	return query, err
