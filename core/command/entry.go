@@ -93,7 +93,8 @@ func Decode(b []byte) ([]*pb.Command, error) { return new(Decoder).Decode(b) }
 // Decoder decodes a sequence of entries, reusing its memory. The zero value is ready to use.
 type Decoder struct {
 	commands []*pb.Command
-	plain    []*plain
+	plain    pool[plain]
+	steps    pool[plainStep]
 	time     int64
 }
 
@@ -114,7 +115,7 @@ func (d *Decoder) Decode(b []byte) ([]*pb.Command, error) {
 		return nil, fmt.Errorf("%w (entry version %d, this build knows up to %d)", ErrUnknownVersion, b[0], Version)
 	}
 	d.commands, d.time = d.commands[:0], 0
-	plain := 0
+	d.plain.used, d.steps.used = 0, 0
 	for entry := (fields{rest: b[1:]}); len(entry.rest) > 0; {
 		if b[0] >= timeVersion && entry.next(2, protowire.VarintType) {
 			if d.time = int64(min(entry.number(2), maxTime)); entry.bad {
@@ -129,14 +130,11 @@ func (d *Decoder) Decode(b []byte) ([]*pb.Command, error) {
 		if entry.bad {
 			return nil, errTruncated
 		}
-		if plain == len(d.plain) {
-			d.plain = append(d.plain, newPlain())
-		}
-		if p := d.plain[plain]; p.read(c) {
+		if p := d.plain.next(); p.read(c, &d.steps) {
 			d.commands = append(d.commands, &p.command)
-			plain++
 			continue
 		}
+		d.plain.used--
 		other, err := decode(c)
 		if err != nil {
 			return nil, fmt.Errorf("command %d: %w", len(d.commands)+1, err)

@@ -42,6 +42,7 @@ func everyCommand() []*pb.Command {
 				Do(&pb.Mutation{Key: []byte("key"), Action: &pb.Mutation_Put{Put: []byte{}}, KeepValue: true, KeepLease: true, Previous: true}),
 			}, nil,
 		),
+		Txn(nil, []*pb.Operation{Do(Put([]byte("key"), nil)), Do(Delete([]byte("gone")))}, nil),
 		GrantLeaseCalled(9, time.Minute), Compact(3), CompactLossless(3),
 		GrantLease(time.Minute), KeepLease(3), RevokeLease(3, 1),
 		OpenSession(), CloseSession(4), InSession(Noop(), 4, 2, 1),
@@ -391,17 +392,32 @@ func TestPlainCommands(t *testing.T) {
 			t.Fatalf("%v is not plain", c)
 		}
 		b := appendPlain(nil, c, s)
-		decoded, p := &pb.Command{}, newPlain()
+		decoded, p := &pb.Command{}, new(plain)
 		if err := proto.Unmarshal(b, decoded); err != nil || !proto.Equal(decoded, c) {
 			t.Fatalf("protobuf reads %v, %v, want %v", decoded, err, c)
 		}
-		if !p.read(b) || !proto.Equal(&p.command, c) {
+		if !p.read(b, nil) || !proto.Equal(&p.command, c) {
 			t.Fatalf("%v was read, want %v", &p.command, c)
 		}
-		if b, err := proto.Marshal(c); err != nil || !p.read(b) || !proto.Equal(&p.command, c) {
+		if b, err := proto.Marshal(c); err != nil || !p.read(b, nil) || !proto.Equal(&p.command, c) {
 			t.Fatalf("%v was read of what protobuf wrote, %v, want %v", &p.command, err, c)
 		}
 	})
+}
+
+func TestPlainTransactionsAllocateNothing(t *testing.T) {
+	large := Txn(nil, []*pb.Operation{Do(PutLeased([]byte("a"), []byte("1"), 3)), Do(Delete([]byte("b")))}, nil)
+	large.GetTxn().LargeAnswer = true
+	want := []*pb.Command{As(large, 7), Write(Put([]byte("c"), nil)), Txn(nil, []*pb.Operation{Do(Put([]byte("d"), nil))}, nil), Txn(nil, nil, nil)}
+	var d Decoder
+	for first := range want { // the decoder's memory changes its role
+		entry := entryOf(t, want[first:]...)
+		var got []*pb.Command
+		if n := testing.AllocsPerRun(2, func() { got, _ = d.Decode(entry) }); n != 0 {
+			t.Errorf("got %v allocations, want 0", n)
+		}
+		checkEqual(t, got, want[first:])
+	}
 }
 
 func FuzzDecode(f *testing.F) {
@@ -420,6 +436,11 @@ func FuzzDecode(f *testing.F) {
 			}
 			return
 		}
+		var want pb.Entry
+		if err := proto.Unmarshal(b[1:], &want); err != nil {
+			t.Fatalf("protobuf rejects what was decoded: %v", err)
+		}
+		checkEqual(t, commands, want.GetCommands())
 		again := entryOf(t, commands...)
 		got, err := Decode(again)
 		if err != nil {

@@ -6,34 +6,53 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// plain returns a command that puts or deletes one key, as most do, in a single allocation. Such
+// plain holds a command that puts or deletes one key, as most do, in a single allocation. Such
 // commands are encoded by hand, to the same bytes as protobuf: that takes a fifth of the time, and
-// a [Decoder] allocates nothing for them.
+// a [Decoder] allocates nothing for them. It also decodes transactions that only put and delete,
+// which is most of the log after a bulk load.
 type plain struct {
 	command   pb.Command
 	op        pb.Command_Write
 	write     pb.Write
 	mutations [1]*pb.Mutation
-	mutation  pb.Mutation
-	put       pb.Mutation_Put
-	delete    pb.Mutation_Delete
-	deletion  pb.Delete
+	mutation  plainMutation
+	txnOp     pb.Command_Txn
+	txn       pb.Txn
 }
 
-func newPlain() *plain {
-	p := &plain{}
-	p.command.Op = &p.op
-	p.op.Write = &p.write
-	p.mutations[0] = &p.mutation
-	p.write.Mutations = p.mutations[:]
-	p.delete.Delete = &p.deletion
-	return p
+// plainMutation holds a put or a deletion of one key.
+type plainMutation struct {
+	pb.Mutation
+	put      pb.Mutation_Put
+	delete   pb.Mutation_Delete
+	deletion pb.Delete
+}
+
+// plainStep holds an operation of a transaction.
+type plainStep struct {
+	operation pb.Operation
+	step      pb.Operation_Mutation
+	mutation  plainMutation
+}
+
+// pool hands out values whose memory is reused after a reset of used.
+type pool[T any] struct {
+	all  []*T
+	used int
+}
+
+func (p *pool[T]) next() *T {
+	if p.used == len(p.all) {
+		p.all = append(p.all, new(T))
+	}
+	p.used++
+	return p.all[p.used-1]
 }
 
 // read decodes b into p, which then shares memory with b. It returns false unless b is a plain
 // command with its fields in the usual order.
-func (p *plain) read(b []byte) bool {
-	c, m := fields{rest: b}, &p.mutation
+func (p *plain) read(b []byte, steps *pool[plainStep]) bool {
+	c := fields{rest: b}
 	p.command.SessionId = c.number(1)
 	p.command.RequestId = c.number(2)
 	p.command.Acknowledged = c.number(3)
@@ -41,20 +60,44 @@ func (p *plain) read(b []byte) bool {
 	p.command.Fingerprint = c.fixed(5)
 	p.command.EarliestAnswer = c.number(6)
 	p.command.User = c.number(7)
+	if c.next(22, protowire.BytesType) {
+		return p.readTxn(c.bytes(22), steps) && c.done()
+	}
+	p.command.Op, p.op.Write = &p.op, &p.write
+	p.mutations[0], p.write.Mutations = &p.mutation.Mutation, p.mutations[:]
 	write := fields{rest: c.bytes(17)}
-	mutation := fields{rest: write.bytes(1)}
-	m.Key = mutation.bytes(1)
-	m.Lease = mutation.number(5) // protobuf writes a oneof last
+	return p.mutation.read(write.bytes(1)) && c.done() && write.done()
+}
+
+func (p *plain) readTxn(b []byte, steps *pool[plainStep]) bool {
+	p.command.Op, p.txnOp.Txn = &p.txnOp, &p.txn
+	p.txn.Success = p.txn.Success[:0]
+	txn := fields{rest: b}
+	for txn.next(2, protowire.BytesType) {
+		operation, s := fields{rest: txn.bytes(2)}, steps.next()
+		if !s.mutation.read(operation.bytes(1)) || !operation.done() {
+			return false
+		}
+		s.operation.Step, s.step.Mutation = &s.step, &s.mutation.Mutation
+		p.txn.Success = append(p.txn.Success, &s.operation)
+	}
+	p.txn.LargeAnswer = txn.number(4) != 0
+	return txn.done()
+}
+
+func (m *plainMutation) read(b []byte) bool {
+	f := fields{rest: b}
+	m.Key = f.bytes(1)
+	m.Lease = f.number(5) // protobuf writes a oneof last
 	switch {
-	case mutation.next(2, protowire.BytesType):
-		p.put.Put = mutation.bytes(2)
-		m.Action = &p.put
-	case mutation.next(3, protowire.BytesType) && len(mutation.bytes(3)) == 0:
-		m.Action = &p.delete
+	case f.next(2, protowire.BytesType):
+		m.Action, m.put.Put = &m.put, f.bytes(2)
+	case f.next(3, protowire.BytesType) && len(f.bytes(3)) == 0:
+		m.Action, m.delete.Delete = &m.delete, &m.deletion
 	default:
 		return false
 	}
-	return c.done() && write.done() && mutation.done()
+	return f.done()
 }
 
 // fields reads a message's fields in order. A field that is not next reads as 0 or nil.
