@@ -100,3 +100,19 @@ func TestHistoryCap(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstWriteHasATime(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		cfg := net.config("n0")
+		cfg.Bootstrap = true
+		n := net.start(cfg)
+		n.lockMembership(t.Context()) // delays raising the version
+		net.await("the election", func() bool { _, known := n.Leader(); return known })
+		time.AfterFunc(time.Second, n.unlockMembership)
+		net.put(n, "k", "v")
+		page := n.Changes(fsm.ChangeQuery{Start: fsm.ChangeCursor{Revision: 1}})
+		if len(page.Changes) != 1 || page.Changes[0].Time.IsZero() {
+			t.Errorf("got the changes %+v, want one with a time", page.Changes)
+		}
+	})
+}

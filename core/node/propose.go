@@ -60,8 +60,15 @@ func (n *Node) ProposeAll(ctx context.Context, commands []*pb.Command) ([]fsm.Re
 	if n.raft.State() != raft.Leader {
 		return nil, n.notLeader(ctx)
 	}
-	if slices.ContainsFunc(commands, sheddable) && n.batcher.overloaded() {
-		return nil, ErrBusy
+	if slices.ContainsFunc(commands, sheddable) {
+		// The leader of a new cluster raises the version before it is established. Earlier writes
+		// would get no time.
+		if n.replica.version.Load() < timeVersion && !n.awaitEstablished(ctx) {
+			return nil, n.notLeader(ctx)
+		}
+		if n.batcher.overloaded() {
+			return nil, ErrBusy
+		}
 	}
 	commands = n.withLeaseIDs(commands)
 	propose := n.batcher.propose

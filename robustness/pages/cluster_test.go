@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"io"
 	"net/http"
-	"strings"
 	"testing"
 	"time"
 
@@ -25,10 +24,6 @@ func start(t *testing.T, nodes int) *fleet.Cluster {
 		if err := c.Close(); err != nil {
 			t.Error(err)
 		}
-	})
-	// Writes in the first milliseconds of a cluster precede its history, and have no time.
-	eventually(t, "the history has begun", func() bool {
-		return strings.Contains(ask(t, "GET", c.Endpoints()[0]+"/history", ""), `"time"`)
 	})
 	return c
 }
