@@ -344,6 +344,26 @@ func TestRevocationLearnedDuringRequest(t *testing.T) {
 	}
 }
 
+// A stale read of a revision that the node lacks makes it catch up after the first check.
+func TestRevocationLearnedDuringReadOfThePast(t *testing.T) {
+	for _, target := range []string{"/key/a?at_revision=99", "/keys?prefix=a&at_revision=99", "/history?key=a&until_revision=99", "/diff?key=a&since_revision=1&until_revision=99"} {
+		guardedBubble(t, false, func(t *testing.T, g *guarded) {
+			token := g.addUser(t, "carl", "a")
+			g.barrier = func(_ context.Context, o node.ReadOptions) (time.Duration, error) {
+				if o.Consistency == node.ReadLinearizable && token != 0 {
+					g.change(t, command.RevokeTokens(token))
+					g.change(t, command.Write(command.Put([]byte("a"), []byte("secret"))))
+					token = 0
+				}
+				return 0, nil
+			}
+			if w := send(g.handler, "GET", target+"&consistency=stale", g.bearer["carl"], ""); w.Code != http.StatusUnauthorized {
+				t.Errorf("%s: got %d %s, want 401", target, w.Code, w.Body)
+			}
+		})
+	}
+}
+
 // A node that leads before it has applied its log may not know yet that access is enforced.
 func TestNewLeaderLearnsThatAccessIsEnforced(t *testing.T) {
 	guardedBubble(t, false, func(t *testing.T, g *guarded) {

@@ -94,14 +94,9 @@ func parseTime(text string) (t time.Time, ok bool) {
 }
 
 // revisionAt returns the revision that a read at m sees. A moment in the future means now.
-func (h *Handler) revisionAt(w *response, r *http.Request, m moment) (uint64, error) {
+func (h *Handler) revisionAt(m moment) (uint64, error) {
 	if !m.time.IsZero() {
 		return h.optional.history.RevisionAt(m.time)
-	}
-	if m.revision > h.node.Revision() { // this node may only be behind
-		if err := h.catchUp(w, r); err != nil {
-			return 0, err
-		}
 	}
 	return min(m.revision, h.node.Revision()), nil
 }
@@ -204,9 +199,18 @@ func (q *pastQuery) setCursor(text string) bool {
 	return q.key == "" || q.Contains(q.key)
 }
 
-// admitPast checks that the sender may read the history of a range, and that there is one.
-func (h *Handler) admitPast(w *response, r *http.Request, keys fsm.Range) error {
-	if err := h.mayReadAll(w, r, keys.From, keys.To); err != nil {
+// admitPast checks that the sender may read the history of a range, and that there is one. If q names
+// a revision that this node lacks, the node catches up first, so that the rules are as recent as the data.
+func (h *Handler) admitPast(w *response, r *http.Request, q pastQuery) error {
+	if max(q.since.revision, q.until.revision) > h.node.Revision() {
+		if err := h.catchUp(w, r); err != nil {
+			return err
+		}
+		if err := h.recheck(w, r); err != nil {
+			return err
+		}
+	}
+	if err := h.mayReadAll(w, r, q.From, q.To); err != nil {
 		return err
 	}
 	return h.checkHistory()
@@ -214,10 +218,10 @@ func (h *Handler) admitPast(w *response, r *http.Request, keys fsm.Range) error 
 
 // getHistory returns a page of changes.
 func (h *Handler) getHistory(w *response, r *http.Request, q pastQuery, info readInfo) error {
-	if err := h.admitPast(w, r, q.Range); err != nil {
+	if err := h.admitPast(w, r, q); err != nil {
 		return err
 	}
-	query, err := h.changeQuery(w, r, q)
+	query, err := h.changeQuery(q)
 	if err != nil {
 		return err
 	}
@@ -240,16 +244,16 @@ func (h *Handler) getHistory(w *response, r *http.Request, q pastQuery, info rea
 }
 
 // changeQuery resolves the moments of q. A time before the history begins is no error.
-func (h *Handler) changeQuery(w *response, r *http.Request, q pastQuery) (query fsm.ChangeQuery, err error) {
+func (h *Handler) changeQuery(q pastQuery) (query fsm.ChangeQuery, err error) {
 	query = fsm.ChangeQuery{Range: q.Range, Limit: q.limit, Start: fsm.ChangeCursor{Revision: h.node.Revision(), N: q.n, Key: q.key}}
 	var early *fsm.BeforeHistoryError
-	if query.After, err = h.revisionAt(w, r, q.since); errors.As(err, &early) {
+	if query.After, err = h.revisionAt(q.since); errors.As(err, &early) {
 		query.After, err = early.Revision, nil // earlier changes have no time to compare
 	}
 	if err != nil || !q.until.given {
 		return query, err
 	}
-	if query.Start.Revision, err = h.revisionAt(w, r, q.until); errors.As(err, &early) {
+	if query.Start.Revision, err = h.revisionAt(q.until); errors.As(err, &early) {
 		return query, nil
 	}
 	return query, err
@@ -355,12 +359,12 @@ func (h *Handler) readAt(w *response, r *http.Request, key string, at moment) (n
 // compare reads a page of differences or earlier keys, and reserves the memory for its response. It
 // also returns the earlier revision.
 func (h *Handler) compare(w *response, r *http.Request, q pastQuery) (then uint64, page fsm.DiffPage, err error) {
-	if err := h.admitPast(w, r, q.Range); err != nil {
+	if err := h.admitPast(w, r, q); err != nil {
 		return 0, page, err
 	}
 	query := fsm.DiffQuery{Range: fsm.Range{From: cmp.Or(q.key, q.From), To: q.To}, Past: q.kind == pastKeys, Limit: q.limit}
-	if query.Then, err = h.revisionAt(w, r, q.since); err == nil && q.until.given && !query.Past {
-		query.Now, err = h.revisionAt(w, r, q.until)
+	if query.Then, err = h.revisionAt(q.since); err == nil && q.until.given && !query.Past {
+		query.Now, err = h.revisionAt(q.until)
 		switch {
 		case err != nil:
 		case query.Now < query.Then:
