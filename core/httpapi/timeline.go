@@ -25,7 +25,8 @@ func (h *Handler) getTimeline(w *response, r *http.Request, _ string) error {
 	if h.checkAccess(w, r, meeting(access.NeedsMetrics)) != nil {
 		hidden = append(hidden, api.HiddenFigures)
 	}
-	if h.checkAccess(w, r, h.maySeeUsers) != nil {
+	// After a restart, the timeline's files name users before the rules say that access is enforced.
+	if h.checkAccess(w, r, h.maySeeUsers) != nil || !h.optional.freshness.CaughtUp() && !h.isPeer(r) {
 		hidden = append(hidden, api.HiddenAccess)
 	}
 	t := h.opts.Timeline(r.Context(), q, hidden)

@@ -64,6 +64,11 @@ func TestTimelineFollowsRights(t *testing.T) {
 		wantHidden("other rights", g.bearer["anna"], api.HiddenFigures, api.HiddenAccess)
 		g.outdated.Store(&node.ErrTooStale)
 		wantHidden("root by outdated rules", g.bearer["root"], api.HiddenAccess)
+		g.change(t, command.Enforce(false))
+		wantHidden("without access control", "")
+		g.outdated.Store(&node.ErrNotCaughtUp)
+		wantHidden("before the log that may enforce access is replayed", "", api.HiddenAccess)
+		wantHidden("a node before then", "Node: n2")
 	})
 }
 
