@@ -23,21 +23,26 @@ var _ storage.Scrubber = (*Store)(nil)
 const fileHeader = 32
 
 // Scrub overwrites deleted entries with zeros. Other calls wait only while the log is reopened,
-// since raft-wal has no method that seals a segment.
+// since raft-wal has no method that seals a segment. If there is no space for the next segment, the
+// store continues as it would after a restart.
 func (s *Store) Scrub() error {
 	var segments []types.SegmentInfo
+	var sealErr error
 	err := s.gate.Reopen(func() error {
 		if err := s.wal.Close(); err != nil {
 			return err
 		}
 		meta := &metaStore{vfs: s.vfs, seal: true}
 		w, err := s.open(meta)
+		if sealErr = err; sealErr != nil {
+			w, err = s.open(&metaStore{vfs: s.vfs})
+		}
 		if err == nil {
 			s.wal, segments = w, meta.sealed
 		}
 		return err
 	})
-	if err != nil {
+	if err := errors.Join(sealErr, err); err != nil {
 		return err
 	}
 	if err := s.gate.EnterWrite(); err != nil {
