@@ -207,3 +207,36 @@ func TestScrub(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A node retries a scrub for as long as a reader prevents it, which must not fill the disk.
+func TestScrubBesideAReader(t *testing.T) {
+	dir := t.TempDir()
+	s := open(t, dir, logstore.Options{})
+	store(t, s, 1, 5, 3000)
+	reader, err := sql.Open("sqlite", filepath.Join(dir, "log.db"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close() //nolint:errcheck // it only reads
+	rows, err := reader.Query("SELECT name FROM sqlite_schema")
+	if err != nil || !rows.Next() {
+		t.Fatal(err)
+	}
+	var sizes [2]int64
+	for i := range sizes {
+		if err := s.(logstore.Scrubber).Scrub(); err == nil {
+			t.Fatal("Scrub succeeded beside a reader")
+		}
+		info, err := os.Stat(filepath.Join(dir, "log.db-wal"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		sizes[i] = info.Size()
+	}
+	if sizes[1] != sizes[0] {
+		t.Errorf("a retry grew the write-ahead log from %d to %d bytes", sizes[0], sizes[1])
+	}
+	if err := errors.Join(rows.Err(), rows.Close(), s.(logstore.Scrubber).Scrub()); err != nil {
+		t.Errorf("after the reader: %v", err)
+	}
+}
