@@ -145,11 +145,53 @@ func (d *Dir) Prune() error {
 		return err
 	}
 	for _, dir := range old {
+		if err := d.checkUnused(dir); err != nil {
+			return err
+		}
 		if err := removeLog(dir); err != nil {
 			return d.explain("cannot remove an old log of", err)
 		}
 	}
 	return SyncDir(d.path)
+}
+
+// RemoveShadow removes the files that a shadow log store has left. Like Prune, it does not follow a
+// link.
+func (d *Dir) RemoveShadow() error {
+	dir := d.ShadowDir()
+	switch info, err := os.Lstat(dir); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil || !info.IsDir():
+		return err
+	}
+	if err := d.checkUnused(dir); err != nil {
+		return err
+	}
+	if err := Empty(dir); err != nil {
+		return err
+	}
+	return SyncDir(dir)
+}
+
+// checkUnused returns an error if the log or the snapshots are links into dir.
+func (d *Dir) checkUnused(dir string) error {
+	info, err := os.Lstat(dir)
+	if err != nil {
+		return err
+	}
+	for _, used := range []string{d.LogDir(), d.SnapshotsDir()} {
+		path, err := filepath.EvalSymlinks(used)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		for below := ""; err == nil && path != below; below, path = path, filepath.Dir(path) {
+			if above, err := os.Stat(path); err == nil && os.SameFile(above, info) {
+				return fmt.Errorf("cannot remove %s, because %s is a link into it: stop the node and move the link's target elsewhere", dir, used)
+			}
+		}
+	}
+	return nil
 }
 
 // removeLog removes a log. Only the directory may remain, if it is a mount point.

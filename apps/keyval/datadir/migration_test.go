@@ -81,6 +81,44 @@ func TestMigration(t *testing.T) {
 	}
 }
 
+// An operator may move the new log onto the disk that is mounted at the old one, or at the shadow.
+func TestLogBelowALeftoverIsKept(t *testing.T) {
+	for leftover, remove := range map[string]func(*datadir.Dir) error{"log": (*datadir.Dir).Prune, "shadow": (*datadir.Dir).RemoveShadow} {
+		d := withLog(t)
+		m := mustBegin(t, d, "wal", "")
+		mustDo(t, d.Switch(m))
+		moved := filepath.Join(d.Path(), leftover, "wal")
+		write(t, moved, "segment")
+		mustDo(t, os.RemoveAll(d.LogDir()))
+		if err := os.Symlink(moved, d.LogDir()); err != nil {
+			t.Skip(err)
+		}
+		err := remove(d)
+		if _, gone := os.Stat(filepath.Join(d.LogDir(), "segment")); err == nil || gone != nil {
+			t.Errorf("removing %s: got %v, and for the log %v; want a refusal", leftover, err, gone)
+		}
+	}
+}
+
+func TestRemoveShadow(t *testing.T) {
+	d, elsewhere := withLog(t), t.TempDir()
+	mustDo(t, d.RemoveShadow())
+	write(t, d.ShadowDir(), "segment")
+	mustDo(t, d.RemoveShadow())
+	if got := listing(t, d.ShadowDir()); got != "" {
+		t.Errorf("the shadow holds %q", got)
+	}
+	write(t, elsewhere, "other")
+	mustDo(t, os.Remove(d.ShadowDir()))
+	if err := os.Symlink(elsewhere, d.ShadowDir()); err != nil {
+		t.Skip(err)
+	}
+	mustDo(t, d.RemoveShadow())
+	if got := listing(t, elsewhere); got != "other" {
+		t.Errorf("the target of the link holds %q, want its file", got)
+	}
+}
+
 func TestMigrationIsTakenUp(t *testing.T) {
 	d := withLog(t)
 	first := mustBegin(t, d, "wal", "")

@@ -2,10 +2,7 @@ package server
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 )
@@ -26,24 +23,18 @@ func (s *server) purgeCopies(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := s.purgeShadow(ctx, dir.ShadowDir()); err != nil {
+	if err := s.purgeShadow(ctx, dir); err != nil {
 		return fmt.Errorf("shadow log store: %w", err)
 	}
 	return nil
 }
 
 // purgeShadow scrubs a running shadow log store, and removes the files of any other.
-func (s *server) purgeShadow(ctx context.Context, dir string) error {
+func (s *server) purgeShadow(ctx context.Context, dir *datadir.Dir) error {
 	if shadow := s.id.monitors.Shadow; shadow != nil {
 		if running, err := shadow.Scrub(ctx); running || err != nil {
 			return err
 		}
 	}
-	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err := datadir.Empty(dir); err != nil {
-		return err
-	}
-	return datadir.SyncDir(dir)
+	return dir.RemoveShadow()
 }
