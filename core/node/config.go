@@ -76,6 +76,11 @@ type Config struct {
 	// other copies of them. It is called again later if it fails. It may be nil.
 	OnPurge func(context.Context) error
 
+	// CheckSpace is called before a step of a purge that writes about the given number of bytes. An
+	// error postpones the step, so that a purge does not fill the disks of all members at once. It may
+	// be nil.
+	CheckSpace func(bytes uint64) error
+
 	// OnStored is called on the leader when a member has stored the log up to index: for the leader
 	// when its own write completes, and for the others when they acknowledge it. It must not block.
 	// It may be nil.

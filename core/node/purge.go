@@ -113,6 +113,9 @@ func (n *Node) finishPurge(index uint64) error {
 		return err
 	}
 	if store, ok := n.cfg.Store.(scrubber); ok {
+		if err := n.checkSpace(0); err != nil {
+			return err
+		}
 		if err := store.Scrub(); err != nil {
 			return fmt.Errorf("erase deleted log entries: %w", err)
 		}
@@ -136,6 +139,9 @@ func (n *Node) purgeSnapshots(index uint64) error {
 			return err
 		}
 	}
+	if err := n.checkSpace(n.snapshotSize()); err != nil {
+		return err
+	}
 	if err := n.raft.Snapshot().Error(); err != nil {
 		return fmt.Errorf("take a snapshot: %w", err)
 	}
@@ -143,6 +149,21 @@ func (n *Node) purgeSnapshots(index uint64) error {
 		return err
 	}
 	return errors.New("the new snapshot cannot be read")
+}
+
+func (n *Node) checkSpace(bytes uint64) error {
+	if n.cfg.CheckSpace == nil {
+		return nil
+	}
+	return n.cfg.CheckSpace(bytes)
+}
+
+// snapshotSize estimates the size of a snapshot that shares no files with the previous one.
+func (n *Node) snapshotSize() uint64 {
+	if all, err := n.cfg.Snapshots.List(); err == nil && len(all) > 0 {
+		return uint64(max(0, all[0].Size))
+	}
+	return n.state().Size()
 }
 
 func (n *Node) dropSnapshots(index uint64) (done bool, err error) {

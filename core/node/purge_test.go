@@ -89,3 +89,27 @@ func TestPurgeResumes(t *testing.T) {
 		}
 	})
 }
+
+func TestPurgeWaitsForSpace(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		var free atomic.Uint64
+		cfg := net.config("n0")
+		cfg.Bootstrap = true
+		cfg.CheckSpace = func(bytes uint64) error {
+			if bytes > free.Load() {
+				return errors.New("the disk is nearly full")
+			}
+			return nil
+		}
+		n := net.start(cfg)
+		net.put(net.leader(), "password", "leaked")
+		index := net.purge("password")
+		time.Sleep(5 * time.Second)
+		if all, _ := n.cfg.Snapshots.List(); len(all) > 0 || !n.Status().PurgePending {
+			t.Errorf("without space, got the snapshots %v, and the purge is pending: %v", all, n.Status().PurgePending)
+		}
+		free.Store(1 << 20)
+		time.Sleep(maxPurgePause)
+		net.awaitPurged(n, index)
+	})
+}

@@ -1,11 +1,32 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 )
+
+// purgeReserve is the disk space that a purge leaves for the log to grow and to be rewritten.
+const purgeReserve = 64 << 20
+
+// checkPurgeSpace returns an error if writing bytes to the snapshots may fill a disk, which would
+// stop the node.
+func (s *server) checkPurgeSpace(bytes uint64) error {
+	d := s.id.dir
+	if d == nil {
+		return nil
+	}
+	return cmp.Or(checkFree(d.LogDir(), purgeReserve), checkFree(d.SnapshotsDir(), bytes+purgeReserve))
+}
+
+func checkFree(dir string, needed uint64) error {
+	if free := datadir.Free(dir); free != nil && *free < needed {
+		return fmt.Errorf("the disk of %s has %s left, but the purge needs %s: free some space", dir, sizeText(*free), sizeText(needed))
+	}
+	return nil
+}
 
 // purgeCopies removes purged values from the copies of the log that the node itself does not use.
 func (s *server) purgeCopies(ctx context.Context) error {
