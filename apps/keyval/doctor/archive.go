@@ -149,7 +149,7 @@ func (a *Archive) AddSettings(ctx context.Context, ask *Asker, x *Examination) e
 		}
 		settings, err := decode[api.Settings](ask.get(ctx, m.URL, "/settings"))
 		if err != nil {
-			a.missing = append(a.missing, Unknown{m.ID, "settings", why(err)})
+			a.missing = append(a.missing, Unknown{m.ID, "settings", Why(err)})
 			continue
 		}
 		return a.addJSON("settings.json", settings)
@@ -170,7 +170,7 @@ func (a *Archive) AddProfiles(ctx context.Context, ask *Asker, base string) {
 	for name, path := range map[string]string{"goroutine.txt": "/debug/pprof/goroutine?debug=1", "heap.pb.gz": "/debug/pprof/heap"} {
 		got, err := anonymous.get(ctx, base, path)
 		if err != nil {
-			a.missing = append(a.missing, Unknown{at, "profile " + name, why(err)})
+			a.missing = append(a.missing, Unknown{at, "profile " + name, Why(err)})
 			continue
 		}
 		a.add("profiles/"+folder(at)+"/"+name, got.body)

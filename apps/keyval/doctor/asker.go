@@ -98,11 +98,8 @@ func maySendCredentials(u *url.URL) bool {
 	return u.Scheme == "https" || address.IsLoopback(host)
 }
 
-// Why briefly explains why a member does not answer.
-func Why(err error) string { return why(err) }
-
-// why briefly explains an error from get.
-func why(err error) string {
+// Why briefly explains why a request to a member failed.
+func Why(err error) string {
 	var refused *client.Error
 	switch {
 	case isTimeout(err):

@@ -233,7 +233,7 @@ func (a *Asker) examineMember(ctx context.Context, m *Member) {
 		{"log store latency", metrics},
 	} {
 		if one.err != nil {
-			m.Unknown = append(m.Unknown, Unknown{m.ID, one.what, why(one.err)})
+			m.Unknown = append(m.Unknown, Unknown{m.ID, one.what, Why(one.err)})
 		}
 	}
 }

@@ -24,7 +24,7 @@ func (x *Examination) Overview(self string) api.Overview {
 	for _, m := range x.Members {
 		one := api.MemberOverview{ID: m.ID, Health: m.health(problems), Status: m.Status, Readiness: m.Readiness, Appends: m.Appends()}
 		if m.Err != nil {
-			one.Error = why(m.Err)
+			one.Error = Why(m.Err)
 		}
 		o.Members = append(o.Members, one)
 	}
