@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"math"
 	"net/http"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -69,22 +68,36 @@ func (p *parameters) moment(name string) (m moment) {
 	case p.has(twin):
 		return moment{given: true, revision: p.number(twin, "a revision: give a whole number", 0, math.MaxInt64)}
 	case p.has(name):
-		text := p.text(name)
-		if m.time, m.given = parseTime(text); !m.given {
-			p.fail("%s=%s is not a time: give %s, or use %s", name, url.QueryEscape(text[:min(len(text), 64)]), timeFormats, twin)
-		}
+		return moment{given: true, time: p.time(name, timeFormats+", or use "+twin)}
 	}
 	return m
+}
+
+// instant parses the parameter name, which is a time and has no twin.
+func (p *parameters) instant(name string, absent time.Time) time.Time {
+	if !p.has(name) {
+		return absent
+	}
+	return p.time(name, timeFormats)
+}
+
+// time parses the parameter name. The error suggests formats.
+func (p *parameters) time(name, formats string) time.Time {
+	t, ok := parseTime(p.text(name))
+	if !ok {
+		p.fail("%s=%s is not a time: give %s", name, quote(p.text(name)), formats)
+	}
+	return t
 }
 
 const timeFormats = "one since 1970 in RFC 3339, such as 2026-12-23T03:10:00Z, or in Unix seconds"
 
 // parseTime parses RFC 3339 or Unix seconds. In a query, an unescaped + arrives as a space.
 func parseTime(text string) (t time.Time, ok bool) {
-	const maxSeconds = 253402300799 // the end of the year 9999
+	const maxSeconds = 253402300799 // the end of the year 9999, the last that a response can hold
 	if strings.Trim(text, "0123456789.") != "" {
 		t, err := time.Parse(time.RFC3339, strings.ToUpper(strings.Replace(text, " ", "+", 1)))
-		return t, err == nil && t.Unix() >= 0
+		return t, err == nil && t.Unix() >= 0 && t.Unix() <= maxSeconds
 	}
 	seconds, err := strconv.ParseFloat(text, 64)
 	if err != nil || seconds > maxSeconds {

@@ -306,7 +306,8 @@ func (h *Handler) suggestPath(path string) string {
 	return ""
 }
 
-// checkRequest refuses a request that this node must not serve, or cannot serve as it is written.
+// checkRequest refuses a request that exceeds the connection limit, comes from the wrong origin or
+// cluster, was wrongly forwarded, or has an unsupported parameter or header.
 func (h *Handler) checkRequest(r *http.Request, res *resource) error {
 	if err := h.checkConnLimit(r, res); err != nil {
 		return err

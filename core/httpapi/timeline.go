@@ -65,19 +65,6 @@ func parseTimeline(query string, now time.Time) (api.TimelineQuery, error) {
 	return q, p.err
 }
 
-// instant parses a time that a response can repeat.
-func (p *parameters) instant(name string, absent time.Time) time.Time {
-	if !p.has(name) {
-		return absent
-	}
-	t, ok := parseTime(p.text(name))
-	if !ok || t.UTC().Year() > 9999 { //nolint:forbidigo // a calendar time that is shown or recorded, not a timeout
-		p.fail("%s=%s is not a time: give %s", name, quote(p.text(name)), timeFormats)
-		return absent
-	}
-	return t
-}
-
 // isClientWrite reports whether r is a write of data from a client of this node.
 func isClientWrite(w *response, r *http.Request) bool {
 	first, _, _ := strings.Cut(strings.TrimPrefix(w.route, "/"), "/")
