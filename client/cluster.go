@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"encoding/json"
 	"net/http"
 	"net/url"
@@ -63,10 +64,21 @@ func (c *Client) Members(ctx context.Context) (members api.Cluster, err error) {
 }
 
 // Timeline returns the events and figures of a period, which any one node collects from all
-// members. It needs no leader. The zero query asks for the last hour.
+// members. It needs no leader. The zero query asks for the last hour. If the node runs a release
+// without a timeline, Timeline tries the other endpoints.
 func (c *Client) Timeline(ctx context.Context, q api.TimelineQuery) (t api.Timeline, err error) {
 	const collecting = 2 * time.Second // the node's wait for a member that does not answer
-	err = c.doJSON(ctx, &call{method: http.MethodGet, path: "/timeline?" + q.Encode(), extraTime: collecting}, &t)
+	r := &call{method: http.MethodGet, path: "/timeline?" + q.Encode(), extraTime: collecting}
+	err = c.doJSON(ctx, r, &t)
+	if refused, is := errors.AsType[*Error](err); !is || refused.Status != http.StatusNotFound {
+		return t, err
+	}
+	for _, e := range c.endpoints {
+		if a, err := c.send(ctx, e, r, time.Now().Add(min(c.timeout, attemptTimeout)+collecting)); err == nil {
+			err = unmarshal(a.body, &t)
+			return t, err
+		}
+	}
 	return t, err
 }
 
