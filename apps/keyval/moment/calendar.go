@@ -24,7 +24,7 @@ var (
 //
 // What a wall clock shows is held as a time in UTC until the zone's offset is known.
 func parseCalendar(s string, now time.Time) (time.Time, error) {
-	s = dayAfterPattern.ReplaceAllString(s, "$2 $1")
+	s = numericDate(dayAfterPattern.ReplaceAllString(s, "$2 $1"), now)
 	if m := basicPattern.FindStringSubmatch(s); m != nil {
 		s = fmt.Sprintf("%s-%s-%sT%s:%s:%s%s", m[1], m[2], m[3], m[4], m[5], cmp.Or(m[6], "00"), s[len(m[0]):])
 	}
@@ -55,6 +55,30 @@ func parseCalendar(s string, now time.Time) (time.Time, error) {
 		return append(exact, near[len(near)-1])[0], nil
 	}
 	return only(midnight.Add(sinceMidnight), loc)
+}
+
+const monthPattern = `(jan(?:uary)?|feb(?:ruary)?|mar(?:ch)?|apr(?:il)?|may|june?|july?|aug(?:ust)?|sep(?:tember)?|oct(?:ober)?|nov(?:ember)?|dec(?:ember)?)`
+
+var (
+	namedDayPattern = regexp.MustCompile(`(?i)^(?:(?:mon|tue|wed|thu|fri|sat|sun),? )?(?:` + monthPattern + ` (\d\d?)|(\d\d?) ` + monthPattern + `),?(?: |$)`)
+	yearPattern     = regexp.MustCompile(`(?:^| )(\d{4}),?(?: |$)`)
+)
+
+// numericDate rewrites a date with the name of a month as year-month-day. The year may follow the
+// time of day or the zone. It returns other texts unchanged.
+func numericDate(s string, now time.Time) string {
+	m, rest := cut(namedDayPattern, s)
+	if m == nil {
+		return s
+	}
+	named, _ := time.Parse("Jan", (m[1] + m[4])[:3]) // the pattern has only valid names
+	month, dayOfMonth, year := named.Month(), number(m[2]+m[3]), now.Year()
+	if y := yearPattern.FindStringSubmatch(rest); y != nil {
+		year, rest = number(y[1]), strings.Replace(rest, y[0], " ", 1)
+	} else if time.Date(year, month, dayOfMonth, 0, 0, 0, 0, now.Location()).After(now.Add(day)) { // other zones may be a day ahead
+		year--
+	}
+	return strings.TrimSpace(fmt.Sprintf("%04d-%02d-%02d %s", year, month, dayOfMonth, strings.TrimSpace(rest)))
 }
 
 // cut returns the submatches of a pattern at the start of s, or nil, and the rest of s.

@@ -30,6 +30,9 @@ func (e *AmbiguousError) Error() string {
 	return fmt.Sprintf("%q is ambiguous: %s; write %s", e.Text, e.Why, strings.Join(quoted, " or "))
 }
 
+// Format returns t to the second, with the offset of its location. [Parse] accepts the result.
+func Format(t time.Time) string { return t.Format("2006-01-02T15:04:05-07:00") }
+
 // maxText is longer than any valid spelling.
 const maxText = 100
 
@@ -43,6 +46,7 @@ var errSyntax = errors.New("write it like " + Examples)
 //	03:12, 03:12:05, 5pm, noon        the most recent such time
 //	today 9:00, yesterday 17:00       without a time, the start of the day
 //	2026-12-23, 2026-12-23T03:10      also with a space, and in ISO 8601's basic format
+//	Dec 23 03:10:05, 23 Dec 2026      as date, git and logs print it; without a year, the latest such day
 //	1797995520, @1797995520.25        Unix seconds, or milliseconds, microseconds or nanoseconds
 //
 // A date or a time of day may end with a zone: Z, UTC, +02:00 or Europe/Berlin. The default is the
