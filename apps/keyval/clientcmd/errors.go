@@ -42,7 +42,7 @@ func failure(ctx context.Context, err error) error {
 	case errors.Is(err, client.ErrNotFound), errors.Is(err, client.ErrLeaseNotFound), errors.Is(err, client.ErrConflict):
 		return cmdline.ExitError{Code: exitNotMet, Err: errors.New(describeConflict(err))}
 	case errors.As(err, &refused) && refused.Begin != nil:
-		return cmdline.ExitError{Code: cmdline.ExitFailure, Err: fmt.Errorf("the history begins at %s: choose a later moment", describeMoment(*refused.Begin))}
+		return cmdline.ExitError{Code: cmdline.ExitFailure, Err: fmt.Errorf("the history begins at %s: choose r%d or a later moment", describeMoment(*refused.Begin), refused.Begin.Revision)}
 	case errors.As(err, &refused) && slices.Contains(notMetCodes, refused.Code):
 		return cmdline.ExitError{Code: exitNotMet, Err: errors.New(cause(err))}
 	case errors.As(err, &refused) && (refused.Status == http.StatusBadRequest || refused.Code == "certificate_required"):

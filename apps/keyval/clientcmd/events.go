@@ -7,7 +7,6 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
@@ -20,14 +19,9 @@ import (
 // eventsCommand is keyval events.
 func eventsCommand() *command {
 	var q api.TimelineQuery
-	at := func(to *time.Time) func(string) error {
-		return func(text string) (err error) {
-			if *to, err = moment.Parse(text, time.Now()); err != nil { // the flag's error already quotes the text
-				return errors.New(strings.TrimPrefix(err.Error(), strconv.Quote(text)+" is "))
-			}
-			return nil
-		}
-	}
+	since, until := momentFlag{timeOnly: true}, momentFlag{timeOnly: true}
+	since.setting("since", "start of the period").Shown = "an hour before its end"
+	until.setting("until", "end of the period").Shown = "now"
 	return &command{
 		name: "events", summary: "show outages, elections and other events",
 		about: "Prints what the members have recorded, oldest first: outages, events and a summary of the figures.\n" +
@@ -35,21 +29,23 @@ func eventsCommand() *command {
 			"A MOMENT is written like " + moment.Examples + ".\n",
 		formats: []format{formatTable, formatJSON},
 		settings: []*cmdline.Setting{
-			{Name: "since", Arg: "MOMENT", NoEnv: true, Usage: "start of the period", Shown: "an hour before its end", Parse: at(&q.Since)},
-			{Name: "until", Arg: "MOMENT", NoEnv: true, Usage: "end of the period", Shown: "now", Parse: at(&q.Until)},
+			since.Setting, until.Setting,
 			{Name: "limit", Arg: "N", NoEnv: true, Usage: "show only the newest N events", Default: "1000", Parse: cmdline.Count(&q.Limit, 1, 10_000)},
 		},
-		run: func(ctx context.Context, s *session) error { return s.events(ctx, q) },
+		run: func(ctx context.Context, s *session) error {
+			if err := checkOrder(&since, &until); err != nil {
+				return err
+			}
+			if !until.given() && since.time.After(time.Now()) {
+				return cmdline.Usagef("-since is in the future, at %s: give an earlier time", zonedTime(since.time))
+			}
+			q.Since, q.Until = since.time, until.time
+			return s.events(ctx, q)
+		},
 	}
 }
 
 func (s *session) events(ctx context.Context, q api.TimelineQuery) error {
-	switch {
-	case q.Until.IsZero() && q.Since.After(time.Now()):
-		return cmdline.Usagef("-since is in the future, at %s: give an earlier time", q.Since.Format(time.DateTime))
-	case !q.Until.IsZero() && q.Since.After(q.Until):
-		return cmdline.Usagef("-since (%s) is after -until (%s): swap them, or add a date", q.Since.Format(time.DateTime), q.Until.Format(time.DateTime))
-	}
 	t, err := s.Timeline(ctx, q)
 	if refused := (*client.Error)(nil); errors.As(err, &refused) && refused.Code == "not_found" {
 		return errors.New("the node runs an older release without a timeline: upgrade it, or choose another with -endpoints")
@@ -61,7 +57,7 @@ func (s *session) events(ctx context.Context, q api.TimelineQuery) error {
 		return s.json(t)
 	}
 	for _, o := range t.Outages {
-		if err := s.line("Outage at "+localTime(o.Since)+".", oneLine(o.Message)); err != nil {
+		if err := s.line("Outage at "+zonedTime(o.Since)+".", oneLine(o.Message)); err != nil {
 			return err
 		}
 	}
@@ -84,14 +80,12 @@ func (s *session) events(ctx context.Context, q api.TimelineQuery) error {
 	return nil
 }
 
-func localTime(t time.Time) string { return t.Local().Format(time.DateTime) }
-
 // oneLine quotes text from a node if it is not safe for a terminal.
 func oneLine(text string) string { return cell(text, len(text)) }
 
 func eventRows(t api.Timeline) [][]string {
 	if len(t.Events) == 0 {
-		return [][]string{{"no events from " + localTime(t.Since) + " to " + localTime(t.Until)}}
+		return [][]string{{"no events from " + zonedTime(t.Since) + " to " + zonedTime(t.Until)}}
 	}
 	rows := [][]string{{"TIME", "SEVERITY", "EVENT"}}
 	for _, e := range t.Events {
@@ -100,9 +94,9 @@ func eventRows(t api.Timeline) [][]string {
 			text += " (by " + e.User + ")"
 		}
 		if e.Count > 1 && e.Until.Sub(e.At) >= time.Second {
-			text += " (until " + e.Until.Local().Format(time.TimeOnly) + ")"
+			text += " (until " + zonedTime(e.Until) + ")"
 		}
-		rows = append(rows, []string{localTime(e.At), oneLine(e.Severity), oneLine(text)})
+		rows = append(rows, []string{zonedTime(e.At), oneLine(e.Severity), oneLine(text)})
 	}
 	return rows
 }
@@ -156,7 +150,7 @@ func timelineGaps(t api.Timeline) (gaps []string) {
 		}
 	}
 	if begins.After(t.Since) {
-		gaps = append(gaps, "the timeline begins at "+localTime(begins))
+		gaps = append(gaps, "the timeline begins at "+zonedTime(begins))
 	}
 	if t.OmittedEvents > 0 {
 		gaps = append(gaps, fmt.Sprintf("older events are not shown (%d): raise -limit, or choose an earlier -until", t.OmittedEvents))

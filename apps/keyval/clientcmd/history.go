@@ -5,72 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/moment"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	entry "github.com/forkbikash/keyval/core/command"
 )
-
-const momentAbout = `A MOMENT is a revision, such as r123, or a time in the local zone, such as
-` + moment.Examples + `.
-`
-
-// momentFlag is a flag that takes a time or a revision.
-type momentFlag struct {
-	client.Moment
-	*cmdline.Setting
-}
-
-var revisionPattern = regexp.MustCompile(`^[rR]\d+$`)
-
-func (f *momentFlag) setting(name, usage string) *cmdline.Setting {
-	f.Setting = &cmdline.Setting{Name: name, Arg: "MOMENT", NoEnv: true, Usage: usage, Parse: func(text string) error {
-		if revisionPattern.MatchString(text) {
-			var revision uint64
-			err := cmdline.Count(&revision, 0, math.MaxInt64)(text[1:])
-			f.Moment = client.Revision(revision)
-			return err
-		}
-		t, err := moment.Parse(text, time.Now())
-		f.Moment = client.Time(t)
-		return momentError(text, err)
-	}}
-	return f.Setting
-}
-
-// momentError adds revisions to the spellings that an error of [moment.Parse] suggests. It drops the
-// text, which the caller prints too.
-func momentError(text string, err error) error {
-	if err == nil {
-		return nil
-	}
-	if ambiguous, is := errors.AsType[*moment.AmbiguousError](err); is && revisionPattern.MatchString("r"+text) {
-		ambiguous.Choices = append([]string{"r" + text}, ambiguous.Choices...)
-	}
-	return errors.New(strings.TrimPrefix(err.Error(), strconv.Quote(text)+" is "))
-}
-
-// given reports whether the command has the flag, and it was given.
-func (f *momentFlag) given() bool { return f.Setting != nil && f.Given() }
-
-// zonedTime formats a time in the local zone, in a form that a moment flag accepts.
-func zonedTime(t time.Time) string { return t.Local().Format("2006-01-02T15:04:05-07:00") }
-
-// describeMoment returns a revision and, if it is known, its time.
-func describeMoment(m api.Moment) string {
-	if m.Time.IsZero() {
-		return fmt.Sprintf("r%d", m.Revision)
-	}
-	return fmt.Sprintf("%s (r%d)", zonedTime(m.Time), m.Revision)
-}
 
 // withMessage adds the flag -m to a command that writes keys.
 func withMessage(cmd *command) *command {
@@ -136,6 +80,24 @@ func (f *prefixFlag) keys(s *session) (client.Range, error) {
 	return client.Key(s.args[0]), nil
 }
 
+// suggestPrefix follows an empty result. It points out -prefix if KEY looks like a prefix, which is
+// what the argument of keyval list is.
+func (s *session) suggestPrefix(ctx context.Context) {
+	if len(s.args) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	key := s.args[0]
+	exist := func(keys client.Range) bool {
+		n, _, err := s.Count(ctx, keys)
+		return err == nil && n > 0
+	}
+	if strings.HasSuffix(key, "/") || exist(client.Prefix(key)) && !exist(client.Key(key)) {
+		s.note("%s names one key; for the keys that begin with it, use -prefix %s", cmdline.Shortened(key), shellWord(key))
+	}
+}
+
 const historyAbout = `Lists the changes of KEY, of the keys with a prefix, or of all keys, newest first. Deleted keys are
 included. Recent changes are all kept; of older ones, those of rarely changed keys are kept longest.
 A note on standard error says where the history begins, and from when it is complete.
@@ -171,7 +133,7 @@ func historyCommand() *command {
 				return err
 			}
 			options, err := f.options()
-			if err != nil {
+			if err = cmp.Or(err, checkOrder(&f.since, &f.until)); err != nil {
 				return err
 			}
 			if f.since.given() {
@@ -214,6 +176,9 @@ func (s *session) history(ctx context.Context, keys client.Range, f *historyFlag
 		extent = "no changes found; " + extent
 	}
 	s.note("%s", extent)
+	if listed == 0 {
+		s.suggestPrefix(ctx)
+	}
 	return nil
 }
 
@@ -285,7 +250,7 @@ func changeTime(c *api.Change) string {
 	case c.Time.IsZero():
 		return "-"
 	case c.Approximate:
-		return "~" + zonedTime(c.Time)
+		return approximately + zonedTime(c.Time)
 	}
 	return zonedTime(c.Time)
 }
@@ -322,7 +287,7 @@ func diffCommand() *command {
 				return err
 			}
 			options, err := read.options()
-			switch {
+			switch err = cmp.Or(err, checkOrder(&from, &to)); {
 			case err != nil:
 				return err
 			case !from.given():
@@ -333,17 +298,25 @@ func diffCommand() *command {
 			if err := s.requireHistory(ctx); err != nil {
 				return err
 			}
-			return s.printDiff(s.Diff(ctx, keys, from.Moment, options...), func(d *api.Difference) string {
+			err = s.printDiff(ctx, keys, from.Moment, options, func(d *api.Difference) string {
 				return unifiedDiff(d.Key, side{d.Before, d.Unknown}, side{kv: d.After})
 			})
+			if to.given() && errors.Is(err, client.ErrCompacted) {
+				return errors.New("-to is beyond the recent history: choose a later moment, or see the changes with keyval history -p -since MOMENT -until MOMENT")
+			}
+			return err
 		},
 	}
 }
 
-// printDiff prints differences as JSON, or as the text that describe returns.
-func (s *session) printDiff(pages iter.Seq2[api.Diff, error], describe func(*api.Difference) string) error {
-	incomplete := false
-	for page, err := range pages {
+// diffPageSize is the largest page that a node serves. Beyond the recent history, each page of a
+// diff searches the journal again.
+const diffPageSize = 10_000
+
+// printDiff prints the differences since a moment as JSON, or as the text that describe returns.
+func (s *session) printDiff(ctx context.Context, keys client.Range, since client.Moment, options []client.ReadOption, describe func(*api.Difference) string) error {
+	empty, incomplete := true, false
+	for page, err := range s.Diff(ctx, keys, since, append(options, client.PageSize(diffPageSize))...) {
 		for i := 0; i < len(page.Items) && err == nil; i++ {
 			if s.format == formatJSON {
 				err = s.json(page.Items[i])
@@ -354,7 +327,10 @@ func (s *session) printDiff(pages iter.Seq2[api.Diff, error], describe func(*api
 		if err := cmp.Or(err, s.stdout.Flush()); err != nil {
 			return err
 		}
-		incomplete = incomplete || page.Incomplete
+		empty, incomplete = empty && len(page.Items) == 0, incomplete || page.Incomplete
+	}
+	if empty {
+		s.suggestPrefix(ctx)
 	}
 	if incomplete {
 		s.note("warning: %s", missingDeletions)

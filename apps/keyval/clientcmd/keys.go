@@ -46,16 +46,24 @@ func getCommand() *command {
 		if err != nil {
 			return err
 		}
-		if s.format == formatRaw {
-			return s.getRaw(ctx, s.args[0], options)
+		err = s.get(ctx, s.args[0], options)
+		if exit, _ := errors.AsType[cmdline.ExitError](err); f.at.given() && (errors.Is(err, client.ErrNotFound) || exit.Code == exitNotMet) {
+			return cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("the key %s did not exist at that moment", cmdline.Shortened(s.args[0]))}
 		}
-		kv, err := s.getItem(ctx, s.args[0], options)
-		if err != nil {
-			return err
-		}
-		return s.printKeys([]api.KeyValue{kv}, keyHeading(true))
+		return err
 	}
 	return cmd
+}
+
+func (s *session) get(ctx context.Context, key string, options []client.ReadOption) error {
+	if s.format == formatRaw {
+		return s.getRaw(ctx, key, options)
+	}
+	kv, err := s.getItem(ctx, key, options)
+	if err != nil {
+		return err
+	}
+	return s.printKeys([]api.KeyValue{kv}, keyHeading(true))
 }
 
 func (s *session) getRaw(ctx context.Context, key string, options []client.ReadOption) error {

@@ -43,7 +43,7 @@ func (v side) label() string {
 // unifiedDiff describes how a key differs between two versions, in lines that are safe for a terminal.
 func unifiedDiff(key string, from, to side) string {
 	name := cell(key, len(key))
-	heading := fmt.Sprintf("--- %s (%s)\n+++ %s (%s)\n", name, from.label(), name, to.label())
+	heading := "--- " + name + " (" + from.label() + ")\n+++ " + name + " (" + to.label() + ")\n"
 	a, b := from.value(), to.value()
 	switch {
 	case bytes.Equal(a, b):
@@ -57,9 +57,25 @@ func unifiedDiff(key string, from, to side) string {
 	if !bytes.HasSuffix(a, newline) && !bytes.HasSuffix(b, newline) {
 		a, b = terminated(a), terminated(b)
 	}
-	_, hunks, _ := bytes.Cut(diff.Diff("", a, "", b), []byte("\n+++ \n"))
-	return heading + escapeUnprintable(string(hunks))
+	return heading + escapeUnprintable(hunks(a, b))
 }
+
+// hunks compares two different texts. Most values are one line, and need no search for common lines.
+func hunks(a, b []byte) string {
+	switch {
+	case len(a) == 0 && isLine(b):
+		return "@@ -0,0 +1,1 @@\n+" + string(b)
+	case isLine(a) && len(b) == 0:
+		return "@@ -1,1 +0,0 @@\n-" + string(a)
+	case isLine(a) && isLine(b):
+		return "@@ -1,1 +1,1 @@\n-" + string(a) + "+" + string(b)
+	}
+	_, text, _ := bytes.Cut(diff.Diff("", a, "", b), []byte("\n+++ \n"))
+	return string(text)
+}
+
+// isLine reports whether text is one line with its newline.
+func isLine(text []byte) bool { return len(text) > 0 && bytes.IndexByte(text, '\n') == len(text)-1 }
 
 var newline = []byte("\n")
 
@@ -75,6 +91,7 @@ func isText(value []byte) bool { return utf8.Valid(value) && bytes.IndexByte(val
 // escapeUnprintable writes unprintable characters, other than tabs and newlines, as Go escapes.
 func escapeUnprintable(text string) string {
 	var b strings.Builder
+	b.Grow(len(text))
 	for _, r := range text {
 		if r == '\n' || r == '\t' || unicode.IsPrint(r) {
 			b.WriteRune(r)

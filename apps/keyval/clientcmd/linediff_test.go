@@ -12,6 +12,8 @@ func TestUnifiedDiff(t *testing.T) {
 	const heading = "--- \"k\\x1b\" (r7)\n+++ \"k\\x1b\" (r7)\n"
 	for name, c := range map[string]struct{ from, to, want string }{
 		"one line":         {"1", "2", "@@ -1,1 +1,1 @@\n-1\n+2\n"},
+		"emptied":          {"1", "", "@@ -1,1 +0,0 @@\n-1\n"},
+		"a second line":    {"1", "1\n2", "@@ -1,1 +1,2 @@\n 1\n+2\n"},
 		"equal":            {"1", "1", ""},
 		"context":          {"a\nb\nc\n", "a\nB\nc\n", "@@ -1,3 +1,3 @@\n a\n-b\n+B\n c\n"},
 		"a final newline":  {"1", "1\n", "@@ -1,1 +1,1 @@\n-1\n\\ No newline at end of file\n+1\n"},

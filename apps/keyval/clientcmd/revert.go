@@ -63,7 +63,7 @@ func revertCommand() *command {
 				Name: "expect", Arg: "REV", NoEnv: true,
 				Usage: "only if none of the keys has changed after this revision",
 				Parse: func(text string) error {
-					return cmdline.Count(&o.ExpectedRevision, 1, math.MaxInt64)(strings.TrimPrefix(text, "r"))
+					return cmdline.Count(&o.ExpectedRevision, 1, math.MaxInt64)(strings.TrimPrefix(strings.ToLower(text), "r"))
 				},
 			},
 			{Name: "partial", NoEnv: true, Usage: "skip keys whose earlier values are no longer known, instead of failing", Parse: cmdline.Bool(&o.Partial)},
@@ -81,8 +81,13 @@ func revertCommand() *command {
 			return err
 		}
 		done, err := s.Revert(ctx, keys, to.Moment, o)
-		if err == nil && o.DryRun {
-			err = s.printDiff(s.Diff(ctx, keys, client.Revision(done.To), client.Until(client.Revision(done.Revision)), client.Linearizable()), undoing)
+		switch differing := done.Written + done.Deleted + done.Skipped; {
+		case err != nil:
+		case o.DryRun && (differing > 0 || o.Partial): // the diff tells whether deleted keys may be missing
+			examined := []client.ReadOption{client.Until(client.Revision(done.Revision)), client.Linearizable()}
+			err = s.printDiff(ctx, keys, client.Revision(done.To), examined, undoing)
+		case differing == 0:
+			s.suggestPrefix(ctx)
 		}
 		if err != nil {
 			return revertFailure(err)
@@ -178,6 +183,8 @@ func revertFailure(err error) error {
 	switch {
 	case errors.Is(err, client.ErrConflict):
 		return cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("nothing was reverted, because %s changed after the expected revision: %s; repeat the dry run", count, keys)}
+	case refused.Code == "future_revision":
+		return cmdline.Usagef("nothing was reverted, because -to or -expect names a revision that does not exist yet; keyval history lists the revisions")
 	case !errors.Is(err, client.ErrHistoryIncomplete):
 		return err
 	case refused.Count == 0:
@@ -216,6 +223,9 @@ func purgeCommand() *command {
 			done, err := s.Purge(ctx, keys)
 			if err != nil {
 				return err
+			}
+			if done.Versions == 0 {
+				s.suggestPrefix(ctx)
 			}
 			s.awaitPurge(ctx)
 			s.note("existing backups and exports still hold the purged versions, and a restore brings them back")

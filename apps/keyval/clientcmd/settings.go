@@ -40,6 +40,11 @@ func settingsCommand() *command {
 			if err != nil {
 				return err
 			}
+			if changed.JournalBytes != nil {
+				if err := s.requireHistory(ctx); err != nil {
+					return err
+				}
+			}
 			var known api.Settings
 			if len(changes) > 0 {
 				known, err = s.ChangeSettings(ctx, changed)
@@ -98,7 +103,11 @@ func (s *session) showSettings(ctx context.Context, known api.Settings, names []
 		usage = *cmp.Or(s.anyStatus(ctx).Usage, &usage)
 	}
 	for _, name := range names {
-		rows = append(rows, []string{name, shownSetting(name, all[name]) + heldLimit(name, all[name], &usage)})
+		value := shownSetting(name, all[name]) + heldLimit(name, all[name], &usage)
+		if name == "journal_bytes" && known.JournalBytes == nil {
+			value = "- (until all members are upgraded)"
+		}
+		rows = append(rows, []string{name, value})
 	}
 	return s.table(rows...)
 }

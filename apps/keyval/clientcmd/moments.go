@@ -1,0 +1,108 @@
+package clientcmd
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/moment"
+	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
+)
+
+const momentAbout = `A MOMENT is a revision, such as r123, or a time in the local zone, such as
+` + moment.Examples + `.
+`
+
+// momentFlag is a flag that takes a time or a revision.
+type momentFlag struct {
+	client.Moment
+	*cmdline.Setting
+	timeOnly bool // it refuses revisions
+
+	time     time.Time // zero for a revision
+	revision uint64
+}
+
+var revisionPattern = regexp.MustCompile(`^[rR]\d+$`)
+
+func (f *momentFlag) setting(name, usage string) *cmdline.Setting {
+	f.Setting = &cmdline.Setting{Name: name, Arg: "MOMENT", NoEnv: true, Usage: usage, Parse: func(text string) error {
+		return f.parse(text, time.Now(), os.Getenv("TZ"))
+	}}
+	return f.Setting
+}
+
+// parse sets the moment. Tz is the variable from which the location of now was loaded. Errors leave
+// out the text, which the caller prints.
+func (f *momentFlag) parse(text string, now time.Time, tz string) (err error) {
+	if revisionPattern.MatchString(text) {
+		if f.timeOnly {
+			return errors.New("must be a time, not a revision: keyval history shows the time of each revision")
+		}
+		err = cmdline.Count(&f.revision, 0, math.MaxInt64)(text[1:])
+		f.Moment = client.Revision(f.revision)
+		return err
+	}
+	bare := strings.TrimPrefix(text, approximately)
+	if f.time, err = moment.Parse(bare, now); err == nil {
+		f.Moment = client.Time(f.time)
+		return checkZone(bare, now, tz)
+	}
+	if ambiguous, is := errors.AsType[*moment.AmbiguousError](err); is && !f.timeOnly && revisionPattern.MatchString("r"+text) {
+		ambiguous.Choices = append([]string{"r" + text}, ambiguous.Choices...)
+	}
+	return errors.New(strings.TrimPrefix(err.Error(), strconv.Quote(bare)+" is "))
+}
+
+// utcPattern matches the values of TZ that mean UTC, such as UTC0.
+var utcPattern = regexp.MustCompile(`^:?(?i:UTC|[A-Z]{3,}[-+]?0+)?$`)
+
+// checkZone refuses a valid time that depends on the local zone if TZ does not name one. Go then
+// silently uses UTC, also for POSIX rules such as JST-9, and a revert would be off by hours.
+func checkZone(text string, now time.Time, tz string) error {
+	if now.Location().String() != "UTC" || utcPattern.MatchString(tz) {
+		return nil
+	}
+	here, _ := moment.Parse(text, now)
+	if elsewhere, _ := moment.Parse(text, now.In(time.FixedZone("", 3600))); here.Equal(elsewhere) {
+		return nil
+	}
+	return fmt.Errorf("the local time zone is unknown: set TZ to a name such as Europe/Berlin instead of %q, or add a zone to the time", tz)
+}
+
+// given reports whether the command has the flag, and it was given.
+func (f *momentFlag) given() bool { return f.Setting != nil && f.Given() }
+
+// checkOrder refuses a period that ends before it starts. Only a node can compare a time with a
+// revision.
+func checkOrder(start, end *momentFlag) error {
+	switch {
+	case !start.given() || !end.given() || start.time.IsZero() != end.time.IsZero():
+	case start.time.After(end.time):
+		return cmdline.Usagef("-%s (%s) is after -%s (%s): swap them, or add a date", start.Name, zonedTime(start.time), end.Name, zonedTime(end.time))
+	case start.revision > end.revision:
+		return cmdline.Usagef("-%s (r%d) is after -%s (r%d): swap them", start.Name, start.revision, end.Name, end.revision)
+	}
+	return nil
+}
+
+// approximately precedes a printed time that is not exact.
+const approximately = "~"
+
+// zonedTime formats a time in the local zone, in a form that a moment flag accepts.
+func zonedTime(t time.Time) string { return moment.Format(t.Local()) }
+
+// describeMoment returns a revision and, if it is known, its time.
+func describeMoment(m api.Moment) string {
+	if m.Time.IsZero() {
+		return fmt.Sprintf("r%d", m.Revision)
+	}
+	return fmt.Sprintf("%s (r%d)", zonedTime(m.Time), m.Revision)
+}

@@ -1,0 +1,37 @@
+package clientcmd
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestMomentFlag(t *testing.T) {
+	now := time.Date(2026, 12, 23, 10, 0, 0, 0, time.UTC)
+	for _, c := range []struct {
+		text, tz string
+		timeOnly bool
+		want     string // part of the time or of the error
+	}{
+		{"03:12", "", false, "03:12:00"},
+		{"03:12", "UTC0", false, "03:12:00"},
+		{"03:12", "JST-9", false, "time zone is unknown"},
+		{"yesterday", "Europe/Berln", true, "time zone is unknown"},
+		{"03:12 UTC", "JST-9", false, "03:12:00"},
+		{"15m", "JST-9", false, "09:45:00"},
+		{"~2026-12-23T03:12:00+00:00", "", false, "03:12:00"},
+		{"5", "", false, "write r5 or 5s"},
+		{"5", "", true, "write 5s"},
+		{"r5", "", true, "not a revision"},
+	} {
+		f := momentFlag{timeOnly: c.timeOnly}
+		err := f.parse(c.text, now, c.tz)
+		got := f.time.String()
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
