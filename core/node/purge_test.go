@@ -102,8 +102,8 @@ func TestPurgeWaitsForSpace(t *testing.T) {
 			return nil
 		}
 		n := net.start(cfg)
-		net.put(net.leader(), "password", "leaked")
-		index := net.purge("password")
+		net.put(net.leader(), "token", "leaked")
+		index := net.purge("token")
 		time.Sleep(5 * time.Second)
 		if all, _ := n.cfg.Snapshots.List(); len(all) > 0 || !n.Status().PurgePending {
 			t.Errorf("without space, got the snapshots %v, and the purge is pending: %v", all, n.Status().PurgePending)
