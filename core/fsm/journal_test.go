@@ -211,7 +211,7 @@ func TestPurgeLeavesNothingInSnapshots(t *testing.T) {
 	s.set("password", secret)
 	read := func() *pb.Command { return command.Txn(nil, []*pb.Operation{command.Get([]byte("password"))}, nil) }
 	keyed, numbered := command.WithKey(read(), []byte("k"), 1), command.InSession(read(), s.must(command.OpenSession()).ID, 1, 0)
-	s.do(keyed, numbered)
+	s.do(keyed, numbered, command.StageBackup(1, 0, []byte(secret)))
 	s.set("password", "new")
 	if !bytes.Contains(uncompressed(t, s.State), []byte(secret)) {
 		t.Fatal("the test cannot find the secret before the purge")

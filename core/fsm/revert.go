@@ -141,6 +141,7 @@ func (s *State) purge(p *pb.Purge) (versions uint64, err error) {
 		s.kept.release(0)
 	}
 	s.purgeAnswers(r)
+	s.staged = staged{} // a backup may hold the versions too
 	s.purged = s.index
 	return versions + superseded, nil
 }
