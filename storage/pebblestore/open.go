@@ -27,6 +27,17 @@ const (
 	defaultCache    = 8 << 20
 )
 
+// opener holds what is needed to open a tree again.
+type opener struct {
+	dir             string
+	options         storage.Options
+	memtable, cache int64
+}
+
+func (o *opener) open() (*pebble.DB, error) {
+	return openTree(o.dir, o.options.ReadOnly, func() *pebble.Options { return treeOptions(o.options, o.memtable, o.cache) })
+}
+
 // Open opens the store in dir.
 func Open(dir string, o storage.Options) (storage.Store, error) {
 	memtable, cache := int64(defaultMemtable), int64(defaultCache)
@@ -47,14 +58,12 @@ func Open(dir string, o storage.Options) (storage.Store, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	open := func() (*pebble.DB, error) {
-		return openTree(dir, o.ReadOnly, func() *pebble.Options { return treeOptions(o, memtable, cache) })
-	}
-	db, err := open()
+	tree := &opener{dir, o, memtable, cache}
+	db, err := tree.open()
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open pebble log store in %s: %w", dir, err), lock.Release())
 	}
-	s := &Store{gate: lifecycle.Gate{ReadOnly: o.ReadOnly}, lock: lock, db: db, open: open, logger: slogLogger{o.Logger}}
+	s := &Store{gate: lifecycle.Gate{ReadOnly: o.ReadOnly}, lock: lock, db: db, tree: tree, logger: slogLogger{o.Logger}}
 	if s.bounds, err = s.readBounds(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open pebble log store in %s: %w", dir, err), s.Close())
 	}

@@ -25,7 +25,7 @@ type Store struct {
 	gate   lifecycle.Gate
 	lock   *dirlock.Lock
 	db     *pebble.DB
-	open   func() (*pebble.DB, error)
+	tree   *opener
 	logger slogLogger
 
 	reclaimer *reclaimer // nil when open for reading

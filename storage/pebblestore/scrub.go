@@ -34,7 +34,7 @@ func (s *Store) reopen() (err error) {
 	if err := s.closeTree(); err != nil {
 		return err
 	}
-	if s.db, err = s.open(); err == nil {
+	if s.db, err = s.tree.open(); err == nil {
 		s.reclaimer = startReclaimer(s)
 	}
 	return err
