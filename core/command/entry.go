@@ -71,7 +71,7 @@ func AppendTime(entry []byte, t time.Time) []byte {
 	if entry[0] < timeVersion {
 		return entry
 	}
-	return appendNumber(entry, 2, uint64(min(max(0, t.UnixMilli()), maxTime)))
+	return appendNumber(entry, 2, uint64(min(max(0, t.UnixMilli()), maxTime))) //nolint:forbidigo // the history shows wall-clock times
 }
 
 // Size returns the number of bytes that c adds to an entry.
@@ -103,7 +103,7 @@ func (d *Decoder) Time() time.Time {
 	if d.time == 0 {
 		return time.Time{}
 	}
-	return time.UnixMilli(d.time)
+	return time.UnixMilli(d.time) //nolint:forbidigo // the history shows wall-clock times
 }
 
 // Decode is like the function [Decode], but its result is valid only until the next call.

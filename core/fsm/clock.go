@@ -1,3 +1,4 @@
+//nolint:forbidigo // the history shows wall-clock times, which the clock keeps from going back
 package fsm
 
 import (
@@ -132,13 +133,13 @@ func (c *clock) markAt(t int64) stamp {
 	return c.marks[max(1, sort.Search(len(c.marks), func(i int) bool { return c.marks[i].time > t }))-1]
 }
 
-// markOf returns the first mark from a revision on, which ends that revision's minute.
-func (c *clock) markOf(revision uint64) (m stamp, found bool) {
+// markedTime returns the time of the mark that ends a revision's minute, or 0 if there is none yet.
+func (c *clock) markedTime(revision uint64) int64 {
 	i := sort.Search(len(c.marks), func(i int) bool { return c.marks[i].revision >= revision })
 	if i == len(c.marks) {
-		return stamp{}, false
+		return 0
 	}
-	return c.marks[i], true
+	return c.marks[i].time
 }
 
 // stamp records the origin of a new revision.
@@ -170,7 +171,7 @@ func (c *clock) stampOf(revision uint64) (st stamp, exact bool) {
 	if i := c.stamps.search(func(st *stamp) bool { return st.revision > revision }); i > 0 {
 		st, exact = *c.stamps.at(i - 1), true
 	} else if len(c.marks) > 0 && revision > c.marks[0].revision {
-		if st, _ = c.markOf(revision); c.stamps.len > 0 && (st.time == 0 || st.time > c.stamps.at(0).time) {
+		if st.time = c.markedTime(revision); c.stamps.len > 0 && (st.time == 0 || st.time > c.stamps.at(0).time) {
 			st.time = c.stamps.at(0).time
 		}
 	}

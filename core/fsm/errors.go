@@ -149,7 +149,7 @@ func (e *BeforeHistoryError) Error() string {
 	if e.Time.IsZero() {
 		return "changes have no times while a member runs an older release: upgrade all nodes first"
 	}
-	return fmt.Sprintf("the history begins later, at %s with revision %d", e.Time.UTC().Format(time.RFC3339), e.Revision)
+	return fmt.Sprintf("the history begins later, at %s with revision %d", e.Time.UTC().Format(time.RFC3339), e.Revision) //nolint:forbidigo // only printed
 }
 
 // KeyList names some of the keys that an error is about.

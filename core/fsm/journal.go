@@ -131,8 +131,7 @@ func (c *clock) classify(old *fields, deleted bool) class {
 	case old.mod <= c.dayAgo:
 		return classRare
 	case old.create <= c.dayAgo:
-		created, _ := c.markOf(old.create)
-		perDay /= uint64(max(1, (c.now-created.time)/day))
+		perDay /= uint64(max(1, (c.now-c.markedTime(old.create))/day))
 	case deleted:
 		return classTransient
 	}

@@ -124,7 +124,7 @@ func (s *State) begin(e Entry) {
 	s.index, s.term = e.Index, e.Term
 	s.upgradeTo(e.Version)
 	if s.since(version8) {
-		s.clock.advance(e.Time.UnixMilli(), s.revision)
+		s.clock.advance(e.Time.UnixMilli(), s.revision) //nolint:forbidigo // the clock never goes back
 	}
 }
 
