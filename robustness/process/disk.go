@@ -25,7 +25,7 @@ func newDisk(dir string) (*disk, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = errors.Join(f.Truncate(diskSize), f.Close(), os.Mkdir(d.at, 0o700))
+	err = errors.Join(f.Truncate(diskSize), f.Close())
 	if err == nil {
 		err = run("mkfs.ext4", "-q", "-F", d.image)
 	}
@@ -42,8 +42,21 @@ func run(name string, args ...string) error {
 	return nil
 }
 
-func (d *disk) mount() error   { return run("mount", "-o", "loop", d.image, d.at) }
-func (d *disk) unmount() error { return run("umount", d.at) }
+func (d *disk) mount() error {
+	if err := os.Mkdir(d.at, 0o700); err != nil {
+		return err
+	}
+	return run("mount", "-o", "loop", d.image, d.at)
+}
+
+// unmount also removes the mount point, which detaches the copies of the mount in other mount
+// namespaces. They would keep the file system alive, and the next mount would find it still shut down.
+func (d *disk) unmount() error {
+	if err := run("umount", d.at); err != nil {
+		return err
+	}
+	return os.Remove(d.at)
+}
 
 // cutPower makes the file system drop all unsynced data. It is unusable until it is
 // mounted again.
@@ -86,7 +99,7 @@ func (d *disk) sync() error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-func (d *disk) remove() error { return errors.Join(d.unmount(), os.Remove(d.image), os.Remove(d.at)) }
+func (d *disk) remove() error { return errors.Join(d.unmount(), os.Remove(d.image)) }
 
 // canMount returns an error if this machine cannot provide disks.
 func canMount(dir string) error {

@@ -3,14 +3,17 @@
 package process
 
 import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
 )
 
-// What filled a disk must not come back when its power is cut soon after: the node would never
-// have space again.
-func TestDiskStaysEmptied(t *testing.T) {
+func testDisk(t *testing.T) *disk {
+	t.Helper()
 	dir := t.TempDir()
 	if err := canMount(dir); err != nil {
 		t.Skip(err)
@@ -19,11 +22,37 @@ func TestDiskStaysEmptied(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() {
+	t.Cleanup(func() {
 		if err := d.remove(); err != nil {
 			t.Error(err)
 		}
-	}()
+	})
+	return d
+}
+
+// Other tests create mount namespaces, which copy the mounts of the disks.
+func TestDiskReturnsDespiteAnotherNamespace(t *testing.T) {
+	d := testDisk(t)
+	other := exec.Command("sleep", "60")
+	other.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
+	if err := other.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _, _ = other.Process.Kill(), other.Wait() }() // Wait reports the kill
+	for _, do := range []func() error{d.cutPower, d.unmount, d.mount} {
+		if err := do(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := os.WriteFile(filepath.Join(d.at, "file"), nil, 0o600); err != nil {
+		t.Error(err)
+	}
+}
+
+// What filled a disk must not come back when its power is cut soon after: the node would never
+// have space again.
+func TestDiskStaysEmptied(t *testing.T) {
+	d := testDisk(t)
 	empty, err := d.fill()
 	if err != nil {
 		t.Fatal(err)

@@ -190,10 +190,10 @@ func (s *soak) once(ctx context.Context, seed uint64) error {
 	if ctx.Err() != nil && err != nil {
 		return nil // interrupted: the next soak repeats this seed
 	}
-	if err != nil {
+	if result == nil {
 		r.Broken = []string{"the cluster did not form: " + err.Error()}
-	} else {
-		describe(&r, result)
+	} else if describe(&r, result); err != nil {
+		r.Broken = append(r.Broken, "cleaning up failed: "+err.Error())
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
