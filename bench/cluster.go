@@ -82,7 +82,7 @@ func start(dir string, plugs app.Plugs, s setup) (_ *cluster, err error) {
 // stored it, so that those writes are not measured.
 func (c *cluster) settle(ctx context.Context) error {
 	for _, m := range c.members {
-		for !m.Recorded() || m.Status().MinVersion < command.Version || m.Status().CommitIndex < c.leader().Status().CommitIndex {
+		for !m.Recorded() || m.Status().MinVersion < command.Version || m.Time().IsZero() || m.Status().CommitIndex < c.leader().Status().CommitIndex {
 			select {
 			case <-ctx.Done():
 				return ctx.Err()

@@ -131,6 +131,7 @@ func TestKilledLeaderIsReplaced(t *testing.T) {
 
 func TestMinorityWritesNothing(t *testing.T) {
 	bubble(t, Setup{3, DefaultScale}, func(t *testing.T, c lab) {
+		c.write(c.leader(), "color", "green") // a new cluster refuses writes until it is set up
 		old := c.leader()
 		for _, other := range c.others(old) {
 			c.do(c.Cut(old, other, true))
