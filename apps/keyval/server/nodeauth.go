@@ -193,6 +193,8 @@ func (s *server) checkNode(r *http.Request) *api.Problem {
 	case r.URL.Path == joinPath && (standing < authority.Invited || !asksFor(r, peer.Node)):
 		return newProblem(http.StatusUnauthorized, "certificate_refused",
 			"the certificate of node "+peer.ID+" does not allow this join: start the node with an empty data directory and -join-token-file")
+	case r.URL.Path == joinPath && s.bindOwnKey(r.Context()) != nil:
+		return noLeader()
 	}
 	return nil
 }

@@ -40,7 +40,7 @@ const (
 // until ctx is done. After that, not even the holder of the CA key can impersonate the member.
 func (s *server) bindKeys(ctx context.Context) {
 	for tick.Wait(ctx, bindEvery) {
-		if leader, _ := s.node.Leader(); leader.ID != s.id.nodeID || !s.steps.Required() || s.node.Registry().MinVersion() < authority.KeysVersion {
+		if !s.bindsKeys() {
 			continue
 		}
 		var binding sync.WaitGroup
@@ -53,6 +53,20 @@ func (s *server) bindKeys(ctx context.Context) {
 		}
 		binding.Wait()
 	}
+}
+
+func (s *server) bindsKeys() bool {
+	leader, _ := s.node.Leader()
+	return leader.ID == s.id.nodeID && s.steps.Required() && s.node.Registry().MinVersion() >= authority.KeysVersion
+}
+
+// bindOwnKey records the key of a leader that is alone, before another node joins. If the leader has
+// replaced its key, that node would find the old one in the log, and refuse the leader for good.
+func (s *server) bindOwnKey(ctx context.Context) error {
+	if members := s.node.Cluster().Members; len(members) == 1 && s.bindsKeys() {
+		return s.bindKey(ctx, members[0])
+	}
+	return nil
 }
 
 func (s *server) bindKey(ctx context.Context, m node.Member) error {
