@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -61,24 +61,19 @@ var wrongCalls = map[string]wrong{
 			return cmp.Or(stale, err)
 		}
 	}),
-	"together": twist(func(t *twisted) { // responds to the most recent caller
-		var mu sync.Mutex
-		var asked []any
+	"together": twist(func(t *twisted) { // gives a caller the term of a more recent one
+		var newest atomic.Pointer[raft.RequestVoteRequest]
 		t.send = func(c call) error {
-			vote, ok := c.resp.(*raft.RequestVoteResponse)
+			vote, ok := c.req.(*raft.RequestVoteRequest)
 			if !ok {
 				return c.send()
 			}
-			mu.Lock()
-			asked = append(asked, vote)
-			mu.Unlock()
-			got := new(raft.RequestVoteResponse)
-			c.resp = got
+			own := new(*vote)
+			newest.Store(own)
 			err := c.send()
-			mu.Lock()
-			defer mu.Unlock()
-			*asked[len(asked)-1].(*raft.RequestVoteResponse) = *got
-			asked = asked[:len(asked)-1]
+			if other := newest.Load(); other != own {
+				c.resp.(*raft.RequestVoteResponse).Term = other.Term
+			}
 			return err
 		}
 	}),
