@@ -238,21 +238,10 @@ func TestPurgeLeavesNothingInSnapshots(t *testing.T) {
 	}
 }
 
-func snapshotBytes(t testing.TB, s *State) []byte {
-	t.Helper()
-	sn := s.Snapshot()
-	defer sn.Release()
-	var b bytes.Buffer
-	if _, err := sn.WriteTo(&b); err != nil {
-		t.Fatal(err)
-	}
-	return b.Bytes()
-}
-
 // uncompressed returns the contents of all blocks of a snapshot.
 func uncompressed(t testing.TB, s *State) (all []byte) {
 	t.Helper()
-	b := &blockReader{r: bytes.NewReader(snapshotBytes(t, s))}
+	b := &blockReader{r: bytes.NewReader(snapshotOf(t, s))}
 	defer b.close()
 	if _, err := b.magic(); err != nil {
 		t.Fatal(err)
@@ -272,7 +261,7 @@ func TestBackupHasTheJournal(t *testing.T) {
 	from := newTimed(t, &pb.Settings{})
 	first := from.set("k", "1")
 	from.set("k", "2")
-	backup := snapshotBytes(t, from.State)
+	backup := snapshotOf(t, from.State)
 	s := newTimed(t, &pb.Settings{})
 	s.now = epoch.Add(time.Hour)
 	s.must(command.StageBackup(1, 0, backup))
