@@ -44,7 +44,7 @@ type files struct {
 	damaged bool // that file must be rewritten before it is appended to
 }
 
-// read returns the contents of a file, as far as they are readable.
+// read returns the readable part of a file.
 func (f *files) read(name string) []byte {
 	var b []byte
 	file, err := os.Open(filepath.Join(f.dir, name))

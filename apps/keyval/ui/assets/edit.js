@@ -124,7 +124,7 @@ export function remove(item) {
   openDialog('Delete this key?', () => ({
     action: 'Delete',
     danger: true,
-    body: [el('p', null, el('code', null, name(item.key)), ' will be deleted. You can restore it as long as it is in the history.'), message.field],
+    body: [el('p', null, el('code', null, name(item.key)), ' will be deleted. You can restore it while the history keeps it.'), message.field],
     submit: () => ifUnchanged(replace(item.key, item.revision, null, message.text())),
   }))
 }
