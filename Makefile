@@ -285,12 +285,20 @@ tidy-check: ## check that each go.mod and go.sum is complete
 standalone: ## build and vet each module outside the workspace
 	cd tools && GOWORK=off $(MODULES) standalone
 
-install-check: ## go install the program from a proxy that serves the working tree
-	cd tools && GOWORK=off $(MODULES) install-check apps/keyval
+install-check: ## pin the working tree in a temporary clone, and go install and go get from its git URL
+	cd tools && GOWORK=off $(GO) test ./modules
+	cd tools && GOWORK=off $(MODULES) install-check
+
+.PHONY: pin pin-check
+pin: ## make the modules require each other's current code, and commit: the last step before publishing main
+	cd tools && GOWORK=off $(MODULES) pin
+
+pin-check: ## check that the pins of HEAD are current, and go install and go get from it
+	cd tools && GOWORK=off $(MODULES) pin-check
 
 # Commits that keyval must stay compatible with: the first release, and later commits whose
 # exported names, routes and flags came into use.
-RELEASES := d1b1f53 aba24ca 7df5069 ec7a4f1 b50ed3e 4f40cf6 f923032 942d331 8ae748f
+RELEASES := d1b1f53 aba24ca 7df5069 ec7a4f1 b50ed3e 4f40cf6 f923032 942d331 8ae748f c2bfe0a3
 # Each was checked against its predecessors, so checking the newest covers all.
 RELEASED ?= $(lastword $(RELEASES))
 

@@ -5,120 +5,316 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
+	"net"
 	"os"
-	"os/exec"
+	"path"
 	"path/filepath"
 	"strings"
 	"time"
-
-	"golang.org/x/mod/module"
-	"golang.org/x/mod/zip"
 )
 
-// checkInstall does what a new user does: it runs go install PATH@VERSION in an empty
-// directory, using a proxy that serves the working tree at that version.
-func (w workspace) checkInstall(ctx context.Context, tmp, dir string) error {
-	var program string
-	var paths []string
-	proxy := filepath.Join(tmp, "proxy")
-	for _, m := range w.modules {
-		paths = append(paths, m.path())
-		if m.dir == dir {
-			program = m.path()
-		}
-		if err := w.publish(proxy, m); err != nil {
-			return fmt.Errorf("publishing %s: %w", m.dir, err)
-		}
-	}
-	if program == "" {
-		return fmt.Errorf("%s is not a module of the workspace", dir)
-	}
+// repository is the prefix of all module paths, and keyval's URL.
+const repository = "github.com/forkbikash/keyval"
 
-	ambient, err := goEnv(ctx, "GOPROXY", "GOMODCACHE", "GONOSUMDB", "GOFLAGS")
+// checkHead checks what users get if HEAD is published as main.
+func (w workspace) checkHead(ctx context.Context, tmp string) error {
+	clone, err := w.clone(ctx, tmp)
 	if err != nil {
 		return err
 	}
-	empty, bin := filepath.Join(tmp, "empty"), filepath.Join(tmp, "bin")
-	if err := os.Mkdir(empty, 0o700); err != nil {
+	return checkInstall(ctx, tmp, clone)
+}
+
+// checkWorkingTree checks what users get once the working tree is committed and pinned.
+func (w workspace) checkWorkingTree(ctx context.Context, tmp string) error {
+	clone, err := w.clone(ctx, tmp)
+	if err != nil {
 		return err
 	}
-	install := exec.CommandContext(ctx, "go", "install", program+"@"+w.version)
-	install.Dir = empty
-	install.Stdout, install.Stderr = os.Stdout, os.Stderr
-	install.Env = append(os.Environ(),
-		"GOWORK=off",
-		"GOBIN="+bin,
-		// Use a separate module cache, because the real one must never hold an unreleased
-		// version. Other modules are still fetched from the real cache.
-		"GOMODCACHE="+filepath.Join(tmp, "mod"),
-		"GOPROXY="+strings.Join([]string{
-			fileURL(proxy), fileURL(filepath.Join(ambient["GOMODCACHE"], "cache", "download")), ambient["GOPROXY"],
-		}, ","),
-		"GOPRIVATE=", "GONOPROXY=none",
-		"GONOSUMDB="+join(ambient["GONOSUMDB"], ",", strings.Join(paths, ",")),
-		// -modcacherw lets the cache be deleted. -trimpath shares the build cache with
-		// other builds, whose modules are in a different directory.
-		"GOFLAGS="+join(ambient["GOFLAGS"], " ", "-modcacherw -trimpath"),
-		"CGO_ENABLED=0",
-	)
-	if err := install.Run(); err != nil {
-		return fmt.Errorf("%s: %w", install, err)
+	if err := w.copyChanges(ctx, clone); err != nil {
+		return err
 	}
+	if w, err = readWorkspace(clone.dir); err != nil {
+		return err
+	}
+	// The dates do not depend on the clock, so another run gets the same versions, and finds
+	// their packages in the build cache.
+	if err := w.pin(ctx, clone, time.Time{}); err != nil {
+		return err
+	}
+	return checkInstall(ctx, tmp, clone)
+}
 
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	ask := exec.CommandContext(ctx, filepath.Join(bin, filepath.Base(dir)), "-version")
-	answer, err := ask.CombinedOutput()
+// A user has Go, and reaches keyval only through its git URL.
+type user struct {
+	shell
+	clone shell
+	w     workspace // of the clone
+}
+
+// checkInstall does with the clone's branch main what new users do.
+func checkInstall(ctx context.Context, tmp string, clone shell) error {
+	w, err := readWorkspace(clone.dir)
 	if err != nil {
-		return fmt.Errorf("%s: %w\n%s", ask, err, answer)
+		return err
 	}
-	fmt.Printf("%s -version: %s", filepath.Base(dir), answer)
-	if !strings.Contains(string(answer), w.version) {
-		return fmt.Errorf("the output does not contain %s: without a linker flag, the version must come from debug.ReadBuildInfo", w.version)
+	if err := w.checkPins(ctx, clone); err != nil {
+		return err
+	}
+	s, err := userShell(ctx, tmp, clone)
+	if err != nil {
+		return err
+	}
+	u := user{s, clone, w}
+	for _, step := range []struct {
+		name string
+		do   func(context.Context) error
+	}{
+		{"go install " + repository + "/apps/keyval@main", func(ctx context.Context) error { return u.install(ctx, "apps/keyval") }},
+		{"go install " + repository + "/apps/keyval-sqlite@main", func(ctx context.Context) error { return u.install(ctx, "apps/keyval-sqlite", "-log-store=sqlite") }},
+		{"go get and go mod tidy, for " + strings.Join(imported, ", "), u.getEach},
+		{"a custom backend in another module", u.customBackend},
+	} {
+		start := time.Now()
+		if err := step.do(ctx); err != nil {
+			return fmt.Errorf("%s: %w", step.name, err)
+		}
+		fmt.Printf("ok   %s (%.0fs)\n", step.name, time.Since(start).Seconds())
 	}
 	return nil
 }
 
-// publish adds m to a module proxy in a directory. See
-// https://go.dev/ref/mod#goproxy-protocol.
-func (w workspace) publish(proxy string, m member) error {
-	version := module.Version{Path: m.path(), Version: w.version}
-	escaped, err := module.EscapePath(m.path())
+func userShell(ctx context.Context, tmp string, clone shell) (shell, error) {
+	s := clone.in(tmp).without("KEYVAL_").with("GOWORK=off")
+	out, err := s.run(ctx, "go", "env", "-json", "GOMODCACHE", "GOFLAGS", "GOPRIVATE", "GONOPROXY", "GONOSUMDB")
 	if err != nil {
-		return err
+		return shell{}, err
 	}
-	dir := filepath.Join(proxy, filepath.FromSlash(escaped), "@v")
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
+	var ambient map[string]string
+	if err := json.Unmarshal([]byte(out), &ambient); err != nil {
+		return shell{}, err
 	}
-	gomod, err := os.ReadFile(filepath.Join(w.root, m.dir, "go.mod"))
-	if err != nil {
-		return err
+	// The go command also tries the prefixes of a package's path as modules.
+	owner := path.Dir(repository)
+	cache := filepath.Join(tmp, "mod")
+	if err := linkCache(ambient["GOMODCACHE"], cache, owner, "cache/download/"+owner, "cache/vcs"); err != nil {
+		return shell{}, err
 	}
-	info, err := json.Marshal(map[string]any{"Version": w.version, "Time": time.Now().UTC()})
-	if err != nil {
-		return err
+	for _, name := range []string{"GOPRIVATE", "GONOPROXY", "GONOSUMDB"} {
+		s = s.with(name + "=" + strings.TrimPrefix(ambient[name]+","+owner, ","))
 	}
-	archive, err := os.Create(filepath.Join(dir, w.version+".zip"))
-	if err != nil {
-		return err
-	}
-	return errors.Join(
-		zip.CreateFromDir(archive, version, filepath.Join(w.root, m.dir)),
-		archive.Close(),
-		os.WriteFile(filepath.Join(dir, w.version+".mod"), gomod, 0o600),
-		os.WriteFile(filepath.Join(dir, w.version+".info"), info, 0o600),
-		os.WriteFile(filepath.Join(dir, "list"), []byte(w.version+"\n"), 0o600),
-	)
+	return s.with(
+		"GOBIN="+filepath.Join(tmp, "bin"),
+		"GOMODCACHE="+cache,
+		// -trimpath shares the build cache with builds whose modules are in another directory.
+		"GOFLAGS="+ambient["GOFLAGS"]+" -trimpath",
+		"CGO_ENABLED=0",
+	), nil
 }
 
-func goEnv(ctx context.Context, names ...string) (map[string]string, error) {
-	out, err := exec.CommandContext(ctx, "go", append([]string{"env", "-json"}, names...)...).Output()
-	if err != nil {
-		return nil, fmt.Errorf("go env: %w", err)
+// linkCache fills the directory to with links to all that is in from, except for the private
+// paths. A module cache made this way shares third-party modules with the user's cache, but
+// neither sees nor leaves versions and clones of keyval, which could hide a failure.
+func linkCache(from, to string, private ...string) error {
+	if err := os.MkdirAll(to, 0o700); err != nil {
+		return err
 	}
-	env := make(map[string]string)
-	return env, json.Unmarshal(out, &env)
+	entries, err := os.ReadDir(from)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, entry := range entries {
+		var below []string
+		hidden := false
+		for _, p := range private {
+			hidden = hidden || p == entry.Name()
+			if rest, ok := strings.CutPrefix(p, entry.Name()+"/"); ok {
+				below = append(below, rest)
+			}
+		}
+		from, to := filepath.Join(from, entry.Name()), filepath.Join(to, entry.Name())
+		switch {
+		case hidden:
+			continue
+		case len(below) > 0:
+			err = linkCache(from, to, below...)
+		default:
+			err = os.Symlink(from, to)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// removeAll removes dir, including the read-only directories of a module cache. It does not
+// follow links.
+func removeAll(dir string) error {
+	err := filepath.WalkDir(dir, func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.IsDir() {
+			return err
+		}
+		return os.Chmod(name, 0o700)
+	})
+	return errors.Join(err, os.RemoveAll(dir))
+}
+
+// install installs the program in dir, and runs it as a node with the flags.
+func (u user) install(ctx context.Context, dir string, flags ...string) error {
+	if _, err := u.run(ctx, "go", "install", repository+"/"+dir+"@main"); err != nil {
+		return err
+	}
+	program := filepath.Join(u.dir, "bin", path.Base(dir))
+
+	// Without a linker flag, the version must come from debug.ReadBuildInfo.
+	want := u.w.versions()[repository+"/apps/keyval"]
+	if dir == "apps/keyval" {
+		var err error
+		if want, err = headVersion(ctx, u.clone, member{dir: dir}); err != nil {
+			return err
+		}
+	}
+	got, err := u.run(ctx, program, "-version")
+	if err != nil {
+		return err
+	}
+	if !strings.Contains(got, want) {
+		return fmt.Errorf("-version prints %q, want version %s", got, want)
+	}
+	return u.runNode(ctx, program, flags...)
+}
+
+// getEach imports all packages of each module, from a new module that gets only that one.
+// The code equals that of the workspace, so it is enough to resolve the imports.
+func (u user) getEach(ctx context.Context) error {
+	for _, dir := range imported {
+		packages, err := u.in(u.clone.dir).with("GOWORK=").run(ctx, "go", "list", "-find", "-f",
+			`{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`, "./"+dir+"/...")
+		if err != nil {
+			return err
+		}
+		source := "package user\n"
+		for p := range strings.FieldsSeq(packages) {
+			if !strings.Contains(p+"/", "/internal/") {
+				source += fmt.Sprintf("import _ %q\n", p)
+			}
+		}
+		s, err := u.newModule(ctx, "uses-"+path.Base(dir), map[string]string{"user.go": source}, dir)
+		if err != nil {
+			return fmt.Errorf("%s: %w", dir, err)
+		}
+		if _, err := s.run(ctx, "go", "list", "-deps", "."); err != nil {
+			return fmt.Errorf("%s: %w", dir, err)
+		}
+	}
+	return nil
+}
+
+// customBackend moves the code of examples/custom-backend into a new module, and runs it.
+func (u user) customBackend(ctx context.Context) error {
+	const example, name = "examples/custom-backend", "mystore"
+	names, err := u.clone.in(filepath.Join(u.clone.dir, example)).git(ctx, "ls-files", "*.go")
+	if err != nil {
+		return err
+	}
+	files := make(map[string]string)
+	for file := range strings.FieldsSeq(names) {
+		data, err := os.ReadFile(filepath.Join(u.clone.dir, example, file))
+		if err != nil {
+			return err
+		}
+		files[file] = strings.ReplaceAll(string(data), repository+"/"+example, "example.com/"+name)
+	}
+	s, err := u.newModule(ctx, name, files, "apps/keyval")
+	if err != nil {
+		return err
+	}
+	if _, err := s.run(ctx, "go", "install", "."); err != nil {
+		return err
+	}
+	return u.runNode(ctx, filepath.Join(u.dir, "bin", name), "-log-store=mine")
+}
+
+// newModule makes the module example.com/NAME of the files, which gets our modules in dirs.
+func (u user) newModule(ctx context.Context, name string, files map[string]string, dirs ...string) (shell, error) {
+	s := u.in(filepath.Join(u.dir, name))
+	for file, text := range files {
+		file = filepath.Join(s.dir, file)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(text), 0o600)); err != nil {
+			return shell{}, err
+		}
+	}
+	get := []string{"get"}
+	for _, dir := range dirs {
+		get = append(get, repository+"/"+dir+"@main")
+	}
+	for _, args := range [][]string{{"mod", "init", "example.com/" + name}, get, {"mod", "tidy"}} {
+		if _, err := s.run(ctx, "go", args...); err != nil {
+			return shell{}, err
+		}
+	}
+	return s, nil
+}
+
+// runNode starts a node, and writes and reads a key with the same program.
+func (u user) runNode(ctx context.Context, program string, flags ...string) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+	haddr, raddr, err := freeAddrs()
+	if err != nil {
+		return err
+	}
+	s := u.with("KEYVAL_LOGIN=" + program + ".login")
+	node := s.command(ctx, program, append(flags, "-id=node0", "-haddr="+haddr, "-raddr="+raddr, program+".data")...)
+	var log strings.Builder
+	node.Stdout, node.Stderr = &log, &log
+	if err := node.Start(); err != nil {
+		return err
+	}
+	exited := make(chan error, 1)
+	go func() {
+		exited <- node.Wait()
+		cancel()
+	}()
+	defer func() {
+		cancel()
+		if exit := <-exited; err != nil {
+			err = fmt.Errorf("%w\nthe node (%v) logged:\n%s", err, exit, &log)
+		}
+	}()
+
+	// The command fails at once until the node listens.
+	for {
+		_, err := s.run(ctx, program, "put", "-endpoints="+haddr, "user1", "batman")
+		if err == nil {
+			break
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+	got, err := s.run(ctx, program, "get", "-endpoints="+haddr, "user1")
+	if err == nil && got != "batman" {
+		return fmt.Errorf("get prints %q, want batman", got)
+	}
+	return err
+}
+
+func freeAddrs() (a, b string, err error) {
+	var addrs [2]string
+	for i := range addrs {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return "", "", err
+		}
+		defer l.Close()
+		addrs[i] = l.Addr().String()
+	}
+	return addrs[0], addrs[1], nil
 }
 
 func fileURL(dir string) string {
@@ -127,11 +323,4 @@ func fileURL(dir string) string {
 		path = "/" + path
 	}
 	return "file://" + path
-}
-
-func join(a, separator, b string) string {
-	if a == "" {
-		return b
-	}
-	return a + separator + b
 }

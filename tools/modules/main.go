@@ -1,9 +1,10 @@
 // Command modules checks keyval's modules as they appear outside the workspace. Users do
 // not have go.work, and it can hide a requirement that is missing from a go.mod.
 //
-// The modules require each other at a version that may not be released yet. This program
-// points the go command at the working tree instead, using only temporary files: a
-// committed replace directive would make go install reject the binary's module.
+// The modules require each other at pins: versions that name earlier commits. Between two
+// runs of the pin command, those are out of date. The other commands point the go command at
+// the working tree instead, using only temporary files: a committed replace directive would
+// make go install reject the binary's module.
 package main
 
 import (
@@ -12,7 +13,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"strings"
 )
 
@@ -21,8 +21,9 @@ const usage = `usage: modules COMMAND
   standalone           build and vet each module outside the workspace
   tidy                 complete each go.mod and go.sum
   tidy-check           print what tidy would change, and fail if there are changes
-  install-check DIR    publish the modules to a temporary proxy, install the
-                       program in DIR from there and ask it for its version
+  pin                  make the modules require each other's current code, and commit
+  pin-check            check that the pins of HEAD are current, and install from it
+  install-check        pin the working tree in a temporary clone, and install from it
   typecheck DIR OS/ARCH...
                        type-check the program in DIR for other platforms
   require VERSION      make the modules require each other at VERSION
@@ -50,7 +51,7 @@ func run(ctx context.Context, args []string) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(tmp)) }()
+	defer func() { err = errors.Join(err, removeAll(tmp)) }()
 
 	switch command, args := args[0], args[1:]; {
 	case command == "standalone" && len(args) == 0:
@@ -59,8 +60,12 @@ func run(ctx context.Context, args []string) (err error) {
 		return w.tidy(ctx, tmp)
 	case command == "tidy-check" && len(args) == 0:
 		return w.checkTidy(ctx, tmp)
-	case command == "install-check" && len(args) == 1:
-		return w.checkInstall(ctx, tmp, filepath.Clean(args[0]))
+	case command == "pin" && len(args) == 0:
+		return w.pinNow(ctx)
+	case command == "pin-check" && len(args) == 0:
+		return w.checkHead(ctx, tmp)
+	case command == "install-check" && len(args) == 0:
+		return w.checkWorkingTree(ctx, tmp)
 	case command == "typecheck" && len(args) > 1:
 		return w.typecheck(ctx, args[0], args[1:])
 	case command == "require" && len(args) == 1:

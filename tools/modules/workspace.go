@@ -11,14 +11,10 @@ import (
 	"strings"
 
 	"golang.org/x/mod/modfile"
-	"golang.org/x/mod/semver"
 )
 
-// firstVersion is the version at which the modules require each other before any release.
-const firstVersion = "v0.1.0"
-
 type member struct {
-	dir  string // relative to the workspace root
+	dir  string // relative to the workspace root, with slashes
 	file *modfile.File
 }
 
@@ -33,9 +29,6 @@ type workspace struct {
 	// users' code, and the modules that need third-party programs. They are checked but
 	// not released.
 	apart []member
-
-	// version is the one at which the modules require each other.
-	version string
 }
 
 // findWorkspace reads the go.work in the working directory or the nearest one
@@ -46,9 +39,9 @@ func findWorkspace() (workspace, error) {
 		return workspace{}, err
 	}
 	for {
-		data, err := os.ReadFile(filepath.Join(root, "go.work"))
+		_, err := os.Stat(filepath.Join(root, "go.work"))
 		if err == nil {
-			return readWorkspace(root, data)
+			return readWorkspace(root)
 		}
 		if parent := filepath.Dir(root); errors.Is(err, os.ErrNotExist) && parent != root {
 			root = parent
@@ -58,8 +51,8 @@ func findWorkspace() (workspace, error) {
 	}
 }
 
-func readWorkspace(root string, gowork []byte) (workspace, error) {
-	work, err := modfile.ParseWork(filepath.Join(root, "go.work"), gowork, nil)
+func readWorkspace(root string) (workspace, error) {
+	work, err := readWork(root)
 	if err != nil {
 		return workspace{}, err
 	}
@@ -71,27 +64,17 @@ func readWorkspace(root string, gowork []byte) (workspace, error) {
 		}
 		w.modules = append(w.modules, m)
 	}
-	apart, err := apart(root)
+	w.apart, err = apart(root)
+	return w, err
+}
+
+func readWork(dir string) (*modfile.WorkFile, error) {
+	name := filepath.Join(dir, "go.work")
+	data, err := os.ReadFile(name)
 	if err != nil {
-		return workspace{}, err
+		return nil, err
 	}
-	w.apart = apart
-	for _, m := range w.all() {
-		for _, r := range m.file.Require {
-			if !w.owns(r.Mod.Path) {
-				continue
-			}
-			if w.version != "" && w.version != r.Mod.Version {
-				return workspace{}, fmt.Errorf("%s: requires %s, others require %s: the modules are released together, at one version",
-					m.file.Syntax.Name, r.Mod, w.version)
-			}
-			w.version = r.Mod.Version
-		}
-	}
-	if w.version == "" {
-		w.version = firstVersion
-	}
-	return w, nil
+	return modfile.ParseWork(name, data, nil)
 }
 
 func apart(root string) ([]member, error) {
@@ -131,7 +114,7 @@ func readMember(root, dir string) (member, error) {
 	if len(file.Replace) > 0 {
 		return member{}, fmt.Errorf("%s: has a replace directive, which makes go install reject the module", name)
 	}
-	return member{filepath.Clean(dir), file}, nil
+	return member{filepath.ToSlash(filepath.Clean(dir)), file}, nil
 }
 
 func (w workspace) all() []member { return slices.Concat(w.modules, w.apart) }
@@ -152,7 +135,7 @@ func (w workspace) outside(dir string, m member) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	name := filepath.Join(dir, strings.ReplaceAll(filepath.ToSlash(m.dir), "/", "-")+".mod")
+	name := filepath.Join(dir, strings.ReplaceAll(m.dir, "/", "-")+".mod")
 	file, err := modfile.Parse(name, data, nil)
 	if err != nil {
 		return "", err
@@ -161,7 +144,7 @@ func (w workspace) outside(dir string, m member) (string, error) {
 		if other.path() == m.path() {
 			continue
 		}
-		if err := file.AddReplace(other.path(), w.version, filepath.Join(w.root, other.dir), ""); err != nil {
+		if err := file.AddReplace(other.path(), "", filepath.Join(w.root, other.dir), ""); err != nil {
 			return "", err
 		}
 	}
@@ -197,6 +180,9 @@ func (w workspace) standalone(ctx context.Context, tmp string) error {
 }
 
 func (w workspace) checkTidy(ctx context.Context, tmp string) error {
+	if err := w.checkVersions(); err != nil {
+		return fmt.Errorf("%w (run make tidy to fix it)", err)
+	}
 	return w.each(func(m member) error {
 		name, err := w.outside(tmp, m)
 		if err != nil {
@@ -209,8 +195,10 @@ func (w workspace) checkTidy(ctx context.Context, tmp string) error {
 	})
 }
 
+// tidy completes each go.mod and go.sum. A new requirement of one of our modules gets the
+// version that the others require.
 func (w workspace) tidy(ctx context.Context, tmp string) error {
-	return w.each(func(m member) error {
+	failed := w.each(func(m member) error {
 		name, err := w.outside(tmp, m)
 		if err != nil {
 			return err
@@ -233,6 +221,11 @@ func (w workspace) tidy(ctx context.Context, tmp string) error {
 		}
 		return w.write(m, file, sumName(name))
 	})
+	w, err := readWorkspace(w.root)
+	if err == nil {
+		err = w.setVersions(w.versions())
+	}
+	return errors.Join(failed, err)
 }
 
 // write saves file as m's go.mod, and copies sums to its go.sum unless that file is
@@ -254,56 +247,6 @@ func (w workspace) write(m member, file *modfile.File, sums string) error {
 		return err
 	}
 	return os.WriteFile(filepath.Join(w.root, m.dir, "go.sum"), data, 0o644)
-}
-
-// require sets the version at which the modules require each other. It also updates the
-// replace directives of each go.work, which exist because the go command looks for that
-// version's go.mod even when the module is in the workspace.
-func (w workspace) require(version string) error {
-	if semver.Canonical(version) != version {
-		return fmt.Errorf("%q is not a version like %s", version, firstVersion)
-	}
-	err := w.each(func(m member) error {
-		for _, r := range m.file.Require {
-			if !w.owns(r.Mod.Path) {
-				continue
-			}
-			if err := m.file.AddRequire(r.Mod.Path, version); err != nil {
-				return err
-			}
-		}
-		return w.write(m, m.file, "")
-	})
-	if err != nil {
-		return err
-	}
-	errs := []error{w.requireInWork(w.work, version)}
-	for _, m := range w.apart {
-		errs = append(errs, w.requireApart(m, version))
-	}
-	return errors.Join(errs...)
-}
-
-func (w workspace) requireApart(m member, version string) error {
-	name := filepath.Join(w.root, m.dir, "go.work")
-	data, err := os.ReadFile(name)
-	if err != nil {
-		return err
-	}
-	work, err := modfile.ParseWork(name, data, nil)
-	if err != nil {
-		return err
-	}
-	return w.requireInWork(work, version)
-}
-
-func (w workspace) requireInWork(work *modfile.WorkFile, version string) error {
-	for _, r := range work.Replace {
-		if w.owns(r.Old.Path) {
-			r.Syntax.Token[slices.Index(r.Syntax.Token, r.Old.Version)] = version
-		}
-	}
-	return os.WriteFile(work.Syntax.Name, modfile.Format(work.Syntax), 0o644)
 }
 
 // each calls do for every module, continuing after failures.
