@@ -6,7 +6,7 @@ MODULES := $(GO) run ./modules
 PACKAGE := github.com/forkbikash/keyval/apps/keyval
 
 .DEFAULT_GOAL := build
-.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate controls scorecard scorecard-transports etcd-suites etcd-diff fuzz bench-results bench-recovery bench-sizes bench-backup bench-peers bench-etcd bench-freshness bench-kubernetes bench-kubernetes-writes bench-kubernetes-puts bench-kubernetes-nodes bench-millions bench-handovers bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
+.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate controls scorecard scorecard-transports etcd-suites etcd-diff fuzz bench-commit bench-results bench-recovery bench-sizes bench-backup bench-peers bench-etcd bench-freshness bench-kubernetes bench-kubernetes-writes bench-kubernetes-puts bench-kubernetes-nodes bench-millions bench-handovers bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
 
 help: ## print this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-14s %s\n", $$1, $$2 }' Makefile
@@ -156,21 +156,28 @@ fuzz: ## run each fuzz target: FUZZTIME=10s
 BENCH     ?= .
 BENCHTIME ?= 1s
 
-bench-results: ## measure clusters of all kinds, in ten minutes: BENCH=Commit BENCHTIME=1s
+bench-commit: ## compare log stores, cluster sizes and networks, in three rounds of two minutes
+	@sh scripts/measured.sh docs/bench/commit.txt 'make bench-commit' \
+		sh -ec 'for round in 1 2 3; do $(GO) test -run "^$$" -bench Commit ./bench; done'
+
+# The tag adds the other benchmarks of that package.
+BENCH_ALL = $(GO) test -tags long -run '^$$' -timeout 1h
+
+bench-results: ## measure transports, growing loads and failures, in six minutes: BENCH=Growth BENCHTIME=1s
 	@sh scripts/measured.sh docs/bench/clusters.txt 'make bench-results' \
-		$(GO) test -run '^$$' -bench '$(BENCH)' -skip 'Recovery|Keys|Sizes|Backup' -benchtime $(BENCHTIME) -timeout 1h ./bench
+		$(BENCH_ALL) -bench '$(BENCH)' -skip 'Commit|Recovery|Keys|Sizes|Backup' -benchtime $(BENCHTIME) ./bench
 
 bench-recovery: ## measure starts after a crash, with up to ten million keys, in three minutes
 	@sh scripts/measured.sh docs/bench/recovery.txt 'make bench-recovery' \
-		$(GO) test -run '^$$' -bench Recovery -benchtime 1x -timeout 1h ./bench
+		$(BENCH_ALL) -bench Recovery -benchtime 1x ./bench
 
 bench-sizes: ## measure common operations at 1, 10 and 100 times the size, in ten minutes
 	@sh scripts/measured.sh docs/bench/sizes.txt 'make bench-sizes' \
-		$(GO) test -run '^$$' -bench Sizes -benchtime 1x -timeout 1h ./bench
+		$(BENCH_ALL) -bench Sizes -benchtime 1x ./bench
 
 bench-backup: ## measure writes during backups, with up to a million keys, in two minutes
 	@sh scripts/measured.sh docs/bench/backup.txt 'make bench-backup' \
-		$(GO) test -run '^$$' -bench Backup -benchtime 1x -timeout 1h ./bench
+		$(BENCH_ALL) -bench Backup -benchtime 1x ./bench
 
 PEERS_FLAGS ?=
 PEERS        = cd bench/peers && exec $(GO) run . -keyval $(CURDIR)/bin/keyval -etcd $(ETCD_TOOLS)/server -etcd-benchmark $(ETCD_TOOLS)/benchmark

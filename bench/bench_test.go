@@ -1,41 +1,190 @@
 package bench
 
 import (
+	"errors"
+	"flag"
+	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/app"
+	"github.com/forkbikash/keyval/rafttransport/memtransport"
+	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/transport/tcp"
 )
 
-// BenchmarkCommit measures everything that comes with keyval.
-func BenchmarkCommit(b *testing.B) { Run(b, app.Builtin()) }
+// BenchmarkCommit compares the built-in log stores.
+func BenchmarkCommit(b *testing.B) { Run(b, app.Plugs{LogStores: app.Builtin().LogStores}) }
 
-// The clusters of the benchmarks work, whatever they are made of, and what they report
-// adds up.
-func TestCommit(t *testing.T) {
+func TestWritesAreCounted(t *testing.T) {
 	for _, s := range []setup{
-		{"wal", "tls", 3, 8, 128},
-		{"inmem", "grpc", 1, 1, 0},
+		{"wal", "tls", 3, 8, 128, zones},
+		{"inmem", "grpc", 1, 1, 0, local},
 	} {
-		t.Run(s.String(), func(t *testing.T) {
-			c, err := start(t.TempDir(), app.Builtin(), s)
+		t.Run(s.name(true), func(t *testing.T) {
+			m, err := startWarm(t, app.Builtin(), s).write(times(200))
 			if err != nil {
 				t.Fatal(err)
 			}
-			m, err := c.write(times(200))
-			if err != nil {
-				t.Fatal(err)
+			if len(m.latencies) != 200 || m.percentile(500) <= 0 || m.percentile(999) < m.percentile(500) || m.perSecond() <= 0 {
+				t.Errorf("200 writes were measured as %d, with a median of %v", len(m.latencies), m.percentile(500))
 			}
-			got := m.metrics()
-			if len(m.latencies) != 200 || got["p50-µs"] <= 0 || got["p999-µs"] < got["p50-µs"] || got["writes/s"] <= 0 {
-				t.Errorf("200 writes were measured as %v", got)
-			}
-			// All nodes store every entry, and none holds more than was written.
-			if entries := m.leader.entries; entries < 1 || entries > 200 || m.entries > entries*int64(s.nodes) || got["syncs/write"] > float64(s.nodes) {
-				t.Errorf("%d entries on the leader, %d on all: %v", entries, m.entries, got)
-			}
-			if err := c.close(); err != nil {
-				t.Error(err)
+			if entries := m.leader.entries; entries < 1 || entries > 200 || m.entries < entries {
+				t.Errorf("200 writes took %d entries on the leader, and %d on all nodes", entries, m.entries)
 			}
 		})
+	}
+}
+
+// A busy machine only adds time, so these lower bounds always hold.
+func TestCommitsWaitForTheQuorum(t *testing.T) {
+	for nodes, want := range map[int]time.Duration{3: 20 * ms, 5: 40 * ms} {
+		s := setup{"inmem", "tcp", nodes, 1, 128, regions}
+		m, err := startWarm(t, app.Builtin(), s).write(times(3))
+		if err != nil {
+			t.Fatal(err)
+		}
+		l, err := measureLimit(t.TempDir(), s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if m.latencies[0] < want || l.roundTrip < want || l.total() <= l.roundTrip {
+			t.Errorf("%d nodes: the fastest commit took %v and the limit is %+v, want a round trip of %v and a sync", nodes, m.latencies[0], l, want)
+		}
+	}
+}
+
+func TestTransportsThatCannotBeDelayed(t *testing.T) {
+	plugs := app.Builtin()
+	var memory memtransport.Network
+	plugs.Transports["paths"] = func(c transport.Config) (transport.Transport, error) {
+		if !filepath.IsAbs(c.Bind) {
+			return nil, errors.New("want a path")
+		}
+		return memory.Open(c)
+	}
+	plugs.Transports["no-advertise"] = func(c transport.Config) (transport.Transport, error) {
+		c.Advertise = ""
+		return tcp.Open(c)
+	}
+	for _, name := range []string{"paths", "no-advertise"} {
+		startWarm(t, plugs, setup{"inmem", name, 3, 1, 128, local})
+		if _, err := start(t.TempDir(), plugs, setup{"inmem", name, 3, 1, 128, zones}); !errors.Is(err, errNoDelay) {
+			t.Errorf("%s in zones: got %v, want %v", name, err, errNoDelay)
+		}
+	}
+}
+
+func TestMatrix(t *testing.T) {
+	columns := func(plugs app.Plugs) (names []string) {
+		for _, s := range matrix(withDefaults(plugs), false) {
+			if s.network == regions && s.nodes == 5 && s.clients == 64 {
+				names = append(names, s.store+"+"+s.transport)
+			}
+		}
+		return names
+	}
+	for want, plugs := range map[string]app.Plugs{
+		"bolt+tcp inmem+tcp pebble+tcp wal+tcp wal+grpc wal+tls": app.Builtin(),
+		"mine+tcp": {LogStores: map[string]storage.Opener{"mine": nil}},
+		"wal+mine": {Transports: map[string]transport.Opener{"mine": nil}},
+	} {
+		if got := strings.Join(columns(plugs), " "); got != want {
+			t.Errorf("the columns are %s, want %s", got, want)
+		}
+	}
+	if short := matrix(app.Builtin(), true); !slices.ContainsFunc(short, func(s setup) bool { return s.nodes == 5 }) {
+		t.Error("-short measures no cluster of five nodes")
+	}
+}
+
+func setFlag(t *testing.T, name, value string) {
+	t.Helper()
+	old := testFlag(name)
+	if err := flag.Set("test."+name, value); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = flag.Set("test."+name, old) })
+}
+
+func TestEstimateCountsSelectedClusters(t *testing.T) {
+	all := matrix(withDefaults(app.Plugs{LogStores: app.Builtin().LogStores}), false)
+	for _, c := range []struct {
+		bench, skip string
+		want        int
+	}{
+		{".", "", 48},
+		{"Commit/store=wal", "", 12},
+		{"Commit/wal/5/clients=1$", "", 3},
+		{"Commit/(wal|bolt)///zones", "", 8},
+		{"Other|Commit/wal|Commit/[/|(]?pebble", "", 24},
+		{".", "Commit////regions", 32},
+		{"Commit/nodes=5", "", 0},
+	} {
+		t.Run(c.bench, func(t *testing.T) {
+			setFlag(t, "bench", c.bench)
+			setFlag(t, "skip", c.skip)
+			got := 0
+			for _, s := range all {
+				if selected("BenchmarkCommit/" + s.name(false)) {
+					got++
+				}
+			}
+			if got != c.want {
+				t.Errorf("with -skip %q, %d clusters are selected, want %d", c.skip, got, c.want)
+			}
+		})
+	}
+}
+
+func TestReport(t *testing.T) {
+	const us = time.Microsecond
+	near := limit{roundTrip: 50 * us, sync: 200 * us, sharedSync: 600 * us}
+	far := limit{roundTrip: 40100 * us, sync: 200 * us, sharedSync: 600 * us}
+	got := report(results{
+		// Three runs of one setup, in which the disk explains most of the excess.
+		{setup: setup{"wal", "tcp", 3, 1, 128, local}, cpus: 2, p50: 700 * us, p99: 9 * ms, limit: near},
+		{setup: setup{"wal", "tcp", 3, 1, 128, local}, cpus: 2, p50: 600 * us, p99: 2 * ms, limit: near},
+		{setup: setup{"wal", "tcp", 3, 1, 128, local}, cpus: 2, p50: 900 * us, p99: 3 * ms, limit: near},
+		// A backend that is slow on an idle machine.
+		{setup: setup{"wal", "unix", 3, 1, 128, local}, cpus: 2, p50: 5 * ms, p99: 6 * ms, busy: 0.1, limit: near},
+		{setup: setup{"wal", "tcp", 5, 64, 128, local}, cpus: 2, p50: 5 * ms, p99: 12 * ms, busy: 0.9, limit: near},
+		{setup: setup{"wal", "unix", 5, 64, 128, local}, cpus: 2, failed: true, limit: near},
+		{setup: setup{"wal", "tcp", 5, 1, 128, regions}, cpus: 2, p50: 41 * ms, p99: 120 * ms, busy: 0.9, late: 30 * us, limit: far},
+		{setup: setup{"wal", "unix", 5, 1, 128, regions}, cpus: 2, skipped: true, limit: far},
+	})
+	const want = `
+Commit latency in ms as p50 / p99, with GOMAXPROCS=2
+
+| network | nodes | clients | limit |           wal |      wal+unix |
+| ------- | ----: | ------: | ----: | ------------: | ------------: |
+| local   |     3 |       1 |  0.25 | 0.70 / 3.00 * | 5.00 / 6.00   |
+| local   |     5 |      64 |  0.25 | 5.00 / 12.0 * |      failed   |
+| regions |     5 |       1 |  40.3 | 41.0 /  120   |         n/a   |
+
+- The limit is the round trip to the quorum plus one sync (0.20 ms), both measured in this run.
+- In cells with a *, sharing this machine's CPUs and disk dominates. They overstate the latency of
+  nodes on separate machines, and the cost of five nodes.
+- Cells with n/a were not measured: only a transport that listens on TCP at Config.Bind and dials
+  Config.Advertise can be delayed.
+- In regions, the round trips to the followers are 20 and 40 ms, and with five nodes also 70 and 140
+  ms. 5 nodes reach a quorum in 40 ms (measured: 40.1). Under load, the delay each way was 0.03 ms
+  too long on average.
+
+`
+	if got != want {
+		t.Errorf("got:%s\nwant:%s", got, want)
+	}
+}
+
+func TestReportWarnsOfUselessResults(t *testing.T) {
+	got := report(results{{setup: setup{"wal", "tcp", 3, 1, 128, zones}, limit: limit{roundTrip: 6 * ms, sync: time.Microsecond}}})
+	for _, want := range []string{"Set TMPDIR", "idle machine"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("the report of a busy machine without a disk lacks %q:%s", want, got)
+		}
 	}
 }

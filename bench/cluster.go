@@ -19,11 +19,20 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/rafttransport/slowlink"
 	"github.com/forkbikash/keyval/storage"
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/wrapped"
 	"github.com/forkbikash/keyval/transport"
 )
+
+// A setup is a cluster and the load on it.
+type setup struct {
+	store, transport string
+	nodes, clients   int
+	value            int // bytes
+	network          network
+}
 
 // cluster is an in-process cluster without HTTP. Its first node is the leader.
 type cluster struct {
@@ -33,7 +42,8 @@ type cluster struct {
 	addrs   []string
 	certs   *tls.Config
 	members []*member
-	random  []byte // values are slices of this
+	links   []*slowlink.Link // to each follower, if the network has distances
+	random  []byte           // values are slices of this
 	closers []func() error
 }
 
@@ -75,7 +85,10 @@ func start(dir string, plugs app.Plugs, s setup) (_ *cluster, err error) {
 			return nil, fmt.Errorf("node %d: %w", i, err)
 		}
 	}
-	return c, c.settle(ctx)
+	if err := c.settle(ctx); err != nil {
+		return nil, err
+	}
+	return c, c.applyDistances()
 }
 
 // settle waits until the leader has written the cluster's metadata and every node has
@@ -94,17 +107,6 @@ func (c *cluster) settle(ctx context.Context) error {
 }
 
 func (c *cluster) leader() *member { return c.members[0] }
-
-// reopen restarts a closed single-node cluster and returns when it serves its data.
-func (c *cluster) reopen() error {
-	c.members, c.closers = nil, nil
-	if _, err := c.open(0, false); err != nil {
-		return errors.Join(err, c.close())
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
-	defer cancel()
-	return c.lead(ctx)
-}
 
 // inMemory names the log store that persists nothing, and so needs no guard.
 const inMemory = "inmem"
@@ -139,13 +141,12 @@ func (c *cluster) open(i int, founds bool) (*member, error) {
 		return nil, err
 	}
 	t := transport.Config{ID: filepath.Base(home), Bind: c.addrs[i], ClusterID: "bench", TLS: c.certs}
-	trans, err := c.plugs.Transports[c.transport](t)
+	trans, err := c.openTransport(t, i > 0)
 	if err != nil {
 		return nil, err
 	}
-	c.closers = append(c.closers, trans.Close)
 	n, err := node.Open(node.Config{
-		ID: t.ID, RaftAddr: t.Bind, HTTPAddr: t.Bind, ClusterID: t.ClusterID,
+		ID: t.ID, RaftAddr: string(trans.LocalAddr()), HTTPAddr: t.Bind, ClusterID: t.ClusterID,
 		Store: store, Snapshots: snapshots, Transport: trans,
 		Incarnation: rand.Uint64(), LogStoreName: c.store, TransportName: c.transport,
 		Bootstrap: founds,

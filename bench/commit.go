@@ -1,224 +1,206 @@
 package bench
 
 import (
-	"context"
-	"flag"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
+	"runtime"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/app"
-	"github.com/forkbikash/keyval/apps/keyval/fleet"
-	"github.com/forkbikash/keyval/core/command"
 )
 
-// A setup is a cluster and the load on it.
-type setup struct {
-	store, transport string
-	nodes, clients   int
-	value            int // bytes
-}
-
-func (s setup) String() string {
-	return fmt.Sprintf("store=%s/transport=%s/nodes=%d/clients=%d/value=%d", s.store, s.transport, s.nodes, s.clients, s.value)
-}
-
-// Run measures commits with every log store and transport of plugs, on clusters of 3 and 5
-// nodes in this process with 1 to 256 clients. Each operation is a write that is durable on
-// a majority and applied. With -short it measures a representative few.
+// Run measures how long commits take, and prints a table of the results after the usual benchmark
+// lines. A commit is a write of 128 bytes that is durable on a majority and applied.
 //
-// Latency is reported as p50-µs, p99-µs and p999-µs, and throughput as writes/s. Three
-// metrics show how well writes are batched: writes/entry; entries/commit, the entries per
-// append to the leader's log store; and syncs/write, which counts the appends of all
-// nodes. On Linux, CPU-µs/write is the CPU time of all nodes.
+// The table has a column for each log store of plugs, over the transport tcp, and one for each other
+// transport, with the log store wal. If plugs has no tcp or wal, the first by name takes its place,
+// or the built-in one if it has none at all. The rows are clusters of 3 and 5 nodes in this
+// process, with 1 and 64 clients, on three networks:
+//
+//   - local: no delay
+//   - zones: a round trip of 2 ms to each follower
+//   - regions: round trips of 20 and 40 ms, and with five nodes also 70 and 140 ms
+//
+// A transport gets addresses on 127.0.0.1, or paths of Unix sockets if it rejects those. One that
+// does not use TCP cannot be delayed, and is measured only on the first network. With -short, Run
+// measures 64 clients on the first network and one client on the second.
+//
+// The benchmark lines report p50-µs, p99-µs and writes/s. Their names have the form
+// store=wal/nodes=3/clients=1/net=zones, with transport=tcp after the store if plugs has several.
 func Run(b *testing.B, plugs app.Plugs) {
 	b.Helper()
-	setups := matrix(plugs)
-	if testing.Short() {
-		setups = fewOf(plugs)
-	}
-	announce(len(setups))
-	for _, s := range setups {
-		b.Run(s.String(), func(b *testing.B) { measure(b, plugs, s) })
-	}
-}
-
-func matrix(plugs app.Plugs) (all []setup) {
-	for _, store := range slices.Sorted(maps.Keys(plugs.LogStores)) {
-		for _, transport := range slices.Sorted(maps.Keys(plugs.Transports)) {
-			for _, nodes := range []int{3, 5} {
-				for _, clients := range []int{1, 16, 64, 256} {
-					all = append(all, setup{store, transport, nodes, clients, 128})
-				}
+	plugs = withDefaults(plugs)
+	all := matrix(plugs, testing.Short())
+	name := func(s setup) string { return s.name(len(plugs.Transports) > 1) }
+	announce(slices.DeleteFunc(slices.Clone(all), func(s setup) bool { return !selected(b.Name() + "/" + name(s)) }))
+	var results []result
+	for _, s := range all {
+		b.Run(name(s), func(b *testing.B) {
+			l, err := measureLimit(b.TempDir(), s)
+			if err != nil {
+				b.Fatal(err)
 			}
-		}
-	}
-	return all
-}
-
-func fewOf(plugs app.Plugs) (few []setup) {
-	transport := "tcp"
-	if plugs.Transports[transport] == nil {
-		transport = slices.Min(slices.Collect(maps.Keys(plugs.Transports)))
-	}
-	for _, store := range slices.Sorted(maps.Keys(plugs.LogStores)) {
-		few = append(few, setup{store, transport, 3, 64, 128})
-	}
-	return few
-}
-
-// perSetup is the time that a cluster needs in addition to the measured time.
-const perSetup = time.Second
-
-// announce prints an estimate of the total time. After that, the result lines show
-// progress.
-func announce(setups int) {
-	each := time.Second
-	if f := benchtime(); f > 0 {
-		each = f
-	}
-	_, _ = fmt.Fprintf(os.Stderr, "up to %d clusters, about %v for all of them\n",
-		setups, (time.Duration(setups) * (each + perSetup)).Round(10*time.Second))
-}
-
-func measure(b *testing.B, plugs app.Plugs, s setup) {
-	b.Helper()
-	c, err := start(b.TempDir(), plugs, s)
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() {
-		if err := c.close(); err != nil {
-			b.Error(err)
-		}
-	})
-	if _, err := c.write(times(10 * s.clients)); err != nil { // warm up connections, files and the pipeline
-		b.Fatal(err)
-	}
-	m, err := c.write(b.Loop)
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.ReportMetric(0, "ns/op") // it is 1 / writes/s
-	for unit, value := range m.metrics() {
-		b.ReportMetric(value, unit)
-	}
-}
-
-// times returns a function that returns true n times.
-func times(n int) func() bool {
-	return func() bool {
-		n--
-		return n >= 0
-	}
-}
-
-// benchtime returns the duration given by -benchtime, or 0 if the flag gives a count.
-func benchtime() time.Duration {
-	f := flag.Lookup("test.benchtime")
-	if f == nil {
-		return 0
-	}
-	d, err := time.ParseDuration(f.Value.String())
-	if err != nil {
-		return 0
-	}
-	return d
-}
-
-// keys is the number of distinct keys that are written.
-const keys = 10_000
-
-// measured holds the results of a series of writes.
-type measured struct {
-	latencies []time.Duration // sorted
-	took, cpu time.Duration
-	stored
-	leader stored
-}
-
-func (m measured) metrics() map[string]float64 {
-	writes := float64(len(m.latencies))
-	all := map[string]float64{
-		"p50-µs":         m.percentile(500),
-		"p99-µs":         m.percentile(990),
-		"p999-µs":        m.percentile(999),
-		"writes/s":       writes / m.took.Seconds(),
-		"writes/entry":   writes / float64(max(m.leader.entries, 1)),
-		"entries/commit": float64(m.leader.entries) / float64(max(m.leader.appends, 1)),
-		"syncs/write":    float64(m.appends) / writes,
-	}
-	if m.cpu > 0 {
-		all["CPU-µs/write"] = microseconds(m.cpu) / writes
-	}
-	return all
-}
-
-func (m measured) percentile(thousandths int) float64 {
-	return microseconds(m.latencies[(len(m.latencies)-1)*thousandths/1000])
-}
-
-func microseconds(d time.Duration) float64 { return float64(d.Nanoseconds()) / 1000 }
-
-// write makes the clients write to the leader for as long as more returns true.
-func (c *cluster) write(more func() bool) (m measured, err error) {
-	before, leaderBefore, cpu := c.stored(), c.leader().counts(), fleet.CPUOf(os.Getpid())
-	due := make(chan int)
-	perClient := make([][]time.Duration, c.clients)
-	errs := make(chan error, c.clients)
-	var writing sync.WaitGroup
-	for i := range perClient {
-		writing.Go(func() {
-			for n := range due {
-				began := time.Now()
-				if err := c.put(n); err != nil {
-					errs <- err
-					return
-				}
-				perClient[i] = append(perClient[i], time.Since(began))
-			}
+			r := result{setup: s, cpus: runtime.GOMAXPROCS(0), limit: l}
+			defer func() { // b.Skip and b.Fatal do not return
+				r.skipped, r.failed = b.Skipped(), b.Failed()
+				results = append(results, r)
+			}()
+			measure(b, plugs, &r)
 		})
 	}
-	began := time.Now()
-	for n := 0; more(); n++ {
-		select {
-		case due <- n:
-		case err := <-errs:
-			close(due)
-			writing.Wait()
-			return m, err
+	fmt.Print(report(results))
+}
+
+func withDefaults(plugs app.Plugs) app.Plugs {
+	builtin := app.Builtin()
+	if len(plugs.LogStores) == 0 {
+		plugs.LogStores = only(builtin.LogStores, "wal")
+	}
+	if len(plugs.Transports) == 0 {
+		plugs.Transports = only(builtin.Transports, "tcp")
+	}
+	return plugs
+}
+
+func only[O any](openers map[string]O, name string) map[string]O {
+	return map[string]O{name: openers[name]}
+}
+
+// matrix returns the cells of the table, row by row, so that the backends of a row are measured
+// close together.
+func matrix(plugs app.Plugs, short bool) (all []setup) {
+	var columns []setup
+	baseStore, baseTransport := baseline(plugs.LogStores, "wal"), baseline(plugs.Transports, "tcp")
+	for _, store := range slices.Sorted(maps.Keys(plugs.LogStores)) {
+		columns = append(columns, setup{store: store, transport: baseTransport})
+	}
+	for _, transport := range slices.Sorted(maps.Keys(plugs.Transports)) {
+		if transport != baseTransport {
+			columns = append(columns, setup{store: baseStore, transport: transport})
 		}
 	}
-	close(due)
-	writing.Wait()
-	m.took = time.Since(began)
-	select {
-	case err := <-errs:
-		return m, err
-	default:
+	for _, network := range []network{local, zones, regions} {
+		for _, clients := range []int{1, 64} {
+			if inShort := network == local && clients == 64 || network == zones && clients == 1; short && !inShort {
+				continue
+			}
+			for _, nodes := range []int{3, 5} {
+				for _, c := range columns {
+					all = append(all, setup{c.store, c.transport, nodes, clients, 128, network})
+				}
+			}
+		}
 	}
-	m.latencies = slices.Concat(perClient...)
-	slices.Sort(m.latencies)
-	m.cpu = fleet.CPUOf(os.Getpid()) - cpu
-	m.stored, m.leader = c.stored().since(before), c.leader().counts().since(leaderBefore)
-	return m, nil
+	return all
 }
 
-func (c *cluster) put(n int) error {
-	key := fmt.Appendf(nil, "bench-%08d", n*7919%keys) // a prime, to spread consecutive writes
-	r, err := c.leader().Propose(context.Background(), command.Write(command.Put(key, c.text(n))))
+// baseline returns preferred if openers has it, and otherwise their first name.
+func baseline[O any](openers map[string]O, preferred string) string {
+	if _, ok := openers[preferred]; ok {
+		return preferred
+	}
+	return slices.Min(slices.Collect(maps.Keys(openers)))
+}
+
+func (s setup) name(withTransport bool) string {
+	name := "store=" + s.store
+	if withTransport {
+		name += "/transport=" + s.transport
+	}
+	return fmt.Sprintf("%s/nodes=%d/clients=%d/net=%s", name, s.nodes, s.clients, s.network.name)
+}
+
+// minWrites is the number of writes that a 99th percentile needs. One client of a distant quorum
+// makes fewer in a second, so a measurement goes on until it has them, unless -benchtime is a count.
+const minWrites = 100
+
+// announce prints an estimate of the total time. After that, the result lines show progress.
+func announce(setups []setup) {
+	if len(setups) == 0 {
+		return
+	}
+	var total time.Duration
+	for _, s := range setups {
+		total += s.estimate(benchtime())
+	}
+	n := repetitions()
+	_, _ = fmt.Fprintf(os.Stderr, "clusters to measure: %d, in about %v\n", n*len(setups), (time.Duration(n) * total).Round(time.Second))
+}
+
+// estimate returns about how long it takes to measure s for a duration, or else for a number of
+// writes.
+func (s setup) estimate(d time.Duration, writes int) time.Duration {
+	const startAndStop = 400 * ms
+	commit := s.network.toQuorum(s.nodes) + ms
+	if d > 0 {
+		writes = minWrites
+	}
+	const beforehand = warmUpRounds + 3 // and the probes of the limit
+	return startAndStop + beforehand*commit + max(d*6/5, time.Duration(writes/s.clients)*commit)
+}
+
+// A result is one measurement of a setup.
+type result struct {
+	setup
+	cpus            int
+	skipped, failed bool
+
+	p50, p99 time.Duration
+	busy     float64       // the fraction of the CPUs that the cluster used
+	late     time.Duration // how late the links delivered, on average
+	limit    limit
+}
+
+func measure(b *testing.B, plugs app.Plugs, r *result) {
+	b.Helper()
+	c := startWarm(b, plugs, r.setup)
+	least := 0
+	if d, _ := benchtime(); d > 0 {
+		least = minWrites
+	}
+	before, looping := c.delivered(), true
+	m, err := c.write(func() bool {
+		looping = looping && b.Loop()
+		least--
+		return looping || least >= 0
+	})
 	if err != nil {
-		return err
+		b.Fatal(err)
 	}
-	return r.Err
+	after := c.delivered()
+	r.p50, r.p99 = m.percentile(500), m.percentile(990)
+	r.busy = m.cpu.Seconds() / m.took.Seconds() / float64(min(r.cpus, runtime.NumCPU()))
+	r.late = (after.Late - before.Late) / time.Duration(max(after.Writes-before.Writes, 1))
+	b.ReportMetric(0, "ns/op") // it is 1 / writes/s
+	b.ReportMetric(microseconds(r.p50), "p50-µs")
+	b.ReportMetric(microseconds(r.p99), "p99-µs")
+	b.ReportMetric(m.perSecond(), "writes/s")
 }
 
-// text returns value number n, a slice of incompressible data.
-func (c *cluster) text(n int) []byte {
-	at := n * 31 % (len(c.random) - c.value)
-	return c.random[at : at+c.value]
+// warmUpRounds is the number of writes per client that prepare connections, files and pipelines.
+const warmUpRounds = 5
+
+// startWarm starts a cluster that runs until tb ends, and warms it up.
+func startWarm(tb testing.TB, plugs app.Plugs, s setup) *cluster {
+	tb.Helper()
+	c, err := start(tb.TempDir(), plugs, s)
+	if errors.Is(err, errNoDelay) {
+		tb.Skip(err)
+	}
+	if err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(func() {
+		if err := c.close(); err != nil {
+			tb.Error(err)
+		}
+	})
+	if _, err := c.write(times(warmUpRounds * s.clients)); err != nil {
+		tb.Fatal(err)
+	}
+	return c
 }

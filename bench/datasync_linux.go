@@ -5,5 +5,5 @@ import (
 	"syscall"
 )
 
-// datasync leaves out what is not needed to read the data again.
+// datasync skips the metadata that is not needed to read the data again.
 func datasync(f *os.File) error { return syscall.Fdatasync(int(f.Fd())) }

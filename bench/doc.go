@@ -1,12 +1,15 @@
-// Package bench measures what a log store, a transport and the size of a cluster cost.
+// Package bench measures how long a write takes to commit, by log store, cluster size and network.
+// In this directory, run:
 //
-// Its benchmarks run whole clusters on this machine's disk, over the loopback interface:
+//	go test -bench .
 //
-//	go test -run '^$' -bench . -short ./bench
+// It takes under three minutes and ends with a table. With -short it measures a third of the table,
+// and a pattern such as -bench Commit/store=wal/nodes=5 selects a part. [Run] puts your own log
+// store or transport into the same table.
 //
-// Data is written to TMPDIR, which should be on the disk to be measured, not in memory.
-// Compare every result with BenchmarkDiskFloor from the same run, since a commit cannot be
-// faster than the disk.
+// The clusters run in this process, and talk over real TCP connections with a delay. Their data is
+// written to TMPDIR, which should be on the disk to be measured, not in memory.
 //
-// [Run] measures custom log stores and transports in the same way.
+// The build tag long adds the benchmarks of backups, recovery, failures and large states. The
+// Makefile has targets for them.
 package bench

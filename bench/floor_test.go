@@ -1,7 +1,8 @@
+//go:build long
+
 package bench
 
 import (
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -46,15 +47,8 @@ func BenchmarkDiskFloor(b *testing.B) {
 			}
 			slices.Sort(m.latencies)
 			b.ReportMetric(0, "ns/op")
-			b.ReportMetric(m.percentile(500), "p50-µs")
-			b.ReportMetric(m.percentile(990), "p99-µs")
+			b.ReportMetric(microseconds(m.percentile(500)), "p50-µs")
+			b.ReportMetric(microseconds(m.percentile(990)), "p99-µs")
 		})
 	}
-}
-
-func writeSynced(f *os.File, data []byte, at int64) error {
-	if _, err := io.NewOffsetWriter(f, at).Write(data); err != nil {
-		return err
-	}
-	return datasync(f)
 }

@@ -6,6 +6,7 @@ require (
 	github.com/forkbikash/keyval/apps/keyval v0.1.0
 	github.com/forkbikash/keyval/client v0.1.0
 	github.com/forkbikash/keyval/core v0.1.0
+	github.com/forkbikash/keyval/rafttransport v0.1.0
 	github.com/forkbikash/keyval/storage v0.1.0
 	github.com/forkbikash/keyval/transport v0.1.0
 	github.com/hashicorp/raft v1.7.3
@@ -22,7 +23,6 @@ require (
 	filippo.io/hpke v0.4.0 // indirect
 	github.com/coder/websocket v1.8.16 // indirect
 	github.com/forkbikash/keyval/logstore v0.1.0 // indirect
-	github.com/forkbikash/keyval/rafttransport v0.1.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/golang/protobuf v1.5.4 // indirect

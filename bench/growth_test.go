@@ -1,9 +1,14 @@
+//go:build long
+
 package bench
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
@@ -13,8 +18,21 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// usual is what grows in one direction at a time.
+// usual is the setup that the other benchmarks vary.
 var usual = setup{store: "wal", transport: "tcp", nodes: 3, clients: 64, value: 128}
+
+// BenchmarkTransports measures commits over each built-in transport.
+func BenchmarkTransports(b *testing.B) {
+	var all []setup
+	for _, transport := range slices.Sorted(maps.Keys(app.Builtin().Transports)) {
+		for _, clients := range []int{1, 256} {
+			s := usual
+			s.transport, s.clients = transport, clients
+			all = append(all, s)
+		}
+	}
+	measureInDetail(b, all)
+}
 
 // BenchmarkGrowth measures commits with more and more clients, nodes and bytes.
 func BenchmarkGrowth(b *testing.B) {
@@ -37,10 +55,44 @@ func BenchmarkGrowth(b *testing.B) {
 		s.value = value
 		all = append(all, s)
 	}
-	announce(len(all))
+	measureInDetail(b, all)
+}
+
+// measureInDetail also reports how well writes are batched: writes/entry; entries/commit, the
+// entries per append to the leader's log store; and syncs/write, which counts the appends of all
+// nodes. On Linux, CPU-µs/write is the CPU time of all nodes.
+func measureInDetail(b *testing.B, all []setup) {
+	b.Helper()
 	for _, s := range all {
-		b.Run(s.String(), func(b *testing.B) { measure(b, app.Builtin(), s) })
+		name := fmt.Sprintf("store=%s/transport=%s/nodes=%d/clients=%d/value=%d", s.store, s.transport, s.nodes, s.clients, s.value)
+		b.Run(name, func(b *testing.B) {
+			m, err := startWarm(b, app.Builtin(), s).write(b.Loop)
+			if err != nil {
+				b.Fatal(err)
+			}
+			b.ReportMetric(0, "ns/op") // it is 1 / writes/s
+			for unit, value := range m.metrics() {
+				b.ReportMetric(value, unit)
+			}
+		})
 	}
+}
+
+func (m measured) metrics() map[string]float64 {
+	writes := float64(len(m.latencies))
+	all := map[string]float64{
+		"p50-µs":         microseconds(m.percentile(500)),
+		"p99-µs":         microseconds(m.percentile(990)),
+		"p999-µs":        microseconds(m.percentile(999)),
+		"writes/s":       m.perSecond(),
+		"writes/entry":   writes / float64(max(m.leader.entries, 1)),
+		"entries/commit": float64(m.leader.entries) / float64(max(m.leader.appends, 1)),
+		"syncs/write":    float64(m.appends) / writes,
+	}
+	if m.cpu > 0 {
+		all["CPU-µs/write"] = microseconds(m.cpu) / writes
+	}
+	return all
 }
 
 // BenchmarkRecovery measures how long a node needs after a crash until it serves what it
@@ -99,6 +151,17 @@ func recovery(b *testing.B, keys, writes int) {
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(float64(took.Milliseconds())/float64(rounds), "recovery-ms")
 	b.ReportMetric(onDisk(b, dir), "log-MB")
+}
+
+// reopen restarts a closed single-node cluster and returns when it serves its data.
+func (c *cluster) reopen() error {
+	c.members, c.closers = nil, nil
+	if _, err := c.open(0, false); err != nil {
+		return errors.Join(err, c.close())
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
+	defer cancel()
+	return c.lead(ctx)
 }
 
 // load writes many keys with each command.

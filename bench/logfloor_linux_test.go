@@ -1,3 +1,5 @@
+//go:build long
+
 package bench
 
 import (
@@ -6,7 +8,6 @@ import (
 	"hash/crc32"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"syscall"
 	"testing"
@@ -73,7 +74,7 @@ func floorAppends(b *testing.B, plugs app.Plugs, names []string, entries int) {
 func floorCommits(b *testing.B, plugs app.Plugs, names []string, clients int) {
 	clusters := make([]*cluster, len(names))
 	for i, name := range names {
-		c, err := start(b.TempDir(), plugs, setup{name, "tcp", 3, clients, 128})
+		c, err := start(b.TempDir(), plugs, setup{store: name, transport: "tcp", nodes: 3, clients: clients, value: 128})
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -88,7 +89,7 @@ func floorCommits(b *testing.B, plugs app.Plugs, names []string, clients int) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			writes[i] = append(writes[i], m.metrics()["writes/s"])
+			writes[i] = append(writes[i], m.perSecond())
 		}
 	}
 	reportBeside(b, names, writes, "writes/s")
@@ -105,8 +106,6 @@ func reportBeside(b *testing.B, names []string, all [][]float64, unit string) {
 		b.ReportMetric(median(ratios), name+"-ratio")
 	}
 }
-
-func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
 
 // floorStore keeps the log in memory, and writes what a durable store has to.
 type floorStore struct {

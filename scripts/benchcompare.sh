@@ -11,8 +11,8 @@ tmp=$(mktemp -d)
 trap 'git worktree remove --force "$tmp/tree" 2>/dev/null || :; rm -rf "$tmp"' EXIT
 trap 'exit 1' INT TERM HUP
 git worktree add --quiet --detach "$tmp/tree" "$base"
-(cd "$tmp/tree" && "$go" test -c -o "$tmp/base.test" "$package")
-"$go" test -c -o "$tmp/head.test" "$package"
+(cd "$tmp/tree" && "$go" test -tags long -c -o "$tmp/base.test" "$package")
+"$go" test -tags long -c -o "$tmp/head.test" "$package"
 
 turn=1
 while [ "$turn" -le "$count" ]; do
@@ -24,4 +24,7 @@ while [ "$turn" -le "$count" ]; do
 	done
 	turn=$((turn + 1))
 done
+# Older revisions name the same clusters differently.
+sed '/^BenchmarkCommit/s|/transport=tcp\(.*\)/value=128|\1/net=local|' "$tmp/base.txt" >"$tmp/renamed.txt"
+mv "$tmp/renamed.txt" "$tmp/base.txt"
 (cd "$tmp" && "$benchstat" base.txt head.txt)

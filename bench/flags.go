@@ -1,0 +1,74 @@
+package bench
+
+import (
+	"flag"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// testFlag returns the value of one of go test's flags, which package testing does not export.
+func testFlag(name string) string {
+	if f := flag.Lookup("test." + name); f != nil {
+		return f.Value.String()
+	}
+	return ""
+}
+
+// benchtime returns the duration or the count that -benchtime gives. The other is zero.
+func benchtime() (time.Duration, int) {
+	value := testFlag("benchtime")
+	d, _ := time.ParseDuration(value)
+	n, _ := strconv.Atoi(strings.TrimSuffix(value, "x"))
+	return d, n
+}
+
+// repetitions returns how often -count and -cpu run each benchmark.
+func repetitions() int {
+	count, _ := strconv.Atoi(testFlag("count"))
+	return max(count, 1) * len(strings.Split(testFlag("cpu"), ","))
+}
+
+// selected reports whether -bench and -skip let the benchmark with that full name run.
+func selected(name string) bool {
+	skip := testFlag("skip")
+	return matches(testFlag("bench"), name) && (skip == "" || !matches(skip, name))
+}
+
+// matches reports whether name matches a pattern of go test: one of several alternatives, each of
+// which has a regular expression for the levels of the name.
+func matches(pattern, name string) bool {
+	levels := strings.Split(name, "/")
+	for _, alternative := range splitPattern(pattern, '|') {
+		expressions := splitPattern(alternative, '/')
+		all := len(expressions) <= len(levels)
+		for i := 0; all && i < len(expressions); i++ {
+			all, _ = regexp.MatchString(expressions[i], levels[i]) // go test has checked the syntax
+		}
+		if all {
+			return true
+		}
+	}
+	return false
+}
+
+// splitPattern splits pattern at each separator that is not escaped, in brackets or in parentheses.
+func splitPattern(pattern string, separator byte) (parts []string) {
+	start, depth, inBrackets := 0, 0, false
+	for i := 0; i < len(pattern); i++ {
+		switch c := pattern[i]; {
+		case c == '\\':
+			i++
+		case inBrackets || c == '[':
+			inBrackets = c != ']'
+		case c == '(':
+			depth++
+		case c == ')':
+			depth--
+		case c == separator && depth == 0:
+			parts, start = append(parts, pattern[start:i]), i+1
+		}
+	}
+	return append(parts, pattern[start:])
+}

@@ -1,0 +1,99 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/core/command"
+)
+
+// keys is the number of distinct keys that are written.
+const keys = 10_000
+
+// measured holds the results of a series of writes.
+type measured struct {
+	latencies []time.Duration // sorted
+	took, cpu time.Duration
+	stored
+	leader stored
+}
+
+func (m measured) percentile(thousandths int) time.Duration {
+	return m.latencies[(len(m.latencies)-1)*thousandths/1000]
+}
+
+func (m measured) perSecond() float64 { return float64(len(m.latencies)) / m.took.Seconds() }
+
+func microseconds(d time.Duration) float64 { return float64(d.Nanoseconds()) / 1000 }
+
+// times returns a function that returns true n times.
+func times(n int) func() bool {
+	return func() bool {
+		n--
+		return n >= 0
+	}
+}
+
+// write makes the clients write to the leader for as long as more returns true.
+func (c *cluster) write(more func() bool) (m measured, err error) {
+	before, leaderBefore, cpu := c.stored(), c.leader().counts(), fleet.CPUOf(os.Getpid())
+	due := make(chan int)
+	perClient := make([][]time.Duration, c.clients)
+	errs := make(chan error, c.clients)
+	var writing sync.WaitGroup
+	for i := range perClient {
+		writing.Go(func() {
+			for n := range due {
+				began := time.Now()
+				if err := c.put(n); err != nil {
+					errs <- err
+					return
+				}
+				perClient[i] = append(perClient[i], time.Since(began))
+			}
+		})
+	}
+	began := time.Now()
+	for n := 0; more(); n++ {
+		select {
+		case due <- n:
+		case err := <-errs:
+			close(due)
+			writing.Wait()
+			return m, err
+		}
+	}
+	close(due)
+	writing.Wait()
+	m.took = time.Since(began)
+	select {
+	case err := <-errs:
+		return m, err
+	default:
+	}
+	m.latencies = slices.Concat(perClient...)
+	slices.Sort(m.latencies)
+	m.cpu = fleet.CPUOf(os.Getpid()) - cpu
+	m.stored, m.leader = c.stored().since(before), c.leader().counts().since(leaderBefore)
+	return m, nil
+}
+
+func (c *cluster) put(n int) error {
+	key := fmt.Appendf(nil, "bench-%08d", n*7919%keys) // a prime, to spread consecutive writes
+	r, err := c.leader().Propose(context.Background(), command.Write(command.Put(key, c.text(n))))
+	if err != nil {
+		return err
+	}
+	return r.Err
+}
+
+// text returns value number n, a slice of incompressible data.
+func (c *cluster) text(n int) []byte {
+	at := n * 31 % (len(c.random) - c.value)
+	return c.random[at : at+c.value]
+}
