@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/storage/internal/stable"
 )
 
 // Span is the range of log entries from First to Last, inclusive. The zero Span is empty.
@@ -246,47 +247,41 @@ type State struct {
 // ReadState reads the values that Raft keeps in s. It ignores a vote term without a
 // candidate, because that vote was never sent.
 func ReadState(s raft.StableStore) (st State, err error) {
-	if st.Term, _, err = number(s, keyCurrentTerm); err != nil {
+	if st.Term, err = number(s, keyCurrentTerm); err != nil {
 		return State{}, err
 	}
-	term, hasTerm, err := number(s, keyVoteTerm)
+	term, err := number(s, keyVoteTerm)
 	if err != nil {
 		return State{}, err
 	}
-	candidate, err := s.Get([]byte(keyVoteCand))
-	if err != nil && !isMiss(err) {
+	candidate, err := stable.Get(s, keyVoteCand)
+	if err != nil {
 		return State{}, fmt.Errorf("read %s: %w", keyVoteCand, err)
 	}
-	if hasTerm && err == nil {
+	if term != 0 && len(candidate) != 0 {
 		st.Voted, st.VoteTerm, st.Candidate = true, term, string(candidate)
 	}
 	return st, nil
 }
 
-func number(s raft.StableStore, key string) (n uint64, found bool, err error) {
-	n, err = s.GetUint64([]byte(key))
-	if isMiss(err) {
-		return 0, false, nil
-	}
+func number(s raft.StableStore, key string) (uint64, error) {
+	n, err := stable.GetUint64(s, key)
 	if err != nil {
-		return 0, false, fmt.Errorf("read %s: %w", key, err)
+		return 0, fmt.Errorf("read %s: %w", key, err)
 	}
-	return n, true, nil
+	return n, nil
 }
-
-// isMiss compares as hashicorp/raft does.
-func isMiss(err error) bool { return err != nil && err.Error() == "not found" }
 
 // keyPurged holds the last purge that a keyval node has finished. Without it the node would repeat
 // that work, and remove the source of the migration.
 const keyPurged = "keyval/Purged"
 
 func copyPurged(from, to storage.Store) error {
-	want, _, err := number(from, keyPurged)
+	want, err := number(from, keyPurged)
 	if err != nil {
 		return err
 	}
-	got, _, err := number(to, keyPurged)
+	got, err := number(to, keyPurged)
 	if err == nil && got != want {
 		err = to.SetUint64([]byte(keyPurged), want)
 	}

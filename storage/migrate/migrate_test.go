@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	wal "github.com/hashicorp/raft-wal"
 
 	"github.com/forkbikash/keyval/storage"
 	"github.com/forkbikash/keyval/storage/boltstore"
@@ -456,5 +457,19 @@ func TestVoteTooMany(t *testing.T) {
 	mustDo(t, migrate.Copy(t.Context(), from, to, migrate.Span{}, nil))
 	if err := migrate.Verify(t.Context(), from, to, migrate.Span{}, nil); !errors.Is(err, migrate.ErrDiffers) {
 		t.Errorf("got %v, want ErrDiffers", err)
+	}
+}
+
+// raft-wal reads a missing key as an empty value, which is not a vote.
+func TestCopyWithoutVoteToAndFromRaftWAL(t *testing.T) {
+	plain := open(t, func(dir string, _ storage.Options) (storage.Store, error) {
+		return wal.Open(dir, wal.WithSegmentSize(1<<16))
+	}, t.TempDir(), storage.Options{})
+	from, to := memstore.New(), memstore.New()
+	fill(t, from, 1, 3)
+	mustCopy(t, from, plain)
+	mustCopy(t, plain, to)
+	if got, err := migrate.ReadState(to); err != nil || got != (migrate.State{}) {
+		t.Errorf("got %v, error %v; want no term and no vote", got, err)
 	}
 }

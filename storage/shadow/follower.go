@@ -7,11 +7,12 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/storage/internal/stable"
 )
 
 // isMiss reports whether err means "not found", using the same test as Raft.
 func isMiss(err error) bool {
-	return err == raft.ErrLogNotFound || err != nil && err.Error() == "not found" //nolint:errorlint // Raft compares the same way
+	return err == raft.ErrLogNotFound || stable.IsNotFound(err) //nolint:errorlint // Raft compares the same way
 }
 
 // follower replays the primary's calls on the candidate. It tracks what the candidate
@@ -186,10 +187,14 @@ func (i sawBound) do(f *follower) error {
 	return nil
 }
 
+// do compares a value. A store may report a missing key with an error or with the zero
+// value, and Raft treats both alike.
 func (i saw[V]) do(f *follower) error {
+	var zero V
+	missing := i.missing || i.value == zero
 	value, number := f.keys[keyOf[string](i.key)], f.keys[keyOf[uint64](i.key)]
 	given := f.keys[keyOf[V](i.key)]
-	if !given && (!i.missing || value || number) {
+	if !given && (!missing || value || number) {
 		f.shadow.countSkipped()
 		return nil
 	}
@@ -210,11 +215,12 @@ func (i saw[V]) do(f *follower) error {
 	}
 	difference := ""
 	switch {
-	case err != nil && !i.missing:
+	case missing && (err != nil || got == zero):
+	case err != nil:
 		difference = "it is missing"
-	case err == nil && i.missing:
+	case i.missing:
 		difference = "it is present but should not be"
-	case err == nil && got != i.value:
+	case got != i.value:
 		difference = formatValue(got) + ", want " + formatValue(i.value)
 	}
 	f.shadow.compared(fmt.Sprintf("key %q", i.key), difference)

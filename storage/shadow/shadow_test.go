@@ -11,6 +11,7 @@ import (
 
 	"github.com/forkbikash/keyval/storage"
 	"github.com/forkbikash/keyval/storage/faulty"
+	"github.com/forkbikash/keyval/storage/internal/stable"
 	"github.com/forkbikash/keyval/storage/memstore"
 	"github.com/forkbikash/keyval/storage/shadow"
 )
@@ -375,6 +376,38 @@ func TestWrapForwardsWhatThePrimaryHas(t *testing.T) {
 			m, ok := r.store.(raft.MonotonicLogStore)
 			if ok != has || ok && !m.IsMonotonic() {
 				t.Errorf("got a store that says whether it is monotonic: %v, want %v", ok, has)
+			}
+		})
+	}
+}
+
+// emptyMisses reads a missing key as an empty value, as raft-wal does.
+type emptyMisses struct{ storage.Store }
+
+func (s emptyMisses) Get(key []byte) ([]byte, error) { return stable.Get(s.Store, string(key)) }
+
+func (s emptyMisses) GetUint64(key []byte) (uint64, error) {
+	return stable.GetUint64(s.Store, string(key))
+}
+
+// Raft allows both ways to report a missing key, so they are not a difference.
+func TestMissingKeyThatReadsAsEmpty(t *testing.T) {
+	for _, pair := range [][2]storage.Store{
+		{emptyMisses{memstore.New()}, memstore.New()},
+		{memstore.New(), emptyMisses{memstore.New()}},
+	} {
+		inBubble(t, func(r *rig) {
+			r.primary = pair[0]
+			r.options.Open = func() (storage.Store, error) { return pair[1], nil }
+			r.start()
+			asked := r.readAll(1, 1)
+			if rep := r.settled(); rep.Differences != 0 || rep.Reads != asked {
+				t.Errorf("got %+v, want %d reads that agree", rep, asked)
+			}
+			r.must(pair[1].Set([]byte("k"), []byte("v")))
+			r.readAll(1, 1)
+			if rep := r.settled(); rep.Differences != 1 {
+				t.Errorf("got %+v, want the extra key as a difference", rep)
 			}
 		})
 	}
