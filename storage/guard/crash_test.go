@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/storage/internal/stable"
 	"github.com/forkbikash/keyval/storage/memstore"
 )
 
@@ -77,13 +78,13 @@ func everything(s storage.Store) (string, error) {
 	all, err := contents(s)
 	for _, key := range []string{"CurrentTerm", "LastVoteTerm"} {
 		n, missing := s.GetUint64([]byte(key))
-		if missing != nil && !isMiss(missing) {
+		if missing != nil && !stable.IsNotFound(missing) {
 			return "", missing
 		}
 		all += fmt.Sprintf("%s %d ", key, n)
 	}
 	candidate, missing := s.Get([]byte("LastVoteCand"))
-	if missing != nil && !isMiss(missing) {
+	if missing != nil && !stable.IsNotFound(missing) {
 		return "", missing
 	}
 	return all + string(candidate), err

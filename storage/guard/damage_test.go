@@ -152,37 +152,6 @@ func TestDamageOnEitherSideOfAGap(t *testing.T) {
 	}
 }
 
-// TestEntryThatIsReplacedWhileItIsRead: its checksum was due when the reading
-// began, and is not any more.
-func TestEntryThatIsReplacedWhileItIsRead(t *testing.T) {
-	disk, d := used(t)
-	slow := &interrupted{Store: disk}
-	g := mustOpen(t, slow, d, Off)
-	slow.before = func() {
-		if err := errors.Join(g.DeleteRange(5, 5), g.StoreLogs(logs(5, 5, 2))); err != nil {
-			t.Error(err)
-		}
-	}
-	var l raft.Log
-	if err := g.GetLog(5, &l); err != nil || l.Term != 2 {
-		t.Errorf("got entry %+v, error %v; want that of term 2", l, err)
-	}
-}
-
-// interrupted does something else, once, before it reads entry 5.
-type interrupted struct {
-	storage.Store
-	before func()
-}
-
-func (s *interrupted) GetLog(index uint64, l *raft.Log) error {
-	if before := s.before; before != nil && index == 5 {
-		s.before = nil
-		before()
-	}
-	return s.Store.GetLog(index, l)
-}
-
 // TestOpenReadsOnlyNeededEntries: what a snapshot covers is checked when
 // Raft asks for it, and once it is found damaged the store does not open again.
 func TestOpenReadsOnlyNeededEntries(t *testing.T) {

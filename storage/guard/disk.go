@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 
 	"github.com/forkbikash/keyval/storage/internal/dirlock"
 )
@@ -53,6 +54,36 @@ func (osDisk) Create(path string, content []byte) error {
 		return err
 	}
 	return dirlock.Publish(filepath.Dir(path), filepath.Base(draft), filepath.Base(path))
+}
+
+// A remover is a Disk that can delete files. Any other Disk keeps those that the guard no
+// longer needs.
+type remover interface {
+	// removeAll durably removes the files in dir whose names start with prefix.
+	removeAll(dir, prefix string) error
+}
+
+func (osDisk) removeAll(dir, prefix string) error {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	removed := false
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), prefix) {
+			if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {
+				return err
+			}
+			removed = true
+		}
+	}
+	if !removed {
+		return nil
+	}
+	return dirlock.SyncDir(dir)
 }
 
 func (osDisk) OpenFile(path string) (File, error) {

@@ -5,10 +5,14 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/storage/internal/optional"
 )
 
 var errStopped = errors.New("the machine stopped")
@@ -61,6 +65,22 @@ func (d *fakeDisk) Create(path string, content []byte) error {
 	return err
 }
 
+func (d *fakeDisk) removeAll(dir, prefix string) error {
+	for _, path := range slices.Sorted(maps.Keys(d.files)) {
+		if !strings.HasPrefix(path, filepath.Join(dir, prefix)) {
+			continue
+		}
+		how, err := d.write()
+		if how == "all" {
+			delete(d.files, path)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (d *fakeDisk) OpenFile(path string) (File, error) { return &fakeFile{disk: d, path: path}, nil }
 
 func (d *fakeDisk) SyncTree(dir string) error { d.synced = append(d.synced, dir); return nil }
@@ -68,19 +88,27 @@ func (d *fakeDisk) SyncTree(dir string) error { d.synced = append(d.synced, dir)
 type fakeFile struct {
 	disk *fakeDisk
 	path string
-	at   int64
-	b    []byte // written and not synced
+	// unsynced are the writes since the last sync.
+	unsynced []fakeWrite
+}
+
+type fakeWrite struct {
+	at int64
+	b  []byte
 }
 
 func (f *fakeFile) WriteAt(b []byte, at int64) (int, error) {
-	f.b, f.at = bytes.Clone(b), at
+	f.unsynced = append(f.unsynced, fakeWrite{at, bytes.Clone(b)})
 	return len(b), nil
 }
 
 func (f *fakeFile) Sync() error {
 	how, err := f.disk.write()
-	n := map[string]int{"nothing": 0, "torn": len(f.b) / 2, "all": len(f.b)}[how]
-	copy(f.disk.files[f.path][f.at:], f.b[:n])
+	for _, w := range f.unsynced {
+		n := map[string]int{"nothing": 0, "torn": len(w.b) / 2, "all": len(w.b)}[how]
+		copy(f.disk.files[f.path][w.at:], w.b[:n])
+	}
+	f.unsynced = nil
 	return err
 }
 
@@ -119,6 +147,8 @@ func (s diskStore) SetUint64(k []byte, v uint64) error {
 }
 
 func (diskStore) Close() error { return nil }
+
+func (s diskStore) IsMonotonic() bool { return optional.IsMonotonic(s.Store) }
 
 // restart is the machine after a stop, or a copy of a running one.
 func (d *fakeDisk) restart() *fakeDisk {

@@ -82,12 +82,30 @@
 // clean shutdown. If that record is absent, all files and directories of the store, and
 // those in Options.AlsoSync, are synced before the store is opened.
 //
+// # Other middleware
+//
+// The guard works around or below raft.LogCache and raft-wal's verifier, and under
+// go-raftchunking. The store may report a missing key with the error "not found" or with
+// an empty value.
+//
+// The verifier needs the Extensions of entries to be the same on all nodes. If the opened
+// store contains one, the guard passes entries on unchanged, and keeps the checksums of
+// the newest 262,144 in the file guard.sums, which is synced with the mark. It finds the
+// verifier by following struct fields that hold a log store. If the verifier is hidden
+// otherwise, or all entries need a checksum, wrap the verifier around the guard instead.
+//
 // # Turning the guard off
 //
 // To stop guarding a store, open it with [Off] rather than without this package. Off
-// writes the term and vote back to Raft's own keys, stops maintaining the mark, and still
-// verifies and strips existing checksums. New entries get none. Fail-stop stays enabled,
-// because Raft is unsafe without it. The caller must record that a directory's store is
-// guarded, from before the guard is first enabled until the store has been opened with
-// Off.
+// rewrites the entries without their checksums, writes the term and vote back to Raft's
+// own keys, and stops maintaining the mark. Once that open has succeeded, any program can
+// use the store. Fail-stop stays enabled, because Raft is unsafe without it. The caller
+// must record that a directory's store is guarded, from before the guard is first enabled
+// until the store has been opened with Off.
+//
+// The rewrite verifies every entry, and needs free space for a copy of the log, in the
+// files guard.journal.*. If an entry is damaged or the copy does not fit, the open fails
+// and the log is unchanged. If the rewrite is interrupted later, even by a power failure,
+// the next open for writing finishes it, in any mode. Until then the store lacks entries,
+// and must not be used without the guard.
 package guard

@@ -21,9 +21,9 @@ const (
 	// about doubles the cost of an append.
 	Strict Mode = "strict"
 
-	// Off keeps only the fail-stop, because Raft is unsafe without it. Existing checksums
-	// are still verified and stripped, but new entries get none. There is no mark and no
-	// sync after an unclean stop, and a vote takes two writes.
+	// Off converts a guarded store back to its own format, and keeps only the fail-stop,
+	// because Raft is unsafe without it. There are no checksums, no mark and no sync after
+	// an unclean stop, and a vote takes two writes.
 	Off Mode = "off"
 )
 

@@ -17,16 +17,18 @@ type checkedLog struct {
 	storage.Store
 	dir    string
 	logger *slog.Logger
-	seal   bool // entries are stored with a checksum
 	stop   *failStop
 
-	// sums is replaced before any entry it describes can change. A reader that finds a
-	// bad entry checks whether sums was replaced in the meantime.
+	// detached holds the checksums if the entries cannot; otherwise it is nil.
+	detached *sumFile
+
+	// sums includes an index only once any entry there without a checksum is gone, so a
+	// reader loads it before the entry.
 	sums atomic.Pointer[spans]
 
 	mu        diskMutex      // serializes writes to the tail of the log
-	last      uint64         // last index; maintained only if seal is set
-	highWater *highWaterMark // nil without a mark
+	last      uint64         // last index; maintained only with a mark
+	highWater *highWaterMark // nil if the guard is off or the store is read-only
 
 	closing sync.Once
 	closed  error
@@ -37,7 +39,7 @@ type checkedLog struct {
 func (l *checkedLog) GetLog(index uint64, log *raft.Log) error {
 	err := l.read(index, log)
 	if damaged := (*damageError)(nil); errors.As(err, &damaged) {
-		if l.highWater != nil && l.seal && !l.stop.failed() {
+		if l.highWater != nil && !l.stop.failed() {
 			// Record the index, or the next open might not read this entry.
 			err = errors.Join(err, l.highWater.set(func(r *record) { r.damaged = index }))
 		}
@@ -63,20 +65,18 @@ func (e *damageError) Error() string {
 func (e *damageError) Unwrap() error { return e.reason }
 
 func (l *checkedLog) read(index uint64, log *raft.Log) error {
-	for {
-		sums := l.sums.Load()
-		if err := l.Store.GetLog(index, log); err != nil {
-			return err
-		}
-		err := l.check(sums.has(index), index, log)
-		if err == nil {
-			return nil
-		}
-		if l.sums.Load() == sums {
-			*log = raft.Log{}
-			return &damageError{index, l.dir, err}
-		}
+	if l.detached != nil {
+		return l.readDetached(index, log)
 	}
+	due := l.sums.Load().has(index)
+	if err := l.Store.GetLog(index, log); err != nil {
+		return err
+	}
+	if err := l.check(due, index, log); err != nil {
+		*log = raft.Log{}
+		return &damageError{index, l.dir, err}
+	}
+	return nil
 }
 
 // check verifies and strips an entry's checksum. An entry that needs none may still have
@@ -115,12 +115,6 @@ func (l *checkedLog) append(logs []*raft.Log, store func([]*raft.Log) error) err
 			newest = e
 		}
 	}
-	if !l.seal {
-		if err := l.waiveChecksums(lowest); err != nil {
-			return err
-		}
-		return store(logs)
-	}
 	if err := l.allowGaps(logs); err != nil {
 		return err
 	}
@@ -132,7 +126,13 @@ func (l *checkedLog) append(logs []*raft.Log, store func([]*raft.Log) error) err
 			return err
 		}
 	}
-	if err := store(seal(logs)); err != nil {
+	var err error
+	if l.detached != nil {
+		err = l.detached.append(logs, store)
+	} else {
+		err = explainVerifier(store(seal(logs)))
+	}
+	if err != nil {
 		return err
 	}
 	l.last = max(l.last, newest.Index)
@@ -160,15 +160,6 @@ func (l *checkedLog) allowGaps(logs []*raft.Log) error {
 		}
 		last = max(last, e.Index)
 	}
-	if sums.same(*l.sums.Load()) {
-		return nil
-	}
-	return l.change(func(r *record) { r.sums = sums })
-}
-
-// waiveChecksums records that the entries from index on need no checksum.
-func (l *checkedLog) waiveChecksums(index uint64) error {
-	sums := l.sums.Load().below(index)
 	if sums.same(*l.sums.Load()) {
 		return nil
 	}
@@ -215,9 +206,6 @@ func (l *checkedLog) prepareDelete(low, high, first uint64) error {
 		sums := append(l.sums.Load().below(low), l.sums.Load().above(high)...)
 		return l.change(func(r *record) { r.sums = sums })
 	}
-	if !l.seal {
-		return nil
-	}
 	return l.change(func(r *record) { r.low = max(r.low, high+1) })
 }
 
@@ -225,12 +213,6 @@ func (l *checkedLog) prepareDelete(low, high, first uint64) error {
 // lowered first, and requires checksums at those indexes only after the entries without
 // one are gone.
 func (l *checkedLog) truncateTail(low, high, first uint64) error {
-	if !l.seal {
-		if err := l.waiveChecksums(low); err != nil {
-			return err
-		}
-		return l.Store.DeleteRange(low, high)
-	}
 	end, term, err := l.endBelow(low, first)
 	if err != nil {
 		return err
@@ -280,17 +262,17 @@ func (l *checkedLog) Close() error {
 	l.closing.Do(func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if l.highWater != nil && l.seal {
+		if l.highWater != nil {
 			l.highWater.stop()
 		}
 		l.closed = l.Store.Close()
 		if l.highWater == nil {
 			return
 		}
-		if l.seal && l.closed == nil && !l.stop.failed() {
+		if l.closed == nil && !l.stop.failed() {
 			l.closed = l.highWater.set(func(r *record) { r.clean = true })
 		}
-		l.closed = errors.Join(l.closed, l.highWater.mark.file.Close())
+		l.closed = errors.Join(l.closed, l.highWater.mark.close())
 	})
 	return l.closed
 }

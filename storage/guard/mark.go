@@ -2,6 +2,7 @@ package guard
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"math"
@@ -47,6 +48,12 @@ type record struct {
 
 	// owned indicates that terms and votes are stored only under the guard's keys.
 	owned bool
+
+	// rewriting indicates that the journal is complete, and replaces the end of the log.
+	rewriting bool
+
+	// detached indicates that the checksums are in the sum file instead of the entries.
+	detached bool
 }
 
 // extend extends the record to the appended entries from first to last. term is the term
@@ -59,8 +66,10 @@ func (r *record) extend(first, last, term uint64) {
 }
 
 const (
-	flagClean = 1 << 0
-	flagOwned = 1 << 1
+	flagClean     = 1 << 0
+	flagOwned     = 1 << 1
+	flagRewriting = 1 << 2
+	flagDetached  = 1 << 3
 )
 
 // encodeMark returns a new file with r in it.
@@ -87,6 +96,12 @@ func encodeRecord(r record, number uint64) []byte {
 	if r.owned {
 		flags |= flagOwned
 	}
+	if r.rewriting {
+		flags |= flagRewriting
+	}
+	if r.detached {
+		flags |= flagDetached
+	}
 	b = append(b, flags)
 	for _, n := range []uint64{r.low, r.high, r.highTerm, r.current, r.vote, r.damaged} {
 		b = binary.BigEndian.AppendUint64(b, n)
@@ -110,7 +125,10 @@ func decodeRecord(b []byte, numbers int) (r record, number uint64, ok bool) {
 	if crc32.Checksum(b[:end], castagnoli) != binary.BigEndian.Uint32(b[end:]) {
 		return record{}, 0, false
 	}
-	r = record{clean: b[8]&flagClean != 0, owned: b[8]&flagOwned != 0}
+	r = record{
+		clean: b[8]&flagClean != 0, owned: b[8]&flagOwned != 0,
+		rewriting: b[8]&flagRewriting != 0, detached: b[8]&flagDetached != 0,
+	}
 	for i, to := range []*uint64{&r.low, &r.high, &r.highTerm, &r.current, &r.vote, &r.damaged}[:numbers] {
 		*to = binary.BigEndian.Uint64(b[9+8*i:])
 	}
@@ -169,6 +187,7 @@ type mark struct {
 	file   File
 	number uint64 // of the newest record
 	broken error
+	sums   *sumFile // synced before each record; nil unless the checksums are detached
 }
 
 // write makes r durable. It never retries after an error, because a failed sync leaves
@@ -176,6 +195,11 @@ type mark struct {
 func (m *mark) write(r record) error {
 	if m.broken != nil {
 		return m.broken
+	}
+	if m.sums != nil {
+		if m.broken = m.sums.sync(); m.broken != nil {
+			return m.broken
+		}
 	}
 	m.number++
 	_, err := m.file.WriteAt(encodeRecord(r, m.number), int64(slotAt(m.number)))
@@ -186,6 +210,13 @@ func (m *mark) write(r record) error {
 		m.broken = fmt.Errorf("write %s: %w", FileName, err)
 	}
 	return m.broken
+}
+
+func (m *mark) close() error {
+	if m.sums == nil {
+		return m.file.Close()
+	}
+	return errors.Join(m.sums.file.Close(), m.file.Close())
 }
 
 // A span is an inclusive range of indexes. Each of its indexes within the log's bounds

@@ -13,6 +13,7 @@ import (
 
 	"github.com/forkbikash/keyval/storage"
 	"github.com/forkbikash/keyval/storage/internal/optional"
+	"github.com/forkbikash/keyval/storage/internal/stable"
 )
 
 // Options configure the guard. The zero value works.
@@ -39,7 +40,7 @@ type Options struct {
 }
 
 // Opener returns an opener that calls open and guards the resulting store. The guard
-// keeps its own file, [FileName], in the store's directory. The guarded store implements
+// keeps [FileName] and its other files in the store's directory. The guarded store implements
 // the same optional hashicorp/raft interfaces as the underlying one (v1.7.3 has only
 // MonotonicLogStore).
 //
@@ -84,6 +85,9 @@ type opening struct {
 	readOnly  bool
 	logger    *slog.Logger
 	stop      *failStop
+
+	found foundMark // what the mark holds
+	mark  *mark     // nil until the mark is written
 }
 
 // syncAfterCrash syncs the directory unless the store was closed cleanly. After a kill,
@@ -92,13 +96,14 @@ type opening struct {
 // drawn from such data. The store's lock is not held yet, so only the clean flag of the
 // mark is used; syncing a store that another process has open is harmless.
 func (o *opening) syncAfterCrash() error {
-	if o.readOnly || o.Mode == Off {
+	if o.readOnly {
 		return nil
 	}
-	if b, err := o.Disk.ReadFile(o.path); err == nil {
-		if found, err := decodeMark(b); err == nil && found.rec.clean {
-			return nil
-		}
+	found, _ := o.load() // prepare reports the error
+	if rec := found.rec; rec.clean || o.Mode == Off && !rec.owned && !rec.rewriting {
+		return nil
+	}
+	if found.version != 0 {
 		o.logger.Info("the log store was not closed cleanly: syncing its files before use")
 	}
 	for _, dir := range append([]string{o.dir}, o.AlsoSync...) {
@@ -121,10 +126,7 @@ func (o *opening) wrap(s storage.Store) (storage.Store, error) {
 	if errors.As(err, new(*panicError)) {
 		return nil, o.explain(err)
 	}
-	if l.highWater != nil {
-		err = errors.Join(err, l.highWater.mark.file.Close())
-	}
-	return nil, errors.Join(err, s.Close())
+	return nil, errors.Join(err, o.closeMark(), s.Close())
 }
 
 // explain reports a panic that is not tied to an entry as damage to the store.
@@ -135,43 +137,72 @@ func (o *opening) explain(err error) error {
 	return fmt.Errorf("log store in %s is damaged: %w: %s", o.dir, err, remedy)
 }
 
-func (o *opening) prepare(l *checkedLog) error {
-	found, err := o.load()
+func (o *opening) prepare(l *checkedLog) (err error) {
+	if o.found, err = o.load(); err != nil {
+		return err
+	}
+	if err := o.resumeRewrite(l.Store); err != nil {
+		return err
+	}
+	value, err := stable.Get(l.Store, guardedKey)
 	if err != nil {
 		return err
 	}
-	first, last, err := bounds(l.Store)
-	if err != nil {
-		return err
+	state := guardState(value)
+	if state == halfConverted && !o.found.rec.owned {
+		if o.found.rec.sums, err = remainingSums(l.Store, o.found.rec.sums); err != nil {
+			return err
+		}
 	}
-	l.sums.Store(&found.rec.sums)
-	if err := l.checkBounds(found.rec, first, last); err != nil {
-		return err
-	}
-	if err := checkTerms(o.dir, l.Store, found.rec); err != nil {
+	if err := o.check(l); err != nil {
 		return err
 	}
 	switch {
 	case o.readOnly:
 		return nil
 	case o.Mode == Off:
-		return o.disable(l, found, last)
-	}
-	wasGuarded, err := isGuarded(l.Store)
-	if err != nil {
-		return err
-	}
-	if wasGuarded && found.version == 0 {
+		return o.disable(l, state)
+	case state == isGuarded && o.found.version == 0:
 		return fmt.Errorf("%s is missing; it records which entries the log in %s must have: restore it, "+
 			"or open the store once with the guard off to continue without checking for lost entries", o.path, o.dir)
 	}
-	return o.enable(l, found, first, last)
+	if l.detached == nil && hasVerifier(l.Store) {
+		if err := o.detach(l, state); err != nil {
+			return err
+		}
+	}
+	return o.enable(l, state)
+}
+
+// check prepares l for reading, and returns an error if it lacks anything that the mark
+// records.
+func (o *opening) check(l *checkedLog) error {
+	rec := o.found.rec
+	first, last, err := bounds(l.Store)
+	if err != nil {
+		return err
+	}
+	l.sums.Store(&rec.sums)
+	if rec.detached {
+		if l.detached, err = o.loadSums(); err != nil {
+			return err
+		}
+	}
+	if err := l.checkBounds(rec, first, last); err != nil {
+		return err
+	}
+	return checkTerms(o.dir, l.Store, rec)
 }
 
 // enable starts maintaining the mark. Existing entries count as acknowledged: after an
 // unclean stop they have just been synced.
-func (o *opening) enable(l *checkedLog, found foundMark, first, last uint64) error {
-	next := record{low: first, high: last, sums: found.rec.sums.since(first), damaged: found.rec.damaged}
+func (o *opening) enable(l *checkedLog, state guardState) error {
+	first, last, err := bounds(l.Store)
+	if err != nil {
+		return err
+	}
+	was := o.found.rec
+	next := record{low: first, high: last, sums: was.sums.since(first), damaged: was.damaged, detached: l.detached != nil}
 	if last == 0 {
 		next.sums = spans{{0, openEnded}}
 	} else {
@@ -185,53 +216,95 @@ func (o *opening) enable(l *checkedLog, found foundMark, first, last uint64) err
 	if err := importTerms(l.Store, &next); err != nil {
 		return err
 	}
-	if err := o.open(l, next, found); err != nil {
+	if err := o.writeMark(next); err != nil {
 		return err
 	}
-	l.seal, l.last = true, last
-	if err := setGuarded(l.Store, true); err != nil {
+	if l.detached != nil {
+		if l.detached.file, err = o.Disk.OpenFile(o.sumPath()); err != nil {
+			return err
+		}
+		o.mark.sums = l.detached
+	}
+	l.sums.Store(&next.sums)
+	if err := o.remove(journalName); err != nil { // a crash may have left an unfinished one
 		return err
 	}
-	if err := l.verify(o.Snapshot, found.rec.damaged); err != nil {
+	if err := state.change(l.Store, isGuarded); err != nil {
 		return err
 	}
+	if err := l.verify(o.Snapshot, was.damaged); err != nil {
+		return err
+	}
+	l.last = last
+	l.highWater = newHighWaterMark(o.mark, next, o.Mode == Strict, o.stop.fail)
 	l.highWater.start()
 	return nil
 }
 
-// disable stops maintaining the mark and writes the vote back to Raft's keys. It does not
-// create a mark for a store that never had one.
-func (o *opening) disable(l *checkedLog, found foundMark, last uint64) error {
-	if found.version != 0 {
-		if err := o.open(l, record{sums: found.rec.sums.below(last + 1)}, found); err != nil {
+// disable converts the store back to its own format and stops maintaining the mark. It
+// changes nothing in a store that was never guarded.
+func (o *opening) disable(l *checkedLog, state guardState) error {
+	if err := o.removeChecksums(l, state); err != nil {
+		return err
+	}
+	if o.found.version != 0 {
+		if err := o.writeMark(record{}); err != nil {
 			return err
 		}
+	}
+	l.sums.Store(&spans{})
+	l.detached = nil
+	if err := errors.Join(o.closeMark(), o.remove(journalName), o.remove(sumFileName)); err != nil {
+		return err
 	}
 	if err := TakeOff(l.Store); err != nil {
 		return err
 	}
-	return setGuarded(l.Store, false)
+	if state == neverGuarded && o.found.version == 0 {
+		return nil
+	}
+	return state.change(l.Store, converted)
 }
 
-// open writes rec to the mark, creating a new file if none of the current version exists.
-func (o *opening) open(l *checkedLog, rec record, found foundMark) error {
-	reuse := found.version == markVersion
-	if !reuse {
-		found.number = 0
+// writeMark writes rec to the mark, creating a new file if none of the current version
+// exists. It leaves the file open.
+func (o *opening) writeMark(rec record) error {
+	create := o.found.version != markVersion
+	if create {
 		if err := o.Disk.Create(o.path, encodeMark(rec)); err != nil {
 			return fmt.Errorf("create %s: %w", o.path, err)
 		}
+		o.found = foundMark{version: markVersion}
 	}
-	file, err := o.Disk.OpenFile(o.path)
-	if err != nil {
-		return err
+	if o.mark == nil {
+		file, err := o.Disk.OpenFile(o.path)
+		if err != nil {
+			return err
+		}
+		o.mark = &mark{file: file, number: o.found.number}
 	}
-	l.highWater = newHighWaterMark(&mark{file: file, number: found.number}, rec, o.Mode == Strict, func(err error) { o.stop.fail(err) })
-	l.sums.Store(&rec.sums)
-	if !reuse {
+	o.found.rec = rec
+	if create {
 		return nil
 	}
-	return l.highWater.mark.write(rec)
+	return o.mark.write(rec)
+}
+
+func (o *opening) closeMark() error {
+	m := o.mark
+	if m == nil {
+		return nil
+	}
+	o.mark = nil
+	return m.close()
+}
+
+// remove deletes the guard's files whose names start with prefix.
+func (o *opening) remove(prefix string) error {
+	if d, ok := o.Disk.(remover); ok {
+		return d.removeAll(o.dir, prefix)
+	}
+	return nil
 }
 
 func (o *opening) load() (foundMark, error) {
@@ -272,24 +345,24 @@ func Closed(dir string) bool {
 // mark is detected.
 const guardedKey = "keyval/Guard"
 
-var valueGuarded, valueUnguarded = []byte{1}, []byte{0}
+// guardState is the value of guardedKey.
+type guardState string
 
-func isGuarded(s raft.StableStore) (bool, error) {
-	v, err := s.Get([]byte(guardedKey))
-	if isMiss(err) {
-		return false, nil
-	}
-	return err == nil && string(v) == string(valueGuarded), err
-}
+const (
+	neverGuarded guardState = ""
+	isGuarded    guardState = "\x01"
+	converted    guardState = "\x02" // opened with Off
 
-func setGuarded(s raft.StableStore, on bool) error {
-	if is, err := isGuarded(s); err != nil || is == on {
-		return err
+	// halfConverted is what Off left in earlier releases: the vote is converted, but the
+	// entries still have their checksums.
+	halfConverted guardState = "\x00"
+)
+
+func (was guardState) change(s raft.StableStore, to guardState) error {
+	if was == to {
+		return nil
 	}
-	if on {
-		return s.Set([]byte(guardedKey), valueGuarded)
-	}
-	return s.Set([]byte(guardedKey), valueUnguarded)
+	return s.Set([]byte(guardedKey), []byte(to))
 }
 
 // verify reads every required entry above snapshot, so that a damaged or missing one is
@@ -318,6 +391,7 @@ func (l *checkedLog) verify(snapshot, damaged uint64) error {
 
 // readRequired reads an entry that must be there.
 func (l *checkedLog) readRequired(index uint64, entry *raft.Log) error {
+	*entry = raft.Log{} // a store may decode into the old slices, which a cache may share
 	err := catchPanic(l.logger, func() error { return l.read(index, entry) })
 	if errors.Is(err, raft.ErrLogNotFound) {
 		err = errors.New("it is missing")

@@ -2,7 +2,6 @@ package guard
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -19,6 +18,13 @@ import (
 
 func contains(err error, words ...string) bool {
 	return err != nil && !slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(err.Error(), w) })
+}
+
+func must(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func mustOpen(t *testing.T, s storage.Store, d *fakeDisk, mode Mode) storage.Store {
@@ -121,7 +127,7 @@ func TestPutOnAStoreThatWasBare(t *testing.T) {
 	}
 }
 
-func TestOffWritesTheVoteBackAndReadsChecksums(t *testing.T) {
+func TestOffWritesTheVoteBack(t *testing.T) {
 	disk, d := used(t)
 	g := mustOpen(t, disk, d, Off)
 	if term, err := disk.GetUint64([]byte("LastVoteTerm")); err != nil || term != 4 {
@@ -149,26 +155,18 @@ func TestOffWritesTheVoteBackAndReadsChecksums(t *testing.T) {
 	mustOpen(t, disk, d, On)
 }
 
-// TestOnAndOffVeryOften: what the mark has no room for is not checked any more,
-// and read all the same.
-func TestOnAndOffVeryOften(t *testing.T) {
+// TestManyGaps: entries that the mark has no room for are no longer required to have a
+// checksum, but are still read and converted.
+func TestManyGaps(t *testing.T) {
 	disk, d := memstore.New(), newFakeDisk()
-	last := uint64(0)
-	for range maxSpans + 5 {
-		for _, mode := range []Mode{On, Off} {
-			g := mustOpen(t, disk, d, mode)
-			last++
-			if err := errors.Join(g.StoreLogs(logs(last, last, 1)), g.Close()); err != nil {
-				t.Fatal(err)
-			}
-		}
+	g := mustOpen(t, disk, d, On)
+	for i := range uint64(maxSpans + 5) {
+		must(t, g.StoreLogs(logs(3*i+1, 3*i+1, 1)))
 	}
-	if _, err := contents(mustOpen(t, disk, d.restart(), On)); err != nil {
-		t.Error(err)
-	}
-	damage(t, disk, last-1)
-	if _, err := open(disk, d.restart(), On); !contains(err, fmt.Sprintf("log entry %d in", last-1)) {
-		t.Errorf("got %v, want an error that names entry %d", err, last-1)
+	want, err := contents(g)
+	must(t, err, g.Close(), mustOpen(t, disk, d, Off).Close())
+	if got, err := contents(disk); err != nil || got != want {
+		t.Errorf("got %q, error %v; want %q", got, err, want)
 	}
 }
 

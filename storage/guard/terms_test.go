@@ -85,7 +85,7 @@ func TestTermsOfABareStore(t *testing.T) {
 // where Raft keeps it, and so is a vote that was cast with the guard off.
 func TestMarkOfVersion1(t *testing.T) {
 	disk, d := memstore.New(), newFakeDisk()
-	err := errors.Join(disk.StoreLogs(seal(logs(1, 5, 1))), disk.Set([]byte(guardedKey), valueGuarded),
+	err := errors.Join(disk.StoreLogs(seal(logs(1, 5, 1))), disk.Set([]byte(guardedKey), []byte(isGuarded)),
 		disk.Set([]byte("keyval/LastVote"), pair{term: 2, candidate: []byte("A")}.encode()), voteIn(3)(disk), seeTerm(3)(disk))
 	if err != nil {
 		t.Fatal(err)
@@ -124,5 +124,37 @@ func TestReplacedInPlace(t *testing.T) {
 	var l raft.Log
 	if err := again.GetLog(5, &l); err != nil || l.Term != 3 {
 		t.Errorf("got entry %+v, error %v; want that of term 3", l, err)
+	}
+}
+
+// hashicorp/raft lets a store read a missing key as an empty value.
+func TestStoreThatReadsMissingKeysAsEmpty(t *testing.T) {
+	disk, d := walLike{memstore.New()}, newFakeDisk()
+	for _, mode := range []Mode{On, On, Off, Strict} {
+		g := mustOpen(t, disk, d, mode)
+		if candidate, err := g.Get([]byte(voteCandKey)); candidate != nil || err != nil {
+			t.Errorf("%s: got candidate %q, error %v; want nil, which Raft takes for no vote", mode, candidate, err)
+		}
+		must(t, g.Close())
+	}
+	g := mustOpen(t, disk, d, On)
+	must(t, seeTerm(4)(g), voteIn(4)(g), g.Close())
+	checkVote(t, Wrap(disk, nil))
+}
+
+func TestEmptiedVoteIsDetected(t *testing.T) {
+	for _, k := range termKeys {
+		// The mark detects it in any store.
+		disk, d, _ := toConvert(t)
+		must(t, disk.Set([]byte(k.guarded), nil))
+		if _, err := open(disk, d, On); !contains(err, k.plain+" 4 had been saved") {
+			t.Errorf("got %v, want an error that names %s", err, k.plain)
+		}
+		// Without a mark, the store must tell an empty value from a missing one.
+		plain := memstore.New()
+		must(t, plain.Set([]byte(k.guarded), nil))
+		if _, err := Wrap(plain, nil).GetUint64([]byte(k.plain)); !contains(err, "truncated") {
+			t.Errorf("got %v, want an error that says %s is truncated", err, k.plain)
+		}
 	}
 }

@@ -8,10 +8,9 @@ import (
 	"slices"
 
 	"github.com/hashicorp/raft"
-)
 
-// notFound is the error text by which hashicorp/raft recognizes a missing key.
-const notFound = "not found"
+	"github.com/forkbikash/keyval/storage/internal/stable"
+)
 
 // pair is one vote, or a term without a candidate. Its encoding is: version 1 (1 byte),
 // term (8 bytes, big endian), candidate, CRC-32C of all that (4 bytes).
@@ -46,7 +45,25 @@ func decodePair(b []byte) (pair, error) {
 	return pair{term: binary.BigEndian.Uint64(body[1:]), candidate: append([]byte{}, body[9:]...)}, nil
 }
 
-func isMiss(err error) bool { return err != nil && err.Error() == notFound }
+// unsetKey is a key that is never written.
+const unsetKey = "keyval/Unset"
+
+// getGuarded returns the value of one of the guard's keys, which is never saved empty.
+// An empty value is a missing key only in a store that reads missing keys that way, as
+// raft-wal does. In any other store it is a truncated value, and counts as found.
+func getGuarded(s raft.StableStore, key string) (value []byte, found bool, err error) {
+	value, err = s.Get([]byte(key))
+	if stable.IsNotFound(err) {
+		return nil, false, nil
+	}
+	if err != nil || len(value) > 0 {
+		return value, err == nil, err
+	}
+	if _, err = s.Get([]byte(unsetKey)); stable.IsNotFound(err) {
+		return nil, true, nil
+	}
+	return nil, false, err
+}
 
 // voteKeeper saves terms and votes as pairs.
 type voteKeeper struct {
@@ -80,7 +97,7 @@ func (v *voteKeeper) setCandidate(candidate []byte) error {
 		p.term = *v.held
 	} else {
 		term, err := lastVote.term(v.inner)
-		if err != nil && !isMiss(err) {
+		if err != nil && !stable.IsNotFound(err) {
 			return err
 		}
 		p.term = term
@@ -148,21 +165,18 @@ var (
 // read returns the guard's pair and whether it is authoritative. It is not if it is
 // absent, or if Raft's own key holds a later term.
 func (k termKey) read(s raft.StableStore) (p pair, authoritative bool, err error) {
-	raw, err := s.Get([]byte(k.guarded))
-	if isMiss(err) {
-		return pair{}, false, nil
-	}
-	if err != nil {
+	raw, found, err := getGuarded(s, k.guarded)
+	if !found {
 		return pair{}, false, err
 	}
 	if p, err = decodePair(raw); err != nil {
 		return pair{}, false, fmt.Errorf("%s: %w", k.plain, err)
 	}
-	plain, err := s.GetUint64([]byte(k.plain))
-	if err != nil && !isMiss(err) {
+	plain, err := stable.GetUint64(s, k.plain)
+	if err != nil {
 		return pair{}, false, err
 	}
-	return p, err != nil || plain <= p.term, nil
+	return p, plain <= p.term, nil
 }
 
 // term returns the authoritative term.
@@ -187,13 +201,13 @@ func checkTerms(dir string, s raft.StableStore, rec record) error {
 			return fmt.Errorf("log store in %s is damaged: %w: %s", dir, err, remedy)
 		}
 		got, err := k.term(s)
-		if err != nil && !isMiss(err) {
+		if err != nil && !stable.IsNotFound(err) {
 			return err
 		}
 		if want := *k.markField(&rec); got < want {
 			return fmt.Errorf("%s %d had been saved, but the log store in %s has %d: %s", k.plain, want, dir, got, remedy)
 		}
-		if rec.owned && !authoritative && err == nil {
+		if rec.owned && !authoritative && got != 0 {
 			return fmt.Errorf("%s is %d in %s, which the guard did not save: the store is damaged, or was written without its guard: %s",
 				k.plain, got, dir, remedy)
 		}
@@ -210,10 +224,11 @@ func importTerms(s raft.StableStore, rec *record) error {
 			return err
 		}
 		if !authoritative {
-			if p.term, err = s.GetUint64([]byte(k.plain)); isMiss(err) {
-				continue
-			} else if err != nil {
+			if p.term, err = stable.GetUint64(s, k.plain); err != nil {
 				return err
+			}
+			if p.term == 0 {
+				continue
 			}
 			if p.candidate, err = k.plainCandidate(s); err != nil {
 				return err
@@ -234,15 +249,12 @@ func (k termKey) plainCandidate(s raft.StableStore) ([]byte, error) {
 	if k.plain != voteTermKey {
 		return nil, nil
 	}
-	candidate, err := s.Get([]byte(voteCandKey))
-	if isMiss(err) {
-		return nil, nil
-	}
-	return candidate, err
+	return stable.Get(s, voteCandKey)
 }
 
-// TakeOff prepares a guarded store for unguarded use by writing the term and vote back to
-// Raft's own keys. s is the underlying store, not the result of [Wrap]. After a crash
+// TakeOff prepares a store that [Wrap] guarded for unguarded use, by writing the term and
+// vote back to Raft's own keys. It leaves the entries alone: a store that [Opener] guarded
+// needs [Off]. s is the underlying store, not the result of Wrap. After a crash
 // during TakeOff the guard's keys are still authoritative, so the caller must treat the
 // store as guarded until TakeOff returns nil. It is idempotent. The guard's keys remain,
 // and are ignored once the unguarded store has saved a later term.

@@ -1,0 +1,129 @@
+//go:build long
+
+package storage_test
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/hashicorp/raft"
+	"github.com/hashicorp/raft-wal/metrics"
+	"github.com/hashicorp/raft-wal/verifier"
+
+	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/storage/guard"
+	"github.com/forkbikash/keyval/storage/storagetest"
+	"github.com/forkbikash/keyval/storage/walstore"
+)
+
+// converting is a guarded store that is converted back and guarded again after each
+// append, so that most of the crash kit's faults hit a conversion.
+type converting struct {
+	storage.Store
+	open storage.Opener
+	dir  string
+}
+
+// converted returns an opener of converting stores. After a crash, the store is first
+// opened in the given mode.
+func converted(open storage.Opener, first guard.Mode) storage.Opener {
+	return func(dir string, o storage.Options) (storage.Store, error) {
+		s, err := guard.Opener(open, guard.Options{Mode: first})(dir, o)
+		if err != nil {
+			return nil, err
+		}
+		if first == guard.Off {
+			if err := s.Close(); err != nil {
+				return nil, err
+			}
+			if s, err = guarded(open)(dir, o); err != nil {
+				return nil, err
+			}
+		}
+		return &converting{s, open, dir}, nil
+	}
+}
+
+func (c *converting) StoreLog(l *raft.Log) error { return c.StoreLogs([]*raft.Log{l}) }
+
+func (c *converting) StoreLogs(logs []*raft.Log) error {
+	if err := c.Store.StoreLogs(logs); err != nil {
+		return err
+	}
+	return c.convert()
+}
+
+func (c *converting) convert() error {
+	if err := c.Close(); err != nil {
+		return err
+	}
+	var below storage.Store
+	off, err := guard.Opener(func(dir string, o storage.Options) (s storage.Store, err error) {
+		below, err = c.open(dir, o)
+		return below, err
+	}, guard.Options{Mode: guard.Off})(c.dir, storage.Options{})
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(checkNoChecksums(below), off.Close()); err != nil {
+		return err
+	}
+	on, err := guarded(c.open)(c.dir, storage.Options{})
+	if err == nil {
+		c.Store = on
+	}
+	return err
+}
+
+func checkNoChecksums(s storage.Store) error {
+	first, errFirst := s.FirstIndex()
+	last, errLast := s.LastIndex()
+	if err := errors.Join(errFirst, errLast); err != nil || last == 0 {
+		return err
+	}
+	for index := first; index <= last; index++ {
+		var e raft.Log
+		if err := s.GetLog(index, &e); err != nil {
+			return err
+		}
+		if bytes.HasSuffix(e.Extensions, []byte("kvgd")) {
+			return fmt.Errorf("entry %d still has its checksum", index)
+		}
+	}
+	return nil
+}
+
+// limitCuts sets the number of power cuts, unless the environment does.
+func limitCuts(t *testing.T, cuts string) {
+	t.Helper()
+	t.Setenv(storagetest.CrashCutsEnv, cmp.Or(os.Getenv(storagetest.CrashCutsEnv), cuts))
+}
+
+// TestCrashInConversion simulates power loss, disk errors and a full disk while the guard
+// is turned off.
+func TestCrashInConversion(t *testing.T) {
+	limitCuts(t, "60")
+	for i, tc := range durable[:2] { // one store that allows gaps, and one that does not
+		t.Run(tc.name, func(t *testing.T) {
+			storagetest.Crash(t, converted(tc.open, []guard.Mode{guard.Off, guard.On}[i]), storagetest.AtomicVote)
+		})
+	}
+}
+
+// TestCrashAroundVerifier simulates power loss while the guard keeps its checksums in a
+// file.
+func TestCrashAroundVerifier(t *testing.T) {
+	limitCuts(t, "40")
+	type verified struct {
+		*verifier.LogStore
+		raft.StableStore
+	}
+	open := wrappedBy(set(walstore.Open, "segment=64KiB"), func(s storage.Store) storage.Store {
+		return verified{verifier.NewLogStore(s, nil, nil, &metrics.NoOpCollector{}), s}
+	})
+	storagetest.Crash(t, guarded(open), storagetest.AtomicVote, storagetest.FailStop)
+}
