@@ -121,8 +121,12 @@ var installed = struct {
 	done map[string]bool
 }{done: make(map[string]bool)}
 
-// install installs a program unless another session has done so.
+// fromURL matches a program that go install would download. make install-check tests that.
+var fromURL = regexp.MustCompile(`github\.com/forkbikash/keyval/(\S+)@\S+`)
+
+// install installs a program of the working tree unless another session has done so.
 func (s *session) install(c command) error {
+	c.text = fromURL.ReplaceAllString(c.text, "./$1")
 	installed.Lock()
 	defer installed.Unlock()
 	if installed.done[c.text] {
