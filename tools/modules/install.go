@@ -10,6 +10,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -74,7 +75,7 @@ func checkInstall(ctx context.Context, tmp string, clone shell) error {
 		{"go install " + repository + "/apps/keyval@main", func(ctx context.Context) error { return u.install(ctx, "apps/keyval") }},
 		{"go install " + repository + "/apps/keyval-sqlite@main", func(ctx context.Context) error { return u.install(ctx, "apps/keyval-sqlite", "-log-store=sqlite") }},
 		{"go get and go mod tidy, for " + strings.Join(imported, ", "), u.getEach},
-		{"a custom backend in another module", u.customBackend},
+		{"a custom backend in another module, as a node and in the benchmark table", u.customBackend},
 	} {
 		start := time.Now()
 		if err := step.do(ctx); err != nil {
@@ -212,14 +213,35 @@ func (u user) getEach(ctx context.Context) error {
 	return nil
 }
 
-// customBackend moves the code of examples/custom-backend into a new module, and runs it.
+// benchmark puts the store of examples/custom-backend into the table of commit latencies.
+const benchmark = `package table
+
+import (
+	"testing"
+
+	"example.com/mystore/filelog"
+	"github.com/forkbikash/keyval/apps/keyval/app"
+	"github.com/forkbikash/keyval/bench"
+	"github.com/forkbikash/keyval/storage"
+)
+
+func BenchmarkCommit(b *testing.B) {
+	bench.Run(b, app.Plugs{LogStores: map[string]storage.Opener{"mine": filelog.Open}})
+}
+`
+
+// inTable matches a table whose last column is the store mine, and starts with a p50 and a p99.
+var inTable = regexp.MustCompile(`(?m)^\|.*\| +mine \|\n.*\n\|.*\| +[0-9.]+ / +[0-9.]+[ *]*\|$`)
+
+// customBackend moves the code of examples/custom-backend into a new module. It runs that as a
+// node, and measures it.
 func (u user) customBackend(ctx context.Context) error {
 	const example, name = "examples/custom-backend", "mystore"
 	names, err := u.clone.in(filepath.Join(u.clone.dir, example)).git(ctx, "ls-files", "*.go")
 	if err != nil {
 		return err
 	}
-	files := make(map[string]string)
+	files := map[string]string{"table/table_test.go": benchmark}
 	for file := range strings.FieldsSeq(names) {
 		data, err := os.ReadFile(filepath.Join(u.clone.dir, example, file))
 		if err != nil {
@@ -227,14 +249,21 @@ func (u user) customBackend(ctx context.Context) error {
 		}
 		files[file] = strings.ReplaceAll(string(data), repository+"/"+example, "example.com/"+name)
 	}
-	s, err := u.newModule(ctx, name, files, "apps/keyval")
+	s, err := u.newModule(ctx, name, files, "apps/keyval", "bench")
 	if err != nil {
 		return err
 	}
 	if _, err := s.run(ctx, "go", "install", "."); err != nil {
 		return err
 	}
-	return u.runNode(ctx, filepath.Join(u.dir, "bin", name), "-log-store=mine")
+	if err := u.runNode(ctx, filepath.Join(u.dir, "bin", name), "-log-store=mine"); err != nil {
+		return err
+	}
+	out, err := s.run(ctx, "go", "test", "-C", "table", "-bench", ".", "-short", "-benchtime", "100x")
+	if err == nil && !inTable.MatchString(out) {
+		return fmt.Errorf("go test -bench prints no table with results for the store mine:\n%s", out)
+	}
+	return err
 }
 
 // newModule makes the module example.com/NAME of the files, which gets our modules in dirs.
