@@ -78,7 +78,9 @@ func (w workspace) pin(ctx context.Context, s shell, earliest time.Time) error {
 			return err
 		}
 		if err := s.commitAll(ctx, earliest, pinMessage(dirs)); err != nil {
-			return err
+			// Leave a clean tree, so that the next attempt can continue.
+			_, undo := s.git(context.WithoutCancel(ctx), "checkout", "HEAD", "--", "*go.mod", "*go.work")
+			return errors.Join(err, undo)
 		}
 	}
 	return nil

@@ -168,6 +168,13 @@ func TestPinAfterRelease(t *testing.T) {
 	f.installed()
 }
 
+func TestPinContinuesAfterFailedCommit(t *testing.T) {
+	f := newFixture(t)
+	f.fails(fixture{t, f.with("GIT_AUTHOR_NAME=")}.pin(), "git commit")
+	f.check(f.pin())
+	f.check(f.checkPins())
+}
+
 func TestPinRejectsCycle(t *testing.T) {
 	f := newFixture(t)
 	f.module("base", "mid")
