@@ -81,7 +81,9 @@ func (t *commitBroadcaster) broadcast(at *position) {
 			continue
 		}
 		// A notice needs none of raftguard's checks: an applied entry is stored here and committed.
-		if n.notifiers.notify(s.ID, t.request(at.index)) {
+		notice := t.request(at.index)
+		n.raft.Stamp(s.ID, notice)
+		if n.notifiers.notify(s.ID, notice) {
 			continue
 		}
 		p := t.peers[s.ID]

@@ -129,7 +129,7 @@ func (n *Node) newRaft(leadership chan<- bool) *raftguard.Raft {
 		Logger:    cfg.Logger,
 
 		Verify: fsm.Verify,
-		Told:   func(term, commit uint64) { n.noteCommit(commitReport{time.Now(), term, commit}) },
+		Told:   func(term, commit uint64, asOf time.Time) { n.noteCommit(time.Now(), commitReport{asOf, term, commit}) },
 		Fail:   func(err error) { _ = n.replica.fail(err) },
 		Stored: n.localStoredHook(),
 		Committed: func() {

@@ -348,7 +348,8 @@ func (r *rounds) run(ctx context.Context) {
 	}
 }
 
-// commitReport is a commit index received from a leader, with its time of arrival.
+// commitReport is a commit index received from a leader, with a time at which it was current. That
+// time is zero if it is unknown.
 type commitReport struct {
 	at     time.Time
 	term   uint64
@@ -368,17 +369,17 @@ type commitReports struct {
 // noteCommit records a commit index received from a leader. Heartbeats carry none. A new leader's
 // reports count only once a command of its term is applied here, because until then the leader
 // itself does not know what is committed. After a silence, reports are ignored for a while: if this
-// process or the leader's was paused, the first to arrive may have been sent long ago.
-func (n *Node) noteCommit(report commitReport) {
+// process or the leader's was paused, they may come from a leader that has been deposed.
+func (n *Node) noteCommit(arrived time.Time, report commitReport) {
 	if report.commit == 0 {
 		return
 	}
 	r, timeout := &n.reports, n.cfg.Timing.HeartbeatTimeout
-	if report.at.Sub(r.last) > timeout {
-		r.ignoreUntil = report.at.Add(timeout)
+	if arrived.Sub(r.last) > timeout {
+		r.ignoreUntil = arrived.Add(timeout)
 	}
-	r.last = report.at
-	if report.at.Before(r.ignoreUntil) {
+	r.last = arrived
+	if arrived.Before(r.ignoreUntil) || report.at.IsZero() {
 		return
 	}
 	r.newest = report
@@ -389,8 +390,9 @@ func (n *Node) noteCommit(report commitReport) {
 			case r.awaited.term > current || !n.hasApplied(r.awaited):
 				return
 			default:
-				at := r.awaited.at
-				r.asOf.Store(&at)
+				if at, known := r.awaited.at, r.asOf.Load(); known == nil || at.After(*known) {
+					r.asOf.Store(&at)
+				}
 			}
 		}
 		r.awaited, r.newest = r.newest, commitReport{}

@@ -322,7 +322,7 @@ func TestReportsOfLeaders(t *testing.T) {
 		applied, term := n.state().Index()
 		counts := func(last time.Time, told commitReport) bool {
 			n.reports.awaited, n.reports.newest, n.reports.last = commitReport{}, commitReport{}, last
-			n.noteCommit(told)
+			n.noteCommit(told.at, told)
 			return n.reports.asOf.Load() != nil
 		}
 		now := time.Now()

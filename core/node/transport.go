@@ -14,9 +14,9 @@ import (
 	"github.com/forkbikash/keyval/core/internal/raftguard"
 )
 
-// memberTransport wraps a node's transport. It redirects requests to members that have moved, and
-// records who responds and when each acknowledged request was sent. It preserves the transport's
-// optional interfaces.
+// memberTransport wraps a node's transport. It redirects requests to members that have moved, stamps
+// them with the time, and records who responds and when each acknowledged request was sent. It
+// preserves the transport's optional interfaces.
 type memberTransport struct {
 	raft.Transport
 	node *Node
@@ -40,7 +40,11 @@ func (n *Node) memberTransport(t raft.Transport) raft.Transport {
 func (t memberTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	sent := time.Now()
 	target = t.node.addressOf(id, target)
+	t.node.raft.Stamp(id, args)
 	err := t.Transport.AppendEntries(id, target, args, resp)
+	if err == nil && raftguard.IsHeartbeat(args) {
+		t.node.raft.NoteReport(id, sent, resp)
+	}
 	t.node.noteReachability(id, target, err)
 	t.node.requests.noteAnswer(id, err)
 	if err == nil && resp.Success {
@@ -77,7 +81,28 @@ func (t memberTransport) AppendEntriesPipeline(id raft.ServerID, target raft.Ser
 	if err != nil {
 		return nil, err
 	}
-	return t.node.observePipeline(id, t.node.notifiers.add(id, p)), nil
+	return stampedPipeline{t.node.observePipeline(id, t.node.notifiers.add(id, p)), t.node.raft, id}, nil
+}
+
+// stampedPipeline tells a follower when each request was sent.
+type stampedPipeline struct {
+	raft.AppendPipeline
+	raft *raftguard.Raft
+	id   raft.ServerID
+}
+
+// AppendEntries implements raft.AppendPipeline.
+func (p stampedPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	p.raft.Stamp(p.id, args)
+	return p.AppendPipeline.AppendEntries(args, resp)
+}
+
+// SetHeartbeatHandler implements raft.Transport.
+func (t memberTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
+	if handle != nil {
+		handle = t.node.raft.Reporting(handle)
+	}
+	t.Transport.SetHeartbeatHandler(handle)
 }
 
 // InstallSnapshot implements raft.Transport.

@@ -147,6 +147,14 @@ func (l *leaderLog) hideCommit(request *raft.AppendEntriesRequest) {
 	}
 }
 
+// VisibleCommit returns a leader's commit index, capped at what it has stored. No node has applied
+// a later entry, unless there is a later leader.
+func (r *Raft) VisibleCommit() uint64 {
+	commit := r.CommitIndex()
+	upTo, _ := r.stored.storedUpTo() // after an error nothing new is stored
+	return min(commit, upTo)
+}
+
 // flush waits until all currently queued entries are stored.
 func (l *leaderLog) flush(stop <-chan struct{}) error {
 	l.mu.Lock()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,8 +34,9 @@ type Config struct {
 
 	// Verify checks that a snapshot from another node is intact.
 	Verify func(io.Reader) error
-	// Told is called with each commit index received from the leader of a term.
-	Told func(term, commit uint64)
+	// Told is called with each commit index received from the leader of a term, and a time at
+	// which the leader had no higher one. That time is zero if it is unknown.
+	Told func(term, commit uint64, asOf time.Time)
 	// Committed is called when Raft considers the entries to apply committed, although this node
 	// may not have stored them yet. It may be nil.
 	Committed func()
@@ -62,17 +64,19 @@ type Raft struct {
 	// Transport is the transport that Raft sends its requests on. Callers may use it too.
 	Transport raft.Transport
 
-	config   Config
-	guard    *guard.Guard
-	stored   leaderLog
-	size     logSize
-	last     lastCandidate
-	reloadMu sync.Mutex            // held by StandAtOnce
-	refused  atomic.Pointer[error] // why the newest snapshot was not restored at the start
+	config    Config
+	guard     *guard.Guard
+	stored    leaderLog
+	size      logSize
+	last      lastCandidate
+	followers followers
+	reloadMu  sync.Mutex            // held by StandAtOnce
+	refused   atomic.Pointer[error] // why the newest snapshot was not restored at the start
 
 	ctx     context.Context // for this package's background work
 	cancel  context.CancelFunc
 	began   time.Time
+	run     uint64      // see reading
 	started atomic.Bool // whether Raft is set
 	stopped chan struct{}
 	work    sync.WaitGroup
@@ -80,7 +84,7 @@ type Raft struct {
 
 // New returns a Raft that has yet to be started.
 func New(c Config) *Raft {
-	r := &Raft{config: c, stopped: make(chan struct{})}
+	r := &Raft{config: c, run: rand.Uint64() | 1, stopped: make(chan struct{})}
 	r.size.overdue = make(chan struct{}, 1)
 	r.stored.Store, r.stored.fail, r.stored.onStored = c.Store, c.Fail, c.Stored
 	r.stored.idle, r.stored.stopped = make(chan struct{}), r.stopped
@@ -165,7 +169,10 @@ func (r *Raft) received(rpc *raft.RPC) bool {
 			rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: r.Header(), Term: request.Term, LastLog: r.LastIndex(), NoRetryBackoff: true}, nil)
 			return false
 		}
-		r.config.Told(request.Term, attachedCommit(request))
+		if IsHeartbeat(request) { // the transport has no handler for them
+			go r.report(divert(rpc))
+		}
+		r.config.Told(request.Term, attachedCommit(request), r.sendTime(request))
 	case *raft.InstallSnapshotRequest:
 		if applied := r.AppliedIndex(); request.LastLogIndex <= applied { // transport/guard skips it
 			r.config.Logger.Info("skipping a snapshot that is already applied", "index", request.LastLogIndex, "applied", applied)

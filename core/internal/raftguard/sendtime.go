@@ -1,0 +1,148 @@
+package raftguard
+
+import (
+	"encoding/binary"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// A commit index tells a follower how fresh its state is only if the follower knows when the index
+// was sent. The time of arrival will not do: a request may have spent seconds on a slow link, or in
+// a queue behind the follower's disk. So a follower puts the time on its own clock in each response
+// to a heartbeat. The leader adds the time that has passed since the response arrived, and puts the
+// sum in each request that has a commit index. The request was sent no earlier than that, by the
+// follower's clock. The nodes' clocks need not agree.
+//
+// Raft never reads the address in the header of a response, so the follower's time is stored there.
+// A member of an older release leaves its address, and gets requests as toldcommit.go describes.
+
+// reading is a time on a node's monotonic clock.
+type reading struct {
+	run   uint64        // random for each start of the node; 0 if the time is unknown
+	since time.Duration // since that start
+}
+
+const readingBytes = 16
+
+func (c reading) append(b []byte) []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, c.run), uint64(c.since))
+}
+
+func readingIn(b []byte) reading {
+	return reading{binary.BigEndian.Uint64(b), time.Duration(binary.BigEndian.Uint64(b[8:]))}
+}
+
+// follower is what a member has reported in its responses to heartbeats.
+type follower struct {
+	older   bool      // it runs a release that reports nothing
+	clock   reading   // from the response that took the least time to arrive
+	arrived time.Time // when that response arrived
+}
+
+// maxDrift is the fraction by which one clock may run slower than another: one in a thousand.
+const maxDrift = 1000
+
+// clockAt returns a time that p's clock has reached at t.
+func (p follower) clockAt(t time.Time) reading {
+	if p.clock.run == 0 {
+		return reading{}
+	}
+	passed := t.Sub(p.arrived)
+	return reading{p.clock.run, p.clock.since + passed - passed.Abs()/maxDrift}
+}
+
+// followers holds the members' reports, by id.
+type followers struct {
+	mu sync.Mutex
+	m  map[raft.ServerID]follower
+}
+
+func (p *followers) of(id raft.ServerID) follower {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.m[id]
+}
+
+// note records the report in the response to a heartbeat that was sent at the given time.
+func (p *followers) note(id raft.ServerID, sent time.Time, report []byte) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.m == nil {
+		p.m = make(map[raft.ServerID]follower)
+	}
+	if len(report) < 1+readingBytes || report[0] != 0 {
+		p.m[id] = follower{older: true}
+		return
+	}
+	known, clock, now := p.m[id], readingIn(report[1:]), time.Now()
+	stopped := known.clockAt(sent).since > clock.since // as while its machine was suspended
+	if clock.run != known.clock.run || clock.since >= known.clockAt(now).since || stopped {
+		known = follower{clock: clock, arrived: now}
+	}
+	p.m[id] = known
+}
+
+// Reporting wraps a handler of heartbeats, so that its responses carry this node's report.
+func (r *Raft) Reporting(handle func(raft.RPC)) func(raft.RPC) {
+	return func(rpc raft.RPC) {
+		answer, to := divert(&rpc)
+		handle(rpc)
+		if len(answer) > 0 {
+			r.report(answer, to)
+		} else { // it was queued
+			go r.report(answer, to)
+		}
+	}
+}
+
+// divert sends the response to rpc to a new channel. It returns that and the former one.
+func divert(rpc *raft.RPC) (answer chan raft.RPCResponse, to chan<- raft.RPCResponse) {
+	answer, to = make(chan raft.RPCResponse, 1), rpc.RespChan
+	rpc.RespChan = answer
+	return answer, to
+}
+
+// report waits for the response to a heartbeat, and passes it on with this node's report.
+func (r *Raft) report(answer <-chan raft.RPCResponse, to chan<- raft.RPCResponse) {
+	select {
+	case a := <-answer:
+		if resp, ok := a.Response.(*raft.AppendEntriesResponse); ok && resp != nil {
+			resp.Addr = reading{r.run, time.Since(r.began)}.append(make([]byte, 1, 1+readingBytes))
+		}
+		to <- a
+	case <-r.stopped:
+		to <- raft.RPCResponse{Response: new(raft.AppendEntriesResponse), Error: raft.ErrRaftShutdown}
+	}
+}
+
+// NoteReport records the report in id's response to a heartbeat that was sent at the given time.
+func (r *Raft) NoteReport(id raft.ServerID, sent time.Time, resp *raft.AppendEntriesResponse) {
+	r.followers.note(id, sent, resp.Addr)
+}
+
+// Stamp puts the time and the commit index as of that time in a request to id, unless it is a
+// heartbeat. Call it just before the request is sent.
+func (r *Raft) Stamp(id raft.ServerID, request *raft.AppendEntriesRequest) {
+	if IsHeartbeat(request) {
+		return
+	}
+	if p := r.followers.of(id); !p.older {
+		sent := p.clockAt(time.Now()) // first: the index must be no older than the time
+		attachStamp(request, r.VisibleCommit(), sent)
+	}
+}
+
+// sendTime returns a time at which request had not been sent yet, or the zero time if none is
+// known. For a leader of an older release, it can only return the time of arrival.
+func (r *Raft) sendTime(request *raft.AppendEntriesRequest) time.Time {
+	sent, stamped := attachedTime(request)
+	switch {
+	case !stamped:
+		return time.Now()
+	case sent.run != r.run:
+		return time.Time{}
+	}
+	return r.began.Add(min(sent.since, time.Since(r.began)))
+}
