@@ -205,6 +205,9 @@ func (n *Node) servers() []raft.Server {
 
 func (n *Node) state() *fsm.State { return n.replica.state.Load() }
 
+// applied returns an entry that the state includes. It never waits for the state's lock.
+func (n *Node) applied() position { return *n.replica.applied.Load() }
+
 // ID returns the node's id.
 func (n *Node) ID() string { return n.cfg.ID }
 

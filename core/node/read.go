@@ -168,8 +168,7 @@ func (n *Node) ReadIndexFor(ctx context.Context, follower string, term uint64) (
 	if _, err := n.awaitOwnCommand(ctx); err != nil {
 		return 0, err
 	}
-	applied, _ := n.state().Index()
-	index, servers := n.lastVisibleIndex(n.raft.CommitIndex(), applied), n.servers()
+	index, servers := n.readIndex(), n.servers()
 	voter := slices.ContainsFunc(servers, func(s raft.Server) bool {
 		return string(s.ID) == follower && s.Suffrage == raft.Voter && s.ID != n.raftID()
 	})
@@ -189,8 +188,7 @@ func (n *Node) confirm(ctx context.Context) (uint64, error) {
 		return 0, err
 	}
 	began := time.Now()
-	applied, _ := n.state().Index()
-	index := n.lastVisibleIndex(n.raft.CommitIndex(), applied)
+	index := n.readIndex()
 	if n.leadsAlone() {
 		return index, nil
 	}
@@ -209,6 +207,11 @@ func (n *Node) confirm(ctx context.Context) (uint64, error) {
 	}
 }
 
+// readIndex returns the index that a read must see if this node still leads.
+func (n *Node) readIndex() uint64 {
+	return n.lastVisibleIndex(n.raft.CommitIndex(), n.applied().index)
+}
+
 // awaitOwnCommand waits until this leader has applied a command of its own term, and therefore
 // everything earlier leaders committed (Raft thesis, section 6.4). It returns the term.
 func (n *Node) awaitOwnCommand(ctx context.Context) (uint64, error) {
@@ -218,7 +221,7 @@ func (n *Node) awaitOwnCommand(ctx context.Context) (uint64, error) {
 		if n.raft.State() != raft.Leader {
 			return 0, n.notLeader(ctx)
 		}
-		if hasOwnCommand(n.state(), term) {
+		if hasOwnCommand(n.applied(), term) {
 			return term, nil
 		}
 		if err := n.awaitSignal(ctx, changed); err != nil {
@@ -256,7 +259,7 @@ func (n *Node) leadsAlone() bool {
 // leader has applied a command of its own, because until then its state may lack the commits of
 // earlier leaders.
 func (n *Node) proveLeadership(term uint64) {
-	if hasOwnCommand(n.state(), term) {
+	if hasOwnCommand(n.applied(), term) {
 		n.contacts.prove(term, n.raftID(), n.servers())
 	}
 }
@@ -401,8 +404,8 @@ func (n *Node) noteCommit(arrived time.Time, report commitReport) {
 
 // hasApplied reports whether the state includes everything that r's leader had committed.
 func (n *Node) hasApplied(r commitReport) bool {
-	applied, term := n.state().Index()
-	return term == r.term && applied >= n.lastVisibleIndex(r.commit, applied)
+	applied := n.applied()
+	return applied.term == r.term && applied.index >= n.lastVisibleIndex(r.commit, applied.index)
 }
 
 // lastVisibleIndex returns the highest index in (applied, index] whose entry reaches the state

@@ -36,6 +36,10 @@ type replica struct {
 	batcher atomic.Pointer[batcher]
 	scratch []fsm.Result // reused for results that no proposer waits for, as on followers
 
+	// applied is the last entry of the last batch that was applied. Heartbeats and votes read it
+	// instead of the state's index, whose lock a large entry holds for seconds.
+	applied atomic.Pointer[position]
+
 	committed   atomic.Pointer[position]          // the last entry that was given to the state machine
 	broadcaster atomic.Pointer[commitBroadcaster] // set while this node leads
 
@@ -53,6 +57,7 @@ var _ raft.BatchingFSM = (*replica)(nil)
 func newReplica(clusterID string, onFail func(error)) *replica {
 	r := &replica{clusterID: clusterID, onFail: onFail, closing: context.Background(), unswept: make(chan struct{}, 1)}
 	r.replace(fsm.New())
+	r.applied.Store(new(position))
 	return r
 }
 
@@ -79,6 +84,9 @@ func (r *replica) ApplyBatch(logs []*raft.Log) []any {
 			continue
 		}
 		answers[i] = results
+	}
+	if r.failed.Load() == nil {
+		r.applied.Store(at)
 	}
 	r.purges.note(r.state.Load().Purged())
 	r.changed.Send()
@@ -169,10 +177,11 @@ func (r *replica) Restore(rc io.ReadCloser) error {
 	}
 	r.checkpoints.forget()
 	r.replace(state)
+	index, term := state.Index()
+	r.applied.Store(&position{index, term})
 	r.purges.note(state.Purged())
 	r.changed.Send()
 	if installed := r.onInstall.Load(); installed != nil {
-		index, _ := state.Index()
 		(*installed)(index)
 	}
 	return nil

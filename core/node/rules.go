@@ -11,9 +11,8 @@ import (
 
 // hasOwnCommand reports whether the leader of term has applied a command of its own, and therefore
 // everything earlier leaders committed (Raft thesis, section 6.4).
-func hasOwnCommand(state *fsm.State, term uint64) bool {
-	_, applied := state.Index()
-	return applied == term || rule.Off(rule.OwnCommand)
+func hasOwnCommand(applied position, term uint64) bool {
+	return applied.term == term || rule.Off(rule.OwnCommand)
 }
 
 // withFullTTL returns a lease as a new leader times it. The lease gets its full TTL again, because

@@ -2,8 +2,11 @@ package node
 
 import (
 	"fmt"
+	"reflect"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -114,4 +117,46 @@ func TestAgeOnALateLink(t *testing.T) {
 			})
 		})
 	}
+}
+
+// lockState holds the lock of a node's state, as a large entry does while it is applied.
+func lockState(n *testNode) (unlock func()) {
+	mu := reflect.ValueOf(n.state()).Elem().FieldByName("mu").Addr()
+	lock := reflect.NewAt(mu.Type().Elem(), mu.UnsafePointer()).Interface().(sync.Locker)
+	lock.Lock()
+	return lock.Unlock
+}
+
+// Neither end of a heartbeat, a commit or a pre-vote waits for the state's lock.
+func TestRaftDoesNotWaitForTheState(t *testing.T) {
+	blocked := time.After(time.Minute) // real time: virtual time stops while a goroutine waits for a mutex
+	bubble(t, func(t *testing.T, net *network) {
+		nodes, leader := net.cluster(3), net.leader()
+		follower, term := nodes[1], leader.Term()
+		time.Sleep(3 * time.Second)
+		synctest.Wait()
+		for _, n := range nodes {
+			defer lockState(n)()
+		}
+		send := func(request *raft.AppendEntriesRequest) error {
+			return leader.raft.Transport.AppendEntries(follower.raftID(), follower.trans.LocalAddr(), request, new(raft.AppendEntriesResponse))
+		}
+		commits := commitBroadcaster{term: term, header: leader.raft.Header()}
+		for what, do := range map[string]func() error{
+			"a heartbeat": func() error { return send(&raft.AppendEntriesRequest{RPCHeader: commits.header, Term: term}) },
+			"a commit":    func() error { return send(commits.request(leader.raft.CommitIndex())) },
+			"a pre-vote":  func() error { follower.yields(); return nil },
+		} {
+			done := make(chan error, 1)
+			go func() { done <- do() }()
+			select {
+			case err := <-done:
+				if err != nil {
+					t.Errorf("%s: %v", what, err)
+				}
+			case <-blocked:
+				t.Fatalf("%s waits for the state's lock", what)
+			}
+		}
+	})
 }

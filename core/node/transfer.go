@@ -208,7 +208,7 @@ type startupLog struct {
 // than the state.
 func (n *Node) yields() bool {
 	log := &n.startupLog
-	if applied, _ := n.state().Index(); applied < log.last {
+	if applied := n.applied().index; applied < log.last {
 		log.once.Do(func() { log.members = n.readMembers(applied+1, log.last) })
 	} else {
 		log = &startupLog{}
