@@ -267,6 +267,20 @@ func (b *batcher) notePause() {
 // pause returns how long the batcher was idle before it sent the last entry.
 func (b *batcher) pause() time.Duration { return time.Duration(b.paused.Load()) }
 
+// stalledFor returns how long entries have been in flight without any answer.
+func (b *batcher) stalledFor() time.Duration {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.inFlight) == 0 {
+		return 0
+	}
+	since := b.inFlight[0].sent
+	if last := b.answered.Load(); last != nil {
+		since = later(since, *last)
+	}
+	return time.Since(since)
+}
+
 // awaitTurn waits until no entry is in flight, for at most maxBatchDelay. It does not wait if
 // entries hold only one command each.
 func (b *batcher) awaitTurn(longest *time.Timer) {

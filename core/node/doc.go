@@ -80,7 +80,8 @@
 // only a lease's first renewal in its term, and the first after an attempted revocation. Others
 // reset the timer once a quorum has confirmed its leadership, in a round shared with linearizable
 // reads. No lease expires early: the timer starts when the leader applies a grant or confirms a
-// renewal, restarts with each leader, and excludes time during which the process was paused.
+// renewal, restarts with each leader, and excludes time during which the process was paused or
+// the log was stalled. A renewal that arrives in time keeps its lease alive until it is answered.
 //
 // # Divergence
 //

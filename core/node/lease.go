@@ -61,6 +61,10 @@ func (n *Node) FindLease(id uint64) (l Lease, found bool) {
 const (
 	// expiryInterval is how often the leader checks for expired leases.
 	expiryInterval = 200 * time.Millisecond
+	// maxEntryWait is how long the leader may complete no entry before the lease clock stops. A
+	// slow disk or a large entry then holds up the renewals that need the log or the state, and
+	// those that clients have queued behind them.
+	maxEntryWait = 2 * expiryInterval
 	// maxExpiriesPerEntry is the maximum number of revocations in one entry. It leaves space for
 	// other writes.
 	maxExpiriesPerEntry = maxEntryCommands / 2
@@ -79,7 +83,7 @@ func (n *Node) expireLeases(ctx context.Context) {
 	defer ticking.Wait()
 	ticking.Go(func() {
 		for await.Sleep(ctx, expiryInterval) {
-			c.tick()
+			c.tick(n.batcher.stalledFor() >= maxEntryWait)
 		}
 	})
 	c.add(n.state().Leases())
@@ -125,11 +129,12 @@ func (n *Node) revoke(ctx context.Context, due []countdown) bool {
 type countdowns struct {
 	mu     sync.Mutex
 	leases map[uint64]*countdown // by id; nil while this node does not lead
-	next   deadlines             // of the leases that are not being revoked
+	next   deadlines             // of the leases that are neither being revoked nor overdue with a renewal
 
 	began   time.Time
 	read    time.Time     // when the clock was last read
-	stalled time.Duration // how long the process was paused
+	stopped bool          // the leader cannot serve renewals
+	stalled time.Duration // how long the process was paused or the clock stopped
 }
 
 type countdown struct {
@@ -137,6 +142,7 @@ type countdown struct {
 	ttl            time.Duration
 	deadline       time.Duration // on the clock of the countdowns
 	heapIndex      int           // negative if it is not in the heap
+	renewing       int           // renewals that arrived in time and have not been answered yet
 
 	// settled means that no revocation decided before the last grant or renewal can still succeed:
 	// that grant or renewal was logged under this leader, and no revocation of this generation has
@@ -149,7 +155,7 @@ type countdown struct {
 func (c *countdowns) start() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.leases, c.stalled = map[uint64]*countdown{}, 0
+	c.leases, c.stopped, c.stalled = map[uint64]*countdown{}, false, 0
 	c.began = time.Now()
 	c.read = c.began
 }
@@ -160,22 +166,26 @@ func (c *countdowns) stop() {
 	c.leases, c.next = nil, nil
 }
 
-// clock returns the time since start, excluding pauses of the process, during which no client could
-// renew. A dedicated goroutine reads it at least every expiryInterval.
+// clock returns the time since start, excluding pauses of the process and stalls of the log, during
+// which clients may be unable to renew. A dedicated goroutine reads it at least every
+// expiryInterval.
 func (c *countdowns) clock() time.Duration {
 	now := time.Now()
-	if late := now.Sub(c.read) - expiryInterval; late > expiryInterval {
+	if passed := now.Sub(c.read); c.stopped {
+		c.stalled += passed
+	} else if late := passed - expiryInterval; late > expiryInterval {
 		c.stalled += late
 	}
 	c.read = now
 	return now.Sub(c.began) - c.stalled
 }
 
-// tick reads the clock.
-func (c *countdowns) tick() {
+// tick reads the clock, and sets whether it is stopped until the next tick.
+func (c *countdowns) tick(stopped bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.clock()
+	c.stopped = stopped
 }
 
 // add starts the timers of leases that predate this leadership.
@@ -243,6 +253,11 @@ func (c *countdowns) note(id uint64, l fsm.Lease, found, begins bool) {
 		d.deadline, d.settled = c.clock()+l.TTL, begins
 	}
 	d.generation = max(d.generation, l.Generation)
+	c.schedule(d)
+}
+
+// schedule puts d in its place in the heap.
+func (c *countdowns) schedule(d *countdown) {
 	if d.heapIndex < 0 {
 		heap.Push(&c.next, d)
 	} else {
@@ -250,13 +265,17 @@ func (c *countdowns) note(id uint64, l fsm.Lease, found, begins bool) {
 	}
 }
 
-// due removes and returns up to limit expired leases.
+// due removes and returns up to limit expired leases. It skips those that await the outcome of a
+// renewal.
 func (c *countdowns) due(limit int) (due []countdown) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.clock()
 	for len(due) < limit && len(c.next) > 0 && c.next[0].deadline < now {
 		d := heap.Pop(&c.next).(*countdown)
+		if d.renewing > 0 {
+			continue
+		}
 		d.settled = false
 		due = append(due, *d)
 	}
@@ -280,8 +299,34 @@ func (c *countdowns) renew(id uint64) bool {
 		return false
 	}
 	d.deadline = renewedUntil(c.clock()+d.ttl, d)
-	heap.Fix(&c.next, d.heapIndex)
+	c.schedule(d)
 	return true
+}
+
+// beginRenewal keeps a lease from expiring until endRenewal. It returns nil if the lease is unknown
+// or the renewal is too late.
+func (c *countdowns) beginRenewal(id uint64) *countdown {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	d := c.leases[id]
+	if d == nil || d.deadline < c.clock() {
+		return nil
+	}
+	d.renewing++
+	return d
+}
+
+// endRenewal undoes beginRenewal, and restarts the timer if restart is set.
+func (c *countdowns) endRenewal(d *countdown, restart bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if d.renewing--; c.leases[d.id] != d {
+		return
+	}
+	if restart {
+		d.deadline = renewedUntil(c.clock()+d.ttl, d)
+	}
+	c.schedule(d)
 }
 
 // withRemaining returns l with its remaining time, if that is known.
@@ -328,6 +373,19 @@ func (d *deadlines) Pop() any {
 // onlyRenews reports whether c only renews a lease, with no answer to remember for idempotency.
 func onlyRenews(c *pb.Command) bool {
 	return c.GetKeepLease() != nil && c.GetSessionId() == 0 && len(c.GetIdempotencyKey()) == 0
+}
+
+// holdLease keeps the lease that c renews from expiring until release is called with the proposal's
+// error. If the leader has failed to serve the renewal, the timer restarts all the same, so that
+// the client has time to try again.
+func (n *Node) holdLease(c *pb.Command) (release func(error)) {
+	clocks := &n.replica.countdowns
+	d := clocks.beginRenewal(c.GetKeepLease().GetId())
+	return func(err error) {
+		if d != nil {
+			clocks.endRenewal(d, err != nil && n.state().Authorize(c) == nil)
+		}
+	}
 }
 
 // renew restarts the timer of a lease without a log entry. A quorum confirms, after the renewal

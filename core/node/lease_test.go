@@ -92,7 +92,7 @@ func TestProcessPauseDoesNotCount(t *testing.T) {
 		c.add([]fsm.Lease{l})
 		runs := func(d time.Duration) {
 			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(expiryInterval) {
-				c.tick()
+				c.tick(false)
 			}
 		}
 		for i, step := range []struct {
@@ -216,7 +216,7 @@ func TestUnsettledLeases(t *testing.T) {
 		}
 		for range 10 {
 			time.Sleep(expiryInterval)
-			c.tick()
+			c.tick(false)
 		}
 		if due := c.due(5); len(due) != 1 {
 			t.Fatalf("%d ran out", len(due))

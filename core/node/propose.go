@@ -19,13 +19,17 @@ import (
 // [ErrNoLeader]. These errors, [ErrBusy] and [ErrClosed] mean that c was definitely not proposed.
 // [ErrUnknownOutcome] means that it may have been applied, or may still be. If the state machine
 // rejects c, the reason is in the result's Err. Most lease renewals bypass the log.
-func (n *Node) Propose(ctx context.Context, c *pb.Command) (fsm.Result, error) {
+func (n *Node) Propose(ctx context.Context, c *pb.Command) (r fsm.Result, err error) {
+	if c.GetKeepLease() != nil {
+		release := n.holdLease(c)
+		defer func() { release(err) }()
+	}
 	if c.GetConfigure() != nil {
 		// Only an entry of version 5 records that a setting is explicit, and a new leader raises
 		// the version before it is established.
 		n.awaitEstablished(ctx)
 	}
-	r, err := n.proposeNow(ctx, c)
+	r, err = n.proposeNow(ctx, c)
 	if errors.Is(err, command.ErrTooNew) && n.awaitEstablished(ctx) {
 		// A new leader raises the version to what all members support before it is established.
 		return n.proposeNow(ctx, c)

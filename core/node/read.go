@@ -207,9 +207,10 @@ func (n *Node) confirm(ctx context.Context) (uint64, error) {
 	}
 }
 
-// readIndex returns the index that a read must see if this node still leads.
+// readIndex returns the index that a read must see if this node still leads. It does not wait
+// for entries that only the followers have stored: no client has seen those.
 func (n *Node) readIndex() uint64 {
-	return n.lastVisibleIndex(n.raft.CommitIndex(), n.applied().index)
+	return n.lastVisibleIndex(n.raft.VisibleCommit(), n.applied().index)
 }
 
 // awaitOwnCommand waits until this leader has applied a command of its own term, and therefore

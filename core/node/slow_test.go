@@ -1,6 +1,8 @@
 package node
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"sync"
@@ -10,6 +12,11 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/core/internal/raftguard"
 )
 
 // lateLink is a transport with notices, whose pipelines to n1 deliver everything late. Heartbeats
@@ -157,6 +164,229 @@ func TestRaftDoesNotWaitForTheState(t *testing.T) {
 			case <-blocked:
 				t.Fatalf("%s waits for the state's lock", what)
 			}
+		}
+	})
+}
+
+// disk is a store whose writes take a time that can change, also while they wait.
+type disk struct {
+	Store
+	delay atomic.Int64
+}
+
+func (d *disk) sync() {
+	for began := time.Now(); time.Since(began) < time.Duration(d.delay.Load()); {
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+func (d *disk) StoreLogs(logs []*raft.Log) error {
+	d.sync()
+	return d.Store.StoreLogs(logs)
+}
+
+func (d *disk) SetUint64(key []byte, value uint64) error {
+	d.sync()
+	return d.Store.SetUint64(key, value)
+}
+
+// setSync sets how long the writes of nodes from clusterOnDisks take.
+func setSync(delay time.Duration, nodes ...*testNode) {
+	for _, n := range nodes {
+		n.cfg.Store.(*disk).delay.Store(int64(delay))
+	}
+}
+
+// heartbeatLink passes heartbeats around the queue of requests, as network transports do. It ignores
+// partitions.
+type heartbeatLink struct {
+	*raft.InmemTransport
+	handlers *sync.Map // by address
+}
+
+func (l heartbeatLink) SetHeartbeatHandler(handle func(raft.RPC)) {
+	l.handlers.Store(l.LocalAddr(), handle)
+}
+
+func (l heartbeatLink) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	handle, ok := l.handlers.Load(target)
+	if !ok || !raftguard.IsHeartbeat(args) {
+		return l.InmemTransport.AppendEntries(id, target, args, resp)
+	}
+	time.Sleep(time.Millisecond)
+	answer := make(chan raft.RPCResponse, 1)
+	handle.(func(raft.RPC))(raft.RPC{Command: args, RespChan: answer})
+	select {
+	case a := <-answer:
+		*resp = *a.Response.(*raft.AppendEntriesResponse)
+		return a.Error
+	case <-time.After(time.Second):
+		return errors.New("timed out")
+	}
+}
+
+// AppendEntriesPipeline offers none: that of raft.InmemTransport waits under a mutex, which stops
+// virtual time.
+func (heartbeatLink) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+	return nil, raft.ErrPipelineReplicationNotSupported
+}
+
+// clusterOnDisks starts a cluster that n0 leads, on disks that can become slow. The caller must make
+// them fast again.
+func (net *network) clusterOnDisks(size int) (nodes []*testNode) {
+	net.t.Helper()
+	handlers := new(sync.Map)
+	net.wrap = func(l raft.LoopbackTransport) raft.Transport {
+		return heartbeatLink{l.(*raft.InmemTransport), handlers}
+	}
+	for i := range size {
+		cfg := net.config(fmt.Sprintf("n%d", i))
+		cfg.Store, cfg.Bootstrap = &disk{Store: cfg.Store}, i == 0
+		if cfg.Bootstrap {
+			nodes = append(nodes, net.start(cfg))
+		} else {
+			nodes = append(nodes, net.join(cfg))
+		}
+	}
+	return nodes
+}
+
+// repeat calls do at the given interval, each time with that much time, until stop is called.
+func (net *network) repeat(interval time.Duration, do func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(net.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		for await.Sleep(ctx, interval) {
+			running.Go(func() {
+				short, cancel := context.WithTimeout(ctx, interval)
+				defer cancel()
+				do(short)
+			})
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+func (net *network) keepWritingTo(n *testNode) (stop func()) {
+	return net.repeat(200*time.Millisecond, func(ctx context.Context) {
+		_, _ = n.Propose(ctx, command.Write(command.Put([]byte("other"), nil)))
+	})
+}
+
+// A lease that is renewed on time outlives slow disks, and expires within its TTL once the renewals
+// have stopped and the disks have recovered.
+func TestLeaseOutlivesSlowDisks(t *testing.T) {
+	for _, logged := range []bool{false, true} {
+		t.Run(fmt.Sprint("logged=", logged), func(t *testing.T) {
+			bubble(t, func(t *testing.T, net *network) {
+				const ttl = 2 * time.Second
+				nodes := net.clusterOnDisks(3)
+				leader := net.leader()
+				id := net.grant(leader, ttl)
+				setSync(4*time.Second, nodes...)
+				stopWriting := net.keepWritingTo(leader)
+				var sent, answered atomic.Int32
+				stopRenewing := net.repeat(ttl/3, func(ctx context.Context) {
+					renewal := command.KeepLease(id)
+					if logged {
+						renewal.IdempotencyKey = fmt.Append(nil, sent.Add(1))
+					}
+					if r, err := leader.Propose(ctx, renewal); err == nil && r.Err == nil {
+						answered.Add(1)
+					}
+				})
+				time.Sleep(30 * time.Second)
+				setSync(0, nodes...)
+				if !logged && answered.Load() == 0 {
+					t.Error("no renewal was answered while the disks were slow")
+				}
+				time.Sleep(2 * ttl)
+				stopRenewing()
+				stopWriting()
+				if !net.leader().Get([]byte("k")).Found {
+					t.Fatal("the lease has expired")
+				}
+				if got := net.lasts(time.Now()); got > ttl+time.Second/2 {
+					t.Errorf("it lasted another %v, want about %v", got, ttl)
+				}
+			})
+		})
+	}
+}
+
+// A stall of the log does not count against a lease, whose renewals may be queued behind others.
+func TestStalledLogStopsTheLeaseClock(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		const ttl = 3 * time.Second
+		n := net.clusterOnDisks(1)[0]
+		net.grant(net.leader(), ttl)
+		setSync(time.Hour, n)
+		stop := net.keepWritingTo(n)
+		time.Sleep(time.Minute)
+		stop()
+		setSync(0, n)
+		if got := net.lasts(time.Now()); got < ttl-time.Second || got > ttl {
+			t.Errorf("it lasted %v after the stall, want almost %v", got, ttl)
+		}
+	})
+}
+
+// distant is a transport whose requests take a time that can change.
+type distant struct {
+	slowLink
+	delay *atomic.Int64
+}
+
+func (d distant) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	time.Sleep(time.Duration(d.delay.Load()))
+	return d.LoopbackTransport.AppendEntries(id, target, args, resp)
+}
+
+// A renewal that arrives at the last moment counts, although the quorum confirms the leader after
+// the deadline, and even if the client gives up before that.
+func TestRenewalAtTheLastMoment(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		const ttl = 2 * time.Second
+		delay := new(atomic.Int64)
+		net.wrap = func(l raft.LoopbackTransport) raft.Transport { return distant{slowLink{l}, delay} }
+		net.cluster(3)
+		leader := net.leader()
+		id := net.grant(leader, ttl)
+		delay.Store(int64(250 * time.Millisecond))
+		net.apply(leader, command.KeepLease(id))
+		time.Sleep(ttl - time.Millisecond)
+		net.apply(leader, command.KeepLease(id))
+		time.Sleep(ttl - time.Millisecond)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+		defer cancel()
+		if _, err := leader.Propose(ctx, command.KeepLease(id)); !errors.Is(err, context.DeadlineExceeded) {
+			t.Fatalf("got %v, want %v", err, context.DeadlineExceeded)
+		}
+		time.Sleep(ttl / 2)
+		net.apply(leader, command.KeepLease(id))
+	})
+}
+
+// A renewal that is refused, or that arrives too late, does not keep a lease alive.
+func TestRenewalsThatDoNotCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c countdowns
+		c.start()
+		c.add([]fsm.Lease{{ID: 1, TTL: expiryInterval}})
+		refused := c.beginRenewal(1)
+		time.Sleep(expiryInterval + 1)
+		if due := c.due(5); len(due) != 0 {
+			t.Error("the lease expired during a renewal")
+		}
+		if c.beginRenewal(1) != nil {
+			t.Error("a renewal after the deadline holds the lease")
+		}
+		c.endRenewal(refused, false)
+		if due := c.due(5); len(due) != 1 {
+			t.Error("the lease did not expire after its renewal was refused")
 		}
 	})
 }

@@ -144,12 +144,15 @@ type renewal struct {
 }
 
 // LeaseKeepAlive implements pb.LeaseServer. A client renews all its leases on one stream. The
-// renewals run concurrently, so that they share log entries, and are answered in order.
+// renewals run concurrently, so that they share log entries, and are answered in order. A follower
+// that cannot forward one in time ends the stream, so that the client tries another node.
 func (s *Server) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
+	late, giveUp := context.WithCancel(context.Background())
+	defer giveUp()
 	renewals := make(chan *renewal, renewAtOnce)
-	go s.receiveRenewals(ctx, stream, renewals) // Recv returns when the stream has ended
+	go s.receiveRenewals(ctx, stream, renewals, giveUp) // Recv returns when the stream has ended
 	for {
 		select {
 		case r, more := <-renewals:
@@ -158,6 +161,8 @@ func (s *Server) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 			}
 			select {
 			case <-r.done:
+			case <-late.Done():
+				return rpctypes.ErrGRPCTimeout
 			case <-ctx.Done():
 				return ctx.Err()
 			}
@@ -173,8 +178,9 @@ func (s *Server) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 	}
 }
 
-// receiveRenewals starts each renewal that the client sends, until the client stops sending.
-func (s *Server) receiveRenewals(ctx context.Context, stream pb.Lease_LeaseKeepAliveServer, renewals chan<- *renewal) {
+// receiveRenewals starts each renewal that the client sends, until the client stops sending. It
+// calls giveUp if this node cannot forward one in time.
+func (s *Server) receiveRenewals(ctx context.Context, stream pb.Lease_LeaseKeepAliveServer, renewals chan<- *renewal, giveUp func()) {
 	defer close(renewals)
 	for {
 		request, err := stream.Recv()
@@ -196,8 +202,37 @@ func (s *Server) receiveRenewals(ctx context.Context, stream pb.Lease_LeaseKeepA
 		}
 		go func() {
 			defer close(r.done)
+			began := time.Now()
+			defer time.AfterFunc(lateCheckInterval, func() {
+				if s.awaitLate(uint64(request.ID), began, r.done) {
+					giveUp()
+				}
+			}).Stop()
 			r.answer, r.err = s.keep(ctx, request)
 		}()
+	}
+}
+
+// lateCheckInterval is how often a renewal that has no answer yet is checked.
+const lateCheckInterval = 100 * time.Millisecond
+
+// awaitLate returns false once a renewal is done, or true once it has waited on a follower for a
+// third of the lease's TTL. Clients renew after a third, so the last third is left for another node.
+// A renewal at the leader is never late: its lease does not expire meanwhile.
+func (s *Server) awaitLate(id uint64, began time.Time, done <-chan struct{}) bool {
+	ttl := minTTL * time.Second // if this node has not heard of the lease
+	if l, found := s.node.FindLease(id); found {
+		ttl = l.TTL
+	}
+	for wait := max(ttl/3-time.Since(began), time.Millisecond); ; wait = lateCheckInterval {
+		select {
+		case <-done:
+			return false
+		case <-time.After(wait):
+		}
+		if s.requireLeadership() != nil {
+			return true
+		}
 	}
 }
 
@@ -231,6 +266,9 @@ func (s *Server) keep(ctx context.Context, r *pb.LeaseKeepAliveRequest) (*pb.Lea
 // renew renews a lease at the leader. The response has the revision from before the renewal:
 // the lease may be revoked right after, and no client must see the renewal ordered after that.
 func (s *Server) renew(ctx context.Context, request any) (any, error) {
+	if err := s.requireLeadership(); err != nil { // first, so that a follower does not wait for its state
+		return nil, err
+	}
 	id := request.(*pb.LeaseKeepAliveRequest).ID
 	answer := &pb.LeaseKeepAliveResponse{Header: s.header(s.node.Revision()), ID: id}
 	switch _, err := s.propose(ctx, command.KeepLease(uint64(id))); {

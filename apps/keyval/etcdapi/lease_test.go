@@ -178,6 +178,35 @@ func TestRenewalsAcrossElection(t *testing.T) {
 	})
 }
 
+// A follower that is cut off ends the stream while the client has time to renew at another node.
+func TestRenewalThatCannotBeForwarded(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *world) {
+		const ttl = 3
+		leader, n := w.leader(), w.follower()
+		long, id := grant(t, n, 0, 600).ID, grant(t, n, 0, ttl).ID
+		stream := must[pb.Lease_LeaseKeepAliveClient](t)(n.LeaseKeepAlive(t.Context()))
+		renewOne(t, stream, id)
+		w.isolate(n)
+		for known := true; known; _, known = n.Leader() {
+			renewOne(t, stream, id)
+			time.Sleep(10 * time.Millisecond)
+		}
+		time.Sleep(ttl * time.Second / 3)
+		for _, id := range []int64{long, id} {
+			if err := stream.Send(&pb.LeaseKeepAliveRequest{ID: id}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := stream.Recv(); !errors.Is(err, rpctypes.ErrGRPCTimeout) {
+			t.Errorf("got %v, want %v", err, rpctypes.ErrGRPCTimeout)
+		}
+		stream = must[pb.Lease_LeaseKeepAliveClient](t)(leader.LeaseKeepAlive(t.Context()))
+		if r := renewOne(t, stream, id); r.TTL != ttl {
+			t.Errorf("at the leader: got %v, want a TTL of %d", r, ttl)
+		}
+	})
+}
+
 // Who wants a leader is sent away by a node that has lost it, and others wait.
 func TestStreamsWithoutLeader(t *testing.T) {
 	virtual(t, 3, func(t *testing.T, w *world) {
