@@ -12,6 +12,9 @@
 // encryption and admission. Older nodes close the connection; the caller reports that and
 // retries. HTTP on this port would be a second server with its own limits.
 //
+// [OpenOn] runs the transport on a listener and a dialer of the program, for a port that Raft
+// shares with other protocols.
+//
 // [transport.Config.Arg] accepts these optional, comma-separated settings:
 //
 //	pool=N       idle connections kept for each peer; default 3

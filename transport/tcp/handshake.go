@@ -237,7 +237,7 @@ func (l *layer) locate(ctx context.Context, address string) (string, error) {
 	deadline := time.Now().Add(l.limit)
 	dialing, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	raw, err := l.dialer.DialContext(dialing, "tcp", address)
+	raw, err := l.dialer(dialing, address)
 	if err != nil {
 		return "", err
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/transport"
-	"github.com/forkbikash/keyval/transport/internal/hostport"
 	"github.com/forkbikash/keyval/transport/internal/identity"
 	"github.com/forkbikash/keyval/transport/internal/secure"
 	"github.com/forkbikash/keyval/transport/internal/throttle"
@@ -37,15 +36,51 @@ const (
 // waits for its next request without a deadline.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3}
 
+// A dialFunc connects to a peer.
+type dialFunc func(ctx context.Context, address string) (net.Conn, error)
+
+// dialTCP is the default dialFunc. Go sets TCP_NODELAY, as it does on accepted connections.
+func dialTCP(ctx context.Context, address string) (net.Conn, error) {
+	return (&net.Dialer{KeepAliveConfig: keepAlive}).DialContext(ctx, "tcp", address)
+}
+
+// cancelable makes dial return when its context is done. The Dial of a [raft.StreamLayer] has no
+// context, and would delay Close.
+func cancelable(dial dialFunc) dialFunc {
+	type result struct {
+		conn net.Conn
+		err  error
+	}
+	return func(ctx context.Context, address string) (net.Conn, error) {
+		dialed := make(chan result)
+		go func() {
+			conn, err := dial(ctx, address)
+			select {
+			case dialed <- result{conn, err}:
+			case <-ctx.Done():
+				if err == nil {
+					conn.Close()
+				}
+			}
+		}()
+		select {
+		case r := <-dialed:
+			return r.conn, r.err
+		case <-ctx.Done():
+			return nil, fmt.Errorf("dial %s: %w", address, ctx.Err())
+		}
+	}
+}
+
 // layer accepts and dials connections, and hands out only those whose peer has passed the
-// handshake. Go sets TCP_NODELAY on both.
+// handshake.
 type layer struct {
 	listener net.Listener
 	self     identity.Node
 	http     string // this node's HTTP address
 	settings settings
 	limit    time.Duration // handshake timeout
-	dialer   net.Dialer
+	dialer   dialFunc
 	warnings *throttle.Warnings
 
 	checker transport.PeerChecker // rechecks open connections; may be nil
@@ -53,7 +88,9 @@ type layer struct {
 	serve func(*conn)     // handles an accepted connection, and closes it
 	ctx   context.Context // done once close has begun
 	stop  context.CancelFunc
-	loops sync.WaitGroup // the accept loop and the handshakes
+	loops sync.WaitGroup // the handshakes
+
+	acceptEnded chan struct{} // closed when the accept loop has returned
 
 	mu      sync.Mutex
 	closed  bool
@@ -65,48 +102,45 @@ type layer struct {
 	encryption transport.Encryption
 }
 
-func listen(c transport.Config, s settings, encryption transport.Encryption, log *slog.Logger) (*layer, error) {
-	config := net.ListenConfig{KeepAliveConfig: keepAlive}
-	listener, err := config.Listen(context.Background(), "tcp", c.Bind)
-	if err != nil {
-		return nil, hostport.ListenError(c.Bind, err)
-	}
+func newLayer(c transport.Config, s settings, encryption transport.Encryption, log *slog.Logger) *layer {
 	l := &layer{
-		listener: listener,
 		self:     identity.Node{Cluster: c.ClusterID, ID: c.ID},
 		http:     c.HTTPAddr,
 		settings: s,
 		limit:    min(s.timeout, handshakeTimeout),
-		dialer:   net.Dialer{KeepAliveConfig: keepAlive},
 		warnings: throttle.New(log),
 		conns:    map[*conn]struct{}{},
 		idle:     make(chan struct{}),
 
-		checker:    c.Peers,
-		encryption: encryption,
+		checker:     c.Peers,
+		encryption:  encryption,
+		acceptEnded: make(chan struct{}),
 	}
-	l.ctx, l.stop = context.WithCancel(context.Background())
-	return l, nil
+	return l
 }
 
 // start begins to accept connections.
-func (l *layer) start(serve func(*conn)) {
-	l.serve = serve
-	l.loops.Go(l.acceptLoop)
+func (l *layer) start(listener net.Listener, dial dialFunc, serve func(*conn)) {
+	l.listener, l.dialer, l.serve = listener, dial, serve
+	l.ctx, l.stop = context.WithCancel(context.Background())
+	go l.acceptLoop()
 }
 
 // acceptLoop accepts connections. Handshakes run on their own goroutines, so it never
 // waits for a peer.
 func (l *layer) acceptLoop() {
+	defer close(l.acceptEnded)
 	const shortest, longest = 5 * time.Millisecond, time.Second
 	delay := shortest
 	for {
 		raw, err := l.listener.Accept()
 		if err == nil {
 			delay = shortest
-			if c, err := l.track(raw, true); err == nil {
-				l.loops.Go(func() { l.admit(c) })
+			c, err := l.track(raw, true)
+			if err != nil {
+				return
 			}
+			l.loops.Go(func() { l.admit(c) })
 			continue
 		}
 		if l.ctx.Err() != nil {
@@ -219,12 +253,20 @@ func (l *layer) close() error {
 	l.mu.Lock()
 	l.closed = true
 	l.stop()
-	err := l.listener.Close()
 	for c := range l.conns {
 		c.raw.Close()
 	}
 	l.signalIdle()
 	l.mu.Unlock()
+	err := l.listener.Close()
+	if errors.Is(err, net.ErrClosed) { // the program has closed a shared port first
+		err = nil
+	}
+	select {
+	case <-l.acceptEnded:
+	case <-time.After(closeLimit):
+		err = errors.Join(err, fmt.Errorf("the listener's Accept has not returned %v after its Close: make Close end it", closeLimit))
+	}
 	l.loops.Wait()
 	return err
 }
@@ -296,7 +338,7 @@ func (l *layer) dial(to peer) (*conn, error) {
 }
 
 func (l *layer) connect(ctx context.Context, want, address string, deadline time.Time) (*conn, error) {
-	raw, err := l.dialer.DialContext(ctx, "tcp", address)
+	raw, err := l.dialer(ctx, address)
 	if err != nil {
 		return nil, err
 	}

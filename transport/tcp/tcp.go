@@ -1,9 +1,13 @@
 package tcp
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,13 +35,58 @@ const closeLimit = 10 * time.Second
 // Open listens on c.Bind and returns once peers can connect. Closing the transport closes
 // every connection and waits for its goroutines.
 func Open(c transport.Config) (transport.Transport, error) {
-	o, err := parse(c.Arg)
-	if err != nil {
-		return nil, fmt.Errorf("tcp transport: %w", err)
-	}
 	addr, err := hostport.Advertised(c.Bind, c.Advertise)
 	if err != nil {
 		return nil, err
+	}
+	n, err := newNetwork(c, addr)
+	if err != nil {
+		return nil, err
+	}
+	config := net.ListenConfig{KeepAliveConfig: keepAlive}
+	l, err := config.Listen(context.Background(), "tcp", c.Bind)
+	if err != nil {
+		return nil, hostport.ListenError(c.Bind, err)
+	}
+	n.layer.start(l, dialTCP, n.serve)
+	return n, nil
+}
+
+// OpenOn is like [Open], but accepts connections from l and makes them with dial. That lets a program
+// share one port between Raft and its own protocols. A [raft.StreamLayer] provides both. TLS, if
+// c sets it, runs on top of these connections, which must support deadlines. A nil dial means TCP.
+//
+// The transport owns l: it closes l when it is closed, and when OpenOn fails. Closing l must end
+// its Accept, and need not close the shared port. keyval opens a transport several times while a
+// node starts, so a [transport.Opener] must pass a new listener each time.
+//
+// Peers dial c.Advertise, or else c.Bind, or else l.Addr(). That address must be HOST:PORT only if
+// l is a TCP listener.
+func OpenOn(c transport.Config, l net.Listener, dial func(ctx context.Context, address string) (net.Conn, error)) (transport.Transport, error) {
+	bind := cmp.Or(c.Bind, l.Addr().String())
+	addr := cmp.Or(c.Advertise, bind)
+	if strings.HasPrefix(l.Addr().Network(), "tcp") {
+		if _, err := hostport.Advertised(bind, c.Advertise); err != nil {
+			return nil, errors.Join(err, l.Close())
+		}
+	}
+	n, err := newNetwork(c, addr)
+	if err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	if dial == nil {
+		n.layer.start(l, dialTCP, n.serve)
+	} else {
+		n.layer.start(l, cancelable(dial), n.serve)
+	}
+	return n, nil
+}
+
+// newNetwork returns a transport whose layer has not started. Peers dial addr.
+func newNetwork(c transport.Config, addr string) (*network, error) {
+	o, err := parse(c.Arg)
+	if err != nil {
+		return nil, fmt.Errorf("tcp transport: %w", err)
 	}
 	if err := errors.Join(identity.Check("cluster", c.ClusterID), identity.Check("node", c.ID), identity.Check("HTTP", c.HTTPAddr)); err != nil {
 		return nil, fmt.Errorf("tcp transport: %w", err)
@@ -50,15 +99,11 @@ func Open(c transport.Config) (transport.Transport, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	n := &network{
-		addr: raft.ServerAddress(addr), log: log, requests: make(chan raft.RPC),
+	return &network{
+		layer: newLayer(c, o, transport.Encryption{TLS: conf}, log),
+		addr:  raft.ServerAddress(addr), log: log, requests: make(chan raft.RPC),
 		idle: map[peer][]link{}, pipelines: map[*pipeline]struct{}{},
-	}
-	if n.layer, err = listen(c, o, transport.Encryption{TLS: conf}, log); err != nil {
-		return nil, err
-	}
-	n.layer.start(n.serve)
-	return n, nil
+	}, nil
 }
 
 // OpenTLS is like Open, but fails without certificates, so that plain text is never sent
