@@ -28,6 +28,12 @@ import (
 )
 
 // Node is what the handlers need from a node.
+//
+// A [*node.Node] has more methods, which a wrapper such as struct{ Node } hides. Access control does
+// not depend on them: the handler takes the rules from the node behind the wrapper
+// ([node.Status.Source]), or else from [Options.Credentials]. Backups, the history, newest_before,
+// changes to members and leadership transfer are refused without them, so that nothing bypasses the
+// wrapper. Embed *node.Node to keep those.
 type Node interface {
 	ID() string
 	// Leader returns the leader as far as the node knows, which may be the node itself. It reports
@@ -60,77 +66,6 @@ type Node interface {
 
 // Feed is what watches need from a node.
 type Feed interface{ watch.Feed }
-
-// optional holds the methods that *node.Node has beyond [Node]. Node cannot gain methods, because
-// other programs implement it. Each feature is nil if the node lacks its methods, so a node may have
-// any subset.
-type optional struct {
-	// Access control.
-	rules     interface{ Access() *access.Rules }
-	freshness interface {
-		CaughtUp() bool
-		CheckAccessCurrent() error
-	}
-
-	// Reads.
-	newest interface {
-		Newest(q fsm.Query, before uint64) (fsm.Page, error)
-	}
-	evaluator interface {
-		Look(c *commandpb.Command) fsm.Result
-	}
-	readIndex interface {
-		ReadIndexFor(ctx context.Context, follower string, term uint64) (uint64, error)
-	}
-	snapshots interface{ Snapshot() *fsm.Snapshot }
-	revisions revisionKeeper
-	history   historian
-
-	// Cluster administration.
-	silence interface{ Silent() []node.Silent }
-	members interface {
-		SetDrained(ctx context.Context, id string, drained bool) error
-		SetVoting(ctx context.Context, id string, votes bool) error
-	}
-	leadership interface {
-		MoveLeadership(ctx context.Context, id string) (leader string, err error)
-	}
-	encryption interface {
-		Encryption() fsm.Encryption
-		EncryptionChanges() map[string]uint64
-	}
-}
-
-// optionalOf finds the optional methods of n. Without rules, access is never enforced.
-func optionalOf(n Node) optional {
-	o := optional{rules: noRules{}, freshness: noRules{}}
-	setIfImplemented(&o.rules, n)
-	setIfImplemented(&o.freshness, n)
-	setIfImplemented(&o.newest, n)
-	setIfImplemented(&o.evaluator, n)
-	setIfImplemented(&o.readIndex, n)
-	setIfImplemented(&o.snapshots, n)
-	setIfImplemented(&o.revisions, n)
-	setIfImplemented(&o.history, n)
-	setIfImplemented(&o.silence, n)
-	setIfImplemented(&o.members, n)
-	setIfImplemented(&o.leadership, n)
-	setIfImplemented(&o.encryption, n)
-	return o
-}
-
-func setIfImplemented[T any](feature *T, n Node) {
-	if t, ok := n.(T); ok {
-		*feature = t
-	}
-}
-
-// noRules is the access control of a node that has none.
-type noRules struct{}
-
-func (noRules) Access() *access.Rules     { return &access.Rules{} }
-func (noRules) CaughtUp() bool            { return true }
-func (noRules) CheckAccessCurrent() error { return nil }
 
 var _ Node = (*node.Node)(nil)
 
@@ -302,9 +237,10 @@ type Handler struct {
 
 // New returns the handler of n. Close it when its server is shut down.
 func New(n Node, o Options) *Handler {
+	status := n.Status()
 	h := &Handler{
-		node: n, optional: optionalOf(n), opts: o.withDefaults(), nodeID: []string{n.ID()},
-		origin: http.NewCrossOriginProtection(), clusterID: n.Status().ClusterID,
+		node: n, optional: optionalOf(n, status.Source(), o.Credentials), opts: o.withDefaults(), nodeID: []string{n.ID()},
+		origin: http.NewCrossOriginProtection(), clusterID: status.ClusterID,
 	}
 	h.clusterHeader = []string{h.clusterID}
 	h.leader = leaderlink.New(n, h.clusterID, h.opts.Dial)

@@ -96,7 +96,8 @@ func plainKey(target string, l fsm.Limits) (key string, ok bool) {
 	return key, ok && key != "" && len(key) <= l.Key
 }
 
-// Tracer is implemented by an [API] that traces some operations.
+// Tracer is implemented by an [API] that traces some operations. Without it, batched operations
+// are not traced.
 type Tracer interface {
 	// Alone reports whether to serve an operation individually so that it can be traced, and
 	// returns the context to serve it in.
@@ -415,7 +416,8 @@ func appendWritten(b []byte, o *mux.Operation, r *fsm.Result, common mux.Fields)
 }
 
 // Commander is implemented by an [API] that carries the calls of other APIs. A call that maps to
-// one command is batched with plain writes, without a request and a goroutine of its own.
+// one command is batched with plain writes, without a request and a goroutine of its own. Without
+// it, the API serves each call.
 type Commander interface {
 	// Command returns the command for an operation, or nil if the API must serve the operation.
 	Command(o *mux.Operation) *Command

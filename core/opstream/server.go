@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
@@ -71,7 +72,8 @@ type API interface {
 	Fail(err error, with mux.Fields) *mux.Result
 }
 
-// Users is implemented by an [API] that has access control.
+// Users is implemented by an [API] that has access control. Without it, the API serves every
+// operation itself while the node enforces access, because a batch would bypass its checks.
 type Users interface {
 	// User returns the user of an operation, and its fields without the one that names the user. It
 	// reports false if the API must serve the operation itself.
@@ -81,6 +83,7 @@ type Users interface {
 }
 
 // Revocable is implemented by an [API] whose clients can lose access while a stream is open.
+// Without it, the stream stays open, and each operation is still checked.
 type Revocable interface {
 	// AfterRevoked calls end once the client has lost access, and never after stop has returned.
 	// The stream then ends, and passes the reason to Fail.
@@ -92,7 +95,8 @@ type revokedError struct{ error }
 
 func (e revokedError) Unwrap() error { return e.error }
 
-// Quota is implemented by an [API] that rate limits each client's operations.
+// Quota is implemented by an [API] that rate limits each client's operations. Without it,
+// batched operations are not rate limited.
 type Quota interface {
 	// Begin counts an operation. If it returns an error, the operation is not served and the error
 	// is passed to Fail.
@@ -101,14 +105,34 @@ type Quota interface {
 	End(count int)
 }
 
-// unrestricted is the default for an API without users or quotas.
+// unrestricted is the default for an API without quotas.
 type unrestricted struct{}
 
 func (unrestricted) Begin() error { return nil }
 func (unrestricted) End(int)      {}
 
-func (unrestricted) User(fields mux.Fields) (uint64, mux.Fields, bool) { return 0, fields, true }
-func (unrestricted) MayRead(uint64, string) bool                       { return true }
+// anonymous is the default for an API without [Users].
+type anonymous struct {
+	rules interface{ Access() *access.Rules } // nil for a node without access control
+}
+
+// anonymousOf finds the rules of n, or of the node that n wraps.
+func anonymousOf(n Node) anonymous {
+	if rules, has := n.(interface{ Access() *access.Rules }); has {
+		return anonymous{rules}
+	}
+	if wrapper, has := n.(interface{ Status() node.Status }); has {
+		if source := wrapper.Status().Source(); source != nil {
+			return anonymous{source}
+		}
+	}
+	return anonymous{}
+}
+
+func (a anonymous) admitted() bool { return a.rules == nil || !a.rules.Access().Enforced() }
+
+func (a anonymous) User(fields mux.Fields) (uint64, mux.Fields, bool) { return 0, fields, a.admitted() }
+func (a anonymous) MayRead(uint64, string) bool                       { return a.admitted() }
 
 // Conn is the connection of a stream.
 type Conn interface {

@@ -41,9 +41,11 @@ type stream struct {
 
 // Serve serves a stream until the client or the server ends it. Its operations run in ctx.
 func (s *Server) Serve(ctx context.Context, conn Conn, api API) {
-	st := &stream{Server: s, api: api, users: unrestricted{}, quota: unrestricted{}, conn: conn}
+	st := &stream{Server: s, api: api, quota: unrestricted{}, conn: conn}
 	if users, has := api.(Users); has {
 		st.users = users
+	} else {
+		st.users = anonymousOf(s.Node)
 	}
 	if quota, has := api.(Quota); has {
 		st.quota = quota

@@ -19,6 +19,8 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/access"
+	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
@@ -78,10 +80,15 @@ func inBubble(t *testing.T, api fakeAPI, test func(t *testing.T, c client)) {
 
 func inBubbleOf(t *testing.T, api API, test func(t *testing.T, c client)) {
 	t.Helper()
+	inBubbleOn(t, fakeNode{}, api, test)
+}
+
+func inBubbleOn(t *testing.T, n Node, api API, test func(t *testing.T, c client)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		const memory = 1 << 30
 		s := NewServer(Config{
-			Node: fakeNode{}, ReadBarrier: fakeNode{}.ReadBarrier, Timeout: time.Second,
+			Node: n, ReadBarrier: n.ReadBarrier, Timeout: time.Second,
 			MaxBody: func() int { return 1 << 20 }, Memory: semaphore.NewWeighted(memory),
 		})
 		there, here := net.Pipe()
@@ -287,4 +294,26 @@ func (p *proposing) ProposeAll(_ context.Context, commands []*commandpb.Command)
 		p.users = append(p.users, c.GetUser())
 	}
 	return make([]fsm.Result, len(commands)), nil
+}
+
+type enforcingNode struct {
+	fakeNode
+	state *fsm.State
+}
+
+func (n enforcingNode) Access() *access.Rules { return n.state.Access() }
+
+// A batch would bypass the checks in Serve.
+func TestAPIWithoutUsersServesAllWhileAccessIsEnforced(t *testing.T) {
+	state := fsm.New()
+	state.ApplyEntry(fsm.Entry{Index: 1, Term: 1, Version: command.Version, Commands: []*commandpb.Command{
+		command.AddUser(&commandpb.User{Name: "root", Roles: []string{access.Root}}), command.Enforce(true),
+	}}, nil)
+	refuse := fakeAPI(func(context.Context, *mux.Operation) *mux.Result { return &mux.Result{Status: http.StatusUnauthorized} })
+	inBubbleOn(t, enforcingNode{state: state}, refuse, func(t *testing.T, c client) {
+		for _, method := range []string{"GET", "PUT", "DELETE"} {
+			c.send(t, mux.Operation{Number: 1, Method: method, Target: "/key/a"})
+			c.want(t, 1, http.StatusUnauthorized, "")
+		}
+	})
 }

@@ -21,7 +21,8 @@ var (
 // On a busy machine the node itself uses up some of it.
 const shutdownGrace = 3 * time.Second
 
-// Feed is what watches need from a node.
+// Feed is what watches need from a node. It may also have the Scan method of [fsm.State]. Without
+// that, watches deliver the same events, but finding the changed keys costs more.
 type Feed interface {
 	// News returns a channel that is closed at the next state change.
 	News() <-chan struct{}
@@ -186,8 +187,8 @@ func beginScan(f Feed, after uint64) (s scan, from uint64) {
 	return &eventScan{f, fsm.Position{Revision: after}}, after
 }
 
-// eventScan is the fallback for a [Feed] without a Scan method. It stalls if the history is
-// compacted before it was scanned.
+// eventScan is the fallback for a [Feed] without a Scan method. If the history is compacted before
+// it was scanned, it stops advancing, and scanAll replaces it.
 type eventScan struct {
 	feed Feed
 	at   fsm.Position

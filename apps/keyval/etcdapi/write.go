@@ -158,7 +158,8 @@ const maxValue = 32 << 20
 // response is fragmented for clients that ask for that.
 func (s *Server) maxMessage() int { return max(maxRequest, s.node.Limits().Value) + maxOverhead }
 
-// defaults is an optional interface of [Node], added in a later release.
+// defaults is an optional interface of [Node]. Without it, each value above the limit costs a log
+// entry; the state machine still keeps a limit that an administrator has set.
 type defaults interface {
 	HasDefault(setting string) bool
 }

@@ -1,0 +1,126 @@
+package httpapi
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/forkbikash/keyval/core/access"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/credentials"
+	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/opstream"
+)
+
+// optional holds the methods that *node.Node has beyond [Node]. Node cannot gain methods, because
+// other programs implement it. A node may have any subset. The absence of a feature must never
+// admit a client or make an answer wrong; each comment says what happens instead.
+type optional struct {
+	// These come from the node behind a wrapper that hides them. Rules and freshness are never nil.
+	rules     interface{ Access() *access.Rules }
+	freshness interface {
+		CaughtUp() bool
+		CheckAccessCurrent() error
+	}
+	encryption interface { // nil for a node that takes no encryption steps
+		Encryption() fsm.Encryption
+		EncryptionChanges() map[string]uint64
+	}
+
+	// Without these, the requests that need them are refused.
+	newest interface {
+		Newest(q fsm.Query, before uint64) (fsm.Page, error)
+	}
+	snapshots interface{ Snapshot() *fsm.Snapshot }
+	history   historian
+	members   interface {
+		SetDrained(ctx context.Context, id string, drained bool) error
+		SetVoting(ctx context.Context, id string, votes bool) error
+	}
+	leadership interface {
+		MoveLeadership(ctx context.Context, id string) (leader string, err error)
+	}
+
+	// Without it, a transaction that only reads goes through the log.
+	evaluator interface {
+		Look(c *commandpb.Command) fsm.Result
+	}
+	// Without it, each linearizable read on a follower costs a round of heartbeats.
+	readIndex interface {
+		ReadIndexFor(ctx context.Context, follower string, term uint64) (uint64, error)
+	}
+	// Without it, a listing fails if its revision is compacted between two pages.
+	revisions revisionKeeper
+	// Without it, no warning names the members that have long been silent.
+	silence interface{ Silent() []node.Silent }
+}
+
+// optionalOf finds the optional methods of n. Source is the node that n wraps. It and checker may
+// be nil.
+func optionalOf(n Node, source *node.Node, checker *credentials.Checker) optional {
+	o := optional{rules: noRules{}, freshness: noRules{}}
+	_, hasRules := n.(interface{ Access() *access.Rules })
+	switch {
+	case source != nil:
+		o.rules, o.freshness, o.encryption = source, source, source
+	case !hasRules && checker != nil && checker.Rules != nil:
+		rules := &checkerRules{node: n, checker: checker}
+		o.rules, o.freshness = rules, rules
+	}
+	setIfImplemented(&o.rules, n)
+	setIfImplemented(&o.freshness, n)
+	setIfImplemented(&o.encryption, n)
+	setIfImplemented(&o.newest, n)
+	setIfImplemented(&o.snapshots, n)
+	setIfImplemented(&o.history, n)
+	setIfImplemented(&o.members, n)
+	setIfImplemented(&o.leadership, n)
+	setIfImplemented(&o.evaluator, n)
+	setIfImplemented(&o.readIndex, n)
+	setIfImplemented(&o.revisions, n)
+	setIfImplemented(&o.silence, n)
+	return o
+}
+
+func setIfImplemented[T any](feature *T, n Node) {
+	if t, ok := n.(T); ok {
+		*feature = t
+	}
+}
+
+// checkerRules is the access control of a node whose rules only the checker knows.
+type checkerRules struct {
+	node     Node
+	checker  *credentials.Checker
+	caughtUp atomic.Bool // Status is too slow for each request
+}
+
+func (c *checkerRules) Access() *access.Rules { return c.checker.Rules() }
+
+func (c *checkerRules) CaughtUp() bool {
+	if !c.caughtUp.Load() && c.node.Status().CaughtUp {
+		c.caughtUp.Store(true)
+	}
+	return c.caughtUp.Load()
+}
+
+func (c *checkerRules) CheckAccessCurrent() error {
+	if !c.CaughtUp() {
+		return node.ErrNotCaughtUp
+	}
+	return nil
+}
+
+// noRules is the access control of a node that has none.
+type noRules struct{}
+
+func (noRules) Access() *access.Rules     { return &access.Rules{} }
+func (noRules) CaughtUp() bool            { return true }
+func (noRules) CheckAccessCurrent() error { return nil }
+
+// Package opstream finds these by type assertion, so a changed signature would disable a check.
+var _ interface {
+	opstream.Users
+	opstream.Revocable
+	opstream.Quota
+} = operations{}
