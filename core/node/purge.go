@@ -34,7 +34,7 @@ const (
 )
 
 // SnapshotPurger is implemented by a snapshot store that keeps more than its newest snapshot.
-// Without it, older snapshots outlast a purge.
+// Without it, a purge is pending until new snapshots have replaced all older ones.
 type SnapshotPurger interface {
 	// Fence keeps new snapshots from reusing files that snapshots before index have written.
 	Fence(index uint64)
@@ -119,6 +119,8 @@ func (n *Node) finishPurge(index uint64) error {
 		if err := store.Scrub(); err != nil {
 			return fmt.Errorf("erase deleted log entries: %w", err)
 		}
+	} else if _, inMemory := n.cfg.Snapshots.(*MemorySnapshots); !inMemory {
+		n.log.Warn("the log store has no method Scrub, so its files may still hold the purged values: implement logstore.Scrubber, or forward it in the store's wrapper")
 	}
 	if n.cfg.OnPurge != nil {
 		if err := n.cfg.OnPurge(n.ctx); err != nil {
@@ -148,7 +150,7 @@ func (n *Node) purgeSnapshots(index uint64) error {
 	if done, err := n.dropSnapshots(index); done || err != nil {
 		return err
 	}
-	return errors.New("the new snapshot cannot be read")
+	return errors.New("the snapshot store keeps an older snapshot, or cannot read the new one")
 }
 
 func (n *Node) checkSpace(bytes uint64) error {
@@ -171,7 +173,7 @@ func (n *Node) dropSnapshots(index uint64) (done bool, err error) {
 		return store.Purge(index)
 	}
 	all, err := n.cfg.Snapshots.List()
-	return len(all) > 0 && all[0].Index >= index, err
+	return len(all) > 0 && all[len(all)-1].Index >= index, err
 }
 
 // purgeLog deletes the entries up to index. The log must keep a later entry, so the leader of an idle

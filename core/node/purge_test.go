@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/forkbikash/keyval/core/command"
 )
 
@@ -109,6 +111,39 @@ func TestPurgeWaitsForSpace(t *testing.T) {
 			t.Errorf("without space, got the snapshots %v, and the purge is pending: %v", all, n.Status().PurgePending)
 		}
 		free.Store(1 << 20)
+		time.Sleep(maxPurgePause)
+		net.awaitPurged(n, index)
+	})
+}
+
+// lingering is a snapshot store without [SnapshotPurger] that may list an old snapshot too.
+type lingering struct {
+	raft.SnapshotStore
+	keepsOld atomic.Bool
+}
+
+func (s *lingering) List() ([]*raft.SnapshotMeta, error) {
+	all, err := s.SnapshotStore.List()
+	if len(all) > 0 && s.keepsOld.Load() {
+		all = append(all, &raft.SnapshotMeta{ID: "old", Index: 1})
+	}
+	return all, err
+}
+
+func TestPurgeIsPendingWhileOlderSnapshotsRemain(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		cfg := net.config("n0")
+		snapshots := &lingering{SnapshotStore: cfg.Snapshots}
+		snapshots.keepsOld.Store(true)
+		cfg.Bootstrap, cfg.Snapshots = true, snapshots
+		n := net.start(cfg)
+		net.put(net.leader(), "token", "leaked")
+		index := net.purge("token")
+		time.Sleep(5 * time.Second)
+		if !n.Status().PurgePending {
+			t.Error("the purge has finished, although an older snapshot remains")
+		}
+		snapshots.keepsOld.Store(false)
 		time.Sleep(maxPurgePause)
 		net.awaitPurged(n, index)
 	})
