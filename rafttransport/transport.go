@@ -63,6 +63,11 @@ type Config struct {
 	// tls.Client. Nil means plain text. A transport that cannot encrypt must reject a
 	// Config that sets TLS, so that traffic is never unencrypted by surprise.
 	//
+	// keyval does not take that on trust. Before a node uses TLS, it opens the transport a few
+	// times with a certificate made for the purpose, at temporary local addresses or else at
+	// Bind, and sends requests between the instances. It refuses to start if they did not
+	// use that certificate's key, or sent or accepted plain text.
+	//
 	// Certificates and CAs may be rotated while the transport is in use. If
 	// GetConfigForClient is set, it returns the current settings, including the RootCAs
 	// for dialing; a transport that dials with TLS directly keeps using the CAs it
@@ -105,7 +110,8 @@ type Encryption struct {
 }
 
 // Switchable is a [Transport] whose encryption can change while it is in use. It is
-// optional: detect it with a type assertion.
+// optional: detect it with a type assertion. keyval refuses to secure a running cluster
+// without it, or if a check like that of [Config.TLS] shows that it does not encrypt.
 type Switchable interface {
 	Transport
 
@@ -117,7 +123,8 @@ type Switchable interface {
 }
 
 // Locator is a [Transport] that lets nodes discover each other from their Raft addresses
-// alone. It is optional: detect it with a type assertion.
+// alone. It is optional: detect it with a type assertion. Without it, keyval refuses to start
+// a node that knows only the Raft addresses of its peers.
 type Locator interface {
 	Transport
 
@@ -129,7 +136,7 @@ type Locator interface {
 
 // A Notifier is a [raft.AppendPipeline] that can also send notices: AppendEntries requests without
 // entries, which get no response. A leader announces commits with them, at half the cost of a
-// request. It is optional: detect it with a type assertion.
+// request. It is optional: detect it with a type assertion. Without it, the leader sends requests.
 type Notifier interface {
 	// Notify sends args in order with the pipeline's requests, and reports whether it did. It
 	// never waits for the peer, and may be called concurrently with the pipeline's methods. It

@@ -70,6 +70,9 @@ type Encryption struct {
 	// Authorities holds the PEM certificates of the nodes' authorities. It is empty until the
 	// responding node has a certificate.
 	Authorities string `json:"authorities,omitempty"`
+	// CannotChange says why the transport of the responding node cannot take steps. It is empty
+	// if it can.
+	CannotChange string `json:"cannot_change,omitempty"`
 }
 
 // EncryptedMember reports whether a member has applied the current step.

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"sync"
+	"time"
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/strictjson"
@@ -94,7 +96,7 @@ func (h *Handler) postCompact(_ *response, _ *http.Request, _ string, body []byt
 // Encryption is what a handler needs to know of a node whose encryption can change while it
 // runs.
 type Encryption interface {
-	// Changeable returns an error if the encryption cannot change. It is the same on all nodes.
+	// Changeable returns an error if the encryption cannot change on this node.
 	Changeable() error
 	// Required reports whether this node refuses plain text. Until it does, clients should not send
 	// passwords.
@@ -129,12 +131,15 @@ func (h *Handler) sendEncryption(w *response) error {
 	}
 	if h.opts.Encryption != nil {
 		resp.Authorities = h.opts.Encryption.Authorities()
+		if err := h.opts.Encryption.Changeable(); err != nil {
+			resp.CannotChange = err.Error()
+		}
 	}
 	return h.sendJSON(w, http.StatusOK, typeJSON, resp)
 }
 
 // putEncryption sets the step that the cluster moves toward.
-func (h *Handler) putEncryption(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
+func (h *Handler) putEncryption(w *response, r *http.Request, _ string, body []byte) (proposal, error) {
 	var req struct{ Goal string }
 	if err := decodeObject(body, &req, `{"goal":"require"}`); err != nil {
 		return proposal{}, err
@@ -144,9 +149,14 @@ func (h *Handler) putEncryption(_ *response, _ *http.Request, _ string, body []b
 		return proposal{}, badRequest(codeInvalidStep, "the goal must be off, accept, send or require, not %s", quote(req.Goal))
 	}
 	return proposal{
-		build: func(context.Context) (*commandpb.Command, error) {
+		build: func(ctx context.Context) (*commandpb.Command, error) {
 			if err := h.checkChangeable(); err != nil {
 				return nil, err
+			}
+			if n := h.optional.encryption; n != nil && commandpb.Encryption(goal) > n.Encryption().Step {
+				if err := h.checkMembersChangeable(ctx, w, r); err != nil {
+					return nil, err
+				}
 			}
 			return command.EncryptionGoal(commandpb.Encryption(goal)), nil
 		},
@@ -163,6 +173,41 @@ func (h *Handler) checkChangeable() error {
 	}
 	if err := h.opts.Encryption.Changeable(); err != nil {
 		return &failure{status: http.StatusConflict, code: codeNotChangeable, detail: err.Error() + "; nothing was changed"}
+	}
+	return nil
+}
+
+// memberTimeout is how long the leader waits for the members to say whether they can encrypt.
+const memberTimeout = 2 * time.Second
+
+// checkMembersChangeable asks the other members, whose transports may differ from the leader's. One
+// that does not answer is no obstacle: the cluster waits for it at the first step, which it refuses
+// if it cannot encrypt.
+func (h *Handler) checkMembersChangeable(ctx context.Context, w *response, r *http.Request) error {
+	onBehalfOf, err := h.onBehalfOf(w, r)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
+	defer cancel()
+	members := h.node.Cluster().Members
+	answers := make([]api.Encryption, len(members))
+	var asking sync.WaitGroup
+	for i, m := range members {
+		if m.ID == h.node.ID() || m.HTTPAddr == "" {
+			continue
+		}
+		asking.Go(func() {
+			if body, err := h.leader.GetFor(ctx, onBehalfOf, m.Peer, "/encryption", func(int) error { return nil }); err == nil {
+				_ = json.Unmarshal(body, &answers[i]) // on error the member counts as silent
+			}
+		})
+	}
+	asking.Wait()
+	for i, a := range answers {
+		if a.CannotChange != "" {
+			return &failure{status: http.StatusConflict, code: codeNotChangeable, detail: "on " + members[i].ID + ", " + a.CannotChange + "; nothing was changed"}
+		}
 	}
 	return nil
 }

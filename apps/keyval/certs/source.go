@@ -57,7 +57,7 @@ func Open(f Files, o Options) (*Source, error) {
 	if err := s.reloader.start(); err != nil {
 		return nil, err
 	}
-	s.reloader.log.Info("Raft's connections are encrypted", "cert", f.Cert, "expires", s.current.Load().Certificates[0].Leaf.NotAfter, "verify", s.verify)
+	s.reloader.log.Info("loaded the certificate for Raft", "cert", f.Cert, "expires", s.current.Load().Certificates[0].Leaf.NotAfter, "verify", s.verify)
 	return s, nil
 }
 

@@ -3,10 +3,14 @@
 package process_test
 
 import (
+	"net/http"
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"testing"
+
+	"github.com/forkbikash/keyval/client/api"
 )
 
 // Nodes on a third-party transport, whose addresses are not HOST:PORT, form a normal cluster:
@@ -43,4 +47,81 @@ func TestClusterOnCustomTransport(t *testing.T) {
 	lost.awaitReady()
 	c.awaitKeys(w.stop(), c.nodes...)
 	c.awaitSameState()
+}
+
+const claimsEncryption = "Raft's connections are encrypted"
+
+func TestTransportThatIgnoresTLSDoesNotStart(t *testing.T) {
+	t.Parallel()
+	for name, flags := range map[string][]string{"secure": {"-secure"}, "files": certificates(t)} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, "", flags...)
+			c.program = faultyStores(t)
+			n := c.node()
+			if err := n.launch("-transport=ignores-tls"); err != nil {
+				t.Fatal(err)
+			}
+			if code, said := n.code(t), n.stderr.String(); code != 2 || !strings.Contains(said, "it must use Config.TLS") || strings.Contains(said, claimsEncryption) {
+				t.Errorf("got exit code %d, want 2 with advice and no claim of encryption:\n%s", code, said)
+			}
+			if files, _ := os.ReadDir(n.dir); len(files) > 0 {
+				t.Errorf("the node has created %v", files)
+			}
+			n.process = nil
+		})
+	}
+}
+
+// The leader refuses, whichever member has the transport.
+func TestClusterThatCannotEncryptIsNotSecured(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "", fast...)
+	c.program = faultyStores(t)
+	good := c.found()
+	bad := c.join(good, "-transport=ignores-switch")
+	for _, leader := range []*node{good, bad} {
+		c.makeLeader(leader)
+		a := good.ask(http.MethodPut, "/encryption", `{"goal":"require"}`)
+		if a.status != http.StatusConflict || !strings.Contains(a.body, "ignores-switch cannot switch to TLS") {
+			t.Errorf("with %s leading, got %v, want 409", leader.id, a)
+		}
+	}
+	for _, n := range c.nodes {
+		var e api.Encryption
+		if err := n.getJSON("/encryption", &e); err != nil || e.Goal != api.EncryptionOff || e.Change != 0 {
+			t.Errorf("%s reports %+v, %v, want no change", n.id, e, err)
+		}
+		if _, err := os.Stat(n.security()); !os.IsNotExist(err) || strings.Contains(n.stderr.String(), claimsEncryption) {
+			t.Errorf("%s has certificates (%v), or claims encryption:\n%s", n.id, err, n.tail())
+		}
+	}
+}
+
+// Nodes that share Raft's port with another protocol are secured while they run, and restart so.
+func TestClusterOnSharedPortIsSecured(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "", append([]string{"-transport=shared"}, fast...)...)
+	c.program = faultyStores(t)
+	first := c.found()
+	c.join(first)
+	last := c.join(first)
+	way := newTurnable(c)
+	c.secure("-prepare")
+	if said := last.stderr.String(); strings.Contains(said, claimsEncryption) {
+		t.Errorf("a node that accepts plain text claims encryption:\n%s", said)
+	}
+	c.secure("-yes")
+	way.turn(true)
+	kill9(last)
+	first.awaitReady()
+	last.start()
+	last.awaitReady()
+	last.put("user1", "batman")
+	c.awaitKey("user1", "batman", c.nodes...)
+	for _, n := range c.nodes {
+		if said := n.stderr.String(); !strings.Contains(said, claimsEncryption) || strings.Contains(said, claimsEncryption+", but") {
+			t.Errorf("%s does not report full encryption:\n%s", n.id, said)
+		}
+	}
 }

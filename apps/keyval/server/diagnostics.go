@@ -49,7 +49,7 @@ func (s *server) ports() []api.Port {
 	if s.steps != nil {
 		web.Encrypted, peers.Encrypted = s.steps.Required(), s.steps.Required()
 	}
-	peers.Authenticated = peers.Encrypted && !s.cfg.Certs.Auto
+	peers.Authenticated = peers.Encrypted && !s.cfg.Certs.Auto && !s.anonymousPeers
 	all := []api.Port{web, peers}
 	for _, web.Address = range s.cfg.AlsoHTTP {
 		all = append(all, web)

@@ -112,6 +112,8 @@ type server struct {
 	traces    *tracing.Tracer                 // nil for none
 	api       atomic.Pointer[httpapi.Handler] // nil until the node is published
 
+	anonymousPeers bool // the transport encrypts, but asks peers for no certificate
+
 	id       identity
 	disk     diskUse
 	requests requestWindow
@@ -343,6 +345,9 @@ func (s *server) openTransport() error {
 	if s.steps != nil && s.steps.now() != plain && s.steps.now() != required {
 		return s.steps.switchTransport(s.steps.now())
 	}
+	if s.tls != nil {
+		s.logEncrypted()
+	}
 	return nil
 }
 
@@ -510,7 +515,11 @@ func (s *server) tryTransport() error {
 	if err != nil {
 		return err
 	}
-	return t.Close()
+	if err := t.Close(); err != nil {
+		return err
+	}
+	_, switchable := t.(transport.Switchable)
+	return s.checkEncryption(c, switchable)
 }
 
 func (s *server) startTransport(c transport.Config) (transport.Transport, error) {

@@ -43,6 +43,7 @@ type steps struct {
 	peers        *membership.Client
 	modeListener *modeListener
 	step         atomic.Int32 // governs how connections are dialed and accepted
+	unusable     error        // why the transport must not be switched to TLS; set before it is opened
 
 	// These fields belong to the goroutine that starts the node, and later to follow.
 	progress authority.Progress
@@ -94,11 +95,10 @@ func encryptionAt(step pb.Encryption, conf *tls.Config) transport.Encryption {
 
 // switchTransport applies a step to Raft's connections.
 func (w *steps) switchTransport(step pb.Encryption) error {
-	t, ok := w.s.id.transport.(transport.Switchable)
-	if !ok {
-		return w.Changeable()
+	if err := w.Changeable(); err != nil {
+		return err
 	}
-	return t.SetEncryption(encryptionAt(step, w.s.tls))
+	return w.s.id.transport.(transport.Switchable).SetEncryption(encryptionAt(step, w.s.tls))
 }
 
 // transportName returns the transport name that this node advertises.
@@ -114,7 +114,7 @@ func (w *steps) Changeable() error {
 	if _, ok := w.s.id.transport.(transport.Switchable); !ok {
 		return fmt.Errorf("the transport %s cannot change its encryption while it is in use: stop all nodes, and start them with certificates", w.s.cfg.Transport.Name)
 	}
-	return nil
+	return w.unusable
 }
 
 // Required implements httpapi.Encryption.
@@ -343,6 +343,9 @@ func (w *steps) change(to fsm.Encryption) error {
 		return err
 	}
 	w.step.Store(int32(to.Step))
+	if to.Step == required {
+		w.s.logEncrypted()
+	}
 	w.serve()
 	if w.reconnect != nil {
 		w.reconnect()
@@ -359,6 +362,9 @@ func (w *steps) change(to fsm.Encryption) error {
 
 // ensureCertificate obtains a certificate from the cluster's CA, which may be on this node.
 func (w *steps) ensureCertificate(ctx context.Context, to fsm.Encryption, leader string) error {
+	if err := w.Changeable(); err != nil {
+		return err
+	}
 	if w.s.secured == nil {
 		folder, err := w.securityFolder()
 		if err != nil {

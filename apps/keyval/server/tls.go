@@ -8,13 +8,17 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"reflect"
 	"sync"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/certs"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/tlsprobe"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
+	"github.com/forkbikash/keyval/apps/keyval/plugs"
+	"github.com/forkbikash/keyval/transport"
 )
 
 // transportName returns the transport name that this node advertises. TCP with certificates is
@@ -50,7 +54,6 @@ func (s *server) openCerts() error {
 		return nil
 	}
 	if s.cfg.Certs.Auto {
-		s.log.Warn("Raft's connections are encrypted, but peers are not authenticated: restrict them to a trusted network, or give certificates", "raft_addr", s.cfg.peerRaftAddr())
 		conf, err := certs.Unverified(s.cfg.hosts()...)
 		s.tls = conf
 		return err
@@ -64,6 +67,52 @@ func (s *server) openCerts() error {
 	s.tls = source.TLS()
 	s.onClose(source.Close)
 	return nil
+}
+
+// checkEncryption establishes that the transport encrypts, if the node uses TLS or may be told to.
+// It runs before the transport is open, because some transports can be open only once at a time.
+func (s *server) checkEncryption(c transport.Config, switchable bool) error {
+	name := s.cfg.Transport.Name
+	switchable = switchable && s.steps != nil
+	if isBuiltin(s.plugs.Transports[name]) || s.tls == nil && !switchable {
+		return nil
+	}
+	probe := tlsprobe.Probe{Open: s.plugs.Transports[name], Config: c, Hosts: s.cfg.hosts()}
+	result, err := probe.Check()
+	if err != nil && s.tls != nil {
+		return cmdline.Usagef("the transport %s cannot be used with TLS: %w; it must use Config.TLS for every connection that it dials or accepts, or else choose another -transport", name, err)
+	}
+	s.anonymousPeers = err == nil && !result.Mutual
+	if err == nil && switchable {
+		result, err = probe.CheckSwitch()
+		s.anonymousPeers = s.anonymousPeers || err == nil && !result.Mutual
+	}
+	if err != nil {
+		s.steps.unusable = fmt.Errorf("the transport %s cannot switch to TLS: %w; it must use the TLS of its Config and of SetEncryption for every connection that it dials or accepts", name, err)
+	}
+	return nil
+}
+
+// isBuiltin reports whether open is one of keyval's transports, whose tests run the same checks.
+func isBuiltin(open transport.Opener) bool {
+	for _, builtin := range plugs.Builtin().Transports {
+		if reflect.ValueOf(open).Pointer() == reflect.ValueOf(builtin).Pointer() {
+			return true
+		}
+	}
+	return false
+}
+
+// logEncrypted reports that the transport has begun to require TLS.
+func (s *server) logEncrypted() {
+	switch addr := s.cfg.peerRaftAddr(); {
+	case s.cfg.Certs.Auto:
+		s.log.Warn("Raft's connections are encrypted, but peers are not authenticated: restrict them to a trusted network, or give certificates", "raft_addr", addr)
+	case s.anonymousPeers:
+		s.log.Warn("Raft's connections are encrypted, but the transport does not ask peers for certificates: restrict them to a trusted network, or make it use the ClientAuth of Config.TLS", "raft_addr", addr)
+	default:
+		s.log.Info("Raft's connections are encrypted", "raft_addr", addr)
+	}
 }
 
 // https connects a node that serves HTTPS to its peers, which do too. TLS is added by the dialer,

@@ -1,4 +1,4 @@
-// Command faultystores is keyval with log stores that go wrong, for the tests of
+// Command faultystores is keyval with log stores and transports that go wrong, for the tests of
 // this folder's parent.
 package main
 
@@ -26,6 +26,7 @@ func main() {
 	p.LogStores["hanging"] = openHanging
 	p.LogStores["lying"] = openLying
 	p.LogStores["slow"] = openSlow
+	addTransports(p.Transports)
 	app.Main(p)
 }
 
