@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log"
 	"net"
 	"time"
 
@@ -110,17 +109,17 @@ func ExampleOpenOn() {
 	open := func(id string) transport.Transport {
 		m, err := listen("127.0.0.1:0")
 		if err != nil {
-			log.Fatal(err)
+			panic(err)
 		}
 		t, err := tcp.OpenOn(transport.Config{ID: id, ClusterID: "example"}, m, dialRaft)
 		if err != nil {
-			log.Fatal(err)
+			panic(err)
 		}
 		return t // for raft.NewRaft
 	}
 	a, b := open("a"), open("b")
-	defer a.Close()
-	defer b.Close()
+	defer a.Close() //nolint:errcheck // the example is over
+	defer b.Close() //nolint:errcheck // the example is over
 
 	go func() {
 		(<-b.Consumer()).RespChan <- raft.RPCResponse{Response: &raft.RequestVoteResponse{Granted: true}}
@@ -139,7 +138,7 @@ func ExampleOpenOn() {
 func ExampleOpenOn_streamLayer() {
 	m, err := listen("127.0.0.1:0")
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	var layer raft.StreamLayer = m
 
@@ -147,9 +146,9 @@ func ExampleOpenOn_streamLayer() {
 		return layer.Dial(raft.ServerAddress(address), 5*time.Second)
 	})
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
-	defer t.Close()
+	defer t.Close() //nolint:errcheck // the example is over
 	fmt.Println(string(t.LocalAddr()) == layer.Addr().String())
 	// Output: true
 }

@@ -72,7 +72,7 @@ func (p Probe) check(switched bool) (Result, error) {
 			reason = err
 		}
 	}
-	return Result{}, fmt.Errorf("%w, and a request to itself failed (%v)", errNoHandshake, cmp.Or(reason, errUnsuitable)) //nolint:errorlint // the cause is no error of the node
+	return Result{}, fmt.Errorf("%w, and a request to itself failed (%v)", errNoHandshake, cmp.Or(reason, errUnsuitable))
 }
 
 // refute looks for plain text in a transport that has made a handshake. The errors of these trials
