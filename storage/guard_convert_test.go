@@ -97,16 +97,9 @@ func checkNoChecksums(s storage.Store) error {
 	return nil
 }
 
-// limitCuts sets the number of power cuts, unless the environment does.
-func limitCuts(t *testing.T, cuts string) {
-	t.Helper()
-	t.Setenv(storagetest.CrashCutsEnv, cmp.Or(os.Getenv(storagetest.CrashCutsEnv), cuts))
-}
-
 // TestCrashInConversion simulates power loss, disk errors and a full disk while the guard
 // is turned off.
 func TestCrashInConversion(t *testing.T) {
-	limitCuts(t, "60")
 	for i, tc := range durable[:2] { // one store that allows gaps, and one that does not
 		t.Run(tc.name, func(t *testing.T) {
 			storagetest.Crash(t, converted(tc.open, []guard.Mode{guard.Off, guard.On}[i]), storagetest.AtomicVote)
@@ -117,7 +110,7 @@ func TestCrashInConversion(t *testing.T) {
 // TestCrashAroundVerifier simulates power loss while the guard keeps its checksums in a
 // file.
 func TestCrashAroundVerifier(t *testing.T) {
-	limitCuts(t, "40")
+	t.Setenv(storagetest.CrashCutsEnv, cmp.Or(os.Getenv(storagetest.CrashCutsEnv), "50"))
 	type verified struct {
 		*verifier.LogStore
 		raft.StableStore
