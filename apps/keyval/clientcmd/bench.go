@@ -35,6 +35,9 @@ The command uses its own keys and deletes them afterwards. Ctrl-C ends a run ear
 
   # Which log store suits this machine's disk?
   keyval bench -log-stores bolt,wal,pebble
+
+  # What do five nodes cost, compared with three?
+  keyval bench -nodes 3,5
 `
 
 // benchFlags are the flags of keyval bench.
@@ -47,7 +50,7 @@ type benchFlags struct {
 
 	other  []string // endpoints of another cluster
 	stores []string // NAME[:ARG]
-	nodes  int
+	sizes  []int    // numbers of nodes
 	dir    string
 	turns  int
 }
@@ -61,13 +64,25 @@ const (
 // benchCommand is keyval bench.
 func benchCommand() *command {
 	f := new(benchFlags)
-	return &command{
+	cmd := &command{
 		name: "bench", summary: "measure a cluster's throughput and latency",
 		about:    benchAbout,
 		formats:  []format{formatTable, formatJSON},
 		settings: append(f.workSettings(), f.comparisonSettings()...),
-		run:      func(ctx context.Context, s *session) error { return s.bench(ctx, f) },
 	}
+	cmd.run = func(ctx context.Context, s *session) error {
+		// One size beside the address of a cluster has always been accepted, and has no effect.
+		existing := len(f.sizes) == 1 && (f.other != nil || cmd.flag("-endpoints").Chosen())
+		switch {
+		case f.stores != nil || f.sizes == nil:
+		case existing:
+			s.note("ignoring -nodes, which applies only to temporary clusters: add -log-stores to measure one")
+		default:
+			f.stores = []string{s.plugs.DefaultLogStore()}
+		}
+		return s.bench(ctx, f)
+	}
+	return cmd
 }
 
 func (f *benchFlags) workSettings() []*cmdline.Setting {
@@ -124,8 +139,9 @@ func (f *benchFlags) comparisonSettings() []*cmdline.Setting {
 			Parse: func(s string) error { f.stores = strings.Split(s, ","); return nil },
 		},
 		{
-			Name: "nodes", Arg: "N", NoEnv: true, Usage: "number of nodes in each temporary cluster", Default: "3",
-			Parse: cmdline.Count(&f.nodes, 1, 9),
+			Name: "nodes", Arg: "N,...", NoEnv: true, Shown: "3 with -log-stores",
+			Usage: "instead of an existing cluster, measure a temporary local cluster of each of these sizes in turn",
+			Parse: clusterSizes(&f.sizes),
 		},
 		{
 			Name: "dir", Arg: "DIR", NoEnv: true, Usage: "where temporary clusters keep their data; choose the disk you want to measure", Default: ".",
@@ -135,6 +151,23 @@ func (f *benchFlags) comparisonSettings() []*cmdline.Setting {
 			Name: "turns", Arg: "N", NoEnv: true, Usage: "number of runs per cluster; the median run is reported", Shown: "3 in a comparison, otherwise 1",
 			Parse: cmdline.Count(&f.turns, 1, 1000),
 		},
+	}
+}
+
+// clusterSizes returns a parser for a comma-separated list of numbers of nodes.
+func clusterSizes(to *[]int) func(string) error {
+	return func(s string) error {
+		*to = nil
+		for size := range strings.SplitSeq(s, ",") {
+			var n int
+			if err := cmdline.Count(&n, 1, 9)(strings.TrimSpace(size)); err != nil {
+				return fmt.Errorf("%w, or a list such as 3,5", err)
+			}
+			if !slices.Contains(*to, n) {
+				*to = append(*to, n)
+			}
+		}
+		return nil
 	}
 }
 
@@ -170,7 +203,7 @@ func (s *session) bench(ctx context.Context, f *benchFlags) error {
 			if ctx.Err() != nil {
 				break
 			}
-			line.begin(c.name, turn)
+			line.begin(c.label(f), turn)
 			result, err := s.benchRun(ctx, f, c, line)
 			if err != nil {
 				return err
@@ -189,8 +222,17 @@ func (s *session) bench(ctx context.Context, f *benchFlags) error {
 // benchTarget is a cluster to measure.
 type benchTarget struct {
 	name    string
+	nodes   int // 0 for an existing cluster
 	start   func(ctx context.Context) (endpoints []string, end func() error, err error)
 	results []load.Result
+}
+
+// label returns the name, and the size if sizes are compared.
+func (c *benchTarget) label(f *benchFlags) string {
+	if len(f.sizes) < 2 {
+		return c.name
+	}
+	return fmt.Sprintf("%s %d-node", c.name, c.nodes)
 }
 
 // result returns the run with the median throughput.
@@ -210,18 +252,23 @@ func (s *session) benchTargets(f *benchFlags) ([]*benchTarget, error) {
 		return all, nil
 	}
 	if f.other != nil {
-		return nil, cmdline.Usagef("-compare and -log-stores are mutually exclusive")
+		return nil, cmdline.Usagef("-compare measures existing clusters, and -log-stores and -nodes temporary ones: use one or the other")
 	}
 	program, err := os.Executable()
 	if err != nil {
 		return nil, err
+	}
+	if f.sizes == nil {
+		f.sizes = []int{3}
 	}
 	var all []*benchTarget
 	for _, store := range f.stores {
 		if err := s.plugs.ParseLogStore(new(plugs.Choice))(store); err != nil {
 			return nil, cmdline.Usagef("-log-stores: %w", err)
 		}
-		all = append(all, temporaryCluster(f, program, store))
+		for _, nodes := range f.sizes {
+			all = append(all, temporaryCluster(f, program, store, nodes))
+		}
 	}
 	return all, nil
 }
@@ -258,8 +305,8 @@ func (s *session) existingCluster(f *benchFlags, endpoints []string) *benchTarge
 }
 
 // temporaryCluster returns a target that starts a new local cluster for each run.
-func temporaryCluster(f *benchFlags, program string, store string) *benchTarget {
-	return &benchTarget{name: store, start: func(ctx context.Context) ([]string, func() error, error) {
+func temporaryCluster(f *benchFlags, program, store string, nodes int) *benchTarget {
+	return &benchTarget{name: store, nodes: nodes, start: func(ctx context.Context) ([]string, func() error, error) {
 		dir, err := os.MkdirTemp(f.dir, "keyval-bench-")
 		if err != nil {
 			return nil, nil, cmdline.Usagef("-dir %q: %w", f.dir, err)
@@ -269,7 +316,7 @@ func temporaryCluster(f *benchFlags, program string, store string) *benchTarget 
 			return nil, nil, errors.Join(err, remove())
 		}
 		c, err := fleet.StartCluster(ctx, fleet.Options{
-			Program: program, Nodes: f.nodes, Dir: dir, Flags: []string{"-log-store=" + store, "-log-level=warn"},
+			Program: program, Nodes: nodes, Dir: dir, Flags: []string{"-log-store=" + store, "-log-level=warn"},
 		})
 		if err != nil {
 			return nil, nil, errors.Join(err, remove())
@@ -351,7 +398,8 @@ func levelOption(level node.Consistency) client.ReadOption {
 
 // benchReport is the JSON output for one cluster.
 type benchReport struct {
-	Name           string         `json:"name"` // its first address, or its log store
+	Name           string         `json:"name"`            // its first address, or its log store
+	Nodes          int            `json:"nodes,omitempty"` // of a temporary cluster
 	Turns          int            `json:"turns"`
 	Clients        int            `json:"clients"`
 	Seconds        float64        `json:"seconds"`
@@ -386,7 +434,7 @@ func (s *session) printBench(f *benchFlags, all []*benchTarget) error {
 		for _, c := range all {
 			r := c.result()
 			err := s.json(benchReport{
-				Name: c.name, Turns: len(c.results), Clients: f.clients, Seconds: r.Took.Seconds(),
+				Name: c.name, Nodes: c.nodes, Turns: len(c.results), Clients: f.clients, Seconds: r.Took.Seconds(),
 				Writes: newLatencyReport(r.Writes), Reads: newLatencyReport(r.Reads),
 				LongestWithout: ms(r.Silence), Failures: r.Failures,
 			})
@@ -402,7 +450,7 @@ func (s *session) printBench(f *benchFlags, all []*benchTarget) error {
 	}
 	for _, c := range all {
 		r, first := c.result(), all[0].result()
-		rows = append(rows, benchRow(c.name, "writes", r.Writes, first.Writes), benchRow(c.name, "reads", r.Reads, first.Reads))
+		rows = append(rows, benchRow(c.label(f), "writes", r.Writes, first.Writes), benchRow(c.label(f), "reads", r.Reads, first.Reads))
 	}
 	rows = slices.DeleteFunc(rows, func(row []string) bool { return row == nil })
 	for i := range rows {
@@ -413,10 +461,13 @@ func (s *session) printBench(f *benchFlags, all []*benchTarget) error {
 	}
 	for _, c := range all {
 		if r := c.result(); r.Failed() > 0 {
-			if err := s.line(fmt.Sprintf("%s: %d operations failed: %s; no write was acknowledged for %s", c.name, r.Failed(), formatFailures(r), short(r.Silence))); err != nil {
+			if err := s.line(fmt.Sprintf("%s: %d operations failed: %s; no write was acknowledged for %s", c.label(f), r.Failed(), formatFailures(r), short(r.Silence))); err != nil {
 				return err
 			}
 		}
+	}
+	if len(f.sizes) > 1 {
+		return s.line("All nodes shared this machine's CPUs and disk, which overstates the cost of a larger cluster.")
 	}
 	return nil
 }

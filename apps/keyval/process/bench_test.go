@@ -4,18 +4,20 @@ package process_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
 )
 
-// keyval bench measures a cluster, and leaves nothing in it; and it starts clusters of
-// its own to compare log stores.
+// keyval bench measures a cluster and leaves no keys in it. To compare log stores and sizes, it
+// starts temporary clusters.
 func TestBench(t *testing.T) {
 	t.Parallel()
 	n := newCluster(t, "inmem").found()
 	type report struct {
 		Name          string
+		Nodes         int
 		Writes, Reads struct {
 			Count int
 			P50   float64 `json:"p50_ms"`
@@ -28,8 +30,9 @@ func TestBench(t *testing.T) {
 		args []string
 		want []string
 	}{
-		{"a cluster", []string{"-endpoints", n.haddr, "-read-ratio=0.5", "-rate=500"}, []string{n.haddr}},
-		{"log stores", []string{"-log-stores=wal,bolt", "-nodes=1", "-turns=1", "-read-ratio=0.5", "-client=go"}, []string{"wal", "bolt"}},
+		{"a cluster", []string{"-endpoints", n.haddr, "-read-ratio=0.5", "-rate=500"}, []string{n.haddr + "/0"}},
+		{"log stores", []string{"-log-stores=wal,bolt", "-nodes=1", "-turns=1", "-read-ratio=0.5", "-client=go"}, []string{"wal/1", "bolt/1"}},
+		{"sizes", []string{"-nodes=1,3", "-turns=1", "-read-ratio=0.5", "-duration=1s"}, []string{"wal/1", "wal/3"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -46,7 +49,7 @@ func TestBench(t *testing.T) {
 				if err := json.Unmarshal([]byte(line), &got); err != nil {
 					t.Fatal(err)
 				}
-				if got.Name != c.want[i] || got.Writes.Count == 0 || got.Reads.Count == 0 || len(got.Failures) > 0 ||
+				if fmt.Sprint(got.Name, "/", got.Nodes) != c.want[i] || got.Writes.Count == 0 || got.Reads.Count == 0 || len(got.Failures) > 0 ||
 					got.Writes.P50 <= 0 || got.Writes.P99 < got.Writes.P50 {
 					t.Errorf("it measured %s, want %s with reads and writes", line, c.want[i])
 				}
@@ -55,6 +58,11 @@ func TestBench(t *testing.T) {
 				t.Errorf("it left %v, %v", left, err)
 			}
 		})
+	}
+	for _, args := range [][]string{{"-nodes=3,"}, {"-nodes=3,10"}, {"-nodes=3,5", "-compare", n.haddr}} {
+		if r := run(t, append([]string{"bench"}, args...)...); r.code != 2 || !strings.Contains(r.stderr, "-nodes") {
+			t.Errorf("bench %v: exit code %d and %q, want a usage error about -nodes", args, r.code, r.stderr)
+		}
 	}
 	if r := run(t, "list", "-endpoints", n.haddr, "-count"); r.stdout != "0\n" {
 		t.Errorf("it left %s keys: %s", strings.TrimSpace(r.stdout), r.stderr)
