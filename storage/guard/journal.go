@@ -70,11 +70,12 @@ func (w *journalWriter) add(e *raft.Log) error {
 
 // flush durably writes the entries added since the previous flush. There must be some.
 func (w *journalWriter) flush(last bool) error {
-	b := append(w.buf, 0)
+	var flag byte
 	if last {
-		b[len(b)-1] = 1
+		flag = 1
 	}
-	b = binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+	w.buf = append(w.buf, flag)
+	b := binary.BigEndian.AppendUint32(w.buf, crc32.Checksum(w.buf, castagnoli))
 	if err := w.disk.Create(w.path(w.part), b); err != nil {
 		return fmt.Errorf("%w: the conversion needs free space for a copy of the log", err)
 	}
