@@ -4,6 +4,7 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.1.0
+	github.com/forkbikash/keyval/bench v0.1.0
 	github.com/forkbikash/keyval/storage v0.1.0
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
