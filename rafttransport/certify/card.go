@@ -24,6 +24,12 @@ type Result struct {
 	Version string       `json:"version,omitempty"`
 	Seconds int          `json:"seconds"`
 	Rules   []RuleResult `json:"rules"`
+
+	// Stopped says why some rules are [Unchecked], and is empty if the run was complete.
+	Stopped string `json:"stopped,omitempty"`
+
+	// Passes is the verdict: the transport passes every rule that Raft relies on.
+	Passes bool `json:"passes"`
 }
 
 // RuleResult is a transport's result for one rule.
@@ -31,6 +37,7 @@ type RuleResult struct {
 	Rule    string  `json:"rule"`
 	Outcome Outcome `json:"outcome"`
 	Why     string  `json:"why,omitempty"`
+	Advice  bool    `json:"advice,omitempty"` // Raft does not rely on the rule
 }
 
 // Outcome is the result of checking a rule.
@@ -41,6 +48,9 @@ const (
 	Kept   Outcome = "kept"
 	Broken Outcome = "broken"
 	Lacks  Outcome = "lacks" // the rule covers a feature that the transport lacks
+
+	// Unchecked is for the rules that were left when the run was stopped.
+	Unchecked Outcome = "unchecked"
 )
 
 // of returns the result for rule.
@@ -54,7 +64,7 @@ func (r Result) of(rule transporttest.Rule) RuleResult {
 }
 
 // kept counts the passed and the applicable rules, either those of hashicorp/raft or
-// those of keyval's own contract.
+// the advice.
 func (r Result) kept(ofRaft bool) (kept, asked int) {
 	for _, rule := range transporttest.Rules() {
 		if rule.OfRaft() != ofRaft {
@@ -80,6 +90,9 @@ func (r Result) keeps() bool {
 func (r Result) title() string { return strings.TrimSpace(r.Name + " " + r.Version) }
 
 func (r Result) score(ofRaft bool) string {
+	if r.Stopped != "" {
+		return "not checked"
+	}
 	kept, asked := r.kept(ofRaft)
 	return fmt.Sprintf("%d of %d", kept, asked)
 }
@@ -108,15 +121,20 @@ func (c Card) findings(ofRaft bool) (all []finding) {
 func (c Card) text() string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 3, ' ', 0)
-	_, _ = fmt.Fprintln(w, "TRANSPORT\tRAFT'S RULES\tKEYVAL'S RULES")
+	_, _ = fmt.Fprintln(w, "TRANSPORT\tRAFT'S RULES\tADVICE")
 	for _, r := range c.Transports {
 		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\n", r.title(), r.score(true), r.score(false))
 	}
 	_ = w.Flush() // writes to a strings.Builder never fail, here and below
+	for _, r := range c.Transports {
+		if r.Stopped != "" {
+			fmt.Fprintf(&b, "\n%s could not be checked: %s\n", r.title(), r.Stopped)
+		}
+	}
 	for _, part := range []struct {
 		ofRaft bool
 		title  string
-	}{{true, "Broken rules that Raft relies on"}, {false, "Broken rules of keyval's contract"}} {
+	}{{true, "Broken rules that Raft relies on"}, {false, "Advice not followed, which Raft does not rely on"}} {
 		for i, f := range c.findings(part.ofRaft) {
 			if i == 0 {
 				fmt.Fprintf(&b, "\n%s:\n", part.title)

@@ -52,6 +52,15 @@ func contestants() []Transport {
 	}
 }
 
+// In a child, the Survey of its transport does not return.
+func TestMain(m *testing.M) {
+	if os.Getenv("KEYVAL_TRANSPORT_CHILD") != "" {
+		_, err := judge(append(contestants(), hanging()), 0, io.Discard)
+		panic(err)
+	}
+	os.Exit(m.Run())
+}
+
 func TestScorecard(t *testing.T) {
 	dir := t.TempDir()
 	docs := filepath.Join(dir, "page.md")
@@ -73,11 +82,14 @@ func TestScorecard(t *testing.T) {
 	if err := json.Unmarshal([]byte(read("scorecard.json")), &c); err != nil {
 		t.Fatal(err)
 	}
-	if len(c.Transports) != 2 || !c.Transports[0].keeps() || c.Transports[1].keeps() {
+	if len(c.Transports) != 2 || !c.Transports[0].keeps() || c.Transports[1].keeps() || !c.Transports[0].Passes || c.Transports[1].Passes {
 		t.Errorf("got %s, want the first to keep all and the second not", c.text())
 	}
 	for _, rule := range transporttest.Rules() {
 		found := c.Transports[1].of(rule)
+		if found.Advice == rule.OfRaft() {
+			t.Errorf("%s: got %+v, want only advice marked as such", rule.Name, found)
+		}
 		if want := map[string]Outcome{"request-vote": Broken, "request-vote-answer": Broken, "append-entries": Kept, "pipeline-order": Lacks, "strangers": Lacks}[rule.Name]; want != "" && found.Outcome != want {
 			t.Errorf("%s: got %+v, want %s", rule.Name, found, want)
 		}
@@ -96,6 +108,29 @@ func TestScorecard(t *testing.T) {
 	}
 	if text := read("page.md"); !strings.HasSuffix(text, docsEnd+"\nafter\n") || strings.Contains(text, "stale") {
 		t.Errorf("page.md lost what is around the tables: %s", text)
+	}
+}
+
+// stuck is a transport whose Close never returns.
+type stuck struct{ rafttransport.Transport }
+
+func (stuck) Close() error { select {} }
+
+func hanging() Transport {
+	whole := contestants()[0]
+	return Transport{Name: "stuck", Bind: whole.Bind, Open: func(c rafttransport.Config) (rafttransport.Transport, error) {
+		inner, err := whole.Open(c)
+		return stuck{inner}, err
+	}}
+}
+
+func TestStopsAtCloseThatHangs(t *testing.T) {
+	var out bytes.Buffer
+	code := run([]string{"certify", "-dir", t.TempDir(), "-limit", "300ms", "-require"}, &out, &out, []Transport{hanging()})
+	for _, want := range []string{"stuck: 1 of", "stuck could not be checked: Close returns"} {
+		if code != kit.ExitFailure || !strings.Contains(out.String(), want) {
+			t.Errorf("got exit code %d and %s, want %d and %q", code, &out, kit.ExitFailure, want)
+		}
 	}
 }
 

@@ -7,6 +7,6 @@
 //		)
 //	}
 //
-// Rules that hashicorp/raft relies on are reported separately from those of keyval's own
-// contract, which transports for other programs may not need.
+// The verdict covers the rules that hashicorp/raft relies on. The other rules are advice,
+// and are reported separately.
 package certify

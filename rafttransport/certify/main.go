@@ -29,7 +29,8 @@ Usage: %s [flags]
   -dir DIR         directory for scorecard.json, index.html and NAME.svg (default scorecard)
   -docs FILE       write the tables into this Markdown file as well, between the lines
                    ` + docsBegin + ` and ` + docsEnd + `
-  -require         exit with code 1 unless every transport passes all rules that Raft relies on
+  -require         exit with code 1 unless every transport passes all rules that Raft relies on;
+                   advice never changes the exit code
 `
 
 // Main evaluates the transports according to the command line, and exits.
@@ -143,8 +144,10 @@ func survey(t Transport, limit time.Duration, progress io.Writer) (Result, error
 	}
 	verdicts, err := transporttest.Survey(t, limit, func(v transporttest.Verdict) {
 		checked++
-		if v.Broken != "" {
+		if v.Broken != "" && v.Rule.OfRaft() {
 			tell(", " + v.Rule.Name + " is broken")
+		} else if v.Broken != "" {
+			tell(", the advice " + v.Rule.Name + " is not followed")
 		}
 	})
 	if checked > 0 { // otherwise this is a child process for another transport
@@ -152,8 +155,10 @@ func survey(t Transport, limit time.Duration, progress io.Writer) (Result, error
 	}
 	r := Result{Name: t.Name, Version: kit.ModuleVersion(t.Module), Seconds: int(time.Since(began).Seconds())}
 	for _, v := range verdicts {
-		found := RuleResult{Rule: v.Rule.Name, Outcome: Kept, Why: v.Broken}
+		found := RuleResult{Rule: v.Rule.Name, Outcome: Kept, Why: v.Broken, Advice: !v.Rule.OfRaft()}
 		switch {
+		case v.Unchecked:
+			found.Outcome, r.Stopped = Unchecked, verdicts[0].Rule.Says+": "+verdicts[0].Broken
 		case v.Lacks:
 			found.Outcome = Lacks
 		case v.Broken != "":
@@ -161,5 +166,6 @@ func survey(t Transport, limit time.Duration, progress io.Writer) (Result, error
 		}
 		r.Rules = append(r.Rules, found)
 	}
+	r.Passes = r.keeps()
 	return r, err
 }

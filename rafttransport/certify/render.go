@@ -53,6 +53,8 @@ func cellOf(r RuleResult) cell {
 		return cell{"✓", "kept", "passed"}
 	case Broken:
 		return cell{"✗", "broken", r.Why}
+	case Unchecked:
+		return cell{"–", "lacks", r.Why}
 	}
 	return cell{"–", "lacks", "the transport lacks this feature"}
 }
@@ -77,6 +79,9 @@ func (r Result) badge() string {
 		colour = bad
 	}
 	label, says := "raft transport", r.score(true)+" rules"
+	if r.Stopped != "" {
+		says = r.score(true)
+	}
 	left, right := textWidth(label), textWidth(says)
 	const corner = 3
 	return fmt.Sprintf(badgeSVG, left+right, left, right-corner, colour, html.EscapeString(label), html.EscapeString(says), left+corner+corner)
@@ -117,7 +122,7 @@ func writeDocs(file, text string, c Card) error {
 // markdown returns a table of all transports and tables of the rules they break.
 func (c Card) markdown() string {
 	var b strings.Builder
-	row(&b, "transport", "Raft's rules", "keyval's rules")
+	row(&b, "transport", "Raft's rules", "advice")
 	b.WriteString("|---|---|---|\n")
 	for _, r := range c.Transports {
 		row(&b, code(r.title()), r.score(true), r.score(false))
@@ -125,7 +130,7 @@ func (c Card) markdown() string {
 	for _, part := range []struct {
 		ofRaft bool
 		title  string
-	}{{true, "Broken rules that Raft relies on"}, {false, "Broken rules of keyval's contract"}} {
+	}{{true, "Broken rules that Raft relies on"}, {false, "Advice not followed, which Raft does not rely on"}} {
 		broken := c.findings(part.ofRaft)
 		if len(broken) == 0 {
 			continue

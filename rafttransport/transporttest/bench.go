@@ -185,7 +185,7 @@ func (l *lab) benchPair() (a, b *node, err error) {
 	go func() {
 		for {
 			select {
-			case rpc := <-b.Consumer():
+			case rpc := <-b.rpcs:
 				if rpc.Reader == nil {
 					rpc.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
 					continue
@@ -216,6 +216,10 @@ func pipelining(requests int, req *raft.AppendEntriesRequest) func(*lab) (func()
 			return nil, err
 		}
 		p, err := a.AppendEntriesPipeline(b.id, b.LocalAddr())
+		if err != nil {
+			return nil, err
+		}
+		responses := p.Consumer()
 		return func() error {
 			failed := make(chan error, 1)
 			go func() {
@@ -228,7 +232,7 @@ func pipelining(requests int, req *raft.AppendEntriesRequest) func(*lab) (func()
 			}()
 			for range requests {
 				select {
-				case f := <-p.Consumer():
+				case f := <-responses:
 					if err := f.Error(); err != nil {
 						return err
 					}
@@ -237,7 +241,7 @@ func pipelining(requests int, req *raft.AppendEntriesRequest) func(*lab) (func()
 				}
 			}
 			return nil
-		}, err
+		}, nil
 	}
 }
 

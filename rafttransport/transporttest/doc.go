@@ -7,12 +7,14 @@
 //	func TestTransport(t *testing.T) { transporttest.Run(t, mytransport.Open) }
 //
 // [Run] checks a table of rules, each with its own nodes on this machine. Each rule has a
-// name, a description, and the function that misbehaves if the rule is broken. [RunAt] is
-// for transports whose addresses are not HOST:PORT. [Bench] benchmarks one transport, and
-// [BenchCompare] several side by side.
+// name, a description, and the function that misbehaves if the rule is broken. Rules that
+// Raft does not rely on are advice: they are reported, and fail a test only if [RunWith] is
+// told to be strict. [RunAt] is for transports whose addresses are not HOST:PORT. [Bench]
+// benchmarks one transport, and [BenchCompare] several side by side.
 //
 // If a transport needs more than an address, such as certificates or settings, the
-// author's Opener adds them to the [rafttransport.Config] it receives.
+// author's Opener adds them to the [rafttransport.Config] it receives. A few rules set
+// Config.TLS themselves. The Opener must then use it or return an error, or the test fails.
 //
 // The kit is for tests, and any module's tests may import it.
 package transporttest

@@ -42,7 +42,7 @@ func exchanges() []exchange {
 		{"append-entries", new(raft.AppendEntriesRequest), new(raft.AppendEntriesResponse), "raft.go:appendEntries", "replication.go:replicateTo"},
 		{"request-vote", new(raft.RequestVoteRequest), new(raft.RequestVoteResponse), "raft.go:requestVote", "raft.go:electSelf"},
 		{"request-pre-vote", new(raft.RequestPreVoteRequest), new(raft.RequestPreVoteResponse), "raft.go:requestPreVote", "raft.go:preElectSelf"},
-		{"timeout-now", new(raft.TimeoutNowRequest), new(raft.TimeoutNowResponse), "raft.go:timeoutNow", "raft.go:leadershipTransfer"},
+		{"timeout-now", new(raft.TimeoutNowRequest), new(raft.TimeoutNowResponse), "raft.go:timeoutNow", promised},
 		{"install-snapshot", new(raft.InstallSnapshotRequest), new(raft.InstallSnapshotResponse), "raft.go:installSnapshot", "replication.go:sendLatestSnapshot"},
 	}
 }
@@ -161,13 +161,29 @@ func fill(v reflect.Value, n *int) {
 
 // same returns an error that describes how two structs differ. It treats empty as equal
 // to nil, and ignores time zones.
-func same(what string, got, want any) error {
+func same(what string, got, want any) error { return sameExcept(what, got, want) }
+
+func sameExcept(what string, got, want any, ignored ...cmp.Option) error {
 	var first firstDifference
-	if !cmp.Equal(want, got, cmpopts.EquateEmpty(), cmp.Reporter(&first)) {
-		diff := cmp.Diff(want, got, cmpopts.EquateEmpty())
+	options := append(cmp.Options{cmpopts.EquateEmpty()}, ignored...)
+	if !cmp.Equal(want, got, options, cmp.Reporter(&first)) {
+		diff := cmp.Diff(want, got, options)
 		return fmt.Errorf("the %s differs from what was sent%s (-want +got):\n%s", what, first.where, diff)
 	}
 	return nil
+}
+
+// sameForRaft is same without the fields that Raft never reads from a message, or only for a
+// metric.
+func sameForRaft(what string, got, want any) error {
+	return sameExcept(what, got, want,
+		cmpopts.IgnoreFields(raft.Log{}, "AppendedAt"),
+		cmpopts.IgnoreFields(raft.TimeoutNowRequest{}, "ID", "Addr"),
+		cmpopts.IgnoreFields(raft.AppendEntriesResponse{}, "RPCHeader"),
+		cmpopts.IgnoreFields(raft.RequestVoteResponse{}, "RPCHeader", "Peers"),
+		cmpopts.IgnoreFields(raft.RequestPreVoteResponse{}, "RPCHeader"),
+		cmpopts.IgnoreFields(raft.InstallSnapshotResponse{}, "RPCHeader"),
+		cmpopts.IgnoreFields(raft.TimeoutNowResponse{}, "RPCHeader"))
 }
 
 // firstDifference is a reporter for cmp that names the first field which differs.

@@ -25,6 +25,7 @@ type lab struct {
 	over chan struct{} // closed when the check ends, to release blocked handlers
 
 	patience time.Duration // time limit for the check, and again for cleanup
+	ofRaft   bool          // the rule is Raft's, which ignores the errors of Close
 	lacks    atomic.Bool   // the transport lacks the feature; see [Rule.optional]
 	panicked chan error    // receives a panic from a request handler
 
@@ -46,6 +47,10 @@ type node struct {
 	id     raft.ServerID
 	config rafttransport.Config
 	log    *logbook
+
+	// rpcs is the result of Consumer, which the kit calls once, as Raft does. A transport
+	// may start a goroutine in each call.
+	rpcs <-chan raft.RPC
 
 	quit chan struct{}
 	loop sync.WaitGroup
@@ -71,6 +76,7 @@ func (l *lab) start(c rafttransport.Config, handle func(raft.RPC)) (*node, error
 	if err := n.listen(l, c); err != nil {
 		return nil, err
 	}
+	n.rpcs = n.Consumer()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.ended {
@@ -224,7 +230,7 @@ func (l *lab) guarded(handle func(raft.RPC)) func(raft.RPC) {
 func (n *node) serve(handle func(raft.RPC)) {
 	for {
 		select {
-		case rpc, open := <-n.Consumer():
+		case rpc, open := <-n.rpcs:
 			if !open {
 				return
 			}
@@ -258,7 +264,7 @@ func (n *node) stop() error {
 	n.closed.Store(true)
 	close(n.quit)
 	n.loop.Wait()
-	if err != nil {
+	if err != nil && !n.lab.ofRaft {
 		return fmt.Errorf("close %s: %w", n.id, err)
 	}
 	return nil

@@ -27,7 +27,14 @@ type order struct {
 type verdict struct {
 	Wrong string
 	Lacks bool // what the rule is about
+	Hangs bool // Wrong is errHangs
 }
+
+// reportedHangError is an errHangs that a child reported, with the child's text.
+type reportedHangError string
+
+func (e reportedHangError) Error() string { return string(e) }
+func (reportedHangError) Unwrap() error   { return errHangs }
 
 // subject is the transport that is checked.
 type subject struct {
@@ -47,7 +54,7 @@ func (s subject) serve() {
 		if err := s.check(o); errors.Is(err, errLacks) {
 			v.Lacks = true
 		} else if err != nil {
-			v.Wrong = err.Error()
+			v.Wrong, v.Hangs = err.Error(), errors.Is(err, errHangs)
 		}
 		if err := verdicts.Encode(v); err != nil {
 			os.Exit(1) //nolint:revive // the parent is gone
@@ -86,7 +93,7 @@ type children struct {
 }
 
 // enoughAddresses is more than any rule needs, unless some are in use.
-const enoughAddresses = 10
+const enoughAddresses = 16
 
 // check checks the rule that o names, in a child if possible.
 func (c *children) check(l kit.Launch, o order) error {
@@ -137,6 +144,9 @@ func (c *children) ask(p *child, o order) error {
 	}
 	if v.Wrong != "" {
 		p.kill()
+		if v.Hangs {
+			return reportedHangError(v.Wrong)
+		}
 		return errors.New(v.Wrong)
 	}
 	p.passed = append(p.passed, o.Rule)

@@ -25,8 +25,8 @@ type Rule struct {
 
 	// Relies is the source of the rule, as file:function. A bare file name refers to
 	// hashicorp/raft v1.7.3, where that function misbehaves if a transport breaks the
-	// rule. Rules that Raft does not need or never sees, such as those on untrusted
-	// peers, refer to this module and start with "rafttransport/".
+	// rule, or that interface documents it. The other rules are advice: they refer to this
+	// module and start with "rafttransport/".
 	Relies string
 
 	// waits marks a check that waits for a deadline of the transport's, and does
@@ -36,27 +36,31 @@ type Rule struct {
 	// optional marks a rule about something that a transport may lack altogether.
 	optional bool
 
+	// secures marks a rule about Config.TLS. Raft does not rely on it, but it fails a test,
+	// because a program that asks for encryption must not get plain text.
+	secures bool
+
 	check func(*lab) error
 }
 
 // OfRaft reports whether hashicorp/raft depends on the rule in any program. The other
-// rules are keyval's own contract, which transports for other programs may not need.
+// rules are advice, which is not part of the verdict on a transport.
 func (r Rule) OfRaft() bool { return !strings.HasPrefix(r.Relies, "rafttransport/") }
 
 // broken returns the test failure message for the rule.
 func (r Rule) broken(err error) string {
-	if r.OfRaft() {
+	if r.OfRaft() || r.secures {
 		return fmt.Sprintf("%s (required by %s): %v", r.Says, r.Relies, err)
 	}
-	return fmt.Sprintf("%s (required by keyval's contract, %s): %v", r.Says, r.Relies, err)
+	return fmt.Sprintf("%s (advice of %s): %v", r.Says, r.Relies, err)
 }
 
 // Rules returns the table, the simple rules first. A transport that breaks a simple rule
 // often breaks later ones too, so the first failure is the most informative.
 func Rules() []Rule {
 	return slices.Concat(
-		fieldRules(), callRules(), identityRules(), clusterRules(), pipelineRules(), heartbeatRules(),
-		snapshotRules(), bufferRules(), peerRules(), closeRules(), untrustedPeerRules(), largeRules())
+		reopenRules(), fieldRules(), callRules(), identityRules(), clusterRules(), pipelineRules(), heartbeatRules(),
+		snapshotRules(), bufferRules(), peerRules(), closeRules(), untrustedPeerRules(), tlsRules(), largeRules())
 }
 
 // patience is the time limit for a check. Only a hang, or a transport whose timeout for
@@ -87,6 +91,7 @@ func (r Rule) limit(usual time.Duration) time.Duration {
 
 func (r Rule) within(patience time.Duration, bind func() string, open rafttransport.Opener) error {
 	l := newLab(patience, bind, open)
+	l.ofRaft = r.OfRaft()
 	checked := make(chan error, 1)
 	own := track(func() {
 		go func() {
@@ -124,12 +129,26 @@ func panicError(p any) error {
 }
 
 func hangError(patience time.Duration, stacks string) error {
-	return fmt.Errorf("the check hangs: still blocked after %v%s\n%s", patience, kit.InFunction(stacks), stacks)
+	return fmt.Errorf("%w: still blocked after %v%s\n%s", errHangs, patience, kit.InFunction(stacks), stacks)
 }
+
+// errHangs indicates a check that reached its time limit.
+var errHangs = errors.New("the check hangs")
+
+// stops reports whether err, from checking r, would make every other rule wait for its limit.
+func (r Rule) stops(err error) bool { return r.Name == reopenRule && errors.Is(err, errHangs) }
+
+// unchecked explains the rules that follow one that stops the run.
+const unchecked = "not checked, because the transport hangs when it is closed or opened again"
 
 // Run checks a transport against every rule, each in a subtest named after the rule.
 // Nodes listen on 127.0.0.1. Subtests run in parallel, and those that only wait for the
 // transport's own deadline all start at once.
+//
+// The rules that Raft relies on fail the test, and so do those about TLS. Advice that the
+// transport does not follow is reported as a skipped subtest, which go test -v shows;
+// [RunWith] can enforce it. If Open or Close hangs, the test fails once and skips the
+// other rules.
 //
 // The transport runs in child processes, which are this test binary re-executed with
 // -test.run for one subtest. A transport that panics or deadlocks therefore fails only
@@ -137,7 +156,7 @@ func hangError(patience time.Duration, stacks string) error {
 // child. With -cover, and on Windows, everything runs in one process.
 func Run(t *testing.T, open rafttransport.Opener) {
 	t.Helper()
-	RunAt(t, new(ports).next, open)
+	RunWith(t, open, Options{})
 }
 
 // RuleLimitEnv sets the time limit for one rule, such as 10s; the default is 30s. On an
@@ -152,8 +171,27 @@ const usualLimit = 30 * time.Second
 // called from several goroutines at once.
 func RunAt(t *testing.T, bind func() string, open rafttransport.Opener) {
 	t.Helper()
+	RunWith(t, open, Options{Bind: bind})
+}
+
+// Options are the settings of [RunWith]. The zero value is what [Run] uses.
+type Options struct {
+	// Strict fails the test for advice too. Use it for a transport written for keyval.
+	Strict bool
+
+	// Bind generates addresses, as in [RunAt]. Nil means ports on 127.0.0.1.
+	Bind func() string
+}
+
+// RunWith is Run with options.
+func RunWith(t *testing.T, open rafttransport.Opener, o Options) {
+	t.Helper()
 	limit := kit.RuleLimit(t, RuleLimitEnv, usualLimit)
-	s := subject{bind: bind, open: open}
+	s := subject{bind: o.Bind, open: open}
+	if s.bind == nil {
+		s.bind = new(ports).next
+	}
+	stopped := false
 	processes := &children{subject: s}
 	t.Cleanup(func() {
 		if err := processes.close(); err != nil {
@@ -168,6 +206,9 @@ func RunAt(t *testing.T, bind func() string, open rafttransport.Opener) {
 				}
 				return // this child is for another call or test
 			}
+			if stopped {
+				t.Skip(unchecked)
+			}
 			checked := make(chan error, 1)
 			check := func() {
 				checked <- processes.check(kit.LaunchTest(t.Name()), order{Rule: r.Name, Limit: r.limit(limit)})
@@ -175,12 +216,21 @@ func RunAt(t *testing.T, bind func() string, open rafttransport.Opener) {
 			if r.waits {
 				go check()
 			}
-			t.Parallel()
+			if r.Name != reopenRule { // the others wait for its result
+				t.Parallel()
+			}
 			if !r.waits {
 				check()
 			}
-			if err := <-checked; err != nil && !errors.Is(err, errLacks) {
+			switch err := <-checked; {
+			case err == nil || errors.Is(err, errLacks):
+			case r.stops(err):
+				stopped = true
+				t.Errorf("the remaining rules cannot be checked: %s: %v", r.Says, err)
+			case r.OfRaft() || r.secures || o.Strict:
 				t.Error(r.broken(err))
+			default:
+				t.Skipf("advice, which Raft does not rely on: %s: %v", r.Says, err)
 			}
 		})
 	}
@@ -196,11 +246,15 @@ type Verdict struct {
 
 	// Broken says what is wrong, in one line. It is empty if the rule is kept.
 	Broken string
+
+	// Unchecked is true if the survey stopped before this rule. Broken then says why.
+	Unchecked bool
 }
 
 // Survey checks a transport against every rule outside a test, and returns the verdicts
 // in the order of [Rules]. Each rule may take up to limit. If told is not nil, it
-// receives each verdict as soon as it is known, one at a time.
+// receives each verdict as soon as it is known, one at a time. If Open or Close hangs, the
+// rules after the first are not checked.
 //
 // The transport runs in child processes, which re-execute this program with the same
 // arguments. Each child must reach the call for the contestant of the same name, and does
@@ -222,13 +276,22 @@ func Survey(c Contestant, limit time.Duration, told func(Verdict)) ([]Verdict, e
 	var all sync.WaitGroup
 	const together = 6 // a hung check uses no CPU
 	slots := make(chan struct{}, together)
+	stopped := false
 	for i, r := range Rules() {
+		if stopped {
+			verdicts[i] = Verdict{Rule: r, Broken: unchecked, Unchecked: true}
+			continue
+		}
 		all.Go(func() {
 			if !r.waits {
 				slots <- struct{}{}
 				defer func() { <-slots }()
 			}
-			v := judged(r, processes.check(kit.Launch{ID: c.Name, Args: os.Args[1:]}, order{Rule: r.Name, Limit: r.limit(limit)}))
+			err := processes.check(kit.Launch{ID: c.Name, Args: os.Args[1:]}, order{Rule: r.Name, Limit: r.limit(limit)})
+			if r.stops(err) {
+				stopped = true
+			}
+			v := judged(r, err)
 			telling.Lock()
 			defer telling.Unlock()
 			verdicts[i] = v
@@ -236,6 +299,9 @@ func Survey(c Contestant, limit time.Duration, told func(Verdict)) ([]Verdict, e
 				told(v)
 			}
 		})
+		if r.Name == reopenRule {
+			all.Wait()
+		}
 	}
 	all.Wait()
 	return verdicts, processes.close()

@@ -12,10 +12,10 @@ import (
 // bufferRules cover memory ownership. In-process transports break them most easily.
 func bufferRules() []Rule {
 	return []Rule{
-		{Name: "request-not-kept", Says: "a received request does not change when the sender reuses its own", Relies: "replication.go:replicateTo", check: requestNotKept},
-		{Name: "request-not-lent", Says: "modifying a received request does not affect the sender's, which shares entries with its log", Relies: "log_cache.go:GetLog", check: requestNotLent},
-		{Name: "answer-not-lent", Says: "modifying a received response does not affect the responder's copy", Relies: "raft.go:getRPCHeader", check: answerNotLent},
-		{Name: "snapshot-released", Says: "the snapshot's reader is not used after InstallSnapshot returns, because Raft closes it", Relies: "replication.go:sendLatestSnapshot", check: snapshotReleased},
+		{Name: "request-not-kept", Says: "a received request does not change when the sender reuses its own", Relies: promised, check: requestNotKept},
+		{Name: "request-not-lent", Says: "modifying a received request does not affect the sender's, which shares entries with its log", Relies: promised, check: requestNotLent},
+		{Name: "answer-not-lent", Says: "modifying a received response does not affect the responder's copy", Relies: promised, check: answerNotLent},
+		{Name: "snapshot-released", Says: "the snapshot's reader is not used after InstallSnapshot returns, because Raft closes it", Relies: promised, check: snapshotReleased},
 	}
 }
 

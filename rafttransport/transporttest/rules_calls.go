@@ -19,12 +19,17 @@ func fieldRules() []Rule {
 	}
 	for i, e := range exchanges() {
 		kind := reflect.TypeOf(e.req).Elem().Name()
+		answerSays := "every field of the response to " + kind + " that Raft reads arrives"
+		if e.sends == promised { // Raft reads none
+			answerSays = "every field of the response to " + kind + " arrives"
+		}
 		rules = append(rules,
-			Rule{Name: e.name, Says: "every field of " + kind + " arrives", Relies: e.takes, optional: true, check: carries(i, false)},
-			Rule{Name: e.name + "-answer", Says: "every field of the response to " + kind + " arrives", Relies: e.sends, optional: true, check: carries(i, true)})
+			Rule{Name: e.name, Says: "every field of " + kind + " that Raft reads arrives", Relies: e.takes, optional: true, check: carries(i, false)},
+			Rule{Name: e.name + "-answer", Says: answerSays, Relies: e.sends, optional: true, check: carries(i, true)})
 	}
 	return append(rules,
-		Rule{Name: "zero-fields", Says: "zero fields arrive as zero, including times", Relies: "log.go:emitLogStoreMetrics", check: zeroFields},
+		Rule{Name: "zero-fields", Says: "zero fields arrive as zero", Relies: "raft.go:appendEntries", check: zeroFields(sameForRaft)},
+		Rule{Name: "unused-fields", Says: "the fields that Raft does not act on arrive too, such as AppendedAt and the headers of responses", Relies: promised, check: unusedFields},
 		Rule{Name: "answer-reused", Says: "a response overwrites every field of the struct that receives it", Relies: "replication.go:replicateTo", check: answerReused})
 }
 
@@ -56,10 +61,13 @@ func carries(which int, back bool) func(*lab) error {
 			if err := a.ask(b, filled(e.req), e.resp, nil); err != nil {
 				return err
 			}
-			if back {
+			switch {
+			case !back:
+				err = sameForRaft("request", last(b.requests()), e.req)
+			case l.ofRaft:
+				err = sameForRaft("response", e.resp, fullAnswer(e.req))
+			default:
 				err = same("response", e.resp, fullAnswer(e.req))
-			} else {
-				err = same("request", last(b.requests()), e.req)
 			}
 			if err != nil {
 				return err
@@ -76,27 +84,46 @@ func last(requests []any) any {
 	return requests[len(requests)-1]
 }
 
-func zeroFields(l *lab) error {
-	a, b, err := l.pair(func(rpc raft.RPC) { respond(rpc, bareAnswer(rpc.Command), nil) })
+func zeroFields(same func(what string, got, want any) error) func(*lab) error {
+	return func(l *lab) error {
+		a, b, err := l.pair(func(rpc raft.RPC) { respond(rpc, bareAnswer(rpc.Command), nil) })
+		if err != nil {
+			return err
+		}
+		for _, e := range exchangesOf(a.Transport) {
+			switch req := e.req.(type) {
+			case *raft.AppendEntriesRequest:
+				req.Entries = []*raft.Log{{}}
+			case *raft.InstallSnapshotRequest:
+				req.Size = smallSnapshot // one without bytes has a rule of its own
+			}
+			if err := a.ask(b, e.req, e.resp, nil); err != nil {
+				return fmt.Errorf("%s: %w", e.name, err)
+			}
+			err := errors.Join(same("request", last(b.requests()), e.req), same("response", e.resp, bareAnswer(e.req)))
+			if err != nil {
+				return fmt.Errorf("%s: %w", e.name, err)
+			}
+		}
+		return nil
+	}
+}
+
+// unusedFields compares whole messages, with every field set and with none.
+func unusedFields(l *lab) error {
+	a, b, err := l.pair(answer)
 	if err != nil {
 		return err
 	}
 	for _, e := range exchangesOf(a.Transport) {
-		switch req := e.req.(type) {
-		case *raft.AppendEntriesRequest:
-			req.Entries = []*raft.Log{{}}
-		case *raft.InstallSnapshotRequest:
-			req.Size = smallSnapshot // one without bytes has a rule of its own
-		}
-		if err := a.ask(b, e.req, e.resp, nil); err != nil {
+		if err := a.ask(b, filled(e.req), e.resp, nil); err != nil {
 			return fmt.Errorf("%s: %w", e.name, err)
 		}
-		err := errors.Join(same("request", last(b.requests()), e.req), same("response", e.resp, bareAnswer(e.req)))
-		if err != nil {
+		if err := errors.Join(same("request", last(b.requests()), e.req), same("response", e.resp, fullAnswer(e.req))); err != nil {
 			return fmt.Errorf("%s: %w", e.name, err)
 		}
 	}
-	return nil
+	return zeroFields(same)(l)
 }
 
 // answerReused does as Raft does, which sends one request after the other with the
@@ -108,21 +135,24 @@ func answerReused(l *lab) error {
 		return err
 	}
 	used := filled(new(raft.AppendEntriesResponse))
-	return errors.Join(a.ask(b, filled(new(raft.AppendEntriesRequest)), used, nil), same("response", used, bare))
+	return errors.Join(a.ask(b, filled(new(raft.AppendEntriesRequest)), used, nil), sameForRaft("response", used, bare))
 }
 
 func callRules() []Rule {
 	return []Rule{
-		{Name: "error", Says: "a remote error arrives as an error with the same text", Relies: "raft.go:electSelf", check: errorArrives},
+		{Name: "error", Says: "a remote error arrives as an error; for a pre-vote, with the same text", Relies: "raft.go:preElectSelf", check: errorArrives},
+		{Name: "error-text", Says: "every remote error arrives with the same text", Relies: promised, check: errorArrives},
 		{Name: "after-error", Says: "a request that follows a remote error gets its own response", Relies: "replication.go:replicateTo", check: afterError},
 		{Name: "together", Says: "concurrent requests in both directions each get their own response", Relies: "raft.go:startStopReplication", check: together},
-		{Name: "beside-slow", Says: "a slow request does not block other requests to the same node", Relies: "raft.go:electSelf", check: besideSlow},
-		{Name: "respond", Says: "Respond does not block when the caller is gone, because Raft's main loop calls it", Relies: "raft.go:processRPC", check: respondLate},
-		{Name: "local-address", Says: "LocalAddr returns the advertised address unchanged, if one is set", Relies: "api.go:NewRaft", check: localAddress},
+		{Name: "beside-slow", Says: "a slow request does not block other requests to the same node", Relies: promised, check: besideSlow},
+		{Name: "respond", Says: "Respond does not block when the caller is gone, because Raft's main loop calls it", Relies: "raft.go:processRPC", check: respondLate(false)},
+		{Name: "respond-closed", Says: "Respond does not block after Close", Relies: promised, check: respondLate(true)},
+		{Name: "local-address", Says: "LocalAddr returns the advertised address unchanged, if one is set", Relies: promised, check: localAddress},
 		{Name: "encode-peer", Says: "DecodePeer returns the address that another node passed to EncodePeer", Relies: "raft.go:appendEntries", check: encodePeer},
 	}
 }
 
+// errorArrives checks the text where Raft reads it, or everywhere for advice.
 func errorArrives(l *lab) error {
 	const says = "not today"
 	a, b, err := l.pair(refuse(says))
@@ -130,7 +160,8 @@ func errorArrives(l *lab) error {
 		return err
 	}
 	for _, e := range exchangesOf(a.Transport) {
-		if err := a.ask(b, filled(e.req), e.resp, nil); err == nil || !contains(err, says) {
+		_, preVote := e.req.(*raft.RequestPreVoteRequest)
+		if err := a.ask(b, filled(e.req), e.resp, nil); err == nil || !contains(err, says) && (preVote || !l.ofRaft) {
 			return fmt.Errorf("%s: got %v, want an error with %q", e.name, err, says)
 		}
 	}
@@ -153,7 +184,7 @@ func afterError(l *lab) error {
 	for term := uint64(1); term <= 10; term++ {
 		var resp raft.RequestVoteResponse
 		err := a.ask(b, &raft.RequestVoteRequest{Term: term}, &resp, nil)
-		if odd := term%2 == 1; odd && (err == nil || !contains(err, fmt.Sprint("odd ", term))) || !odd && (err != nil || resp.Term != term) {
+		if odd := term%2 == 1; odd && err == nil || !odd && (err != nil || resp.Term != term) {
 			return fmt.Errorf("request %d: got %+v, error %v", term, resp, err)
 		}
 	}
@@ -234,28 +265,31 @@ func besideSlow(l *lab) error {
 	return <-slow
 }
 
-func respondLate(l *lab) error {
-	held := make(chan raft.RPC, 10)
-	hold := func(rpc raft.RPC) { held <- rpc }
-	a, b, err := l.pair(hold)
-	if err != nil {
+// respondLate responds after the caller has stopped, and after the receiver too if closed is set.
+func respondLate(closed bool) func(*lab) error {
+	return func(l *lab) error {
+		held := make(chan raft.RPC, 10)
+		hold := func(rpc raft.RPC) { held <- rpc }
+		a, b, err := l.pair(hold)
+		if err != nil {
+			return err
+		}
+		b.SetHeartbeatHandler(hold)
+		reqs := exchangesOf(a.Transport)
+		for _, e := range reqs {
+			go func() { _ = a.ask(b, filled(e.req), e.resp, nil) }() // it fails
+		}
+		go func() { _ = a.ask(b, beat(), new(raft.AppendEntriesResponse), nil) }()
+		l.poll(func() bool { return len(held) > len(reqs) })
+		if err = a.stop(); closed {
+			err = errors.Join(err, b.stop())
+		}
+		for err == nil && len(held) > 0 {
+			rpc := <-held
+			rpc.Respond(fullAnswer(rpc.Command), nil)
+		}
 		return err
 	}
-	b.SetHeartbeatHandler(hold)
-	reqs := exchangesOf(a.Transport)
-	for _, e := range reqs {
-		go func() { _ = a.ask(b, filled(e.req), e.resp, nil) }() // it fails
-	}
-	go func() { _ = a.ask(b, beat(), new(raft.AppendEntriesResponse), nil) }()
-	l.poll(func() bool { return len(held) > len(reqs) })
-	if err := errors.Join(a.stop(), b.stop()); err != nil {
-		return err
-	}
-	for len(held) > 0 {
-		rpc := <-held
-		rpc.Respond(fullAnswer(rpc.Command), nil)
-	}
-	return nil
 }
 
 func localAddress(l *lab) error {

@@ -8,15 +8,47 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// reopenRule comes first, because every check opens and closes nodes. If it hangs, the other
+// rules are not checked.
+const reopenRule = "reopen"
+
+func reopenRules() []Rule {
+	return []Rule{{Name: reopenRule, Says: "Close returns, and releases the address for the next Open", Relies: promised, check: reopen}}
+}
+
+// reopen closes two nodes that are connected, and opens one of them again.
+func reopen(l *lab) error {
+	a, b, err := l.pair(answer)
+	if err != nil {
+		return err
+	}
+	asked := make(chan struct{})
+	go func() {
+		defer close(asked)
+		_ = a.ask(b, new(raft.RequestVoteRequest), new(raft.RequestVoteResponse), nil) // other rules check it
+	}()
+	select {
+	case <-asked:
+	case <-time.After(l.patience / 4):
+	}
+	stopped := make(chan error, 1)
+	go func() { stopped <- a.stop() }()
+	if err := errors.Join(b.stop(), <-stopped); err != nil {
+		return err
+	}
+	_, err = l.start(b.config, nil)
+	return err
+}
+
+// closeRules are advice: Raft closes a transport only after its own goroutines have ended.
 func closeRules() []Rule {
-	const shuts = "api.go:Shutdown"
 	return []Rule{
 		{Name: "close-twice", Says: "Close can be called twice", Relies: promised, check: closeTwice},
 		{Name: "after-close", Says: "requests after Close fail", Relies: promised, check: afterClose},
-		{Name: "close-calls", Says: "Close aborts this node's pending requests", Relies: shuts, check: closeEnds(func(a, b *node) (first, second *node) { return a, b })},
-		{Name: "close-callers", Says: "Close aborts other nodes' pending requests to this node", Relies: shuts, check: closeEnds(func(a, b *node) (first, second *node) { return b, a })},
+		{Name: "close-calls", Says: "Close aborts this node's pending requests", Relies: promised, check: closeEnds(func(a, b *node) (first, second *node) { return a, b })},
+		{Name: "close-callers", Says: "Close aborts other nodes' pending requests to this node", Relies: promised, check: closeEnds(func(a, b *node) (first, second *node) { return b, a })},
 		{Name: "close-pipeline", Says: "Close fails unanswered pipelined requests", Relies: promised, optional: true, check: closePipeline},
-		{Name: "close-consumer", Says: "Close leaves the Consumer channel open; Raft would spin on a closed one", Relies: "raft.go:runFollower", check: closeConsumer},
+		{Name: "close-consumer", Says: "Close leaves the Consumer channel open; a Raft that still runs would spin on a closed one", Relies: promised, check: closeConsumer},
 		{Name: "close-goroutines", Says: "Close leaves no goroutines running", Relies: promised, check: closeGoroutines},
 	}
 }
@@ -101,7 +133,7 @@ func closeConsumer(l *lab) error {
 		return err
 	}
 	select {
-	case rpc, open := <-a.Consumer():
+	case rpc, open := <-a.rpcs:
 		return fmt.Errorf("received %+v from Consumer (channel open: %t)", rpc, open)
 	default:
 		return nil

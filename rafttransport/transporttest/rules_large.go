@@ -10,10 +10,10 @@ import (
 
 // largeRules are the last, since they take the longest.
 func largeRules() []Rule {
-	const takes, sends = "raft.go:installSnapshot", "replication.go:sendLatestSnapshot"
+	const takes = "raft.go:installSnapshot"
 	return []Rule{
 		{Name: "large-batch", Says: "a request with 64 entries of 128 KiB arrives intact", Relies: "replication.go:setNewLogs", check: largeBatch},
-		{Name: "snapshot-refused", Says: "an early response aborts a snapshot transfer", Relies: sends, check: snapshotRefused},
+		{Name: "snapshot-refused", Says: "an early response aborts a snapshot transfer", Relies: promised, check: snapshotRefused},
 		{Name: "snapshot-large", Says: "a 64 MiB snapshot arrives intact", Relies: takes, check: snapshot(64<<20, plain)},
 	}
 }

@@ -157,14 +157,15 @@ func noCluster(l *lab) error {
 	return errors.Join(wantEcho(home, fresh, 1), wantEcho(fresh, home, 2))
 }
 
-// peerRules cover nodes that stop and restart.
+// peerRules cover nodes that stop and restart. A request to a stopped node may fail only at
+// the transport's deadline.
 func peerRules() []Rule {
 	const sends = "replication.go:replicateTo"
 	return []Rule{
-		{Name: "nobody", Says: "a request to an address with no listener fails", Relies: sends, check: nobody},
-		{Name: "restart", Says: "a node is reachable after it restarts at the same address", Relies: sends, check: comesBack(func(*rafttransport.Config) {})},
-		{Name: "moved", Says: "a node is reachable after it restarts at a new address", Relies: sends, check: comesBack(func(c *rafttransport.Config) { c.Bind = "" })},
-		{Name: "deadline", Says: "an unanswered request of any kind fails within a minute", Relies: sends, waits: true, check: deadline},
+		{Name: "nobody", Says: "a request to an address with no listener fails", Relies: sends, waits: true, check: nobody},
+		{Name: "restart", Says: "a node is reachable after it restarts at the same address", Relies: sends, waits: true, check: comesBack(func(*rafttransport.Config) {})},
+		{Name: "moved", Says: "a node is reachable after it restarts at a new address", Relies: sends, waits: true, check: comesBack(func(c *rafttransport.Config) { c.Bind = "" })},
+		{Name: "deadline", Says: "an unanswered request of any kind fails within a minute", Relies: "state.go:waitShutdown", waits: true, check: deadline},
 	}
 }
 
@@ -185,12 +186,7 @@ func nobody(l *lab) error {
 	if err := b.stop(); err != nil {
 		return err
 	}
-	for _, e := range exchangesOf(a.Transport) {
-		if err := a.ask(b, filled(e.req), e.resp, nil); err == nil {
-			return fmt.Errorf("%s: got no error", e.name)
-		}
-	}
-	return nil
+	return wantFailures(a, b)
 }
 
 // again uses n, stops it and starts it with another configuration. It is asked for
@@ -224,25 +220,25 @@ func comesBack(change func(*rafttransport.Config)) func(*lab) error {
 	}
 }
 
-// deadline sends every kind of request at once, so that their timeouts overlap.
 func deadline(l *lab) error {
 	a, b, err := l.pair(unanswered)
 	if err != nil {
 		return err
 	}
+	return wantFailures(a, b)
+}
+
+// wantFailures sends every kind of request at once, so that their timeouts overlap.
+func wantFailures(a, b *node) error {
 	exchanges := exchangesOf(a.Transport)
-	errs := make([]error, 1+len(exchanges))
+	errs := make([]error, len(exchanges))
 	var calls sync.WaitGroup
-	wantFailure := func(i int, name string, call func() error) {
+	for i, e := range exchanges {
 		calls.Go(func() {
-			if call() == nil {
-				errs[i] = fmt.Errorf("%s: got no error for an unanswered request", name)
+			if a.ask(b, filled(e.req), e.resp, nil) == nil {
+				errs[i] = fmt.Errorf("%s: got no error for an unanswered request", e.name)
 			}
 		})
-	}
-	wantFailure(0, "pipeline", func() error { return pipelineTo(a, b.id, b.LocalAddr()) })
-	for i, e := range exchanges {
-		wantFailure(1+i, e.name, func() error { return a.ask(b, filled(e.req), e.resp, nil) })
 	}
 	calls.Wait()
 	return errors.Join(errs...)
@@ -254,7 +250,7 @@ func untrustedPeerRules() []Rule {
 	return []Rule{
 		{Name: "strangers", Says: "a client that does not speak the protocol is disconnected without affecting other nodes", Relies: promised, optional: true, check: untrustedPeers},
 		{Name: "stranger-silent", Says: "a client that sends nothing is disconnected within a minute without affecting other nodes", Relies: promised, waits: true, optional: true, check: silentPeer},
-		{Name: "listener-silent", Says: "a request to a listener that never responds fails within a minute", Relies: "replication.go:replicateTo", waits: true, optional: true, check: listenerSilent},
+		{Name: "listener-silent", Says: "a request to a listener that never responds fails within a minute", Relies: "state.go:waitShutdown", waits: true, optional: true, check: listenerSilent},
 	}
 }
 

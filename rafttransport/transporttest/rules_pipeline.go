@@ -13,16 +13,18 @@ import (
 func pipelineRules() []Rule {
 	const decodes, sends = "replication.go:pipelineDecode", "replication.go:pipelineSend"
 	return []Rule{
-		{Name: "pipeline", Says: "opening a pipeline succeeds or returns raft.ErrPipelineReplicationNotSupported, unwrapped", Relies: "replication.go:replicate", check: pipelineOpens},
-		{Name: "pipeline-fields", Says: "a pipelined request and its response arrive with every field", Relies: sends, optional: true, check: pipelineFields},
-		{Name: "pipeline-order", Says: "pipelined requests are delivered in the order they were sent", Relies: "raft.go:appendEntries", optional: true, check: pipelineOrder},
-		{Name: "pipeline-answers", Says: "pipelined responses arrive in order, each with its request and start time", Relies: decodes, optional: true, check: pipelineAnswers},
-		{Name: "pipeline-error", Says: "a remote error is returned by the request's future", Relies: decodes, optional: true, check: pipelineError},
-		{Name: "pipeline-bounded", Says: "a pipeline blocks the sender before 4096 requests are unanswered", Relies: sends, optional: true, check: pipelineBounded},
-		{Name: "pipeline-deserted", Says: "a sender does not block forever when pipeline responses are not being read", Relies: "replication.go:pipelineReplicate", optional: true, check: pipelineDeserted},
-		{Name: "pipeline-close", Says: "closing a pipeline unblocks its sender", Relies: "replication.go:pipelineReplicate", optional: true, check: pipelineClose},
-		{Name: "pipeline-peer-gone", Says: "pipelined requests to a node that stops fail, and none reports success", Relies: decodes, optional: true, check: pipelinePeerGone},
-		{Name: "pipeline-deadline", Says: "an unanswered pipelined request completes within a minute and does not report success", Relies: decodes, waits: true, optional: true, check: pipelineDeadline},
+		{Name: "pipeline", Says: "opening a pipeline succeeds or returns raft.ErrPipelineReplicationNotSupported, unwrapped", Relies: promised, check: pipelineOpens},
+		{Name: "pipeline-fields", Says: "a pipelined request and its response arrive with every field that Raft reads", Relies: sends, optional: true, check: pipelineFields(sameForRaft)},
+		{Name: "pipeline-unused-fields", Says: "the fields that Raft does not act on arrive through a pipeline too", Relies: promised, optional: true, check: pipelineFields(same)},
+		{Name: "pipeline-order", Says: "pipelined requests are delivered and answered in the order they were sent, and report their start time", Relies: promised, optional: true, check: pipelineOrder},
+		{Name: "pipeline-answers", Says: "each pipelined response comes back once, with its request", Relies: decodes, optional: true, check: pipelineAnswers},
+		{Name: "pipeline-error", Says: "a pipelined request's future returns a remote error, and an error if the peer stops", Relies: promised, optional: true, check: pipelineError},
+		{Name: "pipeline-bounded", Says: "a pipeline blocks the sender before 4096 requests are unanswered", Relies: promised, optional: true, check: pipelineBounded},
+		{Name: "pipeline-deserted", Says: "a sender can send 8 more requests after Raft has stopped reading a pipeline's responses", Relies: "replication.go:pipelineReplicate", optional: true, check: pipelineDeserted(8)},
+		{Name: "pipeline-unread", Says: "a sender never blocks because a pipeline's responses are not being read", Relies: promised, optional: true, check: pipelineDeserted(manyRequests)},
+		{Name: "pipeline-close", Says: "closing a pipeline unblocks its sender", Relies: promised, optional: true, check: pipelineClose},
+		{Name: "pipeline-peer-gone", Says: "a pipeline to a node that stops fails, and reports no success", Relies: decodes, optional: true, check: pipelinePeerGone},
+		{Name: "pipeline-deadline", Says: "a pipeline whose requests are not answered fails within a minute, and reports no success", Relies: decodes, waits: true, optional: true, check: pipelineDeadline},
 	}
 }
 
@@ -41,7 +43,11 @@ func (n *node) pipe(to *node, do func(raft.AppendPipeline) error) error {
 	if err != nil {
 		return fmt.Errorf("open a pipeline: %w", err)
 	}
-	return errors.Join(do(p), p.Close())
+	err = do(p)
+	if closing := p.Close(); !n.lab.ofRaft {
+		err = errors.Join(err, closing)
+	}
+	return err
 }
 
 // pipelines reports whether a pipeline opens between two fresh nodes.
@@ -90,22 +96,25 @@ func pipelineOpens(l *lab) error {
 	return errors.Join(pipelineOne(p), p.Close())
 }
 
-func pipelineFields(l *lab) error {
-	a, b, err := l.pair(answer)
-	if err != nil {
-		return err
-	}
-	return a.pipe(b, func(p raft.AppendPipeline) error {
-		req, resp := filled(new(raft.AppendEntriesRequest)), new(raft.AppendEntriesResponse)
-		f, err := p.AppendEntries(req, resp)
+func pipelineFields(same func(what string, got, want any) error) func(*lab) error {
+	return func(l *lab) error {
+		a, b, err := l.pair(answer)
 		if err != nil {
 			return err
 		}
-		if err := f.Error(); err != nil {
-			return err
-		}
-		return errors.Join(same("request", last(b.requests()), req), same("response", f.Response(), fullAnswer(req)))
-	})
+		return a.pipe(b, func(p raft.AppendPipeline) error {
+			req, responses := filled(new(raft.AppendEntriesRequest)), p.Consumer()
+			if _, err := p.AppendEntries(req, new(raft.AppendEntriesResponse)); err != nil {
+				return err
+			}
+			select {
+			case f := <-responses:
+				return errors.Join(f.Error(), same("request", last(b.requests()), req), same("response", f.Response(), fullAnswer(req)))
+			case <-l.over: // the check has timed out
+				return nil
+			}
+		})
+	}
 }
 
 // numbered is a request that says which it is, and is no heartbeat.
@@ -122,7 +131,7 @@ const manyRequests = 200
 // pipeMany sends many requests while judge is given the answers one by one.
 func pipeMany(a, b *node, judge func(i uint64, f raft.AppendFuture) error) error {
 	return a.pipe(b, func(p raft.AppendPipeline) error {
-		failed := make(chan error, 1)
+		responses, failed := p.Consumer(), make(chan error, 1)
 		go func() {
 			for i := range uint64(manyRequests) {
 				if _, err := p.AppendEntries(numbered(i+1), new(raft.AppendEntriesResponse)); err != nil {
@@ -133,7 +142,7 @@ func pipeMany(a, b *node, judge func(i uint64, f raft.AppendFuture) error) error
 		}()
 		for i := range uint64(manyRequests) {
 			select {
-			case f := <-p.Consumer():
+			case f := <-responses:
 				if err := judge(i+1, f); err != nil {
 					return err
 				}
@@ -152,7 +161,17 @@ func pipelineOrder(l *lab) error {
 	if err != nil {
 		return err
 	}
-	if err := pipeMany(a, b, func(_ uint64, f raft.AppendFuture) error { return f.Error() }); err != nil {
+	began := time.Now()
+	err = pipeMany(a, b, func(i uint64, f raft.AppendFuture) error {
+		if got := f.Request().PrevLogEntry; got != i {
+			return fmt.Errorf("request %d came back at position %d", got, i)
+		}
+		if at := f.Start(); at.Before(began) || at.After(time.Now()) {
+			return fmt.Errorf("request %d has the wrong start time %v", i, at)
+		}
+		return f.Error()
+	})
+	if err != nil {
 		return err
 	}
 	for i, req := range b.requests() {
@@ -168,17 +187,16 @@ func pipelineAnswers(l *lab) error {
 	if err != nil {
 		return err
 	}
-	began := time.Now()
+	seen := make(map[uint64]bool)
 	return pipeMany(a, b, func(i uint64, f raft.AppendFuture) error {
 		if err := f.Error(); err != nil {
 			return err
 		}
-		if req, resp := f.Request().PrevLogEntry, f.Response().LastLog; req != i || resp != i {
+		req, resp := f.Request().PrevLogEntry, f.Response().LastLog
+		if req != resp || seen[req] {
 			return fmt.Errorf("future %d has request %d and response %d", i, req, resp)
 		}
-		if at := f.Start(); at.Before(began) || at.After(time.Now()) {
-			return fmt.Errorf("request %d has the wrong start time %v", i, at)
-		}
+		seen[req] = true
 		return nil
 	})
 }
@@ -189,11 +207,25 @@ func pipelineError(l *lab) error {
 	if err != nil {
 		return err
 	}
-	return a.pipe(b, func(p raft.AppendPipeline) error {
+	err = a.pipe(b, func(p raft.AppendPipeline) error {
 		if err := pipelineOne(p); err == nil || !contains(err, says) {
 			return fmt.Errorf("got %v, want an error with %q", err, says)
 		}
 		return nil
+	})
+	if err != nil {
+		return err
+	}
+	gone, err := l.node("c", unanswered)
+	if err != nil {
+		return err
+	}
+	return a.pipe(gone, func(p raft.AppendPipeline) error {
+		f, err := p.AppendEntries(numbered(1), new(raft.AppendEntriesResponse))
+		if err = errors.Join(err, gone.stop()); err == nil && f.Error() == nil {
+			err = errors.New("got no error for a request to a node that stopped")
+		}
+		return err
 	})
 }
 
@@ -250,10 +282,10 @@ func pipelineBounded(l *lab) error {
 		}
 		stop.Store(true)
 		close(release)
-		over := false
+		responses, over := p.Consumer(), false
 		for answered := int64(0); !over || answered < taken.Load(); {
 			select {
-			case f := <-p.Consumer():
+			case f := <-responses:
 				answered++
 				if err := f.Error(); err != nil {
 					return fmt.Errorf("response %d: %w", answered, err)
@@ -271,17 +303,20 @@ func pipelineBounded(l *lab) error {
 	})
 }
 
-// pipelineDeserted is what happens when Raft's reader of answers stops at one that
-// is no success while its sender is in the middle of a request.
-func pipelineDeserted(l *lab) error {
-	a, b, err := l.pair(answerNumber)
-	if err != nil {
-		return err
+// pipelineDeserted is what happens when Raft's reader of responses stops at one that is no
+// success. The sender notices that only between requests, and even then may choose to send
+// another, so a few more follow.
+func pipelineDeserted(requests int64) func(*lab) error {
+	return func(l *lab) error {
+		a, b, err := l.pair(answerNumber)
+		if err != nil {
+			return err
+		}
+		return a.pipe(b, func(p raft.AppendPipeline) error {
+			_ = flood(p, requests, new(atomic.Int64), new(atomic.Bool)) // it may fail, but not wait forever
+			return nil
+		})
 	}
-	return a.pipe(b, func(p raft.AppendPipeline) error {
-		_ = flood(p, manyRequests, new(atomic.Int64), new(atomic.Bool)) // it may fail, but not wait forever
-		return nil
-	})
 }
 
 // unanswered drops a request.
@@ -312,41 +347,55 @@ func pipelinePeerGone(l *lab) error {
 	if err != nil {
 		return err
 	}
-	return a.pipe(b, func(p raft.AppendPipeline) error {
-		f, err := p.AppendEntries(numbered(1), new(raft.AppendEntriesResponse))
-		if err != nil {
-			return err
-		}
-		if err := b.stop(); err != nil {
-			return err
-		}
-		if err := f.Error(); err == nil {
-			return errors.New("got no error")
-		}
-		if f.Response().Success { // Raft looks at nothing else
-			return errors.New("the response reports success")
-		}
-		return nil
-	})
+	return a.pipe(b, func(p raft.AppendPipeline) error { return l.pipelineFails(p, b.stop) })
 }
 
-// pipelineDeadline waits as Raft does: for what is handed back, without a bound.
 func pipelineDeadline(l *lab) error {
 	a, b, err := l.pair(unanswered)
 	if err != nil {
 		return err
 	}
-	return a.pipe(b, func(p raft.AppendPipeline) error {
-		if _, err := p.AppendEntries(numbered(1), new(raft.AppendEntriesResponse)); err != nil {
-			return err
-		}
-		select {
-		case f := <-p.Consumer():
-			if f.Response().Success {
-				return errors.New("the response reports success")
+	return a.pipe(b, func(p raft.AppendPipeline) error { return l.pipelineFails(p, func() error { return nil }) })
+}
+
+// pipelineFails sends a request that gets no answer, calls then, and waits as Raft does: it
+// keeps sending until that fails or a future comes back, and reads only the future's response.
+func (l *lab) pipelineFails(p raft.AppendPipeline, then func() error) error {
+	const pause = time.Second
+	responses := p.Consumer()
+	if _, err := p.AppendEntries(numbered(1), new(raft.AppendEntriesResponse)); err != nil {
+		return err
+	}
+	if err := then(); err != nil {
+		return err
+	}
+	stop, stopped := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(stopped)
+		for i := uint64(2); ; i++ {
+			select {
+			case <-stop:
+				return
+			case <-time.After(pause):
 			}
-		case <-l.over: // the check hangs
+			if _, err := p.AppendEntries(numbered(i), new(raft.AppendEntriesResponse)); err != nil {
+				return
+			}
 		}
-		return nil
-	})
+	}()
+	var err error
+	select {
+	case f := <-responses:
+		if f.Response().Success {
+			err = errors.New("the response reports success")
+		}
+	case <-stopped:
+	case <-l.over: // the check hangs
+	}
+	close(stop)
+	select { // Raft does not close a pipeline while it sends
+	case <-stopped:
+	case <-time.After(pause): // pipeline-deserted is about that
+	}
+	return err
 }

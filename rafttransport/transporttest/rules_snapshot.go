@@ -8,8 +8,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing/iotest"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -22,10 +22,10 @@ func snapshotRules() []Rule {
 		{Name: "snapshot-short-reads", Says: "a snapshot arrives intact when its reader returns short reads", Relies: sends, check: snapshot(500, iotest.OneByteReader)},
 		{Name: "snapshot-eof-with-data", Says: "a snapshot arrives intact when its reader returns the last bytes together with io.EOF", Relies: sends, check: snapshot(1<<20+1, iotest.DataErrReader)},
 		{Name: "snapshot-size", Says: "the sender reads at most Size bytes, and the receiver gets io.EOF after them", Relies: promised, check: snapshotSize},
-		{Name: "snapshot-streamed", Says: "snapshots are streamed, because they may be larger than memory", Relies: takes, check: snapshotStreamed},
-		{Name: "snapshot-closed", Says: "Close unblocks the receiver of a stalled snapshot", Relies: takes, check: snapshotClosed},
-		{Name: "snapshot-fails", Says: "an error from the snapshot's reader is returned, and the receiver does not get a complete snapshot", Relies: takes, check: snapshotCut(iotest.ErrReader(errors.New("the disk is gone")), "the disk is gone")},
-		{Name: "snapshot-ends-early", Says: "a snapshot shorter than Size fails on both sides", Relies: takes, check: snapshotCut(iotest.ErrReader(io.EOF), "")},
+		{Name: "snapshot-streamed", Says: "snapshots are streamed, because they may be larger than memory", Relies: "transport.go:Transport", check: snapshotStreamed},
+		{Name: "snapshot-closed", Says: "Close unblocks the receiver of a stalled snapshot", Relies: promised, check: snapshotClosed},
+		{Name: "snapshot-ends-early", Says: "a snapshot whose reader ends before Size does not arrive as a complete one", Relies: takes, check: snapshotEndsEarly},
+		{Name: "snapshot-fails", Says: "the sender gets an error if the snapshot's reader fails or ends early, with the reader's text", Relies: promised, check: snapshotFails},
 	}
 }
 
@@ -175,29 +175,63 @@ func snapshotClosed(l *lab) error {
 	return nil
 }
 
-// snapshotCut sends a snapshot of which only the first half can be read.
-func snapshotCut(rest io.Reader, want string) func(*lab) error {
-	return func(l *lab) error {
-		const size = 2 << 20
-		var whole atomic.Bool
-		a, b, err := l.pair(func(rpc raft.RPC) {
-			n, err := io.Copy(io.Discard, rpc.Reader)
-			whole.Store(err == nil && n == size)
-			rpc.Respond(&raft.InstallSnapshotResponse{}, err)
-		})
-		if err != nil {
+var errDiskGone = errors.New("the disk is gone")
+
+func snapshotEndsEarly(l *lab) error {
+	for _, end := range []error{io.EOF, errDiskGone} {
+		if _, err := l.sendHalf(end); err != nil {
 			return err
 		}
-		err = a.install(b, size, io.MultiReader(&tape{end: size / 2}, rest))
-		if err == nil || !contains(err, want) {
-			return fmt.Errorf("got %v, want an error with %q", err, want)
-		}
-		if err := b.stop(); err != nil {
+	}
+	return nil
+}
+
+func snapshotFails(l *lab) error {
+	for _, end := range []error{io.EOF, errDiskGone} {
+		switch sent, err := l.sendHalf(end); {
+		case err != nil:
 			return err
+		case sent == nil:
+			return fmt.Errorf("got no error after the reader returned %q", end)
+		case errors.Is(end, errDiskGone) && !contains(sent, end.Error()):
+			return fmt.Errorf("got %q, want an error with %q", sent, end)
 		}
-		if whole.Load() {
-			return errors.New("the receiver got a complete snapshot")
+	}
+	return nil
+}
+
+// sendHalf sends a snapshot whose reader returns end after the first half. It returns the
+// sender's result, and an error if the receiver could take the snapshot for complete.
+func (l *lab) sendHalf(end error) (sent, err error) {
+	const size = 2 << 20
+	whole := make(chan bool, 1)
+	a, b, err := l.pair(func(rpc raft.RPC) {
+		n, err := io.Copy(io.Discard, rpc.Reader)
+		rpc.Respond(&raft.InstallSnapshotResponse{}, err)
+		whole <- err == nil && n == size
+	})
+	if err != nil {
+		return nil, err
+	}
+	data := io.MultiReader(&tape{end: size / 2}, iotest.ErrReader(end))
+	sent = a.ask(b, &raft.InstallSnapshotRequest{Size: size}, new(raft.InstallSnapshotResponse), data)
+	if err := a.stop(); err != nil {
+		return sent, err
+	}
+	// Raft closes the receiver only after it has responded. The request may never arrive.
+	for {
+		select {
+		case complete := <-whole:
+			if complete {
+				return sent, errors.New("the receiver got a complete snapshot")
+			}
+			return sent, nil
+		case <-time.After(time.Second):
+			if len(b.requests()) == 0 {
+				return sent, nil
+			}
+		case <-l.over: // the check has timed out
+			return sent, nil
 		}
-		return nil
 	}
 }

@@ -57,7 +57,7 @@ func firstBroken(open rafttransport.Opener) (string, error) {
 func TestEachRuleCatchesItsWrongTransport(t *testing.T) {
 	all := wrongTransports(t)
 	for _, r := range Rules() {
-		if wrongListeners[r.Name] != nil {
+		if wrongListeners[r.Name] != nil || wrongTLS[r.Name] != nil {
 			continue
 		}
 		spoiled := all[r.Name]

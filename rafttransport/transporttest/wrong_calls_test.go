@@ -23,18 +23,19 @@ var wrongCalls = map[string]wrong{
 		}
 	},
 	"append-entries": loses(func(r *raft.AppendEntriesRequest) {
-		r.Entries = changed(r.Entries, func(l *raft.Log) { l.AppendedAt = l.AppendedAt.Truncate(time.Second) })
+		r.Entries = changed(r.Entries, func(l *raft.Log) { l.Extensions = nil })
 	}),
 	"append-entries-answer":   forgets(func(r *raft.AppendEntriesResponse) { r.NoRetryBackoff = false }),
 	"request-vote":            loses(func(r *raft.RequestVoteRequest) { r.LeadershipTransfer = false }),
 	"request-vote-answer":     forgets(func(r *raft.RequestVoteResponse) { r.Term = uint64(uint32(r.Term)) }),
 	"request-pre-vote":        loses(func(r *raft.RequestPreVoteRequest) { r.LastLogIndex, r.LastLogTerm = r.LastLogTerm, r.LastLogIndex }),
-	"request-pre-vote-answer": forgets(func(r *raft.RequestPreVoteResponse) { r.RPCHeader = raft.RPCHeader{} }),
-	"timeout-now":             loses(func(r *raft.TimeoutNowRequest) { r.ID = nil }),
+	"request-pre-vote-answer": forgets(func(r *raft.RequestPreVoteResponse) { r.Granted = false }),
+	"timeout-now":             loses(func(r *raft.TimeoutNowRequest) { r.ProtocolVersion = 0 }),
 	"timeout-now-answer":      forgets(func(r *raft.TimeoutNowResponse) { r.ProtocolVersion = 0 }),
 	"install-snapshot":        loses(func(r *raft.InstallSnapshotRequest) { r.ConfigurationIndex = 0 }),
 	"install-snapshot-answer": forgets(func(r *raft.InstallSnapshotResponse) { r.Term = 0 }),
-	"zero-fields": loses(func(r *raft.AppendEntriesRequest) {
+	"zero-fields":             forgets(func(r *raft.AppendEntriesResponse) { r.LastLog = max(r.LastLog, 1) }),
+	"unused-fields": loses(func(r *raft.AppendEntriesRequest) {
 		r.Entries = changed(r.Entries, func(l *raft.Log) { l.AppendedAt = time.Unix(0, max(0, l.AppendedAt.UnixNano())) })
 	}),
 	"answer-reused": sends(func(_ *twisted, c call) error {
@@ -52,6 +53,13 @@ var wrongCalls = map[string]wrong{
 			return errWrong
 		}
 		return nil
+	}),
+	"error-text": sends(func(_ *twisted, c call) error {
+		err := c.send()
+		if _, preVote := c.req.(*raft.RequestPreVoteRequest); err != nil && !preVote {
+			return errWrong
+		}
+		return err
 	}),
 	"after-error": twist(func(t *twisted) {
 		var failed notes[raft.ServerID, error]

@@ -2,15 +2,25 @@ package transporttest
 
 import (
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/rafttransport"
+	"github.com/forkbikash/keyval/rafttransport/memtransport"
 )
 
 const peerClosed = "the peer has closed"
 
 // wrongCloses break the rules about closing.
 var wrongCloses = map[string]wrong{
+	"reopen": twist(func(t *twisted) {
+		t.close = func() error {
+			time.Sleep(forever)
+			return nil
+		}
+	}),
 	"close-twice": twist(func(t *twisted) {
 		closed := false
 		t.close = func() error {
@@ -79,25 +89,40 @@ var wrongCloses = map[string]wrong{
 			return nil
 		}
 	}),
-	"respond": twist(func(t *twisted) {
-		t.receive = func(rpc *raft.RPC) {
-			answers, unbuffered := rpc.RespChan, make(chan raft.RPCResponse)
-			rpc.RespChan = unbuffered
-			go func() {
-				select {
-				case a := <-unbuffered:
-					answers <- a
-				case <-t.ctx.Done():
-					time.Sleep(forever)
-					<-unbuffered
-				}
-			}()
-		}
-	}),
+	"respond": func(n *memtransport.Network) rafttransport.Opener {
+		var caller atomic.Pointer[twisted]
+		return twist(func(t *twisted) {
+			if t.config.ID == "a" {
+				caller.Store(t)
+			}
+			unbufferedResponses(t, func() <-chan struct{} { return caller.Load().ctx.Done() })
+		})(n)
+	},
+	"respond-closed": twist(func(t *twisted) { unbufferedResponses(t, t.ctx.Done) }),
 	"close-goroutines": twist(func(t *twisted) {
 		t.close = func() error {
 			go time.Sleep(forever)
 			return nil
 		}
 	}),
+}
+
+// unbufferedResponses makes Respond block once gone is closed.
+func unbufferedResponses(t *twisted, gone func() <-chan struct{}) {
+	t.receive = func(rpc *raft.RPC) {
+		answers, unbuffered, gone := rpc.RespChan, make(chan raft.RPCResponse), gone()
+		rpc.RespChan = unbuffered
+		go func() {
+			select {
+			case a := <-unbuffered:
+				answers <- a
+			case <-gone:
+				time.Sleep(forever)
+				select {
+				case <-unbuffered:
+				case <-time.After(time.Hour):
+				}
+			}
+		}()
+	}
 }

@@ -48,12 +48,20 @@ var wrongStreams = map[string]wrong{
 		q.change = func(f *queued) { f.sent.LeaderCommitIndex = 0 }
 		return nil
 	}),
+	"pipeline-unused-fields": pipes(func(q *queue) error {
+		q.judge = func(f *queued) { f.resp.RPCHeader = raft.RPCHeader{} }
+		return nil
+	}),
 	"pipeline-order": pipes(func(q *queue) error {
 		q.early = func(f *queued) time.Duration { return time.Duration(f.req.PrevLogEntry%2) * time.Millisecond }
 		return nil
 	}),
 	"pipeline-answers": pipes(func(q *queue) error {
-		q.judge = func(f *queued) { f.start = time.Time{} }
+		q.judge = func(f *queued) {
+			if f.req.PrevLogEntry == 2 {
+				f.resp.LastLog = 1
+			}
+		}
 		return nil
 	}),
 	"pipeline-error": pipes(func(q *queue) error {
@@ -69,6 +77,10 @@ var wrongStreams = map[string]wrong{
 		return nil
 	}),
 	"pipeline-deserted": pipes(func(q *queue) error {
+		q.slots, q.done = make(chan struct{}, 2), make(chan raft.AppendFuture)
+		return nil
+	}),
+	"pipeline-unread": pipes(func(q *queue) error {
 		q.done = make(chan raft.AppendFuture)
 		return nil
 	}),
@@ -124,9 +136,11 @@ var wrongStreams = map[string]wrong{
 		return c.send()
 	}),
 	"snapshot-size": installs(func(c call, _ int64) error {
-		all, err := io.ReadAll(c.data)
-		c.data = io.MultiReader(bytes.NewReader(all), errorReader{err})
-		return c.send()
+		err := c.send()
+		if err == nil {
+			_, err = io.Copy(io.Discard, c.data)
+		}
+		return err
 	}),
 	"snapshot-fails": installs(func(c call, _ int64) error {
 		inner, failed := c.data, false

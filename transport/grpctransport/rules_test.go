@@ -1,6 +1,7 @@
 package grpctransport
 
 import (
+	"cmp"
 	"crypto/tls"
 	"testing"
 	"time"
@@ -18,7 +19,7 @@ func TestRules(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			checkRules(t, func(c transport.Config) (transport.Transport, error) {
-				c.TLS = secure
+				c.TLS = cmp.Or(c.TLS, secure)
 				return Open(c)
 			})
 		})

@@ -10,4 +10,4 @@ import (
 
 // TestKit runs the kit as other modules do, and so waits for the default timeouts, which
 // TestRules shortens.
-func TestKit(t *testing.T) { transporttest.Run(t, Open) }
+func TestKit(t *testing.T) { transporttest.RunWith(t, Open, transporttest.Options{Strict: true}) }

@@ -1,6 +1,7 @@
 package tcp
 
 import (
+	"cmp"
 	"crypto/tls"
 	"strings"
 	"testing"
@@ -20,7 +21,7 @@ func TestRules(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			checkRules(t, "", func(c transport.Config) (transport.Transport, error) {
-				c.TLS = secure
+				c.TLS = cmp.Or(c.TLS, secure)
 				return Open(c)
 			})
 		})

@@ -163,8 +163,8 @@ func TestRulesWhileBothAreAccepted(t *testing.T) {
 	var opened atomic.Int64
 	checkRules(t, "", func(c transport.Config) (transport.Transport, error) {
 		n, err := Open(c)
-		if err != nil {
-			return nil, err
+		if err != nil || c.TLS != nil { // the rules about TLS forbid plain text
+			return n, err
 		}
 		e := transport.Encryption{TLS: conf, AcceptPlain: true, DialPlain: opened.Add(1)%2 == 0}
 		if err := n.(transport.Switchable).SetEncryption(e); err != nil {

@@ -13,6 +13,9 @@ type (
 	// Rule is one requirement on a transport.
 	Rule = transporttest.Rule
 
+	// Options are the settings of [RunWith].
+	Options = transporttest.Options
+
 	// Contestant is a transport in a comparison.
 	Contestant = transporttest.Contestant
 )
@@ -30,6 +33,12 @@ func Run(t *testing.T, open rafttransport.Opener) {
 func RunAt(t *testing.T, bind func() string, open rafttransport.Opener) {
 	t.Helper()
 	transporttest.RunAt(t, bind, open)
+}
+
+// RunWith is Run with options, such as failing for advice too.
+func RunWith(t *testing.T, open rafttransport.Opener, o Options) {
+	t.Helper()
+	transporttest.RunWith(t, open, o)
 }
 
 // Bench benchmarks the operations Raft performs on a transport.

@@ -29,4 +29,6 @@ func sockets(t *testing.T) func() string {
 	return func() string { return filepath.Join(dir, fmt.Sprint(n.Add(1))) }
 }
 
-func TestTransport(t *testing.T) { transporttest.RunAt(t, sockets(t), unixsock.Open) }
+func TestTransport(t *testing.T) {
+	transporttest.RunWith(t, unixsock.Open, transporttest.Options{Strict: true, Bind: sockets(t)})
+}

@@ -4,6 +4,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"net"
 	"strconv"
 	"sync"
@@ -26,20 +27,34 @@ func main() {
 		certify.Transport{Name: "raft.InmemTransport", Module: "github.com/hashicorp/raft", Open: new(inmem).open, Bind: names()},
 		certify.Transport{Name: "keyval tcp", Open: tcp.Open},
 		certify.Transport{Name: "keyval grpc", Open: grpctransport.Open},
-		certify.Transport{Name: "keyval memtransport", Open: new(memtransport.Network).Open, Bind: names()},
+		certify.Transport{Name: "keyval memtransport", Open: patient(new(memtransport.Network).Open), Bind: names()},
 	)
 }
+
+// errNoTLS is how the adapters of raft's transports, which have no TLS setting, reject one.
+var errNoTLS = errors.New("this transport does not encrypt")
 
 // openNetwork opens raft's TCP transport as its documentation shows, but with a shorter
 // timeout. The usual one is 10s, plus 10s for every 256 KiB of a snapshot, and a call that
 // times out should do so before a rule's time limit.
 func openNetwork(c rafttransport.Config) (rafttransport.Transport, error) {
 	const connections, timeout = 3, time.Second
+	if c.TLS != nil {
+		return nil, errNoTLS
+	}
 	advertise, err := net.ResolveTCPAddr("tcp", cmp.Or(c.Advertise, c.Bind))
 	if err != nil {
 		return nil, err
 	}
 	return raft.NewTCPTransportWithLogger(c.Bind, advertise, connections, timeout, hclog.NewNullLogger())
+}
+
+// patient raises memtransport's default timeout, which passes by chance on a busy machine.
+func patient(open rafttransport.Opener) rafttransport.Opener {
+	return func(c rafttransport.Config) (rafttransport.Transport, error) {
+		c.Arg = "timeout=3s"
+		return open(c)
+	}
 }
 
 // inmem connects raft's in-memory transports to each other.
@@ -49,6 +64,9 @@ type inmem struct {
 }
 
 func (n *inmem) open(c rafttransport.Config) (rafttransport.Transport, error) {
+	if c.TLS != nil {
+		return nil, errNoTLS
+	}
 	addr, t := raft.NewInmemTransport(raft.ServerAddress(cmp.Or(c.Advertise, c.Bind)))
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -1,0 +1,37 @@
+//go:build long
+
+package transporttest
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/forkbikash/keyval/rafttransport/internal/kit"
+	"github.com/forkbikash/keyval/rafttransport/memtransport"
+)
+
+// A transport that only ignores some advice passes every rule that Raft relies on.
+func TestAdviceDoesNotFailOtherRules(t *testing.T) {
+	all := wrongTransports(t)
+	for _, advice := range Rules() {
+		if advice.OfRaft() || all[advice.Name] == nil || advice.Name == reopenRule {
+			continue
+		}
+		t.Run(advice.Name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				bind, open := names(), all[advice.Name](new(memtransport.Network))
+				for _, r := range Rules() {
+					if !r.OfRaft() || r.Name == "snapshot-large" || r.Name == "large-batch" { // they take long
+						continue
+					}
+					if err := r.Check(bind, open); err != nil {
+						t.Errorf("%s: %s", r.Name, kit.FirstLine(err.Error()))
+					}
+				}
+				time.Sleep(2 * forever)
+			})
+		})
+	}
+}
