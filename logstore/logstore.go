@@ -12,15 +12,23 @@ import (
 // Every Store must provide these guarantees, which hashicorp/raft relies on:
 //   - A StoreLogs, DeleteRange, Set or SetUint64 that returned nil is durable:
 //     it survives a crash of the process and a loss of power.
-//   - GetLog of an index that does not exist returns exactly [raft.ErrLogNotFound]. Get
-//     and GetUint64 of a key that does not exist return an error whose text is exactly
-//     "not found". Neither is ever wrapped.
+//   - GetLog of an index that does not exist returns exactly [raft.ErrLogNotFound].
+//   - Get and GetUint64 of a key that does not exist return either the zero value and no
+//     error, or an error whose text is exactly "not found".
 //   - An empty store has FirstIndex and LastIndex 0, with no error.
 //   - DeleteRange is inclusive at both ends.
-//   - A *raft.Log passed to StoreLogs is shared with Raft: the store must not modify it
-//     or retain its slices.
+//   - A *raft.Log passed to StoreLogs is shared with Raft: the store must not modify it.
 //   - Methods may be called concurrently. One goroutine writes the tail of the log while
 //     another may truncate its head, as Raft does after a snapshot.
+//
+// Raft does not rely on the following. keyval's stores provide it, and a store written for
+// keyval should:
+//   - Entries, keys and values of any content are read back exactly, including AppendedAt.
+//     A missing key returns the error "not found", so it differs from an empty value.
+//   - Any index and any range is a valid argument. A deleted entry cannot be read, and its
+//     disk space is freed or reused.
+//   - The store and its caller share no buffers.
+//   - A store that is monotonic always says so, and rejects a batch with a gap.
 //   - Close releases the directory and is safe to call twice; every other method
 //     returns an error after it.
 //

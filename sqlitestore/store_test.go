@@ -17,7 +17,9 @@ import (
 	"github.com/forkbikash/keyval/sqlitestore"
 )
 
-func TestRules(t *testing.T) { logstoretest.Run(t, sqlitestore.Open) }
+func TestRules(t *testing.T) {
+	logstoretest.RunWith(t, sqlitestore.Open, logstoretest.Options{Strict: true})
+}
 
 // open returns a store that the test closes.
 func open(t *testing.T, dir string, o logstore.Options) logstore.Store {

@@ -23,8 +23,8 @@ const matrixEnv = "KEYVAL_TEST_MATRIX"
 // it. The other modes of the guard know nothing of the engine, except whether its log may
 // have gaps, so they have one of each kind.
 func TestRulesInAllModes(t *testing.T) {
-	t.Run("mem/unguarded", func(t *testing.T) { storagetest.RunVolatile(t, memstore.Open) })
-	t.Run("mem/guarded", func(t *testing.T) { storagetest.RunVolatile(t, guardedMem) })
+	t.Run("mem/unguarded", func(t *testing.T) { runVolatile(t, memstore.Open) })
+	t.Run("mem/guarded", func(t *testing.T) { runVolatile(t, guardedMem) })
 	for _, tc := range []struct {
 		name   string
 		open   storage.Opener
@@ -37,13 +37,13 @@ func TestRulesInAllModes(t *testing.T) {
 		{name: "pebble", open: pebblestore.Open, guards: []guard.Mode{guard.On}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			t.Run("unguarded", func(t *testing.T) { storagetest.Run(t, tc.open) })
+			t.Run("unguarded", func(t *testing.T) { runDurable(t, tc.open) })
 			if os.Getenv(matrixEnv) == "full" {
 				tc.guards = []guard.Mode{guard.On, guard.Strict, guard.Off}
 			}
 			for _, mode := range tc.guards {
 				open := guard.Opener(tc.open, guard.Options{Mode: mode})
-				t.Run("guarded "+string(mode), func(t *testing.T) { storagetest.Run(t, open) })
+				t.Run("guarded "+string(mode), func(t *testing.T) { runDurable(t, open) })
 			}
 		})
 	}
@@ -51,7 +51,7 @@ func TestRulesInAllModes(t *testing.T) {
 
 // Wrappers preserve all of a store's guarantees.
 func TestRulesOfWrappedStores(t *testing.T) {
-	t.Run("mem/faulty without faults", func(t *testing.T) { storagetest.RunVolatile(t, withoutFaults(memstore.Open)) })
+	t.Run("mem/faulty without faults", func(t *testing.T) { runVolatile(t, withoutFaults(memstore.Open)) })
 	for _, backend := range []struct {
 		name      string
 		open      storage.Opener
@@ -61,7 +61,18 @@ func TestRulesOfWrappedStores(t *testing.T) {
 		{"wal", set(walstore.Open, "segment=4MiB"), pebblestore.Open},
 		{"pebble", pebblestore.Open, boltstore.Open},
 	} {
-		t.Run(backend.name+"/all wrappers", func(t *testing.T) { storagetest.Run(t, inAll(t, backend.open, backend.candidate)) })
-		t.Run(backend.name+"/faulty without faults", func(t *testing.T) { storagetest.Run(t, withoutFaults(backend.open)) })
+		t.Run(backend.name+"/all wrappers", func(t *testing.T) { runDurable(t, inAll(t, backend.open, backend.candidate)) })
+		t.Run(backend.name+"/faulty without faults", func(t *testing.T) { runDurable(t, withoutFaults(backend.open)) })
 	}
+}
+
+// runDurable holds a store to the advice too.
+func runDurable(t *testing.T, open storage.Opener) {
+	t.Helper()
+	storagetest.RunWith(t, open, storagetest.Options{Strict: true})
+}
+
+func runVolatile(t *testing.T, open storage.Opener) {
+	t.Helper()
+	storagetest.RunWith(t, open, storagetest.Options{Strict: true, Volatile: true})
 }

@@ -32,7 +32,7 @@ func atLength(t *testing.T) {
 
 func TestRules(t *testing.T) {
 	atLength(t)
-	storagetest.Run(t, guarded(guard.On))
+	storagetest.RunWith(t, guarded(guard.On), storagetest.Options{Strict: true})
 }
 
 func TestCrash(t *testing.T) {

@@ -31,7 +31,8 @@ Usage: %s [flags]
                  benchmarks off
   -dir DIR       directory for scorecard.json, index.html, speed.svg and NAME.svg
                  (default scorecard)
-  -require       exit with code 1 unless every store passes all checks that Raft relies on
+  -require       exit with code 1 unless every store passes all checks that Raft relies on;
+                 advice never changes the exit code
 `
 
 // Main evaluates the stores according to the command line, and exits.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -25,11 +26,18 @@ type inmem struct {
 }
 
 func stores() []Store {
+	var locks sync.Map
 	return []Store{
 		{Name: "raft's <b>", Volatile: true, Lacks: []string{"read-only", "many", "space", "delete-every-index"}, Open: func(string, logstore.Options) (logstore.Store, error) {
 			return inmem{raft.NewInmemStore(), io.NopCloser(nil)}, nil
 		}},
 		{Name: "forgets", Lacks: []string{""}, Open: func(string, logstore.Options) (logstore.Store, error) {
+			return inmem{raft.NewInmemStore(), io.NopCloser(nil)}, nil
+		}},
+		{Name: "locked", Open: func(dir string, _ logstore.Options) (logstore.Store, error) {
+			if _, held := locks.LoadOrStore(dir, true); held {
+				return nil, errors.New("already open")
+			}
 			return inmem{raft.NewInmemStore(), io.NopCloser(nil)}, nil
 		}},
 		{Name: "broken", Volatile: true, Open: func(string, logstore.Options) (logstore.Store, error) {
@@ -53,7 +61,7 @@ func TestRunWritesAll(t *testing.T) {
 	if code := run([]string{"certify", "-dir", dir, "-limit", "1m", "-require", "-seeds", "1", "-cuts", "1", "-speed", "1ms"}, &stdout, &stderr, stores()); code != kit.ExitFailure {
 		t.Errorf("with -require: got exit code %d, want %d: %s", code, kit.ExitFailure, &stderr)
 	}
-	for _, want := range []string{"number-miss: GetUint64 of a missing key", "no disk", "breaks", "  1.0 ("} {
+	for _, want := range []string{"number-miss: GetUint64 of a missing key", "no disk", "breaks", "  1.0 (", "Advice for raft's <b>", "locked could not be checked: the store keeps its lock after Close"} {
 		if !strings.Contains(stdout.String(), want) {
 			t.Errorf("got %s, want it to say %q", &stdout, want)
 		}
@@ -62,8 +70,11 @@ func TestRunWritesAll(t *testing.T) {
 	if err := json.Unmarshal(read(t, dir, "scorecard.json"), &c); err != nil {
 		t.Fatal(err)
 	}
-	if len(c.Stores) != 3 || c.Stores[0].Keeps() || len(c.Stores[0].Rules) != len(logstoretest.Rules()) {
+	if len(c.Stores) != 4 || c.Stores[0].Keeps() || len(c.Stores[0].Rules) != len(logstoretest.Rules()) {
 		t.Errorf("got %+v", c)
+	}
+	if v := c.Stores[2]; v.Passes || v.Stopped == "" || len(v.Crashes)+len(v.Findings()) > 0 || v.Rules[1].Outcome != logstoretest.Unchecked {
+		t.Errorf("a store that keeps its lock: got %+v, want it stopped before any rule", v)
 	}
 	page := string(read(t, dir, "index.html"))
 	if strings.Contains(page, "<b>") || !strings.Contains(page, "raft&#39;s &lt;b&gt;") || strings.Contains(page, "src=") {
@@ -76,6 +87,29 @@ func TestRunWritesAll(t *testing.T) {
 	badge := read(t, dir, "broken.svg")
 	if err := xml.Unmarshal(badge, new(struct{})); err != nil || !bytes.Contains(badge, []byte("faults found")) {
 		t.Errorf("got badge %s, error %v", badge, err)
+	}
+}
+
+func TestAdviceLeavesExitCode(t *testing.T) {
+	lenient := stores()[0]
+	lenient.Lacks = []string{"empty", "delete", "read", "many", "space", "cut", "overwrite", "restart", "stable", "close"}
+	dir := t.TempDir()
+	var out bytes.Buffer
+	if code := run([]string{"certify", "-dir", dir, "-limit", "1m", "-require", "-speed", "0"}, &out, &out, []Store{lenient}); code != 0 {
+		t.Errorf("got exit code %d, want 0: %s", code, &out)
+	}
+	var c logstoretest.Card
+	if err := json.Unmarshal(read(t, dir, "scorecard.json"), &c); err != nil {
+		t.Fatal(err)
+	}
+	v := c.Stores[0]
+	if !v.Passes || v.Headline != "passes all checks that Raft relies on" || len(v.Advice()) == 0 {
+		t.Errorf("got %+v, want a store that passes, with advice", v)
+	}
+	for _, r := range v.Rules {
+		if r.Outcome == logstoretest.Broken && !r.Advice {
+			t.Errorf("got %+v, want it marked as advice", r)
+		}
 	}
 }
 

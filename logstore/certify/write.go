@@ -95,6 +95,9 @@ func badgeOf(v logstoretest.Verdict) badge {
 	if !v.Keeps() {
 		b = badge{Says: "faults found", Color: "#b3261e"}
 	}
+	if v.Stopped != "" {
+		b.Says = "not checked"
+	}
 	const left, character = 76, 7
 	textWidth := character*len(b.Says) + 10
 	b.Width, b.Middle = left+textWidth, left+textWidth/2

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 )
@@ -27,6 +28,13 @@ type Verdict struct {
 	Rules    []RuleResult  `json:"rules"`
 	Crashes  []CrashResult `json:"crashes,omitempty"`
 	Speeds   []Speed       `json:"speeds,omitempty"`
+
+	// Stopped says why some rules are [Unchecked], and is empty if the run was complete.
+	Stopped string `json:"stopped,omitempty"`
+
+	// Headline and Passes record Summary and Keeps for readers of the JSON.
+	Headline string `json:"headline"`
+	Passes   bool   `json:"passes"`
 }
 
 // Outcome is the result of checking a rule.
@@ -37,6 +45,9 @@ const (
 	Kept   Outcome = "kept"
 	Broken Outcome = "broken"
 	Lacks  Outcome = "lacks" // the rule covers a feature that the store lacks
+
+	// Unchecked is for the rules that were left when the run was stopped.
+	Unchecked Outcome = "unchecked"
 )
 
 // RuleResult is a store's result for one rule.
@@ -44,6 +55,7 @@ type RuleResult struct {
 	Rule    string  `json:"rule"`
 	Outcome Outcome `json:"outcome"`
 	Why     string  `json:"why,omitempty"`
+	Advice  bool    `json:"advice,omitempty"` // Raft does not rely on the rule
 }
 
 // CrashResult is a store's result for one kind of fault, over all seeds.
@@ -51,8 +63,9 @@ type CrashResult struct {
 	Part     string   `json:"part"`
 	Checks   int      `json:"checks"`
 	Failures int      `json:"failures"`
-	Seeds    []uint64 `json:"seeds,omitempty"` // the seeds that failed
-	First    string   `json:"first,omitempty"` // the first failure, with its cause if known
+	Seeds    []uint64 `json:"seeds,omitempty"`  // the seeds that failed
+	First    string   `json:"first,omitempty"`  // the first failure, with its cause if known
+	Causes   []Cause  `json:"causes,omitempty"` // of all failures; none for flipped bits
 }
 
 // Passed returns the number of checks that passed.
@@ -60,8 +73,18 @@ func (c CrashResult) Passed() int { return c.Checks - c.Failures }
 
 // Keeps reports whether the store provides everything that hashicorp/raft relies on: it
 // passes Raft's rules, and retains acknowledged data through power cuts, torn writes,
-// disk errors and full disks. File corruption is not included.
-func (v Verdict) Keeps() bool { return len(v.loses()) == 0 && v.count(true, Broken) == 0 }
+// disk errors and full disks. Advice and file corruption are not included.
+func (v Verdict) Keeps() bool {
+	return v.Stopped == "" && len(v.loses()) == 0 && v.count(true, Broken) == 0
+}
+
+// Causes returns the causes of all failures after crashes, the most frequent first.
+func (v Verdict) Causes() (all []Cause) {
+	for _, c := range v.Crashes {
+		all = mergeCauses(all, c.Causes...)
+	}
+	return all
+}
 
 // loses returns the kinds of fault after which data was lost or the store did not open.
 func (v Verdict) loses() (parts []string) {
@@ -88,37 +111,55 @@ func (v Verdict) count(ofRaft bool, outcomes ...Outcome) (n int) {
 	return n
 }
 
-// Summary returns the verdict in one line, worst finding first.
+// Summary returns the verdict in one line, worst finding first. It names the most frequent
+// causes of failures after crashes, and leaves out advice.
 func (v Verdict) Summary() string {
+	if v.Stopped != "" {
+		return "could not be checked: " + v.Stopped
+	}
+	if v.Keeps() {
+		return "passes all checks that Raft relies on"
+	}
 	var said []string
-	if lost := v.loses(); len(lost) > 0 {
+	const named = 3
+	for i, c := range v.Causes() {
+		if i == named {
+			said = append(said, "has less frequent faults too")
+			break
+		}
+		said = append(said, c.String())
+	}
+	if lost := v.loses(); len(lost) > 0 && len(said) == 0 { // results of an earlier release
 		said = append(said, "loses data or fails to open after "+strings.Join(lost, ", "))
 	}
 	if n := v.count(true, Broken); n > 0 {
 		said = append(said, fmt.Sprintf("breaks %d of %d rules that Raft relies on", n, v.count(true, Broken, Kept)))
-	}
-	if len(said) == 0 {
-		said = append(said, "passes all checks that Raft relies on")
-	}
-	if n := v.count(false, Broken); n > 0 {
-		said = append(said, fmt.Sprintf("breaks %d of %d other rules of package logstore", n, v.count(false, Broken, Kept)))
+	} else {
+		said = append(said, "passes all other checks that Raft relies on")
 	}
 	return strings.Join(said, "; ")
 }
 
 // Findings returns the store's failures, most important first: data lost in crashes, then
-// broken rules that Raft relies on, then the others.
-func (v Verdict) Findings() (all []Finding) {
+// broken rules that Raft relies on, then advice.
+func (v Verdict) Findings() []Finding { return append(v.Faults(), v.Advice()...) }
+
+// Faults returns the findings that decide the verdict.
+func (v Verdict) Faults() []Finding { return v.findings(true) }
+
+// Advice returns the findings that Raft does not depend on, including undetected corruption.
+func (v Verdict) Advice() []Finding { return v.findings(false) }
+
+func (v Verdict) findings(ofRaft bool) (all []Finding) {
 	for _, c := range v.Crashes {
-		if c.Failures > 0 {
+		if c.Failures > 0 && (c.Part != damagePart) == ofRaft {
 			all = append(all, Finding{c.Part, fmt.Sprintf("%d of %d checks failed, with %d seeds: %s", c.Failures, c.Checks, len(c.Seeds), c.First)})
 		}
 	}
-	for _, ofRaft := range []bool{true, false} {
-		for i, r := range Rules() {
-			if r.OfRaft() == ofRaft && i < len(v.Rules) && v.Rules[i].Outcome == Broken {
-				all = append(all, Finding{r.Name, fmt.Sprintf("%s (%s): %s", r.Says, r.Relies, v.Rules[i].Why)})
-			}
+	for _, r := range Rules() {
+		i := slices.IndexFunc(v.Rules, func(found RuleResult) bool { return found.Rule == r.Name })
+		if r.OfRaft() == ofRaft && i >= 0 && v.Rules[i].Outcome == Broken {
+			all = append(all, Finding{r.Name, fmt.Sprintf("%s (%s): %s", r.Says, r.Relies, v.Rules[i].Why)})
 		}
 	}
 	return all
@@ -135,11 +176,18 @@ func (c *Card) JSON(w io.Writer) error {
 	return e.Encode(c)
 }
 
-// Text writes a table of all stores, and then the findings for each.
+// Text writes the verdicts, a table of all stores, and then the findings for each.
 func (c *Card) Text(w io.Writer) error {
+	var verdicts strings.Builder
+	for _, v := range c.Stores {
+		fmt.Fprintf(&verdicts, "%s %s\n", v.title(), v.Summary())
+	}
+	if _, err := fmt.Fprintln(w, verdicts.String()); err != nil {
+		return err
+	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	line := func(cells ...string) { _, _ = fmt.Fprintln(t, strings.Join(cells, "\t")) } // Flush has the error
-	line(append([]string{"store", "Raft's rules", "others"}, crashNames()...)...)
+	line(append([]string{"store", "Raft's rules", "advice"}, crashNames()...)...)
 	for _, v := range c.Stores {
 		line(append([]string{v.title(), v.kept(true), v.kept(false)}, v.survived()...)...)
 	}
@@ -149,17 +197,26 @@ func (c *Card) Text(w io.Writer) error {
 	if err := c.speedText(w); err != nil {
 		return err
 	}
-	for _, v := range c.Stores {
-		if _, err := fmt.Fprintf(w, "\n%s %s\n", v.title(), v.Summary()); err != nil {
-			return err
+	var b strings.Builder
+	list := func(title string, findings []Finding) {
+		if len(findings) > 0 {
+			fmt.Fprintf(&b, "\n%s:\n", title)
 		}
-		for _, f := range v.Findings() {
-			if _, err := fmt.Fprintf(w, "  %s: %s\n", f.Name, f.Text); err != nil {
-				return err
-			}
+		for _, f := range findings {
+			fmt.Fprintf(&b, "  %s: %s\n", f.Name, f.Text)
 		}
 	}
-	return nil
+	for _, v := range c.Stores {
+		var causes []Finding
+		for _, c := range v.Causes() {
+			causes = append(causes, Finding{fmt.Sprintf("%d of the failed checks", c.Failures), c.String()})
+		}
+		list("Causes in "+v.title(), causes)
+		list("Faults of "+v.title(), v.Faults())
+		list("Advice for "+v.title()+", which Raft does not rely on", v.Advice())
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
 }
 
 func (v Verdict) title() string { return strings.TrimSpace(v.Name + " " + v.Version) }

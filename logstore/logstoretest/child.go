@@ -2,6 +2,7 @@ package logstoretest
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -53,6 +54,9 @@ type crashReport struct {
 	Has   string // the state of a recovered store
 	Said  bool   // whether a damaged store reported the damage
 	Took  []time.Duration
+
+	// Locked marks an Err that is errKeepsLock.
+	Locked bool
 }
 
 type crashEvent string
@@ -107,7 +111,7 @@ func crashChild(open logstore.Opener) {
 			crashRun(open, o, p)
 		}
 		if err != nil {
-			report.Err = err.Error()
+			report.Err, report.Locked = err.Error(), errors.Is(err, errKeepsLock)
 		}
 		p.sendReport(report)
 	}

@@ -121,7 +121,6 @@ type crashKit struct {
 	limit    time.Duration // time limit for one call to the store
 	made     int           // checks
 	hangs    int
-	causes   int // failures whose cause was analyzed
 }
 
 // startCrash does not return in its own child process, and returns nil in a child of
@@ -137,6 +136,9 @@ func startCrash(t *testing.T, open logstore.Opener, promises ...CrashPromise) *c
 	}
 	if why := crashImpossible(); why != nil {
 		t.Skipf("cannot simulate crashes here: %v", why)
+	}
+	if err := tryReopening(kit.LaunchTest(t.Name()), open, t.TempDir(), crashOrder{Limit: patience}); err != nil {
+		t.Fatalf("crashes cannot be simulated: %v", err)
 	}
 	k := &crashKit{
 		child: kit.LaunchTest(t.Name()), logf: t.Logf, label: t.Name(), limit: crashPatience,
@@ -173,7 +175,7 @@ func (k *crashKit) run(t *testing.T, name string, part func() []error) {
 		if t.Name() != k.child.ID+"/"+strings.ReplaceAll(name, " ", "_") {
 			t.Fatal("Crash was already called in this test: give each call its own test or subtest")
 		}
-		k.logf, k.label, k.made, k.causes = t.Logf, t.Name(), 0, 0
+		k.logf, k.label, k.made = t.Logf, t.Name(), 0
 		failures := part()
 		for i, err := range failures {
 			if i == shownFailures {
@@ -182,6 +184,11 @@ func (k *crashKit) run(t *testing.T, name string, part func() []error) {
 			t.Error(err)
 		}
 		t.Logf("%d of %d failed", len(failures), k.made)
+		if name != damagePart {
+			for _, c := range causesOf(failures) {
+				t.Logf("in %d of them, the store %s", c.Failures, c)
+			}
+		}
 	})
 }
 
@@ -206,7 +213,7 @@ func CrashSurvey(t *testing.T, open logstore.Opener, promises ...CrashPromise) [
 
 func (k *crashKit) survey() (found []CrashPart) {
 	for _, part := range append(k.crashParts(), k.damageParts()...) {
-		k.made, k.hangs, k.causes = 0, 0, 0
+		k.made, k.hangs = 0, 0
 		failures := part.run()
 		found = append(found, CrashPart{Name: part.name, Checks: k.made, Failures: failures})
 	}

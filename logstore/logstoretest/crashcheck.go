@@ -10,13 +10,19 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 )
 
+// These texts identify kinds of failure, whose errors do not cross the process boundary.
+const (
+	failedToOpen   = "failed to open"
+	failedToAppend = "failed to append after the crash"
+)
+
 // crashCheck opens and checks the store that a crash left. After writing to it, it calls
 // recovered with the resulting state.
 func crashCheck(open logstore.Opener, o crashOrder, recovered func(string)) error {
 	before, after, _ := crashStates(o.Seed, o.Acked, o.Begun)
 	s, err := open(o.Dir, logstore.Options{})
 	if err != nil {
-		return fmt.Errorf("failed to open: %w", err)
+		return fmt.Errorf("%s: %w", failedToOpen, err)
 	}
 	got, err := readCrashState(s)
 	if err == nil {
@@ -42,7 +48,7 @@ func crashCheck(open logstore.Opener, o crashOrder, recovered func(string)) erro
 func crashCompare(open logstore.Opener, dir, want string) error {
 	s, err := open(dir, logstore.Options{})
 	if err != nil {
-		return fmt.Errorf("failed to open: %w", err)
+		return fmt.Errorf("%s: %w", failedToOpen, err)
 	}
 	got, err := readCrashState(s)
 	if err == nil && got.String() != want {
@@ -54,8 +60,8 @@ func crashCompare(open logstore.Opener, dir, want string) error {
 // errCrashBounds indicates that the bounds of a log are inconsistent.
 var errCrashBounds = errors.New("inconsistent bounds")
 
-// readCrashState reads the whole store. A hole is an error, and so is an entry outside
-// the bounds.
+// readCrashState reads the whole store. A hole is an error, and so is an entry after the
+// last one. Raft does not mind a compacted entry that is still readable.
 func readCrashState(s logstore.Store) (*crashState, error) {
 	got := &crashState{logs: make(map[uint64]*raft.Log)}
 	var err error
@@ -75,10 +81,8 @@ func readCrashState(s logstore.Store) (*crashState, error) {
 		}
 		got.logs[i] = l
 	}
-	for _, i := range []uint64{got.first - min(got.first, 1), got.last + 1} {
-		if err := s.GetLog(i, new(raft.Log)); err == nil {
-			return nil, fmt.Errorf("%w: the log spans %d to %d, but GetLog returns entry %d", errCrashBounds, got.first, got.last, i)
-		}
+	if err := s.GetLog(got.last+1, new(raft.Log)); err == nil {
+		return nil, fmt.Errorf("%w: the log spans %d to %d, but GetLog returns entry %d", errCrashBounds, got.first, got.last, got.last+1)
 	}
 	return got, got.readVote(s)
 }
@@ -149,7 +153,7 @@ func (s *crashState) writeOn(store logstore.Store, index uint64) error {
 	for i := range uint64(2) {
 		l := &raft.Log{Index: index + i, Term: 1 << 40, Data: crashBytes(rng, 700)}
 		if err := store.StoreLog(l); err != nil {
-			return fmt.Errorf("failed to append after the crash: %w", err)
+			return fmt.Errorf("%s: %w", failedToAppend, err)
 		}
 		s.add(l)
 	}

@@ -131,27 +131,27 @@ func (k *crashKit) cuts() (failures []error) {
 // more. The synced data does not change between syncs, so at a write only the larger
 // states are worth checking.
 func (m crashMoment) trials(seed uint64, rng *rand.Rand) (all []crashTrial) {
-	add := func(left string, keep crashfs.Keep) {
+	add := func(left string, keep crashfs.Keep, scatter uint64) {
 		all = append(all, crashTrial{
-			image: m.image, keep: keep,
+			image: m.image, keep: keep, scatter: scatter,
 			order: crashOrder{Seed: seed, Acked: m.acked, Begun: m.begun},
 			label: fmt.Sprintf("%s, %s", m.why, left),
 		})
 	}
-	partial := crashfs.Keep{Some: rand.New(rand.NewPCG(rng.Uint64(), 5))}
+	partial := max(1, rng.Uint64())
 	if m.why == beforeWrite {
-		add("some unsynced data lost", partial)
+		add("some unsynced data lost", crashfs.Keep{}, partial)
 		return all
 	}
-	add("all unsynced data lost", crashfs.Keep{})
+	add("all unsynced data lost", crashfs.Keep{}, 0)
 	if len(m.image.Pending()) == 0 {
 		return all
 	}
 	switch rng.IntN(4) {
 	case 0:
-		add("no data lost", crashfs.Everything)
+		add("no data lost", crashfs.Everything, 0)
 	case 1:
-		add("some unsynced data lost", partial)
+		add("some unsynced data lost", crashfs.Keep{}, partial)
 	}
 	return all
 }

@@ -3,9 +3,9 @@ package logstoretest
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/forkbikash/keyval/logstore/internal/kit"
@@ -90,6 +90,9 @@ type crashTrial struct {
 	keep  crashfs.Keep
 	order crashOrder
 	label string
+
+	// scatter, if not 0, seeds the choice of unsynced changes that survive.
+	scatter uint64
 }
 
 // sessionTrials bounds how many disks are held by one mount.
@@ -104,9 +107,10 @@ func (k *crashKit) try(trials []crashTrial) (failures []error) {
 		err := k.session(func(s *crashSession) error {
 			for _, trial := range batch {
 				k.made++
-				err := trial.run(s, k)
+				trial.order.Check, trial.order.Promises = true, k.promises
+				failed, err := trial.run(s, crashfs.Keep{})
 				if err != nil {
-					failures = append(failures, k.explain(trial, err))
+					failures = append(failures, k.explain(trial, trial.diagnose(s, failed, err)))
 				}
 				if err := k.hung(err); err != nil {
 					return err
@@ -135,27 +139,29 @@ func (k *crashKit) hung(err error) error {
 	if k.hangs++; k.hangs < maxHangs {
 		return nil
 	}
-	return fmt.Errorf("gave up after %d checks because the store hung %d times", k.made, k.hangs)
+	return fmt.Errorf("%w: gave up after %d checks and %d hangs", errCrashHang, k.made, k.hangs)
 }
 
-func (c crashTrial) run(s *crashSession, k *crashKit) error {
-	c.order.Check, c.order.Promises = true, k.promises
+// run checks the trial, cuts the power again after the recovery, and checks that too. Both cuts
+// also keep what spare selects. If a check fails, run returns the image that it checked.
+func (c crashTrial) run(s *crashSession, spare crashfs.Keep) (failed *crashfs.Image, err error) {
+	keep := c.keep
+	keep.Names, keep.SyncedNames = spare.Names, spare.SyncedNames
+	keep.Data = spare.Data && keep.Torn == 0 // no sync prevents a torn write
+	if c.scatter != 0 {
+		keep.Some = rand.New(rand.NewPCG(c.scatter, 5))
+	}
 	var second *crashfs.Image
-	err := c.check(s, c.keep, func(disk *crashfs.Disk, has string) {
-		second = disk.Image()
-		c.order.Want = has
-	})
-	if err != nil {
-		return k.caused(s, c, err)
+	var want string
+	err = c.check(s, keep, func(disk *crashfs.Disk, has string) { second, want = disk.Image(), has })
+	if err != nil || second == nil {
+		return c.image, err
 	}
-	if second == nil {
-		return nil
+	c.image, c.order.Want = second, want
+	if err := c.check(s, spare, nil); err != nil {
+		return second, fmt.Errorf("after recovery, more writes and a second cut: %w", err)
 	}
-	c.image, c.keep = second, crashfs.Keep{}
-	if err := c.check(s, c.keep, nil); err != nil {
-		return fmt.Errorf("after recovery, more writes and a second cut: %w", k.caused(s, c, err))
-	}
-	return nil
+	return nil, nil
 }
 
 // check makes a child verify the trial's image. If recovered is not nil, it receives the
@@ -178,31 +184,4 @@ func (k *crashKit) explain(c crashTrial, err error) error {
 	_, _, inFlight := crashStates(c.order.Seed, c.order.Acked, c.order.Begun)
 	return fmt.Errorf("%s, after %d operations, in flight: %s: %w\n(%s=%d, script %d)",
 		c.label, c.order.Acked, inFlight, err, CrashSeedEnv, k.seed, c.order.Seed)
-}
-
-// maxCauses bounds how many failures of one part are analyzed. Most share a cause.
-const maxCauses = 10
-
-// caused tries to add to err what the store failed to sync. It rechecks the image once
-// with all directory entries surviving, and once with all data surviving.
-func (k *crashKit) caused(s *crashSession, c crashTrial, err error) error {
-	if c.keep != (crashfs.Keep{}) || errors.Is(err, errCrashHang) || k.causes == maxCauses {
-		return err
-	}
-	k.causes++
-	names, data := c.image.Unsynced()
-	what := "not synced in time"
-	if c.order.Acked == c.order.Begun {
-		what = "acknowledged without a sync"
-	}
-	with := func(keep crashfs.Keep) bool { return c.check(s, keep, nil) == nil }
-	switch {
-	case len(names) > 0 && with(crashfs.Keep{Names: true}):
-		return fmt.Errorf("%w\ncause: the directory entry of %s was never synced: sync the directory after creating a file", err, strings.Join(names, ", "))
-	case len(data) > 0 && with(crashfs.Keep{Data: true}):
-		return fmt.Errorf("%w\ncause: %s: %s", err, what, strings.Join(data, ", "))
-	case len(names) > 0 && len(data) > 0 && with(crashfs.Keep{Names: true, Data: true}):
-		return fmt.Errorf("%w\ncause: %s: %s, whose directory entries were not synced either", err, what, strings.Join(data, ", "))
-	}
-	return err
 }

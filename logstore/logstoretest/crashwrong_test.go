@@ -9,6 +9,7 @@ import (
 	"hash/crc32"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"sync"
 	"testing"
@@ -66,6 +67,25 @@ func TestCrashCatches(t *testing.T) {
 				if i < shownFailures {
 					t.Log(err)
 				}
+			}
+		})
+	}
+}
+
+// Every failure of a store with one missing sync is traced to that sync.
+func TestCrashCauses(t *testing.T) {
+	for mistake, want := range map[crashMistake]string{
+		neverSyncsItsName: causeHiddenName,
+		syncsLate:         causeData,
+	} {
+		t.Run(string(mistake), func(t *testing.T) {
+			t.Parallel()
+			k := startCrash(t, openDiary(mistake))
+			k.cutCount, k.seed = 20, 1
+			failures := append(k.cuts(), k.fullDisk()...)
+			got := causesOf(failures)
+			if want := []Cause{{want, []string{"diary"}, len(failures)}}; !reflect.DeepEqual(got, want) {
+				t.Errorf("got causes %#v, want %#v", got, want)
 			}
 		})
 	}

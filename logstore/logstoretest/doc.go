@@ -8,10 +8,11 @@
 //
 // [Run] checks a table of rules, each in its own directory and, for a durable store,
 // again after reopening it. Each rule has a name, a description, and the function that
-// misbehaves if the rule is broken. [RunVolatile] is for stores that lose their data on
-// Close, and [RunWrapper] is for wrappers. [Crash] simulates power loss for a durable
-// store, and [CrashDamage] corrupts its files. [Bench] benchmarks one store, and
-// [BenchCompare] several side by side.
+// misbehaves if the rule is broken. Rules that Raft does not rely on are advice: they are
+// reported, and fail a test only if [RunWith] is told to be strict. [RunVolatile] is for
+// stores that lose their data on Close, and [RunWrapper] is for wrappers. [Crash] simulates
+// power loss for a durable store, and [CrashDamage] corrupts its files. [Bench] benchmarks
+// one store, and [BenchCompare] several side by side.
 //
 // Every rule is backed by a deliberately faulty store, in this package's tests, that
 // passes all earlier rules and fails this one.

@@ -55,14 +55,18 @@ func sameEntry(got, want *raft.Log) error {
 	if !bytes.Equal(got.Extensions, want.Extensions) {
 		return fmt.Errorf("entry %d: got extensions %q, want %q", want.Index, got.Extensions, want.Extensions)
 	}
-	if !got.AppendedAt.Equal(want.AppendedAt) {
-		return fmt.Errorf("entry %d: got AppendedAt %v, want %v", want.Index, got.AppendedAt, want.AppendedAt)
-	}
 	return nil
 }
 
-// has checks that exactly these entries are there, from just below the first to
-// just above the last; logs is in the order of indexes.
+// sameWithTime also compares AppendedAt, which Raft uses only for a metric.
+func sameWithTime(got, want *raft.Log) error {
+	if !got.AppendedAt.Equal(want.AppendedAt) {
+		return fmt.Errorf("entry %d: got AppendedAt %v, want %v", want.Index, got.AppendedAt, want.AppendedAt)
+	}
+	return sameEntry(got, want)
+}
+
+// has checks that the log consists of these entries, which are in the order of indexes.
 func has(s logstore.Store, logs ...*raft.Log) error {
 	return hasAs(s, sameEntry, logs)
 }
@@ -91,7 +95,7 @@ func hasAs(s logstore.Store, same func(got, want *raft.Log) error, logs []*raft.
 	if first == 0 {
 		return nil
 	}
-	return absent(s, first-1, last+1)
+	return absent(s, last+1)
 }
 
 func bounded(s logstore.Store, first, last uint64) error {
@@ -120,6 +124,22 @@ func absent(s logstore.Store, indexes ...uint64) error {
 		var l raft.Log
 		if err := s.GetLog(i, &l); err == nil {
 			return fmt.Errorf("GetLog(%d): got an entry of term %d, which is not in the log", i, l.Term)
+		}
+	}
+	return nil
+}
+
+// compacted checks entries that were deleted from the head of the log. Raft sends a snapshot
+// if GetLog returns exactly raft.ErrLogNotFound, and the entry if it is still readable.
+func compacted(s logstore.Store, logs ...*raft.Log) error {
+	for _, want := range logs {
+		var got raft.Log
+		err := s.GetLog(want.Index, &got)
+		if err == nil {
+			err = sameEntry(&got, want)
+		}
+		if err != nil && err != raft.ErrLogNotFound { //nolint:errorlint // the rule
+			return fmt.Errorf("GetLog(%d) of a compacted entry: want raft.ErrLogNotFound, unwrapped: %w", want.Index, err)
 		}
 	}
 	return nil

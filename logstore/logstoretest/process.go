@@ -106,6 +106,9 @@ func (c *childPool) check(l kit.Launch, open logstore.Opener, o crashOrder) erro
 		return errors.New(race)
 	case report.Err != "":
 		_ = p.Kill() // it may be stuck
+		if report.Locked {
+			return lockedError(report.Err)
+		}
 		return errors.New(report.Err)
 	}
 	c.idle.Put(p)

@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -25,9 +26,9 @@ type Rule struct {
 	Says string
 
 	// Relies is the source of the rule, as file:function. A bare file name refers to
-	// hashicorp/raft v1.7.3, where that function misbehaves if a store breaks the rule.
-	// Rules for things Raft never sees, such as opening, refer to this module and start
-	// with "logstore/".
+	// hashicorp/raft v1.7.3, where that function misbehaves if a store breaks the rule, or
+	// that interface documents it. The other rules are advice: they refer to this module
+	// and start with "logstore/".
 	Relies string
 
 	// Durable marks a rule that does not apply to stores that lose their data on Close.
@@ -47,8 +48,8 @@ func Rules() []Rule {
 		bufferRules(), closeRules(), openRules(), readOnlyRules(), concurrencyRules(), largeRules())
 }
 
-// OfRaft reports whether hashicorp/raft depends on the rule. The other rules belong to
-// this module's contract, which a program may or may not rely on.
+// OfRaft reports whether hashicorp/raft depends on the rule. The other rules are advice,
+// which is not part of the verdict on a store.
 func (r Rule) OfRaft() bool { return !strings.HasPrefix(r.Relies, "logstore/") }
 
 // Check checks a store against the rule and returns any violation. The directory must be
@@ -83,12 +84,20 @@ type lab struct {
 	dir      string
 	volatile bool
 	patience time.Duration
+
+	// previous is the store that was closed last. Holding on to it keeps the garbage
+	// collector from releasing a lock that Close has left behind.
+	previous logstore.Store
 }
 
 // with opens the store, hands it to do and closes it, also when do panics, so
 // that the directory can be removed.
 func (l *lab) with(o logstore.Options, do func(logstore.Store) error) (err error) {
-	s, err := l.open(l.dir, o)
+	open := l.open
+	if l.previous != nil {
+		open = l.reopen
+	}
+	s, err := open(l.dir, o)
 	if err != nil {
 		return fmt.Errorf("open: %w", err)
 	}
@@ -98,6 +107,8 @@ func (l *lab) with(o logstore.Options, do func(logstore.Store) error) (err error
 		}
 		if closing := s.Close(); closing != nil {
 			err = errors.Join(err, fmt.Errorf("close: %w", closing))
+		} else {
+			l.previous = s
 		}
 	}()
 	return do(s)
@@ -144,13 +155,17 @@ func (l *lab) steps(steps ...func(logstore.Store) error) error {
 // and with its own empty directory. Subtests run in parallel, because they mostly wait
 // for the disk.
 //
+// Only the rules that Raft relies on fail the test. Advice that the store does not follow
+// is reported as a skipped subtest, which go test -v shows; [RunWith] can enforce it.
+// If Close does not release the directory, the test fails once and skips the other rules.
+//
 // The store runs in child processes, which are this test binary re-executed with
 // -test.run for one subtest. A store that crashes, loops or deadlocks therefore fails
 // only that rule, and the others are still checked. Any code before Run also runs in each
 // child. With -cover, and on Windows, everything runs in one process.
 func Run(t *testing.T, open logstore.Opener) {
 	t.Helper()
-	runAll(t, open, false)
+	RunWith(t, open, Options{})
 }
 
 // RunVolatile is Run for a store that loses its data on Close, such as one in memory. It
@@ -158,14 +173,24 @@ func Run(t *testing.T, open logstore.Opener) {
 // by mistake cannot pass as volatile.
 func RunVolatile(t *testing.T, open logstore.Opener) {
 	t.Helper()
-	runAll(t, open, true)
+	RunWith(t, open, Options{Volatile: true})
 }
 
 // RuleLimitEnv sets the time limit for one rule, such as 30s; the default is two minutes.
 // On an idle machine no rule takes more than a few seconds.
 const RuleLimitEnv = "KEYVAL_RULE_LIMIT"
 
-func runAll(t *testing.T, open logstore.Opener, volatile bool) {
+// Options are the settings of [RunWith]. The zero value is what [Run] uses.
+type Options struct {
+	// Strict fails the test for advice too. Use it for a store written for keyval.
+	Strict bool
+
+	// Volatile is for a store that loses its data on Close, as in [RunVolatile].
+	Volatile bool
+}
+
+// RunWith is Run with options.
+func RunWith(t *testing.T, open logstore.Opener, o Options) {
 	t.Helper()
 	child, limit := os.Getenv(crashChildEnv), kit.RuleLimit(t, RuleLimitEnv, patience)
 	children := &childPool{}
@@ -174,8 +199,9 @@ func runAll(t *testing.T, open logstore.Opener, volatile bool) {
 			t.Error(err)
 		}
 	})
+	var stopped atomic.Bool
 	for _, r := range Rules() {
-		if r.Durable && volatile {
+		if r.Durable && o.Volatile {
 			continue
 		}
 		t.Run(r.Name, func(t *testing.T) {
@@ -186,9 +212,24 @@ func runAll(t *testing.T, open logstore.Opener, volatile bool) {
 				return // this child is for another call or test
 			}
 			t.Parallel()
-			o := crashOrder{Rule: r.Name, Dir: t.TempDir(), Volatile: volatile, Limit: limit}
-			if err := children.check(kit.LaunchTest(t.Name()), open, o); err != nil {
+			const unchecked = "not checked, because the store cannot be closed and opened again"
+			if stopped.Load() {
+				t.Skip(unchecked)
+			}
+			err := children.check(kit.LaunchTest(t.Name()), open, crashOrder{Rule: r.Name, Dir: t.TempDir(), Volatile: o.Volatile, Limit: limit})
+			switch {
+			case err == nil:
+			case r.stops(err):
+				if stopped.Swap(true) {
+					t.Skip(unchecked)
+				}
+				t.Errorf("the remaining rules cannot be checked: %v", err)
+			case r.OfRaft():
 				t.Errorf("%s (required by %s): %v", r.Says, r.Relies, err)
+			case o.Strict:
+				t.Errorf("%s (advice of %s): %v", r.Says, r.Relies, err)
+			default:
+				t.Skipf("advice, which Raft does not rely on: %s: %v", r.Says, err)
 			}
 		})
 	}

@@ -3,7 +3,6 @@ package logstoretest
 import (
 	"errors"
 	"fmt"
-	"reflect"
 
 	"github.com/hashicorp/raft"
 
@@ -12,9 +11,10 @@ import (
 
 func bufferRules() []Rule {
 	return []Rule{
-		{Name: "entry-not-changed", Says: "storing an entry does not modify it, because Raft shares it with replication", Relies: "raft.go:dispatchLogs", check: entryNotChanged},
+		{Name: "entry-not-changed", Says: "storing an entry does not modify it, because Raft passes it on to the state machine", Relies: "raft.go:dispatchLogs", check: entryNotChanged},
 		{Name: "entry-not-kept", Says: "the store does not retain the buffers of a stored entry", Relies: "logstore/logstore.go:Store", check: entryNotKept},
-		{Name: "entry-not-reused", Says: "GetLog does not overwrite buffers that an earlier call returned", Relies: "replication.go:setNewLogs", check: entryNotReused},
+		{Name: "entries-distinct", Says: "entries read into different variables share no buffers", Relies: "replication.go:setNewLogs", check: entriesDistinct},
+		{Name: "entry-not-reused", Says: "GetLog does not overwrite the buffers of the variable that it reads into", Relies: promised, check: entryNotReused},
 		{Name: "entry-not-lent", Says: "the caller may modify the buffers that GetLog returns", Relies: "logstore/logstore.go:Store", check: entryNotLent},
 		{Name: "value-not-kept", Says: "the store does not retain the buffers passed to Set", Relies: "logstore/logstore.go:Store", check: valueNotKept},
 		{Name: "value-not-lent", Says: "the caller may modify the buffer that Get returns", Relies: "logstore/logstore.go:Store", check: valueNotLent},
@@ -36,8 +36,8 @@ func entryNotChanged(l *lab) error {
 			return err
 		}
 		for _, c := range []struct{ got, want *raft.Log }{{single, entry(1, 1)}, {batch, entry(2, 1)}} {
-			if !reflect.DeepEqual(c.got, c.want) {
-				return fmt.Errorf("got %+v, want %+v", c.got, c.want)
+			if err := sameEntry(c.got, c.want); err != nil {
+				return fmt.Errorf("after storing it: %w", err)
 			}
 		}
 		return nil
@@ -61,6 +61,13 @@ func entryNotKept(l *lab) error {
 			return nil
 		},
 		having(entries(1, 2, 1)...))
+}
+
+func entriesDistinct(l *lab) error {
+	return l.lasting(storing(entries(1, 2, 1)...), func(s logstore.Store) error {
+		var first, second raft.Log
+		return errors.Join(s.GetLog(1, &first), s.GetLog(2, &second), sameEntry(&first, entry(1, 1)), sameEntry(&second, entry(2, 1)))
+	})
 }
 
 func entryNotReused(l *lab) error {

@@ -13,26 +13,26 @@ import (
 
 func deleteRules() []Rule {
 	const (
-		compacts = "snapshot.go:compactLogsWithTrailing"
-		diverges = "raft.go:appendEntries"
-		recovers = "api.go:RecoverCluster"
+		documented = "log.go:LogStore"
+		diverges   = "raft.go:appendEntries"
+		recovers   = "api.go:RecoverCluster"
 	)
 	return []Rule{
 		{Name: "delete-empty", Says: "DeleteRange(0, 0) on an empty store succeeds", Relies: recovers, check: deleteEmpty},
-		{Name: "delete-prefix", Says: "DeleteRange of a prefix includes both bounds", Relies: compacts, check: deleting(1, 4, 5, 10)},
+		{Name: "delete-prefix", Says: "DeleteRange of a prefix includes both bounds", Relies: documented, check: deleting(1, 4, 5, 10)},
 		{Name: "delete-suffix", Says: "DeleteRange of a suffix includes both bounds", Relies: diverges, check: deleting(8, 10, 1, 7)},
 		{Name: "delete-all", Says: "DeleteRange of the whole log leaves the store empty", Relies: "snapshot.go:removeOldLogs", check: deleting(1, 10, 1, 0)},
-		{Name: "delete-first", Says: "DeleteRange can delete only the first entry", Relies: compacts, check: deleting(1, 1, 2, 10)},
+		{Name: "delete-first", Says: "DeleteRange can delete only the first entry", Relies: documented, check: deleting(1, 1, 2, 10)},
 		{Name: "delete-last", Says: "DeleteRange can delete only the last entry", Relies: diverges, check: deleting(10, 10, 1, 9)},
 		{Name: "delete-below", Says: "DeleteRange may start before the first entry", Relies: "logstore/logstore.go:Store", check: deleting(0, 4, 5, 10)},
 		{Name: "delete-above", Says: "DeleteRange may end after the last entry, as it does on a follower after a failed append", Relies: diverges, check: deleting(8, 12, 1, 7)},
 		{Name: "delete-every-index", Says: "DeleteRange from 0 to the maximum uint64 leaves the store empty", Relies: "logstore/logstore.go:Store", check: deleting(0, math.MaxUint64, 1, 0)},
-		{Name: "delete-absent", Says: "DeleteRange of missing entries succeeds and changes nothing", Relies: diverges, check: deleting(11, 20, 1, 10)},
+		{Name: "delete-absent", Says: "DeleteRange of missing entries succeeds and changes nothing", Relies: promised, check: deleting(11, 20, 1, 10)},
 		{Name: "delete-inverted", Says: "DeleteRange with reversed bounds changes nothing", Relies: "logstore/logstore.go:Store", check: deletingInverted},
-		{Name: "delete-prefix-across", Says: "a prefix is deleted exactly, even if it spans segments, blocks or pages", Relies: compacts, check: cutAcross(func(s logstore.Store) error { return s.DeleteRange(1, 77) }, 78, 160)},
+		{Name: "delete-prefix-across", Says: "a prefix is deleted exactly, even if it spans segments, blocks or pages", Relies: documented, check: cutAcross(func(s logstore.Store) error { return s.DeleteRange(1, 77) }, 78, 160)},
 		{Name: "delete-suffix-across", Says: "a suffix is deleted exactly, even if it spans segments, blocks or pages", Relies: diverges, check: cutAcross(func(s logstore.Store) error { return s.DeleteRange(78, 160) }, 1, 77)},
-		{Name: "delete-large", Says: "DeleteRange of thousands of entries deletes all of them", Relies: compacts, check: deleteLarge},
-		{Name: "delete-stepwise", Says: "repeatedly truncating both ends leaves the middle intact", Relies: compacts, check: deleteStepwise},
+		{Name: "delete-large", Says: "DeleteRange of thousands of entries deletes all of them", Relies: documented, check: deleteLarge},
+		{Name: "delete-stepwise", Says: "repeatedly truncating both ends leaves the middle intact", Relies: documented, check: deleteStepwise},
 	}
 }
 
@@ -52,15 +52,42 @@ func deleting(low, high, from, to uint64) func(*lab) error {
 				return s.DeleteRange(low, high)
 			},
 			func(s logstore.Store) error {
-				var gone []uint64
-				for i := uint64(1); i <= 10; i++ {
-					if i < from || i > to {
-						gone = append(gone, i)
-					}
-				}
-				return errors.Join(has(s, entries(from, to, 1)...), absent(s, gone...))
+				return remains(s, entries(1, 10, 1), from, to)
 			})
 	}
+}
+
+// remains checks that only the range [from, to] is left of logs, which start at index 1.
+func remains(s logstore.Store, logs []*raft.Log, from, to uint64) error {
+	for _, e := range logs[to:] {
+		if err := absent(s, e.Index); err != nil {
+			return err
+		}
+	}
+	return errors.Join(has(s, logs[from-1:to]...), compacted(s, logs[:from-1]...))
+}
+
+// prefixUnreadable cuts within the first batch, then across segments, and appends after each cut.
+func prefixUnreadable(l *lab) error {
+	logs := longLog()
+	steps := []func(logstore.Store) error{storingInBatches(logs)}
+	first, next := uint64(1), uint64(len(logs))+1
+	for i, cut := range []uint64{1, 4, 77} {
+		from, appended := first, entry(next+uint64(i), 1) //nolint:gosec // it is an index
+		first = cut + 1
+		gone := func(s logstore.Store) error {
+			for _, e := range logs[:cut] {
+				if err := lacks(s, e.Index); err != nil {
+					return err
+				}
+			}
+			return nil
+		}
+		steps = append(steps, func(s logstore.Store) error {
+			return errors.Join(s.DeleteRange(from, cut), gone(s), s.StoreLog(appended), gone(s))
+		}, gone)
+	}
+	return l.steps(steps...)
 }
 
 // deletingInverted accepts either an error or success.
@@ -74,36 +101,39 @@ func deletingInverted(l *lab) error {
 		having(entries(1, 10, 1)...))
 }
 
-// cutAcross cuts a log of 640 KiB, which spans several segments, blocks or pages in any
-// store, and expects the range [from, to] to remain.
+// longLog returns 640 KiB of entries, which span several segments, blocks or pages in most
+// stores.
+func longLog() []*raft.Log {
+	logs := entries(1, 160, 1)
+	for _, e := range logs {
+		e.Data = append(e.Data, make([]byte, 4<<10)...)
+	}
+	return logs
+}
+
+func storingInBatches(logs []*raft.Log) func(logstore.Store) error {
+	return func(s logstore.Store) error {
+		for batch := range slices.Chunk(logs, 8) {
+			if err := storing(batch...)(s); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// cutAcross cuts a long log, and expects the range [from, to] to remain.
 func cutAcross(cut func(logstore.Store) error, from, to uint64) func(*lab) error {
 	return func(l *lab) error {
-		var logs []*raft.Log
-		for i := uint64(1); i <= 160; i++ {
-			e := entry(i, 1)
-			e.Data = append(e.Data, make([]byte, 4<<10)...)
-			logs = append(logs, e)
-		}
+		logs := longLog()
 		return l.lasting(
 			func(s logstore.Store) error {
-				for i := 0; i < len(logs); i += 8 {
-					if err := storing(logs[i : i+8]...)(s); err != nil {
-						return err
-					}
+				if err := storingInBatches(logs)(s); err != nil {
+					return err
 				}
 				return cut(s)
 			},
-			func(s logstore.Store) error {
-				for i := uint64(1); i <= 160; i++ {
-					if i >= from && i <= to {
-						continue
-					}
-					if err := absent(s, i); err != nil {
-						return err
-					}
-				}
-				return has(s, logs[from-1:to]...)
-			})
+			func(s logstore.Store) error { return remains(s, logs, from, to) })
 	}
 }
 
@@ -119,12 +149,7 @@ func deleteLarge(l *lab) error {
 			return errors.Join(s.DeleteRange(1, n/2), s.DeleteRange(n-9, n))
 		},
 		func(s logstore.Store) error {
-			for i := uint64(1); i <= n/2; i++ {
-				if err := absent(s, i); err != nil {
-					return err
-				}
-			}
-			return has(s, entries(n/2+1, n-10, 1)...)
+			return remains(s, entries(1, n, 1), n/2+1, n-10)
 		})
 }
 
@@ -149,14 +174,15 @@ func reappendRules() []Rule {
 	const diverges, snapshot = "raft.go:appendEntries", "raft.go:installSnapshot"
 	return []Rule{
 		{Name: "append-after-prefix", Says: "appends continue at the end after a prefix is deleted, with or without reopening", Relies: diverges, check: appendAfterPrefix},
+		{Name: "prefix-unreadable", Says: "entries deleted from the head of the log can no longer be read", Relies: promised, check: prefixUnreadable},
 		{Name: "overwrite", Says: "entries stored after a suffix is deleted replace the old ones", Relies: diverges, check: overwrite(12)},
 		{Name: "overwrite-shorter", Says: "deleted entries do not reappear after a shorter suffix replaces them", Relies: diverges, check: overwrite(8)},
 		{Name: "overwrite-reopened", Says: "a suffix can be replaced after reopening", Relies: diverges, check: overwriteReopened},
 		{Name: "overwrite-often", Says: "successive leaders can each replace the suffix", Relies: diverges, check: overwriteOften},
-		{Name: "restart-same", Says: "an emptied log can restart at its original first index", Relies: snapshot, check: restartAt(100)},
+		{Name: "restart-same", Says: "an emptied log can restart at its original first index", Relies: diverges, check: restartAt(100)},
 		{Name: "restart-above", Says: "an emptied log can restart at a higher index, as it does after a snapshot", Relies: snapshot, check: restartAt(5000)},
-		{Name: "restart-below", Says: "an emptied log can restart at a lower index", Relies: "raft.go:restoreUserSnapshot", check: restartAt(3)},
-		{Name: "restart-reopened", Says: "an emptied log can restart at any index after reopening", Relies: snapshot, check: restartReopened},
+		{Name: "restart-reopened", Says: "an emptied log can restart at a higher index after reopening", Relies: snapshot, check: restartReopened},
+		{Name: "restart-below", Says: "an emptied log can restart at a lower index", Relies: promised, check: restartBelow},
 	}
 }
 
@@ -230,15 +256,21 @@ func restartAt(index uint64) func(*lab) error {
 	}
 }
 
+func restartBelow(l *lab) error {
+	if err := restartAt(50)(l); err != nil || l.volatile {
+		return err
+	}
+	return l.steps(
+		func(s logstore.Store) error { return s.DeleteRange(50, 53) },
+		storing(entries(3, 4, 3)...),
+		having(entries(3, 4, 3)...))
+}
+
 func restartReopened(l *lab) error {
 	return l.steps(
 		func(s logstore.Store) error {
 			return errors.Join(s.StoreLogs(entries(100, 110, 1)), s.DeleteRange(100, 110))
 		},
 		func(s logstore.Store) error { return errors.Join(has(s), s.StoreLogs(entries(7000, 7003, 2))) },
-		func(s logstore.Store) error {
-			return errors.Join(has(s, entries(7000, 7003, 2)...), s.DeleteRange(7000, 7003))
-		},
-		func(s logstore.Store) error { return errors.Join(has(s), s.StoreLogs(entries(50, 51, 3))) },
-		having(entries(50, 51, 3)...))
+		having(entries(7000, 7003, 2)...))
 }

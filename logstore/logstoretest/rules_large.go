@@ -17,7 +17,7 @@ func largeRules() []Rule {
 	return []Rule{
 		{Name: "many", Says: "a log of 100,000 entries can be read back", Relies: "replication.go:setNewLogs", Large: true, check: many(0)},
 		{Name: "many-cut", Says: "a log of 100,000 entries can be compacted to its last entries", Relies: "snapshot.go:compactLogsWithTrailing", Large: true, check: many(90_123)},
-		{Name: "space", Says: "the disk space of deleted entries is freed or reused", Relies: "snapshot.go:compactLogs", Large: true, check: spaceGivenBack},
+		{Name: "space", Says: "the disk space of deleted entries is freed or reused", Relies: promised, Large: true, check: spaceGivenBack},
 	}
 }
 
@@ -47,14 +47,14 @@ func many(cut uint64) func(*lab) error {
 						return err
 					}
 				}
-				return errors.Join(bounded(s, cut+1, n), absent(s, 0, n+1))
+				return errors.Join(bounded(s, cut+1, n), absent(s, n+1))
 			})
 	}
 }
 
 func present(s logstore.Store, i uint64, want bool) error {
 	if !want {
-		return absent(s, i)
+		return compacted(s, entry(i, 1))
 	}
 	var got raft.Log
 	if err := s.GetLog(i, &got); err != nil {
@@ -63,11 +63,12 @@ func present(s logstore.Store, i uint64, want bool) error {
 	return sameEntry(&got, entry(i, 1))
 }
 
-// spaceGivenBack writes 128 MiB and keeps less than 2 MiB. A store may preallocate and
-// clean up lazily, but must free at least a quarter of what was written.
+// spaceGivenBack writes up to 256 MiB and keeps less than 2 MiB. A store may preallocate and
+// clean up lazily, but must free at least a quarter of what was written. That leaves room for
+// two of raft-wal's default segments of 64 MiB. A store that has done so halfway passes early.
 func spaceGivenBack(l *lab) error {
 	const (
-		size, batch, n = 64 << 10, 16, 2048
+		size, batch, n = 64 << 10, 16, 4096
 		keep           = 16
 		written        = size * n
 	)
@@ -89,6 +90,12 @@ func spaceGivenBack(l *lab) error {
 					return err
 				}
 				first = i - keep + 1
+			}
+			if i+batch-1 != n/2 {
+				continue
+			}
+			if used, err := usage(l.dir); err == nil && used <= written/2/4*3 {
+				return nil
 			}
 		}
 		return l.shrinksTo(written / 4 * 3)

@@ -17,11 +17,12 @@ func logRules() []Rule {
 		{Name: "empty-bounds", Says: "FirstIndex and LastIndex of an empty store return 0 and no error", Relies: "api.go:HasExistingState", check: emptyBounds},
 		{Name: "empty-get", Says: "GetLog on an empty store returns raft.ErrLogNotFound, unwrapped", Relies: "replication.go:replicateTo", check: emptyGet},
 		{Name: "one-entry", Says: "an entry stored with StoreLog can be read back", Relies: "api.go:BootstrapCluster", check: oneEntry},
-		{Name: "log-miss", Says: "GetLog before or after the log returns raft.ErrLogNotFound, unwrapped", Relies: "replication.go:replicateTo", check: logMiss},
+		{Name: "log-miss", Says: "GetLog after the end of the log returns raft.ErrLogNotFound, unwrapped", Relies: "replication.go:replicateTo", check: logMiss},
+		{Name: "miss-extremes", Says: "GetLog of index 0 or of the maximum uint64 returns raft.ErrLogNotFound, unwrapped", Relies: promised, check: missExtremes},
 		{Name: "first-index", Says: "a log may start at any index, as it does after a snapshot", Relies: "raft.go:appendEntries", check: beginsAnywhere},
 		{Name: "batch", Says: "all entries of a batch can be read back", Relies: "raft.go:dispatchLogs", check: storedTogether(10)},
 		{Name: "empty-batch", Says: "storing an empty batch succeeds and changes nothing", Relies: "logstore/logstore.go:Store", check: emptyBatch},
-		{Name: "large-batch", Says: "a batch of thousands of entries can be read back", Relies: "raft.go:dispatchLogs", check: storedTogether(3000)},
+		{Name: "large-batch", Says: "a batch of 1024 entries, the limit of MaxAppendEntries, can be read back", Relies: "raft.go:dispatchLogs", check: storedTogether(1024)},
 		{Name: "one-by-one", Says: "entries stored one at a time can all be read back", Relies: "raft.go:dispatchLogs", check: oneByOne},
 		{Name: "append-after-reopen", Says: "appends continue at the end of the log after reopening", Relies: "raft.go:appendEntries", check: appendAfterReopen},
 		{Name: "reopen-often", Says: "no entry is lost when the store is reopened after each append", Relies: "api.go:NewRaft", Durable: true, check: reopenOften},
@@ -37,7 +38,7 @@ func emptyBounds(l *lab) error {
 func emptyGet(l *lab) error {
 	return l.lasting(
 		func(logstore.Store) error { return nil },
-		func(s logstore.Store) error { return lacks(s, 0, 1, 1<<63, 1<<64-1) })
+		func(s logstore.Store) error { return lacks(s, 1, 1000) })
 }
 
 func oneEntry(l *lab) error {
@@ -60,7 +61,12 @@ func logMiss(l *lab) error {
 			}
 			return nil
 		},
-		func(s logstore.Store) error { return lacks(s, 0, 21, 1<<63, 1<<64-1) })
+		func(s logstore.Store) error { return lacks(s, 21, 1000) })
+}
+
+func missExtremes(l *lab) error {
+	missing := func(s logstore.Store) error { return lacks(s, 0, 1<<63, math.MaxUint64) }
+	return l.lasting(func(s logstore.Store) error { return errors.Join(missing(s), s.StoreLog(entry(1, 1))) }, missing)
 }
 
 func beginsAnywhere(l *lab) error {
@@ -69,7 +75,7 @@ func beginsAnywhere(l *lab) error {
 			return errors.Join(s.StoreLog(entry(5000, 3)), s.StoreLog(entry(5001, 3)))
 		},
 		func(s logstore.Store) error {
-			return errors.Join(hasCore(s, entries(5000, 5001, 3)...), absent(s, 0, 1, 10))
+			return errors.Join(hasCore(s, entries(5000, 5001, 3)...), lacks(s, 1, 10, 4999))
 		})
 }
 
@@ -125,9 +131,11 @@ func reopenOften(l *lab) error {
 func fieldRules() []Rule {
 	d, at := []byte("data"), time.Unix(1700000000, 0)
 	return []Rule{
-		{Name: "appended-at-zero", Says: "a zero AppendedAt is read back as zero", Relies: "log.go:emitLogStoreMetrics", check: zeroTime},
-		{Name: "term", Says: "the term is preserved, up to the maximum uint64", Relies: "raft.go:appendEntries", check: keeps(
-			&raft.Log{Term: 1, Data: d}, &raft.Log{Term: 1 << 40, Data: d}, &raft.Log{Term: math.MaxUint64, Data: d})},
+		{Name: "appended-at-zero", Says: "a zero AppendedAt is read back as zero", Relies: promised, check: zeroTime},
+		{Name: "term", Says: "the term is preserved", Relies: "raft.go:appendEntries", check: keeps(
+			&raft.Log{Term: 1, Data: d}, &raft.Log{Term: 1 << 40, Data: d})},
+		{Name: "term-largest", Says: "the term is preserved, up to the maximum uint64", Relies: promised, check: keeps(
+			&raft.Log{Term: math.MaxUint64, Data: d})},
 		{Name: "type", Says: "every entry type is preserved", Relies: "raft.go:processConfigurationLogEntry", check: keepsTypes},
 		{Name: "data-empty", Says: "an entry may have no data", Relies: "raft.go:runLeader", check: keeps(
 			&raft.Log{Term: 1, Type: raft.LogNoop}, &raft.Log{Term: 1, Data: []byte{}})},
@@ -137,11 +145,11 @@ func fieldRules() []Rule {
 		{Name: "batch-large", Says: "an 8 MiB batch can be read back", Relies: "raft.go:dispatchLogs", check: keepsLargeBatch},
 		{Name: "extensions", Says: "Extensions are preserved and may contain arbitrary bytes", Relies: "api.go:ApplyLog", check: keeps(
 			&raft.Log{Term: 1, Data: d}, &raft.Log{Term: 1, Extensions: []byte{}}, &raft.Log{Term: 1, Extensions: allBytes()})},
-		{Name: "appended-at", Says: "AppendedAt is preserved", Relies: "log.go:emitLogStoreMetrics", check: keeps(
+		{Name: "appended-at", Says: "AppendedAt is preserved", Relies: promised, check: keepsAs(sameWithTime,
 			&raft.Log{Term: 1, AppendedAt: at}, &raft.Log{Term: 1, AppendedAt: at.In(time.FixedZone("east", 5*3600+1800))})},
-		{Name: "appended-at-nano", Says: "AppendedAt is preserved to the nanosecond", Relies: "log.go:Log", check: keeps(
+		{Name: "appended-at-nano", Says: "AppendedAt is preserved to the nanosecond", Relies: promised, check: keepsAs(sameWithTime,
 			&raft.Log{Term: 1, AppendedAt: at.Add(1)}, &raft.Log{Term: 1, AppendedAt: at.Add(987654321)})},
-		{Name: "get-reused", Says: "GetLog overwrites every field of its argument", Relies: "log_cache.go:GetLog", check: getReused},
+		{Name: "get-reused", Says: "GetLog overwrites every field of its argument", Relies: promised, check: getReused},
 	}
 }
 
@@ -165,8 +173,10 @@ func keepsLargeBatch(l *lab) error {
 	return keeps(logs...)(l)
 }
 
-// keeps stores the entries together, at 1 and up, and wants every field back.
-func keeps(logs ...*raft.Log) func(*lab) error {
+// keeps stores the entries together, at 1 and up, and wants them back.
+func keeps(logs ...*raft.Log) func(*lab) error { return keepsAs(sameEntry, logs...) }
+
+func keepsAs(same func(got, want *raft.Log) error, logs ...*raft.Log) func(*lab) error {
 	return func(l *lab) error {
 		var numbered []*raft.Log
 		for i, e := range logs {
@@ -174,7 +184,7 @@ func keeps(logs ...*raft.Log) func(*lab) error {
 			e.Index = uint64(i) + 1
 			numbered = append(numbered, e)
 		}
-		return l.lasting(storing(numbered...), having(numbered...))
+		return l.lasting(storing(numbered...), func(s logstore.Store) error { return hasAs(s, same, numbered) })
 	}
 }
 
@@ -205,7 +215,7 @@ func getReused(l *lab) error {
 	bare := &raft.Log{Index: 1, Term: 1}
 	return l.lasting(storing(bare), func(s logstore.Store) error {
 		used := raft.Log{Index: 99, Term: 99, Type: 99, Data: []byte("used"), Extensions: []byte("used"), AppendedAt: time.Unix(1, 1)}
-		return errors.Join(s.GetLog(1, &used), sameEntry(&used, bare))
+		return errors.Join(s.GetLog(1, &used), sameWithTime(&used, bare))
 	})
 }
 
@@ -213,9 +223,9 @@ func gapRules() []Rule {
 	return []Rule{
 		{Name: "gap", Says: "a store that is not monotonic accepts a gap, such as the one left by restoring a user snapshot", Relies: "raft.go:restoreUserSnapshot", check: gapTaken},
 		{Name: "gap-miss", Says: "GetLog within a gap returns raft.ErrLogNotFound, unwrapped", Relies: "replication.go:setPreviousLog", check: gapMiss},
-		{Name: "gap-refused", Says: "a monotonic store rejects a gap", Relies: "log.go:MonotonicLogStore", check: gapRefused},
-		{Name: "gap-refused-whole", Says: "when a batch is rejected because it contains a gap, none of its entries is stored", Relies: "raft.go:appendEntries", check: gapRefusedWhole},
-		{Name: "monotonic-steady", Says: "IsMonotonic always returns the same value", Relies: "raft.go:installSnapshot", check: monotonicSteady},
+		{Name: "gap-refused", Says: "a monotonic store rejects a gap", Relies: promised, check: gapRefused},
+		{Name: "gap-refused-whole", Says: "when a batch is rejected because it contains a gap, none of its entries is stored", Relies: promised, check: gapRefusedWhole},
+		{Name: "monotonic-steady", Says: "IsMonotonic always returns the same value", Relies: promised, check: monotonicSteady},
 	}
 }
 
@@ -330,20 +340,15 @@ type commitTracker interface {
 	GetCommitIndex() (uint64, error)
 }
 
-const (
-	stagesCommit = "log.go:CommitTrackingLogStore of v1.8.0"
-	readsCommit  = "api.go:restoreFromCommittedLogs of v1.8.0"
-)
-
 func optionalRules() []Rule {
 	return []Rule{
-		{Name: "commit-index-empty", Says: "an empty store that tracks commits has commit index 0", Relies: readsCommit, check: tracking(
+		{Name: "commit-index-empty", Says: "an empty store that tracks commits for hashicorp/raft v1.8 has commit index 0", Relies: promised, check: tracking(
 			func(logstore.Store, commitTracker) error { return nil }, exactly(0))},
-		{Name: "commit-index", Says: "a staged commit index is stored with the next entries", Relies: stagesCommit, check: tracking(
+		{Name: "commit-index", Says: "a staged commit index is stored with the next entries", Relies: promised, check: tracking(
 			func(s logstore.Store, c commitTracker) error {
 				return errors.Join(s.StoreLogs(entries(1, 5, 1)), c.StageCommitIndex(5), s.StoreLogs(entries(6, 8, 1)))
 			}, exactly(5))},
-		{Name: "commit-index-bounded", Says: "the commit index never exceeds LastIndex", Relies: stagesCommit, check: tracking(
+		{Name: "commit-index-bounded", Says: "the commit index never exceeds LastIndex", Relies: promised, check: tracking(
 			func(s logstore.Store, c commitTracker) error {
 				return errors.Join(s.StoreLogs(entries(1, 5, 1)), c.StageCommitIndex(100), s.StoreLogs(entries(6, 8, 1)))
 			}, func(got uint64) bool { return got <= 8 })},

@@ -17,19 +17,20 @@ const (
 )
 
 func stableRules() []Rule {
-	const asks, votes = "raft.go:requestVote", "raft.go:persistVote"
+	const asks, votes, documented = "raft.go:requestVote", "raft.go:persistVote", "stable.go:StableStore"
 	return []Rule{
-		{Name: "value-miss", Says: `Get of a missing key returns an error with the exact text "not found"`, Relies: asks, check: valueMiss},
-		{Name: "number-miss", Says: `GetUint64 of a missing key returns an error with the exact text "not found"`, Relies: "api.go:HasExistingState", check: numberMiss},
-		{Name: "value", Says: "Get returns the value stored with Set", Relies: asks, check: values("key", "value")},
-		{Name: "value-newest", Says: "Get returns the latest value", Relies: votes, check: values("key", "old", "key", "new")},
-		{Name: "value-empty", Says: "an empty value is not treated as missing", Relies: asks, check: values("key", "", "other", "value")},
-		{Name: "value-bytes", Says: "keys and values may contain arbitrary bytes", Relies: votes, check: values("a\x00b\xff", "1\x00\xff", "a\x00c", "2", "a", "3")},
-		{Name: "value-long", Says: "a 64 KiB value can be read back", Relies: votes, check: values("key", string(bytes.Repeat([]byte("long"), 16<<10)))},
-		{Name: "value-exact-key", Says: "keys match exactly, not by prefix or regardless of case", Relies: asks, check: exactKey},
-		{Name: "number", Says: "GetUint64 returns the latest number stored with SetUint64", Relies: "api.go:NewRaft", check: numbers(pair{"n", 1}, pair{"other", 7}, pair{"n", 2})},
-		{Name: "number-zero", Says: "a stored 0 is not treated as missing", Relies: "api.go:NewRaft", check: numbers(pair{"n", 0})},
-		{Name: "number-largest", Says: "numbers are preserved, up to the maximum uint64", Relies: "raft.go:setCurrentTerm", check: numbers(pair{"n", math.MaxUint64}, pair{"m", 1 << 63}, pair{"k", 1 << 32})},
+		{Name: "vote-miss", Says: `a missing term or vote reads as zero or empty, or as an error with the exact text "not found"`, Relies: asks, check: voteMiss},
+		{Name: "value-miss", Says: `Get of a missing key returns an error with the exact text "not found"`, Relies: promised, check: valueMiss},
+		{Name: "number-miss", Says: `GetUint64 of a missing key returns an error with the exact text "not found"`, Relies: promised, check: numberMiss},
+		{Name: "value", Says: "Get returns the value stored with Set", Relies: documented, check: values("key", "value")},
+		{Name: "value-newest", Says: "Get returns the latest value", Relies: documented, check: values("key", "old", "key", "new")},
+		{Name: "value-empty", Says: "an empty value is not treated as missing", Relies: promised, check: values("key", "", "other", "value")},
+		{Name: "value-bytes", Says: "keys and values may contain arbitrary bytes", Relies: promised, check: values("a\x00b\xff", "1\x00\xff", "a\x00c", "2", "a", "3")},
+		{Name: "value-long", Says: "a 64 KiB value can be read back", Relies: promised, check: values("key", string(bytes.Repeat([]byte("long"), 16<<10)))},
+		{Name: "value-exact-key", Says: "keys match exactly, not by prefix or regardless of case", Relies: promised, check: exactKey},
+		{Name: "number", Says: "GetUint64 returns the latest number stored with SetUint64", Relies: documented, check: numbers(pair{"n", 1}, pair{"other", 7}, pair{"n", 2})},
+		{Name: "number-zero", Says: "a stored 0 is not treated as missing", Relies: promised, check: numbers(pair{"n", 0})},
+		{Name: "number-largest", Says: "numbers are preserved, up to the maximum uint64", Relies: promised, check: numbers(pair{"n", math.MaxUint64}, pair{"m", 1 << 63}, pair{"k", 1 << 32})},
 		{Name: "vote", Says: "a vote is preserved when written as Raft writes it: term, then candidate", Relies: votes, check: votesOf(1)},
 		{Name: "vote-newest", Says: "the latest vote is preserved across several terms", Relies: asks, check: votesOf(4)},
 		{Name: "vote-beside-log", Says: "emptying the log does not affect the vote", Relies: asks, check: voteBesideLog},
@@ -58,6 +59,29 @@ func wantNumber(s logstore.Store, key string, want uint64) error {
 		return fmt.Errorf("key %q: got %d, error %v; want %d", key, got, err, want)
 	}
 	return nil
+}
+
+func voteMiss(l *lab) error {
+	accepted := func(key string, zero bool, err error) error {
+		if zero && (err == nil || wantMiss(err) == nil) {
+			return nil
+		}
+		if err == nil {
+			err = errors.New("got a value that was never set")
+		}
+		return fmt.Errorf("missing key %q: %w", key, err)
+	}
+	return l.lasting(
+		func(logstore.Store) error { return nil },
+		func(s logstore.Store) error {
+			candidate, err := s.Get([]byte(voteCand))
+			errs := accepted(voteCand, len(candidate) == 0, err)
+			for _, key := range []string{currentTerm, voteTerm} {
+				term, err := s.GetUint64([]byte(key))
+				errs = errors.Join(errs, accepted(key, term == 0, err))
+			}
+			return errs
+		})
 }
 
 func valueMiss(l *lab) error {
@@ -112,9 +136,8 @@ func exactKey(l *lab) error {
 		func(s logstore.Store) error { return s.Set([]byte("key1"), []byte("v")) },
 		func(s logstore.Store) error {
 			for _, other := range []string{"key", "key11", "KEY1", "1"} {
-				_, err := s.Get([]byte(other))
-				if err := wantMiss(err); err != nil {
-					return fmt.Errorf("key %q with only key1 set: %w", other, err)
+				if got, _ := s.Get([]byte(other)); len(got) > 0 { // the error has rules of its own
+					return fmt.Errorf("key %q with only key1 set: got %q", other, got)
 				}
 			}
 			return nil

@@ -73,7 +73,7 @@ func TestHonestStores(t *testing.T) {
 		"contiguous":      around(func(s *session) logstore.Store { return contiguous{s} }),
 		"tracking commit": around(func(s *session) logstore.Store { return tracker{s, new(uint64)} }),
 	} {
-		t.Run(name, func(t *testing.T) { Run(t, honest(newShelf())) })
+		t.Run(name, func(t *testing.T) { RunWith(t, honest(newShelf()), Options{Strict: true}) })
 	}
 }
 
@@ -167,9 +167,6 @@ func TestRulesNameTheirPlaces(t *testing.T) {
 			t.Errorf("%s: the name is not unique, or it says nothing", r.Name)
 		}
 		names[r.Name] = true
-		if strings.HasSuffix(r.Relies, " of v1.8.0") {
-			continue // not the version that is here
-		}
 		file, what, _ := strings.Cut(r.Relies, ":")
 		path := filepath.Join(strings.TrimSpace(string(out)), file)
 		if rest, ok := strings.CutPrefix(file, "logstore/"); ok {

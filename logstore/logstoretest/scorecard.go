@@ -1,6 +1,7 @@
 package logstoretest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -45,7 +46,8 @@ type ScorecardOptions struct {
 
 // Scorecard checks each store against every rule, simulates power loss, corrupts its
 // files, benchmarks it against the others, and returns the results. Nothing a store does
-// can abort the run.
+// can abort the run. A store that cannot be closed and opened again is checked no further,
+// and [Verdict.Stopped] says why.
 //
 // It works in any program, not only in tests. The stores run in child processes, which
 // re-execute this program with the same arguments, so any code before the call to
@@ -153,11 +155,13 @@ func (o ScorecardOptions) judge(stores []Contestant, crashes bool) ([]Verdict, e
 		told(doing)
 	}
 	all := make([]*judgement, len(stores))
-	var todo []func()
+	var first, todo []func()
 	for i, s := range stores {
 		all[i] = o.begin(s)
+		first = append(first, all[i].tryReopening)
 		todo = append(todo, all[i].parts(crashes)...)
 	}
+	runTasks(first, atOnce())
 	runTasks(todo, atOnce())
 	verdicts := make([]Verdict, len(stores))
 	for i, j := range all {
@@ -220,29 +224,62 @@ func (j *judgement) parts(crashes bool) (all []func()) {
 	rules := Rules()
 	j.verdict.Rules = make([]RuleResult, len(rules))
 	for i, r := range rules {
-		j.verdict.Rules[i] = RuleResult{Rule: r.Name, Outcome: Lacks}
+		j.verdict.Rules[i] = RuleResult{Rule: r.Name, Outcome: Lacks, Advice: !r.OfRaft()}
 		if r.Durable && j.store.Volatile || slices.ContainsFunc(j.store.Lacks, func(p string) bool { return strings.HasPrefix(r.Name, p) }) {
 			continue
 		}
+		j.verdict.Rules[i].Outcome = Unchecked
 		all = append(all, func() { j.rule(i, r) })
 	}
 	j.left = len(all)
 	for i, do := range all {
 		all[i] = func() {
-			j.start()
-			do()
+			if j.start() {
+				do()
+			}
 			j.done()
 		}
 	}
 	return all
 }
 
-func (j *judgement) start() {
+// tryReopening runs before the parts, which would each wait for a store that hangs.
+func (j *judgement) tryReopening() {
+	dir, err := os.MkdirTemp(j.tmp, "rule")
+	if err != nil {
+		j.fail(err)
+		return
+	}
+	order := crashOrder{Volatile: j.store.Volatile, Limit: j.Limit}
+	if err := tryReopening(launchAgain(scorecardChild(j.store)), j.store.Open, dir, order); err != nil {
+		j.stop(err, dir)
+	}
+	j.fail(os.RemoveAll(dir))
+}
+
+// stop skips the parts that have not started, because of err from a check in dir.
+func (j *judgement) stop(err error, dir string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	why := oneLine(err, dir)
+	if i := strings.Index(why, errKeepsLock.Error()); i > 0 {
+		why = why[i:] // the step of the rule doesn't matter
+	}
+	j.verdict.Stopped = cmp.Or(j.verdict.Stopped, why)
+}
+
+func oneLine(err error, dir string) string {
+	return strings.ReplaceAll(kit.FirstLine(err.Error()), dir, "DIR")
+}
+
+// start reports whether a part is still to be run.
+func (j *judgement) start() bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.began.IsZero() {
 		j.began = time.Now()
 	}
+	return j.verdict.Stopped == ""
 }
 
 // done assembles the verdict after the last part.
@@ -257,7 +294,8 @@ func (j *judgement) done() {
 		j.verdict.add(j.First+uint64(i), found) //nolint:gosec // it is an index
 	}
 	j.verdict.Seconds = int(time.Since(j.began).Seconds())
-	j.Progress(j.store.Name + ": " + j.verdict.Summary())
+	j.verdict.Headline, j.verdict.Passes = j.verdict.Summary(), j.verdict.Keeps()
+	j.Progress(j.store.Name + ": " + j.verdict.Headline)
 }
 
 func (j *judgement) crash(i int) {
@@ -275,11 +313,18 @@ func (j *judgement) rule(i int, r Rule) {
 		return
 	}
 	result := &j.verdict.Rules[i]
-	result.Outcome = Kept
 	err = j.children.check(launchAgain(scorecardChild(j.store)), j.store.Open, crashOrder{Rule: r.Name, Dir: dir, Volatile: j.store.Volatile, Limit: j.Limit})
-	if err != nil {
-		result.Outcome, result.Why = Broken, strings.ReplaceAll(kit.FirstLine(err.Error()), dir, "DIR")
+	switch {
+	case err == nil:
+		result.Outcome = Kept
+	case r.stops(err):
+		j.stop(err, dir)
+	case r.OfRaft():
+		result.Outcome, result.Why = Broken, oneLine(err, dir)
 		j.Progress(j.store.Name + " breaks " + r.Name)
+	default:
+		result.Outcome, result.Why = Broken, oneLine(err, dir)
+		j.Progress(j.store.Name + " does not follow the advice " + r.Name)
 	}
 	j.fail(os.RemoveAll(dir))
 }
@@ -305,6 +350,9 @@ func (v *Verdict) add(seed uint64, parts []CrashPart) {
 			continue
 		}
 		c.Seeds = append(c.Seeds, seed)
+		if p.Name != damagePart {
+			c.Causes = mergeCauses(c.Causes, causesOf(p.Failures)...)
+		}
 		if c.First == "" {
 			c.First = bestFailure(p.Failures)
 		}

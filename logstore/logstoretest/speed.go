@@ -64,7 +64,7 @@ func (o ScorecardOptions) race(stores []Contestant, verdicts []Verdict) error {
 		if err != nil {
 			return err
 		}
-		medians := o.raceOnce(c, stores, dir)
+		medians := o.raceOnce(c, stores, verdicts, dir)
 		quickest := 0.0
 		for _, m := range medians {
 			if m > 0 && (quickest == 0 || m < quickest) {
@@ -84,10 +84,10 @@ func (o ScorecardOptions) race(stores []Contestant, verdicts []Verdict) error {
 }
 
 // raceOnce returns the median of each store in microseconds, 0 if it has none.
-func (o ScorecardOptions) raceOnce(c speedCase, stores []Contestant, dir string) []float64 {
+func (o ScorecardOptions) raceOnce(c speedCase, stores []Contestant, verdicts []Verdict, dir string) []float64 {
 	racers := make([]racer, len(stores))
 	for i, s := range stores {
-		if !s.Volatile {
+		if !s.Volatile && verdicts[i].Stopped == "" {
 			racers[i].start(s, crashOrder{Speed: c.name, Limit: o.Limit}, dir)
 		}
 	}

@@ -86,6 +86,26 @@ var wrongDeletes = map[string]wrong{
 		}
 		return s.DeleteRange(low, high)
 	}),
+	"prefix-unreadable": twist(func(t *twisted) { // as raft-wal does within a segment
+		cut := make(map[uint64]raft.Log)
+		t.deleteRange = func(low, high uint64) error {
+			first, last := t.ends()
+			for i := first; low <= first && high < last && i <= high; i++ {
+				var l raft.Log
+				if t.session.GetLog(i, &l) == nil {
+					cut[i] = l
+				}
+			}
+			return t.session.DeleteRange(low, high)
+		}
+		t.getLog = func(i uint64, l *raft.Log) error {
+			if old, ok := cut[i]; ok {
+				*l = old
+				return nil
+			}
+			return t.session.GetLog(i, l)
+		}
+	}),
 	"delete-large": deletes(func(s *session, low, high, _, _ uint64) error {
 		if high-low > 1000 {
 			high = min(high, low+1000)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -35,6 +36,14 @@ var wrongLogs = map[string]wrong{
 	"log-miss": twist(func(t *twisted) {
 		t.getLog = func(i uint64, l *raft.Log) error {
 			if _, last := t.ends(); last != 0 && i > last {
+				return errWrong
+			}
+			return t.session.GetLog(i, l)
+		}
+	}),
+	"miss-extremes": twist(func(t *twisted) {
+		t.getLog = func(i uint64, l *raft.Log) error {
+			if i > math.MaxInt64 { // as database/sql does
 				return errWrong
 			}
 			return t.session.GetLog(i, l)
@@ -88,6 +97,7 @@ var wrongLogs = map[string]wrong{
 		}
 	}),
 	"term":             readsBack(func(l *raft.Log) { l.Term &= 1<<32 - 1 }),
+	"term-largest":     readsBack(func(l *raft.Log) { l.Term &= math.MaxInt64 }),
 	"type":             readsBack(func(l *raft.Log) { l.Type = raft.LogCommand }),
 	"data-bytes":       readsBack(func(l *raft.Log) { l.Data = bytes.TrimRight(l.Data, "\x00") }),
 	"data-large":       readsBack(func(l *raft.Log) { l.Data = l.Data[:min(len(l.Data), 1<<20-1)] }),

@@ -10,6 +10,15 @@ import (
 // wrongStables break the rules about values, numbers and votes, and those about buffer
 // ownership.
 var wrongStables = map[string]wrong{
+	"vote-miss": twist(func(t *twisted) {
+		t.getUint64 = func(key []byte) (uint64, error) {
+			n, err := t.session.GetUint64(key)
+			if isMiss(err) {
+				return 0, errWrong
+			}
+			return n, err
+		}
+	}),
 	"value-miss": twist(func(t *twisted) {
 		t.get = func(key []byte) ([]byte, error) {
 			value, err := t.session.Get(key)
@@ -23,7 +32,7 @@ var wrongStables = map[string]wrong{
 		t.getUint64 = func(key []byte) (uint64, error) {
 			n, err := t.session.GetUint64(key)
 			if isMiss(err) {
-				return 0, errWrong
+				return 0, nil
 			}
 			return n, err
 		}
@@ -129,6 +138,14 @@ var wrongStables = map[string]wrong{
 		}
 	}),
 	"entry-not-reused": twist(func(t *twisted) {
+		t.getLog = func(i uint64, l *raft.Log) error {
+			buffer := l.Data[:0]
+			err := t.session.GetLog(i, l)
+			l.Data = append(buffer, l.Data...)
+			return err
+		}
+	}),
+	"entries-distinct": twist(func(t *twisted) {
 		var buffer []byte
 		t.getLog = func(i uint64, l *raft.Log) error {
 			err := t.session.GetLog(i, l)

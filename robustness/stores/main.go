@@ -30,7 +30,7 @@ func contestants() []certify.Store {
 		{Name: "raft-boltdb", Module: "github.com/hashicorp/raft-boltdb/v2", Open: openRaftBoltDB, Lacks: published},
 		{Name: "bolt", Open: guard.Opener(boltstore.Open, guard.Options{})},
 		{Name: "raft-wal", Module: "github.com/hashicorp/raft-wal", Open: openRaftWAL, Lacks: published},
-		{Name: "wal", Open: guard.Opener(openWAL, guard.Options{})},
+		{Name: "wal", Open: guard.Opener(walstore.Open, guard.Options{})},
 		{Name: "badger", Module: "github.com/dgraph-io/badger/v4", Open: openBadger, Lacks: published},
 		{Name: "pebblestore", Open: pebblestore.Open}, // keyval's own, so there is no published version
 		{Name: "pebble", Open: guard.Opener(pebblestore.Open, guard.Options{})},
@@ -56,18 +56,7 @@ func openRaftBoltDB(dir string, _ storage.Options) (storage.Store, error) {
 	return raftboltdb.NewBoltStore(filepath.Join(dir, "raft.db"))
 }
 
-// openRaftWAL uses smaller segments than the default of 64 MiB. Segments are preallocated,
-// and two of that size exceed what the space rule allows for a short log.
-func openRaftWAL(dir string, _ storage.Options) (storage.Store, error) {
-	return wal.Open(dir, wal.WithSegmentSize(4<<20))
-}
-
-func openWAL(dir string, o storage.Options) (storage.Store, error) {
-	if o.Arg == "" {
-		o.Arg = "segment=4MiB"
-	}
-	return walstore.Open(dir, o)
-}
+func openRaftWAL(dir string, _ storage.Options) (storage.Store, error) { return wal.Open(dir) }
 
 // inmem is raft's store, which has no Close.
 type inmem struct {

@@ -12,6 +12,9 @@ type (
 	// Rule is one requirement on a store.
 	Rule = logstoretest.Rule
 
+	// Options are the settings of [RunWith].
+	Options = logstoretest.Options
+
 	// CrashPromise is something that a store promises beyond [storage.Store].
 	CrashPromise = logstoretest.CrashPromise
 
@@ -48,6 +51,12 @@ func Run(t *testing.T, open storage.Opener) {
 func RunVolatile(t *testing.T, open storage.Opener) {
 	t.Helper()
 	logstoretest.RunVolatile(t, open)
+}
+
+// RunWith is Run with options, such as failing for advice too.
+func RunWith(t *testing.T, open storage.Opener, o Options) {
+	t.Helper()
+	logstoretest.RunWith(t, open, o)
 }
 
 // RunWrapper checks that a wrapper forwards the optional interfaces of hashicorp/raft.

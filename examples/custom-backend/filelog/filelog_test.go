@@ -14,7 +14,9 @@ import (
 	"github.com/forkbikash/keyval/examples/custom-backend/filelog"
 )
 
-func TestStore(t *testing.T) { storagetest.Run(t, filelog.Open) }
+func TestStore(t *testing.T) {
+	storagetest.RunWith(t, filelog.Open, storagetest.Options{Strict: true})
+}
 
 // fill stores entry 1, then entry 2, and returns the file with both, and how
 // long it was with one.

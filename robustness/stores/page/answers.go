@@ -42,7 +42,7 @@ func answers() []answer {
 			"`walstore` syncs the directory whenever it opens the log",
 		}, {
 			"raft-wal",
-			[]string{"delete-prefix", "delete-first", "delete-below", "delete-prefix-across", "append-after-prefix", "many-cut", "cut-while-appending"},
+			[]string{"prefix-unreadable"},
 			"an entry truncated from the head stays readable until its whole segment is removed",
 			"`walstore` returns only entries within the log's bounds",
 		}, {
@@ -52,8 +52,8 @@ func answers() []answer {
 			"`walstore` trims the range to the log first",
 		}, {
 			"raft-wal",
-			[]string{"value-miss", "value-exact-key", "number-miss"},
-			"a key that was never set reads as empty, without an error",
+			[]string{"value-miss", "number-miss"},
+			"a key that was never set reads as empty, without an error, as Raft documents",
 			"`walstore` uses its own metadata store on the same file, which reports a missing key",
 		}, {
 			"raft-wal",
@@ -82,6 +82,11 @@ func answers() []answer {
 			"as above",
 		}, {
 			"badger",
+			[]string{"flipped bits"},
+			"damage in its write-ahead log is not reported, and acknowledged entries vanish",
+			"no store is built on badger",
+		}, {
+			"badger",
 			[]string{"no-directory"},
 			"a missing directory is created, so a mistyped path gives an empty log",
 			"as above",
@@ -100,6 +105,11 @@ func answers() []answer {
 			[]string{"flipped bits"},
 			"damage at the end of the newest file is mistaken for a torn write, and acknowledged entries vanish",
 			"the [guard](../log-stores.md#the-guard) keeps a high-water mark",
+		}, {
+			"bolt",
+			[]string{"flipped bits"},
+			"with the default guard, entries that were acknowledged in the last 100 ms before a crash can be damaged so that they read as never written",
+			"`-log-guard=strict` closes this window",
 		}, {
 			"wal",
 			[]string{"flipped bits"},
@@ -123,13 +133,13 @@ func answers() []answer {
 		}, {
 			"raft.InmemStore",
 			[]string{"delete-empty"},
-			"after a deletion in an empty store the log begins at 1 and ends at 0",
+			"after a deletion in an empty store the log begins at 1 and ends at the maximum uint64, so Raft cannot start on it after `RecoverCluster`",
 			"`memstore` is a new implementation of the full contract",
 		}, {
 			"raft.InmemStore",
 			[]string{"delete-every-index"},
 			"a deletion visits every index of its range, even absent ones, and may never finish",
-			"as above",
+			"`memstore` is a new implementation of the full contract",
 		}, {
 			"raft.InmemStore",
 			[]string{"number-miss"},

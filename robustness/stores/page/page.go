@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/forkbikash/keyval/logstore/logstoretest"
@@ -24,22 +25,15 @@ func outcome(s logstoretest.Verdict, rule string) logstoretest.Outcome {
 func page(c logstoretest.Card) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, intro, c.Measured, c.Seeds, c.Cuts)
-	summary(&b, c)
-	speeds(&b, c)
+	verdicts(&b, c)
 	b.WriteString(findingsIntro)
-	for _, s := range c.Stores {
-		var found []string
-		for _, f := range s.Findings() {
-			found = append(found, f.Name)
-		}
-		for _, a := range answers() {
-			// A power loss does not always expose a store's bugs.
-			shown := slices.DeleteFunc(slices.Clone(a.breaks), func(f string) bool { return !slices.Contains(found, f) })
-			if a.store == s.Name && len(shown) > 0 {
-				row(&b, "`"+a.store+"`", "`"+strings.Join(shown, "`, `")+"`", a.means, a.fix)
-			}
-		}
-	}
+	findings(&b, c, logstoretest.Verdict.Faults)
+	b.WriteString(adviceIntro)
+	findings(&b, c, logstoretest.Verdict.Advice)
+	speeds(&b, c)
+	b.WriteString(countsIntro)
+	summary(&b, c)
+	causes(&b, c)
 	b.WriteString(seenIntro)
 	for _, s := range c.Stores {
 		for _, crash := range s.Crashes {
@@ -57,8 +51,49 @@ func row(b *strings.Builder, cells ...string) {
 	fmt.Fprintf(b, "| %s |\n", strings.Join(cells, " | "))
 }
 
+// verdicts gives each store that has a fault a line, and lists the others in one.
+func verdicts(b *strings.Builder, c logstoretest.Card) {
+	var passing []string
+	for _, s := range c.Stores {
+		if s.Keeps() {
+			passing = append(passing, title(s))
+		} else {
+			fmt.Fprintf(b, "- %s %s.\n", title(s), s.Summary())
+		}
+	}
+	if len(passing) > 0 {
+		fmt.Fprintf(b, "- These pass all checks that Raft relies on: %s.\n", strings.Join(passing, ", "))
+	}
+}
+
+// findings writes a row for each answer to the findings that of selects.
+func findings(b *strings.Builder, c logstoretest.Card, of func(logstoretest.Verdict) []logstoretest.Finding) {
+	for _, s := range c.Stores {
+		var found []string
+		for _, f := range of(s) {
+			found = append(found, f.Name)
+		}
+		for _, a := range answers() {
+			// A power loss does not always expose a store's bugs.
+			shown := slices.DeleteFunc(slices.Clone(a.breaks), func(f string) bool { return !slices.Contains(found, f) })
+			if a.store == s.Name && len(shown) > 0 {
+				row(b, "`"+a.store+"`", "`"+strings.Join(shown, "`, `")+"`", a.means, a.fix)
+			}
+		}
+	}
+}
+
+func causes(b *strings.Builder, c logstoretest.Card) {
+	b.WriteString(causesIntro)
+	for _, s := range c.Stores {
+		for _, cause := range s.Causes() {
+			row(b, title(s), cause.String(), strconv.Itoa(cause.Failures))
+		}
+	}
+}
+
 func summary(b *strings.Builder, c logstoretest.Card) {
-	row(b, "store", "Raft's rules", "others", "power cuts", "torn writes", "disk errors", "full disk", "flipped bits")
+	row(b, "store", "Raft's rules", "advice", "power cuts", "torn writes", "disk errors", "full disk", "flipped bits")
 	b.WriteString("|---|---|---|---|---|---|---|---|\n")
 	for _, s := range c.Stores {
 		cells := []string{title(s), kept(s, true), kept(s, false), "–", "–", "–", "–", "–"}
@@ -131,7 +166,11 @@ func table(b *strings.Builder, c logstoretest.Card) {
 		for _, s := range c.Stores {
 			cells = append(cells, marks[outcome(s, r.Name)])
 		}
-		row(b, append(cells, strings.ReplaceAll(r.Says, "|", `\|`), "`"+r.Relies+"`")...)
+		source := "advice"
+		if r.OfRaft() {
+			source = "`" + r.Relies + "`"
+		}
+		row(b, append(cells, strings.ReplaceAll(r.Says, "|", `\|`), source)...)
 	}
 }
 
@@ -141,8 +180,31 @@ const intro = `# Log store scorecard
 
 Each log store as published, and in bold as keyval ships it, checked with the [conformance kit](../custom-backends.md#test-a-log-store). ` + "`make scorecard`" + ` wrote this page on %s, from %d runs with %d power cuts each. Some stores lose entries only in some runs.
 
-The table counts the rules passed, and the checks passed after each kind of fault. After a fault, a store must open with everything that it acknowledged, or report that it cannot.
+The verdict covers what hashicorp/raft v1.7.3 relies on: its rules, and that a store opens with everything that it acknowledged after a power cut, a torn write, a disk error or a full disk. The simulated disk keeps only what POSIX promises.
 
+`
+
+const adviceIntro = `
+## Advice
+
+Raft does not rely on these, so they are not part of the verdict. keyval's stores must pass every rule, including advice.
+
+| store | differs in | behavior | in keyval |
+|---|---|---|---|
+`
+
+const countsIntro = `
+## Checks
+
+The rules passed, and the checks passed after each kind of fault. One missing sync can fail hundreds of checks, so these counts do not rank the stores. Detecting flipped bits is advice.
+
+`
+
+const causesIntro = `
+To find the cause of a failed check, the kit repeats it on a disk that makes up for one kind of missing sync. "ext4 hides" means that the check passes once syncing a new file also makes its name durable, as it does on ext4.
+
+| store | cause | failed checks |
+|---|---|---|
 `
 
 const speedsIntro = `
@@ -171,6 +233,6 @@ One failure for each kind of fault, with the missing sync if the test file syste
 const rulesIntro = `
 ## Every rule
 
-✓ passed, ✗ failed, – not applicable. The last column names the function of hashicorp/raft v1.7.3 that relies on the rule, or the place in keyval's own contract.
+✓ passed, ✗ failed, – not applicable. The last column names the function of hashicorp/raft v1.7.3 that relies on the rule, or the interface that documents it.
 
 `

@@ -20,7 +20,13 @@ func TestPage(t *testing.T) {
 				t.Errorf("%s was not checked against %s: run make scorecard", s.Name, r.Name)
 			}
 		}
+		if s.Stopped != "" {
+			t.Errorf("%s %s", s.Name, s.Summary())
+		}
 		for _, f := range s.Findings() {
+			if slices.Contains(shipped, s.Name) && f.Name != "flipped bits" {
+				t.Errorf("keyval's store %s breaks %s: %s", s.Name, f.Name, f.Text)
+			}
 			if !slices.ContainsFunc(answers(), func(a answer) bool { return a.store == s.Name && slices.Contains(a.breaks, f.Name) }) {
 				t.Errorf("%s breaks %s, but answers.go has no entry for it: %s", s.Name, f.Name, f.Text)
 			}

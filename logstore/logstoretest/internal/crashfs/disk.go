@@ -180,6 +180,7 @@ func (d *Disk) sync(n *node) syscall.Errno {
 		return errno
 	}
 	n.sync()
+	n.syncedAt = d.seq
 	return 0
 }
 
@@ -310,7 +311,7 @@ type located struct {
 }
 
 // files returns those of the disk in the order of their names, and how many
-// bytes they have together.
+// bytes they have together, without the preallocated space at their ends.
 func (d *Disk) files() (all []located, total int64) {
 	var visit func(dir *node, at string)
 	visit = func(dir *node, at string) {
@@ -319,7 +320,7 @@ func (d *Disk) files() (all []located, total int64) {
 				visit(n, path.Join(at, name))
 			} else {
 				all = append(all, located{path: path.Join(at, name), node: n})
-				total += n.now.size
+				total += n.now.written()
 			}
 		}
 	}
@@ -335,11 +336,11 @@ func (d *Disk) files() (all []located, total int64) {
 
 func locate(files []located, off int64) located {
 	for _, f := range files {
-		if off < f.node.now.size {
+		if off < f.node.now.written() {
 			f.off = off
 			return f
 		}
-		off -= f.node.now.size
+		off -= f.node.now.written()
 	}
 	return located{} // off is beyond all of them
 }

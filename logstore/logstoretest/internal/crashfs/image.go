@@ -2,7 +2,7 @@ package crashfs
 
 import (
 	"cmp"
-	"fmt"
+	"maps"
 	"math/rand/v2"
 	"path"
 	"slices"
@@ -24,6 +24,10 @@ type Keep struct {
 
 	// Names keeps all names, and Data all that was written to files.
 	Names, Data bool
+
+	// SyncedNames keeps the name of each file that was synced since it got that name. POSIX
+	// does not promise this, but ext4 does it.
+	SyncedNames bool
 
 	// Some, if set, keeps a random prefix of the name changes and a random subset of the
 	// data sectors.
@@ -67,6 +71,7 @@ func (i *Image) Disk(k Keep) *Disk {
 	// Visit in a fixed order, so that the random choices are reproducible.
 	(&Image{d.root}).visit(func(n *node) { k.settle(n) })
 	(&Image{d.root}).visit(func(n *node) {
+		n.syncedAt = 0 // the new disk counts from 0
 		for _, child := range n.names {
 			child.links++
 		}
@@ -78,7 +83,7 @@ func (i *Image) Disk(k Keep) *Disk {
 func (k Keep) settle(n *node) {
 	for _, w := range n.writes {
 		switch {
-		case k.Some != nil:
+		case k.Some != nil && !k.Data:
 			k.scatter(w, &n.kept)
 		case k.Data || w.seq <= k.Until:
 			w.apply(&n.kept)
@@ -88,7 +93,7 @@ func (k Keep) settle(n *node) {
 	}
 	n.writes = nil
 	for _, change := range n.namings {
-		if k.Names || change.seq <= k.Until {
+		if k.Names || change.seq <= k.Until || k.SyncedNames && change.synced() {
 			change.apply(n.keptNames)
 		}
 	}
@@ -158,31 +163,32 @@ func ordered(names map[string]*node) []*node {
 	return nodes
 }
 
-// Unsynced returns the paths of files whose directory entries are not durable, and of
-// files with unsynced data.
-func (i *Image) Unsynced() (names, data []string) {
+// Unsynced holds the paths of the files that are not durable.
+type Unsynced struct {
+	Names       []string // the directory entry is not durable
+	SyncedNames []string // those of Names that were synced themselves
+	Data        []string // some data is not durable
+}
+
+// Unsynced returns the files that are not durable.
+func (i *Image) Unsynced() (u Unsynced) {
 	var visit func(dir *node, at string)
 	visit = func(dir *node, at string) {
-		for name, n := range dir.names {
-			file := path.Join(at, name)
+		for _, name := range slices.Sorted(maps.Keys(dir.names)) {
+			n, file := dir.names[name], path.Join(at, name)
 			if dir.keptNames[name] != n {
-				names = append(names, file)
+				u.Names = append(u.Names, file)
+				if n.syncedAt > 0 {
+					u.SyncedNames = append(u.SyncedNames, file)
+				}
 			}
 			if n.dir {
 				visit(n, file)
-				continue
-			}
-			bytes := 0
-			for _, w := range n.writes {
-				bytes += len(w.data)
-			}
-			if len(n.writes) > 0 {
-				data = append(data, fmt.Sprintf("%s (%d bytes)", file, bytes))
+			} else if len(n.writes) > 0 {
+				u.Data = append(u.Data, file)
 			}
 		}
 	}
 	visit(i.root, "")
-	slices.Sort(names)
-	slices.Sort(data)
-	return names, data
+	return u
 }

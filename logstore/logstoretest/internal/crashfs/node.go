@@ -2,6 +2,7 @@ package crashfs
 
 import (
 	"maps"
+	"slices"
 	"time"
 )
 
@@ -16,6 +17,7 @@ type node struct {
 
 	now, kept content
 	writes    []write
+	syncedAt  uint64 // the number of the last change to the disk before the last sync
 
 	names, keptNames map[string]*node
 	namings          []naming
@@ -47,6 +49,11 @@ type naming struct {
 type binding struct {
 	name string
 	node *node // nil removes the name
+}
+
+// synced reports whether the file that got a name was synced afterwards.
+func (n naming) synced() bool {
+	return slices.ContainsFunc(n.sets, func(s binding) bool { return s.node != nil && s.node.syncedAt >= n.seq })
 }
 
 func (n naming) apply(names map[string]*node) {
@@ -94,7 +101,7 @@ func (c *copier) copy(n *node) *node {
 	if done, ok := c.made[n]; ok {
 		return done
 	}
-	twin := &node{disk: c.disk, dir: n.dir, perm: n.perm, links: n.links, modified: n.modified}
+	twin := &node{disk: c.disk, dir: n.dir, perm: n.perm, links: n.links, modified: n.modified, syncedAt: n.syncedAt}
 	c.made[n] = twin
 	twin.now, twin.kept = n.now.clone(), n.kept.clone()
 	twin.writes = n.writes[:len(n.writes):len(n.writes)]
@@ -128,6 +135,14 @@ type content struct {
 
 func (c *content) clone() content {
 	return content{size: c.size, blocks: maps.Clone(c.blocks)}
+}
+
+// written returns the size without the blocks at the end that were never written.
+func (c *content) written() (end int64) {
+	for i := range c.blocks {
+		end = max(end, (i+1)*blockSize)
+	}
+	return min(end, c.size)
 }
 
 func (c *content) read(p []byte, off int64) int {
