@@ -24,6 +24,7 @@ type issuer struct {
 	key   *ecdsa.PrivateKey
 	names x509.Certificate // the subject and hosts of each certificate
 
+	exportable                 bool // the keys are ordinary ones, whose use is not noted
 	serverSigned, clientSigned atomic.Bool
 }
 
@@ -61,9 +62,9 @@ func (i *issuer) sign(template *x509.Certificate, key *ecdsa.PrivateKey) (*x509.
 	return x509.ParseCertificate(der)
 }
 
-// config returns the TLS configuration of a node. It sets the same fields as that of a secured
-// cluster.
-func (i *issuer) config(node nodecert.Node) (*tls.Config, error) {
+// config returns the TLS configuration of a node that trusts ca. It sets the same fields as that of
+// a secured cluster.
+func (i *issuer) config(node nodecert.Node, ca *x509.Certificate) (*tls.Config, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err
@@ -77,8 +78,11 @@ func (i *issuer) config(node nodecert.Node) (*tls.Config, error) {
 		return nil, err
 	}
 	pair := tls.Certificate{Certificate: [][]byte{leaf.Raw}, Leaf: leaf, PrivateKey: &watchedKey{key, leaf, i}}
+	if i.exportable {
+		pair.PrivateKey = key
+	}
 	pool := x509.NewCertPool()
-	pool.AddCert(i.ca)
+	pool.AddCert(ca)
 	current := &tls.Config{
 		MinVersion:   tls.VersionTLS13,
 		Certificates: []tls.Certificate{pair}, RootCAs: pool, ClientCAs: pool,
@@ -90,12 +94,22 @@ func (i *issuer) config(node nodecert.Node) (*tls.Config, error) {
 			if len(s.PeerCertificates) == 0 {
 				return errors.New("the peer has no certificate")
 			}
-			return s.PeerCertificates[0].CheckSignatureFrom(i.ca)
+			return s.PeerCertificates[0].CheckSignatureFrom(ca)
 		},
 	}
 	conf := current.Clone()
 	conf.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return current, nil }
 	return conf, nil
+}
+
+// stranger returns a configuration that trusts i, but presents a certificate of another CA.
+func (i *issuer) stranger(node nodecert.Node) (*tls.Config, error) {
+	other, err := newIssuer(nil, nil)
+	if err != nil {
+		return nil, err
+	}
+	other.names, other.exportable = i.names, i.exportable
+	return other.config(node, i.ca)
 }
 
 // A watchedKey tells its issuer when it signs a handshake.

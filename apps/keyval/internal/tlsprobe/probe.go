@@ -59,7 +59,8 @@ func (p Probe) check(switched bool) (Result, error) {
 		defer os.RemoveAll(dir) //nolint:errcheck // it is the system's temporary directory
 	}
 	var reason error
-	for _, l := range layouts(p.Config, dir) {
+	all := layouts(p.Config, dir)
+	for _, l := range all {
 		t := trial{Probe: p, layout: l, switched: switched, patience: patience}
 		seen, err := t.run()
 		if seen.serverSigned && (seen.delivered || seen.clientSigned) {
@@ -72,11 +73,24 @@ func (p Probe) check(switched bool) (Result, error) {
 			reason = err
 		}
 	}
+	// A transport that hands its key to another library cannot use a watched one. With an ordinary
+	// key, the evidence is that it works only if both instances have TLS.
+	if t := (trial{Probe: p, layout: all[0], switched: switched, patience: patience, exportable: true}); !t.layout.single {
+		if seen, _ := t.run(); seen.delivered {
+			return Result{Mutual: t.refusesStrangers()}, t.refute()
+		}
+	}
 	return Result{}, fmt.Errorf("%w, and a request to itself failed (%v)", errNoHandshake, cmp.Or(reason, errUnsuitable))
 }
 
-// refute looks for plain text in a transport that has made a handshake. The errors of these trials
-// do not matter: a correct transport fails most of them.
+func (t trial) refusesStrangers() bool {
+	t.strangerSender, t.patience = true, cmp.Or(t.shortPatience, shortPatience)
+	seen, _ := t.run() // a correct transport fails
+	return !seen.delivered
+}
+
+// refute looks for plain text in a transport that seems to use TLS. The errors of these trials do
+// not matter: a correct transport fails most of them.
 func (t trial) refute() error {
 	relayed := t
 	relayed.relayed = true

@@ -2,6 +2,7 @@ package tlsprobe
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"io"
 	"net"
@@ -171,6 +172,18 @@ func withoutTLS(open transport.Opener) transport.Opener {
 	}
 }
 
+// exportingKey copies the private key, as a transport on another library's TLS does.
+func exportingKey(open transport.Opener) transport.Opener {
+	return func(c transport.Config) (transport.Transport, error) {
+		if c.TLS != nil {
+			if _, err := x509.MarshalPKCS8PrivateKey(c.TLS.Certificates[0].PrivateKey); err != nil {
+				return nil, err
+			}
+		}
+		return open(c)
+	}
+}
+
 func freeAddrs(t *testing.T, n int) []string {
 	t.Helper()
 	addrs, err := fleet.FreeAddrs(n)
@@ -218,7 +231,12 @@ func TestCheck(t *testing.T) {
 		{name: "socket name", config: transport.Config{Bind: "one", Advertise: "elsewhere"}, open: stream{resolve: byName}.open},
 		{name: "scheme", config: transport.Config{Bind: "raft://" + addrs[0]}, open: stream{resolve: func(a string) (string, string) { return "tcp", strings.TrimPrefix(a, "raft://") }}.open},
 		{name: "fixed port", config: transport.Config{Bind: addrs[2], Advertise: addrs[1]}, open: at(t, addrs[2], onListener)},
+		{name: "exported key", open: exportingKey(tcp.Open), config: node},
+		{name: "exported key without client certificates", config: node, anonymous: true, open: exportingKey(stream{adapt: func(c *tls.Config) *tls.Config {
+			return &tls.Config{Certificates: c.Certificates, RootCAs: c.RootCAs, ServerName: "localhost"}
+		}}.open)},
 
+		{name: "exports the key and ignores TLS", open: exportingKey(withoutTLS(tcp.Open)), config: node, want: errReadable},
 		{name: "ignores TLS", open: withoutTLS(tcp.Open), config: node, want: errNoHandshake},
 		{name: "grpc ignores TLS", open: withoutTLS(grpctransport.Open), config: node, want: errNoHandshake},
 		{name: "memory ignores TLS", open: withoutTLS(new(memtransport.Network).Open), config: transport.Config{Bind: "one"}, want: errNoHandshake},

@@ -28,6 +28,8 @@ type trial struct {
 	switched                   bool // the instances are opened in plain text, used, and switched to TLS
 	relayed                    bool // requests of each kind go through a relay
 	plainSender, plainReceiver bool // that instance never gets TLS
+	exportable                 bool // the private keys can be copied, and so cannot be watched
+	strangerSender             bool // the sender's certificate is of another CA
 }
 
 // An observation is what happened in a trial.
@@ -51,6 +53,7 @@ func (t trial) run() (seen observation, err error) {
 	if err != nil {
 		return seen, err
 	}
+	certs.exportable = t.exportable
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel() // after the instances are closed, which may wait for responses
 	x := &exchange{word: []byte(rand.Text())}
@@ -101,10 +104,15 @@ func (t trial) open(certs *issuer, id string, place func(*transport.Config) erro
 		return nil, err
 	}
 	in := &instance{id: raft.ServerID(id), addr: cmp.Or(c.Advertise, c.Bind)}
-	if !plain {
-		if in.tls, err = certs.config(nodecert.Node{Cluster: c.ClusterID, ID: id}); err != nil {
-			return nil, err
-		}
+	switch node := (nodecert.Node{Cluster: c.ClusterID, ID: id}); {
+	case plain:
+	case t.strangerSender && id != t.Config.ID:
+		in.tls, err = certs.stranger(node)
+	default:
+		in.tls, err = certs.config(node, certs.ca)
+	}
+	if err != nil {
+		return nil, err
 	}
 	if !t.switched {
 		c.TLS = in.tls
