@@ -12,7 +12,7 @@ import (
 
 // Transport carries Raft RPCs between nodes.
 //
-// Every Transport must provide these guarantees, which hashicorp/raft relies on:
+// keyval expects these guarantees of every Transport. hashicorp/raft relies on some of them:
 //   - A request reaches the node that it names by id, or no node at all. Two addresses
 //     may lead to the same node, and an address may be taken over by another node.
 //   - Heartbeats reach the handler given to SetHeartbeatHandler without queuing behind
