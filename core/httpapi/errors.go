@@ -50,6 +50,7 @@ const (
 	codeFutureRevision         = "future_revision"         // a revision that this node has not reached
 	codeFutureTime             = "future_time"             // a revert to a time that has not come
 	codeInvalidMessage         = "invalid_message"         // a Keyval-Message that is too long or is not text
+	codeUnsupportedBody        = "unsupported_body"        // the call takes no body
 	codeUnreadableBody         = "unreadable_body"         // the body ended early or is wrongly framed
 
 	codeCrossOrigin      = "cross_origin"       // 403: a browser sent it for a page on another site

@@ -192,11 +192,14 @@ func TestLeadershipMovesMeanwhile(t *testing.T) {
 // refuseConn is a network where nothing listens. The port of a closed server may have been reused.
 func refuseConn(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
 
+// bodyOf has a valid body for each method that takes one.
+var bodyOf = map[string]string{"POST": `{"a":"b"}`, "PUT": "b"}
+
 func TestLeaderUnreachable(t *testing.T) {
 	fs := serve(t, newFake("n2").follow(&node.Peer{ID: "n1", HTTPAddr: "n1:1"}), Options{Dial: refuseConn})
 	for _, method := range []string{"POST /key", "DELETE /key/a"} {
 		method, path, _ := strings.Cut(method, " ")
-		resp, body := callServer(t, method, fs.URL+path, `{"a":"b"}`)
+		resp, body := callServer(t, method, fs.URL+path, bodyOf[method])
 		p := wantProblem(t, resp.StatusCode, resp.Header, body, 503, codeLeaderUnreachable)
 		if p.Outcome != "" || resp.Header.Get("Retry-After") != "1" {
 			t.Errorf("got outcome %q, Retry-After %q", p.Outcome, resp.Header.Get("Retry-After"))
@@ -223,7 +226,7 @@ func TestLeaderDiesMidRequest(t *testing.T) {
 			return fsm.Result{}, nil
 		}
 		before := leader.proposed()
-		resp, body := callServer(t, method, fs.URL+path, `{"a":"b"}`)
+		resp, body := callServer(t, method, fs.URL+path, bodyOf[method])
 		p := wantProblem(t, resp.StatusCode, resp.Header, body, 504, codeOutcomeUnknown)
 		if p.Outcome != "unknown" {
 			t.Errorf("outcome: got %q", p.Outcome)

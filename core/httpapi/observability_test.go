@@ -147,7 +147,7 @@ func TestTrace(t *testing.T) {
 	s := serve(t, follower, Options{Trace: atFollower.trace()})
 	ask := func(method, target, parent string) {
 		t.Helper()
-		r, err := http.NewRequest(method, s.URL+target, strings.NewReader("1"))
+		r, err := http.NewRequest(method, s.URL+target, strings.NewReader(bodyOf[method]))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -160,8 +160,40 @@ func (h *Handler) maxBody() int {
 	return max(h.opts.MaxBody, min(maxBodyCeiling, h.node.Limits().Value/2*3))
 }
 
-// noBody is the [bodyFunc] of a route that ignores the body.
-func noBody(*response, *http.Request) ([]byte, error) { return nil, nil }
+// noBody is the [bodyFunc] of a call that takes no body. It refuses one, because a client that
+// sends {"dry_run":true} or a condition relies on it. It accepts the placeholders that HTTP libraries
+// send in place of no body.
+func noBody(w *response, r *http.Request) ([]byte, error) {
+	if r.ContentLength == 0 {
+		return nil, nil
+	}
+	const maxPlaceholder = 64
+	body, err := io.ReadAll(io.LimitReader(r.Body, maxPlaceholder+1))
+	if err != nil {
+		return nil, unreadable(err)
+	}
+	switch string(bytes.Join(bytes.Fields(body), nil)) {
+	case "", "{}", "null", `""`:
+		if len(body) <= maxPlaceholder {
+			return nil, nil
+		}
+	}
+	hint := "leave it out, and give any parameters in the query"
+	if w.route == pathHistory && !isRead(r) {
+		hint = "a purge has no dry run, but GET /history lists the changes of the same keys"
+	}
+	return nil, badRequest(codeUnsupportedBody, "%s %s takes no body: %s; nothing was changed", r.Method, w.route, hint)
+}
+
+// withoutBody returns serve for a call that takes no body.
+func withoutBody(serve handlerFunc) handlerFunc {
+	return func(w *response, r *http.Request, arg string) error {
+		if _, err := noBody(w, r); err != nil {
+			return err
+		}
+		return serve(w, r, arg)
+	}
+}
 
 // readBody reads a whole body within the limit, whatever Content-Type it has.
 func (h *Handler) readBody(w *response, r *http.Request) ([]byte, error) {
@@ -188,19 +220,25 @@ func (h *Handler) readUpTo(w *response, r *http.Request, limit int, tooLarge fun
 	switch {
 	case errors.As(err, &over):
 		return nil, tooLarge()
-	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, &failure{
-			status: http.StatusRequestTimeout, code: codeRequestTimeout, closing: true,
-			detail: "timed out reading the body; nothing was changed",
-		}
 	case err != nil:
-		return nil, &failure{
-			status: http.StatusBadRequest, code: codeUnreadableBody, closing: true,
-			detail: "the body could not be read; nothing was changed: " + err.Error(),
-		}
+		return nil, unreadable(err)
 	}
 	h.memory.release(w, int64(body.Len()))
 	return body.Bytes(), nil
+}
+
+// unreadable converts an error from reading a body.
+func unreadable(err error) error {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return &failure{
+			status: http.StatusRequestTimeout, code: codeRequestTimeout, closing: true,
+			detail: "timed out reading the body; nothing was changed",
+		}
+	}
+	return &failure{
+		status: http.StatusBadRequest, code: codeUnreadableBody, closing: true,
+		detail: "the body could not be read; nothing was changed: " + err.Error(),
+	}
 }
 
 // readJSON reads a JSON body, and strips the UTF-8 byte order mark that some editors add.

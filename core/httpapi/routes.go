@@ -25,15 +25,18 @@ type resource struct {
 	allow                         string
 	params                        []string // query parameters that reads accept
 	writeParams                   []string // query parameters that writes accept
-	anyQuery                      bool     // ignore unknown parameters
+	anyQuery                      bool     // ignore unknown parameters, and the body of a read
 	headers                       []string // the unsupportedHeaders that its writes do support
 
 	needs struct{ get, put, post, patch, delete access.Requirement } // from [access.RequirementOf]
 }
 
-// bind sets the path of res and looks up who may call its methods.
+// bind sets the path of res, makes its reads refuse a body, and looks up who may call its methods.
 func (res *resource) bind(path string) {
 	res.path = path
+	if res.get != nil && !res.anyQuery {
+		res.get = withoutBody(res.get)
+	}
 	res.needs.get = access.RequirementOf("GET " + path)
 	res.needs.put = access.RequirementOf("PUT " + path)
 	res.needs.post = access.RequirementOf("POST " + path)
@@ -171,7 +174,7 @@ func (h *Handler) accessRoutes() map[string]*resource {
 		"/access": {get: read(h, h.parseRead, h.getAccess), patch: change(h, h.readJSON, h.patchAccess), allow: "GET, HEAD, PATCH", params: readParams},
 		"/users":  {get: read(h, h.parseRead, h.getUsers), post: change(h, h.readJSON, h.postUser), allow: "GET, HEAD, POST", params: readParams},
 		"/roles":  {get: read(h, h.parseRead, h.getRoles), post: change(h, h.readJSON, h.postRole), allow: "GET, HEAD, POST", params: readParams},
-		"/login":  {get: h.getLogin, post: h.postLogin, delete: h.deleteLogin, allow: "GET, HEAD, POST, DELETE"},
+		"/login":  {get: h.getLogin, post: h.postLogin, delete: withoutBody(h.deleteLogin), allow: "GET, HEAD, POST, DELETE"},
 		"/tokens": {
 			get:   read(h, h.parseGetTokens, h.getTokens),
 			post:  change(h, h.readJSON, h.postToken),

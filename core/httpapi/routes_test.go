@@ -30,7 +30,8 @@ type describedCall struct {
 	Parameters []struct {
 		Ref string `json:"$ref"`
 	}
-	Responses map[string]any
+	RequestBody any
+	Responses   map[string]any
 }
 
 type describedParameter struct{ Name, In string }
@@ -227,6 +228,42 @@ func TestDescribedAnswers(t *testing.T) {
 			}
 		}
 	}
+}
+
+// No call ignores what a client asks for in a body.
+func TestBodiesAreNotIgnored(t *testing.T) {
+	n := newStateNode()
+	h := New(n, Options{Credentials: credentials.NewChecker(credentials.Config{Rules: n.Access})})
+	defer h.Close()
+	run(t, h, []step{{"PUT", "/key/1", "", "old", 200, `{"revision":1}`, `"1"`}, {"PUT", "/key/1", "", "new", 200, `{"revision":2}`, `"2"`}})
+	arguments := strings.NewReplacer("{key}", "1", "{id}", "1", "{name}", "1", "{role}", "1")
+	queries := map[string]string{"/keys": "?prefix=1", pathHistory: "?key=1", pathRevert: "?key=1"}
+	for path, calls := range description().Paths {
+		for method, c := range calls {
+			method = strings.ToUpper(method)
+			want := []string{codeUnsupportedBody}
+			switch name := method + " " + path; {
+			case h.routes.named()[path].anyQuery, name == "PUT /key/{key}", name == "PUT /restore/{id}", path == pathStream:
+				continue // probes, and bodies that are not JSON
+			case c.RequestBody != nil:
+				want = []string{codeUnknownField, codeInvalidType, codeInvalidSetting, codeInvalidTTL}
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			cancel() // ends a watch
+			w := httptest.NewRecorder()
+			h.ServeHTTP(w, httptest.NewRequestWithContext(ctx, method, arguments.Replace(path)+queries[path], strings.NewReader(`{"if_unused":true}`)))
+			var p api.Problem
+			if _ = json.Unmarshal(w.Body.Bytes(), &p); w.Code != 400 || !slices.Contains(want, p.Code) {
+				t.Errorf("%s %s: got %d %.200s, want 400 with one of %q", method, path, w.Code, w.Body, want)
+			}
+		}
+	}
+	run(t, h, []step{
+		{"DELETE", "/history?key=1", "", `{"dry_run":true}`, 400, codeUnsupportedBody, ""},
+		{"DELETE", "/history?key=1", "", strings.Repeat(" ", 100) + `{"dry_run":true}`, 400, codeUnsupportedBody, ""},
+		{"GET", "/key/1?at_revision=1", "", "null", 200, `{"1":"old"}`, `"01"`},
+		{"DELETE", "/key/1", "", "{ }\r\n", 200, `{"revision":3,"deleted":1}`, ""},
+	})
 }
 
 // Tools reject the whole document if one reference is dangling.
