@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/reflect/protoreflect"
+
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
@@ -62,6 +64,23 @@ func allChanges(s *State, r Range, limit int) (all []Change) {
 		all, q.Start = append(all, page.Changes...), page.Next
 	}
 	return all
+}
+
+// The largest change fits in a block of a snapshot.
+func TestSnapshotOfTheLargestChange(t *testing.T) {
+	most := func(name protoreflect.Name) *uint64 { return new(settings[name].most) }
+	limits := &pb.Settings{MaxKeyBytes: most("max_key_bytes"), MaxValueBytes: most("max_value_bytes"), JournalBytes: most("journal_bytes")}
+	s := newTimed(t, limits)
+	put := command.Put(bytes.Repeat([]byte("k"), int(limits.GetMaxKeyBytes())), make([]byte, limits.GetMaxValueBytes()))
+	for range 2 {
+		s.must(command.WithMessage(command.Write(put), strings.Repeat("m", MaxMessage)))
+	}
+	if size := s.JournalSize(); size < 3*limits.GetMaxValueBytes() {
+		t.Fatalf("the journal has %d bytes, want both changes", size)
+	}
+	if err := Verify(bytes.NewReader(snapshotOf(t, s.State))); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestChangesHaveAuthors(t *testing.T) {

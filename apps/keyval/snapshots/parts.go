@@ -36,7 +36,7 @@ const (
 	linkSuffix = ".part" // suffix of a link, which is named after the snapshot that wrote the file
 
 	pieceBytes = 1 + 8 + 4 + 8
-	// maxPieceSize is larger than any single write.
+	// maxPieceSize is the largest piece that all releases read. A larger write is split.
 	maxPieceSize = 64 << 20
 )
 

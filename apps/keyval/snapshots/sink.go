@@ -193,13 +193,17 @@ func (sh *sharing) has(b []byte, hash uint64) bool {
 // Write implements [raft.SnapshotSink]. It writes p, or records where p is already stored. The
 // state machine writes one block at a time, and unchanged blocks are identical. A snapshot from the
 // network is split arbitrarily, so it is written in full.
-func (s *sink) Write(p []byte) (int, error) {
-	if len(p) == 0 {
-		return 0, nil
+func (s *sink) Write(p []byte) (written int, err error) {
+	for piece := range slices.Chunk(p, maxPieceSize) {
+		n, err := s.writePiece(piece)
+		if written += n; err != nil {
+			return written, err
+		}
 	}
-	if len(p) > maxPieceSize {
-		return 0, fmt.Errorf("snapshot write of %d bytes is too large", len(p))
-	}
+	return written, nil
+}
+
+func (s *sink) writePiece(p []byte) (int, error) {
 	hash := xxhash.Sum64(p)
 	s.size += int64(len(p))
 	if s.has(p, hash) {

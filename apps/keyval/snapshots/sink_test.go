@@ -291,3 +291,19 @@ func TestOpenByIndex(t *testing.T) {
 		}
 	}
 }
+
+// A change between two of the largest values is one block, which is larger than a piece.
+func TestBlockLargerThanAPiece(t *testing.T) {
+	base := t.TempDir()
+	s := mustOpenSharing(t, base, shareFrom, func(bool) error { return nil })
+	state := aState{[]byte("header"), bytes.Repeat([]byte("0123456"), maxPieceSize/7+100)}
+	for index := range uint64(2) { // the second shares the pieces of the first
+		id, err := writeState(s, index+1, state)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if index > 0 {
+			expectState(t, s, base, id, state.bytes())
+		}
+	}
+}
