@@ -81,6 +81,12 @@ func Compact(revision uint64) *pb.Command {
 	return &pb.Command{Op: &pb.Command_Compact{Compact: &pb.Compact{Revision: revision}}}
 }
 
+// CompactAsEtcd is like [Compact], for a client of etcd's API: see fsm.State.CompactedAsEtcd.
+func CompactAsEtcd(revision uint64) *pb.Command {
+	const allLossless = 3
+	return &pb.Command{Op: &pb.Command_Compact{Compact: &pb.Compact{Revision: revision, Lossless: allLossless}}}
+}
+
 // CompactLossless returns a command that records a compaction with nothing to discard. Such
 // compactions are numbered from 1, and the numbers must increase.
 func CompactLossless(number uint32) *pb.Command {

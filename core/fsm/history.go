@@ -42,6 +42,9 @@ type history struct {
 	first, floor, next uint64
 	oldest             uint64
 	lossless           uint32 // newest compaction that had nothing to discard
+	// asEtcd is the revision of the last compaction by etcd's API that this replica has applied. It is
+	// not part of the replicated state.
+	asEtcd uint64
 	// Sums before floor.
 	heldBefore, sumBefore uint64
 
@@ -206,7 +209,9 @@ func (s *State) compactTo(c *pb.Compact) error {
 	case revision <= h.oldest:
 		return &CompactedError{Oldest: h.oldest}
 	default:
-		h.forget(revision)
+		if h.forget(revision); c.GetLossless() > 0 {
+			h.asEtcd = revision
+		}
 		return nil
 	}
 }

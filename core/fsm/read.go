@@ -87,6 +87,14 @@ func (s *State) Compacted() (oldest uint64, lossless uint32) {
 	return s.history.oldest, s.history.lossless
 }
 
+// CompactedAsEtcd reports whether a client of etcd's API has made a revision the oldest, rather than
+// a limit, a purge, a restore or another compaction. Snapshots do not record this.
+func (s *State) CompactedAsEtcd(revision uint64) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return revision > 0 && revision == s.history.asEtcd
+}
+
 // List returns a page of keys in key order. Its cost depends on the size of the page, not on the
 // total number of keys. Writes proceed between the chunks of a long page; if they compact its
 // revision, the page ends early, with Next set. A kept revision (see [State.Keep]) is always

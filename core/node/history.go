@@ -35,6 +35,9 @@ func HistoryRoom(memory, stateBytes uint64) uint64 {
 	return usable - min(usable, stateBytes)
 }
 
+// CompactedAsEtcd is [fsm.State.CompactedAsEtcd] for this node's state.
+func (n *Node) CompactedAsEtcd(revision uint64) bool { return n.state().CompactedAsEtcd(revision) }
+
 // holdKeeper makes the decisions about a held history that the state machine cannot make, because
 // they depend on time or memory. It proposes them, so all members still discard the same revisions.
 // It lasts for one leadership: a new leader gives a hold its full time again.

@@ -357,5 +357,5 @@ func compactCommand(revision int64) *commandpb.Command {
 	if revision <= 2 {
 		return command.CompactLossless(uint32(revision + 1))
 	}
-	return command.Compact(uint64(revision) - 2)
+	return command.CompactAsEtcd(uint64(revision) - 2)
 }

@@ -1,6 +1,7 @@
 package etcdapi
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,9 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
+
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
 )
 
 // A watch tells first that it is there, then each revision once and whole, from where its client
@@ -137,6 +141,58 @@ func TestWatchOfWhatWasCompacted(t *testing.T) {
 		n.put(t, "a=4") // 6
 		s.want("afterwards", "0 at 6, a=4 2/6 v5 was a=3 2/5 v4", "1 at 6, a=4 2/6 v5 was a=3 2/5 v4")
 	})
+}
+
+// Only a compaction through etcd's API hides the previous version, and it does so at every node.
+func TestWatchHasPreviousVersionWhereHistoryBegins(t *testing.T) {
+	purge := command.Purge([]byte("secret"), []byte("secret\x00"))
+	var backup bytes.Buffer
+	for name, cut := range map[string]func(*virtualNode) []*commandpb.Command{
+		"purge":      func(*virtualNode) []*commandpb.Command { return []*commandpb.Command{purge} },
+		"compaction": func(*virtualNode) []*commandpb.Command { return []*commandpb.Command{command.Compact(3)} },
+		"limit": func(*virtualNode) []*commandpb.Command {
+			return []*commandpb.Command{command.Configure(&commandpb.Settings{HistoryRevisions: new(uint64(1))})}
+		},
+		"restore": func(n *virtualNode) []*commandpb.Command {
+			snapshot := n.Snapshot()
+			defer snapshot.Release()
+			size := must[int64](t)(snapshot.WriteTo(&backup))
+			return []*commandpb.Command{command.StageBackup(1, 0, backup.Bytes()), command.RestoreBackup(1, uint64(size), false)}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual(t, 2, func(t *testing.T, w *world) {
+				n := w.leader()
+				for _, pair := range []string{"a=1", "secret=1", "secret=2"} {
+					n.put(t, pair)
+				}
+				for _, c := range cut(n) {
+					if r, err := n.Propose(t.Context(), c); err != nil || r.Err != nil {
+						t.Fatal(err, r.Err)
+					}
+				}
+				next := etcdRevision(n.Revision()) + 1
+				wantAll := func(previous string) {
+					t.Helper()
+					for _, n := range w.nodes {
+						must[any](t)(n.Range(t.Context(), &pb.RangeRequest{Key: []byte("a")})) // catches up
+						s, r := n.watch(t, t.Context()), since(next)
+						r.PrevKv = true
+						s.create(r)
+						s.want("the next change", fmt.Sprintf("0 at %d created", next), fmt.Sprintf("0 at %d, a=%s", next, previous))
+					}
+				}
+				n.put(t, "a=2")
+				wantAll(fmt.Sprintf("2 2/%d v2 was a=1 2/2 v1", next))
+				if name != "limit" {
+					n.put(t, "a=3")
+					next++
+					n.compact(t, next)
+					wantAll(fmt.Sprintf("3 2/%d v3", next))
+				}
+			})
+		})
+	}
 }
 
 // Nothing is before the first write, so nothing is forgotten: as in etcd, that is compacted all the

@@ -1920,7 +1920,8 @@ type Compact struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Revision uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
 	// Without a revision, nothing is there to forget, and the compaction is only remembered: clients of
-	// etcd expect that of one to its revisions 0, 1 and 2, which are 1, 2 and 3 here.
+	// etcd expect that of one to its revisions 0, 1 and 2, which are 1, 2 and 3 here. With a revision, it
+	// changes no result, and only marks the compaction as one of etcd's API.
 	Lossless      uint32 `protobuf:"varint,2,opt,name=lossless,proto3" json:"lossless,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

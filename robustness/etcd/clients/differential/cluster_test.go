@@ -32,6 +32,7 @@ type node struct {
 	log        string
 	trust      *tls.Config // nil for plain text
 	token      string      // of root, if the cluster is secured
+	restarted  bool
 	*fleet.Process
 
 	conn *grpc.ClientConn

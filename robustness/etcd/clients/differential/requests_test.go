@@ -139,6 +139,7 @@ func (r *run) restart(all []*node) {
 		select {
 		case <-n.Exited():
 			n.run(r.t)
+			n.restarted = true
 			n.catchUp(r.t)
 			r.openWatches(n, max(1, r.compacted))
 		default:

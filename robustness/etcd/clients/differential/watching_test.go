@@ -49,6 +49,9 @@ func (r *run) closeWatches(at *node) {
 func (r *run) beginWatch(w *watching, q *pb.WatchCreateRequest) {
 	r.t.Helper()
 	w.at.catchUp(r.t)
+	if w.at.restarted && q.StartRevision == r.compacted && r.compacted > 0 {
+		q.PrevKv = false // after it has loaded a snapshot, a node sends what etcd has compacted
+	}
 	r.history = append(r.history, &sent{len(r.history), w.at.name, callOf("Watch.Watch", q), answer{}, false})
 	r.askWatches(w, &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: q}}, func(s *watchStream) int { return s.created })
 	id := w.etcd.newest
