@@ -27,6 +27,11 @@ func (c *Client) Backup(ctx context.Context, to io.Writer, options ...ReadOption
 	r := c.read("/backup", url.Values{}, options)
 	r.accept = api.TypeBytes
 	end := time.Now().Add(c.timeout)
+	if r.query.Get(paramConsistency) != levelStale {
+		// A backup has the time of its newest log entry, which is old in an idle cluster. A strong read adds
+		// an entry. The backup is complete without it.
+		_, _ = c.try(ctx, c.read("/settings", url.Values{}, []ReadOption{Strong()}), min(c.timeout/4, attemptTimeout))
+	}
 	for try := 0; ; try++ {
 		e := c.next()
 		began := time.Now()

@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"runtime"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -280,6 +281,7 @@ type Description struct {
 	Members   []string // ids
 	Users     int
 	Bytes     int64
+	Time      time.Time // of the newest log entry in it; zero before version 8
 }
 
 // Verify reads a whole snapshot and checks each block, without building the state in memory. Its
@@ -328,6 +330,7 @@ func (d *Description) take(b *blockReader, kind byte, raw []byte) error {
 	switch kind {
 	case blockSnapshotHeader:
 		d.ClusterID, d.Index, d.Revision = h.GetClusterId(), h.GetIndex(), h.GetRevision()
+		d.Time = timeOf(h.GetTimeMs())
 		for _, m := range h.GetMembers() {
 			d.Members = append(d.Members, m.GetId())
 		}

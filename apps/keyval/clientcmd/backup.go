@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
@@ -27,6 +26,9 @@ A backup includes the hashes of passwords and tokens. Use -passphrase-file or -r
 encrypt it in the age format.
 `
 
+// fileTime is the layout of a time in a file's name.
+const fileTime = "20060102-150405"
+
 // backupCommands are keyval backup and backup verify.
 func backupCommands() []*command {
 	var to ageOptions
@@ -40,7 +42,7 @@ func backupCommands() []*command {
 				Name: "stale", NoEnv: true, Usage: "back up a node's local state, even if it is cut off from the cluster", Parse: cmdline.Bool(&stale),
 			}}, to.encryptSettings()...),
 			run: func(ctx context.Context, s *session) error {
-				file := "keyval-" + time.Now().Format("20060102-150405") + ".backup"
+				file := "keyval-" + time.Now().Format(fileTime) + ".backup"
 				if len(s.args) > 0 {
 					file = s.args[0]
 				}
@@ -74,12 +76,8 @@ func backupCommands() []*command {
 func (s *session) makeBackup(ctx context.Context, file string, to *ageOptions, options []client.ReadOption) error {
 	var d fsm.Description
 	write := func(w io.Writer) (err error) {
-		encrypted, err := to.encrypt(ctx, s, w)
-		if err != nil {
-			return err
-		}
-		d, err = s.backup(ctx, encrypted, options)
-		return errors.Join(err, encrypted.Close())
+		d, err = s.encryptedBackup(ctx, w, to, options)
+		return err
 	}
 	if file == stdinName {
 		return s.writeBinary(write)
@@ -88,6 +86,16 @@ func (s *session) makeBackup(ctx context.Context, file string, to *ageOptions, o
 		return err
 	}
 	return s.line("wrote", file+":", keyCount(d.Keys), "at revision", d.Revision)
+}
+
+// encryptedBackup writes a backup, which is encrypted if e says so.
+func (s *session) encryptedBackup(ctx context.Context, to io.Writer, e *ageOptions, options []client.ReadOption) (fsm.Description, error) {
+	encrypted, err := e.encrypt(ctx, s, to)
+	if err != nil {
+		return fsm.Description{}, err
+	}
+	d, err := s.backup(ctx, encrypted, options)
+	return d, errors.Join(err, encrypted.Close())
 }
 
 // backup writes a backup and parses it as it streams by, so that a corrupt backup is noticed now
@@ -127,163 +135,37 @@ func (s *session) describe(ctx context.Context, f io.Reader, from *ageOptions) (
 func (s *session) printBackup(d fsm.Description) error {
 	if s.format == formatJSON {
 		return s.json(struct {
-			ClusterID string   `json:"cluster_id"`
-			Revision  uint64   `json:"revision"`
-			Keys      uint64   `json:"keys"`
-			Users     int      `json:"users"`
-			Members   []string `json:"members"`
-			Bytes     int64    `json:"bytes"`
-		}{d.ClusterID, d.Revision, d.Keys, d.Users, d.Members, d.Bytes})
+			ClusterID string    `json:"cluster_id"`
+			Revision  uint64    `json:"revision"`
+			Keys      uint64    `json:"keys"`
+			Users     int       `json:"users"`
+			Members   []string  `json:"members"`
+			Bytes     int64     `json:"bytes"`
+			Time      time.Time `json:"time,omitzero"`
+		}{d.ClusterID, d.Revision, d.Keys, d.Users, d.Members, d.Bytes, d.Time.UTC()})
 	}
 	return s.table(
 		[]string{"cluster", d.ClusterID}, []string{"members", strings.Join(d.Members, ", ")},
 		[]string{"revision", fmt.Sprint(d.Revision)}, []string{"keys", fmt.Sprint(d.Keys)},
 		[]string{"users", fmt.Sprint(d.Users)}, []string{"size", bytesize.Format(d.Bytes)},
+		[]string{"time", backupTime(d)},
 	)
 }
 
-const restoreAbout = `Atomically replaces the cluster's keys, leases and settings with those of the backup; until then the
-cluster serves its current data. It keeps its members, and its users unless you pass -access. To
-create a new cluster from a backup, start a node with an empty directory and restore into it.
-
-Revisions continue above all earlier ones. Watchers are told that they have missed events, and
-sessions end.
-`
-
-// restoreCommand is keyval restore.
-func restoreCommand() *command {
-	var from ageOptions
-	var dryRun, access bool
-	return &command{
-		name: "restore", args: "FILE", summary: "restore a backup",
-		about: restoreAbout,
-		settings: append([]*cmdline.Setting{
-			{Name: "dry-run", NoEnv: true, Usage: "change nothing; count the keys that would be added, changed and deleted", Parse: cmdline.Bool(&dryRun)},
-			{Name: "access", NoEnv: true, Usage: "also restore the backup's users, roles and tokens", Parse: cmdline.Bool(&access)},
-		}, from.decryptSettings()...),
-		run: func(ctx context.Context, s *session) error {
-			f, err := s.openTwice(s.args[0])
-			if err != nil {
-				return err
-			}
-			defer f.Close() //nolint:errcheck // read-only
-			// Reject a corrupt backup before sending anything.
-			d, err := s.describe(ctx, f, &from)
-			if err != nil {
-				return fmt.Errorf("%s: %w; nothing was changed", s.args[0], err)
-			}
-			if _, err := f.Seek(0, io.SeekStart); err != nil {
-				return err
-			}
-			backup, err := from.decrypt(ctx, s, f)
-			if err != nil {
-				return err
-			}
-			if dryRun {
-				return s.compareBackup(ctx, backup)
-			}
-			return s.restore(ctx, backup, d, client.RestoreOptions{Access: access})
-		},
+func backupTime(d fsm.Description) string {
+	if d.Time.IsZero() {
+		return "unknown: the cluster did not record times yet"
 	}
+	return zonedTime(d.Time)
 }
-
-func (s *session) restore(ctx context.Context, backup io.Reader, d fsm.Description, o client.RestoreOptions) error {
-	show := cmdline.NewProgress(s.stderr, "restoring", uint64(d.Bytes), "bytes") //nolint:gosec // a size
-	defer show.End()
-	o.Sent = show.Update
-	revision, err := s.Restore(ctx, backup, o)
-	show.End()
-	if err != nil {
-		return explainUnknownOutcome(err, "restore it again")
-	}
-	users := "kept the existing users"
-	if o.Access {
-		users = "restored the backup's users"
-	}
-	if err := s.line(fmt.Sprintf("restored %s from revision %d, at revision %d; %s", keyCount(d.Keys), d.Revision, revision, users)); err != nil || !o.Access || d.Users == 0 {
-		return err
-	}
-	s.note("earlier logins and tokens are no longer valid, and token files from another cluster do not work here: log in with a password from the backup. " +
-		"If root has none, set one on a node's machine: keyval user passwd -endpoints HOST:PORT -ca DIR/security/ca.crt -cert DIR/security/node.crt -key DIR/security/node.key root")
-	return nil
-}
-
-// explainUnknownOutcome adds remedy to err if it is unknown whether the cluster applied the data that it received.
-func explainUnknownOutcome(err error, remedy string) error {
-	if !errors.Is(err, client.ErrUnknownOutcome) {
-		return err
-	}
-	return cmdline.ExitError{Code: exitUnknown, Err: fmt.Errorf(
-		"the cluster received all the data, but did not confirm that it replaced its state: %s; when it is available, %s", cause(err), remedy)}
-}
-
-// compareBackup prints how restoring the backup would change the cluster.
-func (s *session) compareBackup(ctx context.Context, backup io.Reader) error {
-	then, err := fsm.Restore(backup)
-	if err != nil {
-		return err
-	}
-	var added, change, same uint64
-	total := then.Keys()
-	gone := uint64(0)
-	for page, err := range s.List(ctx, client.Prefix(""), client.PageSize(pageSize)) {
-		if err != nil {
-			return err
-		}
-		for _, kv := range page.Items {
-			switch old, _, found := then.Get([]byte(kv.Key)); {
-			case !found:
-				gone++
-			case string(old.Value) == string(kv.Value):
-				same++
-			default:
-				change++
-			}
-		}
-	}
-	added = total - same - change
-	return s.line(dryRunSummary(added, change, gone, same))
-}
-
-// dryRunSummary describes how a restore or an import would change the cluster's keys.
-func dryRunSummary(added, changed, deleted, same uint64) string {
-	return fmt.Sprintf("would add %s, change %d, delete %d and keep %d; nothing was changed", keyCount(added), changed, deleted, same)
-}
-
-// openTwice opens a file so that it can be read twice. Standard input is copied to a private
-// temporary file, which Close removes.
-func (s *session) openTwice(name string) (io.ReadSeekCloser, error) {
-	if name != stdinName {
-		f, err := os.Open(name)
-		if err != nil {
-			return nil, cmdline.Usagef("%w", err)
-		}
-		return f, nil
-	}
-	f, err := os.CreateTemp("", "keyval-*.backup")
-	if err != nil {
-		return nil, err
-	}
-	kept := tempFile{f}
-	if _, err = io.Copy(f, s.stdin); err == nil {
-		_, err = f.Seek(0, io.SeekStart)
-	}
-	if err != nil {
-		return nil, errors.Join(err, kept.Close())
-	}
-	return kept, nil
-}
-
-type tempFile struct{ *os.File }
-
-func (k tempFile) Close() error { return errors.Join(k.File.Close(), os.Remove(k.Name())) }
 
 // ageOptions configures encryption in the age format, with a passphrase or a public key. The zero value
 // means no encryption.
 type ageOptions struct {
 	passphrase, recipient, identity string
 
-	asked string // the cached passphrase
+	asked  string          // the cached passphrase
+	opened []age.Recipient // encrypt to the identities that have decrypted a file
 }
 
 func (e *ageOptions) passphraseSetting(usage string) *cmdline.Setting {
@@ -331,6 +213,8 @@ func (e *ageOptions) secret(ctx context.Context, s *session) (string, error) {
 
 func (e *ageOptions) encrypt(ctx context.Context, s *session, to io.Writer) (io.WriteCloser, error) {
 	switch {
+	case e.opened != nil:
+		return age.Encrypt(to, e.opened...)
 	case e.passphrase != "" && e.recipient != "":
 		return nil, cmdline.Usagef("-passphrase-file and -recipient are mutually exclusive")
 	case e.recipient != "":
@@ -339,7 +223,7 @@ func (e *ageOptions) encrypt(ctx context.Context, s *session, to io.Writer) (io.
 			return nil, err
 		}
 		return age.Encrypt(to, r)
-	case e.passphrase == "":
+	case e.passphrase == "" && e.asked == "":
 		return nopWriteCloser{to}, nil
 	}
 	secret, err := e.secret(ctx, s)
@@ -374,7 +258,26 @@ func (e *ageOptions) decrypt(ctx context.Context, s *session, f io.Reader) (io.R
 	if errors.As(err, new(*age.NoIdentityMatchError)) {
 		return nil, errors.New("the backup is encrypted with a different passphrase or key")
 	}
+	e.opened = recipientsOf(identities)
 	return opened, err
+}
+
+// recipientsOf returns the public keys of private ones. age cannot mix post-quantum keys with others,
+// so it prefers those.
+func recipientsOf(identities []age.Identity) []age.Recipient {
+	var classic, hybrid []age.Recipient
+	for _, i := range identities {
+		switch i := i.(type) {
+		case *age.X25519Identity:
+			classic = append(classic, i.Recipient())
+		case *age.HybridIdentity:
+			hybrid = append(hybrid, i.Recipient())
+		}
+	}
+	if hybrid != nil {
+		return hybrid
+	}
+	return classic
 }
 
 func (e *ageOptions) identities(ctx context.Context, s *session) ([]age.Identity, error) {

@@ -130,18 +130,7 @@ func (s *session) reverted(cmd *command, done api.Reverted) error {
 
 // applyCommand returns the command line that carries out a dry run.
 func (s *session) applyCommand(cmd *command, dry api.Reverted) string {
-	words := []string{"keyval", cmd.name}
-	for _, f := range cmd.settings {
-		switch {
-		case !f.Given(), slices.Contains([]string{"to", "dry-run", "expect"}, f.Name):
-		case !f.IsBoolFlag():
-			words = append(words, "-"+f.Name, shellWord(f.String()))
-		case f.String() == "true":
-			words = append(words, "-"+f.Name)
-		default:
-			words = append(words, "-"+f.Name+"="+f.String())
-		}
-	}
+	words := append([]string{"keyval", cmd.name}, cmd.givenFlags("to", "dry-run", "expect")...)
 	words = append(words, fmt.Sprintf("-to r%d -expect %d", dry.To, dry.Revision))
 	for _, key := range s.args {
 		if strings.HasPrefix(key, "-") {
@@ -150,6 +139,22 @@ func (s *session) applyCommand(cmd *command, dry api.Reverted) string {
 		words = append(words, shellWord(key))
 	}
 	return strings.Join(words, " ")
+}
+
+// givenFlags returns the flags that were given, apart from some, as words for a shell.
+func (cmd *command) givenFlags(except ...string) (words []string) {
+	for _, f := range cmd.settings {
+		switch {
+		case !f.Given(), slices.Contains(except, f.Name):
+		case !f.IsBoolFlag():
+			words = append(words, "-"+f.Name, shellWord(f.String()))
+		case f.String() == "true":
+			words = append(words, "-"+f.Name)
+		default:
+			words = append(words, "-"+f.Name+"="+f.String())
+		}
+	}
+	return words
 }
 
 var plainWord = regexp.MustCompile(`^[\w./:,@+-]+$`)

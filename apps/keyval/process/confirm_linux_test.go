@@ -3,8 +3,15 @@
 package process_test
 
 import (
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
+
+	"filippo.io/age"
 )
 
 // Commands that change how clients connect ask at a terminal, and only warn in a script.
@@ -44,4 +51,71 @@ func TestSecureAsksAtATerminal(t *testing.T) {
 
 	do("access disable </dev/null", "", "warning: this turns off authentication", "code=0")
 	do("secure -off -yes", "", "warning: this turns off TLS", "http://"+addr, "the cluster is open", "code=0")
+}
+
+// At a terminal, a restore names both clusters, asks, and can be undone with the command that it prints.
+func TestRestoreAsksAndCanBeUndone(t *testing.T) {
+	t.Parallel()
+	staging, production := startCluster(t, "bolt", 1), startCluster(t, "bolt", 1)
+	file, keyFile := filepath.Join(production.dir, "staging.backup"), filepath.Join(production.dir, "key.txt")
+	staging.nodes[0].put("test", "data")
+	before := time.Now().Truncate(time.Millisecond).Add(time.Millisecond)
+	time.Sleep(time.Until(before))
+	staging.keyval("backup", file)
+	var backup struct{ Time time.Time }
+	if err := json.Unmarshal([]byte(run(t, "backup", "verify", "-o", "json", file).stdout), &backup); err != nil || backup.Time.Before(before) {
+		t.Errorf("the backup has the time %v (%v), want that of the backup, not before %v", backup.Time, err, before)
+	}
+	n := production.nodes[0]
+	n.put("precious", "data")
+	saved := func() []string {
+		found, _ := filepath.Glob(filepath.Join(production.dir, "keyval-before-restore-*"))
+		return found
+	}
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	term := openTerminal(t, production)
+	do := func(command string, want ...string) {
+		t.Helper()
+		term.shows("ready> ")
+		term.types(`cd; "$KEYVAL" ` + command + "; echo code=$?\n")
+		for _, text := range want {
+			if text == "yes\n" || text == "no\n" {
+				term.shows("(yes/no): ")
+				term.types(text)
+			} else {
+				term.shows(text)
+			}
+		}
+	}
+	do("restore staging.backup", production.oneCluster(), "ANOTHER cluster, "+staging.oneCluster(), "add 1 key, change 0, delete 1 and keep 0", "no\n", "code=2")
+	do("restore -yes -save staging.backup staging.backup", "file exists", "nothing was changed", "code=2")
+	check(n.has("precious", "data"))
+	if found := saved(); len(found) > 0 {
+		t.Errorf("without a restore, the state was saved as %v", found)
+	}
+
+	do("restore staging.backup", "yes\n", "to return to it, run:", "keyval-before-restore-", "a purge cannot reach it", "code=0")
+	check(n.lacks("precious"))
+	undo := saved()[0]
+	if info, err := os.Stat(undo); err != nil || info.Mode().Perm() != 0o600 {
+		t.Errorf("the saved state: got %v, %v, want a private file", info, err)
+	}
+	do("restore -no-save "+undo, "this cluster", "yes\n", "code=0")
+	check(n.has("precious", "data"))
+	do("restore staging.backup </dev/null", "restored 1 key", "code=0")
+	if found := saved(); len(found) != 1 {
+		t.Errorf("got the saved states %v, want none from -no-save or a script", found)
+	}
+
+	identity, err := age.GenerateX25519Identity()
+	check(errors.Join(err, os.WriteFile(keyFile, []byte(identity.String()), 0o600)))
+	staging.keyval("backup", "-recipient", identity.Recipient().String(), file)
+	do("restore -yes -identity key.txt -save encrypted staging.backup", "to return to it", "-identity key.txt", "code=0")
+	do("backup verify encrypted </dev/null", "is encrypted", "code=1")
+	do("restore -yes -no-save -identity key.txt encrypted", "restored 1 key", "code=0")
 }
