@@ -60,7 +60,7 @@ func parseCalendar(s string, now time.Time) (time.Time, error) {
 const monthPattern = `(jan(?:uary)?|feb(?:ruary)?|mar(?:ch)?|apr(?:il)?|may|june?|july?|aug(?:ust)?|sep(?:tember)?|oct(?:ober)?|nov(?:ember)?|dec(?:ember)?)`
 
 var (
-	namedDayPattern = regexp.MustCompile(`(?i)^(?:(?:mon|tue|wed|thu|fri|sat|sun),? )?(?:` + monthPattern + ` (\d\d?)|(\d\d?) ` + monthPattern + `),?(?: |$)`)
+	namedDayPattern = regexp.MustCompile(`(?i)^(?:` + monthPattern + ` (\d\d?)|(\d\d?) ` + monthPattern + `),?(?: |$)`)
 	yearPattern     = regexp.MustCompile(`(?:^| )(\d{4}),?(?: |$)`)
 )
 

@@ -34,7 +34,7 @@ func (e *AmbiguousError) Error() string {
 func Format(t time.Time) string { return t.Format("2006-01-02T15:04:05-07:00") }
 
 // maxText is longer than any valid spelling.
-const maxText = 100
+const maxText = 160
 
 // errSyntax reports a text that resembles no spelling.
 var errSyntax = errors.New("write it like " + Examples)
@@ -48,6 +48,7 @@ var errSyntax = errors.New("write it like " + Examples)
 //	2026-12-23, 2026-12-23T03:10      also with a space, and in ISO 8601's basic format
 //	Dec 23 03:10:05, 23 Dec 2026      as date, git and logs print it; without a year, the latest such day
 //	1797995520, @1797995520.25        Unix seconds, or milliseconds, microseconds or nanoseconds
+//	now-6h, I1223 03:10:05.123456     as Grafana, Kubernetes, nginx, systemctl and browsers print it
 //
 // A date or a time of day may end with a zone: Z, UTC, +02:00 or Europe/Berlin. The default is the
 // location of now. The result may be in the future. An ambiguous text is an [*AmbiguousError].
@@ -55,7 +56,7 @@ func Parse(text string, now time.Time) (time.Time, error) {
 	if len(text) > maxText {
 		return time.Time{}, fmt.Errorf("%.20q... is not a time: %w", text, errSyntax)
 	}
-	t, err := parse(strings.Join(strings.Fields(text), " "), now)
+	t, err := parse(respell(strings.Join(strings.Fields(text), " ")), now)
 	if ambiguous := (*AmbiguousError)(nil); errors.As(err, &ambiguous) {
 		ambiguous.Text = text
 		return time.Time{}, ambiguous

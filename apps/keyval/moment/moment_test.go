@@ -95,6 +95,33 @@ func TestParse(t *testing.T) {
 	}
 }
 
+func TestPastedTimes(t *testing.T) {
+	now := in(t, "Europe/Berlin", tenInBerlin)
+	for want, texts := range map[string][]string{
+		"2026-12-23T03:10:05Z": {
+			"23/Dec/2026:03:10:05 +0000", "[22/Dec/2026:22:10:05 -0500]", "2026/12/23 04:10:05", `"2026-12-23T03:10:05Z"`,
+			"Wed 2026-12-23 03:10:05 UTC", "since Wed 2026-12-23 04:10:05 CET; 5h 49min ago", "Wed 2026-12-23 06:10:05 +03",
+			"Wed Dec 23 2026 04:10:05 GMT+0100 (Central European Standard Time)",
+			"Wed Dec 23 2026 06:10:05 GMT+0300 (Москва, стандартное время)",
+			"12/23/2026, 4:10:05\u202fAM", "23.12.2026, 04:10:05", "Wednesday, December 23, 2026 at 4:10:05 AM",
+		},
+		"2026-12-23T03:10:05.123456Z": {"I1223 04:10:05.123456", "E1223 03:10:05.123456 UTC", "[Wed Dec 23 04:10:05.123456 2026]"},
+		"2025-12-31T02:00:00Z":        {"W1231 03:00:00.000000"},
+		"2026-12-23T03:00:00Z":        {"now-6h", "now - 360m", "now-5h-60m"},
+	} {
+		for _, text := range texts {
+			if got, err := moment.Parse(text, now); err != nil || !got.Equal(in(t, "UTC", want)) {
+				t.Errorf("Parse(%q) = %v, %v; want %s", text, got, err, want)
+			}
+		}
+	}
+	for _, text := range []string{"now-1M", "now-1d/d", "now-", "now-5pm", "Monday 03:10", "I1323 03:10:05", "31/Feb/2026:03:10:05 +0000", "03:10 (CST)"} {
+		if got, err := moment.Parse(text, now); err == nil {
+			t.Errorf("Parse(%q) = %v, want an error", text, got)
+		}
+	}
+}
+
 func TestFormat(t *testing.T) {
 	const want = "2026-12-23T14:30:00+05:30"
 	if got := moment.Format(in(t, "Asia/Kolkata", "2026-12-23T09:00:00.9Z")); got != want {
