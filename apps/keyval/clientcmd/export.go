@@ -13,7 +13,8 @@ import (
 const exportAbout = `All keys are read at a single revision. keyval import reads every one of these formats:
   keyval    JSON lines, each with a key, its value and its revisions, as in GET /keys
   json      an object of keys and values, which must be text
-  csv, tsv  a table of key, value and encoding; the encoding is base64 for rows that are not text
+  csv, tsv  a table of key, value and encoding; the encoding is base64 for rows that are not text,
+            or that a spreadsheet would execute as a formula
   env       NAME='VALUE', for keys that are valid variable names
   consul    the input format of consul kv import
 

@@ -1,7 +1,6 @@
 package clientcmd
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
@@ -11,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/safejson"
 	"github.com/forkbikash/keyval/client/api"
 )
 
@@ -33,11 +33,7 @@ func formatSetting(to *format, formats []format) *cmdline.Setting {
 }
 
 // json prints one document on a line.
-func (s *session) json(v any) error {
-	e := json.NewEncoder(s.stdout)
-	e.SetEscapeHTML(false)
-	return e.Encode(v)
-}
+func (s *session) json(v any) error { return safejson.NewEncoder(s.stdout).Encode(v) }
 
 // line prints words on one line, without quoting.
 func (s *session) line(words ...any) error {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/safejson"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/strictjson"
 )
@@ -73,5 +74,5 @@ func (w *consulWriter) Write(kv api.KeyValue) error {
 	if err != nil {
 		return err
 	}
-	return w.add(b)
+	return w.add(safejson.Escape(b))
 }

@@ -392,8 +392,7 @@ func (w *tableWriter) Write(kv api.KeyValue) error {
 	}
 	key, value, encoding := kv.Key, string(kv.Value), ""
 	if !plain(key) || !plain(value) {
-		encoding = api.Base64
-		key, value = base64.StdEncoding.EncodeToString([]byte(key)), base64.StdEncoding.EncodeToString([]byte(value))
+		key, value, encoding = base64Cell(key), base64Cell(value), api.Base64
 	}
 	_, err := io.WriteString(w.to, w.cell(key)+w.separator+w.cell(value)+w.separator+encoding+"\n")
 	return err
@@ -412,9 +411,32 @@ func (w *tableWriter) Close() error { return w.header() }
 
 // plain reports whether text survives unchanged in every program that reads tables.
 func plain(text string) bool {
-	return utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool {
+	return utf8.ValidString(text) && !isFormula(text) && !strings.ContainsFunc(text, func(r rune) bool {
 		return r == '\ufeff' || r == '\r' || unicode.IsControl(r) && r != '\n' && r != '\t'
 	})
+}
+
+var (
+	signedNumber = regexp.MustCompile(`^[-+][0-9]*[.,]?[0-9]+([eE][-+]?[0-9]+)?$`)
+	// innerFormula matches a formula that a spreadsheet finds if it expects another separator.
+	innerFormula = regexp.MustCompile(`[,;\t\n][ "]*=`)
+)
+
+// isFormula reports whether a spreadsheet may execute text (CSV injection). Quotes do not prevent that.
+func isFormula(text string) bool {
+	first, _ := utf8.DecodeRuneInString(strings.TrimLeftFunc(text, unicode.IsSpace))
+	return strings.ContainsRune("=+-@＝＋－＠", first) && !signedNumber.MatchString(text) ||
+		strings.Contains(text, "=") && innerFormula.MatchString(text)
+}
+
+// base64Cell encodes text. Base64 can begin with a plus sign, so it then gets a line break before it,
+// which decoders skip and which keeps a spreadsheet from seeing a formula.
+func base64Cell(text string) string {
+	encoded := base64.StdEncoding.EncodeToString([]byte(text))
+	if strings.HasPrefix(encoded, "+") {
+		return "\n" + encoded
+	}
+	return encoded
 }
 
 // cell quotes text if a reader could misinterpret it.

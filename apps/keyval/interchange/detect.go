@@ -63,6 +63,8 @@ func recognise(in *input, o Options) (reading, error) {
 	case slices.Contains([]Format{FormatJSON, FormatKeyval, FormatEtcd, FormatConsul}, name),
 		name == FormatAuto && len(begin) > 0 && (begin[0] == '{' || begin[0] == '['):
 		return jsonReading(name), nil
+	case name == FormatAuto && isYAML(o.Name, sample):
+		return reading{}, refusef(0, "YAML is not supported: convert it to a JSON object of keys and values, for example with yq -o json; if it is not YAML, use -format")
 	}
 	return choose(attempts(name, known, sample), name, o.Name)
 }
@@ -254,9 +256,13 @@ func (a attempt) base() string {
 
 // matchesExtension reports whether the file's name is typical of the format.
 func (a attempt) matchesExtension(file string) bool {
-	name := strings.ToLower(filepath.Base(file))
-	name = strings.TrimSuffix(strings.TrimSuffix(name, ".gz"), ".zst")
+	name := plainName(file)
 	return strings.HasSuffix(name, "."+a.base()) || a.format == string(FormatEnv) && strings.HasPrefix(name, ".env")
+}
+
+// plainName returns a file's name in lower case, without the suffix of its compression.
+func plainName(file string) string {
+	return strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(filepath.Base(file)), ".gz"), ".zst")
 }
 
 var assignment = regexp.MustCompile(`^(export[ \t]+)?[A-Za-z_][A-Za-z0-9_.-]*[ \t]*=[ \t]*(['"])?`)

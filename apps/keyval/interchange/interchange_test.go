@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -233,6 +234,79 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
+func TestYAMLIsRefused(t *testing.T) {
+	for _, c := range []struct{ name, text string }{
+		{"", "hosts: a, b\nports: 1, 2\n"},
+		{"", "# settings\r\n---\r\ndb:\r\n  hosts: [a, b]\r\n"},
+		{"", "- a,b\n- c,d\n"},
+		{"", "\"a,b\": 1\n"},
+		{"", "text: |\n  a,b\n"},
+		{"", strings.Repeat("a: b, c\n", sampleSize/7)},
+		{"values.YAML", "a,b\n"},
+		{"values.yml.gz", "A=1\n"},
+	} {
+		if got, _, err := read([]byte(c.text), Options{Name: c.name}); err == nil || !strings.Contains(err.Error(), "YAML is not supported") {
+			t.Errorf("%s with %.40q: got %.40q, %v, want YAML to be refused", c.name, c.text, shown(got), err)
+		}
+	}
+	for _, c := range []struct {
+		Options
+		text, want string
+	}{
+		{Options{}, "Exported: today\nkey,value\na,b: c\n", "a=b: c|"},
+		{Options{}, "user:1,ann\nuser:2,bob\n", "user:1=ann|user:2=bob|"},
+		{Options{}, "A='b: c'\n", "A=b: c|"},
+		{Options{Name: "a.yaml"}, `{"a":"b"}`, "a=b|"},
+		{Options{Format: "csv"}, "a: b,c\n", "a: b=c|"},
+	} {
+		if got, _, err := read([]byte(c.text), c.Options); err != nil || shown(got) != c.want {
+			t.Errorf("%q: got %q, %v, want %q", c.text, shown(got), err, c.want)
+		}
+	}
+}
+
+func export(t *testing.T, format Format, key, value string) string {
+	t.Helper()
+	var file strings.Builder
+	w, err := NewWriter(&file, format)
+	if err == nil {
+		err = errors.Join(w.Write(api.KeyValue{Key: key, Value: []byte(value)}), w.Close())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, _, err := read([]byte(file.String()), Options{}); err != nil || !slices.EqualFunc(got, []Item{{Key: key, Value: []byte(value)}}, sameItem) {
+		t.Errorf("%q is read back as %q, %v", file.String(), shown(got), err)
+	}
+	return file.String()
+}
+
+func TestTablesHaveNoFormulas(t *testing.T) {
+	for _, format := range []Format{FormatCSV, FormatTSV} {
+		for _, text := range []string{"=1+1", "+A1", "-2+3", "@SUM(A1)", " =1", "\t=1", "＝1", "a;=1", "a\n=1", "\xf8\x00"} {
+			for _, file := range []string{export(t, format, "k", text), export(t, format, text, "v")} {
+				if _, row, _ := strings.Cut(file, "\n"); !strings.HasSuffix(row, "base64\n") || regexp.MustCompile(`(^|[,\t])"?[-+=@]`).MatchString(row) {
+					t.Errorf("%q as %s: got %q, want no formula", text, format, row)
+				}
+			}
+		}
+		for _, text := range []string{"-5", "+1.5e3", "a=b", "ann@example.com", "a\n- b"} {
+			if file := export(t, format, "k", text); !strings.Contains(file, text) {
+				t.Errorf("%q as %s: got %q, want it as text", text, format, file)
+			}
+		}
+	}
+}
+
+func TestJSONHasNoControlCharacters(t *testing.T) {
+	const text = "a\x1b\x7f\u0085\u009b\u202eü"
+	for _, format := range []Format{FormatKeyval, FormatJSON, FormatConsul} {
+		if file := export(t, format, text, text); !strings.Contains(file, `a\u001b\u007f\u0085\u009b\u202eü`) || strings.Contains(file, "\u009b") {
+			t.Errorf("%s: got %q, want the control characters escaped", format, file)
+		}
+	}
+}
+
 // The file name decides when the contents fit two formats.
 func TestNamesDecide(t *testing.T) {
 	for name, want := range map[string]string{"a.csv": "A=1=2|", ".env.local": "A=1,2|", "A.ENV.gz": "A=1,2|"} {
@@ -311,6 +385,8 @@ func FuzzRoundTrip(f *testing.F) {
 	f.Add("user/ann", []byte("admin"), "b", []byte(""))
 	f.Add("key", []byte("value"), "a\n", []byte(" x\r\n\ty, \"z\"; "))
 	f.Add("\xff", []byte("\x00\xfe"), "#a", []byte("\ufeffx"))
+	f.Add("=1+1", []byte("@a"), "\xf8", []byte("\xfb\xff"))
+	f.Add("- a: b", []byte("\u009b"), "c: d", []byte("-5"))
 	f.Add("sep=", []byte(""), "A", []byte("$a'\\b`"))
 	f.Add("a=b", []byte("c;d"), "e\tf", []byte("```"))
 	f.Fuzz(func(t *testing.T, key1 string, value1 []byte, key2 string, value2 []byte) {

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/safejson"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/strictjson"
 )
@@ -149,8 +150,4 @@ func (w lineWriter) Write(kv api.KeyValue) error { return encodeJSON(w.to, kv) }
 func (w lineWriter) Close() error { return nil }
 
 // encodeJSON writes v and a line end.
-func encodeJSON(to io.Writer, v any) error {
-	e := json.NewEncoder(to)
-	e.SetEscapeHTML(false)
-	return e.Encode(v)
-}
+func encodeJSON(to io.Writer, v any) error { return safejson.NewEncoder(to).Encode(v) }

@@ -1,7 +1,6 @@
 package offline
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/safejson"
 	"github.com/forkbikash/keyval/apps/keyval/snapshots"
 	"github.com/forkbikash/keyval/storage"
 	"github.com/forkbikash/keyval/storage/bytesize"
@@ -96,7 +96,7 @@ func (p program) inspectCommand(c *cli.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		enc := json.NewEncoder(p.Stdout)
+		enc := safejson.NewEncoder(p.Stdout)
 		enc.SetIndent("", "  ")
 		return enc.Encode(in)
 	}
