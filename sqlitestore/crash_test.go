@@ -6,6 +6,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/logstore/logstoretest"
 	"github.com/forkbikash/keyval/sqlitestore"
 )
@@ -15,4 +16,27 @@ func TestCrash(t *testing.T) {
 		t.Setenv(logstoretest.CrashCutsEnv, "40") // make certify has more time
 	}
 	logstoretest.Crash(t, sqlitestore.Open)
+}
+
+// scrubbing is a store that is scrubbed after each deletion.
+type scrubbing struct{ *sqlitestore.Store }
+
+func (s scrubbing) DeleteRange(low, high uint64) error {
+	if err := s.Store.DeleteRange(low, high); err != nil {
+		return err
+	}
+	return s.Scrub()
+}
+
+func TestCrashInScrub(t *testing.T) {
+	if os.Getenv(logstoretest.CrashCutsEnv) == "" {
+		t.Setenv(logstoretest.CrashCutsEnv, "24")
+	}
+	logstoretest.Crash(t, func(dir string, o logstore.Options) (logstore.Store, error) {
+		s, err := sqlitestore.Open(dir, o)
+		if err != nil {
+			return nil, err
+		}
+		return scrubbing{s.(*sqlitestore.Store)}, nil
+	})
 }

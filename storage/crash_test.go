@@ -6,6 +6,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/forkbikash/keyval/logstore/logstoretest"
 	"github.com/forkbikash/keyval/storage"
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/storagetest"
@@ -60,7 +61,14 @@ func (s scrubbing) DeleteRange(low, high uint64) error {
 
 func (scrubbing) IsMonotonic() bool { return true }
 
-// TestCrashInScrub simulates power loss while wal overwrites deleted entries in place.
+// TestCrashInScrub cuts the power and fills the disk while every durable store erases deleted entries.
 func TestCrashInScrub(t *testing.T) {
-	storagetest.Crash(t, wrappedBy(set(walstore.Open, "segment=64KiB"), func(s storage.Store) storage.Store { return scrubbing{s} }))
+	if os.Getenv(logstoretest.CrashCutsEnv) == "" {
+		t.Setenv(logstoretest.CrashCutsEnv, "32") // make certify has more time
+	}
+	for _, tc := range durable {
+		t.Run(tc.name, func(t *testing.T) {
+			storagetest.Crash(t, wrappedBy(tc.open, func(s storage.Store) storage.Store { return scrubbing{s} }))
+		})
+	}
 }

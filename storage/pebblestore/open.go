@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -32,10 +33,24 @@ type opener struct {
 	dir             string
 	options         storage.Options
 	memtable, cache int64
+
+	// notRemoved is why pebble last failed to remove an obsolete file. It tries again when it is opened.
+	notRemoved atomic.Pointer[error]
 }
 
 func (o *opener) open() (*pebble.DB, error) {
-	return openTree(o.dir, o.options.ReadOnly, func() *pebble.Options { return treeOptions(o.options, o.memtable, o.cache) })
+	return openTree(o.dir, o.options.ReadOnly, func() *pebble.Options {
+		opts := treeOptions(o.options, o.memtable, o.cache)
+		opts.EventListener.TableDeleted = func(i pebble.TableDeleteInfo) { o.removed(i.Err) }
+		opts.EventListener.WALDeleted = func(i pebble.WALDeleteInfo) { o.removed(i.Err) }
+		return opts
+	})
+}
+
+func (o *opener) removed(err error) {
+	if err != nil {
+		o.notRemoved.Store(&err)
+	}
 }
 
 // Open opens the store in dir.
@@ -58,7 +73,7 @@ func Open(dir string, o storage.Options) (storage.Store, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	tree := &opener{dir, o, memtable, cache}
+	tree := &opener{dir: dir, options: o, memtable: memtable, cache: cache}
 	db, err := tree.open()
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open pebble log store in %s: %w", dir, err), lock.Release())

@@ -30,7 +30,8 @@ type Store struct {
 
 	reclaimer *reclaimer // nil when open for reading
 
-	writing sync.Mutex // serializes log writes, to keep bounds consistent
+	writing   sync.Mutex // serializes log writes, to keep bounds consistent
+	scrubbing sync.Mutex
 
 	mu     sync.RWMutex
 	bounds bounds

@@ -164,3 +164,22 @@ func TestFailedBackgroundWorkEndsTheProcess(t *testing.T) {
 		t.Errorf("died of %q, want the error of the disk", reason)
 	}
 }
+
+func TestScrubFailsWhileAFileCannotBeRemoved(t *testing.T) {
+	dir := t.TempDir()
+	s := openStore(t, dir, storage.Options{})
+	obstacle := filepath.Join(dir, treeName, "999999.sst", "obstacle") // an obsolete table, which Remove refuses
+	if err := os.MkdirAll(obstacle, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Scrub(); err == nil || !strings.Contains(err.Error(), "999999.sst") {
+		t.Errorf("got %v, want an error that names the table", err)
+	}
+	if err := os.Remove(obstacle); err != nil {
+		t.Fatal(err)
+	}
+	_ = s.Scrub() // it may still report an attempt from before
+	if err := s.Scrub(); err != nil {
+		t.Error(err)
+	}
+}

@@ -2,6 +2,7 @@ package pebblestore
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/forkbikash/keyval/storage"
 )
@@ -9,8 +10,12 @@ import (
 var _ storage.Scrubber = (*Store)(nil)
 
 // Scrub rewrites the tables without the deleted entries, and removes the write-ahead logs that
-// pebble keeps for reuse. Other calls wait only while the tree is reopened.
+// pebble keeps for reuse. Other calls wait only while the tree is reopened. It needs
+// free space for the remaining entries: pebble ends the process if it cannot write a table.
 func (s *Store) Scrub() error {
+	s.scrubbing.Lock()
+	defer s.scrubbing.Unlock()
+	s.tree.notRemoved.Store(nil)
 	// Opening writes the write-ahead logs to tables, and reuses none of them.
 	if err := s.gate.Reopen(s.reopen); err != nil {
 		return err
@@ -19,7 +24,13 @@ func (s *Store) Scrub() error {
 		return err
 	}
 	// pebble removes files in the background, and only Close waits for that.
-	return s.gate.Reopen(s.reopen)
+	if err := s.gate.Reopen(s.reopen); err != nil {
+		return err
+	}
+	if err := s.tree.notRemoved.Load(); err != nil {
+		return fmt.Errorf("remove a file of deleted entries: %w", *err)
+	}
+	return nil
 }
 
 func (s *Store) compact() error {

@@ -4,8 +4,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"os"
+	"slices"
 
 	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
@@ -27,7 +29,7 @@ const fileHeader = 32
 // store continues as it would after a restart.
 func (s *Store) Scrub() error {
 	var segments []types.SegmentInfo
-	var sealErr error
+	var sealErr, removeErr error
 	err := s.gate.Reopen(func() error {
 		if err := s.wal.Close(); err != nil {
 			return err
@@ -40,9 +42,12 @@ func (s *Store) Scrub() error {
 		if err == nil {
 			s.wal, segments = w, meta.sealed
 		}
+		if err == nil && sealErr == nil {
+			removeErr = s.removeUnlisted(segments)
+		}
 		return err
 	})
-	if err := errors.Join(sealErr, err); err != nil {
+	if err := errors.Join(sealErr, removeErr, err); err != nil {
 		return err
 	}
 	if err := s.gate.EnterWrite(); err != nil {
@@ -53,6 +58,26 @@ func (s *Store) Scrub() error {
 		// A segment may be deleted meanwhile, but its deleted entries never return.
 		if err := scrubSegment(s.vfs, s.dir, info); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("erase deleted entries in %s: %w", segment.FileName(info), err)
+		}
+	}
+	return nil
+}
+
+// removeUnlisted removes the files of segments that are no longer part of the log. raft-wal tries that
+// too, but only logs a failure. No call may be in progress.
+func (s *Store) removeUnlisted(sealed []types.SegmentInfo) error {
+	filer := segment.NewFiler(s.dir, s.vfs)
+	files, err := filer.List()
+	if err != nil || len(files) == 0 {
+		return err
+	}
+	delete(files, slices.Max(slices.Collect(maps.Keys(files)))) // the newest segment has the highest id
+	for _, info := range sealed {
+		delete(files, info.ID)
+	}
+	for id, baseIndex := range files {
+		if err := filer.Delete(baseIndex, id); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return fmt.Errorf("remove a segment of deleted entries: %w", err)
 		}
 	}
 	return nil

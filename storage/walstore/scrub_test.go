@@ -2,6 +2,7 @@ package walstore
 
 import (
 	"errors"
+	"io/fs"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -52,4 +53,35 @@ func TestScrubWithoutSpaceForASegment(t *testing.T) {
 	s, err = openOn(disk, dir, storage.Options{}, minSegment)
 	check(err)
 	check(s.GetLog(2, new(raft.Log)), s.GetLog(3, new(raft.Log)), s.Close())
+}
+
+// stuckFS cannot delete files while it is stuck.
+type stuckFS struct {
+	types.VFS
+	stuck bool
+}
+
+func (f *stuckFS) Delete(dir, name string) error {
+	if f.stuck {
+		return fs.ErrPermission
+	}
+	return f.VFS.Delete(dir, name)
+}
+
+func TestScrubFailsWhileASegmentCannotBeDeleted(t *testing.T) {
+	disk := &stuckFS{VFS: walfs.New(), stuck: true}
+	s, err := openOn(disk, t.TempDir(), storage.Options{}, minSegment)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(s.StoreLog(&raft.Log{Index: 1, Data: make([]byte, minSegment)}), s.StoreLog(&raft.Log{Index: 2}), s.DeleteRange(1, 1)); err != nil {
+		t.Error(err)
+	}
+	if err := s.(storage.Scrubber).Scrub(); !errors.Is(err, fs.ErrPermission) {
+		t.Errorf("Scrub: got %v, want %v", err, fs.ErrPermission)
+	}
+	disk.stuck = false
+	if err := errors.Join(s.StoreLog(&raft.Log{Index: 3}), s.(storage.Scrubber).Scrub(), s.GetLog(2, new(raft.Log)), s.Close()); err != nil {
+		t.Error(err)
+	}
 }
