@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -31,6 +32,12 @@ const (
 	// followerGrace is how many heartbeat timeouts a leader keeps the entries up to a purge for a
 	// follower that lacks them. Afterwards that follower needs a snapshot.
 	followerGrace = 3
+
+	// maxRewrite is how many bytes of entries may follow a purge. A log store may rewrite them all to
+	// erase the earlier ones, which takes time and space, so more are cut off with a snapshot.
+	maxRewrite = 16 << 20
+	// entryOverhead is about what a log store needs for an entry beside its data.
+	entryOverhead = 64
 )
 
 // SnapshotPurger is implemented by a snapshot store that keeps more than its newest snapshot.
@@ -97,7 +104,10 @@ func (n *Node) finishPurges() {
 			return
 		}
 		n.log.Warn("failed to finish a purge: this node's files may still hold the purged values", "index", index, "retry_in", pause, "error", err)
-		if !await.Sleep(n.ctx, pause) {
+		select {
+		case <-time.After(pause):
+		case <-changed: // the followers need an entry after the new purge
+		case <-n.ctx.Done():
 			return
 		}
 		pause = min(2*pause, maxPurgePause)
@@ -106,21 +116,20 @@ func (n *Node) finishPurges() {
 
 // finishPurge removes everything from the disk that was written up to the entry at index.
 func (n *Node) finishPurge(index uint64) error {
+	n.appendAfter(index) // the followers need it, even if this node cannot go on
+	began := n.replica.purges.pinned.Load()
 	if err := n.purgeSnapshots(index); err != nil {
 		return err
 	}
-	if err := n.purgeLog(index); err != nil {
+	cut, err := n.chooseCut(index, n.replica.purges.pinned.Load() != began)
+	if err != nil {
 		return err
 	}
-	if store, ok := n.cfg.Store.(scrubber); ok {
-		if err := n.checkSpace(0); err != nil {
-			return err
-		}
-		if err := store.Scrub(); err != nil {
-			return fmt.Errorf("erase deleted log entries: %w", err)
-		}
-	} else if _, inMemory := n.cfg.Snapshots.(*MemorySnapshots); !inMemory {
-		n.log.Warn("the log store has no method Scrub, so its files may still hold the purged values: implement logstore.Scrubber, or forward it in the store's wrapper")
+	if err := n.purgeLog(index, cut); err != nil {
+		return err
+	}
+	if err := n.scrubLog(); err != nil {
+		return err
 	}
 	if n.cfg.OnPurge != nil {
 		if err := n.cfg.OnPurge(n.ctx); err != nil {
@@ -141,11 +150,8 @@ func (n *Node) purgeSnapshots(index uint64) error {
 			return err
 		}
 	}
-	if err := n.checkSpace(n.snapshotSize()); err != nil {
+	if err := n.snapshotIfItFits(); err != nil {
 		return err
-	}
-	if err := n.raft.Snapshot().Error(); err != nil {
-		return fmt.Errorf("take a snapshot: %w", err)
 	}
 	if done, err := n.dropSnapshots(index); done || err != nil {
 		return err
@@ -160,13 +166,39 @@ func (n *Node) checkSpace(bytes uint64) error {
 	return n.cfg.CheckSpace(bytes)
 }
 
-// snapshotSize estimates the size of a snapshot that shares no files with the previous one.
-func (n *Node) snapshotSize() uint64 {
-	if all, err := n.cfg.Snapshots.List(); err == nil && len(all) > 0 {
-		return uint64(max(0, all[0].Size))
+// snapshotIfItFits takes a snapshot, unless that may fill the disk.
+func (n *Node) snapshotIfItFits() error {
+	if n.cfg.CheckSpace != nil {
+		if err := n.checkSpace(0); err != nil { // spares the measuring
+			return err
+		}
+		size, err := n.snapshotSize()
+		if err == nil {
+			err = n.checkSpace(size)
+		}
+		if err != nil {
+			return err
+		}
 	}
-	return n.state().Size()
+	if err := n.raft.Snapshot().Error(); err != nil {
+		return fmt.Errorf("take a snapshot: %w", err)
+	}
+	return nil
 }
+
+// snapshotSize measures a snapshot that shares no files with the previous one. An estimate would be
+// far off, because the state may have grown since then, and may or may not compress.
+func (n *Node) snapshotSize() (uint64, error) {
+	snapshot := n.state().Snapshot()
+	defer snapshot.Release()
+	size, err := snapshot.WriteTo(discard{n.ctx})
+	return uint64(size), err //nolint:gosec // a size
+}
+
+// discard is like [io.Discard], but fails once its context ends.
+type discard struct{ ctx context.Context }
+
+func (d discard) Write(b []byte) (int, error) { return len(b), d.ctx.Err() }
 
 func (n *Node) dropSnapshots(index uint64) (done bool, err error) {
 	if store, ok := n.cfg.Snapshots.(SnapshotPurger); ok {
@@ -176,19 +208,93 @@ func (n *Node) dropSnapshots(index uint64) (done bool, err error) {
 	return len(all) > 0 && all[len(all)-1].Index >= index, err
 }
 
-// purgeLog deletes the entries up to index. The log must keep a later entry, so the leader of an idle
-// cluster adds one.
-func (n *Node) purgeLog(index uint64) error {
+// appendAfter makes a leader add an entry after the one at index, if that is the last. A member cannot
+// delete its log up to there until then.
+func (n *Node) appendAfter(index uint64) {
+	if applied, _ := n.state().Index(); applied == index && n.raft.State() == raft.Leader {
+		ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Timing.HeartbeatTimeout)
+		defer cancel()
+		_ = n.propose(ctx, command.Noop()) // purgeLog retries it
+	}
+}
+
+// chooseCut returns the index up to which the log is deleted for the purge at index: that of the newest
+// snapshot, if the log has grown much since the purge. fresh means that this snapshot was just taken.
+func (n *Node) chooseCut(index uint64, fresh bool) (uint64, error) {
+	if _, scrubs := n.cfg.Store.(scrubber); !scrubs {
+		return index, nil
+	}
+	if size, err := n.logBytes(index, maxRewrite); size <= maxRewrite || err != nil {
+		return index, err
+	}
+	if !fresh {
+		if err := n.snapshotIfItFits(); err != nil { // scrubLog may still find enough space
+			n.log.Warn("failed to shorten the log before erasing its deleted entries", "error", err)
+		}
+	}
+	all, err := n.cfg.Snapshots.List()
+	if err != nil || len(all) == 0 {
+		return index, err
+	}
+	return max(index, all[0].Index), nil
+}
+
+// logBytes returns the size of the entries after an index. It stops counting beyond limit.
+func (n *Node) logBytes(after, limit uint64) (size uint64, err error) {
+	first, firstErr := n.cfg.Store.FirstIndex()
+	last, err := n.cfg.Store.LastIndex()
+	err = errors.Join(firstErr, err)
+	for index := max(first, after+1); index <= last && size <= limit && err == nil; index++ {
+		var entry raft.Log
+		switch err = n.cfg.Store.GetLog(index, &entry); {
+		case err == nil:
+			size, err = size+entryOverhead+uint64(len(entry.Data)), n.ctx.Err()
+		case errors.Is(err, raft.ErrLogNotFound): // it was deleted meanwhile
+			err = nil
+		}
+	}
+	if err != nil {
+		return 0, fmt.Errorf("measure the log: %w", err)
+	}
+	return size, nil
+}
+
+// scrubLog erases the deleted entries from the log store's files, unless that may fill the disk.
+func (n *Node) scrubLog() error {
+	store, scrubs := n.cfg.Store.(scrubber)
+	if !scrubs {
+		if _, inMemory := n.cfg.Snapshots.(*MemorySnapshots); !inMemory {
+			n.log.Warn("the log store has no method Scrub, so its files may still hold the purged values: implement logstore.Scrubber, or forward it in the store's wrapper")
+		}
+		return nil
+	}
+	size, err := n.logBytes(0, math.MaxUint64)
+	if err != nil {
+		return err
+	}
+	check := n.checkSpace
+	if n.cfg.CheckLogSpace != nil {
+		check = n.cfg.CheckLogSpace
+	}
+	if err := check(2 * size); err != nil { // pebble may write an entry twice before it frees the old copies
+		return err
+	}
+	if err := store.Scrub(); err != nil {
+		return fmt.Errorf("erase deleted log entries: %w", err)
+	}
+	return nil
+}
+
+// purgeLog deletes the entries up to index, and those up to cut except the last applied one: the log
+// must keep an entry.
+func (n *Node) purgeLog(index, cut uint64) error {
 	timeout := n.cfg.Timing.HeartbeatTimeout
 	for began := time.Now(); ; {
+		n.appendAfter(index)
 		applied, term := n.state().Index()
-		leads := n.raft.State() == raft.Leader
-		if leads && applied == index {
-			ctx, cancel := context.WithTimeout(n.ctx, timeout)
-			_ = n.propose(ctx, command.Noop()) // it is retried below
-			cancel()
-		} else if !leads || time.Since(began) > followerGrace*timeout || !n.followerLacks(index+1) {
-			if dropped, err := n.raft.DropLog(index, applied, term); dropped || err != nil {
+		upTo := max(index, min(cut, applied-1))
+		if n.raft.State() != raft.Leader || time.Since(began) > followerGrace*timeout || !n.followerLacks(upTo+1) {
+			if dropped, err := n.raft.DropLog(upTo, applied, term); dropped || err != nil {
 				return err
 			}
 		}

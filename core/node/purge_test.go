@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"sync/atomic"
 	"testing"
@@ -97,12 +98,7 @@ func TestPurgeWaitsForSpace(t *testing.T) {
 		var free atomic.Uint64
 		cfg := net.config("n0")
 		cfg.Bootstrap = true
-		cfg.CheckSpace = func(bytes uint64) error {
-			if bytes > free.Load() {
-				return errors.New("the disk is nearly full")
-			}
-			return nil
-		}
+		cfg.CheckSpace = spaceFor(&free)
 		n := net.start(cfg)
 		net.put(net.leader(), "token", "leaked")
 		index := net.purge("token")
@@ -147,4 +143,107 @@ func TestPurgeIsPendingWhileOlderSnapshotsRemain(t *testing.T) {
 		time.Sleep(maxPurgePause)
 		net.awaitPurged(n, index)
 	})
+}
+
+// spaceFor returns a space check for a disk with as many bytes as free holds.
+func spaceFor(free *atomic.Uint64) func(uint64) error {
+	return func(bytes uint64) error {
+		if bytes > free.Load() {
+			return errors.New("the disk is nearly full")
+		}
+		return nil
+	}
+}
+
+// putRandom writes a key several times, with values of 1 MiB that do not compress.
+func (net *network) putRandom(key string, times int) {
+	value := make([]byte, 1<<20)
+	for range times {
+		_, _ = rand.Read(value) // which never fails
+		net.put(net.leader(), key, string(value))
+	}
+}
+
+func TestPurgeMeasuresItsSnapshot(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		var free atomic.Uint64
+		free.Store(3 << 19) // more than the previous snapshot, and than the keys
+		cfg := net.config("n0")
+		cfg.Bootstrap, cfg.CheckSpace = true, spaceFor(&free)
+		n := net.start(cfg)
+		net.awaitPurged(n, net.purge("token"))
+		net.putRandom("large", 2)
+		index := net.purge("token")
+		time.Sleep(5 * time.Second)
+		if all, _ := n.cfg.Snapshots.List(); all[0].Index >= index {
+			t.Errorf("got a snapshot of %d bytes, with space for %d", all[0].Size, free.Load())
+		}
+		free.Store(1 << 30)
+		time.Sleep(maxPurgePause)
+		net.awaitPurged(n, index)
+	})
+}
+
+func TestLeaderWithoutSpaceDoesNotBlockFollowers(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		cfg := net.config("n0")
+		cfg.Bootstrap, cfg.CheckSpace = true, spaceFor(new(atomic.Uint64))
+		leader := net.start(cfg)
+		net.leader()
+		follower := net.join(net.config("n1"))
+		for range 2 { // the second purge comes while the leader waits to retry the first
+			began := time.Now()
+			net.awaitPurged(follower, net.purge("token"))
+			if took := time.Since(began); took > 5*time.Second || !leader.Status().PurgePending {
+				t.Errorf("the follower took %v, and the leader's purge is pending: %v", took, leader.Status().PurgePending)
+			}
+			time.Sleep(5 * maxPurgePause)
+		}
+	})
+}
+
+// rewritingStore records how many entries Scrub would have to copy.
+type rewritingStore struct {
+	Store
+	copied atomic.Uint64
+}
+
+func (s *rewritingStore) Scrub() error {
+	first, _ := s.FirstIndex()
+	last, _ := s.LastIndex()
+	s.copied.Store(last - first + 1)
+	return nil
+}
+
+// The log grows while a purge waits. It is not rewritten in full, nor without space.
+func TestPurgeShortensTheLogBeforeScrubbing(t *testing.T) {
+	for _, waitsFor := range []string{"the snapshot", "Scrub"} {
+		t.Run(waitsFor, func(t *testing.T) {
+			bubble(t, func(t *testing.T, net *network) {
+				var free, logFree atomic.Uint64
+				cfg := net.config("n0")
+				store := &rewritingStore{Store: cfg.Store}
+				cfg.Bootstrap, cfg.Store, cfg.CheckSpace, cfg.CheckLogSpace = true, store, spaceFor(&free), spaceFor(&logFree)
+				if waitsFor == "Scrub" {
+					free.Store(1 << 30)
+				}
+				n := net.start(cfg)
+				index := net.purge("token")
+				time.Sleep(5 * time.Second)
+				net.putRandom("large", maxRewrite>>20+1)
+				free.Store(1 << 30)
+				logFree.Store(1 << 20)
+				time.Sleep(2 * maxPurgePause)
+				if store.copied.Load() != 0 {
+					t.Error("the log was scrubbed without space for it")
+				}
+				logFree.Store(3 << 20)
+				time.Sleep(maxPurgePause)
+				net.awaitPurged(n, index)
+				if got := store.copied.Load(); got != 1 {
+					t.Errorf("Scrub copied %d entries, want only the last", got)
+				}
+			})
+		})
+	}
 }

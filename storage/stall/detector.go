@@ -20,6 +20,9 @@ func (e *Error) Error() string {
 const (
 	hungTicks = 8
 	slowTicks = hungTicks / 2
+
+	// During a Scrub, only one tick in scrubFactor counts.
+	scrubFactor = 60
 )
 
 // Detector tracks the calls in progress on a store. It is safe for concurrent use.
@@ -34,6 +37,9 @@ type Detector struct {
 	ticking bool
 	closed  bool
 	hung    *Error
+
+	scrubs     int // in progress
+	scrubTicks int // since the last one began
 }
 
 // Watch is the former name of a [Detector].
@@ -123,6 +129,12 @@ func (d *Detector) end(slot int) *Error {
 	return d.hung
 }
 
+func (d *Detector) addScrubs(n int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.scrubs, d.scrubTicks = d.scrubs+n, 0
+}
+
 // tick ages the calls in progress. The timer runs only while there are any, so an idle
 // store costs nothing.
 func (d *Detector) tick() {
@@ -138,14 +150,21 @@ func (d *Detector) age() *Error {
 	if d.closed || d.hung != nil {
 		return d.hung
 	}
+	counts, limit := true, d.timeout
+	if d.scrubs > 0 {
+		d.scrubTicks++
+		counts, limit = d.scrubTicks%scrubFactor == 0, scrubFactor*d.timeout
+	}
 	for i := range d.calls {
 		c := &d.calls[i]
 		if c.name == "" {
 			continue
 		}
-		d.ticking = true
+		if d.ticking = true; !counts {
+			continue
+		}
 		if c.ticks++; c.ticks >= hungTicks {
-			d.hung = &Error{Call: c.name, After: d.timeout}
+			d.hung = &Error{Call: c.name, After: limit}
 		}
 	}
 	switch {

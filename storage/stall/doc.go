@@ -27,6 +27,9 @@
 // and a call is hung once it has spanned eight of them. Open and Close are not timed: the
 // node cannot be leader yet during Open, and the caller of Close sets its own deadline.
 //
+// While the store's Scrub runs, calls may take 60 times as long, because they wait for it
+// on a healthy disk.
+//
 // A hung call is not abandoned. That would take a goroutine per call, and leave the engine
 // reading entries that Raft may have released.
 package stall

@@ -302,3 +302,46 @@ func TestWrapForwardsWhatTheStoreHas(t *testing.T) {
 		}
 	}
 }
+
+// slowScrubber is a store whose writes wait for Scrub.
+type slowScrubber struct {
+	storage.Store
+	takes time.Duration
+	done  chan struct{}
+}
+
+func (s slowScrubber) Scrub() error {
+	time.Sleep(s.takes)
+	close(s.done)
+	return nil
+}
+
+func (s slowScrubber) StoreLog(l *raft.Log) error {
+	<-s.done
+	time.Sleep(time.Duration(l.Term) * timeout)
+	return s.Store.StoreLog(l)
+}
+
+func TestWaitingForScrubIsNoStall(t *testing.T) {
+	for name, c := range map[string]struct {
+		scrub, write uint64 // in timeouts
+		hangs        bool
+	}{
+		"long Scrub":                {scrub: 50},
+		"Scrub that hangs":          {scrub: 70, hangs: true},
+		"write that hangs after it": {scrub: 1, write: 2, hangs: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s, _ := stall.Wrap(slowScrubber{memstore.New(), time.Duration(c.scrub) * timeout, make(chan struct{})}, timeout, nil)
+				var scrubbing sync.WaitGroup
+				scrubbing.Go(func() { _ = s.(storage.Scrubber).Scrub() })
+				err := s.StoreLog(&raft.Log{Index: 1, Term: c.write})
+				scrubbing.Wait()
+				if errors.As(err, new(*stall.Error)) != c.hangs {
+					t.Errorf("got %v, want a hang: %v", err, c.hangs)
+				}
+			})
+		})
+	}
+}

@@ -49,7 +49,22 @@ func WrapWith(s storage.Store, o Options) (storage.Store, *Detector) {
 	if o.Timeout > 0 {
 		w.detector = newDetector(o.Timeout, o.OnFail)
 	}
+	if inner, scrubs := s.(storage.Scrubber); scrubs && w.detector != nil {
+		return optional.ForwardWith(w, s, scrubber{inner, w.detector}), w.detector
+	}
 	return optional.Forward(w, s), w.detector
+}
+
+// scrubber tells the detector that calls may be waiting for Scrub.
+type scrubber struct {
+	inner    storage.Scrubber
+	detector *Detector
+}
+
+func (s scrubber) Scrub() error {
+	s.detector.addScrubs(1)
+	defer s.detector.addScrubs(-1)
+	return s.inner.Scrub()
 }
 
 // Wrap is [WrapWith] for detecting hangs only. The timeout is at least a millisecond, and

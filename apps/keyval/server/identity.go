@@ -322,7 +322,8 @@ func (s *server) nodeConfig() node.Config {
 		Bootstrap: s.id.founding,
 		Timing:    timing,
 		Logger:    s.log, OnFail: s.fail, OnRemoveSilent: s.auditSilent, OnCommit: s.metrics.Commit,
-		OnEvent: s.timeline.Observe, OnChange: s.timeline.Change, OnPurge: s.purgeCopies, CheckSpace: s.checkPurgeSpace,
+		OnEvent: s.timeline.Observe, OnChange: s.timeline.Change, OnPurge: s.purgeCopies,
+		CheckSpace: s.checkPurgeSpace, CheckLogSpace: s.checkScrubSpace,
 	}
 	if s.traces != nil {
 		c.OnProposal, c.OnStored = s.traces.Proposal, s.traces.Stored

@@ -8,7 +8,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 )
 
-// purgeReserve is the disk space that a purge leaves for the log to grow and to be rewritten.
+// purgeReserve is the disk space that a purge leaves for the log to grow.
 const purgeReserve = 64 << 20
 
 // checkPurgeSpace returns an error if writing bytes to the snapshots may fill a disk, which would
@@ -19,6 +19,14 @@ func (s *server) checkPurgeSpace(bytes uint64) error {
 		return nil
 	}
 	return cmp.Or(checkFree(d.LogDir(), purgeReserve), checkFree(d.SnapshotsDir(), bytes+purgeReserve))
+}
+
+// checkScrubSpace is checkPurgeSpace for writing to the log store.
+func (s *server) checkScrubSpace(bytes uint64) error {
+	if s.id.dir == nil {
+		return nil
+	}
+	return checkFree(s.id.dir.LogDir(), bytes+purgeReserve)
 }
 
 func checkFree(dir string, needed uint64) error {

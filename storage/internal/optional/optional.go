@@ -13,9 +13,14 @@ import (
 //
 // Scrub bypasses the wrapper: it changes no entry, may take long, and may be retried.
 func Forward(wrapper, inner storage.Store) storage.Store {
+	s, _ := inner.(storage.Scrubber)
+	return ForwardWith(wrapper, inner, s)
+}
+
+// ForwardWith is like [Forward], but Scrub is that of s. There is none if s is nil.
+func ForwardWith(wrapper, inner storage.Store, s storage.Scrubber) storage.Store {
 	m, isMonotonic := inner.(raft.MonotonicLogStore)
-	s, scrubs := inner.(storage.Scrubber)
-	switch {
+	switch scrubs := s != nil; {
 	case isMonotonic && scrubs:
 		return &monotonicScrubber{monotonic{wrapper, m}, s}
 	case isMonotonic:
