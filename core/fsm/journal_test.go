@@ -83,6 +83,19 @@ func TestSnapshotOfTheLargestChange(t *testing.T) {
 	}
 }
 
+// A dry run only counts, so that many at once do not exhaust the memory.
+func TestDryRunBuildsNoWrites(t *testing.T) {
+	const keys = 5000
+	s := newTimed(t, &pb.Settings{})
+	for i := range keys {
+		s.set(fmt.Sprint(i), "v")
+	}
+	var r Result
+	if allocs := testing.AllocsPerRun(1, func() { r = s.DryRun(revertOf(Range{}, 0, 0)) }); allocs > keys/2 || r.Deleted != keys {
+		t.Errorf("got %+v with %v allocations, want %d deletions without an allocation for each", r, allocs, keys)
+	}
+}
+
 func TestChangesHaveAuthors(t *testing.T) {
 	s := newTimed(t, &pb.Settings{HistoryRevisions: new(uint64(1))})
 	alice, bob := s.must(command.AddUser(&pb.User{Name: "alice"})).ID, s.must(command.AddUser(&pb.User{Name: "bob"})).ID

@@ -18,7 +18,14 @@ const maxRevertKeys = 1_000_000
 // revert writes the differences between now and an earlier revision. Replicas have equal histories
 // and journals, so they find the same.
 func (s *State) revert(r *pb.Revert, result *Result) error {
-	mutations, err := s.planRevert(r, locked{}, result)
+	var mutations []*pb.Mutation
+	err := s.planRevert(r, locked{}, result, func(p pair) {
+		if p.then == "" {
+			mutations = append(mutations, command.Delete(bytesOf(p.key)))
+		} else {
+			mutations = append(mutations, command.Put(bytesOf(p.key), bytesOf(p.then.fields().value)))
+		}
+	})
 	if err == nil {
 		_, err = s.write(mutations)
 	}
@@ -36,7 +43,7 @@ func (s *State) DryRun(c *pb.Command) (r Result) {
 	}
 	err := s.Authorize(c)
 	if err == nil {
-		_, err = s.planRevert(c.GetRevert(), s.mu.RLocker(), &r)
+		err = s.planRevert(c.GetRevert(), s.mu.RLocker(), &r, func(pair) {})
 	}
 	if err != nil {
 		return Result{Revision: s.Revision(), Err: err}
@@ -44,14 +51,14 @@ func (s *State) DryRun(c *pb.Command) (r Result) {
 	return r
 }
 
-// planRevert returns the mutations of a revert, and counts them in result.
-func (s *State) planRevert(r *pb.Revert, lock sync.Locker, result *Result) (mutations []*pb.Mutation, err error) {
+// planRevert calls change for each key that a revert writes or deletes, and counts them in result.
+func (s *State) planRevert(r *pb.Revert, lock sync.Locker, result *Result, change func(pair)) (err error) {
 	c := comparison{state: s, lock: lock, Range: Range{string(r.GetFrom()), string(r.GetTo())}, then: r.GetRevision()}
 	if c.now, err = s.admitRevert(c.Range, lock); err != nil {
-		return nil, err
+		return err
 	}
 	if err := c.checkUnchanged(r.GetExpectedRevision()); err != nil {
-		return nil, err
+		return err
 	}
 	var unknown KeyList
 	err = c.eachLimited(func(p pair) {
@@ -64,17 +71,17 @@ func (s *State) planRevert(r *pb.Revert, lock sync.Locker, result *Result) (muta
 			unknown.add(p.key)
 		case p.then == "":
 			result.Deleted++
-			mutations = append(mutations, command.Delete(bytesOf(p.key)))
+			change(p)
 		default:
 			result.Written++
-			mutations = append(mutations, command.Put(bytesOf(p.key), bytesOf(p.then.fields().value)))
+			change(p)
 		}
 	})
 	if err == nil && !r.GetPartial() && (unknown.Count > 0 || c.incomplete()) {
 		err = &IncompleteError{KeyList: unknown, Deletions: c.incomplete()}
 	}
 	result.Revision = c.now
-	return mutations, err
+	return err
 }
 
 // admitRevert checks that a range can be reverted, and returns the newest revision.

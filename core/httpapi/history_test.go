@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
@@ -140,6 +141,21 @@ func TestRevert(t *testing.T) {
 		if got, want := changesOf(t, h, "since_revision=4", 9), "a@5:undo b@5:undo c@5:undo"; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	})
+}
+
+// crowdedNode has more keys than a revert can cover.
+type crowdedNode struct{ stateNode }
+
+func (crowdedNode) DryRun(*commandpb.Command) fsm.Result {
+	return fsm.Result{Err: fsm.ErrRevertTooLarge}
+}
+
+func TestOversizedRevertIsNotProposed(t *testing.T) {
+	run(t, New(crowdedNode{newStateNode()}, Options{}), []step{
+		{"PUT", "/key/a", "", "1", 200, `{"revision":1}`, `"1"`},
+		{"POST", "/revert?prefix=a", "", `{"to_revision":0}`, 413, codeRevertTooLarge, ""},
+		{"GET", "/key/a", "", "", 200, `{"a":"1"}`, `"01"`},
 	})
 }
 

@@ -110,6 +110,8 @@ type proposal struct {
 
 	// look evaluates command on any node, if it changes nothing.
 	look func(c *commandpb.Command) fsm.Result
+	// check refuses command on the leader, if it would be expensive to refuse when it is applied.
+	check func(c *commandpb.Command) error
 
 	reply   replyFunc         // for command and build
 	as      *access.User      // the acting user; nil means the sender
@@ -199,7 +201,13 @@ func (h *Handler) propose(ctx context.Context, w *response, r *http.Request, p p
 			return err
 		}
 	}
-	result, err := h.node.Propose(ctx, command.As(p.command, p.as.ID()))
+	c := command.As(p.command, p.as.ID())
+	if p.check != nil {
+		if err := p.check(c); err != nil {
+			return err
+		}
+	}
+	result, err := h.node.Propose(ctx, c)
 	if err != nil {
 		return err
 	}

@@ -50,6 +50,7 @@ func (h *Handler) postRevert(w *response, r *http.Request, keys fsm.Range, body 
 		command: command.Revert(&commandpb.Revert{
 			From: []byte(keys.From), To: []byte(keys.To), Revision: to, ExpectedRevision: req.ExpectedRevision, Partial: req.Partial,
 		}),
+		check: h.checkRevertSize,
 		reply: func(w *response, result fsm.Result) error {
 			return h.sendJSON(w, http.StatusOK, typeJSON, api.Reverted{
 				Revision: result.Revision, To: to, Written: result.Written, Deleted: result.Deleted, Skipped: result.Skipped, DryRun: req.DryRun,
@@ -60,6 +61,15 @@ func (h *Handler) postRevert(w *response, r *http.Request, keys fsm.Range, body 
 		p.look = h.optional.history.DryRun
 	}
 	return p, nil
+}
+
+// checkRevertSize refuses a revert of too many keys. Every member would block its requests while it
+// counts them. Other errors are left to the state machine, which recognizes a retry first.
+func (h *Handler) checkRevertSize(c *commandpb.Command) error {
+	if err := h.optional.history.DryRun(c).Err; errors.Is(err, fsm.ErrRevertTooLarge) {
+		return refusedCommand(err)
+	}
+	return nil
 }
 
 // revertTarget returns the revision that a revert names. It resolves a time on a current state.
