@@ -26,12 +26,17 @@ func copied(l *raft.Log) *raft.Log {
 }
 
 func TestSealKeepsTheEntryAndItsExtensions(t *testing.T) {
+	testSeal(t, plainTrailer)
+	testSeal(t, timedTrailer)
+}
+
+func testSeal(t *testing.T, version byte) {
 	for name, extensions := range map[string][]byte{"nil": nil, "empty": {}, "some": []byte("ext"), "like a trailer": []byte("xxxxxx\x01kvgd")} {
 		t.Run(name, func(t *testing.T) {
 			l := fullEntry()
 			l.Extensions = extensions
 			before := copied(l)
-			sealed := seal([]*raft.Log{l, fullEntry()})
+			sealed := seal([]*raft.Log{l, fullEntry()}, version)
 			if !reflect.DeepEqual(l, before) {
 				t.Errorf("sealing changed Raft's entry from %+v to %+v", before, l)
 			}
@@ -62,7 +67,7 @@ func TestEveryFieldIsInTheChecksum(t *testing.T) {
 			l.Data = l.Data[:3]
 		},
 	} {
-		l := copied(seal([]*raft.Log{fullEntry()})[0])
+		l := copied(seal([]*raft.Log{fullEntry()}, plainTrailer)[0])
 		change(l)
 		if err := unseal(l); err == nil || errors.Is(err, errNoTrailer) {
 			t.Errorf("%s: got %v, want an error about the checksum", name, err)
@@ -74,7 +79,12 @@ func TestEveryFieldIsInTheChecksum(t *testing.T) {
 }
 
 func TestDamagedTrailerIsAnError(t *testing.T) {
-	valid := seal([]*raft.Log{fullEntry()})[0]
+	testDamagedTrailer(t, plainTrailer)
+	testDamagedTrailer(t, timedTrailer)
+}
+
+func testDamagedTrailer(t *testing.T, version byte) {
+	valid := seal([]*raft.Log{fullEntry()}, version)[0]
 	for i := range valid.Extensions {
 		for bit := range 8 {
 			l := copied(valid)
@@ -94,9 +104,9 @@ func TestDamagedTrailerIsAnError(t *testing.T) {
 }
 
 func TestUnknownTrailerVersionSaysSo(t *testing.T) {
-	l := copied(seal([]*raft.Log{fullEntry()})[0])
-	l.Extensions[len(l.Extensions)-len(trailerMagic)-1] = 2
-	if err := unseal(l); err == nil || !strings.Contains(err.Error(), "version 2") {
-		t.Errorf("got %v, want an error that names version 2", err)
+	l := copied(seal([]*raft.Log{fullEntry()}, plainTrailer)[0])
+	l.Extensions[len(l.Extensions)-len(trailerMagic)-1] = 3
+	if err := unseal(l); err == nil || !strings.Contains(err.Error(), "version 3") {
+		t.Errorf("got %v, want an error that names version 3", err)
 	}
 }

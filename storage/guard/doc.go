@@ -29,7 +29,8 @@
 // # The checksum
 //
 // Each entry is stored as a copy whose Extensions end in a CRC-32C of all its fields.
-// GetLog verifies and strips the checksum. A mismatch is an error that names the index.
+// Unless the store is one of keyval's, they also hold AppendedAt, which a store may round
+// or drop. GetLog verifies and strips all that. A mismatch is an error that names the index.
 // It is never raft.ErrLogNotFound, which Raft would interpret as an entry compacted after
 // a snapshot. Opening a store for writing reads every entry after the newest snapshot, so
 // that damage is found before the node starts; Raft itself would panic on it. Entries
@@ -104,7 +105,8 @@
 // until the store has been opened with Off.
 //
 // The rewrite verifies every entry, and needs free space for a copy of the log, in the
-// files guard.journal.*. If an entry is damaged or the copy does not fit, the open fails
+// files guard.journal.*, and for what the store allocates to truncate, such as a segment.
+// If an entry is damaged or the copy does not fit, the open fails
 // and the log is unchanged. If the rewrite is interrupted later, even by a power failure,
 // the next open for writing finishes it, in any mode. Until then the store lacks entries,
 // and must not be used without the guard.

@@ -19,6 +19,8 @@ type checkedLog struct {
 	logger *slog.Logger
 	stop   *failStop
 
+	trailer byte // the version for new entries
+
 	// detached holds the checksums if the entries cannot; otherwise it is nil.
 	detached *sumFile
 
@@ -130,7 +132,7 @@ func (l *checkedLog) append(logs []*raft.Log, store func([]*raft.Log) error) err
 	if l.detached != nil {
 		err = l.detached.append(logs, store)
 	} else {
-		err = explainVerifier(store(seal(logs)))
+		err = explainVerifier(store(seal(logs, l.trailer)))
 	}
 	if err != nil {
 		return err

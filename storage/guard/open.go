@@ -235,7 +235,7 @@ func (o *opening) enable(l *checkedLog, state guardState) error {
 	if err := l.verify(o.Snapshot, was.damaged); err != nil {
 		return err
 	}
-	l.last = last
+	l.last, l.trailer = last, chooseTrailer(l.Store, last)
 	l.highWater = newHighWaterMark(o.mark, next, o.Mode == Strict, o.stop.fail)
 	l.highWater.start()
 	return nil

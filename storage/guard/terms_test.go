@@ -35,7 +35,7 @@ func TestLostWritesAreDetected(t *testing.T) {
 			[]string{"CurrentTerm is", "damaged", "without its guard"},
 		},
 		"that an entry was replaced": {
-			func(s storage.Store) error { return s.StoreLogs(seal(logs(5, 5, 1))) },
+			func(s storage.Store) error { return s.StoreLogs(seal(logs(5, 5, 1), plainTrailer)) },
 			[]string{"log entry 5", "an entry of term 2 had been acknowledged", "term 1"},
 		},
 	} {
@@ -85,7 +85,7 @@ func TestTermsOfABareStore(t *testing.T) {
 // where Raft keeps it, and so is a vote that was cast with the guard off.
 func TestMarkOfVersion1(t *testing.T) {
 	disk, d := memstore.New(), newFakeDisk()
-	err := errors.Join(disk.StoreLogs(seal(logs(1, 5, 1))), disk.Set([]byte(guardedKey), []byte(isGuarded)),
+	err := errors.Join(disk.StoreLogs(seal(logs(1, 5, 1), plainTrailer)), disk.Set([]byte(guardedKey), []byte(isGuarded)),
 		disk.Set([]byte("keyval/LastVote"), pair{term: 2, candidate: []byte("A")}.encode()), voteIn(3)(disk), seeTerm(3)(disk))
 	if err != nil {
 		t.Fatal(err)

@@ -7,9 +7,9 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -18,36 +18,6 @@ import (
 // compares the result with other nodes, which may have no guard. And on the leader it
 // writes that hash into a checkpoint's Extensions, which must be empty. So around a
 // verifier the guard passes entries on unchanged, and keeps their checksums in a file.
-
-const verifierPackage = "github.com/hashicorp/raft-wal/verifier"
-
-// hasVerifier reports whether s is or wraps raft-wal's verifier. The verifier has no method
-// that would identify it, and wrappers have none that returns what they wrap, so this
-// follows the fields that hold a log store.
-func hasVerifier(s raft.LogStore) bool {
-	const maxWrappers = 16 // ends a cycle
-	return findVerifier(reflect.ValueOf(s), maxWrappers)
-}
-
-func findVerifier(v reflect.Value, depth int) bool {
-	for v.Kind() == reflect.Interface || v.Kind() == reflect.Pointer {
-		v = v.Elem()
-	}
-	if v.Kind() != reflect.Struct || depth == 0 {
-		return false
-	}
-	if v.Type().PkgPath() == verifierPackage {
-		return true
-	}
-	logStore := reflect.TypeFor[raft.LogStore]()
-	for _, field := range v.Fields() {
-		t := field.Type()
-		if (t.Implements(logStore) || reflect.PointerTo(t).Implements(logStore)) && findVerifier(field, depth-1) {
-			return true
-		}
-	}
-	return false
-}
 
 // explainVerifier adds a remedy to the error of a verifier that hasVerifier did not find.
 func explainVerifier(err error) error {
@@ -89,6 +59,13 @@ func newSumFile(slots []byte) *sumFile {
 		}
 	}
 	return f
+}
+
+// detachedSum leaves out AppendedAt, which a store may round or drop.
+func detachedSum(l *raft.Log) uint32 {
+	e := *l
+	e.AppendedAt = time.Time{}
+	return entrySum(&e, plainTrailer, 0)
 }
 
 func sumAt(index uint64) int { return int(index%sumSlots) * sumSlotSize } //nolint:gosec // below sumSlots
@@ -158,7 +135,7 @@ func (f *sumFile) append(logs []*raft.Log, store func([]*raft.Log) error) error 
 	}
 	return f.write(logs, func(slot []byte, e *raft.Log) {
 		binary.BigEndian.PutUint64(slot, e.Index)
-		binary.BigEndian.PutUint32(slot[8:], entrySum(e, e.Extensions, 0))
+		binary.BigEndian.PutUint32(slot[8:], detachedSum(e))
 		binary.BigEndian.PutUint32(slot[12:], crc32.Checksum(slot[:12], castagnoli))
 	})
 }
@@ -202,7 +179,7 @@ func (l *checkedLog) readDetached(index uint64, log *raft.Log) error {
 		if err := l.Store.GetLog(index, log); err != nil || !known {
 			return err
 		}
-		got := entrySum(log, log.Extensions, 0)
+		got := detachedSum(log)
 		if got == want {
 			return nil
 		}
