@@ -62,7 +62,7 @@ func TestTransportThatIgnoresTLSDoesNotStart(t *testing.T) {
 			if err := n.launch("-transport=ignores-tls"); err != nil {
 				t.Fatal(err)
 			}
-			if code, said := n.code(t), n.stderr.String(); code != 2 || !strings.Contains(said, "it must use Config.TLS") || strings.Contains(said, claimsEncryption) {
+			if code, said := n.code(t), n.stderr.String(); code != 2 || !strings.Contains(said, "it must use the Config.TLS") || strings.Contains(said, claimsEncryption) {
 				t.Errorf("got exit code %d, want 2 with advice and no claim of encryption:\n%s", code, said)
 			}
 			if files, _ := os.ReadDir(n.dir); len(files) > 0 {

@@ -80,7 +80,7 @@ func (s *server) checkEncryption(c transport.Config, switchable bool) error {
 	probe := tlsprobe.Probe{Open: s.plugs.Transports[name], Config: c, Hosts: s.cfg.hosts()}
 	result, err := probe.Check()
 	if err != nil && s.tls != nil {
-		return cmdline.Usagef("the transport %s cannot be used with TLS: %w; it must use Config.TLS for every connection that it dials or accepts, or else choose another -transport", name, err)
+		return cmdline.Usagef("the transport %s cannot be used with TLS: %w; it must use the Config.TLS of each Open for every connection that it dials or accepts, or else choose another -transport", name, err)
 	}
 	s.anonymousPeers = err == nil && !result.Mutual
 	if err == nil && switchable {
@@ -109,7 +109,7 @@ func (s *server) logEncrypted() {
 	case s.cfg.Certs.Auto:
 		s.log.Warn("Raft's connections are encrypted, but peers are not authenticated: restrict them to a trusted network, or give certificates", "raft_addr", addr)
 	case s.anonymousPeers:
-		s.log.Warn("Raft's connections are encrypted, but the transport does not ask peers for certificates: restrict them to a trusted network, or make it use the ClientAuth of Config.TLS", "raft_addr", addr)
+		s.log.Warn("Raft's connections are encrypted, but the transport does not ask peers for certificates of this cluster: restrict them to a trusted network, or make it use the ClientAuth of Config.TLS", "raft_addr", addr)
 	default:
 		s.log.Info("Raft's connections are encrypted", "raft_addr", addr)
 	}

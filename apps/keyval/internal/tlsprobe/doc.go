@@ -6,7 +6,8 @@
 // a handshake, which also shows if the transport copies or rebuilds its tls.Config, and on any kind
 // of connection. Three more trials look for evidence against it: a relay between the two reads what
 // they send, a sender without TLS calls the receiver, and the sender calls a receiver without TLS.
-// If the transport has to copy the private key, which hides its use, those three trials decide.
+// If the transport has to copy the private key, which hides its use, those three trials decide. If it
+// ignores the certificate, it passes only if the relay sees TLS and nothing readable.
 //
 // The instances listen at temporary local addresses, so the advertised address need not be
 // reachable. A transport that does not listen where it is told to is opened once, at the node's own

@@ -26,7 +26,7 @@ type Probe struct {
 
 // Result describes a transport that encrypts.
 type Result struct {
-	// Mutual means that the receiver asked the sender for its certificate.
+	// Mutual means that the receiver asked the sender for the certificate that it was given.
 	Mutual bool
 }
 
@@ -67,6 +67,11 @@ func (p Probe) check(switched bool) (Result, error) {
 			return Result{Mutual: seen.clientSigned}, t.refute()
 		}
 		if seen.delivered {
+			// It may encrypt with certificates of its own, which say nothing about members.
+			t.relayed = true
+			if seen, _ := t.run(); seen.delivered && seen.tlsRecords && !seen.readable {
+				return Result{}, nil
+			}
 			return Result{}, errNoHandshake
 		}
 		if reason == nil && !errors.Is(err, errUnsuitable) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/apps/keyval/certs"
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/rafttransport/memtransport"
 	"github.com/forkbikash/keyval/transport"
@@ -203,6 +204,10 @@ func TestCheck(t *testing.T) {
 	node := transport.Config{Bind: addrs[0], Advertise: addrs[1]} // nothing listens at the second
 	onListener := func(c transport.Config, l net.Listener) (transport.Transport, error) { return tcp.OpenOn(c, l, nil) }
 	byName := func(name string) (string, string) { return "unix", filepath.Join(sockets, name) }
+	own, err := certs.Unverified("localhost")
+	if err != nil {
+		t.Fatal(err)
+	}
 	onRaw := func(raw, _ net.Conn) (io.Reader, io.Writer) { return raw, raw }
 	for _, tt := range []struct {
 		name      string
@@ -231,6 +236,10 @@ func TestCheck(t *testing.T) {
 		{name: "socket name", config: transport.Config{Bind: "one", Advertise: "elsewhere"}, open: stream{resolve: byName}.open},
 		{name: "scheme", config: transport.Config{Bind: "raft://" + addrs[0]}, open: stream{resolve: func(a string) (string, string) { return "tcp", strings.TrimPrefix(a, "raft://") }}.open},
 		{name: "fixed port", config: transport.Config{Bind: addrs[2], Advertise: addrs[1]}, open: at(t, addrs[2], onListener)},
+		{name: "own certificates", config: node, anonymous: true, open: func(c transport.Config) (transport.Transport, error) {
+			c.TLS = own
+			return stream{}.open(c)
+		}},
 		{name: "exported key", open: exportingKey(tcp.Open), config: node},
 		{name: "exported key without client certificates", config: node, anonymous: true, open: exportingKey(stream{adapt: func(c *tls.Config) *tls.Config {
 			return &tls.Config{Certificates: c.Certificates, RootCAs: c.RootCAs, ServerName: "localhost"}

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"io"
 	"net"
+	"regexp"
 	"sync"
 	"sync/atomic"
 )
@@ -13,11 +14,15 @@ import (
 // maxInspected bounds what a relay keeps of one direction of a connection, in bytes.
 const maxInspected = 1 << 20
 
+// tlsRecords matches the headers of a record with a ClientHello and of one with application data.
+var tlsRecords = regexp.MustCompile(`(?s)\x16\x03[\x01-\x03].{1,2}\x01\x00.*\x17\x03\x03`)
+
 // A relay forwards connections to the receiver, and looks for a word in what passes.
 type relay struct {
 	addr  string
 	found atomic.Bool
-	stop  func() // closes all connections; found is final once it returns
+	tls   atomic.Bool // some stream had a TLS handshake and then encrypted data
+	stop  func()      // closes all connections; found is final once it returns
 }
 
 // startRelay fails if no connection can be made to the receiver, as with UDP.
@@ -45,6 +50,9 @@ func startRelay(f form, to string, word []byte) (*relay, error) {
 		_, _ = io.Copy(to, io.TeeReader(io.LimitReader(from, maxInspected), &passed)) // either end may hang up
 		if contains(passed.Bytes(), word) {
 			r.found.Store(true)
+		}
+		if tlsRecords.Match(passed.Bytes()) {
+			r.tls.Store(true)
 		}
 	}
 	running.Go(func() {

@@ -37,6 +37,7 @@ type observation struct {
 	serverSigned, clientSigned bool // a handshake
 	delivered                  bool // the receiver got a request
 	readable                   bool // the relay could read a request or a response
+	tlsRecords                 bool // the relay saw TLS
 }
 
 // An instance is an open transport.
@@ -89,7 +90,7 @@ func (t trial) run() (seen observation, err error) {
 		}
 		defer func() {
 			r.stop()
-			seen.readable = r.found.Load()
+			seen.readable, seen.tlsRecords = r.found.Load(), r.tls.Load()
 		}()
 		x.at = raft.ServerAddress(r.addr)
 	}
