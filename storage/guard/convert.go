@@ -33,6 +33,10 @@ const (
 	maxProbes = 1 << 20
 )
 
+// ErrInterrupted is returned by a read-only open of a log whose conversion with [Off] has not
+// finished. Nothing is lost: the next open for writing finishes it.
+var ErrInterrupted = errors.New("the conversion of the log was interrupted")
+
 func (o *opening) journal() journal { return journal{o.Disk, o.dir} }
 
 // remainingSums returns the part of sums that still holds in a halfConverted store. A
@@ -67,6 +71,13 @@ func (o *opening) removeChecksums(l *checkedLog, state guardState) error {
 		}
 	}
 	last, err := o.writeJournal(l)
+	for damaged := (*damageError)(nil); errors.As(err, &damaged) && damaged.index <= o.Snapshot; {
+		if err := o.dropThrough(l.Store, damaged); err != nil {
+			return errors.Join(err, o.remove(journalName))
+		}
+		rec = o.found.rec
+		last, err = o.writeJournal(l)
+	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("remove the checksums from the log in %s, which is unchanged: %w", o.dir, err), o.remove(journalName))
 	}
@@ -77,6 +88,25 @@ func (o *opening) removeChecksums(l *checkedLog, state guardState) error {
 	rec.clean, rec.sums, rec.damaged, rec.high, rec.highTerm = false, nil, 0, last.Index, last.Term
 	l.sums.Store(&spans{})
 	return o.rewrite(l.Store, rec)
+}
+
+// dropThrough compacts the log up to a damaged entry that a snapshot covers. Without its
+// checksum, that entry could reach a follower.
+func (o *opening) dropThrough(s storage.Store, damaged *damageError) error {
+	first, last, err := bounds(s)
+	if err != nil {
+		return err
+	}
+	if damaged.index < first || damaged.index >= last { // the mark needs the last entry
+		return damaged
+	}
+	o.logger.Warn("compacting the log up to a damaged entry, which a snapshot covers", "index", damaged.index)
+	rec := o.found.rec
+	rec.low = damaged.index + 1
+	if err := o.writeMark(rec); err != nil {
+		return err
+	}
+	return s.DeleteRange(first, damaged.index)
 }
 
 // writeJournal verifies the log and does step 1. It returns the last entry, or nil if no
@@ -167,7 +197,7 @@ func (o *opening) resumeRewrite(s storage.Store) error {
 		return nil
 	}
 	if o.readOnly {
-		return fmt.Errorf("the conversion of the log in %s was interrupted: start its node, with the guard on or off, to finish it", o.dir)
+		return fmt.Errorf("%s: %w: start its node, with the guard on or off, to finish it", o.dir, ErrInterrupted)
 	}
 	o.logger.Info("resuming the rewrite of the log without the guard's checksums")
 	return o.rewrite(s, o.found.rec)

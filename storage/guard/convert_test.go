@@ -184,6 +184,27 @@ func TestConversionOnFullDisk(t *testing.T) {
 	must(t, g.Close())
 }
 
+func TestConversionDropsDamageBelowTheSnapshot(t *testing.T) {
+	disk, d, want := walLike{memstore.New()}, newFakeDisk(), varied(1, 10)
+	stored := seal(want, plainTrailer)
+	stored[1].Term++
+	stored[3].Term++
+	open := func(o Options) (storage.Store, error) {
+		o.Disk = d
+		return Opener(func(string, storage.Options) (storage.Store, error) { return diskStore{disk, d.machine}, nil }, o)("dir", storage.Options{})
+	}
+	g, err := open(Options{})
+	must(t, err)
+	must(t, errors.Join(g.StoreLogs(want), g.Close(), disk.DeleteRange(1, 10), disk.StoreLogs(stored)))
+	if _, err := open(Options{Mode: Off, Snapshot: 1}); err == nil || !contains(err, "entry 2", "damaged") {
+		t.Fatalf("got %v for damage above the snapshot, want an error about entry 2", err)
+	}
+	g, err = open(Options{Mode: Off, Snapshot: 4})
+	must(t, err)
+	must(t, g.Close())
+	checkEntries(t, disk, want[4:])
+}
+
 // bounded fails the test at a write whose size depends on that of the log.
 type bounded struct {
 	storage.Store

@@ -107,7 +107,8 @@
 // The rewrite verifies every entry, and needs free space for a copy of the log, in the
 // files guard.journal.*, and for what the store allocates to truncate, such as a segment.
 // If an entry is damaged or the copy does not fit, the open fails
-// and the log is unchanged. If the rewrite is interrupted later, even by a power failure,
+// and the log is unchanged. A damaged entry that Options.Snapshot covers is dropped instead,
+// with those before it. If the rewrite is interrupted later, even by a power failure,
 // the next open for writing finishes it, in any mode. Until then the store lacks entries,
 // and must not be used without the guard.
 package guard

@@ -18,6 +18,7 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/migrate"
 )
 
@@ -118,7 +119,7 @@ func (v *verifier) run(ctx context.Context, given plugs.Choice) (err error) {
 		store, err = v.openLog(v.dir, given)
 		return err
 	})
-	if errors.As(err, new(cmdline.ExitError)) || errors.Is(err, fs.ErrPermission) { // neither is damage
+	if errors.As(err, new(cmdline.ExitError)) || errors.Is(err, fs.ErrPermission) || errors.Is(err, guard.ErrInterrupted) { // none is damage
 		return err
 	}
 	if err != nil {
