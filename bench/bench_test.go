@@ -6,8 +6,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/app"
 	"github.com/forkbikash/keyval/rafttransport/memtransport"
@@ -75,6 +78,38 @@ func TestTransportsThatCannotBeDelayed(t *testing.T) {
 		if _, err := start(t.TempDir(), plugs, setup{"inmem", name, 3, 1, 128, zones}); !errors.Is(err, errNoDelay) {
 			t.Errorf("%s in zones: got %v, want %v", name, err, errNoDelay)
 		}
+	}
+}
+
+// failing is a store whose appends fail once it is told to.
+type failing struct {
+	storage.Store
+	broken *atomic.Bool
+}
+
+var errBroken = errors.New("the disk is broken")
+
+func (s failing) StoreLogs(logs []*raft.Log) error {
+	if s.broken.Load() {
+		return errBroken
+	}
+	return s.Store.StoreLogs(logs)
+}
+
+func TestFailedFollowerFailsTheMeasurement(t *testing.T) {
+	var broken atomic.Bool
+	plugs := app.Builtin()
+	plugs.LogStores["failing"] = func(dir string, o storage.Options) (storage.Store, error) {
+		s, err := plugs.LogStores["bolt"](dir, o)
+		if strings.Contains(dir, "node2") {
+			s = failing{s, &broken}
+		}
+		return s, err
+	}
+	c := startWarm(t, plugs, setup{"failing", "tcp", 3, 1, 128, local})
+	broken.Store(true)
+	if _, err := c.write(times(100_000)); !errors.Is(err, errBroken) {
+		t.Errorf("got %v, want %v", err, errBroken)
 	}
 }
 

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -45,6 +46,11 @@ type cluster struct {
 	links   []*slowlink.Link // to each follower, if the network has distances
 	random  []byte           // values are slices of this
 	closers []func() error
+
+	// healthy ends with the first failure of a node. A cluster commits without a follower, and would
+	// be measured as if it still had it.
+	healthy context.Context
+	fail    context.CancelCauseFunc
 }
 
 type member struct {
@@ -55,21 +61,19 @@ type member struct {
 // start starts the cluster that s describes, with its data in dir, as keyval would run it.
 func start(dir string, plugs app.Plugs, s setup) (_ *cluster, err error) {
 	c := &cluster{setup: s, dir: dir, plugs: plugs, random: make([]byte, s.value+64<<10)}
+	c.healthy, c.fail = context.WithCancelCause(context.Background())
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, c.close())
+			err = errors.Join(cmp.Or(context.Cause(c.healthy), err), c.close())
 		}
 	}()
 	for i := range c.random {
 		c.random[i] = byte(rand.Uint32())
 	}
-	if c.certs, err = c.certificates(); err != nil {
-		return nil, err
-	}
 	if c.addrs, err = fleet.FreeAddrs(s.nodes); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(c.healthy, time.Minute)
 	defer cancel()
 	for i := range s.nodes {
 		m, err := c.open(i, i == 0)
@@ -111,14 +115,18 @@ func (c *cluster) leader() *member { return c.members[0] }
 // inMemory names the log store that persists nothing, and so needs no guard.
 const inMemory = "inmem"
 
+// stallTimeout is how long a call to a log store may take.
+const stallTimeout = 30 * time.Second
+
 // openStore opens a log store with the keyval program's default wrappers.
-func openStore(open storage.Opener, dir string, durable bool) (storage.Store, error) {
+func openStore(open storage.Opener, dir string, durable bool, onFail func(error)) (storage.Store, error) {
 	if !durable {
 		return open(dir, storage.Options{})
 	}
 	store, _, err := wrapped.Open(open, dir, storage.Options{}, wrapped.Options{
-		Guard:        guard.Options{AlsoSync: []string{filepath.Dir(dir)}},
-		StallTimeout: 5 * time.Second,
+		Guard:        guard.Options{AlsoSync: []string{filepath.Dir(dir)}, OnFail: onFail},
+		StallTimeout: stallTimeout,
+		OnStall:      onFail,
 	})
 	return store, err
 }
@@ -131,7 +139,8 @@ func (c *cluster) open(i int, founds bool) (*member, error) {
 	if err := os.MkdirAll(logs, 0o700); err != nil {
 		return nil, err
 	}
-	store, err := openStore(open, logs, c.store != inMemory)
+	onFail := func(err error) { c.fail(fmt.Errorf("node %d: %w", i, err)) }
+	store, err := openStore(open, logs, c.store != inMemory, onFail)
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +158,7 @@ func (c *cluster) open(i int, founds bool) (*member, error) {
 		ID: t.ID, RaftAddr: string(trans.LocalAddr()), HTTPAddr: t.Bind, ClusterID: t.ClusterID,
 		Store: store, Snapshots: snapshots, Transport: trans,
 		Incarnation: rand.Uint64(), LogStoreName: c.store, TransportName: c.transport,
-		Bootstrap: founds,
+		Bootstrap: founds, OnFail: onFail,
 	})
 	if err != nil {
 		return nil, err
@@ -183,20 +192,27 @@ func (c *cluster) stored() (all stored) {
 	return all
 }
 
+// close stops the cluster. It leaves the parts behind that a hung store blocks.
 func (c *cluster) close() error {
 	var errs []error
 	for _, f := range slices.Backward(c.closers) {
-		errs = append(errs, f())
+		done := make(chan error, 1)
+		go func() { done <- f() }()
+		select {
+		case err := <-done:
+			errs = append(errs, err)
+		case <-c.healthy.Done():
+			select {
+			case <-done:
+			case <-time.After(time.Second):
+			}
+		}
 	}
 	return errors.Join(errs...)
 }
 
-// certificates returns a TLS configuration if the transport requires one, and nil
-// otherwise.
+// certificates returns a TLS configuration that all nodes share.
 func (c *cluster) certificates() (*tls.Config, error) {
-	if c.transport != "tls" {
-		return nil, nil
-	}
 	ca, err := certs.CreateAuthority(c.dir, time.Hour)
 	if err != nil {
 		return nil, err

@@ -25,9 +25,10 @@ import (
 //   - zones: a round trip of 2 ms to each follower
 //   - regions: round trips of 20 and 40 ms, and with five nodes also 70 and 140 ms
 //
-// A transport gets addresses on 127.0.0.1, or paths of Unix sockets if it rejects those. One that
-// does not use TCP cannot be delayed, and is measured only on the first network. With -short, Run
-// measures 64 clients on the first network and one client on the second.
+// A transport gets addresses on 127.0.0.1. If it does not open, it also gets certificates, or else
+// paths of Unix sockets. One that does not use TCP cannot be delayed, and is measured only on the
+// first network. With -short, Run measures 64 clients on the first network and one client on the
+// second.
 //
 // The benchmark lines report p50-µs, p99-µs and writes/s. Their names have the form
 // store=wal/nodes=3/clients=1/net=zones, with transport=tcp after the store if plugs has several.
@@ -36,9 +37,17 @@ func Run(b *testing.B, plugs app.Plugs) {
 	plugs = withDefaults(plugs)
 	all := matrix(plugs, testing.Short())
 	name := func(s setup) string { return s.name(len(plugs.Transports) > 1) }
-	announce(slices.DeleteFunc(slices.Clone(all), func(s setup) bool { return !selected(b.Name() + "/" + name(s)) }))
+	chosen := slices.DeleteFunc(slices.Clone(all), func(s setup) bool { return !selected(b.Name() + "/" + name(s)) })
+	if len(chosen) == 0 {
+		_, _ = fmt.Fprintf(os.Stderr, "No cluster matches. The parts of -bench apply in order to names such as %s/%s\n", b.Name(), name(all[0]))
+	} else {
+		announce(chosen)
+	}
 	var results []result
 	for _, s := range all {
+		if cpus := firstCPUs(); cpus > 0 {
+			runtime.GOMAXPROCS(cpus) // package testing sets it only after the first run of b.Loop
+		}
 		b.Run(name(s), func(b *testing.B) {
 			l, err := measureLimit(b.TempDir(), s)
 			if err != nil {
@@ -120,9 +129,6 @@ const minWrites = 100
 
 // announce prints an estimate of the total time. After that, the result lines show progress.
 func announce(setups []setup) {
-	if len(setups) == 0 {
-		return
-	}
 	var total time.Duration
 	for _, s := range setups {
 		total += s.estimate(benchtime())

@@ -30,6 +30,13 @@ func repetitions() int {
 	return max(count, 1) * len(strings.Split(testFlag("cpu"), ","))
 }
 
+// firstCPUs returns the first value of -cpu, or 0.
+func firstCPUs() int {
+	first, _, _ := strings.Cut(testFlag("cpu"), ",")
+	n, _ := strconv.Atoi(first)
+	return n
+}
+
 // selected reports whether -bench and -skip let the benchmark with that full name run.
 func selected(name string) bool {
 	skip := testFlag("skip")

@@ -52,7 +52,13 @@ func (c *cluster) openTransport(t transport.Config, follower bool) (transport.Tr
 	}
 	trans, err := c.plugs.Transports[c.transport](t)
 	if err != nil {
-		if trans = c.openAtPath(t); trans == nil {
+		if trans = nil; !follower {
+			trans = c.openWithTLS(t)
+		}
+		if trans == nil {
+			trans = c.openAtPath(t)
+		}
+		if trans == nil {
 			return nil, err
 		}
 	}
@@ -65,6 +71,21 @@ func (c *cluster) openTransport(t transport.Config, follower bool) (transport.Tr
 		_ = conn.Close()
 	}
 	return trans, nil
+}
+
+// openWithTLS returns the transport if it opens with certificates, and nil otherwise. The nodes
+// that follow then get them at once.
+func (c *cluster) openWithTLS(t transport.Config) transport.Transport {
+	var err error
+	if t.TLS, err = c.certificates(); err != nil {
+		return nil
+	}
+	trans, err := c.plugs.Transports[c.transport](t)
+	if err != nil {
+		return nil
+	}
+	c.certs = t.TLS
+	return trans
 }
 
 // openAtPath returns the transport if its addresses are paths of Unix sockets, and nil otherwise.

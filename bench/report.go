@@ -146,6 +146,9 @@ func (rs results) notes(table [][]string) (notes []string) {
 	if sync < 10*time.Microsecond {
 		notes = append(notes, "No disk syncs that fast. Set TMPDIR to a directory on the disk that you want to measure.")
 	}
+	if slices.ContainsFunc(rs, func(r result) bool { return r.store != inMemory && r.p50 > 0 && r.p50 < sync }) {
+		notes = append(notes, "Some commits were faster than a sync. Either the disk's speed varied, or a store does not sync.")
+	}
 	if has(markShared) {
 		notes = append(notes, "In cells with a "+markShared+", sharing this machine's CPUs and disk dominates. "+
 			"They overstate the latency of nodes on separate machines, and the cost of five nodes.")

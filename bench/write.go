@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -85,11 +86,8 @@ func (c *cluster) write(more func() bool) (m measured, err error) {
 
 func (c *cluster) put(n int) error {
 	key := fmt.Appendf(nil, "bench-%08d", n*7919%keys) // a prime, to spread consecutive writes
-	r, err := c.leader().Propose(context.Background(), command.Write(command.Put(key, c.text(n))))
-	if err != nil {
-		return err
-	}
-	return r.Err
+	r, err := c.leader().Propose(c.healthy, command.Write(command.Put(key, c.text(n))))
+	return cmp.Or(context.Cause(c.healthy), err, r.Err)
 }
 
 // text returns value number n, a slice of incompressible data.

@@ -61,8 +61,14 @@ func Listen(target string, c Config) (*Link, error) {
 // Addr returns the address to dial instead of the target.
 func (l *Link) Addr() string { return l.listener.Addr().String() }
 
-// Set changes the link, also for open connections. Data that is in flight keeps its arrival time.
-func (l *Link) Set(c Config) { l.config.Store(&c) }
+// Set changes the link, also for open connections. Data that is in flight keeps its arrival time,
+// and holds up later data of the same connection.
+func (l *Link) Set(c Config) {
+	if old := l.config.Swap(&c); old != nil && old.BytesPerSecond != c.BytesPerSecond {
+		l.up.reset()
+		l.down.reset()
+	}
+}
 
 // Stats returns the totals since Listen.
 func (l *Link) Stats() Stats {

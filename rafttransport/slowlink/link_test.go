@@ -123,6 +123,13 @@ func TestConnectionsShareBandwidth(t *testing.T) {
 	}
 }
 
+func TestSetDropsTheBacklog(t *testing.T) {
+	l := serve(t, Config{BytesPerSecond: 1}, echo)
+	l.up.reserve(l.config.Load(), time.Now(), 1<<20)
+	l.Set(Config{BytesPerSecond: 1 << 30})
+	exchange(t, dial(t, l), []byte("x"))
+}
+
 func TestDataArrivesBeforeTheEnd(t *testing.T) {
 	conn := dial(t, serve(t, Config{Delay: 5 * time.Millisecond}, echo))
 	if _, err := conn.Write([]byte("last words")); err != nil {

@@ -49,6 +49,13 @@ func (w *wire) reserve(c *Config, now time.Time, n int) (start, arrival time.Tim
 	return start, w.free.Add(c.Delay)
 }
 
+// reset forgets the reservations, which were made at another speed.
+func (w *wire) reset() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.free = time.Time{}
+}
+
 // A piece is the result of one read: data, or the error that ended the stream.
 type piece struct {
 	data    []byte

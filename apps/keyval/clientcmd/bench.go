@@ -79,6 +79,9 @@ func benchCommand() *command {
 			s.note("ignoring -nodes, which applies only to temporary clusters: add -log-stores to measure one")
 		default:
 			f.stores = []string{s.plugs.DefaultLogStore()}
+			if f.other == nil && cmd.flag("-endpoints").Chosen() {
+				s.note("ignoring -endpoints: a list in -nodes compares temporary clusters")
+			}
 		}
 		return s.bench(ctx, f)
 	}
