@@ -256,7 +256,8 @@ func (x *exchange) appendEntries(data []byte) error {
 }
 
 func (x *exchange) installSnapshot() error {
-	request := &raft.InstallSnapshotRequest{RPCHeader: x.header(), SnapshotVersion: raft.SnapshotVersionMax, Size: int64(len(x.word))}
+	// The request has the word too, because a receiver may hang up before the data is sent.
+	request := &raft.InstallSnapshotRequest{RPCHeader: x.header(), SnapshotVersion: raft.SnapshotVersionMax, Configuration: x.word, Size: int64(len(x.word))}
 	return x.from.InstallSnapshot(x.to, x.at, request, new(raft.InstallSnapshotResponse), bytes.NewReader(x.word))
 }
 
