@@ -61,7 +61,7 @@ func TestRunWritesAll(t *testing.T) {
 	if code := run([]string{"certify", "-dir", dir, "-limit", "1m", "-require", "-seeds", "1", "-cuts", "1", "-speed", "1ms"}, &stdout, &stderr, stores()); code != kit.ExitFailure {
 		t.Errorf("with -require: got exit code %d, want %d: %s", code, kit.ExitFailure, &stderr)
 	}
-	for _, want := range []string{"number-miss: GetUint64 of a missing key", "no disk", "breaks", "  1.0 (", "Advice for raft's <b>", "locked could not be checked: the store keeps its lock after Close"} {
+	for _, want := range []string{"number-miss: GetUint64 of a missing key", "broken could not be checked: open: no disk", `beginning with "`, "  1.0 (", "Advice for raft's <b>", "locked could not be checked: the store keeps its lock after Close"} {
 		if !strings.Contains(stdout.String(), want) {
 			t.Errorf("got %s, want it to say %q", &stdout, want)
 		}
@@ -85,7 +85,7 @@ func TestRunWritesAll(t *testing.T) {
 		t.Errorf("got picture %s, error %v; want it in the page, too", picture, err)
 	}
 	badge := read(t, dir, "broken.svg")
-	if err := xml.Unmarshal(badge, new(struct{})); err != nil || !bytes.Contains(badge, []byte("faults found")) {
+	if err := xml.Unmarshal(badge, new(struct{})); err != nil || !bytes.Contains(badge, []byte("not checked")) {
 		t.Errorf("got badge %s, error %v", badge, err)
 	}
 }

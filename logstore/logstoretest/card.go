@@ -111,6 +111,16 @@ func (v Verdict) count(ofRaft bool, outcomes ...Outcome) (n int) {
 	return n
 }
 
+// firstBroken returns the first rule of Raft's that the store breaks.
+func (v Verdict) firstBroken() Rule {
+	for _, r := range Rules() {
+		if r.OfRaft() && slices.ContainsFunc(v.Rules, func(found RuleResult) bool { return found.Rule == r.Name && found.Outcome == Broken }) {
+			return r
+		}
+	}
+	return Rule{}
+}
+
 // Summary returns the verdict in one line, worst finding first. It names the most frequent
 // causes of failures after crashes, and leaves out advice.
 func (v Verdict) Summary() string {
@@ -133,7 +143,8 @@ func (v Verdict) Summary() string {
 		said = append(said, "loses data or fails to open after "+strings.Join(lost, ", "))
 	}
 	if n := v.count(true, Broken); n > 0 {
-		said = append(said, fmt.Sprintf("breaks %d of %d rules that Raft relies on", n, v.count(true, Broken, Kept)))
+		// The simplest rule comes first, and its cause usually breaks the others too.
+		said = append(said, fmt.Sprintf("breaks %d of %d rules that Raft relies on, beginning with %q", n, v.count(true, Broken, Kept), v.firstBroken().Says))
 	} else {
 		said = append(said, "passes all other checks that Raft relies on")
 	}
@@ -153,7 +164,7 @@ func (v Verdict) Advice() []Finding { return v.findings(false) }
 func (v Verdict) findings(ofRaft bool) (all []Finding) {
 	for _, c := range v.Crashes {
 		if c.Failures > 0 && (c.Part != damagePart) == ofRaft {
-			all = append(all, Finding{c.Part, fmt.Sprintf("%d of %d checks failed, with %d seeds: %s", c.Failures, c.Checks, len(c.Seeds), c.First)})
+			all = append(all, Finding{c.Part, fmt.Sprintf("%d of %d checks failed, with %d of the seeds: %s", c.Failures, c.Checks, len(c.Seeds), c.First)})
 		}
 	}
 	for _, r := range Rules() {
@@ -222,6 +233,9 @@ func (c *Card) Text(w io.Writer) error {
 func (v Verdict) title() string { return strings.TrimSpace(v.Name + " " + v.Version) }
 
 func (v Verdict) kept(ofRaft bool) string {
+	if v.Stopped != "" {
+		return "not checked"
+	}
 	return fmt.Sprintf("%d of %d", v.count(ofRaft, Kept), v.count(ofRaft, Kept, Broken))
 }
 

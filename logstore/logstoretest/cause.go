@@ -52,7 +52,7 @@ func (c Cause) String() string {
 	case causeName:
 		return fmt.Sprintf("misses a directory sync for %s (fix: fsync the directory after creating, renaming or removing a file)", files)
 	case causeData:
-		return fmt.Sprintf("depends on unsynced writes to %s (fix: fsync a file before acknowledging or referring to its contents)", files)
+		return fmt.Sprintf("can lose data, because it depends on unsynced writes to %s (fix: fsync a file before acknowledging or referring to its contents)", files)
 	case causeNameAndData:
 		return fmt.Sprintf("syncs neither %s nor the directory in time (fix: fsync a new file, then its directory)", files)
 	case causeCreation:

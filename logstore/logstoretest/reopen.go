@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/forkbikash/keyval/logstore"
@@ -25,7 +26,11 @@ const firstRule = "empty-bounds"
 
 // stops reports whether err, from checking r, would repeat itself in most other rules.
 func (r Rule) stops(err error) bool {
-	return r.OfRaft() && errors.Is(err, errKeepsLock) || r.Name == firstRule && errors.Is(err, errCrashHang)
+	if err == nil {
+		return false
+	}
+	neverOpens := strings.HasPrefix(err.Error(), "open: ") // errors reach this process as text
+	return r.OfRaft() && errors.Is(err, errKeepsLock) || r.Name == firstRule && (neverOpens || errors.Is(err, errCrashHang))
 }
 
 // tryReopening closes and reopens a store before long work that depends on it. It returns

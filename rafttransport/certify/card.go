@@ -87,6 +87,16 @@ func (r Result) keeps() bool {
 	return kept == asked && asked > 0
 }
 
+// brokenTLS returns the rules about Config.TLS that r breaks.
+func (r Result) brokenTLS() (rules []string) {
+	for _, found := range r.Rules {
+		if found.Outcome == Broken && strings.HasPrefix(found.Rule, "tls") {
+			rules = append(rules, found.Rule)
+		}
+	}
+	return rules
+}
+
 func (r Result) title() string { return strings.TrimSpace(r.Name + " " + r.Version) }
 
 func (r Result) score(ofRaft bool) string {
@@ -129,6 +139,9 @@ func (c Card) text() string {
 	for _, r := range c.Transports {
 		if r.Stopped != "" {
 			fmt.Fprintf(&b, "\n%s could not be checked: %s\n", r.title(), r.Stopped)
+		}
+		if rules := r.brokenTLS(); len(rules) > 0 {
+			fmt.Fprintf(&b, "\n%s accepts Config.TLS, but is not secure with it: it breaks %s. Use the configuration as given, or reject it in Open.\n", r.title(), strings.Join(rules, ", "))
 		}
 	}
 	for _, part := range []struct {

@@ -55,7 +55,7 @@ func contestants() []Transport {
 // In a child, the Survey of its transport does not return.
 func TestMain(m *testing.M) {
 	if os.Getenv("KEYVAL_TRANSPORT_CHILD") != "" {
-		_, err := judge(append(contestants(), hanging()), 0, io.Discard)
+		_, err := judge(append(contestants(), hanging(), ignoringTLS()), 0, io.Discard)
 		panic(err)
 	}
 	os.Exit(m.Run())
@@ -122,6 +122,22 @@ func hanging() Transport {
 		inner, err := whole.Open(c)
 		return stuck{inner}, err
 	}}
+}
+
+func ignoringTLS() Transport {
+	whole := contestants()[0]
+	return Transport{Name: "plain", Bind: whole.Bind, Open: func(c rafttransport.Config) (rafttransport.Transport, error) {
+		c.TLS = nil
+		return whole.Open(c)
+	}}
+}
+
+func TestRequireIncludesTLS(t *testing.T) {
+	var out bytes.Buffer
+	code := run([]string{"certify", "-dir", t.TempDir(), "-require"}, &out, &out, []Transport{ignoringTLS()})
+	if want := "plain accepts Config.TLS, but is not secure"; code != kit.ExitFailure || !strings.Contains(out.String(), want) {
+		t.Errorf("got exit code %d and %s, want %d and %q", code, &out, kit.ExitFailure, want)
+	}
 }
 
 func TestStopsAtCloseThatHangs(t *testing.T) {

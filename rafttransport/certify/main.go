@@ -29,8 +29,8 @@ Usage: %s [flags]
   -dir DIR         directory for scorecard.json, index.html and NAME.svg (default scorecard)
   -docs FILE       write the tables into this Markdown file as well, between the lines
                    ` + docsBegin + ` and ` + docsEnd + `
-  -require         exit with code 1 unless every transport passes all rules that Raft relies on;
-                   advice never changes the exit code
+  -require         exit with code 1 unless every transport passes all rules that Raft relies on,
+                   and those about TLS; other advice never changes the exit code
 `
 
 // Main evaluates the transports according to the command line, and exits.
@@ -78,7 +78,7 @@ func run(args []string, stdout, stderr io.Writer, transports []Transport) int {
 		return kit.ExitFailure
 	}
 	_, _ = fmt.Fprintf(stdout, "\nWrote the page, badges and JSON to %s.\n", s.dir)
-	if s.require && slices.ContainsFunc(c.Transports, func(r Result) bool { return !r.keeps() }) {
+	if s.require && slices.ContainsFunc(c.Transports, func(r Result) bool { return !r.keeps() || len(r.brokenTLS()) > 0 }) {
 		return kit.ExitFailure
 	}
 	return 0

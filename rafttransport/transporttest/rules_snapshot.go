@@ -24,8 +24,8 @@ func snapshotRules() []Rule {
 		{Name: "snapshot-size", Says: "the sender reads at most Size bytes, and the receiver gets io.EOF after them", Relies: promised, check: snapshotSize},
 		{Name: "snapshot-streamed", Says: "snapshots are streamed, because they may be larger than memory", Relies: "transport.go:Transport", check: snapshotStreamed},
 		{Name: "snapshot-closed", Says: "Close unblocks the receiver of a stalled snapshot", Relies: promised, check: snapshotClosed},
-		{Name: "snapshot-ends-early", Says: "a snapshot whose reader ends before Size does not arrive as a complete one", Relies: takes, check: snapshotEndsEarly},
-		{Name: "snapshot-fails", Says: "the sender gets an error if the snapshot's reader fails or ends early, with the reader's text", Relies: promised, check: snapshotFails},
+		{Name: "snapshot-ends-early", Says: "a snapshot whose reader ends before Size does not arrive as a complete one", Relies: takes, waits: true, check: snapshotEndsEarly},
+		{Name: "snapshot-fails", Says: "the sender gets an error if the snapshot's reader fails or ends early, with the reader's text", Relies: promised, waits: true, check: snapshotFails},
 	}
 }
 
@@ -203,7 +203,8 @@ func snapshotFails(l *lab) error {
 // sendHalf sends a snapshot whose reader returns end after the first half. It returns the
 // sender's result, and an error if the receiver could take the snapshot for complete.
 func (l *lab) sendHalf(end error) (sent, err error) {
-	const size = 2 << 20
+	// The sender may wait for its deadline, which raft.NetworkTransport extends for each 256 KiB.
+	const size = 200 << 10
 	whole := make(chan bool, 1)
 	a, b, err := l.pair(func(rpc raft.RPC) {
 		n, err := io.Copy(io.Discard, rpc.Reader)
