@@ -83,6 +83,12 @@
 // renewal, restarts with each leader, and excludes time during which the process was paused or
 // the log was stalled. A renewal that arrives in time keeps its lease alive until it is answered.
 //
+// # Slow disks
+//
+// A node whose disk hangs acknowledges no entry and casts no vote, because both must be stored
+// first. It continues when the write returns. A leader transfers leadership in the meantime if the
+// disks of a majority work, which the members report in their responses to heartbeats.
+//
 // # Divergence
 //
 // A node records its state's checksum at every 64th index, and compares it with the other members'

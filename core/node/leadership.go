@@ -61,6 +61,9 @@ const reconcileInterval = time.Second
 
 // lead performs the leader's duties other than replication. ctx ends when leadership is lost.
 func (n *Node) lead(ctx context.Context) {
+	var duties sync.WaitGroup
+	defer duties.Wait()
+	duties.Go(func() { n.watchDisk(ctx) }) // the first write may hang
 	// Everything committed in earlier terms becomes visible with the first command
 	// of this one (Raft thesis section 6.4); raft's own no-op never reaches the
 	// state machine.
@@ -71,12 +74,10 @@ func (n *Node) lead(ctx context.Context) {
 		}
 		term, ok = n.establish(ctx)
 	}
-	var duties sync.WaitGroup
 	duties.Go(func() { n.expireLeases(ctx) })
 	duties.Go(func() { n.broadcastCommits(ctx, term) })
 	duties.Go(func() { n.yieldLeadership(ctx) })
 	duties.Go(func() { n.watchSilence(ctx) })
-	defer duties.Wait()
 	n.joins.start(ctx)
 	defer n.joins.end()
 	n.reconcile(ctx)

@@ -146,7 +146,7 @@ type Check struct {
 // Leader returns the leader, or false if this node knows of none.
 func (n *Node) Leader() (Peer, bool) {
 	addr, id := n.raft.LeaderWithID()
-	if id == "" {
+	if id == "" || id == n.raftID() && n.replaced() {
 		return Peer{}, false
 	}
 	return n.peer(string(id), string(addr)), true

@@ -246,7 +246,11 @@ func (n *Node) yieldLeadership(ctx context.Context) {
 			continue
 		}
 		pause = soon
-		to, err := n.MoveLeadership(ctx, "")
+		target, found := n.mostUpToDate(func(id raft.ServerID) bool { return n.mayLead(id) && !n.hasHungDisk(id) })
+		if !found {
+			continue
+		}
+		to, err := n.MoveLeadership(ctx, string(target.ID))
 		switch {
 		case err == nil:
 			n.log.Info("transferred leadership because this node is drained or being demoted", "to", to)

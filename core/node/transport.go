@@ -62,12 +62,17 @@ func (t memberTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 }
 
 // awaitReturn delays the failure of a request to a silent member until that member answers a
-// heartbeat. hashicorp/raft doubles its pause after each failure, up to ten seconds (replicateTo in
-// its replication.go), so a member that returns would wait that long for its entries. It does not
-// delay a leadership transfer, or anything after the term or the membership has ended.
+// heartbeat, and to a member whose disk hangs until its write returns. hashicorp/raft doubles its
+// pause after each failure, up to ten seconds (replicateTo in its replication.go), so a member that
+// returns would wait that long for its entries. It does not delay a leadership transfer, or anything
+// after the term or the membership has ended.
 func (n *Node) awaitReturn(id raft.ServerID, term uint64) {
 	isMember := func(s raft.Server) bool { return s.ID == id }
-	for n.silences.has(id) && n.raft.State() == raft.Leader && n.Term() == term &&
+	away := func() bool {
+		disk, _ := n.raft.DiskOf(id)
+		return n.silences.has(id) || disk.Pending >= probeAfter
+	}
+	for away() && n.raft.State() == raft.Leader && n.Term() == term &&
 		len(n.handingOver) == 0 && slices.ContainsFunc(n.servers(), isMember) {
 		if !await.Sleep(n.ctx, n.cfg.Timing.HeartbeatTimeout/20) {
 			return

@@ -16,10 +16,10 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("the log store hangs: %s did not return within %v", e.Call, e.After)
 }
 
-// A call is hung after hungTicks consecutive ticks, and slow after half as many.
 const (
-	hungTicks = 8
-	slowTicks = hungTicks / 2
+	// A call is slow after slowTicks consecutive ticks. Unless [Options.SlowAfter] is set, it is
+	// hung after twice as many.
+	slowTicks = 4
 
 	// During a Scrub, only one tick in scrubFactor counts.
 	scrubFactor = 60
@@ -27,9 +27,11 @@ const (
 
 // Detector tracks the calls in progress on a store. It is safe for concurrent use.
 type Detector struct {
-	timeout time.Duration
-	onFail  func(error)
-	report  sync.Once // runs onFail; later callers wait until it returns
+	timeout  time.Duration
+	interval time.Duration // between ticks
+	stopping <-chan struct{}
+	onFail   func(error)
+	report   sync.Once // runs onFail; later callers wait until it returns
 
 	mu      sync.Mutex
 	calls   []call // grows to the peak number of concurrent calls
@@ -53,18 +55,22 @@ type call struct {
 	ticks int // full tick intervals elapsed
 }
 
-func newDetector(timeout time.Duration, onFail func(error)) *Detector {
-	if onFail == nil {
-		onFail = func(error) {}
+func newDetector(o Options) *Detector {
+	d := &Detector{timeout: max(o.Timeout, time.Millisecond), stopping: o.Stopping, onFail: o.OnFail}
+	if d.onFail == nil {
+		d.onFail = func(error) {}
 	}
-	d := &Detector{timeout: max(timeout, time.Millisecond), onFail: onFail}
+	d.interval = d.timeout / (2 * slowTicks)
+	if o.SlowAfter > 0 {
+		d.interval = min(d.interval, max(o.SlowAfter, time.Millisecond)/slowTicks)
+	}
 	d.timer = time.AfterFunc(time.Hour, d.tick)
 	d.timer.Stop()
 	return d
 }
 
 // Err returns an error if a call has hung or has been running for at least half the
-// timeout. The node should then receive no traffic.
+// timeout, or for [Options.SlowAfter]. The node should then receive no traffic.
 func (d *Detector) Err() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -74,7 +80,7 @@ func (d *Detector) Err() error {
 	for _, c := range d.calls {
 		if c.name != "" && c.ticks >= slowTicks {
 			return fmt.Errorf("the log store is slow: %s has not returned for %v, and the node stops at %v",
-				c.name, d.timeout*time.Duration(c.ticks)/hungTicks, d.timeout)
+				c.name, d.interval*time.Duration(c.ticks), d.timeout)
 		}
 	}
 	return nil
@@ -110,7 +116,7 @@ func (d *Detector) begin(name string) (slot int, err error) {
 		c.ticks = -1 // the next tick comes too soon to count
 	case !d.closed:
 		d.ticking = true
-		d.timer.Reset(d.timeout / hungTicks)
+		d.timer.Reset(d.interval)
 	}
 	for i := range d.calls {
 		if d.calls[i].name == "" {
@@ -150,10 +156,11 @@ func (d *Detector) age() *Error {
 	if d.closed || d.hung != nil {
 		return d.hung
 	}
-	counts, limit := true, d.timeout
+	counts, limit := true, d.limit()
+	hungTicks := int(limit / d.interval)
 	if d.scrubs > 0 {
 		d.scrubTicks++
-		counts, limit = d.scrubTicks%scrubFactor == 0, scrubFactor*d.timeout
+		counts, limit = d.scrubTicks%scrubFactor == 0, scrubFactor*limit
 	}
 	for i := range d.calls {
 		c := &d.calls[i]
@@ -171,9 +178,19 @@ func (d *Detector) age() *Error {
 	case d.hung != nil:
 		d.ticking = false
 	case d.ticking:
-		d.timer.Reset(d.timeout / hungTicks)
+		d.timer.Reset(d.interval)
 	}
 	return d.hung
+}
+
+// limit returns how long a call may take.
+func (d *Detector) limit() time.Duration {
+	select {
+	case <-d.stopping:
+		return 2 * slowTicks * d.interval
+	default:
+		return d.timeout
+	}
 }
 
 // fail calls onFail once, and returns only after onFail has.

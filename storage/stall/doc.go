@@ -1,5 +1,4 @@
-// Package stall stops a node whose disk hangs, so that another node can take over as
-// leader.
+// Package stall reports a log store whose disk hangs, and stops its node if that lasts.
 //
 // hashicorp/raft has no timeout for log store writes. Its main loop blocks while
 // heartbeats continue from other goroutines. So a leader whose disk neither works nor
@@ -8,6 +7,9 @@
 // needs no support from Raft. [WrapWith] can also report the latency of each call.
 //
 // # When a call hangs
+//
+// [Detector.Err] reports a call that is slow. If it returns in time, the store continues as
+// if nothing had happened.
 //
 // A call counts as hung once it has run for the timeout (plus at most one eighth of it).
 // Three things then happen in order: the store is poisoned, so that no current or future
@@ -24,8 +26,8 @@
 //
 // Time during which the process is not running does not count: it may be stopped, or the
 // machine suspended, in the middle of a write. So the [Detector] counts its own ticks,
-// and a call is hung once it has spanned eight of them. Open and Close are not timed: the
-// node cannot be leader yet during Open, and the caller of Close sets its own deadline.
+// at least eight for the timeout. Open and Close are not timed: the node cannot be leader
+// yet during Open, and the caller of Close sets its own deadline.
 //
 // While the store's Scrub runs, calls may take 60 times as long, because they wait for it
 // on a healthy disk.

@@ -216,6 +216,46 @@ func TestErrWarnsAtHalfTime(t *testing.T) {
 	})
 }
 
+// A pause is reported early, and is fatal only after the timeout or when the process is to stop.
+func TestPause(t *testing.T) {
+	const slowAfter, limit = 2 * time.Second, 5 * time.Minute
+	for _, tc := range []struct {
+		name         string
+		pause, fatal time.Duration
+		stops        bool
+	}{
+		{"shorter than the timeout", limit - time.Second, 0, false},
+		{"longer than the timeout", limit + time.Second, limit, false},
+		{"while stopping", time.Minute, 2 * slowAfter, true},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var script faulty.Script
+				script.Inject(faulty.Fault{On: faulty.StoreLogs, Times: 1, Delay: tc.pause})
+				began, stopping, fatal := time.Now(), make(chan struct{}), time.Duration(0)
+				store, detector := stall.WrapWith(faulty.Wrap(memstore.New(), &script), stall.Options{
+					Timeout: limit, SlowAfter: slowAfter, Stopping: stopping,
+					OnFail: func(error) { fatal = time.Since(began) },
+				})
+				done := make(chan error, 1)
+				go func() { done <- store.StoreLog(&raft.Log{Index: 1}) }()
+				time.Sleep(slowAfter)
+				synctest.Wait()
+				if detector.Err() == nil {
+					t.Errorf("after %v: got no error", slowAfter)
+				}
+				if tc.stops {
+					close(stopping)
+				}
+				err := errors.Join(<-done, detector.Err())
+				if fatal != tc.fatal || (err != nil) != (tc.fatal > 0) {
+					t.Errorf("it failed after %v with %v, want after %v", fatal, err, tc.fatal)
+				}
+			})
+		})
+	}
+}
+
 // An idle store has no timer: the bubble could not end otherwise, nor would a
 // hang be counted from when the call began.
 func TestHangAfterIdling(t *testing.T) {

@@ -29,6 +29,14 @@ type Options struct {
 	// shorter. Zero means no limit.
 	Timeout time.Duration
 
+	// SlowAfter is how long a call may run before [Detector.Err] reports it. Zero, or more
+	// than half of Timeout, means half of Timeout.
+	SlowAfter time.Duration
+
+	// Stopping, once it is closed, shortens Timeout to twice SlowAfter, so that a process
+	// that is told to stop does not wait long for its disk. It may be nil.
+	Stopping <-chan struct{}
+
 	// OnFail, if not nil, is called once, from another goroutine, when a call exceeds
 	// Timeout.
 	OnFail func(error)
@@ -47,7 +55,7 @@ type Options struct {
 func WrapWith(s storage.Store, o Options) (storage.Store, *Detector) {
 	w := &store{inner: s, observe: o.Observe}
 	if o.Timeout > 0 {
-		w.detector = newDetector(o.Timeout, o.OnFail)
+		w.detector = newDetector(o)
 	}
 	if inner, scrubs := s.(storage.Scrubber); scrubs && w.detector != nil {
 		return optional.ForwardWith(w, s, scrubber{inner, w.detector}), w.detector

@@ -17,6 +17,10 @@ type Options struct {
 	// StallTimeout is the time limit for each call to the store; 0 means no limit.
 	StallTimeout time.Duration
 
+	// SlowAfter and Stopping are as in [stall.Options].
+	SlowAfter time.Duration
+	Stopping  <-chan struct{}
+
 	// OnStall is called when the first call hangs, and should end the process. It must
 	// not wait for Raft or the store.
 	OnStall func(error)
@@ -44,7 +48,7 @@ func Open(open storage.Opener, dir string, so storage.Options, o Options) (stora
 		if err != nil {
 			return nil, err
 		}
-		timing := stall.Options{Timeout: o.StallTimeout, Observe: o.Observe, OnFail: func(err error) {
+		timing := stall.Options{Timeout: o.StallTimeout, SlowAfter: o.SlowAfter, Stopping: o.Stopping, Observe: o.Observe, OnFail: func(err error) {
 			if o.OnStall != nil {
 				o.OnStall(err)
 			}

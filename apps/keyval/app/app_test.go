@@ -67,7 +67,8 @@ func invoke(env map[string]string, args ...string) invocation {
 func defaults() server.Config {
 	return server.Config{
 		Dir:          "./d",
-		StallTimeout: 5 * time.Second,
+		StallTimeout: 5 * time.Minute,
+		SlowAfter:    2500 * time.Millisecond,
 		HTTPAddr:     "localhost:11000",
 		RaftAddr:     "localhost:12000",
 		Transport:    plugs.Choice{Name: "tcp"},
@@ -144,9 +145,9 @@ func TestServes(t *testing.T) {
 		{line: "-log-guard strict ./d", want: func(c *server.Config) { c.LogGuard = guard.Strict }},
 		{line: "./d", env: "KEYVAL_LOG_GUARD=off", want: func(c *server.Config) { c.LogGuard = guard.Off }},
 		{line: "-log-guard on ./d", env: "KEYVAL_LOG_GUARD=off", want: func(c *server.Config) { c.LogGuard = guard.On }},
-		{line: "-stall-timeout 0 ./d", want: func(c *server.Config) { c.StallTimeout = 0 }},
-		{line: "-stall-timeout 30 ./d", want: func(c *server.Config) { c.StallTimeout = 30 * time.Second }},
-		{line: "-stall-timeout 30s ./d", want: func(c *server.Config) { c.StallTimeout = 30 * time.Second }},
+		{line: "-stall-timeout 0 ./d", want: func(c *server.Config) { c.StallTimeout, c.SlowAfter = 0, 0 }},
+		{line: "-stall-timeout 30 ./d", want: func(c *server.Config) { c.StallTimeout, c.SlowAfter = 30*time.Second, 0 }},
+		{line: "-stall-timeout 30s ./d", want: func(c *server.Config) { c.StallTimeout, c.SlowAfter = 30*time.Second, 0 }},
 		{line: "-shadow-log-store pebble:cache=1 ./d", want: func(c *server.Config) { c.Shadow = plugs.Choice{Name: "pebble", Arg: "cache=1"} }},
 		{line: "-transport tcp:x=y ./d", want: func(c *server.Config) { c.Transport = plugs.Choice{Name: "tcp", Arg: "x=y"} }},
 		{line: "-raft-ca a -raft-cert b -raft-key c -raft-verify ca ./d", want: func(c *server.Config) {

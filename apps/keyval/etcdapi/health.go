@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/status"
 
 	"github.com/forkbikash/keyval/core/node"
@@ -72,7 +73,7 @@ func (s *Server) probeHealth(ctx context.Context, query url.Values) (ok bool, an
 	if _, known := s.node.Leader(); !known {
 		return false, healthAnswer{"false", "RAFT NO LEADER"}
 	}
-	if err := s.barrier(ctx, false); err != nil {
+	if err := s.checkLinearizableRead(ctx); err != nil {
 		return false, healthAnswer{"false", "RANGE ERROR:" + status.Convert(asStatus(err)).Message()}
 	}
 	return true, healthAnswer{"true", ""}
@@ -97,7 +98,14 @@ var healthChecks = map[string][]healthCheck{
 
 func (*Server) checkSerializableRead(context.Context) error { return nil } // the state is in memory
 
-func (s *Server) checkLinearizableRead(ctx context.Context) error { return s.barrier(ctx, false) }
+// checkLinearizableRead also fails while the disk hangs, as it does in etcd, although a read may not
+// need the disk.
+func (s *Server) checkLinearizableRead(ctx context.Context) error {
+	if s.CheckDisk != nil && s.CheckDisk() != nil {
+		return rpctypes.ErrGRPCTimeout
+	}
+	return s.barrier(ctx, false)
+}
 
 func (s *Server) checkCorruption(context.Context) error {
 	if slices.ContainsFunc(s.alarms(s.node.Status()), func(a *pb.AlarmMember) bool { return a.Alarm == pb.AlarmType_CORRUPT }) {

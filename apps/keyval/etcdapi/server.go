@@ -84,6 +84,9 @@ type Config struct {
 	// duration. It may be nil.
 	Observe func(method string, status int, took time.Duration)
 
+	// CheckDisk returns an error while the node's disk hangs, for the health checks. It may be nil.
+	CheckDisk func() error
+
 	// OnLostWrite is as in [httpapi.Options]. It may be nil.
 	OnLostWrite func(code string, refused bool)
 	Logger      *slog.Logger // nil discards

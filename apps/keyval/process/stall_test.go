@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/forkbikash/keyval/client/api"
 )
@@ -101,10 +102,49 @@ func TestLeaderWhoseDiskHangs(t *testing.T) {
 	c.awaitSameState()
 }
 
+// By default, a node whose disk pauses is not ready, and then continues.
+func TestDiskPauses(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "")
+	trigger := filepath.Join(t.TempDir(), "pause")
+	n := c.node()
+	n.program, n.flags = faultyStores(t), []string{"-log-store=pausing:" + trigger}
+	n.start()
+	n.awaitReady()
+	w := startWriting("key", n)
+	w.awaitMore(t, 5)
+
+	write(t, trigger, "")
+	await(t, "a write to have hung for 7.5 s", func() error {
+		a, err := n.do(http.MethodGet, "/readyz", "")
+		if err != nil {
+			return err
+		}
+		_, reason, _ := strings.Cut(a.body, "has not returned for ")
+		reason, _, _ = strings.Cut(reason, ",")
+		if hung, _ := time.ParseDuration(reason); a.status != http.StatusServiceUnavailable || hung < 7500*time.Millisecond {
+			return fmt.Errorf("GET /readyz: %v", a)
+		}
+		return nil
+	})
+	for path, want := range map[string]int{"/health": http.StatusServiceUnavailable, "/livez": http.StatusOK, "/healthz": http.StatusOK} {
+		if a, err := n.do(http.MethodGet, path, ""); err != nil || a.status != want {
+			t.Errorf("GET %s: got %v, %v, want %d", path, a, err, want)
+		}
+	}
+	if err := os.Remove(trigger); err != nil {
+		t.Fatal(err)
+	}
+	n.awaitReady()
+	w.awaitMore(t, 5)
+	c.awaitKeys(w.stop(), n)
+}
+
 // A node whose disk hangs while it is told to stop ends as soon as that is known.
 func TestTerminatedWhileTheDiskHangs(t *testing.T) {
 	t.Parallel()
 	n, trigger := newCluster(t, "", fast...).hangingNode(t, "4s")
+	n.flags = n.flags[1:] // the default timeout, which is minutes
 	n.start()
 	n.awaitReady()
 	write(t, trigger, "")

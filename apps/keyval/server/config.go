@@ -99,6 +99,9 @@ type Config struct {
 
 	// StallTimeout is how long a log store call may take before the node exits; 0 means no limit.
 	StallTimeout time.Duration
+	// SlowAfter is how long such a call may take before the node reports that it is not ready; 0
+	// means half of StallTimeout.
+	SlowAfter time.Duration
 
 	Forward     httpapi.Forward
 	Consistency node.Consistency // default for reads that specify none

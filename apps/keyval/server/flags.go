@@ -251,9 +251,9 @@ func (f *Flags) logSettings() []*cmdline.Setting {
 		},
 		{
 			Name: "stall-timeout", Arg: "TIME",
-			Usage:   "how long a log write or read may hang before the node exits so that another can lead; 0 for no limit",
-			Default: "5s",
-			Parse:   cmdline.DurationOrNone(&f.cfg.StallTimeout, 100*time.Millisecond, time.Hour),
+			Usage: "how long a log write or read may hang before the node exits; 0 for no limit",
+			Shown: "5m",
+			Parse: cmdline.DurationOrNone(&f.cfg.StallTimeout, 100*time.Millisecond, time.Hour),
 		},
 	}
 }
@@ -328,6 +328,8 @@ func snapshotBytes(to *int64) func(string) error {
 
 const (
 	defaultElectionTimeout = time.Second
+	defaultStallTimeout    = 5 * time.Minute
+	defaultSlowAfter       = 2500 * time.Millisecond
 
 	// The leader lease is half the heartbeat timeout, and hashicorp/raft requires at least 5 ms.
 	minHeartbeat = 10 * time.Millisecond
@@ -391,6 +393,9 @@ func (f *Flags) Config(getenv func(string) string) (Config, error) {
 	}
 	if err := f.readWatchProgress(getenv); err != nil {
 		return Config{}, err
+	}
+	if f.setting("stall-timeout").String() == "" { // with an explicit timeout, a node is ready for half of it
+		f.cfg.StallTimeout, f.cfg.SlowAfter = defaultStallTimeout, defaultSlowAfter
 	}
 	if r := &f.cfg.Raft; r.ElectionTimeout == 0 {
 		r.ElectionTimeout = max(defaultElectionTimeout, r.HeartbeatTimeout)

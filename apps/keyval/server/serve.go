@@ -57,7 +57,7 @@ func serveOnce(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	logs := &syncWriter{to: stderr}
-	s := &server{cfg: cfg, plugs: p, log: cfg.Logger(logs), audit: auditLog{stderr: logs}, stop: fail, hung: make(chan error, 1), metrics: metrics.New(), served: make(chan struct{})}
+	s := &server{cfg: cfg, plugs: p, log: cfg.Logger(logs), audit: auditLog{stderr: logs}, stop: fail, stopping: ctx.Done(), hung: make(chan error, 1), metrics: metrics.New(), served: make(chan struct{})}
 	// The net/http client can log only through the standard logger.
 	slog.SetLogLoggerLevel(slog.LevelDebug)
 	slog.SetDefault(s.log)
@@ -100,6 +100,7 @@ type server struct {
 	log       *slog.Logger
 	audit     auditLog
 	stop      context.CancelCauseFunc // stops Serve; the first cause wins
+	stopping  <-chan struct{}         // closed when Serve is to stop
 	hung      chan error              // receives the error of a stalled log store
 	listeners listeners
 	limits    resources
@@ -406,7 +407,10 @@ func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
 	}
 	h := httpapi.New(s.node, o)
 	s.api.Store(h)
-	etcd = etcdapi.New(etcdapi.Config{Node: s.node, HTTP: h, Progress: s.cfg.WatchProgress, Observe: s.etcdCall, OnLostWrite: s.timeline.LostWrite, Logger: s.log})
+	etcd = etcdapi.New(etcdapi.Config{
+		Node: s.node, HTTP: h, Progress: s.cfg.WatchProgress, CheckDisk: s.checkLogStore,
+		Observe: s.etcdCall, OnLostWrite: s.timeline.LostWrite, Logger: s.log,
+	})
 	served := etcd.Handler(h)
 	web.RegisterOnShutdown(h.EndStreams)
 	if s.steps != nil {

@@ -46,7 +46,7 @@ func (s *server) openGuarded(dir *datadir.Dir) (storage.Store, error) {
 			AlsoSync: []string{dir.Path(), dir.SnapshotsDir()}, // the latter may be a link
 			Snapshot: snapshot,
 		},
-		StallTimeout: s.cfg.StallTimeout, OnStall: s.failHung,
+		StallTimeout: s.cfg.StallTimeout, SlowAfter: s.cfg.SlowAfter, Stopping: s.stopping, OnStall: s.failHung,
 		Shadow: s.shadowOptions(dir.ShadowDir()), Observe: s.logCalls(m.LogStore),
 	}))
 	if err != nil || mode != guard.Off {
@@ -140,14 +140,21 @@ func (s *server) openUnlessHung(ctx context.Context) error {
 // checks returns the readiness checks that package node does not know about.
 func (s *server) checks() []node.Check {
 	checks := s.formed()
-	detector := s.id.monitors.Stall
-	if detector == nil {
+	if s.id.monitors.Stall == nil {
 		return checks
 	}
-	if err := detector.Err(); err != nil {
+	if err := s.checkLogStore(); err != nil {
 		return append(checks, node.Check{Name: "log_store", Reason: err.Error()})
 	}
 	return append(checks, node.Check{Name: "log_store", OK: true})
+}
+
+// checkLogStore returns an error while a call to the log store hangs.
+func (s *server) checkLogStore() error {
+	if detector := s.id.monitors.Stall; detector != nil {
+		return detector.Err()
+	}
+	return nil
 }
 
 // listenersGrace limits how long a node with a stalled log store waits for its listeners to close.

@@ -21,6 +21,7 @@
 //   - lateelection.go: a follower stands for election late
 //   - removedleader.go: a leader that removes itself keeps the others from electing one
 //   - forgottenleader.go: a voter that was killed forgets that it follows a leader
+//   - disk.go: a leader whose disk hangs cannot tell whether another member would do better
 //
 // Other faults:
 //
@@ -54,7 +55,8 @@
 //   - getSnapshots: it skips a snapshot whose meta.json is unreadable, and that file has no
 //     checksum. apps/keyval/snapshots takes the term and index from the directory name, and meta.sum
 //     is a checksum of these and the members.
-//   - The main loop: a hung disk blocks it while heartbeats continue. See storage/stall.
+//   - The main loop: a hung disk blocks it while heartbeats continue. A leader then asks another
+//     node to start an election, and storage/stall ends a node whose disk does not return.
 //   - getConn: it pools connections by address and ignores the node id, so through an alias a leader
 //     could depose itself or count one disk twice. transport/tcp embeds the id in the address.
 //   - pipelineReplicate, netPipeline: Raft stops reading responses at the first failure, while the

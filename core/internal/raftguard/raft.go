@@ -67,6 +67,7 @@ type Raft struct {
 	config    Config
 	guard     *guard.Guard
 	stored    leaderLog
+	disk      timedStore
 	size      logSize
 	last      lastCandidate
 	followers followers
@@ -86,7 +87,8 @@ type Raft struct {
 func New(c Config) *Raft {
 	r := &Raft{config: c, run: rand.Uint64() | 1, stopped: make(chan struct{})}
 	r.size.overdue = make(chan struct{}, 1)
-	r.stored.Store, r.stored.fail, r.stored.onStored = c.Store, c.Fail, c.Stored
+	r.disk.Store = c.Store
+	r.stored.Store, r.stored.fail, r.stored.onStored = &r.disk, c.Fail, c.Stored
 	r.stored.idle, r.stored.stopped = make(chan struct{}), r.stopped
 	r.stored.leads = func() bool { return r.started.Load() && r.State() == raft.Leader }
 	r.Log = &replacedLog{LogStore: &r.stored, end: func() uint64 {

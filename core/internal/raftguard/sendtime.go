@@ -39,7 +39,12 @@ type follower struct {
 	older   bool      // it runs a release that reports nothing
 	clock   reading   // from the response that took the least time to arrive
 	arrived time.Time // when that response arrived
+	disk    Disk      // from the last response
+	asked   time.Time // when the last heartbeat was sent
 }
+
+// reportBytes is the length of a report: a byte that no address starts with, the clock, and the disk.
+const reportBytes = 1 + readingBytes + diskBytes
 
 // maxDrift is the fraction by which one clock may run slower than another: one in a thousand.
 const maxDrift = 1000
@@ -72,7 +77,7 @@ func (p *followers) note(id raft.ServerID, sent time.Time, report []byte) {
 	if p.m == nil {
 		p.m = make(map[raft.ServerID]follower)
 	}
-	if len(report) < 1+readingBytes || report[0] != 0 {
+	if len(report) < reportBytes || report[0] != 0 {
 		p.m[id] = follower{older: true}
 		return
 	}
@@ -81,6 +86,7 @@ func (p *followers) note(id raft.ServerID, sent time.Time, report []byte) {
 	if clock.run != known.clock.run || clock.since >= known.clockAt(now).since || stopped {
 		known = follower{clock: clock, arrived: now}
 	}
+	known.disk, known.asked = diskIn(report[1+readingBytes:]), sent
 	p.m[id] = known
 }
 
@@ -109,7 +115,8 @@ func (r *Raft) report(answer <-chan raft.RPCResponse, to chan<- raft.RPCResponse
 	select {
 	case a := <-answer:
 		if resp, ok := a.Response.(*raft.AppendEntriesResponse); ok && resp != nil {
-			resp.Addr = reading{r.run, time.Since(r.began)}.append(make([]byte, 1, 1+readingBytes))
+			disk, _ := r.Disk()
+			resp.Addr = disk.append(reading{r.run, time.Since(r.began)}.append(make([]byte, 1, reportBytes)))
 		}
 		to <- a
 	case <-r.stopped:

@@ -26,7 +26,7 @@ func TestFollowerClock(t *testing.T) {
 			{"a restart", func() { run, began = 2, time.Now() }, 3 * time.Second, 3 * time.Second},
 		} {
 			step.before()
-			sent, report := time.Now(), reading{run, time.Since(began)}.append([]byte{0})
+			sent, report := time.Now(), Disk{}.append(reading{run, time.Since(began)}.append([]byte{0}))
 			time.Sleep(step.back)
 			p.note("n1", sent, report)
 			got := p.of("n1").clockAt(time.Now())

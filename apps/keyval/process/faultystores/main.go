@@ -25,6 +25,7 @@ func main() {
 	p.LogStores["dying"] = openDying
 	p.LogStores["hanging"] = openHanging
 	p.LogStores["lying"] = openLying
+	p.LogStores["pausing"] = openPausing
 	p.LogStores["slow"] = openSlow
 	addTransports(p.Transports)
 	app.Main(p)
@@ -39,10 +40,15 @@ func openLying(string, storage.Options) (storage.Store, error) {
 
 // openSlow opens a bolt store once there is no file of the name that its argument is.
 func openSlow(dir string, o storage.Options) (storage.Store, error) {
+	awaitRemoval(o.Arg)
+	o.Arg = ""
+	return boltstore.Open(dir, o)
+}
+
+func awaitRemoval(file string) {
 	for {
-		if _, err := os.Stat(o.Arg); errors.Is(err, fs.ErrNotExist) {
-			o.Arg = ""
-			return boltstore.Open(dir, o)
+		if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+			return
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
@@ -80,6 +86,28 @@ func (h *hanging) StoreLogs(logs []*raft.Log) error {
 		}
 	}
 	return h.Store.StoreLogs(logs)
+}
+
+// openPausing opens a bolt store whose writes of the log wait while there is a file of
+// the name that its argument is.
+func openPausing(dir string, o storage.Options) (storage.Store, error) {
+	trigger := o.Arg
+	o.Arg = ""
+	store, err := boltstore.Open(dir, o)
+	if err != nil {
+		return nil, err
+	}
+	return pausing{store, trigger}, nil
+}
+
+type pausing struct {
+	storage.Store
+	trigger string
+}
+
+func (p pausing) StoreLogs(logs []*raft.Log) error {
+	awaitRemoval(p.trigger)
+	return p.Store.StoreLogs(logs)
 }
 
 // openDying opens a bolt store that ends the process, as a kill would, before the write

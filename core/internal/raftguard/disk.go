@@ -1,0 +1,103 @@
+package raftguard
+
+import (
+	"encoding/binary"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// hashicorp/raft keeps a leader whose disk hangs, because its heartbeats need no disk
+// (hashicorp/raft#503). To decide whether another member would do better, a leader must know the
+// others' disks as well as its own. So each node times its writes, and a follower reports the result
+// after its clock in each response to a heartbeat; see sendtime.go.
+
+// Disk describes the writes to a node's log store.
+type Disk struct {
+	Pending time.Duration // age of the write in progress; 0 if there is none
+	Last    time.Duration // duration of the last write that has returned
+}
+
+// Latency returns how long a write takes at least, judging by the newest ones.
+func (d Disk) Latency() time.Duration { return max(d.Pending, d.Last) }
+
+const diskBytes = 16
+
+func (d Disk) append(b []byte) []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(d.Pending)), uint64(d.Last))
+}
+
+func diskIn(b []byte) Disk {
+	return Disk{time.Duration(binary.BigEndian.Uint64(b)), time.Duration(binary.BigEndian.Uint64(b[8:]))}
+}
+
+// timedStore times the writes of entries, terms and votes, which happen one at a time.
+type timedStore struct {
+	Store
+
+	mu     sync.Mutex
+	began  time.Time // of the write in progress, or zero
+	last   time.Duration
+	writes uint64 // that have returned
+}
+
+func (s *timedStore) begin() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.began = time.Now()
+}
+
+func (s *timedStore) end() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.began.IsZero() {
+		s.began, s.last = time.Time{}, time.Since(s.began)
+	}
+	s.writes++
+}
+
+// StoreLogs implements raft.LogStore.
+func (s *timedStore) StoreLogs(logs []*raft.Log) error {
+	s.begin()
+	defer s.end()
+	return s.Store.StoreLogs(logs)
+}
+
+// Set implements raft.StableStore.
+func (s *timedStore) Set(key, value []byte) error {
+	s.begin()
+	defer s.end()
+	return s.Store.Set(key, value)
+}
+
+// SetUint64 implements raft.StableStore.
+func (s *timedStore) SetUint64(key []byte, value uint64) error {
+	s.begin()
+	defer s.end()
+	return s.Store.SetUint64(key, value)
+}
+
+// IsMonotonic implements raft.MonotonicLogStore.
+func (s *timedStore) IsMonotonic() bool {
+	store, ok := s.Store.(raft.MonotonicLogStore)
+	return ok && store.IsMonotonic()
+}
+
+// Disk describes this node's disk, and returns how many writes it has completed.
+func (r *Raft) Disk() (d Disk, writes uint64) {
+	s := &r.disk
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if d.Last = s.last; !s.began.IsZero() {
+		d.Pending = time.Since(s.began)
+	}
+	return d, s.writes
+}
+
+// DiskOf returns what a member has last reported about its disk, and a time before it did. That time
+// is zero if it has reported nothing, for example because it runs an older release.
+func (r *Raft) DiskOf(id raft.ServerID) (d Disk, asOf time.Time) {
+	f := r.followers.of(id)
+	return f.disk, f.asked
+}
