@@ -86,6 +86,8 @@ type Diagnostics struct {
 	// is due every SnapshotIntervalSeconds.
 	SnapshotDueSeconds      int64 `json:"snapshot_due_seconds"`
 	SnapshotIntervalSeconds int64 `json:"snapshot_interval_seconds"`
+	// Yielded says why the node has given up leadership because of its disk, until that recovers.
+	Yielded string `json:"yielded,omitempty"`
 
 	// MemoryBytes is the memory that the process uses, and MemoryLimitBytes the limit of the
 	// machine or container; 0 if unknown.

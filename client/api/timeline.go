@@ -202,6 +202,7 @@ const (
 
 	KindSyncFailed    = "sync_failed"    // a write to the log failed or hung, and Node stopped
 	KindSyncSlow      = "sync_slow"      // Count writes to the log took a second or more
+	KindLeaderYielded = "leader_yielded" // Node gave up leadership because of its disk
 	KindWritesRefused = "writes_refused" // see [Point.Refused]
 	KindWritesFailed  = "writes_failed"  // see [Point.Failed]
 

@@ -49,6 +49,10 @@ type Config struct {
 	// the history that is held for a compacting client within it; see [HistoryRoom].
 	MemoryBytes uint64
 
+	// KeepSlowLeader keeps the node from transferring leadership when its disk hangs, or is much
+	// slower than those of a majority.
+	KeepSlowLeader bool
+
 	// Raft's timings and limits; zero means the default. See [Timing].
 	Timing Timing
 

@@ -87,7 +87,9 @@
 //
 // A node whose disk hangs acknowledges no entry and casts no vote, because both must be stored
 // first. It continues when the write returns. A leader transfers leadership in the meantime if the
-// disks of a majority work, which the members report in their responses to heartbeats.
+// disks of a majority work, which the members report in their responses to heartbeats. So does
+// a leader whose disk is much slower than theirs. Until its disk has recovered, it campaigns like a
+// drained voter, and other leaders avoid it as a successor.
 //
 // # Divergence
 //

@@ -19,6 +19,7 @@ type Event struct {
 	At     time.Time
 	Term   uint64 // of the leader that was found or lost
 	Index  uint64 // of the snapshot that was installed
+	Reason string // why the node has yielded
 }
 
 // EventKind says what an [Event] means.
@@ -40,6 +41,8 @@ const (
 	MemberBack
 	// SnapshotInstalled means that the node has replaced its state with the leader's snapshot.
 	SnapshotInstalled
+	// LeaderYielded means that the node has asked another to lead, because of its disk.
+	LeaderYielded
 )
 
 // witness derives events from Raft's observations and from the outcomes of requests.

@@ -32,6 +32,7 @@ type Node struct {
 	reports   commitReports
 	compared  comparisons
 	requests  requests
+	yielded   yielded
 
 	elections elections
 	witness   witness
@@ -129,7 +130,10 @@ func (n *Node) newRaft(leadership chan<- bool) *raftguard.Raft {
 		Logger:    cfg.Logger,
 
 		Verify: fsm.Verify,
-		Told:   func(term, commit uint64, asOf time.Time) { n.noteCommit(time.Now(), commitReport{asOf, term, commit}) },
+		Told: func(term, commit uint64, asOf time.Time) {
+			n.noteCommit(time.Now(), commitReport{asOf, term, commit})
+			n.noteRecovery()
+		},
 		Fail:   func(err error) { _ = n.replica.fail(err) },
 		Stored: n.localStoredHook(),
 		Committed: func() {

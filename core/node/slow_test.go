@@ -233,7 +233,7 @@ func (heartbeatLink) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (r
 
 // clusterOnDisks starts a cluster that n0 leads, on disks that can become slow. The caller must make
 // them fast again.
-func (net *network) clusterOnDisks(size int) (nodes []*testNode) {
+func (net *network) clusterOnDisks(size int, with ...func(*Config)) (nodes []*testNode) {
 	net.t.Helper()
 	handlers := new(sync.Map)
 	net.wrap = func(l raft.LoopbackTransport) raft.Transport {
@@ -242,6 +242,9 @@ func (net *network) clusterOnDisks(size int) (nodes []*testNode) {
 	for i := range size {
 		cfg := net.config(fmt.Sprintf("n%d", i))
 		cfg.Store, cfg.Bootstrap = &disk{Store: cfg.Store}, i == 0
+		for _, change := range with {
+			change(&cfg)
+		}
 		if cfg.Bootstrap {
 			nodes = append(nodes, net.start(cfg))
 		} else {
@@ -389,102 +392,4 @@ func TestRenewalsThatDoNotCount(t *testing.T) {
 			t.Error("the lease did not expire after its renewal was refused")
 		}
 	})
-}
-
-// awaitWrite returns the node that is the first to accept a write, and how long that took.
-func (net *network) awaitWrite(nodes ...*testNode) (leader *testNode, took time.Duration) {
-	net.t.Helper()
-	began := time.Now()
-	net.await("a write", func() bool {
-		for _, leader = range nodes {
-			ctx, cancel := context.WithTimeout(net.t.Context(), 100*time.Millisecond)
-			_, err := leader.Propose(ctx, command.Write(command.Put([]byte("last"), []byte("v"))))
-			if cancel(); err == nil {
-				return true
-			}
-		}
-		return false
-	})
-	return leader, time.Since(began)
-}
-
-// A leader whose disk hangs makes way for another, and follows it once the disk returns.
-func TestHungLeaderYields(t *testing.T) {
-	for name, hang := range map[string]func(net *network, nodes []*testNode){
-		"in a command": func(net *network, nodes []*testNode) {
-			setSync(time.Hour, nodes[0])
-			go nodes[0].Propose(net.t.Context(), command.Noop()) //nolint:errcheck // it hangs
-		},
-		"in Raft's main loop": func(_ *network, nodes []*testNode) {
-			setSync(time.Hour, nodes[0])
-			nodes[0].raft.Barrier(0)
-		},
-		"beside drained voters": func(net *network, nodes []*testNode) {
-			for _, n := range nodes[1:] {
-				if err := nodes[0].SetDrained(net.t.Context(), n.ID(), true); err != nil {
-					net.t.Fatal(err)
-				}
-			}
-			setSync(time.Hour, nodes[0])
-			go nodes[0].Propose(net.t.Context(), command.Noop()) //nolint:errcheck // it hangs
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, net *network) {
-				nodes := net.clusterOnDisks(3)
-				defer setSync(0, nodes...)
-				term := net.leader().Term()
-				hang(net, nodes)
-				leader, took := net.awaitWrite(nodes[1:]...)
-				if took > 3*time.Second {
-					t.Errorf("writes resumed after %v, want at most 3s", took)
-				}
-				time.Sleep(time.Minute)
-				if got := leader.Term(); got != term+1 {
-					t.Errorf("the term went from %d to %d, want one election", term, got)
-				}
-				if known, ok := nodes[0].Leader(); ok && known.ID == nodes[0].ID() {
-					t.Error("the former leader still claims to lead")
-				}
-				setSync(0, nodes[0])
-				net.awaitKey(nodes[0], "last", "v")
-				if failures := nodes[0].failures(); len(failures) > 0 {
-					t.Errorf("it failed with %v", failures)
-				}
-			})
-		})
-	}
-}
-
-// A leader stays if no majority can write without it, and writes resume as soon as the disks do.
-func TestLeaderStaysWhenOtherDisksHang(t *testing.T) {
-	for _, tt := range []struct {
-		name        string
-		size, slow  int
-		sync, lasts time.Duration
-	}{
-		{"all pause", 3, 3, time.Hour, 7 * time.Second},
-		{"all pause for minutes", 3, 3, time.Hour, 2 * time.Minute},
-		{"all are slow", 3, 3, 4 * time.Second, 30 * time.Second},
-		{"two of three pause", 3, 2, time.Hour, 20 * time.Second},
-		{"three of five pause", 5, 3, time.Hour, 20 * time.Second},
-		{"one of two pauses", 2, 1, time.Hour, 20 * time.Second},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, net *network) {
-				nodes := net.clusterOnDisks(tt.size)
-				leader := net.leader()
-				term := leader.Term()
-				setSync(tt.sync, leader)
-				go leader.Propose(t.Context(), command.Noop()) //nolint:errcheck // it hangs
-				time.Sleep(50 * time.Millisecond)              // the others store that entry
-				setSync(tt.sync, nodes[:tt.slow]...)
-				time.Sleep(tt.lasts)
-				setSync(0, nodes...)
-				if _, took := net.awaitWrite(nodes...); took > time.Second || leader.Term() != term {
-					t.Errorf("writes resumed after %v in term %d, want at most 1s and term %d", took, leader.Term(), term)
-				}
-			})
-		})
-	}
 }

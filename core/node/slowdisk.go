@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -15,9 +17,9 @@ import (
 	"github.com/forkbikash/keyval/core/tick"
 )
 
-// A leader acknowledges a write only once its own disk has it, so its disk can stop the cluster
-// while a majority is healthy. It then transfers leadership. If the others' disks hang too, as on
-// shared storage, it stays: an election would need those disks, and delay the recovery.
+// A leader acknowledges a write only once its own disk has it, so its disk can stop or slow
+// the cluster while a majority is healthy. It then transfers leadership. If the others' disks are no
+// better, as on shared storage, it stays: an election would need those disks, and gain nothing.
 
 const (
 	// diskCheckInterval is how often a leader checks its disk. It counts checks rather than time,
@@ -28,40 +30,121 @@ const (
 	// entry, and hungAfter how long before it acts on the result.
 	probeAfter = time.Second
 	hungAfter  = 2 * time.Second
+
+	// A leader is slow if its writes typically take slowWrite or more, and slowFactor times as long
+	// as those of a majority, for slowFor and at least minSlowWrites writes.
+	slowWrite     = 100 * time.Millisecond
+	slowFactor    = 5
+	slowFor       = 5 * time.Second
+	minSlowWrites = 3
+
+	// A disk that recovers within suspectRecovery of a transfer may be slow only under a leader's
+	// load, as the others would be. Its node then does not count as slow for flapPause.
+	suspectRecovery = 10 * time.Second
+	flapPause       = 5 * time.Minute
 )
 
-// diskWatch follows a leader's pending write.
+// diskWatch follows a leader's writes.
 type diskWatch struct {
-	node    *Node
+	node *Node
+
 	writes  uint64        // completed before the pending one
 	pending time.Duration // for how long the checks have seen it
 	probed  time.Time     // when the test of the others' disks began
 	index   uint64        // the last entry before that test
 	probes  sync.WaitGroup
+
+	slow       time.Duration // for how long the checks have found the disk slower than a majority's
+	slowWrites uint64        // completed before that
+	slowIndex  uint64        // applied before that
 }
 
-// watchDisk transfers leadership if this node's disk hangs and a majority can write without it. ctx
-// ends when leadership is lost.
+// watchDisk transfers leadership if this node's disk hangs or is slow, and a majority can do better
+// without it. ctx ends when leadership is lost.
 func (n *Node) watchDisk(ctx context.Context) {
 	w := diskWatch{node: n}
 	defer w.probes.Wait()
-	for tick.Wait(ctx, diskCheckInterval) {
+	for !n.cfg.KeepSlowLeader && tick.Wait(ctx, diskCheckInterval) {
+		n.noteRecovery()
 		// Raft reports the loss of leadership only once it has saved the next term.
-		if n.raft.State() != raft.Leader || !w.hangs(ctx) {
+		if n.raft.State() != raft.Leader {
 			continue
 		}
-		able := n.votersThat(w.canWrite)
-		if len(able) < n.quorum() {
+		able, why := w.checkHung(ctx)
+		drain := time.Duration(0)
+		if why == "" {
+			able, why = w.checkSlow()
+			drain = n.cfg.Timing.HeartbeatTimeout / 2
+		}
+		if why == "" {
 			continue
 		}
-		switch to, err := n.stepAside(ctx, able); {
+		term := n.Term()
+		switch to, err := n.stepAside(ctx, able, drain); {
 		case err == nil:
-			n.log.Warn("transferring leadership because this node's disk hangs", "to", to, "pending", w.pending)
+			n.noteYield(term, to, why)
 		case ctx.Err() == nil:
-			n.log.Warn("this node's disk hangs, and it failed to transfer leadership", "pending", w.pending, "error", err)
+			n.log.Warn("failed to transfer leadership because of this node's disk", "reason", why, "error", err)
 		}
-		w.pending = 0
+		w.pending, w.slow = 0, 0
 	}
+}
+
+// checkHung returns the voters that can write and a reason, if they are a majority and this node's
+// disk hangs.
+func (w *diskWatch) checkHung(ctx context.Context) (able []raft.ServerID, why string) {
+	if !w.hangs(ctx) {
+		return nil, ""
+	}
+	if able = w.node.votersThat(w.canWrite); len(able) < w.node.quorum() {
+		return nil, ""
+	}
+	return able, fmt.Sprintf("a write to its log had not returned after %v, while a majority could write", w.pending)
+}
+
+// checkSlow returns the voters that keep up on much faster disks and a reason, if they have been a
+// majority for slowFor and one of them is eligible to lead.
+func (w *diskWatch) checkSlow() (able []raft.ServerID, why string) {
+	n := w.node
+	own, writes := n.raft.Disk()
+	if w.slow == 0 {
+		w.slowWrites, w.slowIndex = writes, n.applied().index
+	}
+	var theirs time.Duration
+	if own.Typical >= slowWrite && !n.yielded.tooSoon() && !lacksCPU(own.Typical) {
+		able = n.votersThat(func(id raft.ServerID) bool {
+			disk, asOf := n.raft.DiskOf(id)
+			faster := !asOf.IsZero() && muchSlower(own, disk) && disk.Pending < own.Typical
+			if faster {
+				theirs = max(theirs, disk.Typical)
+			}
+			return faster
+		})
+	}
+	if len(able) < n.quorum() {
+		w.slow = 0
+		return nil, ""
+	}
+	able = slices.DeleteFunc(able, func(id raft.ServerID) bool { return n.contacts.last(id).lastIndex < w.slowIndex })
+	if w.slow += diskCheckInterval; w.slow < slowFor || writes < w.slowWrites+minSlowWrites || own.Last < slowWrite ||
+		len(able) < n.quorum() || !slices.ContainsFunc(able, n.mayLead) {
+		return nil, ""
+	}
+	return able, fmt.Sprintf("writes to its log took %v, and at most %v on a majority of the voters",
+		own.Typical.Round(time.Millisecond), theirs.Round(100*time.Microsecond))
+}
+
+// muchSlower reports whether the disk a is slow, and b is much faster.
+func muchSlower(a, b raftguard.Disk) bool {
+	return a.Typical >= slowWrite && a.Typical >= slowFactor*b.Typical
+}
+
+// lacksCPU reports whether goroutines wait so long for a CPU that this could explain a write's
+// duration. The load would follow leadership to the next node.
+func lacksCPU(write time.Duration) bool {
+	began := time.Now()
+	runtime.Gosched()
+	return time.Since(began) > write/slowFactor
 }
 
 // hangs reports whether one write has been pending for hungAfter.
@@ -99,6 +182,13 @@ func (n *Node) hasHungDisk(id raft.ServerID) bool {
 	return disk.Latency() >= hungAfter
 }
 
+// hasSlowDisk reports whether a member's disk hangs, or is much slower than this node's.
+func (n *Node) hasSlowDisk(id raft.ServerID) bool {
+	own, _ := n.raft.Disk()
+	disk, _ := n.raft.DiskOf(id)
+	return n.hasHungDisk(id) || muchSlower(disk, own)
+}
+
 // votersThat returns the other voters that respond and satisfy ok.
 func (n *Node) votersThat(ok func(raft.ServerID) bool) (ids []raft.ServerID) {
 	for _, s := range n.servers() {
@@ -114,15 +204,16 @@ func (n *Node) votersThat(ok func(raft.ServerID) bool) (ids []raft.ServerID) {
 func (n *Node) quorum() int { return othersNeeded("", n.servers()) }
 
 // stepAside makes one of the given voters start an election, and returns its id. Unlike handOverTo,
-// it waits neither for this node's proposals nor for Raft's main loop, which the disk may block.
-func (n *Node) stepAside(ctx context.Context, able []raft.ServerID) (to string, err error) {
+// it does not need Raft's main loop, which the disk may block, and waits for this node's proposals
+// only as long as drain.
+func (n *Node) stepAside(ctx context.Context, able []raft.ServerID, drain time.Duration) (to string, err error) {
 	select {
 	case n.handingOver <- struct{}{}:
 		defer func() { <-n.handingOver }()
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}
-	defer n.batcher.hold(0)()
+	defer n.batcher.hold(drain)()
 	if eligible := slices.DeleteFunc(slices.Clone(able), func(id raft.ServerID) bool { return !n.mayLead(id) }); len(eligible) > 0 {
 		able = eligible
 	}
@@ -158,4 +249,50 @@ func (n *Node) awaitBriefly(ctx context.Context, longest time.Duration, done fun
 	defer cancel()
 	for !done() && n.pause(ctx) {
 	}
+}
+
+// yielded remembers that this node has given up leadership because of its disk.
+type yielded struct {
+	last  atomic.Pointer[Event]     // nil once the disk has recovered
+	until atomic.Pointer[time.Time] // see flapPause
+}
+
+func (y *yielded) tooSoon() bool {
+	until := y.until.Load()
+	return until != nil && time.Now().Before(*until)
+}
+
+// noteYield reports that this node has asked another to lead after term.
+func (n *Node) noteYield(term uint64, to, why string) {
+	n.log.Warn("transferring leadership because of this node's disk", "to", to, "reason", why)
+	e := Event{Kind: LeaderYielded, Member: n.cfg.ID, At: time.Now(), Term: term, Reason: why}
+	n.yielded.last.Store(&e)
+	if n.cfg.OnEvent != nil {
+		n.cfg.OnEvent(e)
+	}
+}
+
+// noteRecovery lets this node campaign as usual once its disk is fast again.
+func (n *Node) noteRecovery() {
+	last := n.yielded.last.Load()
+	if last == nil {
+		return
+	}
+	if disk, _ := n.raft.Disk(); max(disk.Latency(), disk.Typical) >= slowWrite || !n.yielded.last.CompareAndSwap(last, nil) {
+		return
+	}
+	n.log.Info("this node's disk has recovered")
+	if time.Since(last.At) < suspectRecovery {
+		until := time.Now().Add(flapPause)
+		n.yielded.until.Store(&until)
+	}
+}
+
+// Yielded returns why this node has given up leadership because of its disk. It is empty if the node
+// has not, or if the disk has recovered. Until then, the node is elected only if no other can be.
+func (n *Node) Yielded() (reason string) {
+	if last := n.yielded.last.Load(); last != nil {
+		return last.Reason
+	}
+	return ""
 }

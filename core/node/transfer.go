@@ -99,7 +99,7 @@ func (n *Node) pause(ctx context.Context) bool {
 // It never returns a drained voter.
 func (n *Node) successorByID(id string) (raft.Server, error) {
 	if id == "" {
-		target, found := n.mostUpToDate(n.mayLead)
+		target, found := n.bestEligible()
 		if _, drained := n.successor(); !found && drained {
 			return target, &Refusal{RefusedDrained, "all other voters that answer are drained: make one eligible with keyval members undrain"}
 		}
@@ -143,10 +143,19 @@ func (n *Node) handOverTo(target raft.Server) error {
 // successor returns the best voter to lead after this node, if any. It picks a drained voter only
 // if there is no other.
 func (n *Node) successor() (best raft.Server, found bool) {
-	if best, found = n.mostUpToDate(n.mayLead); found {
+	if best, found = n.bestEligible(); found {
 		return best, true
 	}
 	return n.mostUpToDate(func(raft.ServerID) bool { return true })
+}
+
+// bestEligible returns the most up-to-date voter that is eligible to lead. It picks one with a slow
+// disk only if there is no other.
+func (n *Node) bestEligible() (best raft.Server, found bool) {
+	if best, found = n.mostUpToDate(func(id raft.ServerID) bool { return n.mayLead(id) && !n.hasSlowDisk(id) }); found {
+		return best, true
+	}
+	return n.mostUpToDate(n.mayLead)
 }
 
 // mostUpToDate returns the other voter with the newest log among those that respond and that may
@@ -223,7 +232,7 @@ func (n *Node) yields() bool {
 			m = n.record(string(s.ID))
 		}
 		if s.ID == n.raftID() {
-			back = avoidsLeadership(m)
+			back = avoidsLeadership(m) || n.Yielded() != ""
 		} else {
 			others = others || !avoidsLeadership(m)
 		}
@@ -246,8 +255,8 @@ func (n *Node) yieldLeadership(ctx context.Context) {
 			continue
 		}
 		pause = soon
-		target, found := n.mostUpToDate(func(id raft.ServerID) bool { return n.mayLead(id) && !n.hasHungDisk(id) })
-		if !found {
+		target, found := n.bestEligible()
+		if !found || n.hasHungDisk(target.ID) {
 			continue
 		}
 		to, err := n.MoveLeadership(ctx, string(target.ID))

@@ -116,6 +116,7 @@ func faults() []fault {
 		{"history-ahead", 3, func(x *Examination) {
 			x.Members[1].Status.HistoryTime = time.Now().Add(90*time.Minute + 30*time.Second)
 		}, "the history is 1h30m"},
+		{"slow-log", 3, func(x *Examination) { x.Members[1].Diagnostics.Yielded = "writes took 200ms" }, "gave up leadership"},
 		{"slow-log", 3, func(x *Examination) { x.Members[1].log = appends{count: 10, seconds: 0.5} }, "bolt takes 50ms"},
 		{"snapshot-overdue", 3, func(x *Examination) {
 			d, at := x.Members[1].Diagnostics, time.Now().Add(-3*time.Hour)

@@ -31,7 +31,9 @@ func (m *Member) judge(r *Report) {
 	if recent := m.recent(); recent.RateLimited >= minRefusals && !isThrottled(m.Err) {
 		r.add("throttled", m.ID, "the rate limit refused %d requests in the last %ds", recent.RateLimited, recent.Seconds)
 	}
-	if mean := m.log.mean(); mean > slowWrite {
+	if d := m.Diagnostics; d != nil && d.Yielded != "" {
+		r.add("slow-log", m.ID, "gave up leadership, and its disk has not recovered: %s", d.Yielded)
+	} else if mean := m.log.mean(); mean > slowWrite {
 		r.add("slow-log", m.ID, "%s takes %v per write", m.Status.LogStore, mean.Round(time.Millisecond))
 	}
 	if m.Diagnostics != nil {

@@ -32,6 +32,7 @@ func (s *server) diagnose(context.Context) api.Diagnostics {
 		SnapshotIntervalSeconds: int64(s.cfg.Raft.SnapshotInterval / time.Second),
 		MemoryBytes:             memoryInUse(), MemoryLimitBytes: memoryLimit(),
 		OS: runtime.GOOS, Arch: runtime.GOARCH, GoVersion: runtime.Version(), CPUs: runtime.NumCPU(),
+		Yielded: s.node.Yielded(),
 	}
 	if n := s.disk.newest.Load(); n != nil {
 		d.Snapshot = n.Snapshot

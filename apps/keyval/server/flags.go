@@ -255,6 +255,11 @@ func (f *Flags) logSettings() []*cmdline.Setting {
 			Shown: "5m",
 			Parse: cmdline.DurationOrNone(&f.cfg.StallTimeout, 100*time.Millisecond, time.Hour),
 		},
+		{
+			Name:  "keep-slow-leader",
+			Usage: "do not transfer leadership when this node's disk hangs or is much slower than the others'",
+			Parse: cmdline.Bool(&f.cfg.KeepSlowLeader),
+		},
 	}
 }
 

@@ -318,6 +318,7 @@ func (s *server) nodeConfig() node.Config {
 		Store: s.id.store, Snapshots: s.id.snapshots, Transport: s.id.transport,
 		LogStoreName: s.id.logStore, TransportName: s.transportName(),
 		EncryptionChange: change, Nonvoter: s.cfg.Nonvoter, MemoryBytes: s.limits.total,
+		KeepSlowLeader: s.cfg.KeepSlowLeader,
 
 		Bootstrap: s.id.founding,
 		Timing:    timing,

@@ -229,6 +229,9 @@ func (r *Recorder) Observe(seen node.Event) {
 		e.Kind, e.Severity = api.KindLeaderLost, warning
 	case node.LeaderReplaced:
 		e.Kind, e.Reason = api.KindLeaderLost, reasonReplaced
+	case node.LeaderYielded:
+		e.Kind, e.Severity = api.KindLeaderYielded, warning
+		e.Message = fmt.Sprintf("%s gave up leadership: %s", seen.Member, seen.Reason)
 	case node.MemberSilent:
 		e.Kind, e.Severity = api.KindMemberSilent, warning
 	case node.MemberBack:

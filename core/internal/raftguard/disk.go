@@ -2,13 +2,14 @@ package raftguard
 
 import (
 	"encoding/binary"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
 
-// hashicorp/raft keeps a leader whose disk hangs, because its heartbeats need no disk
+// hashicorp/raft keeps a leader whose disk hangs or is slow, because its heartbeats need no disk
 // (hashicorp/raft#503). To decide whether another member would do better, a leader must know the
 // others' disks as well as its own. So each node times its writes, and a follower reports the result
 // after its clock in each response to a heartbeat; see sendtime.go.
@@ -17,19 +18,26 @@ import (
 type Disk struct {
 	Pending time.Duration // age of the write in progress; 0 if there is none
 	Last    time.Duration // duration of the last write that has returned
+	// Typical is the median duration of the newest appends, each counted per MiB if it is larger:
+	// a leader's are larger than a follower's.
+	Typical time.Duration
 }
 
 // Latency returns how long a write takes at least, judging by the newest ones.
 func (d Disk) Latency() time.Duration { return max(d.Pending, d.Last) }
 
-const diskBytes = 16
+const diskBytes = 24
 
 func (d Disk) append(b []byte) []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(d.Pending)), uint64(d.Last))
+	for _, v := range [...]time.Duration{d.Pending, d.Last, d.Typical} {
+		b = binary.BigEndian.AppendUint64(b, uint64(v))
+	}
+	return b
 }
 
 func diskIn(b []byte) Disk {
-	return Disk{time.Duration(binary.BigEndian.Uint64(b)), time.Duration(binary.BigEndian.Uint64(b[8:]))}
+	at := func(i int) time.Duration { return time.Duration(binary.BigEndian.Uint64(b[8*i:])) }
+	return Disk{at(0), at(1), at(2)}
 }
 
 // timedStore times the writes of entries, terms and votes, which happen one at a time.
@@ -39,7 +47,8 @@ type timedStore struct {
 	mu     sync.Mutex
 	began  time.Time // of the write in progress, or zero
 	last   time.Duration
-	writes uint64 // that have returned
+	writes uint64           // that have returned
+	recent [9]time.Duration // of appends, newest first
 }
 
 func (s *timedStore) begin() {
@@ -48,33 +57,41 @@ func (s *timedStore) begin() {
 	s.began = time.Now()
 }
 
-func (s *timedStore) end() {
+// end is called with the bytes of the entries that were appended, if any.
+func (s *timedStore) end(bytes int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.began.IsZero() {
 		s.began, s.last = time.Time{}, time.Since(s.began)
 	}
-	s.writes++
+	if s.writes++; bytes > 0 {
+		copy(s.recent[1:], s.recent[:])
+		s.recent[0] = s.last / time.Duration(1+bytes>>20)
+	}
 }
 
 // StoreLogs implements raft.LogStore.
 func (s *timedStore) StoreLogs(logs []*raft.Log) error {
+	bytes := 0
+	for _, l := range logs {
+		bytes += len(l.Data)
+	}
 	s.begin()
-	defer s.end()
+	defer s.end(bytes)
 	return s.Store.StoreLogs(logs)
 }
 
 // Set implements raft.StableStore.
 func (s *timedStore) Set(key, value []byte) error {
 	s.begin()
-	defer s.end()
+	defer s.end(0)
 	return s.Store.Set(key, value)
 }
 
 // SetUint64 implements raft.StableStore.
 func (s *timedStore) SetUint64(key []byte, value uint64) error {
 	s.begin()
-	defer s.end()
+	defer s.end(0)
 	return s.Store.SetUint64(key, value)
 }
 
@@ -92,6 +109,9 @@ func (r *Raft) Disk() (d Disk, writes uint64) {
 	if d.Last = s.last; !s.began.IsZero() {
 		d.Pending = time.Since(s.began)
 	}
+	sorted := s.recent
+	slices.Sort(sorted[:])
+	d.Typical = sorted[len(sorted)/2]
 	return d, s.writes
 }
 

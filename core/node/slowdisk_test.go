@@ -1,0 +1,120 @@
+package node
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/forkbikash/keyval/core/command"
+)
+
+// awaitWrite returns the node that is the first to accept a write, and how long that took.
+func (net *network) awaitWrite(nodes ...*testNode) (leader *testNode, took time.Duration) {
+	net.t.Helper()
+	began := time.Now()
+	net.await("a write", func() bool {
+		for _, leader = range nodes {
+			ctx, cancel := context.WithTimeout(net.t.Context(), 100*time.Millisecond)
+			_, err := leader.Propose(ctx, command.Write(command.Put([]byte("last"), []byte("v"))))
+			if cancel(); err == nil {
+				return true
+			}
+		}
+		return false
+	})
+	return leader, time.Since(began)
+}
+
+// A leader whose disk hangs makes way for another, and follows it once the disk returns.
+func TestHungLeaderYields(t *testing.T) {
+	for name, hang := range map[string]func(net *network, nodes []*testNode){
+		"in a command": func(net *network, nodes []*testNode) {
+			setSync(time.Hour, nodes[0])
+			go nodes[0].Propose(net.t.Context(), command.Noop()) //nolint:errcheck // it hangs
+		},
+		"in Raft's main loop": func(_ *network, nodes []*testNode) {
+			setSync(time.Hour, nodes[0])
+			nodes[0].raft.Barrier(0)
+		},
+		"beside drained voters": func(net *network, nodes []*testNode) {
+			for _, n := range nodes[1:] {
+				if err := nodes[0].SetDrained(net.t.Context(), n.ID(), true); err != nil {
+					net.t.Fatal(err)
+				}
+			}
+			setSync(time.Hour, nodes[0])
+			go nodes[0].Propose(net.t.Context(), command.Noop()) //nolint:errcheck // it hangs
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, net *network) {
+				nodes := net.clusterOnDisks(3)
+				defer setSync(0, nodes...)
+				term := net.leader().Term()
+				hang(net, nodes)
+				leader, took := net.awaitWrite(nodes[1:]...)
+				if took > 3*time.Second {
+					t.Errorf("writes resumed after %v, want at most 3s", took)
+				}
+				time.Sleep(time.Minute)
+				if got := leader.Term(); got != term+1 {
+					t.Errorf("the term went from %d to %d, want one election", term, got)
+				}
+				if known, ok := nodes[0].Leader(); ok && known.ID == nodes[0].ID() {
+					t.Error("the former leader still claims to lead")
+				}
+				setSync(0, nodes[0])
+				net.awaitKey(nodes[0], "last", "v")
+				if failures := nodes[0].failures(); len(failures) > 0 {
+					t.Errorf("it failed with %v", failures)
+				}
+			})
+		})
+	}
+}
+
+// writeEverywhere writes to whichever node leads.
+func (net *network) writeEverywhere(nodes []*testNode) (stop func()) {
+	return net.repeat(100*time.Millisecond, func(ctx context.Context) {
+		for _, n := range nodes {
+			_, _ = n.Propose(ctx, command.Write(command.Put([]byte("other"), nil)))
+		}
+	})
+}
+
+// A leader whose disk is much slower than the others gives way once, says why, and is avoided until
+// it has recovered.
+func TestSlowLeaderYields(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		var events atomic.Int32
+		nodes := net.clusterOnDisks(3, func(c *Config) {
+			c.OnEvent = func(e Event) {
+				if e.Kind == LeaderYielded && e.Member == "n0" && strings.Contains(e.Reason, "200ms") {
+					events.Add(1)
+				}
+			}
+		})
+		slow, term := nodes[0], net.leader().Term()
+		setSync(200*time.Millisecond, slow)
+		stop := net.writeEverywhere(nodes)
+		time.Sleep(10 * time.Second)
+		leader, took := net.awaitWrite(nodes[1:]...)
+		if took > 100*time.Millisecond {
+			t.Errorf("after 10 s a write takes %v", took)
+		}
+		time.Sleep(30 * time.Second)
+		stop()
+		if leader.Term() != term+1 || events.Load() != 1 || slow.Yielded() == "" || !slow.yields() {
+			t.Errorf("the term went from %d to %d, with %d events and the reason %q", term, leader.Term(), events.Load(), slow.Yielded())
+		}
+		time.Sleep(10 * time.Second) // it catches up
+		if to, err := leader.MoveLeadership(t.Context(), ""); err != nil || to == slow.ID() {
+			t.Errorf("the next leader is %s (%v), want another than %s", to, err, slow.ID())
+		}
+		setSync(0, slow)
+		defer net.writeEverywhere(nodes)()
+		net.await("its recovery", func() bool { return slow.Yielded() == "" && !slow.yields() })
+	})
+}
