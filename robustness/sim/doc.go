@@ -14,8 +14,8 @@
 // # Faults
 //
 // These overlap: kills, power loss, pauses and busy CPUs; partitions that heal at any time,
-// mostly after another node has become the leader; slow, stalled and damaged disks, and new
-// leaders whose first write is slow; deposed leaders that return during the election;
+// mostly after another node has become the leader; slow, paused, stalled and damaged disks,
+// and new leaders whose first write is slow; deposed leaders that return during the election;
 // elections that one node misses; leadership transfers whose message arrives late; and
 // members that are replaced, drained or temporarily demoted. Purges make every member drop
 // its log and older snapshots in the middle of all that.

@@ -36,6 +36,7 @@ var faults = []fault{
 	{"slow disk", 2, (*cluster).slowDisk},
 	{"slow first write", 3, (*cluster).slowFirstWrite},
 	{"stalled disk", 1, (*cluster).stallDisk},
+	{"paused disk", 1, (*cluster).pauseDisk},
 	{"failing disk", 1, (*cluster).failDisk},
 	{"transfer", 3, (*cluster).transfer},
 	{"replacement", 1, (*cluster).replaceOne},
@@ -167,6 +168,16 @@ func (c *cluster) slowDisk() (string, func()) {
 
 func (c *cluster) stallDisk() (string, func()) {
 	return setDisks([]*machine{c.randomMachine()}, 2*stallTimeout)
+}
+
+// pauseDisk makes the writes of the leader, or of all nodes, take long enough for a leader to give
+// way, but not to end a process.
+func (c *cluster) pauseDisk() (string, func()) {
+	paused := c.machines
+	if p := c.leader(); p != nil && c.draw(3) > 0 {
+		paused = []*machine{p.machine}
+	}
+	return setDisks(paused, c.between(stallTimeout*5/8, stallTimeout*7/8))
 }
 
 // failDisk makes the next write to a disk fail, and only that one.
