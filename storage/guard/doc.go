@@ -64,12 +64,14 @@
 // written in the background, 50 ms after the first append that it lacks, and so at most
 // every 50 ms. No append is acknowledged while the mark lacks an entry acknowledged
 // 100 ms earlier. This leaves a window: entries acknowledged in the last 100 ms before a
-// crash can be lost undetected. There is no such window with [Strict], nor for terms and
-// votes, which reach the mark before they are acknowledged. The mark is updated durably
-// before any truncation, so it never expects more than the log holds. Its own file keeps
-// it from blocking the store's writes. In BenchmarkGuardedAppend of package storage, the
-// median append takes 0.99 to 1.02 times as long as without the guard, and 1.7 to 2.1
-// times with Strict.
+// crash can be lost undetected. If a sync takes over 50 ms, the window is two syncs: the
+// write of the mark that is in progress, and the next one.
+//
+// There is no such window with [Strict], nor for terms and votes, which reach the mark
+// before they are acknowledged. The mark is updated durably before any truncation, so it
+// never expects more than the log holds. Its own file keeps it from blocking the store's
+// writes. In BenchmarkGuardedAppend of package storage, the median append takes 0.99 to
+// 1.02 times as long as without the guard, and 1.7 to 2.1 times with Strict.
 //
 // The file holds two checksummed records, written alternately. If the newer one is
 // damaged, as after a crash during a write, the older one is used, and the mark may lag

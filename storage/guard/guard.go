@@ -14,7 +14,7 @@ type Mode string
 
 const (
 	// On enables everything. The high-water mark is written in the background, at most
-	// 100 ms behind the appends.
+	// 100 ms behind the appends, or two syncs if a sync takes over 50 ms.
 	On Mode = "on"
 
 	// Strict writes the mark with each append, before it is acknowledged. That

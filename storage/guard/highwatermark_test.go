@@ -126,6 +126,20 @@ func TestMarkIsNeverBehindTheWindow(t *testing.T) {
 	}
 }
 
+// On a slow disk, an append that just misses a write of the mark waits for that one and the next.
+func TestMarkLagsByTwoSlowSyncs(t *testing.T) {
+	f := &clockedFile{takes: 300 * time.Millisecond}
+	inBubble(t, f, false, func(t *testing.T, w *highWaterMark) {
+		raise(t, w, 1)
+		time.Sleep(maxLag + time.Millisecond)
+		raise(t, w, 2)
+		time.Sleep(2 * f.takes)
+		if durable, _ := f.seen(); durable != 2 {
+			t.Errorf("got a mark of %d two syncs after 2 was acknowledged", durable)
+		}
+	})
+}
+
 // Appends with pauses between them share a sync of the mark, too.
 func TestSparseAppendsShareASync(t *testing.T) {
 	f := &clockedFile{}
