@@ -131,21 +131,24 @@ func (v Verdict) Summary() string {
 		return "passes all checks that Raft relies on"
 	}
 	var said []string
+	causes, broken := v.Causes(), v.count(true, Broken)
+	if broken > 0 {
+		// The simplest rule comes first. Its cause usually breaks others too, and the checks after a crash.
+		said = append(said, fmt.Sprintf("breaks %d of %d rules that Raft relies on, beginning with %q", broken, v.count(true, Broken, Kept), v.firstBroken().Says))
+		causes = slices.DeleteFunc(causes, func(c Cause) bool { return c.Kind == causeOther })
+	}
 	const named = 3
-	for i, c := range v.Causes() {
+	for i, c := range causes {
 		if i == named {
 			said = append(said, "has less frequent faults too")
 			break
 		}
 		said = append(said, c.String())
 	}
-	if lost := v.loses(); len(lost) > 0 && len(said) == 0 { // results of an earlier release
+	if lost := v.loses(); len(lost) > 0 && len(v.Causes()) == 0 { // results of an earlier release
 		said = append(said, "loses data or fails to open after "+strings.Join(lost, ", "))
 	}
-	if n := v.count(true, Broken); n > 0 {
-		// The simplest rule comes first, and its cause usually breaks the others too.
-		said = append(said, fmt.Sprintf("breaks %d of %d rules that Raft relies on, beginning with %q", n, v.count(true, Broken, Kept), v.firstBroken().Says))
-	} else {
+	if broken == 0 {
 		said = append(said, "passes all other checks that Raft relies on")
 	}
 	return strings.Join(said, "; ")

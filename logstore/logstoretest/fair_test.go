@@ -16,6 +16,19 @@ import (
 	"github.com/forkbikash/keyval/logstore/internal/kit"
 )
 
+func TestSummaryBlamesTheRuleBeforeTheCrash(t *testing.T) {
+	v := Verdict{Crashes: []CrashResult{{Part: "cuts", Checks: 1, Failures: 1, Causes: []Cause{{Kind: causeOther, Failures: 1}}}}}
+	for _, r := range Rules() {
+		v.Rules = append(v.Rules, RuleResult{Rule: r.Name, Outcome: Kept})
+		if r.Name == "extensions" {
+			v.Rules[len(v.Rules)-1].Outcome = Broken
+		}
+	}
+	if got := v.Summary(); !strings.Contains(got, "Extensions") || strings.Contains(got, "crash") {
+		t.Errorf("Summary() = %q, want the rule about Extensions and no crash", got)
+	}
+}
+
 // Raft sends a snapshot only if a compacted entry is exactly raft.ErrLogNotFound.
 func TestCompactedEntryWithAnotherError(t *testing.T) {
 	open := twist(func(t *twisted) {
