@@ -140,7 +140,7 @@ func announce(setups []setup) {
 // estimate returns about how long it takes to measure s for a duration, or else for a number of
 // writes.
 func (s setup) estimate(d time.Duration, writes int) time.Duration {
-	const startAndStop = 400 * ms
+	const startAndStop = 900 * ms
 	commit := s.network.toQuorum(s.nodes) + ms
 	if d > 0 {
 		writes = minWrites

@@ -119,7 +119,7 @@ func (rs results) cell(l limit) string {
 		l.sync, l.sharedSync = 0, 0
 	}
 	mark := " "
-	if sharingDominates(p50, medianOf(rs, func(r result) float64 { return r.busy }), l) {
+	if sharingDominates(p50, rs[0].clients, medianOf(rs, func(r result) float64 { return r.busy }), l) {
 		mark = markShared
 	}
 	return fmt.Sprintf("%s / %4s %s", millis(p50), millis(p99), mark)
@@ -127,9 +127,10 @@ func (rs results) cell(l limit) string {
 
 // sharingDominates reports whether a commit takes over twice its limit while the nodes compete for
 // the machine: they keep half of the CPUs busy, or the one disk accounts for half of the excess.
-func sharingDominates(p50 time.Duration, busy float64, l limit) bool {
+// With one client a quarter of the CPUs is enough, because all nodes then work at the same moment.
+func sharingDominates(p50 time.Duration, clients int, busy float64, l limit) bool {
 	excess := p50 - l.total()
-	return excess > l.total() && (busy >= 0.5 || l.sharedSync-l.sync >= excess/2)
+	return excess > l.total() && (busy >= 0.5 || clients == 1 && busy >= 0.25 || l.sharedSync-l.sync >= excess/2)
 }
 
 // notes returns the sentences that explain table.
