@@ -13,7 +13,7 @@ import (
 )
 
 // A chart has one line for each value of the name part series. Its points are the values
-// of the part x or, if x is empty, the latency percentiles.
+// of the part x.
 type chart struct {
 	name, from, title string
 	selection
@@ -28,21 +28,6 @@ var charts = []chart{
 	{
 		name: "peers", from: "peers.txt", title: "Durable writes a second, three nodes",
 		selection: selection{"Peers", "op=write nodes=3"}, series: "peer", x: "clients", xLabel: "clients",
-		unit: "writes/s", yLabel: "writes a second",
-	},
-	{
-		name: "latency", from: "clusters.txt", title: "How long commits take, by log store: three nodes, 64 clients",
-		selection: selection{"Commit", "transport=tcp nodes=3 clients=64"}, series: "store", xLabel: "percentile",
-		yLabel: "milliseconds", scale: 1e-3,
-	},
-	{
-		name: "stores", from: "clusters.txt", title: "Commits a second, by log store: three nodes",
-		selection: selection{"Commit", "transport=tcp nodes=3"}, series: "store", x: "clients", xLabel: "clients",
-		unit: "writes/s", yLabel: "writes a second",
-	},
-	{
-		name: "nodes", from: "clusters.txt", title: "Commits a second with three and with five nodes, log store wal",
-		selection: selection{"Commit", "transport=tcp store=wal"}, series: "nodes", x: "clients", xLabel: "clients",
 		unit: "writes/s", yLabel: "writes a second",
 	},
 	{
@@ -62,21 +47,7 @@ var charts = []chart{
 	},
 }
 
-// percentiles lists the known points of a distribution. One operation in oneIn takes
-// longer.
-var percentiles = []struct {
-	unit, label string
-	oneIn       float64
-}{{"p50-µs", "50 %", 2}, {"p99-µs", "99 %", 100}, {"p999-µs", "99.9 %", 1000}}
-
 func (c chart) points(f *results, s selection) (points plotter.XYs) {
-	if c.x == "" {
-		for _, p := range percentiles {
-			if y, ok := f.median(s, p.unit); ok {
-				points = append(points, plotter.XY{X: p.oneIn, Y: y})
-			}
-		}
-	}
 	for _, value := range f.values(s, c.x) {
 		x, err := strconv.ParseFloat(value, 64)
 		y, ok := f.median(selection{s.what, s.parts + " " + c.x + "=" + value}, c.unit)
@@ -122,11 +93,6 @@ func (c chart) draw(f *results, to string) error {
 	if len(ticks) == 0 {
 		fmt.Printf("%s has no results for the chart %s: leaving it unchanged\n", c.from, c.name)
 		return nil
-	}
-	if c.x == "" {
-		for _, at := range percentiles {
-			ticks[at.oneIn] = at.label
-		}
 	}
 	var marks plot.ConstantTicks
 	for _, at := range slices.Sorted(maps.Keys(ticks)) {

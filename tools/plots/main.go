@@ -1,6 +1,6 @@
 // Command plots draws charts of benchmark results and generates the tables in
-// docs/performance.md and docs/bench/results.md. It reads the result files in docs/bench
-// and writes the charts there.
+// README.md, docs/performance.md and docs/bench/results.md. It reads the result files in
+// docs/bench and writes the charts there.
 package main
 
 import (
@@ -62,6 +62,22 @@ func run(docs string) error {
 			summary[name+" about"], summary[name+" throughput"] = about, throughput(f.tables["case"])
 		}
 	}
-	errs = append(errs, fill(filepath.Join(docs, "performance.md"), summary), fill(filepath.Join(dir, "results.md"), details))
+	errs = append(errs, fill(filepath.Join(docs, "performance.md"), summary), fill(filepath.Join(dir, "results.md"), details), publishCommit(docs))
 	return errors.Join(errs...)
+}
+
+// publishCommit writes the chart and the tables of the commit benchmark.
+func publishCommit(docs string) error {
+	f, err := read(filepath.Join(docs, "bench", "commit.txt"))
+	if err != nil {
+		return err
+	}
+	t, err := readCommitTable(f.tables["network"])
+	if err != nil {
+		return err
+	}
+	return errors.Join(
+		t.draw(filepath.Join(docs, "bench", "commit.svg")),
+		fill(filepath.Join(docs, "performance.md"), map[string]string{"commit.txt": f.about() + "\n\n" + t.text(false)}),
+		fill(filepath.Join(docs, "..", "README.md"), map[string]string{"commit.txt": t.text(true)}))
 }

@@ -19,17 +19,7 @@ type column struct{ head, parts, unit string }
 
 var grids = []grid{
 	{
-		name: "stores", from: "clusters.txt", selection: selection{"Commit", "transport=tcp nodes=3"}, rows: "store",
-		columns: []column{
-			{"p50 µs, 1 client", "clients=1", "p50-µs"},
-			{"writes/s, 64 clients", "clients=64", "writes/s"},
-			{"p99 µs, 64 clients", "clients=64", "p99-µs"},
-			{"writes/s, 256 clients", "clients=256", "writes/s"},
-			{"CPU µs a write", "clients=256", "CPU-µs/write"},
-		},
-	},
-	{
-		name: "transports", from: "clusters.txt", selection: selection{"Commit", "store=wal nodes=3"}, rows: "transport",
+		name: "transports", from: "clusters.txt", selection: selection{what: "Transports"}, rows: "transport",
 		columns: []column{
 			{"p50 µs, 1 client", "clients=1", "p50-µs"},
 			{"writes/s, 256 clients", "clients=256", "writes/s"},

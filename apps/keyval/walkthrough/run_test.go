@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"go/build"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -85,6 +86,8 @@ func (s *session) run(c command) error {
 		return s.copy(c)
 	case verb == "make":
 		return s.checkMake(rest)
+	case verb == "cd" && strings.HasSuffix(rest, runBenchmarks):
+		return s.checkBenchmarks(strings.TrimSuffix(rest, runBenchmarks))
 	case strings.HasPrefix(c.text, "go install "):
 		return s.install(c)
 	case verb == "rm", verb == "printf", verb == "sh", strings.HasPrefix(c.text, "go run ./apps/keyval"):
@@ -297,6 +300,23 @@ func (s *session) copy(c command) error {
 		return fmt.Errorf("%w: %s", err, out)
 	}
 	return nil
+}
+
+const runBenchmarks = " && go test -bench ."
+
+// checkBenchmarks checks that dir has benchmarks without a build tag. They take minutes, so it does
+// not run them; examples/custom-backend runs a part.
+func (s *session) checkBenchmarks(dir string) error {
+	pkg, err := build.ImportDir(filepath.Join(s.root, dir), 0)
+	if err != nil {
+		return err
+	}
+	for _, name := range pkg.TestGoFiles {
+		if strings.Contains(read(s.t, filepath.Join(dir, name)), "\nfunc Benchmark") {
+			return nil
+		}
+	}
+	return fmt.Errorf("%s has no benchmarks", dir)
 }
 
 // checkMake sees that a target is there and, for the tests, that it runs those
