@@ -4,9 +4,9 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.1.0
-	github.com/forkbikash/keyval/client v0.1.0
+	github.com/forkbikash/keyval/client v0.0.0-20261226121125-d6dd182e0e6c
 	github.com/forkbikash/keyval/core v0.1.0
-	github.com/forkbikash/keyval/rafttransport v0.1.0
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226121125-d6dd182e0e6c
 	github.com/forkbikash/keyval/storage v0.1.0
 	github.com/forkbikash/keyval/transport v0.1.0
 	github.com/hashicorp/raft v1.7.3
@@ -22,7 +22,7 @@ require (
 	filippo.io/age v1.3.2 // indirect
 	filippo.io/hpke v0.4.0 // indirect
 	github.com/coder/websocket v1.8.16 // indirect
-	github.com/forkbikash/keyval/logstore v0.1.0 // indirect
+	github.com/forkbikash/keyval/logstore v0.0.0-20261226121125-d6dd182e0e6c // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/golang/protobuf v1.5.4 // indirect

@@ -5,9 +5,9 @@ go 1.26.0
 require (
 	filippo.io/age v1.3.2
 	github.com/cespare/xxhash/v2 v2.3.0
-	github.com/forkbikash/keyval/client v0.1.0
+	github.com/forkbikash/keyval/client v0.0.0-20261226121125-d6dd182e0e6c
 	github.com/forkbikash/keyval/core v0.1.0
-	github.com/forkbikash/keyval/rafttransport v0.1.0
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226121125-d6dd182e0e6c
 	github.com/forkbikash/keyval/storage v0.1.0
 	github.com/forkbikash/keyval/transport v0.1.0
 	github.com/gofrs/flock v0.13.2
@@ -32,7 +32,7 @@ require (
 
 require (
 	filippo.io/hpke v0.4.0 // indirect
-	github.com/forkbikash/keyval/logstore v0.1.0 // indirect
+	github.com/forkbikash/keyval/logstore v0.0.0-20261226121125-d6dd182e0e6c // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/golang/protobuf v1.5.4 // indirect
