@@ -43,8 +43,8 @@ require (
 	github.com/forkbikash/keyval/client v0.0.0-20261226121125-d6dd182e0e6c // indirect
 	github.com/forkbikash/keyval/core v0.1.0 // indirect
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226121125-d6dd182e0e6c // indirect
-	github.com/forkbikash/keyval/storage v0.1.0 // indirect
-	github.com/forkbikash/keyval/transport v0.1.0 // indirect
+	github.com/forkbikash/keyval/storage v0.0.0-20261226121126-673eabe9a04c // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20261226121126-673eabe9a04c // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
