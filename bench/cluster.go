@@ -192,21 +192,27 @@ func (c *cluster) stored() (all stored) {
 	return all
 }
 
-// close stops the cluster. It leaves the parts behind that a hung store blocks.
+// close stops the cluster. After a node has failed, it reports no errors, and leaves behind the
+// parts that a hung store blocks.
 func (c *cluster) close() error {
-	var errs []error
-	for _, f := range slices.Backward(c.closers) {
-		done := make(chan error, 1)
-		go func() { done <- f() }()
+	errs := make([]error, len(c.closers))
+	for i, f := range slices.Backward(c.closers) {
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			errs[i] = f()
+		}()
 		select {
-		case err := <-done:
-			errs = append(errs, err)
+		case <-done:
 		case <-c.healthy.Done():
 			select {
 			case <-done:
 			case <-time.After(time.Second):
 			}
 		}
+	}
+	if c.healthy.Err() != nil {
+		return nil
 	}
 	return errors.Join(errs...)
 }
