@@ -3,6 +3,7 @@ package logstoretest
 import (
 	"errors"
 	"math"
+	"sync"
 
 	"github.com/hashicorp/raft"
 )
@@ -87,8 +88,11 @@ var wrongDeletes = map[string]wrong{
 		return s.DeleteRange(low, high)
 	}),
 	"prefix-unreadable": twist(func(t *twisted) { // as raft-wal does within a segment
+		var mu sync.Mutex
 		cut := make(map[uint64]raft.Log)
 		t.deleteRange = func(low, high uint64) error {
+			mu.Lock()
+			defer mu.Unlock()
 			first, last := t.ends()
 			for i := first; low <= first && high < last && i <= high; i++ {
 				var l raft.Log
@@ -99,6 +103,8 @@ var wrongDeletes = map[string]wrong{
 			return t.session.DeleteRange(low, high)
 		}
 		t.getLog = func(i uint64, l *raft.Log) error {
+			mu.Lock()
+			defer mu.Unlock()
 			if old, ok := cut[i]; ok {
 				*l = old
 				return nil

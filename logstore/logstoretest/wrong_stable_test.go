@@ -3,6 +3,7 @@ package logstoretest
 import (
 	"bytes"
 	"math"
+	"sync"
 
 	"github.com/hashicorp/raft"
 )
@@ -122,14 +123,19 @@ var wrongStables = map[string]wrong{
 		return err
 	}),
 	"entry-not-kept": twist(func(t *twisted) {
+		var mu sync.Mutex
 		kept := make(map[uint64][]byte)
 		t.storeLogs = func(logs []*raft.Log) error {
+			mu.Lock()
+			defer mu.Unlock()
 			for _, l := range logs {
 				kept[l.Index] = l.Data
 			}
 			return t.session.StoreLogs(logs)
 		}
 		t.getLog = func(i uint64, l *raft.Log) error {
+			mu.Lock()
+			defer mu.Unlock()
 			err := t.session.GetLog(i, l)
 			if data, ok := kept[i]; ok && err == nil {
 				l.Data = bytes.Clone(data)
@@ -155,8 +161,11 @@ var wrongStables = map[string]wrong{
 		}
 	}),
 	"entry-not-lent": twist(func(t *twisted) {
+		var mu sync.Mutex
 		cache := make(map[uint64]raft.Log)
 		t.getLog = func(i uint64, l *raft.Log) error {
+			mu.Lock()
+			defer mu.Unlock()
 			if err := t.session.GetLog(i, l); err != nil {
 				return err
 			}
@@ -168,12 +177,17 @@ var wrongStables = map[string]wrong{
 		}
 	}),
 	"value-not-kept": twist(func(t *twisted) {
+		var mu sync.Mutex
 		kept := make(map[string][]byte)
 		t.set = func(key, value []byte) error {
+			mu.Lock()
+			defer mu.Unlock()
 			kept[string(key)] = value
 			return t.session.Set(key, value)
 		}
 		t.get = func(key []byte) ([]byte, error) {
+			mu.Lock()
+			defer mu.Unlock()
 			if value, ok := kept[string(key)]; ok {
 				return bytes.Clone(value), nil
 			}
@@ -181,12 +195,17 @@ var wrongStables = map[string]wrong{
 		}
 	}),
 	"value-not-lent": twist(func(t *twisted) {
+		var mu sync.Mutex
 		cache := make(map[string][]byte)
 		t.set = func(key, value []byte) error {
+			mu.Lock()
+			defer mu.Unlock()
 			delete(cache, string(key))
 			return t.session.Set(key, value)
 		}
 		t.get = func(key []byte) ([]byte, error) {
+			mu.Lock()
+			defer mu.Unlock()
 			if value, ok := cache[string(key)]; ok {
 				return value, nil
 			}
