@@ -22,7 +22,7 @@ require (
 	filippo.io/age v1.3.2 // indirect
 	filippo.io/hpke v0.4.0 // indirect
 	github.com/coder/websocket v1.8.16 // indirect
-	github.com/forkbikash/keyval/logstore v0.0.0-20261226121125-d6dd182e0e6c // indirect
+	github.com/forkbikash/keyval/logstore v0.0.0-20261226131138-aa5fbabf77b2 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/golang/protobuf v1.5.4 // indirect
