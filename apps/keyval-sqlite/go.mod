@@ -4,8 +4,8 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226121128-dd43b43c8bb1
-	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261226121126-673eabe9a04c
-	github.com/forkbikash/keyval/storage v0.0.0-20261226121126-673eabe9a04c
+	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261226131139-2185dbdf9b0a
+	github.com/forkbikash/keyval/storage v0.0.0-20261226131139-2185dbdf9b0a
 )
 
 require (
