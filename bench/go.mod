@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/bench
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226121128-dd43b43c8bb1
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226131140-768f31eabe63
 	github.com/forkbikash/keyval/client v0.0.0-20261226121125-d6dd182e0e6c
 	github.com/forkbikash/keyval/core v0.0.0-20261226121127-eca2d4224333
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226121125-d6dd182e0e6c
