@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226131140-768f31eabe63
-	github.com/forkbikash/keyval/bench v0.0.0-20261226123845-ebe85bfec0c8
+	github.com/forkbikash/keyval/bench v0.0.0-20261226131141-a8942a692fd8
 	github.com/forkbikash/keyval/storage v0.0.0-20261226131139-2185dbdf9b0a
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
