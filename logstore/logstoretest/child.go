@@ -66,6 +66,7 @@ const (
 	crashAcks     crashEvent = "acknowledges"
 	crashFails    crashEvent = "fails"
 	crashAccepted crashEvent = "accepts after an error"
+	crashOpened   crashEvent = "has opened"
 	crashRecovers crashEvent = "has recovered and was written to"
 	crashDone     crashEvent = "done"
 )
@@ -106,7 +107,7 @@ func crashChild(open logstore.Opener) {
 		case o.Damaged:
 			report.Said, err = crashInspect(open, o)
 		case o.Check:
-			err = crashCheck(open, o, func(has string) { p.sendReport(crashReport{Event: crashRecovers, Has: has}) })
+			err = crashCheck(open, o, func(n crashReport) { p.sendReport(n) })
 		default:
 			crashRun(open, o, p)
 		}

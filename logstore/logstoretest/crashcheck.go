@@ -16,14 +16,15 @@ const (
 	failedToAppend = "failed to append after the crash"
 )
 
-// crashCheck opens and checks the store that a crash left. After writing to it, it calls
-// recovered with the resulting state.
-func crashCheck(open logstore.Opener, o crashOrder, recovered func(string)) error {
+// crashCheck opens and checks the store that a crash left. It reports when the store has opened,
+// and its state after more writes.
+func crashCheck(open logstore.Opener, o crashOrder, report func(crashReport)) error {
 	before, after, _ := crashStates(o.Seed, o.Acked, o.Begun)
 	s, err := open(o.Dir, logstore.Options{})
 	if err != nil {
 		return fmt.Errorf("%s: %w", failedToOpen, err)
 	}
+	report(crashReport{Event: crashOpened})
 	got, err := readCrashState(s)
 	if err == nil {
 		err = got.legal(before, after, o.Promises&AtomicVote != 0)
@@ -34,7 +35,7 @@ func crashCheck(open logstore.Opener, o crashOrder, recovered func(string)) erro
 	if err != nil {
 		return errors.Join(err, s.Close())
 	}
-	recovered(got.String())
+	report(crashReport{Event: crashRecovers, Has: got.String()})
 	if err := s.Close(); err != nil {
 		return fmt.Errorf("close: %w", err)
 	}

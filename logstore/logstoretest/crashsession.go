@@ -168,14 +168,19 @@ func (c crashTrial) run(s *crashSession, spare crashfs.Keep) (failed *crashfs.Im
 // store's state after the follow-up writes.
 func (c crashTrial) check(s *crashSession, keep crashfs.Keep, recovered func(*crashfs.Disk, string)) error {
 	disk := c.image.Disk(keep)
+	opening := c.order.Want == "" // a comparison sends no report when the store has opened
 	report, err := s.order(disk, c.order, func(n crashReport) bool {
+		opening = false
 		if n.Event == crashRecovers && recovered != nil {
 			recovered(disk, n.Has)
 		}
 		return false
 	})
-	if err == nil && report.Err != "" {
-		err = errors.New(report.Err)
+	switch {
+	case opening && errors.Is(err, errCrashDeath):
+		return fmt.Errorf("%s: %w", failedToOpen, err)
+	case err == nil && report.Err != "":
+		return errors.New(report.Err)
 	}
 	return err
 }

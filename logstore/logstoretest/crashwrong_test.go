@@ -91,6 +91,17 @@ func TestCrashCauses(t *testing.T) {
 	}
 }
 
+// A store that panics while it opens has failed to open. That is no loss of data.
+func TestCrashCauseOfPanic(t *testing.T) {
+	k := startCrash(t, openDiary(panicsIfTorn))
+	k.cutCount, k.seed = 5, 1
+	failures := k.tornWrites()
+	got := causesOf(failures)
+	if len(got) != 1 || got[0].Kind != causeOpen {
+		t.Errorf("got causes %#v, want only %q", got, causeOpen)
+	}
+}
+
 // crashMistake is what is wrong with a diary.
 type crashMistake string
 
@@ -102,6 +113,7 @@ const (
 	deletesInPieces   crashMistake = "deletes the tail from its lower end, one entry at a time"
 	keepsItsTail      crashMistake = "leaves a torn record where it is and writes behind it"
 	opensOnlyWhole    crashMistake = "does not open when a record is torn"
+	panicsIfTorn      crashMistake = "panics when a record is torn"
 	ignoresErrors     crashMistake = "ignores that a sync failed"
 	triesAgain        crashMistake = "syncs again when a sync failed"
 	goesOn            crashMistake = "writes on after an error"
@@ -188,6 +200,8 @@ func (d *diary) readAll() error {
 		return nil
 	case d.mistake == opensOnlyWhole:
 		return errors.New("a record is torn")
+	case d.mistake == panicsIfTorn:
+		panic("a record is torn")
 	case d.mistake == keepsItsTail:
 		d.end += int64(len(all))
 		return nil
