@@ -21,8 +21,10 @@ const (
 	// hung after twice as many.
 	slowTicks = 4
 
-	// During a Scrub, only one tick in scrubFactor counts.
+	// During a Scrub, a call may take scrubFactor times as long, but no more than maxScrub unless
+	// the timeout itself is longer.
 	scrubFactor = 60
+	maxScrub    = 15 * time.Minute
 )
 
 // Detector tracks the calls in progress on a store. It is safe for concurrent use.
@@ -160,7 +162,8 @@ func (d *Detector) age() *Error {
 	hungTicks := int(limit / d.interval)
 	if d.scrubs > 0 {
 		d.scrubTicks++
-		counts, limit = d.scrubTicks%scrubFactor == 0, scrubFactor*limit
+		factor := min(max(maxScrub/limit, 1), scrubFactor) // only one tick in so many counts
+		counts, limit = d.scrubTicks%int(factor) == 0, factor*limit
 	}
 	for i := range d.calls {
 		c := &d.calls[i]

@@ -29,8 +29,8 @@
 // at least eight for the timeout. Open and Close are not timed: the node cannot be leader
 // yet during Open, and the caller of Close sets its own deadline.
 //
-// While the store's Scrub runs, calls may take 60 times as long, because they wait for it
-// on a healthy disk.
+// While the store's Scrub runs, calls may take up to 60 times as long, because they wait for
+// it on a healthy disk. That never extends the limit beyond 15 minutes.
 //
 // A hung call is not abandoned. That would take a goroutine per call, and leave the engine
 // reading entries that Raft may have released.

@@ -385,3 +385,23 @@ func TestWaitingForScrubIsNoStall(t *testing.T) {
 		})
 	}
 }
+
+func TestScrubExtendsTheTimeoutTo15Minutes(t *testing.T) {
+	for timeout, want := range map[time.Duration]time.Duration{
+		5 * time.Second: 5 * time.Minute, 5 * time.Minute: 15 * time.Minute, time.Hour: time.Hour,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began, failed := time.Now(), make(chan time.Duration, 1)
+			s, _ := stall.WrapWith(slowScrubber{memstore.New(), 100 * timeout, make(chan struct{})}, stall.Options{
+				Timeout: timeout, SlowAfter: 2500 * time.Millisecond, OnFail: func(error) { failed <- time.Since(began) },
+			})
+			var scrubbing sync.WaitGroup
+			scrubbing.Go(func() { _ = s.(storage.Scrubber).Scrub() })
+			_ = s.StoreLog(&raft.Log{Index: 1})
+			scrubbing.Wait()
+			if got := <-failed; (got - want).Abs() > want/8 {
+				t.Errorf("with a timeout of %v, the store failed after %v, want %v", timeout, got, want)
+			}
+		})
+	}
+}
