@@ -194,8 +194,8 @@ type Cluster struct {
 	// HTTPS reports whether the members serve HTTPS. It is false if a proxy terminates TLS for
 	// them.
 	HTTPS bool `json:"https,omitempty"`
-	// Warnings name the members that the leader has not heard from for a long time, with
-	// remedies.
+	// Warnings name the members that are behind, or that the leader has not heard from for a long
+	// time, with remedies.
 	Warnings []string `json:"warnings,omitempty"`
 }
 

@@ -145,6 +145,9 @@ func (h *Handler) cluster(r *http.Request) api.Cluster {
 			ID: m.ID, RaftAddr: m.RaftAddr, HTTPAddr: m.HTTPAddr,
 			Role: string(m.Role), Joining: m.Joining, Drained: m.Drained, LogStore: m.LogStore, Transport: m.Transport,
 		}
+		if m.Behind != "" {
+			resp.Warnings = append(resp.Warnings, m.ID+" is "+m.Behind)
+		}
 		if m.Incarnation != 0 {
 			member.Incarnation = formatHex(m.Incarnation)
 		}

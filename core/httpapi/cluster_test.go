@@ -270,6 +270,15 @@ func TestSilentMembers(t *testing.T) {
 	}
 }
 
+func TestClusterWarnsOfAMemberThatIsBehind(t *testing.T) {
+	n := newFake("n1")
+	n.members = []node.Member{{Peer: node.Peer{ID: "n1"}}, {Peer: node.Peer{ID: "n2"}, Behind: "behind by 1MiB"}}
+	c := clusterOf(t, call(New(n, Options{}), "GET", "/cluster", "").Body.String())
+	if want := []string{"n2 is behind by 1MiB"}; !slices.Equal(c.Warnings, want) {
+		t.Errorf("got the warnings %q, want %q", c.Warnings, want)
+	}
+}
+
 // Any node forwards member changes to the leader.
 func TestChangeMembers(t *testing.T) {
 	for _, mode := range []Forward{Proxy, Redirect, Reject} {

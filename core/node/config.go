@@ -84,7 +84,8 @@ type Config struct {
 	// error postpones the step, so that a purge does not fill the disks of all members at once. It may
 	// be nil.
 	CheckSpace func(bytes uint64) error
-	// CheckLogSpace replaces CheckSpace for a step that writes to the Store's disk. It may be nil.
+	// CheckLogSpace replaces CheckSpace for a step that writes to the Store's disk. An error also
+	// keeps a leader from retaining its log for a member that is behind. It may be nil.
 	CheckLogSpace func(bytes uint64) error
 
 	// OnStored is called on the leader when a member has stored the log up to index: for the leader

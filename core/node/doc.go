@@ -91,6 +91,13 @@
 // a leader whose disk is much slower than theirs. Until its disk has recovered, it campaigns like a
 // drained voter, and other leaders avoid it as a successor.
 //
+// # Members that are behind
+//
+// A leader keeps its log for every member that responds, from the end of the member's log or of the
+// snapshot that it is receiving. A member that was already behind may be silent for a minute. The
+// budget, the size of a snapshot plus the log between two snapshots, suffices whenever the member's
+// link is faster than the writes. A purge overrides it, and a new leader knows nothing of it.
+//
 // # Divergence
 //
 // A node records its state's checksum at every 64th index, and compares it with the other members'

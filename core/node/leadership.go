@@ -78,6 +78,7 @@ func (n *Node) lead(ctx context.Context) {
 	duties.Go(func() { n.broadcastCommits(ctx, term) })
 	duties.Go(func() { n.yieldLeadership(ctx) })
 	duties.Go(func() { n.watchSilence(ctx) })
+	duties.Go(func() { n.watchCatchUps(ctx) })
 	n.joins.start(ctx)
 	defer n.joins.end()
 	n.reconcile(ctx)

@@ -33,6 +33,7 @@ type Node struct {
 	compared  comparisons
 	requests  requests
 	yielded   yielded
+	catchUps  catchUps
 
 	elections elections
 	witness   witness
@@ -141,7 +142,9 @@ func (n *Node) newRaft(leadership chan<- bool) *raftguard.Raft {
 				b.noteQuorum()
 			}
 		},
-		Yields: n.yields,
+		Yields:    n.yields,
+		Positions: n.positions,
+		HasSpace:  func(bytes uint64) bool { return n.checkLogSpace(bytes) == nil },
 		StateBytes: func() uint64 {
 			state := n.state()
 			return state.Size() + state.HistorySize()

@@ -166,6 +166,13 @@ func (n *Node) checkSpace(bytes uint64) error {
 	return n.cfg.CheckSpace(bytes)
 }
 
+func (n *Node) checkLogSpace(bytes uint64) error {
+	if n.cfg.CheckLogSpace == nil {
+		return n.checkSpace(bytes)
+	}
+	return n.cfg.CheckLogSpace(bytes)
+}
+
 // snapshotIfItFits takes a snapshot, unless that may fill the disk.
 func (n *Node) snapshotIfItFits() error {
 	if n.cfg.CheckSpace != nil {
@@ -272,11 +279,7 @@ func (n *Node) scrubLog() error {
 	if err != nil {
 		return err
 	}
-	check := n.checkSpace
-	if n.cfg.CheckLogSpace != nil {
-		check = n.cfg.CheckLogSpace
-	}
-	if err := check(2 * size); err != nil { // pebble may write an entry twice before it frees the old copies
+	if err := n.checkLogSpace(2 * size); err != nil { // pebble may write an entry twice before it frees the old copies
 		return err
 	}
 	if err := store.Scrub(); err != nil {

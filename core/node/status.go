@@ -100,6 +100,10 @@ type Member struct {
 	RoundTrip time.Duration
 	// Unanswered is how many of this node's requests to it failed, since the node started.
 	Unanswered uint64
+	// Behind describes a member that responds but has lagged for several seconds: by how much, at what
+	// rate it receives data, and when it will have caught up or why it will not. It starts with
+	// "behind by", and any advice follows a colon. Empty otherwise, or when this node does not lead.
+	Behind string
 }
 
 // Cluster is a node's view of the membership.
@@ -253,6 +257,7 @@ func (n *Node) Cluster() Cluster {
 		if leads {
 			last := n.contacts.last(s.ID)
 			m.LastContact, m.LastIndex, m.RoundTrip = last.sent, last.lastIndex, stats.roundTrip
+			m.Behind = n.catchUps.of(c.Term, s.ID).report
 			if m.ID == n.cfg.ID {
 				m.LastContact, m.LastIndex = time.Now(), n.raft.LastIndex()
 			}

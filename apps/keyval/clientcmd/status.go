@@ -121,12 +121,14 @@ func (s *session) status(ctx context.Context, asked []string, members []api.Memb
 	return nil
 }
 
-// warnForLeader prints the warnings about other members that only the leader has, unless the leader
-// is among answers and they were printed already.
+// silenceWarning is part of the leader's warning about a silent member.
+const silenceWarning = " has not answered for "
+
+// warnForLeader prints the warnings about other members that only the leader has. If the leader is
+// among answers, those about silent members were printed already.
 func (s *session) warnForLeader(ctx context.Context, answers []api.Status) error {
 	leads := func(a api.Status) bool { return a.Leader != nil && a.Leader.ID == a.Node.ID }
-	follows := func(a api.Status) bool { return a.Leader != nil && !leads(a) }
-	if s.format != formatTable || slices.ContainsFunc(answers, leads) || !slices.ContainsFunc(answers, follows) {
+	if s.format != formatTable || !slices.ContainsFunc(answers, func(a api.Status) bool { return a.Leader != nil }) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
@@ -136,6 +138,9 @@ func (s *session) warnForLeader(ctx context.Context, answers []api.Status) error
 		return nil //nolint:nilerr // the user did not ask for the leader, which may be down
 	}
 	for _, w := range c.Warnings {
+		if strings.Contains(w, silenceWarning) && slices.ContainsFunc(answers, leads) {
+			continue
+		}
 		if err := s.line(w); err != nil {
 			return err
 		}
@@ -186,7 +191,7 @@ func (s *session) statusTable(answers []api.Status, errs []error, members []api.
 			continue
 		}
 		for _, w := range a.Usage.Warnings {
-			if !strings.Contains(w, " has not answered for ") { // otherwise it names another member
+			if !strings.Contains(w, silenceWarning) { // otherwise it names another member
 				w = a.Node.ID + ": " + w
 			}
 			if err := s.line(w); err != nil {

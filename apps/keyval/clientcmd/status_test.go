@@ -2,6 +2,7 @@ package clientcmd
 
 import (
 	"bufio"
+	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -34,6 +35,34 @@ func TestStatusOfADivergedNode(t *testing.T) {
 	}
 	if err := s.stdout.Flush(); err != nil || !strings.Contains(out.String(), "n2") {
 		t.Errorf("the table is %q, %v", out.String(), err)
+	}
+}
+
+// The leader's warnings about other members are printed once, whichever node is asked.
+func TestStatusPrintsTheLeadersWarnings(t *testing.T) {
+	const silent, behind = "n1 has not answered for 1m0s", "n2 is behind by 1MiB"
+	for id, own := range map[string]string{"n0": `"` + silent + `"`, "n3": ""} {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			w.Header().Set(api.HeaderNode, id)
+			body := `{"node":{"id":"` + id + `"},"leader":{"id":"n0"},"usage":{"warnings":[` + own + `]}}`
+			if r.URL.Path == "/cluster" {
+				body = `{"warnings":["` + silent + `","` + behind + `"]}`
+			}
+			_, _ = io.WriteString(w, body)
+		}))
+		t.Cleanup(node.Close)
+		c, err := client.New([]string{node.URL}, client.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		s := &session{Client: c, format: formatTable, stdout: bufio.NewWriter(&out)}
+		err = errors.Join(s.status(t.Context(), []string{node.URL}, nil), s.stdout.Flush())
+		c.Close()
+		if got := out.String(); err != nil || strings.Count(got, silent) != 1 || strings.Count(got, behind) != 1 {
+			t.Errorf("the status of %s is %q, %v; want each warning once", id, got, err)
+		}
 	}
 }
 

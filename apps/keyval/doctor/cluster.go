@@ -200,11 +200,28 @@ func (x *Examination) judgeDifferences(r *Report) {
 	if values := x.differing(timeout); values != "" {
 		r.add("heartbeats", "", "heartbeat timeouts differ: %s", values)
 	}
-	leader := x.leader()
 	for _, m := range x.Members {
-		if leader == nil || m.Status == nil || m.Status.AppliedIndex+maxLag >= leader.Status.CommitIndex {
+		x.judgeLag(r, m)
+	}
+}
+
+// behindWarning follows a member's ID in the leader's warning about that member's progress.
+const behindWarning = " is behind by "
+
+// judgeLag reports a member that is behind. The leader knows only what the member has stored, not
+// what it has applied.
+func (x *Examination) judgeLag(r *Report, m *Member) {
+	for _, w := range x.Cluster.Warnings {
+		if !strings.HasPrefix(w, m.ID+behindWarning) {
 			continue
 		}
+		r.advise("behind", m.ID, strings.TrimPrefix(w, m.ID+" is "))
+		if !strings.Contains(w, ": ") {
+			r.last().Remedy = "wait for it, and stop no other member until then"
+		}
+		return
+	}
+	if leader := x.leader(); leader != nil && m.Status != nil && m.Status.AppliedIndex+maxLag < leader.Status.CommitIndex {
 		r.add("behind", m.ID, "%d log entries behind the leader", leader.Status.CommitIndex-m.Status.AppliedIndex)
 	}
 }

@@ -110,6 +110,9 @@ func faults() []fault {
 			m.Role, m.Joining, m.Status.UptimeSeconds, m.Readiness = "nonvoter", true, 3600, check("it joins", "member")
 		}, "after 1h0m0s"},
 		{"behind", 3, func(x *Examination) { x.Members[1].Status.AppliedIndex = 10 }, "49990 log entries"},
+		{"behind", 3, func(x *Examination) {
+			x.Cluster.Warnings = []string{"node1 is behind by 8MiB, receives a snapshot at 1MiB/s, and will catch up in about 9s"}
+		}, "in about 9s"},
 		{"two-voters", 2, func(*Examination) {}, "needs both"},
 		{"clock", 3, func(x *Examination) { x.Members[1].clock = clock{true, 4 * time.Second, 5 * time.Second} }, "4s ahead of node0"},
 		{"clock", 3, func(x *Examination) { x.Members[2].clock = clock{true, -5 * time.Second, -4 * time.Second} }, "4s behind node0"},

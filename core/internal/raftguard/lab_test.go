@@ -73,6 +73,7 @@ type setup struct {
 	wire      func(*raft.InmemTransport) raft.Transport
 	config    func(*raft.Config)
 	bytes     int64 // Config.SnapshotBytes
+	positions func() map[raft.ServerID]uint64
 }
 
 // start starts a node in a cluster of voters, of which it knows from its first entry unless
@@ -122,7 +123,7 @@ func (l *lab) tryStart(id string, s setup, voters ...string) (*node, error) {
 	} else {
 		r := New(Config{
 			Raft: c, Address: wire.LocalAddr(), FSM: n.state, Store: s.store, Snapshots: s.snapshots,
-			Transport: wire, Logger: slog.New(slog.DiscardHandler), SnapshotBytes: s.bytes,
+			Transport: wire, Logger: slog.New(slog.DiscardHandler), SnapshotBytes: s.bytes, Positions: s.positions,
 			Verify: func(r io.Reader) error { return new(register).read(r) }, Told: func(uint64, uint64, time.Time) {},
 			Fail: func(err error) { l.Errorf("%s fails: %v", id, err) }, StateBytes: func() uint64 { return 0 }, Yields: func() bool { return false },
 		})

@@ -1,7 +1,10 @@
 package raftguard
 
 import (
+	"cmp"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -47,6 +50,8 @@ type logSize struct {
 	covered uint64 // bytes covered by the newest snapshot
 	due     uint64 // new bytes that make another snapshot due; 0 for no limit
 	overdue chan struct{}
+
+	mean atomic.Uint64 // of the data in entries before the first mark; 0 until it is needed
 }
 
 func (s *logSize) add(logs []*raft.Log) {
@@ -80,11 +85,55 @@ func (s *logSize) pin() {
 	s.pinned = s.applied
 }
 
+// pinnedIndex returns the last entry of the snapshot that began last.
+func (s *logSize) pinnedIndex() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.pinned.index
+}
+
 // restored records that the state was replaced by a snapshot.
 func (s *logSize) restored() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.marks, s.covered = nil, s.applied.bytes
+	s.mean.Store(0)
+}
+
+// forget drops the marks of entries from first to last, if they were deleted from the log's beginning.
+func (s *logSize) forget(first, last uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for first <= s.applied.index && len(s.marks) > 1 && s.marks[1].index <= last {
+		s.marks = s.marks[1:]
+	}
+}
+
+// between estimates the data in the entries after one index and up to another. It counts only those
+// after from and up to to, which the marks cover.
+func (s *logSize) between(after, upTo uint64) (bytes, from, to uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.marks) == 0 {
+		return 0, upTo, upTo
+	}
+	return s.bytesAt(max(after, upTo)) - s.bytesAt(after), s.marks[0].index, s.applied.index
+}
+
+// bytesAt interpolates the total at index between the marks.
+func (s *logSize) bytesAt(index uint64) uint64 {
+	if index >= s.applied.index {
+		return s.applied.bytes
+	}
+	i, exact := slices.BinarySearchFunc(s.marks, index, func(m mark, index uint64) int { return cmp.Compare(m.index, index) })
+	if exact || i == 0 {
+		return s.marks[i].bytes
+	}
+	before, next := s.marks[i-1], s.applied
+	if i < len(s.marks) {
+		next = s.marks[i]
+	}
+	return before.bytes + (next.bytes-before.bytes)*(index-before.index)/(next.index-before.index)
 }
 
 // cover records a snapshot up to index. It returns the entry after which at most maxBytes of log
@@ -96,12 +145,11 @@ func (s *logSize) cover(index, maxBytes uint64) (behind uint64, large bool) {
 		return 0, false // it was sent by the leader
 	}
 	s.covered = s.pinned.bytes
-	for len(s.marks) > 0 && s.covered-min(s.covered, s.marks[0].bytes) > maxBytes {
-		behind, large = s.marks[0].index+1, true
-		s.marks = s.marks[1:]
-	}
-	if large && len(s.marks) > 0 {
-		behind = s.marks[0].index
+	for _, m := range s.marks {
+		if s.covered-min(s.covered, m.bytes) <= maxBytes {
+			return m.index, large
+		}
+		behind, large = m.index+1, true
 	}
 	return behind, large
 }
@@ -128,6 +176,10 @@ func (r *Raft) snapshotBytes() uint64 {
 	if set := r.config.SnapshotBytes; set != 0 {
 		return uint64(max(set, 0))
 	}
+	return r.defaultSnapshotBytes()
+}
+
+func (r *Raft) defaultSnapshotBytes() uint64 {
 	return minSnapshotBytes + r.config.StateBytes()/stateDivisor
 }
 

@@ -49,6 +49,11 @@ type Config struct {
 	StateBytes func() uint64
 	// Yields reports whether this node should leave leadership to others.
 	Yields func() bool
+	// Positions returns, on the leader, the members to keep the log for, each with the entry after
+	// which it needs the log. It may be nil.
+	Positions func() map[raft.ServerID]uint64
+	// HasSpace reports whether the log's disk has room for that many more bytes. It may be nil.
+	HasSpace func(bytes uint64) bool
 
 	Bootstrap     bool  // creates a cluster with this node as its only member
 	LogCache      int   // newest entries held in memory; none below 1
@@ -123,7 +128,7 @@ func (r *Raft) Start(ctx context.Context) error {
 		}
 	}
 	terms := termStore{&r.stored, r.started.Load, c.Fail}
-	r.Raft, err = newRaft(c.Raft, breakable(stateMachine{c.FSM, r}), r.Log, r.guard.StableStore(terms), sizedSnapshots{snaps, r}, r.Transport)
+	r.Raft, err = newRaft(c.Raft, breakable(stateMachine{c.FSM, r}), keptLog{r.Log, r}, r.guard.StableStore(terms), sizedSnapshots{snaps, r}, r.Transport)
 	if refused := r.refused.Load(); refused != nil {
 		if err == nil {
 			_ = Wait(r.Shutdown().Error, stopTimeout) // the restore error matters more

@@ -10,4 +10,5 @@ const (
 	OwnCommand     = "own-command"     // a leader answers once it has applied a command of its term
 	OwnDisk        = "own-disk"        // a leader acknowledges only what is also on its own disk
 	SameState      = "same-state"      // all nodes apply the same entries
+	KeptLog        = "kept-log"        // a leader keeps the log for a member that is catching up
 )

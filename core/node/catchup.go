@@ -1,0 +1,285 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/tick"
+)
+
+const (
+	// A member is behind if it takes longer than behindAfter to store what was committed.
+	behindAfter = 5 * time.Second
+	// rateWindow is the time over which rates are measured. They are reported from behindAfter on.
+	rateWindow = 30 * time.Second
+	// catchUpGrace is how long a member that is behind may be silent before the leader stops
+	// keeping the log for it.
+	catchUpGrace = time.Minute
+	// catchUpReminder is how often a member that stays behind is logged again.
+	catchUpReminder = time.Minute
+)
+
+// catchUps tracks how far the members have come, during one term of leadership.
+type catchUps struct {
+	mu   sync.Mutex
+	term uint64
+	m    map[raft.ServerID]*catchUp
+}
+
+// catchUp is one member's progress.
+type catchUp struct {
+	behind bool
+	goal   uint64    // a commit index that the member has yet to reach
+	goalAt time.Time // when that was the commit index
+
+	snapshot snapshotTransfer // the newest one
+	failures int              // of transfers, since the member fell behind
+	failure  error            // the last of them
+
+	index   uint64   // the last entry that is counted in totals.received
+	commit  uint64   // the last entry that is counted in totals.written
+	totals  totals   // since the member fell behind
+	samples []totals // of the last rateWindow
+
+	began, logged time.Time
+	report        string // see Member.Behind
+}
+
+// snapshotTransfer describes the sending of a snapshot.
+type snapshotTransfer struct {
+	index      uint64 // of the snapshot's last entry; 0 if none was sent
+	size, sent uint64
+	active     bool
+}
+
+// totals are the bytes that a member has received and that clients have written, at some time.
+type totals struct {
+	at                time.Time
+	received, written uint64
+}
+
+// with calls f with the progress of id in term, unless that term is over.
+func (c *catchUps) with(term uint64, id raft.ServerID, f func(*catchUp)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if term < c.term {
+		return
+	}
+	if term > c.term || c.m == nil {
+		c.term, c.m = term, make(map[raft.ServerID]*catchUp)
+	}
+	if c.m[id] == nil {
+		c.m[id] = new(catchUp)
+	}
+	f(c.m[id])
+}
+
+// of returns a copy of the progress of id in term.
+func (c *catchUps) of(term uint64, id raft.ServerID) (p catchUp) {
+	c.with(term, id, func(current *catchUp) { p = *current })
+	return p
+}
+
+// keepOnly forgets the progress of nodes that are no longer members.
+func (c *catchUps) keepOnly(servers []raft.Server) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.m, func(id raft.ServerID, _ *catchUp) bool {
+		return !slices.ContainsFunc(servers, func(s raft.Server) bool { return s.ID == id })
+	})
+}
+
+var errSnapshotRefused = errors.New("the member refused it")
+
+// sendSnapshot records the progress of send, which passes a snapshot's data to id.
+func (c *catchUps) sendSnapshot(id raft.ServerID, args *raft.InstallSnapshotRequest, data io.Reader, send func(io.Reader) (installed bool, err error)) error {
+	c.with(args.Term, id, func(p *catchUp) {
+		p.behind, p.snapshot = true, snapshotTransfer{index: args.LastLogIndex, size: uint64(max(args.Size, 0)), active: true}
+	})
+	installed, err := send(countingReader{data, func(bytes uint64) {
+		c.with(args.Term, id, func(p *catchUp) {
+			p.snapshot.sent += bytes
+			p.totals.received += bytes
+		})
+	}})
+	c.with(args.Term, id, func(p *catchUp) {
+		if p.snapshot.active = false; installed {
+			p.failures, p.failure = 0, nil
+			return
+		}
+		p.snapshot.sent = 0
+		if p.failures, p.failure = p.failures+1, err; err == nil {
+			p.failure = errSnapshotRefused
+		}
+	})
+	return err
+}
+
+type countingReader struct {
+	io.Reader
+	count func(bytes uint64)
+}
+
+func (r countingReader) Read(b []byte) (int, error) {
+	n, err := r.Reader.Read(b)
+	r.count(uint64(max(n, 0)))
+	return n, err
+}
+
+// positions returns, for each member that the leader keeps its log for, the entry after which the
+// member needs it.
+func (n *Node) positions() map[raft.ServerID]uint64 {
+	all := make(map[raft.ServerID]uint64)
+	for _, s := range n.servers() {
+		p, last := n.catchUps.of(n.Term(), s.ID), n.contacts.last(s.ID)
+		silence := time.Since(last.sent)
+		if p.behind && silence < catchUpGrace || silence < n.cfg.Timing.HeartbeatTimeout && !n.silences.has(s.ID) {
+			all[s.ID] = max(last.lastIndex, p.snapshot.index)
+		}
+	}
+	return all
+}
+
+// watchCatchUps measures and logs the progress of members that are behind. ctx ends when leadership
+// is lost.
+func (n *Node) watchCatchUps(ctx context.Context) {
+	for term := n.Term(); tick.Wait(ctx, reconcileInterval); {
+		servers := n.servers()
+		n.catchUps.keepOnly(servers)
+		for _, s := range servers {
+			if s.ID != n.raftID() {
+				n.checkCatchUp(term, s.ID)
+			}
+		}
+	}
+}
+
+// checkCatchUp updates the progress of one member. It reads the log and logs without the lock, for
+// which the transfers of snapshots wait.
+func (n *Node) checkCatchUp(term uint64, id raft.ServerID) {
+	last, commit, now := n.contacts.last(id), n.applied().index, time.Now()
+	var p catchUp
+	caughtUp := false
+	n.catchUps.with(term, id, func(current *catchUp) {
+		caughtUp = current.checkGoal(last, commit, now)
+		if p = *current; caughtUp {
+			*current = catchUp{goal: commit, goalAt: now}
+		}
+	})
+	if caughtUp && !p.logged.IsZero() {
+		n.log.Info("a member has caught up", "member", string(id), "after", now.Sub(p.began).Round(time.Second))
+	}
+	if caughtUp || !p.behind {
+		return
+	}
+	index := max(last.lastIndex, p.snapshot.index)
+	if len(p.samples) == 0 {
+		p.began, p.index, p.commit = now, index, commit
+	}
+	received := n.raft.LogBytes(max(p.index, p.snapshot.index), index)
+	written, left := n.raft.LogBytes(p.commit, commit), n.raft.LogBytes(index, commit)
+	disk, _ := n.raft.DiskOf(id)
+	cause := ""
+	if slowest := max(disk.Pending, disk.Typical); slowest >= slowWrite {
+		cause = fmt.Sprintf(", and a write to its disk takes %v", slowest.Round(time.Millisecond))
+	}
+	var report string
+	var stuck bool
+	n.catchUps.with(term, id, func(current *catchUp) {
+		current.began, current.index, current.commit, current.report = p.began, index, commit, ""
+		if now.Sub(last.sent) >= 2*behindAfter { // its silence is reported instead
+			current.samples, current.failures = nil, 0
+			return
+		}
+		current.sample(now, received, written)
+		current.report, stuck = current.describe(left, cause)
+		if current.report != "" && now.Sub(current.logged) >= catchUpReminder {
+			report, current.logged = current.report, now
+		}
+	})
+	switch {
+	case report != "" && stuck:
+		n.log.Warn("a member is not catching up", "member", string(id), "progress", report)
+	case report != "":
+		n.log.Info("a member is catching up", "member", string(id), "progress", report)
+	}
+}
+
+// checkGoal notes whether the member is behind, and reports whether it has ceased to be. As for a
+// joining node, that is when it takes little time to store what was committed at the start of a round.
+func (p *catchUp) checkGoal(last contact, commit uint64, now time.Time) (caughtUp bool) {
+	if p.goalAt.IsZero() {
+		p.goal, p.goalAt = commit, now
+		return false
+	}
+	late := last.sent.Sub(p.goalAt) >= behindAfter
+	if last.lastIndex < p.goal || p.snapshot.active {
+		p.behind = p.behind || late
+		return false
+	}
+	p.goal, p.goalAt = commit, now
+	return p.behind && (!late || last.lastIndex >= commit)
+}
+
+// sample adds the bytes of log that the member has received, and that clients have written.
+func (p *catchUp) sample(now time.Time, received, written uint64) {
+	p.totals = totals{now, p.totals.received + received, p.totals.written + written}
+	p.samples = append(p.samples, p.totals)
+	for len(p.samples) > 1 && now.Sub(p.samples[1].at) >= rateWindow {
+		p.samples = p.samples[1:]
+	}
+}
+
+// describe returns the text of Member.Behind, and whether the member will not catch up as things
+// stand. logLeft is the size of the entries that it lacks. cause describes its disk, if that is slow.
+func (p *catchUp) describe(logLeft uint64, cause string) (report string, stuck bool) {
+	oldest := p.samples[0]
+	window := p.totals.at.Sub(oldest.at)
+	if window < behindAfter {
+		return "", false
+	}
+	rate := float64(p.totals.received-oldest.received) / window.Seconds()
+	writes := float64(p.totals.written-oldest.written) / window.Seconds()
+	snapshotLeft := p.snapshot.size - min(p.snapshot.sent, p.snapshot.size)
+	left, what := float64(logLeft+snapshotLeft), "the log"
+	if p.snapshot.active {
+		what = "a snapshot"
+	}
+	report = "behind by " + sizeText(left)
+	switch {
+	case p.failures > 1:
+		why := strings.ReplaceAll(p.failure.Error(), ": ", ", ") // a colon begins the advice
+		return fmt.Sprintf("%s, and %d snapshots in a row have failed (%s): check its log, its disk space and its link to the leader", report, p.failures, why), true
+	case p.snapshot.active && snapshotLeft == 0:
+		return report + ", and is receiving the end of a snapshot or installing it", false
+	case rate > writes:
+		eta := time.Duration(min(left/(rate-writes)+1, 1e9)) * time.Second
+		return fmt.Sprintf("%s, receives %s at %s/s, and will catch up in about %v", report, what, sizeText(rate), eta), false
+	case rate == 0 && window < rateWindow: // a large request may be under way
+		return "", false
+	case rate == 0:
+		return fmt.Sprintf("%s, and has stored nothing for at least %v%s: check its log, its disk and its link to the leader", report, rateWindow, cause), true
+	}
+	return fmt.Sprintf("%s, and will not catch up, because it receives %s at %s/s while clients write %s/s%s: give it a faster link or disk, or write less",
+		report, what, sizeText(rate), sizeText(writes), cause), true
+}
+
+// sizeText formats a number of bytes.
+func sizeText(bytes float64) string {
+	unit := "B"
+	for _, larger := range [...]string{"KiB", "MiB", "GiB"} {
+		if bytes >= 1024 {
+			bytes, unit = bytes/1024, larger
+		}
+	}
+	return strings.TrimSuffix(fmt.Sprintf("%.1f", bytes), ".0") + unit
+}

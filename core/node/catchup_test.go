@@ -1,0 +1,221 @@
+//go:build long
+
+package node
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"io"
+	"regexp"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/command"
+)
+
+// thinLink limits the rate of entries and snapshots to n2.
+type thinLink struct {
+	heartbeatLink
+	*thinness
+}
+
+type thinness struct {
+	rate      atomic.Int64 // bytes per second; 0 for no limit
+	down      atomic.Bool
+	rejects   atomic.Bool // snapshots fail
+	snapshots atomic.Int64
+}
+
+func (l *thinness) pass(size int) {
+	if rate := l.rate.Load(); rate > 0 {
+		time.Sleep(time.Duration(size) * time.Second / time.Duration(rate))
+	}
+}
+
+func (l thinLink) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if id == "n2" && l.down.Load() {
+		return errors.New("no route")
+	}
+	for _, e := range args.Entries {
+		if id == "n2" {
+			l.pass(len(e.Data))
+		}
+	}
+	return l.heartbeatLink.AppendEntries(id, target, args, resp)
+}
+
+func (l thinLink) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	if l.down.Load() || l.rejects.Load() {
+		return errors.New("write: no space left on device")
+	}
+	l.snapshots.Add(1)
+	var all []byte
+	for chunk := make([]byte, 4096); ; {
+		n, err := data.Read(chunk)
+		all = append(all, chunk[:n]...)
+		if l.pass(n); err != nil {
+			break
+		}
+	}
+	return l.heartbeatLink.InstallSnapshot(id, target, args, resp, bytes.NewReader(all))
+}
+
+// thinCluster is a cluster that takes a snapshot every few seconds, and whose member n2 is behind a thinLink.
+type thinCluster struct {
+	*network
+	*thinness
+	leader, slow *testNode
+}
+
+func newThinCluster(net *network, with func(*Config)) thinCluster {
+	c := thinCluster{network: net, thinness: new(thinness)}
+	var inner func(raft.LoopbackTransport) raft.Transport
+	nodes := net.clusterOnDisks(3, with, func(cfg *Config) {
+		cfg.Timing.SnapshotInterval, cfg.Timing.SnapshotThreshold, cfg.Timing.TrailingLogs = 2*time.Second, 5, 10
+		if inner == nil {
+			inner = net.wrap
+			net.wrap = func(l raft.LoopbackTransport) raft.Transport { return thinLink{inner(l).(heartbeatLink), c.thinness} }
+		}
+	})
+	c.leader, c.slow = nodes[0], nodes[2]
+	return c
+}
+
+// miss makes the member miss 1 MiB of keys, so that it needs a snapshot, and return at the given rate.
+func (c thinCluster) miss(rate int64) {
+	c.down.Store(true)
+	time.Sleep(2 * time.Second)
+	for range 32 {
+		c.put(c.leader, rand.Text(), randomValue(32<<10))
+	}
+	time.Sleep(5 * time.Second)
+	c.rate.Store(rate)
+	c.down.Store(false)
+}
+
+func randomValue(size int) string {
+	value := make([]byte, size)
+	_, _ = rand.Read(value) // which never fails
+	return string(value)
+}
+
+// write writes 10 KiB per second until stop is called.
+func (c thinCluster) write() (stop func()) {
+	stopWrites := c.repeat(200*time.Millisecond, func(ctx context.Context) {
+		_, _ = c.leader.Propose(ctx, command.Write(command.Put([]byte("k"), []byte(randomValue(2<<10)))))
+	})
+	return func() {
+		stopWrites()
+		c.rate.Store(0)
+		time.Sleep(time.Minute) // for the request on the link
+	}
+}
+
+func (c thinCluster) report() string { return c.leader.Cluster().Members[2].Behind }
+
+func (c thinCluster) awaitReport(pattern string) []string {
+	c.t.Helper()
+	re := regexp.MustCompile(pattern)
+	c.await("a report like "+pattern, func() bool { return re.MatchString(c.report()) })
+	return re.FindStringSubmatch(c.report())
+}
+
+func (c thinCluster) caughtUp() bool { return c.slow.applied().index+2 >= c.leader.applied().index }
+
+func TestOneSnapshotIsEnough(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		c := newThinCluster(net, func(*Config) {})
+		c.miss(30 << 10)
+		defer c.write()()
+		time.Sleep(15 * time.Second)
+		found := c.awaitReport(`^behind by \S+KiB, receives a snapshot at (?:29|30)\S*KiB/s, and will catch up in about (\S+)$`)
+		eta, err := time.ParseDuration(found[1])
+		if err != nil {
+			t.Fatal(err)
+		}
+		began := time.Now()
+		c.awaitReport("receives the log at")
+		c.await("n2 to catch up", c.caughtUp)
+		if took := time.Since(began); (took - eta).Abs() > eta/4 {
+			t.Errorf("it took %v, and %v were announced", took, eta)
+		}
+		if got := c.snapshots.Load(); got != 1 {
+			t.Errorf("got %d snapshots, want 1", got)
+		}
+		time.Sleep(10 * time.Second)
+		first, _ := c.leader.cfg.Store.FirstIndex()
+		if kept := c.leader.raft.LastIndex() - first; kept > 50 || c.report() != "" {
+			t.Errorf("afterwards the log has %d entries, and the report is %q", kept, c.report())
+		}
+	})
+}
+
+// A member that falls behind while it responds needs no snapshot, even if it is briefly unreachable.
+func TestLogIsKeptForASlowMember(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		c := newThinCluster(net, func(*Config) {})
+		c.rate.Store(5 << 10)
+		defer c.write()()
+		c.awaitReport(`will not catch up, because it receives the log at \S+/s while clients write 10\S*KiB/s: give it`)
+		c.down.Store(true)
+		time.Sleep(30 * time.Second)
+		if got := c.report(); got != "" {
+			t.Errorf("a silent member is reported as %q", got)
+		}
+		c.down.Store(false)
+		c.rate.Store(50 << 10)
+		c.await("n2 to catch up", c.caughtUp)
+		if got := c.snapshots.Load(); got != 0 {
+			t.Errorf("got %d snapshots, want none", got)
+		}
+	})
+}
+
+func TestLogIsNotKept(t *testing.T) {
+	for name, test := range map[string]struct {
+		config func(*Config)
+		then   func(thinCluster)
+	}{
+		"after a purge": {func(*Config) {}, func(c thinCluster) { c.awaitPurged(c.leader, c.purge("gone")) }},
+		"for a member that stays silent": {func(*Config) {}, func(c thinCluster) {
+			c.down.Store(true)
+			time.Sleep(catchUpGrace)
+		}},
+		"on a full disk": {func(c *Config) { c.CheckLogSpace = spaceFor(new(atomic.Uint64)) }, func(thinCluster) {}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, net *network) {
+				c := newThinCluster(net, test.config)
+				c.miss(4 << 10)
+				defer c.write()()
+				c.awaitReport("a snapshot")
+				needed := c.leader.positions()["n2"]
+				test.then(c)
+				time.Sleep(10 * time.Second)
+				if first, _ := c.leader.cfg.Store.FirstIndex(); needed == 0 || first <= needed {
+					t.Errorf("the log begins at %d, want after %d", first, needed)
+				}
+			})
+		})
+	}
+}
+
+func TestReportNamesTheCause(t *testing.T) {
+	for want, harm := range map[string]func(thinCluster){
+		`has stored nothing for at least 30s, and a write to its disk takes`:   func(c thinCluster) { setSync(time.Hour, c.slow) },
+		`snapshots in a row have failed \(write, no space left on device\): c`: func(c thinCluster) { c.rejects.Store(true); c.miss(0) },
+	} {
+		bubble(t, func(_ *testing.T, net *network) {
+			c := newThinCluster(net, func(*Config) {})
+			harm(c)
+			defer c.write()()
+			defer setSync(0, c.slow)
+			c.awaitReport(want)
+		})
+	}
+}
