@@ -18,11 +18,13 @@ import (
 //   - Heartbeats reach the handler given to SetHeartbeatHandler without queuing behind
 //     other requests. A heartbeat is an AppendEntries with a term and a leader but no
 //     previous entry, no entries and no commit index.
-//   - A request to an unresponsive peer fails within a minute. A snapshot may take
-//     longer, in proportion to its size.
+//   - A request to an unresponsive peer fails within a minute, but not while it is still
+//     arriving over a thin link. Once a snapshot has arrived, its response may take longer,
+//     in proportion to its size.
 //   - A pipeline delivers in order. It blocks the sender when too many requests are in
-//     flight, but never because responses are not being read. A transport without
-//     pipelines returns exactly [raft.ErrPipelineReplicationNotSupported].
+//     flight, but never because responses are not being read. It allows more of them to a
+//     distant peer. A transport without pipelines returns exactly
+//     [raft.ErrPipelineReplicationNotSupported].
 //   - InstallSnapshot consumes no more of the reader than the request's size, and
 //     does not touch it after it has returned.
 //   - Requests and responses share no memory between sender and receiver.

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"net"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -16,11 +16,12 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/keepalive"
-	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/forkbikash/keyval/transport/grpctransport/raftpb"
+	"github.com/forkbikash/keyval/transport/internal/flow"
+	"github.com/forkbikash/keyval/transport/internal/heartbeat"
 	"github.com/forkbikash/keyval/transport/internal/identity"
 )
 
@@ -51,6 +52,10 @@ type remote struct {
 	// Two connections, so that heartbeats and votes never wait behind entries and
 	// snapshots that fill the socket's buffer on a slow link.
 	urgent, bulk connection
+
+	path        flow.Path
+	reports     atomic.Bool // the peer's last response offered to report parts
+	noTransfers atomic.Bool // SnapshotService is out of reach: a proxy may know only RaftService
 }
 
 // connection is a gRPC connection, which reconnects on demand.
@@ -238,6 +243,10 @@ func (n *network) AppendEntries(id raft.ServerID, target raft.ServerAddress, arg
 	if err != nil {
 		return err
 	}
+	if p.inParts(args) {
+		return p.appendLarge(args, resp)
+	}
+	began := time.Now()
 	ctx, cancel := context.WithTimeout(p.ctx, n.settings.timeout)
 	defer cancel()
 	client := p.urgent
@@ -252,59 +261,32 @@ func (n *network) AppendEntries(id raft.ServerID, target raft.ServerAddress, arg
 		return p.explain(err)
 	}
 	_ = stream.CloseSend() // it never fails
-	if err := stream.RecvMsg(resp); err != nil {
+	m := reply{response: resp}
+	if err := stream.RecvMsg(&m); err != nil {
 		return p.explain(err)
+	}
+	if p.reports.Store(m.reports); heartbeat.Is(args) {
+		p.path.NoteHeartbeat(time.Since(began))
 	}
 	_, _ = stream.Recv() // read to the end, or gRPC would reset the stream
 	return nil
 }
 
-// chunk is the number of snapshot bytes per message.
-const chunk = 128 << 10
+// inParts reports whether r should be sent in parts.
+func (p *remote) inParts(r *raft.AppendEntriesRequest) bool {
+	return p.reports.Load() && maxRequestSize(r) >= flow.Large
+}
 
-// InstallSnapshot implements raft.Transport. It reads exactly args.Size bytes of data,
-// and never reads after it has returned.
-func (n *network) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	p, err := n.remote(id, target)
+// appendLarge sends one request in a pipeline of its own, which handles parts and reports.
+func (p *remote) appendLarge(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	pipe, err := p.owner.newPipeline(p)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(p.ctx, snapshotLimit(n.settings.timeout, args.Size))
-	defer cancel()
-	stream, err := p.bulk.InstallSnapshot(ctx)
+	defer pipe.Close() //nolint:errcheck // it never fails
+	f, err := pipe.AppendEntries(args, resp)
 	if err != nil {
-		return p.explain(err)
+		return err
 	}
-	err = stream.Send(snapshotToWire(args))
-	for left := args.Size; err == nil && left > 0; {
-		buf := mem.DefaultBufferPool().Get(int(min(left, chunk)))
-		got, failed := io.ReadFull(data, *buf)
-		if left -= int64(got); failed != nil {
-			if errors.Is(failed, io.EOF) || errors.Is(failed, io.ErrUnexpectedEOF) {
-				return fmt.Errorf("the snapshot ends %d bytes early: %w", left, io.ErrUnexpectedEOF)
-			}
-			return failed
-		}
-		err = stream.SendMsg(&part{data: buf})
-	}
-	// io.EOF means that the response arrived before everything was sent.
-	if err != nil && !errors.Is(err, io.EOF) {
-		return p.explain(err)
-	}
-	m, err := stream.CloseAndRecv()
-	if err != nil {
-		return p.explain(err)
-	}
-	*resp = installedFromWire(m)
-	return nil
-}
-
-// snapshotLimit returns the same snapshot timeout as Raft's own transport. The peer has
-// to write, read and restore the snapshot before it responds.
-func snapshotLimit(timeout time.Duration, size int64) time.Duration {
-	times := max(1, size/raft.DefaultTimeoutScale)
-	if int64(timeout) > math.MaxInt64/times {
-		return math.MaxInt64
-	}
-	return timeout * time.Duration(times)
+	return f.Error()
 }

@@ -37,10 +37,10 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 // Unmarshal implements encoding.CodecV2. The result shares no memory with data.
 func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	switch v := v.(type) {
-	case *raft.AppendEntriesRequest:
-		return readRequest(data.Materialize(), v)
-	case *raft.AppendEntriesResponse:
-		return readResponse(data.Materialize(), v)
+	case *incoming:
+		return v.unmarshal(data.Materialize())
+	case *reply:
+		return v.unmarshal(data.Materialize())
 	case *part:
 		return v.unmarshal(data)
 	}
@@ -59,13 +59,38 @@ func buffer(size int, fill func([]byte) []byte) mem.BufferSlice {
 	return mem.BufferSlice{mem.NewBuffer(b, pool)}
 }
 
-// part is a snapshot message after the first. It has only the data field.
+// incoming is an AppendEntriesRequest message: a request, or the size of one that follows in parts.
+type incoming struct {
+	request raft.AppendEntriesRequest
+	size    uint64
+}
+
+func (m *incoming) unmarshal(b []byte) error {
+	if num, _, _ := protowire.ConsumeTag(b); num != 8 {
+		return readRequest(b, &m.request)
+	}
+	return fields(b, func(num protowire.Number, n uint64, _ []byte) error {
+		if num == 8 {
+			m.size = n
+		}
+		return nil
+	})
+}
+
+// reply is an AppendEntriesResponse message: a response, or the report of a part.
+type reply struct {
+	response *raft.AppendEntriesResponse
+	reports  bool
+	received int64
+}
+
+// part is a message that has only the data field, of a snapshot or of a large request.
 type part struct {
 	data   *[]byte    // outgoing data; taken from and returned to gRPC's pool
 	reader mem.Reader // incoming data
 }
 
-const partField = 11 // InstallSnapshotRequest.data
+const partField = 11 // data, in each of the three requests that have it
 
 func (p *part) marshal() mem.BufferSlice {
 	head := protowire.AppendTag(nil, partField, protowire.BytesType)
@@ -84,7 +109,7 @@ func (p *part) unmarshal(data mem.BufferSlice) error {
 		return errMalformed
 	}
 	if tag != protowire.EncodeTag(partField, protowire.BytesType) || size != uint64(p.reader.Remaining()) {
-		return fmt.Errorf("a message of %d bytes is not a valid snapshot chunk", data.Len())
+		return fmt.Errorf("a message of %d bytes is not a valid part of a snapshot or request", data.Len())
 	}
 	return nil
 }
@@ -198,11 +223,13 @@ func appendResponse(b []byte, r *raft.AppendEntriesResponse) []byte {
 	b = appendNumber(b, 2, r.Term)
 	b = appendNumber(b, 3, r.LastLog)
 	b = appendNumber(b, 4, protowire.EncodeBool(r.Success))
-	return appendNumber(b, 5, protowire.EncodeBool(r.NoRetryBackoff))
+	b = appendNumber(b, 5, protowire.EncodeBool(r.NoRetryBackoff))
+	return appendNumber(b, 6, protowire.EncodeBool(true))
 }
 
-func readResponse(b []byte, r *raft.AppendEntriesResponse) error {
-	*r = raft.AppendEntriesResponse{}
+func (m *reply) unmarshal(b []byte) error {
+	r := m.response
+	*r, *m = raft.AppendEntriesResponse{}, reply{response: r}
 	return fields(b, func(num protowire.Number, n uint64, s []byte) error {
 		switch {
 		case num == 1 && s != nil:
@@ -215,6 +242,10 @@ func readResponse(b []byte, r *raft.AppendEntriesResponse) error {
 			r.Success = protowire.DecodeBool(n)
 		case num == 5 && s == nil:
 			r.NoRetryBackoff = protowire.DecodeBool(n)
+		case num == 6 && s == nil:
+			m.reports = protowire.DecodeBool(n)
+		case num == 7 && s == nil:
+			m.received = int64(n)
 		}
 		return nil
 	})

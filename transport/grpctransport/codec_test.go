@@ -73,7 +73,7 @@ func FuzzResponse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var m raftpb.AppendEntriesResponse
 		var got raft.AppendEntriesResponse
-		wantErr, err := proto.Unmarshal(b, &m), readResponse(b, &got)
+		wantErr, err := proto.Unmarshal(b, &m), (&reply{response: &got}).unmarshal(b)
 		if (err != nil) != (wantErr != nil) {
 			t.Fatalf("got error %v, the generated code %v", err, wantErr)
 		}

@@ -10,13 +10,18 @@
 // peer gets two connections: on one, heartbeats would queue behind a snapshot in the
 // socket buffer of a slow link.
 //
+// A peer reports how much of a snapshot or a large request has arrived. The sender keeps only
+// as much in flight as the link carries, so that heartbeats and other members do not wait behind
+// it. An older release reports nothing, and gets one timeout for a whole request.
+//
 // [transport.Config.Arg] accepts these optional, comma-separated settings:
 //
-//	timeout=DUR  how long a peer may take to answer; default 10s
-//	inflight=N   requests in one pipeline before the sender waits; default 2
+//	timeout=DUR  how long a peer may neither answer nor read on; default 10s, and up to
+//	             three times that during a snapshot
+//	inflight=N   requests in one pipeline before the sender waits; by default 2, and up
+//	             to 64 more where the round trip calls for them
 //	message=SIZE the largest request accepted, not counting any snapshot that follows
-//	             it; default 1GiB. Raft sends up to 64 entries per request, and a
-//	             follower that rejects such a request cannot catch up.
+//	             it; default 1GiB. A follower that rejects a request cannot catch up.
 //
 // All nodes of a cluster should use the same options, although nothing breaks while they
 // differ.

@@ -150,7 +150,7 @@ func (n *network) run(loop func()) error {
 // settings are the parsed options of transport.Config.Arg.
 type settings struct {
 	timeout  time.Duration
-	inflight int
+	inflight int // 0 follows the round trip
 	message  int64
 }
 
@@ -158,7 +158,7 @@ const usage = "timeout=DURATION (such as 10s), inflight=N (1 to 1024; 1 turns pi
 
 // parse uses the same defaults as package tcp, for the same reasons.
 func parse(arg string) (settings, error) {
-	s := settings{timeout: 10 * time.Second, inflight: raft.DefaultMaxRPCsInFlight, message: 1 << 30}
+	s := settings{timeout: 10 * time.Second, message: 1 << 30}
 	err := options.Parse(arg, usage, map[string]options.Set{
 		"timeout":  options.Duration(&s.timeout),
 		"inflight": options.Int(&s.inflight, 1, 1024),

@@ -1,14 +1,17 @@
 package grpctransport
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/hashicorp/raft"
+	"google.golang.org/grpc/mem"
 
 	"github.com/forkbikash/keyval/transport/grpctransport/raftpb"
+	"github.com/forkbikash/keyval/transport/internal/flow"
 )
 
 // maxUnread is how many unread responses a pipeline buffers. Raft stops reading at the
@@ -24,7 +27,9 @@ type pipeline struct {
 	stream    raftpb.RaftService_AppendEntriesClient
 	ctx       context.Context
 	end       context.CancelCauseFunc
-	sent      chan *future // in flight, excluding the one read is waiting for
+	window    *flow.Window
+	meter     *flow.Meter
+	sent      chan *future // in flight, excluding the one read is waiting for; never full
 	answers   chan raft.AppendFuture
 	over      chan struct{} // closed when read has ended, after ctx
 	lateTimer *time.Timer   // ends the pipeline if the peer takes too long
@@ -39,9 +44,15 @@ func (n *network) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddr
 	if err != nil {
 		return nil, err
 	}
+	return n.newPipeline(peer)
+}
+
+func (n *network) newPipeline(peer *remote) (_ raft.AppendPipeline, err error) {
 	p := &pipeline{
 		peer:    peer,
-		sent:    make(chan *future, n.settings.inflight-1),
+		window:  flow.NewWindow(&peer.path, n.settings.inflight),
+		meter:   flow.NewMeter(&peer.path),
+		sent:    make(chan *future, maxUnread),
 		answers: make(chan raft.AppendFuture, maxUnread),
 		over:    make(chan struct{}),
 	}
@@ -62,16 +73,36 @@ func (n *network) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddr
 // AppendEntries implements raft.AppendPipeline. It blocks while the maximum number of
 // requests is in flight. It is not safe for concurrent use.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	f := &future{pipeline: p, start: time.Now(), req: args, resp: resp, done: make(chan struct{})}
-	select {
-	case p.sent <- f:
-	case <-p.ctx.Done():
+	if !p.window.Acquire(p.ctx.Done()) || p.ctx.Err() != nil {
 		return nil, context.Cause(p.ctx)
 	}
-	if p.stream.SendMsg(args) != nil {
-		return nil, f.Error() // read has the actual error
+	f := &future{pipeline: p, start: time.Now(), req: args, resp: resp, done: make(chan struct{})}
+	if p.send(f) != nil {
+		p.end(f.Error()) // read has the actual error
+		return nil, context.Cause(p.ctx)
+	}
+	if len(args.Entries) > 0 {
+		p.window.Pace(p.ctx.Done())
 	}
 	return f, nil
+}
+
+// send hands f to read, and sends its request.
+func (p *pipeline) send(f *future) error {
+	if !p.peer.inParts(f.req) {
+		p.sent <- f
+		return p.stream.SendMsg(f.req)
+	}
+	pool := mem.DefaultBufferPool()
+	buf := pool.Get(maxRequestSize(f.req))
+	defer pool.Put(buf)
+	b := appendRequest((*buf)[:0], f.req)
+	f.unreported = int64(len(b))
+	p.sent <- f
+	if err := p.stream.Send(&raftpb.AppendEntriesRequest{Size: uint64(len(b))}); err != nil {
+		return err
+	}
+	return sendParts(p.stream, bytes.NewReader(b), int64(len(b)), func(left int64) int { return p.meter.Reserve(left, p.ctx.Done()) })
 }
 
 // Consumer implements raft.AppendPipeline.
@@ -91,11 +122,11 @@ func (p *pipeline) read() {
 		p.lateTimer.Stop()
 		select {
 		case f := <-p.sent:
-			p.lateTimer.Reset(p.peer.owner.settings.timeout)
-			if err := p.stream.RecvMsg(f.resp); err != nil {
-				p.end(p.peer.explain(err))
-				f.err = context.Cause(p.ctx)
+			if err := p.receive(f); err != nil {
+				p.end(err)
+				*f.resp, f.err = raft.AppendEntriesResponse{}, context.Cause(p.ctx)
 			}
+			p.window.Release(f.start, len(f.req.Entries))
 			close(f.done)
 			select {
 			case p.answers <- f:
@@ -108,6 +139,25 @@ func (p *pipeline) read() {
 	}
 }
 
+// receive reads reports until a response arrives. Each of them restarts the timeout.
+func (p *pipeline) receive(f *future) error {
+	for m := (reply{response: f.resp}); ; f.unreported -= m.received {
+		p.lateTimer.Reset(p.peer.owner.settings.timeout)
+		if err := p.stream.RecvMsg(&m); err != nil {
+			return p.peer.explain(err)
+		}
+		if m.received == 0 {
+			if p.peer.reports.Store(m.reports); f.unreported != 0 {
+				return fmt.Errorf("%s responded to a part of a request: it may have been downgraded", p.peer.address)
+			}
+			return nil
+		}
+		if err := p.meter.Received(m.received); err != nil {
+			return fmt.Errorf("%s: %w", p.peer.address, err)
+		}
+	}
+}
+
 // future is a sent request and its response.
 type future struct {
 	pipeline *pipeline
@@ -116,6 +166,8 @@ type future struct {
 	resp     *raft.AppendEntriesResponse
 	done     chan struct{} // closed when err and resp are set
 	err      error
+
+	unreported int64 // bytes, if the request is sent in parts
 }
 
 // Error implements raft.Future. It waits for the response or the end of the pipeline.

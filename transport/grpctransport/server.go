@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"sync"
-	"time"
 
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
@@ -60,7 +58,9 @@ func (n *network) listen(bind string) error {
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingAfter / 2}),
 		grpc.WaitForHandlers(true),
 	)
-	raftpb.RegisterRaftServiceServer(n.server, &service{network: n})
+	s := &service{network: n}
+	raftpb.RegisterRaftServiceServer(n.server, s)
+	raftpb.RegisterSnapshotServiceServer(n.server, s)
 	n.loops.Go(func() { _ = n.server.Serve(n.listener) }) // it ends when the listener is closed
 	return nil
 }
@@ -112,6 +112,7 @@ func introduced(md metadata.MD) (caller identity.Node, want string, err error) {
 // service hands the requests of peers to raft.
 type service struct {
 	raftpb.UnimplementedRaftServiceServer
+	raftpb.UnimplementedSnapshotServiceServer
 	network *network
 }
 
@@ -149,13 +150,18 @@ func newResponseChan() chan raft.RPCResponse { return make(chan raft.RPCResponse
 func (s *service) AppendEntries(stream raftpb.RaftService_AppendEntriesServer) error {
 	answer := newResponseChan()
 	for {
-		req := new(raft.AppendEntriesRequest)
-		if err := stream.RecvMsg(req); errors.Is(err, io.EOF) {
+		m := new(incoming)
+		err := stream.RecvMsg(m)
+		if errors.Is(err, io.EOF) {
 			return nil
-		} else if err != nil {
+		}
+		if err == nil && m.size > 0 {
+			err = s.readLarge(stream, m.size, &m.request)
+		}
+		if err != nil {
 			return err
 		}
-		resp, err := ask[raft.AppendEntriesResponse](stream.Context(), s.network, answer, req, nil)
+		resp, err := ask[raft.AppendEntriesResponse](stream.Context(), s.network, answer, &m.request, nil)
 		if err != nil {
 			return err
 		}
@@ -187,70 +193,4 @@ func (s *service) TimeoutNow(ctx context.Context, m *raftpb.TimeoutNowRequest) (
 		return nil, err
 	}
 	return &raftpb.TimeoutNowResponse{Header: headerToWire(resp.RPCHeader)}, nil
-}
-
-func (s *service) InstallSnapshot(stream raftpb.RaftService_InstallSnapshotServer) error {
-	m, err := stream.Recv()
-	if err != nil {
-		return err
-	}
-	req := snapshotFromWire(m)
-	data := &snapshotReader{stream: stream, left: req.Size, readTimeout: s.network.settings.timeout}
-	from, _ := peer.FromContext(stream.Context())
-	data.lateTimer = time.AfterFunc(data.readTimeout, func() {
-		s.network.listener.refused(from.Addr, identity.Node{}, errors.New("stopped in the middle of a snapshot"))
-		_ = from.AuthInfo.(*inbound).Conn.Close()
-	})
-	data.lateTimer.Stop()
-	defer data.release()
-	resp, err := ask[raft.InstallSnapshotResponse](stream.Context(), s.network, newResponseChan(), req, data)
-	if err != nil {
-		return err
-	}
-	return stream.SendAndClose(installedToWire(resp))
-}
-
-// snapshotReader reads a snapshot from a stream. Raft's main loop blocks on it, so a peer
-// that stalls midway is disconnected.
-type snapshotReader struct {
-	readTimeout time.Duration
-	lateTimer   *time.Timer // disconnects the peer
-
-	mu       sync.Mutex
-	stream   raftpb.RaftService_InstallSnapshotServer
-	part     part
-	left     int64 // not read yet
-	released bool
-}
-
-func (r *snapshotReader) Read(p []byte) (int, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.left <= 0 {
-		return 0, io.EOF
-	}
-	for r.part.reader.Remaining() == 0 {
-		if r.released {
-			return 0, fmt.Errorf("the snapshot is cut off %d bytes early: %w", r.left, io.ErrUnexpectedEOF)
-		}
-		r.lateTimer.Reset(r.readTimeout)
-		err := r.stream.RecvMsg(&r.part)
-		r.lateTimer.Stop()
-		if errors.Is(err, io.EOF) {
-			return 0, fmt.Errorf("the snapshot ends %d bytes early: %w", r.left, io.ErrUnexpectedEOF)
-		} else if err != nil {
-			return 0, err
-		}
-	}
-	n, err := r.part.reader.Read(p[:min(int64(len(p)), r.left)])
-	r.left -= int64(n)
-	return n, err
-}
-
-// release detaches the stream, because Raft may keep reading after the call has ended.
-func (r *snapshotReader) release() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.released = true
-	_ = r.part.reader.Close() // it never fails
 }

@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/transport/internal/flow"
+	"github.com/forkbikash/keyval/transport/internal/heartbeat"
 )
 
 // A peer is a node at an address. Connections are pooled by both, because an address may be an
@@ -22,19 +25,25 @@ type peer struct {
 type link struct {
 	*conn
 	*stream
+	path    *flow.Path
+	metered *meteredWriter // below the stream
 }
 
 // responseBuffer is the size of the buffers that responses are written to and read from.
 const responseBuffer = 4 << 10
 
-func newLink(c *conn) link { return link{c, newStream(c, responseBuffer, bufferSize)} }
+func newLink(c *conn, path *flow.Path) link {
+	w := &meteredWriter{w: c, meter: flow.NewMeter(path)}
+	return link{c, newStream(c, w, responseBuffer, bufferSize), path, w}
+}
 
 func (n *network) dial(to peer) (link, error) {
 	c, err := n.layer.dial(to)
 	if err != nil {
 		return link{}, err
 	}
-	return newLink(c), nil
+	path, _ := n.paths.LoadOrStore(to, new(flow.Path))
+	return newLink(c, path.(*flow.Path)), nil
 }
 
 // acquire returns an idle connection to a peer, or a new one.
@@ -96,10 +105,19 @@ func (n *network) call(to peer, kind byte, request, response any) error {
 	if err != nil {
 		return err
 	}
-	refusal, err := l.exchange(kind, request, response, nil, n.layer.settings.timeout)
+	var refusal error
+	timeout, began := n.layer.settings.timeout, time.Now()
+	if r, ok := request.(*raft.AppendEntriesRequest); ok && l.marks(r) {
+		refusal, err = l.transfer(kind, request, response, nil, func(int64) time.Duration { return timeout })
+	} else {
+		refusal, err = l.exchange(kind, request, response, nil, timeout)
+	}
 	if err != nil {
 		_ = l.Close()
 		return err
+	}
+	if heartbeat.Is(request) {
+		l.path.NoteHeartbeat(time.Since(began))
 	}
 	n.release(to, l)
 	return refusal
@@ -125,17 +143,22 @@ func (n *network) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *
 	return n.call(peer{id, target}, timeoutNow, args, resp)
 }
 
-// InstallSnapshot implements raft.Transport. It sends exactly args.Size bytes of data, and allows
-// one timeout for each [raft.DefaultTimeoutScale] of them. The connection is not reused, because
-// the peer may respond without having read them all.
+// InstallSnapshot implements raft.Transport. It sends exactly args.Size bytes of data. The
+// connection is not reused, because the peer may respond without having read them all.
 func (n *network) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	l, err := n.acquire(peer{id, target})
 	if err != nil {
 		return err
 	}
 	defer l.Close() //nolint:errcheck // the exchange is complete
-	timeout := n.layer.settings.timeout * time.Duration(max(1, args.Size/raft.DefaultTimeoutScale))
-	refusal, err := l.exchange(installSnapshot, args, resp, &exactReader{data, args.Size}, timeout)
+	var refusal error
+	data = &exactReader{data, args.Size}
+	timeout := flow.SnapshotTimeout(n.layer.settings.timeout, args.Size)
+	if l.reports {
+		refusal, err = l.transfer(installSnapshot, args, resp, data, timeout)
+	} else {
+		refusal, err = l.exchange(installSnapshot, args, resp, data, timeout(args.Size))
+	}
 	if err != nil {
 		return err
 	}

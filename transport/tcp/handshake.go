@@ -39,6 +39,7 @@ const (
 	version = 2
 
 	offerNotices = "notices"
+	offerReports = "reports"
 
 	prefixLen = len(magic) + 1
 
@@ -210,7 +211,7 @@ func receive(c io.ReadWriter, self identity.Node, http string) (identity.Node, e
 	}
 	reply := frame{verdict, self, ""}
 	if verdict == kindAccepted {
-		reply.want = offerNotices
+		reply.want = offerNotices + " " + offerReports
 	}
 	if _, werr := c.Write(reply.encode()); werr != nil && err == nil {
 		return hello.from, werr

@@ -189,7 +189,8 @@ func (l *layer) answer(c *conn) (identity.Node, error) {
 		l.warnings.Refused(c.raw.RemoteAddr(), peer.ID, err)
 		c.raw.Close()
 	})
-	c.Conn = &incoming{Conn: c.Conn, requests: requests{limit: l.settings.message}, readTimeout: l.settings.timeout}
+	c.reporter = &reporter{w: c.Conn}
+	c.Conn = &incoming{Conn: c.Conn, requests: requests{limit: l.settings.message}, readTimeout: l.settings.timeout, reporter: c.reporter}
 	if err := l.introduced(c); err != nil {
 		return peer, err
 	}
@@ -301,7 +302,10 @@ type conn struct {
 	// retired means that no new request may start on this dialed connection.
 	retired atomic.Bool
 
+	reporter *reporter // of an accepted connection
+
 	notices    bool // the peer accepts notices
+	reports    bool // the peer reports its progress
 	encrypted  bool
 	introduced bool // guarded by the layer's mu; once set, the fields above are fixed
 }
@@ -367,6 +371,7 @@ func (l *layer) dialHandshake(c *conn, want, address string, deadline time.Time)
 		return err
 	}
 	c.notices = slices.Contains(strings.Fields(offers), offerNotices)
+	c.reports = slices.Contains(strings.Fields(offers), offerReports)
 	// The peer sends only answers here. The next request dials again, and the handshake decides.
 	c.recheck.Start(l.checker, certificate(c), func(error) { c.retired.Store(true) })
 	c.Conn = &outgoing{Conn: c.Conn}

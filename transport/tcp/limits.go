@@ -16,6 +16,7 @@ type incoming struct {
 	requests    requests
 	readTimeout time.Duration
 	timed       bool
+	reporter    *reporter
 }
 
 // Read waits indefinitely for a request to start, but applies a deadline to the rest,
@@ -34,6 +35,10 @@ func (c *incoming) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if bad := c.requests.follow(p[:n]); bad != nil {
 		return 0, fmt.Errorf("%s %w", c.RemoteAddr(), bad)
+	}
+	if c.requests.marked > 0 {
+		c.reporter.note(c.requests.marked)
+		c.requests.marked = 0
 	}
 	return n, err
 }
@@ -66,7 +71,8 @@ func (c *outgoing) Read(p []byte) (int, error) {
 // allocates for it, even before the data arrives. requests bounds each request, so that a
 // misbehaving member cannot exhaust memory.
 type requests struct {
-	limit int64 // maximum size of a request, excluding any snapshot
+	limit  int64 // maximum size of a request, excluding any snapshot
+	marked int64 // counts the bytes of requests that ask for reports
 
 	size   int64 // bytes of the current request so far; 0 between requests
 	kind   byte
@@ -111,6 +117,7 @@ func (r *requests) follow(p []byte) error {
 		case r.size == 0 && r.stream > 0:
 			n = int(min(r.stream, int64(len(p))))
 			r.stream -= int64(n)
+			r.count(n)
 			p = p[n:]
 			continue
 		case r.size == 0:
@@ -133,6 +140,7 @@ func (r *requests) follow(p []byte) error {
 			}
 		}
 		p = p[n:]
+		r.count(n)
 		if r.size += int64(n); r.size > r.limit {
 			return fmt.Errorf("sent a request of more than %d bytes, the limit set by the message option", r.limit)
 		}
@@ -141,6 +149,12 @@ func (r *requests) follow(p []byte) error {
 		}
 	}
 	return nil
+}
+
+func (r *requests) count(n int) {
+	if r.kind&withReports != 0 {
+		r.marked += int64(n)
+	}
 }
 
 // begin is called with every value.
@@ -160,7 +174,7 @@ func (r *requests) begin(v value) error {
 	}
 	if r.within > 0 {
 		r.within--
-	} else if r.fields--; r.fields%2 == 0 && r.kind == installSnapshot && string(r.text) == sizeField {
+	} else if r.fields--; r.fields%2 == 0 && r.kind&^withReports == installSnapshot && string(r.text) == sizeField {
 		r.stream = max(v.number, 0)
 	}
 	r.text = r.text[:0]

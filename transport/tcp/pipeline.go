@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/transport/internal/flow"
 )
 
 // maxUnread is how many unread responses a pipeline buffers. Raft stops reading at the
@@ -30,7 +31,7 @@ var _ transport.Notifier = (*pipeline)(nil)
 type pipeline struct {
 	owner     *network
 	to        peer
-	slots     chan struct{} // semaphore with one token per request in flight
+	window    *flow.Window
 	answers   chan raft.AppendFuture
 	lateTimer *time.Timer
 
@@ -42,7 +43,7 @@ type pipeline struct {
 	sent      []*future // awaiting a response
 	written   int64     // estimated bytes of all messages
 	confirmed int64     // the part of written that precedes the last response
-	answered  time.Time // time of the last response
+	answered  time.Time // time of the last response or report
 	ended     error
 	done      chan struct{} // closed when ended is set
 }
@@ -77,7 +78,7 @@ func (n *network) pipelineOn(to peer, l link) (raft.AppendPipeline, error) {
 		owner:   n,
 		to:      to,
 		link:    l,
-		slots:   make(chan struct{}, s.inflight),
+		window:  flow.NewWindow(l.path, s.inflight),
 		answers: make(chan raft.AppendFuture, maxUnread),
 		done:    make(chan struct{}),
 	}
@@ -98,9 +99,7 @@ func (n *network) pipelineOn(to peer, l link) (raft.AppendPipeline, error) {
 // AppendEntries implements raft.AppendPipeline. It blocks while the maximum number of
 // requests is in flight. It is not safe for concurrent use.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	select {
-	case p.slots <- struct{}{}:
-	case <-p.done:
+	if !p.window.Acquire(p.done) {
 		return nil, p.ended
 	}
 	if p.current().retired.Load() {
@@ -122,14 +121,24 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	l := p.link
 	p.mu.Unlock()
 
-	p.writing.Lock()
-	defer p.writing.Unlock()
-	if err := l.writeRequest(appendEntries, args, nil); err != nil {
+	if err := p.write(l, args); err != nil {
 		p.end(err)
 		return nil, p.ended
 	}
-	p.through = args.PrevLogEntry + uint64(len(args.Entries))
+	if len(args.Entries) > 0 {
+		p.window.Pace(p.done)
+	}
 	return f, nil
+}
+
+func (p *pipeline) write(l link, args *raft.AppendEntriesRequest) error {
+	p.writing.Lock()
+	defer p.writing.Unlock()
+	p.through = args.PrevLogEntry + uint64(len(args.Entries))
+	if l.marks(args) {
+		return l.writeMarked(appendEntries, args, nil, p.done)
+	}
+	return l.writeRequest(appendEntries, args, nil)
 }
 
 // Notify implements transport.Notifier.
@@ -194,8 +203,8 @@ func (p *pipeline) end(err error) {
 }
 
 // checkTimeout ends the pipeline if a response is overdue. The peer handles requests one at
-// a time, so each timeout starts at the previous response. Checking periodically avoids a
-// timer per request.
+// a time, so each timeout starts at its previous response or report. Checking periodically
+// avoids a timer per request.
 func (p *pipeline) checkTimeout() {
 	timeout := p.owner.layer.settings.timeout
 	p.mu.Lock()
@@ -213,7 +222,7 @@ func (p *pipeline) checkTimeout() {
 func (p *pipeline) read() {
 	l := p.current()
 	for {
-		_, err := l.in.Peek(1)
+		err := l.awaitResponse(p.noteProgress)
 		if now := p.current(); err != nil && now != l {
 			l = now
 			continue
@@ -235,6 +244,12 @@ func (p *pipeline) read() {
 			p.end(errResponsesUnread)
 		}
 	}
+}
+
+func (p *pipeline) noteProgress(int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.answered = time.Now()
 }
 
 var errUnexpectedResponse = errors.New("the peer sent an unexpected response or closed the connection")
@@ -261,8 +276,8 @@ func (p *pipeline) drop() {
 // answer completes f and delivers it to the consumer. It returns false if too many
 // responses are unread.
 func (p *pipeline) answer(f *future) bool {
+	p.window.Release(f.start, len(f.req.Entries))
 	f.done.Done()
-	<-p.slots
 	select {
 	case p.answers <- f:
 		return true
@@ -300,21 +315,10 @@ func (p *pipeline) current() link {
 
 // renew switches to a new connection once all in-flight requests have been answered.
 // Ending the pipeline instead would stall writes for up to two commit timeouts. The
-// caller, which is about to send, already holds one slot.
+// caller, which is about to send, is already counted in the window.
 func (p *pipeline) renew() error {
-	taken := 1
-	defer func() {
-		for range taken - 1 {
-			<-p.slots
-		}
-	}()
-	for taken < cap(p.slots) {
-		select {
-		case p.slots <- struct{}{}:
-			taken++
-		case <-p.done:
-			return p.ended
-		}
+	if !p.window.Drain(p.done) {
+		return p.ended
 	}
 	l, err := p.owner.dial(p.to)
 	if err != nil {

@@ -23,20 +23,21 @@ var errNoticeRefused = errors.New("a notice was refused")
 // serve handles the requests of an accepted connection, one at a time, and then closes it.
 func (n *network) serve(c *conn) {
 	defer c.Close() //nolint:errcheck // nothing is left to send
-	err := n.handleAll(newStream(c, bufferSize, responseBuffer))
+	err := n.handleAll(newStream(c, c, bufferSize, responseBuffer), c.reporter)
 	expected := errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, errNoticeRefused)
 	if !expected && n.layer.ctx.Err() == nil {
 		n.log.Error("failed to serve a peer's request", "peer", c.RemoteAddr().String(), "error", err)
 	}
 }
 
-func (n *network) handleAll(s *stream) error {
+func (n *network) handleAll(s *stream, reports *reporter) error {
 	responses, noticed := make(chan raft.RPCResponse, 1), false
 	for {
 		kind, err := s.in.ReadByte()
 		if err != nil {
 			return err
 		}
+		kind &^= withReports
 		// Waiting for the outcome of a notice only now saves a wakeup.
 		if noticed {
 			if err := n.checkNotice(responses); err != nil {
@@ -57,7 +58,7 @@ func (n *network) handleAll(s *stream) error {
 		}
 		response, err := n.await(responses)
 		if err == nil {
-			err = s.writeResponse(response)
+			err = reports.before(func() error { return s.writeResponse(response) })
 		}
 		if err != nil {
 			return err

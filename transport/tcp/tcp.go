@@ -122,6 +122,7 @@ type network struct {
 	log        *slog.Logger
 	requests   chan raft.RPC
 	heartbeats atomic.Pointer[func(raft.RPC)]
+	paths      sync.Map // a *flow.Path for each peer that was dialed
 
 	close    sync.Once
 	closeErr error
@@ -176,20 +177,17 @@ func (n *network) closeLinks() {
 type settings struct {
 	pool     int
 	timeout  time.Duration
-	inflight int
+	inflight int // 0 follows the round trip
 	message  int64
 }
 
 // defaults returns the values that hashicorp/raft's users commonly run with. Three pooled
 // connections cover what one peer needs at once: a heartbeat, a vote, and the request
 // that follows a pipeline. Ten seconds outlasts a slow disk sync on the peer; heartbeats,
-// not this timeout, detect a dead one. Two requests in flight overlap sending with
-// waiting; more only queue up, and were measured to slow commits under load
-// (hashicorp/raft#541). BenchmarkOptions finds no faster values, although one in flight
-// is as fast when round trips are free. A request has at most 64 entries, and 1 GiB is
-// twice the size of 64 of the largest writes that keyval accepts.
+// not this timeout, detect a dead one. BenchmarkOptions finds no faster values.
+// By default Raft sends 64 entries in a request, and 1 GiB allows 16 MiB for each.
 func defaults() settings {
-	return settings{pool: 3, timeout: 10 * time.Second, inflight: raft.DefaultMaxRPCsInFlight, message: 1 << 30}
+	return settings{pool: 3, timeout: 10 * time.Second, message: 1 << 30}
 }
 
 const usage = "pool=N (1 to 256), timeout=DURATION (such as 10s), inflight=N (1 to 1024; 1 turns pipelining off), message=SIZE (64MiB to 64GiB)"

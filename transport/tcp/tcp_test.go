@@ -80,12 +80,12 @@ func TestOptions(t *testing.T) {
 		want    settings
 		wantErr string
 	}{
-		{arg: "", want: settings{3, 10 * time.Second, 2, 1 << 30}},
-		{arg: "pool=7", want: settings{7, 10 * time.Second, 2, 1 << 30}},
+		{arg: "", want: settings{3, 10 * time.Second, 0, 1 << 30}},
+		{arg: "pool=7", want: settings{7, 10 * time.Second, 0, 1 << 30}},
 		{arg: "timeout=250ms,inflight=1", want: settings{3, 250 * time.Millisecond, 1, 1 << 30}},
 		{arg: "inflight=130,pool=1,timeout=1m", want: settings{1, time.Minute, 130, 1 << 30}},
-		{arg: "message=64MiB", want: settings{3, 10 * time.Second, 2, 64 << 20}},
-		{arg: "message=2GiB", want: settings{3, 10 * time.Second, 2, 2 << 30}},
+		{arg: "message=64MiB", want: settings{3, 10 * time.Second, 0, 64 << 20}},
+		{arg: "message=2GiB", want: settings{3, 10 * time.Second, 0, 2 << 30}},
 		{arg: "message=1MiB", wantErr: `option message: "1MiB" is not a size in that range; want pool=N`},
 		{arg: "message=2147483647GiB", wantErr: "is not a size in that range"},
 		{arg: "message=100000000", wantErr: "is not a size in that range"},

@@ -15,7 +15,7 @@ import (
 
 // After the handshake, the format is that of raft.NetworkTransport, which older releases use. A
 // request is one byte for its kind and a MessagePack map; a snapshot's data follows its request. A
-// response is a string, which is the error or empty, and a map.
+// response is a string, which is the error or empty, and a map. progress.go adds to this format.
 const (
 	appendEntries byte = iota
 	requestVote
@@ -50,8 +50,8 @@ type stream struct {
 	encoder *codec.Encoder
 }
 
-func newStream(c io.ReadWriter, readBuffer, writeBuffer int) *stream {
-	s := &stream{in: bufio.NewReaderSize(c, readBuffer), out: bufio.NewWriterSize(c, writeBuffer)}
+func newStream(r io.Reader, w io.Writer, readBuffer, writeBuffer int) *stream {
+	s := &stream{in: bufio.NewReaderSize(r, readBuffer), out: bufio.NewWriterSize(w, writeBuffer)}
 	s.printer.w = s.out
 	s.decoder, s.encoder = codec.NewDecoder(s.in, msgpackHandle()), codec.NewEncoder(s.out, msgpackHandle())
 	return s

@@ -86,7 +86,7 @@ func packed(message any) []byte {
 func TestCodersMatchMsgpack(t *testing.T) {
 	for _, want := range samples() {
 		var b bytes.Buffer
-		s := newStream(&b, 16, 16)
+		s := newStream(&b, &b, 16, 16)
 		code(&s.printer, want)
 		if err := s.out.Flush(); err != nil || !bytes.Equal(b.Bytes(), packed(want)) {
 			t.Fatalf("printed\n%.300q, %v, want\n%.300q", b.Bytes(), err, packed(want))

@@ -159,8 +159,12 @@ type AppendEntriesRequest struct {
 	PrevLogTerm       uint64                 `protobuf:"varint,5,opt,name=prev_log_term,json=prevLogTerm,proto3" json:"prev_log_term,omitempty"`
 	LeaderCommitIndex uint64                 `protobuf:"varint,6,opt,name=leader_commit_index,json=leaderCommitIndex,proto3" json:"leader_commit_index,omitempty"`
 	Entries           []*Log                 `protobuf:"bytes,7,rep,name=entries,proto3" json:"entries,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// A large request may be sent in parts, to a node that sets AppendEntriesResponse.reports. The
+	// first message has only the size of the encoded request, and the following ones only its data.
+	Size          uint64 `protobuf:"varint,8,opt,name=size,proto3" json:"size,omitempty"`
+	Data          []byte `protobuf:"bytes,11,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AppendEntriesRequest) Reset() {
@@ -238,6 +242,20 @@ func (x *AppendEntriesRequest) GetLeaderCommitIndex() uint64 {
 func (x *AppendEntriesRequest) GetEntries() []*Log {
 	if x != nil {
 		return x.Entries
+	}
+	return nil
+}
+
+func (x *AppendEntriesRequest) GetSize() uint64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *AppendEntriesRequest) GetData() []byte {
+	if x != nil {
+		return x.Data
 	}
 	return nil
 }
@@ -334,8 +352,12 @@ type AppendEntriesResponse struct {
 	LastLog        uint64                 `protobuf:"varint,3,opt,name=last_log,json=lastLog,proto3" json:"last_log,omitempty"`
 	Success        bool                   `protobuf:"varint,4,opt,name=success,proto3" json:"success,omitempty"`
 	NoRetryBackoff bool                   `protobuf:"varint,5,opt,name=no_retry_backoff,json=noRetryBackoff,proto3" json:"no_retry_backoff,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The node accepts requests in parts, and reports them.
+	Reports bool `protobuf:"varint,6,opt,name=reports,proto3" json:"reports,omitempty"`
+	// If this is set, the message is no response, but the report of a part with so many bytes.
+	Received      int64 `protobuf:"varint,7,opt,name=received,proto3" json:"received,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AppendEntriesResponse) Reset() {
@@ -401,6 +423,20 @@ func (x *AppendEntriesResponse) GetNoRetryBackoff() bool {
 		return x.NoRetryBackoff
 	}
 	return false
+}
+
+func (x *AppendEntriesResponse) GetReports() bool {
+	if x != nil {
+		return x.Reports
+	}
+	return false
+}
+
+func (x *AppendEntriesResponse) GetReceived() int64 {
+	if x != nil {
+		return x.Received
+	}
+	return 0
 }
 
 type RequestVoteRequest struct {
@@ -955,6 +991,114 @@ func (x *InstallSnapshotResponse) GetSuccess() bool {
 	return false
 }
 
+type TransferRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the first message.
+	Snapshot *InstallSnapshotRequest `protobuf:"bytes,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// In the following ones.
+	Data          []byte `protobuf:"bytes,11,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TransferRequest) Reset() {
+	*x = TransferRequest{}
+	mi := &file_grpctransport_raftpb_raft_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TransferRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TransferRequest) ProtoMessage() {}
+
+func (x *TransferRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_grpctransport_raftpb_raft_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TransferRequest.ProtoReflect.Descriptor instead.
+func (*TransferRequest) Descriptor() ([]byte, []int) {
+	return file_grpctransport_raftpb_raft_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *TransferRequest) GetSnapshot() *InstallSnapshotRequest {
+	if x != nil {
+		return x.Snapshot
+	}
+	return nil
+}
+
+func (x *TransferRequest) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+type TransferResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of bytes in a message of data that has arrived.
+	Received int64 `protobuf:"varint,1,opt,name=received,proto3" json:"received,omitempty"`
+	// In the last message.
+	Result        *InstallSnapshotResponse `protobuf:"bytes,2,opt,name=result,proto3" json:"result,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TransferResponse) Reset() {
+	*x = TransferResponse{}
+	mi := &file_grpctransport_raftpb_raft_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TransferResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TransferResponse) ProtoMessage() {}
+
+func (x *TransferResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_grpctransport_raftpb_raft_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TransferResponse.ProtoReflect.Descriptor instead.
+func (*TransferResponse) Descriptor() ([]byte, []int) {
+	return file_grpctransport_raftpb_raft_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *TransferResponse) GetReceived() int64 {
+	if x != nil {
+		return x.Received
+	}
+	return 0
+}
+
+func (x *TransferResponse) GetResult() *InstallSnapshotResponse {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
 var File_grpctransport_raftpb_raft_proto protoreflect.FileDescriptor
 
 const file_grpctransport_raftpb_raft_proto_rawDesc = "" +
@@ -966,7 +1110,7 @@ const file_grpctransport_raftpb_raft_proto_rawDesc = "" +
 	"\x06Header\x12)\n" +
 	"\x10protocol_version\x18\x01 \x01(\x03R\x0fprotocolVersion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x12\n" +
-	"\x04addr\x18\x03 \x01(\fR\x04addr\"\x9b\x02\n" +
+	"\x04addr\x18\x03 \x01(\fR\x04addr\"\xc3\x02\n" +
 	"\x14AppendEntriesRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.keyval.raft.v1.HeaderR\x06header\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x16\n" +
@@ -974,7 +1118,9 @@ const file_grpctransport_raftpb_raft_proto_rawDesc = "" +
 	"\x0eprev_log_entry\x18\x04 \x01(\x04R\fprevLogEntry\x12\"\n" +
 	"\rprev_log_term\x18\x05 \x01(\x04R\vprevLogTerm\x12.\n" +
 	"\x13leader_commit_index\x18\x06 \x01(\x04R\x11leaderCommitIndex\x12-\n" +
-	"\aentries\x18\a \x03(\v2\x13.keyval.raft.v1.LogR\aentries\"\x98\x01\n" +
+	"\aentries\x18\a \x03(\v2\x13.keyval.raft.v1.LogR\aentries\x12\x12\n" +
+	"\x04size\x18\b \x01(\x04R\x04size\x12\x12\n" +
+	"\x04data\x18\v \x01(\fR\x04data\"\x98\x01\n" +
 	"\x03Log\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x12\n" +
@@ -984,13 +1130,15 @@ const file_grpctransport_raftpb_raft_proto_rawDesc = "" +
 	"extensions\x18\x05 \x01(\fR\n" +
 	"extensions\x12\x1f\n" +
 	"\vappended_at\x18\x06 \x01(\x03R\n" +
-	"appendedAt\"\xba\x01\n" +
+	"appendedAt\"\xf0\x01\n" +
 	"\x15AppendEntriesResponse\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.keyval.raft.v1.HeaderR\x06header\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x19\n" +
 	"\blast_log\x18\x03 \x01(\x04R\alastLog\x12\x18\n" +
 	"\asuccess\x18\x04 \x01(\bR\asuccess\x12(\n" +
-	"\x10no_retry_backoff\x18\x05 \x01(\bR\x0enoRetryBackoff\"\xf1\x01\n" +
+	"\x10no_retry_backoff\x18\x05 \x01(\bR\x0enoRetryBackoff\x12\x18\n" +
+	"\areports\x18\x06 \x01(\bR\areports\x12\x1a\n" +
+	"\breceived\x18\a \x01(\x03R\breceived\"\xf1\x01\n" +
 	"\x12RequestVoteRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.keyval.raft.v1.HeaderR\x06header\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1c\n" +
@@ -1032,14 +1180,22 @@ const file_grpctransport_raftpb_raft_proto_rawDesc = "" +
 	"\x17InstallSnapshotResponse\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.keyval.raft.v1.HeaderR\x06header\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x18\n" +
-	"\asuccess\x18\x03 \x01(\bR\asuccess2\xe3\x03\n" +
+	"\asuccess\x18\x03 \x01(\bR\asuccess\"i\n" +
+	"\x0fTransferRequest\x12B\n" +
+	"\bsnapshot\x18\x01 \x01(\v2&.keyval.raft.v1.InstallSnapshotRequestR\bsnapshot\x12\x12\n" +
+	"\x04data\x18\v \x01(\fR\x04data\"o\n" +
+	"\x10TransferResponse\x12\x1a\n" +
+	"\breceived\x18\x01 \x01(\x03R\breceived\x12?\n" +
+	"\x06result\x18\x02 \x01(\v2'.keyval.raft.v1.InstallSnapshotResponseR\x06result2\xe3\x03\n" +
 	"\vRaftService\x12`\n" +
 	"\rAppendEntries\x12$.keyval.raft.v1.AppendEntriesRequest\x1a%.keyval.raft.v1.AppendEntriesResponse(\x010\x01\x12V\n" +
 	"\vRequestVote\x12\".keyval.raft.v1.RequestVoteRequest\x1a#.keyval.raft.v1.RequestVoteResponse\x12_\n" +
 	"\x0eRequestPreVote\x12%.keyval.raft.v1.RequestPreVoteRequest\x1a&.keyval.raft.v1.RequestPreVoteResponse\x12S\n" +
 	"\n" +
 	"TimeoutNow\x12!.keyval.raft.v1.TimeoutNowRequest\x1a\".keyval.raft.v1.TimeoutNowResponse\x12d\n" +
-	"\x0fInstallSnapshot\x12&.keyval.raft.v1.InstallSnapshotRequest\x1a'.keyval.raft.v1.InstallSnapshotResponse(\x01B=Z;github.com/forkbikash/keyval/transport/grpctransport/raftpbb\x06proto3"
+	"\x0fInstallSnapshot\x12&.keyval.raft.v1.InstallSnapshotRequest\x1a'.keyval.raft.v1.InstallSnapshotResponse(\x012d\n" +
+	"\x0fSnapshotService\x12Q\n" +
+	"\bTransfer\x12\x1f.keyval.raft.v1.TransferRequest\x1a .keyval.raft.v1.TransferResponse(\x010\x01B=Z;github.com/forkbikash/keyval/transport/grpctransport/raftpbb\x06proto3"
 
 var (
 	file_grpctransport_raftpb_raft_proto_rawDescOnce sync.Once
@@ -1053,7 +1209,7 @@ func file_grpctransport_raftpb_raft_proto_rawDescGZIP() []byte {
 	return file_grpctransport_raftpb_raft_proto_rawDescData
 }
 
-var file_grpctransport_raftpb_raft_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_grpctransport_raftpb_raft_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_grpctransport_raftpb_raft_proto_goTypes = []any{
 	(*Refusal)(nil),                 // 0: keyval.raft.v1.Refusal
 	(*Header)(nil),                  // 1: keyval.raft.v1.Header
@@ -1068,6 +1224,8 @@ var file_grpctransport_raftpb_raft_proto_goTypes = []any{
 	(*TimeoutNowResponse)(nil),      // 10: keyval.raft.v1.TimeoutNowResponse
 	(*InstallSnapshotRequest)(nil),  // 11: keyval.raft.v1.InstallSnapshotRequest
 	(*InstallSnapshotResponse)(nil), // 12: keyval.raft.v1.InstallSnapshotResponse
+	(*TransferRequest)(nil),         // 13: keyval.raft.v1.TransferRequest
+	(*TransferResponse)(nil),        // 14: keyval.raft.v1.TransferResponse
 }
 var file_grpctransport_raftpb_raft_proto_depIdxs = []int32{
 	1,  // 0: keyval.raft.v1.AppendEntriesRequest.header:type_name -> keyval.raft.v1.Header
@@ -1081,21 +1239,25 @@ var file_grpctransport_raftpb_raft_proto_depIdxs = []int32{
 	1,  // 8: keyval.raft.v1.TimeoutNowResponse.header:type_name -> keyval.raft.v1.Header
 	1,  // 9: keyval.raft.v1.InstallSnapshotRequest.header:type_name -> keyval.raft.v1.Header
 	1,  // 10: keyval.raft.v1.InstallSnapshotResponse.header:type_name -> keyval.raft.v1.Header
-	2,  // 11: keyval.raft.v1.RaftService.AppendEntries:input_type -> keyval.raft.v1.AppendEntriesRequest
-	5,  // 12: keyval.raft.v1.RaftService.RequestVote:input_type -> keyval.raft.v1.RequestVoteRequest
-	7,  // 13: keyval.raft.v1.RaftService.RequestPreVote:input_type -> keyval.raft.v1.RequestPreVoteRequest
-	9,  // 14: keyval.raft.v1.RaftService.TimeoutNow:input_type -> keyval.raft.v1.TimeoutNowRequest
-	11, // 15: keyval.raft.v1.RaftService.InstallSnapshot:input_type -> keyval.raft.v1.InstallSnapshotRequest
-	4,  // 16: keyval.raft.v1.RaftService.AppendEntries:output_type -> keyval.raft.v1.AppendEntriesResponse
-	6,  // 17: keyval.raft.v1.RaftService.RequestVote:output_type -> keyval.raft.v1.RequestVoteResponse
-	8,  // 18: keyval.raft.v1.RaftService.RequestPreVote:output_type -> keyval.raft.v1.RequestPreVoteResponse
-	10, // 19: keyval.raft.v1.RaftService.TimeoutNow:output_type -> keyval.raft.v1.TimeoutNowResponse
-	12, // 20: keyval.raft.v1.RaftService.InstallSnapshot:output_type -> keyval.raft.v1.InstallSnapshotResponse
-	16, // [16:21] is the sub-list for method output_type
-	11, // [11:16] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	11, // 11: keyval.raft.v1.TransferRequest.snapshot:type_name -> keyval.raft.v1.InstallSnapshotRequest
+	12, // 12: keyval.raft.v1.TransferResponse.result:type_name -> keyval.raft.v1.InstallSnapshotResponse
+	2,  // 13: keyval.raft.v1.RaftService.AppendEntries:input_type -> keyval.raft.v1.AppendEntriesRequest
+	5,  // 14: keyval.raft.v1.RaftService.RequestVote:input_type -> keyval.raft.v1.RequestVoteRequest
+	7,  // 15: keyval.raft.v1.RaftService.RequestPreVote:input_type -> keyval.raft.v1.RequestPreVoteRequest
+	9,  // 16: keyval.raft.v1.RaftService.TimeoutNow:input_type -> keyval.raft.v1.TimeoutNowRequest
+	11, // 17: keyval.raft.v1.RaftService.InstallSnapshot:input_type -> keyval.raft.v1.InstallSnapshotRequest
+	13, // 18: keyval.raft.v1.SnapshotService.Transfer:input_type -> keyval.raft.v1.TransferRequest
+	4,  // 19: keyval.raft.v1.RaftService.AppendEntries:output_type -> keyval.raft.v1.AppendEntriesResponse
+	6,  // 20: keyval.raft.v1.RaftService.RequestVote:output_type -> keyval.raft.v1.RequestVoteResponse
+	8,  // 21: keyval.raft.v1.RaftService.RequestPreVote:output_type -> keyval.raft.v1.RequestPreVoteResponse
+	10, // 22: keyval.raft.v1.RaftService.TimeoutNow:output_type -> keyval.raft.v1.TimeoutNowResponse
+	12, // 23: keyval.raft.v1.RaftService.InstallSnapshot:output_type -> keyval.raft.v1.InstallSnapshotResponse
+	14, // 24: keyval.raft.v1.SnapshotService.Transfer:output_type -> keyval.raft.v1.TransferResponse
+	19, // [19:25] is the sub-list for method output_type
+	13, // [13:19] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_grpctransport_raftpb_raft_proto_init() }
@@ -1109,9 +1271,9 @@ func file_grpctransport_raftpb_raft_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_grpctransport_raftpb_raft_proto_rawDesc), len(file_grpctransport_raftpb_raft_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   15,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_grpctransport_raftpb_raft_proto_goTypes,
 		DependencyIndexes: file_grpctransport_raftpb_raft_proto_depIdxs,

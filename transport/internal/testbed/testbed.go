@@ -74,13 +74,16 @@ func CheckRule(t *testing.T, name string, open transport.Opener, check func(bind
 	t.Helper()
 	checked := make(chan error, 1)
 	run := func() { checked <- check(func() string { return FreeAddr(t) }, open) }
-	waits := strings.HasSuffix(name, "deadline") || strings.HasSuffix(name, "silent")
-	if waits {
+	timesOut := strings.HasSuffix(name, "deadline") || strings.HasSuffix(name, "silent")
+	if timesOut {
 		usual := open
 		open = func(c transport.Config) (transport.Transport, error) {
 			c.Arg = "timeout=3s"
 			return usual(c)
 		}
+	}
+	waits := timesOut || name == "thin-link"
+	if waits {
 		go run()
 	}
 	t.Parallel()

@@ -1,0 +1,248 @@
+package grpctransport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+
+	"github.com/forkbikash/keyval/transport/grpctransport/raftpb"
+	"github.com/forkbikash/keyval/transport/internal/flow"
+	"github.com/forkbikash/keyval/transport/internal/identity"
+)
+
+// Snapshots and large requests travel in parts. A sender cannot tell from gRPC whether they arrive,
+// because its buffers hold megabytes. So a peer reports each part, and the reports pace the transfer
+// and extend its deadline. Older releases take only snapshots in parts, and report nothing.
+
+// sendParts sends size bytes of data. next returns the size of each part, or 0 if the call has
+// ended. Like gRPC, sendParts then returns io.EOF, and leaves the reason to the receiving side.
+func sendParts(stream grpc.ClientStream, data io.Reader, size int64, next func(left int64) int) error {
+	for left := size; left > 0; {
+		n := next(left)
+		if n == 0 {
+			return io.EOF
+		}
+		buf := mem.DefaultBufferPool().Get(n)
+		got, err := io.ReadFull(data, *buf)
+		if left -= int64(got); errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+			return fmt.Errorf("the snapshot ends %d bytes early: %w", left, io.ErrUnexpectedEOF)
+		} else if err != nil {
+			return err
+		}
+		if stream.SendMsg(&part{data: buf}) != nil {
+			return io.EOF
+		}
+	}
+	return nil
+}
+
+// InstallSnapshot implements raft.Transport. It reads exactly args.Size bytes of data,
+// and never reads after it has returned.
+func (n *network) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	p, err := n.remote(id, target)
+	if err != nil {
+		return err
+	}
+	send := p.installSnapshot
+	if p.reports.Load() && !p.noTransfers.Load() {
+		send = p.transferSnapshot
+	}
+	m, err := send(args, data)
+	if err == nil {
+		*resp = installedFromWire(m)
+	}
+	return err
+}
+
+// installSnapshot sends a snapshot without reports, under one deadline.
+func (p *remote) installSnapshot(args *raft.InstallSnapshotRequest, data io.Reader) (*raftpb.InstallSnapshotResponse, error) {
+	ctx, cancel := context.WithTimeout(p.ctx, flow.SnapshotTimeout(p.owner.settings.timeout, args.Size)(args.Size))
+	defer cancel()
+	stream, err := p.bulk.InstallSnapshot(ctx)
+	if err != nil {
+		return nil, p.explain(err)
+	}
+	if stream.Send(snapshotToWire(args)) == nil {
+		err = sendParts(stream, data, args.Size, func(left int64) int { return int(min(left, flow.MaxPiece)) })
+	}
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	m, err := stream.CloseAndRecv()
+	return m, p.explain(err)
+}
+
+// transferSnapshot sends a snapshot to a peer that reports its progress.
+func (p *remote) transferSnapshot(args *raft.InstallSnapshotRequest, data io.Reader) (*raftpb.InstallSnapshotResponse, error) {
+	ctx, end := context.WithCancelCause(p.ctx)
+	defer end(nil)
+	timeout := flow.SnapshotTimeout(p.owner.settings.timeout, args.Size)
+	lateTimer := time.AfterFunc(timeout(0), func() { end(fmt.Errorf("%s: the snapshot makes no progress", p.address)) })
+	defer lateTimer.Stop()
+	stream, err := raftpb.NewSnapshotServiceClient(p.bulk.conn).Transfer(ctx)
+	if err != nil {
+		return nil, p.explain(err)
+	}
+	meter, received := flow.NewMeter(&p.path), int64(0)
+	var result *raftpb.InstallSnapshotResponse
+	var reading sync.WaitGroup
+	reading.Go(func() {
+		var err error
+		result, err = p.awaitInstalled(stream, func(n int64) error {
+			received += n
+			lateTimer.Reset(timeout(received))
+			return meter.Received(n)
+		})
+		end(err)
+	})
+	if stream.Send(&raftpb.TransferRequest{Snapshot: snapshotToWire(args)}) == nil {
+		err = sendParts(stream, data, args.Size, func(left int64) int { return meter.Reserve(left, ctx.Done()) })
+	}
+	if err != nil && !errors.Is(err, io.EOF) {
+		end(err)
+	}
+	_ = stream.CloseSend() // it never fails
+	if reading.Wait(); result == nil {
+		return nil, context.Cause(ctx)
+	}
+	return result, nil
+}
+
+// awaitInstalled passes reports to progress until the result arrives.
+func (p *remote) awaitInstalled(stream raftpb.SnapshotService_TransferClient, progress func(n int64) error) (*raftpb.InstallSnapshotResponse, error) {
+	for {
+		m, err := stream.Recv()
+		if code := status.Code(err); code == codes.Unimplemented || code == codes.PermissionDenied {
+			p.noTransfers.Store(true)
+		}
+		if err != nil || m.GetResult() != nil {
+			return m.GetResult(), p.explain(err)
+		}
+		if err := progress(m.GetReceived()); err != nil {
+			return nil, fmt.Errorf("%s: %w", p.address, err)
+		}
+	}
+}
+
+func (s *service) InstallSnapshot(stream raftpb.RaftService_InstallSnapshotServer) error {
+	m, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	resp, err := s.install(stream, m, func(int64) error { return nil })
+	if err != nil {
+		return err
+	}
+	return stream.SendAndClose(resp)
+}
+
+func (s *service) Transfer(stream raftpb.SnapshotService_TransferServer) error {
+	m, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	resp, err := s.install(stream, m.GetSnapshot(), func(n int64) error { return stream.Send(&raftpb.TransferResponse{Received: n}) })
+	if err != nil {
+		return err
+	}
+	return stream.Send(&raftpb.TransferResponse{Result: resp})
+}
+
+// install passes a snapshot to Raft. It does not call report after it has returned.
+func (s *service) install(stream grpc.ServerStream, m *raftpb.InstallSnapshotRequest, report func(n int64) error) (*raftpb.InstallSnapshotResponse, error) {
+	req := snapshotFromWire(m)
+	data := s.newPartReader(stream, "snapshot", req.Size, report)
+	defer data.release()
+	resp, err := ask[raft.InstallSnapshotResponse](stream.Context(), s.network, newResponseChan(), req, data)
+	if err != nil {
+		return nil, err
+	}
+	return installedToWire(resp), nil
+}
+
+// readLarge reads a request of the given size from its parts.
+func (s *service) readLarge(stream raftpb.RaftService_AppendEntriesServer, size uint64, into *raft.AppendEntriesRequest) error {
+	if limit := s.network.settings.message; size > uint64(limit) {
+		return status.Errorf(codes.ResourceExhausted, "a request of %d bytes exceeds %d, the limit set by the message option", size, limit)
+	}
+	data := s.newPartReader(stream, "request", int64(size), func(n int64) error {
+		return stream.Send(&raftpb.AppendEntriesResponse{Received: n})
+	})
+	defer data.release()
+	b := make([]byte, size)
+	if _, err := io.ReadFull(data, b); err != nil {
+		return err
+	}
+	return readRequest(b, into)
+}
+
+// partReader reads the parts on a stream. Raft's main loop may block on it, so a peer that stalls
+// midway is disconnected.
+type partReader struct {
+	what        string // what the parts form
+	report      func(n int64) error
+	readTimeout time.Duration
+	lateTimer   *time.Timer // disconnects the peer
+
+	mu       sync.Mutex
+	stream   grpc.ServerStream
+	part     part
+	left     int64 // not read yet
+	released bool
+}
+
+func (s *service) newPartReader(stream grpc.ServerStream, what string, size int64, report func(n int64) error) *partReader {
+	r := &partReader{what: what, report: report, stream: stream, left: size, readTimeout: s.network.settings.timeout}
+	from, _ := peer.FromContext(stream.Context())
+	r.lateTimer = time.AfterFunc(r.readTimeout, func() {
+		s.network.listener.refused(from.Addr, identity.Node{}, errors.New("stopped in the middle of a "+what))
+		_ = from.AuthInfo.(*inbound).Conn.Close()
+	})
+	r.lateTimer.Stop()
+	return r
+}
+
+func (r *partReader) Read(p []byte) (int, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.left <= 0 {
+		return 0, io.EOF
+	}
+	for r.part.reader.Remaining() == 0 {
+		if r.released {
+			return 0, fmt.Errorf("the %s is cut off %d bytes early: %w", r.what, r.left, io.ErrUnexpectedEOF)
+		}
+		r.lateTimer.Reset(r.readTimeout)
+		err := r.stream.RecvMsg(&r.part)
+		if err == nil {
+			err = r.report(int64(r.part.reader.Remaining()))
+		}
+		r.lateTimer.Stop()
+		if errors.Is(err, io.EOF) {
+			return 0, fmt.Errorf("the %s ends %d bytes early: %w", r.what, r.left, io.ErrUnexpectedEOF)
+		} else if err != nil {
+			return 0, err
+		}
+	}
+	n, err := r.part.reader.Read(p[:min(int64(len(p)), r.left)])
+	r.left -= int64(n)
+	return n, err
+}
+
+// release detaches the stream, because Raft may keep reading after the call has ended.
+func (r *partReader) release() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.released = true
+	_ = r.part.reader.Close() // it never fails
+}

@@ -1,0 +1,162 @@
+package flow
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// server is a queue whose items are served in order: a link with an endless buffer, or a disk.
+type server struct{ free time.Time }
+
+// serve returns when an item that arrives at the given time is done.
+func (s *server) serve(arrives time.Time, takes time.Duration) time.Time {
+	if arrives.After(s.free) {
+		s.free = arrives
+	}
+	s.free = s.free.Add(takes)
+	return s.free
+}
+
+// A transfer uses most of a link, and keeps the queue in front of it short.
+func TestMeter(t *testing.T) {
+	for _, mbit := range []int64{1, 10, 100, 1000} {
+		for _, trip := range []time.Duration{time.Millisecond, 30 * time.Millisecond, 100 * time.Millisecond} {
+			t.Run(fmt.Sprintf("%d Mbit, %v", mbit, trip), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					const ideal = 20 * time.Second
+					rate := mbit * 125_000
+					took, queue := transfer(t, NewMeter(new(Path)), new(server), rate*int64(ideal/time.Second), rate, trip)
+					if took > ideal*11/10 || queue > 200*time.Millisecond {
+						t.Errorf("it took %v, with a queue of %v, want about %v and a short queue", took, queue, ideal)
+					}
+				})
+			})
+		}
+	}
+}
+
+// transfer sends size bytes over link. It returns the time until the last report, and the longest
+// queue after the first second.
+func transfer(t *testing.T, m *Meter, link *server, size, rate int64, trip time.Duration) (took, queue time.Duration) {
+	t.Helper()
+	var reports sync.WaitGroup
+	began := time.Now()
+	for size > 0 {
+		n := int64(m.Reserve(size, nil))
+		size -= n
+		sent := link.serve(time.Now(), time.Duration(n*int64(time.Second)/rate))
+		if time.Since(began) > time.Second {
+			queue = max(queue, time.Until(sent))
+		}
+		reports.Go(func() {
+			time.Sleep(time.Until(sent) + trip)
+			if err := m.Received(n); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	reports.Wait()
+	return time.Since(began), queue
+}
+
+// When a path gets longer, the extra delay is not taken for a queue forever.
+func TestMeterAfterRouteChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rate = 10_000_000
+		m, link := NewMeter(new(Path)), new(server)
+		transfer(t, m, link, rate, rate, time.Millisecond)
+		if took, _ := transfer(t, m, link, 60*rate, rate, 200*time.Millisecond); took > 70*time.Second {
+			t.Errorf("it took %v, want about a minute", took)
+		}
+	})
+}
+
+func TestMeterRejectsFalseReports(t *testing.T) {
+	m := NewMeter(new(Path))
+	n := int64(m.Reserve(100, nil))
+	for _, wrong := range []int64{-1, 0, n + 1} {
+		if m.Received(wrong) == nil {
+			t.Errorf("a report of %d bytes out of %d was accepted", wrong, n)
+		}
+	}
+}
+
+// An entry takes about a round trip and a sync, whether or not the peer has time to sync each alone.
+func TestWindow(t *testing.T) {
+	const ms = time.Millisecond
+	for _, tc := range []struct{ trip, sync, every, want time.Duration }{
+		{100 * ms, ms, 10 * ms, 102 * ms},
+		{100 * ms, ms, 2 * ms, 103 * ms},
+		{100 * ms, 5 * ms, 2 * ms, 110 * ms},
+		{250 * ms, 2 * ms, ms, 256 * ms},
+		{10 * ms, 50 * ms, 2 * ms, 200 * ms},
+	} {
+		t.Run(fmt.Sprint(tc.trip, tc.sync, tc.every), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := new(Path)
+				p.NoteHeartbeat(tc.trip)
+				if got := medianLatency(NewWindow(p, 0), tc.trip, tc.sync, tc.every); got > tc.want {
+					t.Errorf("got a median of %v, want at most %v", got, tc.want)
+				}
+			})
+		})
+	}
+}
+
+// medianLatency sends an entry at each interval as Raft does: a request has all that are waiting.
+func medianLatency(w *Window, trip, takes, every time.Duration) time.Duration {
+	var disk server
+	var latencies []time.Duration
+	var responses sync.WaitGroup
+	for next, end := time.Now(), time.Now().Add(10*time.Second); next.Before(end); {
+		time.Sleep(time.Until(next))
+		var entries []time.Time
+		for ; !next.After(time.Now()); next = next.Add(every) {
+			entries = append(entries, next)
+		}
+		w.Acquire(nil)
+		sent := time.Now()
+		answered := disk.serve(sent.Add(trip/2), takes).Add(trip / 2)
+		for _, written := range entries {
+			latencies = append(latencies, answered.Sub(written))
+		}
+		responses.Go(func() {
+			time.Sleep(time.Until(answered))
+			w.Release(sent, len(entries))
+		})
+		w.Pace(nil)
+	}
+	responses.Wait()
+	slices.Sort(latencies)
+	return latencies[len(latencies)/2]
+}
+
+func TestWindowSize(t *testing.T) {
+	for _, tc := range []struct {
+		name        string
+		heartbeats  []time.Duration
+		fixed, want int
+	}{
+		{"unknown path", nil, 0, atPeer},
+		{"local network with a late heartbeat", []time.Duration{200 * time.Microsecond, time.Second}, 0, atPeer},
+		{"long path", []time.Duration{64 * time.Millisecond}, 0, atPeer + maxOnPath},
+		{"fixed", []time.Duration{time.Second}, 5, 5},
+	} {
+		p, done := new(Path), make(chan struct{})
+		close(done)
+		for _, took := range tc.heartbeats {
+			p.NoteHeartbeat(took)
+		}
+		got := 0
+		for w := NewWindow(p, tc.fixed); w.Acquire(done); {
+			got++
+		}
+		if got != tc.want {
+			t.Errorf("%s: got %d requests in flight, want %d", tc.name, got, tc.want)
+		}
+	}
+}

@@ -1,0 +1,125 @@
+package flow
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// Large is the size from which a request is sent through a [Meter]. It takes half a second at 1 Mbit/s.
+const Large = 64 << 10
+
+// MaxPiece is the most that [Meter.Reserve] allows at once.
+const MaxPiece = 256 << 10
+
+const (
+	// The bounds of a Meter's limit. The upper one fills 1 Gbit/s at a round trip of 130 ms.
+	minBytes = 8 << 10
+	maxBytes = 16 << 20
+
+	// minQueue is the delay that a transfer may cause on a short path. On a long one, it is half of
+	// the round trip.
+	minQueue = 50 * time.Millisecond
+)
+
+// SnapshotTimeout returns how long the receiver of a snapshot may be silent, given how much of it
+// has arrived. A transfer survives a longer pause than a request, because it would start anew. In
+// the end the peer restores the snapshot, for which it gets what Raft's own transport allows for the
+// whole transfer.
+func SnapshotTimeout(timeout time.Duration, size int64) func(received int64) time.Duration {
+	const pauses = 3
+	return func(received int64) time.Duration {
+		times := max(1, size/raft.DefaultTimeoutScale)
+		if received < size {
+			times = min(times, pauses)
+		}
+		return time.Duration(min(int64(timeout), math.MaxInt64/2/times) * times)
+	}
+}
+
+// A Meter limits the bytes that a peer has not reported as received yet. The limit is what the path
+// carries in a round trip, plus a short queue. TCP alone fills any buffer on the way, and heartbeats
+// and the entries for other members then wait behind that data, for seconds on a thin link.
+//
+// One goroutine may send while another calls Received.
+type Meter struct {
+	path     *Path
+	reported signal
+
+	mu       sync.Mutex
+	pieces   []piece // not received completely, oldest first
+	inFlight int64
+	base     time.Duration // the delay of a piece on an empty path; 0 if unknown
+}
+
+type piece struct {
+	sent     time.Time
+	left     int64 // not reported yet
+	inFlight int64 // when it was sent, including itself
+}
+
+// NewMeter returns a meter for one connection or stream on p. It starts with the limit that earlier
+// meters have found.
+func NewMeter(p *Path) *Meter { return &Meter{path: p, reported: make(signal, 1)} }
+
+func (m *Meter) limit() int64 { return cmp.Or(m.path.bytes.Load(), Large) }
+
+// Reserve waits until some of n bytes may be sent, and returns how many. It returns 0 if done is
+// closed first.
+func (m *Meter) Reserve(n int64, done <-chan struct{}) int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for m.inFlight >= m.limit() {
+		if !m.reported.wait(&m.mu, done) {
+			return 0
+		}
+	}
+	n = min(n, m.limit()/8, MaxPiece)
+	m.inFlight += n
+	m.pieces = append(m.pieces, piece{time.Now(), n, m.inFlight})
+	return int(n)
+}
+
+// Received records the peer's report of n more bytes. It returns an error if they were never sent.
+func (m *Meter) Received(n int64) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if n <= 0 || n > m.inFlight {
+		return fmt.Errorf("the peer reports %d received bytes, but %d are on their way", n, m.inFlight)
+	}
+	m.inFlight -= n
+	for n > 0 {
+		p := &m.pieces[0]
+		got := min(n, p.left)
+		if n, p.left = n-got, p.left-got; p.left == 0 {
+			m.adjust(p.inFlight, max(time.Since(p.sent), 1))
+			m.pieces = m.pieces[1:]
+		}
+	}
+	m.reported.send()
+	return nil
+}
+
+// adjust changes the limit after a piece, sent with the given bytes in flight, has taken delay.
+func (m *Meter) adjust(inFlight int64, delay time.Duration) {
+	// At the lower bound, a queue is not this transfer's. Yielding to it would stop the transfer.
+	if m.base == 0 || delay < m.base || m.limit() == minBytes && inFlight <= 2*minBytes {
+		m.base = delay
+	}
+	queue := max(minQueue, m.base/2)
+	fits := int64(float64(inFlight) * float64(m.base+queue) / float64(delay))
+	limit := m.limit()
+	switch {
+	case delay < m.base+queue/4: // the path is still empty
+		limit = max(limit, 2*inFlight)
+	case delay <= m.base+queue:
+		limit = max(limit, min(fits, 2*inFlight))
+	default:
+		limit = min(limit, fits)
+	}
+	m.path.bytes.Store(min(max(limit, minBytes), maxBytes))
+}

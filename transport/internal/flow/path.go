@@ -1,0 +1,56 @@
+// Package flow decides how much a transport sends to a peer before it waits. A [Window] counts the
+// requests of a pipeline, and a [Meter] the bytes of large requests and snapshots. Both follow
+// what they measure on the [Path] to that peer, and neither delays anything on a fast local network.
+package flow
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// A Path holds what is known about the network between this node and one peer. The zero value is
+// ready to use, and safe for concurrent use.
+type Path struct {
+	roundTrip atomic.Int64 // the minimum of recent
+	bytes     atomic.Int64 // the limit of a Meter; 0 until one has measured
+
+	mu     sync.Mutex
+	recent []time.Duration // the round trips of the last heartbeats
+}
+
+// NoteHeartbeat records the round trip of a heartbeat. Unlike other requests, a heartbeat waits for
+// neither the peer's disk nor earlier requests.
+func (p *Path) NoteHeartbeat(took time.Duration) {
+	const keep = 8
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.recent) == keep {
+		p.recent = slices.Delete(p.recent, 0, 1)
+	}
+	p.recent = append(p.recent, took)
+	p.roundTrip.Store(int64(slices.Min(p.recent)))
+}
+
+// signal wakes one waiter. It has a capacity of 1.
+type signal chan struct{}
+
+func (s signal) send() {
+	select {
+	case s <- struct{}{}:
+	default: // a wakeup is already pending
+	}
+}
+
+// wait releases mu until s is sent. It returns false if done is closed first.
+func (s signal) wait(mu *sync.Mutex, done <-chan struct{}) bool {
+	mu.Unlock()
+	defer mu.Lock()
+	select {
+	case <-s:
+		return true
+	case <-done:
+		return false
+	}
+}
