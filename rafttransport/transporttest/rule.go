@@ -60,7 +60,7 @@ func (r Rule) broken(err error) string {
 func Rules() []Rule {
 	return slices.Concat(
 		reopenRules(), fieldRules(), callRules(), identityRules(), clusterRules(), pipelineRules(), heartbeatRules(),
-		snapshotRules(), bufferRules(), peerRules(), closeRules(), untrustedPeerRules(), tlsRules(), largeRules())
+		snapshotRules(), bufferRules(), peerRules(), closeRules(), untrustedPeerRules(), tlsRules(), linkRules(), largeRules())
 }
 
 // patience is the time limit for a check. Only a hang, or a transport whose timeout for

@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"io"
 	"maps"
 	"os/exec"
 	"path/filepath"
@@ -57,7 +58,7 @@ func firstBroken(open rafttransport.Opener) (string, error) {
 func TestEachRuleCatchesItsWrongTransport(t *testing.T) {
 	all := wrongTransports(t)
 	for _, r := range Rules() {
-		if wrongListeners[r.Name] != nil || wrongTLS[r.Name] != nil {
+		if wrongListeners[r.Name] != nil || wrongTLS[r.Name] != nil || brokenOnLinks[r.Name] != "" {
 			continue
 		}
 		spoiled := all[r.Name]
@@ -92,6 +93,33 @@ func TestEachRuleAboutUntrustedPeersCatchesItsWrongTransport(t *testing.T) {
 			if err := r.within(enough, new(ports).next, wrongListeners[r.Name](new(memtransport.Network))); err == nil {
 				t.Error("the wrong transport passes")
 			}
+		})
+	}
+}
+
+// brokenOnLinks holds what raft.NetworkTransport is told by each rule about links.
+var brokenOnLinks = map[string]string{
+	"thin-link":         "i/o timeout",
+	"snapshot-deadline": "still waits",
+	"pipeline-far":      "was blocked after",
+}
+
+// raft.NetworkTransport has one deadline for a whole request, and a fixed window.
+func TestEachRuleAboutLinksCatchesRaftsTransport(t *testing.T) {
+	open := func(c rafttransport.Config) (rafttransport.Transport, error) {
+		return raft.NewTCPTransport(c.Bind, nil, 3, 2*time.Second, io.Discard)
+	}
+	for _, r := range linkRules() {
+		t.Run(r.Name, func(t *testing.T) {
+			t.Parallel()
+			want := brokenOnLinks[r.Name]
+			var err error
+			for _, patience := range []time.Duration{3 * time.Second, 20 * time.Second} { // the second is for a busy machine
+				if err = r.within(patience, new(ports).next, open); err != nil && strings.Contains(err.Error(), want) {
+					return
+				}
+			}
+			t.Errorf("got %v, want an error with %q", err, want)
 		})
 	}
 }
