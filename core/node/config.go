@@ -158,6 +158,7 @@ func (c *Config) raftConfig(notify chan<- bool) *raft.Config {
 	r.CommitTimeout = min(c.Timing.CommitTimeout, c.Timing.HeartbeatTimeout/2)
 	r.SnapshotInterval = c.Timing.SnapshotInterval
 	r.SnapshotThreshold = c.Timing.SnapshotThreshold
+	r.MaxAppendEntries = raftguard.ReadEntries
 	r.TrailingLogs = c.Timing.TrailingLogs
 	r.NotifyCh = notify
 	r.ShutdownOnRemove = false // removal is announced by Node.Removed, and the app decides

@@ -465,7 +465,7 @@ type slowLink struct{ raft.LoopbackTransport }
 
 func (s slowLink) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if len(args.Entries) > 1 {
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(300 * time.Millisecond)
 	}
 	return s.LoopbackTransport.AppendEntries(id, target, args, resp)
 }
@@ -487,12 +487,12 @@ func TestMaxStaleWhileCatchingUp(t *testing.T) {
 		behind.MarkCatchUp(0)
 		net.await("it to have begun", behind.CaughtUp)
 		net.isolate(behind)
-		const writes = 2000 // some thirty requests
-		var last uint64
+		const writes = 2000 // six requests, which grow to 16 MiB
 		for i := range writes {
-			net.put(leader, "k", fmt.Sprint(i))
+			net.put(leader, "k", fmt.Sprintf("%16384d", i))
 		}
-		last = leader.Get([]byte("k")).Revision
+		last := leader.Get([]byte("k")).Revision
+		time.Sleep(time.Second)
 		net.heal(behind)
 		refused := 0
 		for behind.Get([]byte("k")).Revision < last {

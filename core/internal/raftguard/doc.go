@@ -15,6 +15,7 @@
 //   - keptlog.go: the log is truncated while a follower needs it, which then gets snapshot after snapshot
 //   - droplog.go: the log cannot be truncated at a given index
 //   - leaderlog.go: a write waits for the disks of leader and followers, one after the other
+//   - requestsize.go: a request is not bounded by its size, and too small for a distant follower
 //   - logcache.go: the entries in memory are not bounded by their size
 //
 // Faults with elections:

@@ -128,7 +128,7 @@ func (r *Raft) Start(ctx context.Context) error {
 		}
 	}
 	terms := termStore{&r.stored, r.started.Load, c.Fail}
-	r.Raft, err = newRaft(c.Raft, breakable(stateMachine{c.FSM, r}), keptLog{r.Log, r}, r.guard.StableStore(terms), sizedSnapshots{snaps, r}, r.Transport)
+	r.Raft, err = newRaft(c.Raft, breakable(stateMachine{c.FSM, r}), keptLog{r.Log, r}, r.guard.StableStore(terms), sizedSnapshots{snaps, r}, r.sized(r.Transport))
 	if refused := r.refused.Load(); refused != nil {
 		if err == nil {
 			_ = Wait(r.Shutdown().Error, stopTimeout) // the restore error matters more

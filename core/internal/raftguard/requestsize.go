@@ -1,0 +1,128 @@
+package raftguard
+
+import (
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// hashicorp/raft puts a fixed number of entries into a request, whatever their size (setNewLogs in
+// its replication.go), and has one request in flight to a follower that is catching up. With large
+// entries, a request may never cross a thin link in time, and Raft then sends the same one again.
+// With small ones, a distant follower gets too few in each round trip.
+//
+// So Raft reads only a few entries, and sizedTransport shortens or extends the request. Raft
+// continues after the last entry that the request has when the call returns (updateLastAppended and
+// pipelineSend). This file can be deleted when setNewLogs counts bytes.
+
+// ReadEntries is the value for [raft.Config.MaxAppendEntries].
+const ReadEntries = 8
+
+// The limits of a request. It may exceed the size in bytes if it has only one entry.
+const (
+	maxRequestEntries = 4096
+	minRequestBytes   = 64 << 10
+	firstRequestBytes = 1 << 20
+	maxRequestBytes   = 16 << 20
+)
+
+// sizedTransport is the transport that hashicorp/raft uses. It must be above transport/guard, which
+// checks the final entries of a request.
+type sizedTransport struct {
+	raft.Transport
+	raft    *Raft
+	budgets *sync.Map // bytes for the next request that catches up, by server id
+}
+
+// sized wraps t, which implements raft.WithClose, and keeps its optional interface for pre-votes.
+func (r *Raft) sized(t raft.Transport) raft.Transport {
+	s := sizedTransport{t, r, new(sync.Map)}
+	if votes, ok := t.(raft.WithPreVote); ok {
+		return struct {
+			sizedTransport
+			raft.WithPreVote
+		}{s, votes}
+	}
+	return s
+}
+
+// Close implements raft.WithClose.
+func (t sizedTransport) Close() error { return t.Transport.(raft.WithClose).Close() }
+
+// AppendEntries implements raft.Transport. Requests grow until they take seconds, so that the link
+// is seldom idle, and shrink after a failure, so that one gets through in the end.
+func (t sizedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if len(args.Entries) == 0 {
+		return t.Transport.AppendEntries(id, target, args, resp)
+	}
+	known, _ := t.budgets.LoadOrStore(id, firstRequestBytes)
+	budget := known.(int)
+	size, began := t.raft.fit(args, budget), time.Now()
+	err := t.Transport.AppendEntries(id, target, args, resp)
+	switch took := time.Since(began); {
+	case err != nil:
+		budget = min(budget, size) / 2
+	case !resp.Success: // the follower has stored nothing
+	case took < time.Second/2:
+		budget = max(budget, 4*size)
+	case took < 2*time.Second:
+		budget = max(budget, 2*size)
+	}
+	t.budgets.Store(id, min(max(budget, minRequestBytes), maxRequestBytes))
+	return err
+}
+
+// AppendEntriesPipeline implements raft.Transport.
+func (t sizedTransport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
+	p, err := t.Transport.AppendEntriesPipeline(id, target)
+	if err != nil {
+		return nil, err
+	}
+	return sizedPipeline{p, t.raft}, nil
+}
+
+type sizedPipeline struct {
+	raft.AppendPipeline
+	raft *Raft
+}
+
+// AppendEntries implements raft.AppendPipeline. It allows the maximum, because Raft sends the rest
+// only with the next new entry, or after CommitTimeout. After a failure, Raft leaves the pipeline.
+func (p sizedPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	p.raft.fit(args, maxRequestBytes)
+	return p.AppendPipeline.AppendEntries(args, resp)
+}
+
+// fit makes request carry as many entries as fit into budget, but at least one, and returns their size.
+func (r *Raft) fit(request *raft.AppendEntriesRequest, budget int) (size int) {
+	const overhead = 100 // of an entry on the wire, at most
+	more := len(request.Entries) == r.config.Raft.MaxAppendEntries && r.started.Load()
+	for n := 0; n < len(request.Entries) || more && size < budget && r.extend(request); n++ {
+		l := request.Entries[n]
+		grown := size + overhead + len(l.Data) + len(l.Extensions)
+		if grown > budget && n > 0 {
+			clear(request.Entries[n:])
+			request.Entries = request.Entries[:n]
+			break
+		}
+		size = grown
+	}
+	return size
+}
+
+// extend adds the next entry to request, and reports whether there was one. It stops at a change of
+// members, which is the last entry that a removed member gets.
+func (r *Raft) extend(request *raft.AppendEntriesRequest) bool {
+	n := len(request.Entries)
+	last := request.Entries[n-1]
+	if n >= maxRequestEntries || last.Index >= r.LastIndex() || last.Type == raft.LogConfiguration {
+		return false
+	}
+	next := new(raft.Log)
+	if r.Log.GetLog(last.Index+1, next) != nil { // Raft reports that when it gets there
+		return false
+	}
+	request.Entries = append(request.Entries, next)
+	return true
+}
