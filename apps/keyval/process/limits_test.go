@@ -36,9 +36,10 @@ func TestLargestChange(t *testing.T) {
 				}
 				return errors.Join(err, a.is(http.StatusOK, ""))
 			})
-			if _, _, err := kv.Count(t.Context(), client.Prefix(""), client.MinRevision(uint64(i+1))); err != nil {
-				t.Fatal(err)
-			}
+			await(t, "its commit", func() error {
+				_, _, err := kv.Count(t.Context(), client.Prefix(""), client.MinRevision(uint64(i+1)))
+				return err
+			})
 		}
 
 		if _, err := kv.Purge(t.Context(), client.Key("other")); err != nil { // each member takes a snapshot, and cuts its log
