@@ -112,5 +112,6 @@
 // and the log is unchanged. A damaged entry that Options.Snapshot covers is dropped instead,
 // with those before it. If the rewrite is interrupted later, even by a power failure,
 // the next open for writing finishes it, in any mode. Until then the store lacks entries,
-// and must not be used without the guard.
+// and must not be used without the guard. The guard cannot repair a store's own faults in a
+// crash: plain raft-wal may refuse every append after one, which package walstore fixes.
 package guard

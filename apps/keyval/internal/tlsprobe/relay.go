@@ -73,7 +73,7 @@ func startRelay(f form, to string, word []byte) (*relay, error) {
 	return r, nil
 }
 
-// contains reports whether data has word, as it is or in base64, which JSON uses for bytes.
+// contains reports whether data has word, literally or in base64, which JSON uses for bytes.
 func contains(data, word []byte) bool {
 	for shift := range 3 { // base64 encodes groups of three bytes
 		rest := word[shift:]
