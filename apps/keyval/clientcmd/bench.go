@@ -72,14 +72,14 @@ func benchCommand() *command {
 	}
 	cmd.run = func(ctx context.Context, s *session) error {
 		// One size beside the address of a cluster has always been accepted, and has no effect.
-		existing := len(f.sizes) == 1 && (f.other != nil || cmd.flag("-endpoints").Chosen())
+		existing := len(f.sizes) == 1 && (f.other != nil || cmd.flag("-endpoints").Given())
 		switch {
 		case f.stores != nil || f.sizes == nil:
 		case existing:
 			s.note("ignoring -nodes, which applies only to temporary clusters: add -log-stores to measure one")
 		default:
 			f.stores = []string{s.plugs.DefaultLogStore()}
-			if f.other == nil && cmd.flag("-endpoints").Chosen() {
+			if f.other == nil && cmd.flag("-endpoints").Given() {
 				s.note("ignoring -endpoints: a list in -nodes compares temporary clusters")
 			}
 		}
