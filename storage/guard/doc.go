@@ -30,7 +30,8 @@
 //
 // Each entry is stored as a copy whose Extensions end in a CRC-32C of all its fields.
 // Unless the store is one of keyval's, they also hold AppendedAt, which a store may round
-// or drop. GetLog verifies and strips all that. A mismatch is an error that names the index.
+// or drop. That takes up to 22 bytes, which count toward a store's limit for an entry.
+// GetLog verifies and strips all that. A mismatch is an error that names the index.
 // It is never raft.ErrLogNotFound, which Raft would interpret as an entry compacted after
 // a snapshot. Opening a store for writing reads every entry after the newest snapshot, so
 // that damage is found before the node starts; Raft itself would panic on it. Entries

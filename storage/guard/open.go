@@ -45,7 +45,7 @@ type Options struct {
 // MonotonicLogStore).
 //
 // A read-only open ignores the mode and changes nothing. A store without a mark is read
-// unchecked.
+// unchecked. If open has already guarded the store, only o.OnFail applies.
 func Opener(open storage.Opener, o Options) storage.Opener {
 	return func(dir string, so storage.Options) (storage.Store, error) {
 		mode, err := ParseMode(string(o.Mode))
@@ -73,6 +73,10 @@ func Opener(open storage.Opener, o Options) storage.Opener {
 		})
 		if err != nil {
 			return nil, op.explain(err)
+		}
+		if hasGuard(s, dir) { // two guards would overwrite each other's mark
+			op.logger.Warn("the log store is already guarded, so only the settings of its own guard apply", "dir", dir)
+			return optional.Forward(&guarded{inner: s, stop: op.stop, vote: voteKeeper{plain: true}}, s), nil
 		}
 		return op.wrap(s)
 	}

@@ -232,3 +232,53 @@ func TestParseMode(t *testing.T) {
 		t.Errorf("got %v, want an error that says what there is", err)
 	}
 }
+
+// A store that is guarded twice has one set of checksums, which one conversion removes.
+func TestGuardAroundGuard(t *testing.T) {
+	disk, d := used(t)
+	inner := Opener(func(string, storage.Options) (storage.Store, error) { return diskStore{disk, d.machine}, nil }, Options{Disk: d})
+	g, err := Opener(inner, Options{Disk: d})("dir", storage.Options{})
+	must(t, err)
+	must(t, g.StoreLogs(logs(6, 8, 1)), g.SetUint64([]byte("LastVoteTerm"), 5), g.Set([]byte("LastVoteCand"), []byte("B")), g.Close())
+	must(t, mustOpen(t, disk, d, Off).Close())
+	var last raft.Log
+	must(t, disk.GetLog(8, &last))
+	if vote, err := disk.Get([]byte("LastVoteCand")); len(last.Extensions) != 0 || string(vote) != "B" {
+		t.Errorf("got extensions %q and the vote %q, %v, want none and B", last.Extensions, vote, err)
+	}
+}
+
+// After a rollback to a program without the guard, the remedy in the error keeps the log and the term.
+func TestUseWithoutGuard(t *testing.T) {
+	dir := t.TempDir()
+	with := func(open storage.Opener, use func(storage.Store)) error {
+		s, err := open(dir, storage.Options{})
+		if err != nil {
+			return err
+		}
+		use(s)
+		return s.Close()
+	}
+	write := func(from, term uint64) func(storage.Store) {
+		return func(s storage.Store) {
+			must(t, s.StoreLogs(logs(from, from+4, term)), s.SetUint64([]byte("CurrentTerm"), term))
+		}
+	}
+	off := Opener(boltstore.Open, Options{Mode: Off})
+	must(t, with(Opener(boltstore.Open, Options{}), write(1, 1)), with(boltstore.Open, write(6, 2)))
+	if err := with(off, func(storage.Store) {}); !contains(err, "remove "+FileName) {
+		t.Fatalf("got %v, want the remedy", err)
+	}
+	must(t, os.Remove(filepath.Join(dir, FileName)), with(off, func(storage.Store) {}))
+	must(t, with(boltstore.Open, func(s storage.Store) {
+		for i := range uint64(10) {
+			var l raft.Log
+			if err := s.GetLog(i+1, &l); err != nil || len(l.Extensions) != 0 {
+				t.Errorf("entry %d: got extensions %q, %v", i+1, l.Extensions, err)
+			}
+		}
+		if term, err := s.GetUint64([]byte("CurrentTerm")); term != 2 {
+			t.Errorf("got term %d, %v, want 2", term, err)
+		}
+	}))
+}

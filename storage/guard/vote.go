@@ -208,8 +208,8 @@ func checkTerms(dir string, s raft.StableStore, rec record) error {
 			return fmt.Errorf("%s %d had been saved, but the log store in %s has %d: %s", k.plain, want, dir, got, remedy)
 		}
 		if rec.owned && !authoritative && got != 0 {
-			return fmt.Errorf("%s is %d in %s, which the guard did not save: the store is damaged, or was written without its guard: %s",
-				k.plain, got, dir, remedy)
+			return fmt.Errorf("%s is %d in %s, which the guard did not save: if a program has used the store without its guard, "+
+				"remove %s there and open it once with the guard off; otherwise it is damaged: %s", k.plain, got, dir, FileName, remedy)
 		}
 	}
 	return nil
