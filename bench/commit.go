@@ -40,6 +40,9 @@ func Run(b *testing.B, plugs app.Plugs) {
 	chosen := slices.DeleteFunc(slices.Clone(all), func(s setup) bool { return !selected(b.Name() + "/" + name(s)) })
 	if len(chosen) == 0 {
 		_, _ = fmt.Fprintf(os.Stderr, "No cluster matches. The parts of -bench apply in order to names such as %s/%s\n", b.Name(), name(all[0]))
+		if testing.Short() {
+			_, _ = fmt.Fprintln(os.Stderr, "-short leaves out most clusters.")
+		}
 	} else {
 		announce(chosen)
 	}

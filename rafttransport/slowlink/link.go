@@ -8,6 +8,7 @@ package slowlink
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -47,6 +48,9 @@ type Link struct {
 // Listen returns a link to target, on a free port of 127.0.0.1. The target need not listen yet: a
 // connection that cannot be forwarded is closed.
 func Listen(target string, c Config) (*Link, error) {
+	if _, _, err := net.SplitHostPort(target); err != nil {
+		return nil, fmt.Errorf("slowlink: the target must be HOST:PORT: %w", err)
+	}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
@@ -64,6 +68,7 @@ func (l *Link) Addr() string { return l.listener.Addr().String() }
 // Set changes the link, also for open connections. Data that is in flight keeps its arrival time,
 // and holds up later data of the same connection.
 func (l *Link) Set(c Config) {
+	c.Delay = max(c.Delay, 0)
 	if old := l.config.Swap(&c); old != nil && old.BytesPerSecond != c.BytesPerSecond {
 		l.up.reset()
 		l.down.reset()

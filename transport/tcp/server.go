@@ -24,7 +24,7 @@ var errNoticeRefused = errors.New("a notice was refused")
 func (n *network) serve(c *conn) {
 	defer c.Close() //nolint:errcheck // nothing is left to send
 	err := n.handleAll(newStream(c, c, bufferSize, responseBuffer), c.reporter)
-	expected := errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, errNoticeRefused)
+	expected := errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe) || errors.Is(err, errNoticeRefused)
 	if !expected && n.layer.ctx.Err() == nil {
 		n.log.Error("failed to serve a peer's request", "peer", c.RemoteAddr().String(), "error", err)
 	}

@@ -67,7 +67,7 @@ func OpenOn(c transport.Config, l net.Listener, dial func(ctx context.Context, a
 	addr := cmp.Or(c.Advertise, bind)
 	if strings.HasPrefix(l.Addr().Network(), "tcp") {
 		if _, err := hostport.Advertised(bind, c.Advertise); err != nil {
-			return nil, errors.Join(err, l.Close())
+			return nil, errors.Join(fmt.Errorf("%w (in a program, that flag is Config.Advertise)", err), l.Close())
 		}
 	}
 	n, err := newNetwork(c, addr)
