@@ -51,7 +51,7 @@ func (osDisk) Create(path string, content []byte) error {
 		err = f.Sync()
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
-		return err
+		return errors.Join(err, os.Remove(draft)) // it may have filled the disk
 	}
 	return dirlock.Publish(filepath.Dir(path), filepath.Base(draft), filepath.Base(path))
 }

@@ -94,7 +94,7 @@
 //
 // The verifier needs the Extensions of entries to be the same on all nodes. If the opened
 // store contains one, the guard passes entries on unchanged, and keeps the checksums of
-// the newest 262,144 in the file guard.sums, which is synced with the mark. It finds the
+// the newest 262,144 in the file guard.sums (4 MiB), which is synced with the mark. It finds the
 // verifier by following struct fields that hold a log store. If the verifier is hidden
 // otherwise, or all entries need a checksum, wrap the verifier around the guard instead.
 //
