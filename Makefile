@@ -6,7 +6,7 @@ MODULES := $(GO) run ./modules
 PACKAGE := github.com/forkbikash/keyval/apps/keyval
 
 .DEFAULT_GOAL := build
-.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate controls scorecard scorecard-transports etcd-suites etcd-diff fuzz bench-commit bench-results bench-recovery bench-sizes bench-backup bench-peers bench-etcd bench-freshness bench-kubernetes bench-kubernetes-writes bench-kubernetes-puts bench-kubernetes-nodes bench-millions bench-handovers bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
+.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate controls scorecard scorecard-transports etcd-suites etcd-diff fuzz bench-commit bench-results bench-recovery bench-sizes bench-backup bench-peers bench-etcd bench-freshness bench-kubernetes bench-kubernetes-writes bench-kubernetes-puts bench-kubernetes-nodes bench-degraded bench-millions bench-handovers bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
 
 help: ## print this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-14s %s\n", $$1, $$2 }' Makefile
@@ -113,7 +113,7 @@ corruption: ## damage a node's files, and write the table in docs/reliability.md
 
 SCORECARD = $(CURDIR)/bin/scorecard/stores
 
-# Takes eight minutes on two otherwise idle processors.
+# Takes up to half an hour on two processors. The speeds, which come last, need an idle machine.
 scorecard: ## check the log stores against every rule, measure them, and write docs/bench/log-stores.md
 	cd robustness/stores && $(GO) run . -dir '$(SCORECARD)'
 	cd robustness/stores/page && $(GO) run . '$(SCORECARD)'
@@ -210,6 +210,9 @@ bench-kubernetes-puts: build tools-etcd ## run etcd's benchmark with few clients
 
 bench-kubernetes-nodes: build tools-etcd ## find how many Kubernetes nodes keyval and etcd carry with a p99 below 50 ms
 	@$(call kubernetes-bench,nodes)
+
+bench-degraded: build tools-etcd ## measure keyval and etcd with slow disks and links, in half an hour: needs strace
+	@$(call kubernetes-bench,degraded)
 
 KEYS ?= 3200000
 

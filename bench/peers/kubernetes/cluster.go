@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
+	"github.com/forkbikash/keyval/rafttransport/slowlink"
 )
 
 const members = 3
@@ -26,6 +28,21 @@ type store struct {
 	command []string // takes etcd's flags
 	tls     bool
 	parent  string // of the cluster's directory
+
+	flags       []string // more of etcd's
+	keyvalFlags []string // which etcd lacks
+	linked      bool     // members reach each other through links
+	alone       bool     // there is one member
+}
+
+func (s store) isEtcd() bool { return s.name == "etcd" }
+
+// run runs a client command of keyval.
+func (s store) run(ctx context.Context, args ...string) error {
+	if out, err := exec.CommandContext(ctx, s.command[0], args...).CombinedOutput(); err != nil { //nolint:gosec // the user chose the program
+		return fmt.Errorf("keyval %s: %w: %s", args[0], err, out)
+	}
+	return nil
 }
 
 func (s store) String() string {
@@ -41,6 +58,7 @@ type cluster struct {
 	endpoints []string
 	tls       *tls.Config // nil in plain text
 	clients   []*clientv3.Client
+	links     []*slowlink.Link // in front of each member, if the store is linked
 }
 
 // with starts a new cluster, calls f when all members serve reads, and removes the cluster.
@@ -55,6 +73,9 @@ func (s store) with(ctx context.Context, f func(*cluster) error) (err error) {
 		}
 		err = errors.Join(err, c.exited())
 		c.kill()
+		for _, l := range c.links {
+			err = errors.Join(err, l.Close())
+		}
 		err = errors.Join(err, os.RemoveAll(c.dir))
 	}()
 	config, err := writeCertificates(c.dir)
@@ -76,7 +97,11 @@ func (s store) with(ctx context.Context, f func(*cluster) error) (err error) {
 }
 
 func (c *cluster) startMembers(s store) error {
-	addrs, err := fleet.FreeAddrs(2 * members)
+	size := members
+	if s.alone {
+		size = 1
+	}
+	addrs, err := fleet.FreeAddrs(2 * size)
 	if err != nil {
 		return err
 	}
@@ -89,22 +114,47 @@ func (c *cluster) startMembers(s store) error {
 		}
 	}
 	var initial []string
-	for i := range members {
+	var own [][]string
+	for i := range size {
+		name, peer, advertised := fmt.Sprint("member", i), addrs[size+i], addrs[size+i]
+		if s.linked {
+			if advertised, err = c.link(peer); err != nil {
+				return err
+			}
+		}
 		c.endpoints = append(c.endpoints, scheme+addrs[i])
-		initial = append(initial, fmt.Sprintf("member%d=%s%s", i, scheme, addrs[members+i]))
+		initial = append(initial, name+"="+scheme+advertised)
+		own = append(own, c.memberFlags(name, scheme, addrs[i], peer, advertised))
 	}
-	for i, client := range c.endpoints {
-		name, peer, _ := strings.Cut(initial[i], "=")
-		args := slices.Concat(s.command[1:], common, []string{
-			"--name=" + name, "--data-dir=" + c.path(name), "--initial-cluster=" + strings.Join(initial, ","),
-			"--listen-client-urls=" + client, "--advertise-client-urls=" + client,
-			"--listen-peer-urls=" + peer, "--initial-advertise-peer-urls=" + peer,
-		})
-		if err := c.start(name, s.command[0], args...); err != nil {
+	command := s.command[1:]
+	if !s.isEtcd() {
+		command = slices.Concat(s.keyvalFlags, command)
+	}
+	for i := range size {
+		args := slices.Concat(command, common, s.flags, own[i], []string{"--initial-cluster=" + strings.Join(initial, ",")})
+		if err := c.start(fmt.Sprint("member", i), s.command[0], args...); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (c *cluster) memberFlags(name, scheme, client, peer, advertised string) []string {
+	return []string{
+		"--name=" + name, "--data-dir=" + c.path(name),
+		"--listen-client-urls=" + scheme + client, "--advertise-client-urls=" + scheme + client,
+		"--listen-peer-urls=" + scheme + peer, "--initial-advertise-peer-urls=" + scheme + advertised,
+	}
+}
+
+// link adds a link to target, and returns its address.
+func (c *cluster) link(target string) (string, error) {
+	l, err := slowlink.Listen(target, slowlink.Config{})
+	if err != nil {
+		return "", err
+	}
+	c.links = append(c.links, l)
+	return l.Addr(), nil
 }
 
 func (c *cluster) awaitMember(ctx context.Context, endpoint string) error {
@@ -125,9 +175,13 @@ func (c *cluster) dial(endpoints ...string) (*clientv3.Client, error) {
 	return clientv3.New(clientv3.Config{Endpoints: endpoints, TLS: c.tls, Logger: zap.NewNop()})
 }
 
-// connect returns a client that uses all members in turn. It is closed with the cluster.
-func (c *cluster) connect() (*clientv3.Client, error) {
-	client, err := c.dial(c.endpoints...)
+// connect returns a client that uses the endpoints in turn, by default all members. It is closed
+// with the cluster.
+func (c *cluster) connect(endpoints ...string) (*clientv3.Client, error) {
+	if len(endpoints) == 0 {
+		endpoints = c.endpoints
+	}
+	client, err := c.dial(endpoints...)
 	if err == nil {
 		c.clients = append(c.clients, client)
 	}
@@ -160,7 +214,8 @@ type processes struct {
 }
 
 type process struct {
-	name string
+	name    string
+	command []string
 	*fleet.Process
 }
 
@@ -169,7 +224,17 @@ func (g *processes) path(name string) string { return filepath.Join(g.dir, name)
 func (g *processes) start(name, program string, args ...string) error {
 	p, err := fleet.Start(g.path(name+".log"), program, args...)
 	if err == nil {
-		g.running = append(g.running, process{name, p})
+		g.running = append(g.running, process{name, append([]string{program}, args...), p})
+	}
+	return err
+}
+
+// restart starts the program at index i again, after it was killed.
+func (g *processes) restart(i int) error {
+	old := &g.running[i]
+	p, err := fleet.Start(g.path(old.name+".log"), old.command[0], old.command[1:]...)
+	if err == nil {
+		old.Process = p
 	}
 	return err
 }

@@ -43,9 +43,10 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		"writes":        new(writesBenchmark),
 		"puts":          new(putsBenchmark),
 		"nodes":         new(nodesBenchmark),
+		"degraded":      new(degradedBenchmark),
 	}
 	if len(args) == 0 || benchmarks[args[0]] == nil {
-		return errors.New("usage: kubernetes control-plane|writes|puts|nodes [flags]")
+		return errors.New("usage: kubernetes control-plane|writes|puts|nodes|degraded [flags]")
 	}
 	b, f := benchmarks[args[0]], flag.NewFlagSet(args[0], flag.ContinueOnError)
 	p := plan{stores: "etcd,keyval,keyval-inmem", tls: "off,on", rounds: 3}

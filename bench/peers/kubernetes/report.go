@@ -87,10 +87,14 @@ func (r *report) cells(of row) (all []string) {
 	baseline := median(r.values[cell{of, r.stores[0]}])
 	for i, name := range r.stores {
 		v := median(r.values[cell{of, name}])
-		all = append(all, format(v))
+		text := format(v)
+		if len(r.values[cell{of, name}]) == 0 { // the store lacks the feature
+			text = ""
+		}
+		all = append(all, text)
 		switch {
 		case i == 0:
-		case baseline == 0:
+		case baseline == 0 || text == "":
 			all = append(all, "")
 		default:
 			all = append(all, fmt.Sprintf("%.2f", v/baseline))

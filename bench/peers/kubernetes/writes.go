@@ -97,32 +97,43 @@ func newLeaseWriter(ctx context.Context, c *cluster, watching *sync.WaitGroup) (
 	return w, sleep(ctx, 500*time.Millisecond) // the warm-up's background work ends
 }
 
-// run writes for d. No write waits for the response to another. Latency counts from when a
-// write starts, since the timer that starts it can be later than a write takes.
+// run writes for d, and waits until the watch has seen it all.
 func (w *leaseWriter) run(ctx context.Context, rate int, d time.Duration) (*latencies, error) {
+	took, err := atRate(ctx, rate, d, func(ctx context.Context, _ int) error {
+		o := <-w.idle
+		defer func() { w.idle <- o }()
+		return w.put(ctx, o)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return took, w.awaitWatch(ctx)
+}
+
+// atRate calls write at random times for d. No write waits for the response to another. Latency counts
+// from when a write starts, since the timer that starts it can be later than a write takes.
+func atRate(ctx context.Context, rate int, d time.Duration, write func(ctx context.Context, i int) error) (*latencies, error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	took, start := new(latencies), time.Now()
 	var writing sync.WaitGroup
-	for _, at := range randomTimes(int(float64(rate)*d.Seconds()), d) {
+	for i, at := range randomTimes(int(float64(rate)*d.Seconds()), d) {
 		if sleep(ctx, at-time.Since(start)) != nil {
 			break
 		}
 		began := time.Now()
 		writing.Go(func() {
-			o := <-w.idle
-			if err := w.put(ctx, o); err != nil {
+			if err := write(ctx, i); err != nil {
 				fail(err)
 			}
 			took.add(time.Since(began))
-			w.idle <- o
 		})
 	}
 	writing.Wait()
 	if sleep(ctx, d-time.Since(start)) != nil {
 		return nil, context.Cause(ctx)
 	}
-	return took, w.awaitWatch(ctx)
+	return took, nil
 }
 
 // randomTimes returns n times below d, in order: a Poisson process with n arrivals.
