@@ -6,7 +6,7 @@ MODULES := $(GO) run ./modules
 PACKAGE := github.com/forkbikash/keyval/apps/keyval
 
 .DEFAULT_GOAL := build
-.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate controls scorecard scorecard-transports etcd-suites etcd-diff fuzz bench-commit bench-results bench-recovery bench-sizes bench-backup bench-peers bench-etcd bench-freshness bench-kubernetes bench-kubernetes-writes bench-kubernetes-puts bench-kubernetes-nodes bench-degraded bench-millions bench-handovers bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
+.PHONY: help build cross cross-check package package-check cluster clean test test-long test-all race certify soak corruption simulate controls history-model scorecard scorecard-transports etcd-suites etcd-diff fuzz bench-commit bench-results bench-recovery bench-sizes bench-backup bench-peers bench-etcd bench-freshness bench-kubernetes bench-kubernetes-writes bench-kubernetes-puts bench-kubernetes-nodes bench-degraded bench-millions bench-handovers bench-compare plots pictures lint lint-go lint-proto lint-js fmt generate tidy tidy-check standalone install-check promises vulncheck release FORCE
 
 help: ## print this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-14s %s\n", $$1, $$2 }' Makefile
@@ -132,6 +132,11 @@ simulate: ## run clusters under faults in virtual time: HOURS=10 SEED=1 RESULTS=
 
 controls: ## break each rule in turn, and check that the simulation detects it
 	cd robustness && $(GO) test -tags keyval_unsafe -count=1 -timeout 30m -v -run '^TestBrokenRule$$' ./sim
+
+history-model: STEPS = 1000000
+history-model: ## check the history against a model, and that the check detects each broken rule: STEPS=1000000 SEED=1
+	cd core && $(GO) test -count=1 -timeout 0 -v -run '^TestPastAgainstModel$$' ./fsm -past.steps $(STEPS) -past.seed $(SEED)
+	cd core && $(GO) test -tags keyval_unsafe -count=1 -v -run '^TestModelDetectsBrokenRule$$' ./fsm
 
 # The last line says how many third-party tests passed. The README there lists the failures and
 # their reasons.

@@ -21,7 +21,8 @@ var (
 	// ErrCompacted means that the cluster no longer has the requested history. [Error] holds
 	// the oldest revision that remains.
 	ErrCompacted = errors.New("keyval: the revision has been compacted")
-	// ErrHistoryIncomplete means that the history no longer tells what keys were at a [Moment].
+	// ErrHistoryIncomplete means that the history no longer tells what keys were at a [Moment],
+	// or that a restore has discarded that moment.
 	ErrHistoryIncomplete = errors.New("keyval: the versions of that moment are no longer known")
 	// ErrBeforeHistory means that a [Moment] precedes the history. [Error] holds where it begins.
 	ErrBeforeHistory = errors.New("keyval: the history begins later")
@@ -82,7 +83,7 @@ func (e *Error) Is(target error) bool {
 	case ErrConflict:
 		return e.Code == "precondition_failed" || e.Code == "changed"
 	case ErrHistoryIncomplete:
-		return e.Code == "history_incomplete"
+		return e.Code == "history_incomplete" || e.Code == "discarded_by_restore"
 	case ErrBeforeHistory:
 		return e.Code == "before_history"
 	case ErrCompacted:

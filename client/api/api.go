@@ -72,8 +72,8 @@ type Status struct {
 	// index.
 	DivergedFrom  []string `json:"diverged_from,omitempty"`
 	UptimeSeconds int64    `json:"uptime_seconds"`
-	// HistoryTime is the time of the newest log entry that the node has applied. It never goes
-	// back, so later changes carry at least this time. It is absent until all members record times.
+	// HistoryTime is the time of the newest log entry that the node has applied. It is absent
+	// until all members record times.
 	HistoryTime time.Time `json:"history_time,omitzero"`
 	// Leaderships lists the latest leader changes that the node has seen since it started,
 	// newest first.

@@ -68,11 +68,21 @@ type Change struct {
 	After  *KeyValue `json:"after,omitempty"`
 }
 
+// Restore is the restore of a backup. The history before it is that of the backup, and lacks the
+// moments between the two.
+type Restore struct {
+	Moment
+	Author string `json:"author,omitempty"`
+	Backup Moment `json:"backup"`
+}
+
 // History is the response to GET /history: a page of changes, newest first.
 type History struct {
 	// Revision is the cluster's newest.
 	Revision uint64   `json:"revision"`
 	Changes  []Change `json:"changes"`
+	// Restores are those among the revisions of this page, newest first. They concern all keys.
+	Restores []Restore `json:"restores,omitempty"`
 	// Cursor requests the next page. It is absent on the last page.
 	Cursor string `json:"cursor,omitempty"`
 	// Begin is where the history begins. After Complete it has every change; before, only those that
@@ -122,14 +132,18 @@ type RevertRequest struct {
 type Reverted struct {
 	// Revision is the revision after the revert or, for a dry run, the one that was examined.
 	Revision uint64 `json:"revision"`
-	// To is the revision that the keys were reverted to.
-	To uint64 `json:"to"`
+	// To is the revision that the keys were reverted to. If a time may mean several, they are those
+	// from To to ToLast, and the keys that changed between them count as unknown.
+	To     uint64 `json:"to"`
+	ToLast uint64 `json:"to_last,omitempty"`
 	// Written and Deleted count the changed keys. Skipped counts the keys that differ but were left
 	// out: those with a lease and, in a partial revert, those with an incomplete history.
 	Written uint64 `json:"written"`
 	Deleted uint64 `json:"deleted"`
 	Skipped uint64 `json:"skipped"`
-	DryRun  bool   `json:"dry_run,omitempty"`
+	// Incomplete means that a partial revert may have missed keys that were deleted since To.
+	Incomplete bool `json:"incomplete,omitempty"`
+	DryRun     bool `json:"dry_run,omitempty"`
 }
 
 // Purged is the response to DELETE /history.

@@ -10,7 +10,7 @@ import (
 
 // Version is the newest entry version that this build writes. It reads every version from 1 on.
 // Package fsm documents what each version changes.
-const Version = 8
+const Version = 9
 
 // firstVersion is what every release reads.
 const firstVersion = 1
@@ -20,6 +20,8 @@ const firstVersion = 1
 func since(c *pb.Command) byte {
 	m, s := c.GetSetMember().GetMember(), c.GetConfigure().GetSettings()
 	switch {
+	case c.GetRevert().GetLastRevision() != 0:
+		return 9
 	case c.GetMessage() != "", c.GetRevert() != nil, c.GetPurge() != nil, s != nil && s.JournalBytes != nil:
 		return 8
 	case c.GetHoldHistory() != nil:

@@ -166,20 +166,20 @@ func (s *State) restoreBackup(c *pb.Command, n *State) (*State, error) {
 	if err != nil {
 		return s, err
 	}
-	then := n.Access()
+	then, origin := n.Access(), n.cluster.id
 	n.setCluster(cluster)
 	n.access.Store(rules)
+	if s.since(version9) {
+		n.upgradeTo(s.version)
+	}
 	n.index, n.term, n.version, n.sweeps, n.kept.maxBytes = s.index, s.term, s.version, s.sweeps, s.kept.maxBytes
 	n.restored = c.GetRestoreBackup().GetId()
 	// The hold is for the running cluster's clients, and its revision means nothing in the backup.
 	n.hold = hold{active: s.hold.active, maxBytes: s.hold.maxBytes}
 	n.forgetRequests(s.dedup.answered)
-	n.beginAfter(s)
+	n.beginAfter(s, origin, s.noteOf(c))
 	n.reassignLeases(then, s)
-	if n.purged = s.purged; s.since(version8) {
-		n.clock.advance(s.clock.now, n.revision)
-		n.clock.stamp(n.revision, s.noteOf(c))
-	}
+	n.purged = s.purged
 	return n, nil
 }
 
@@ -218,11 +218,36 @@ func (s *State) forgetRequests(answered uint64) {
 
 // beginAfter continues revisions and ids above those of both states, and restarts the history
 // there, so that watchers are told of the gap.
-func (s *State) beginAfter(before *State) {
+func (s *State) beginAfter(before *State, origin string, n *note) {
+	backup, now := mark{s.revision, s.clock.now}, before.clock.wall(before.clock.now)
+	if s.since(version9) && len(s.clock.marks) > 0 {
+		s.setTime(now) // the backup's last minute ends at its own revision
+	}
 	s.history.forget(s.revision)
 	s.revision = max(s.revision, before.revision) + 1
+	if s.since(version9) && origin != "" && origin != before.cluster.id {
+		s.revision = revisionAbove(s.revision, now)
+	}
 	s.history.oldest = s.revision
 	s.lastID = max(s.lastID, before.lastID)
+	if s.setTime(now); s.since(version8) {
+		s.clock.stamp(s.revision, n)
+	}
+	if s.since(version9) {
+		s.recordRestore(backup, n)
+	}
+}
+
+// revisionAbove returns the revision at which a cluster continues the backup of another one. That
+// cluster, and any that was rebuilt from its backups, may have gone on for an unknown number of
+// revisions, but for fewer than a million per second. So the Unix time in microseconds is above them
+// all. It stays below 2^53, which JavaScript's numbers can hold.
+func revisionAbove(known uint64, nowMs int64) uint64 {
+	const (
+		leastSkip = 1_000_000_000 // in case the clock is behind
+		latestMs  = 1 << 52 / 1000
+	)
+	return max(known+leastSkip, uint64(min(max(0, nowMs), latestMs))*1000)
 }
 
 // reassignLeases gives the backup's leases to the current users of the same names. It also advances

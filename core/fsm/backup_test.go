@@ -64,7 +64,7 @@ func TestRestoreBackup(t *testing.T) {
 			}
 			s = follow(t, s, all[len(all)-1]) // whose answer was lost
 			page, err := s.List(Query{})
-			if err != nil || len(page.Items) != 4 || string(page.Items[0].Value) != "1" || s.Revision() != before+1 {
+			if err != nil || len(page.Items) != 4 || string(page.Items[0].Value) != "1" || s.Revision() <= before {
 				t.Errorf("it has %+v at revision %d, %v", page, s.Revision(), err)
 			}
 			if _, found := s.Member("node0"); !found || s.ClusterID() != "new" || s.Limits().Operations != 7 || len(s.Members()) != 1 {

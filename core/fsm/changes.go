@@ -43,6 +43,8 @@ type ChangeCursor struct {
 // ChangePage is a page of changes.
 type ChangePage struct {
 	Changes []Change
+	// Restores are those among the revisions of the page, newest first. They concern all keys.
+	Restores []Restoration
 	// Next starts the next page. Its Revision is 0 on the last page.
 	Next ChangeCursor
 	// Revision is the state's newest.
@@ -56,6 +58,15 @@ type ChangePage struct {
 type Moment struct {
 	Revision uint64
 	Time     time.Time
+}
+
+// Restoration is the restore of a backup. The history before it is that of the backup, and lacks
+// what happened between the two.
+type Restoration struct {
+	Moment
+	Author string
+	// Backup has no time if the backup has none.
+	Backup Moment
 }
 
 // changeReader collects a page of changes from views of the state.
@@ -84,6 +95,7 @@ func (s *State) Changes(q ChangeQuery) ChangePage {
 		if !done {
 			r.readJournal()
 		}
+		r.readRestores()
 		return r.ChangePage
 	}
 }
@@ -97,10 +109,10 @@ func (s *State) changeReader(q ChangeQuery) *changeReader {
 	}
 	r.Revision = s.revision
 	complete, _ := r.clock.stampOf(r.log.oldest)
-	r.Complete = Moment{complete.revision, timeOf(complete.time)}
+	r.Complete = Moment{complete.revision, r.clock.timeOf(complete.time)}
 	if len(r.clock.marks) == 0 {
 		r.Begin.Revision = s.revision
-	} else if r.Begin = (Moment{r.clock.marks[0].revision, timeOf(r.clock.marks[0].time)}); r.Complete.Revision == r.Begin.Revision {
+	} else if r.Begin = (Moment{r.clock.eras[0].revision, timeOf(r.clock.eras[0].start)}); r.Complete.Revision == r.Begin.Revision {
 		r.Complete = r.Begin
 	}
 	return r
@@ -148,7 +160,7 @@ func (r *changeReader) readRevision(revision, start, end uint64) (done, known bo
 	}
 	st, _ := r.clock.stampOf(revision)
 	for _, e := range f.events {
-		c := newChange(e.Key, st, e.old)
+		c := r.newChange(e.Key, st, e.old)
 		if !e.Deleted {
 			c.After = new(e.KeyValue)
 		}
@@ -160,9 +172,18 @@ func (r *changeReader) readRevision(revision, start, end uint64) (done, known bo
 	return done, true
 }
 
-func newChange(key string, st stamp, before record) Change {
+// readRestores adds the restores down to the next page.
+func (r *changeReader) readRestores() {
+	for _, one := range slices.Backward(r.clock.restores) {
+		if one.revision <= r.Start.Revision && one.revision > max(r.After, r.Next.Revision) {
+			r.Restores = append(r.Restores, r.clock.describe(&one))
+		}
+	}
+}
+
+func (r *changeReader) newChange(key string, st stamp, before record) Change {
 	n := st.note.value()
-	return Change{Key: key, Revision: st.revision, Time: timeOf(st.time), Author: n.author, Message: n.message, Before: before.optional()}
+	return Change{Key: key, Revision: st.revision, Time: r.clock.timeOf(st.time), Author: n.author, Message: n.message, Before: before.optional()}
 }
 
 // optional converts a live record, or returns nil for the empty one.
@@ -200,11 +221,11 @@ func (r *changeReader) readJournal() {
 			}
 			return
 		}
-		c := newChange(e.key(), e.stamp, e.before)
+		c := r.newChange(e.key(), e.stamp, e.before)
 		c.After = e.after.optional()
 		if e == orphan {
 			st, exact := r.clock.stampOf(e.revision)
-			c.Time, c.Approximate = timeOf(st.time), true
+			c.Time, c.Approximate = r.clock.timeOf(st.time), true
 			if exact {
 				c.Author, c.Message = st.note.value().author, st.note.value().message
 			}

@@ -17,13 +17,16 @@ const (
 	minute = int64(time.Minute / time.Millisecond)
 	day    = 24 * 60 * minute
 
-	// maxMarks bounds the marks. At least half of them are a minute apart, which is 22 days of
-	// continuous writes.
-	maxMarks = 1 << 16
+	// When there are maxMarks, every other one of the oldest thinnedMarks is dropped. The rest cover
+	// a year of continuous writes to the minute.
+	maxMarks     = 366*24*60 + thinnedMarks
+	thinnedMarks = 1 << 17
+	// maxMarks8 is the limit of version 8, which thins half of its marks.
+	maxMarks8 = 1 << 16
 )
 
 // clock records when each revision was made, and by which user. Its times come from the log, in
-// Unix milliseconds.
+// Unix milliseconds, and include the offset of their era, so that they never go back.
 type clock struct {
 	now int64 // the latest time of any entry
 
@@ -32,12 +35,21 @@ type clock struct {
 	stamps queue[stamp]
 	// marks holds the revision at which the clock started, and the last revision of each minute
 	// since. Its elements are never modified.
-	marks []stamp
-	// sum covers the stamps. It leaves out now and the marks, so that an entry that changes nothing,
-	// such as a new leader's first, keeps the state's checksum.
+	marks    []mark
+	thinned  uint64       // the marks up to this revision may be further apart
+	eras     []era        // empty until the clock starts; its elements are never modified
+	restores []restoreGap // likewise never modified
+	// sum covers the stamps. It leaves out now, the marks and the eras, so that an entry that changes
+	// nothing, such as a new leader's first, keeps the state's checksum.
 	sum uint64
 
 	dayAgo uint64 // the newest revision that is a day old, or that precedes the clock
+}
+
+// mark is a revision and its time.
+type mark struct {
+	revision uint64
+	time     int64
 }
 
 // stamp is the origin of a revision.
@@ -88,35 +100,55 @@ func (s *State) noteOf(c *pb.Command) *note {
 	return new(n)
 }
 
-// advance sets the clock to an entry's time, unless that would turn it back. revision is the newest.
-func (c *clock) advance(to int64, revision uint64) {
+// setTime gives the clock the time of an entry.
+func (s *State) setTime(wall int64) {
+	switch {
+	case s.since(version9):
+		s.clock.follow(wall, s.revision)
+	case s.since(version8):
+		s.clock.advance(wall, s.revision, maxMarks8)
+	}
+}
+
+// advance sets the clock to a time, unless that would turn it back. revision is the newest.
+func (c *clock) advance(to int64, revision uint64, limit int) {
 	before := c.now
 	c.now = max(c.now, to)
 	switch {
 	case len(c.marks) == 0:
-		c.marks = append(c.marks, stamp{revision: revision, time: c.now})
+		c.marks, c.eras = []mark{{revision, c.now}}, []era{{revision: revision, start: c.now}}
 	case c.now/minute == before/minute:
 		return
 	case c.stamps.len > 0:
-		c.markMinute(revision)
+		c.markMinute(revision, limit)
 	}
 	c.findDayAgo()
 }
 
 // markMinute marks the end of a minute, if it has a revision.
-func (c *clock) markMinute(revision uint64) {
+func (c *clock) markMinute(revision uint64, limit int) {
 	if revision > c.marks[len(c.marks)-1].revision {
-		c.marks = append(c.marks, stamp{revision: revision, time: c.stamps.at(c.stamps.len - 1).time})
+		c.marks = append(c.marks, mark{revision, c.stamps.at(c.stamps.len - 1).time})
 	}
-	if len(c.marks) < maxMarks {
+	if len(c.marks) < limit {
 		return
 	}
-	all := c.marks
-	c.marks = make([]stamp, 0, maxMarks)
-	for i, m := range all { // drop every other mark of the older half
-		if i >= maxMarks/2 || i%2 == 0 {
+	all, old := c.marks, min(limit/2, thinnedMarks)
+	c.marks, c.thinned = make([]mark, 0, limit), max(c.thinned, all[old].revision)
+	for i, m := range all {
+		if i >= old || i%2 == 0 {
 			c.marks = append(c.marks, m)
 		}
+	}
+}
+
+// completeVersion8 derives what a snapshot of version 8 lacks.
+func (c *clock) completeVersion8() {
+	if len(c.marks) > 0 {
+		c.eras = []era{{revision: c.marks[0].revision, start: c.marks[0].time}}
+	}
+	if len(c.marks) >= maxMarks8/4*3 { // they were thinned, or soon will be
+		c.thinned = c.marks[maxMarks8/4].revision
 	}
 }
 
@@ -124,13 +156,13 @@ func (c *clock) markMinute(revision uint64) {
 // finds the same.
 func (c *clock) findDayAgo() {
 	if len(c.marks) > 0 {
-		c.dayAgo = c.markAt(c.now - c.now%minute - day).revision
+		c.dayAgo = c.marks[c.markAfter(c.now-c.now%minute-day)-1].revision
 	}
 }
 
-// markAt returns the last mark up to a time, or else the first.
-func (c *clock) markAt(t int64) stamp {
-	return c.marks[max(1, sort.Search(len(c.marks), func(i int) bool { return c.marks[i].time > t }))-1]
+// markAfter returns the position of the first mark after a time, but at least 1.
+func (c *clock) markAfter(t int64) int {
+	return max(1, sort.Search(len(c.marks), func(i int) bool { return c.marks[i].time > t }))
 }
 
 // markedTime returns the time of the mark that ends a revision's minute, or 0 if there is none yet.
@@ -182,8 +214,17 @@ func (c *clock) stampOf(revision uint64) (st stamp, exact bool) {
 // view returns a copy for reading without the lock.
 func (c *clock) view() clock {
 	v := *c
-	v.stamps, v.marks = c.stamps.view(), slices.Clip(c.marks)
+	v.stamps, v.marks, v.eras, v.restores = c.stamps.view(), slices.Clip(c.marks), slices.Clip(c.eras), slices.Clip(c.restores)
 	return v
+}
+
+// checksum covers the stamps and the restores.
+func (c *clock) checksum() uint64 {
+	sum := c.sum
+	for i := range c.restores {
+		sum += mix(c.restores[i].hash(), c.restores[i].backup.revision)
+	}
+	return sum
 }
 
 // tooEarly returns the error for a moment before the clock started.
@@ -191,10 +232,10 @@ func (c *clock) tooEarly() error {
 	if len(c.marks) == 0 {
 		return &BeforeHistoryError{}
 	}
-	return &BeforeHistoryError{Revision: c.marks[0].revision, Time: time.UnixMilli(c.marks[0].time)}
+	return &BeforeHistoryError{Revision: c.eras[0].revision, Time: time.UnixMilli(c.eras[0].start)}
 }
 
-// timeOf converts the clock's milliseconds, of which 0 means none.
+// timeOf converts Unix milliseconds, of which 0 means none.
 func timeOf(ms int64) time.Time {
 	if ms == 0 {
 		return time.Time{}
@@ -202,29 +243,11 @@ func timeOf(ms int64) time.Time {
 	return time.UnixMilli(ms)
 }
 
-// Time returns the latest time at which a leader proposed one of the applied entries. It never goes
-// back, and is zero before version 8.
+// Time returns when a leader proposed the newest applied entry. It is zero before version 8, and never
+// goes back in that version. Later it goes back with the leader's clock, unless by less than
+// [ClockTolerance].
 func (s *State) Time() time.Time {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return timeOf(s.clock.now)
-}
-
-// RevisionAt returns the revision that was the newest at a time; 0 is the state before the first
-// write. Beyond the history, it can miss changes of the same minute that the journal lacks. The
-// error is a *[BeforeHistoryError].
-func (s *State) RevisionAt(t time.Time) (uint64, error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	c, ms := &s.clock, t.UnixMilli()
-	if len(c.marks) == 0 || ms < c.marks[0].time {
-		return 0, c.tooEarly()
-	}
-	switch next := c.stamps.search(func(st *stamp) bool { return st.time > ms }); {
-	case next == c.stamps.len:
-		return s.revision, nil
-	case next > 0:
-		return c.stamps.at(next).revision - 1, nil
-	}
-	return max(c.markAt(ms).revision, s.journal.revisionAt(ms)), nil
+	return s.clock.timeOf(s.clock.now)
 }

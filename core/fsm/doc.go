@@ -81,18 +81,42 @@
 //
 // # Time and the journal
 //
-// The leader puts its time into each entry, and the state keeps the later of it and the previous
-// time. A revision's time, author and message are stored beside the records, once for consecutive
-// revisions that share them. Beyond the history, the state remembers the last revision of each
-// minute. [State.RevisionAt] turns a time into a revision.
+// The leader puts its time into each entry. A revision's time, author and message are stored beside
+// the records, once for consecutive revisions that share them. Beyond the history, the state
+// remembers the last revision of each minute, for a year.
+//
+// Recorded times never go back, so they can be searched. When a leader's clock does, a new era
+// begins, whose offset is added to its times. Nothing is rewritten, because the state cannot tell
+// which of the two clocks was wrong.
 //
 // The history forgets by age, so a busy key pushes out all others. The journal beside it keeps each
 // change with both its versions, in one of a few queues that the key's number of versions a day
 // selects, and evicts from the busiest queue first. A write thus costs an append and no lookup.
-// [State.Changes] and [State.Diff] read both. Where the journal has a gap they say so, and never
-// guess.
+// [State.Changes] and [State.Diff] read both. Readers index the journal by key as they need it, so
+// only the first page of a listing pays for its size.
 //
-// A revert names only a range and a revision. Each replica derives the same writes from its own
+// # A value, absent, or unknown
+//
+// Every question about the past goes through the comparison in past.go, in two steps.
+//
+// First, the moment becomes a [Span] of revisions ([State.SpanAt]). A time means several if it falls
+// into a minute whose changes are no longer all kept, or if clocks showed it in several eras. A span
+// that touches the gap between a backup and its restore is an error.
+//
+// Second, each key gets one of three answers for the whole span:
+//
+//   - A value, if a surviving version was written by the span's first revision and was still current
+//     at its last.
+//   - Absent, if no surviving version was created by the last revision, and no later deletion of the
+//     key can have been forgotten. For that, the journal notes the newest deletion that it has
+//     evicted, by directory, and the newest of a key with a lease, by range.
+//   - Unknown otherwise. This is the zero value.
+//
+// A listing cannot name a key of which no trace is left, so it says that it is incomplete instead. It
+// reads each chunk of keys together with the journal, because a key can move from one to the other.
+// TestPastAgainstModel checks all this against a record of everything.
+//
+// A revert names only a range and a span. Each replica derives the same writes from its own
 // history and journal, which is why both are replicated. A purge removes a range's superseded
 // versions from everything that a snapshot holds; see [State.Purged].
 //

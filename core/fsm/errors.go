@@ -153,6 +153,13 @@ func (e *BeforeHistoryError) Error() string {
 	return fmt.Sprintf("the history begins later, at %s with revision %d", e.Time.UTC().Format(time.RFC3339), e.Revision) //nolint:forbidigo // only printed
 }
 
+// RestoredError means that a moment lies between a backup and its restore, or may.
+type RestoredError struct{ Restoration }
+
+func (e *RestoredError) Error() string {
+	return fmt.Sprintf("the restore at revision %d discarded the history since its backup of revision %d", e.Revision, e.Backup.Revision)
+}
+
 // KeyList names some of the keys that an error is about.
 type KeyList struct {
 	Keys  []string // the first hundred
@@ -169,9 +176,14 @@ func (l *KeyList) add(key string) {
 type ChangedError struct {
 	KeyList
 	Expected uint64
+	// Restored means that a restore has replaced all keys since. None are listed then.
+	Restored bool
 }
 
 func (e *ChangedError) Error() string {
+	if e.Restored {
+		return fmt.Sprintf("a backup was restored after revision %d", e.Expected)
+	}
 	return fmt.Sprintf("%d of the keys changed after revision %d", e.Count, e.Expected)
 }
 

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"encoding/binary"
 	"os"
 	"testing"
@@ -8,16 +9,21 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 )
 
-// The files in testdata/version1 were written by the first release: a log of all kinds
-// of commands, and a snapshot at its middle. It came to this state.
-var firstRelease = Summary{Index: 400, Term: 1, Revision: 391, Keys: 27, Checksum: 11586807157502349481}
+// Earlier releases wrote the files in testdata: a log, and a snapshot at its middle. The log of version
+// 1 has all kinds of commands. That of version 8 has reverts, restores, leases and wrong clocks.
+func TestFilesOfEarlierReleases(t *testing.T) {
+	replay(t, "testdata/version1", Summary{Index: 400, Term: 1, Revision: 391, Keys: 27, Checksum: 11586807157502349481})
+	replay(t, "testdata/version8", Summary{Index: 600, Term: 1, Revision: 490, Keys: 6, Checksum: 0xf41b46b5c596bc16})
+}
 
-func TestFilesOfTheFirstRelease(t *testing.T) {
-	log, err := os.ReadFile("testdata/version1/log")
+// replay checks that the files in dir lead to the state that their release came to.
+func replay(t *testing.T, dir string, want Summary) {
+	t.Helper()
+	log, err := os.ReadFile(dir + "/log")
 	if err != nil {
 		t.Fatal(err)
 	}
-	snapshot, err := os.Open("testdata/version1/snapshot")
+	snapshot, err := os.Open(dir + "/snapshot")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,24 +32,25 @@ func TestFilesOfTheFirstRelease(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := New()
+	all, decoder := New(), new(command.Decoder)
 	for index := uint64(1); len(log) > 0; index++ {
 		size, n := binary.Uvarint(log)
 		entry := log[n : n+int(size)]
 		log = log[n+int(size):]
-		commands, err := command.Decode(entry)
+		commands, err := decoder.Decode(entry)
 		if err != nil {
 			t.Fatalf("entry %d: %v", index, err)
 		}
-		e := Entry{Index: index, Term: 1, Version: command.VersionOf(entry), Commands: commands}
+		e := Entry{Index: index, Term: 1, Version: command.VersionOf(entry), Time: decoder.Time(), Commands: commands}
 		all.ApplyEntry(e, nil)
 		if at, _ := middle.Index(); at+1 == index {
 			middle.ApplyEntry(e, nil)
 		}
+		all, middle = cmp.Or(all.Successor(), all), cmp.Or(middle.Successor(), middle)
 	}
 	for from, s := range map[string]*State{"the log": all, "the snapshot": middle, "a snapshot of today": restored(t, all)} {
-		if got := s.Summary(); got != firstRelease {
-			t.Errorf("from %s it is %+v, want %+v", from, got, firstRelease)
+		if got := s.Summary(); got != want {
+			t.Errorf("%s: from %s it is %+v, want %+v", dir, from, got, want)
 		}
 	}
 }

@@ -311,14 +311,15 @@ func (s *State) removeSession(at int) {
 }
 
 const (
-	fieldRevision  = 1 // of snapshotpb.Result
-	fieldDeleted   = 2
-	fieldID        = 3
-	fieldSucceeded = 4
-	fieldSteps     = 5
-	fieldGone      = 6
-	fieldWritten   = 7
-	fieldSkipped   = 8
+	fieldRevision   = 1 // of snapshotpb.Result
+	fieldDeleted    = 2
+	fieldID         = 3
+	fieldSucceeded  = 4
+	fieldSteps      = 5
+	fieldGone       = 6
+	fieldWritten    = 7
+	fieldSkipped    = 8
+	fieldIncomplete = 9
 
 	fieldStepDeleted   = 2 // of snapshotpb.Step, whose field 1 is the key
 	fieldValueHash     = 3 // the same in snapshotpb.Item
@@ -368,7 +369,11 @@ func encodeResult(r *Result, withValues bool) string {
 		b = appendNumber(b[:before], fieldGone, 1)
 	}
 	b = appendNumber(b, fieldWritten, r.Written)
-	return string(appendNumber(b, fieldSkipped, r.Skipped))
+	b = appendNumber(b, fieldSkipped, r.Skipped)
+	if r.Incomplete {
+		b = appendNumber(b, fieldIncomplete, 1)
+	}
+	return string(b)
 }
 
 // hasMany reports whether an operation can have read many keys.
@@ -436,7 +441,7 @@ func (s *State) decodeResult(encoded string) (Result, error) {
 	}
 	return Result{
 		Revision: m.GetRevision(), Deleted: m.GetDeleted(), Written: m.GetWritten(), Skipped: m.GetSkipped(),
-		ID: m.GetId(), Succeeded: m.GetSucceeded(), Steps: steps,
+		Incomplete: m.GetIncomplete(), ID: m.GetId(), Succeeded: m.GetSucceeded(), Steps: steps,
 	}, nil
 }
 

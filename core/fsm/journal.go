@@ -2,12 +2,10 @@ package fsm
 
 import (
 	"cmp"
-	"errors"
+	"slices"
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
-
-	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
 )
 
 const (
@@ -39,7 +37,7 @@ const (
 )
 
 // journal keeps changes beyond the history, within a fixed number of bytes. Each class is a queue,
-// so a write costs one append and no lookup. Reads scan the journal without the lock.
+// so a write costs one append and no lookup. Reads search the journal without the lock.
 //
 // A key can have gaps, so an edit holds both of its versions.
 type journal struct {
@@ -48,13 +46,22 @@ type journal struct {
 	sum     uint64
 	// lost holds the revision of the newest deletion that the journal lacks, for each group of keys.
 	// For earlier revisions, it is not certain which keys of the group existed.
-	lost [keyGroups]uint64
+	lost      [keyGroups]uint64
+	leaseEnds leaseEnds
 }
 
 type editQueue struct {
 	queue[edit]
 	bytes  uint64
 	popped uint64 // bytes since the last release
+
+	evicted int        // number of the first edit, for the index
+	index   *editIndex // shared with views; nil until the first edit
+}
+
+// after returns the position of the first edit after a revision.
+func (q *editQueue) after(revision uint64) int {
+	return q.search(func(e *edit) bool { return e.revision > revision })
 }
 
 // edit is a change in the journal.
@@ -111,6 +118,9 @@ func (s *State) journalChange(before, after record, revision uint64) {
 	if before != "" {
 		f := before.fields()
 		if f.lease != 0 && e.ends {
+			if after == "" {
+				s.leaseEnded(1, func(int) string { return before.key() }, revision)
+			}
 			return
 		}
 		c = s.clock.classify(&f, after == "")
@@ -150,6 +160,9 @@ func (c *clock) classify(old *fields, deleted bool) class {
 
 func (j *journal) add(c class, e *edit) {
 	q, size := &j.classes[c], e.bytes()
+	if q.index == nil {
+		q.index = new(editIndex)
+	}
 	q.push(*e)
 	q.bytes += size
 	j.bytes += size
@@ -178,6 +191,7 @@ func (j *journal) pop(c class) {
 	const releaseAfter = 256 << 10
 	q := &j.classes[c]
 	q.popped += j.discount(c, q.at(0))
+	q.evicted++
 	if q.pop(); q.popped > releaseAfter {
 		q.release()
 		q.popped = 0
@@ -201,7 +215,7 @@ func (j *journal) discount(c class, e *edit) uint64 {
 func (j *journal) remove(r Range, removed func(*edit)) {
 	for c := range classes {
 		all := j.classes[c].queue
-		j.classes[c].queue = queue[edit]{}
+		j.classes[c].queue, j.classes[c].index = queue[edit]{}, new(editIndex)
 		for i := range all.len {
 			if e := all.at(i); r.Contains(e.key()) {
 				j.discount(c, e)
@@ -235,15 +249,24 @@ func (j *journal) groupsOf(r Range) []uint64 {
 	return j.lost[:]
 }
 
-// revisionAt returns the newest revision in the journal up to a time, or 0.
-func (j *journal) revisionAt(t int64) (revision uint64) {
+// forgot reports whether the journal may lack a deletion of a key after a revision.
+func (j *journal) forgot(key string, after uint64) bool {
+	return j.lost[groupOf(key)] > after || j.leaseEnds.after(Single(key), after)
+}
+
+// narrow excludes the revisions from a span that the edits show to be before or after a time.
+func (j *journal) narrow(span Span, t int64) Span {
 	for c := range classes {
 		q := &j.classes[c]
-		if i := q.search(func(e *edit) bool { return e.time > t }); i > 0 {
-			revision = max(revision, q.at(i-1).revision)
+		i := q.search(func(e *edit) bool { return e.time > t })
+		if i > 0 {
+			span.First = max(span.First, q.at(i-1).revision)
+		}
+		if i < q.len {
+			span.Last = min(span.Last, q.at(i).revision-1)
 		}
 	}
-	return revision
+	return span
 }
 
 // edits returns the selected edits with revisions in (after, upTo], in no particular order. They
@@ -251,7 +274,7 @@ func (j *journal) revisionAt(t int64) (revision uint64) {
 func (j *journal) edits(after, upTo uint64, n int, selected func(*edit) bool) (found []*edit) {
 	for c := range classes {
 		q, before := &j.classes[c], len(found)
-		for i := q.search(func(e *edit) bool { return e.revision > upTo }) - 1; i >= 0; i-- {
+		for i := q.after(upTo) - 1; i >= 0; i-- {
 			e := q.at(i)
 			if e.revision <= after || len(found)-before >= n && e.revision < found[len(found)-1].revision {
 				break
@@ -269,15 +292,24 @@ func (j *journal) checksum() uint64 {
 	for _, revision := range j.lost {
 		sum += mix(sum, revision)
 	}
-	return sum
+	return sum + j.leaseEnds.checksum()
 }
 
 // view returns a copy for reading without the lock.
 func (j *journal) view() journal {
+	v := j.viewAfter(0)
+	v.leaseEnds = slices.Clone(j.leaseEnds)
+	return v
+}
+
+// viewAfter is like view, but has only the edits after a revision, and no lease ends.
+func (j *journal) viewAfter(revision uint64) journal {
 	v := *j
 	for c := range classes {
-		v.classes[c].queue = j.classes[c].view()
+		q, i := &v.classes[c], j.classes[c].after(revision)
+		q.queue, q.evicted = q.viewFrom(i), q.evicted+i
 	}
+	v.leaseEnds = nil
 	return v
 }
 
@@ -286,125 +318,4 @@ func (s *State) JournalSize() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.journal.bytes
-}
-
-// journalWriter writes a clock and a journal in blocks.
-type journalWriter struct {
-	b    *blockWriter
-	m    snapshotpb.Journal
-	size uint64
-	err  error
-}
-
-func (w *journalWriter) write(c *clock, j *journal) error {
-	const stampBytes = 24
-	w.m.Lost = j.lost[:]
-	for i := range c.marks {
-		w.reserve(stampBytes)
-		w.m.Marks = append(w.m.Marks, c.marks[i].message())
-	}
-	for i := range c.stamps.len {
-		st := c.stamps.at(i)
-		w.reserve(stampBytes + st.note.bytes())
-		w.m.Stamps = append(w.m.Stamps, st.message())
-	}
-	for c := range classes {
-		for i := range j.classes[c].len {
-			e := j.classes[c].at(i)
-			w.reserve(e.bytes())
-			w.m.Changes = append(w.m.Changes, &snapshotpb.Change{
-				Class: uint32(c), Stamp: e.message(), Key: bytesOf(e.key()), Before: e.before.message(), After: e.after.message(),
-			})
-		}
-	}
-	w.flush()
-	return w.err
-}
-
-// reserve makes room in the block. An edit with two large values gets a block of its own.
-func (w *journalWriter) reserve(size uint64) {
-	if w.size > 0 && w.size+size > blockTarget {
-		w.flush()
-	}
-	w.size += size
-}
-
-func (w *journalWriter) flush() {
-	if w.err == nil {
-		w.err = w.b.message(blockJournal, &w.m)
-	}
-	w.m.Reset()
-	w.size = 0
-}
-
-func (st *stamp) message() *snapshotpb.Stamp {
-	n := st.note.value()
-	return &snapshotpb.Stamp{Revision: st.revision, TimeMs: st.time, Author: n.author, Message: n.message}
-}
-
-var errJournal = errors.New("its journal is invalid")
-
-// journalBlock restores a block of the clock and the journal.
-func (s *restorer) journalBlock(raw []byte) error {
-	var m snapshotpb.Journal
-	if err := unmarshalKnown(raw, &m); err != nil {
-		return err
-	}
-	if n := len(m.GetLost()); !s.since(version8) || n != 0 && n != keyGroups {
-		return errJournal
-	}
-	copy(s.journal.lost[:], m.GetLost())
-	c := &s.clock
-	for _, mark := range m.GetMarks() {
-		if n := len(c.marks); n > 0 && !s.follows(mark, &c.marks[n-1]) {
-			return errJournal
-		}
-		c.marks = append(c.marks, s.stamp(mark))
-	}
-	for _, st := range m.GetStamps() {
-		if n := c.stamps.len; len(c.marks) == 0 || n > 0 && !s.follows(st, c.stamps.at(n-1)) {
-			return errJournal
-		}
-		c.addStamp(s.stamp(st))
-	}
-	for _, change := range m.GetChanges() {
-		if err := s.edit(change); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (s *restorer) edit(m *snapshotpb.Change) error {
-	e := edit{stamp: s.stamp(m.GetStamp())}
-	if m.GetBefore() != nil {
-		e.before = keyValueOf(&snapshotpb.Key{Key: m.GetKey(), Version: m.GetBefore()}).record()
-	}
-	if m.GetAfter() != nil {
-		e.after = keyValueOf(&snapshotpb.Key{Key: m.GetKey(), Version: m.GetAfter()}).record()
-	}
-	if m.GetClass() >= uint32(classes) || e.before == "" && e.after == "" || len(m.GetKey()) == 0 {
-		return errJournal
-	}
-	c := class(m.GetClass()) //nolint:gosec // it is below classes
-	if q := &s.journal.classes[c]; q.len > 0 && !s.follows(m.GetStamp(), &q.at(q.len-1).stamp) {
-		return errJournal
-	}
-	e.ends = !e.after.permanent()
-	s.journal.add(c, &e)
-	return nil
-}
-
-// follows reports whether m can come after last.
-func (s *restorer) follows(m *snapshotpb.Stamp, last *stamp) bool {
-	return last.revision <= m.GetRevision() && m.GetRevision() <= s.revision && last.time <= m.GetTimeMs()
-}
-
-// stamp converts a stamp. Equal notes share their memory.
-func (s *restorer) stamp(m *snapshotpb.Stamp) stamp {
-	n := note{m.GetAuthor(), m.GetMessage()}
-	if n != (note{}) && s.notes[n] == nil {
-		s.notes[n] = new(n)
-	}
-	return stamp{m.GetRevision(), m.GetTimeMs(), s.notes[n]}
 }

@@ -18,7 +18,7 @@ import (
 
 var epoch = time.UnixMilli(1_800_000_000_000)
 
-// timed applies entries of version 8 at a time that the test sets.
+// timed applies entries at a time that the test sets.
 type timed struct {
 	*State
 	t   testing.TB
@@ -33,7 +33,7 @@ func newTimed(t testing.TB, settings *pb.Settings) *timed {
 
 func (s *timed) do(commands ...*pb.Command) []Result {
 	index, _ := s.Index()
-	results := s.ApplyEntry(Entry{Index: index + 1, Term: 1, Version: version8, Time: s.now, Commands: commands}, nil)
+	results := s.ApplyEntry(Entry{Index: index + 1, Term: 1, Version: newest, Time: s.now, Commands: commands}, nil)
 	if next := s.Successor(); next != nil {
 		s.State = next
 	}
@@ -56,6 +56,23 @@ func (s *timed) set(key, value string) uint64 {
 
 func revertOf(r Range, revision, expected uint64) *pb.Command {
 	return command.Revert(&pb.Revert{From: []byte(r.From), To: []byte(r.To), Revision: revision, ExpectedRevision: expected})
+}
+
+func (s *timed) spanAt(at time.Time) Span {
+	s.t.Helper()
+	span, err := s.SpanAt(at)
+	if err != nil {
+		s.t.Fatalf("at %v: %v", at, err)
+	}
+	return span
+}
+
+func (s *timed) revertTo(r Range, at time.Time) *pb.Command {
+	s.t.Helper()
+	span := s.spanAt(at)
+	c := revertOf(r, span.First, 0)
+	c.GetRevert().LastRevision = span.Last
+	return c
 }
 
 func allChanges(s *State, r Range, limit int) (all []Change) {
@@ -125,22 +142,21 @@ func TestHistoryBeginsAtTheUpgrade(t *testing.T) {
 	s := &timed{State: New(), t: t, now: epoch}
 	old := []*pb.Command{command.Configure(&pb.Settings{HistoryRevisions: new(uint64(1))}), command.Write(command.Put([]byte("k"), []byte("old")))}
 	s.ApplyEntry(Entry{Index: 1, Term: 1, Version: version7, Time: epoch, Commands: old}, nil)
-	if _, err := s.RevisionAt(epoch); !s.Time().IsZero() || s.JournalSize() != 0 || err == nil {
+	if _, err := s.SpanAt(epoch); !s.Time().IsZero() || s.JournalSize() != 0 || err == nil {
 		t.Fatalf("version 7 has the time %v, a journal of %d bytes, and the error %v", s.Time(), s.JournalSize(), err)
 	}
 	s.must(command.Noop())
 	s.now = epoch.Add(time.Hour)
 	s.set("k", "new")
 	s.set("k", "newer")
-	_, err := s.RevisionAt(epoch.Add(-time.Second))
+	_, err := s.SpanAt(epoch.Add(-time.Second))
 	if e, _ := errors.AsType[*BeforeHistoryError](err); e == nil || e.Revision != 1 || !e.Time.Equal(epoch) {
 		t.Errorf("a moment before the upgrade: got %v, want revision 1 at %v", err, epoch)
 	}
 	if _, early := errors.AsType[*BeforeHistoryError](s.do(revertOf(Range{}, 0, 0))[0].Err); !early {
 		t.Error("a revert to a revision before the upgrade was not rejected")
 	}
-	revision, _ := s.RevisionAt(epoch.Add(time.Minute))
-	s.must(revertOf(Range{}, revision, 0))
+	s.must(s.revertTo(Range{}, epoch.Add(time.Minute)))
 	if kv, _, _ := s.Get([]byte("k")); string(kv.Value) != "old" {
 		t.Errorf("after a revert to the upgrade, the value is %q, want old", kv.Value)
 	}
@@ -166,30 +182,13 @@ func TestBusyKeysDoNotEvictASetting(t *testing.T) {
 		t.Errorf("the journal has %d bytes, want at most %d", got, budget)
 	}
 	for month := range 4 {
-		revision, _ := s.RevisionAt(epoch.Add(time.Duration(month*30+15) * 24 * time.Hour))
-		s.must(revertOf(Prefix("config/"), revision, 0))
+		s.must(s.revertTo(Prefix("config/"), epoch.Add(time.Duration(month*30+15)*24*time.Hour)))
 		if kv, _, _ := s.Get([]byte("config/pool")); string(kv.Value) != fmt.Sprint(month) {
 			t.Errorf("in month %d the setting was %q", month, kv.Value)
 		}
 	}
 	if e, _ := errors.AsType[*IncompleteError](s.do(revertOf(Prefix("status/"), s.Revision()/2, 0))[0].Err); e == nil || e.Count != 10 {
 		t.Errorf("a revert of the statuses: got %+v, want 10 keys with an incomplete history", e)
-	}
-}
-
-func TestMarksAreBounded(t *testing.T) {
-	s := newTimed(t, &pb.Settings{HistoryRevisions: new(uint64(1)), JournalBytes: new(uint64(0))})
-	const minutes = maxMarks + 100
-	for range minutes {
-		s.now = s.now.Add(time.Minute)
-		s.set("k", "")
-	}
-	s.State = restored(t, s.State)
-	if len(s.clock.marks) >= maxMarks {
-		t.Errorf("the clock has %d marks", len(s.clock.marks))
-	}
-	if got, _ := s.RevisionAt(s.now.Add(-22 * 24 * time.Hour)); got != minutes-22*24*60 {
-		t.Errorf("the revision 22 days ago is %d, want %d", got, minutes-22*24*60)
 	}
 }
 
@@ -311,7 +310,7 @@ func TestBackupHasTheJournal(t *testing.T) {
 // BenchmarkJournal applies updates with and without times and the journal.
 func BenchmarkJournal(b *testing.B) {
 	for _, keys := range []int{1000, 1_000_000} {
-		for _, version := range []uint32{version7, version8} {
+		for _, version := range []uint32{version7, newest} {
 			b.Run(fmt.Sprintf("keys=%d/version=%d", keys, version), func(b *testing.B) {
 				s, e, n := New(), Entry{Term: 1, Version: version, Time: epoch}, 0
 				for range 32 {
@@ -348,7 +347,7 @@ func BenchmarkMemoryOfTimes(b *testing.B) {
 		runtime.ReadMemStats(&m)
 		return float64(m.HeapAlloc)
 	}
-	for _, version := range []uint32{version7, version8} {
+	for _, version := range []uint32{version7, newest} {
 		b.Run(fmt.Sprintf("version=%d", version), func(b *testing.B) {
 			for b.Loop() {
 				before, s, value := heap(), New(), make([]byte, 32)

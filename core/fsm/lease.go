@@ -179,9 +179,11 @@ func (s *State) revokeLease(id, generation uint64) (deleted uint64, err error) {
 		return 0, fmt.Errorf("%w: its generation is %d, not %d", ErrRenewed, l.generation, generation)
 	}
 	if tree := s.leases.trees[id]; tree != nil {
+		s.leaseEnded(tree.root.keys, func(i int) string { return s.space.entries.key(tree.nth(i)) }, s.revision+1)
 		deleted = s.revokeTree(id, tree)
 	} else {
 		slots := s.leased(id)
+		s.leaseEnded(len(slots), func(i int) string { return s.space.entries.key(slots[i]) }, s.revision+1)
 		for _, at := range slots {
 			s.deleteSlot(at, s.revision+1)
 		}

@@ -51,5 +51,11 @@ func (q *queue[T]) search(holds func(*T) bool) int {
 	return sort.Search(q.len, func(i int) bool { return holds(q.at(i)) })
 }
 
+// viewFrom is like view, but begins at a position.
+func (q *queue[T]) viewFrom(i int) queue[T] {
+	at := q.first + i
+	return queue[T]{slices.Clone(q.blocks[at/queueBlock:]), at % queueBlock, q.len - i}
+}
+
 // view returns a read-only copy that shares the elements.
-func (q *queue[T]) view() queue[T] { return queue[T]{slices.Clone(q.blocks), q.first, q.len} }
+func (q *queue[T]) view() queue[T] { return q.viewFrom(0) }

@@ -215,7 +215,9 @@ func (s *restorer) trailer(raw []byte) (err error) {
 		return err
 	}
 	s.flushDeletions()
-	s.clock.findDayAgo()
+	if err := s.finishClock(); err != nil {
+		return err
+	}
 	if s.State.revision != s.revision {
 		return fmt.Errorf("the changes end at revision %d, not %d", s.State.revision, s.revision)
 	}

@@ -3,117 +3,195 @@ package fsm
 import (
 	"fmt"
 	"slices"
-	"sync"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
+	"github.com/forkbikash/keyval/core/internal/rule"
 )
 
 // maxRevertKeys bounds the keys in the range of a revert, because other requests wait for it.
 const maxRevertKeys = 1_000_000
 
-// revert writes the differences between now and an earlier revision. Replicas have equal histories
+// revert writes the differences between now and an earlier moment. Replicas have equal histories
 // and journals, so they find the same.
 func (s *State) revert(r *pb.Revert, result *Result) error {
 	var mutations []*pb.Mutation
-	err := s.planRevert(r, locked{}, result, func(p pair) {
-		if p.then == "" {
+	plan := revertPlan{Revert: r, comparison: comparison{state: s, lock: locked{}, version8: !s.since(version9)}}
+	err := plan.run(func(p pair) {
+		if p.then.absent() {
 			mutations = append(mutations, command.Delete(bytesOf(p.key)))
 		} else {
-			mutations = append(mutations, command.Put(bytesOf(p.key), bytesOf(p.then.fields().value)))
+			mutations = append(mutations, command.Put(bytesOf(p.key), bytesOf(p.then.rec.fields().value)))
 		}
 	})
 	if err == nil {
 		_, err = s.write(mutations)
 	}
-	if err != nil {
-		*result = Result{}
+	if err == nil {
+		*result = plan.result
 	}
 	return err
 }
 
-// DryRun returns the result that a revert would have now, apart from the limits on size. Its
-// Revision is the one that it examined. Writes proceed meanwhile.
-func (s *State) DryRun(c *pb.Command) (r Result) {
+// DryRun returns the result that a revert would have now. Its Revision is the one that it examined.
+// Writes proceed meanwhile. If the revert would change keys that it must not, because the cluster
+// still uses version 8, the error is [command.ErrTooNew].
+func (s *State) DryRun(c *pb.Command) Result {
 	if c.GetRevert() == nil {
 		return Result{Err: ErrUnknownCommand}
 	}
-	err := s.Authorize(c)
-	if err == nil {
-		err = s.planRevert(c.GetRevert(), s.mu.RLocker(), &r, func(pair) {})
-	}
-	if err != nil {
+	if err := s.Authorize(c); err != nil {
 		return Result{Revision: s.Revision(), Err: err}
+	}
+	s.mu.RLock()
+	current := s.since(version9)
+	s.mu.RUnlock()
+	r := s.dryRun(c.GetRevert(), false)
+	if current {
+		return r
+	}
+	switch old := s.dryRun(c.GetRevert(), true); {
+	case c.GetRevert().GetLastRevision() != 0, old.Err == nil && (r.Err != nil || r.Deleted != old.Deleted):
+		return Result{Revision: r.Revision, Err: command.ErrTooNew}
+	case old.Err != nil:
+		return old
 	}
 	return r
 }
 
-// planRevert calls change for each key that a revert writes or deletes, and counts them in result.
-func (s *State) planRevert(r *pb.Revert, lock sync.Locker, result *Result, change func(pair)) (err error) {
-	c := comparison{state: s, lock: lock, Range: Range{string(r.GetFrom()), string(r.GetTo())}, then: r.GetRevision()}
-	if c.now, err = s.admitRevert(c.Range, lock); err != nil {
+func (s *State) dryRun(r *pb.Revert, version8 bool) Result {
+	var growth int64
+	var longestKey, longestValue int
+	plan := revertPlan{Revert: r, comparison: comparison{state: s, lock: s.mu.RLocker(), version8: version8}}
+	err := plan.run(func(p pair) {
+		if growth += p.then.rec.quotaBytes() - p.now.quotaBytes(); !p.then.absent() {
+			longestKey, longestValue = max(longestKey, len(p.key)), max(longestValue, len(p.then.rec.fields().value))
+		}
+	})
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	switch limits := &s.cluster.limits; {
+	case err != nil, rule.Off(rule.DryRunLimits):
+	case longestKey > limits.key || longestValue > limits.value:
+		err = ErrTooLarge
+	default:
+		err = s.checkQuota(growth)
+	}
+	if err != nil {
+		return Result{Revision: s.revision, Err: err}
+	}
+	return plan.result
+}
+
+// revertPlan finds the keys that a revert changes.
+type revertPlan struct {
+	*pb.Revert
+	comparison
+	result Result
+}
+
+// run calls change for each key that the revert writes or deletes, and counts them in the result.
+func (r *revertPlan) run(change func(pair)) error {
+	r.Range = Range{string(r.GetFrom()), string(r.GetTo())}
+	r.then = Span{r.GetRevision(), max(r.GetRevision(), r.GetLastRevision())}
+	if err := r.admit(); err != nil {
 		return err
 	}
-	if err := c.checkUnchanged(r.GetExpectedRevision()); err != nil {
+	changed, err := r.changedSince(r.GetExpectedRevision())
+	if err != nil {
 		return err
 	}
 	var unknown KeyList
-	err = c.eachLimited(func(p pair) {
+	err = r.eachLimited(func(p pair) {
 		switch {
 		case !p.differs():
 		case p.leased():
-			result.Skipped++
-		case p.unknown:
-			result.Skipped++
+			r.result.Skipped++
+		case !p.then.known:
+			r.result.Skipped++
 			unknown.add(p.key)
-		case p.then == "":
-			result.Deleted++
+		case p.then.absent():
+			r.result.Deleted++
 			change(p)
+		case p.now == "" && r.deletedSince(p.key, changed.Expected):
+			changed.add(p.key)
 		default:
-			result.Written++
+			r.result.Written++
 			change(p)
 		}
 	})
-	if err == nil && !r.GetPartial() && (unknown.Count > 0 || c.incomplete()) {
-		err = &IncompleteError{KeyList: unknown, Deletions: c.incomplete()}
+	switch {
+	case err != nil:
+		return err
+	case changed.Count > 0:
+		return changed
+	case !r.GetPartial() && (unknown.Count > 0 || r.incomplete):
+		return &IncompleteError{KeyList: unknown, Deletions: r.incomplete}
 	}
-	result.Revision = c.now
-	return err
+	r.result.Revision, r.result.Incomplete = r.now, r.incomplete && !r.version8 && !rule.Off(rule.PartialGaps)
+	return nil
 }
 
-// admitRevert checks that a range can be reverted, and returns the newest revision.
-func (s *State) admitRevert(r Range, lock sync.Locker) (uint64, error) {
-	lock.Lock()
-	defer lock.Unlock()
+// admit checks that the range can be reverted, and notes the newest revision.
+func (r *revertPlan) admit() error {
+	r.lock.Lock()
+	defer r.lock.Unlock()
+	s := r.state
 	switch {
 	case !s.since(version8):
-		return 0, fmt.Errorf("%w: a revert requires version %d", ErrMinVersion, version8)
-	case s.space.live.count(r) > maxRevertKeys:
-		return 0, ErrRevertTooLarge
+		return fmt.Errorf("%w: a revert requires version %d", ErrMinVersion, version8)
+	case s.space.live.count(r.Range) > maxRevertKeys:
+		return ErrRevertTooLarge
 	}
-	return s.revision, nil
+	r.now = s.revision
+	// A restore replaces all keys, whatever their revisions are.
+	if n, expected := len(s.clock.restores), r.GetExpectedRevision(); n > 0 && expected > 0 && expected < s.clock.restores[n-1].revision {
+		return &ChangedError{Expected: expected, Restored: true}
+	}
+	return nil
 }
 
-// checkUnchanged returns a *[ChangedError] if keys without a lease were written or deleted after a
-// revision, unless that is 0. It works on a copy of the comparison.
-func (c comparison) checkUnchanged(expected uint64) error {
+// changedSince returns an empty *[ChangedError] to which the caller can add keys. It fails with one
+// if keys without a lease were written or deleted after a revision, unless that is 0. It works on a
+// copy of the comparison.
+func (c comparison) changedSince(expected uint64) (*ChangedError, error) {
 	if expected == 0 || expected == c.now {
-		return nil
+		return &ChangedError{}, nil
 	}
-	c.then = expected
+	c.then = Span{expected, expected}
 	changed := &ChangedError{Expected: expected}
 	err := c.eachLimited(func(p pair) {
-		if (p.unknown || p.then != p.now) && (p.then.permanent() || p.now.permanent() || p.now == "" && p.unknown) {
+		if then := p.then; (!then.known || then.rec != p.now) && (then.rec.permanent() || p.now.permanent() || p.now == "" && !then.known) {
 			changed.add(p.key)
 		}
 	})
 	if err == nil && changed.Count > 0 {
-		return changed
+		err = changed
 	}
-	return err
+	return changed, err
+}
+
+// deletedSince reports whether a key that is absent now may have existed at a revision, unless that
+// is 0. It finds what changedSince cannot: a key that had a lease, or whose deletion is forgotten.
+// A dry run at that revision did not announce that the revert creates it.
+func (c *comparison) deletedSince(key string, expected uint64) bool {
+	if expected == 0 || c.version8 || rule.Off(rule.ExpectSkipped) {
+		return false
+	}
+	c.lock.Lock()
+	defer c.lock.Unlock()
+	s := c.state
+	if expected < s.history.oldest {
+		return !s.since(version9) || s.journal.forgot(key, expected)
+	}
+	at, found := s.findAt(bytesOf(key), expected)
+	if found {
+		_, found = s.versionAt(at, expected)
+	}
+	return found
 }
 
 // eachLimited is each for a revert.

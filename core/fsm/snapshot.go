@@ -98,7 +98,7 @@ func (sn *Snapshot) write(b *blockWriter) error {
 		return err
 	}
 	if sn.version >= version8 {
-		if err := (&journalWriter{b: b}).write(&sn.others.clock, &sn.others.journal); err != nil {
+		if err := (&journalWriter{b: b}).write(&sn.others.clock, &sn.others.journal, sn.version); err != nil {
 			return err
 		}
 	}
@@ -155,7 +155,7 @@ func (sn *Snapshot) header(summary Summary) *snapshotpb.Header {
 		HistoryHeld:         sn.others.hold.active,
 		HoldRenewed:         sn.others.hold.renewed,
 		HoldMaxBytes:        sn.others.hold.maxBytes,
-		TimeMs:              sn.others.clock.now,
+		TimeMs:              sn.others.clock.wall(sn.others.clock.now),
 		Purged:              sn.others.purged,
 	}
 }

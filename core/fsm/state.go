@@ -41,6 +41,7 @@ type State struct {
 	prefetch prefetch
 
 	bulkFrom      int     // number of keys from which a range is deleted in bulk, and a lease gets its own tree
+	chunkKeys     int     // keys that a comparison reads while it holds the lock
 	sweeps        int     // minimum sweep budget per entry; 0 disables sweeping
 	singleDeletes int     // keys that this entry deleted one by one
 	journaled     int     // keys of this entry's range deletions that the journal has taken
@@ -55,7 +56,7 @@ type State struct {
 // New returns the state before the first entry.
 func New() *State {
 	s := &State{
-		version: version1, kept: kept{maxBytes: KeptBytes}, bulkFrom: bulkKeys, sweeps: sweepAtLeast,
+		version: version1, kept: kept{maxBytes: KeptBytes}, bulkFrom: bulkKeys, chunkKeys: pageChunk, sweeps: sweepAtLeast,
 		space: newKeyspace(), history: newHistory(),
 		leases: leases{keys: map[uint64]map[slot]struct{}{}, trees: map[uint64]*indexTree{}}, dedup: dedupTable{numbers: map[string]int{}},
 	}
@@ -73,6 +74,8 @@ type Result struct {
 	// Written counts the keys that a revert wrote. Skipped counts those that it left out, because
 	// of a lease or an incomplete history.
 	Written, Skipped uint64
+	// Incomplete means that a partial revert may have missed keys that were deleted since its target.
+	Incomplete bool
 	// ID is the id of the lease, session, user or token that was created.
 	ID uint64
 	// Succeeded reports whether a transaction's comparisons held. Steps holds the results of the
@@ -96,8 +99,7 @@ type Entry struct {
 	// entries.
 	Version  uint32
 	Commands []*pb.Command
-	// Time is when the leader proposed the entry. The state's time never goes back, so an earlier
-	// or zero time has no effect.
+	// Time is when the leader proposed the entry. The zero time has no effect; see [State.Time].
 	Time time.Time
 }
 
@@ -123,9 +125,7 @@ func (s *State) ApplyEntry(e Entry, results []Result) []Result {
 func (s *State) begin(e Entry) {
 	s.index, s.term = e.Index, e.Term
 	s.upgradeTo(e.Version)
-	if s.since(version8) {
-		s.clock.advance(e.Time.UnixMilli(), s.revision) //nolint:forbidigo // the clock never goes back
-	}
+	s.setTime(e.Time.UnixMilli()) //nolint:forbidigo // the history shows wall-clock times
 }
 
 // applyAll applies commands one after the other.

@@ -71,7 +71,7 @@ type sums struct {
 func (s *State) sums() sums {
 	return sums{
 		s.revision, s.sum, s.otherSum, s.lastID, s.version, s.dedup.answered, s.cluster.hash, s.Access().Hash(), s.staged.sum, s.restored,
-		s.hold, s.clock.sum, s.journal.checksum(), s.purged,
+		s.hold, s.clock.checksum(), s.journal.checksum(), s.purged,
 	}
 }
 

@@ -21,6 +21,9 @@ const (
 	version7 = 7
 	// Revisions have a time, an author and a message. Adds the journal, reverts and purges.
 	version8 = 8
+	// The history follows a clock that goes back, keeps a year of times, and records restores and the
+	// ends of leases. A revert can target a span. A restore into another cluster skips revisions.
+	version9 = 9
 
 	newest = command.Version
 )
@@ -42,6 +45,10 @@ func (s *State) upgradeTo(version uint32) {
 	}
 	if !s.since(version2) {
 		s.dedup.countAnswers()
+	}
+	if !s.since(version9) && version >= version9 {
+		s.clock.completeVersion8()
+		s.journal.leaseEnds = s.knownLeaseEnds()
 	}
 	s.version = version
 }

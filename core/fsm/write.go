@@ -178,6 +178,14 @@ func (s *State) newest(key []byte) (record, bool) {
 // index it.
 const keyBytes = 64
 
+// quotaBytes returns what [State.growth] counts for a live record, or 0 for the empty one.
+func (r record) quotaBytes() int64 {
+	if r == "" {
+		return 0
+	}
+	return keyBytes + int64(len(r.key())+len(r.fields().value))
+}
+
 // admit checks that the leases of mutations exist, and that the quota allows what they add.
 func (s *State) admit(mutations []*pb.Mutation) error {
 	added := uint64(0)
@@ -212,7 +220,7 @@ func (s *State) growth(mutations []*pb.Mutation) (bytes int64) {
 		}
 		before, known := sizes[string(m.GetKey())]
 		if rec, found := s.newest(m.GetKey()); found && !known {
-			before = keyBytes + int64(len(m.GetKey())+len(rec.fields().value))
+			before = rec.quotaBytes()
 		}
 		after := int64(0)
 		if put, ok := m.GetAction().(*pb.Mutation_Put); ok {

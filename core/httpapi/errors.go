@@ -61,9 +61,11 @@ const (
 	codeRequestTimeout   = "request_timeout"    // 408: timed out reading the body
 	codeCompacted        = "compacted"          // 410: the revision was compacted; oldest_revision is still available
 
-	codeChanged           = "changed"            // 409: keys changed after the expected revision of a revert
-	codeHistoryIncomplete = "history_incomplete" // 409 for a revert, 410 for a read: earlier versions are no longer known
-	codeBeforeHistory     = "before_history"     // 410: the moment precedes the history
+	codeChanged           = "changed"              // 409: keys changed after the expected revision of a revert
+	codeHistoryIncomplete = "history_incomplete"   // 409 for a revert, 410 for a read: earlier versions are no longer known
+	codeDiscarded         = "discarded_by_restore" // 410: the moment lies between a backup and its restore
+	codeClockAhead        = "clock_ahead"          // 503: the history is ahead of this node's clock
+	codeBeforeHistory     = "before_history"       // 410: the moment precedes the history
 
 	codePreconditionFailed = "precondition_failed" // 412: If-Match or If-None-Match does not hold
 

@@ -175,7 +175,7 @@ func (n stateNode) Snapshot() *fsm.Snapshot { return n.state.Snapshot() }
 
 func (n stateNode) MinVersion() uint32                         { return command.Version }
 func (n stateNode) Time() time.Time                            { return n.state.Time() }
-func (n stateNode) RevisionAt(t time.Time) (uint64, error)     { return n.state.RevisionAt(t) }
+func (n stateNode) SpanAt(t time.Time) (fsm.Span, error)       { return n.state.SpanAt(t) }
 func (n stateNode) Changes(q fsm.ChangeQuery) fsm.ChangePage   { return n.state.Changes(q) }
 func (n stateNode) Diff(q fsm.DiffQuery) (fsm.DiffPage, error) { return n.state.Diff(q) }
 func (n stateNode) DryRun(c *commandpb.Command) fsm.Result     { return n.state.DryRun(c) }

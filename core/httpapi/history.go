@@ -27,7 +27,6 @@ import (
 type historian interface {
 	MinVersion() uint32
 	Time() time.Time
-	RevisionAt(t time.Time) (uint64, error)
 	Changes(q fsm.ChangeQuery) fsm.ChangePage
 	Diff(q fsm.DiffQuery) (fsm.DiffPage, error)
 	DryRun(c *commandpb.Command) fsm.Result
@@ -45,11 +44,15 @@ var (
 func (h *Handler) checkHistory() error {
 	switch {
 	case h.optional.history == nil:
-		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node does not support the history of changes"}
+		return errNoHistory()
 	case h.optional.history.MinVersion() < api.HistoryVersion:
 		return command.ErrTooNew
 	}
 	return nil
+}
+
+func errNoHistory() error {
+	return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node does not support the history of changes"}
 }
 
 // moment is a time or a revision in a request.
@@ -57,6 +60,7 @@ type moment struct {
 	given    bool
 	time     time.Time // zero for a revision
 	revision uint64
+	further  uint64 // in a cursor, the number of later revisions that the moment may mean
 }
 
 // moment parses the parameter name, which is a time, or its twin, which is a revision.
@@ -106,12 +110,37 @@ func parseTime(text string) (t time.Time, ok bool) {
 	return time.UnixMilli(int64(math.Round(seconds * 1000))), true
 }
 
-// revisionAt returns the revision that a read at m sees. A moment in the future means now.
-func (h *Handler) revisionAt(m moment) (uint64, error) {
+// spanAt returns the revisions that a read at m may see. A moment in the future means now.
+func (h *Handler) spanAt(m moment) (fsm.Span, error) {
 	if !m.time.IsZero() {
-		return h.optional.history.RevisionAt(m.time)
+		return h.spanAtTime(m.time)
 	}
-	return min(m.revision, h.node.Revision()), nil
+	newest := h.node.Revision()
+	return fsm.Span{First: min(m.revision, newest), Last: min(m.revision+m.further, newest)}, nil
+}
+
+// maxHistoryLead is how far the history can be ahead of a node's clock before the node distrusts it.
+const maxHistoryLead = time.Minute
+
+// spanAtTime resolves a time. Changes that a leader has dated in the future were made at some time
+// since the change before them, so it refuses those times.
+func (h *Handler) spanAtTime(t time.Time) (fsm.Span, error) {
+	if h.optional.times == nil {
+		return fsm.Span{}, errNoHistory()
+	}
+	span, err := h.optional.times.SpanAt(t)
+	now, latest := h.opts.Now(), h.optional.history.Time()
+	if err != nil || latest.Sub(now) <= maxHistoryLead {
+		return span, err
+	}
+	if present, err := h.optional.times.SpanAt(now); err == nil && (span.Last < present.First || present.First == h.node.Revision()) {
+		return span, nil
+	}
+	return span, &failure{
+		status: http.StatusServiceUnavailable, code: codeClockAhead, retry: true,
+		detail: fmt.Sprintf("cannot resolve the time: the history is at %s, but this node's clock shows %s; give a revision, or correct the clock that keyval doctor reports",
+			latest.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339)),
+	}
 }
 
 // keyOrRange returns the range that key, prefix, or from and to specify. The default is all keys.
@@ -178,10 +207,11 @@ func (q *pastQuery) parsePage(p *parameters) {
 	}
 }
 
-// appendCursor appends the JSON field that requests the page at a position.
-func (q *pastQuery) appendCursor(b []byte, since, until uint64, n int, key string) []byte {
+// appendCursor appends the JSON field that requests the page at a position. n belongs to the position
+// among changes; for keys, it counts the further revisions of since.
+func (q *pastQuery) appendCursor(b []byte, since, until, n uint64, key string) []byte {
 	c := []byte{byte(q.kind)}
-	for _, number := range []uint64{since, until, uint64(n), uint64(len(key)), uint64(len(q.From))} { //nolint:gosec // n is a count
+	for _, number := range []uint64{since, until, n, uint64(len(key)), uint64(len(q.From))} {
 		c = binary.AppendUvarint(c, number)
 	}
 	c = append(append(append(c, key...), q.From...), q.To...)
@@ -204,11 +234,16 @@ func (q *pastQuery) setCursor(text string) bool {
 		b = b[size:]
 	}
 	key, from := numbers[3], numbers[3]+numbers[4]
-	if from > uint64(len(b)) || numbers[2] > math.MaxInt32 {
+	if from > uint64(len(b)) || q.kind == pastChanges && numbers[2] > math.MaxInt32 {
 		return false
 	}
 	q.since, q.until = moment{given: true, revision: numbers[0]}, moment{given: true, revision: numbers[1]}
-	q.n, q.key, q.Range = int(numbers[2]), string(b[:key]), fsm.Range{From: string(b[key:from]), To: string(b[from:])}
+	q.key, q.Range = string(b[:key]), fsm.Range{From: string(b[key:from]), To: string(b[from:])}
+	if q.kind == pastChanges {
+		q.n = int(numbers[2])
+	} else {
+		q.since.further = numbers[2]
+	}
 	return q.key == "" || q.Contains(q.key)
 }
 
@@ -247,7 +282,10 @@ func (h *Handler) getHistory(w *response, r *http.Request, q pastQuery, info rea
 	b := strconv.AppendUint(append(slices.Grow(*body, size), `{"revision":`...), page.Revision, 10)
 	b = appendList(append(b, `,"changes":`...), page.Changes, func(b []byte, c *fsm.Change) []byte { return appendChange(b, c, q.keysOnly) })
 	if next := page.Next; next.Revision != 0 {
-		b = q.appendCursor(b, query.After, next.Revision, next.N, next.Key)
+		b = q.appendCursor(b, query.After, next.Revision, uint64(next.N), next.Key) //nolint:gosec // N is a count
+	}
+	if len(page.Restores) > 0 {
+		b = appendList(append(b, `,"restores":`...), page.Restores, appendRestore)
 	}
 	b = appendMoment(append(b, `,"begin":`...), page.Begin)
 	*body = append(appendMoment(append(b, `,"complete":`...), page.Complete), "}\n"...)
@@ -256,17 +294,20 @@ func (h *Handler) getHistory(w *response, r *http.Request, q pastQuery, info rea
 	return nil
 }
 
-// changeQuery resolves the moments of q. A time before the history begins is no error.
+// changeQuery resolves the moments of q, so that the page includes the changes that may lie between
+// them. A time before the history begins is no error.
 func (h *Handler) changeQuery(q pastQuery) (query fsm.ChangeQuery, err error) {
 	query = fsm.ChangeQuery{Range: q.Range, Limit: q.limit, Start: fsm.ChangeCursor{Revision: h.node.Revision(), N: q.n, Key: q.key}}
 	var early *fsm.BeforeHistoryError
-	if query.After, err = h.revisionAt(q.since); errors.As(err, &early) {
+	since, err := h.spanAt(q.since)
+	if query.After = since.First; errors.As(err, &early) {
 		query.After, err = early.Revision, nil // earlier changes have no time to compare
 	}
 	if err != nil || !q.until.given {
 		return query, err
 	}
-	if query.Start.Revision, err = h.revisionAt(q.until); errors.As(err, &early) {
+	until, err := h.spanAt(q.until)
+	if query.Start.Revision = until.Last; errors.As(err, &early) {
 		return query, nil
 	}
 	return query, err
@@ -317,7 +358,7 @@ func (h *Handler) getDiff(w *response, r *http.Request, q pastQuery, info readIn
 	}
 	body := buffer.Get()
 	defer buffer.Put(body)
-	b := fmt.Appendf(*body, `{"from":%d,"revision":%d,"items":`, then, page.Now)
+	b := fmt.Appendf(*body, `{"from":%d,"revision":%d,"items":`, then.First, page.Now)
 	b = appendList(b, page.Items, func(b []byte, d *fsm.Difference) []byte { return appendDifference(b, d, q.keysOnly) })
 	*body = q.appendEnd(b, then, page)
 	setReadHeaders(w.Header(), info, node.Read{Revision: page.Now, Term: h.node.Term()})
@@ -341,13 +382,13 @@ func (h *Handler) getKeysAt(w *response, r *http.Request, q pastQuery, info read
 	}
 	body := buffer.Get()
 	defer buffer.Put(body)
-	b := fmt.Appendf(*body, `{"revision":%d,"items":`, then)
+	b := fmt.Appendf(*body, `{"revision":%d,"items":`, then.First)
 	b = appendList(b, known, func(b []byte, d *fsm.Difference) []byte { return appendKeyValue(b, *d.Then, !q.keysOnly) })
 	if unknown != nil {
 		b = appendList(append(b, `,"unknown":`...), unknown, func(b []byte, d *fsm.Difference) []byte { return appendDifference(b, d, true) })
 	}
 	*body = q.appendEnd(b, then, page)
-	setReadHeaders(w.Header(), info, node.Read{Revision: then, Term: h.node.Term()})
+	setReadHeaders(w.Header(), info, node.Read{Revision: then.First, Term: h.node.Term()})
 	h.send(w, http.StatusOK, typeJSON, *body)
 	return nil
 }
@@ -355,42 +396,56 @@ func (h *Handler) getKeysAt(w *response, r *http.Request, q pastQuery, info read
 // readAt reads one key at a moment.
 func (h *Handler) readAt(w *response, r *http.Request, key string, at moment) (node.Read, error) {
 	then, page, err := h.compare(w, r, pastQuery{kind: pastKeys, Range: fsm.Single(key), since: at, keysOnly: true})
-	read := node.Read{Revision: then, Term: h.node.Term()}
+	read := node.Read{Revision: then.First, Term: h.node.Term()}
 	switch {
 	case err != nil, len(page.Items) == 0 && !page.Incomplete:
 		return read, err
 	case len(page.Items) == 0, page.Items[0].Unknown:
 		return read, &failure{
 			status: http.StatusGone, code: codeHistoryIncomplete,
-			detail: fmt.Sprintf("the history no longer tells what the key %s was at revision %d: its history lists the versions that are left", quote(key), then),
+			detail: fmt.Sprintf("the history no longer tells what the key %s was %s: its history lists the versions that are left", quote(key), describeSpan(then)),
 		}
 	}
 	read.Found, read.Value, read.ModRevision = true, page.Items[0].Then.Value, page.Items[0].Then.ModRevision
 	return read, nil
 }
 
-// compare reads a page of differences or earlier keys, and reserves the memory for its response. It
-// also returns the earlier revision.
-func (h *Handler) compare(w *response, r *http.Request, q pastQuery) (then uint64, page fsm.DiffPage, err error) {
-	if err := h.admitPast(w, r, q); err != nil {
-		return 0, page, err
+func describeSpan(s fsm.Span) string {
+	if s.First == s.Last {
+		return fmt.Sprintf("at revision %d", s.First)
 	}
-	query := fsm.DiffQuery{Range: fsm.Range{From: cmp.Or(q.key, q.From), To: q.To}, Past: q.kind == pastKeys, Limit: q.limit}
-	if query.Then, err = h.revisionAt(q.since); err == nil && q.until.given && !query.Past {
-		query.Now, err = h.revisionAt(q.until)
-		switch {
+	return fmt.Sprintf("at that time, which is between revisions %d and %d", s.First, s.Last)
+}
+
+// compare reads a page of differences or earlier keys, and reserves the memory for its response. It
+// also returns the earlier moment.
+func (h *Handler) compare(w *response, r *http.Request, q pastQuery) (then fsm.Span, page fsm.DiffPage, err error) {
+	if err := h.admitPast(w, r, q); err != nil {
+		return then, page, err
+	}
+	then, err = h.spanAt(q.since)
+	query := fsm.DiffQuery{Range: fsm.Range{From: cmp.Or(q.key, q.From), To: q.To}, Then: then.First, Last: then.Last, Past: q.kind == pastKeys, Limit: q.limit}
+	if err == nil && q.until.given && !query.Past {
+		var until fsm.Span
+		until, err = h.spanAt(q.until)
+		switch query.Now, query.Last = until.Last, min(then.Last, until.Last); {
 		case err != nil:
-		case query.Now < query.Then:
+		case until.Last < then.First:
 			err = badRequest(codeInvalidParameter, "until is before since: swap them")
+		case until.First != until.Last:
+			err = &failure{
+				status: http.StatusGone, code: codeHistoryIncomplete,
+				detail: fmt.Sprintf("until is somewhere between revisions %d and %d: give a later time, or a revision", until.First, until.Last),
+			}
 		case query.Now == 0: // which the state would take for the newest
-			return 0, page, nil
+			return then, page, nil
 		}
 	}
 	if err == nil {
 		page, err = h.optional.history.Diff(query)
 	}
 	if err != nil {
-		return 0, page, historyFailure(err)
+		return then, page, historyFailure(err)
 	}
 	n, size := fitting(page.Items, func(d *fsm.Difference) int {
 		if query.Past {
@@ -401,13 +456,13 @@ func (h *Handler) compare(w *response, r *http.Request, q pastQuery) (then uint6
 	if n < len(page.Items) {
 		page.Items, page.Next = page.Items[:n], page.Items[n].Key
 	}
-	return query.Then, page, h.memory.reserve(w, r, size)
+	return then, page, h.memory.reserve(w, r, size)
 }
 
 // appendEnd completes the JSON of a page of differences or earlier keys.
-func (q *pastQuery) appendEnd(b []byte, then uint64, page fsm.DiffPage) []byte {
+func (q *pastQuery) appendEnd(b []byte, then fsm.Span, page fsm.DiffPage) []byte {
 	if page.Next != "" {
-		b = q.appendCursor(b, then, page.Now, 0, page.Next)
+		b = q.appendCursor(b, then.First, page.Now, then.Last-then.First, page.Next)
 	}
 	if page.Incomplete {
 		b = append(b, `,"incomplete":true`...)
@@ -471,7 +526,14 @@ func appendVersions(b []byte, before, after *fsm.KeyValue, keysOnly bool) []byte
 	return b
 }
 
+func wireMoment(m fsm.Moment) api.Moment { return api.Moment{Revision: m.Revision, Time: m.Time.UTC()} }
+
 func appendMoment(b []byte, m fsm.Moment) []byte {
-	text, _ := json.Marshal(api.Moment{Revision: m.Revision, Time: m.Time.UTC()}) // the log has only times that marshal
+	text, _ := json.Marshal(wireMoment(m)) // the log has only times that marshal
+	return append(b, text...)
+}
+
+func appendRestore(b []byte, r *fsm.Restoration) []byte {
+	text, _ := json.Marshal(api.Restore{Moment: wireMoment(r.Moment), Author: r.Author, Backup: wireMoment(r.Backup)}) // likewise
 	return append(b, text...)
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 )
@@ -234,4 +235,52 @@ func TestHistoryWithAnOlderMember(t *testing.T) {
 	if w := call(h, "GET", "/settings", ""); strings.Contains(w.Body.String(), "journal_bytes") {
 		t.Errorf("got %s, want no setting that cannot be written back", w.Body)
 	}
+}
+
+// Without a journal, a time within a minute of changes means any of them.
+func TestTimeThatMeansSeveralRevisions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := New(newStateNode(), Options{})
+		defer h.Close()
+		call(h, "PATCH", "/settings", `{"journal_bytes":0,"history_revisions":1}`)
+		for _, key := range []string{"a", "b", "c", "d", "e"} {
+			call(h, "PUT", "/key/"+key, "1")
+			time.Sleep(20 * time.Second)
+		}
+		const at = "2000-01-01T00:00:30Z"
+		run(t, h, []step{
+			{"GET", "/key/b?at=" + at, "", "", 410, codeHistoryIncomplete, ""},
+			{"GET", "/key/d?at=" + at, "", "", 404, codeKeyNotFound, ""},
+			{"GET", "/diff?since_revision=0&until=" + at, "", "", 410, codeHistoryIncomplete, ""},
+			{"POST", "/revert?from=&to=", "", `{"to":"` + at + `"}`, 409, codeHistoryIncomplete, ""},
+			{"POST", "/revert?from=&to=", "", `{"to":"` + at + `","partial":true}`, 200, `{"revision":6,"to":0,"to_last":2,"written":0,"deleted":3,"skipped":2}`, ""},
+		})
+		if got := allPages[api.Diff](t, h, "/diff?to=c&since="+at, 1); len(got) != 2 || !got[1].Items[0].Unknown {
+			t.Errorf("got the pages %+v, want b to be unknown on the second", got)
+		}
+	})
+}
+
+func TestHistoryAheadOfTheClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newStateNode()
+		h := New(n, Options{})
+		defer h.Close()
+		for _, value := range []string{"1", "2"} {
+			call(h, "PUT", "/key/a", value)
+			time.Sleep(time.Minute)
+		}
+		put := command.Write(command.Put([]byte("a"), []byte("3")))
+		n.state.ApplyEntry(fsm.Entry{Index: 3, Term: 7, Time: time.Now().AddDate(5, 0, 0), Commands: []*commandpb.Command{put}}, nil)
+		time.Sleep(time.Minute)
+		const recently = "2000-01-01T00:02:30Z"
+		run(t, h, []step{
+			{"GET", "/key/a?at=2000-01-01T00:00:30Z", "", "", 200, `{"a":"1"}`, `"01"`},
+			{"GET", "/key/a?at=" + recently, "", "", 503, codeClockAhead, ""},
+			{"POST", "/revert?key=a", "", `{"to":"` + recently + `"}`, 503, codeClockAhead, ""},
+			{"PUT", "/key/a", "", "4", 200, `{"revision":4}`, `"4"`},
+			{"GET", "/key/a?at=" + recently, "", "", 410, codeHistoryIncomplete, ""},
+			{"GET", "/key/a?at=2000-01-01T00:03:00Z", "", "", 200, `{"a":"4"}`, `"04"`},
+		})
+	})
 }

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command/commandpb"
@@ -33,7 +34,10 @@ type optional struct {
 	}
 	snapshots interface{ Snapshot() *fsm.Snapshot }
 	history   historian
-	members   interface {
+	times     interface {
+		SpanAt(t time.Time) (fsm.Span, error)
+	}
+	members interface {
 		SetDrained(ctx context.Context, id string, drained bool) error
 		SetVoting(ctx context.Context, id string, votes bool) error
 	}
@@ -62,7 +66,7 @@ func optionalOf(n Node, source *node.Node, checker *credentials.Checker) optiona
 	_, hasRules := n.(interface{ Access() *access.Rules })
 	switch {
 	case source != nil:
-		o.rules, o.freshness, o.encryption = source, source, source
+		o.rules, o.freshness, o.encryption, o.times = source, source, source, source
 	case !hasRules && checker != nil && checker.Rules != nil:
 		rules := &checkerRules{node: n, checker: checker}
 		o.rules, o.freshness = rules, rules
@@ -73,6 +77,7 @@ func optionalOf(n Node, source *node.Node, checker *credentials.Checker) optiona
 	setIfImplemented(&o.newest, n)
 	setIfImplemented(&o.snapshots, n)
 	setIfImplemented(&o.history, n)
+	setIfImplemented(&o.times, n)
 	setIfImplemented(&o.members, n)
 	setIfImplemented(&o.leadership, n)
 	setIfImplemented(&o.evaluator, n)

@@ -46,14 +46,17 @@ func (h *Handler) postRevert(w *response, r *http.Request, keys fsm.Range, body 
 	if err != nil {
 		return proposal{}, err
 	}
+	revert := &commandpb.Revert{From: []byte(keys.From), To: []byte(keys.To), Revision: to.First, ExpectedRevision: req.ExpectedRevision, Partial: req.Partial}
+	if to.Last > to.First {
+		revert.LastRevision = to.Last
+	}
 	p := proposal{
-		command: command.Revert(&commandpb.Revert{
-			From: []byte(keys.From), To: []byte(keys.To), Revision: to, ExpectedRevision: req.ExpectedRevision, Partial: req.Partial,
-		}),
-		check: h.checkRevertSize,
+		command: command.Revert(revert),
+		check:   h.checkRevert,
 		reply: func(w *response, result fsm.Result) error {
 			return h.sendJSON(w, http.StatusOK, typeJSON, api.Reverted{
-				Revision: result.Revision, To: to, Written: result.Written, Deleted: result.Deleted, Skipped: result.Skipped, DryRun: req.DryRun,
+				Revision: result.Revision, To: to.First, ToLast: revert.GetLastRevision(), Written: result.Written, Deleted: result.Deleted,
+				Skipped: result.Skipped, Incomplete: result.Incomplete, DryRun: req.DryRun,
 			})
 		},
 	}
@@ -63,41 +66,42 @@ func (h *Handler) postRevert(w *response, r *http.Request, keys fsm.Range, body 
 	return p, nil
 }
 
-// checkRevertSize refuses a revert of too many keys. Every member would block its requests while it
-// counts them. Other errors are left to the state machine, which recognizes a retry first.
-func (h *Handler) checkRevertSize(c *commandpb.Command) error {
-	if err := h.optional.history.DryRun(c).Err; errors.Is(err, fsm.ErrRevertTooLarge) {
+// checkRevert refuses a revert of too many keys, because every member would block its requests while
+// it counts them, and one that a member of an older release would get wrong. Other errors are left to
+// the state machine, which recognizes a retry first.
+func (h *Handler) checkRevert(c *commandpb.Command) error {
+	if err := h.optional.history.DryRun(c).Err; errors.Is(err, fsm.ErrRevertTooLarge) || errors.Is(err, command.ErrTooNew) {
 		return refusedCommand(err)
 	}
 	return nil
 }
 
-// revertTarget returns the revision that a revert names. It resolves a time on a current state.
-func (h *Handler) revertTarget(w *response, r *http.Request, to json.RawMessage, revision *uint64) (uint64, error) {
+// revertTarget returns the revisions that a revert names. It resolves a time on a current state.
+func (h *Handler) revertTarget(w *response, r *http.Request, to json.RawMessage, revision *uint64) (span fsm.Span, err error) {
 	switch byTime := to != nil && string(to) != "null"; {
 	case byTime == (revision != nil):
-		return 0, badRequest(codeMissingField, `give exactly one of "to" and "to_revision": send a JSON object such as %s`, revertExample)
+		return span, badRequest(codeMissingField, `give exactly one of "to" and "to_revision": send a JSON object such as %s`, revertExample)
 	case !byTime:
-		return *revision, h.checkHistory()
+		return fsm.Span{First: *revision, Last: *revision}, h.checkHistory()
 	}
 	text := string(to)
 	_ = json.Unmarshal(to, &text) // a number stays text
 	t, ok := parseTime(text)
 	if !ok {
-		return 0, badRequest(codeInvalidType, `"to" is not a time: give %s, or use "to_revision"`, timeFormats)
+		return span, badRequest(codeInvalidType, `"to" is not a time: give %s, or use "to_revision"`, timeFormats)
 	}
 	if err := h.catchUp(w, r); err != nil {
-		return 0, err
+		return span, err
 	}
 	if err := h.checkHistory(); err != nil {
-		return 0, err
+		return span, err
 	}
 	if now := h.opts.Now(); t.After(now) && t.After(h.optional.history.Time()) {
-		return 0, badRequest(codeFutureTime, "cannot revert to %s, which is in the future: this node's time is %s; nothing was changed",
+		return span, badRequest(codeFutureTime, "cannot revert to %s, which is in the future: this node's time is %s; nothing was changed",
 			t.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
-	at, err := h.optional.history.RevisionAt(t)
-	return at, historyFailure(err)
+	span, err = h.spanAtTime(t)
+	return span, historyFailure(err)
 }
 
 // deleteHistory purges the earlier versions of a range.
@@ -127,10 +131,11 @@ func (h *Handler) setMessage(r *http.Request, c *commandpb.Command) error {
 	return h.checkHistory()
 }
 
-// pastFailure converts the errors of a revert, and of a moment before the history. It returns nil for
+// pastFailure converts the errors of a revert, and of a moment outside the history. It returns nil for
 // other errors.
 func pastFailure(err error) *failure {
 	var early *fsm.BeforeHistoryError
+	var restored *fsm.RestoredError
 	var changed *fsm.ChangedError
 	var incomplete *fsm.IncompleteError
 	switch {
@@ -141,6 +146,8 @@ func pastFailure(err error) *failure {
 			status: http.StatusGone, code: codeBeforeHistory, begin: &api.Moment{Revision: early.Revision, Time: early.Time.UTC()},
 			detail: err.Error() + ": choose a later moment",
 		}
+	case errors.As(err, &restored):
+		return &failure{status: http.StatusGone, code: codeDiscarded, detail: err.Error() + ": choose a moment up to the backup, or from the restore on"}
 	case errors.As(err, &changed):
 		return &failure{
 			status: http.StatusConflict, code: codeChanged, keys: changed.KeyList,

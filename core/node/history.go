@@ -13,6 +13,11 @@ const (
 	// holdVersion is the first entry version in which the history can be held.
 	holdVersion = 7
 
+	// timeVersion is the first entry version with times, and clockVersion the first in which they can
+	// go back.
+	timeVersion  = 8
+	clockVersion = 9
+
 	// holdTimeout is how long the history is held after a client's last compaction. Kubernetes
 	// compacts every five minutes, and within ten after an API server fails.
 	holdTimeout = 30 * time.Minute
@@ -37,6 +42,17 @@ func HistoryRoom(memory, stateBytes uint64) uint64 {
 
 // CompactedAsEtcd is [fsm.State.CompactedAsEtcd] for this node's state.
 func (n *Node) CompactedAsEtcd(revision uint64) bool { return n.state().CompactedAsEtcd(revision) }
+
+// historyNeedsTime reports whether the leader of a quiet cluster must propose an entry for the sake
+// of its time. The history begins with the first one: the state before the first write would
+// otherwise have no time to revert to. And one turns back a history that a wrong clock has left ahead.
+func historyNeedsTime(state *fsm.State, now time.Time) bool {
+	at, version := state.Time(), state.MinVersion()
+	if at.IsZero() {
+		return version >= timeVersion
+	}
+	return version >= clockVersion && at.Sub(now) > fsm.ClockTolerance
+}
 
 // holdKeeper makes the decisions about a held history that the state machine cannot make, because
 // they depend on time or memory. It proposes them, so all members still discard the same revisions.

@@ -116,3 +116,16 @@ func TestFirstWriteHasATime(t *testing.T) {
 		}
 	})
 }
+
+// The leader of a quiet cluster turns back a history that an earlier leader's clock has left ahead.
+func TestHistoryFollowsTheLeadersClock(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		net.cluster(1)
+		leader := net.leader()
+		net.await("the history to begin", func() bool { return !leader.Time().IsZero() })
+		if err := leader.raft.Apply(command.AppendTime([]byte{command.Version}, time.Now().AddDate(5, 0, 0)), 0).Error(); err != nil || !leader.Time().After(time.Now()) {
+			t.Fatalf("the history is at %v, %v, want it ahead", leader.Time(), err)
+		}
+		net.await("the history to go back", func() bool { return !leader.Time().After(time.Now()) })
+	})
+}

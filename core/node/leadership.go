@@ -176,9 +176,6 @@ func (n *Node) reconcileSelf(ctx context.Context, self raft.Server) {
 	}
 }
 
-// timeVersion is the first entry version with times.
-const timeVersion = 8
-
 func (n *Node) raiseMinVersion(ctx context.Context, servers map[string]raft.Server) {
 	lowest := uint32(command.Version)
 	for id := range servers {
@@ -191,9 +188,7 @@ func (n *Node) raiseMinVersion(ctx context.Context, servers map[string]raft.Serv
 	if lowest > n.state().MinVersion() {
 		n.tryPropose(ctx, command.SetMinVersion(lowest))
 	}
-	// The history begins with the first entry that has a time. In a quiet cluster, that would
-	// otherwise be the first write, and the state before it would have no time to revert to.
-	if state := n.state(); state.MinVersion() >= timeVersion && state.Time().IsZero() {
+	if historyNeedsTime(n.state(), time.Now()) {
 		n.tryPropose(ctx, command.Noop())
 	}
 }

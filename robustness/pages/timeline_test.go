@@ -142,6 +142,17 @@ func TestRevertPrefix(t *testing.T) {
 	}
 }
 
+// The list of changes shows a restore.
+func TestRestoreIsListed(t *testing.T) {
+	c := start(t, 1)
+	node := c.Endpoints()[0]
+	ask(t, "PUT", node+"/key/app/k", "old")
+	_, backup := askOnce(t, "GET", node+"/backup", "")
+	ask(t, "PUT", node+"/restore/1?offset=0", backup)
+	ask(t, "POST", node+"/restore/1", fmt.Sprintf(`{"size":%d}`, len(backup)))
+	open(t, page(c, 0, "timeline")).sees("all keys were replaced with a backup of")
+}
+
 // The mouse and the keyboard select a time, and the address holds it.
 func TestSelection(t *testing.T) {
 	c := start(t, 1)

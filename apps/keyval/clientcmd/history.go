@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -83,19 +84,28 @@ func (f *prefixFlag) keys(s *session) (client.Range, error) {
 // suggestPrefix follows an empty result. It points out -prefix if KEY looks like a prefix, which is
 // what the argument of keyval list is.
 func (s *session) suggestPrefix(ctx context.Context) {
+	if s.meantPrefix(ctx) {
+		s.note("%s", prefixAdvice(s.args[0]))
+	}
+}
+
+// meantPrefix reports whether KEY does not exist, and looks like a prefix.
+func (s *session) meantPrefix(ctx context.Context) bool {
 	if len(s.args) == 0 {
-		return
+		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	key := s.args[0]
 	exist := func(keys client.Range) bool {
-		n, _, err := s.Count(ctx, keys)
+		n, _, err := s.Count(ctx, keys, client.Linearizable())
 		return err == nil && n > 0
 	}
-	if strings.HasSuffix(key, "/") || exist(client.Prefix(key)) && !exist(client.Key(key)) {
-		s.note("%s names one key; for the keys that begin with it, use -prefix %s", cmdline.Shortened(key), shellWord(key))
-	}
+	return (strings.HasSuffix(key, "/") || exist(client.Prefix(key))) && !exist(client.Key(key))
+}
+
+func prefixAdvice(key string) string {
+	return fmt.Sprintf("%s names one key; for the keys that begin with it, use -prefix %s", cmdline.Shortened(key), shellWord(key))
 }
 
 const historyAbout = `Lists the changes of KEY, of the keys with a prefix, or of all keys, newest first. Deleted keys are
@@ -153,15 +163,21 @@ func historyCommand() *command {
 func (s *session) history(ctx context.Context, keys client.Range, f *historyFlags, options []client.ReadOption) error {
 	limit := cmp.Or(f.limit, math.MaxInt64)
 	var listed uint64
+	first := true
 	var last api.History
 	for page, err := range s.History(ctx, keys, append(options, client.PageSize(int(min(limit, pageSize))))...) {
 		if err != nil {
 			return err
 		}
 		changes := page.Changes[:min(uint64(len(page.Changes)), limit-listed)]
-		if err := cmp.Or(s.printChanges(changes, f.patch, listed == 0), s.stdout.Flush()); err != nil {
+		restores := page.Restores
+		if listed+uint64(len(changes)) == limit {
+			restores = slices.DeleteFunc(restores, func(r api.Restore) bool { return r.Revision < changes[len(changes)-1].Revision })
+		}
+		if err := cmp.Or(s.printChanges(changes, restores, f.patch, first), s.stdout.Flush()); err != nil {
 			return err
 		}
+		first = first && len(changes)+len(restores) == 0
 		if last, listed = page, listed+uint64(len(changes)); listed == limit {
 			break
 		}
@@ -182,34 +198,56 @@ func (s *session) history(ctx context.Context, keys client.Range, f *historyFlag
 	return nil
 }
 
-// printChanges prints a page of changes. Only the first has a heading.
-func (s *session) printChanges(changes []api.Change, patch, first bool) error {
-	var rows [][]string
-	if first && len(changes) > 0 {
-		rows = append(rows, []string{"TIME", "REVISION", "AUTHOR", "CHANGE", "KEY", "VALUE", "MESSAGE"})
+// printChanges prints a page of changes, with the restores among them. Only the first has a heading.
+func (s *session) printChanges(changes []api.Change, restores []api.Restore, patch, first bool) error {
+	if s.format == formatJSON {
+		return s.printChangesAsJSON(changes, restores)
 	}
-	for i := range changes {
-		switch c := &changes[i]; {
-		case s.format == formatJSON:
-			if err := s.json(c); err != nil {
-				return err
-			}
-		case patch:
-			text := changeHeading(c) + "\n" + unifiedDiff(c.Key, side{c.Before, c.Approximate}, side{kv: c.After})
-			if !first || i > 0 {
-				text = "\n" + text
-			}
-			if _, err := s.stdout.WriteString(text); err != nil {
-				return err
-			}
-		default:
+	var rows [][]string
+	var patches []string
+	for len(changes)+len(restores) > 0 {
+		if len(changes) == 0 || len(restores) > 0 && restores[0].Revision > changes[0].Revision {
+			r := &restores[0]
+			c := &api.Change{Revision: r.Revision, Time: r.Time, Author: r.Author, Message: describeRestore(r)}
+			rows = append(rows, []string{changeTime(c), fmt.Sprintf("r%d", c.Revision), optionalCell(c.Author), "restored", "(all)", "-", c.Message})
+			patches, restores = append(patches, changeHeading(c)+"\n"), restores[1:]
+			continue
+		}
+		if c := &changes[0]; patch {
+			patches = append(patches, changeHeading(c)+"\n"+unifiedDiff(c.Key, side{c.Before, c.Approximate}, side{kv: c.After}))
+		} else {
 			rows = append(rows, changeRow(c))
 		}
+		changes = changes[1:]
 	}
-	if s.format == formatJSON || patch {
-		return nil
+	if patch {
+		if !first && len(patches) > 0 {
+			patches[0] = "\n" + patches[0]
+		}
+		_, err := s.stdout.WriteString(strings.Join(patches, "\n"))
+		return err
+	}
+	if first && len(rows) > 0 {
+		rows = slices.Insert(rows, 0, []string{"TIME", "REVISION", "AUTHOR", "CHANGE", "KEY", "VALUE", "MESSAGE"})
 	}
 	return s.table(rows...)
+}
+
+// printChangesAsJSON reports restores on standard error, because each line of the output is a change.
+func (s *session) printChangesAsJSON(changes []api.Change, restores []api.Restore) error {
+	for i := range restores {
+		s.note("%s: %s", describeMoment(restores[i].Moment), describeRestore(&restores[i]))
+	}
+	for i := range changes {
+		if err := s.json(&changes[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func describeRestore(r *api.Restore) string {
+	return "restored the backup of " + describeMoment(r.Backup) + "; the changes in between are lost"
 }
 
 func changeRow(c *api.Change) []string {
@@ -298,9 +336,12 @@ func diffCommand() *command {
 			if err := s.requireHistory(ctx); err != nil {
 				return err
 			}
-			err = s.printDiff(ctx, keys, from.Moment, options, func(d *api.Difference) string {
+			incomplete, err := s.printDiff(ctx, keys, from.Moment, options, func(d *api.Difference) string {
 				return unifiedDiff(d.Key, side{d.Before, d.Unknown}, side{kv: d.After})
 			})
+			if incomplete {
+				s.note("warning: %s", missingDeletions)
+			}
 			if to.given() && errors.Is(err, client.ErrCompacted) {
 				return errors.New("-to is beyond the recent history: choose a later moment, or see the changes with keyval history -p -since MOMENT -until MOMENT")
 			}
@@ -309,13 +350,13 @@ func diffCommand() *command {
 	}
 }
 
-// diffPageSize is the largest page that a node serves. Beyond the recent history, each page of a
-// diff searches the journal again.
+// diffPageSize is the largest page that a node serves.
 const diffPageSize = 10_000
 
-// printDiff prints the differences since a moment as JSON, or as the text that describe returns.
-func (s *session) printDiff(ctx context.Context, keys client.Range, since client.Moment, options []client.ReadOption, describe func(*api.Difference) string) error {
-	empty, incomplete := true, false
+// printDiff prints the differences since a moment as JSON, or as the text that describe returns. It
+// reports whether deleted keys may be missing.
+func (s *session) printDiff(ctx context.Context, keys client.Range, since client.Moment, options []client.ReadOption, describe func(*api.Difference) string) (incomplete bool, _ error) {
+	empty := true
 	for page, err := range s.Diff(ctx, keys, since, append(options, client.PageSize(diffPageSize))...) {
 		for i := 0; i < len(page.Items) && err == nil; i++ {
 			if s.format == formatJSON {
@@ -325,17 +366,14 @@ func (s *session) printDiff(ctx context.Context, keys client.Range, since client
 			}
 		}
 		if err := cmp.Or(err, s.stdout.Flush()); err != nil {
-			return err
+			return false, err
 		}
 		empty, incomplete = empty && len(page.Items) == 0, incomplete || page.Incomplete
 	}
 	if empty {
 		s.suggestPrefix(ctx)
 	}
-	if incomplete {
-		s.note("warning: %s", missingDeletions)
-	}
-	return nil
+	return incomplete, nil
 }
 
 const missingDeletions = "the history may lack keys that were deleted since that moment"

@@ -88,7 +88,7 @@ func (s *session) getItem(ctx context.Context, key string, options []client.Read
 			return page.Items[0], nil
 		}
 		if len(page.Unknown) > 0 || page.Incomplete {
-			return api.KeyValue{}, fmt.Errorf("the history no longer tells what the key %s was at revision %d", cmdline.Shortened(key), page.Revision)
+			return api.KeyValue{}, fmt.Errorf("the history no longer tells what the key %s was at that moment", cmdline.Shortened(key))
 		}
 	}
 	return api.KeyValue{}, cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("key %s not found", cmdline.Shortened(key))}

@@ -26,8 +26,9 @@ At a terminal, it shows what would change and asks. It then saves the present st
 the current directory, and prints the command that returns to it. A script does neither, but can pass
 -save. The saved file is encrypted like FILE.
 
-Revisions continue above those of the cluster and of the backup. Watchers are told that they have missed
-events, and sessions end. After a restore into a new cluster, restart the clients of etcd's API.
+Revisions continue above those of the cluster and of the backup. In a new cluster they jump far ahead,
+above any that the old one can have reached. Watchers are told that they have missed events, and
+sessions end.
 `
 
 // restorer is one run of keyval restore.

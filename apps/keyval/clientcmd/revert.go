@@ -80,21 +80,45 @@ func revertCommand() *command {
 		if err := s.requireHistory(ctx); err != nil {
 			return err
 		}
+		if !to.time.IsZero() {
+			s.note("%s is %s", shellWord(to.String()), zonedTime(to.time))
+		}
 		done, err := s.Revert(ctx, keys, to.Moment, o)
 		switch differing := done.Written + done.Deleted + done.Skipped; {
 		case err != nil:
-		case o.DryRun && (differing > 0 || o.Partial): // the diff tells whether deleted keys may be missing
-			examined := []client.ReadOption{client.Until(client.Revision(done.Revision)), client.Linearizable()}
-			err = s.printDiff(ctx, keys, client.Revision(done.To), examined, undoing)
+		case differing == 0 && !done.Incomplete && s.meantDirectory(ctx):
+			return cmdline.Usagef("nothing was reverted, because %s", prefixAdvice(s.args[0]))
 		case differing == 0:
 			s.suggestPrefix(ctx)
+		case o.DryRun:
+			then := client.Revision(done.To)
+			if done.ToLast != 0 {
+				then = to.Moment
+			}
+			examined := []client.ReadOption{client.Until(client.Revision(done.Revision)), client.Linearizable()}
+			_, err = s.printDiff(ctx, keys, then, examined, undoing)
 		}
 		if err != nil {
 			return revertFailure(err)
 		}
-		return s.reverted(cmd, done)
+		if done.Incomplete {
+			s.note("warning: %s", missingDeletions)
+		}
+		return s.reverted(cmd, done, to.time)
 	}
 	return withMessage(cmd)
+}
+
+// meantDirectory is like meantPrefix, but only for a directory: a key db can be absent next to db2.
+func (s *session) meantDirectory(ctx context.Context) bool {
+	if !s.meantPrefix(ctx) {
+		return false
+	}
+	if key := s.args[0]; !strings.HasSuffix(key, "/") {
+		n, _, _ := s.Count(ctx, client.Prefix(key+"/")) // 0 after an error
+		return n > 0
+	}
+	return true
 }
 
 // undoing describes what a revert does to a key.
@@ -108,8 +132,8 @@ func undoing(d *api.Difference) string {
 	return unifiedDiff(d.Key, side{kv: d.After}, side{kv: d.Before})
 }
 
-// reverted prints the result of a revert or of its dry run.
-func (s *session) reverted(cmd *command, done api.Reverted) error {
+// reverted prints the result of a revert or of its dry run. at is its target, if that is a time.
+func (s *session) reverted(cmd *command, done api.Reverted, at time.Time) error {
 	if s.format == formatJSON {
 		return s.json(done)
 	}
@@ -117,21 +141,28 @@ func (s *session) reverted(cmd *command, done api.Reverted) error {
 	if done.Skipped > 0 {
 		counts += fmt.Sprintf(", %d skipped", done.Skipped)
 	}
+	if done.Incomplete {
+		counts += ", deleted keys may be missing"
+	}
+	target := fmt.Sprintf("r%d", done.To)
+	if done.ToLast != 0 { // no single revision stands for the time
+		target = at.Format(time.RFC3339Nano)
+	}
 	switch changed := keyCount(done.Written + done.Deleted); {
-	case done.Written+done.Deleted == 0 && done.Skipped == 0:
-		return s.line(fmt.Sprintf("nothing to revert: at revision %d, the keys are as they were at r%d", done.Revision, done.To))
+	case done.Written+done.Deleted+done.Skipped == 0 && !done.Incomplete:
+		return s.line(fmt.Sprintf("nothing to revert: at revision %d, the keys without a lease are as they were at %s", done.Revision, target))
 	case !done.DryRun:
-		return s.line(fmt.Sprintf("reverted %s to r%d (%s), revision %d", changed, done.To, counts, done.Revision))
+		return s.line(fmt.Sprintf("reverted %s to %s (%s), revision %d", changed, target, counts, done.Revision))
 	default:
-		return s.line(fmt.Sprintf("would revert %s to r%d (%s), as of revision %d; to apply exactly this, run:\n  %s",
-			changed, done.To, counts, done.Revision, s.applyCommand(cmd, done)))
+		return s.line(fmt.Sprintf("would revert %s to %s (%s), as of revision %d; to apply exactly this, run:\n  %s",
+			changed, target, counts, done.Revision, s.applyCommand(cmd, target, done.Revision)))
 	}
 }
 
 // applyCommand returns the command line that carries out a dry run.
-func (s *session) applyCommand(cmd *command, dry api.Reverted) string {
+func (s *session) applyCommand(cmd *command, target string, examined uint64) string {
 	words := append([]string{"keyval", cmd.name}, cmd.givenFlags("to", "dry-run", "expect")...)
-	words = append(words, fmt.Sprintf("-to r%d -expect %d", dry.To, dry.Revision))
+	words = append(words, fmt.Sprintf("-to %s -expect %d", target, examined))
 	for _, key := range s.args {
 		if strings.HasPrefix(key, "-") {
 			words = append(words, "--")
@@ -186,11 +217,13 @@ func revertFailure(err error) error {
 	}
 	count, keys := keyCount(uint64(max(0, refused.Count))), keyNames(refused.KeyNames(), refused.Count)
 	switch {
+	case errors.Is(err, client.ErrConflict) && refused.Count == 0:
+		return cmdline.ExitError{Code: exitNotMet, Err: errors.New("nothing was reverted, because a backup was restored after the expected revision; repeat the dry run")}
 	case errors.Is(err, client.ErrConflict):
 		return cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("nothing was reverted, because %s changed after the expected revision: %s; repeat the dry run", count, keys)}
 	case refused.Code == "future_revision":
 		return cmdline.Usagef("nothing was reverted, because -to or -expect names a revision that does not exist yet; keyval history lists the revisions")
-	case !errors.Is(err, client.ErrHistoryIncomplete):
+	case refused.Code != "history_incomplete":
 		return err
 	case refused.Count == 0:
 		return errors.New("nothing was reverted, because " + missingDeletions + "; choose a later one, or use -partial to revert the known keys")

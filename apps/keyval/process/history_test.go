@@ -189,3 +189,32 @@ func (c *cluster) expectHistorySince(ctx context.Context, upgraded time.Time) {
 	}
 	c.keyval("del", "a")
 }
+
+// The history shows a restore, and refuses the moments that it has discarded.
+func TestHistoryAcrossARestore(t *testing.T) {
+	t.Parallel()
+	o := startOwn(t, 1, steady...)
+	keyval := o.loginAt(o.leader(), o.asker("root"))
+	for _, step := range []struct {
+		line string
+		code int
+		want string
+	}{
+		{"put -m first price 10", 0, "revision 1"},
+		{"backup old", 0, ""},
+		{"put price 20", 0, "revision 2"},
+		{"restore old", 0, "at revision 3"},
+		{"put price 30", 0, "revision 4"},
+		{"history price", 0, "r3        root    restored  (all)"},
+		{"history -p", 0, "+30\n\nr3 at "},
+		{"history -o json", 0, "(r1); the changes in between are lost"},
+		{"get -at r2 price", 1, "the restore at revision 3 discarded"},
+		{"revert price -to r2 -partial", 1, "the restore at revision 3 discarded"},
+		{"revert price -to r1 -expect 1", 3, "a backup was restored"},
+		{"revert price -to r1 -expect 4", 0, "reverted 1 key"},
+	} {
+		if got := keyval(step.line); got.code != step.code || !strings.Contains(got.stdout+got.stderr, step.want) {
+			t.Errorf("keyval %s: got %+v, want %d and %q", step.line, got, step.code, step.want)
+		}
+	}
+}

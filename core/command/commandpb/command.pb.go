@@ -2084,7 +2084,10 @@ type Revert struct {
 	// The revert is rejected if one of the keys has changed after this revision; 0 for no condition.
 	ExpectedRevision uint64 `protobuf:"varint,4,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"`
 	// Leave out the keys whose history is incomplete, instead of rejecting the revert.
-	Partial       bool `protobuf:"varint,5,opt,name=partial,proto3" json:"partial,omitempty"`
+	Partial bool `protobuf:"varint,5,opt,name=partial,proto3" json:"partial,omitempty"`
+	// The target is a time that lies somewhere from revision to this one; what changed in between is
+	// unknown. 0 means that the target is revision itself. Since version 9.
+	LastRevision  uint64 `protobuf:"varint,6,opt,name=last_revision,json=lastRevision,proto3" json:"last_revision,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2152,6 +2155,13 @@ func (x *Revert) GetPartial() bool {
 		return x.Partial
 	}
 	return false
+}
+
+func (x *Revert) GetLastRevision() uint64 {
+	if x != nil {
+		return x.LastRevision
+	}
+	return 0
 }
 
 // Purge removes the earlier versions of the keys in [from, to) from the history and the journal.
@@ -4133,13 +4143,14 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x05renew\x18\x01 \x01(\v2\x17.keyval.command.v1.NoopH\x00R\x05renew\x12\x1a\n" +
 	"\arelease\x18\x02 \x01(\x04H\x00R\arelease\x12\x1d\n" +
 	"\tmax_bytes\x18\x03 \x01(\x04H\x00R\bmaxBytesB\b\n" +
-	"\x06change\"\x8f\x01\n" +
+	"\x06change\"\xb4\x01\n" +
 	"\x06Revert\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\fR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\fR\x02to\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x04R\brevision\x12+\n" +
 	"\x11expected_revision\x18\x04 \x01(\x04R\x10expectedRevision\x12\x18\n" +
-	"\apartial\x18\x05 \x01(\bR\apartial\"+\n" +
+	"\apartial\x18\x05 \x01(\bR\apartial\x12#\n" +
+	"\rlast_revision\x18\x06 \x01(\x04R\flastRevision\"+\n" +
 	"\x05Purge\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\fR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\fR\x02to\"\r\n" +

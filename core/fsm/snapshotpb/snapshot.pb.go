@@ -69,7 +69,7 @@ type Header struct {
 	HistoryHeld  bool   `protobuf:"varint,23,opt,name=history_held,json=historyHeld,proto3" json:"history_held,omitempty"`
 	HoldRenewed  uint64 `protobuf:"varint,24,opt,name=hold_renewed,json=holdRenewed,proto3" json:"hold_renewed,omitempty"`
 	HoldMaxBytes uint64 `protobuf:"varint,25,opt,name=hold_max_bytes,json=holdMaxBytes,proto3" json:"hold_max_bytes,omitempty"`
-	// The latest time of any applied entry, in Unix milliseconds, and the index of the newest entry
+	// The time of the newest applied entry, in Unix milliseconds, and the index of the newest entry
 	// that purged versions. Since version 8.
 	TimeMs        int64  `protobuf:"varint,26,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
 	Purged        uint64 `protobuf:"varint,27,opt,name=purged,proto3" json:"purged,omitempty"`
@@ -783,8 +783,10 @@ type Result struct {
 	// The steps were too large to be saved. Since version 4.
 	Gone bool `protobuf:"varint,6,opt,name=gone,proto3" json:"gone,omitempty"`
 	// Of a revert. Since version 8.
-	Written       uint64 `protobuf:"varint,7,opt,name=written,proto3" json:"written,omitempty"`
-	Skipped       uint64 `protobuf:"varint,8,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	Written uint64 `protobuf:"varint,7,opt,name=written,proto3" json:"written,omitempty"`
+	Skipped uint64 `protobuf:"varint,8,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	// Of a partial revert. Since version 9.
+	Incomplete    bool `protobuf:"varint,9,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -873,6 +875,13 @@ func (x *Result) GetSkipped() uint64 {
 		return x.Skipped
 	}
 	return 0
+}
+
+func (x *Result) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
 }
 
 // Step is the result of one operation of a transaction.
@@ -1033,7 +1042,7 @@ func (x *Item) GetValueHash() uint64 {
 }
 
 // Journal is a block of the times of revisions, and of the journal. Each kind ascends by revision,
-// changes within their class. Since version 8.
+// changes within their class. Times include the offset of their era. Since version 8.
 type Journal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The last revision of each minute. They have neither author nor message.
@@ -1042,7 +1051,14 @@ type Journal struct {
 	Stamps  []*Stamp  `protobuf:"bytes,2,rep,name=stamps,proto3" json:"stamps,omitempty"`
 	Changes []*Change `protobuf:"bytes,3,rep,name=changes,proto3" json:"changes,omitempty"`
 	// For each group of keys, the newest deletion that the journal lacks. Only one block has them.
-	Lost          []uint64 `protobuf:"varint,4,rep,packed,name=lost,proto3" json:"lost,omitempty"`
+	Lost []uint64 `protobuf:"varint,4,rep,packed,name=lost,proto3" json:"lost,omitempty"`
+	// The remaining fields exist since version 9.
+	Eras     []*Era     `protobuf:"bytes,5,rep,name=eras,proto3" json:"eras,omitempty"`
+	Restores []*Restore `protobuf:"bytes,6,rep,name=restores,proto3" json:"restores,omitempty"`
+	// Ascending by key, without overlaps.
+	LeaseEnds []*LeaseEnd `protobuf:"bytes,7,rep,name=lease_ends,json=leaseEnds,proto3" json:"lease_ends,omitempty"`
+	// The marks up to this revision may be more than a minute apart. Only one block has it.
+	Thinned       uint64 `protobuf:"varint,8,opt,name=thinned,proto3" json:"thinned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1105,6 +1121,221 @@ func (x *Journal) GetLost() []uint64 {
 	return nil
 }
 
+func (x *Journal) GetEras() []*Era {
+	if x != nil {
+		return x.Eras
+	}
+	return nil
+}
+
+func (x *Journal) GetRestores() []*Restore {
+	if x != nil {
+		return x.Restores
+	}
+	return nil
+}
+
+func (x *Journal) GetLeaseEnds() []*LeaseEnd {
+	if x != nil {
+		return x.LeaseEnds
+	}
+	return nil
+}
+
+func (x *Journal) GetThinned() uint64 {
+	if x != nil {
+		return x.Thinned
+	}
+	return 0
+}
+
+// Era is a period in which the leaders' clocks did not go back. Its times are Unix milliseconds.
+type Era struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The newest revision when it began.
+	Revision uint64 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
+	StartMs  int64  `protobuf:"varint,2,opt,name=start_ms,json=startMs,proto3" json:"start_ms,omitempty"`
+	// Where the previous era ended.
+	PreviousMs int64 `protobuf:"varint,3,opt,name=previous_ms,json=previousMs,proto3" json:"previous_ms,omitempty"`
+	// Added to the times of the era, so that all recorded times ascend.
+	OffsetMs      int64 `protobuf:"varint,4,opt,name=offset_ms,json=offsetMs,proto3" json:"offset_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Era) Reset() {
+	*x = Era{}
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Era) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Era) ProtoMessage() {}
+
+func (x *Era) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Era.ProtoReflect.Descriptor instead.
+func (*Era) Descriptor() ([]byte, []int) {
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Era) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *Era) GetStartMs() int64 {
+	if x != nil {
+		return x.StartMs
+	}
+	return 0
+}
+
+func (x *Era) GetPreviousMs() int64 {
+	if x != nil {
+		return x.PreviousMs
+	}
+	return 0
+}
+
+func (x *Era) GetOffsetMs() int64 {
+	if x != nil {
+		return x.OffsetMs
+	}
+	return 0
+}
+
+// Restore is the restore of a backup. The history lacks everything between the two.
+type Restore struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Backup        *Stamp                 `protobuf:"bytes,1,opt,name=backup,proto3" json:"backup,omitempty"`
+	Stamp         *Stamp                 `protobuf:"bytes,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Restore) Reset() {
+	*x = Restore{}
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Restore) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Restore) ProtoMessage() {}
+
+func (x *Restore) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Restore.ProtoReflect.Descriptor instead.
+func (*Restore) Descriptor() ([]byte, []int) {
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Restore) GetBackup() *Stamp {
+	if x != nil {
+		return x.Backup
+	}
+	return nil
+}
+
+func (x *Restore) GetStamp() *Stamp {
+	if x != nil {
+		return x.Stamp
+	}
+	return nil
+}
+
+// LeaseEnd is the newest revision that may have deleted a key with a lease in [from, to). An empty
+// to means no upper bound.
+type LeaseEnd struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	From          []byte                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	To            []byte                 `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	Revision      uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaseEnd) Reset() {
+	*x = LeaseEnd{}
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaseEnd) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaseEnd) ProtoMessage() {}
+
+func (x *LeaseEnd) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaseEnd.ProtoReflect.Descriptor instead.
+func (*LeaseEnd) Descriptor() ([]byte, []int) {
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *LeaseEnd) GetFrom() []byte {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *LeaseEnd) GetTo() []byte {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
+func (x *LeaseEnd) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
 // Stamp says when a revision was made, by which user, and why.
 type Stamp struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1118,7 +1349,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[12]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1130,7 +1361,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[12]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1143,7 +1374,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{12}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Stamp) GetRevision() uint64 {
@@ -1188,7 +1419,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[13]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1200,7 +1431,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[13]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1213,7 +1444,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{13}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Change) GetClass() uint32 {
@@ -1262,7 +1493,7 @@ type Staged struct {
 
 func (x *Staged) Reset() {
 	*x = Staged{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[14]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1274,7 +1505,7 @@ func (x *Staged) String() string {
 func (*Staged) ProtoMessage() {}
 
 func (x *Staged) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[14]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1287,7 +1518,7 @@ func (x *Staged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staged.ProtoReflect.Descriptor instead.
 func (*Staged) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Staged) GetId() uint64 {
@@ -1316,7 +1547,7 @@ type Trailer struct {
 
 func (x *Trailer) Reset() {
 	*x = Trailer{}
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[15]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1328,7 +1559,7 @@ func (x *Trailer) String() string {
 func (*Trailer) ProtoMessage() {}
 
 func (x *Trailer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[15]
+	mi := &file_fsm_snapshotpb_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1341,7 +1572,7 @@ func (x *Trailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trailer.ProtoReflect.Descriptor instead.
 func (*Trailer) Descriptor() ([]byte, []int) {
-	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_fsm_snapshotpb_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Trailer) GetKeys() uint64 {
@@ -1430,7 +1661,7 @@ const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\x03key\x18\x03 \x01(\fR\x03key\x12 \n" +
 	"\vfingerprint\x18\x04 \x01(\x06R\vfingerprint\x12\x16\n" +
 	"\x06result\x18\x05 \x01(\fR\x06result\x12\x12\n" +
-	"\x04user\x18\x06 \x01(\x04R\x04user\"\xe4\x01\n" +
+	"\x04user\x18\x06 \x01(\x04R\x04user\"\x84\x02\n" +
 	"\x06Result\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x18\n" +
 	"\adeleted\x18\x02 \x01(\x04R\adeleted\x12\x0e\n" +
@@ -1439,7 +1670,10 @@ const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\x05steps\x18\x05 \x03(\v2\x18.keyval.snapshot.v1.StepR\x05steps\x12\x12\n" +
 	"\x04gone\x18\x06 \x01(\bR\x04gone\x12\x18\n" +
 	"\awritten\x18\a \x01(\x04R\awritten\x12\x18\n" +
-	"\askipped\x18\b \x01(\x04R\askipped\"\xb4\x02\n" +
+	"\askipped\x18\b \x01(\x04R\askipped\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\t \x01(\bR\n" +
+	"incomplete\"\xb4\x02\n" +
 	"\x04Step\x12)\n" +
 	"\x03key\x18\x01 \x01(\v2\x17.keyval.snapshot.v1.KeyR\x03key\x12\x18\n" +
 	"\adeleted\x18\x02 \x01(\x04R\adeleted\x12\x1d\n" +
@@ -1453,12 +1687,30 @@ const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\x04Item\x12)\n" +
 	"\x03key\x18\x01 \x01(\v2\x17.keyval.snapshot.v1.KeyR\x03key\x12\x1d\n" +
 	"\n" +
-	"value_hash\x18\x03 \x01(\x06R\tvalueHash\"\xb7\x01\n" +
+	"value_hash\x18\x03 \x01(\x06R\tvalueHash\"\xf4\x02\n" +
 	"\aJournal\x12/\n" +
 	"\x05marks\x18\x01 \x03(\v2\x19.keyval.snapshot.v1.StampR\x05marks\x121\n" +
 	"\x06stamps\x18\x02 \x03(\v2\x19.keyval.snapshot.v1.StampR\x06stamps\x124\n" +
 	"\achanges\x18\x03 \x03(\v2\x1a.keyval.snapshot.v1.ChangeR\achanges\x12\x12\n" +
-	"\x04lost\x18\x04 \x03(\x04R\x04lost\"n\n" +
+	"\x04lost\x18\x04 \x03(\x04R\x04lost\x12+\n" +
+	"\x04eras\x18\x05 \x03(\v2\x17.keyval.snapshot.v1.EraR\x04eras\x127\n" +
+	"\brestores\x18\x06 \x03(\v2\x1b.keyval.snapshot.v1.RestoreR\brestores\x12;\n" +
+	"\n" +
+	"lease_ends\x18\a \x03(\v2\x1c.keyval.snapshot.v1.LeaseEndR\tleaseEnds\x12\x18\n" +
+	"\athinned\x18\b \x01(\x04R\athinned\"z\n" +
+	"\x03Era\x12\x1a\n" +
+	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x19\n" +
+	"\bstart_ms\x18\x02 \x01(\x03R\astartMs\x12\x1f\n" +
+	"\vprevious_ms\x18\x03 \x01(\x03R\n" +
+	"previousMs\x12\x1b\n" +
+	"\toffset_ms\x18\x04 \x01(\x03R\boffsetMs\"m\n" +
+	"\aRestore\x121\n" +
+	"\x06backup\x18\x01 \x01(\v2\x19.keyval.snapshot.v1.StampR\x06backup\x12/\n" +
+	"\x05stamp\x18\x02 \x01(\v2\x19.keyval.snapshot.v1.StampR\x05stamp\"J\n" +
+	"\bLeaseEnd\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\fR\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\fR\x02to\x12\x1a\n" +
+	"\brevision\x18\x03 \x01(\x04R\brevision\"n\n" +
 	"\x05Stamp\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x16\n" +
@@ -1489,7 +1741,7 @@ func file_fsm_snapshotpb_snapshot_proto_rawDescGZIP() []byte {
 	return file_fsm_snapshotpb_snapshot_proto_rawDescData
 }
 
-var file_fsm_snapshotpb_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_fsm_snapshotpb_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_fsm_snapshotpb_snapshot_proto_goTypes = []any{
 	(*Header)(nil),             // 0: keyval.snapshot.v1.Header
 	(*Keys)(nil),               // 1: keyval.snapshot.v1.Keys
@@ -1503,47 +1755,55 @@ var file_fsm_snapshotpb_snapshot_proto_goTypes = []any{
 	(*Step)(nil),               // 9: keyval.snapshot.v1.Step
 	(*Item)(nil),               // 10: keyval.snapshot.v1.Item
 	(*Journal)(nil),            // 11: keyval.snapshot.v1.Journal
-	(*Stamp)(nil),              // 12: keyval.snapshot.v1.Stamp
-	(*Change)(nil),             // 13: keyval.snapshot.v1.Change
-	(*Staged)(nil),             // 14: keyval.snapshot.v1.Staged
-	(*Trailer)(nil),            // 15: keyval.snapshot.v1.Trailer
-	(*commandpb.Member)(nil),   // 16: keyval.command.v1.Member
-	(*commandpb.Settings)(nil), // 17: keyval.command.v1.Settings
-	(commandpb.Encryption)(0),  // 18: keyval.command.v1.Encryption
-	(*commandpb.Role)(nil),     // 19: keyval.command.v1.Role
-	(*commandpb.User)(nil),     // 20: keyval.command.v1.User
-	(*commandpb.Token)(nil),    // 21: keyval.command.v1.Token
+	(*Era)(nil),                // 12: keyval.snapshot.v1.Era
+	(*Restore)(nil),            // 13: keyval.snapshot.v1.Restore
+	(*LeaseEnd)(nil),           // 14: keyval.snapshot.v1.LeaseEnd
+	(*Stamp)(nil),              // 15: keyval.snapshot.v1.Stamp
+	(*Change)(nil),             // 16: keyval.snapshot.v1.Change
+	(*Staged)(nil),             // 17: keyval.snapshot.v1.Staged
+	(*Trailer)(nil),            // 18: keyval.snapshot.v1.Trailer
+	(*commandpb.Member)(nil),   // 19: keyval.command.v1.Member
+	(*commandpb.Settings)(nil), // 20: keyval.command.v1.Settings
+	(commandpb.Encryption)(0),  // 21: keyval.command.v1.Encryption
+	(*commandpb.Role)(nil),     // 22: keyval.command.v1.Role
+	(*commandpb.User)(nil),     // 23: keyval.command.v1.User
+	(*commandpb.Token)(nil),    // 24: keyval.command.v1.Token
 }
 var file_fsm_snapshotpb_snapshot_proto_depIdxs = []int32{
-	16, // 0: keyval.snapshot.v1.Header.members:type_name -> keyval.command.v1.Member
-	17, // 1: keyval.snapshot.v1.Header.settings:type_name -> keyval.command.v1.Settings
-	18, // 2: keyval.snapshot.v1.Header.encryption:type_name -> keyval.command.v1.Encryption
-	18, // 3: keyval.snapshot.v1.Header.encryption_goal:type_name -> keyval.command.v1.Encryption
+	19, // 0: keyval.snapshot.v1.Header.members:type_name -> keyval.command.v1.Member
+	20, // 1: keyval.snapshot.v1.Header.settings:type_name -> keyval.command.v1.Settings
+	21, // 2: keyval.snapshot.v1.Header.encryption:type_name -> keyval.command.v1.Encryption
+	21, // 3: keyval.snapshot.v1.Header.encryption_goal:type_name -> keyval.command.v1.Encryption
 	2,  // 4: keyval.snapshot.v1.Keys.keys:type_name -> keyval.snapshot.v1.Key
 	3,  // 5: keyval.snapshot.v1.Key.version:type_name -> keyval.snapshot.v1.Version
 	5,  // 6: keyval.snapshot.v1.Others.leases:type_name -> keyval.snapshot.v1.Lease
 	6,  // 7: keyval.snapshot.v1.Others.sessions:type_name -> keyval.snapshot.v1.Session
 	7,  // 8: keyval.snapshot.v1.Others.answers:type_name -> keyval.snapshot.v1.Answer
-	19, // 9: keyval.snapshot.v1.Others.roles:type_name -> keyval.command.v1.Role
-	20, // 10: keyval.snapshot.v1.Others.users:type_name -> keyval.command.v1.User
-	21, // 11: keyval.snapshot.v1.Others.tokens:type_name -> keyval.command.v1.Token
+	22, // 9: keyval.snapshot.v1.Others.roles:type_name -> keyval.command.v1.Role
+	23, // 10: keyval.snapshot.v1.Others.users:type_name -> keyval.command.v1.User
+	24, // 11: keyval.snapshot.v1.Others.tokens:type_name -> keyval.command.v1.Token
 	9,  // 12: keyval.snapshot.v1.Result.steps:type_name -> keyval.snapshot.v1.Step
 	2,  // 13: keyval.snapshot.v1.Step.key:type_name -> keyval.snapshot.v1.Key
 	10, // 14: keyval.snapshot.v1.Step.previous:type_name -> keyval.snapshot.v1.Item
 	10, // 15: keyval.snapshot.v1.Step.items:type_name -> keyval.snapshot.v1.Item
 	9,  // 16: keyval.snapshot.v1.Step.steps:type_name -> keyval.snapshot.v1.Step
 	2,  // 17: keyval.snapshot.v1.Item.key:type_name -> keyval.snapshot.v1.Key
-	12, // 18: keyval.snapshot.v1.Journal.marks:type_name -> keyval.snapshot.v1.Stamp
-	12, // 19: keyval.snapshot.v1.Journal.stamps:type_name -> keyval.snapshot.v1.Stamp
-	13, // 20: keyval.snapshot.v1.Journal.changes:type_name -> keyval.snapshot.v1.Change
-	12, // 21: keyval.snapshot.v1.Change.stamp:type_name -> keyval.snapshot.v1.Stamp
-	3,  // 22: keyval.snapshot.v1.Change.before:type_name -> keyval.snapshot.v1.Version
-	3,  // 23: keyval.snapshot.v1.Change.after:type_name -> keyval.snapshot.v1.Version
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	15, // 18: keyval.snapshot.v1.Journal.marks:type_name -> keyval.snapshot.v1.Stamp
+	15, // 19: keyval.snapshot.v1.Journal.stamps:type_name -> keyval.snapshot.v1.Stamp
+	16, // 20: keyval.snapshot.v1.Journal.changes:type_name -> keyval.snapshot.v1.Change
+	12, // 21: keyval.snapshot.v1.Journal.eras:type_name -> keyval.snapshot.v1.Era
+	13, // 22: keyval.snapshot.v1.Journal.restores:type_name -> keyval.snapshot.v1.Restore
+	14, // 23: keyval.snapshot.v1.Journal.lease_ends:type_name -> keyval.snapshot.v1.LeaseEnd
+	15, // 24: keyval.snapshot.v1.Restore.backup:type_name -> keyval.snapshot.v1.Stamp
+	15, // 25: keyval.snapshot.v1.Restore.stamp:type_name -> keyval.snapshot.v1.Stamp
+	15, // 26: keyval.snapshot.v1.Change.stamp:type_name -> keyval.snapshot.v1.Stamp
+	3,  // 27: keyval.snapshot.v1.Change.before:type_name -> keyval.snapshot.v1.Version
+	3,  // 28: keyval.snapshot.v1.Change.after:type_name -> keyval.snapshot.v1.Version
+	29, // [29:29] is the sub-list for method output_type
+	29, // [29:29] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_fsm_snapshotpb_snapshot_proto_init() }
@@ -1557,7 +1817,7 @@ func file_fsm_snapshotpb_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_snapshotpb_snapshot_proto_rawDesc), len(file_fsm_snapshotpb_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

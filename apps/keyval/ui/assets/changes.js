@@ -12,7 +12,7 @@ import { revertChange, revertPrefix } from './revert.js'
 import { count, number, time } from './text.js'
 
 /** @import {Bytes} from './bytes.js' */
-/** @import {Change, Group, Moment, Scan} from './history.js' */
+/** @import {Change, Group, Moment, Restore, Scan} from './history.js' */
 /** @import {Span} from './period.js' */
 /** @typedef {{scan?: Scan, groups: Group[], failure?: unknown, scanning?: boolean}} Found */
 
@@ -163,7 +163,8 @@ export function changeList(panel, timeline, signal) {
       result && el('p.notice.good', null, result),
       !!found?.failure && el('p.notice.warn', null, historyFailure(found.failure)),
       !found && el('p.empty', null, 'Loading…'),
-      found?.scan && found.groups.length === 0 && emptyView(prefix, state.span, found.scan, timeline.widen),
+      [...found?.scan?.restores.values() ?? []].map(restoreView),
+      found?.scan && found.groups.length + found.scan.restores.size === 0 && emptyView(prefix, state.span, found.scan, timeline.widen),
       el('ul.groups', { 'data-key': 'quiet' }, quiet.slice(0, limit).map(groupView)),
       busy.length > 0 && el('h3', null, 'Busy keys', el('span.muted', null, ' change often or have a lease')),
       el('ul.groups', { 'data-key': 'busy' }, busy.slice(0, limit).map(groupView)),
@@ -185,6 +186,13 @@ export function changeList(panel, timeline, signal) {
       draw()
     },
   }
+}
+
+/** @param {Restore} restore */
+function restoreView(restore) {
+  const when = (/** @type {Moment} */ m) => (m.time ? time(m.time) : `revision ${number(m.revision)}`)
+  return el('p.notice.warn', { 'data-key': `restore ${restore.revision}` },
+    `At ${when(restore)}, all keys were replaced with a backup of ${when(restore.backup)}. The history lacks the changes in between.`)
 }
 
 /**

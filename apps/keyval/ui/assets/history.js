@@ -12,7 +12,8 @@ import { itemOf } from './store.js'
  * @typedef {{key: Bytes, revision: number, at?: number, author: string, message: string, approximate: boolean,
  *   before?: Item, after?: Item}} Change at is absent for a change that precedes the history
  * @typedef {{revision: number, time?: string}} Moment
- * @typedef {{changes: Change[], revision?: number, cursor?: string, begin?: Moment, complete?: Moment}} Page begin is absent if times are not recorded
+ * @typedef {Moment & {author?: string, backup: Moment}} Restore
+ * @typedef {{changes: Change[], restores?: Restore[], revision?: number, cursor?: string, begin?: Moment, complete?: Moment}} Page begin is absent if times are not recorded
  */
 
 /**
@@ -122,7 +123,8 @@ const scanRequests = 40
 /**
  * The changes of each key, newest first and without values. A key in cut has more of them. In the ranges in unread, even
  * keys may be missing. The scan covers all changes up to its revision.
- * @typedef {{byKey: Map<Bytes, Change[]>, cut: Set<Bytes>, unread: Range[], requests: number, revision?: number, begin?: Moment, complete?: Moment}} Scan
+ * @typedef {{byKey: Map<Bytes, Change[]>, cut: Set<Bytes>, unread: Range[], restores: Map<number, Restore>, requests: number,
+ *   revision?: number, begin?: Moment, complete?: Moment}} Scan
  * @typedef {{range: Range, folder: Bytes, until: number}} Part all keys of the range are in the folder; until is a revision, or 0
  */
 
@@ -137,13 +139,14 @@ const scanRequests = 40
  */
 export async function scanChanges(ranges, prefix, { since, until, after }, signal, progress) {
   /** @type {Scan} */
-  const scan = { byKey: new Map(), cut: new Set(), unread: [], requests: 0 }
+  const scan = { byKey: new Map(), cut: new Set(), unread: [], restores: new Map(), requests: 0 }
   /** @type {Part[]} */
   const parts = ranges.map((range) => ({ range, folder: prefix, until: 0 }))
   for (let part; scan.requests < scanRequests + ranges.length && (part = parts.shift()); scan.requests++) {
     const bounds = [after ? `since_revision=${after}` : since && `since=${since}`, part.until ? `until_revision=${part.until}` : until && `until=${until}`]
     const page = await readPage([query(part.range), ...bounds, `limit=${scanPage}&keys_only=true`].filter(Boolean).join('&'), signal)
     Object.assign(scan, { revision: scan.revision ?? page.revision, begin: page.begin, complete: page.complete })
+    for (const restore of page.restores ?? []) scan.restores.set(restore.revision, restore)
     for (const change of page.changes) {
       const all = scan.byKey.get(change.key) ?? []
       if (change.revision < (all.at(-1)?.revision ?? Infinity)) all.push(change) // parts overlap by a revision
@@ -169,7 +172,8 @@ export function joinScans(later, earlier) {
     const oldest = changes[changes.length - 1].revision
     byKey.set(key, [...changes, ...byKey.get(key)?.filter((c) => c.revision < oldest) ?? []])
   }
-  return { ...later, byKey, cut: new Set([...later.cut, ...earlier.cut]), unread: union([...later.unread, ...earlier.unread]) }
+  const restores = new Map([...later.restores, ...earlier.restores])
+  return { ...later, byKey, restores, cut: new Set([...later.cut, ...earlier.cut]), unread: union([...later.unread, ...earlier.unread]) }
 }
 
 /**

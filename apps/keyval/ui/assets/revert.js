@@ -14,9 +14,9 @@ import { count, number, sentence, time } from './text.js'
 /** @import {Bytes} from './bytes.js' */
 /** @import {Item} from './store.js' */
 /**
- * @typedef {{revision: number, to: number, written: number, deleted: number, skipped: number}} Outcome
+ * @typedef {{revision: number, to: number, to_last?: number, written: number, deleted: number, skipped: number}} Outcome
  * @typedef {{key: Bytes, before?: Item, after?: Item, unknown: boolean}} Difference
- * @typedef {Outcome & {differences: Difference[], incomplete?: Problem}} Plan incomplete is why the revert must be partial
+ * @typedef {Outcome & {target: Target, differences: Difference[], incomplete?: Problem}} Plan incomplete is why the revert must be partial
  * @typedef {{to: string} | {to_revision: number}} Target
  */
 
@@ -74,15 +74,15 @@ function confirmRevert(title, text, action, keys, target, done) {
     }
     const submit = async () => {
       try {
-        const body = { to_revision: plan.to, expected_revision: plan.revision, partial: Boolean(plan.incomplete) }
+        const body = { ...plan.target, expected_revision: plan.revision, partial: Boolean(plan.incomplete) }
         const outcome = await call(`/revert?${keys}`, { method: 'POST', body, message: message.text(), timeout: 60_000 })
-        const result = `Reverted ${count(outcome.written + outcome.deleted, 'key')} in revision ${number(outcome.revision)}.`
+        const result = `Reverted ${count(outcome.written + outcome.deleted, 'key')} in revision ${number(outcome.revision)}.${plan.incomplete ? ' Keys with an incomplete history were left out.' : ''}`
         announce(result)
         done(result)
         return true
       } catch (err) {
         if (!(err instanceof Problem) || err.status !== 409) throw err
-        const changed = err.code === 'changed'
+        const changed = err.code === 'changed' && err.keyCount > 0
         fail(el('strong', null, changed ? 'These keys have changed since the preview:' : `${sentence(err.message)}.`), keyList(err),
           el('p', null, 'Nothing was written. The preview below is now up to date.'))
         await check()
@@ -109,11 +109,14 @@ async function dryRun(keys, target, signal) {
     incomplete = err
     return run(true)
   })
-  const diff = await call(`/diff?${keys}&since_revision=${outcome.to}&limit=${shownKeys}&consistency=linearizable`, { signal })
+  // A time that may mean several revisions stays a time, so that what changed between them stays unknown.
+  const exact = outcome.to_last && 'to' in target ? target : { to_revision: outcome.to }
+  const since = 'to' in exact ? `since=${encodeURIComponent(exact.to)}` : `since_revision=${exact.to_revision}`
+  const diff = await call(`/diff?${keys}&${since}&limit=${shownKeys}&consistency=linearizable`, { signal })
   const differences = (diff.items ?? []).map((/** @type {any} */ d) => ({
     key: fromWire(d.key, d.encoding), before: d.before && itemOf(d.before), after: d.after && itemOf(d.after), unknown: Boolean(d.unknown),
   }))
-  return { ...outcome, differences, incomplete }
+  return { ...outcome, target: exact, differences, incomplete }
 }
 
 /** @param {Problem} problem */
@@ -125,7 +128,7 @@ function keyList({ keys, keyCount }) {
 /** @param {Plan} plan */
 function planView({ written, deleted, skipped, differences, incomplete }) {
   const effects = [written > 0 && `writes ${count(written, 'key')}`, deleted > 0 && `deletes ${count(deleted, 'key')}`].filter(Boolean)
-  const summary = effects.length > 0 ? `This ${effects.join(' and ')}.` : skipped > 0 ? 'There is nothing that can be brought back.' : 'There is nothing to bring back: the values are already the same.'
+  const summary = effects.length > 0 ? `This ${effects.join(' and ')}.` : skipped > 0 || incomplete ? 'There is nothing that can be brought back.' : 'There is nothing to bring back: the values are already the same.'
   const unlisted = written + deleted + skipped - differences.length
   return [
     el('p', { role: 'status' }, el('strong', null, summary), skipped > 0 && ` ${count(skipped, 'key is', 'keys are')} skipped.`),

@@ -1,0 +1,198 @@
+package fsm
+
+import (
+	"errors"
+
+	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
+)
+
+// journalWriter writes a clock and a journal in blocks.
+type journalWriter struct {
+	b    *blockWriter
+	m    snapshotpb.Journal
+	size uint64
+	err  error
+}
+
+// stampBytes is roughly the size of an encoded stamp without a note.
+const stampBytes = 24
+
+func (w *journalWriter) write(c *clock, j *journal, version uint32) error {
+	w.m.Lost = j.lost[:]
+	for i := range c.marks {
+		w.reserve(stampBytes)
+		w.m.Marks = append(w.m.Marks, c.marks[i].message())
+	}
+	for i := range c.stamps.len {
+		st := c.stamps.at(i)
+		w.reserve(stampBytes + st.note.bytes())
+		w.m.Stamps = append(w.m.Stamps, st.message())
+	}
+	for c := range classes {
+		for i := range j.classes[c].len {
+			e := j.classes[c].at(i)
+			w.reserve(e.bytes())
+			w.m.Changes = append(w.m.Changes, &snapshotpb.Change{
+				Class: uint32(c), Stamp: e.message(), Key: bytesOf(e.key()), Before: e.before.message(), After: e.after.message(),
+			})
+		}
+	}
+	if version >= version9 {
+		w.writeGaps(c, j)
+	}
+	w.flush()
+	return w.err
+}
+
+// writeGaps writes what the state knows about the gaps in its history.
+func (w *journalWriter) writeGaps(c *clock, j *journal) {
+	w.m.Thinned = c.thinned
+	for _, e := range c.eras {
+		w.reserve(2 * stampBytes)
+		w.m.Eras = append(w.m.Eras, &snapshotpb.Era{Revision: e.revision, StartMs: e.start, PreviousMs: e.previous, OffsetMs: e.offset})
+	}
+	for _, r := range c.restores {
+		w.reserve(2*stampBytes + r.note.bytes())
+		w.m.Restores = append(w.m.Restores, &snapshotpb.Restore{Backup: r.backup.message(), Stamp: r.message()})
+	}
+	for _, e := range j.leaseEnds {
+		w.reserve(stampBytes + uint64(len(e.From)+len(e.To)))
+		w.m.LeaseEnds = append(w.m.LeaseEnds, &snapshotpb.LeaseEnd{From: bytesOf(e.From), To: bytesOf(e.To), Revision: e.revision})
+	}
+}
+
+// reserve makes room in the block. An edit with two large values gets a block of its own.
+func (w *journalWriter) reserve(size uint64) {
+	if w.size > 0 && w.size+size > blockTarget {
+		w.flush()
+	}
+	w.size += size
+}
+
+func (w *journalWriter) flush() {
+	if w.err == nil {
+		w.err = w.b.message(blockJournal, &w.m)
+	}
+	w.m.Reset()
+	w.size = 0
+}
+
+func (m mark) message() *snapshotpb.Stamp {
+	return &snapshotpb.Stamp{Revision: m.revision, TimeMs: m.time}
+}
+
+func markOf(m *snapshotpb.Stamp) mark { return mark{m.GetRevision(), m.GetTimeMs()} }
+
+func (st *stamp) message() *snapshotpb.Stamp {
+	n := st.note.value()
+	return &snapshotpb.Stamp{Revision: st.revision, TimeMs: st.time, Author: n.author, Message: n.message}
+}
+
+var errJournal = errors.New("its journal is invalid")
+
+// journalBlock restores a block of the clock and the journal.
+func (s *restorer) journalBlock(raw []byte) error {
+	var m snapshotpb.Journal
+	if err := unmarshalKnown(raw, &m); err != nil {
+		return err
+	}
+	if n := len(m.GetLost()); !s.since(version8) || n != 0 && n != keyGroups {
+		return errJournal
+	}
+	copy(s.journal.lost[:], m.GetLost())
+	c := &s.clock
+	for _, next := range m.GetMarks() {
+		if n := len(c.marks); n > 0 && !s.follows(next, &stamp{revision: c.marks[n-1].revision, time: c.marks[n-1].time}) {
+			return errJournal
+		}
+		c.marks = append(c.marks, markOf(next))
+	}
+	for _, st := range m.GetStamps() {
+		if n := c.stamps.len; len(c.marks) == 0 || n > 0 && !s.follows(st, c.stamps.at(n-1)) {
+			return errJournal
+		}
+		c.addStamp(s.stamp(st))
+	}
+	for _, change := range m.GetChanges() {
+		if err := s.edit(change); err != nil {
+			return err
+		}
+	}
+	return s.gaps(&m)
+}
+
+// gaps restores what [journalWriter.writeGaps] wrote.
+func (s *restorer) gaps(m *snapshotpb.Journal) error {
+	c, j := &s.clock, &s.journal
+	if !s.since(version9) && (m.GetThinned() > 0 || len(m.GetEras())+len(m.GetRestores())+len(m.GetLeaseEnds()) > 0) {
+		return errJournal
+	}
+	c.thinned = max(c.thinned, m.GetThinned())
+	for _, e := range m.GetEras() {
+		if n := len(c.eras); e.GetRevision() > s.revision || n > 0 && (e.GetRevision() < c.eras[n-1].revision || e.GetOffsetMs() <= c.eras[n-1].offset) {
+			return errJournal
+		}
+		c.eras = append(c.eras, era{e.GetRevision(), e.GetStartMs(), e.GetPreviousMs(), e.GetOffsetMs()})
+	}
+	for _, r := range m.GetRestores() {
+		c.restores = append(c.restores, restoreGap{markOf(r.GetBackup()), s.stamp(r.GetStamp())})
+	}
+	for _, e := range m.GetLeaseEnds() {
+		r := Range{string(e.GetFrom()), string(e.GetTo())}
+		if n := len(j.leaseEnds); !r.Contains(r.From) || n > 0 && (j.leaseEnds[n-1].To == "" || j.leaseEnds[n-1].To > r.From) {
+			return errJournal
+		}
+		j.leaseEnds = append(j.leaseEnds, leaseEnd{r, e.GetRevision()})
+	}
+	return nil
+}
+
+// finishClock completes the clock after the last block. The header has the leader's time.
+func (s *restorer) finishClock() error {
+	c := &s.clock
+	if !s.since(version9) {
+		c.completeVersion8()
+	}
+	if (len(c.eras) == 0) != (len(c.marks) == 0) {
+		return errJournal
+	}
+	if len(c.eras) > 0 {
+		c.now += c.eras[len(c.eras)-1].offset
+	}
+	c.findDayAgo()
+	return nil
+}
+
+func (s *restorer) edit(m *snapshotpb.Change) error {
+	e := edit{stamp: s.stamp(m.GetStamp())}
+	if m.GetBefore() != nil {
+		e.before = keyValueOf(&snapshotpb.Key{Key: m.GetKey(), Version: m.GetBefore()}).record()
+	}
+	if m.GetAfter() != nil {
+		e.after = keyValueOf(&snapshotpb.Key{Key: m.GetKey(), Version: m.GetAfter()}).record()
+	}
+	if m.GetClass() >= uint32(classes) || e.before == "" && e.after == "" || len(m.GetKey()) == 0 {
+		return errJournal
+	}
+	c := class(m.GetClass()) //nolint:gosec // it is below classes
+	if q := &s.journal.classes[c]; q.len > 0 && !s.follows(m.GetStamp(), &q.at(q.len-1).stamp) {
+		return errJournal
+	}
+	e.ends = !e.after.permanent()
+	s.journal.add(c, &e)
+	return nil
+}
+
+// follows reports whether m can come after last.
+func (s *restorer) follows(m *snapshotpb.Stamp, last *stamp) bool {
+	return last.revision <= m.GetRevision() && m.GetRevision() <= s.revision && last.time <= m.GetTimeMs()
+}
+
+// stamp converts a stamp. Equal notes share their memory.
+func (s *restorer) stamp(m *snapshotpb.Stamp) stamp {
+	n := note{m.GetAuthor(), m.GetMessage()}
+	if n != (note{}) && s.notes[n] == nil {
+		s.notes[n] = new(n)
+	}
+	return stamp{m.GetRevision(), m.GetTimeMs(), s.notes[n]}
+}

@@ -1,0 +1,490 @@
+package fsm
+
+import (
+	"bytes"
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/forkbikash/keyval/core/command"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
+)
+
+var (
+	pastSteps = flag.Int("past.steps", 10_000, "number of steps of TestPastAgainstModel")
+	pastSeed  = flag.Uint64("past.seed", 1, "seed of its first run")
+)
+
+const (
+	stepsPerRun = 250
+	year        = 365 * 24 * time.Hour
+)
+
+var (
+	pastKeys   = []string{"a/1", "a/2", "a/3", "a/lock", "b/1", "b/2", "b/lock", "c"}
+	pastRanges = []Range{{}, Prefix("a/"), Prefix("b/"), {"a/2", "b/2"}, Single("a/1"), Single("a/lock"), Single("c")}
+)
+
+// TestPastAgainstModel keeps every version of every key, and requires each answer about the past to
+// be right or explicitly unknown, and known where the documentation promises that.
+func TestPastAgainstModel(t *testing.T) {
+	counts := map[string]int{}
+	for run := range uint64(max(1, *pastSteps/stepsPerRun)) {
+		m := newPastModel(t, *pastSeed+run, counts)
+		for range stepsPerRun {
+			m.step()
+		}
+	}
+	t.Log(counts)
+}
+
+// keyState is all keys at a revision.
+type keyState map[string]KeyValue
+
+// instant is a moment at which the model has noted the newest revision.
+type instant struct {
+	time     time.Time
+	revision uint64
+}
+
+// lineage is what the history promises to know. A restore brings back that of its backup.
+type lineage struct {
+	revisions []uint64  // not discarded by a restore, and not from before version 9
+	instants  []instant // likewise, and not next to a wrong clock
+	purged    bool
+}
+
+func (l *lineage) clone() lineage {
+	return lineage{slices.Clone(l.revisions), slices.Clone(l.instants), l.purged}
+}
+
+type pastBackup struct {
+	file []byte
+	lineage
+}
+
+// announced is a dry run that is applied later.
+type announced struct {
+	revert *pb.Revert
+	keys   map[string]bool
+}
+
+type pastModel struct {
+	*rand.Rand
+	t      *testing.T
+	seed   uint64
+	counts map[string]int
+
+	quiet, busy *State // the second deletes in bulk, reads in small chunks, and restarts
+	version     uint32
+	index       uint64
+	lease       uint64
+	lossless    bool // the journal has room for everything
+
+	now      time.Time     // the real time
+	skew     time.Duration // of the leader's clock
+	drifting bool          // clocks are wrong by minutes, not by years
+	frozen   bool          // version 8 has seen a clock that was ahead
+	settled  time.Time     // no time before it is promised; zero until the next write
+
+	states    map[uint64]keyState
+	revisions []uint64
+	instants  []instant
+	leased    map[string]bool // keys that have ever had a lease
+	promised  lineage
+	backups   []pastBackup
+	announced *announced
+}
+
+func newPastModel(t *testing.T, seed uint64, counts map[string]int) *pastModel {
+	m := &pastModel{
+		Rand: rand.New(rand.NewPCG(seed, 0)), t: t, seed: seed, counts: counts, now: epoch, settled: epoch,
+		states: map[uint64]keyState{0: {}}, revisions: []uint64{0}, leased: map[string]bool{},
+	}
+	m.version, m.drifting = oneOf[uint32](m, version8, newest, newest, newest), m.IntN(4) == 0
+	budget := oneOf[uint64](m, 0, 2000, 10_000, 1<<20, 1<<20)
+	m.lossless = budget == 1<<20
+	m.found()
+	m.apply(command.Configure(&pb.Settings{JournalBytes: &budget, HistoryRevisions: new(oneOf[uint64](m, 1, 3, 10, 50))}))
+	return m
+}
+
+func oneOf[T any](m *pastModel, all ...T) T { return all[m.IntN(len(all))] }
+
+// recent picks from all, and prefers the last few.
+func recent[T any](m *pastModel, all []T) T {
+	return oneOf(m, all[max(0, len(all)-oneOf(m, 3, 20, len(all))):]...)
+}
+
+func (m *pastModel) failf(format string, args ...any) {
+	m.t.Helper()
+	m.t.Fatalf("-past.seed %d, entry %d: %s", m.seed, m.index, fmt.Sprintf(format, args...))
+}
+
+// found starts a new cluster.
+func (m *pastModel) found() {
+	m.quiet = New()
+	m.setBusy(New())
+	m.entry(command.InitCluster(fmt.Sprint("cluster", m.index)))
+}
+
+func (m *pastModel) setBusy(s *State) {
+	m.busy = s
+	s.bulkFrom, s.sweeps, s.chunkKeys = 1+m.IntN(3), m.IntN(3), 1+m.IntN(3)
+}
+
+// entry applies a command to both replicas.
+func (m *pastModel) entry(c *pb.Command) Result {
+	m.index++
+	e := Entry{Index: m.index, Term: 1, Version: m.version, Time: m.now.Add(m.skew), Commands: []*pb.Command{c}}
+	r := m.quiet.ApplyEntry(e, nil)[0]
+	if other := m.busy.ApplyEntry(e, nil)[0]; !reflect.DeepEqual(r, other) {
+		m.failf("%v has the results %+v and %+v", c, r, other)
+	}
+	if next := m.quiet.Successor(); next != nil {
+		m.quiet = next
+		m.setBusy(m.busy.Successor())
+	}
+	return r
+}
+
+// apply is entry, and notes the new state.
+func (m *pastModel) apply(c *pb.Command) Result {
+	before := m.quiet.Revision()
+	r := m.entry(c)
+	if r.Revision == before {
+		return r
+	}
+	if last := m.revisions[len(m.revisions)-1]; r.Revision <= last {
+		m.failf("revision %d follows revision %d", r.Revision, last)
+	}
+	page, _ := m.quiet.List(Query{})
+	state := keyState{}
+	for _, kv := range page.Items {
+		state[kv.Key], m.leased[kv.Key] = kv, m.leased[kv.Key] || kv.Lease != 0
+	}
+	m.states[r.Revision], m.revisions = state, append(m.revisions, r.Revision)
+	if m.version >= version9 {
+		m.promised.revisions = append(m.promised.revisions, r.Revision)
+	}
+	if m.settled.IsZero() && m.skew == 0 {
+		m.settled = m.now.Add(time.Minute)
+	}
+	return r
+}
+
+func (m *pastModel) step() {
+	m.wait(oneOf(m, 0, 0, time.Second, 7*time.Second, 25*time.Second, 15*time.Hour))
+	switch n := m.IntN(200); {
+	case n < 140:
+		m.change()
+	case n < 165:
+		m.revert()
+	case n < 175:
+		m.announce()
+	case n < 185:
+		m.applyAnnounced()
+	case n < 189:
+		m.configure()
+	case n < 193:
+		m.setClock()
+	case n < 194 && m.IntN(3) == 0:
+		in := oneOf(m, pastRanges...)
+		m.apply(command.Purge([]byte(in.From), []byte(in.To)))
+		m.promised.purged = true
+	case n < 196:
+		m.restart()
+	case m.version < version9:
+		m.version, m.frozen = newest, false
+		m.apply(command.Noop())
+	case n < 198:
+		m.backUp()
+	default:
+		m.restore()
+	}
+	m.checkListing()
+}
+
+// wait lets time pass, and notes an instant on the way.
+func (m *pastModel) wait(d time.Duration) {
+	if d == 0 {
+		return
+	}
+	if m.drifting { // a long pause would hide that the clock goes back
+		d = min(d, time.Minute)
+	}
+	at := instant{m.now.Add(time.Duration(m.Int64N(d.Milliseconds())) * time.Millisecond), m.quiet.Revision()}
+	if m.drifting { // nothing tells which clock is right, so a time means what any of them showed
+		at.time = at.time.Add(m.skew)
+	}
+	m.now, m.instants = m.now.Add(d), append(m.instants, at)
+	if !m.drifting && m.skew == 0 && m.version >= version9 && !m.settled.IsZero() && at.time.After(m.settled) {
+		m.promised.instants = append(m.promised.instants, at)
+	}
+}
+
+// withdrawPause withdraws the promise for the instants since the last write. A clock that jumps
+// next cannot be told from that pause.
+func (l *lineage) withdrawPause(revision uint64) {
+	l.instants = slices.DeleteFunc(l.instants, func(at instant) bool { return at.revision == revision })
+}
+
+// setClock elects a leader with a wrong clock, or one with the right clock after that.
+func (m *pastModel) setClock() {
+	m.apply(command.Noop())
+	switch {
+	case m.skew != 0:
+		if m.skew < 0 {
+			m.settled = time.Time{}
+		}
+		m.skew = 0
+	case m.drifting && m.version < version9:
+	case m.drifting:
+		m.skew = oneOf(m, -10*time.Minute, -5*time.Second, 5*time.Second, 10*time.Minute)
+	case m.version < version9:
+		m.skew, m.frozen = 5*year, true
+	default:
+		m.skew = oneOf(m, -30*year, -2*year, year, 5*year)
+		m.promised.withdrawPause(m.quiet.Revision())
+	}
+	m.apply(command.Noop())
+}
+
+func (m *pastModel) change() {
+	key, value := []byte(oneOf(m, pastKeys...)), fmt.Append(nil, m.IntN(200))
+	switch n := m.IntN(20); {
+	case n < 9:
+		m.apply(command.Write(command.Put(key, value)))
+	case n < 10:
+		m.apply(command.Write(command.Put(key, value), command.Delete([]byte(oneOf(m, pastKeys...))), command.Put([]byte(oneOf(m, pastKeys...)), nil)))
+	case n < 13:
+		m.apply(command.Write(command.Delete(key)))
+	case n < 14:
+		in := oneOf(m, pastRanges...)
+		m.apply(command.Write(command.DeleteRange([]byte(in.From), []byte(in.To))))
+	case n < 17:
+		if _, found := m.quiet.FindLease(m.lease); !found {
+			m.lease = m.apply(command.GrantLease(time.Minute)).ID
+		}
+		m.apply(command.Write(command.PutLeased([]byte(oneOf(m, "a/lock", "b/lock", "b/2")), value, m.lease)))
+	case n < 19:
+		m.apply(command.RevokeLease(m.lease, 0))
+	default:
+		m.apply(&pb.Command{Op: &pb.Command_Compact{Compact: &pb.Compact{Revision: m.quiet.Revision()}}})
+	}
+}
+
+// configure sets limits that a revert can exceed, or lifts them.
+func (m *pastModel) configure() {
+	m.apply(command.Configure(&pb.Settings{QuotaBytes: new(oneOf[uint64](m, 0, 0, 0, 400)), MaxValueBytes: new(oneOf[uint64](m, 9, 9, 9, 2))}))
+}
+
+func (m *pastModel) restart() {
+	m.setBusy(restored(m.t, m.busy))
+	a, b := &m.busy.clock, &m.quiet.clock
+	if m.busy.Summary() != m.quiet.Summary() || a.now != b.now || a.dayAgo != b.dayAgo || !slices.Equal(a.marks, b.marks) || !slices.Equal(a.eras, b.eras) {
+		m.failf("the replicas are at %+v and %+v, with the clocks %+v and %+v", m.busy.Summary(), m.quiet.Summary(), a, b)
+	}
+}
+
+func (m *pastModel) backUp() {
+	if m.drifting { // a restore would discard the knowledge that clocks have shown a time twice
+		return
+	}
+	b := pastBackup{snapshotOf(m.t, m.busy), m.promised.clone()}
+	b.withdrawPause(m.quiet.Revision())
+	m.backups = append(m.backups, b)
+}
+
+// restore restores a backup, into the same cluster or into a new one.
+func (m *pastModel) restore() {
+	if len(m.backups) == 0 {
+		return
+	}
+	b := oneOf(m, m.backups...)
+	m.wait(time.Second)
+	// A new cluster cannot know of the revisions that a restore with a wrong clock has skipped.
+	if m.skew == 0 && m.quiet.Revision() < uint64(m.now.UnixMicro()) && m.IntN(2) == 0 {
+		m.found()
+	}
+	m.apply(command.Configure(&pb.Settings{QuotaBytes: new(uint64(0))}))
+	m.apply(command.StageBackup(m.index, 0, b.file))
+	m.promised, m.settled = b.clone(), time.Time{}
+	if r := m.apply(command.RestoreBackup(m.index-1, uint64(len(b.file)), false)); r.Err != nil {
+		m.failf("restore: %v", r.Err)
+	}
+	m.counts["restores"]++
+}
+
+// question is a moment to ask about, and the truth.
+type question struct {
+	Span
+	revision uint64
+	promised bool // the moment is in the history, and not next to a wrong clock
+}
+
+// question picks a revision or a time.
+func (m *pastModel) question() (q question, ok bool) {
+	if wrongClock := m.frozen || m.skew != 0 && !m.drifting; wrongClock || len(m.instants) == 0 || m.IntN(2) == 0 {
+		r := recent(m, m.revisions)
+		return question{Span{r, r}, r, slices.Contains(m.promised.revisions, r)}, true
+	}
+	at := recent(m, m.instants)
+	promised := slices.Contains(m.promised.instants, at) && slices.Contains(m.promised.revisions, at.revision)
+	span, err := m.busy.SpanAt(at.time)
+	if _, early := errors.AsType[*BeforeHistoryError](err); err != nil && (promised || !early) {
+		m.failf("at %v: %v", at.time, err)
+	}
+	return question{span, at.revision, promised}, err == nil
+}
+
+// refused reports whether an error says that the history lacks a moment.
+func refused(err error) bool {
+	_, early := errors.AsType[*BeforeHistoryError](err)
+	_, discarded := errors.AsType[*RestoredError](err)
+	return early || discarded
+}
+
+// interrupter changes keys whenever a reader takes the lock.
+type interrupter struct{ *pastModel }
+
+func (i interrupter) Lock()   { i.change(); i.busy.mu.RLock() }
+func (i interrupter) Unlock() { i.busy.mu.RUnlock() }
+
+// checkListing lists keys as they were, in pages, sometimes while they change.
+func (m *pastModel) checkListing() {
+	at, ok := m.question()
+	if !ok {
+		return
+	}
+	in, lock := oneOf(m, pastRanges...), m.busy.mu.RLocker()
+	if m.IntN(8) == 0 {
+		lock = interrupter{m}
+	}
+	listed, incomplete := map[string]Difference{}, false
+	for q, more := (DiffQuery{Range: in, Then: at.First, Last: at.Last, Past: true, Limit: oneOf(m, 1, 3, 100)}), true; more; {
+		page, err := m.busy.diff(q, lock)
+		if refused(err) && !at.promised {
+			m.counts["refused"]++
+			return
+		} else if err != nil {
+			m.failf("list %q at %+v: %v", in, at, err)
+		}
+		for _, d := range page.Items {
+			listed[d.Key] = d
+		}
+		incomplete = incomplete || page.Incomplete
+		q.From, more = page.Next, page.Next != ""
+	}
+	for _, key := range pastKeys {
+		if d, found := listed[key]; in.Contains(key) {
+			m.checkAnswer(at, key, d, !found && incomplete)
+		} else if found {
+			m.failf("a listing of %q has %q", in, key)
+		}
+	}
+	if incomplete && m.mustKnow(at, in) {
+		m.failf("a listing of %q at %+v is incomplete", in, at)
+	}
+}
+
+// mustKnow reports whether the documentation promises an answer for all keys of a range.
+func (m *pastModel) mustKnow(at question, in Range) bool {
+	leased := slices.ContainsFunc(pastKeys, func(key string) bool { return in.Contains(key) && m.leased[key] })
+	return at.promised && (at.revision >= m.busy.Oldest() || m.lossless && !m.promised.purged && !leased)
+}
+
+func (m *pastModel) checkAnswer(at question, key string, d Difference, mayBeMissing bool) {
+	want, existed := m.states[at.revision][key]
+	switch {
+	case d.Unknown && !m.mustKnow(at, Single(key)), mayBeMissing && (!existed || !m.mustKnow(at, Single(key))):
+		m.counts["unknown"]++
+	case !d.Unknown && d.Then == nil && !existed:
+		m.counts["absent"]++
+	case d.Then != nil && existed && reflect.DeepEqual(*d.Then, want):
+		m.counts["values"]++
+	default:
+		m.failf("at %+v, %q is %+v (%+v), want %+v", at, key, d, d.Then, want)
+	}
+}
+
+func (m *pastModel) revertTo(at question) *pb.Revert {
+	in := oneOf(m, pastRanges...)
+	r := &pb.Revert{From: []byte(in.From), To: []byte(in.To), Revision: at.First, Partial: m.IntN(2) == 0}
+	if at.Last > at.First {
+		r.LastRevision = at.Last
+	}
+	return r
+}
+
+func (m *pastModel) revert() {
+	at, ok := m.question()
+	if !ok {
+		return
+	}
+	revert := m.revertTo(at)
+	was, dry := m.states[m.quiet.Revision()], m.busy.DryRun(command.Revert(revert))
+	if errors.Is(dry.Err, command.ErrTooNew) && m.version < version9 { // a node does not propose it
+		return
+	}
+	r, in := m.apply(command.Revert(revert)), Range{string(revert.GetFrom()), string(revert.GetTo())}
+	if dry.Revision = r.Revision; (dry.Err == nil) != (r.Err == nil) || r.Err == nil && m.version >= version9 && !reflect.DeepEqual(dry, r) {
+		m.failf("the dry run of %v is %+v, the revert %+v", revert, dry, r)
+	}
+	_, incomplete := errors.AsType[*IncompleteError](r.Err)
+	switch {
+	case r.Err == nil:
+		m.counts["reverts"]++
+	case errors.Is(r.Err, ErrFull), errors.Is(r.Err, ErrTooLarge), incomplete && !m.mustKnow(at, in), refused(r.Err) && !at.promised:
+	default:
+		m.failf("%v at %+v: %v", revert, at, r.Err)
+	}
+	// Version 8 does not say whether keys may be missing.
+	whole := !revert.GetPartial() || r.Skipped == 0 && !r.Incomplete && m.version >= version9
+	for _, key := range pastKeys {
+		got, want := m.states[r.Revision][key], m.states[at.revision][key]
+		kept, reverted := reflect.DeepEqual(got, was[key]), got.Key == want.Key && bytes.Equal(got.Value, want.Value)
+		if r.Err != nil || !in.Contains(key) || was[key].Lease != 0 || want.Lease != 0 {
+			reverted = false
+		} else if whole {
+			kept = false
+		}
+		if !kept && !reverted {
+			m.failf("after %v with result %+v, %q is %+v; it was %+v, and at the target %+v", revert, r, key, got, was[key], want)
+		}
+	}
+}
+
+// announce makes a dry run, and notes the keys that it would change.
+func (m *pastModel) announce() {
+	at, ok := m.question()
+	if !ok || m.version < version9 {
+		return
+	}
+	a := &announced{m.revertTo(at), map[string]bool{}}
+	plan := revertPlan{Revert: a.revert, comparison: comparison{state: m.busy, lock: m.busy.mu.RLocker()}}
+	if plan.run(func(p pair) { a.keys[p.key] = true }) == nil && plan.result.Revision > 0 {
+		a.revert.ExpectedRevision, m.announced = plan.result.Revision, a
+	}
+}
+
+// applyAnnounced checks that a revert with an expected revision does no more than its dry run said.
+func (m *pastModel) applyAnnounced() {
+	a := m.announced
+	if m.announced = nil; a == nil {
+		return
+	}
+	was, seen := m.states[m.quiet.Revision()], m.states[a.revert.GetExpectedRevision()]
+	now := m.states[m.apply(command.Revert(a.revert)).Revision]
+	for _, key := range pastKeys {
+		if !reflect.DeepEqual(now[key], was[key]) && (!a.keys[key] || !reflect.DeepEqual(was[key], seen[key])) {
+			m.failf("%v changed %q from %+v; its dry run saw %+v and announced %q", a.revert, key, was[key], seen[key], slices.Sorted(maps.Keys(a.keys)))
+		}
+	}
+}

@@ -1,0 +1,261 @@
+package fsm
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/forkbikash/keyval/core/command"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
+)
+
+// forgetful returns a state whose recent history has one revision.
+func forgetful(t testing.TB, journalBytes uint64) *timed {
+	return newTimed(t, &pb.Settings{HistoryRevisions: new(uint64(1)), JournalBytes: &journalBytes})
+}
+
+// restore restores a backup, and returns the revision of that.
+func (s *timed) restore(backup []byte) uint64 {
+	s.t.Helper()
+	id, _ := s.Index()
+	s.must(command.StageBackup(id, 0, backup))
+	return s.must(command.RestoreBackup(id, uint64(len(backup)), false)).Revision
+}
+
+func TestTimesResolveToTheMinuteForAYear(t *testing.T) {
+	const minutes = maxMarks + 100
+	s := forgetful(t, 0)
+	s.set("k", "")
+	for revision := uint64(2); revision <= 2*minutes; revision++ { // two a minute, without the cost of entries
+		s.clock.follow(epoch.UnixMilli()+int64(revision/2)*minute, revision-1)
+		s.clock.stamp(revision, nil)
+		s.clock.forget(revision)
+		s.revision = revision
+	}
+	if len(s.clock.marks) >= maxMarks {
+		t.Errorf("the clock has %d marks", len(s.clock.marks))
+	}
+	for _, m := range []uint64{10, 11, 12, 13, minutes - 366*24*60, minutes - 2} {
+		got, want := s.spanAt(epoch.Add(time.Duration(m)*time.Minute+time.Second)), 2*m+1
+		if got.First > want || got.Last < want || m > 13 && got.Last-got.First > 2 {
+			t.Errorf("in minute %d: got %+v, want revision %d", m, got, want)
+		}
+	}
+}
+
+// Version 8 thins its marks after 45 days. The revisions between two of them can then be of any
+// minute between.
+func TestThinnedMarksOfVersion8(t *testing.T) {
+	s := &timed{State: New(), t: t}
+	s.Apply(1, 1, []*pb.Command{command.Configure(&pb.Settings{HistoryRevisions: new(uint64(1))})})
+	for m := range uint64(maxMarks8 + 10) {
+		e := Entry{Index: m + 2, Version: version8, Time: epoch.Add(time.Duration(m)*time.Minute + 30*time.Second)}
+		e.Commands = []*pb.Command{command.Write(command.Put([]byte("k"), nil))}
+		s.ApplyEntry(e, nil)
+	}
+	s.State, s.now = restored(t, s.State), s.Time()
+	s.must(command.Configure(&pb.Settings{JournalBytes: new(uint64(0))}))
+	s.State = restored(t, s.State)
+	for _, m := range []uint64{10, 11, maxMarks8/2 - 2, maxMarks8/2 - 1, maxMarks8 / 2} {
+		if got := s.spanAt(epoch.Add(time.Duration(m)*time.Minute + 40*time.Second)); got.First > m+1 || got.Last < m+1 {
+			t.Errorf("in minute %d: got %+v, want revision %d", m, got, m+1)
+		}
+	}
+}
+
+func TestClockThatWasYearsAhead(t *testing.T) {
+	s := newTimed(t, &pb.Settings{})
+	s.set("k", "first")
+	s.now = epoch.Add(5 * year)
+	s.set("k", "misdated")
+	s.now = epoch.Add(time.Minute)
+	good := s.set("k", "good")
+	s.now = s.now.Add(5 * time.Second)
+	s.set("k", "bad")
+	s.State = restored(t, s.State)
+	for at, want := range map[time.Duration]Span{30 * time.Second: {1, 2}, 62 * time.Second: {good, good}, time.Hour: {4, 4}} {
+		if got := s.spanAt(epoch.Add(at)); got != want {
+			t.Errorf("after %v: got %+v, want %+v", at, got, want)
+		}
+	}
+	if got := allChanges(s.State, Range{}, 0); !s.Time().Equal(s.now) || !got[0].Time.Equal(s.now) || !got[2].Time.Equal(epoch.Add(5*year)) {
+		t.Errorf("the state is at %v with the changes %+v, want the times of the leaders' clocks", s.Time(), got)
+	}
+}
+
+func TestErasAndRestoresAreBounded(t *testing.T) {
+	s := forgetful(t, 0)
+	for range maxEras + 10 {
+		s.now = s.now.Add(-time.Minute)
+		s.set("k", "")
+	}
+	first := s.revision
+	for range maxRestores + 10 {
+		s.revision += 2
+		s.recordRestore(mark{s.revision - 2, s.clock.now}, nil)
+	}
+	if len(s.clock.eras) != maxEras || len(s.clock.restores) != maxRestores || s.clock.check(Span{first + 1, first + 1}) == nil {
+		t.Errorf("got %d eras and %d restores, want the limits and the first gap", len(s.clock.eras), len(s.clock.restores))
+	}
+}
+
+func TestRestoreIntoANewCluster(t *testing.T) {
+	found := func(id string, at time.Time) *timed {
+		s := newTimed(t, &pb.Settings{})
+		s.now = at
+		s.must(command.InitCluster(id))
+		return s
+	}
+	lost := found("lost", epoch)
+	lost.set("k", "1")
+	backup := snapshotOf(t, lost.State)
+	if before := lost.set("k", "2"); lost.restore(backup) != before+1 {
+		t.Errorf("in the same cluster, revision %d follows %d", lost.Revision(), before)
+	}
+	first, second := found("first", epoch.Add(time.Hour)).restore(backup), found("second", epoch.Add(time.Hour+time.Second)).restore(backup)
+	if first < 3600e6 || second < first+1e6 {
+		t.Errorf("the rebuilt clusters start at %d and %d, want a million more for each second", first, second)
+	}
+	for _, wrong := range []time.Time{time.UnixMilli(1000), epoch.AddDate(5000, 0, 0)} {
+		if got := found("wrong clock", wrong).restore(backup); got < 1e9 || got > 1<<52 {
+			t.Errorf("at %v, the cluster starts at revision %d", wrong, got)
+		}
+	}
+}
+
+// Hundreds of locks come and go. Each is remembered, and the keys beside their directory stay known.
+func TestLeaseEndsStayInTheirDirectory(t *testing.T) {
+	s := forgetful(t, 1<<20)
+	then := s.set("app/config", "1")
+	crowd := s.must(command.GrantLease(time.Minute)).ID
+	for i := range bulkKeys {
+		s.must(command.Write(command.PutLeased(fmt.Appendf(nil, "app/jobs/%d", i), nil, crowd)))
+	}
+	s.must(command.RevokeLease(crowd, 0))
+	held := map[string]uint64{"app/jobs/999": s.Revision() - 1}
+	for i := range 4 * maxLeaseEnds {
+		key, lease := fmt.Sprintf("app/locks/%x%s", i*7919%1024, strings.Repeat("\xff", i%3*100)), s.must(command.GrantLease(time.Minute)).ID
+		held[key] = s.must(command.Write(command.PutLeased([]byte(key), nil, lease))).Revision
+		s.must(command.RevokeLease(lease, 0))
+	}
+	s.set("app/limit", "new")
+	s.set("app/name", "new")
+	s.State = restored(t, s.State)
+	for key, revision := range held {
+		if page, err := s.Diff(DiffQuery{Range: Single(key), Then: revision, Past: true}); err != nil || !page.Incomplete {
+			t.Fatalf("%q at revision %d: got %+v, %v, want it to be unknown", key, revision, page, err)
+		}
+	}
+	if r := s.must(revertOf(Prefix("app/"), then, 0)); r.Deleted != 2 || len(s.journal.leaseEnds) > maxLeaseEnds {
+		t.Errorf("got %+v with %d ranges, want 2 deletions", r, len(s.journal.leaseEnds))
+	}
+}
+
+// A member of the previous release would delete a key that had a lease at the target.
+func TestDryRunRefusesWhatVersion8GetsWrong(t *testing.T) {
+	s, k := New(), []byte("k")
+	for i, c := range []*pb.Command{
+		command.Configure(&pb.Settings{HistoryRevisions: new(uint64(1))}), command.GrantLease(time.Minute),
+		command.Write(command.PutLeased(k, nil, 1)), command.RevokeLease(1, 0), put("k", "1"), put("k", "2"), put("k", "3"),
+	} {
+		s.ApplyEntry(Entry{Index: uint64(i + 1), Version: version8, Time: epoch, Commands: []*pb.Command{c}}, nil)
+	}
+	if err := s.DryRun(revertOf(Range{}, 1, 0)).Err; !errors.Is(err, command.ErrTooNew) {
+		t.Errorf("got %v, want %v", err, command.ErrTooNew)
+	}
+	if r := s.DryRun(revertOf(Range{}, 3, 0)); r.Err != nil || r.Written != 1 {
+		t.Errorf("a revert that it gets right: got %+v, want 1 key written", r)
+	}
+}
+
+// churn writes and deletes random keys, n in all.
+func (s *timed) churn(r *rand.Rand, keys, n int) {
+	for range n / 100 {
+		var commands []*pb.Command
+		for range 100 {
+			key := fmt.Appendf(nil, "k/%07d", r.IntN(keys))
+			commands = append(commands, command.Write([]*pb.Mutation{command.Put(key, nil), command.Put(key, nil), command.Delete(key)}[r.IntN(3)]))
+		}
+		s.now = s.now.Add(time.Hour)
+		s.do(commands...)
+	}
+}
+
+// Listings read the journal through its index, and must find what a scan finds while it is evicted.
+func TestIndexOfTheJournal(t *testing.T) {
+	s, r := forgetful(t, 1<<20), rand.New(rand.NewPCG(1, 1))
+	for round := range 12 {
+		if s.churn(r, 2000, 1500); round == 8 {
+			s.must(command.Purge([]byte("k/0000100"), []byte("k/0000200")))
+		}
+		then := s.Revision() - r.Uint64N(min(s.Revision(), 6000))
+		var found [2][]pair
+		for i := range found {
+			c := comparison{state: s.State, lock: locked{}, Range: Range{"k/0000050", "k/0001900"}, then: Span{then, then}, now: s.Revision(), paged: i == 0}
+			if err := c.each(func(p pair) bool { found[i] = append(found[i], p); return true }); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if !slices.Equal(found[0], found[1]) {
+			t.Fatalf("round %d: the index finds %d keys and a scan %d, or others", round, len(found[0]), len(found[1]))
+		}
+	}
+}
+
+// After the first page, a page sorts only the edits that are new.
+func TestPagesShareTheIndex(t *testing.T) {
+	s, r := forgetful(t, 32<<20), rand.New(rand.NewPCG(1, 1))
+	s.churn(r, 5000, 30_000)
+	sorted := map[uintptr][]uint32{}
+	page := func() (edits int) {
+		if _, err := s.Diff(DiffQuery{Range: Prefix("k/"), Then: 1000, Past: true, Limit: 10}); err != nil {
+			t.Fatal(err)
+		}
+		for _, q := range s.journal.classes {
+			if q.index == nil {
+				continue
+			}
+			for _, order := range q.index.orders {
+				if id := reflect.ValueOf(order).Pointer(); sorted[id] == nil {
+					sorted[id], edits = order, edits+len(order)
+				}
+			}
+		}
+		return edits
+	}
+	first := page()
+	s.churn(r, 5000, 100)
+	if second := page(); first < 20_000 || second > first/10 {
+		t.Errorf("the first page sorted %d edits and the second %d, want all and few", first, second)
+	}
+}
+
+// BenchmarkPageOfThePast lists a page of keys beyond the history, with journals of several sizes.
+func BenchmarkPageOfThePast(b *testing.B) {
+	for _, edits := range []int{200_000, 2_000_000} {
+		b.Run(fmt.Sprint("edits=", edits), func(b *testing.B) {
+			s, r := forgetful(b, maxJournalBytes), rand.New(rand.NewPCG(1, 1))
+			s.churn(r, edits/4, edits)
+			q := DiffQuery{Range: Prefix("k/"), Then: s.Revision() / 2, Past: true}
+			next := func() {
+				page, err := s.Diff(q)
+				if err != nil {
+					b.Fatal(err)
+				}
+				q.From = page.Next
+			}
+			began := time.Now()
+			next()
+			first := time.Since(began)
+			for b.Loop() {
+				next()
+			}
+			b.ReportMetric(float64(first.Milliseconds()), "ms/first-page")
+		})
+	}
+}
