@@ -110,13 +110,7 @@ func (s *Server) serveJSONCall(w http.ResponseWriter, r *http.Request, c *jsonCa
 		answerError(w, err)
 		return
 	}
-	text, err := encodeJSON(answer.(proto.Message))
-	if err != nil {
-		answerError(w, err)
-		return
-	}
-	w.Header()["Content-Type"] = typeJSON
-	_, _ = w.Write(text) // the client may have left
+	answerJSON(w, answer.(proto.Message))
 }
 
 var typeJSON = []string{"application/json"}
