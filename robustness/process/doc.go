@@ -15,6 +15,7 @@
 // interface or within the namespaces.
 //
 // At the end, a backup is restored while each leader is killed, and readers must see all of
-// it or none. A run that breaks a promise keeps its nodes' files. Its seed reproduces the
-// faults, but not the timing of messages.
+// it or none. Keys are then reverted and purged, also while leaders are killed. These steps
+// come last because they would break the history that package check expects. A run that breaks
+// a promise keeps its nodes' files. Its seed reproduces the faults, but not the timing of messages.
 package process

@@ -100,7 +100,11 @@ func (c *Cluster) restore(ctx context.Context) error {
 	if err := c.modifyKeys(ctx, items); err != nil {
 		return err
 	}
-	modified, err := c.readAll(ctx)
+	modified, err := c.readAll(ctx, "")
+	if err != nil {
+		return err
+	}
+	_, discarded, err := c.client.Count(ctx, client.Prefix(""), client.Linearizable())
 	if err != nil {
 		return err
 	}
@@ -120,9 +124,12 @@ func (c *Cluster) restore(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	now, err := c.readAll(ctx)
+	now, err := c.readAll(ctx, "")
 	if err == nil && !maps.Equal(now, was) {
 		err = fmt.Errorf("the %d restored keys differ from the %d now present", len(was), len(now))
+	}
+	if err == nil {
+		err = c.mustNotKnow(ctx, "spoilt", discarded)
 	}
 	c.record("restore", "", from, fmt.Sprintf("%d keys, %d tries, %d leaders killed", len(was), tries, kills))
 	return err
@@ -169,10 +176,10 @@ func (c *Cluster) modifyKeys(ctx context.Context, items []check.Item) error {
 	return err
 }
 
-// readAll reads all keys at one revision, except leased keys.
-func (c *Cluster) readAll(ctx context.Context) (map[string]string, error) {
+// readAll reads all keys with a prefix at one revision, except leased keys.
+func (c *Cluster) readAll(ctx context.Context, prefix string) (map[string]string, error) {
 	all := make(map[string]string)
-	for page, err := range c.client.List(ctx, client.Prefix(""), client.Linearizable()) {
+	for page, err := range c.client.List(ctx, client.Prefix(prefix), client.Linearizable()) {
 		if err != nil {
 			return nil, fmt.Errorf("list all keys: %w", err)
 		}
@@ -190,7 +197,7 @@ func (c *Cluster) readAll(ctx context.Context) (map[string]string, error) {
 func (c *Cluster) mustSee(ctx context.Context, before, after map[string]string) {
 	restored := false
 	for wait(ctx, pollInterval) {
-		now, err := c.readAll(ctx)
+		now, err := c.readAll(ctx, "")
 		switch {
 		case err != nil: // there is no leader
 		case maps.Equal(now, after):

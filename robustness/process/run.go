@@ -124,6 +124,7 @@ func Run(ctx context.Context, o Options) (r *Result, err error) {
 	c.must(w.Settle(settled))
 	r.Recovery = c.now() - r.Length
 	c.must(c.restore(settled))
+	c.must(c.revertAndPurge(settled))
 	cancel()
 	close(over)
 	r.Stopped = <-stopped
