@@ -130,13 +130,13 @@ simulate: HOURS = 10
 simulate: ## run clusters under faults in virtual time: HOURS=10 SEED=1 RESULTS=file
 	@sh scripts/simulate.sh '$(GO)' $(HOURS) $(SEED) $(RESULTS)
 
-controls: ## break each rule in turn, and check that the simulation detects it
+controls: ## break each rule in turn, and check that the simulation or the history's model detects it
 	cd robustness && $(GO) test -tags keyval_unsafe -count=1 -timeout 30m -v -run '^TestBrokenRule$$' ./sim
+	cd core && $(GO) test -tags keyval_unsafe -count=1 -v -run '^TestModelDetectsBrokenRule$$' ./fsm
 
 history-model: STEPS = 1000000
-history-model: ## check the history against a model, and that the check detects each broken rule: STEPS=1000000 SEED=1
+history-model: ## check the history against a model: STEPS=1000000 SEED=1
 	cd core && $(GO) test -count=1 -timeout 0 -v -run '^TestPastAgainstModel$$' ./fsm -past.steps $(STEPS) -past.seed $(SEED)
-	cd core && $(GO) test -tags keyval_unsafe -count=1 -v -run '^TestModelDetectsBrokenRule$$' ./fsm
 
 # The last line says how many third-party tests passed. The README there lists the failures and
 # their reasons.
