@@ -17,16 +17,16 @@ type editRun struct {
 
 func (r *editRun) at(i int) *edit { return r.queue.at(r.base + int(r.order[i])) }
 
-// sortEdits returns the run of the edits in [from, to) whose keys are in a range.
-func sortEdits(q *queue[edit], from, to int, keys Range) editRun {
+// sortEdits returns the run of the selected edits in [from, to).
+func sortEdits(q *queue[edit], from, to int, selected func(*edit) bool) editRun {
 	type keyed struct {
 		key string
 		at  uint32
 	}
 	var all []keyed
 	for i := from; i < to; i++ {
-		if key := q.at(i).key(); keys.Contains(key) {
-			all = append(all, keyed{key, uint32(i - from)}) //nolint:gosec // the budget allows far fewer edits
+		if e := q.at(i); selected(e) {
+			all = append(all, keyed{e.key(), uint32(i - from)}) //nolint:gosec // the budget allows far fewer edits
 		}
 	}
 	slices.SortFunc(all, func(a, b keyed) int { return cmp.Or(cmp.Compare(a.key, b.key), cmp.Compare(a.at, b.at)) })
@@ -67,7 +67,7 @@ func (x *editIndex) runs(q *editQueue, after uint64) (runs []editRun) {
 		order := x.orders[p]
 		if q.at(at+p.size-1).revision > after {
 			if order == nil {
-				order = sortEdits(&q.queue, at, at+p.size, Range{}).order
+				order = sortEdits(&q.queue, at, at+p.size, func(*edit) bool { return true }).order
 			}
 			runs = append(runs, editRun{&q.queue, at, order})
 		}

@@ -183,6 +183,9 @@ func (c *comparison) merge(ch *chunk, from string) {
 	}
 	first, rest := c.then.First, Range{from, c.To}
 	c.edits.after = first
+	relevant := func(e *edit) bool {
+		return (e.revision <= c.then.Last || e.before != "" && e.before.create() <= c.then.Last) && rest.Contains(e.key())
+	}
 	for i := range classes {
 		switch q := &ch.journal.classes[i]; {
 		case q.len == 0:
@@ -191,7 +194,7 @@ func (c *comparison) merge(ch *chunk, from string) {
 				c.edits.add(r, from)
 			}
 		default:
-			c.edits.add(sortEdits(&q.queue, q.after(first), q.len, rest), from)
+			c.edits.add(sortEdits(&q.queue, q.after(first), q.len, relevant), from)
 		}
 	}
 	c.merged = ch.revision

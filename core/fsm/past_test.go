@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -156,6 +157,17 @@ func TestLeaseEndsStayInTheirDirectory(t *testing.T) {
 	}
 }
 
+// The dry run skips a key with a lease. The key then loses its lease and is deleted.
+func TestExpectedRevisionCoversSkippedKeys(t *testing.T) {
+	s, k := forgetful(t, 1<<20), []byte("k")
+	then := s.set("k", "old")
+	seen := s.must(command.Write(command.PutLeased(k, nil, s.must(command.GrantLease(time.Minute)).ID))).Revision
+	s.do(put("k", "permanent"), command.Write(command.Delete(k)))
+	if r := s.do(revertOf(Range{}, then, seen))[0]; !errors.As(r.Err, new(*ChangedError)) {
+		t.Errorf("got %+v, want an error about the changed key", r)
+	}
+}
+
 // A member of the previous release would delete a key that had a lease at the target.
 func TestDryRunRefusesWhatVersion8GetsWrong(t *testing.T) {
 	s, k := New(), []byte("k")
@@ -205,6 +217,31 @@ func TestIndexOfTheJournal(t *testing.T) {
 			t.Fatalf("round %d: the index finds %d keys and a scan %d, or others", round, len(found[0]), len(found[1]))
 		}
 	}
+}
+
+// Concurrent listings share the index while keys move from the state to the journal.
+func TestListingsWhileKeysAreDeleted(t *testing.T) {
+	const keys = 300
+	s := forgetful(t, 1<<20)
+	s.chunkKeys = 10
+	for i := range keys {
+		s.set(fmt.Sprint(i), "")
+	}
+	then, state := s.Revision(), s.State
+	var readers sync.WaitGroup
+	for range 3 {
+		readers.Go(func() {
+			for range 20 {
+				if page, err := state.Diff(DiffQuery{Then: then, Past: true}); err != nil || len(page.Items) != keys || page.Incomplete {
+					t.Errorf("got %d keys, incomplete: %v, %v, want all %d", len(page.Items), page.Incomplete, err, keys)
+				}
+			}
+		})
+	}
+	for i := range keys {
+		s.must(command.Write(command.Delete(fmt.Append(nil, i))))
+	}
+	readers.Wait()
 }
 
 // After the first page, a page sorts only the edits that are new.

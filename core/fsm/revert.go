@@ -91,6 +91,8 @@ type revertPlan struct {
 	*pb.Revert
 	comparison
 	result Result
+
+	released map[string]bool // keys that had a lease at the expected revision, and are gone
 }
 
 // run calls change for each key that the revert writes or deletes, and counts them in the result.
@@ -100,12 +102,11 @@ func (r *revertPlan) run(change func(pair)) error {
 	if err := r.admit(); err != nil {
 		return err
 	}
-	changed, err := r.changedSince(r.GetExpectedRevision())
-	if err != nil {
+	if err := r.checkUnchanged(); err != nil {
 		return err
 	}
-	var unknown KeyList
-	err = r.eachLimited(func(p pair) {
+	var unknown, recreated KeyList
+	err := r.eachLimited(func(p pair) {
 		switch {
 		case !p.differs():
 		case p.leased():
@@ -116,8 +117,8 @@ func (r *revertPlan) run(change func(pair)) error {
 		case p.then.absent():
 			r.result.Deleted++
 			change(p)
-		case p.now == "" && r.deletedSince(p.key, changed.Expected):
-			changed.add(p.key)
+		case p.now == "" && r.deletedSinceExpected(p.key):
+			recreated.add(p.key)
 		default:
 			r.result.Written++
 			change(p)
@@ -126,8 +127,8 @@ func (r *revertPlan) run(change func(pair)) error {
 	switch {
 	case err != nil:
 		return err
-	case changed.Count > 0:
-		return changed
+	case recreated.Count > 0:
+		return &ChangedError{KeyList: recreated, Expected: r.GetExpectedRevision()}
 	case !r.GetPartial() && (unknown.Count > 0 || r.incomplete):
 		return &IncompleteError{KeyList: unknown, Deletions: r.incomplete}
 	}
@@ -154,44 +155,40 @@ func (r *revertPlan) admit() error {
 	return nil
 }
 
-// changedSince returns an empty *[ChangedError] to which the caller can add keys. It fails with one
-// if keys without a lease were written or deleted after a revision, unless that is 0. It works on a
-// copy of the comparison.
-func (c comparison) changedSince(expected uint64) (*ChangedError, error) {
+// checkUnchanged returns a *[ChangedError] if keys without a lease were written or deleted after the
+// expected revision, unless that is 0.
+func (r *revertPlan) checkUnchanged() error {
+	c, expected := r.comparison, r.GetExpectedRevision()
 	if expected == 0 || expected == c.now {
-		return &ChangedError{}, nil
+		return nil
 	}
-	c.then = Span{expected, expected}
+	c.then, r.released = Span{expected, expected}, map[string]bool{}
 	changed := &ChangedError{Expected: expected}
 	err := c.eachLimited(func(p pair) {
-		if then := p.then; (!then.known || then.rec != p.now) && (then.rec.permanent() || p.now.permanent() || p.now == "" && !then.known) {
+		switch then := p.then; {
+		case then.known && then.rec == p.now:
+		case then.rec.permanent(), p.now.permanent(), p.now == "" && !then.known:
 			changed.add(p.key)
+		case p.now == "":
+			r.released[p.key] = true
 		}
 	})
 	if err == nil && changed.Count > 0 {
-		err = changed
+		return changed
 	}
-	return changed, err
+	return err
 }
 
-// deletedSince reports whether a key that is absent now may have existed at a revision, unless that
-// is 0. It finds what changedSince cannot: a key that had a lease, or whose deletion is forgotten.
-// A dry run at that revision did not announce that the revert creates it.
-func (c *comparison) deletedSince(key string, expected uint64) bool {
-	if expected == 0 || c.version8 || rule.Off(rule.ExpectSkipped) {
+// deletedSinceExpected reports whether a key that is absent now may have existed at the expected
+// revision, with a lease or without a trace. A dry run then did not announce that it is created.
+func (r *revertPlan) deletedSinceExpected(key string) bool {
+	if r.released == nil || r.version8 || rule.Off(rule.ExpectSkipped) {
 		return false
 	}
-	c.lock.Lock()
-	defer c.lock.Unlock()
-	s := c.state
-	if expected < s.history.oldest {
-		return !s.since(version9) || s.journal.forgot(key, expected)
-	}
-	at, found := s.findAt(bytesOf(key), expected)
-	if found {
-		_, found = s.versionAt(at, expected)
-	}
-	return found
+	r.lock.Lock()
+	defer r.lock.Unlock()
+	s, expected := r.state, r.GetExpectedRevision()
+	return r.released[key] || expected < s.history.oldest && (!s.since(version9) || s.journal.forgot(key, expected))
 }
 
 // eachLimited is each for a revert.
