@@ -83,7 +83,7 @@ func (n *Node) expireLeases(ctx context.Context) {
 	defer ticking.Wait()
 	ticking.Go(func() {
 		for await.Sleep(ctx, expiryInterval) {
-			c.tick(n.batcher.stalledFor() >= maxEntryWait)
+			c.tick(n.batcher.stalledFor() >= maxEntryWait && excusesStalls())
 		}
 	})
 	c.add(n.state().Leases())
@@ -309,7 +309,7 @@ func (c *countdowns) beginRenewal(id uint64) *countdown {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	d := c.leases[id]
-	if d == nil || d.deadline < c.clock() {
+	if d == nil || d.deadline < c.clock() || !excusesStalls() {
 		return nil
 	}
 	d.renewing++

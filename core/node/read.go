@@ -260,7 +260,7 @@ func (n *Node) leadsAlone() bool {
 // leader has applied a command of its own, because until then its state may lack the commits of
 // earlier leaders.
 func (n *Node) proveLeadership(term uint64) {
-	if hasOwnCommand(n.applied(), term) {
+	if hasOwnCommand(n.appliedForHeartbeat(), term) {
 		n.contacts.prove(term, n.raftID(), n.servers())
 	}
 }

@@ -29,6 +29,21 @@ func renewed(l fsm.Lease, generation uint64) bool {
 	return l.Generation > generation && !rule.Off(rule.LeaseRenewal)
 }
 
+// excusesStalls reports whether leases outlive a leader's failure to serve their renewals.
+func excusesStalls() bool { return !rule.Off(rule.LeaseStall) }
+
+// appliedForHeartbeat returns an entry that the state includes. With the rule broken, it waits as the
+// state's lock would; a real lock would stop the simulation's clock.
+func (n *Node) appliedForHeartbeat() position {
+	for rule.Off(rule.StateLock) && n.ctx.Err() == nil {
+		if at := n.replica.committed.Load(); at == nil || at.index <= n.applied().index {
+			break
+		}
+		time.Sleep(time.Millisecond)
+	}
+	return n.applied()
+}
+
 // renewedUntil returns the deadline of a lease that was renewed without the log.
 func renewedUntil(deadline time.Duration, d *countdown) time.Duration {
 	if rule.Off(rule.LeaseRenewal) {

@@ -19,6 +19,7 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/robustness/check"
 	"github.com/forkbikash/keyval/transport/memtransport"
 )
 
@@ -41,7 +42,12 @@ type cluster struct {
 	over   bool     // the run has ended: start nothing new
 	down   error    // the first node failure that no fault explains
 	purged uint64   // the last acknowledged purge is at this index or later
+
+	broken []check.Violation // what the probes of a run with Config.Slow have found
 }
+
+// historyRevisions is how many revisions the history keeps.
+const historyRevisions = 1000
 
 // maxEvents is the number of recent events that are kept.
 const maxEvents = 20_000
@@ -142,7 +148,7 @@ func (c *cluster) bootstrap(ctx context.Context) error {
 		return err
 	}
 	// Snapshots with thousands of responses and old versions would dominate the run time.
-	remembered, kept := cmp.Or(c.config.Remembered, 300), uint64(1000)
+	remembered, kept := cmp.Or(c.config.Remembered, 300), uint64(historyRevisions)
 	_, err := c.leader().node.Propose(ctx, command.Configure(&commandpb.Settings{IdempotencyRequests: &remembered, HistoryRevisions: &kept}))
 	return err
 }

@@ -38,6 +38,14 @@ var controls = []struct {
 	{"fail-stop", Config{Faults: []string{"failing disk", "kill"}}, nil},
 	{"stale-snapshot", Config{Faults: []string{"replacement", "repeated snapshot"}}, nil},
 	{"snapshot-metadata", Config{BareSnapshots: true, Faults: []string{"mislabelled snapshot"}}, []check.Rule{check.Lost, check.Linearizable, check.RealTime, check.SameState}},
+
+	{"kept-log", Config{Slow: true, Faults: []string{"thin link"}}, []check.Rule{CatchesUp}},
+	{"slow-leader", Config{Slow: true, KeepSlowLeader: true, Faults: []string{"slow leader"}}, []check.Rule{TimelyWrites}},
+	{"hung-leader", Config{Slow: true, KeepSlowLeader: true, Faults: []string{"hung leader"}}, []check.Rule{TimelyWrites}},
+	{"paused-disk", Config{Slow: true, ExitOnPause: true, Faults: []string{"paused storage"}}, nil},
+	{"lease-stall", Config{Slow: true, Faults: []string{"slow apply", "paused storage"}}, []check.Rule{LeasesLive}},
+	{"send-time", Config{Slow: true, Faults: []string{"late link"}}, []check.Rule{MaxStale}},
+	{"state-lock", Config{Slow: true, Faults: []string{"slow apply"}}, []check.Rule{FewElections}},
 }
 
 // The simulation notices each rule that is broken. Where that is hardest, about one

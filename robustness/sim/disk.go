@@ -22,6 +22,8 @@ type disk struct {
 	delay atomic.Int64 // minimum duration of a sync, in nanoseconds
 	fails atomic.Bool  // the next write to the log store fails
 
+	resumes atomic.Pointer[time.Time] // no sync returns before then
+
 	mu       sync.Mutex
 	log      map[uint64]raft.Log
 	first    uint64
@@ -57,6 +59,22 @@ func newDisk(monotonic, lies bool) *disk {
 }
 
 const usualSync = 500 * time.Microsecond
+
+// pause makes syncs wait for at least the given time from now.
+func (d *disk) pause(duration time.Duration) {
+	until := time.Now().Add(duration)
+	if old := d.resumes.Load(); old == nil || until.After(*old) {
+		d.resumes.Store(&until)
+	}
+}
+
+// awaitSync waits for as long as a sync takes.
+func (d *disk) awaitSync() {
+	time.Sleep(time.Duration(d.delay.Load()))
+	for until := d.resumes.Load(); until != nil && time.Until(*until) > 0; until = d.resumes.Load() {
+		time.Sleep(time.Until(*until))
+	}
+}
 
 // sync makes the changes to a file durable, up to change number upTo.
 func (d *disk) sync(file string, upTo uint64) {

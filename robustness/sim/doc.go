@@ -13,12 +13,28 @@
 //
 // # Faults
 //
-// These overlap: kills, power loss, pauses and busy CPUs; partitions that heal at any time,
-// mostly after another node has become the leader; slow, paused, stalled and damaged disks,
-// and new leaders whose first write is slow; deposed leaders that return during the election;
-// elections that one node misses; leadership transfers whose message arrives late; and
-// members that are replaced, drained or temporarily demoted. Purges make every member drop
-// its log and older snapshots in the middle of all that.
+// These overlap: kills, power loss, pauses, busy CPUs and slow applies; partitions that heal
+// at any time, mostly after another node has become the leader; thin and distant links;
+// slow, paused, stalled and damaged disks, and new leaders whose first write is slow; deposed
+// leaders that return during the election; elections that one node misses; leadership
+// transfers whose message arrives late; and members that are replaced, drained or temporarily
+// demoted. Purges make every member drop its log and older snapshots in the middle of all that.
+//
+// # Liveness
+//
+// A run with [Config.Slow] consists of episodes in which up to three things are slow while a
+// majority is healthy: the leader's disk, a follower's or all disks; a follower's link, which
+// is thin or late; the distances between all nodes; applies; and writes of large values. Its
+// clients check that:
+//
+//   - writes through the healthy nodes succeed at their usual latency, within 15 s of the
+//     leader's disk becoming slow, 5 s of its hanging, and 2 s of the end of a pause of all disks;
+//   - a lease lives as long as it is renewed, and no longer;
+//   - a member catches up at 70 % of its link's rate, with one snapshot from each leader;
+//   - there is no election unless the leader's own disk is slow, and then at most two;
+//   - no read is staler than it allows, and all nodes have the same state afterwards.
+//
+// The thin link of such a run is a model of the TCP and gRPC transports, and tests neither.
 //
 // # Controls
 //
@@ -36,4 +52,8 @@
 //   - Retries: a write that may still be applied is reported as rejected; a retried request
 //     is applied again, immediately or after its response is forgotten.
 //   - Leases: a renewed lease keeps its old expiry; a new leader expires leases immediately.
+//   - Slowness: a leader stays although its disk is slow, or hangs; a node exits when its disk
+//     pauses; leases expire while the leader cannot serve renewals; the log is truncated while a
+//     member needs it; a follower ignores how long the leader's messages took; heartbeats wait
+//     for an entry that is being applied.
 package sim

@@ -29,10 +29,13 @@ var faults = []fault{
 	{"missed leader", 1, (*cluster).missLeader},
 	{"flapping link", 1, (*cluster).flap},
 	{"bad network", 3, (*cluster).degradeNetwork},
+	{"distance", 1, (*cluster).distance},
+	{"thin link", 1, (*cluster).limitBandwidth},
 	{"repeated snapshot", 1, (*cluster).repeatSnapshots},
 	{"lost answers", 1, (*cluster).loseAnswers},
 	{"pause", 3, (*cluster).pause},
 	{"busy processor", 2, (*cluster).takeProcessors},
+	{"slow apply", 1, (*cluster).applySlowly},
 	{"slow disk", 2, (*cluster).slowDisk},
 	{"slow first write", 3, (*cluster).slowFirstWrite},
 	{"stalled disk", 1, (*cluster).stallDisk},
@@ -111,7 +114,14 @@ func (c *cluster) heal() {
 	for _, m := range c.machines {
 		m.disk.Load().delay.Store(int64(usualSync))
 		m.taken.Store(0)
+		m.applyDelay.Store(0)
+		m.inbound.rate.Store(0)
 	}
+}
+
+// machine returns the machine with that id.
+func (c *cluster) machine(id string) *machine {
+	return c.machines[slices.IndexFunc(c.machines, func(m *machine) bool { return m.id == id })]
 }
 
 func (c *cluster) randomMachine() *machine { return c.machines[c.draw(len(c.machines))] }

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/forkbikash/keyval/transport/memtransport"
@@ -126,6 +127,34 @@ func (c *cluster) degradeNetwork() (string, func()) {
 	}
 	c.net.SetLink(from, memtransport.Any, l)
 	return fmt.Sprintf("from %s: %+v", from, l), func() { c.net.SetLink(from, memtransport.Any, memtransport.Link{}) }
+}
+
+// delayLinks gives each link its own delay, except for those to one machine, and describes them.
+func (c *cluster) delayLinks(longest time.Duration, except *machine) string {
+	var all []string
+	for _, from := range c.machines {
+		for _, to := range c.machines {
+			if from != to && to != except {
+				delay := c.between(0, longest)
+				c.net.SetLink(from.id, to.id, memtransport.Link{Latency: delay, Jitter: delay / 10})
+				all = append(all, fmt.Sprintf("%s to %s %v", from.id, to.id, delay.Round(time.Millisecond)))
+			}
+		}
+	}
+	return strings.Join(all, ", ")
+}
+
+// distance puts the nodes up to 400 ms of round trip apart.
+func (c *cluster) distance() (string, func()) {
+	what := c.delayLinks(c.between(5*time.Millisecond, 200*time.Millisecond), nil)
+	return what, func() { c.net.SetLink(memtransport.Any, memtransport.Any, memtransport.Link{}) }
+}
+
+// limitBandwidth makes everything that a node receives queue on a thin link, heartbeats included.
+func (c *cluster) limitBandwidth() (string, func()) {
+	m, rate := c.randomMachine(), 4<<10<<c.draw(6)
+	c.net.SetLink(memtransport.Any, m.id, memtransport.Link{BytesPerSecond: rate})
+	return fmt.Sprintf("%d bytes per second to %s", rate, m.id), func() { c.net.SetLink(memtransport.Any, m.id, memtransport.Link{}) }
 }
 
 // repeatSnapshots delivers each snapshot a second time, later.

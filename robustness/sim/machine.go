@@ -28,8 +28,12 @@ import (
 
 const clusterID = "sim"
 
-// stallTimeout is how long a write may hang before the process is ended.
-const stallTimeout = 4 * time.Second
+// stallTimeout is how long a write may hang before the process is ended. A run with Config.Slow uses
+// the keyval program's default instead.
+const (
+	stallTimeout        = 4 * time.Second
+	defaultStallTimeout = 5 * time.Minute
+)
 
 // machine is the host of a node. It outlives the processes that run on it.
 type machine struct {
@@ -40,7 +44,9 @@ type machine struct {
 	snaps raft.SnapshotStore
 	taken atomic.Int64 // longest wait for the processor, in nanoseconds
 
-	termDelay atomic.Int64 // how long the next saving of a term waits for the processor
+	termDelay  atomic.Int64 // how long the next saving of a term waits for the processor
+	applyDelay atomic.Int64 // how long a change of settings or members takes to apply
+	inbound    inbound
 
 	incarnation uint64
 
@@ -96,7 +102,8 @@ func (m *machine) config(p *process) node.Config {
 			SnapshotInterval: 20 * second, SnapshotThreshold: 100, TrailingLogs: 50, LogCache: 64,
 		},
 		Logger: m.sim.logger(m.id),
-		OnFail: p.fail,
+		OnFail: p.fail, OnChange: m.applying,
+		KeepSlowLeader: m.sim.config.KeepSlowLeader,
 	}
 }
 
@@ -148,8 +155,16 @@ func (p *process) open(bootstrap bool) (err error) {
 	if m.running != p {
 		network = new(memtransport.Network) // it was killed: keep it off the real network
 	}
-	t, err := network.Open(transport.Config{ID: m.id, Bind: m.id, ClusterID: clusterID})
-	if err == nil {
+	link := transport.Config{ID: m.id, Bind: m.id, ClusterID: clusterID}
+	if m.sim.config.Slow { // no message is lost, and a snapshot gets this long for each 256 KiB
+		link.Arg = "timeout=25s"
+	}
+	t, err := network.Open(link)
+	switch {
+	case err != nil:
+	case m.sim.config.Slow:
+		p.transport = p.thin(t)
+	default:
 		p.transport = m.busy(t)
 	}
 	m.mu.Unlock()
@@ -213,9 +228,13 @@ func (p *process) openStore() (err error) {
 	if p.machine.sim.config.Unguarded {
 		mode = guard.Off
 	}
+	stall := stallTimeout
+	if c := p.machine.sim.config; c.Slow && !c.ExitOnPause {
+		stall = defaultStallTimeout
+	}
 	s, monitors, err := wrapped.Open(open, "", storage.Options{}, wrapped.Options{
 		Guard:        guard.Options{Mode: mode, OnFail: p.fail, Snapshot: newest, Disk: p.mount},
-		StallTimeout: stallTimeout, OnStall: p.fail,
+		StallTimeout: stall, OnStall: p.fail,
 		Shadow: &shadow.Options{Open: func() (storage.Store, error) { return memstore.New(), nil }},
 	})
 	if err != nil {
@@ -231,7 +250,11 @@ func (p *process) openStore() (err error) {
 
 // fail kills a process that cannot continue, and schedules a restart.
 func (p *process) fail(err error) {
-	p.machine.sim.trace("%s fails: %v", p.machine.id, err)
+	c := p.machine.sim
+	c.trace("%s fails: %v", p.machine.id, err)
+	if c.config.Slow && p.ctx.Err() == nil {
+		c.reportDown(p.machine, err)
+	}
 	go p.end()
 }
 

@@ -63,7 +63,7 @@ func (m *mount) write(file string, do func(*disk) (uint64, error)) error {
 	if err != nil {
 		return err
 	}
-	time.Sleep(time.Duration(d.delay.Load()))
+	d.awaitSync()
 	if m.disk.Load() == d { // otherwise the process was killed in the meantime
 		d.sync(file, number)
 	}
@@ -200,7 +200,7 @@ func (m *mount) OpenFile(string) (guard.File, error) { return &markFile{mount: m
 // SyncTree implements guard.Disk.
 func (m *mount) SyncTree(string) error {
 	d := m.disk.Load()
-	time.Sleep(time.Duration(d.delay.Load()))
+	d.awaitSync()
 	if m.disk.Load() != d {
 		return nil // as above
 	}

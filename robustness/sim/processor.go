@@ -1,11 +1,15 @@
 package sim
 
 import (
+	"context"
 	"fmt"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/transport"
 )
 
@@ -84,6 +88,31 @@ func (m *machine) yield() {
 	if limit := m.taken.Load(); limit > 0 && m.sim.draw(4) == 0 {
 		time.Sleep(m.sim.between(0, time.Duration(limit)))
 	}
+}
+
+// applying is called on the state machine's goroutine for each change of settings or members.
+func (m *machine) applying(node.Change) { time.Sleep(time.Duration(m.applyDelay.Load())) }
+
+func setApplyDelay(of []*machine, delay time.Duration) {
+	for _, m := range of {
+		m.applyDelay.Store(int64(delay))
+	}
+}
+
+// slowCommand returns a command that changes nothing, and takes machine.applyDelay to apply.
+func slowCommand() *commandpb.Command {
+	return command.Configure(&commandpb.Settings{HistoryRevisions: new(uint64(historyRevisions))})
+}
+
+// applySlowly commits an entry that one node, or all nodes, take seconds to apply.
+func (c *cluster) applySlowly() (string, func()) {
+	of, delay := c.machines, c.between(200*time.Millisecond, 4*time.Second)
+	if c.draw(2) == 0 {
+		of = []*machine{c.randomMachine()}
+	}
+	setApplyDelay(of, delay)
+	c.running.Go(func() { c.propose(context.Background(), slowCommand()) })
+	return fmt.Sprintf("%d from %s on take %v", len(of), of[0].id, delay), func() { setApplyDelay(of, 0) }
 }
 
 // takeProcessors makes one node, or all nodes, occasionally wait for the processor.

@@ -41,6 +41,16 @@ type Config struct {
 	// Zero selects more than the cluster sends while a client waits for one.
 	Remembered uint64
 
+	// Slow runs episodes of slowness in which a majority stays healthy, and checks liveness. Its
+	// faults and clients replace the usual ones.
+	Slow bool
+
+	// KeepSlowLeader is as in [node.Config].
+	KeepSlowLeader bool
+
+	// ExitOnPause makes the nodes of a run with Slow exit if a write takes a few seconds.
+	ExitOnPause bool
+
 	// Faults lists the names of the faults to inject. Nil means all.
 	Faults []string
 
@@ -89,7 +99,9 @@ func Run(t *testing.T, config Config) *Result {
 	t.Helper()
 	r := &Result{}
 	synctest.Test(t, func(*testing.T) { r.simulate(config) })
-	r.Verdict = r.History.Check(searchTimeout)
+	if !config.Slow {
+		r.Verdict = r.History.Check(searchTimeout)
+	}
 	return r
 }
 
@@ -97,7 +109,7 @@ func (r *Result) simulate(config Config) {
 	c := newCluster(config)
 	defer func() {
 		c.stop()
-		r.Events, r.Down = c.events, c.down
+		r.Events, r.Down, r.Violations = c.events, c.down, c.broken
 	}()
 	r.History = &check.History{}
 	within := func(limit time.Duration, what string, do func(context.Context) error) bool {
@@ -110,6 +122,17 @@ func (r *Result) simulate(config Config) {
 		return r.Stuck == nil
 	}
 	if !within(time.Minute, "the cluster did not form", c.bootstrap) {
+		return
+	}
+	if config.Slow {
+		within(time.Minute, "the clients did not start", func(ctx context.Context) error {
+			p, err := c.startProbes(ctx)
+			defer p.close()
+			if err == nil {
+				r.Faults = c.injectSlowness(config.Length, p)
+			}
+			return err
+		})
 		return
 	}
 	o := workload.Options{Endpoints: c.endpoints(), Transport: c.client, GRPC: c.etcdClient, Seed: config.Seed, DoubtClocks: config.WildClocks, Cue: c.awaitLeader}

@@ -34,7 +34,8 @@ func setting(t *testing.T, name string, or uint64) uint64 {
 // TestFaults checks that clusters keep their promises under every mix of faults. It makes
 // KEYVAL_SIM_RUNS runs of KEYVAL_SIM_MINUTES each, in virtual time, beginning with the seed
 // KEYVAL_SIM_SEED. KEYVAL_SIM_FAULTS names the faults, separated by commas, if not all are
-// wanted, and KEYVAL_SIM_CLOCKS=wild lets clocks differ in every run. With KEYVAL_SIM_RESULTS,
+// wanted, and KEYVAL_SIM_CLOCKS=wild lets clocks differ in every run. Every fifth run checks
+// liveness, and with KEYVAL_SIM_SLOW=1 all do. With KEYVAL_SIM_RESULTS,
 // the result of each run is a line of that file, and runs that it has are not repeated.
 func TestFaults(t *testing.T) {
 	length := time.Duration(setting(t, "KEYVAL_SIM_MINUTES", 3)) * time.Minute
@@ -56,6 +57,9 @@ func simulate(t *testing.T, first, runs uint64, length time.Duration) {
 			c := Config{
 				Seed: seed, Nodes: []int{3, 3, 5}[seed%3], Length: length,
 				Connections: seed%4 == 1, Quiet: seed%8 > 1, WildClocks: seed%4 == 0 || os.Getenv("KEYVAL_SIM_CLOCKS") == "wild",
+			}
+			if c.Slow = seed%5 == 0 || os.Getenv("KEYVAL_SIM_SLOW") == "1"; c.Slow {
+				c.WildClocks = false
 			}
 			if seed%4 == 3 {
 				c.Remembered = 20

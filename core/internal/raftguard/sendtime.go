@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/internal/rule"
 )
 
 // A commit index tells a follower how fresh its state is only if the follower knows when the index
@@ -146,7 +148,7 @@ func (r *Raft) Stamp(id raft.ServerID, request *raft.AppendEntriesRequest) {
 func (r *Raft) sendTime(request *raft.AppendEntriesRequest) time.Time {
 	sent, stamped := attachedTime(request)
 	switch {
-	case !stamped:
+	case !stamped || rule.Off(rule.SendTime):
 		return time.Now()
 	case sent.run != r.run:
 		return time.Time{}

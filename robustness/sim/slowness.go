@@ -1,0 +1,250 @@
+package sim
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/transport/memtransport"
+)
+
+// episode is a period in which a few things are slow, while a majority of the machines is healthy.
+// Its conditions say what they add to the limits that the probes check.
+type episode struct {
+	*cluster
+	ctx     context.Context // ends when the conditions do
+	running sync.WaitGroup  // what lasts until then
+	pending sync.WaitGroup  // what must finish before then
+
+	first   *machine   // the leader at the start
+	victims []*machine // a minority
+
+	latency   time.Duration // that a write may take once the cluster has adapted
+	adapt     time.Duration // how long that may take
+	elections uint64
+	paused    [2]time.Time // from and to when no majority can write
+	far       *machine     // a follower on a bad link, which cannot lead well
+}
+
+// condition is a kind of slowness. Its begin function returns a description, which is empty if the
+// condition does not fit the episode.
+type condition struct {
+	name  string
+	begin func(*episode) string
+}
+
+var conditions = []condition{
+	{"slow leader", (*episode).slowLeader},
+	{"hung leader", (*episode).hangLeader},
+	{"slow follower", (*episode).slowFollower},
+	{"slow storage", (*episode).slowStorage},
+	{"paused storage", (*episode).pauseStorage},
+	{"thin link", (*episode).thinLink},
+	{"late link", (*episode).lateLink},
+	{"distance", (*episode).spread},
+	{"slow apply", (*episode).slowApply},
+	{"large values", (*episode).writeLargeValues},
+}
+
+// episodeLength is the least time that an episode lasts.
+const episodeLength = 40 * time.Second
+
+// injectSlowness runs one episode after another, each with up to three conditions. It returns the
+// number of conditions of each kind.
+func (c *cluster) injectSlowness(length time.Duration, p *probes) map[string]int {
+	count := make(map[string]int)
+	chosen := slices.DeleteFunc(slices.Clone(conditions), func(k condition) bool {
+		return c.config.Faults != nil && !slices.Contains(c.config.Faults, k.name)
+	})
+	for over := time.Now().Add(length); time.Now().Before(over) && !c.failed(); {
+		leader := c.leader()
+		if leader == nil {
+			p.report(FewElections, "there is no leader between two episodes")
+			break
+		}
+		ctx, cancel := context.WithCancel(context.Background())
+		e := &episode{cluster: c, ctx: ctx, first: leader.machine, latency: 100 * time.Millisecond}
+		watch := p.begin(e)
+		picked := []int{c.draw(len(chosen)), c.draw(len(chosen)), c.draw(len(chosen))}[:1+c.draw(3)]
+		slices.Sort(picked)
+		for _, i := range slices.Compact(picked) {
+			if what := chosen[i].begin(e); what != "" {
+				count[chosen[i].name]++
+				c.trace("fault %s: %s", chosen[i].name, what)
+			}
+		}
+		watch.start()
+		time.Sleep(episodeLength)
+		e.pending.Wait()
+		watch.stop()
+		cancel()
+		c.heal()
+		e.running.Wait()
+		c.trace("calm")
+		watch.finish()
+	}
+	return count
+}
+
+// afflict adds m to the victims, unless the others would then be no majority.
+func (e *episode) afflict(m *machine) bool {
+	if !slices.Contains(e.victims, m) && len(e.victims) < len(e.machines)/2 {
+		e.victims = append(e.victims, m)
+	}
+	return slices.Contains(e.victims, m)
+}
+
+// afflictFollower adds a follower to the victims and returns it, or nil if there are enough.
+func (e *episode) afflictFollower() *machine {
+	for {
+		if m := e.randomMachine(); m != e.first && !slices.Contains(e.victims, m) {
+			if !e.afflict(m) {
+				return nil
+			}
+			return m
+		}
+	}
+}
+
+func (e *episode) slowLeader() string {
+	e.afflict(e.first)
+	what, _ := setDisks([]*machine{e.first}, []time.Duration{200 * time.Millisecond, time.Second, 4 * time.Second}[e.draw(3)])
+	e.adapt, e.elections = 15*time.Second, 2
+	return what
+}
+
+func (e *episode) hangLeader() string {
+	e.afflict(e.first)
+	duration := e.between(10*time.Second, episodeLength)
+	e.first.disk.Load().pause(duration)
+	e.adapt, e.elections = max(e.adapt, 5*time.Second), 2
+	return fmt.Sprintf("%s for %v", e.first.id, duration)
+}
+
+func (e *episode) slowFollower() string {
+	m := e.afflictFollower()
+	if m == nil {
+		return ""
+	}
+	what, _ := setDisks([]*machine{m}, e.between(200*time.Millisecond, 4*time.Second))
+	return what
+}
+
+// slowStorage makes all disks equally slow, which is no reason for an election.
+func (e *episode) slowStorage() string {
+	if len(e.victims) > 0 {
+		return ""
+	}
+	delay := e.between(20*time.Millisecond, 300*time.Millisecond)
+	e.latency += 6 * delay // a write may wait for the previous one, and for a truncation
+	what, _ := setDisks(e.machines, delay)
+	return what
+}
+
+// pauseStorage pauses all disks, once the cluster has adapted to the other conditions.
+func (e *episode) pauseStorage() string {
+	after, duration := e.adapt+e.between(0, 3*time.Second), e.between(5*time.Second, 15*time.Second)
+	e.paused = [2]time.Time{time.Now().Add(after), time.Now().Add(after + duration)}
+	e.pending.Go(func() {
+		time.Sleep(after)
+		for _, m := range e.machines {
+			m.disk.Load().pause(duration)
+		}
+	})
+	return fmt.Sprintf("after %v, for %v", after, duration)
+}
+
+// thinLink limits a follower's link. Most of the time the follower is first away for so long that it
+// needs a snapshot.
+func (e *episode) thinLink() string {
+	m := e.afflictFollower()
+	if m == nil {
+		return ""
+	}
+	e.far = m
+	rate, away := int64(24<<10)<<e.draw(3), time.Duration(min(e.draw(4), 1))*time.Minute
+	m.inbound.rate.Store(rate)
+	if away > 0 {
+		m.kill(m.current())
+	}
+	e.pending.Go(func() {
+		time.Sleep(away)
+		e.restart(m)
+		e.awaitCatchUp(m, rate)
+	})
+	return fmt.Sprintf("%d bytes per second to %s, which is away for %v", rate, m.id, away)
+}
+
+// lateLink delays everything that one follower receives.
+func (e *episode) lateLink() string {
+	if e.far != nil {
+		return ""
+	}
+	m := e.afflictFollower()
+	if m == nil {
+		return ""
+	}
+	e.far = m
+	delay := e.between(600*time.Millisecond, 2500*time.Millisecond)
+	e.net.SetLink(memtransport.Any, m.id, memtransport.Link{Latency: delay})
+	return fmt.Sprintf("%v to %s", delay, m.id)
+}
+
+// spread gives each link its own delay, as between regions.
+func (e *episode) spread() string {
+	longest := e.between(5*time.Millisecond, 100*time.Millisecond)
+	e.latency += 5 * longest // two round trips
+	return e.delayLinks(longest, e.far)
+}
+
+// slowApply commits entries that take seconds to apply on every machine, like large reverts.
+func (e *episode) slowApply() string {
+	delay := e.between(time.Second, 5*time.Second)
+	setApplyDelay(e.machines, delay)
+	e.latency += delay
+	e.adapt += min(e.adapt, delay)
+	e.running.Go(func() {
+		for sleep(e.ctx, e.between(0, 3*time.Second)) {
+			e.propose(e.ctx, slowCommand())
+			sleep(e.ctx, 2*delay+5*time.Second)
+		}
+	})
+	return delay.String()
+}
+
+const (
+	// The state has about stateBytes throughout. An episode may replace largeBytes of it.
+	stateBytes = 4 * largeValue
+	largeBytes = 2 * largeValue
+	largeValue = 256 << 10
+)
+
+func (e *episode) writeLargeValues() string {
+	e.running.Go(func() {
+		for i := 0; i < largeBytes/largeValue && sleep(e.ctx, e.between(0, 10*time.Second)); i++ {
+			e.propose(e.ctx, largePut(i))
+		}
+	})
+	return fmt.Sprintf("%d bytes each", largeValue)
+}
+
+// largePut returns the write of a value that does not compress.
+func largePut(i int) *commandpb.Command {
+	value := make([]byte, largeValue)
+	_, _ = rand.Read(value) // which never fails
+	return command.Write(command.Put(fmt.Appendf(nil, "large/%d", i), value))
+}
+
+// propose proposes a command on the leader, if there is one. The probes judge whether writes succeed.
+func (c *cluster) propose(ctx context.Context, cmd *commandpb.Command) {
+	if p := c.leader(); p != nil {
+		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+		defer cancel()
+		_, _ = p.node.Propose(ctx, cmd)
+	}
+}

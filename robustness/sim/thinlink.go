@@ -1,0 +1,108 @@
+package sim
+
+import (
+	"context"
+	"io"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/transport"
+)
+
+// inbound is the link over which a machine receives entries and snapshots.
+type inbound struct {
+	rate      atomic.Int64 // bytes per second; 0 for no limit
+	snapshots atomic.Int64 // that have crossed it
+}
+
+// thin limits what a process sends to the rate of the receiver's link. It behaves as the TCP and gRPC
+// transports do, and unlike a limit in memtransport: a transfer does not time out while it makes
+// progress, and does not delay heartbeats.
+type thin struct {
+	transport.Transport
+	raft.WithPreVote
+	process *process
+}
+
+func (p *process) thin(t transport.Transport) transport.Transport {
+	return thin{t, t.(raft.WithPreVote), p}
+}
+
+// to returns a function that waits while bytes cross the link to id.
+func (t thin) to(id raft.ServerID) func(bytes int) {
+	link := &t.process.machine.sim.machine(string(id)).inbound
+	return func(bytes int) { link.pass(t.process.ctx, bytes) }
+}
+
+func (l *inbound) pass(ctx context.Context, bytes int) {
+	for rate := int(l.rate.Load()); rate > 0 && bytes > 0; rate = int(l.rate.Load()) {
+		part := min(bytes, rate)
+		if bytes -= part; !sleep(ctx, time.Duration(part)*time.Second/time.Duration(rate)) {
+			return
+		}
+	}
+}
+
+func sizeOf(request *raft.AppendEntriesRequest) (bytes int) {
+	for _, l := range request.Entries {
+		bytes += 64 + len(l.Data)
+	}
+	return bytes
+}
+
+// AppendEntries implements raft.Transport.
+func (t thin) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if len(args.Entries) > 0 {
+		t.to(id)(sizeOf(args))
+	}
+	return t.Transport.AppendEntries(id, target, args, resp)
+}
+
+// AppendEntriesPipeline implements raft.Transport.
+func (t thin) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
+	p, err := t.Transport.AppendEntriesPipeline(id, target)
+	if err != nil {
+		return nil, err
+	}
+	return thinPipeline{p, p.(notifier), t.to(id)}, nil
+}
+
+// notifier is rafttransport.Notifier.
+type notifier interface {
+	Notify(*raft.AppendEntriesRequest) bool
+}
+
+type thinPipeline struct {
+	raft.AppendPipeline
+	notifier
+	pass func(bytes int)
+}
+
+// AppendEntries implements raft.AppendPipeline.
+func (p thinPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	p.pass(sizeOf(args))
+	return p.AppendPipeline.AppendEntries(args, resp)
+}
+
+// InstallSnapshot implements raft.Transport.
+func (t thin) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	err := t.Transport.InstallSnapshot(id, target, args, resp, thinReader{data, t.to(id)})
+	if err == nil {
+		t.process.machine.sim.machine(string(id)).inbound.snapshots.Add(1)
+	}
+	return err
+}
+
+type thinReader struct {
+	io.Reader
+	pass func(bytes int)
+}
+
+// Read implements io.Reader.
+func (r thinReader) Read(b []byte) (int, error) {
+	n, err := r.Reader.Read(b)
+	r.pass(n)
+	return n, err
+}
