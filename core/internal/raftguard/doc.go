@@ -21,6 +21,7 @@
 // Faults with elections:
 //
 //   - lateelection.go: a follower stands for election late
+//   - slowelection.go: on slow disks, every candidate gives up before its votes arrive
 //   - removedleader.go: a leader that removes itself keeps the others from electing one
 //   - forgottenleader.go: a voter that was killed forgets that it follows a leader
 //   - disk.go: a leader whose disk hangs cannot tell whether another member would do better

@@ -31,7 +31,11 @@ func (r *Raft) noticeSilence() {
 		return max(timeout/4, longest-silence())
 	}
 	for await.Sleep(r.ctx, pause()) {
-		if _, leader := r.LeaderWithID(); leader != "" && r.State() == raft.Follower && silence() >= longest {
+		if _, leader := r.LeaderWithID(); leader == "" {
+			continue
+		}
+		r.setElectionTimeout(r.config.Raft.ElectionTimeout) // see slowelection.go
+		if r.State() == raft.Follower && silence() >= longest {
 			r.StandAtOnce()
 			longest = patience()
 		}

@@ -260,12 +260,7 @@ func (r *Raft) limitTrailingLogs(index uint64) {
 	if behind, large := r.size.cover(index, due+due/4); large && due > 0 {
 		keep = min(keep, r.LastIndex()-behind)
 	}
-	c := r.ReloadableConfig()
-	if c.TrailingLogs == keep {
-		return
-	}
-	c.TrailingLogs = keep
-	if err := r.ReloadConfig(c); err != nil {
+	if err := r.reload(func(c *raft.ReloadableConfig) { c.TrailingLogs = keep }); err != nil {
 		r.config.Logger.Warn("failed to limit the log by size", "error", err)
 	}
 }

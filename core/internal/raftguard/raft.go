@@ -76,7 +76,8 @@ type Raft struct {
 	size      logSize
 	last      lastCandidate
 	followers followers
-	reloadMu  sync.Mutex            // held by StandAtOnce
+	votes     voteTimes
+	reloadMu  sync.Mutex            // held while Raft's configuration is changed
 	refused   atomic.Pointer[error] // why the newest snapshot was not restored at the start
 
 	ctx     context.Context // for this package's background work

@@ -14,4 +14,5 @@ const (
 	LeaseStall     = "lease-stall"     // time in which a leader cannot serve renewals does not count against a lease
 	SendTime       = "send-time"       // the age of a follower's state counts from when the leader sent a commit index
 	StateLock      = "state-lock"      // a heartbeat does not wait for an entry that is being applied
+	SlowElection   = "slow-election"   // a candidate waits for votes that slow disks delay
 )

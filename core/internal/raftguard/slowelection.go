@@ -1,0 +1,82 @@
+package raftguard
+
+import (
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/internal/rule"
+)
+
+// An election takes three writes on the candidate and three on each voter, one after the other
+// (electSelf and requestVote in hashicorp/raft's raft.go). If these take longer than the election
+// timeout, every candidate gives up before its votes arrive, and no leader is ever elected. With the
+// default timeout, 300 ms per sync is enough for that. So a candidate extends its timeout to the
+// time that votes take, until there is a leader.
+//
+// This file can be deleted when runCandidate waits for slow votes.
+
+const (
+	// voteWrites is how many writes a node makes for a vote.
+	voteWrites = 3
+	// maxElectionGrowth limits how much the timeout grows in one term, because a disk that has only
+	// paused says little about the next election.
+	maxElectionGrowth = 4
+)
+
+// voteTimes limits the election timeout in the newest term in which this node has had a response.
+type voteTimes struct {
+	mu    sync.Mutex
+	term  uint64
+	limit time.Duration
+}
+
+// RequestVote implements raft.Transport. It extends the election timeout if the vote was slow.
+func (t sizedTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	began := time.Now()
+	err := t.Transport.RequestVote(id, target, args, resp)
+	if err == nil && t.raft.started.Load() && !rule.Off(rule.SlowElection) { // a dead voter says nothing about the others
+		disk, _ := t.raft.Disk() // its last write was for this election
+		own := voteWrites * disk.Latency()
+		t.raft.expectElection(args.Term, own+max(own, time.Since(began)))
+	}
+	return err
+}
+
+// expectElection extends the timeout for an election that takes the given time, unless there is a
+// leader. noticeSilence undoes that.
+func (r *Raft) expectElection(term uint64, takes time.Duration) {
+	v := &r.votes
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	current := r.ReloadableConfig().ElectionTimeout
+	if term > v.term {
+		v.term, v.limit = term, maxElectionGrowth*current
+	}
+	timeout := min(takes+takes/4, v.limit)
+	if _, leader := r.LeaderWithID(); leader != "" || timeout <= current {
+		return
+	}
+	r.config.Logger.Info("extending the election timeout because votes are slow", "timeout", timeout.Round(time.Millisecond))
+	r.setElectionTimeout(timeout)
+	r.StandAtOnce() // a candidate restarts its timer instead
+}
+
+func (r *Raft) setElectionTimeout(timeout time.Duration) {
+	if err := r.reload(func(c *raft.ReloadableConfig) { c.ElectionTimeout = timeout }); err != nil {
+		r.config.Logger.Debug("failed to change the election timeout", "error", err)
+	}
+}
+
+// reload applies a change to Raft's configuration.
+func (r *Raft) reload(change func(*raft.ReloadableConfig)) error {
+	r.reloadMu.Lock()
+	defer r.reloadMu.Unlock()
+	before := r.ReloadableConfig()
+	after := before
+	if change(&after); after == before {
+		return nil
+	}
+	return r.ReloadConfig(after)
+}
