@@ -45,6 +45,7 @@ var controls = []struct {
 	{"paused-disk", Config{Slow: true, ExitOnPause: true, Faults: []string{"paused storage"}}, nil},
 	{"lease-stall", Config{Slow: true, Faults: []string{"slow apply", "paused storage"}}, []check.Rule{LeasesLive}},
 	{"send-time", Config{Slow: true, Faults: []string{"late link"}}, []check.Rule{MaxStale}},
+	{"slow-election", Config{Slow: true, Faults: []string{"slow storage", "kill"}}, []check.Rule{TimelyWrites}},
 	{"state-lock", Config{Slow: true, Faults: []string{"slow apply"}}, []check.Rule{FewElections}},
 }
 

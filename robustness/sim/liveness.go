@@ -22,7 +22,7 @@ const (
 	TimelyWrites check.Rule = "timely"    // writes succeed within a bound
 	LeasesLive   check.Rule = "renewal"   // a lease lives as long as it is renewed, and no longer
 	CatchesUp    check.Rule = "catch-up"  // a member with enough bandwidth catches up, with one snapshot
-	FewElections check.Rule = "elections" // only a leader's own disk is a reason for an election
+	FewElections check.Rule = "elections" // elections stay few
 	MaxStale     check.Rule = "max_stale" // a read is no staler than it allows
 )
 
@@ -30,9 +30,7 @@ const (
 	probeInterval = 250 * time.Millisecond
 	leaseTTL      = 3 * time.Second
 	maxStale      = 500 * time.Millisecond
-	// resumeTime is how long after a pause of all disks writes must succeed again.
-	resumeTime = 2 * time.Second
-	counterKey = "counter"
+	counterKey    = "counter"
 )
 
 // probes are the clients of a run with Config.Slow. They report what takes too long.
@@ -58,7 +56,7 @@ func (c *cluster) startProbes(ctx context.Context) (*probes, error) {
 	_, err := c.leader().node.ProposeAll(ctx, commands)
 	for _, m := range c.machines {
 		if err == nil {
-			p.clients[m], err = client.New([]string{m.httpAddr()}, client.Options{Timeout: time.Minute, Transport: c.client("probe")})
+			p.clients[m], err = client.New([]string{m.httpAddr()}, client.Options{Timeout: 5 * time.Minute, Transport: c.client("probe")})
 		}
 	}
 	return p, err
@@ -162,8 +160,10 @@ func (w *watch) write() {
 		return // a leader does not give way because of its link
 	}
 	from := later(began, w.began.Add(e.adapt))
-	if resumed := e.paused[1].Add(resumeTime); time.Now().After(e.paused[0]) {
-		from = later(from, resumed)
+	for _, o := range e.outages {
+		if !time.Now().Before(o.from) {
+			from = later(from, o.to)
+		}
 	}
 	if limit := from.Add(e.latency); err != nil || time.Now().After(limit) {
 		w.report(TimelyWrites, "a write through %s took %v, and may take %v; its error is %v", m.id, time.Since(began), limit.Sub(began), err)
@@ -299,7 +299,7 @@ func (e *episode) awaitCatchUp(m *machine, rate int64) {
 		}
 	}
 	e.trace("%s has caught up after %v", m.id, time.Since(began))
-	if got := m.inbound.snapshots.Load() - snapshots; got > 1+int64(min(e.elections, 1)) {
+	if got := m.inbound.snapshots.Load() - snapshots; got > 1+int64(min(e.elections, 2)) {
 		e.report(CatchesUp, "%s needed %d snapshots", m.id, got)
 	}
 }

@@ -27,8 +27,23 @@ type episode struct {
 	latency   time.Duration // that a write may take once the cluster has adapted
 	adapt     time.Duration // how long that may take
 	elections uint64
-	paused    [2]time.Time // from and to when no majority can write
-	far       *machine     // a follower on a bad link, which cannot lead well
+	sync      time.Duration // of all disks, if they are slow
+	outages   []outage
+	far       *machine      // a follower on a bad link, which cannot lead well
+	away      time.Duration // how long it is down at first
+}
+
+// outage is a time in which writes may wait.
+type outage struct{ from, to time.Time }
+
+// plan calls do after a delay, and lets writes wait from then on for the given time.
+func (e *episode) plan(after, wait time.Duration, do func()) {
+	e.outages = append(e.outages, outage{time.Now().Add(after), time.Now().Add(after + wait)})
+	e.pending.Go(func() {
+		time.Sleep(after)
+		do()
+		time.Sleep(wait)
+	})
 }
 
 // condition is a kind of slowness. Its begin function returns a description, which is empty if the
@@ -49,6 +64,8 @@ var conditions = []condition{
 	{"distance", (*episode).spread},
 	{"slow apply", (*episode).slowApply},
 	{"large values", (*episode).writeLargeValues},
+	{"transfer", (*episode).transferLater},
+	{"kill", (*episode).killLater},
 }
 
 // episodeLength is the least time that an episode lasts.
@@ -120,7 +137,7 @@ func (e *episode) slowLeader() string {
 
 func (e *episode) hangLeader() string {
 	e.afflict(e.first)
-	duration := e.between(10*time.Second, episodeLength)
+	duration := e.between(20*time.Second, episodeLength) // after a quick recovery, a node would not give way again
 	e.first.disk.Load().pause(duration)
 	e.adapt, e.elections = max(e.adapt, 5*time.Second), 2
 	return fmt.Sprintf("%s for %v", e.first.id, duration)
@@ -140,7 +157,8 @@ func (e *episode) slowStorage() string {
 	if len(e.victims) > 0 {
 		return ""
 	}
-	delay := e.between(20*time.Millisecond, 300*time.Millisecond)
+	delay := e.between(20*time.Millisecond, 500*time.Millisecond)
+	e.sync = delay
 	e.latency += 6 * delay // a write may wait for the previous one, and for a truncation
 	what, _ := setDisks(e.machines, delay)
 	return what
@@ -149,9 +167,7 @@ func (e *episode) slowStorage() string {
 // pauseStorage pauses all disks, once the cluster has adapted to the other conditions.
 func (e *episode) pauseStorage() string {
 	after, duration := e.adapt+e.between(0, 3*time.Second), e.between(5*time.Second, 15*time.Second)
-	e.paused = [2]time.Time{time.Now().Add(after), time.Now().Add(after + duration)}
-	e.pending.Go(func() {
-		time.Sleep(after)
+	e.plan(after, duration+2*time.Second, func() {
 		for _, m := range e.machines {
 			m.disk.Load().pause(duration)
 		}
@@ -168,6 +184,7 @@ func (e *episode) thinLink() string {
 	}
 	e.far = m
 	rate, away := int64(24<<10)<<e.draw(3), time.Duration(min(e.draw(4), 1))*time.Minute
+	e.away = away
 	m.inbound.rate.Store(rate)
 	if away > 0 {
 		m.kill(m.current())
@@ -202,10 +219,14 @@ func (e *episode) spread() string {
 	return e.delayLinks(longest, e.far)
 }
 
-// slowApply commits entries that take seconds to apply on every machine, like large reverts.
+// slowApply commits entries that take seconds to apply on one machine or all, like large reverts.
 func (e *episode) slowApply() string {
 	delay := e.between(time.Second, 5*time.Second)
-	setApplyDelay(e.machines, delay)
+	of := e.machines
+	if e.draw(2) == 0 {
+		of = []*machine{e.randomMachine()}
+	}
+	setApplyDelay(of, delay)
 	e.latency += delay
 	e.adapt += min(e.adapt, delay)
 	e.running.Go(func() {
@@ -214,7 +235,51 @@ func (e *episode) slowApply() string {
 			sleep(e.ctx, 2*delay+5*time.Second)
 		}
 	})
-	return delay.String()
+	return fmt.Sprintf("%d from %s on take %v", len(of), of[0].id, delay)
+}
+
+// afterOutages returns a random delay that ends after the planned outages. If a member returns over a
+// thin link, it may be catching up by then.
+func (e *episode) afterOutages() time.Duration {
+	after := e.adapt
+	for _, o := range e.outages {
+		after = max(after, time.Until(o.to))
+	}
+	return after + e.between(10*time.Second, max(20*time.Second, e.away+20*time.Second))
+}
+
+// expectElection allows for an election, and returns how much longer it may take on slow storage. A
+// round takes eight syncs. The first ones time out, and many split the votes.
+func (e *episode) expectElection() time.Duration {
+	if e.elections++; e.sync > 50*time.Millisecond {
+		e.elections += 20
+	}
+	return 25 * 8 * e.sync
+}
+
+// transferLater makes the leader hand over, which must not be to a slow member.
+func (e *episode) transferLater() string {
+	after := e.afterOutages()
+	e.plan(after, 2*time.Second+e.latency+e.expectElection(), func() { e.transfer() })
+	return fmt.Sprint("after ", after)
+}
+
+// killLater kills the first leader. A member with a slow disk may win the election, and must give way.
+func (e *episode) killLater() string {
+	if slices.Contains(e.victims, e.first) || !e.afflict(e.first) {
+		return ""
+	}
+	after, wait := e.afterOutages(), 15*time.Second+2*e.latency+e.expectElection()
+	e.elections += 5 // votes may be split, by chance several times
+	if len(e.victims) > 1 {
+		wait += 15 * time.Second
+	}
+	e.plan(after, wait, func() { e.first.kill(e.first.current()) })
+	e.running.Go(func() {
+		<-e.ctx.Done()
+		e.restart(e.first)
+	})
+	return fmt.Sprintf("%s after %v", e.first.id, after)
 }
 
 const (
