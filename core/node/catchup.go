@@ -41,6 +41,8 @@ type catchUp struct {
 	goal   uint64    // a commit index that the member has yet to reach
 	goalAt time.Time // when that was the commit index
 
+	awaited uint64 // the last entry when a leadership transfer to the member failed
+
 	snapshot snapshotTransfer // the newest one
 	failures int              // of transfers, since the member fell behind
 	failure  error            // the last of them
@@ -172,7 +174,7 @@ func (n *Node) checkCatchUp(term uint64, id raft.ServerID) {
 	n.catchUps.with(term, id, func(current *catchUp) {
 		caughtUp = current.checkGoal(last, commit, now)
 		if p = *current; caughtUp {
-			*current = catchUp{goal: commit, goalAt: now}
+			*current = catchUp{goal: commit, goalAt: now, awaited: p.awaited}
 		}
 	})
 	if caughtUp && !p.logged.IsZero() {

@@ -219,3 +219,38 @@ func TestReportNamesTheCause(t *testing.T) {
 		})
 	}
 }
+
+// Attempts to make a member lead that is far behind stop writes for one election timeout at most.
+func TestTransferToMemberThatIsBehind(t *testing.T) {
+	for name, fallBehind := range map[string]func(thinCluster){
+		"snapshot": func(c thinCluster) { c.miss(10 << 10) },
+		"log": func(c thinCluster) {
+			c.rate.Store(10 << 10)
+			c.put(c.leader, "k", randomValue(512<<10))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, net *network) {
+				c := newThinCluster(net, func(*Config) {})
+				fallBehind(c)
+				time.Sleep(time.Second)
+				var err error
+				for range 3 {
+					_, err = c.leader.MoveLeadership(t.Context(), "n2")
+				}
+				if refusal, ok := errors.AsType[*Refusal](err); !ok || refusal.Code != RefusedBehind {
+					t.Errorf("got %v, want the refusal %q", err, RefusedBehind)
+				}
+				if _, err := c.leader.Propose(t.Context(), command.Write(command.Put([]byte("k"), nil))); err != nil {
+					t.Errorf("a write afterwards: %v", err)
+				}
+				c.rate.Store(0)
+				c.await("the transfer once it has caught up", func() bool {
+					time.Sleep(time.Second)
+					_, err := c.leader.MoveLeadership(t.Context(), "n2")
+					return err == nil
+				})
+			})
+		})
+	}
+}

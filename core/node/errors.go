@@ -77,6 +77,6 @@ const (
 	RefusedLastVoter RefusalCode = "last_voter"
 	// RefusedDrained is a leadership transfer to a drained member.
 	RefusedDrained RefusalCode = "drained"
-	// RefusedBehind is the promotion of a member that does not keep up with the leader.
+	// RefusedBehind is the promotion of, or a leadership transfer to, a member that is behind the leader.
 	RefusedBehind RefusalCode = "behind"
 )

@@ -57,7 +57,9 @@ func (n *Node) MoveLeadership(ctx context.Context, id string) (leader string, er
 	if err != nil {
 		return "", err
 	}
-	if err := n.handOverTo(target); err != nil {
+	if err := n.handOverTo(target); errors.As(err, new(*Refusal)) {
+		return "", err
+	} else if err != nil {
 		return "", fmt.Errorf("%w: %s did not take over in time: %w", ErrNoLeader, target.ID, err)
 	}
 	if !n.awaitOtherLeader(ctx) {
@@ -126,10 +128,21 @@ func (n *Node) successorByID(id string) (raft.Server, error) {
 }
 
 // handOverTo makes target start an election, and returns once another node leads. It first waits
-// for the proposals in flight, because a leader that steps down does not learn their outcome.
+// for the proposals in flight, because a leader that steps down does not learn their outcome. The
+// caller holds handingOver.
+//
+// Raft refuses writes during a transfer. It gives up after an election timeout, but leaves its
+// request for the target's entries in a channel, and the next transfer blocks on that channel until
+// the target has caught up (leadershipTransfer in its raft.go). So that one is refused.
 func (n *Node) handOverTo(target raft.Server) error {
+	term, stored := n.Term(), n.contacts.last(target.ID).lastIndex
+	if p := n.catchUps.of(term, target.ID); p.snapshot.active || stored < p.awaited || p.behind && stored < p.goal {
+		return &Refusal{RefusedBehind, fmt.Sprintf("%s cannot lead until it has caught up: keyval members shows its progress", target.ID)}
+	}
 	defer n.batcher.hold(n.cfg.Timing.HeartbeatTimeout / 2)()
 	if err := raftguard.Wait(n.raft.LeadershipTransferToServer(target.ID, target.Address).Error, transferTimeout); err != nil {
+		last := n.raft.LastIndex()
+		n.catchUps.with(term, target.ID, func(p *catchUp) { p.awaited = last })
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout) // must also work while the node closes

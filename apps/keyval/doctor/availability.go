@@ -141,7 +141,7 @@ func (x *Examination) links(p port) (working, broken []link) {
 		}
 		for _, peer := range from.Diagnostics.Peers {
 			to := x.member(peer.ID)
-			if to == nil || !x.running(to) || to.returned || isUnavailable(to.Err) || p.code == raftPort.code && to.justStarted() {
+			if to == nil || !x.running(to) || to.returned || isUnavailable(to.Err) || p.code == raftPort.code && (to.justStarted() || x.receivesSnapshot(to)) {
 				continue
 			}
 			l := link{from: from.ID, to: to.ID}

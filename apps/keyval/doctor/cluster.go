@@ -208,6 +208,14 @@ func (x *Examination) judgeDifferences(r *Report) {
 // behindWarning follows a member's ID in the leader's warning about that member's progress.
 const behindWarning = " is behind by "
 
+// receivesSnapshot reports whether the leader is sending m a snapshot. A probe of m's Raft address
+// then waits behind it.
+func (x *Examination) receivesSnapshot(m *Member) bool {
+	return slices.ContainsFunc(x.Cluster.Warnings, func(w string) bool {
+		return strings.HasPrefix(w, m.ID+behindWarning) && strings.Contains(w, " a snapshot ")
+	})
+}
+
 // judgeLag reports a member that is behind. The leader knows only what the member has stored, not
 // what it has applied.
 func (x *Examination) judgeLag(r *Report, m *Member) {

@@ -112,6 +112,7 @@ func faults() []fault {
 		{"behind", 3, func(x *Examination) { x.Members[1].Status.AppliedIndex = 10 }, "49990 log entries"},
 		{"behind", 3, func(x *Examination) {
 			x.Cluster.Warnings = []string{"node1 is behind by 8MiB, receives a snapshot at 1MiB/s, and will catch up in about 9s"}
+			x.Members[0].Diagnostics.Peers = []api.PeerReach{{ID: "node1", RaftAddr: "a", RaftError: "no response within 1.5s"}}
 		}, "in about 9s"},
 		{"two-voters", 2, func(*Examination) {}, "needs both"},
 		{"clock", 3, func(x *Examination) { x.Members[1].clock = clock{true, 4 * time.Second, 5 * time.Second} }, "4s ahead of node0"},
