@@ -126,6 +126,24 @@ func (c *catchUps) sendSnapshot(id raft.ServerID, args *raft.InstallSnapshotRequ
 	return err
 }
 
+// neededSnapshot is the data of a snapshot, which fails once the transfer is of no more use. Raft
+// would send it to its end, and the member takes no entries from any leader until then.
+type neededSnapshot struct {
+	io.Reader
+	node    *Node
+	request *raft.InstallSnapshotRequest
+}
+
+func (s neededSnapshot) Read(b []byte) (int, error) {
+	if s.node.raft.State() != raft.Leader || s.node.Term() != s.request.Term {
+		return 0, fmt.Errorf("%w: this node no longer leads in term %d", raft.ErrNotLeader, s.request.Term)
+	}
+	if s.request.LastLogIndex < s.node.replica.purges.finished.Load() {
+		return 0, errors.New("a purge has replaced the snapshot")
+	}
+	return s.Reader.Read(b)
+}
+
 type countingReader struct {
 	io.Reader
 	count func(bytes uint64)

@@ -58,8 +58,10 @@ func (l thinLink) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, a
 	for chunk := make([]byte, 4096); ; {
 		n, err := data.Read(chunk)
 		all = append(all, chunk[:n]...)
-		if l.pass(n); err != nil {
+		if l.pass(n); errors.Is(err, io.EOF) {
 			break
+		} else if err != nil {
+			return err
 		}
 	}
 	return l.heartbeatLink.InstallSnapshot(id, target, args, resp, bytes.NewReader(all))
@@ -250,6 +252,33 @@ func TestTransferToMemberThatIsBehind(t *testing.T) {
 					_, err := c.leader.MoveLeadership(t.Context(), "n2")
 					return err == nil
 				})
+			})
+		})
+	}
+}
+
+// A transfer that takes four minutes ends as soon as it is of no more use.
+func TestUselessSnapshotIsAborted(t *testing.T) {
+	for name, then := range map[string]func(thinCluster){
+		"purge": func(c thinCluster) { c.awaitPurged(c.leader, c.purge("gone")) },
+		"new leader": func(c thinCluster) {
+			if _, err := c.leader.MoveLeadership(c.t.Context(), "n1"); err != nil {
+				c.t.Fatal(err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, net *network) {
+				c := newThinCluster(net, func(*Config) {})
+				c.miss(4 << 10)
+				defer c.write()()
+				c.awaitReport("a snapshot")
+				failed := c.leader.requests.of("n2").failed
+				then(c)
+				time.Sleep(3 * time.Second)
+				if c.leader.requests.of("n2").failed == failed {
+					t.Error("the transfer goes on")
+				}
 			})
 		})
 	}

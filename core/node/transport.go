@@ -112,7 +112,7 @@ func (t memberTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 
 // InstallSnapshot implements raft.Transport.
 func (t memberTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	return t.node.catchUps.sendSnapshot(id, args, data, func(data io.Reader) (installed bool, err error) {
+	return t.node.catchUps.sendSnapshot(id, args, neededSnapshot{data, t.node, args}, func(data io.Reader) (installed bool, err error) {
 		err = t.Transport.InstallSnapshot(id, t.node.addressOf(id, target), args, resp, data)
 		t.node.requests.noteAnswer(id, err)
 		return err == nil && resp.Success, err
