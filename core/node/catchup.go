@@ -155,6 +155,13 @@ func (r countingReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
+// isBehind reports whether id lacks entries that it cannot store at once. It can then neither lead
+// nor help a majority write.
+func (n *Node) isBehind(id raft.ServerID) bool {
+	p, stored := n.catchUps.of(n.Term(), id), n.contacts.last(id).lastIndex
+	return p.snapshot.active || stored < p.awaited || p.behind && stored < p.goal
+}
+
 // positions returns, for each member that the leader keeps its log for, the entry after which the
 // member needs it.
 func (n *Node) positions() map[raft.ServerID]uint64 {

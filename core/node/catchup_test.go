@@ -283,3 +283,19 @@ func TestUselessSnapshotIsAborted(t *testing.T) {
 		})
 	}
 }
+
+// A member that receives a snapshot is no part of a majority that could write without the leader.
+func TestSlowLeaderStaysForMemberThatIsBehind(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		c := newThinCluster(net, func(*Config) {})
+		c.miss(10 << 10)
+		defer c.write()()
+		c.awaitReport("a snapshot")
+		term := c.leader.Term()
+		setSync(4*time.Second, c.leader)
+		defer setSync(0, c.leader)
+		if time.Sleep(30 * time.Second); c.leader.Term() != term || c.leader.Yielded() != "" {
+			t.Errorf("the leader has yielded, in term %d: %s", c.leader.Term(), c.leader.Yielded())
+		}
+	})
+}

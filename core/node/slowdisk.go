@@ -189,11 +189,11 @@ func (n *Node) hasSlowDisk(id raft.ServerID) bool {
 	return n.hasHungDisk(id) || muchSlower(disk, own)
 }
 
-// votersThat returns the other voters that respond and satisfy ok.
+// votersThat returns the other voters that respond, are not behind, and satisfy ok.
 func (n *Node) votersThat(ok func(raft.ServerID) bool) (ids []raft.ServerID) {
 	for _, s := range n.servers() {
 		responds := time.Since(n.contacts.last(s.ID).sent) < n.cfg.Timing.HeartbeatTimeout
-		if s.Suffrage == raft.Voter && s.ID != n.raftID() && responds && ok(s.ID) {
+		if s.Suffrage == raft.Voter && s.ID != n.raftID() && responds && !n.isBehind(s.ID) && ok(s.ID) {
 			ids = append(ids, s.ID)
 		}
 	}

@@ -135,8 +135,8 @@ func (n *Node) successorByID(id string) (raft.Server, error) {
 // request for the target's entries in a channel, and the next transfer blocks on that channel until
 // the target has caught up (leadershipTransfer in its raft.go). So that one is refused.
 func (n *Node) handOverTo(target raft.Server) error {
-	term, stored := n.Term(), n.contacts.last(target.ID).lastIndex
-	if p := n.catchUps.of(term, target.ID); p.snapshot.active || stored < p.awaited || p.behind && stored < p.goal {
+	term := n.Term()
+	if n.isBehind(target.ID) {
 		return &Refusal{RefusedBehind, fmt.Sprintf("%s cannot lead until it has caught up: keyval members shows its progress", target.ID)}
 	}
 	defer n.batcher.hold(n.cfg.Timing.HeartbeatTimeout / 2)()
