@@ -47,6 +47,9 @@ type catchUp struct {
 	failures int              // of transfers, since the member fell behind
 	failure  error            // the last of them
 
+	next   uint64 // the size of the entry after index, once the member has stayed there
+	failed uint64 // requests to the member that had failed when it got there
+
 	index   uint64   // the last entry that is counted in totals.received
 	commit  uint64   // the last entry that is counted in totals.written
 	totals  totals   // since the member fell behind
@@ -214,6 +217,12 @@ func (n *Node) checkCatchUp(term uint64, id raft.ServerID) {
 	}
 	received := n.raft.LogBytes(max(p.index, p.snapshot.index), index)
 	written, left := n.raft.LogBytes(p.commit, commit), n.raft.LogBytes(index, commit)
+	failed := n.requests.of(id).failed
+	if index != p.index || len(p.samples) == 0 {
+		p.next, p.failed = 0, failed
+	} else if next := new(raft.Log); p.next == 0 && n.raft.Log.GetLog(index+1, next) == nil {
+		p.next = uint64(len(next.Data))
+	}
 	disk, _ := n.raft.DiskOf(id)
 	cause := ""
 	if slowest := max(disk.Pending, disk.Typical); slowest >= slowWrite {
@@ -223,12 +232,13 @@ func (n *Node) checkCatchUp(term uint64, id raft.ServerID) {
 	var stuck bool
 	n.catchUps.with(term, id, func(current *catchUp) {
 		current.began, current.index, current.commit, current.report = p.began, index, commit, ""
+		current.next, current.failed = p.next, p.failed
 		if now.Sub(last.sent) >= 2*behindAfter { // its silence is reported instead
 			current.samples, current.failures = nil, 0
 			return
 		}
 		current.sample(now, received, written)
-		current.report, stuck = current.describe(left, cause)
+		current.report, stuck = current.describe(max(left, p.next), failed == p.failed, cause)
 		if current.report != "" && now.Sub(current.logged) >= catchUpReminder {
 			report, current.logged = current.report, now
 		}
@@ -267,8 +277,9 @@ func (p *catchUp) sample(now time.Time, received, written uint64) {
 }
 
 // describe returns the text of Member.Behind, and whether the member will not catch up as things
-// stand. logLeft is the size of the entries that it lacks. cause describes its disk, if that is slow.
-func (p *catchUp) describe(logLeft uint64, cause string) (report string, stuck bool) {
+// stand. logLeft is the size of the entries that it lacks. unfailing is set if no request has failed
+// since it last stored any. cause describes its disk, if that is slow.
+func (p *catchUp) describe(logLeft uint64, unfailing bool, cause string) (report string, stuck bool) {
 	oldest := p.samples[0]
 	window := p.totals.at.Sub(oldest.at)
 	if window < behindAfter {
@@ -288,6 +299,8 @@ func (p *catchUp) describe(logLeft uint64, cause string) (report string, stuck b
 		return fmt.Sprintf("%s, and %d snapshots in a row have failed (%s): check its log, its disk space and its link to the leader", report, p.failures, why), true
 	case p.snapshot.active && snapshotLeft == 0:
 		return report + ", and is receiving the end of a snapshot or installing it", false
+	case p.next > maxEntryBytes && !p.snapshot.active && unfailing && cause == "": // the transport fails a request that stalls
+		return fmt.Sprintf("%s, and is receiving one entry of %s", report, sizeText(float64(p.next))), false
 	case rate > writes:
 		eta := time.Duration(min(left/(rate-writes)+1, 1e9)) * time.Second
 		return fmt.Sprintf("%s, receives %s at %s/s, and will catch up in about %v", report, what, sizeText(rate), eta), false

@@ -211,6 +211,10 @@ func TestReportNamesTheCause(t *testing.T) {
 	for want, harm := range map[string]func(thinCluster){
 		`has stored nothing for at least 30s, and a write to its disk takes`:   func(c thinCluster) { setSync(time.Hour, c.slow) },
 		`snapshots in a row have failed \(write, no space left on device\): c`: func(c thinCluster) { c.rejects.Store(true); c.miss(0) },
+		`^behind by 2\S*MiB, and is receiving one entry of 2MiB$`: func(c thinCluster) {
+			c.rate.Store(40 << 10)
+			_, _ = c.leader.Propose(c.t.Context(), command.Write(command.Put([]byte("a"), make([]byte, 1<<20)), command.Put([]byte("b"), make([]byte, 1<<20))))
+		},
 	} {
 		bubble(t, func(_ *testing.T, net *network) {
 			c := newThinCluster(net, func(*Config) {})
