@@ -53,7 +53,7 @@ type remote struct {
 	// snapshots that fill the socket's buffer on a slow link.
 	urgent, bulk connection
 
-	path        flow.Path
+	path        *flow.Path
 	reports     atomic.Bool // the peer's last response offered to report parts
 	noTransfers atomic.Bool // SnapshotService is out of reach: a proxy may know only RaftService
 }
@@ -110,7 +110,7 @@ func (n *network) newRemote(id, address string) (*remote, error) {
 		grpc.WithStaticStreamWindowSize(window), // avoids window-sizing pings here too
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(newCodec())),
 	}
-	p := &remote{owner: n, id: id, address: address, ctx: introduce(n.ctx, n.self, id)}
+	p := &remote{owner: n, id: id, address: address, ctx: introduce(n.ctx, n.self, id), path: n.uplink.NewPath()}
 	for _, l := range []*connection{&p.urgent, &p.bulk} {
 		conn, err := grpc.NewClient("passthrough:///"+url.PathEscape(address), options...)
 		if err != nil {
@@ -274,7 +274,7 @@ func (n *network) AppendEntries(id raft.ServerID, target raft.ServerAddress, arg
 
 // inParts reports whether r should be sent in parts.
 func (p *remote) inParts(r *raft.AppendEntriesRequest) bool {
-	return p.reports.Load() && maxRequestSize(r) >= flow.Large
+	return p.reports.Load() && p.path.Metered(int64(maxRequestSize(r)))
 }
 
 // appendLarge sends one request in a pipeline of its own, which handles parts and reports.

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/transport/internal/flow"
 	"github.com/forkbikash/keyval/transport/internal/hostport"
 	"github.com/forkbikash/keyval/transport/internal/identity"
 	"github.com/forkbikash/keyval/transport/internal/options"
@@ -76,6 +77,7 @@ type network struct {
 	self     identity.Node
 	creds    creds
 	warnings *throttle.Warnings
+	uplink   flow.Uplink
 
 	requests  chan raft.RPC
 	heartbeat atomic.Pointer[func(raft.RPC)]

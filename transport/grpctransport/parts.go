@@ -93,7 +93,7 @@ func (p *remote) transferSnapshot(args *raft.InstallSnapshotRequest, data io.Rea
 	if err != nil {
 		return nil, p.explain(err)
 	}
-	meter, received := flow.NewMeter(&p.path), int64(0)
+	meter, received := flow.NewMeter(p.path), int64(0)
 	var result *raftpb.InstallSnapshotResponse
 	var reading sync.WaitGroup
 	reading.Go(func() {

@@ -50,8 +50,8 @@ func (n *network) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddr
 func (n *network) newPipeline(peer *remote) (_ raft.AppendPipeline, err error) {
 	p := &pipeline{
 		peer:    peer,
-		window:  flow.NewWindow(&peer.path, n.settings.inflight),
-		meter:   flow.NewMeter(&peer.path),
+		window:  flow.NewWindow(peer.path, n.settings.inflight),
+		meter:   flow.NewMeter(peer.path),
 		sent:    make(chan *future, maxUnread),
 		answers: make(chan raft.AppendFuture, maxUnread),
 		over:    make(chan struct{}),

@@ -42,7 +42,7 @@ func (n *network) dial(to peer) (link, error) {
 	if err != nil {
 		return link{}, err
 	}
-	path, _ := n.paths.LoadOrStore(to, new(flow.Path))
+	path, _ := n.paths.LoadOrStore(to, n.uplink.NewPath())
 	return newLink(c, path.(*flow.Path)), nil
 }
 

@@ -22,7 +22,7 @@ func pipelineTo(t *testing.T, s settings) (raft.AppendPipeline, net.Conn) {
 	t.Helper()
 	n := &network{layer: &layer{settings: s}, pipelines: map[*pipeline]struct{}{}}
 	here, there := net.Pipe()
-	p, err := n.pipelineOn(peer{}, newLink(&conn{Conn: here, raw: here, owner: n.layer, notices: true}, new(flow.Path)))
+	p, err := n.pipelineOn(peer{}, newLink(&conn{Conn: here, raw: here, owner: n.layer, notices: true}, new(flow.Uplink).NewPath()))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/transport/internal/flow"
 	"github.com/forkbikash/keyval/transport/internal/hostport"
 	"github.com/forkbikash/keyval/transport/internal/identity"
 	"github.com/forkbikash/keyval/transport/internal/options"
@@ -122,6 +123,7 @@ type network struct {
 	log        *slog.Logger
 	requests   chan raft.RPC
 	heartbeats atomic.Pointer[func(raft.RPC)]
+	uplink     flow.Uplink
 	paths      sync.Map // a *flow.Path for each peer that was dialed
 
 	close    sync.Once

@@ -10,10 +10,15 @@ import (
 )
 
 // server is a queue whose items are served in order: a link with an endless buffer, or a disk.
-type server struct{ free time.Time }
+type server struct {
+	mu   sync.Mutex
+	free time.Time
+}
 
 // serve returns when an item that arrives at the given time is done.
 func (s *server) serve(arrives time.Time, takes time.Duration) time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if arrives.After(s.free) {
 		s.free = arrives
 	}
@@ -29,7 +34,7 @@ func TestMeter(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					const ideal = 20 * time.Second
 					rate := mbit * 125_000
-					took, queue := transfer(t, NewMeter(new(Path)), new(server), rate*int64(ideal/time.Second), rate, trip)
+					took, queue := transfer(t, NewMeter(new(Uplink).NewPath()), new(server), rate*int64(ideal/time.Second), rate, trip)
 					if took > ideal*11/10 || queue > 200*time.Millisecond {
 						t.Errorf("it took %v, with a queue of %v, want about %v and a short queue", took, queue, ideal)
 					}
@@ -63,11 +68,37 @@ func transfer(t *testing.T, m *Meter, link *server, size, rate int64, trip time.
 	return time.Since(began), queue
 }
 
+// Transfers to several members share the uplink without lengthening its queue, whoever begins.
+func TestMetersShareAnUplink(t *testing.T) {
+	for _, members := range []int{2, 4} {
+		synctest.Test(t, func(t *testing.T) {
+			const rate, trip = 250_000, 5 * time.Millisecond
+			var uplink Uplink
+			var link server
+			var transfers sync.WaitGroup
+			for i := range members {
+				p := uplink.NewPath()
+				p.NoteHeartbeat(trip)
+				transfers.Go(func() {
+					time.Sleep(time.Duration(i) * 300 * time.Millisecond)
+					for range 10 {
+						if _, queue := transfer(t, NewMeter(p), &link, 2*rate, rate, trip); queue > 300*time.Millisecond {
+							t.Errorf("%d members: got a queue of %v", members, queue)
+							return
+						}
+					}
+				})
+			}
+			transfers.Wait()
+		})
+	}
+}
+
 // When a path gets longer, the extra delay is not taken for a queue forever.
 func TestMeterAfterRouteChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const rate = 10_000_000
-		m, link := NewMeter(new(Path)), new(server)
+		m, link := NewMeter(new(Uplink).NewPath()), new(server)
 		transfer(t, m, link, rate, rate, time.Millisecond)
 		if took, _ := transfer(t, m, link, 60*rate, rate, 200*time.Millisecond); took > 70*time.Second {
 			t.Errorf("it took %v, want about a minute", took)
@@ -76,7 +107,7 @@ func TestMeterAfterRouteChange(t *testing.T) {
 }
 
 func TestMeterRejectsFalseReports(t *testing.T) {
-	m := NewMeter(new(Path))
+	m := NewMeter(new(Uplink).NewPath())
 	n := int64(m.Reserve(100, nil))
 	for _, wrong := range []int64{-1, 0, n + 1} {
 		if m.Received(wrong) == nil {
@@ -97,7 +128,7 @@ func TestWindow(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(tc.trip, tc.sync, tc.every), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := new(Path)
+				p := new(Uplink).NewPath()
 				p.NoteHeartbeat(tc.trip)
 				if got := medianLatency(NewWindow(p, 0), tc.trip, tc.sync, tc.every); got > tc.want {
 					t.Errorf("got a median of %v, want at most %v", got, tc.want)
@@ -146,7 +177,7 @@ func TestWindowSize(t *testing.T) {
 		{"long path", []time.Duration{64 * time.Millisecond}, 0, atPeer + maxOnPath},
 		{"fixed", []time.Duration{time.Second}, 5, 5},
 	} {
-		p, done := new(Path), make(chan struct{})
+		p, done := new(Uplink).NewPath(), make(chan struct{})
 		close(done)
 		for _, took := range tc.heartbeats {
 			p.NoteHeartbeat(took)

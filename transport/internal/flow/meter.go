@@ -10,8 +10,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Large is the size from which a request is sent through a [Meter]. It takes half a second at 1 Mbit/s.
+// Large is the size from which a request is sent through a [Meter] on any path.
 const Large = 64 << 10
+
+// Metered reports whether a request of the given size should be sent through a [Meter].
+func (p *Path) Metered(size int64) bool { return size >= Large || size > p.limit() }
+
+func (p *Path) limit() int64 { return cmp.Or(p.bytes.Load(), firstBytes) }
 
 // MaxPiece is the most that [Meter.Reserve] allows at once.
 const MaxPiece = 256 << 10
@@ -20,6 +25,12 @@ const (
 	// The bounds of a Meter's limit. The upper one fills 1 Gbit/s at a round trip of 130 ms.
 	minBytes = 8 << 10
 	maxBytes = 16 << 20
+
+	// firstBytes is the limit on an unknown path, about that of a new TCP connection.
+	firstBytes = 16 << 10
+
+	// reportTime is what a report may take beyond the round trip of a heartbeat, on an empty path.
+	reportTime = 10 * time.Millisecond
 
 	// minQueue is the delay that a transfer may cause on a short path. On a long one, it is half of
 	// the round trip.
@@ -66,19 +77,17 @@ type piece struct {
 // meters have found.
 func NewMeter(p *Path) *Meter { return &Meter{path: p, reported: make(signal, 1)} }
 
-func (m *Meter) limit() int64 { return cmp.Or(m.path.bytes.Load(), Large) }
-
 // Reserve waits until some of n bytes may be sent, and returns how many. It returns 0 if done is
 // closed first.
 func (m *Meter) Reserve(n int64, done <-chan struct{}) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for m.inFlight >= m.limit() {
+	for m.inFlight >= m.path.limit() {
 		if !m.reported.wait(&m.mu, done) {
 			return 0
 		}
 	}
-	n = min(n, m.limit()/8, MaxPiece)
+	n = min(n, m.path.limit()/8, MaxPiece)
 	m.inFlight += n
 	m.pieces = append(m.pieces, piece{time.Now(), n, m.inFlight})
 	return int(n)
@@ -106,13 +115,18 @@ func (m *Meter) Received(n int64) error {
 
 // adjust changes the limit after a piece, sent with the given bytes in flight, has taken delay.
 func (m *Meter) adjust(inFlight int64, delay time.Duration) {
-	// At the lower bound, a queue is not this transfer's. Yielding to it would stop the transfer.
-	if m.base == 0 || delay < m.base || m.limit() == minBytes && inFlight <= 2*minBytes {
+	limit, trip := m.path.limit(), time.Duration(m.path.roundTrip.Load())
+	switch {
+	case m.base == 0 && trip > 0: // the first piece may have waited behind another member's
+		m.base = min(delay, trip+reportTime)
+	case m.base == 0 || delay < m.base:
 		m.base = delay
+	case limit == minBytes && !m.path.uplink.queues():
+		m.base = delay // the delay is not this node's doing, and yielding to it would stop the transfer
+		m.path.uplink.noteQueue()
 	}
 	queue := max(minQueue, m.base/2)
 	fits := int64(float64(inFlight) * float64(m.base+queue) / float64(delay))
-	limit := m.limit()
 	switch {
 	case delay < m.base+queue/4: // the path is still empty
 		limit = max(limit, 2*inFlight)
@@ -120,6 +134,9 @@ func (m *Meter) adjust(inFlight int64, delay time.Duration) {
 		limit = max(limit, min(fits, 2*inFlight))
 	default:
 		limit = min(limit, fits)
+	}
+	if inFlight > minBytes*5/4 && delay >= m.base+queue/4 {
+		m.path.uplink.noteQueue()
 	}
 	m.path.bytes.Store(min(max(limit, minBytes), maxBytes))
 }

@@ -10,9 +10,28 @@ import (
 	"time"
 )
 
-// A Path holds what is known about the network between this node and one peer. The zero value is
-// ready to use, and safe for concurrent use.
+// An Uplink is what all paths of a node may share. The zero value is ready to use.
+type Uplink struct {
+	queued atomic.Pointer[time.Time] // see noteQueue
+}
+
+// noteQueue is called by a transfer that meets a queue and could send less, or is about to send more.
+func (u *Uplink) noteQueue() { u.queued.Store(new(time.Now())) }
+
+// queues reports whether this node's own transfers may be causing a queue. Without that knowledge,
+// each of two transfers would take the other's queue for distance, and add to it.
+func (u *Uplink) queues() bool {
+	at := u.queued.Load()
+	return at != nil && time.Since(*at) < time.Second
+}
+
+// NewPath returns the path to another peer.
+func (u *Uplink) NewPath() *Path { return &Path{uplink: u} }
+
+// A Path holds what is known about the network between this node and one peer. It is safe for
+// concurrent use.
 type Path struct {
+	uplink    *Uplink
 	roundTrip atomic.Int64 // the minimum of recent
 	bytes     atomic.Int64 // the limit of a Meter; 0 until one has measured
 
