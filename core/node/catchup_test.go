@@ -303,3 +303,60 @@ func TestSlowLeaderStaysForMemberThatIsBehind(t *testing.T) {
 		}
 	})
 }
+
+// stuckPipeline is a pipeline whose requests take forever to send, once stuck is set.
+type stuckPipeline struct {
+	raft.AppendPipeline
+	stuck   *atomic.Bool
+	sending *atomic.Int64
+	closed  chan struct{}
+}
+
+func (p stuckPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	if !p.stuck.Load() {
+		return p.AppendPipeline.AppendEntries(args, resp)
+	}
+	p.sending.Add(1)
+	defer p.sending.Add(-1)
+	select {
+	case <-p.closed:
+	case <-time.After(time.Minute):
+	}
+	return nil, raft.ErrPipelineShutdown
+}
+
+func (p stuckPipeline) Close() error {
+	close(p.closed) // a second Close panics
+	return p.AppendPipeline.Close()
+}
+
+// stuckLink has a stuckPipeline to n2.
+type stuckLink struct {
+	raft.LoopbackTransport
+	pipeline stuckPipeline
+}
+
+func (l stuckLink) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
+	inner, err := l.LoopbackTransport.AppendEntriesPipeline(id, target)
+	if err != nil || id != "n2" || l.pipeline.stuck.Load() {
+		return inner, err
+	}
+	l.pipeline.AppendPipeline, l.pipeline.closed = inner, make(chan struct{})
+	return l.pipeline, nil
+}
+
+func TestFormerLeaderStopsSending(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		p := stuckPipeline{stuck: new(atomic.Bool), sending: new(atomic.Int64)}
+		net.wrap = func(l raft.LoopbackTransport) raft.Transport { return stuckLink{l, p} }
+		leader := net.cluster(3)[0]
+		p.stuck.Store(true)
+		net.await("a request to be stuck", func() bool { return p.sending.Load() > 0 })
+		if _, err := leader.MoveLeadership(t.Context(), "n1"); err != nil {
+			t.Fatal(err)
+		}
+		if time.Sleep(5 * time.Second); p.sending.Load() > 0 {
+			t.Error("the former leader is still sending")
+		}
+	})
+}

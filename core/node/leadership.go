@@ -63,6 +63,7 @@ const reconcileInterval = time.Second
 func (n *Node) lead(ctx context.Context) {
 	var duties sync.WaitGroup
 	defer duties.Wait()
+	defer n.wg.Go(n.closePipelines)
 	duties.Go(func() { n.watchDisk(ctx) }) // the first write may hang
 	// Everything committed in earlier terms becomes visible with the first command
 	// of this one (Raft thesis section 6.4); raft's own no-op never reaches the

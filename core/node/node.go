@@ -34,6 +34,7 @@ type Node struct {
 	requests  requests
 	yielded   yielded
 	catchUps  catchUps
+	pipelines pipelines
 
 	elections elections
 	witness   witness

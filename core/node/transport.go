@@ -86,7 +86,43 @@ func (t memberTransport) AppendEntriesPipeline(id raft.ServerID, target raft.Ser
 	if err != nil {
 		return nil, err
 	}
-	return stampedPipeline{t.node.observePipeline(id, t.node.notifiers.add(id, p)), t.node.raft, id}, nil
+	return t.node.pipelines.add(t.node.Term(), stampedPipeline{t.node.observePipeline(id, t.node.notifiers.add(id, p)), t.node.raft, id}), nil
+}
+
+// pipelines holds the open pipelines, with their terms. Raft closes one only after its last request is sent, which on
+// a thin link can be minutes after leadership has ended.
+type pipelines struct{ open sync.Map }
+
+type openPipeline struct {
+	raft.AppendPipeline
+	close func() error
+}
+
+// Close implements raft.AppendPipeline.
+func (p *openPipeline) Close() error { return p.close() }
+
+func (all *pipelines) add(term uint64, inner raft.AppendPipeline) raft.AppendPipeline {
+	p := &openPipeline{AppendPipeline: inner}
+	p.close = sync.OnceValue(func() error {
+		all.open.Delete(p)
+		return inner.Close()
+	})
+	all.open.Store(p, term)
+	return p
+}
+
+// closePipelines is called when leadership has ended. It closes the pipelines that Raft has not
+// closed a heartbeat timeout later, unless they serve a new term.
+func (n *Node) closePipelines() {
+	if !await.Sleep(n.ctx, n.cfg.Timing.HeartbeatTimeout) {
+		return
+	}
+	n.pipelines.open.Range(func(p, term any) bool {
+		if term != n.Term() || n.raft.State() != raft.Leader {
+			_ = p.(*openPipeline).Close() // Raft reports the failed request
+		}
+		return true
+	})
 }
 
 // stampedPipeline tells a follower when each request was sent.
