@@ -64,6 +64,9 @@ type optional struct {
 func optionalOf(n Node, source *node.Node, checker *credentials.Checker) optional {
 	o := optional{rules: noRules{}, freshness: noRules{}}
 	_, hasRules := n.(interface{ Access() *access.Rules })
+	if older, ok := n.(revisionFinder); ok {
+		o.times = singleRevisions{older}
+	}
 	switch {
 	case source != nil:
 		o.rules, o.freshness, o.encryption, o.times = source, source, source, source
@@ -91,6 +94,18 @@ func setIfImplemented[T any](feature *T, n Node) {
 	if t, ok := n.(T); ok {
 		*feature = t
 	}
+}
+
+type revisionFinder interface {
+	RevisionAt(t time.Time) (uint64, error)
+}
+
+// singleRevisions resolves times for a node that predates SpanAt, and takes its word for them.
+type singleRevisions struct{ revisionFinder }
+
+func (s singleRevisions) SpanAt(t time.Time) (fsm.Span, error) {
+	revision, err := s.RevisionAt(t)
+	return fsm.Span{First: revision, Last: revision}, err
 }
 
 // checkerRules is the access control of a node whose rules only the checker knows.

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"reflect"
 	"testing"
-	"testing/synctest"
 	"time"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 
@@ -57,6 +57,21 @@ func TestNodeWithSomeOptionalMethods(t *testing.T) {
 		if w := call(h, c.method, c.target, c.body); w.Code != c.want {
 			t.Errorf("%s %s: got %d %.200s, want %d", c.method, c.target, w.Code, w.Body, c.want)
 		}
+	}
+}
+
+// olderNode resolves times as nodes did before SpanAt.
+type olderNode struct{ Node }
+
+func (olderNode) RevisionAt(time.Time) (uint64, error) { return 7, nil }
+
+func TestNodeWithoutSpanAt(t *testing.T) {
+	times := optionalOf(olderNode{}, nil, nil).times
+	if times == nil {
+		t.Fatal("it cannot resolve times")
+	}
+	if got, err := times.SpanAt(time.Now()); got != (fsm.Span{First: 7, Last: 7}) || err != nil {
+		t.Errorf("got %+v, %v, want revision 7", got, err)
 	}
 }
 
