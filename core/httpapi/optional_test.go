@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"reflect"
 	"testing"
-	"time"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 
