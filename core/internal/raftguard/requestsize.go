@@ -66,7 +66,7 @@ func (t sizedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 	case !resp.Success: // the follower has stored nothing
 	case took < time.Second/2:
 		budget = max(budget, 4*size)
-	case took < 2*time.Second:
+	case took < 4*time.Second: // twice that is within the usual timeout
 		budget = max(budget, 2*size)
 	}
 	t.budgets.Store(id, min(max(budget, minRequestBytes), maxRequestBytes))

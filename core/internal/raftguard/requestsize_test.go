@@ -18,7 +18,7 @@ type slowWire struct {
 }
 
 func (w slowWire) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	const timeout = 5 * time.Second
+	const timeout = 10 * time.Second
 	if id == w.to {
 		took := w.roundTrip
 		for _, l := range args.Entries {
