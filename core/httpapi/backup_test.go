@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
@@ -32,10 +33,19 @@ type restoringNode struct{ stateNode }
 
 func (n restoringNode) Propose(ctx context.Context, c *commandpb.Command) (fsm.Result, error) {
 	r, err := n.stateNode.Propose(ctx, c)
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	if next := n.state.Successor(); next != nil {
 		n.state = next
 	}
 	return r, err
+}
+
+// Access is also called by the handler's timer.
+func (n restoringNode) Access() *access.Rules {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.state.Access()
 }
 
 func TestBackupAndRestore(t *testing.T) {
