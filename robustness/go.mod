@@ -5,9 +5,9 @@ go 1.26.0
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226131140-768f31eabe63
-	github.com/forkbikash/keyval/client v0.0.0-20261226121125-d6dd182e0e6c
+	github.com/forkbikash/keyval/client v0.0.0-20261226164415-7023d122024c
 	github.com/forkbikash/keyval/core v0.0.0-20261226121127-eca2d4224333
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226121125-d6dd182e0e6c
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226164415-7023d122024c
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261226131139-2185dbdf9b0a
 	github.com/forkbikash/keyval/storage v0.0.0-20261226131139-2185dbdf9b0a
 	github.com/forkbikash/keyval/transport v0.0.0-20261226121126-673eabe9a04c
@@ -46,7 +46,7 @@ require (
 	github.com/cpuguy83/go-md2man/v2 v2.0.7 // indirect
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/fatih/color v1.13.0 // indirect
-	github.com/forkbikash/keyval/logstore v0.0.0-20261226131138-aa5fbabf77b2 // indirect
+	github.com/forkbikash/keyval/logstore v0.0.0-20261226164415-7023d122024c // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect

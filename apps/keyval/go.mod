@@ -5,9 +5,9 @@ go 1.26.0
 require (
 	filippo.io/age v1.3.2
 	github.com/cespare/xxhash/v2 v2.3.0
-	github.com/forkbikash/keyval/client v0.0.0-20261226121125-d6dd182e0e6c
+	github.com/forkbikash/keyval/client v0.0.0-20261226164415-7023d122024c
 	github.com/forkbikash/keyval/core v0.0.0-20261226121127-eca2d4224333
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226121125-d6dd182e0e6c
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226164415-7023d122024c
 	github.com/forkbikash/keyval/storage v0.0.0-20261226131139-2185dbdf9b0a
 	github.com/forkbikash/keyval/transport v0.0.0-20261226121126-673eabe9a04c
 	github.com/gofrs/flock v0.13.2
@@ -32,7 +32,7 @@ require (
 
 require (
 	filippo.io/hpke v0.4.0 // indirect
-	github.com/forkbikash/keyval/logstore v0.0.0-20261226131138-aa5fbabf77b2 // indirect
+	github.com/forkbikash/keyval/logstore v0.0.0-20261226164415-7023d122024c // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/golang/protobuf v1.5.4 // indirect

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226131140-768f31eabe63
-	github.com/forkbikash/keyval/client v0.0.0-20261226121125-d6dd182e0e6c
+	github.com/forkbikash/keyval/client v0.0.0-20261226164415-7023d122024c
 	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f
 )
 
@@ -35,8 +35,8 @@ require (
 	github.com/cpuguy83/go-md2man/v2 v2.0.7 // indirect
 	github.com/fatih/color v1.13.0 // indirect
 	github.com/forkbikash/keyval/core v0.0.0-20261226121127-eca2d4224333 // indirect
-	github.com/forkbikash/keyval/logstore v0.0.0-20261226131138-aa5fbabf77b2 // indirect
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226121125-d6dd182e0e6c // indirect
+	github.com/forkbikash/keyval/logstore v0.0.0-20261226164415-7023d122024c // indirect
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226164415-7023d122024c // indirect
 	github.com/forkbikash/keyval/storage v0.0.0-20261226131139-2185dbdf9b0a // indirect
 	github.com/forkbikash/keyval/transport v0.0.0-20261226121126-673eabe9a04c // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect

@@ -4,8 +4,8 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226131140-768f31eabe63
-	github.com/forkbikash/keyval/client v0.0.0-20261226121125-d6dd182e0e6c
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226121125-d6dd182e0e6c
+	github.com/forkbikash/keyval/client v0.0.0-20261226164415-7023d122024c
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226164415-7023d122024c
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
 	go.uber.org/zap v1.27.1

@@ -42,10 +42,10 @@ require (
 	github.com/coreos/pkg v0.0.0-20220810130054-c7d1c02cb6cf // indirect
 	github.com/cpuguy83/go-md2man/v2 v2.0.7 // indirect
 	github.com/fatih/color v1.13.0 // indirect
-	github.com/forkbikash/keyval/client v0.0.0-20261226121125-d6dd182e0e6c // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20261226164415-7023d122024c // indirect
 	github.com/forkbikash/keyval/core v0.0.0-20261226121127-eca2d4224333 // indirect
-	github.com/forkbikash/keyval/logstore v0.0.0-20261226131138-aa5fbabf77b2 // indirect
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226121125-d6dd182e0e6c // indirect
+	github.com/forkbikash/keyval/logstore v0.0.0-20261226164415-7023d122024c // indirect
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226164415-7023d122024c // indirect
 	github.com/forkbikash/keyval/transport v0.0.0-20261226121126-673eabe9a04c // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect

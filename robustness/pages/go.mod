@@ -9,6 +9,6 @@ require (
 )
 
 require (
-	github.com/forkbikash/keyval/client v0.0.0-20261226121125-d6dd182e0e6c // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20261226164415-7023d122024c // indirect
 	github.com/go-json-experiment/json v0.0.0-20260213210345-44df1a37e875 // indirect
 )
