@@ -4,8 +4,8 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226131140-768f31eabe63
-	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261226131139-2185dbdf9b0a
-	github.com/forkbikash/keyval/storage v0.0.0-20261226131139-2185dbdf9b0a
+	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261226164439-71a7d753f461
+	github.com/forkbikash/keyval/storage v0.0.0-20261226164439-71a7d753f461
 )
 
 require (
@@ -39,7 +39,7 @@ require (
 	github.com/forkbikash/keyval/core v0.0.0-20261226121127-eca2d4224333 // indirect
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226164415-7023d122024c // indirect
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226164415-7023d122024c // indirect
-	github.com/forkbikash/keyval/transport v0.0.0-20261226121126-673eabe9a04c // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20261226164439-71a7d753f461 // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect

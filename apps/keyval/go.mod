@@ -8,8 +8,8 @@ require (
 	github.com/forkbikash/keyval/client v0.0.0-20261226164415-7023d122024c
 	github.com/forkbikash/keyval/core v0.0.0-20261226121127-eca2d4224333
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226164415-7023d122024c
-	github.com/forkbikash/keyval/storage v0.0.0-20261226131139-2185dbdf9b0a
-	github.com/forkbikash/keyval/transport v0.0.0-20261226121126-673eabe9a04c
+	github.com/forkbikash/keyval/storage v0.0.0-20261226164439-71a7d753f461
+	github.com/forkbikash/keyval/transport v0.0.0-20261226164439-71a7d753f461
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
 	github.com/klauspost/compress v1.20.3
