@@ -6,7 +6,7 @@ require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226131140-768f31eabe63
 	github.com/forkbikash/keyval/client v0.0.0-20261226164415-7023d122024c
-	github.com/forkbikash/keyval/core v0.0.0-20261226121127-eca2d4224333
+	github.com/forkbikash/keyval/core v0.0.0-20261226164440-229513e75e99
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226164415-7023d122024c
 	github.com/forkbikash/keyval/sqlitestore v0.0.0-20261226164439-71a7d753f461
 	github.com/forkbikash/keyval/storage v0.0.0-20261226164439-71a7d753f461
