@@ -166,6 +166,10 @@ func TestRenewalsAcrossElection(t *testing.T) {
 			t.Fatal(err)
 		}
 		renewOne(t, stream, id)
+		w.await("the follower knows the TTL", func() bool { // or it gives up after a third of the shortest
+			_, found := n.FindLease(uint64(id))
+			return found
+		})
 		go old.stop()
 		for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(time.Second / 2) {
 			if r := renewOne(t, stream, id); r.TTL != 20 {
