@@ -300,8 +300,11 @@ tidy-check: ## check that each go.mod and go.sum is complete
 standalone: ## build and vet each module outside the workspace
 	cd tools && GOWORK=off $(MODULES) standalone
 
-install-check: ## pin the working tree in a temporary clone, and go install and go get from its git URL
+.PHONY: test-tools
+test-tools: ## test the program that maintains the modules
 	cd tools && GOWORK=off $(GO) test ./modules
+
+install-check: test-tools ## pin the working tree in a temporary clone, and go install and go get from its git URL
 	cd tools && GOWORK=off $(MODULES) install-check
 
 .PHONY: pin pin-check
