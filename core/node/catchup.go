@@ -129,7 +129,7 @@ func (c *catchUps) sendSnapshot(id raft.ServerID, args *raft.InstallSnapshotRequ
 	return err
 }
 
-// neededSnapshot is the data of a snapshot, which fails once the transfer is of no more use. Raft
+// neededSnapshot is the data of a snapshot, which fails once the transfer is obsolete. Raft
 // would send it to its end, and the member takes no entries from any leader until then.
 type neededSnapshot struct {
 	io.Reader

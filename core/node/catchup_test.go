@@ -261,7 +261,7 @@ func TestTransferToMemberThatIsBehind(t *testing.T) {
 	}
 }
 
-// A transfer that takes four minutes ends as soon as it is of no more use.
+// A four-minute transfer is aborted once it is obsolete.
 func TestUselessSnapshotIsAborted(t *testing.T) {
 	for name, then := range map[string]func(thinCluster){
 		"purge": func(c thinCluster) { c.awaitPurged(c.leader, c.purge("gone")) },

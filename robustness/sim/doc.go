@@ -29,7 +29,7 @@
 //
 //   - writes through the healthy nodes succeed at their usual latency, within 15 s of the
 //     leader's disk becoming slow, 5 s of its hanging, and 2 s of the end of a pause of all disks;
-//   - a lease lives as long as it is renewed, and no longer;
+//   - a lease expires only when its renewals stop;
 //   - a member catches up at 70 % of its link's rate, with one snapshot from each leader;
 //   - there is no election unless the leader goes or its own disk is slow, and then only a few;
 //   - no read is staler than it allows, and all nodes have the same state afterwards.

@@ -20,7 +20,7 @@ import (
 // The promises that a run with Config.Slow checks.
 const (
 	TimelyWrites check.Rule = "timely"    // writes succeed within a bound
-	LeasesLive   check.Rule = "renewal"   // a lease lives as long as it is renewed, and no longer
+	LeasesLive   check.Rule = "renewal"   // a lease expires only when its renewals stop
 	CatchesUp    check.Rule = "catch-up"  // a member with enough bandwidth catches up, with one snapshot
 	FewElections check.Rule = "elections" // elections stay few
 	MaxStale     check.Rule = "max_stale" // a read is no staler than it allows

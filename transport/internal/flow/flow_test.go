@@ -68,7 +68,7 @@ func transfer(t *testing.T, m *Meter, link *server, size, rate int64, trip time.
 	return time.Since(began), queue
 }
 
-// Transfers to several members share the uplink without lengthening its queue, whoever begins.
+// Transfers to several members share the uplink without lengthening its queue, in any start order.
 func TestMetersShareAnUplink(t *testing.T) {
 	for _, members := range []int{2, 4} {
 		synctest.Test(t, func(t *testing.T) {
