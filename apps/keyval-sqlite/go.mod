@@ -36,7 +36,7 @@ require (
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/fatih/color v1.13.0 // indirect
 	github.com/forkbikash/keyval/client v0.0.0-20261226164415-7023d122024c // indirect
-	github.com/forkbikash/keyval/core v0.0.0-20261226164440-229513e75e99 // indirect
+	github.com/forkbikash/keyval/core v0.0.0-20261226173709-49fdd41bcc78 // indirect
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226164415-7023d122024c // indirect
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226164415-7023d122024c // indirect
 	github.com/forkbikash/keyval/transport v0.0.0-20261226173708-fd0d6c10c039 // indirect

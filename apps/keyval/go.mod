@@ -6,7 +6,7 @@ require (
 	filippo.io/age v1.3.2
 	github.com/cespare/xxhash/v2 v2.3.0
 	github.com/forkbikash/keyval/client v0.0.0-20261226164415-7023d122024c
-	github.com/forkbikash/keyval/core v0.0.0-20261226164440-229513e75e99
+	github.com/forkbikash/keyval/core v0.0.0-20261226173709-49fdd41bcc78
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226164415-7023d122024c
 	github.com/forkbikash/keyval/storage v0.0.0-20261226164439-71a7d753f461
 	github.com/forkbikash/keyval/transport v0.0.0-20261226173708-fd0d6c10c039

@@ -43,7 +43,7 @@ require (
 	github.com/cpuguy83/go-md2man/v2 v2.0.7 // indirect
 	github.com/fatih/color v1.13.0 // indirect
 	github.com/forkbikash/keyval/client v0.0.0-20261226164415-7023d122024c // indirect
-	github.com/forkbikash/keyval/core v0.0.0-20261226164440-229513e75e99 // indirect
+	github.com/forkbikash/keyval/core v0.0.0-20261226173709-49fdd41bcc78 // indirect
 	github.com/forkbikash/keyval/logstore v0.0.0-20261226164415-7023d122024c // indirect
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226164415-7023d122024c // indirect
 	github.com/forkbikash/keyval/transport v0.0.0-20261226173708-fd0d6c10c039 // indirect
