@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/bench
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226170429-66eb98484d34
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226173710-c98c9d4437cc
 	github.com/forkbikash/keyval/client v0.0.0-20261226164415-7023d122024c
 	github.com/forkbikash/keyval/core v0.0.0-20261226173709-49fdd41bcc78
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226164415-7023d122024c

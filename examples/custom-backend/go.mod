@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/examples/custom-backend
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226170429-66eb98484d34
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226173710-c98c9d4437cc
 	github.com/forkbikash/keyval/bench v0.0.0-20261226170430-9d98f8e64d6d
 	github.com/forkbikash/keyval/storage v0.0.0-20261226164439-71a7d753f461
 	github.com/gofrs/flock v0.13.2
