@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/forkbikash/keyval/apps/keyval v0.0.0-20261226173710-c98c9d4437cc
-	github.com/forkbikash/keyval/bench v0.0.0-20261226170430-9d98f8e64d6d
+	github.com/forkbikash/keyval/bench v0.0.0-20261226173711-a4023481dc36
 	github.com/forkbikash/keyval/storage v0.0.0-20261226164439-71a7d753f461
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
