@@ -422,8 +422,8 @@ func (s *server) signOwn(self nodecert.Node) (needed, signed bool, err error) {
 func (s *server) useFiles(ctx context.Context) error {
 	now := s.secured.certSources.Load()
 	err := errors.Join(now.raft.Refresh(ctx), now.web.Refresh(ctx))
-	if h := s.api.Load(); h != nil {
-		h.Reconnect()
+	if s.steps.reconnect != nil {
+		s.steps.reconnect()
 	}
 	return err
 }

@@ -235,7 +235,7 @@ func (s *server) catchUp(ctx context.Context) bool {
 func (s *server) readBarrier(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	return s.api.Load().ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable})
+	return s.steps.barrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable})
 }
 
 // isMember reports whether n is a member, and whether it votes.

@@ -28,17 +28,11 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/timerslack"
 	"github.com/forkbikash/keyval/apps/keyval/tracing"
 	"github.com/forkbikash/keyval/apps/keyval/ui"
-	"github.com/forkbikash/keyval/core/command/commandpb"
-	"github.com/forkbikash/keyval/core/credentials"
-	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/storage"
 	"github.com/forkbikash/keyval/transport"
 )
-
-// requestGrace is how long a graceful shutdown waits for requests to finish.
-const requestGrace = 10 * time.Second
 
 // Serve runs a node until ctx is done, the node fails, or it is removed from its cluster. Removal
 // is not an error.
@@ -369,81 +363,6 @@ func (s *server) openNode() error {
 		}
 	}
 	return s.id.markMember(s.cfg.encrypted())
-}
-
-// publish opens the gate. On shutdown, the node first transfers leadership and forwards writes to
-// the new leader. Only then does it stop accepting requests and drain those in flight.
-func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
-	s.disk.measure(s.id.dir)
-	o := httpapi.Options{
-		Forward: s.cfg.Forward, Consistency: s.cfg.Consistency, Version: s.cfg.Version, Logger: s.log,
-		Checks: s.checks, Shadow: s.shadowStatus, Usage: s.usage, Memory: s.limits.memory,
-		Metrics: metricsHandler, Observe: s.metrics.Request, Diagnose: s.diagnose, Overview: s.newOverview().build,
-		Timeline: s.newTimelineCollector().collect, OnLostWrite: s.timeline.LostWrite, OnBackup: s.timeline.Backup,
-		Audit: s.audit.trail,
-	}
-	if s.traces != nil {
-		o.Trace = s.traces.Requests()
-	}
-	o.Credentials = credentials.NewChecker(credentials.Config{Rules: s.node.Access})
-	if s.steps != nil {
-		o.Dial = s.steps.dialWith(&net.Dialer{Timeout: 2 * time.Second, KeepAlive: 15 * time.Second})
-		o.PeerNode, o.Encryption = s.steps.peerNode, s.steps
-	} else if s.https != nil {
-		o.Dial = s.https.dial
-		if s.https.TellsNodes() {
-			o.PeerNode = s.peerNode
-		}
-		if s.cfg.HTTPS.Clients != "" {
-			o.CertificateUser = s.certificateUser
-		}
-	}
-	var etcd *etcdapi.Server
-	o.Call = func(ctx context.Context, from *httpapi.Caller, name string, request []byte) ([]byte, bool) {
-		return etcd.Call(ctx, from, name, request)
-	}
-	o.Command = func(name string, request []byte) (*commandpb.Command, func(*fsm.Result) []byte) {
-		return etcd.Command(name, request)
-	}
-	h := httpapi.New(s.node, o)
-	s.api.Store(h)
-	etcd = etcdapi.New(etcdapi.Config{
-		Node: s.node, HTTP: h, Progress: s.cfg.WatchProgress, CheckDisk: s.checkLogStore,
-		Observe: s.etcdCall, OnLostWrite: s.timeline.LostWrite, Logger: s.log,
-	})
-	served := etcd.Handler(h)
-	web.RegisterOnShutdown(h.EndStreams)
-	if s.steps != nil {
-		s.steps.inPlain, s.steps.checker, s.steps.reconnect = served, o.Credentials, h.Reconnect
-		s.steps.serve()
-	} else {
-		s.gate.serve(served)
-	}
-	s.onClose(func() error {
-		defer h.Close()
-		ctx, cancel := context.WithTimeout(context.Background(), requestGrace)
-		defer cancel()
-		s.handOver()
-		var ending sync.WaitGroup
-		ending.Go(func() { etcd.Drain(ctx) })
-		if err := web.Shutdown(ctx); err != nil {
-			s.log.Warn("requests were cut off", "error", err)
-		}
-		ending.Wait()
-		return nil
-	})
-}
-
-// handOver transfers leadership, if this node leads and another can take over.
-func (s *server) handOver() {
-	before, known := s.node.Leader()
-	if !known || before.ID != s.id.nodeID {
-		return
-	}
-	s.node.HandOver()
-	if now, known := s.node.Leader(); known && now.ID != s.id.nodeID {
-		s.log.Info("transferred leadership before stopping", "leader", now.ID)
-	}
 }
 
 // keep starts the background tasks: membership, state comparison, usage and encryption steps.

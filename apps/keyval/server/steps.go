@@ -24,6 +24,7 @@ import (
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/httpapi"
+	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/tick"
 	"github.com/forkbikash/keyval/transport"
 )
@@ -52,9 +53,10 @@ type steps struct {
 	keeping  func()               // stops certificate renewal; nil if it is not running
 	lock     *flock.Flock         // on an in-memory node's temporary folder; otherwise nil
 
-	// Set by publish.
+	// Set by openGate.
 	inPlain   http.Handler // the handler while the cluster has no CA
 	checker   *credentials.Checker
+	barrier   func(context.Context, node.ReadOptions) error
 	reconnect func()
 }
 

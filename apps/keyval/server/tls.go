@@ -18,6 +18,9 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/tlsprobe"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
+	"github.com/forkbikash/keyval/core/credentials"
+	"github.com/forkbikash/keyval/core/httpapi"
+	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/transport"
 )
 
@@ -209,4 +212,32 @@ func (h *https) lookup(ctx context.Context, network, host string) ([]netip.Addr,
 		h.names.Store(ip.Unmap().String(), host)
 	}
 	return ips, err
+}
+
+// identifyPeers sets the options that depend on certificates: Dial, PeerNode, CertificateUser and
+// Encryption.
+func (s *server) identifyPeers(o *httpapi.Options) {
+	if s.steps != nil {
+		o.Dial = s.steps.dialWith(&net.Dialer{Timeout: 2 * time.Second, KeepAlive: 15 * time.Second})
+		o.PeerNode, o.Encryption = s.steps.peerNode, s.steps
+	} else if s.https != nil {
+		o.Dial = s.https.dial
+		if s.https.TellsNodes() {
+			o.PeerNode = s.peerNode
+		}
+		if s.cfg.HTTPS.Clients != "" {
+			o.CertificateUser = s.certificateUser
+		}
+	}
+}
+
+// openGate serves h behind the checks of node certificates, which catch up with barrier. When the
+// node's certificate or encryption changes, reconnect must replace its stream to the leader.
+func (s *server) openGate(h http.Handler, checker *credentials.Checker, barrier func(context.Context, node.ReadOptions) error, reconnect func()) {
+	if s.steps == nil {
+		s.gate.serve(h)
+		return
+	}
+	s.steps.inPlain, s.steps.checker, s.steps.barrier, s.steps.reconnect = h, checker, barrier, reconnect
+	s.steps.serve()
 }

@@ -1,0 +1,76 @@
+package server
+
+import (
+	"context"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/etcdapi"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/credentials"
+	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/httpapi"
+)
+
+// requestGrace is how long a graceful shutdown waits for requests to finish.
+const requestGrace = 10 * time.Second
+
+// publish opens the gate. On shutdown, the node first transfers leadership and forwards writes to
+// the new leader. Only then does it stop accepting requests and drain those in flight.
+func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
+	s.disk.measure(s.id.dir)
+	o := httpapi.Options{
+		Forward: s.cfg.Forward, Consistency: s.cfg.Consistency, Version: s.cfg.Version, Logger: s.log,
+		Checks: s.checks, Shadow: s.shadowStatus, Usage: s.usage, Memory: s.limits.memory,
+		Metrics: metricsHandler, Observe: s.metrics.Request, Diagnose: s.diagnose, Overview: s.newOverview().build,
+		Timeline: s.newTimelineCollector().collect, OnLostWrite: s.timeline.LostWrite, OnBackup: s.timeline.Backup,
+		Audit: s.audit.trail,
+	}
+	if s.traces != nil {
+		o.Trace = s.traces.Requests()
+	}
+	o.Credentials = credentials.NewChecker(credentials.Config{Rules: s.node.Access})
+	s.identifyPeers(&o)
+	var etcd *etcdapi.Server
+	o.Call = func(ctx context.Context, from *httpapi.Caller, name string, request []byte) ([]byte, bool) {
+		return etcd.Call(ctx, from, name, request)
+	}
+	o.Command = func(name string, request []byte) (*commandpb.Command, func(*fsm.Result) []byte) {
+		return etcd.Command(name, request)
+	}
+	h := httpapi.New(s.node, o)
+	s.api.Store(h)
+	etcd = etcdapi.New(etcdapi.Config{
+		Node: s.node, HTTP: h, Progress: s.cfg.WatchProgress, CheckDisk: s.checkLogStore,
+		Observe: s.etcdCall, OnLostWrite: s.timeline.LostWrite, Logger: s.log,
+	})
+	served := etcd.Handler(h)
+	web.RegisterOnShutdown(h.EndStreams)
+	s.openGate(served, o.Credentials, h.ReadBarrier, h.Reconnect)
+	s.onClose(func() error {
+		defer h.Close()
+		ctx, cancel := context.WithTimeout(context.Background(), requestGrace)
+		defer cancel()
+		s.handOver()
+		var ending sync.WaitGroup
+		ending.Go(func() { etcd.Drain(ctx) })
+		if err := web.Shutdown(ctx); err != nil {
+			s.log.Warn("requests were cut off", "error", err)
+		}
+		ending.Wait()
+		return nil
+	})
+}
+
+// handOver transfers leadership, if this node leads and another can take over.
+func (s *server) handOver() {
+	before, known := s.node.Leader()
+	if !known || before.ID != s.id.nodeID {
+		return
+	}
+	s.node.HandOver()
+	if now, known := s.node.Leader(); known && now.ID != s.id.nodeID {
+		s.log.Info("transferred leadership before stopping", "leader", now.ID)
+	}
+}
