@@ -26,7 +26,8 @@ import (
 	"github.com/forkbikash/keyval/core/credentials"
 )
 
-// enforced is a follower in a cluster where anna and ben may use keys that begin with their names.
+// enforced returns a follower of a cluster with authentication enabled. The users anna and ben may use
+// the keys that begin with their names.
 func enforced(t *testing.T) *testNode {
 	t.Helper()
 	nodes := startNodes(t, 2, withPasswords, withCertificates())
@@ -37,8 +38,8 @@ func enforced(t *testing.T) *testNode {
 	return nodes[1]
 }
 
-// Only its creator and root can see, renew or revoke a lease.
-func TestLeasesOfUsers(t *testing.T) {
+// Only a lease's creator and root can see, renew or revoke it.
+func TestLeaseIsPrivateToItsCreator(t *testing.T) {
 	n := enforced(t)
 	anna, ben, root := as(t, n, "anna", "pw"), as(t, n, "ben", "pw"), as(t, n, "root", "pw")
 	id := must[*pb.LeaseGrantResponse](t)(n.LeaseGrant(anna, &pb.LeaseGrantRequest{TTL: 60})).ID
@@ -46,15 +47,15 @@ func TestLeasesOfUsers(t *testing.T) {
 	must[any](t)(n.LeaseTimeToLive(anna, asked))
 	must[any](t)(n.LeaseTimeToLive(root, asked))
 	_, err := n.LeaseTimeToLive(ben, asked)
-	wantError(t, "ben asks for it", err, rpctypes.ErrGRPCPermissionDenied)
+	wantError(t, "ben reads its TTL", err, rpctypes.ErrGRPCPermissionDenied)
 	_, err = n.LeaseRevoke(ben, &pb.LeaseRevokeRequest{ID: id})
 	wantError(t, "ben revokes it", err, rpctypes.ErrGRPCPermissionDenied)
 	stream := must[pb.Lease_LeaseKeepAliveClient](t)(n.LeaseKeepAlive(ben))
-	_ = stream.Send(&pb.LeaseKeepAliveRequest{ID: id}) // the answer tells
+	_ = stream.Send(&pb.LeaseKeepAliveRequest{ID: id}) // Recv reports the error
 	_, err = stream.Recv()
 	wantError(t, "ben renews it", err, rpctypes.ErrGRPCPermissionDenied)
 	stream = must[pb.Lease_LeaseKeepAliveClient](t)(n.LeaseKeepAlive(anna))
-	for range 2 { // with the log, and without
+	for range 2 { // the first renewal goes through the log, the second does not
 		if r := renewOne(t, stream, id); r.TTL != 60 {
 			t.Errorf("anna renews it: got %v", r)
 		}
@@ -65,18 +66,18 @@ func TestLeasesOfUsers(t *testing.T) {
 		}
 	}
 	_, err = n.LeaseGrant(t.Context(), &pb.LeaseGrantRequest{TTL: 60})
-	wantError(t, "a stranger", err, rpctypes.ErrGRPCUserEmpty)
+	wantError(t, "anonymous client", err, rpctypes.ErrGRPCUserEmpty)
 	locks := v3lockpb.NewLockClient(n.conn)
 	must[any](t)(locks.Lock(anna, &v3lockpb.LockRequest{Name: []byte("anna/l"), Lease: id}))
 	if _, err = locks.Lock(anna, &v3lockpb.LockRequest{Name: []byte("ben/l"), Lease: id}); status.Code(err) != codes.Unknown || status.Convert(err).Message() != "etcdserver: permission denied" {
-		t.Errorf("a lock among the keys of ben: got %v", err)
+		t.Errorf("a lock under ben's prefix: got %v", err)
 	}
 }
 
-// Programs that speak JSON log in, and then show the token alone.
-func TestJSONUsers(t *testing.T) {
+// JSON clients log in, and then send the bare token in the Authorization header.
+func TestJSONAuthentication(t *testing.T) {
 	n := enforced(t)
-	_, said := ask(t, n, "POST", "/v3/auth/authenticate", `{"name":"anna","password":"pw"}`)
+	_, said := doHTTP(t, n, "POST", "/v3/auth/authenticate", `{"name":"anna","password":"pw"}`)
 	var login struct{ Token string }
 	if err := json.Unmarshal([]byte(said), &login); err != nil || login.Token == "" {
 		t.Fatalf("got %s, %v", said, err)
@@ -95,11 +96,11 @@ func TestJSONUsers(t *testing.T) {
 		if c.token != "" {
 			headers = []string{"Authorization", c.token}
 		}
-		if status, got := ask(t, n, "POST", "/v3/kv/put", `{"key":"`+b64(c.key)+`"}`, headers...); status != c.status || got != c.want {
+		if status, got := doHTTP(t, n, "POST", "/v3/kv/put", `{"key":"`+b64(c.key)+`"}`, headers...); status != c.status || got != c.want {
 			t.Errorf("%s with %q: got %d %s, want %d %s", c.key, c.token, status, got, c.status, c.want)
 		}
 	}
-	if status, got := ask(t, n, "GET", "/health", ""); status != http.StatusOK {
+	if status, got := doHTTP(t, n, "GET", "/health", ""); status != http.StatusOK {
 		t.Errorf("a probe: got %d %s", status, got)
 	}
 }
@@ -107,15 +108,15 @@ func TestJSONUsers(t *testing.T) {
 // session is anna's login at a follower, in a cluster of three in virtual time. She may use the
 // keys that begin with her name.
 type session struct {
-	*world
+	*virtualCluster
 	at    *virtualNode
 	token string
-	ctx   context.Context // has the token
+	ctx   context.Context // carries the token
 }
 
 func inSession(t *testing.T, test func(t *testing.T, s *session)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, secured: true}
+		w := &virtualCluster{t: t, secured: true}
 		for i := range 3 {
 			w.start("n"+strconv.Itoa(i), i == 0)
 		}
@@ -123,7 +124,7 @@ func inSession(t *testing.T, test func(t *testing.T, s *session)) {
 		addUser(t, admin, "root", "secret")
 		addUser(t, admin, "anna", "pw")
 		must[any](t)(admin.AuthEnable(t.Context(), &pb.AuthEnableRequest{}))
-		s := &session{world: w, at: w.follower()}
+		s := &session{virtualCluster: w, at: w.follower()}
 		s.token = must[*pb.AuthenticateResponse](t)(s.logIn()).Token
 		s.ctx = metadata.AppendToOutgoingContext(t.Context(), rpctypes.TokenFieldNameGRPC, s.token)
 		test(t, s)
@@ -146,7 +147,7 @@ func (s *session) revoke() {
 	s.change(command.RevokeTokens(id))
 }
 
-func (w *world) transport() *http.Transport {
+func (w *virtualCluster) transport() *http.Transport {
 	return &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return w.dial(ctx, addr) }}
 }
 
@@ -161,8 +162,8 @@ func untilError[T any](recv func() (T, error)) string {
 	}
 }
 
-// untilRefusal returns the first JSON message that ends a watch.
-func untilRefusal(read func() ([]byte, error)) string {
+// untilJSONError returns the first JSON message that ends a watch.
+func untilJSONError(read func() ([]byte, error)) string {
 	for {
 		text, err := read()
 		if strings.Contains(string(text), "etcdserver") || strings.Contains(string(text), `"error"`) {
@@ -174,7 +175,8 @@ func untilRefusal(read func() ([]byte, error)) string {
 	}
 }
 
-// idleCalls wait until they are ended, and return what their client is told.
+// idleCalls are calls that block until the server ends them. Each returns the error that its client
+// sees.
 var idleCalls = map[string]func(s *session) string{
 	"Watch": func(s *session) string {
 		w := s.at.watch(s.t, s.ctx)
@@ -192,7 +194,7 @@ var idleCalls = map[string]func(s *session) string{
 	"Observe": func(s *session) string {
 		return untilError(must[v3electionpb.Election_ObserveClient](s.t)(s.at.elections.Observe(s.ctx, &v3electionpb.LeaderRequest{Name: []byte("anna/o")})).Recv)
 	},
-	"Lock": func(s *session) string { // the first one gets it
+	"Lock": func(s *session) string { // the first call acquires the lock, and the second blocks
 		return untilError(func() (any, error) { return s.at.locks.Lock(s.ctx, &v3lockpb.LockRequest{Name: []byte("anna/l")}) })
 	},
 	"Campaign": func(s *session) string {
@@ -207,30 +209,30 @@ var idleCalls = map[string]func(s *session) string{
 		if err != nil {
 			return err.Error()
 		}
-		defer resp.Body.Close() //nolint:errcheck // it was only read
-		return untilRefusal(func() ([]byte, error) {
+		defer resp.Body.Close() //nolint:errcheck // read-only
+		return untilJSONError(func() ([]byte, error) {
 			text := make([]byte, 1000)
 			n, err := resp.Body.Read(text)
 			return text[:n], err
 		})
 	},
 	"WebSocket": func(s *session) string {
-		conn, _, err := websocket.Dial(s.ctx, "ws://"+s.at.ID()+"/v3/watch", &websocket.DialOptions{ //nolint:bodyclose // Dial does that
+		conn, _, err := websocket.Dial(s.ctx, "ws://"+s.at.ID()+"/v3/watch", &websocket.DialOptions{ //nolint:bodyclose // Dial closes it
 			HTTPClient: &http.Client{Transport: s.transport()}, Subprotocols: []string{bearerProtocol, s.token},
 		})
 		if err != nil {
 			return err.Error()
 		}
 		defer conn.CloseNow()                                           //nolint:errcheck // the test is over
-		_ = conn.Write(s.ctx, websocket.MessageText, []byte(watchAnna)) // reading tells
-		return untilRefusal(func() ([]byte, error) {
+		_ = conn.Write(s.ctx, websocket.MessageText, []byte(watchAnna)) // Read reports the error
+		return untilJSONError(func() ([]byte, error) {
 			_, text, err := conn.Read(s.ctx)
 			return text, err
 		})
 	},
 }
 
-// startIdleCalls returns what each has ended with, by its name.
+// startIdleCalls starts all idleCalls, and returns a channel for the result of each, by name.
 func (s *session) startIdleCalls() map[string]chan string {
 	all := map[string]chan string{}
 	for name, call := range idleCalls {
@@ -243,7 +245,8 @@ func (s *session) startIdleCalls() map[string]chan string {
 	return all
 }
 
-// wantEnded checks that all calls have ended with a text, or are open if that is empty.
+// wantEnded checks that every call has ended with an error that contains want. If want is empty, it
+// checks that all are still open.
 func wantEnded(t *testing.T, calls map[string]chan string, want string) {
 	t.Helper()
 	for name, ended := range calls {
@@ -252,7 +255,7 @@ func wantEnded(t *testing.T, calls map[string]chan string, want string) {
 			got = <-ended
 		}
 		if !strings.Contains(got, want) || want == "" && got != "" {
-			t.Errorf("%s: got the end %q, want %q", name, got, want)
+			t.Errorf("%s: ended with %q, want %q", name, got, want)
 		}
 	}
 }
@@ -289,7 +292,7 @@ func TestIdleCallsEndWithAccess(t *testing.T) {
 	}
 }
 
-func TestNewWaitsWithoutPermissionAreDenied(t *testing.T) {
+func TestBlockingCallsRequirePermission(t *testing.T) {
 	inSession(t, func(t *testing.T, s *session) {
 		s.change(command.RevokeRole("anna", "anna"))
 		time.Sleep(time.Second)
@@ -301,7 +304,7 @@ func TestNewWaitsWithoutPermissionAreDenied(t *testing.T) {
 	})
 }
 
-// A revoked token leaves no place in the queue of a lock, which would block all behind it.
+// A waiter whose token is revoked leaves the lock's queue. Otherwise it would block all later waiters.
 func TestRevokedWaiterLeavesQueue(t *testing.T) {
 	inSession(t, func(t *testing.T, s *session) {
 		go idleCalls["Lock"](s)
@@ -314,8 +317,8 @@ func TestRevokedWaiterLeavesQueue(t *testing.T) {
 	})
 }
 
-// A stream keeps the watches that its user may still have.
-func TestOtherWatchesOfStreamGoOn(t *testing.T) {
+// Revoking a role cancels only the watches that needed it. The stream's other watches continue.
+func TestRevokingRoleCancelsOnlyAffectedWatches(t *testing.T) {
 	inSession(t, func(t *testing.T, s *session) {
 		s.change(command.AddRole(&commandpb.Role{Name: "b", Permissions: []*commandpb.Permission{{From: []byte("b"), To: []byte("c"), Read: true}}}))
 		s.change(command.GrantRole("anna", "b"))
@@ -330,7 +333,7 @@ func TestOtherWatchesOfStreamGoOn(t *testing.T) {
 	})
 }
 
-func TestRangeStreamEndsWithAccess(t *testing.T) {
+func TestRangeStreamEndsWhenAccessIsLost(t *testing.T) {
 	inSession(t, func(t *testing.T, s *session) {
 		for i := range 3 * firstPart {
 			s.change(command.Write(command.Put([]byte("anna"+strconv.Itoa(i)), make([]byte, 200<<10))))
@@ -345,8 +348,8 @@ func TestRangeStreamEndsWithAccess(t *testing.T) {
 	})
 }
 
-// A node in a minority serves what it has for 30 seconds. Then only diagnosis is left, and streams
-// end with an error at which etcd's clients resume.
+// A node in a minority partition serves stale data for 30 seconds. After that it serves only diagnostic
+// calls, and ends streams with an error that makes etcd's clients retry.
 func TestMinorityStopsServing(t *testing.T) {
 	inSession(t, func(t *testing.T, s *session) {
 		s.at.MarkCatchUp(0)
@@ -376,11 +379,11 @@ func TestMinorityStopsServing(t *testing.T) {
 	})
 }
 
-// A follower that has not caught up since its start does not vouch for a token at the leader, though
-// it can reach it.
-func TestFollowerThatIsBehindVouchesForNoToken(t *testing.T) {
+// A follower that has not caught up since it started must not authenticate a token on the leader's
+// behalf, even though it can reach the leader.
+func TestLaggingFollowerRejectsRevokedToken(t *testing.T) {
 	inSession(t, func(t *testing.T, s *session) {
-		s.isolate(s.at) // Raft alone
+		s.isolate(s.at) // only Raft traffic; forwarding still works
 		s.revoke()
 		if _, err := s.at.Put(s.ctx, &pb.PutRequest{Key: []byte("anna")}); err == nil || s.leader().Get([]byte("anna")).Found {
 			t.Errorf("a write with a revoked token: got %v, want an error and no key", err)
@@ -388,9 +391,9 @@ func TestFollowerThatIsBehindVouchesForNoToken(t *testing.T) {
 	})
 }
 
-func TestIdleJSONWatchOverHTTP2(t *testing.T) {
+func TestIdleJSONWatchStaysOpenOverHTTP2(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, http2: true}
+		w := &virtualCluster{t: t, http2: true}
 		w.start("n0", true)
 		transport := w.transport()
 		transport.Protocols = new(http.Protocols)
@@ -401,9 +404,9 @@ func TestIdleJSONWatchOverHTTP2(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer resp.Body.Close() //nolint:errcheck // it was only read
+		defer resp.Body.Close() //nolint:errcheck // read-only
 		if text, err := io.ReadAll(resp.Body); ctx.Err() == nil {
-			t.Errorf("the watch has ended with %s, %v, want it open", text, err)
+			t.Errorf("the watch ended with %s, %v, want it open", text, err)
 		}
 	})
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// testNode is a node in this process with its HTTP port, and a client of it.
+// testNode is an in-process node that listens on a TCP port, with gRPC clients connected to it.
 type testNode struct {
 	*node.Node
 	server *Server
@@ -32,7 +32,8 @@ type testNode struct {
 	pb.AuthClient
 }
 
-// startNodes starts a cluster, whose first node leads. With says what else its handlers are made with.
+// startNodes starts a cluster whose first node is the leader. The with functions adjust each node's
+// HTTP options.
 func startNodes(t testing.TB, count int, with ...func(n *node.Node, o *httpapi.Options)) []*testNode {
 	t.Helper()
 	all := make([]*testNode, count)
@@ -59,7 +60,7 @@ func startNodes(t testing.TB, count int, with ...func(n *node.Node, o *httpapi.O
 	return all
 }
 
-func startNode(t testing.TB, trans *raft.InmemTransport, founds bool, with ...func(n *node.Node, o *httpapi.Options)) *testNode {
+func startNode(t testing.TB, trans *raft.InmemTransport, bootstrap bool, with ...func(n *node.Node, o *httpapi.Options)) *testNode {
 	t.Helper()
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -68,7 +69,7 @@ func startNode(t testing.TB, trans *raft.InmemTransport, founds bool, with ...fu
 	id := string(trans.LocalAddr())
 	n := &testNode{addr: l.Addr().String()}
 	n.Node, err = node.Open(node.Config{
-		ID: id, RaftAddr: id, HTTPAddr: n.addr, ClusterID: "test", Bootstrap: founds,
+		ID: id, RaftAddr: id, HTTPAddr: n.addr, ClusterID: "test", Bootstrap: bootstrap,
 		Store: raft.NewInmemStore(), Snapshots: new(node.MemorySnapshots), Transport: trans,
 	})
 	if err != nil {
@@ -88,14 +89,14 @@ func startNode(t testing.TB, trans *raft.InmemTransport, founds bool, with ...fu
 	h := httpapi.New(n.Node, o)
 	n.server = New(Config{Node: n.Node, HTTP: h})
 	web := httpapi.NewServer(n.server.Handler(h), o)
-	go web.Serve(httpapi.Listener(l)) //nolint:errcheck // it is closed
+	go web.Serve(httpapi.Listener(l)) //nolint:errcheck // returns when the server is closed
 	if n.conn, err = grpc.NewClient(n.addr, grpc.WithTransportCredentials(insecure.NewCredentials())); err != nil {
 		t.Fatal(err)
 	}
 	n.KVClient, n.WatchClient, n.LeaseClient = pb.NewKVClient(n.conn), pb.NewWatchClient(n.conn), pb.NewLeaseClient(n.conn)
 	n.ClusterClient, n.MaintenanceClient, n.AuthClient = pb.NewClusterClient(n.conn), pb.NewMaintenanceClient(n.conn), pb.NewAuthClient(n.conn)
 	t.Cleanup(func() {
-		trans.DisconnectAll() // or a leader that closes waits for one that is gone to take over
+		trans.DisconnectAll() // otherwise a closing leader waits to transfer leadership to a stopped node
 		_ = n.conn.Close()
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
@@ -108,12 +109,12 @@ func startNode(t testing.TB, trans *raft.InmemTransport, founds bool, with ...fu
 	return n
 }
 
-// await waits until something holds.
-func await(t testing.TB, what string, holds func() bool) {
+// await waits up to a minute for cond to return true.
+func await(t testing.TB, what string, cond func() bool) {
 	t.Helper()
-	for began := time.Now(); !holds(); time.Sleep(time.Millisecond) {
+	for began := time.Now(); !cond(); time.Sleep(time.Millisecond) {
 		if time.Since(began) > time.Minute {
-			t.Fatalf("not within a minute: %s", what)
+			t.Fatalf("timed out after a minute waiting for: %s", what)
 		}
 	}
 }

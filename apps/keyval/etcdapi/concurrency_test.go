@@ -15,23 +15,24 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// refused sees that an error has a code and a text of etcd's.
-func refused(t *testing.T, what string, err error, text string) {
+// wantUnknownError checks that err has the code Unknown and the given message, as the errors of etcd's
+// lock and election services do.
+func wantUnknownError(t *testing.T, what string, err error, text string) {
 	t.Helper()
 	if got := status.Convert(err); got.Code() != codes.Unknown || got.Message() != text {
 		t.Errorf("%s: got %v, want %s without a code", what, err, text)
 	}
 }
 
-// Clients of different nodes have a lock one after the other, in the order in which they came.
-func TestLock(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *world) {
+// Clients of different nodes acquire a lock one at a time, in the order of their requests.
+func TestLockIsExclusiveAndFair(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *virtualCluster) {
 		const clients = 9
 		var (
-			mu    sync.Mutex
-			had   []int
-			holds int
-			all   sync.WaitGroup
+			mu      sync.Mutex
+			order   []int
+			holders int
+			all     sync.WaitGroup
 		)
 		for i := range clients {
 			n := w.nodes[i%len(w.nodes)]
@@ -43,30 +44,30 @@ func TestLock(t *testing.T) {
 					return
 				}
 				mu.Lock()
-				had, holds = append(had, i), holds+1
-				if holds != 1 {
-					t.Errorf("client %d has the lock, and another one too", i)
+				order, holders = append(order, i), holders+1
+				if holders != 1 {
+					t.Errorf("client %d acquired the lock while another client held it", i)
 				}
 				mu.Unlock()
 				time.Sleep(time.Second)
 				mu.Lock()
-				holds--
+				holders--
 				mu.Unlock()
 				if _, err := n.locks.Unlock(t.Context(), &v3lockpb.UnlockRequest{Key: r.Key}); err != nil {
 					t.Errorf("client %d: %v", i, err)
 				}
 			})
-			w.await("it stands in the queue", func() bool { return n.Get(fmt.Appendf(nil, "l/%x", lease)).Found })
+			w.await("the client is queued", func() bool { return n.Get(fmt.Appendf(nil, "l/%x", lease)).Found })
 		}
 		all.Wait()
-		if len(had) != clients || !slices.IsSorted(had) {
-			t.Errorf("the clients had the lock in the order %v", had)
+		if len(order) != clients || !slices.IsSorted(order) {
+			t.Errorf("the clients acquired the lock in the order %v", order)
 		}
 	})
 }
 
-// queued is how many stand in a queue.
-func (w *world) queued(n *virtualNode, queue string) int64 {
+// queued returns the number of clients in a lock's or an election's queue.
+func (w *virtualCluster) queued(n *virtualNode, queue string) int64 {
 	w.t.Helper()
 	r, err := n.Range(w.t.Context(), &pb.RangeRequest{Key: []byte(queue), RangeEnd: endOf([]byte(queue)), CountOnly: true})
 	if err != nil {
@@ -75,7 +76,7 @@ func (w *world) queued(n *virtualNode, queue string) int64 {
 	return r.Count
 }
 
-// lock asks for a lock in the background.
+// lock requests a lock in the background.
 func lock(ctx context.Context, n *virtualNode, lease int64) <-chan error {
 	done := make(chan error, 1)
 	go func() {
@@ -85,16 +86,16 @@ func lock(ctx context.Context, n *virtualNode, lease int64) <-chan error {
 	return done
 }
 
-func refusedBy(t *testing.T, call <-chan error, code codes.Code) {
+func wantCode(t *testing.T, call <-chan error, code codes.Code) {
 	t.Helper()
 	if err := <-call; status.Code(err) != code {
 		t.Errorf("got %v, want %v", err, code)
 	}
 }
 
-// A lock goes with a lease, which may end while its client has it, or waits for it.
-func TestLockOutlivesNoLease(t *testing.T) {
-	virtual(t, 2, func(t *testing.T, w *world) {
+// A lease that expires releases its client's lock, or fails its pending request for one.
+func TestLockEndsWithLease(t *testing.T) {
+	virtual(t, 2, func(t *testing.T, w *virtualCluster) {
 		n := w.follower()
 		short, longer, long := grant(t, n, 0, 10).ID, grant(t, n, 0, 5).ID, grant(t, n, 0, 600).ID
 		if err := <-lock(t.Context(), n, short); err != nil {
@@ -106,37 +107,37 @@ func TestLockOutlivesNoLease(t *testing.T) {
 		if err := <-third; err != nil {
 			t.Errorf("the third: %v", err)
 		}
-		refused(t, "the second", <-second, "mutex: session is expired")
-		refused(t, "one without a lease", <-lock(t.Context(), n, 12345), "etcdserver: requested lease not found")
+		wantUnknownError(t, "the second", <-second, "mutex: session is expired")
+		wantUnknownError(t, "unknown lease", <-lock(t.Context(), n, 12345), "etcdserver: requested lease not found")
 		if err := <-lock(t.Context(), n, long); err != nil {
-			t.Errorf("who has the lock asks again: %v", err)
+			t.Errorf("the holder locks again: %v", err)
 		}
 	})
 }
 
-// Who waits no longer leaves the queue, unless the same client has come again.
-func TestLockGivenUp(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *world) {
+// A canceled waiter leaves the queue, unless the same client has retried at another node.
+func TestCanceledWaiterLeavesQueue(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *virtualCluster) {
 		n, other := w.nodes[1], w.nodes[2]
 		first, waits := grant(t, n, 0, 600).ID, grant(t, n, 0, 600).ID
 		if err := <-lock(t.Context(), n, first); err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
-		given := lock(ctx, n, waits)
+		canceled := lock(ctx, n, waits)
 		w.await("it waits", func() bool { return w.queued(n, "l/") == 2 })
 		cancel()
-		refusedBy(t, given, codes.Canceled)
+		wantCode(t, canceled, codes.Canceled)
 		w.await("it leaves", func() bool { return w.queued(n, "l/") == 1 })
 
 		ctx, cancel = context.WithCancel(t.Context())
-		given = lock(ctx, n, waits)
+		canceled = lock(ctx, n, waits)
 		w.await("it waits again", func() bool { return w.queued(n, "l/") == 2 })
 		moved := lock(t.Context(), other, waits)
 		key := fmt.Appendf(nil, "l/%x", waits)
-		w.await("it came again", func() bool { return n.Get(key).Version == 2 })
+		w.await("the retry is queued", func() bool { return n.Get(key).Version == 2 })
 		cancel()
-		refusedBy(t, given, codes.Canceled)
+		wantCode(t, canceled, codes.Canceled)
 		time.Sleep(time.Second)
 		if _, err := n.locks.Unlock(t.Context(), &v3lockpb.UnlockRequest{Key: fmt.Appendf(nil, "l/%x", first)}); err != nil {
 			t.Fatal(err)
@@ -147,9 +148,10 @@ func TestLockGivenUp(t *testing.T) {
 	})
 }
 
-// Clients wait for a lock while the leader changes, and a node that stops sends them to another.
-func TestLockAcrossElection(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *world) {
+// Waiters keep their place across a leader change. A node that stops fails its waiters with
+// Unavailable, so that they retry at another node.
+func TestLockWaitersSurviveLeaderChange(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *virtualCluster) {
 		old, n := w.leader(), w.follower()
 		first, second, third := grant(t, n, 0, 600).ID, grant(t, n, 0, 600).ID, grant(t, n, 0, 600).ID
 		if err := <-lock(t.Context(), n, first); err != nil {
@@ -160,7 +162,7 @@ func TestLockAcrossElection(t *testing.T) {
 		there := lock(t.Context(), old, third)
 		w.await("another waits", func() bool { return w.queued(n, "l/") == 3 })
 		old.stop()
-		refusedBy(t, there, codes.Unavailable)
+		wantCode(t, there, codes.Unavailable)
 		if _, err := n.locks.Unlock(t.Context(), &v3lockpb.UnlockRequest{Key: fmt.Appendf(nil, "l/%x", first)}); err != nil {
 			t.Fatal(err)
 		}
@@ -179,13 +181,13 @@ func campaign(t *testing.T, n *virtualNode, lease int64, value string) *v3electi
 	return r.Leader
 }
 
-// An observer learns of each who is elected, and of what they proclaim.
+// An observer sees every elected leader and every proclaimed value.
 func TestElection(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *world) {
+	virtual(t, 3, func(t *testing.T, w *virtualCluster) {
 		first, second, observer := w.nodes[0], w.nodes[1], w.nodes[2]
 		named := &v3electionpb.LeaderRequest{Name: []byte("e")}
 		_, err := observer.elections.Leader(t.Context(), named)
-		refused(t, "before there is one", err, "election: no leader")
+		wantUnknownError(t, "before the first campaign", err, "election: no leader")
 		observed, err := observer.elections.Observe(t.Context(), named)
 		if err != nil {
 			t.Fatal(err)
@@ -214,7 +216,7 @@ func TestElection(t *testing.T) {
 		if r, err := first.elections.Leader(t.Context(), named); err != nil || string(r.Kv.Value) != "a2" || r.Kv.Lease != a {
 			t.Errorf("the leader is %v, %v", r, err)
 		}
-		for range 2 { // the second time there is nothing to do
+		for range 2 { // the second call is a no-op
 			if _, err := first.elections.Resign(t.Context(), &v3electionpb.ResignRequest{Leader: elected}); err != nil {
 				t.Fatal(err)
 			}
@@ -223,9 +225,9 @@ func TestElection(t *testing.T) {
 		sees("b")
 		stale := &v3electionpb.LeaderKey{Name: elected.Name, Key: elected.Key, Rev: elected.Rev - 1, Lease: b}
 		_, err = first.elections.Proclaim(t.Context(), &v3electionpb.ProclaimRequest{Leader: stale, Value: []byte("x")})
-		refused(t, "of an earlier election", err, "election: not leader")
+		wantUnknownError(t, "stale leader key", err, "election: not leader")
 		if again := campaign(t, first, b, "b1"); again.Rev != elected.Rev {
-			t.Errorf("who is elected campaigns again: got %v, had %v", again, elected)
+			t.Errorf("the leader campaigns again: got %v, want the revision of %v", again, elected)
 		}
 		sees("b1")
 		if _, err := first.LeaseRevoke(t.Context(), &pb.LeaseRevokeRequest{ID: b}); err != nil {
@@ -234,8 +236,8 @@ func TestElection(t *testing.T) {
 		campaign(t, first, a, "c")
 		sees("c")
 		_, err = first.elections.Proclaim(t.Context(), &v3electionpb.ProclaimRequest{})
-		refused(t, "without a key", err, `"leader" field must be provided`)
+		wantUnknownError(t, "without a key", err, `"leader" field must be provided`)
 		_, err = first.elections.Resign(t.Context(), &v3electionpb.ResignRequest{})
-		refused(t, "without a key", err, `"leader" field must be provided`)
+		wantUnknownError(t, "without a key", err, `"leader" field must be provided`)
 	})
 }

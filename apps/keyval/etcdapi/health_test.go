@@ -17,7 +17,7 @@ func TestHealthChecks(t *testing.T) {
 	for _, test := range []struct {
 		path   string
 		status int
-		says   string
+		want   string
 	}{
 		{"/livez", 200, "ok\n"},
 		{"/livez?verbose", 200, "[+]serializable_read ok\nok\n"},
@@ -34,8 +34,8 @@ func TestHealthChecks(t *testing.T) {
 		}
 		body, err := io.ReadAll(r.Body)
 		_ = r.Body.Close()
-		if err != nil || r.StatusCode != test.status || !strings.Contains(string(body), test.says) {
-			t.Errorf("%s: got %d and %q, %v, want %d and %q", test.path, r.StatusCode, body, err, test.status, test.says)
+		if err != nil || r.StatusCode != test.status || !strings.Contains(string(body), test.want) {
+			t.Errorf("%s: got %d and %q, %v, want %d and %q", test.path, r.StatusCode, body, err, test.status, test.want)
 		}
 	}
 
@@ -49,7 +49,7 @@ func TestCompressedRequests(t *testing.T) {
 	t.Parallel()
 	n := startNodes(t, 1)[0]
 	if _, err := n.Put(t.Context(), &pb.PutRequest{Key: []byte("a"), Value: []byte("1")}, grpc.UseCompressor("gzip")); err != nil {
-		t.Fatalf("a put that is compressed with gzip: %v", err)
+		t.Fatalf("gzip-compressed put: %v", err)
 	}
 	got, err := n.Range(t.Context(), &pb.RangeRequest{Key: []byte("a")}, grpc.UseCompressor("gzip"))
 	if err != nil || len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "1" {

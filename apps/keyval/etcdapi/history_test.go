@@ -8,10 +8,11 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
-// A watch resumes at a client's last compaction, although more than the default 64 MiB of history
-// came after it. The client first asks for a revision that the default has already discarded.
-func TestHistoryReachesBackToTheLastCompaction(t *testing.T) {
-	virtual(t, 1, func(t *testing.T, w *world) {
+// A watch can resume at the revision of a client's last compaction, even if more than the default 64
+// MiB of history follows it. The client's first compaction names a revision that the default limit has
+// already discarded.
+func TestHistoryIsRetainedSinceLastCompaction(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, w *virtualCluster) {
 		n := w.leader()
 		large := &pb.PutRequest{Key: []byte("large"), Value: slices.Repeat([]byte{1}, 1<<20)}
 		churn := func() {

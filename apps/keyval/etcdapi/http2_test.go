@@ -29,7 +29,7 @@ import (
 	"github.com/forkbikash/keyval/core/httpapi"
 )
 
-// middleware stands in front of a server, and counts the gRPC calls that net/http serves.
+// middleware wraps a server's handler and counts the gRPC calls that net/http serves.
 type middleware struct {
 	refuse atomic.Bool
 	calls  atomic.Int32
@@ -48,11 +48,11 @@ func (m *middleware) wrap(next http.Handler) http.Handler {
 	})
 }
 
-// behind serves a new node with HTTPS behind m.
-func behind(t *testing.T, m *middleware, o httpapi.Options, perRequest func(*tls.ConnectionState) bool) *httptest.Server {
+// serveBehind starts a node that serves HTTPS through m.
+func serveBehind(t *testing.T, m *middleware, o httpapi.Options, perRequest func(*tls.ConnectionState) bool) *httptest.Server {
 	t.Helper()
 	n := startNodes(t, 1)[0]
-	_, web := encryptedWith(t, n.Node, n.server.HTTP, func(h http.Handler) *http.Server {
+	_, web := serveTLSWith(t, n.Node, n.server.HTTP, func(h http.Handler) *http.Server {
 		web := httpapi.NewServer(m.wrap(h), o)
 		ConfigureHTTP2(web, perRequest)
 		return web
@@ -72,7 +72,7 @@ func mustPut(t *testing.T, conn *grpc.ClientConn) {
 	}
 }
 
-func TestTLSTransport(t *testing.T) {
+func TestTLSSelectsTransport(t *testing.T) {
 	for _, test := range []struct {
 		name       string
 		options    []grpc.DialOption
@@ -88,7 +88,7 @@ func TestTLSTransport(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			var m middleware
-			web := behind(t, &m, httpapi.Options{}, func(*tls.ConnectionState) bool { return test.perRequest })
+			web := serveBehind(t, &m, httpapi.Options{}, func(*tls.ConnectionState) bool { return test.perRequest })
 			conn := connectTLS(t, web, test.options...)
 			mustPut(t, conn)
 			r, err := pb.NewClusterClient(conn).MemberList(t.Context(), &pb.MemberListRequest{})
@@ -103,7 +103,7 @@ func TestTLSTransport(t *testing.T) {
 }
 
 func TestTLSProhibitedCipherSuites(t *testing.T) {
-	web := behind(t, new(middleware), httpapi.Options{}, nil)
+	web := serveBehind(t, new(middleware), httpapi.Options{}, nil)
 	offering := func(suites ...uint16) *tls.Config {
 		c := trusting(web)
 		c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS12
@@ -141,11 +141,11 @@ func TestTLSProhibitedCipherSuites(t *testing.T) {
 	}
 }
 
-// The middleware can refuse a client. Once it stops refusing, the client moves to gRPC's transport.
-func TestTLSMiddlewareRefuses(t *testing.T) {
+// Middleware can reject a client. Once it accepts the client, the client moves to gRPC's transport.
+func TestTLSMiddlewareCanRejectClient(t *testing.T) {
 	var m middleware
 	m.refuse.Store(true)
-	conn := connectTLS(t, behind(t, &m, httpapi.Options{}, nil))
+	conn := connectTLS(t, serveBehind(t, &m, httpapi.Options{}, nil))
 	for range 2 {
 		_, err := pb.NewKVClient(conn).Put(t.Context(), &pb.PutRequest{Key: []byte("a")})
 		if err == nil || !strings.Contains(err.Error(), "403") {
@@ -160,9 +160,9 @@ func TestTLSMiddlewareRefuses(t *testing.T) {
 	})
 }
 
-// A proxy forwards the headers of a gRPC library, and then other requests on the same connection.
+// A proxy may forward a gRPC library's headers, and then send other requests on the same connection.
 func TestTLSMixedConnection(t *testing.T) {
-	web := behind(t, new(middleware), httpapi.Options{}, nil)
+	web := serveBehind(t, new(middleware), httpapi.Options{}, nil)
 	var dials atomic.Int32
 	client := web.Client()
 	client.Transport.(*http.Transport).DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -191,10 +191,11 @@ func TestTLSMixedConnection(t *testing.T) {
 	}
 }
 
-// At the connection limit, an idle connection makes room, and one with a call does not.
+// At the connection limit, an idle connection is closed to admit a new one. A connection with an active
+// call is not.
 func TestTLSConnectionLimit(t *testing.T) {
 	const limit = 8
-	web := behind(t, new(middleware), httpapi.Options{MaxConns: limit}, nil)
+	web := serveBehind(t, new(middleware), httpapi.Options{MaxConns: limit}, nil)
 	watch := func(conn *grpc.ClientConn) {
 		w, err := healthpb.NewHealthClient(conn).Watch(t.Context(), &healthpb.HealthCheckRequest{})
 		if err == nil {
@@ -203,7 +204,7 @@ func TestTLSConnectionLimit(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		mustPut(t, conn) // its end leaves the connection busy
+		mustPut(t, conn) // the connection stays busy after this call ends
 	}
 	for range limit - 1 {
 		watch(connectTLS(t, web))
@@ -222,7 +223,7 @@ func TestTLSConnectionLimit(t *testing.T) {
 	}
 }
 
-// clientFrames returns what write writes.
+// clientFrames returns the bytes of the frames that write produces.
 func clientFrames(write func(*http2.Framer) error) []byte {
 	var b bytes.Buffer
 	if err := write(http2.NewFramer(&b, nil)); err != nil {

@@ -14,9 +14,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// ask sends a request to a node, and returns the status and the answer without its header, which is of
-// numbers that change.
-func ask(t *testing.T, n *testNode, method, path, body string, headers ...string) (status int, answer string) {
+// doHTTP sends a request to a node, and returns the status and the body. It strips the response's
+// header field, whose values vary.
+func doHTTP(t *testing.T, n *testNode, method, path, body string, headers ...string) (status int, answer string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+n.addr+path, strings.NewReader(body))
 	if err != nil {
@@ -29,7 +29,7 @@ func ask(t *testing.T, n *testNode, method, path, body string, headers ...string
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer a.Body.Close() //nolint:errcheck // it was read
+	defer a.Body.Close() //nolint:errcheck // read-only
 	text, err := io.ReadAll(a.Body)
 	if err != nil {
 		t.Fatal(err)
@@ -50,8 +50,8 @@ func withoutHeader(answer string) string {
 
 func b64(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 
-// What is answered here is what etcd 3.7.4 answered to the same requests, but for the spaces.
-func TestJSON(t *testing.T) {
+// The expected responses are those of etcd 3.7.4 to the same requests, except for whitespace.
+func TestJSONResponsesMatchEtcd(t *testing.T) {
 	nodes := startNodes(t, 2)
 	for _, c := range []struct {
 		path, body string
@@ -83,13 +83,13 @@ func TestJSON(t *testing.T) {
 		{"/v3/", `{}`, 404, `{"code":5,"message":"Not Found"}`},
 		{"/v3/kv/range/", `{}`, 404, `{"code":5,"message":"Not Found"}`},
 	} {
-		if status, got := ask(t, nodes[1], "POST", c.path, c.body); status != c.status || got != c.want {
+		if status, got := doHTTP(t, nodes[1], "POST", c.path, c.body); status != c.status || got != c.want {
 			t.Errorf("%s %s:\n got %d %s\nwant %d %s", c.path, c.body, status, got, c.status, c.want)
 		}
 	}
 }
 
-// Each method is where its description says, and at its other paths.
+// Each method is served at the paths in its descriptor, including additional bindings.
 func TestJSONPaths(t *testing.T) {
 	n := startNodes(t, 1)[0]
 	for path, want := range map[string]string{
@@ -113,22 +113,22 @@ func TestJSONPaths(t *testing.T) {
 		{"GET", "/v3beta/kv/range", 501, `{"code":12,"message":"Method Not Allowed"}`},
 		{"GET", "/v3/kv/range", 501, `{"code":12,"message":"Method Not Allowed"}`},
 	} {
-		if status, got := ask(t, n, c.method, c.path, ""); status != c.status || got != c.want {
+		if status, got := doHTTP(t, n, c.method, c.path, ""); status != c.status || got != c.want {
 			t.Errorf("%s %s: got %d %s, want %d %s", c.method, c.path, status, got, c.status, c.want)
 		}
 	}
 	for _, path := range []string{"/v3alpha/kv/range", "/v3/kv/nothing"} {
-		if status, _ := ask(t, n, "POST", path, `{"key":"Zm9v"}`); status != http.StatusNotFound {
+		if status, _ := doHTTP(t, n, "POST", path, `{"key":"Zm9v"}`); status != http.StatusNotFound {
 			t.Errorf("%s: got %d", path, status)
 		}
 	}
 }
 
-// Limits and rules are those of the other APIs.
-func TestJSONRefusals(t *testing.T) {
+// The JSON gateway enforces the same limits and rules as the other APIs.
+func TestJSONEnforcesLimitsAndOrigin(t *testing.T) {
 	n := startNodes(t, 1)[0]
 	put := func(size int, headers ...string) (int, string) {
-		return ask(t, n, "POST", "/v3/kv/put", fmt.Sprintf(`{"key":"Zm9v","value":"%s"}`, b64(strings.Repeat("x", size))), headers...)
+		return doHTTP(t, n, "POST", "/v3/kv/put", fmt.Sprintf(`{"key":"Zm9v","value":"%s"}`, b64(strings.Repeat("x", size))), headers...)
 	}
 	if status, got := put(1 << 20); status != http.StatusOK {
 		t.Errorf("a value of 1 MiB: got %d %s", status, got)
@@ -141,8 +141,9 @@ func TestJSONRefusals(t *testing.T) {
 	}
 }
 
-// begin asks for a stream, and returns what else can be asked there, and what is answered.
-func begin(t *testing.T, n *testNode, path, first string) (more io.Writer, lines *bufio.Reader) {
+// openJSONStream starts a streaming call. It returns a writer for further requests and a reader of the
+// responses.
+func openJSONStream(t *testing.T, n *testNode, path, first string) (more io.Writer, lines *bufio.Reader) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
@@ -151,7 +152,7 @@ func begin(t *testing.T, n *testNode, path, first string) (more io.Writer, lines
 	if err != nil {
 		t.Fatal(err)
 	}
-	go io.WriteString(to, first) //nolint:errcheck // it is read
+	go io.WriteString(to, first) //nolint:errcheck // a failed write fails the request
 	a, err := http.DefaultClient.Do(r)
 	if err != nil {
 		t.Fatal(err)
@@ -160,9 +161,9 @@ func begin(t *testing.T, n *testNode, path, first string) (more io.Writer, lines
 	return to, bufio.NewReader(a.Body)
 }
 
-// A client may ask for more on a stream that it reads from.
-func TestJSONStream(t *testing.T) {
-	more, lines := begin(t, startNodes(t, 1)[0], "/v3/lease/keepalive", `{"ID":1}`)
+// A client can send further requests on a stream while it reads responses.
+func TestJSONStreamIsBidirectional(t *testing.T) {
+	more, lines := openJSONStream(t, startNodes(t, 1)[0], "/v3/lease/keepalive", `{"ID":1}`)
 	for id := 1; id < 5; id++ {
 		line, err := lines.ReadString('\n')
 		if want := fmt.Sprintf(`{"result":{"ID":"%d"}}`+"\n", id); err != nil || withoutHeader(line) != want {
@@ -177,14 +178,14 @@ func TestJSONStream(t *testing.T) {
 	}
 	rest, err := io.ReadAll(lines)
 	if err != nil || !strings.Contains(string(rest), `{"error":{"code":3,`) {
-		t.Errorf("a malformed request is answered with %s, %v", rest, err)
+		t.Errorf("malformed request: got %s, %v", rest, err)
 	}
 }
 
-// A node that stops ends streams, also of clients that might still ask for more.
-func TestJSONStreamEnds(t *testing.T) {
+// A node that shuts down ends its streams, even if their clients have not finished sending.
+func TestJSONStreamEndsAtShutdown(t *testing.T) {
 	n := startNodes(t, 1)[0]
-	_, lines := begin(t, n, "/v3/lease/keepalive", `{"ID":1}`)
+	_, lines := openJSONStream(t, n, "/v3/lease/keepalive", `{"ID":1}`)
 	if line, err := lines.ReadString('\n'); err != nil {
 		t.Fatalf("got %s, %v", line, err)
 	}
@@ -195,31 +196,31 @@ func TestJSONStreamEnds(t *testing.T) {
 	}
 }
 
-// A watch is told of what other clients do, and of more keys if its client asks for them.
+// A watch reports other clients' writes, and its client can add watches to the stream.
 func TestJSONWatch(t *testing.T) {
 	nodes := startNodes(t, 2)
-	more, lines := begin(t, nodes[1], "/v3/watch", `{"create_request":{"key":"YQ==","start_revision":"1"}}`)
-	told := func(want string) {
+	more, lines := openJSONStream(t, nodes[1], "/v3/watch", `{"create_request":{"key":"YQ==","start_revision":"1"}}`)
+	wantLine := func(want string) {
 		t.Helper()
 		if line, err := lines.ReadString('\n'); err != nil || withoutHeader(line) != `{"result":{`+want+"}}\n" {
 			t.Fatalf("got %s, %v, want %s", line, err, want)
 		}
 	}
-	told(`"created":true`)
+	wantLine(`"created":true`)
 	put(t, nodes[0], "a", "1")
-	told(`"events":[{"kv":{"key":"YQ==","create_revision":"2","mod_revision":"2","version":"1","value":"MQ=="}}]`)
+	wantLine(`"events":[{"kv":{"key":"YQ==","create_revision":"2","mod_revision":"2","version":"1","value":"MQ=="}}]`)
 	if _, err := io.WriteString(more, `{"create_request":{"key":"Yg==","watch_id":"7"}}`); err != nil {
 		t.Fatal(err)
 	}
-	told(`"watch_id":"7","created":true`)
+	wantLine(`"watch_id":"7","created":true`)
 	if _, err := nodes[0].DeleteRange(t.Context(), &pb.DeleteRangeRequest{Key: []byte("a")}); err != nil {
 		t.Fatal(err)
 	}
-	told(`"events":[{"type":"DELETE","kv":{"key":"YQ==","mod_revision":"3"}}]`)
+	wantLine(`"events":[{"type":"DELETE","kv":{"key":"YQ==","mod_revision":"3"}}]`)
 }
 
-// A watch ends when its client has left, though nothing changes that it could be told.
-func TestJSONWatchWithoutClient(t *testing.T) {
+// A watch ends when its client disconnects, even if there is no event to send.
+func TestJSONWatchEndsOnDisconnect(t *testing.T) {
 	t.Parallel()
 	n := startNodes(t, 1)[0]
 	ctx, leave := context.WithCancel(t.Context())
@@ -231,20 +232,20 @@ func TestJSONWatchWithoutClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer resp.Body.Close() //nolint:errcheck // it was only read
+	defer resp.Body.Close() //nolint:errcheck // read-only
 	await(t, "the watch has begun", func() bool { return n.server.HTTP.Watches().Count() == 1 })
 	leave()
 	await(t, "the watch has ended", func() bool { return n.server.HTTP.Watches().Count() == 0 })
 }
 
-// Who waits for a lock and leaves gives up the place in the queue, as with gRPC.
-func TestJSONLockWithoutClient(t *testing.T) {
+// A client that disconnects while it waits for a lock leaves the queue, as with gRPC.
+func TestJSONLockWaiterLeavesOnDisconnect(t *testing.T) {
 	t.Parallel()
 	n := startNodes(t, 1)[0]
 	for _, id := range []string{"1", "2"} {
-		ask(t, n, "POST", "/v3/lease/grant", `{"TTL":"600","ID":"`+id+`"}`)
+		doHTTP(t, n, "POST", "/v3/lease/grant", `{"TTL":"600","ID":"`+id+`"}`)
 	}
-	ask(t, n, "POST", "/v3/lock/lock", `{"name":"bA==","lease":"1"}`)
+	doHTTP(t, n, "POST", "/v3/lock/lock", `{"name":"bA==","lease":"1"}`)
 	ctx, leave := context.WithCancel(t.Context())
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+n.addr+"/v3/lock/lock", strings.NewReader(`{"name":"bA==","lease":"2"}`))
 	if err != nil {
@@ -252,13 +253,13 @@ func TestJSONLockWithoutClient(t *testing.T) {
 	}
 	left := make(chan error)
 	go func() {
-		_, err := http.DefaultClient.Do(r) //nolint:bodyclose // there is no answer
+		_, err := http.DefaultClient.Do(r) //nolint:bodyclose // there is no response
 		left <- err
 	}()
 	await(t, "it waits", func() bool { return n.Get([]byte("l/2")).Found })
 	leave()
 	if err := <-left; err == nil {
-		t.Error("it has the lock, which another has")
+		t.Error("acquired a lock that another client holds")
 	}
 	await(t, "it has left the queue", func() bool { return !n.Get([]byte("l/2")).Found })
 }

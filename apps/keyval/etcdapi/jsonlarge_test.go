@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// pieceRecorder notes the size of the largest write.
+// pieceRecorder records the size of the largest write.
 type pieceRecorder struct {
 	*httptest.ResponseRecorder
 	largest int

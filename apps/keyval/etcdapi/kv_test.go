@@ -22,8 +22,8 @@ func put(t *testing.T, n *testNode, key, value string) int64 {
 	return r.Header.Revision
 }
 
-// text is an answer in a few words.
-func text(r *pb.RangeResponse) string {
+// formatRange formats a response as one line.
+func formatRange(r *pb.RangeResponse) string {
 	all := make([]string, len(r.Kvs))
 	for i, kv := range r.Kvs {
 		all[i] = fmt.Sprintf("%s=%s %d/%d v%d", kv.Key, kv.Value, kv.CreateRevision, kv.ModRevision, kv.Version)
@@ -31,7 +31,7 @@ func text(r *pb.RangeResponse) string {
 	return fmt.Sprintf("%s; %d, more %t, at %d", strings.Join(all, ", "), r.Count, r.More, r.Header.Revision)
 }
 
-// Each node answers alike, whether it leads or not, and counts revisions as etcd does.
+// The leader and its followers return the same results, and number revisions as etcd does.
 func TestRange(t *testing.T) {
 	nodes := startNodes(t, 3)
 	put(t, nodes[1], "b", "2") // at revision 2
@@ -47,39 +47,39 @@ func TestRange(t *testing.T) {
 		return r
 	}
 	for _, test := range []struct {
-		name string
-		asks *pb.RangeRequest
-		want string
+		name    string
+		request *pb.RangeRequest
+		want    string
 	}{
 		{"one key", &pb.RangeRequest{Key: []byte("b")}, "b=1 2/4 v2; 1, more false, at 5"},
-		{"a key that is not there", &pb.RangeRequest{Key: []byte("x")}, "; 0, more false, at 5"},
+		{"a missing key", &pb.RangeRequest{Key: []byte("x")}, "; 0, more false, at 5"},
 		{"a key at a revision", &pb.RangeRequest{Key: []byte("b"), Revision: 3}, "b=2 2/2 v1; 1, more false, at 5"},
 		{"a key before the first write", &pb.RangeRequest{Key: []byte("b"), Revision: 1}, "; 0, more false, at 5"},
 		{"all", all, "a=3 3/3 v1, b=1 2/4 v2, c=0 5/5 v1; 3, more false, at 5"},
-		{"an end that is no end", &pb.RangeRequest{Key: []byte("b"), RangeEnd: []byte("a")}, "; 0, more false, at 5"},
+		{"an end before the start", &pb.RangeRequest{Key: []byte("b"), RangeEnd: []byte("a")}, "; 0, more false, at 5"},
 		{"a limit", with(func(r *pb.RangeRequest) { r.Limit = 2 }), "a=3 3/3 v1, b=1 2/4 v2; 3, more true, at 5"},
-		{"a limit that is enough", with(func(r *pb.RangeRequest) { r.Limit = 3 }), "a=3 3/3 v1, b=1 2/4 v2, c=0 5/5 v1; 3, more false, at 5"},
-		{"counted", with(func(r *pb.RangeRequest) { r.CountOnly = true }), "; 3, more false, at 5"},
+		{"a limit equal to the count", with(func(r *pb.RangeRequest) { r.Limit = 3 }), "a=3 3/3 v1, b=1 2/4 v2, c=0 5/5 v1; 3, more false, at 5"},
+		{"count only", with(func(r *pb.RangeRequest) { r.CountOnly = true }), "; 3, more false, at 5"},
 		{"keys only", with(func(r *pb.RangeRequest) { r.KeysOnly, r.Limit = true, 1 }), "a= 3/3 v1; 3, more true, at 5"},
 		{"by value, the largest first", with(func(r *pb.RangeRequest) {
 			r.SortOrder, r.SortTarget, r.Limit = pb.RangeRequest_DESCEND, pb.RangeRequest_VALUE, 2
 		}), "a=3 3/3 v1, b=1 2/4 v2; 3, more true, at 5"},
 		{"by creation without an order", with(func(r *pb.RangeRequest) { r.SortTarget = pb.RangeRequest_CREATE }), "b=1 2/4 v2, a=3 3/3 v1, c=0 5/5 v1; 3, more false, at 5"},
-		{"written since", with(func(r *pb.RangeRequest) { r.MinModRevision, r.MaxCreateRevision = 4, 4 }), "b=1 2/4 v2; 3, more false, at 5"},
+		{"revision filters", with(func(r *pb.RangeRequest) { r.MinModRevision, r.MaxCreateRevision = 4, 4 }), "b=1 2/4 v2; 3, more false, at 5"},
 	} {
 		for i, n := range nodes {
-			r, err := n.Range(t.Context(), test.asks)
+			r, err := n.Range(t.Context(), test.request)
 			if err != nil {
 				t.Errorf("%s at node %d: %v", test.name, i, err)
-			} else if got := text(r); got != test.want {
+			} else if got := formatRange(r); got != test.want {
 				t.Errorf("%s at node %d: got %s, want %s", test.name, i, got, test.want)
 			}
 		}
 	}
 }
 
-// Refusals have the texts by which clients know them, also if the leader is asked by another node.
-func TestRefusals(t *testing.T) {
+// Errors have the exact messages that etcd's clients match, even when a follower forwards the request.
+func TestKVErrorsMatchEtcd(t *testing.T) {
 	nodes := startNodes(t, 2)
 	for range 5 {
 		put(t, nodes[0], "a", "1")
@@ -100,7 +100,7 @@ func TestRefusals(t *testing.T) {
 			_, err := n.Put(t.Context(), &pb.PutRequest{Key: key, Lease: 7})
 			return err
 		}, rpctypes.ErrGRPCLeaseNotFound},
-		"keeps a value that is not there": {func(n *testNode) error {
+		"IgnoreValue on a missing key": {func(n *testNode) error {
 			_, err := n.Put(t.Context(), &pb.PutRequest{Key: []byte("x"), IgnoreValue: true})
 			return err
 		}, rpctypes.ErrGRPCKeyNotFound},
@@ -112,7 +112,7 @@ func TestRefusals(t *testing.T) {
 			_, err := n.Range(t.Context(), &pb.RangeRequest{Key: key, Revision: 7})
 			return err
 		}, rpctypes.ErrGRPCFutureRev},
-		"compacted before": {func(n *testNode) error {
+		"already compacted": {func(n *testNode) error {
 			_, err := n.Compact(t.Context(), &pb.CompactionRequest{Revision: 5})
 			return err
 		}, rpctypes.ErrGRPCCompacted},
@@ -120,12 +120,12 @@ func TestRefusals(t *testing.T) {
 			_, err := n.Compact(t.Context(), &pb.CompactionRequest{Revision: 9})
 			return err
 		}, rpctypes.ErrGRPCFutureRev},
-		"written twice": {func(n *testNode) error {
+		"duplicate key": {func(n *testNode) error {
 			one := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key}}}
 			_, err := n.Txn(t.Context(), &pb.TxnRequest{Success: []*pb.RequestOp{one, one}})
 			return err
 		}, rpctypes.ErrGRPCDuplicateKey},
-		"too many": {func(n *testNode) error {
+		"too many operations": {func(n *testNode) error {
 			one := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: key}}}
 			_, err := n.Txn(t.Context(), &pb.TxnRequest{Success: slices.Repeat([]*pb.RequestOp{one}, 129)})
 			return err
@@ -137,13 +137,13 @@ func TestRefusals(t *testing.T) {
 			}
 		}
 	}
-	if r, err := nodes[1].Range(t.Context(), &pb.RangeRequest{Key: key, Revision: 5}); err != nil || text(r) != "a=1 2/5 v4; 1, more false, at 6" {
+	if r, err := nodes[1].Range(t.Context(), &pb.RangeRequest{Key: key, Revision: 5}); err != nil || formatRange(r) != "a=1 2/5 v4; 1, more false, at 6" {
 		t.Errorf("at the compacted revision: got %v, %v", r, err)
 	}
 }
 
-// A transaction within another compares with what was there before both, and reads what both have
-// done.
+// A nested transaction compares against the state before the outer one, and its reads see the writes of
+// both.
 func TestNestedTxn(t *testing.T) {
 	nodes := startNodes(t, 2)
 	put(t, nodes[0], "a", "1")
@@ -170,19 +170,19 @@ func TestNestedTxn(t *testing.T) {
 		t.Fatalf("got %v, %v", r, err)
 	}
 	if was := r.Responses[0].GetResponsePut().PrevKv; string(was.GetValue()) != "1" {
-		t.Errorf("before there was %v, want the value 1", was)
+		t.Errorf("got the previous version %v, want the value 1", was)
 	}
 	inner := r.Responses[1].GetResponseTxn()
-	if got, want := text(inner.Responses[1].GetResponseRange()), "a=2 2/3 v2, b=3 3/3 v1; 2, more false, at 3"; !inner.Succeeded || got != want {
-		t.Errorf("within it: got %t, %s, want %s", inner.Succeeded, got, want)
+	if got, want := formatRange(inner.Responses[1].GetResponseRange()), "a=2 2/3 v2, b=3 3/3 v1; 2, more false, at 3"; !inner.Succeeded || got != want {
+		t.Errorf("nested transaction: got %t, %s, want %s", inner.Succeeded, got, want)
 	}
 	if r, err = nodes[1].Txn(t.Context(), txn); err != nil || r.Succeeded || r.Header.Revision != 3 {
 		t.Errorf("the second time: got %v, %v", r, err)
 	}
 }
 
-// No key has a negative number, nor the revision 1.
-func TestComparisons(t *testing.T) {
+// Comparisons also work for operands that no key can have: negative numbers and revision 1.
+func TestTxnComparesCreateRevision(t *testing.T) {
 	n := startNodes(t, 1)[0]
 	put(t, n, "a", "1") // created at revision 2
 	relations := map[pb.Compare_CompareResult]func(a, b int64) bool{
@@ -205,7 +205,7 @@ func TestComparisons(t *testing.T) {
 	}
 }
 
-// A range that is sent in parts is that of the moment at which it began.
+// A streamed range returns the keys as they were when the stream began.
 func TestRangeStream(t *testing.T) {
 	n := startNodes(t, 1)[0]
 	for i := range 50 {
@@ -235,7 +235,7 @@ func TestRangeStream(t *testing.T) {
 	}
 }
 
-// A target without an order sorts upwards, as in etcd, and an order is refused.
+// A sort target without an order sorts in ascending order, as in etcd. An explicit order is rejected.
 func TestRangeStreamSorted(t *testing.T) {
 	n := startNodes(t, 1)[0]
 	for i := range 20 {
@@ -254,8 +254,8 @@ func TestRangeStreamSorted(t *testing.T) {
 	}
 }
 
-// Values can be as large as in etcd, and no larger.
-func TestLargeValues(t *testing.T) {
+// The limit on a value's size is the same as etcd's.
+func TestDefaultValueLimitMatchesEtcd(t *testing.T) {
 	nodes := startNodes(t, 2)
 	for _, test := range []struct {
 		size int
@@ -270,12 +270,12 @@ func TestLargeValues(t *testing.T) {
 	}
 }
 
-// The API server of Kubernetes watches from the revision after that of its list. So a write
-// is in the list, or its revision is greater than that of the list.
-func TestRangeStreamHasTheRevisionOfItsKeys(t *testing.T) {
+// The Kubernetes API server watches from the revision after its list. Every write must therefore either
+// be in the list or have a greater revision than the list.
+func TestRangeStreamRevisionMatchesItsKeys(t *testing.T) {
 	t.Parallel()
 	n := startNodes(t, 1)[0]
-	for i := range 60 { // too many bytes to be sent before they are received
+	for i := range 60 { // enough data for flow control to pause the stream
 		put(t, n, "k"+strconv.Itoa(100+i), strings.Repeat("v", 100_000))
 	}
 	stream := must[pb.KV_RangeStreamClient](t)(n.RangeStream(t.Context(), &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}))

@@ -30,10 +30,9 @@ func timeToLive(t *testing.T, n pb.LeaseClient, id int64) *pb.LeaseTimeToLiveRes
 	return r
 }
 
-// Every node grants, renews, shows and revokes leases, and a lease takes its keys with it when its
-// time is over.
-func TestLeases(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *world) {
+// Every node can grant, renew and describe leases. A lease's keys are deleted when it expires.
+func TestLeaseRenewalAndExpiry(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *virtualCluster) {
 		for _, n := range []*virtualNode{w.leader(), w.follower()} {
 			const ttl = 10
 			asked := time.Now()
@@ -56,20 +55,20 @@ func TestLeases(t *testing.T) {
 				t.Fatal(err)
 			}
 			if r := renewOne(t, stream, id); r.TTL != ttl || r.ID != id {
-				t.Errorf("it was renewed with %v", r)
+				t.Errorf("renewal: got %v", r)
 			}
 			if left := timeToLive(t, n, id).TTL; left != ttl-1 {
-				t.Errorf("renewed, it has %d s left", left)
+				t.Errorf("after the renewal: %d s left", left)
 			}
 			time.Sleep((ttl + 1) * time.Second)
 			if l := timeToLive(t, n, id); l.TTL != -1 || l.GrantedTTL != 0 || l.ID != id {
-				t.Errorf("after its end: got %v", l)
+				t.Errorf("after expiry: got %v", l)
 			}
 			if r, err := n.Range(t.Context(), &pb.RangeRequest{Key: []byte("k")}); err != nil || r.Count != 0 {
-				t.Errorf("its key outlasts it: %v, %v", r, err)
+				t.Errorf("the key outlived its lease: %v, %v", r, err)
 			}
 			if r := renewOne(t, stream, id); r.TTL != 0 || r.ID != id {
-				t.Errorf("after its end, it was renewed with %v", r)
+				t.Errorf("after expiry, renewal: got %v", r)
 			}
 		}
 	})
@@ -87,9 +86,9 @@ func renewOne(t *testing.T, stream pb.Lease_LeaseKeepAliveClient, id int64) *pb.
 	return r
 }
 
-// Clients choose ids and times, and learn what they got.
-func TestLeaseGrants(t *testing.T) {
-	virtual(t, 2, func(t *testing.T, w *world) {
+// A client can choose a lease's ID and TTL, and the response reports the granted values.
+func TestLeaseGrantWithChosenIDAndTTL(t *testing.T) {
+	virtual(t, 2, func(t *testing.T, w *virtualCluster) {
 		n := w.follower()
 		for _, c := range []struct{ id, ttl, want int64 }{{7, 0, 2}, {1 << 62, 5, 5}, {-3, 9_000_000_000, maxTTL}} {
 			if r := grant(t, n, c.id, c.ttl); r.ID != c.id || r.TTL != c.want {
@@ -124,9 +123,9 @@ func TestLeaseGrants(t *testing.T) {
 	})
 }
 
-// A stream renews many leases together, answers in order, and ends with its client's part.
-func TestRenewalsInOrder(t *testing.T) {
-	virtual(t, 2, func(t *testing.T, w *world) {
+// A stream renews leases in batches, responds in order, and ends when the client closes its side.
+func TestRenewalsAreAnsweredInOrder(t *testing.T) {
+	virtual(t, 2, func(t *testing.T, w *virtualCluster) {
 		stream, err := w.follower().LeaseKeepAlive(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -158,7 +157,7 @@ func TestRenewalsInOrder(t *testing.T) {
 
 // A lease can be renewed on the same stream while the leader changes.
 func TestRenewalsAcrossElection(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *world) {
+	virtual(t, 3, func(t *testing.T, w *virtualCluster) {
 		old, n := w.leader(), w.follower()
 		id := grant(t, n, 0, 20).ID
 		stream, err := n.LeaseKeepAlive(t.Context())
@@ -166,25 +165,25 @@ func TestRenewalsAcrossElection(t *testing.T) {
 			t.Fatal(err)
 		}
 		renewOne(t, stream, id)
-		w.await("the follower knows the TTL", func() bool { // or it gives up after a third of the shortest
+		w.await("the follower knows the TTL", func() bool { // otherwise it times out after a third of the minimum TTL
 			_, found := n.FindLease(uint64(id))
 			return found
 		})
 		go old.stop()
 		for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(time.Second / 2) {
 			if r := renewOne(t, stream, id); r.TTL != 20 {
-				t.Fatalf("it was renewed with %v", r)
+				t.Fatalf("renewal: got %v", r)
 			}
 		}
 		if now := w.leader(); now == old {
-			t.Error("the same node leads")
+			t.Error("the leader did not change")
 		}
 	})
 }
 
-// A follower that is cut off ends the stream while the client has time to renew at another node.
-func TestRenewalThatCannotBeForwarded(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *world) {
+// A partitioned follower ends the stream early enough for the client to renew at another node.
+func TestPartitionedFollowerEndsKeepAliveStream(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *virtualCluster) {
 		const ttl = 3
 		leader, n := w.leader(), w.follower()
 		long, id := grant(t, n, 0, 600).ID, grant(t, n, 0, ttl).ID
@@ -211,9 +210,9 @@ func TestRenewalThatCannotBeForwarded(t *testing.T) {
 	})
 }
 
-// Who wants a leader is sent away by a node that has lost it, and others wait.
-func TestStreamsWithoutLeader(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *world) {
+// A node that loses its leader ends the streams that require one. Other streams wait.
+func TestRequireLeaderEndsKeepAliveStream(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *virtualCluster) {
 		n := w.follower()
 		wants := metadata.AppendToOutgoingContext(t.Context(), rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
 		strict, err := n.LeaseKeepAlive(wants)
@@ -242,7 +241,7 @@ func TestStreamsWithoutLeader(t *testing.T) {
 		}
 		w.await("it knows a leader", func() bool { _, known := n.Leader(); return known })
 		if r := renewOne(t, patient, id); r.TTL != 60 {
-			t.Errorf("it was renewed with %v", r)
+			t.Errorf("renewal: got %v", r)
 		}
 	})
 }

@@ -25,7 +25,7 @@ func TestLostWritesAreReported(t *testing.T) {
 			return err == nil && r.Err == nil
 		})
 	}
-	// The errors of these calls are what the test observes through the hook.
+	// The test observes the errors of these calls through the hook.
 	put := &pb.PutRequest{Key: []byte("a"), Value: make([]byte, 1000)}
 	_, _ = n.Put(t.Context(), put)
 	_, _ = n.Put(t.Context(), &pb.PutRequest{})

@@ -15,22 +15,22 @@ import (
 	"github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// hashes are those of all nodes at a revision.
+// hashes returns each node's hash at a revision.
 func hashes(t *testing.T, nodes []*testNode, revision int64) (all []uint32) {
 	t.Helper()
 	for _, n := range nodes {
 		await(t, "a node has the revision", func() bool { return etcdRevision(n.Revision()) >= revision })
 		r := must[*pb.HashKVResponse](t)(n.HashKV(t.Context(), &pb.HashKVRequest{Revision: revision}))
 		if r.HashRevision != revision {
-			t.Errorf("the hash at %d is that at %d", revision, r.HashRevision)
+			t.Errorf("requested the hash at revision %d, got it at %d", revision, r.HashRevision)
 		}
 		all = append(all, r.Hash)
 	}
 	return all
 }
 
-// A hash is that of the keys at a revision: the same at all nodes, whatever was compacted, and another as
-// soon as anything differs.
+// HashKV hashes the keys at a revision. The hash is the same on all nodes, is unaffected by compaction,
+// and changes with any change to the keys.
 func TestHashKV(t *testing.T) {
 	nodes := startNodes(t, 2)
 	n := nodes[0]
@@ -72,8 +72,9 @@ func TestHashKV(t *testing.T) {
 	wantError(t, "a future revision", err, rpctypes.ErrGRPCFutureRev)
 }
 
-// A refused write raises an alarm, which lasts until space is freed or the alarm is cleared.
-func TestAlarm(t *testing.T) {
+// A write that exceeds the quota raises an alarm, which lasts until space is freed or the alarm is
+// cleared.
+func TestQuotaRaisesAlarm(t *testing.T) {
 	nodes := startNodes(t, 2)
 	n := nodes[1]
 	const quota = 5000
@@ -84,7 +85,7 @@ func TestAlarm(t *testing.T) {
 		t.Helper()
 		all := must[*pb.AlarmResponse](t)(n.Alarm(t.Context(), r)).Alarms
 		if len(all) > 0 && all[0].MemberID != idOf("n0") {
-			t.Errorf("there is an alarm for %v, and not for the leader", all)
+			t.Errorf("got the alarms %v, want one for the leader", all)
 		}
 		return fmt.Sprint(len(all))
 	}
@@ -94,10 +95,10 @@ func TestAlarm(t *testing.T) {
 		}
 		return err
 	}
-	list, takeNote := &pb.AlarmRequest{}, &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: idOf("n0"), Alarm: pb.AlarmType_NOSPACE}
+	list, deactivate := &pb.AlarmRequest{}, &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: idOf("n0"), Alarm: pb.AlarmType_NOSPACE}
 	got := alarms(list)
-	wantError(t, "a write too many", fill("k"), rpctypes.ErrGRPCNoSpace)
-	got += alarms(list) + alarms(&pb.AlarmRequest{Alarm: pb.AlarmType_CORRUPT}) + alarms(takeNote) + alarms(list)
+	wantError(t, "a write over the quota", fill("k"), rpctypes.ErrGRPCNoSpace)
+	got += alarms(list) + alarms(&pb.AlarmRequest{Alarm: pb.AlarmType_CORRUPT}) + alarms(deactivate) + alarms(list)
 	wantError(t, "another", fill("l"), rpctypes.ErrGRPCNoSpace)
 	got += alarms(list)
 	if s := must[*pb.StatusResponse](t)(nodes[0].MaintenanceClient.Status(t.Context(), &pb.StatusRequest{})); len(s.Errors) != 1 || !strings.Contains(s.Errors[0], "NOSPACE") || s.DbSizeQuota != quota {
@@ -109,7 +110,7 @@ func TestAlarm(t *testing.T) {
 	}
 }
 
-// Status tells what clients go by, of each node.
+// Every node's status has the fields that clients rely on.
 func TestStatus(t *testing.T) {
 	nodes := startNodes(t, 2)
 	must[any](t)(nodes[0].Put(t.Context(), &pb.PutRequest{Key: []byte("k")}))
@@ -124,20 +125,20 @@ func TestStatus(t *testing.T) {
 	}
 }
 
-// The leader alone moves its leadership, to a member that votes.
+// Only the leader can transfer leadership, and only to a voting member.
 func TestMoveLeader(t *testing.T) {
 	nodes := startNodes(t, 2)
 	leader, follower := nodes[0], nodes[1]
 	_, err := follower.MoveLeader(t.Context(), &pb.MoveLeaderRequest{TargetID: idOf("n1")})
 	wantError(t, "at a follower", err, rpctypes.ErrGRPCNotLeader)
 	_, err = leader.MoveLeader(t.Context(), &pb.MoveLeaderRequest{TargetID: 7})
-	wantError(t, "to nobody", err, rpctypes.ErrGRPCBadLeaderTransferee)
+	wantError(t, "to an unknown member", err, rpctypes.ErrGRPCBadLeaderTransferee)
 	must[any](t)(leader.MoveLeader(t.Context(), &pb.MoveLeaderRequest{TargetID: idOf("n1")}))
 	await(t, "the other leads", func() bool { return follower.Node.Status().State == "leader" })
 }
 
-// What there is not names keyval's way.
-func TestUnimplemented(t *testing.T) {
+// The error of an unimplemented call names the keyval command or flag to use instead.
+func TestUnimplementedCallsNameAlternative(t *testing.T) {
 	n := startNodes(t, 1)[0]
 	ctx := t.Context()
 	snapshot := must[pb.Maintenance_SnapshotClient](t)(n.MaintenanceClient.Snapshot(ctx, &pb.SnapshotRequest{}))
@@ -153,5 +154,5 @@ func TestUnimplemented(t *testing.T) {
 		}
 	}
 	_, err := n.Downgrade(ctx, &pb.DowngradeRequest{Action: pb.DowngradeRequest_CANCEL})
-	wantError(t, "a downgrade that nobody has begun", err, rpctypes.ErrGRPCNoInflightDowngrade)
+	wantError(t, "canceling without a downgrade in progress", err, rpctypes.ErrGRPCNoInflightDowngrade)
 }

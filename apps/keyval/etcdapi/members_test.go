@@ -13,7 +13,7 @@ func names(members []*pb.Member) (all []string) {
 	for _, m := range members {
 		name := m.Name
 		if m.IsLearner {
-			name += " learns"
+			name += " (learner)"
 		}
 		all = append(all, name)
 	}
@@ -22,14 +22,14 @@ func names(members []*pb.Member) (all []string) {
 }
 
 // Members are listed, promoted and removed through any node.
-func TestMembers(t *testing.T) {
+func TestListPromoteAndRemoveMembers(t *testing.T) {
 	nodes := startNodes(t, 3)
 	n := nodes[1]
 	if err := nodes[0].SetVoting(t.Context(), "n2", false); err != nil {
 		t.Fatal(err)
 	}
 	list := must[*pb.MemberListResponse](t)(n.MemberList(t.Context(), &pb.MemberListRequest{Linearizable: true}))
-	if got := names(list.Members); !slices.Equal(got, []string{"n0", "n1", "n2 learns"}) {
+	if got := names(list.Members); !slices.Equal(got, []string{"n0", "n1", "n2 (learner)"}) {
 		t.Errorf("the members are %v", got)
 	}
 	for _, m := range list.Members {
@@ -44,23 +44,23 @@ func TestMembers(t *testing.T) {
 		return r.GetMembers(), err
 	}
 	if got := names(must[[]*pb.Member](t)(promote(t.Context(), idOf("n2")))); !slices.Equal(got, []string{"n0", "n1", "n2"}) {
-		t.Errorf("with another vote, they are %v", got)
+		t.Errorf("members after the promotion: %v", got)
 	}
 	_, err := promote(t.Context(), idOf("n2"))
 	wantError(t, "promoted twice", err, rpctypes.ErrGRPCMemberNotLearner)
 	_, err = promote(t.Context(), 7)
-	wantError(t, "nobody promoted", err, rpctypes.ErrGRPCMemberNotFound)
+	wantError(t, "promoting an unknown member", err, rpctypes.ErrGRPCMemberNotFound)
 	removed := must[*pb.MemberRemoveResponse](t)(n.MemberRemove(t.Context(), &pb.MemberRemoveRequest{ID: idOf("n2")}))
 	if got := names(removed.Members); !slices.Equal(got, []string{"n0", "n1"}) {
-		t.Errorf("without n2, they are %v", got)
+		t.Errorf("members after the removal: %v", got)
 	}
 	_, err = n.MemberRemove(t.Context(), &pb.MemberRemoveRequest{ID: idOf("n2")})
 	wantError(t, "removed twice", err, rpctypes.ErrGRPCMemberNotFound)
 }
 
-// The last member stays.
-func TestLastMember(t *testing.T) {
+// The last member cannot be removed.
+func TestLastMemberCannotBeRemoved(t *testing.T) {
 	n := startNodes(t, 1)[0]
 	_, err := n.MemberRemove(t.Context(), &pb.MemberRemoveRequest{ID: idOf("n0")})
-	wantError(t, "without the only one", err, rpctypes.ErrGRPCMemberNotEnoughStarted)
+	wantError(t, "removing the last member", err, rpctypes.ErrGRPCMemberNotEnoughStarted)
 }

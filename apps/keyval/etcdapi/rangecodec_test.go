@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-func TestLongRangeSharesItsValues(t *testing.T) {
+func TestLargeRangeIsEncodedWithoutCopyingValues(t *testing.T) {
 	for _, m := range []struct {
 		message proto.Message
 		fields  int

@@ -26,17 +26,17 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// encrypted serves a node with HTTPS, too, and returns the server and how to connect to it.
-func encrypted(t *testing.T, n Node, h *httpapi.Handler) (s *Server, web *httptest.Server) {
+// serveTLS serves a node over HTTPS as well, and returns the gRPC server and the HTTPS server.
+func serveTLS(t *testing.T, n Node, h *httpapi.Handler) (s *Server, web *httptest.Server) {
 	t.Helper()
-	return encryptedWith(t, n, h, func(h http.Handler) *http.Server {
+	return serveTLSWith(t, n, h, func(h http.Handler) *http.Server {
 		web := httpapi.NewServer(h, httpapi.Options{})
 		ConfigureHTTP2(web, nil)
 		return web
 	})
 }
 
-func encryptedWith(t *testing.T, n Node, h *httpapi.Handler, newServer func(http.Handler) *http.Server) (s *Server, web *httptest.Server) {
+func serveTLSWith(t *testing.T, n Node, h *httpapi.Handler, newServer func(http.Handler) *http.Server) (s *Server, web *httptest.Server) {
 	t.Helper()
 	s = New(Config{Node: n, HTTP: h})
 	web = httptest.NewUnstartedServer(nil)
@@ -69,23 +69,23 @@ func trusting(web *httptest.Server) *tls.Config {
 	return &tls.Config{RootCAs: authorities, ServerName: "example.com", MinVersion: tls.VersionTLS13}
 }
 
-// slowNode holds writes back.
+// slowNode blocks a write until release is closed.
 type slowNode struct {
 	Node
-	begun, goOn chan struct{}
+	begun, release chan struct{}
 }
 
 func (n slowNode) Propose(ctx context.Context, c *commandpb.Command) (fsm.Result, error) {
 	close(n.begun)
 	select {
-	case <-n.goOn:
+	case <-n.release:
 		return n.Node.Propose(ctx, c)
 	case <-ctx.Done():
 		return fsm.Result{}, ctx.Err()
 	}
 }
 
-// A node that stops finishes the calls that it has begun, also those over HTTPS.
+// A node that shuts down finishes its calls in flight, including those over HTTPS.
 func TestDrainOverHTTPS(t *testing.T) {
 	t.Run("gRPC's transport", func(t *testing.T) { testDrainOverHTTPS(t, false) })
 	t.Run("net/http", func(t *testing.T) { testDrainOverHTTPS(t, true) })
@@ -94,7 +94,7 @@ func TestDrainOverHTTPS(t *testing.T) {
 func testDrainOverHTTPS(t *testing.T, perRequest bool) {
 	n := startNodes(t, 1)[0]
 	slow := slowNode{n.Node, make(chan struct{}), make(chan struct{})}
-	s, web := encryptedWith(t, slow, n.server.HTTP, func(h http.Handler) *http.Server {
+	s, web := serveTLSWith(t, slow, n.server.HTTP, func(h http.Handler) *http.Server {
 		web := httpapi.NewServer(h, httpapi.Options{})
 		ConfigureHTTP2(web, func(*tls.ConnectionState) bool { return perRequest })
 		return web
@@ -108,23 +108,23 @@ func testDrainOverHTTPS(t *testing.T, perRequest bool) {
 	<-slow.begun
 	var stopping sync.WaitGroup
 	stopping.Go(func() { s.Drain(t.Context()) })
-	stopping.Go(func() { _ = web.Config.Shutdown(t.Context()) }) // it ends when the write does
+	stopping.Go(func() { _ = web.Config.Shutdown(t.Context()) }) // returns once the write has finished
 	select {
 	case err := <-written:
 		t.Fatalf("the write was cut off: %v", err)
-	case <-time.After(100 * time.Millisecond): // it waits for the node
+	case <-time.After(100 * time.Millisecond): // the write is still blocked
 	}
-	close(slow.goOn)
+	close(slow.release)
 	if err := <-written; err != nil {
 		t.Errorf("the write in flight: %v", err)
 	}
 	stopping.Wait()
 }
 
-// One connection carries as many watches as a client likes.
+// The number of watches on one connection is not limited by HTTP/2's default.
 func TestManyWatchesOverHTTPS(t *testing.T) {
 	n := startNodes(t, 1)[0]
-	_, web := encrypted(t, n.Node, n.server.HTTP)
+	_, web := serveTLS(t, n.Node, n.server.HTTP)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	watches := pb.NewWatchClient(connect(t, web, grpc.WithTransportCredentials(credentials.NewTLS(trusting(web)))))
@@ -142,10 +142,10 @@ func TestManyWatchesOverHTTPS(t *testing.T) {
 	}
 }
 
-// A client that says nothing of HTTP/2 while it encrypts is served, and known to encrypt.
-func TestEncryptedWithoutALPN(t *testing.T) {
+// A TLS client that does not negotiate HTTP/2 with ALPN is served, and is given https URLs.
+func TestTLSWithoutALPN(t *testing.T) {
 	n := startNodes(t, 1)[0]
-	_, web := encrypted(t, n.Node, n.server.HTTP)
+	_, web := serveTLS(t, n.Node, n.server.HTTP)
 	conn := connect(t, web, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 		return (&tls.Dialer{Config: trusting(web)}).DialContext(ctx, "tcp", addr)
 	}))
@@ -155,10 +155,10 @@ func TestEncryptedWithoutALPN(t *testing.T) {
 	}
 }
 
-// Connections of gRPC count among those that a node may have, until they are closed.
-func TestConnectionsCount(t *testing.T) {
-	const most = 32
-	n := startNodes(t, 1, func(_ *node.Node, o *httpapi.Options) { o.MaxConns = most })[0]
+// gRPC connections count toward the node's connection limit until they are closed.
+func TestGRPCConnectionsCountTowardLimit(t *testing.T) {
+	const limit = 32
+	n := startNodes(t, 1, func(_ *node.Node, o *httpapi.Options) { o.MaxConns = limit })[0]
 	var open []*grpc.ClientConn
 	another := func() error {
 		conn, err := grpc.NewClient(n.addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -170,7 +170,7 @@ func TestConnectionsCount(t *testing.T) {
 		_, err = pb.NewKVClient(conn).Range(t.Context(), &pb.RangeRequest{Key: []byte("a")})
 		return err
 	}
-	for i := range most {
+	for i := range limit {
 		if err := another(); err != nil {
 			t.Fatalf("connection %d: %v", i, err)
 		}
@@ -178,16 +178,16 @@ func TestConnectionsCount(t *testing.T) {
 	if err := another(); status.Code(err) != codes.Unavailable {
 		t.Errorf("one too many: got %v", err)
 	}
-	_ = open[most].Close() // it tries again
-	if status, answer := ask(t, n, http.MethodGet, "/keys", ""); status != http.StatusServiceUnavailable {
+	_ = open[limit].Close() // otherwise it would reconnect
+	if status, answer := doHTTP(t, n, http.MethodGet, "/keys", ""); status != http.StatusServiceUnavailable {
 		t.Errorf("over HTTP: got %d %s", status, answer)
 	}
 	_ = open[0].Close()
 	await(t, "there is room again", func() bool { return another() == nil })
 }
 
-// What the cluster takes counts at once, and for a whole transaction as for a value.
-func TestLargerValues(t *testing.T) {
+// A new value limit applies immediately, both to single values and to whole transactions.
+func TestRaisedValueLimit(t *testing.T) {
 	nodes := startNodes(t, 2)
 	const limit = 4 << 20
 	if r, err := nodes[0].Propose(t.Context(), command.Configure(&commandpb.Settings{MaxValueBytes: new(uint64(limit))})); err != nil || r.Err != nil {
@@ -209,8 +209,8 @@ func TestLargerValues(t *testing.T) {
 	}
 }
 
-// No client raises a limit that an administrator has set, even if that is the default.
-func TestExplicitValueLimitHolds(t *testing.T) {
+// A large write does not raise a limit that an administrator has set, even if it equals the default.
+func TestExplicitValueLimitIsNotRaised(t *testing.T) {
 	nodes := startNodes(t, 2)
 	if r, err := nodes[0].Propose(t.Context(), command.Configure(&commandpb.Settings{MaxValueBytes: new(uint64(initialValue))})); err != nil || r.Err != nil {
 		t.Fatal(err, r.Err)
@@ -220,38 +220,38 @@ func TestExplicitValueLimitHolds(t *testing.T) {
 		_, err := n.Put(t.Context(), large)
 		wantError(t, "a put of 1.2 MB", err, rpctypes.ErrGRPCRequestTooLarge)
 	}
-	// This one does not know of the setting, as when it is applied a moment later.
+	// This server does not see the setting, as if it were applied just after the check.
 	late := &Server{Config: nodes[0].server.Config, node: struct{ Node }{nodes[0].Node}}
 	if late.allowLarger(t.Context(), mutationCommand(putOf(large))) || nodes[0].Limits().Value != initialValue {
 		t.Errorf("the limit is %d, want %d", nodes[0].Limits().Value, initialValue)
 	}
 }
 
-// forgetful is a node that has always compacted what is read.
-type forgetful struct {
+// alwaysCompacted is a node whose every read fails because its revision was compacted.
+type alwaysCompacted struct {
 	Node
-	asked func()
+	onList func()
 }
 
-func (n forgetful) List(fsm.Query) (fsm.Page, error) {
-	n.asked()
+func (n alwaysCompacted) List(fsm.Query) (fsm.Page, error) {
+	n.onList()
 	return fsm.Page{}, &fsm.CompactedError{}
 }
 
-// Who has left is not read for any more, even if the history is too short to read all that there is.
-func TestRangeEnds(t *testing.T) {
+// A range that keeps running into compaction stops retrying once its client has disconnected.
+func TestRangeStopsRetryingWhenCanceled(t *testing.T) {
 	n := startNodes(t, 1)[0]
 	ctx, leave := context.WithCancel(withCaller(t.Context(), n.server.anonymous))
 	times := 0
-	s := &Server{Config: n.server.Config, node: forgetful{n.Node, func() {
+	s := &Server{Config: n.server.Config, node: alwaysCompacted{n.Node, func() {
 		if times++; times == 3 {
 			leave()
 		}
 		if times > 3 {
-			t.Fatal("it reads on")
+			t.Fatal("Range kept reading after it was canceled")
 		}
 	}}}
 	if _, err := s.Range(ctx, &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Serializable: true}); err == nil {
-		t.Error("it was answered")
+		t.Error("Range succeeded, want an error")
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// A transaction can replace everything, and what it reads first has the revision of before.
+// A transaction can replace all keys. A read before its first write reports the previous revision.
 func TestTxnReplacesAll(t *testing.T) {
 	n := startNodes(t, 1)[0]
 	put(t, n, "a", "1")
@@ -27,7 +27,7 @@ func TestTxnReplacesAll(t *testing.T) {
 		{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte("a"), Value: []byte("2")}}},
 		all,
 	}}))
-	got := []string{text(r.Responses[0].GetResponseRange()), text(r.Responses[4].GetResponseRange())}
+	got := []string{formatRange(r.Responses[0].GetResponseRange()), formatRange(r.Responses[4].GetResponseRange())}
 	if want := []string{"a=1 2/2 v1, b=1 3/3 v1; 2, more false, at 3", "a=2 4/4 v1; 1, more false, at 4"}; !slices.Equal(got, want) {
 		t.Errorf("it read  %q\nwant %q", got, want)
 	}
@@ -69,7 +69,7 @@ func TestTxnAtCompactedRevision(t *testing.T) {
 	}
 }
 
-// Transactions over more than 16 MiB are answered, also through a follower.
+// A transaction can read more than 16 MiB, including through a follower.
 func TestTxnOverLargeRange(t *testing.T) {
 	nodes := startNodes(t, 2)
 	const keys = 17
@@ -88,7 +88,7 @@ func TestTxnOverLargeRange(t *testing.T) {
 		{&pb.RangeRequest{MinCreateRevision: 5, MaxModRevision: 5}, "k03"},
 	} {
 		test.q.Key, test.q.RangeEnd = from, to
-		// Eight of them are about more than a transaction can return.
+		// Eight of these ranges cover more data than a transaction may return.
 		steps := append(slices.Repeat([]*pb.RequestOp{reading(test.q)}, 8), write)
 		r := must[*pb.TxnResponse](t)(nodes[0].server.Txn(withCaller(t.Context(), nodes[0].server.anonymous), &pb.TxnRequest{Success: steps}))
 		if got := r.Responses[7].GetResponseRange(); len(got.Kvs) != 1 || string(got.Kvs[0].Key) != test.want || got.Count != keys || got.More != (test.q.Limit > 0) {

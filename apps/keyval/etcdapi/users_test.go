@@ -32,19 +32,19 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// withPasswords lets people log in.
+// withPasswords enables login with passwords.
 func withPasswords(n *node.Node, o *httpapi.Options) {
 	o.Credentials = credentials.NewChecker(credentials.Config{Rules: n.Access})
 }
 
-// The ports of connections between nodes are below those that systems give to others (32768 and up on
-// Linux, 49152 elsewhere).
+// Connections between nodes use source ports below the ephemeral range (32768 and up on Linux, 49152
+// elsewhere).
 const (
 	firstNodePort = 16_384
 	lastNodePort  = 32_767
 )
 
-// withCertificates has nodes know each other by their ports, as if by certificates.
+// withCertificates simulates node certificates: nodes recognize each other by their source ports.
 func withCertificates() func(*node.Node, *httpapi.Options) {
 	return func(_ *node.Node, o *httpapi.Options) {
 		o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -64,7 +64,7 @@ func withCertificates() func(*node.Node, *httpapi.Options) {
 	}
 }
 
-// must fails the test if a call has an error.
+// must returns a function that fails the test on an error, and otherwise returns the call's result.
 func must[T any](t *testing.T) func(T, error) T {
 	return func(answer T, err error) T {
 		t.Helper()
@@ -75,13 +75,13 @@ func must[T any](t *testing.T) func(T, error) T {
 	}
 }
 
-// hashed is the hash of a password, as etcd makes it, but at the lowest cost.
+// hashed hashes a password as etcd does, but at the lowest cost.
 func hashed(t *testing.T, password string) string {
 	t.Helper()
 	return base64.StdEncoding.EncodeToString(must[[]byte](t)(bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost)))
 }
 
-// addUser makes one who has a role with a permission for the keys that begin with its name.
+// addUser adds a user, with a role that may read and write the keys that begin with the user's name.
 func addUser(t *testing.T, n *testNode, name, password string) {
 	t.Helper()
 	ctx := t.Context()
@@ -99,7 +99,7 @@ func addUser(t *testing.T, n *testNode, name, password string) {
 	must[any](t)(n.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: name, Role: name}))
 }
 
-// as is the context of a user who logs in at a node.
+// as logs a user in at a node, and returns a context that carries the token.
 func as(t *testing.T, n *testNode, name, password string) context.Context {
 	t.Helper()
 	token := must[*pb.AuthenticateResponse](t)(n.Authenticate(t.Context(), &pb.AuthenticateRequest{Name: name, Password: password})).Token
@@ -113,8 +113,8 @@ func wantError(t *testing.T, what string, err, want error) {
 	}
 }
 
-// Users made through one node log in at any, and do there what their roles allow.
-func TestUsersOfACluster(t *testing.T) {
+// A user created through one node can log in at any node, and has the same permissions there.
+func TestUsersWorkAtEveryNode(t *testing.T) {
 	nodes := startNodes(t, 2, withPasswords, withCertificates())
 	leader, follower := nodes[0], nodes[1]
 	addUser(t, follower, "root", "secret")
@@ -141,14 +141,14 @@ func TestUsersOfACluster(t *testing.T) {
 			must[any](t)(at.Put(anna, &pb.PutRequest{Key: []byte("anna1")}))
 			must[any](t)(at.Range(anna, &pb.RangeRequest{Key: []byte("anna1")}))
 			_, err := at.Put(anna, &pb.PutRequest{Key: []byte("b")})
-			wantError(t, "another's key", err, rpctypes.ErrGRPCPermissionDenied)
+			wantError(t, "another user's key", err, rpctypes.ErrGRPCPermissionDenied)
 			_, err = at.Range(anna, &pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("b")})
-			wantError(t, "more keys than hers", err, rpctypes.ErrGRPCPermissionDenied)
+			wantError(t, "a range beyond her permission", err, rpctypes.ErrGRPCPermissionDenied)
 			_, err = at.Put(t.Context(), &pb.PutRequest{Key: []byte("anna1")})
-			wantError(t, "a stranger", err, rpctypes.ErrGRPCUserEmpty)
+			wantError(t, "anonymous client", err, rpctypes.ErrGRPCUserEmpty)
 		}
 		if again := as(t, n, "anna", "pw"); tokenIn(again) != tokenIn(anna) {
-			t.Error("each login makes a token, and a user has a bounded number")
+			t.Error("a repeated login created a new token, want the same one: tokens per user are limited")
 		}
 	}
 	before := as(t, follower, "anna", "pw")
@@ -156,15 +156,15 @@ func TestUsersOfACluster(t *testing.T) {
 	must[any](t)(follower.UserChangePassword(root, &pb.AuthUserChangePasswordRequest{Name: "anna", Password: "new"}))
 	for _, n := range nodes {
 		_, err := n.Range(before, &pb.RangeRequest{Key: []byte("anna1")})
-		wantError(t, "a token of the password before", err, rpctypes.ErrGRPCInvalidAuthToken)
+		wantError(t, "a token for the old password", err, rpctypes.ErrGRPCInvalidAuthToken)
 		_, err = n.Authenticate(t.Context(), &pb.AuthenticateRequest{Name: "anna", Password: "pw"})
-		wantError(t, "the password before", err, rpctypes.ErrGRPCAuthFailed)
+		wantError(t, "the old password", err, rpctypes.ErrGRPCAuthFailed)
 		must[any](t)(n.Range(as(t, n, "anna", "new"), &pb.RangeRequest{Key: []byte("anna1")}))
 	}
 	must[any](t)(follower.AuthDisable(root, &pb.AuthDisableRequest{}))
 	must[any](t)(leader.Put(t.Context(), &pb.PutRequest{Key: []byte("b")}))
 	_, err := leader.Authenticate(t.Context(), &pb.AuthenticateRequest{Name: "anna", Password: "new"})
-	wantError(t, "a login that nobody needs", err, rpctypes.ErrGRPCAuthNotEnabled)
+	wantError(t, "login with authentication disabled", err, rpctypes.ErrGRPCAuthNotEnabled)
 }
 
 func tokenIn(ctx context.Context) string {
@@ -172,8 +172,8 @@ func tokenIn(ctx context.Context) string {
 	return all.Get(rpctypes.TokenFieldNameGRPC)[0]
 }
 
-// A node that is alone has people log in in plain text, as an etcd does. Several could not know for whom
-// the others ask.
+// A single node allows authentication without TLS, as etcd does. A larger cluster does not, because its
+// nodes could not trust the user named in a forwarded request.
 func TestAuthEnable(t *testing.T) {
 	for _, count := range []int{1, 2} {
 		n := startNodes(t, count, withPasswords)[0]
@@ -181,7 +181,7 @@ func TestAuthEnable(t *testing.T) {
 		wantError(t, "without root", err, rpctypes.ErrGRPCRootUserNotExist)
 		must[any](t)(n.UserAdd(t.Context(), &pb.AuthUserAddRequest{Name: "root", Password: "secret"}))
 		_, err = n.AuthEnable(t.Context(), &pb.AuthEnableRequest{})
-		wantError(t, "without rights", err, rpctypes.ErrGRPCRootRoleNotExist)
+		wantError(t, "without the root role", err, rpctypes.ErrGRPCRootRoleNotExist)
 		must[any](t)(n.UserGrantRole(t.Context(), &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"}))
 		_, err = n.AuthEnable(t.Context(), &pb.AuthEnableRequest{})
 		if count > 1 {
@@ -228,21 +228,21 @@ func TestNamesWithColons(t *testing.T) {
 	must[any](t)(c.Role(t.Context(), role))
 }
 
-// A caller is refused everything that etcd would refuse, whether it would work or not.
-func TestWhoMayCall(t *testing.T) {
+// A call that etcd would deny is denied, whether or not its request is valid.
+func TestEveryMethodChecksPermission(t *testing.T) {
 	n := startNodes(t, 1, withPasswords)[0]
 	addUser(t, n, "root", "secret")
 	addUser(t, n, "anna", "pw")
 	must[any](t)(n.AuthEnable(t.Context(), &pb.AuthEnableRequest{}))
 	anna := as(t, n, "anna", "pw")
-	for name, who := range map[string]string{
-		"Auth/Authenticate": "anybody", "Auth/AuthStatus": "anybody",
+	for name, allowed := range map[string]string{
+		"Auth/Authenticate": "all", "Auth/AuthStatus": "all",
 		"Auth/UserGet": "users", "Auth/RoleGet": "users", "Cluster/MemberList": "users",
 		"Maintenance/Status": "users", "Maintenance/Alarm": "users",
 		"KV/Compact": "root", "Maintenance/Snapshot": "root",
 	} {
-		if needs := access.RequirementOf("/etcdserverpb." + name); (needs == access.NeedsNothing) != (who == "anybody") || (needs == access.NeedsUser) != (who == "users") {
-			t.Errorf("%s is for others than %s", name, who)
+		if needs := access.RequirementOf("/etcdserverpb." + name); (needs == access.NeedsNothing) != (allowed == "all") || (needs == access.NeedsUser) != (allowed == "users") {
+			t.Errorf("%s: want it allowed for %s", name, allowed)
 		}
 	}
 	for _, d := range n.server.services() {
@@ -267,7 +267,7 @@ func TestWhoMayCall(t *testing.T) {
 				continue
 			}
 			if err := call(t.Context()); !sameStatus(err, rpctypes.ErrGRPCUserEmpty) {
-				t.Errorf("%s by a stranger: %v", name, err)
+				t.Errorf("%s by an anonymous client: %v", name, err)
 			}
 			if err := call(anna); needs != access.NeedsUser && !sameStatus(err, rpctypes.ErrGRPCPermissionDenied) {
 				t.Errorf("%s by anna: %v", name, err)
@@ -275,18 +275,18 @@ func TestWhoMayCall(t *testing.T) {
 		}
 	}
 	_, err := n.Alarm(anna, &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE})
-	wantError(t, "she takes note of an alarm", err, rpctypes.ErrGRPCPermissionDenied)
+	wantError(t, "anna clears an alarm", err, rpctypes.ErrGRPCPermissionDenied)
 	_, err = n.UserGet(anna, &pb.AuthUserGetRequest{Name: "root"})
-	wantError(t, "she asks for root", err, rpctypes.ErrGRPCPermissionDenied)
+	wantError(t, "anna reads the user root", err, rpctypes.ErrGRPCPermissionDenied)
 	_, err = n.RoleGet(anna, &pb.AuthRoleGetRequest{Role: "root"})
-	wantError(t, "she asks for what root may do", err, rpctypes.ErrGRPCPermissionDenied)
+	wantError(t, "anna reads the role root", err, rpctypes.ErrGRPCPermissionDenied)
 	if r, err := n.UserGet(anna, &pb.AuthUserGetRequest{Name: "anna"}); err != nil || !slices.Equal(r.Roles, []string{"anna"}) {
-		t.Errorf("she asks for herself: %v, %v", r, err)
+		t.Errorf("anna reads her own user: %v, %v", r, err)
 	}
 }
 
-// Refusals are those of etcd, to the letter.
-func TestRefusedUsers(t *testing.T) {
+// The errors of the Auth service match etcd's exactly.
+func TestAuthErrorsMatchEtcd(t *testing.T) {
 	n := startNodes(t, 1, withPasswords)[0]
 	addUser(t, n, "root", "secret")
 	addUser(t, n, "anna", "pw")
@@ -299,19 +299,19 @@ func TestRefusedUsers(t *testing.T) {
 	}{
 		"a user without a name": {func() (any, error) { return n.UserAdd(ctx, &pb.AuthUserAddRequest{}) }, rpctypes.ErrGRPCUserEmpty},
 		"a user twice":          {func() (any, error) { return n.UserAdd(ctx, &pb.AuthUserAddRequest{Name: "anna"}) }, rpctypes.ErrGRPCUserAlreadyExist},
-		"nobody deleted":        {func() (any, error) { return n.UserDelete(ctx, &pb.AuthUserDeleteRequest{Name: "x"}) }, rpctypes.ErrGRPCUserNotFound},
-		"nobody's roles":        {func() (any, error) { return n.UserGet(ctx, &pb.AuthUserGetRequest{Name: "x"}) }, rpctypes.ErrGRPCUserNotFound},
-		"nobody's password": {func() (any, error) {
+		"delete unknown user":   {func() (any, error) { return n.UserDelete(ctx, &pb.AuthUserDeleteRequest{Name: "x"}) }, rpctypes.ErrGRPCUserNotFound},
+		"get unknown user":      {func() (any, error) { return n.UserGet(ctx, &pb.AuthUserGetRequest{Name: "x"}) }, rpctypes.ErrGRPCUserNotFound},
+		"password of unknown user": {func() (any, error) {
 			return n.UserChangePassword(ctx, &pb.AuthUserChangePasswordRequest{Name: "x", Password: "y"})
 		}, rpctypes.ErrGRPCUserNotFound},
 		"root deleted": {func() (any, error) { return n.UserDelete(ctx, &pb.AuthUserDeleteRequest{Name: "root"}) }, rpctypes.ErrGRPCInvalidAuthMgmt},
 		"root without its role": {func() (any, error) {
 			return n.UserRevokeRole(ctx, &pb.AuthUserRevokeRoleRequest{Name: "root", Role: "root"})
 		}, rpctypes.ErrGRPCInvalidAuthMgmt},
-		"a role that she has not": {func() (any, error) {
+		"a role that is not granted": {func() (any, error) {
 			return n.UserRevokeRole(ctx, &pb.AuthUserRevokeRoleRequest{Name: "anna", Role: "x"})
 		}, rpctypes.ErrGRPCRoleNotGranted},
-		"a role that there is not": {func() (any, error) {
+		"an unknown role": {func() (any, error) {
 			return n.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: "anna", Role: "x"})
 		}, rpctypes.ErrGRPCRoleNotFound},
 		"a role without a name": {func() (any, error) { return n.RoleAdd(ctx, &pb.AuthRoleAddRequest{}) }, rpctypes.ErrGRPCRoleEmpty},
@@ -321,16 +321,16 @@ func TestRefusedUsers(t *testing.T) {
 		"no permission": {func() (any, error) {
 			return n.RoleGrantPermission(ctx, &pb.AuthRoleGrantPermissionRequest{Name: "anna"})
 		}, rpctypes.ErrGRPCPermissionNotGiven},
-		"one for no key": {func() (any, error) {
+		"a permission without a key": {func() (any, error) {
 			return n.RoleGrantPermission(ctx, &pb.AuthRoleGrantPermissionRequest{Name: "anna", Perm: &authpb.Permission{}})
 		}, rpctypes.ErrGRPCInvalidAuthMgmt},
-		"one for an empty range": {func() (any, error) {
+		"a permission for an empty range": {func() (any, error) {
 			return n.RoleGrantPermission(ctx, &pb.AuthRoleGrantPermissionRequest{Name: "anna", Perm: &authpb.Permission{Key: []byte("b"), RangeEnd: []byte("a")}})
 		}, rpctypes.ErrGRPCInvalidAuthMgmt},
-		"one for nobody": {func() (any, error) {
+		"a permission for an unknown role": {func() (any, error) {
 			return n.RoleGrantPermission(ctx, &pb.AuthRoleGrantPermissionRequest{Name: "x", Perm: perm})
 		}, rpctypes.ErrGRPCRoleNotFound},
-		"one that was not granted": {func() (any, error) {
+		"a permission that was not granted": {func() (any, error) {
 			return n.RoleRevokePermission(ctx, &pb.AuthRoleRevokePermissionRequest{Role: "anna", Key: []byte("k")})
 		}, rpctypes.ErrGRPCPermissionNotGranted},
 		"a wrong password": {func() (any, error) {
@@ -345,8 +345,8 @@ func TestRefusedUsers(t *testing.T) {
 	}
 }
 
-// Clients see permissions as they have granted them.
-func TestPermissions(t *testing.T) {
+// A permission is reported in the form in which it was granted.
+func TestPermissionsRoundTrip(t *testing.T) {
 	for _, p := range []*authpb.Permission{
 		{Key: []byte("k")},
 		{Key: []byte("k"), RangeEnd: []byte("l"), PermType: authpb.Permission_WRITE},
@@ -360,11 +360,11 @@ func TestPermissions(t *testing.T) {
 		}
 	}
 	if all := permissionOf([]byte{0}, []byte{0}, authpb.Permission_READ); len(all.From)+len(all.To) > 0 {
-		t.Errorf("all keys are %v, and others than over HTTP", all)
+		t.Errorf("all keys: got %v, want empty bounds as in the HTTP API", all)
 	}
 }
 
-// A hash that an etcd has made is as good as the password.
+// A user can be created with a password hash from etcd instead of a password.
 func TestHashedPasswords(t *testing.T) {
 	n := startNodes(t, 1, withPasswords)[0]
 	addUser(t, n, "root", "secret")
@@ -372,7 +372,7 @@ func TestHashedPasswords(t *testing.T) {
 	must[any](t)(n.UserAdd(t.Context(), &pb.AuthUserAddRequest{Name: "ben", Password: "pw", Options: &authpb.UserAddOptions{NoPassword: true}}))
 	for _, wrong := range []string{"pw", base64.StdEncoding.EncodeToString([]byte("pw"))} {
 		if _, err := n.UserAdd(t.Context(), &pb.AuthUserAddRequest{Name: "carl", HashedPassword: wrong}); status.Code(err) != codes.InvalidArgument {
-			t.Errorf("%s is a hash: %v", wrong, err)
+			t.Errorf("invalid hash %s: got %v, want InvalidArgument", wrong, err)
 		}
 	}
 	must[any](t)(n.AuthEnable(t.Context(), &pb.AuthEnableRequest{}))
@@ -383,7 +383,8 @@ func TestHashedPasswords(t *testing.T) {
 	}
 }
 
-// What is changed and refused is written down, at the node that the client talks to, and no password.
+// Changes and denied requests are audited at the node that the client is connected to. Passwords are
+// never logged.
 func TestAudit(t *testing.T) {
 	var written [2]bytes.Buffer
 	count := 0
@@ -392,16 +393,16 @@ func TestAudit(t *testing.T) {
 		count++
 	})
 	n := nodes[1]
-	addUser(t, n, "root", "geheim")
+	addUser(t, n, "root", "hunter2")
 	must[any](t)(n.AuthEnable(t.Context(), &pb.AuthEnableRequest{}))
-	root := as(t, n, "root", "geheim")
-	must[any](t)(n.UserAdd(root, &pb.AuthUserAddRequest{Name: "carl", Password: "geheim"}))
+	root := as(t, n, "root", "hunter2")
+	must[any](t)(n.UserAdd(root, &pb.AuthUserAddRequest{Name: "carl", Password: "hunter2"}))
 	must[any](t)(n.RoleAdd(root, &pb.AuthRoleAddRequest{Name: "r"}))
 	must[any](t)(n.RoleGrantPermission(root, &pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: &authpb.Permission{Key: []byte("k/")}}))
-	must[any](t)(n.UserChangePassword(root, &pb.AuthUserChangePasswordRequest{Name: "root", Password: "geheimer"}))
-	_, _ = n.Authenticate(t.Context(), &pb.AuthenticateRequest{Name: "root", Password: "geheim"})
+	must[any](t)(n.UserChangePassword(root, &pb.AuthUserChangePasswordRequest{Name: "root", Password: "hunter22"}))
+	_, _ = n.Authenticate(t.Context(), &pb.AuthenticateRequest{Name: "root", Password: "hunter2"})
 	_, _ = n.Put(t.Context(), &pb.PutRequest{Key: []byte("k")})
-	_, _ = n.MemberRemove(as(t, n, "root", "geheimer"), &pb.MemberRemoveRequest{ID: 7})
+	_, _ = n.MemberRemove(as(t, n, "root", "hunter22"), &pb.MemberRemoveRequest{ID: 7})
 	log := written[1].String()
 	for _, want := range []string{
 		`"request":"gRPC /etcdserverpb.Auth/UserAdd","status":200,"details":{"name":"root"}`,
@@ -416,13 +417,13 @@ func TestAudit(t *testing.T) {
 			t.Errorf("there is no %s in\n%s", want, log)
 		}
 	}
-	if strings.Contains(log, "geheim") || written[0].Len() > 0 {
-		t.Errorf("it has a password, or another node wrote\n%s%s", log, &written[0])
+	if strings.Contains(log, "hunter2") || written[0].Len() > 0 {
+		t.Errorf("the audit log contains a password, or the other node logged too\n%s%s", log, &written[0])
 	}
 }
 
-// An old password is worth nothing where the new one was set, from the answer on.
-func TestOldPasswords(t *testing.T) {
+// Once a node has acknowledged a password change, it rejects the old password.
+func TestOldPasswordIsRejectedAfterChange(t *testing.T) {
 	n := startNodes(t, 2, withPasswords, withCertificates())[1]
 	addUser(t, n, "root", "0")
 	must[any](t)(n.AuthEnable(t.Context(), &pb.AuthEnableRequest{}))
@@ -436,7 +437,7 @@ func TestOldPasswords(t *testing.T) {
 
 // A client with a certificate needs no password. A certificate that names no user is rejected
 // with an error that does not make clients retry the login forever.
-func TestCertificates(t *testing.T) {
+func TestClientCertificateAuthentication(t *testing.T) {
 	named := "root"
 	n := startNodes(t, 1, withPasswords, func(_ *node.Node, o *httpapi.Options) {
 		o.CertificateUser = func(*http.Request) (string, bool) { return named, true }
@@ -449,7 +450,7 @@ func TestCertificates(t *testing.T) {
 	wantError(t, "carl", err, rpctypes.ErrGRPCPermissionDenied)
 }
 
-// A range from the empty key on is not the one from "\x00" on.
+// A range that starts at the empty key differs from one that starts at "\x00".
 func TestRevokeFromEmptyKey(t *testing.T) {
 	n, ctx := startNodes(t, 1)[0], t.Context()
 	must[any](t)(n.RoleAdd(ctx, &pb.AuthRoleAddRequest{Name: "r"}))

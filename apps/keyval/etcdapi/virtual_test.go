@@ -24,12 +24,12 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// world is a cluster in virtual time, whose nodes and clients have a network of their own.
-type world struct {
+// virtualCluster is a cluster that runs in virtual time on an in-memory network.
+type virtualCluster struct {
 	t     *testing.T
 	nodes []*virtualNode
 
-	secured bool // nodes know each other, and users can log in
+	secured bool // nodes authenticate each other, and users can log in
 	http2   bool // net/http serves HTTP/2, as it does for a proxy with TLS
 }
 
@@ -46,11 +46,11 @@ type virtualNode struct {
 	elections v3electionpb.ElectionClient
 }
 
-// virtual runs f in virtual time, with so many nodes.
-func virtual(t *testing.T, count int, f func(t *testing.T, w *world)) {
+// virtual runs f in virtual time, with a cluster of count nodes.
+func virtual(t *testing.T, count int, f func(t *testing.T, w *virtualCluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t}
+		w := &virtualCluster{t: t}
 		for i := range count {
 			w.start("n"+strconv.Itoa(i), i == 0)
 		}
@@ -58,17 +58,17 @@ func virtual(t *testing.T, count int, f func(t *testing.T, w *world)) {
 	})
 }
 
-// fromNode is the server's end of a connection that a node has made.
+// fromNode is the server's end of a connection that another node opened.
 type fromNode struct{ net.Conn }
 
 func (fromNode) RemoteAddr() net.Addr { return address("node") }
 
 // dial connects a client.
-func (w *world) dial(ctx context.Context, addr string) (net.Conn, error) {
+func (w *virtualCluster) dial(ctx context.Context, addr string) (net.Conn, error) {
 	return w.connect(ctx, addr, false)
 }
 
-func (w *world) connect(ctx context.Context, addr string, isNode bool) (net.Conn, error) {
+func (w *virtualCluster) connect(ctx context.Context, addr string, isNode bool) (net.Conn, error) {
 	for _, n := range w.nodes {
 		if n.ID()+":80" != addr {
 			continue
@@ -83,20 +83,20 @@ func (w *world) connect(ctx context.Context, addr string, isNode bool) (net.Conn
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-time.After(time.Second):
-			return nil, errors.New("nobody listens")
+			return nil, errors.New("connection refused")
 		}
 	}
-	return nil, errors.New("there is no such node")
+	return nil, errors.New("no such node")
 }
 
-// pipes is a listener for connections within the process.
-type pipes struct {
+// pipeListener is a listener for in-process connections.
+type pipeListener struct {
 	conns chan net.Conn
 	ended chan struct{}
 	close func()
 }
 
-func (p *pipes) Accept() (net.Conn, error) {
+func (p *pipeListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-p.conns:
 		return c, nil
@@ -105,10 +105,10 @@ func (p *pipes) Accept() (net.Conn, error) {
 	}
 }
 
-func (p *pipes) Close() error   { p.close(); return nil }
-func (p *pipes) Addr() net.Addr { return &net.TCPAddr{} }
+func (p *pipeListener) Close() error   { p.close(); return nil }
+func (p *pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-func (w *world) start(id string, founds bool) {
+func (w *virtualCluster) start(id string, bootstrap bool) {
 	w.t.Helper()
 	n := &virtualNode{ports: make(chan net.Conn)}
 	_, n.trans = raft.NewInmemTransportWithTimeout(raft.ServerAddress(id), 500*time.Millisecond)
@@ -118,7 +118,7 @@ func (w *world) start(id string, founds bool) {
 	}
 	var err error
 	n.Node, err = node.Open(node.Config{
-		ID: id, RaftAddr: id, HTTPAddr: id + ":80", ClusterID: "test", Bootstrap: founds,
+		ID: id, RaftAddr: id, HTTPAddr: id + ":80", ClusterID: "test", Bootstrap: bootstrap,
 		Store: raft.NewInmemStore(), Snapshots: new(node.MemorySnapshots), Transport: n.trans,
 	})
 	if err != nil {
@@ -144,7 +144,7 @@ func (w *world) start(id string, founds bool) {
 	web.Protocols.SetHTTP1(true)
 	web.Protocols.SetUnencryptedHTTP2(w.http2)
 	ended := make(chan struct{})
-	go web.Serve(&pipes{n.ports, ended, sync.OnceFunc(func() { close(ended) })}) //nolint:errcheck // it is closed
+	go web.Serve(&pipeListener{n.ports, ended, sync.OnceFunc(func() { close(ended) })}) //nolint:errcheck // returns when the server is closed
 	n.conn, err = grpc.NewClient("passthrough:"+id+":80", grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(w.dial))
 	if err != nil {
 		w.t.Fatal(err)
@@ -166,7 +166,7 @@ func (w *world) start(id string, founds bool) {
 		_ = n.conn.Close()
 		n.stop()
 	})
-	if !founds {
+	if !bootstrap {
 		if _, err := w.leader().Join(w.t.Context(), n.Record()); err != nil {
 			w.t.Fatal(err)
 		}
@@ -178,15 +178,15 @@ func (w *world) start(id string, founds bool) {
 }
 
 // isolate cuts a node off from the others.
-func (w *world) isolate(n *virtualNode) {
+func (w *virtualCluster) isolate(n *virtualNode) {
 	n.trans.DisconnectAll()
 	for _, other := range w.nodes {
 		other.trans.Disconnect(n.trans.LocalAddr())
 	}
 }
 
-// leader waits for a node that leads, and that all others know of.
-func (w *world) leader() (leader *virtualNode) {
+// leader waits until a node is the leader, and returns it.
+func (w *virtualCluster) leader() (leader *virtualNode) {
 	w.t.Helper()
 	w.await("a leader", func() bool {
 		for _, n := range w.nodes {
@@ -200,8 +200,8 @@ func (w *world) leader() (leader *virtualNode) {
 	return leader
 }
 
-// follower is a node that does not lead.
-func (w *world) follower() *virtualNode {
+// follower returns one of the followers.
+func (w *virtualCluster) follower() *virtualNode {
 	w.t.Helper()
 	leader := w.leader()
 	for _, n := range w.nodes {
@@ -213,11 +213,11 @@ func (w *world) follower() *virtualNode {
 	return nil
 }
 
-func (w *world) await(what string, holds func() bool) {
+func (w *virtualCluster) await(what string, cond func() bool) {
 	w.t.Helper()
-	for began := time.Now(); !holds(); time.Sleep(10 * time.Millisecond) {
+	for began := time.Now(); !cond(); time.Sleep(10 * time.Millisecond) {
 		if time.Since(began) > time.Minute {
-			w.t.Fatalf("not within a minute: %s", what)
+			w.t.Fatalf("timed out after a minute waiting for: %s", what)
 		}
 	}
 }

@@ -11,8 +11,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// BenchmarkWatchedWrites is what a write takes that none, or one, of many watches on a stream is told
-// of. The processor's time, with the client's share, hardly depends on how busy the machine is.
+// BenchmarkWatchedWrites measures a write that matches none, or one, of many watches on a stream. It
+// also reports CPU time, including the client's, which depends little on the machine's load.
 func BenchmarkWatchedWrites(b *testing.B) {
 	for _, test := range []struct {
 		name    string

@@ -22,10 +22,10 @@ import (
 	"github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// A watch tells first that it is there, then each revision once and whole, from where its client
-// wants. Its header has the revision up to which it knows all.
+// A watch first confirms its creation, and then delivers each revision once and in full, from the
+// requested revision on. The header has the revision up to which the watch is complete.
 func TestWatch(t *testing.T) {
-	virtual(t, 1, func(t *testing.T, w *world) {
+	virtual(t, 1, func(t *testing.T, w *virtualCluster) {
 		n := w.leader()
 		n.put(t, "a=1")        // at revision 2
 		n.put(t, "a=2", "b=1") // 3
@@ -47,39 +47,39 @@ func TestWatch(t *testing.T) {
 		n.drop(t, "a", "") // 5
 		s.want("a deletion", "0 at 5, a= 0/5 v0 deleted")
 		s.create(since(8))
-		s.want("from a revision that is to come", "3 at 5 created")
+		s.want("from a future revision", "3 at 5 created")
 		n.put(t, "a=3") // 6
-		s.want("before it has come", "0 at 6, a=3 6/6 v1")
+		s.want("before that revision", "0 at 6, a=3 6/6 v1")
 		n.put(t, "b=3") // 7
 		n.put(t, "a=4") // 8
-		s.want("once it has come", "0 at 8, a=4 6/8 v2", "3 at 8, a=4 6/8 v2")
+		s.want("at that revision", "0 at 8, a=4 6/8 v2", "3 at 8, a=4 6/8 v2")
 	})
 }
 
-// Ids are those that the client gives, or the next free one. What cannot be watched is refused with
+// A watch gets the ID that the client chose, or the next free one. An invalid watch is rejected with
 // etcd's reason.
-func TestWatchIDsAndRefusals(t *testing.T) {
-	virtual(t, 1, func(t *testing.T, w *world) {
+func TestWatchIDsAndInvalidRequests(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, w *virtualCluster) {
 		s := w.leader().watch(t, t.Context())
 		for _, test := range []struct {
 			name, want string
-			asks       *pb.WatchCreateRequest
+			request    *pb.WatchCreateRequest
 		}{
-			{"an id of the client's", "1 at 1 created", &pb.WatchCreateRequest{Key: []byte("a"), WatchId: 1}},
+			{"a chosen ID", "1 at 1 created", &pb.WatchCreateRequest{Key: []byte("a"), WatchId: 1}},
 			{"the first free one", "0 at 1 created", key("a")},
 			{"the next free one", "2 at 1 created", key("a")},
 			{"one that is taken", "-1 at 1 created canceled mvcc: duplicate watch ID provided on the WatchStream", &pb.WatchCreateRequest{Key: []byte("a"), WatchId: 2}},
 			{"an empty range", "-1 at 1 created canceled mvcc: watcher range is empty", &pb.WatchCreateRequest{Key: []byte("b"), RangeEnd: []byte("a")}},
 			{"a negative revision", "-1 at 1 created canceled etcdserver: mvcc: required revision has been compacted", since(-1)},
 		} {
-			s.create(test.asks)
+			s.create(test.request)
 			s.want(test.name, test.want)
 		}
 	})
 }
 
 func TestWatchFiltersAndPreviousVersions(t *testing.T) {
-	virtual(t, 1, func(t *testing.T, w *world) {
+	virtual(t, 1, func(t *testing.T, w *virtualCluster) {
 		n, one := w.leader(), key("a")
 		one.PrevKv = true
 		s := n.watch(t, t.Context())
@@ -96,10 +96,10 @@ func TestWatchFiltersAndPreviousVersions(t *testing.T) {
 	})
 }
 
-// A transaction may put a key and then delete all keys. The version before the deletion is that before the
-// transaction, which was there for others to see.
-func TestWatchTellsWhatWasBeforeTheRevision(t *testing.T) {
-	virtual(t, 1, func(t *testing.T, w *world) {
+// A transaction may put a key and then delete all keys. The deletion's previous version is the one from
+// before the transaction, because no client could see the intermediate one.
+func TestWatchPrevKVPredatesTransaction(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, w *virtualCluster) {
 		n, all := w.leader(), &pb.WatchCreateRequest{Key: []byte("a"), RangeEnd: []byte{0}, PrevKv: true}
 		s := n.watch(t, t.Context())
 		s.create(all)
@@ -117,10 +117,10 @@ func TestWatchTellsWhatWasBeforeTheRevision(t *testing.T) {
 	})
 }
 
-// What was compacted cannot be watched, and the version before the compacted revision is not shown,
-// though others may have seen it.
-func TestWatchOfWhatWasCompacted(t *testing.T) {
-	virtual(t, 1, func(t *testing.T, w *world) {
+// A watch cannot start before the compacted revision. An event at that revision has no previous
+// version, even though earlier watches reported one.
+func TestWatchAtCompactedRevision(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, w *virtualCluster) {
 		n := w.leader()
 		for i := range 4 {
 			n.put(t, fmt.Sprint("a=", i)) // from revision 2 to 5
@@ -144,7 +144,7 @@ func TestWatchOfWhatWasCompacted(t *testing.T) {
 }
 
 // Only a compaction through etcd's API hides the previous version, and it does so at every node.
-func TestWatchHasPreviousVersionWhereHistoryBegins(t *testing.T) {
+func TestWatchReportsPrevKVAtStartOfHistory(t *testing.T) {
 	purge := command.Purge([]byte("secret"), []byte("secret\x00"))
 	var backup bytes.Buffer
 	for name, cut := range map[string]func(*virtualNode) []*commandpb.Command{
@@ -161,7 +161,7 @@ func TestWatchHasPreviousVersionWhereHistoryBegins(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtual(t, 2, func(t *testing.T, w *world) {
+			virtual(t, 2, func(t *testing.T, w *virtualCluster) {
 				n := w.leader()
 				for _, pair := range []string{"a=1", "secret=1", "secret=2"} {
 					n.put(t, pair)
@@ -195,10 +195,10 @@ func TestWatchHasPreviousVersionWhereHistoryBegins(t *testing.T) {
 	}
 }
 
-// Nothing is before the first write, so nothing is forgotten: as in etcd, that is compacted all the
-// same. All members know it, also those that come later.
+// Compacting up to the first write discards nothing, but counts as a compaction, as in etcd. All
+// members know about it, including those that join later.
 func TestCompactionToFirstWrite(t *testing.T) {
-	virtual(t, 2, func(t *testing.T, w *world) {
+	virtual(t, 2, func(t *testing.T, w *virtualCluster) {
 		w.leader().put(t, "a=1") // at revision 2
 		asked := w.follower()
 		for revision := range int64(3) {
@@ -218,8 +218,8 @@ func TestCompactionToFirstWrite(t *testing.T) {
 	})
 }
 
-// wantCompacted checks what a node answers where the history is compacted to a revision, and the first
-// write was at 2.
+// wantCompacted checks a node's responses after a compaction to the given revision. The first write
+// must have been at revision 2.
 func (n *virtualNode) wantCompacted(t *testing.T, to int64) {
 	t.Helper()
 	for revision := range to + 1 {
@@ -237,13 +237,14 @@ func (n *virtualNode) wantCompacted(t *testing.T, to int64) {
 		}
 	}
 	if r, err := n.server.HashKV(t.Context(), &pb.HashKVRequest{}); err != nil || r.CompactRevision != to {
-		t.Errorf("%s tells the hash of what was compacted to %d, %v, want %d", n.ID(), r.GetCompactRevision(), err, to)
+		t.Errorf("%s reports the compacted revision %d in HashKV, %v, want %d", n.ID(), r.GetCompactRevision(), err, to)
 	}
 }
 
-// A revision is in one response, or in fragments of it which are short enough, and follow each other.
-func TestLargeRevisions(t *testing.T) {
-	virtual(t, 1, func(t *testing.T, w *world) {
+// A revision is sent in one response or, if the client asks, in consecutive fragments within the size
+// limit.
+func TestWatchFragmentsLargeRevisions(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, w *virtualCluster) {
 		const keys = 100
 		n := w.leader()
 		value := strings.Repeat("v", 60<<10)
@@ -294,9 +295,9 @@ func TestLargeRevisions(t *testing.T) {
 	})
 }
 
-// A client that does not read holds up no other, and is told all once it does.
-func TestClientThatDoesNotRead(t *testing.T) {
-	virtual(t, 1, func(t *testing.T, w *world) {
+// A client that does not read blocks no other client, and receives all events once it reads again.
+func TestSlowWatcherDoesNotBlockOthers(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, w *virtualCluster) {
 		const writes = 300
 		n := w.leader()
 		stuck, err := pb.NewWatchClient(n.conn).Watch(t.Context())
@@ -319,7 +320,7 @@ func TestClientThatDoesNotRead(t *testing.T) {
 			read += int64(len((<-s.got).Events))
 		}
 		if read != writes {
-			t.Errorf("the other client was told of %d writes, want %d", read, writes)
+			t.Errorf("the other client received %d events, want %d", read, writes)
 		}
 		for next := int64(2); next < writes+2; {
 			r, err := stuck.Recv()
@@ -336,30 +337,30 @@ func TestClientThatDoesNotRead(t *testing.T) {
 	})
 }
 
-// A watch is local to its node. One that wants a leader ends when that is cut off for longer than an
-// election takes, and others go on.
+// Each node serves watches from its own state. A watch that requires a leader ends when the node is
+// partitioned for longer than an election takes. Other watches continue.
 func TestWatchWithoutLeader(t *testing.T) {
-	virtual(t, 3, func(t *testing.T, w *world) {
+	virtual(t, 3, func(t *testing.T, w *virtualCluster) {
 		cut := w.follower()
-		goesOn := cut.watch(t, t.Context())
+		continues := cut.watch(t, t.Context())
 		ends := cut.watch(t, metadata.AppendToOutgoingContext(t.Context(), rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader))
-		for _, s := range []*watching{goesOn, ends} {
+		for _, s := range []*watchClient{continues, ends} {
 			s.create(key("a"))
 			s.want("created", "0 at 1 created")
 		}
 		w.leader().put(t, "a=1")
-		for _, s := range []*watching{goesOn, ends} {
+		for _, s := range []*watchClient{continues, ends} {
 			s.want("at a follower", "0 at 2, a=1 2/2 v1")
 		}
 		w.isolate(cut)
 		time.Sleep(10 * time.Second)
 		ends.want("without a leader", "end: "+rpctypes.ErrGRPCNoLeader.Error())
-		goesOn.want("without a leader")
+		continues.want("without a leader")
 	})
 }
 
-func TestWatchOfNodeThatStops(t *testing.T) {
-	virtual(t, 1, func(t *testing.T, w *world) {
+func TestWatchEndsAtShutdown(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, w *virtualCluster) {
 		n := w.leader()
 		s := n.watch(t, t.Context())
 		s.create(key("a"))
@@ -368,33 +369,33 @@ func TestWatchOfNodeThatStops(t *testing.T) {
 		}
 		s.want("created", "0 at 1 created")
 		n.put(t, "a=1")
-		s.want("of a client that asks for nothing more", "0 at 2, a=1 2/2 v1")
+		s.want("after CloseSend", "0 at 2, a=1 2/2 v1")
 		n.server.HTTP.EndStreams()
 		s.want("stopped", "end: "+rpctypes.ErrGRPCStopped.Error())
 		if n := n.server.HTTP.Watches().Count(); n != 0 {
 			t.Errorf("%d watches are left", n)
 		}
 		if errors.Is(s.err, io.EOF) {
-			t.Error("the client takes it for an orderly end")
+			t.Error("got io.EOF, which the client would treat as a normal end")
 		}
 	})
 }
 
-// watching is a client's stream of watches.
-type watching struct {
+// watchClient is the client's side of a watch stream.
+type watchClient struct {
 	pb.Watch_WatchClient
 	t   *testing.T
-	got chan *pb.WatchResponse // until it ends
+	got chan *pb.WatchResponse // closed when the stream ends
 	err error
 }
 
-func (n *virtualNode) watch(t *testing.T, ctx context.Context) *watching { //nolint:revive // a test has the lead
+func (n *virtualNode) watch(t *testing.T, ctx context.Context) *watchClient { //nolint:revive // t comes first in test helpers
 	t.Helper()
 	stream, err := pb.NewWatchClient(n.conn).Watch(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &watching{Watch_WatchClient: stream, t: t, got: make(chan *pb.WatchResponse, 1000)}
+	w := &watchClient{Watch_WatchClient: stream, t: t, got: make(chan *pb.WatchResponse, 1000)}
 	go func() {
 		defer close(w.got)
 		for {
@@ -409,44 +410,44 @@ func (n *virtualNode) watch(t *testing.T, ctx context.Context) *watching { //nol
 	return w
 }
 
-func (w *watching) ask(r *pb.WatchRequest) {
+func (w *watchClient) send(r *pb.WatchRequest) {
 	w.t.Helper()
 	if err := w.Send(r); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w *watching) create(r *pb.WatchCreateRequest) {
+func (w *watchClient) create(r *pb.WatchCreateRequest) {
 	w.t.Helper()
-	w.ask(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}})
+	w.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}})
 }
 
-func (w *watching) cancel(id int64) {
+func (w *watchClient) cancel(id int64) {
 	w.t.Helper()
-	w.ask(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: id}}})
+	w.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: id}}})
 }
 
-func (w *watching) askProgress() {
+func (w *watchClient) requestProgress() {
 	w.t.Helper()
-	w.ask(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}})
+	w.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}})
 }
 
-// want compares all that has come since the last call, in the order of the watches: that of several
-// is left to chance.
-func (w *watching) want(what string, want ...string) {
+// want checks the responses received since the last call. It sorts them by watch ID, because the order
+// across watches is unspecified.
+func (w *watchClient) want(what string, want ...string) {
 	w.t.Helper()
 	synctest.Wait()
-	time.Sleep(2 * time.Second) // for watches that wait for their turn
+	time.Sleep(2 * time.Second) // lets throttled watches catch up
 	synctest.Wait()
 	var got []string
 	for more := true; more; {
 		select {
-		case r, goesOn := <-w.got:
-			if !goesOn {
+		case r, open := <-w.got:
+			if !open {
 				got, more = append(got, "end: "+w.err.Error()), false
 				break
 			}
-			got = append(got, toldWatch(r))
+			got = append(got, formatWatch(r))
 		default:
 			more = false
 		}
@@ -457,8 +458,8 @@ func (w *watching) want(what string, want ...string) {
 	}
 }
 
-// toldWatch is a response in a few words.
-func toldWatch(r *pb.WatchResponse) string {
+// formatWatch formats a response as one line.
+func formatWatch(r *pb.WatchResponse) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d at %d", r.WatchId, r.Header.Revision)
 	for _, is := range []struct {
@@ -513,62 +514,62 @@ func (n *virtualNode) compact(t *testing.T, revision int64) {
 
 func key(k string) *pb.WatchCreateRequest { return &pb.WatchCreateRequest{Key: []byte(k)} }
 
-// since watches a.
+// since returns a request to watch the key "a" from a revision on.
 func since(revision int64) *pb.WatchCreateRequest {
 	return &pb.WatchCreateRequest{Key: []byte("a"), StartRevision: revision}
 }
 
-// A request for progress is answered once all watches of the stream have what came before.
+// A progress request is answered once all watches of the stream have received all earlier events.
 func TestProgressRequests(t *testing.T) {
-	virtual(t, 1, func(t *testing.T, w *world) {
+	virtual(t, 1, func(t *testing.T, w *virtualCluster) {
 		n := w.leader()
 		s := n.watch(t, t.Context())
-		s.askProgress()
+		s.requestProgress()
 		s.want("without watches")
 		s.create(key("a"))
 		s.create(key("b"))
 		s.want("created", "0 at 1 created", "1 at 1 created")
 		n.put(t, "c=1") // 2
-		s.askProgress()
+		s.requestProgress()
 		s.want("of quiet watches", "-1 at 2")
 		for i := range 50 {
 			n.put(t, fmt.Sprint("a=", i))
 			n.put(t, fmt.Sprint("b=", i))
-			s.askProgress()
+			s.requestProgress()
 		}
 		synctest.Wait()
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
-		told, newest := map[int64]int64{0: 2, 1: 2}, int64(2)
+		received, newest := map[int64]int64{0: 2, 1: 2}, int64(2)
 		for len(s.got) > 0 {
 			r := <-s.got
 			if r.WatchId != noWatch {
 				for _, e := range r.Events {
-					if e.Kv.ModRevision != told[r.WatchId]+2 && told[r.WatchId] > 2 {
-						t.Errorf("watch %d goes from revision %d to %d", r.WatchId, told[r.WatchId], e.Kv.ModRevision)
+					if e.Kv.ModRevision != received[r.WatchId]+2 && received[r.WatchId] > 2 {
+						t.Errorf("watch %d goes from revision %d to %d", r.WatchId, received[r.WatchId], e.Kv.ModRevision)
 					}
-					told[r.WatchId] = e.Kv.ModRevision
+					received[r.WatchId] = e.Kv.ModRevision
 				}
 				newest = max(newest, r.Header.Revision)
 				continue
 			}
-			if at := r.Header.Revision; at < newest || told[0] < at-1 || told[1] < at-1 {
-				t.Errorf("the progress is %d, where the watches were told %v", at, told)
+			if at := r.Header.Revision; at < newest || received[0] < at-1 || received[1] < at-1 {
+				t.Errorf("the progress is %d, but the watches have only received %v", at, received)
 			}
 			newest = r.Header.Revision
 		}
-		if newest != 102 || told[0] != 101 || told[1] != 102 {
-			t.Errorf("in the end, the progress is %d and the watches are at %v", newest, told)
+		if newest != 102 || received[0] != 101 || received[1] != 102 {
+			t.Errorf("in the end, the progress is %d and the watches are at %v", newest, received)
 		}
 		s.create(since(200))
-		s.askProgress()
+		s.requestProgress()
 		s.want("of a watch from a later revision on", "2 at 102 created")
 	})
 }
 
-// A watch that wants it is told how far it is when nothing has happened for a while.
-func TestProgressOfQuietWatches(t *testing.T) {
-	virtual(t, 1, func(t *testing.T, w *world) {
+// A watch with ProgressNotify receives the current revision after a period without events.
+func TestIdleWatchGetsProgressNotifications(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, w *virtualCluster) {
 		n := w.leader()
 		s := n.watch(t, t.Context())
 		one := key("a")
@@ -587,12 +588,12 @@ func TestProgressOfQuietWatches(t *testing.T) {
 	})
 }
 
-// While access is enforced, a watch needs the right to its range, and ends without a word of what
-// came after the right had gone.
-func TestRightsOfWatches(t *testing.T) {
+// With authentication enabled, a watch needs read permission for its range. When that is revoked, the
+// watch is canceled without delivering any later event.
+func TestWatchRequiresReadPermission(t *testing.T) {
 	n := startNodes(t, 1, withPasswords, withCertificates())[0]
 	open := must[pb.Watch_WatchClient](t)(n.Watch(t.Context()))
-	next := func(s pb.Watch_WatchClient) string { return toldWatch(must[*pb.WatchResponse](t)(s.Recv())) }
+	next := func(s pb.Watch_WatchClient) string { return formatWatch(must[*pb.WatchResponse](t)(s.Recv())) }
 	create := func(s pb.Watch_WatchClient, key string) string {
 		t.Helper()
 		if err := s.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte(key)}}}); err != nil {
@@ -605,7 +606,7 @@ func TestRightsOfWatches(t *testing.T) {
 	addUser(t, n, "anna", "pw")
 	must[any](t)(n.AuthEnable(t.Context(), &pb.AuthEnableRequest{}))
 	_, err := open.Recv()
-	wantError(t, "a stranger's stream", err, rpctypes.ErrGRPCUserEmpty)
+	wantError(t, "an anonymous stream", err, rpctypes.ErrGRPCUserEmpty)
 	root, anna := as(t, n, "root", "secret"), must[pb.Watch_WatchClient](t)(n.Watch(as(t, n, "anna", "pw")))
 	got = append(got, create(anna, "anna"), create(anna, "b"))
 	write := func(ctx context.Context) {

@@ -7,7 +7,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// A message whose parts were encoded apart is the same by any way to the client.
+// A message whose parts were encoded separately has the same content whether it is decoded directly or
+// sent through the codec.
 func TestEncodedMessage(t *testing.T) {
 	one, err := proto.Marshal(&pb.WatchResponse{Header: &pb.ResponseHeader{Revision: 7}})
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-// socket is a client of a WebSocket.
+// socket is a WebSocket client.
 type socket struct {
 	*websocket.Conn
 	t   *testing.T
@@ -33,7 +33,7 @@ func dialSocket(t *testing.T, url string, o *websocket.DialOptions) (*socket, in
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
-	conn, resp, err := websocket.Dial(ctx, url, o) //nolint:bodyclose // Dial does that
+	conn, resp, err := websocket.Dial(ctx, url, o) //nolint:bodyclose // Dial closes it
 	if resp == nil {
 		t.Fatal(err)
 	}
@@ -70,7 +70,7 @@ func (s *socket) send(text string) {
 	}
 }
 
-// expect checks that the next message is one object that, without its header, contains want.
+// expect checks that the next message is a single JSON object that contains want, ignoring its header.
 func (s *socket) expect(want string) {
 	s.t.Helper()
 	kind, text, err := s.Read(s.ctx)
@@ -113,7 +113,7 @@ func TestWebSocketWatch(t *testing.T) {
 
 func TestWebSocketKeepAlive(t *testing.T) {
 	n := startNodes(t, 2)[1]
-	ask(t, n, "POST", "/v3/lease/grant", `{"TTL":"600","ID":"1"}`)
+	doHTTP(t, n, "POST", "/v3/lease/grant", `{"TTL":"600","ID":"1"}`)
 	s := openSocket(t, n, "/v3beta/lease/keepalive")
 	for range 2 {
 		s.send(`{"ID":1}`)
@@ -121,11 +121,11 @@ func TestWebSocketKeepAlive(t *testing.T) {
 	}
 }
 
-// A call with one request ignores further ones, and still notices that its client leaves.
+// A server-streaming call ignores further requests, and still notices when its client disconnects.
 func TestWebSocketObserve(t *testing.T) {
 	n := startNodes(t, 1)[0]
-	ask(t, n, "POST", "/v3/lease/grant", `{"TTL":"600","ID":"1"}`)
-	ask(t, n, "POST", "/v3/election/campaign", `{"name":"ZQ==","lease":"1","value":"MQ=="}`)
+	doHTTP(t, n, "POST", "/v3/lease/grant", `{"TTL":"600","ID":"1"}`)
+	doHTTP(t, n, "POST", "/v3/election/campaign", `{"name":"ZQ==","lease":"1","value":"MQ=="}`)
 	s := openSocket(t, n, "/v3/election/observe")
 	for range 3 {
 		s.send(`{"name":"ZQ=="}`)
@@ -136,7 +136,7 @@ func TestWebSocketObserve(t *testing.T) {
 	awaitWatches(t, n, 0)
 }
 
-// A unary call answers as it does to POST, and closes the connection.
+// A unary call returns the same response as with POST, and then closes the connection.
 func TestWebSocketUnaryCalls(t *testing.T) {
 	n := startNodes(t, 2)[1]
 	for _, c := range []struct {
@@ -158,7 +158,7 @@ func TestWebSocketUnaryCalls(t *testing.T) {
 
 func TestWebSocketOverTLS(t *testing.T) {
 	n := startNodes(t, 1)[0]
-	_, web := encrypted(t, n.Node, n.server.HTTP)
+	_, web := serveTLS(t, n.Node, n.server.HTTP)
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: trusting(web)}}
 	s, status := dialSocket(t, web.URL+"/v3/watch", &websocket.DialOptions{HTTPClient: client})
 	if s == nil {
@@ -179,15 +179,15 @@ func TestWebSocketHandshakes(t *testing.T) {
 		"a page of another site":     {"/v3/watch", http.Header{"Origin": {"http://example.com"}}, http.StatusForbidden},
 		"a page at another port":     {"/v3/watch", http.Header{"Origin": {"http://127.0.0.1:1"}}, http.StatusForbidden},
 		"a page without an origin":   {"/v3/watch", http.Header{"Origin": {"null"}}, http.StatusForbidden},
-		"a browser that says so":     {"/v3/watch", http.Header{"Sec-Fetch-Site": {"cross-site"}}, http.StatusForbidden},
-		"a write of another site":    {"/v3/kv/put", http.Header{"Origin": {"http://example.com"}}, http.StatusForbidden},
+		"Sec-Fetch-Site: cross-site": {"/v3/watch", http.Header{"Sec-Fetch-Site": {"cross-site"}}, http.StatusForbidden},
+		"a write from another site":  {"/v3/kv/put", http.Header{"Origin": {"http://example.com"}}, http.StatusForbidden},
 		"a path that does not exist": {"/v3/nothing", nil, http.StatusNotFound},
 	} {
 		if _, got := dialSocket(t, "ws://"+n.addr+c.path, &websocket.DialOptions{HTTPHeader: c.header}); got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}
 	}
-	if got, text := ask(t, n, "GET", "/v3/watch", "", "Connection", "Upgrade", "Upgrade", "websocket"); got != http.StatusBadRequest {
+	if got, text := doHTTP(t, n, "GET", "/v3/watch", "", "Connection", "Upgrade", "Upgrade", "websocket"); got != http.StatusBadRequest {
 		t.Errorf("without a version and a key: got %d %s, want 400", got, text)
 	}
 }
@@ -208,8 +208,9 @@ func TestWebSocketBadMessages(t *testing.T) {
 	awaitWatches(t, n, 0)
 }
 
-// A token counts as a subprotocol or as a header, and the watch ends with the right to its key.
-func TestWebSocketRights(t *testing.T) {
+// A token is accepted as a subprotocol or in a header. A watch ends when the permission for its key is
+// revoked.
+func TestWebSocketAuthentication(t *testing.T) {
 	n := startNodes(t, 1, withPasswords, withCertificates())[0]
 	addUser(t, n, "root", "secret")
 	addUser(t, n, "anna", "pw")
@@ -237,14 +238,14 @@ func TestWebSocketRights(t *testing.T) {
 	awaitWatches(t, n, 0)
 }
 
-// A WebSocket takes one of the places that its client has for watches.
+// A WebSocket counts toward its client's limit on watches.
 func TestWebSocketCountsAsAWatch(t *testing.T) {
 	n := startNodes(t, 1)[0]
 	if r, err := n.Propose(t.Context(), command.Configure(&commandpb.Settings{MaxRequestsAtOnce: new(uint64(1))})); err != nil || r.Err != nil {
 		t.Fatal(err, r.Err)
 	}
 	watchSocket(t, n, "a")
-	if status, text := ask(t, n, "POST", "/v3/watch", `{"create_request":{"key":"YQ=="}}`); status != http.StatusTooManyRequests {
+	if status, text := doHTTP(t, n, "POST", "/v3/watch", `{"create_request":{"key":"YQ=="}}`); status != http.StatusTooManyRequests {
 		t.Errorf("a watch with POST: got %d %s, want 429", status, text)
 	}
 	second := openSocket(t, n, "/v3/watch")
@@ -253,10 +254,10 @@ func TestWebSocketCountsAsAWatch(t *testing.T) {
 }
 
 func TestWebSocketCountsAsAConnection(t *testing.T) {
-	const most = 8
-	n := startNodes(t, 1, func(_ *node.Node, o *httpapi.Options) { o.MaxConns = most })[0]
+	const limit = 8
+	n := startNodes(t, 1, func(_ *node.Node, o *httpapi.Options) { o.MaxConns = limit })[0]
 	var last *socket
-	for range most {
+	for range limit {
 		last = watchSocket(t, n, "a")
 	}
 	if _, status := dialSocket(t, "ws://"+n.addr+"/v3/watch", nil); status != http.StatusServiceUnavailable {
@@ -264,7 +265,7 @@ func TestWebSocketCountsAsAConnection(t *testing.T) {
 	}
 	_ = last.CloseNow()
 	await(t, "a place is free", func() bool {
-		conn, _, err := websocket.Dial(t.Context(), "ws://"+n.addr+"/v3/watch", nil) //nolint:bodyclose // Dial does that
+		conn, _, err := websocket.Dial(t.Context(), "ws://"+n.addr+"/v3/watch", nil) //nolint:bodyclose // Dial closes it
 		return err == nil && conn.CloseNow() == nil
 	})
 }
@@ -285,8 +286,8 @@ func TestWebSocketEndsAtShutdown(t *testing.T) {
 	}
 }
 
-// A client that stops in the middle of a frame holds up no shutdown.
-func TestWebSocketThatStallsIsCutOff(t *testing.T) {
+// A client that stalls in the middle of a frame does not delay shutdown.
+func TestStalledWebSocketIsClosedAtShutdown(t *testing.T) {
 	n := startNodes(t, 1)[0]
 	conn := must[net.Conn](t)(new(net.Dialer).DialContext(t.Context(), "tcp", n.addr))
 	defer conn.Close()
