@@ -13,9 +13,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/app"
+	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/rafttransport/memtransport"
-	"github.com/forkbikash/keyval/storage"
-	"github.com/forkbikash/keyval/transport"
 	"github.com/forkbikash/keyval/transport/tcp"
 )
 
@@ -63,13 +63,13 @@ func TestCommitsWaitForTheQuorum(t *testing.T) {
 func TestTransportsThatCannotBeDelayed(t *testing.T) {
 	plugs := app.Builtin()
 	var memory memtransport.Network
-	plugs.Transports["paths"] = func(c transport.Config) (transport.Transport, error) {
+	plugs.Transports["paths"] = func(c rafttransport.Config) (rafttransport.Transport, error) {
 		if !filepath.IsAbs(c.Bind) {
 			return nil, errors.New("want a path")
 		}
 		return memory.Open(c)
 	}
-	plugs.Transports["no-advertise"] = func(c transport.Config) (transport.Transport, error) {
+	plugs.Transports["no-advertise"] = func(c rafttransport.Config) (rafttransport.Transport, error) {
 		c.Advertise = ""
 		return tcp.Open(c)
 	}
@@ -83,7 +83,7 @@ func TestTransportsThatCannotBeDelayed(t *testing.T) {
 
 // failing is a store whose appends fail once it is told to.
 type failing struct {
-	storage.Store
+	logstore.Store
 	broken *atomic.Bool
 }
 
@@ -99,7 +99,7 @@ func (s failing) StoreLogs(logs []*raft.Log) error {
 func TestFailedFollowerFailsTheMeasurement(t *testing.T) {
 	var broken atomic.Bool
 	plugs := app.Builtin()
-	plugs.LogStores["failing"] = func(dir string, o storage.Options) (storage.Store, error) {
+	plugs.LogStores["failing"] = func(dir string, o logstore.Options) (logstore.Store, error) {
 		s, err := plugs.LogStores["bolt"](dir, o)
 		if strings.Contains(dir, "node2") {
 			s = failing{s, &broken}
@@ -124,8 +124,8 @@ func TestMatrix(t *testing.T) {
 	}
 	for want, plugs := range map[string]app.Plugs{
 		"bolt+tcp inmem+tcp pebble+tcp wal+tcp wal+grpc wal+tls": app.Builtin(),
-		"mine+tcp": {LogStores: map[string]storage.Opener{"mine": nil}},
-		"wal+mine": {Transports: map[string]transport.Opener{"mine": nil}},
+		"mine+tcp": {LogStores: map[string]logstore.Opener{"mine": nil}},
+		"wal+mine": {Transports: map[string]rafttransport.Opener{"mine": nil}},
 	} {
 		if got := strings.Join(columns(plugs), " "); got != want {
 			t.Errorf("the columns are %s, want %s", got, want)

@@ -20,11 +20,11 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/rafttransport/slowlink"
-	"github.com/forkbikash/keyval/storage"
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/wrapped"
-	"github.com/forkbikash/keyval/transport"
 )
 
 // A setup is a cluster and the load on it.
@@ -119,11 +119,11 @@ const inMemory = "inmem"
 const stallTimeout = 30 * time.Second
 
 // openStore opens a log store with the keyval program's default wrappers.
-func openStore(open storage.Opener, dir string, durable bool, onFail func(error)) (storage.Store, error) {
+func openStore(open logstore.Opener, dir string, durable bool, onFail func(error)) (logstore.Store, error) {
 	if !durable {
-		return open(dir, storage.Options{})
+		return open(dir, logstore.Options{})
 	}
-	store, _, err := wrapped.Open(open, dir, storage.Options{}, wrapped.Options{
+	store, _, err := wrapped.Open(open, dir, logstore.Options{}, wrapped.Options{
 		Guard:        guard.Options{AlsoSync: []string{filepath.Dir(dir)}, OnFail: onFail},
 		StallTimeout: stallTimeout,
 		OnStall:      onFail,
@@ -149,7 +149,7 @@ func (c *cluster) open(i int, founds bool) (*member, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := transport.Config{ID: filepath.Base(home), Bind: c.addrs[i], ClusterID: "bench", TLS: c.certs}
+	t := rafttransport.Config{ID: filepath.Base(home), Bind: c.addrs[i], ClusterID: "bench", TLS: c.certs}
 	trans, err := c.openTransport(t, i > 0)
 	if err != nil {
 		return nil, err
@@ -241,7 +241,7 @@ func (c *cluster) certificates() (*tls.Config, error) {
 
 // counted is a log store that counts appends and entries.
 type counted struct {
-	storage.Store
+	logstore.Store
 	appends, entries atomic.Int64
 }
 
@@ -270,9 +270,9 @@ type countedMonotonic struct {
 }
 
 // count wraps open and returns the counters of the store that it opens.
-func count(open storage.Opener) (storage.Opener, *counted) {
+func count(open logstore.Opener) (logstore.Opener, *counted) {
 	c := new(counted)
-	return func(dir string, o storage.Options) (storage.Store, error) {
+	return func(dir string, o logstore.Options) (logstore.Store, error) {
 		store, err := open(dir, o)
 		if err != nil {
 			return nil, err

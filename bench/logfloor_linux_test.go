@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/app"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/memstore"
 )
 
@@ -41,9 +41,9 @@ func BenchmarkLogFloor(b *testing.B) {
 
 // floorAppends stores so many entries of 256 bytes at once.
 func floorAppends(b *testing.B, plugs app.Plugs, names []string, entries int) {
-	stores := make([]storage.Store, len(names))
+	stores := make([]logstore.Store, len(names))
 	for i, name := range names {
-		s, err := plugs.LogStores[name](b.TempDir(), storage.Options{})
+		s, err := plugs.LogStores[name](b.TempDir(), logstore.Options{})
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -109,7 +109,7 @@ func reportBeside(b *testing.B, names []string, all [][]float64, unit string) {
 
 // floorStore keeps the log in memory, and writes what a durable store has to.
 type floorStore struct {
-	storage.Store
+	logstore.Store
 	flags int
 
 	mu    sync.Mutex
@@ -125,8 +125,8 @@ const (
 
 // floorOpener opens stores whose file is opened with these flags; it is synced after each
 // write unless they say that writes sync.
-func floorOpener(flags int) storage.Opener {
-	return func(dir string, o storage.Options) (storage.Store, error) {
+func floorOpener(flags int) logstore.Opener {
+	return func(dir string, o logstore.Options) (logstore.Store, error) {
 		mem, err := memstore.Open(dir, o)
 		if err != nil {
 			return nil, err

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/rafttransport/slowlink"
-	"github.com/forkbikash/keyval/transport"
 )
 
 // A network places the followers at their distances from the leader. Followers do not talk to each
@@ -40,7 +40,7 @@ var errNoDelay = errors.New("only a transport that listens on TCP at Config.Bind
 
 // openTransport opens a node's transport. On a network with distances, a follower is reached
 // through a link.
-func (c *cluster) openTransport(t transport.Config, follower bool) (transport.Transport, error) {
+func (c *cluster) openTransport(t rafttransport.Config, follower bool) (rafttransport.Transport, error) {
 	linked := follower && c.network.delayed()
 	if linked {
 		link, err := slowlink.Listen(t.Bind, slowlink.Config{})
@@ -75,7 +75,7 @@ func (c *cluster) openTransport(t transport.Config, follower bool) (transport.Tr
 
 // openWithTLS returns the transport if it opens with certificates, and nil otherwise. The nodes
 // that follow then get them at once.
-func (c *cluster) openWithTLS(t transport.Config) transport.Transport {
+func (c *cluster) openWithTLS(t rafttransport.Config) rafttransport.Transport {
 	var err error
 	if t.TLS, err = c.certificates(); err != nil {
 		return nil
@@ -89,7 +89,7 @@ func (c *cluster) openWithTLS(t transport.Config) transport.Transport {
 }
 
 // openAtPath returns the transport if its addresses are paths of Unix sockets, and nil otherwise.
-func (c *cluster) openAtPath(t transport.Config) transport.Transport {
+func (c *cluster) openAtPath(t rafttransport.Config) rafttransport.Transport {
 	dir, err := os.MkdirTemp("", "bench") // c.dir may be too long for a socket
 	if err != nil {
 		return nil

@@ -7,11 +7,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/logstore/logstoretest"
 	"github.com/forkbikash/keyval/storage/boltstore"
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/pebblestore"
-	"github.com/forkbikash/keyval/storage/storagetest"
 	"github.com/forkbikash/keyval/storage/walstore"
 )
 
@@ -34,7 +34,7 @@ func BenchmarkAppend(b *testing.B) {
 // contestant is a store that is compared with others.
 type contestant struct {
 	name string
-	open storage.Opener
+	open logstore.Opener
 }
 
 // compareAppends stores one synced entry of 256 B at a time in each. They take turns, in
@@ -42,9 +42,9 @@ type contestant struct {
 // medians, to the first of all.
 func compareAppends(b *testing.B, all []contestant) {
 	b.Helper()
-	stores := make([]storage.Store, len(all))
+	stores := make([]logstore.Store, len(all))
 	for i, c := range all {
-		s, err := c.open(b.TempDir(), storage.Options{})
+		s, err := c.open(b.TempDir(), logstore.Options{})
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -66,7 +66,7 @@ func compareAppends(b *testing.B, all []contestant) {
 	}
 }
 
-func timeAppend(b *testing.B, s storage.Store, l *raft.Log) time.Duration {
+func timeAppend(b *testing.B, s logstore.Store, l *raft.Log) time.Duration {
 	b.Helper()
 	if l.Index%1000 == 0 {
 		if err := s.DeleteRange(1, l.Index-500); err != nil {
@@ -89,13 +89,13 @@ func median(d []time.Duration) time.Duration {
 func BenchmarkVote(b *testing.B) {
 	for _, bc := range []struct {
 		name string
-		wrap func(storage.Store) storage.Store
+		wrap func(logstore.Store) logstore.Store
 	}{
-		{"unguarded", func(s storage.Store) storage.Store { return s }},
-		{"guarded", func(s storage.Store) storage.Store { return guard.Wrap(s, nil) }},
+		{"unguarded", func(s logstore.Store) logstore.Store { return s }},
+		{"guarded", func(s logstore.Store) logstore.Store { return guard.Wrap(s, nil) }},
 	} {
 		b.Run(bc.name, func(b *testing.B) {
-			bolt, err := boltstore.Open(b.TempDir(), storage.Options{})
+			bolt, err := boltstore.Open(b.TempDir(), logstore.Options{})
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -118,8 +118,8 @@ func BenchmarkVote(b *testing.B) {
 // BenchmarkStores is the kit's benchmark, of all durable stores in one run, with
 // ratios to bolt.
 func BenchmarkStores(b *testing.B) {
-	storagetest.BenchCompare(b,
-		storagetest.Contestant{Name: "bolt", Open: boltstore.Open},
-		storagetest.Contestant{Name: "wal", Open: walstore.Open},
-		storagetest.Contestant{Name: "pebble", Open: pebblestore.Open})
+	logstoretest.BenchCompare(b,
+		logstoretest.Contestant{Name: "bolt", Open: boltstore.Open},
+		logstoretest.Contestant{Name: "wal", Open: walstore.Open},
+		logstoretest.Contestant{Name: "pebble", Open: pebblestore.Open})
 }

@@ -6,16 +6,15 @@ import (
 	"os"
 	"testing"
 
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/logstore/logstoretest"
-	"github.com/forkbikash/keyval/storage"
 	"github.com/forkbikash/keyval/storage/guard"
-	"github.com/forkbikash/keyval/storage/storagetest"
 	"github.com/forkbikash/keyval/storage/walstore"
 )
 
 // strictly guards with a mark for each append, and ends the process as the
 // program ends it.
-func strictly(open storage.Opener) storage.Opener {
+func strictly(open logstore.Opener) logstore.Opener {
 	end := func(error) { os.Exit(3) } //nolint:revive // the store is opened in the child alone
 	return guard.Opener(open, guard.Options{Mode: guard.Strict, OnFail: end})
 }
@@ -24,14 +23,14 @@ func strictly(open storage.Opener) storage.Opener {
 func TestCrash(t *testing.T) {
 	for _, tc := range durable {
 		t.Run(tc.name, func(t *testing.T) {
-			t.Run("unguarded", func(t *testing.T) { storagetest.Crash(t, tc.open) })
+			t.Run("unguarded", func(t *testing.T) { logstoretest.Crash(t, tc.open) })
 			t.Run("guarded", func(t *testing.T) {
-				storagetest.Crash(t, guarded(tc.open), storagetest.AtomicVote, storagetest.FailStop)
+				logstoretest.Crash(t, guarded(tc.open), logstoretest.AtomicVote, logstoretest.FailStop)
 			})
 		})
 	}
 	t.Run("wal strictly guarded", func(t *testing.T) {
-		storagetest.Crash(t, strictly(set(walstore.Open, "segment=64KiB")), storagetest.AtomicVote, storagetest.FailStop)
+		logstoretest.Crash(t, strictly(set(walstore.Open, "segment=64KiB")), logstoretest.AtomicVote, logstoretest.FailStop)
 	})
 }
 
@@ -41,7 +40,7 @@ func TestCrashDamage(t *testing.T) {
 	for _, tc := range durable {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			storagetest.CrashDamage(t, strictly(tc.open))
+			logstoretest.CrashDamage(t, strictly(tc.open))
 		})
 	}
 }
@@ -50,13 +49,13 @@ func TestCrashDamage(t *testing.T) {
 func TestManyFlippedBitsAreNoticed(t *testing.T) { flipBits(t, 150) }
 
 // scrubbing is a store that is scrubbed after each deletion.
-type scrubbing struct{ storage.Store }
+type scrubbing struct{ logstore.Store }
 
 func (s scrubbing) DeleteRange(low, high uint64) error {
 	if err := s.Store.DeleteRange(low, high); err != nil {
 		return err
 	}
-	return s.Store.(storage.Scrubber).Scrub()
+	return s.Store.(logstore.Scrubber).Scrub()
 }
 
 func (scrubbing) IsMonotonic() bool { return true }
@@ -68,7 +67,7 @@ func TestCrashInScrub(t *testing.T) {
 	}
 	for _, tc := range durable {
 		t.Run(tc.name, func(t *testing.T) {
-			storagetest.Crash(t, wrappedBy(tc.open, func(s storage.Store) storage.Store { return scrubbing{s} }))
+			logstoretest.Crash(t, wrappedBy(tc.open, func(s logstore.Store) logstore.Store { return scrubbing{s} }))
 		})
 	}
 }

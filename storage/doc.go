@@ -1,8 +1,9 @@
-// Package storage is the contract between keyval and a Raft log store.
+// Package storage is the root of the module with keyval's log stores. Their contract is
+// in package github.com/forkbikash/keyval/logstore.
 //
-// The built-in stores are its subpackages boltstore, walstore, pebblestore and memstore,
-// each with an Open function of type [Opener]. Any of them can be wrapped: guard and
-// stall are for production, shadow mirrors a store to a second one, and faulty injects
-// faults in tests. Nothing here imports keyval's other modules, so a store written
-// against this package works in any program built on hashicorp/raft.
+// The built-in stores are the subpackages boltstore, walstore, pebblestore and memstore,
+// each with an Open function of type [logstore.Opener]. Any of them can be wrapped: guard
+// and stall are for production, shadow mirrors a store to a second one, and faulty injects
+// faults in tests. The module imports nothing from keyval but the contract, so its stores
+// work in any program built on hashicorp/raft.
 package storage

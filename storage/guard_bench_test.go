@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/boltstore"
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/pebblestore"
@@ -45,7 +45,7 @@ func BenchmarkGuardedOpen(b *testing.B) {
 			for b.Loop() {
 				for i, way := range ways {
 					began := time.Now()
-					s, err := way.open(dir, storage.Options{})
+					s, err := way.open(dir, logstore.Options{})
 					if err != nil {
 						b.Fatal(err)
 					}
@@ -62,9 +62,9 @@ func BenchmarkGuardedOpen(b *testing.B) {
 	}
 }
 
-func fillForOpening(b *testing.B, open storage.Opener, dir string, length uint64) {
+func fillForOpening(b *testing.B, open logstore.Opener, dir string, length uint64) {
 	b.Helper()
-	s, err := open(dir, storage.Options{})
+	s, err := open(dir, logstore.Options{})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -14,24 +14,24 @@ import (
 	"github.com/hashicorp/raft-wal/metrics"
 	"github.com/hashicorp/raft-wal/verifier"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/logstore/logstoretest"
 	"github.com/forkbikash/keyval/storage/guard"
-	"github.com/forkbikash/keyval/storage/storagetest"
 	"github.com/forkbikash/keyval/storage/walstore"
 )
 
 // converting is a guarded store that is converted back and guarded again after each
 // append, so that most of the crash kit's faults hit a conversion.
 type converting struct {
-	storage.Store
-	open storage.Opener
+	logstore.Store
+	open logstore.Opener
 	dir  string
 }
 
 // converted returns an opener of converting stores. After a crash, the store is first
 // opened in the given mode.
-func converted(open storage.Opener, first guard.Mode) storage.Opener {
-	return func(dir string, o storage.Options) (storage.Store, error) {
+func converted(open logstore.Opener, first guard.Mode) logstore.Opener {
+	return func(dir string, o logstore.Options) (logstore.Store, error) {
 		s, err := guard.Opener(open, guard.Options{Mode: first})(dir, o)
 		if err != nil {
 			return nil, err
@@ -61,25 +61,25 @@ func (c *converting) convert() error {
 	if err := c.Close(); err != nil {
 		return err
 	}
-	var below storage.Store
-	off, err := guard.Opener(func(dir string, o storage.Options) (s storage.Store, err error) {
+	var below logstore.Store
+	off, err := guard.Opener(func(dir string, o logstore.Options) (s logstore.Store, err error) {
 		below, err = c.open(dir, o)
 		return below, err
-	}, guard.Options{Mode: guard.Off})(c.dir, storage.Options{})
+	}, guard.Options{Mode: guard.Off})(c.dir, logstore.Options{})
 	if err != nil {
 		return err
 	}
 	if err := errors.Join(checkNoChecksums(below), off.Close()); err != nil {
 		return err
 	}
-	on, err := guarded(c.open)(c.dir, storage.Options{})
+	on, err := guarded(c.open)(c.dir, logstore.Options{})
 	if err == nil {
 		c.Store = on
 	}
 	return err
 }
 
-func checkNoChecksums(s storage.Store) error {
+func checkNoChecksums(s logstore.Store) error {
 	first, errFirst := s.FirstIndex()
 	last, errLast := s.LastIndex()
 	if err := errors.Join(errFirst, errLast); err != nil || last == 0 {
@@ -102,7 +102,7 @@ func checkNoChecksums(s storage.Store) error {
 func TestCrashInConversion(t *testing.T) {
 	for i, tc := range durable[:2] { // one store that allows gaps, and one that does not
 		t.Run(tc.name, func(t *testing.T) {
-			storagetest.Crash(t, converted(tc.open, []guard.Mode{guard.Off, guard.On}[i]), storagetest.AtomicVote)
+			logstoretest.Crash(t, converted(tc.open, []guard.Mode{guard.Off, guard.On}[i]), logstoretest.AtomicVote)
 		})
 	}
 }
@@ -110,13 +110,13 @@ func TestCrashInConversion(t *testing.T) {
 // TestCrashAroundVerifier simulates power loss while the guard keeps its checksums in a
 // file.
 func TestCrashAroundVerifier(t *testing.T) {
-	t.Setenv(storagetest.CrashCutsEnv, cmp.Or(os.Getenv(storagetest.CrashCutsEnv), "50"))
+	t.Setenv(logstoretest.CrashCutsEnv, cmp.Or(os.Getenv(logstoretest.CrashCutsEnv), "50"))
 	type verified struct {
 		*verifier.LogStore
 		raft.StableStore
 	}
-	open := wrappedBy(set(walstore.Open, "segment=64KiB"), func(s storage.Store) storage.Store {
+	open := wrappedBy(set(walstore.Open, "segment=64KiB"), func(s logstore.Store) logstore.Store {
 		return verified{verifier.NewLogStore(s, nil, nil, &metrics.NoOpCollector{}), s}
 	})
-	storagetest.Crash(t, guarded(open), storagetest.AtomicVote, storagetest.FailStop)
+	logstoretest.Crash(t, guarded(open), logstoretest.AtomicVote, logstoretest.FailStop)
 }

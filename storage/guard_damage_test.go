@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/pebblestore"
 	"github.com/forkbikash/keyval/storage/walstore"
 )
@@ -26,7 +26,7 @@ func flipBits(t *testing.T, perFile int) {
 	t.Helper()
 	for _, tc := range []struct {
 		name string
-		open storage.Opener
+		open logstore.Opener
 	}{{"wal", set(walstore.Open, "segment=64KiB")}, {"pebble", pebblestore.Open}} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
@@ -39,7 +39,7 @@ func flipBits(t *testing.T, perFile int) {
 					t.Fatal(err)
 				}
 				flip(t, filepath.Join(dir, place.file), place.at)
-				s, err := guarded(tc.open)(dir, storage.Options{})
+				s, err := guarded(tc.open)(dir, logstore.Options{})
 				if err != nil {
 					refused++
 					continue
@@ -64,9 +64,9 @@ func damageEntry(index uint64) *raft.Log {
 	return &raft.Log{Index: index, Term: 1, Data: fmt.Appendf(nil, "what was written as entry %d", index)}
 }
 
-func fillGuarded(t *testing.T, open storage.Opener, dir string) {
+func fillGuarded(t *testing.T, open logstore.Opener, dir string) {
 	t.Helper()
-	s, err := open(dir, storage.Options{})
+	s, err := open(dir, logstore.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +80,7 @@ func fillGuarded(t *testing.T, open storage.Opener, dir string) {
 	}
 }
 
-func hasAll(s storage.Store) error {
+func hasAll(s logstore.Store) error {
 	if last, err := s.LastIndex(); err != nil || last != damageEntries {
 		return fmt.Errorf("its last index is %d, error %v", last, err)
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/boltstore"
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/pebblestore"
@@ -17,7 +17,7 @@ import (
 
 // retimed is a store that returns another AppendedAt than it was given.
 type retimed struct {
-	storage.Store
+	logstore.Store
 	change func(time.Time) time.Time
 }
 
@@ -27,8 +27,8 @@ func (s retimed) GetLog(index uint64, l *raft.Log) error {
 	return err
 }
 
-func boltWithTimes(change func(time.Time) time.Time) storage.Opener {
-	return func(dir string, o storage.Options) (storage.Store, error) {
+func boltWithTimes(change func(time.Time) time.Time) logstore.Opener {
+	return func(dir string, o logstore.Options) (logstore.Store, error) {
 		s, err := boltstore.Open(dir, o)
 		return retimed{s, change}, err
 	}
@@ -37,9 +37,9 @@ func boltWithTimes(change func(time.Time) time.Time) storage.Opener {
 var appendedAt = time.Unix(1700000000, 123456789)
 
 // appendOne opens the store in dir, appends an entry, and closes it.
-func appendOne(t *testing.T, open storage.Opener, dir string, index uint64) {
+func appendOne(t *testing.T, open logstore.Opener, dir string, index uint64) {
 	t.Helper()
-	s, err := open(dir, storage.Options{})
+	s, err := open(dir, logstore.Options{})
 	if err == nil {
 		err = errors.Join(s.StoreLog(&raft.Log{Index: index, Term: 1, AppendedAt: appendedAt}), s.Close())
 	}
@@ -48,9 +48,9 @@ func appendOne(t *testing.T, open storage.Opener, dir string, index uint64) {
 	}
 }
 
-func readOne(t *testing.T, open storage.Opener, dir string, index uint64) (l raft.Log) {
+func readOne(t *testing.T, open logstore.Opener, dir string, index uint64) (l raft.Log) {
 	t.Helper()
-	s, err := open(dir, storage.Options{})
+	s, err := open(dir, logstore.Options{})
 	if err == nil {
 		err = errors.Join(s.GetLog(index, &l), s.Close())
 	}
@@ -88,9 +88,9 @@ func TestGuardKeepsTheFormatOfEarlierReleases(t *testing.T) {
 			t.Errorf("%s: the stored Extensions are %q, want a trailer of version 1", name, e)
 		}
 	}
-	for name, open := range map[string]storage.Opener{"bolt": boltstore.Open, "wal": walstore.Open, "pebble": pebblestore.Open} {
+	for name, open := range map[string]logstore.Opener{"bolt": boltstore.Open, "wal": walstore.Open, "pebble": pebblestore.Open} {
 		dir := t.TempDir()
-		appendOne(t, func(dir string, o storage.Options) (storage.Store, error) {
+		appendOne(t, func(dir string, o logstore.Options) (logstore.Store, error) {
 			s, _, err := wrapped.Open(open, dir, o, wrapped.Options{StallTimeout: time.Hour})
 			return s, err
 		}, dir, 1)

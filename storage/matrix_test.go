@@ -6,12 +6,12 @@ import (
 	"os"
 	"testing"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/logstore/logstoretest"
 	"github.com/forkbikash/keyval/storage/boltstore"
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/memstore"
 	"github.com/forkbikash/keyval/storage/pebblestore"
-	"github.com/forkbikash/keyval/storage/storagetest"
 	"github.com/forkbikash/keyval/storage/walstore"
 )
 
@@ -27,7 +27,7 @@ func TestRulesInAllModes(t *testing.T) {
 	t.Run("mem/guarded", func(t *testing.T) { runVolatile(t, guardedMem) })
 	for _, tc := range []struct {
 		name   string
-		open   storage.Opener
+		open   logstore.Opener
 		guards []guard.Mode
 	}{
 		{name: "bolt", open: boltstore.Open, guards: []guard.Mode{guard.On, guard.Off}},
@@ -54,8 +54,8 @@ func TestRulesOfWrappedStores(t *testing.T) {
 	t.Run("mem/faulty without faults", func(t *testing.T) { runVolatile(t, withoutFaults(memstore.Open)) })
 	for _, backend := range []struct {
 		name      string
-		open      storage.Opener
-		candidate storage.Opener // in its shadow
+		open      logstore.Opener
+		candidate logstore.Opener // in its shadow
 	}{
 		{"bolt", boltstore.Open, set(walstore.Open, "segment=4MiB")}, // it leaves gaps below
 		{"wal", set(walstore.Open, "segment=4MiB"), pebblestore.Open},
@@ -67,12 +67,12 @@ func TestRulesOfWrappedStores(t *testing.T) {
 }
 
 // runDurable holds a store to the advice too.
-func runDurable(t *testing.T, open storage.Opener) {
+func runDurable(t *testing.T, open logstore.Opener) {
 	t.Helper()
-	storagetest.RunWith(t, open, storagetest.Options{Strict: true})
+	logstoretest.RunWith(t, open, logstoretest.Options{Strict: true})
 }
 
-func runVolatile(t *testing.T, open storage.Opener) {
+func runVolatile(t *testing.T, open logstore.Opener) {
 	t.Helper()
-	storagetest.RunWith(t, open, storagetest.Options{Strict: true, Volatile: true})
+	logstoretest.RunWith(t, open, logstoretest.Options{Strict: true, Volatile: true})
 }

@@ -5,18 +5,18 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/logstore/logstoretest"
 	"github.com/forkbikash/keyval/storage/boltstore"
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/memstore"
 	"github.com/forkbikash/keyval/storage/pebblestore"
-	"github.com/forkbikash/keyval/storage/storagetest"
 	"github.com/forkbikash/keyval/storage/walstore"
 )
 
 var durable = []struct {
 	name string
-	open storage.Opener
+	open logstore.Opener
 }{
 	{"bolt", boltstore.Open},
 	{"wal", set(walstore.Open, "segment=64KiB")},
@@ -24,8 +24,8 @@ var durable = []struct {
 }
 
 // set opens with arg, unless the rule is about settings.
-func set(open storage.Opener, arg string) storage.Opener {
-	return func(dir string, o storage.Options) (storage.Store, error) {
+func set(open logstore.Opener, arg string) logstore.Opener {
+	return func(dir string, o logstore.Options) (logstore.Store, error) {
 		if o.Arg == "" {
 			o.Arg = arg
 		}
@@ -33,18 +33,18 @@ func set(open storage.Opener, arg string) storage.Opener {
 	}
 }
 
-func guarded(open storage.Opener) storage.Opener { return guard.Opener(open, guard.Options{}) }
+func guarded(open logstore.Opener) logstore.Opener { return guard.Opener(open, guard.Options{}) }
 
 // Our stores' errors name the directory or the accepted settings.
 func TestRefusalsSayWhere(t *testing.T) {
-	for name, open := range map[string]storage.Opener{"bolt": boltstore.Open, "wal": walstore.Open, "pebble": pebblestore.Open} {
+	for name, open := range map[string]logstore.Opener{"bolt": boltstore.Open, "wal": walstore.Open, "pebble": pebblestore.Open} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			s, err := open(dir, storage.Options{})
+			s, err := open(dir, logstore.Options{})
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, o := range []storage.Options{{}, {ReadOnly: true}} {
+			for _, o := range []logstore.Options{{}, {ReadOnly: true}} {
 				if _, err := open(dir, o); err == nil || !strings.Contains(err.Error(), dir) || !strings.Contains(err.Error(), "already open") {
 					t.Errorf("opened again with %+v: got %v, want it to say that %s is already open", o, err, dir)
 				}
@@ -53,10 +53,10 @@ func TestRefusalsSayWhere(t *testing.T) {
 				t.Error(err)
 			}
 			missing := filepath.Join(dir, "missing")
-			if _, err := open(missing, storage.Options{}); err == nil || !strings.Contains(err.Error(), missing) {
+			if _, err := open(missing, logstore.Options{}); err == nil || !strings.Contains(err.Error(), missing) {
 				t.Errorf("got %v, want it to name %s", err, missing)
 			}
-			if _, err := open(dir, storage.Options{Arg: "no-such=1"}); err == nil || !strings.Contains(err.Error(), "it takes") {
+			if _, err := open(dir, logstore.Options{Arg: "no-such=1"}); err == nil || !strings.Contains(err.Error(), "it takes") {
 				t.Errorf("got %v, want it to say which settings it takes", err)
 			}
 		})
@@ -72,14 +72,14 @@ func TestRules(t *testing.T) {
 	}
 }
 
-func guardedMem(dir string, o storage.Options) (storage.Store, error) {
-	return wrappedBy(memstore.Open, func(s storage.Store) storage.Store { return guard.Wrap(s, nil) })(dir, o)
+func guardedMem(dir string, o logstore.Options) (logstore.Store, error) {
+	return wrappedBy(memstore.Open, func(s logstore.Store) logstore.Store { return guard.Wrap(s, nil) })(dir, o)
 }
 
-// checkRules is storagetest.Run in this process, without the rules about large logs.
-func checkRules(t *testing.T, open storage.Opener, volatile bool) {
+// checkRules is logstoretest.Run in this process, without the rules about large logs.
+func checkRules(t *testing.T, open logstore.Opener, volatile bool) {
 	t.Helper()
-	for _, r := range storagetest.Rules() {
+	for _, r := range logstoretest.Rules() {
 		if r.Large || r.Durable && volatile {
 			continue
 		}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/shadow"
 	"github.com/forkbikash/keyval/storage/wrapped"
 )
@@ -56,8 +56,8 @@ func TestScrub(t *testing.T) {
 				}
 			}
 			dir, beside, head, tail := t.TempDir(), t.TempDir(), rand.Text(), rand.Text()
-			candidate := &shadow.Options{Open: func() (storage.Store, error) { return d.open(beside, storage.Options{}) }}
-			s, m, err := wrapped.Open(d.open, dir, storage.Options{}, wrapped.Options{StallTimeout: time.Hour, Shadow: candidate})
+			candidate := &shadow.Options{Open: func() (logstore.Store, error) { return d.open(beside, logstore.Options{}) }}
+			s, m, err := wrapped.Open(d.open, dir, logstore.Options{}, wrapped.Options{StallTimeout: time.Hour, Shadow: candidate})
 			check(err)
 			t.Cleanup(func() { check(s.Close()) })
 			scrub := func(secret string) {
@@ -66,12 +66,12 @@ func TestScrub(t *testing.T) {
 					t.Error("the files do not hold the secret before Scrub")
 				}
 				running, err := m.Shadow.Scrub(t.Context())
-				check(err, s.(storage.Scrubber).Scrub())
+				check(err, s.(logstore.Scrubber).Scrub())
 				if found := append(filesWith(t, dir, secret), filesWith(t, beside, secret)...); len(found) > 0 || !running {
 					t.Errorf("the secret is in %v, and the shadow is running: %v", found, running)
 				}
 			}
-			check(s.(storage.Scrubber).Scrub(), s.SetUint64([]byte("CurrentTerm"), 7))
+			check(s.(logstore.Scrubber).Scrub(), s.SetUint64([]byte("CurrentTerm"), 7))
 			check(s.StoreLogs(append(batch(1, 200, head), batch(201, 205, "")...)), s.DeleteRange(1, 200))
 			scrub(head)
 
@@ -87,7 +87,7 @@ func TestScrub(t *testing.T) {
 			scrub(tail)
 			check(<-appended, s.Close())
 
-			reopened, err := guarded(d.open)(dir, storage.Options{})
+			reopened, err := guarded(d.open)(dir, logstore.Options{})
 			check(err)
 			for _, want := range batch(201, 230, "") {
 				var got raft.Log

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/memstore"
 	"github.com/forkbikash/keyval/storage/pebblestore"
 	"github.com/forkbikash/keyval/storage/shadow"
@@ -16,19 +16,19 @@ import (
 )
 
 // timed has a stall detector with the timeout that keyval has.
-func timed(s storage.Store) storage.Store {
+func timed(s logstore.Store) logstore.Store {
 	w, _ := stall.Wrap(s, 5*time.Second, nil)
 	return w
 }
 
-func shadowedBy(open func() (storage.Store, error), s storage.Store) storage.Store {
+func shadowedBy(open func() (logstore.Store, error), s logstore.Store) logstore.Store {
 	s, _ = shadow.Wrap(s, shadow.Options{Open: open})
 	return s
 }
 
 // asInKeyval has the wrappers that a node has by default.
-func asInKeyval(open storage.Opener) storage.Opener {
-	return func(dir string, o storage.Options) (storage.Store, error) {
+func asInKeyval(open logstore.Opener) logstore.Opener {
+	return func(dir string, o logstore.Options) (logstore.Store, error) {
 		s, _, err := wrapped.Open(open, dir, o, wrapped.Options{StallTimeout: 5 * time.Second})
 		return s, err
 	}
@@ -42,17 +42,17 @@ func BenchmarkWrappedAppend(b *testing.B) {
 		{"unwrapped", walstore.Open},
 		{"stall", wrappedBy(walstore.Open, timed)},
 		{"as-in-keyval", asInKeyval(walstore.Open)},
-		{"shadow-mem", wrappedBy(walstore.Open, func(s storage.Store) storage.Store {
-			return shadowedBy(func() (storage.Store, error) { return memstore.New(), nil }, s)
+		{"shadow-mem", wrappedBy(walstore.Open, func(s logstore.Store) logstore.Store {
+			return shadowedBy(func() (logstore.Store, error) { return memstore.New(), nil }, s)
 		})},
-		{"shadow-pebble", wrappedBy(walstore.Open, func(s storage.Store) storage.Store {
+		{"shadow-pebble", wrappedBy(walstore.Open, func(s logstore.Store) logstore.Store {
 			dir := b.TempDir()
-			return shadowedBy(func() (storage.Store, error) { return pebblestore.Open(dir, storage.Options{}) }, s)
+			return shadowedBy(func() (logstore.Store, error) { return pebblestore.Open(dir, logstore.Options{}) }, s)
 		})},
 	})
 }
 
-type nothing struct{ storage.Store }
+type nothing struct{ logstore.Store }
 
 func (nothing) StoreLog(*raft.Log) error { return nil }
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/faulty"
 	"github.com/forkbikash/keyval/storage/memstore"
 	"github.com/forkbikash/keyval/storage/shadow"
@@ -15,8 +15,8 @@ import (
 )
 
 // wrappedBy opens with open and wraps what came of it.
-func wrappedBy(open storage.Opener, wrap func(storage.Store) storage.Store) storage.Opener {
-	return func(dir string, o storage.Options) (storage.Store, error) {
+func wrappedBy(open logstore.Opener, wrap func(logstore.Store) logstore.Store) logstore.Opener {
+	return func(dir string, o logstore.Options) (logstore.Store, error) {
 		s, err := open(dir, o)
 		if err != nil {
 			return nil, err
@@ -26,23 +26,23 @@ func wrappedBy(open storage.Opener, wrap func(storage.Store) storage.Store) stor
 }
 
 // withoutFaults opens with open and wraps it in a faulty store that has none to make.
-func withoutFaults(open storage.Opener) storage.Opener {
-	return wrappedBy(open, func(s storage.Store) storage.Store { return faulty.Wrap(s, new(faulty.Script)) })
+func withoutFaults(open logstore.Opener) logstore.Opener {
+	return wrappedBy(open, func(s logstore.Store) logstore.Store { return faulty.Wrap(s, new(faulty.Script)) })
 }
 
 // inAll opens with open and all wrappers. The candidate is honest, and so must never be
 // found to differ. Rules that have the primary fail end it, or write more than it may be
 // behind.
-func inAll(t *testing.T, open, candidate storage.Opener) storage.Opener {
-	return func(dir string, o storage.Options) (storage.Store, error) {
-		openCandidate := func() (storage.Store, error) {
+func inAll(t *testing.T, open, candidate logstore.Opener) logstore.Opener {
+	return func(dir string, o logstore.Options) (logstore.Store, error) {
+		openCandidate := func() (logstore.Store, error) {
 			// Not t.TempDir: the kit's child processes end without cleaning up, and the kit
 			// removes only its own directories.
 			beside, err := os.MkdirTemp(filepath.Dir(dir), "candidate")
 			if err != nil {
 				return nil, err
 			}
-			return candidate(beside, storage.Options{})
+			return candidate(beside, logstore.Options{})
 		}
 		s, m, err := wrapped.Open(open, dir, o, wrapped.Options{
 			StallTimeout: time.Hour,

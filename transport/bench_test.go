@@ -3,15 +3,15 @@ package transport_test
 import (
 	"testing"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
+	"github.com/forkbikash/keyval/rafttransport/transporttest"
 	"github.com/forkbikash/keyval/transport/grpctransport"
 	"github.com/forkbikash/keyval/transport/tcp"
-	"github.com/forkbikash/keyval/transport/transporttest"
 )
 
 // BenchmarkTransports compares the transports with tcp as it is by default.
 func BenchmarkTransports(b *testing.B) {
-	long := func(c transport.Config) (transport.Transport, error) {
+	long := func(c rafttransport.Config) (rafttransport.Transport, error) {
 		c.Arg = "inflight=64"
 		return tcp.Open(c)
 	}

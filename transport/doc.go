@@ -1,8 +1,7 @@
-// Package transport is the contract between keyval and the transport that connects its
-// nodes.
+// Package transport is the root of the module with keyval's Raft transports. Their
+// contract is in package github.com/forkbikash/keyval/rafttransport.
 //
-// The built-in transports are tcp and grpctransport, each with an Open function of type
-// [Opener]. The types here are aliases for those of package rafttransport, whose module
-// depends on hashicorp/raft and little else. A transport written against it works in any
-// program built on hashicorp/raft.
+// The built-in transports are the subpackages tcp and grpctransport, each with an Open
+// function of type [rafttransport.Opener]. The module imports nothing from keyval but the
+// contract, so its transports work in any program built on hashicorp/raft.
 package transport

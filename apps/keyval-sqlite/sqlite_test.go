@@ -6,15 +6,15 @@ import (
 	"os"
 	"testing"
 
+	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/logstore/logstoretest"
 	"github.com/forkbikash/keyval/sqlitestore"
-	"github.com/forkbikash/keyval/storage"
 	"github.com/forkbikash/keyval/storage/guard"
-	"github.com/forkbikash/keyval/storage/storagetest"
 )
 
 // guarded is the store as the program has it. Strictly guarded, its process ends at the
 // first failed write.
-func guarded(mode guard.Mode) storage.Opener {
+func guarded(mode guard.Mode) logstore.Opener {
 	end := func(error) { os.Exit(3) } //nolint:revive // the store is opened in a child alone
 	if mode != guard.Strict {
 		end = nil
@@ -32,13 +32,13 @@ func atLength(t *testing.T) {
 
 func TestRules(t *testing.T) {
 	atLength(t)
-	storagetest.RunWith(t, guarded(guard.On), storagetest.Options{Strict: true})
+	logstoretest.RunWith(t, guarded(guard.On), logstoretest.Options{Strict: true})
 }
 
 func TestCrash(t *testing.T) {
 	atLength(t)
-	storagetest.Crash(t, guarded(guard.On), storagetest.AtomicVote, storagetest.FailStop)
+	logstoretest.Crash(t, guarded(guard.On), logstoretest.AtomicVote, logstoretest.FailStop)
 }
 
 // A guard without a window misses no damage.
-func TestCrashDamage(t *testing.T) { storagetest.CrashDamage(t, guarded(guard.Strict)) }
+func TestCrashDamage(t *testing.T) { logstoretest.CrashDamage(t, guarded(guard.Strict)) }

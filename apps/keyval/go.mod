@@ -7,6 +7,7 @@ require (
 	github.com/cespare/xxhash/v2 v2.3.0
 	github.com/forkbikash/keyval/client v0.0.0-20261226164415-7023d122024c
 	github.com/forkbikash/keyval/core v0.0.0-20261226173709-49fdd41bcc78
+	github.com/forkbikash/keyval/logstore v0.0.0-20261226164415-7023d122024c
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20261226164415-7023d122024c
 	github.com/forkbikash/keyval/storage v0.0.0-20261226164439-71a7d753f461
 	github.com/forkbikash/keyval/transport v0.0.0-20261226173708-fd0d6c10c039
@@ -32,7 +33,6 @@ require (
 
 require (
 	filippo.io/hpke v0.4.0 // indirect
-	github.com/forkbikash/keyval/logstore v0.0.0-20261226164415-7023d122024c // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/golang/protobuf v1.5.4 // indirect

@@ -9,15 +9,15 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	logguard "github.com/forkbikash/keyval/storage/guard"
 	wireguard "github.com/forkbikash/keyval/transport/guard"
 )
 
 // Start is raft.NewRaft with a log in dir. The caller must close the store after it shuts
 // Raft down. onFail is called when the log can no longer be written, and should exit.
-func Start(c *raft.Config, fsm raft.FSM, snapshots raft.SnapshotStore, t raft.Transport, dir string, onFail func(error)) (*raft.Raft, storage.Store, error) {
-	store, err := logguard.Opener(openBolt, logguard.Options{OnFail: onFail})(dir, storage.Options{})
+func Start(c *raft.Config, fsm raft.FSM, snapshots raft.SnapshotStore, t raft.Transport, dir string, onFail func(error)) (*raft.Raft, logstore.Store, error) {
+	store, err := logguard.Opener(openBolt, logguard.Options{OnFail: onFail})(dir, logstore.Options{})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -31,6 +31,6 @@ func Start(c *raft.Config, fsm raft.FSM, snapshots raft.SnapshotStore, t raft.Tr
 }
 
 // openBolt is what the program did before.
-func openBolt(dir string, _ storage.Options) (storage.Store, error) {
+func openBolt(dir string, _ logstore.Options) (logstore.Store, error) {
 	return raftboltdb.NewBoltStore(filepath.Join(dir, "raft.db"))
 }

@@ -22,29 +22,29 @@ import (
 	"github.com/hashicorp/raft-wal/metrics"
 	"github.com/hashicorp/raft-wal/verifier"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/guard"
 )
 
 // A stack is a log store as a program on hashicorp/raft assembles it.
 type stack struct {
-	engine   storage.Opener
-	above    func(*member, storage.Store) (storage.Store, error) // the middleware around the engine
+	engine   logstore.Opener
+	above    func(*member, logstore.Store) (logstore.Store, error) // the middleware around the engine
 	verifies bool
 
 	guardInside bool // the guard goes between the two, not around both
 	chunking    bool
 }
 
-func openBoltDB(dir string, _ storage.Options) (storage.Store, error) {
+func openBoltDB(dir string, _ logstore.Options) (logstore.Store, error) {
 	return raftboltdb.NewBoltStore(filepath.Join(dir, "raft.db"))
 }
 
-func openWAL(dir string, _ storage.Options) (storage.Store, error) {
+func openWAL(dir string, _ logstore.Options) (logstore.Store, error) {
 	return wal.Open(dir, wal.WithSegmentSize(1<<20), wal.WithLogger(hclog.NewNullLogger()))
 }
 
-func withCache(_ *member, s storage.Store) (storage.Store, error) {
+func withCache(_ *member, s logstore.Store) (logstore.Store, error) {
 	cache, err := raft.NewLogCache(4, s)
 	return struct {
 		*raft.LogCache
@@ -55,7 +55,7 @@ func withCache(_ *member, s storage.Store) (storage.Store, error) {
 
 var checkpoint = []byte("checkpoint")
 
-func withVerifier(m *member, s storage.Store) (storage.Store, error) {
+func withVerifier(m *member, s logstore.Store) (logstore.Store, error) {
 	isCheckpoint := func(l *raft.Log) (bool, error) { return bytes.Equal(l.Data, checkpoint), nil }
 	return struct {
 		*verifier.LogStore
@@ -110,7 +110,7 @@ type member struct {
 	id        raft.ServerID
 	dir       string
 	raft      *raft.Raft
-	store     storage.Store
+	store     logstore.Store
 	transport *raft.InmemTransport
 
 	mu      sync.Mutex
@@ -177,21 +177,21 @@ func (c *cluster) must(err error) {
 	}
 }
 
-func (c *cluster) open(m *member, mode guard.Mode) storage.Store {
+func (c *cluster) open(m *member, mode guard.Mode) logstore.Store {
 	c.t.Helper()
-	guardIf := func(here bool, open storage.Opener) storage.Opener {
+	guardIf := func(here bool, open logstore.Opener) logstore.Opener {
 		if !here || mode == noGuard {
 			return open
 		}
 		return guard.Opener(open, guard.Options{Mode: mode, OnFail: func(err error) { c.t.Errorf("%s: %v", m.id, err) }})
 	}
-	s, err := guardIf(!c.guardInside, func(dir string, o storage.Options) (storage.Store, error) {
+	s, err := guardIf(!c.guardInside, func(dir string, o logstore.Options) (logstore.Store, error) {
 		s, err := guardIf(c.guardInside, c.engine)(dir, o)
 		if err != nil {
 			return nil, err
 		}
 		return c.above(m, s)
-	})(m.dir, storage.Options{})
+	})(m.dir, logstore.Options{})
 	c.must(err)
 	return s
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/app"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
-	"github.com/forkbikash/keyval/transport"
-	"github.com/forkbikash/keyval/transport/memtransport"
+	"github.com/forkbikash/keyval/rafttransport"
+	"github.com/forkbikash/keyval/rafttransport/memtransport"
 )
 
 // patience bounds steps that take milliseconds unless the machine stalls.
@@ -61,7 +61,7 @@ var plugs = assemble()
 func assemble() app.Plugs {
 	p := app.Builtin()
 	maps.Copy(p.LogStores, more)
-	p.Transports["memory"] = func(c transport.Config) (transport.Transport, error) {
+	p.Transports["memory"] = func(c rafttransport.Config) (rafttransport.Transport, error) {
 		return new(memtransport.Network).Open(c)
 	}
 	return p

@@ -2,6 +2,6 @@
 
 package corruption
 
-import "github.com/forkbikash/keyval/storage"
+import "github.com/forkbikash/keyval/logstore"
 
-var more map[string]storage.Opener
+var more map[string]logstore.Opener

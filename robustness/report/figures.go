@@ -19,7 +19,7 @@ type Figure struct {
 }
 
 // FiguresEnv is the environment variable that names the file to which tests append their
-// figures. The tests of package storagetest use it too.
+// figures. The tests of package logstoretest use it too.
 const FiguresEnv = "KEYVAL_FIGURES"
 
 // AddFigures appends figures to a file. Several processes may call it concurrently.

@@ -49,7 +49,7 @@ func Publish(dir, docs string) error {
 	return Fill(filepath.Join(docs, tableFile), "soak -publish", table(all))
 }
 
-// displayNames maps the names that package storagetest uses to descriptions for readers.
+// displayNames maps the names that package logstoretest uses to descriptions for readers.
 var displayNames = map[string]string{
 	"cuts":         "power cuts of a log store",
 	"torn writes":  "power cuts that tear its last write",

@@ -19,8 +19,8 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/rafttransport/memtransport"
 	"github.com/forkbikash/keyval/robustness/check"
-	"github.com/forkbikash/keyval/transport/memtransport"
 )
 
 // cluster holds the machines of a run and the networks between them.

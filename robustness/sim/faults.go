@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forkbikash/keyval/transport/memtransport"
+	"github.com/forkbikash/keyval/rafttransport/memtransport"
 )
 
 // fault is a kind of failure to inject. Its begin function returns a description, which is

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forkbikash/keyval/transport/memtransport"
+	"github.com/forkbikash/keyval/rafttransport/memtransport"
 )
 
 // cut cuts or restores the link from a to b.

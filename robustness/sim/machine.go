@@ -17,13 +17,13 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/etcdapi"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/rafttransport"
+	"github.com/forkbikash/keyval/rafttransport/memtransport"
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/memstore"
 	"github.com/forkbikash/keyval/storage/shadow"
 	"github.com/forkbikash/keyval/storage/wrapped"
-	"github.com/forkbikash/keyval/transport"
-	"github.com/forkbikash/keyval/transport/memtransport"
 )
 
 const clusterID = "sim"
@@ -74,9 +74,9 @@ type process struct {
 	mount     *mount
 	snaps     *snapshots
 	disk      *disk // the disk that it started on
-	store     storage.Store
+	store     logstore.Store
 	shadow    *shadow.Shadow
-	transport transport.Transport
+	transport rafttransport.Transport
 	web       *http.Server
 	listener  *listener
 	handler   *httpapi.Handler
@@ -155,7 +155,7 @@ func (p *process) open(bootstrap bool) (err error) {
 	if m.running != p {
 		network = new(memtransport.Network) // it was killed: keep it off the real network
 	}
-	link := transport.Config{ID: m.id, Bind: m.id, ClusterID: clusterID}
+	link := rafttransport.Config{ID: m.id, Bind: m.id, ClusterID: clusterID}
 	if m.sim.config.Slow { // no message is lost, and a snapshot gets this long for each 256 KiB
 		link.Arg = "timeout=25s"
 	}
@@ -217,8 +217,8 @@ func (p *process) openStore() (err error) {
 	if len(metas) > 0 {
 		newest = metas[0].Index
 	}
-	open := func(string, storage.Options) (storage.Store, error) {
-		var s storage.Store = p.mount
+	open := func(string, logstore.Options) (logstore.Store, error) {
+		var s logstore.Store = p.mount
 		if p.machine.disk.Load().monotonic {
 			s = monotonicMount{p.mount}
 		}
@@ -232,10 +232,10 @@ func (p *process) openStore() (err error) {
 	if c := p.machine.sim.config; c.Slow && !c.ExitOnPause {
 		stall = defaultStallTimeout
 	}
-	s, monitors, err := wrapped.Open(open, "", storage.Options{}, wrapped.Options{
+	s, monitors, err := wrapped.Open(open, "", logstore.Options{}, wrapped.Options{
 		Guard:        guard.Options{Mode: mode, OnFail: p.fail, Snapshot: newest, Disk: p.mount},
 		StallTimeout: stall, OnStall: p.fail,
-		Shadow: &shadow.Options{Open: func() (storage.Store, error) { return memstore.New(), nil }},
+		Shadow: &shadow.Options{Open: func() (logstore.Store, error) { return memstore.New(), nil }},
 	})
 	if err != nil {
 		return err

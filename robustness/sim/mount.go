@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/guard"
 )
 
@@ -22,8 +22,8 @@ type mount struct {
 }
 
 var (
-	_ storage.Store = (*mount)(nil)
-	_ guard.Disk    = (*mount)(nil)
+	_ logstore.Store = (*mount)(nil)
+	_ guard.Disk     = (*mount)(nil)
 )
 
 // monotonicMount is a mount of a store that rejects gaps. Raft checks only for the
@@ -241,7 +241,7 @@ func (f *markFile) Close() error { return nil }
 // end a real process. Here the process is killed instead, and its remaining goroutines
 // continue as if the call had succeeded.
 type crashStore struct {
-	storage.Store
+	logstore.Store
 	process *process
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/node"
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 )
 
 // busy wraps the transport of a node whose processor has other work. Computation takes no
@@ -19,12 +19,12 @@ import (
 // address: Raft does so in the middle of each request and response, without holding a
 // lock.
 type busy struct {
-	transport.Transport
+	rafttransport.Transport
 	raft.WithPreVote
 	machine *machine
 }
 
-func (m *machine) busy(t transport.Transport) transport.Transport {
+func (m *machine) busy(t rafttransport.Transport) rafttransport.Transport {
 	return busy{t, t.(raft.WithPreVote), m}
 }
 

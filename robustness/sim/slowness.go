@@ -10,7 +10,7 @@ import (
 
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
-	"github.com/forkbikash/keyval/transport/memtransport"
+	"github.com/forkbikash/keyval/rafttransport/memtransport"
 )
 
 // episode is a period in which a few things are slow, while a majority of the machines is healthy.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 )
 
 // inbound is the link over which a machine receives entries and snapshots.
@@ -21,12 +21,12 @@ type inbound struct {
 // transports do, and unlike a limit in memtransport: a transfer does not time out while it makes
 // progress, and does not delay heartbeats.
 type thin struct {
-	transport.Transport
+	rafttransport.Transport
 	raft.WithPreVote
 	process *process
 }
 
-func (p *process) thin(t transport.Transport) transport.Transport {
+func (p *process) thin(t rafttransport.Transport) rafttransport.Transport {
 	return thin{t, t.(raft.WithPreVote), p}
 }
 

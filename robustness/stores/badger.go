@@ -8,7 +8,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
 // badgerStore is a minimal log store on badger: one key per entry or value, and one
@@ -24,7 +24,7 @@ const (
 var errNoValue = errors.New("not found")
 
 // openBadger opens badger with synchronous writes, which are off by default.
-func openBadger(dir string, _ storage.Options) (storage.Store, error) {
+func openBadger(dir string, _ logstore.Options) (logstore.Store, error) {
 	db, err := badger.Open(badger.DefaultOptions(dir).WithSyncWrites(true).WithLogger(nil))
 	if err != nil {
 		return nil, err

@@ -10,9 +10,9 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	wal "github.com/hashicorp/raft-wal"
 
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/logstore/certify"
 	"github.com/forkbikash/keyval/sqlitestore"
-	"github.com/forkbikash/keyval/storage"
 	"github.com/forkbikash/keyval/storage/boltstore"
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/memstore"
@@ -42,8 +42,8 @@ func contestants() []certify.Store {
 }
 
 // wrapped adds the wrapper that a node puts around an in-memory store.
-func wrapped(open storage.Opener) storage.Opener {
-	return func(dir string, o storage.Options) (storage.Store, error) {
+func wrapped(open logstore.Opener) logstore.Opener {
+	return func(dir string, o logstore.Options) (logstore.Store, error) {
 		s, err := open(dir, o)
 		if err != nil {
 			return nil, err
@@ -52,11 +52,11 @@ func wrapped(open storage.Opener) storage.Opener {
 	}
 }
 
-func openRaftBoltDB(dir string, _ storage.Options) (storage.Store, error) {
+func openRaftBoltDB(dir string, _ logstore.Options) (logstore.Store, error) {
 	return raftboltdb.NewBoltStore(filepath.Join(dir, "raft.db"))
 }
 
-func openRaftWAL(dir string, _ storage.Options) (storage.Store, error) { return wal.Open(dir) }
+func openRaftWAL(dir string, _ logstore.Options) (logstore.Store, error) { return wal.Open(dir) }
 
 // inmem is raft's store, which has no Close.
 type inmem struct {
@@ -64,6 +64,6 @@ type inmem struct {
 	io.Closer
 }
 
-func openInmem(string, storage.Options) (storage.Store, error) {
+func openInmem(string, logstore.Options) (logstore.Store, error) {
 	return inmem{raft.NewInmemStore(), io.NopCloser(nil)}, nil
 }

@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/boltfile"
 	"github.com/forkbikash/keyval/storage/internal/dirlock"
 	"github.com/forkbikash/keyval/storage/internal/lifecycle"
@@ -23,8 +23,8 @@ import (
 )
 
 var (
-	_ storage.Opener = Open
-	_ storage.Store  = (*Store)(nil)
+	_ logstore.Opener = Open
+	_ logstore.Store  = (*Store)(nil)
 )
 
 // Store is a log store in one bbolt file. Its log may have gaps.
@@ -148,7 +148,7 @@ const (
 )
 
 // Open opens the store in dir.
-func Open(dir string, o storage.Options) (storage.Store, error) {
+func Open(dir string, o logstore.Options) (logstore.Store, error) {
 	bolt, err := boltOptions(o)
 	if err != nil {
 		return nil, err
@@ -171,7 +171,7 @@ func Open(dir string, o storage.Options) (storage.Store, error) {
 	return &Store{gate: lifecycle.Gate{ReadOnly: o.ReadOnly}, lock: lock, db: db, dir: dir, options: bolt}, nil
 }
 
-func boltOptions(o storage.Options) (*bbolt.Options, error) {
+func boltOptions(o logstore.Options) (*bbolt.Options, error) {
 	bolt := &bbolt.Options{
 		// How long bbolt waits for its file lock. Zero would wait forever.
 		Timeout:        time.Millisecond,

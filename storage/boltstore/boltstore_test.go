@@ -11,7 +11,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/boltstore"
 )
 
@@ -25,7 +25,7 @@ func TestSettings(t *testing.T) {
 		{"nosync=true", "it takes freelist=map|array, nofreelistsync=true|false"},
 	} {
 		t.Run(tc.arg, func(t *testing.T) {
-			s, err := boltstore.Open(t.TempDir(), storage.Options{Arg: tc.arg})
+			s, err := boltstore.Open(t.TempDir(), logstore.Options{Arg: tc.arg})
 			if tc.wantErr != "" {
 				if err == nil || !strings.Contains(err.Error(), tc.wantErr) {
 					t.Errorf("got %v, want an error with %q", err, tc.wantErr)
@@ -47,7 +47,7 @@ func TestOpenAfterCreationWasCutShort(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "raft.db.new"), []byte("half a file"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s, err := boltstore.Open(dir, storage.Options{})
+	s, err := boltstore.Open(dir, logstore.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func TestOpenWhileRaftBoltDBHasIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer db.Close() //nolint:errcheck // the test is over
-	_, err = boltstore.Open(dir, storage.Options{})
+	_, err = boltstore.Open(dir, logstore.Options{})
 	if err == nil || !strings.Contains(err.Error(), dir+" is already open") {
 		t.Errorf("got %v, want it to say that %s is already open", err, dir)
 	}
@@ -78,14 +78,14 @@ func TestReadOnlyOfAnotherBoltFile(t *testing.T) {
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
-	_, err = boltstore.Open(dir, storage.Options{ReadOnly: true})
+	_, err = boltstore.Open(dir, logstore.Options{ReadOnly: true})
 	if err == nil || !strings.Contains(err.Error(), "is not a Raft log") {
 		t.Errorf("got %v, want it to say that the file is not a Raft log", err)
 	}
 }
 
 func TestNumberOfAnotherLengthIsAnError(t *testing.T) {
-	s, err := boltstore.Open(t.TempDir(), storage.Options{})
+	s, err := boltstore.Open(t.TempDir(), logstore.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +102,7 @@ func TestNumberOfAnotherLengthIsAnError(t *testing.T) {
 // goroutine whose panics cannot be recovered.
 func TestDamagedPage(t *testing.T) {
 	dir := t.TempDir()
-	s, err := boltstore.Open(dir, storage.Options{})
+	s, err := boltstore.Open(dir, logstore.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +124,7 @@ func TestDamagedPage(t *testing.T) {
 		if err := os.WriteFile(path, damaged, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		s, err := boltstore.Open(dir, storage.Options{})
+		s, err := boltstore.Open(dir, logstore.Options{})
 		if err != nil {
 			said["damaged"]++
 			return

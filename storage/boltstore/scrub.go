@@ -9,11 +9,11 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/dirlock"
 )
 
-var _ storage.Scrubber = (*Store)(nil)
+var _ logstore.Scrubber = (*Store)(nil)
 
 // copyBatch is how many bytes Scrub copies in one transaction.
 const copyBatch = 16 << 20

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/optional"
 )
 
@@ -165,17 +165,17 @@ func (s *Script) count(n int) {
 	s.hanging += n
 }
 
-var _ storage.Store = (*store)(nil)
+var _ logstore.Store = (*store)(nil)
 
 // Wrap applies script to s. The returned store implements the same optional
 // hashicorp/raft interfaces as s, and owns s: closing it closes s, unless script injects
 // a fault into Close.
-func Wrap(s storage.Store, script *Script) storage.Store {
+func Wrap(s logstore.Store, script *Script) logstore.Store {
 	return optional.Forward(&store{inner: s, script: script}, s)
 }
 
 type store struct {
-	inner  storage.Store
+	inner  logstore.Store
 	script *Script
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/faulty"
 	"github.com/forkbikash/keyval/storage/memstore"
 )
@@ -18,16 +18,16 @@ import (
 var errDisk = errors.New("disk on fire")
 
 // ops are all calls but Close, on a store that holds entry 1 and both keys.
-var ops = map[faulty.Op]func(storage.Store) error{
-	faulty.FirstIndex:  func(s storage.Store) error { _, err := s.FirstIndex(); return err },
-	faulty.LastIndex:   func(s storage.Store) error { _, err := s.LastIndex(); return err },
-	faulty.GetLog:      func(s storage.Store) error { return s.GetLog(1, new(raft.Log)) },
-	faulty.StoreLogs:   func(s storage.Store) error { return s.StoreLogs(batch(2, 5)) },
-	faulty.DeleteRange: func(s storage.Store) error { return s.DeleteRange(2, 5) },
-	faulty.Get:         func(s storage.Store) error { _, err := s.Get([]byte("k")); return err },
-	faulty.GetUint64:   func(s storage.Store) error { _, err := s.GetUint64([]byte("n")); return err },
-	faulty.Set:         func(s storage.Store) error { return s.Set([]byte("k"), []byte("v")) },
-	faulty.SetUint64:   func(s storage.Store) error { return s.SetUint64([]byte("n"), 1) },
+var ops = map[faulty.Op]func(logstore.Store) error{
+	faulty.FirstIndex:  func(s logstore.Store) error { _, err := s.FirstIndex(); return err },
+	faulty.LastIndex:   func(s logstore.Store) error { _, err := s.LastIndex(); return err },
+	faulty.GetLog:      func(s logstore.Store) error { return s.GetLog(1, new(raft.Log)) },
+	faulty.StoreLogs:   func(s logstore.Store) error { return s.StoreLogs(batch(2, 5)) },
+	faulty.DeleteRange: func(s logstore.Store) error { return s.DeleteRange(2, 5) },
+	faulty.Get:         func(s logstore.Store) error { _, err := s.Get([]byte("k")); return err },
+	faulty.GetUint64:   func(s logstore.Store) error { _, err := s.GetUint64([]byte("n")); return err },
+	faulty.Set:         func(s logstore.Store) error { return s.Set([]byte("k"), []byte("v")) },
+	faulty.SetUint64:   func(s logstore.Store) error { return s.SetUint64([]byte("n"), 1) },
 }
 
 func batch(from, to uint64) []*raft.Log {
@@ -38,7 +38,7 @@ func batch(from, to uint64) []*raft.Log {
 	return logs
 }
 
-func filled(t *testing.T, script *faulty.Script) (wrapped, inner storage.Store) {
+func filled(t *testing.T, script *faulty.Script) (wrapped, inner logstore.Store) {
 	t.Helper()
 	inner = memstore.New()
 	if err := errors.Join(inner.StoreLogs(batch(1, 1)), inner.Set([]byte("k"), nil), inner.SetUint64([]byte("n"), 0)); err != nil {
@@ -175,7 +175,7 @@ func TestPanicLieAndClose(t *testing.T) {
 }
 
 type monotonicStore struct {
-	storage.Store
+	logstore.Store
 	answer bool
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/optional"
 )
 
@@ -41,7 +41,7 @@ func (o *opening) journal() journal { return journal{o.Disk, o.dir} }
 
 // remainingSums returns the part of sums that still holds in a halfConverted store. A
 // program without the guard may have replaced the end of its log.
-func remainingSums(s storage.Store, sums spans) (spans, error) {
+func remainingSums(s logstore.Store, sums spans) (spans, error) {
 	first, last, err := bounds(s)
 	if err != nil || last == 0 {
 		return nil, err
@@ -92,7 +92,7 @@ func (o *opening) removeChecksums(l *checkedLog, state guardState) error {
 
 // dropThrough compacts the log up to a damaged entry that a snapshot covers. Without its
 // checksum, that entry could reach a follower.
-func (o *opening) dropThrough(s storage.Store, damaged *damageError) error {
+func (o *opening) dropThrough(s logstore.Store, damaged *damageError) error {
 	first, last, err := bounds(s)
 	if err != nil {
 		return err
@@ -186,7 +186,7 @@ func (l *checkedLog) runAbove(missing, last uint64) (uint64, error) {
 }
 
 // resumeRewrite finishes a rewrite that was interrupted after its commit point.
-func (o *opening) resumeRewrite(s storage.Store) error {
+func (o *opening) resumeRewrite(s logstore.Store) error {
 	if o.found.version == 0 {
 		if b, _ := o.Disk.ReadFile(o.journal().path(0)); len(b) > 0 {
 			return fmt.Errorf("%s is missing, and the log in %s was being converted: restore it, "+
@@ -204,7 +204,7 @@ func (o *opening) resumeRewrite(s storage.Store) error {
 }
 
 // rewrite does steps 2 to 5, and leaves rec in the mark.
-func (o *opening) rewrite(s storage.Store, rec record) error {
+func (o *opening) rewrite(s logstore.Store, rec record) error {
 	from := uint64(0)
 	err := o.journal().read(func(batch []*raft.Log) error { // all of it, before anything is deleted
 		if from == 0 {
@@ -242,7 +242,7 @@ func (o *opening) setRewriting(rec record, rewriting bool) error {
 }
 
 // truncateFrom deletes the entries from index on, last first.
-func truncateFrom(s storage.Store, index uint64) error {
+func truncateFrom(s logstore.Store, index uint64) error {
 	for {
 		last, err := s.LastIndex()
 		if err != nil || last < index {

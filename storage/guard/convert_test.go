@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/faulty"
 	"github.com/forkbikash/keyval/storage/internal/stable"
 	"github.com/forkbikash/keyval/storage/memstore"
@@ -20,7 +20,7 @@ import (
 
 // walLike has the limits of raft-wal: it only appends and deletes at either end, and it
 // reads a missing key as an empty value.
-type walLike struct{ storage.Store }
+type walLike struct{ logstore.Store }
 
 func (walLike) IsMonotonic() bool { return true }
 
@@ -57,7 +57,7 @@ func varied(from, to uint64) []*raft.Log {
 }
 
 // checkEntries checks that s holds want, from its first entry to its last.
-func checkEntries(t *testing.T, s storage.Store, want []*raft.Log) {
+func checkEntries(t *testing.T, s logstore.Store, want []*raft.Log) {
 	t.Helper()
 	first, last, err := bounds(s)
 	if err != nil || first != want[0].Index || last != want[len(want)-1].Index {
@@ -82,7 +82,7 @@ func journalFiles(d *fakeDisk) (n int) {
 
 // toConvert returns a closed store with a vote, ten entries from before the guard, and
 // enough guarded ones for three batches.
-func toConvert(t *testing.T) (storage.Store, *fakeDisk, []*raft.Log) {
+func toConvert(t *testing.T) (logstore.Store, *fakeDisk, []*raft.Log) {
 	t.Helper()
 	disk, d, want := walLike{memstore.New()}, newFakeDisk(), varied(5, 2*batchEntries+50)
 	must(t, disk.StoreLogs(want[:10]))
@@ -91,7 +91,7 @@ func toConvert(t *testing.T) (storage.Store, *fakeDisk, []*raft.Log) {
 	return disk, d, want
 }
 
-func checkVote(t *testing.T, s storage.Store) {
+func checkVote(t *testing.T, s logstore.Store) {
 	t.Helper()
 	current, _ := s.GetUint64([]byte(currentTermKey))
 	term, _ := s.GetUint64([]byte(voteTermKey))
@@ -102,7 +102,7 @@ func checkVote(t *testing.T, s storage.Store) {
 }
 
 // checkRecovers opens the store in mode, and then converts it.
-func checkRecovers(t *testing.T, disk storage.Store, d *fakeDisk, mode Mode, want []*raft.Log) {
+func checkRecovers(t *testing.T, disk logstore.Store, d *fakeDisk, mode Mode, want []*raft.Log) {
 	t.Helper()
 	g := mustOpen(t, disk, d, mode)
 	checkEntries(t, g, want)
@@ -173,12 +173,12 @@ func (d smallDisk) Create(path string, content []byte) error {
 
 func TestConversionOnFullDisk(t *testing.T) {
 	disk, d, want := toConvert(t)
-	opener := func(string, storage.Options) (storage.Store, error) { return diskStore{disk, d.machine}, nil }
-	_, err := Opener(opener, Options{Mode: Off, Disk: smallDisk{d}})("dir", storage.Options{})
+	opener := func(string, logstore.Options) (logstore.Store, error) { return diskStore{disk, d.machine}, nil }
+	_, err := Opener(opener, Options{Mode: Off, Disk: smallDisk{d}})("dir", logstore.Options{})
 	if !errors.Is(err, syscall.ENOSPC) || !contains(err, "unchanged", "free space") || journalFiles(d) > 0 {
 		t.Fatalf("got %v and %d journal files, want an error that asks for space and none", err, journalFiles(d))
 	}
-	g, err := Opener(opener, Options{Disk: smallDisk{d}})("dir", storage.Options{})
+	g, err := Opener(opener, Options{Disk: smallDisk{d}})("dir", logstore.Options{})
 	must(t, err)
 	checkEntries(t, g, want)
 	must(t, g.Close())
@@ -189,9 +189,9 @@ func TestConversionDropsDamageBelowTheSnapshot(t *testing.T) {
 	stored := seal(want, plainTrailer)
 	stored[1].Term++
 	stored[3].Term++
-	open := func(o Options) (storage.Store, error) {
+	open := func(o Options) (logstore.Store, error) {
 		o.Disk = d
-		return Opener(func(string, storage.Options) (storage.Store, error) { return diskStore{disk, d.machine}, nil }, o)("dir", storage.Options{})
+		return Opener(func(string, logstore.Options) (logstore.Store, error) { return diskStore{disk, d.machine}, nil }, o)("dir", logstore.Options{})
 	}
 	g, err := open(Options{})
 	must(t, err)
@@ -207,7 +207,7 @@ func TestConversionDropsDamageBelowTheSnapshot(t *testing.T) {
 
 // bounded fails the test at a write whose size depends on that of the log.
 type bounded struct {
-	storage.Store
+	logstore.Store
 	t *testing.T
 }
 
@@ -253,10 +253,10 @@ func TestConversionKeepsGaps(t *testing.T) {
 }
 
 func TestConversionRefusesDamage(t *testing.T) {
-	for name, spoil := range map[string]func(storage.Store){
-		"changed":          func(s storage.Store) { damage(t, s, 3) },
-		"missing":          func(s storage.Store) { must(t, s.DeleteRange(3, 3)) },
-		"without checksum": func(s storage.Store) { must(t, s.StoreLogs(logs(3, 3, 1))) },
+	for name, spoil := range map[string]func(logstore.Store){
+		"changed":          func(s logstore.Store) { damage(t, s, 3) },
+		"missing":          func(s logstore.Store) { must(t, s.DeleteRange(3, 3)) },
+		"without checksum": func(s logstore.Store) { must(t, s.StoreLogs(logs(3, 3, 1))) },
 	} {
 		disk, d := used(t)
 		spoil(disk)
@@ -280,7 +280,7 @@ func TestConvertedLog(t *testing.T) {
 }
 
 // halfConvert leaves a store as Off did in earlier releases.
-func halfConvert(t *testing.T) (storage.Store, *fakeDisk) {
+func halfConvert(t *testing.T) (logstore.Store, *fakeDisk) {
 	t.Helper()
 	disk, d := used(t)
 	d.files["dir/"+FileName] = encodeMark(record{sums: spans{{0, 5}}})
@@ -313,7 +313,7 @@ func TestLogThatAnEarlierReleaseTurnedOff(t *testing.T) {
 }
 
 // interruptConversion stops a conversion after it has truncated the log.
-func interruptConversion(t *testing.T) (storage.Store, *fakeDisk, []*raft.Log) {
+func interruptConversion(t *testing.T) (logstore.Store, *fakeDisk, []*raft.Log) {
 	t.Helper()
 	disk, d, want := toConvert(t)
 	var script faulty.Script
@@ -345,8 +345,8 @@ func TestInterruptedConversion(t *testing.T) {
 		disk, d, _ := interruptConversion(t)
 		tc.spoil(d)
 		d.left = 0 // nothing may be written
-		opener := func(string, storage.Options) (storage.Store, error) { return diskStore{disk, d.machine}, nil }
-		if _, err := Opener(opener, Options{Mode: Off, Disk: d})("dir", storage.Options{ReadOnly: tc.readOnly}); !contains(err, tc.want) {
+		opener := func(string, logstore.Options) (logstore.Store, error) { return diskStore{disk, d.machine}, nil }
+		if _, err := Opener(opener, Options{Mode: Off, Disk: d})("dir", logstore.Options{ReadOnly: tc.readOnly}); !contains(err, tc.want) {
 			t.Errorf("%s: got %v, want an error with %q", name, err, tc.want)
 		}
 	}

@@ -10,14 +10,14 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/stable"
 	"github.com/forkbikash/keyval/storage/memstore"
 )
 
-func open(s storage.Store, d *fakeDisk, mode Mode) (storage.Store, error) {
-	opener := func(string, storage.Options) (storage.Store, error) { return diskStore{s, d.machine}, nil }
-	return Opener(opener, Options{Mode: mode, Disk: d})("dir", storage.Options{})
+func open(s logstore.Store, d *fakeDisk, mode Mode) (logstore.Store, error) {
+	opener := func(string, logstore.Options) (logstore.Store, error) { return diskStore{s, d.machine}, nil }
+	return Opener(opener, Options{Mode: mode, Disk: d})("dir", logstore.Options{})
 }
 
 func logs(from, to, term uint64) []*raft.Log {
@@ -31,50 +31,50 @@ func logs(from, to, term uint64) []*raft.Log {
 // step is a call, or without one another opening in the mode of that name.
 type step struct {
 	name string
-	do   func(storage.Store) error
+	do   func(logstore.Store) error
 }
 
 // aLife is what a log goes through.
 var aLife = []step{
-	{"append", func(s storage.Store) error { return s.StoreLogs(logs(1, 6, 1)) }},
+	{"append", func(s logstore.Store) error { return s.StoreLogs(logs(1, 6, 1)) }},
 	{"see a term", seeTerm(2)},
 	{"vote", voteIn(2)},
-	{"cut the end", func(s storage.Store) error { return s.DeleteRange(5, 6) }},
-	{"append again", func(s storage.Store) error { return s.StoreLogs(logs(5, 9, 2)) }},
+	{"cut the end", func(s logstore.Store) error { return s.DeleteRange(5, 6) }},
+	{"append again", func(s logstore.Store) error { return s.StoreLogs(logs(5, 9, 2)) }},
 	{"off", nil},
 	{"see a term unguarded", seeTerm(3)},
-	{"append unguarded", func(s storage.Store) error { return s.StoreLogs(logs(10, 12, 3)) }},
-	{"cut into the guarded", func(s storage.Store) error { return s.DeleteRange(8, 12) }},
-	{"append unguarded again", func(s storage.Store) error { return s.StoreLogs(logs(8, 11, 4)) }},
+	{"append unguarded", func(s logstore.Store) error { return s.StoreLogs(logs(10, 12, 3)) }},
+	{"cut into the guarded", func(s logstore.Store) error { return s.DeleteRange(8, 12) }},
+	{"append unguarded again", func(s logstore.Store) error { return s.StoreLogs(logs(8, 11, 4)) }},
 	{"on", nil},
 	{"vote again", voteIn(5)},
-	{"append guarded", func(s storage.Store) error { return s.StoreLogs(logs(12, 14, 5)) }},
-	{"cut into the unguarded", func(s storage.Store) error { return s.DeleteRange(10, 14) }},
-	{"append guarded again", func(s storage.Store) error { return s.StoreLogs(logs(10, 13, 6)) }},
+	{"append guarded", func(s logstore.Store) error { return s.StoreLogs(logs(12, 14, 5)) }},
+	{"cut into the unguarded", func(s logstore.Store) error { return s.DeleteRange(10, 14) }},
+	{"append guarded again", func(s logstore.Store) error { return s.StoreLogs(logs(10, 13, 6)) }},
 	{"strict", nil},
-	{"append strictly", func(s storage.Store) error { return s.StoreLog(logs(14, 14, 6)[0]) }},
-	{"cut the head", func(s storage.Store) error { return s.DeleteRange(1, 3) }},
-	{"cut everything", func(s storage.Store) error { return s.DeleteRange(4, 14) }},
-	{"go on above a snapshot", func(s storage.Store) error { return s.StoreLogs(logs(100, 102, 7)) }},
+	{"append strictly", func(s logstore.Store) error { return s.StoreLog(logs(14, 14, 6)[0]) }},
+	{"cut the head", func(s logstore.Store) error { return s.DeleteRange(1, 3) }},
+	{"cut everything", func(s logstore.Store) error { return s.DeleteRange(4, 14) }},
+	{"go on above a snapshot", func(s logstore.Store) error { return s.StoreLogs(logs(100, 102, 7)) }},
 	{"on", nil},
-	{"append above a gap", func(s storage.Store) error { return s.StoreLogs(logs(200, 201, 8)) }},
-	{"cut down to the gap", func(s storage.Store) error { return s.DeleteRange(150, 201) }},
-	{"cut everything", func(s storage.Store) error { return s.DeleteRange(0, 1000) }},
-	{"go on lower", func(s storage.Store) error { return s.StoreLogs(logs(3, 4, 9)) }},
+	{"append above a gap", func(s logstore.Store) error { return s.StoreLogs(logs(200, 201, 8)) }},
+	{"cut down to the gap", func(s logstore.Store) error { return s.DeleteRange(150, 201) }},
+	{"cut everything", func(s logstore.Store) error { return s.DeleteRange(0, 1000) }},
+	{"go on lower", func(s logstore.Store) error { return s.StoreLogs(logs(3, 4, 9)) }},
 }
 
-func seeTerm(term uint64) func(storage.Store) error {
-	return func(s storage.Store) error { return s.SetUint64([]byte("CurrentTerm"), term) }
+func seeTerm(term uint64) func(logstore.Store) error {
+	return func(s logstore.Store) error { return s.SetUint64([]byte("CurrentTerm"), term) }
 }
 
-func voteIn(term uint64) func(storage.Store) error {
-	return func(s storage.Store) error {
+func voteIn(term uint64) func(logstore.Store) error {
+	return func(s logstore.Store) error {
 		return errors.Join(s.SetUint64([]byte("LastVoteTerm"), term), s.Set([]byte("LastVoteCand"), fmt.Appendf(nil, "node%d", term)))
 	}
 }
 
 // everything is the contents of s, the term, and the vote.
-func everything(s storage.Store) (string, error) {
+func everything(s logstore.Store) (string, error) {
 	all, err := contents(s)
 	for _, key := range []string{"CurrentTerm", "LastVoteTerm"} {
 		n, missing := s.GetUint64([]byte(key))
@@ -91,7 +91,7 @@ func everything(s storage.Store) (string, error) {
 }
 
 // contents are the entries of s, for comparing.
-func contents(s storage.Store) (string, error) {
+func contents(s logstore.Store) (string, error) {
 	first, last, err := bounds(s)
 	if err != nil || last == 0 {
 		return "", err
@@ -135,7 +135,7 @@ func expected(t *testing.T, life []step) []string {
 
 // live goes through life on that disk until the machine stops, and returns how
 // many steps were acknowledged.
-func live(t *testing.T, life []step, disk storage.Store, d *fakeDisk) (steps int) {
+func live(t *testing.T, life []step, disk logstore.Store, d *fakeDisk) (steps int) {
 	t.Helper()
 	s, err := open(disk, d, On)
 	for i := 0; err == nil && i < len(life); i++ {
@@ -183,7 +183,7 @@ func TestCrashAtEveryWrite(t *testing.T) {
 	}
 }
 
-func checkAfterCrash(t *testing.T, life []step, disk storage.Store, d *fakeDisk, mode Mode, steps int, after []string) {
+func checkAfterCrash(t *testing.T, life []step, disk logstore.Store, d *fakeDisk, mode Mode, steps int, after []string) {
 	t.Helper()
 	s, err := open(disk, d, mode)
 	if err != nil {
@@ -253,16 +253,16 @@ func randomLife(r *rand.Rand) []step {
 				life[i] = step{fmt.Sprintf("see term %d", i+1), seeTerm(uint64(i + 1))}
 			}
 		case 1, 2:
-			life[i] = step{fmt.Sprintf("cut %d to %d", low, high), func(s storage.Store) error { return s.DeleteRange(low, high) }}
+			life[i] = step{fmt.Sprintf("cut %d to %d", low, high), func(s logstore.Store) error { return s.DeleteRange(low, high) }}
 			next = max(low, 1)
 		case 3:
-			life[i] = step{fmt.Sprintf("cut up to %d", low), func(s storage.Store) error { return s.DeleteRange(0, low) }}
+			life[i] = step{fmt.Sprintf("cut up to %d", low), func(s logstore.Store) error { return s.DeleteRange(0, low) }}
 		default:
 			if r.IntN(5) == 0 {
 				next += r.Uint64N(4) // a gap
 			}
 			from, to, term := max(next, 1), next+r.Uint64N(4), uint64(i)
-			life[i] = step{fmt.Sprintf("append %d to %d", from, to), func(s storage.Store) error { return s.StoreLogs(logs(from, to, term)) }}
+			life[i] = step{fmt.Sprintf("append %d to %d", from, to), func(s logstore.Store) error { return s.StoreLogs(logs(from, to, term)) }}
 			next = to + 1
 		}
 	}

@@ -7,12 +7,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/memstore"
 )
 
 // damage changes a stored entry behind the guard's back.
-func damage(t *testing.T, disk storage.Store, index uint64) {
+func damage(t *testing.T, disk logstore.Store, index uint64) {
 	t.Helper()
 	var l raft.Log
 	if err := disk.GetLog(index, &l); err != nil {
@@ -38,8 +38,8 @@ func TestDamageIsReportedWhenItIsRead(t *testing.T) {
 	for _, what := range []string{"changed", "without checksum"} {
 		disk, d := used(t)
 		var reported []error
-		opener := func(string, storage.Options) (storage.Store, error) { return disk, nil }
-		g, err := Opener(opener, Options{Disk: d, OnFail: func(err error) { reported = append(reported, err) }})("dir", storage.Options{})
+		opener := func(string, logstore.Options) (logstore.Store, error) { return disk, nil }
+		g, err := Opener(opener, Options{Disk: d, OnFail: func(err error) { reported = append(reported, err) }})("dir", logstore.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -75,13 +75,13 @@ func TestStoreThatPanicsIsDamaged(t *testing.T) {
 }
 
 func TestStoreThatPanicsWhenItIsOpened(t *testing.T) {
-	opener := func(string, storage.Options) (storage.Store, error) { panic("page 17: no such thing") }
-	if _, err := Opener(opener, Options{Disk: newFakeDisk()})("dir", storage.Options{}); !contains(err, "log store in dir is damaged", "page 17", "join again") {
+	opener := func(string, logstore.Options) (logstore.Store, error) { panic("page 17: no such thing") }
+	if _, err := Opener(opener, Options{Disk: newFakeDisk()})("dir", logstore.Options{}); !contains(err, "log store in dir is damaged", "page 17", "join again") {
 		t.Errorf("got %v, want an error that names the store and what it said", err)
 	}
 }
 
-type panicking struct{ storage.Store }
+type panicking struct{ logstore.Store }
 
 func (p panicking) GetLog(index uint64, l *raft.Log) error {
 	if index == 4 {
@@ -158,9 +158,9 @@ func TestOpenReadsOnlyNeededEntries(t *testing.T) {
 	for index, opens := range map[uint64]bool{2: true, 3: true, 4: false} {
 		disk, d := used(t)
 		damage(t, disk, index)
-		opener := func(string, storage.Options) (storage.Store, error) { return diskStore{disk, d.machine}, nil }
+		opener := func(string, logstore.Options) (logstore.Store, error) { return diskStore{disk, d.machine}, nil }
 		again := Opener(opener, Options{Disk: d, Snapshot: 3})
-		s, err := again("dir", storage.Options{})
+		s, err := again("dir", logstore.Options{})
 		if !opens {
 			if !contains(err, "log entry 4") {
 				t.Errorf("got %v, want an error that names entry 4", err)
@@ -176,12 +176,12 @@ func TestOpenReadsOnlyNeededEntries(t *testing.T) {
 		}
 		_ = s.Close()
 		for range 2 {
-			if _, err := again("dir", storage.Options{}); !contains(err, fmt.Sprintf("log entry %d in", index)) {
+			if _, err := again("dir", logstore.Options{}); !contains(err, fmt.Sprintf("log entry %d in", index)) {
 				t.Errorf("opened again: got %v, want an error that names entry %d", err, index)
 			}
 		}
 		damage(t, disk, index) // once more, and it is as it was
-		s, err = again("dir", storage.Options{})
+		s, err = again("dir", logstore.Options{})
 		if err != nil {
 			t.Errorf("entry %d was restored: %v", index, err)
 			continue

@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/optional"
 )
 
@@ -116,7 +116,7 @@ func (f *fakeFile) Close() error { return nil }
 
 // diskStore is a store on a machine; closing it loses nothing.
 type diskStore struct {
-	storage.Store
+	logstore.Store
 	*machine
 }
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/optional"
 )
 
@@ -38,18 +38,18 @@ func ParseMode(s string) (Mode, error) {
 	return "", fmt.Errorf("invalid guard mode %q: want one of %s, %s, %s", s, On, Strict, Off)
 }
 
-var _ storage.Store = (*guarded)(nil)
+var _ logstore.Store = (*guarded)(nil)
 
 // Wrap adds atomic votes and fail-stop to s, neither of which needs a directory. Use it
 // for a store in memory, and [Opener] for one on disk. The first failed write calls
 // onFail once, before the write returns; onFail may be nil. The returned store implements
 // the same optional hashicorp/raft interfaces as s, and owns s: closing it closes s.
-func Wrap(s storage.Store, onFail func(error)) storage.Store {
+func Wrap(s logstore.Store, onFail func(error)) logstore.Store {
 	return optional.Forward(&guarded{inner: s, stop: newFailStop(onFail), vote: voteKeeper{mu: newDiskMutex(), inner: s}}, s)
 }
 
 type guarded struct {
-	inner storage.Store
+	inner logstore.Store
 	stop  *failStop
 	vote  voteKeeper
 }

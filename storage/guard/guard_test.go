@@ -7,17 +7,17 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/logstore/logstoretest"
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/memstore"
-	"github.com/forkbikash/keyval/storage/storagetest"
 )
 
 var errDisk = errors.New("disk on fire")
 
 // failing answers every write with err while it is set, and counts them.
 type failing struct {
-	storage.Store
+	logstore.Store
 	err    error
 	writes int
 }
@@ -30,13 +30,13 @@ func (f *failing) DeleteRange(uint64, uint64) error { return f.write() }
 func (f *failing) Set([]byte, []byte) error         { return f.write() }
 func (f *failing) SetUint64([]byte, uint64) error   { return f.write() }
 
-var writes = map[string]func(storage.Store) error{
-	"StoreLog":     func(s storage.Store) error { return s.StoreLog(&raft.Log{Index: 1}) },
-	"StoreLogs":    func(s storage.Store) error { return s.StoreLogs([]*raft.Log{{Index: 1}}) },
-	"DeleteRange":  func(s storage.Store) error { return s.DeleteRange(1, 1) },
-	"Set":          func(s storage.Store) error { return s.Set([]byte("k"), nil) },
-	"SetUint64":    func(s storage.Store) error { return s.SetUint64([]byte("k"), 1) },
-	"LastVoteCand": func(s storage.Store) error { return s.Set([]byte("LastVoteCand"), []byte("B")) },
+var writes = map[string]func(logstore.Store) error{
+	"StoreLog":     func(s logstore.Store) error { return s.StoreLog(&raft.Log{Index: 1}) },
+	"StoreLogs":    func(s logstore.Store) error { return s.StoreLogs([]*raft.Log{{Index: 1}}) },
+	"DeleteRange":  func(s logstore.Store) error { return s.DeleteRange(1, 1) },
+	"Set":          func(s logstore.Store) error { return s.Set([]byte("k"), nil) },
+	"SetUint64":    func(s logstore.Store) error { return s.SetUint64([]byte("k"), 1) },
+	"LastVoteCand": func(s logstore.Store) error { return s.Set([]byte("LastVoteCand"), []byte("B")) },
 }
 
 func TestFailStop(t *testing.T) {
@@ -96,13 +96,13 @@ func TestFailStopReportsOnceToMany(t *testing.T) {
 	all.Wait()
 }
 
-type lockedDisk struct{ storage.Store }
+type lockedDisk struct{ logstore.Store }
 
 func (*lockedDisk) StoreLog(*raft.Log) error { return errDisk }
 
 func TestOnFailMayUseTheStore(t *testing.T) {
 	disk := &failing{Store: memstore.New(), err: errDisk}
-	var s storage.Store
+	var s logstore.Store
 	s = guard.Wrap(disk, func(error) {
 		if err := s.SetUint64([]byte("k"), 1); !errors.Is(err, errDisk) {
 			t.Errorf("write from onFail: got %v, want an error that wraps the first", err)
@@ -127,5 +127,5 @@ func TestWriteAfterCloseIsNoFailure(t *testing.T) {
 }
 
 func TestWrapForwardsWhatTheStoreHas(t *testing.T) {
-	storagetest.RunWrapper(t, func(s storage.Store) storage.Store { return guard.Wrap(s, nil) })
+	logstoretest.RunWrapper(t, func(s logstore.Store) logstore.Store { return guard.Wrap(s, nil) })
 }

@@ -9,12 +9,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
 // checkedLog is a store with checksummed entries and a high-water mark.
 type checkedLog struct {
-	storage.Store
+	logstore.Store
 	dir    string
 	logger *slog.Logger
 	stop   *failStop

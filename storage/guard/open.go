@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/optional"
 	"github.com/forkbikash/keyval/storage/internal/stable"
 )
@@ -46,8 +46,8 @@ type Options struct {
 //
 // A read-only open ignores the mode and changes nothing. A store without a mark is read
 // unchecked. If open has already guarded the store, only o.OnFail applies.
-func Opener(open storage.Opener, o Options) storage.Opener {
-	return func(dir string, so storage.Options) (storage.Store, error) {
+func Opener(open logstore.Opener, o Options) logstore.Opener {
+	return func(dir string, so logstore.Options) (logstore.Store, error) {
 		mode, err := ParseMode(string(o.Mode))
 		if err != nil {
 			return nil, err
@@ -66,7 +66,7 @@ func Opener(open storage.Opener, o Options) storage.Opener {
 		if err := op.syncAfterCrash(); err != nil {
 			return nil, err
 		}
-		var s storage.Store
+		var s logstore.Store
 		err = catchPanic(op.logger, func() (err error) {
 			s, err = open(dir, so)
 			return err
@@ -119,7 +119,7 @@ func (o *opening) syncAfterCrash() error {
 }
 
 // wrap guards s, and closes s if that fails.
-func (o *opening) wrap(s storage.Store) (storage.Store, error) {
+func (o *opening) wrap(s logstore.Store) (logstore.Store, error) {
 	l := &checkedLog{mu: newDiskMutex(), Store: s, dir: o.dir, logger: o.logger, stop: o.stop}
 	l.sums.Store(&spans{})
 	err := catchPanic(o.logger, func() error { return o.prepare(l) })
@@ -326,7 +326,7 @@ func (o *opening) load() (foundMark, error) {
 	return found, nil
 }
 
-func bounds(s storage.Store) (first, last uint64, err error) {
+func bounds(s logstore.Store) (first, last uint64, err error) {
 	if first, err = s.FirstIndex(); err != nil {
 		return 0, 0, err
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/boltstore"
 	"github.com/forkbikash/keyval/storage/memstore"
 )
@@ -27,7 +27,7 @@ func must(t *testing.T, errs ...error) {
 	}
 }
 
-func mustOpen(t *testing.T, s storage.Store, d *fakeDisk, mode Mode) storage.Store {
+func mustOpen(t *testing.T, s logstore.Store, d *fakeDisk, mode Mode) logstore.Store {
 	t.Helper()
 	g, err := open(s, d, mode)
 	if err != nil {
@@ -50,12 +50,12 @@ func used(t *testing.T) (*memstore.Store, *fakeDisk) {
 
 func TestSyncAfterAnUncleanStopOnly(t *testing.T) {
 	disk, d := memstore.New(), newFakeDisk()
-	opener := Opener(func(string, storage.Options) (storage.Store, error) { return diskStore{disk, d.machine}, nil },
+	opener := Opener(func(string, logstore.Options) (logstore.Store, error) { return diskStore{disk, d.machine}, nil },
 		Options{Disk: d, AlsoSync: []string{"snapshots"}})
-	again := func(want ...string) storage.Store {
+	again := func(want ...string) logstore.Store {
 		t.Helper()
 		d.synced = nil
-		g, err := opener("dir", storage.Options{})
+		g, err := opener("dir", logstore.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -180,8 +180,8 @@ func TestReadOnlyChangesNothing(t *testing.T) {
 		}
 		d.left, d.synced = 0, nil // every write is an error from here
 		before := maps.Clone(d.files)
-		opener := Opener(func(string, storage.Options) (storage.Store, error) { return diskStore{disk, d.machine}, nil }, Options{Disk: d})
-		g, err := opener("dir", storage.Options{ReadOnly: true})
+		opener := Opener(func(string, logstore.Options) (logstore.Store, error) { return diskStore{disk, d.machine}, nil }, Options{Disk: d})
+		g, err := opener("dir", logstore.Options{ReadOnly: true})
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
@@ -205,7 +205,7 @@ func TestFilesOfTheGuard(t *testing.T) {
 	}
 	opener := Opener(boltstore.Open, Options{AlsoSync: []string{snapshots, filepath.Join(dir, "missing")}})
 	for i := uint64(1); i <= 3; i++ {
-		g, err := opener(dir, storage.Options{})
+		g, err := opener(dir, logstore.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -236,8 +236,8 @@ func TestParseMode(t *testing.T) {
 // A store that is guarded twice has one set of checksums, which one conversion removes.
 func TestGuardAroundGuard(t *testing.T) {
 	disk, d := used(t)
-	inner := Opener(func(string, storage.Options) (storage.Store, error) { return diskStore{disk, d.machine}, nil }, Options{Disk: d})
-	g, err := Opener(inner, Options{Disk: d})("dir", storage.Options{})
+	inner := Opener(func(string, logstore.Options) (logstore.Store, error) { return diskStore{disk, d.machine}, nil }, Options{Disk: d})
+	g, err := Opener(inner, Options{Disk: d})("dir", logstore.Options{})
 	must(t, err)
 	must(t, g.StoreLogs(logs(6, 8, 1)), g.SetUint64([]byte("LastVoteTerm"), 5), g.Set([]byte("LastVoteCand"), []byte("B")), g.Close())
 	must(t, mustOpen(t, disk, d, Off).Close())
@@ -251,26 +251,26 @@ func TestGuardAroundGuard(t *testing.T) {
 // After a rollback to a program without the guard, the remedy in the error keeps the log and the term.
 func TestUseWithoutGuard(t *testing.T) {
 	dir := t.TempDir()
-	with := func(open storage.Opener, use func(storage.Store)) error {
-		s, err := open(dir, storage.Options{})
+	with := func(open logstore.Opener, use func(logstore.Store)) error {
+		s, err := open(dir, logstore.Options{})
 		if err != nil {
 			return err
 		}
 		use(s)
 		return s.Close()
 	}
-	write := func(from, term uint64) func(storage.Store) {
-		return func(s storage.Store) {
+	write := func(from, term uint64) func(logstore.Store) {
+		return func(s logstore.Store) {
 			must(t, s.StoreLogs(logs(from, from+4, term)), s.SetUint64([]byte("CurrentTerm"), term))
 		}
 	}
 	off := Opener(boltstore.Open, Options{Mode: Off})
 	must(t, with(Opener(boltstore.Open, Options{}), write(1, 1)), with(boltstore.Open, write(6, 2)))
-	if err := with(off, func(storage.Store) {}); !contains(err, "remove "+FileName) {
+	if err := with(off, func(logstore.Store) {}); !contains(err, "remove "+FileName) {
 		t.Fatalf("got %v, want the remedy", err)
 	}
-	must(t, os.Remove(filepath.Join(dir, FileName)), with(off, func(storage.Store) {}))
-	must(t, with(boltstore.Open, func(s storage.Store) {
+	must(t, os.Remove(filepath.Join(dir, FileName)), with(off, func(logstore.Store) {}))
+	must(t, with(boltstore.Open, func(s logstore.Store) {
 		for i := range uint64(10) {
 			var l raft.Log
 			if err := s.GetLog(i+1, &l); err != nil || len(l.Extensions) != 0 {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/memstore"
 )
 
@@ -15,27 +15,27 @@ import (
 func TestLostWritesAreDetected(t *testing.T) {
 	const term, vote = "keyval/CurrentTerm", "keyval/LastVote"
 	for name, tc := range map[string]struct {
-		forget func(storage.Store) error
+		forget func(logstore.Store) error
 		words  []string
 	}{
 		"a term": {
-			func(s storage.Store) error { return s.Set([]byte(term), pair{term: 8}.encode()) },
+			func(s logstore.Store) error { return s.Set([]byte(term), pair{term: 8}.encode()) },
 			[]string{"CurrentTerm 9 had been saved", "has 8"},
 		},
 		"a vote": {
-			func(s storage.Store) error { return s.Set([]byte(vote), pair{term: 4}.encode()) },
+			func(s logstore.Store) error { return s.Set([]byte(vote), pair{term: 4}.encode()) },
 			[]string{"LastVoteTerm 9 had been saved", "has 4"},
 		},
 		"a term that is damaged": {
-			func(s storage.Store) error { return s.Set([]byte(term), []byte("\x01nonsense that is long")) },
+			func(s logstore.Store) error { return s.Set([]byte(term), []byte("\x01nonsense that is long")) },
 			[]string{"damaged", "CurrentTerm"},
 		},
 		"a term beside the guard": {
-			func(s storage.Store) error { return s.SetUint64([]byte("CurrentTerm"), 1<<40) },
+			func(s logstore.Store) error { return s.SetUint64([]byte("CurrentTerm"), 1<<40) },
 			[]string{"CurrentTerm is", "damaged", "without its guard"},
 		},
 		"that an entry was replaced": {
-			func(s storage.Store) error { return s.StoreLogs(seal(logs(5, 5, 1), plainTrailer)) },
+			func(s logstore.Store) error { return s.StoreLogs(seal(logs(5, 5, 1), plainTrailer)) },
 			[]string{"log entry 5", "an entry of term 2 had been acknowledged", "term 1"},
 		},
 	} {

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft-wal/metrics"
 	"github.com/hashicorp/raft-wal/verifier"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/memstore"
 	"github.com/forkbikash/keyval/storage/stall"
 )
@@ -22,14 +22,14 @@ type verified struct {
 // Close leaves the store open, and a verifier without reports has nothing to stop.
 func (verified) Close() error { return nil }
 
-func verify(s storage.Store) storage.Store {
+func verify(s logstore.Store) logstore.Store {
 	isCheckpoint := func(l *raft.Log) (bool, error) { return string(l.Data) == "checkpoint", nil }
 	return verified{verifier.NewLogStore(s, isCheckpoint, nil, &metrics.NoOpCollector{}), s}
 }
 
 // hidden holds a store where hasVerifier does not look.
 type hidden struct {
-	storage.Store
+	logstore.Store
 	store func([]*raft.Log) error
 }
 
@@ -97,7 +97,7 @@ func TestDamageBelowVerifier(t *testing.T) {
 	for _, index := range []uint64{first + 1, first + 2} {
 		damage(t, disk, index)
 		// The checksums stay in use if the verifier is removed.
-		for _, s := range []storage.Store{verify(disk), disk} {
+		for _, s := range []logstore.Store{verify(disk), disk} {
 			if _, err := open(s, d, On); !contains(err, fmt.Sprintf("log entry %d in dir is damaged", index)) {
 				t.Errorf("got %v, want an error that names entry %d", err, index)
 			}
@@ -128,7 +128,7 @@ func TestCrashWhileReplacingBelowVerifier(t *testing.T) {
 
 // interrupted calls before once, before it reads an entry.
 type interrupted struct {
-	storage.Store
+	logstore.Store
 	before func()
 }
 

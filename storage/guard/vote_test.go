@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/memstore"
 )
@@ -20,7 +20,7 @@ var errCrashed = errors.New("the process is gone")
 // crashing is a disk under a process that dies: some writes of the vote and of
 // numbers reach it, later ones do not.
 type crashing struct {
-	storage.Store
+	logstore.Store
 	writes int
 }
 
@@ -46,19 +46,19 @@ func (c *crashing) SetUint64(key []byte, value uint64) error {
 	return c.Store.SetUint64(key, value)
 }
 
-func unguarded(s storage.Store) storage.Store { return s }
+func unguarded(s logstore.Store) logstore.Store { return s }
 
-func guarded(s storage.Store) storage.Store { return guard.Wrap(s, nil) }
+func guarded(s logstore.Store) logstore.Store { return guard.Wrap(s, nil) }
 
 // saveVote is hashicorp/raft's persistVote.
-func saveVote(s storage.Store, term uint64, candidate string) error {
+func saveVote(s logstore.Store, term uint64, candidate string) error {
 	if err := s.SetUint64([]byte("LastVoteTerm"), term); err != nil {
 		return err
 	}
 	return s.Set([]byte("LastVoteCand"), []byte(candidate))
 }
 
-func savedVote(t *testing.T, s storage.Store) string {
+func savedVote(t *testing.T, s logstore.Store) string {
 	t.Helper()
 	term, err := s.GetUint64([]byte("LastVoteTerm"))
 	if err != nil {
@@ -75,7 +75,7 @@ func savedVote(t *testing.T, s storage.Store) string {
 func TestVoteIsAtomic(t *testing.T) {
 	for _, tc := range []struct {
 		name         string
-		before, wrap func(storage.Store) storage.Store // at the first vote, and from the second on
+		before, wrap func(logstore.Store) logstore.Store // at the first vote, and from the second on
 		writes       int
 		want         string
 	}{
@@ -183,7 +183,7 @@ func TestDamagedVoteIsAnError(t *testing.T) {
 func TestTornVoteIsNotGranted(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
-		wrap    func(storage.Store) storage.Store
+		wrap    func(logstore.Store) logstore.Store
 		granted bool
 	}{
 		{"unguarded", unguarded, true}, // the control: Raft itself is at fault here
@@ -207,7 +207,7 @@ func TestTornVoteIsNotGranted(t *testing.T) {
 	}
 }
 
-func prepareVoter(t *testing.T, s storage.Store) {
+func prepareVoter(t *testing.T, s logstore.Store) {
 	t.Helper()
 	members := raft.Configuration{Servers: []raft.Server{{ID: "V", Address: "V"}, {ID: "B", Address: "B"}, {ID: "C", Address: "C"}}}
 	logs := []*raft.Log{{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(members)}}
@@ -219,7 +219,7 @@ func prepareVoter(t *testing.T, s storage.Store) {
 	}
 }
 
-func askForVote(t *testing.T, s storage.Store) (granted bool) {
+func askForVote(t *testing.T, s logstore.Store) (granted bool) {
 	t.Helper()
 	conf := raft.DefaultConfig()
 	conf.LocalID = "V"

@@ -7,7 +7,7 @@ package measured
 import (
 	"time"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/stall"
 )
 
@@ -34,7 +34,7 @@ var Calls = stall.Calls()
 // Wrap calls observe after each call to s that waits for the disk.
 //
 // Deprecated: use [stall.WrapWith] with [stall.Options.Observe].
-func Wrap(s storage.Store, observe func(c Call, took time.Duration, err error)) storage.Store {
+func Wrap(s logstore.Store, observe func(c Call, took time.Duration, err error)) logstore.Store {
 	s, _ = stall.WrapWith(s, stall.Options{Observe: observe})
 	return s
 }

@@ -8,13 +8,13 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/memstore"
 )
 
 // slow is a store whose StoreLogs takes a second and then fails.
 type slow struct {
-	storage.Store
+	logstore.Store
 	err error
 }
 
@@ -25,7 +25,7 @@ func (s slow) StoreLogs([]*raft.Log) error {
 
 func TestCallsAreTimed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		inner, err := memstore.Open("", storage.Options{})
+		inner, err := memstore.Open("", logstore.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,15 +8,15 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/lifecycle"
 	"github.com/forkbikash/keyval/storage/internal/settings"
 	"github.com/forkbikash/keyval/storage/internal/stable"
 )
 
 var (
-	_ storage.Opener = Open
-	_ storage.Store  = (*Store)(nil)
+	_ logstore.Opener = Open
+	_ logstore.Store  = (*Store)(nil)
 )
 
 // Store is a log store in memory. Its log may have gaps.
@@ -36,7 +36,7 @@ func New() *Store {
 
 // Open returns an empty store and ignores the directory. It rejects o.ReadOnly, because
 // there is nothing to read.
-func Open(dir string, o storage.Options) (storage.Store, error) {
+func Open(dir string, o logstore.Options) (logstore.Store, error) {
 	if err := settings.Parse("inmem", o.Arg); err != nil {
 		return nil, err
 	}

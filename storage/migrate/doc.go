@@ -19,6 +19,6 @@
 // as one record. Both stores must therefore be opened with the wrappers they normally
 // use. keyval's record of the last finished purge is copied too.
 //
-// The package works with any storage.Store and imports none. It is meant for offline
+// The package works with any logstore.Store and imports none. It is meant for offline
 // tools only.
 package migrate

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/stable"
 )
 
@@ -87,7 +87,7 @@ func (p Progress) report(done uint64) {
 // vote into to. It keeps matching entries from an earlier Copy and deletes everything
 // else in the target's log. When Copy returns nil, the copy is as durable as the target's
 // writes. If ctx is canceled, it stops and returns ctx's error.
-func Copy(ctx context.Context, from, to storage.Store, span Span, progress Progress) error {
+func Copy(ctx context.Context, from, to logstore.Store, span Span, progress Progress) error {
 	next, err := resume(ctx, from, to, span)
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func Copy(ctx context.Context, from, to storage.Store, span Span, progress Progr
 
 // resume truncates the target where it differs from the source, and returns the first
 // index of span that the target lacks.
-func resume(ctx context.Context, from, to storage.Store, span Span) (uint64, error) {
+func resume(ctx context.Context, from, to logstore.Store, span Span) (uint64, error) {
 	first, last, err := bounds(to)
 	if err != nil {
 		return 0, fmt.Errorf("target: %w", err)
@@ -189,7 +189,7 @@ var ErrDiffers = errors.New("copy differs")
 // Verify checks that copied holds exactly the entries of span as they are in from, and
 // the same term and vote. It reads everything, and returns an error wrapping [ErrDiffers]
 // on any mismatch.
-func Verify(ctx context.Context, from, copied storage.Store, span Span, progress Progress) error {
+func Verify(ctx context.Context, from, copied logstore.Store, span Span, progress Progress) error {
 	first, last, err := bounds(copied)
 	if err != nil {
 		return fmt.Errorf("copy: %w", err)
@@ -276,7 +276,7 @@ func number(s raft.StableStore, key string) (uint64, error) {
 // that work, and remove the source of the migration.
 const keyPurged = "keyval/Purged"
 
-func copyPurged(from, to storage.Store) error {
+func copyPurged(from, to logstore.Store) error {
 	want, err := number(from, keyPurged)
 	if err != nil {
 		return err
@@ -291,7 +291,7 @@ func copyPurged(from, to storage.Store) error {
 	return nil
 }
 
-func copyValues(from, to storage.Store) error {
+func copyValues(from, to logstore.Store) error {
 	if err := copyPurged(from, to); err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/boltstore"
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/memstore"
@@ -20,7 +20,7 @@ import (
 	"github.com/forkbikash/keyval/storage/walstore"
 )
 
-var durable = map[string]storage.Opener{
+var durable = map[string]logstore.Opener{
 	"bolt": boltstore.Open, "wal": walstore.Open, "pebble": pebblestore.Open,
 }
 
@@ -31,7 +31,7 @@ func mustDo(t *testing.T, err error) {
 	}
 }
 
-func open(t *testing.T, opener storage.Opener, dir string, o storage.Options) storage.Store {
+func open(t *testing.T, opener logstore.Opener, dir string, o logstore.Options) logstore.Store {
 	t.Helper()
 	s, err := opener(dir, o)
 	mustDo(t, err)
@@ -55,7 +55,7 @@ func entry(index uint64) *raft.Log {
 	return e
 }
 
-func fill(t *testing.T, s storage.Store, low, high uint64) {
+func fill(t *testing.T, s logstore.Store, low, high uint64) {
 	t.Helper()
 	const batch = 500
 	for low <= high {
@@ -67,14 +67,14 @@ func fill(t *testing.T, s storage.Store, low, high uint64) {
 	}
 }
 
-func vote(t *testing.T, s storage.Store, term uint64, candidate string) {
+func vote(t *testing.T, s logstore.Store, term uint64, candidate string) {
 	t.Helper()
 	mustDo(t, s.SetUint64([]byte("CurrentTerm"), term))
 	mustDo(t, s.SetUint64([]byte("LastVoteTerm"), term))
 	mustDo(t, s.Set([]byte("LastVoteCand"), []byte(candidate)))
 }
 
-func mustNewest(t *testing.T, s storage.Store) migrate.Span {
+func mustNewest(t *testing.T, s logstore.Store) migrate.Span {
 	t.Helper()
 	span, err := migrate.Newest(t.Context(), s)
 	mustDo(t, err)
@@ -82,7 +82,7 @@ func mustNewest(t *testing.T, s storage.Store) migrate.Span {
 }
 
 // mustCopy copies what from has and compares it.
-func mustCopy(t *testing.T, from, to storage.Store) {
+func mustCopy(t *testing.T, from, to logstore.Store) {
 	t.Helper()
 	span := mustNewest(t, from)
 	var told uint64
@@ -100,7 +100,7 @@ func mustCopy(t *testing.T, from, to storage.Store) {
 }
 
 // wantSpan reads the log without the help of what is tested.
-func wantSpan(t *testing.T, s storage.Store, low, high uint64) {
+func wantSpan(t *testing.T, s logstore.Store, low, high uint64) {
 	t.Helper()
 	first, err := s.FirstIndex()
 	mustDo(t, err)
@@ -140,19 +140,19 @@ func TestEveryPair(t *testing.T) {
 				} {
 					t.Run(c.name, func(t *testing.T) {
 						source, target := t.TempDir(), t.TempDir()
-						from := guard.Wrap(open(t, fromOpen, source, storage.Options{}), nil)
+						from := guard.Wrap(open(t, fromOpen, source, logstore.Options{}), nil)
 						if c.high > 0 {
 							fill(t, from, c.low, c.high)
 						}
 						if c.voted {
 							vote(t, from, 5, "node1")
 						}
-						unguarded, err := toOpen(target, storage.Options{})
+						unguarded, err := toOpen(target, logstore.Options{})
 						mustDo(t, err)
 						mustCopy(t, from, guard.Wrap(unguarded, nil))
 						mustDo(t, unguarded.Close())
 
-						to := guard.Wrap(open(t, toOpen, target, storage.Options{ReadOnly: true}), nil)
+						to := guard.Wrap(open(t, toOpen, target, logstore.Options{ReadOnly: true}), nil)
 						wantSpan(t, to, c.low, c.high)
 						st, err := migrate.ReadState(to)
 						mustDo(t, err)
@@ -171,7 +171,7 @@ func TestEveryPair(t *testing.T) {
 }
 
 func TestLargeLog(t *testing.T) {
-	from, to := open(t, walstore.Open, t.TempDir(), storage.Options{}), open(t, boltstore.Open, t.TempDir(), storage.Options{})
+	from, to := open(t, walstore.Open, t.TempDir(), logstore.Options{}), open(t, boltstore.Open, t.TempDir(), logstore.Options{})
 	fill(t, from, 3, 10_002)
 	vote(t, from, 2000, "node1")
 	mustCopy(t, from, to)
@@ -181,10 +181,10 @@ func TestLargeLog(t *testing.T) {
 // A guarded vote is one record that only the guard understands; on either side
 // it may be in use or not.
 func TestVoteThroughTheGuard(t *testing.T) {
-	unguarded := func(s storage.Store) storage.Store { return s }
-	guarded := func(s storage.Store) storage.Store { return guard.Wrap(s, nil) }
+	unguarded := func(s logstore.Store) logstore.Store { return s }
+	guarded := func(s logstore.Store) logstore.Store { return guard.Wrap(s, nil) }
 	for name, wrap := range map[string]struct {
-		from, to func(storage.Store) storage.Store
+		from, to func(logstore.Store) logstore.Store
 	}{
 		"both": {guarded, guarded}, "put on": {unguarded, guarded}, "taken off": {guarded, unguarded}, "neither": {unguarded, unguarded},
 	} {
@@ -243,10 +243,10 @@ func TestNewest(t *testing.T) {
 func TestGapToContiguousStore(t *testing.T) {
 	for _, name := range []string{"bolt", "pebble"} {
 		t.Run(name, func(t *testing.T) {
-			from := open(t, durable[name], t.TempDir(), storage.Options{})
+			from := open(t, durable[name], t.TempDir(), logstore.Options{})
 			fill(t, from, 1, 9)
 			fill(t, from, 20, 30)
-			to := open(t, walstore.Open, t.TempDir(), storage.Options{})
+			to := open(t, walstore.Open, t.TempDir(), logstore.Options{})
 			mustCopy(t, from, to)
 			wantSpan(t, to, 20, 30)
 		})
@@ -255,7 +255,7 @@ func TestGapToContiguousStore(t *testing.T) {
 
 // lying is a log that has other entries than it should.
 type lying struct {
-	storage.Store
+	logstore.Store
 	at  uint64
 	lie func(*raft.Log) error
 }
@@ -317,24 +317,24 @@ func TestCancelled(t *testing.T) {
 func TestResume(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		left func(*testing.T, storage.Store)
+		left func(*testing.T, logstore.Store)
 	}{
-		{"half", func(t *testing.T, s storage.Store) { fill(t, s, 5, 20) }},
-		{"all", func(t *testing.T, s storage.Store) { fill(t, s, 5, 40) }},
-		{"more", func(t *testing.T, s storage.Store) { fill(t, s, 5, 60) }},
-		{"an older head", func(t *testing.T, s storage.Store) { fill(t, s, 1, 20) }},
-		{"a later head", func(t *testing.T, s storage.Store) { fill(t, s, 9, 20) }},
-		{"a tail that was replaced since", func(t *testing.T, s storage.Store) {
+		{"half", func(t *testing.T, s logstore.Store) { fill(t, s, 5, 20) }},
+		{"all", func(t *testing.T, s logstore.Store) { fill(t, s, 5, 40) }},
+		{"more", func(t *testing.T, s logstore.Store) { fill(t, s, 5, 60) }},
+		{"an older head", func(t *testing.T, s logstore.Store) { fill(t, s, 1, 20) }},
+		{"a later head", func(t *testing.T, s logstore.Store) { fill(t, s, 9, 20) }},
+		{"a tail that was replaced since", func(t *testing.T, s logstore.Store) {
 			fill(t, s, 5, 15)
 			for i := uint64(16); i <= 50; i++ {
 				mustDo(t, s.StoreLog(&raft.Log{Index: i, Term: 2, Data: []byte("never committed")}))
 			}
 		}},
-		{"an older vote", func(t *testing.T, s storage.Store) { vote(t, s, 2, "node9") }},
+		{"an older vote", func(t *testing.T, s logstore.Store) { vote(t, s, 2, "node9") }},
 	} {
-		for name, target := range map[string]func(*testing.T) storage.Store{
-			"mem": func(*testing.T) storage.Store { return memstore.New() },
-			"wal": func(t *testing.T) storage.Store { return open(t, walstore.Open, t.TempDir(), storage.Options{}) },
+		for name, target := range map[string]func(*testing.T) logstore.Store{
+			"mem": func(*testing.T) logstore.Store { return memstore.New() },
+			"wal": func(t *testing.T) logstore.Store { return open(t, walstore.Open, t.TempDir(), logstore.Options{}) },
 		} {
 			t.Run(c.name+" in "+name, func(t *testing.T) {
 				from, to := memstore.New(), target(t)
@@ -351,7 +351,7 @@ func TestResume(t *testing.T) {
 // dying is a store whose writes fail from the n-th on, as if the process had
 // been killed there. A write that fails may have been done or not.
 type dying struct {
-	storage.Store
+	logstore.Store
 	left int
 	done bool
 }
@@ -412,8 +412,8 @@ func TestFailureAtEachWrite(t *testing.T) {
 }
 
 func TestVerifyFindsEveryDifference(t *testing.T) {
-	change := func(index uint64, f func(*raft.Log)) func(*testing.T, storage.Store) {
-		return func(t *testing.T, s storage.Store) {
+	change := func(index uint64, f func(*raft.Log)) func(*testing.T, logstore.Store) {
+		return func(t *testing.T, s logstore.Store) {
 			e := entry(index)
 			f(e)
 			mustDo(t, s.StoreLog(e))
@@ -421,7 +421,7 @@ func TestVerifyFindsEveryDifference(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name string
-		do   func(*testing.T, storage.Store)
+		do   func(*testing.T, logstore.Store)
 		want string
 	}{
 		{"another term", change(12, func(e *raft.Log) { e.Term++ }), "entry 12"},
@@ -429,12 +429,12 @@ func TestVerifyFindsEveryDifference(t *testing.T) {
 		{"other data", change(12, func(e *raft.Log) { e.Data[0]++ }), "entry 12"},
 		{"other extensions", change(12, func(e *raft.Log) { e.Extensions[0]++ }), "entry 12"},
 		{"another time", change(12, func(e *raft.Log) { e.AppendedAt = e.AppendedAt.Add(1) }), "entry 12"},
-		{"the last entry missing", func(t *testing.T, s storage.Store) { mustDo(t, s.DeleteRange(20, 20)) }, "5 to 19, not 5 to 20"},
-		{"the first entry missing", func(t *testing.T, s storage.Store) { mustDo(t, s.DeleteRange(5, 5)) }, "6 to 20, not 5 to 20"},
-		{"one missing", func(t *testing.T, s storage.Store) { mustDo(t, s.DeleteRange(8, 8)) }, "lacks entry 8"},
-		{"one too many", func(t *testing.T, s storage.Store) { fill(t, s, 21, 21) }, "5 to 21, not 5 to 20"},
-		{"another term seen", func(t *testing.T, s storage.Store) { mustDo(t, s.SetUint64([]byte("CurrentTerm"), 8)) }, "term 8"},
-		{"another vote", func(t *testing.T, s storage.Store) { vote(t, s, 7, "node2") }, "node2"},
+		{"the last entry missing", func(t *testing.T, s logstore.Store) { mustDo(t, s.DeleteRange(20, 20)) }, "5 to 19, not 5 to 20"},
+		{"the first entry missing", func(t *testing.T, s logstore.Store) { mustDo(t, s.DeleteRange(5, 5)) }, "6 to 20, not 5 to 20"},
+		{"one missing", func(t *testing.T, s logstore.Store) { mustDo(t, s.DeleteRange(8, 8)) }, "lacks entry 8"},
+		{"one too many", func(t *testing.T, s logstore.Store) { fill(t, s, 21, 21) }, "5 to 21, not 5 to 20"},
+		{"another term seen", func(t *testing.T, s logstore.Store) { mustDo(t, s.SetUint64([]byte("CurrentTerm"), 8)) }, "term 8"},
+		{"another vote", func(t *testing.T, s logstore.Store) { vote(t, s, 7, "node2") }, "node2"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			from, to := memstore.New(), memstore.New()
@@ -462,9 +462,9 @@ func TestVoteTooMany(t *testing.T) {
 
 // raft-wal reads a missing key as an empty value, which is not a vote.
 func TestCopyWithoutVoteToAndFromRaftWAL(t *testing.T) {
-	plain := open(t, func(dir string, _ storage.Options) (storage.Store, error) {
+	plain := open(t, func(dir string, _ logstore.Options) (logstore.Store, error) {
 		return wal.Open(dir, wal.WithSegmentSize(1<<16))
-	}, t.TempDir(), storage.Options{})
+	}, t.TempDir(), logstore.Options{})
 	from, to := memstore.New(), memstore.New()
 	fill(t, from, 1, 3)
 	mustCopy(t, from, plain)

@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/dirlock"
 	"github.com/forkbikash/keyval/storage/internal/lifecycle"
 	"github.com/forkbikash/keyval/storage/internal/settings"
@@ -31,7 +31,7 @@ const (
 // opener holds what is needed to open a tree again.
 type opener struct {
 	dir             string
-	options         storage.Options
+	options         logstore.Options
 	memtable, cache int64
 
 	// notRemoved is why pebble last failed to remove an obsolete file. It tries again when it is opened.
@@ -54,7 +54,7 @@ func (o *opener) removed(err error) {
 }
 
 // Open opens the store in dir.
-func Open(dir string, o storage.Options) (storage.Store, error) {
+func Open(dir string, o logstore.Options) (logstore.Store, error) {
 	memtable, cache := int64(defaultMemtable), int64(defaultCache)
 	err := settings.Parse("pebble", o.Arg,
 		settings.Size("memtable", 1<<20, 1<<30, &memtable),
@@ -88,7 +88,7 @@ func Open(dir string, o storage.Options) (storage.Store, error) {
 	return s, nil
 }
 
-func treeOptions(o storage.Options, memtable, cache int64) *pebble.Options {
+func treeOptions(o logstore.Options, memtable, cache int64) *pebble.Options {
 	logger := slogLogger{o.Logger}
 	opts := &pebble.Options{
 		// Pinned rather than FormatNewest, because older programs cannot open a newer

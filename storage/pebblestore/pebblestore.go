@@ -9,15 +9,15 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/dirlock"
 	"github.com/forkbikash/keyval/storage/internal/lifecycle"
 	"github.com/forkbikash/keyval/storage/internal/stable"
 )
 
 var (
-	_ storage.Opener = Open
-	_ storage.Store  = (*Store)(nil)
+	_ logstore.Opener = Open
+	_ logstore.Store  = (*Store)(nil)
 )
 
 // Store is a log store in a pebble tree. Its log may have gaps.

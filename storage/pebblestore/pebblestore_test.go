@@ -16,10 +16,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
-func openStore(t *testing.T, dir string, o storage.Options) *Store {
+func openStore(t *testing.T, dir string, o logstore.Options) *Store {
 	t.Helper()
 	s, err := Open(dir, o)
 	if err != nil {
@@ -34,7 +34,7 @@ func openStore(t *testing.T, dir string, o storage.Options) *Store {
 }
 
 func TestFormatTellsDamageFromATornTail(t *testing.T) {
-	s := openStore(t, t.TempDir(), storage.Options{})
+	s := openStore(t, t.TempDir(), logstore.Options{})
 	if got := s.db.FormatMajorVersion(); got < pebble.FormatWALSyncChunks {
 		t.Errorf("got format %v, want %v or newer", got, pebble.FormatWALSyncChunks)
 	}
@@ -45,7 +45,7 @@ func TestFormatTellsDamageFromATornTail(t *testing.T) {
 // documentation.
 func TestDamageInTheMiddleIsFound(t *testing.T) {
 	dir := t.TempDir()
-	s := openStore(t, dir, storage.Options{})
+	s := openStore(t, dir, logstore.Options{})
 	padding := strings.Repeat("x", 10<<10)
 	for i := uint64(1); i <= 20; i++ {
 		if err := s.StoreLog(&raft.Log{Index: i, Term: 1, Data: fmt.Appendf(nil, "find me %03d %s", i, padding)}); err != nil {
@@ -78,7 +78,7 @@ func TestDamageInTheMiddleIsFound(t *testing.T) {
 	if damaged != 1 {
 		t.Fatalf("damaged %d files of %v, want one", damaged, logs)
 	}
-	reopened, err := Open(dir, storage.Options{})
+	reopened, err := Open(dir, logstore.Options{})
 	if err == nil {
 		last, _ := reopened.LastIndex()
 		t.Errorf("got no error from opening (last index %d), want the damage found", last)
@@ -95,7 +95,7 @@ func TestOpenAfterCreationWasCutShort(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(draft, "MANIFEST-000001"), []byte("half"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := openStore(t, dir, storage.Options{})
+	s := openStore(t, dir, logstore.Options{})
 	if _, err := os.Stat(draft); !os.IsNotExist(err) {
 		t.Errorf("got %v for the draft, want it gone", err)
 	}
@@ -121,8 +121,8 @@ func TestFatalfDoesNotReturn(t *testing.T) {
 }
 
 func TestSettings(t *testing.T) {
-	openStore(t, t.TempDir(), storage.Options{Arg: "memtable=1MiB,cache=2MiB"})
-	_, err := Open(t.TempDir(), storage.Options{Arg: "wal=off"})
+	openStore(t, t.TempDir(), logstore.Options{Arg: "memtable=1MiB,cache=2MiB"})
+	_, err := Open(t.TempDir(), logstore.Options{Arg: "wal=off"})
 	if want := "it takes memtable=SIZE (1MiB to 1GiB), cache=SIZE"; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v, want an error with %q", err, want)
 	}
@@ -137,7 +137,7 @@ func TestFailedBackgroundWorkEndsTheProcess(t *testing.T) {
 		return nil
 	}))
 	died := make(chan any, 1)
-	opts := treeOptions(storage.Options{Logger: slog.New(slog.DiscardHandler)}, defaultMemtable, defaultCache)
+	opts := treeOptions(logstore.Options{Logger: slog.New(slog.DiscardHandler)}, defaultMemtable, defaultCache)
 	opts.FS = mem
 	end := opts.EventListener.BackgroundError
 	opts.EventListener.BackgroundError = func(err error) {
@@ -167,7 +167,7 @@ func TestFailedBackgroundWorkEndsTheProcess(t *testing.T) {
 
 func TestScrubFailsWhileAFileCannotBeRemoved(t *testing.T) {
 	dir := t.TempDir()
-	s := openStore(t, dir, storage.Options{})
+	s := openStore(t, dir, logstore.Options{})
 	obstacle := filepath.Join(dir, treeName, "999999.sst", "obstacle") // an obsolete table, which Remove refuses
 	if err := os.MkdirAll(obstacle, 0o700); err != nil {
 		t.Fatal(err)

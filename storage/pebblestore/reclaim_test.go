@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
 // TestSpaceIsReclaimed cuts a log and writes nothing more.
@@ -22,7 +22,7 @@ func TestSpaceIsReclaimed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			s := openStore(t, dir, storage.Options{})
+			s := openStore(t, dir, logstore.Options{})
 			random := rand.NewChaCha8([32]byte{}) // what cannot be compressed
 			for next := uint64(1); next <= most; {
 				logs := make([]*raft.Log, 50)

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
-var _ storage.Scrubber = (*Store)(nil)
+var _ logstore.Scrubber = (*Store)(nil)
 
 // Scrub rewrites the tables without the deleted entries, and removes the write-ahead logs that
 // pebble keeps for reuse. Other calls wait only while the tree is reopened. It needs

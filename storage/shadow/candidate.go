@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/optional"
 	"github.com/forkbikash/keyval/storage/stall"
 )
@@ -49,7 +49,7 @@ func (s *Shadow) ended() bool { return s.gone.Load() }
 
 // start starts the candidate from the current state of primary, which must not be in use
 // yet.
-func (s *Shadow) start(primary storage.Store) {
+func (s *Shadow) start(primary logstore.Store) {
 	f := &follower{shadow: s, keys: make(map[string]bool)}
 	oldest, err := primary.FirstIndex()
 	if err == nil {
@@ -92,7 +92,7 @@ func (f *follower) run() {
 	}
 }
 
-func (f *follower) open() (opened storage.Store, err error) {
+func (f *follower) open() (opened logstore.Store, err error) {
 	o := f.shadow.o
 	late := time.AfterFunc(o.Patience, func() { f.shadow.fail(fmt.Sprintf("it did not open within %v", o.Patience)) })
 	defer late.Stop()

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/stable"
 )
 
@@ -20,7 +20,7 @@ func isMiss(err error) bool {
 // queue.
 type follower struct {
 	shadow     *Shadow
-	candidate  storage.Store
+	candidate  logstore.Store
 	contiguous bool // the candidate does not allow gaps
 
 	floor               uint64

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/faulty"
 	"github.com/forkbikash/keyval/storage/memstore"
 	"github.com/forkbikash/keyval/storage/shadow"
@@ -37,9 +37,9 @@ type rig struct {
 	t              *testing.T
 	onPrimary      faulty.Script
 	onCandidate    faulty.Script
-	primary        storage.Store // below its faults
-	candidate      storage.Store
-	store          storage.Store
+	primary        logstore.Store // below its faults
+	candidate      logstore.Store
+	store          logstore.Store
 	shadow         *shadow.Shadow
 	log            locked
 	options        shadow.Options
@@ -75,7 +75,7 @@ func (r *rig) start() {
 	o := r.options
 	o.Logger = slog.New(slog.NewTextHandler(&r.log, nil))
 	if o.Open == nil {
-		o.Open = func() (storage.Store, error) {
+		o.Open = func() (logstore.Store, error) {
 			return gapless(faulty.Wrap(r.candidate, &r.onCandidate), r.noGaps), nil
 		}
 	}
@@ -124,14 +124,14 @@ func (r *rig) readAll(low, high uint64) (n uint64) {
 }
 
 // gapless refuses entries that do not follow the last, as raft-wal does.
-func gapless(s storage.Store, wanted bool) storage.Store {
+func gapless(s logstore.Store, wanted bool) logstore.Store {
 	if !wanted {
 		return s
 	}
 	return contiguous{s}
 }
 
-type contiguous struct{ storage.Store }
+type contiguous struct{ logstore.Store }
 
 func (contiguous) IsMonotonic() bool { return true }
 

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
-// Scrub waits until the candidate has replayed the calls so far and, if it is a [storage.Scrubber],
+// Scrub waits until the candidate has replayed the calls so far and, if it is a [logstore.Scrubber],
 // has erased its deleted entries. It reports false if the candidate is disabled. The candidate is
 // closed then, and the caller may remove its files.
 func (s *Shadow) Scrub(ctx context.Context) (running bool, err error) {
@@ -41,7 +41,7 @@ func (scrubbed) kind() kind  { return reads } // it is not a write of the primar
 func (scrubbed) size() int64 { return itemSize }
 
 func (i scrubbed) do(f *follower) error {
-	if s, ok := f.candidate.(storage.Scrubber); ok {
+	if s, ok := f.candidate.(logstore.Scrubber); ok {
 		if err := catchPanic(s.Scrub); err != nil {
 			return fmt.Errorf("erasing deleted entries: %w", err)
 		}

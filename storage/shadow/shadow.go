@@ -8,17 +8,17 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/optional"
 )
 
-var _ storage.Store = (*store)(nil)
+var _ logstore.Store = (*store)(nil)
 
 // Options configure [Wrap]. Open is required; other fields have defaults.
 type Options struct {
 	// Open opens the candidate, which must be empty. It is called once, from the
 	// candidate's goroutine.
-	Open func() (storage.Store, error)
+	Open func() (logstore.Store, error)
 
 	// MaxCalls and MaxBytes bound the candidate's queue; default 8192 calls and 64 MiB.
 	MaxCalls int
@@ -53,14 +53,14 @@ func (o Options) withDefaults() Options {
 // implements the same optional hashicorp/raft interfaces, and owns both stores: its Close
 // closes primary and then waits up to two seconds for the candidate. The Shadow reports
 // the candidate's results.
-func Wrap(primary storage.Store, o Options) (storage.Store, *Shadow) {
+func Wrap(primary logstore.Store, o Options) (logstore.Store, *Shadow) {
 	sh := newShadow(o.withDefaults())
 	sh.start(primary)
 	return optional.Forward(&store{primary: primary, shadow: sh}, primary), sh
 }
 
 type store struct {
-	primary storage.Store
+	primary logstore.Store
 	shadow  *Shadow
 	closing sync.Once
 	err     error

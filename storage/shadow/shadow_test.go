@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/faulty"
 	"github.com/forkbikash/keyval/storage/internal/stable"
 	"github.com/forkbikash/keyval/storage/memstore"
@@ -95,7 +95,7 @@ func TestCandidateComesLater(t *testing.T) {
 func TestLyingCandidate(t *testing.T) {
 	for name, tc := range map[string]struct {
 		alter func(*raft.Log)
-		spoil func(storage.Store) error
+		spoil func(logstore.Store) error
 		says  string
 	}{
 		"index":         {alter: func(l *raft.Log) { l.Index++ }, says: "entry 3: index 4, want 3"},
@@ -104,13 +104,13 @@ func TestLyingCandidate(t *testing.T) {
 		"data":          {alter: func(l *raft.Log) { l.Data[0] ^= 1 }, says: "other data, 8 bytes, want 8"},
 		"extensions":    {alter: func(l *raft.Log) { l.Extensions = nil }, says: "other extensions, 0 bytes, want 1"},
 		"AppendedAt":    {alter: func(l *raft.Log) { l.AppendedAt = l.AppendedAt.Add(1) }, says: "AppendedAt"},
-		"lost entry":    {spoil: func(s storage.Store) error { return s.DeleteRange(3, 3) }, says: "entry 3: it is missing"},
-		"lost tail":     {spoil: func(s storage.Store) error { return s.DeleteRange(5, 9) }, says: "LastIndex: 4, want 9"},
-		"lost head":     {spoil: func(s storage.Store) error { return s.DeleteRange(1, 1) }, says: "FirstIndex: 2, want 1"},
-		"ghost":         {spoil: func(s storage.Store) error { return s.StoreLogs(batch(12, 12, 1)) }, says: "entry 12: it is present"},
-		"wrong value":   {spoil: func(s storage.Store) error { return s.Set([]byte("k"), []byte("w")) }, says: `key "k": "w", want "v"`},
-		"wrong number":  {spoil: func(s storage.Store) error { return s.SetUint64([]byte("n"), 9) }, says: `key "n": 9, want 7`},
-		"kept a prefix": {spoil: func(s storage.Store) error { return s.StoreLogs(batch(0, 0, 1)) }, says: "entry 0: it is present"},
+		"lost entry":    {spoil: func(s logstore.Store) error { return s.DeleteRange(3, 3) }, says: "entry 3: it is missing"},
+		"lost tail":     {spoil: func(s logstore.Store) error { return s.DeleteRange(5, 9) }, says: "LastIndex: 4, want 9"},
+		"lost head":     {spoil: func(s logstore.Store) error { return s.DeleteRange(1, 1) }, says: "FirstIndex: 2, want 1"},
+		"ghost":         {spoil: func(s logstore.Store) error { return s.StoreLogs(batch(12, 12, 1)) }, says: "entry 12: it is present"},
+		"wrong value":   {spoil: func(s logstore.Store) error { return s.Set([]byte("k"), []byte("w")) }, says: `key "k": "w", want "v"`},
+		"wrong number":  {spoil: func(s logstore.Store) error { return s.SetUint64([]byte("n"), 9) }, says: `key "n": 9, want 7`},
+		"kept a prefix": {spoil: func(s logstore.Store) error { return s.StoreLogs(batch(0, 0, 1)) }, says: "entry 0: it is present"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(r *rig) {
@@ -184,9 +184,9 @@ func TestCandidateFails(t *testing.T) {
 		"read hang":      {fault: faulty.Fault{On: faulty.GetLog, Delay: time.Hour}, says: "it hangs: a call took more than 30s"},
 		"too many calls": {fault: faulty.Fault{On: faulty.Writes, Delay: time.Second}, options: shadow.Options{MaxCalls: 4}, says: "it fell behind: "},
 		"too many bytes": {fault: faulty.Fault{On: faulty.Writes, Delay: time.Second}, options: shadow.Options{MaxBytes: 2000}, says: "it fell behind: "},
-		"not opened":     {options: shadow.Options{Open: func() (storage.Store, error) { return nil, errDisk }}, says: "it does not open: disk on fire"},
-		"opening panics": {options: shadow.Options{Open: func() (storage.Store, error) { panic("mad") }}, says: "it panicked: mad"},
-		"opening hangs": {options: shadow.Options{Open: func() (storage.Store, error) {
+		"not opened":     {options: shadow.Options{Open: func() (logstore.Store, error) { return nil, errDisk }}, says: "it does not open: disk on fire"},
+		"opening panics": {options: shadow.Options{Open: func() (logstore.Store, error) { panic("mad") }}, says: "it panicked: mad"},
+		"opening hangs": {options: shadow.Options{Open: func() (logstore.Store, error) {
 			time.Sleep(time.Hour)
 			return memstore.New(), nil
 		}}, says: "it did not open within 30s"},
@@ -300,11 +300,11 @@ func TestEntriesAreCopied(t *testing.T) {
 // A log with holes, which no Raft makes, cannot be shown to a candidate without
 // gaps. It is told so, and not blamed.
 func TestWhatAGaplessCandidateCannotFollow(t *testing.T) {
-	for name, write := range map[string]func(storage.Store) error{
-		"a hole":             func(s storage.Store) error { return s.DeleteRange(4, 5) },
-		"in the middle":      func(s storage.Store) error { return s.StoreLogs(batch(4, 5, 2)) },
-		"before the log":     func(s storage.Store) error { return s.StoreLogs(batch(1, 1, 2)) },
-		"from before to end": func(s storage.Store) error { return s.StoreLogs(batch(1, 12, 2)) },
+	for name, write := range map[string]func(logstore.Store) error{
+		"a hole":             func(s logstore.Store) error { return s.DeleteRange(4, 5) },
+		"in the middle":      func(s logstore.Store) error { return s.StoreLogs(batch(4, 5, 2)) },
+		"before the log":     func(s logstore.Store) error { return s.StoreLogs(batch(1, 1, 2)) },
+		"from before to end": func(s logstore.Store) error { return s.StoreLogs(batch(1, 12, 2)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(r *rig) {
@@ -382,7 +382,7 @@ func TestWrapForwardsWhatThePrimaryHas(t *testing.T) {
 }
 
 // emptyMisses reads a missing key as an empty value, as raft-wal does.
-type emptyMisses struct{ storage.Store }
+type emptyMisses struct{ logstore.Store }
 
 func (s emptyMisses) Get(key []byte) ([]byte, error) { return stable.Get(s.Store, string(key)) }
 
@@ -392,13 +392,13 @@ func (s emptyMisses) GetUint64(key []byte) (uint64, error) {
 
 // Raft allows both ways to report a missing key, so they are not a difference.
 func TestMissingKeyThatReadsAsEmpty(t *testing.T) {
-	for _, pair := range [][2]storage.Store{
+	for _, pair := range [][2]logstore.Store{
 		{emptyMisses{memstore.New()}, memstore.New()},
 		{memstore.New(), emptyMisses{memstore.New()}},
 	} {
 		inBubble(t, func(r *rig) {
 			r.primary = pair[0]
-			r.options.Open = func() (storage.Store, error) { return pair[1], nil }
+			r.options.Open = func() (logstore.Store, error) { return pair[1], nil }
 			r.start()
 			asked := r.readAll(1, 1)
 			if rep := r.settled(); rep.Differences != 0 || rep.Reads != asked {

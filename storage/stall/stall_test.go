@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/faulty"
 	"github.com/forkbikash/keyval/storage/memstore"
 	"github.com/forkbikash/keyval/storage/stall"
@@ -20,25 +20,25 @@ const timeout = 8 * time.Second
 // calls are all methods but Close.
 var calls = map[string]struct {
 	op faulty.Op
-	do func(storage.Store) error
+	do func(logstore.Store) error
 }{
-	"FirstIndex":  {faulty.FirstIndex, func(s storage.Store) error { _, err := s.FirstIndex(); return err }},
-	"LastIndex":   {faulty.LastIndex, func(s storage.Store) error { _, err := s.LastIndex(); return err }},
-	"GetLog":      {faulty.GetLog, func(s storage.Store) error { return s.GetLog(1, new(raft.Log)) }},
-	"StoreLog":    {faulty.StoreLogs, func(s storage.Store) error { return s.StoreLog(&raft.Log{Index: 1}) }},
-	"StoreLogs":   {faulty.StoreLogs, func(s storage.Store) error { return s.StoreLogs([]*raft.Log{{Index: 1}}) }},
-	"DeleteRange": {faulty.DeleteRange, func(s storage.Store) error { return s.DeleteRange(5, 6) }},
-	"Get":         {faulty.Get, func(s storage.Store) error { _, err := s.Get([]byte("k")); return err }},
-	"GetUint64":   {faulty.GetUint64, func(s storage.Store) error { _, err := s.GetUint64([]byte("n")); return err }},
-	"Set":         {faulty.Set, func(s storage.Store) error { return s.Set([]byte("k"), nil) }},
-	"SetUint64":   {faulty.SetUint64, func(s storage.Store) error { return s.SetUint64([]byte("n"), 1) }},
+	"FirstIndex":  {faulty.FirstIndex, func(s logstore.Store) error { _, err := s.FirstIndex(); return err }},
+	"LastIndex":   {faulty.LastIndex, func(s logstore.Store) error { _, err := s.LastIndex(); return err }},
+	"GetLog":      {faulty.GetLog, func(s logstore.Store) error { return s.GetLog(1, new(raft.Log)) }},
+	"StoreLog":    {faulty.StoreLogs, func(s logstore.Store) error { return s.StoreLog(&raft.Log{Index: 1}) }},
+	"StoreLogs":   {faulty.StoreLogs, func(s logstore.Store) error { return s.StoreLogs([]*raft.Log{{Index: 1}}) }},
+	"DeleteRange": {faulty.DeleteRange, func(s logstore.Store) error { return s.DeleteRange(5, 6) }},
+	"Get":         {faulty.Get, func(s logstore.Store) error { _, err := s.Get([]byte("k")); return err }},
+	"GetUint64":   {faulty.GetUint64, func(s logstore.Store) error { _, err := s.GetUint64([]byte("n")); return err }},
+	"Set":         {faulty.Set, func(s logstore.Store) error { return s.Set([]byte("k"), nil) }},
+	"SetUint64":   {faulty.SetUint64, func(s logstore.Store) error { return s.SetUint64([]byte("n"), 1) }},
 }
 
 // A rig is a timed store over one that follows a script.
 type rig struct {
 	script   faulty.Script
-	disk     storage.Store
-	store    storage.Store
+	disk     logstore.Store
+	store    logstore.Store
 	detector *stall.Detector
 	mu       sync.Mutex
 	reports  []error
@@ -288,7 +288,7 @@ func TestOnFailMayUseTheStore(t *testing.T) {
 		wake := make(chan struct{})
 		defer close(wake)
 		script.Inject(faulty.Fault{On: faulty.StoreLogs, Hang: wake})
-		var s storage.Store
+		var s logstore.Store
 		told := make(chan struct{})
 		s, _ = stall.Wrap(faulty.Wrap(memstore.New(), &script), timeout, func(error) {
 			defer close(told)
@@ -323,7 +323,7 @@ func TestPanicIsNoCallUnderWay(t *testing.T) {
 }
 
 type monotonicStore struct {
-	storage.Store
+	logstore.Store
 	answer bool
 }
 
@@ -345,7 +345,7 @@ func TestWrapForwardsWhatTheStoreHas(t *testing.T) {
 
 // slowScrubber is a store whose writes wait for Scrub.
 type slowScrubber struct {
-	storage.Store
+	logstore.Store
 	takes time.Duration
 	done  chan struct{}
 }
@@ -375,7 +375,7 @@ func TestWaitingForScrubIsNoStall(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, _ := stall.Wrap(slowScrubber{memstore.New(), time.Duration(c.scrub) * timeout, make(chan struct{})}, timeout, nil)
 				var scrubbing sync.WaitGroup
-				scrubbing.Go(func() { _ = s.(storage.Scrubber).Scrub() })
+				scrubbing.Go(func() { _ = s.(logstore.Scrubber).Scrub() })
 				err := s.StoreLog(&raft.Log{Index: 1, Term: c.write})
 				scrubbing.Wait()
 				if errors.As(err, new(*stall.Error)) != c.hangs {
@@ -396,7 +396,7 @@ func TestScrubExtendsTheTimeoutTo15Minutes(t *testing.T) {
 				Timeout: timeout, SlowAfter: 2500 * time.Millisecond, OnFail: func(error) { failed <- time.Since(began) },
 			})
 			var scrubbing sync.WaitGroup
-			scrubbing.Go(func() { _ = s.(storage.Scrubber).Scrub() })
+			scrubbing.Go(func() { _ = s.(logstore.Scrubber).Scrub() })
 			_ = s.StoreLog(&raft.Log{Index: 1})
 			scrubbing.Wait()
 			if got := <-failed; (got - want).Abs() > want/8 {

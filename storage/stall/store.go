@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/optional"
 )
 
@@ -52,12 +52,12 @@ type Options struct {
 // The returned store implements the same optional hashicorp/raft interfaces as s, and
 // owns s: closing it closes s. If a call has hung, Close instead returns that error
 // immediately and leaves s open, because closing it would wait for the call.
-func WrapWith(s storage.Store, o Options) (storage.Store, *Detector) {
+func WrapWith(s logstore.Store, o Options) (logstore.Store, *Detector) {
 	w := &store{inner: s, observe: o.Observe}
 	if o.Timeout > 0 {
 		w.detector = newDetector(o)
 	}
-	if inner, scrubs := s.(storage.Scrubber); scrubs && w.detector != nil {
+	if inner, scrubs := s.(logstore.Scrubber); scrubs && w.detector != nil {
 		return optional.ForwardWith(w, s, scrubber{inner, w.detector}), w.detector
 	}
 	return optional.Forward(w, s), w.detector
@@ -65,7 +65,7 @@ func WrapWith(s storage.Store, o Options) (storage.Store, *Detector) {
 
 // scrubber tells the detector that calls may be waiting for Scrub.
 type scrubber struct {
-	inner    storage.Scrubber
+	inner    logstore.Scrubber
 	detector *Detector
 }
 
@@ -77,14 +77,14 @@ func (s scrubber) Scrub() error {
 
 // Wrap is [WrapWith] for detecting hangs only. The timeout is at least a millisecond, and
 // onFail may be nil.
-func Wrap(s storage.Store, timeout time.Duration, onFail func(error)) (storage.Store, *Detector) {
+func Wrap(s logstore.Store, timeout time.Duration, onFail func(error)) (logstore.Store, *Detector) {
 	return WrapWith(s, Options{Timeout: max(timeout, time.Millisecond), OnFail: onFail})
 }
 
-var _ storage.Store = (*store)(nil)
+var _ logstore.Store = (*store)(nil)
 
 type store struct {
-	inner    storage.Store
+	inner    logstore.Store
 	detector *Detector // nil without a timeout
 	observe  func(c Call, took time.Duration, err error)
 }

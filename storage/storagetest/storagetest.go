@@ -3,8 +3,8 @@ package storagetest
 import (
 	"testing"
 
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/logstore/logstoretest"
-	"github.com/forkbikash/keyval/storage"
 )
 
 // Aliases for the types of logstoretest.
@@ -15,7 +15,7 @@ type (
 	// Options are the settings of [RunWith].
 	Options = logstoretest.Options
 
-	// CrashPromise is something that a store promises beyond [storage.Store].
+	// CrashPromise is something that a store promises beyond [logstore.Store].
 	CrashPromise = logstoretest.CrashPromise
 
 	// CrashPart holds the failures found by one part of [Crash] or by [CrashDamage].
@@ -42,49 +42,49 @@ const (
 func Rules() []Rule { return logstoretest.Rules() }
 
 // Run checks a durable store against every rule.
-func Run(t *testing.T, open storage.Opener) {
+func Run(t *testing.T, open logstore.Opener) {
 	t.Helper()
 	logstoretest.Run(t, open)
 }
 
 // RunVolatile is Run for a store that forgets everything when it is closed.
-func RunVolatile(t *testing.T, open storage.Opener) {
+func RunVolatile(t *testing.T, open logstore.Opener) {
 	t.Helper()
 	logstoretest.RunVolatile(t, open)
 }
 
 // RunWith is Run with options, such as failing for advice too.
-func RunWith(t *testing.T, open storage.Opener, o Options) {
+func RunWith(t *testing.T, open logstore.Opener, o Options) {
 	t.Helper()
 	logstoretest.RunWith(t, open, o)
 }
 
 // RunWrapper checks that a wrapper forwards the optional interfaces of hashicorp/raft.
-func RunWrapper(t *testing.T, wrap func(storage.Store) storage.Store) {
+func RunWrapper(t *testing.T, wrap func(logstore.Store) logstore.Store) {
 	t.Helper()
 	logstoretest.RunWrapper(t, wrap)
 }
 
 // Crash subjects a store to power cuts, torn writes, disk errors and a full disk.
-func Crash(t *testing.T, open storage.Opener, promises ...CrashPromise) {
+func Crash(t *testing.T, open logstore.Opener, promises ...CrashPromise) {
 	t.Helper()
 	logstoretest.Crash(t, open, promises...)
 }
 
 // CrashDamage flips bits in the files of a store that lost power.
-func CrashDamage(t *testing.T, open storage.Opener) {
+func CrashDamage(t *testing.T, open logstore.Opener) {
 	t.Helper()
 	logstoretest.CrashDamage(t, open)
 }
 
 // CrashSurvey returns what [Crash] and [CrashDamage] find instead of failing the test.
-func CrashSurvey(t *testing.T, open storage.Opener, promises ...CrashPromise) []CrashPart {
+func CrashSurvey(t *testing.T, open logstore.Opener, promises ...CrashPromise) []CrashPart {
 	t.Helper()
 	return logstoretest.CrashSurvey(t, open, promises...)
 }
 
 // Bench benchmarks the operations Raft performs on a durable store.
-func Bench(b *testing.B, open storage.Opener) {
+func Bench(b *testing.B, open logstore.Opener) {
 	b.Helper()
 	logstoretest.Bench(b, open)
 }

@@ -8,7 +8,7 @@ import (
 	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/types"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
 // hookedFS calls before, once, ahead of the next read of a segment file.
@@ -41,7 +41,7 @@ func (f hookedFile) ReadAt(b []byte, at int64) (int, error) {
 // meanwhile gets the answer of the log as it is then.
 func TestReadOfSegmentThatIsCutOff(t *testing.T) {
 	fs := &hookedFS{VFS: walfs.New()}
-	s, err := openOn(fs, t.TempDir(), storage.Options{}, minSegment)
+	s, err := openOn(fs, t.TempDir(), logstore.Options{}, minSegment)
 	if err != nil {
 		t.Fatal(err)
 	}

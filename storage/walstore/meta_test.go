@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/walstore"
 )
 
@@ -15,7 +15,7 @@ import (
 func TestDamagedMetadata(t *testing.T) {
 	dir := t.TempDir()
 	key := []byte("key")
-	open := func() (storage.Store, error) { return walstore.Open(dir, storage.Options{Arg: "segment=64KiB"}) }
+	open := func() (logstore.Store, error) { return walstore.Open(dir, logstore.Options{Arg: "segment=64KiB"}) }
 	s, err := open()
 	if err != nil {
 		t.Fatal(err)

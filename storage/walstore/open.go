@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 	bolterrors "go.etcd.io/bbolt/errors"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/dirlock"
 	"github.com/forkbikash/keyval/storage/internal/lifecycle"
 	"github.com/forkbikash/keyval/storage/internal/settings"
@@ -31,7 +31,7 @@ const (
 )
 
 // Open opens the store in dir.
-func Open(dir string, o storage.Options) (storage.Store, error) {
+func Open(dir string, o logstore.Options) (logstore.Store, error) {
 	segmentSize := int64(defaultSegment)
 	if err := settings.Parse("wal", o.Arg, settings.Size("segment", minSegment, maxSegment, &segmentSize)); err != nil {
 		return nil, err
@@ -43,7 +43,7 @@ func Open(dir string, o storage.Options) (storage.Store, error) {
 }
 
 // openOn opens the store in dir, accessing its segment files through vfs.
-func openOn(vfs types.VFS, dir string, o storage.Options, segmentSize int64) (storage.Store, error) {
+func openOn(vfs types.VFS, dir string, o logstore.Options, segmentSize int64) (logstore.Store, error) {
 	acquire := dirlock.Acquire
 	if o.ReadOnly {
 		acquire = dirlock.AcquireShared

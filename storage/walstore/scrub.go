@@ -12,14 +12,14 @@ import (
 	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
 // raft-wal keeps a segment until all its entries are deleted. It reads a sealed segment only through
 // the index at its end, so the deleted entries in one can be overwritten, and a crash meanwhile does
 // no harm. The newest segment is scanned and checksummed at each start, so it is sealed first.
 
-var _ storage.Scrubber = (*Store)(nil)
+var _ logstore.Scrubber = (*Store)(nil)
 
 // fileHeader is the size of the header at the start of a segment.
 const fileHeader = 32

@@ -9,7 +9,7 @@ import (
 	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/types"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
 var errFull = errors.New("no space left on device")
@@ -39,18 +39,18 @@ func TestScrubWithoutSpaceForASegment(t *testing.T) {
 		}
 	}
 	dir, disk := t.TempDir(), &fullFS{VFS: walfs.New()}
-	s, err := openOn(disk, dir, storage.Options{}, minSegment)
+	s, err := openOn(disk, dir, logstore.Options{}, minSegment)
 	check(err)
 	check(s.StoreLogs([]*raft.Log{{Index: 1}, {Index: 2}}), s.DeleteRange(1, 1))
 	disk.full = true
-	if err := s.(storage.Scrubber).Scrub(); !errors.Is(err, errFull) {
+	if err := s.(logstore.Scrubber).Scrub(); !errors.Is(err, errFull) {
 		t.Errorf("Scrub: got %v, want %v", err, errFull)
 	}
 	check(s.StoreLog(&raft.Log{Index: 3}))
 	disk.full = false
-	check(s.(storage.Scrubber).Scrub(), s.Close())
+	check(s.(logstore.Scrubber).Scrub(), s.Close())
 
-	s, err = openOn(disk, dir, storage.Options{}, minSegment)
+	s, err = openOn(disk, dir, logstore.Options{}, minSegment)
 	check(err)
 	check(s.GetLog(2, new(raft.Log)), s.GetLog(3, new(raft.Log)), s.Close())
 }
@@ -70,18 +70,18 @@ func (f *stuckFS) Delete(dir, name string) error {
 
 func TestScrubFailsWhileASegmentCannotBeDeleted(t *testing.T) {
 	disk := &stuckFS{VFS: walfs.New(), stuck: true}
-	s, err := openOn(disk, t.TempDir(), storage.Options{}, minSegment)
+	s, err := openOn(disk, t.TempDir(), logstore.Options{}, minSegment)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := errors.Join(s.StoreLog(&raft.Log{Index: 1, Data: make([]byte, minSegment)}), s.StoreLog(&raft.Log{Index: 2}), s.DeleteRange(1, 1)); err != nil {
 		t.Error(err)
 	}
-	if err := s.(storage.Scrubber).Scrub(); !errors.Is(err, fs.ErrPermission) {
+	if err := s.(logstore.Scrubber).Scrub(); !errors.Is(err, fs.ErrPermission) {
 		t.Errorf("Scrub: got %v, want %v", err, fs.ErrPermission)
 	}
 	disk.stuck = false
-	if err := errors.Join(s.StoreLog(&raft.Log{Index: 3}), s.(storage.Scrubber).Scrub(), s.GetLog(2, new(raft.Log)), s.Close()); err != nil {
+	if err := errors.Join(s.StoreLog(&raft.Log{Index: 3}), s.(logstore.Scrubber).Scrub(), s.GetLog(2, new(raft.Log)), s.Close()); err != nil {
 		t.Error(err)
 	}
 }

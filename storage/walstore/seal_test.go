@@ -13,13 +13,13 @@ import (
 	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
 // reopened calls do with the store in dir, and closes it.
-func reopened(t *testing.T, dir string, do func(storage.Store) error) {
+func reopened(t *testing.T, dir string, do func(logstore.Store) error) {
 	t.Helper()
-	s, err := Open(dir, storage.Options{Arg: "segment=64KiB"})
+	s, err := Open(dir, logstore.Options{Arg: "segment=64KiB"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +83,7 @@ func TestSealCutShort(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			dir := t.TempDir()
-			reopened(t, dir, func(s storage.Store) error {
+			reopened(t, dir, func(s logstore.Store) error {
 				return s.StoreLogs([]*raft.Log{smallEntry(1), smallEntry(2), smallEntry(3)})
 			})
 			file := atTail(t, dir, tc.do)
@@ -92,7 +92,7 @@ func TestSealCutShort(t *testing.T) {
 			}
 			for round := range uint64(3) {
 				want := tc.last + round
-				reopened(t, dir, func(s storage.Store) error {
+				reopened(t, dir, func(s logstore.Store) error {
 					if last, err := s.LastIndex(); err != nil || last != want {
 						t.Errorf("got last index %d, error %v; want %d", last, err, want)
 					}

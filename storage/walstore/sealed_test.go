@@ -8,7 +8,7 @@ import (
 	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/types"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
 // countingFS counts the bytes that are read from sealed segments.
@@ -43,7 +43,7 @@ func TestSealedSegmentsAreReadSparingly(t *testing.T) {
 		logs = append(logs, &raft.Log{Index: uint64(i + 1), Term: 1, Data: bytes.Repeat([]byte{byte(i + 1)}, size)})
 	}
 	dir, read := t.TempDir(), 0
-	s, err := openOn(walfs.New(), dir, storage.Options{}, minSegment)
+	s, err := openOn(walfs.New(), dir, logstore.Options{}, minSegment)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func TestSealedSegmentsAreReadSparingly(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if s, err = openOn(countingFS{walfs.New(), &read}, dir, storage.Options{}, minSegment); err != nil {
+	if s, err = openOn(countingFS{walfs.New(), &read}, dir, logstore.Options{}, minSegment); err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close() //nolint:errcheck // it was only read

@@ -12,15 +12,15 @@ import (
 	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/internal/dirlock"
 	"github.com/forkbikash/keyval/storage/internal/lifecycle"
 	"github.com/forkbikash/keyval/storage/internal/stable"
 )
 
 var (
-	_ storage.Opener         = Open
-	_ storage.Store          = (*Store)(nil)
+	_ logstore.Opener        = Open
+	_ logstore.Store         = (*Store)(nil)
 	_ raft.MonotonicLogStore = (*Store)(nil)
 )
 

@@ -14,11 +14,11 @@ import (
 	"github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/walstore"
 )
 
-func open(t *testing.T, dir string, o storage.Options) storage.Store {
+func open(t *testing.T, dir string, o logstore.Options) logstore.Store {
 	t.Helper()
 	s, err := walstore.Open(dir, o)
 	if err != nil {
@@ -45,7 +45,7 @@ func files(t *testing.T, dir string) []string {
 // a newest segment that was listed and not made, and a segment left over.
 func TestReadOnlyAfterCrash(t *testing.T) {
 	dir := t.TempDir()
-	s, err := walstore.Open(dir, storage.Options{Arg: "segment=64KiB"})
+	s, err := walstore.Open(dir, logstore.Options{Arg: "segment=64KiB"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +80,7 @@ func TestReadOnlyAfterCrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := files(t, dir)
-	r := open(t, dir, storage.Options{ReadOnly: true})
+	r := open(t, dir, logstore.Options{ReadOnly: true})
 	if last, err := r.LastIndex(); err != nil || last != 1 {
 		t.Errorf("got last index %d, error %v; want 1", last, err)
 	}
@@ -95,7 +95,7 @@ func TestReadOnlyAfterCrash(t *testing.T) {
 
 func TestSettings(t *testing.T) {
 	for _, arg := range []string{"segment=1KiB", "segment=4GiB", "segment=big", "size=1MiB"} {
-		_, err := walstore.Open(t.TempDir(), storage.Options{Arg: arg})
+		_, err := walstore.Open(t.TempDir(), logstore.Options{Arg: arg})
 		if err == nil || !strings.Contains(err.Error(), "it takes segment=SIZE (64KiB to 2047MiB)") {
 			t.Errorf("%s: got %v, want an error that says what is taken", arg, err)
 		}
@@ -103,7 +103,7 @@ func TestSettings(t *testing.T) {
 }
 
 func TestEntryTooLarge(t *testing.T) {
-	s := open(t, t.TempDir(), storage.Options{Arg: "segment=1MiB"})
+	s := open(t, t.TempDir(), logstore.Options{Arg: "segment=1MiB"})
 	err := s.StoreLogs([]*raft.Log{{Index: 1}, {Index: 2, Data: make([]byte, 64<<20)}})
 	if err == nil || !strings.Contains(err.Error(), "log entry 2") {
 		t.Errorf("got %v, want an error that names the entry", err)
@@ -115,7 +115,7 @@ func TestEntryTooLarge(t *testing.T) {
 
 func TestNewLogIsSmallAndPrivate(t *testing.T) {
 	dir := t.TempDir()
-	if err := open(t, dir, storage.Options{}).StoreLog(&raft.Log{Index: 1}); err != nil {
+	if err := open(t, dir, logstore.Options{}).StoreLog(&raft.Log{Index: 1}); err != nil {
 		t.Fatal(err)
 	}
 	var total int64
@@ -142,13 +142,13 @@ func TestSegmentSizeShrinks(t *testing.T) {
 	dir := t.TempDir()
 	entries := [][]byte{[]byte("old"), large, large, []byte("new")}
 	for i, arg := range []string{"segment=64MiB", "", "", ""} {
-		s := open(t, dir, storage.Options{Arg: arg})
+		s := open(t, dir, logstore.Options{Arg: arg})
 		err := s.StoreLog(&raft.Log{Index: uint64(i + 1), Data: entries[i]})
 		if err := errors.Join(err, s.Close()); err != nil {
 			t.Fatalf("entry %d: %v", i+1, err)
 		}
 	}
-	s := open(t, dir, storage.Options{})
+	s := open(t, dir, logstore.Options{})
 	for i, want := range entries {
 		var got raft.Log
 		if err := s.GetLog(uint64(i+1), &got); err != nil || !bytes.Equal(got.Data, want) {
@@ -160,7 +160,7 @@ func TestSegmentSizeShrinks(t *testing.T) {
 // TestFilesAreRaftWALs opens the same directory with raft-wal, both ways.
 func TestFilesAreRaftWALs(t *testing.T) {
 	dir := t.TempDir()
-	s := open(t, dir, storage.Options{Arg: "segment=1MiB"})
+	s := open(t, dir, logstore.Options{Arg: "segment=1MiB"})
 	if err := s.StoreLog(&raft.Log{Index: 1, Term: 4, Data: []byte("ours")}); err != nil {
 		t.Fatal(err)
 	}
@@ -180,14 +180,14 @@ func TestFilesAreRaftWALs(t *testing.T) {
 	if err := w.StoreLog(&raft.Log{Index: 2, Term: 4, Data: []byte("theirs")}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := walstore.Open(dir, storage.Options{}); err == nil || !strings.Contains(err.Error(), "already open") {
+	if _, err := walstore.Open(dir, logstore.Options{}); err == nil || !strings.Contains(err.Error(), "already open") {
 		t.Errorf("got %v while raft-wal has it, want it to be already open", err)
 	}
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
 	var got raft.Log
-	if err := open(t, dir, storage.Options{}).GetLog(2, &got); err != nil || string(got.Data) != "theirs" {
+	if err := open(t, dir, logstore.Options{}).GetLog(2, &got); err != nil || string(got.Data) != "theirs" {
 		t.Errorf("got %q, error %v; want what raft-wal stored", got.Data, err)
 	}
 }
@@ -195,7 +195,7 @@ func TestFilesAreRaftWALs(t *testing.T) {
 func TestLoggerHearsRaftWAL(t *testing.T) {
 	dir := t.TempDir()
 	var heard bytes.Buffer
-	s := open(t, dir, storage.Options{Arg: "segment=64KiB", Logger: slog.New(slog.NewTextHandler(&heard, nil))})
+	s := open(t, dir, logstore.Options{Arg: "segment=64KiB", Logger: slog.New(slog.NewTextHandler(&heard, nil))})
 	if err := s.StoreLogs([]*raft.Log{{Index: 1}, {Index: 2}}); err != nil {
 		t.Fatal(err)
 	}

@@ -11,5 +11,5 @@
 //   - The shadow (package shadow) is next to the store. Its candidate receives exactly
 //     what the store receives, and both latencies measure the engines alone.
 //
-// It imports no engine, so it works with any [storage.Opener].
+// It imports no engine, so it works with any [logstore.Opener].
 package wrapped

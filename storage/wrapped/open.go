@@ -3,7 +3,7 @@ package wrapped
 import (
 	"time"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/shadow"
 	"github.com/forkbikash/keyval/storage/stall"
@@ -41,9 +41,9 @@ type Monitors struct {
 // Open opens the log store in dir with its wrappers. The returned store implements the
 // same optional hashicorp/raft interfaces as the underlying one, and closing it closes
 // every layer.
-func Open(open storage.Opener, dir string, so storage.Options, o Options) (storage.Store, Monitors, error) {
+func Open(open logstore.Opener, dir string, so logstore.Options, o Options) (logstore.Store, Monitors, error) {
 	var m Monitors
-	below := func(dir string, so storage.Options) (storage.Store, error) {
+	below := func(dir string, so logstore.Options) (logstore.Store, error) {
 		s, err := open(dir, so)
 		if err != nil {
 			return nil, err

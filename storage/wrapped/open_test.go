@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/faulty"
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/memstore"
@@ -17,7 +17,7 @@ import (
 	"github.com/forkbikash/keyval/storage/wrapped"
 )
 
-func inMemory() (storage.Store, error) { return memstore.New(), nil }
+func inMemory() (logstore.Store, error) { return memstore.New(), nil }
 
 // A call that hangs passes each wrapper on its way up: the stall detector reports it, the
 // guard treats it as a failed write, and nothing waits for the candidate.
@@ -25,8 +25,10 @@ func TestStoreThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var script faulty.Script
 		var stalls, fails []error
-		open := func(string, storage.Options) (storage.Store, error) { return faulty.Wrap(memstore.New(), &script), nil }
-		s, monitors, err := wrapped.Open(open, t.TempDir(), storage.Options{}, wrapped.Options{
+		open := func(string, logstore.Options) (logstore.Store, error) {
+			return faulty.Wrap(memstore.New(), &script), nil
+		}
+		s, monitors, err := wrapped.Open(open, t.TempDir(), logstore.Options{}, wrapped.Options{
 			Guard:        guard.Options{OnFail: func(err error) { fails = append(fails, err) }},
 			StallTimeout: time.Second,
 			OnStall:      func(err error) { stalls = append(stalls, err) },
@@ -57,14 +59,14 @@ func TestStoreThatHangs(t *testing.T) {
 	})
 }
 
-type monotonic struct{ storage.Store }
+type monotonic struct{ logstore.Store }
 
 func (monotonic) IsMonotonic() bool { return true }
 
 // What is not asked for is left out, and Raft sees what the store can do.
 func TestGuardAlone(t *testing.T) {
-	open := func(string, storage.Options) (storage.Store, error) { return monotonic{memstore.New()}, nil }
-	s, monitors, err := wrapped.Open(open, t.TempDir(), storage.Options{}, wrapped.Options{})
+	open := func(string, logstore.Options) (logstore.Store, error) { return monotonic{memstore.New()}, nil }
+	s, monitors, err := wrapped.Open(open, t.TempDir(), logstore.Options{}, wrapped.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,8 +97,10 @@ func TestObserve(t *testing.T) {
 					}
 				}
 				var script faulty.Script
-				open := func(string, storage.Options) (storage.Store, error) { return faulty.Wrap(memstore.New(), &script), nil }
-				s, monitors, err := wrapped.Open(open, t.TempDir(), storage.Options{}, o)
+				open := func(string, logstore.Options) (logstore.Store, error) {
+					return faulty.Wrap(memstore.New(), &script), nil
+				}
+				s, monitors, err := wrapped.Open(open, t.TempDir(), logstore.Options{}, o)
 				if err != nil {
 					t.Fatal(err)
 				}

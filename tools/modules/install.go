@@ -222,11 +222,11 @@ import (
 	"example.com/mystore/filelog"
 	"github.com/forkbikash/keyval/apps/keyval/app"
 	"github.com/forkbikash/keyval/bench"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
 func BenchmarkCommit(b *testing.B) {
-	bench.Run(b, app.Plugs{LogStores: map[string]storage.Opener{"mine": filelog.Open}})
+	bench.Run(b, app.Plugs{LogStores: map[string]logstore.Opener{"mine": filelog.Open}})
 }
 `
 

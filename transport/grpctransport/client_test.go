@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
 
@@ -18,7 +18,7 @@ import (
 func TestNameOfAnother(t *testing.T) {
 	var leadsTo atomic.Value
 	name := relay(t, func() string { return string(leadsTo.Load().(raft.ServerAddress)) })
-	a, b, c := open(t, transport.Config{ID: "a"}), open(t, transport.Config{ID: "b"}), open(t, transport.Config{ID: "c"})
+	a, b, c := open(t, rafttransport.Config{ID: "a"}), open(t, rafttransport.Config{ID: "b"}), open(t, rafttransport.Config{ID: "c"})
 	testbed.Serve(t, b, testbed.GrantVotes)
 	testbed.Serve(t, c, testbed.GrantVotes)
 	leadsTo.Store(b.LocalAddr())

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/internal/identity"
 	"github.com/forkbikash/keyval/transport/internal/secure"
 )
@@ -22,7 +22,7 @@ type creds struct {
 	conf *tls.Config   // nil means plain text
 	peer identity.Node // the expected peer; empty accepts any
 
-	checker transport.PeerChecker // rechecks open connections; may be nil
+	checker rafttransport.PeerChecker // rechecks open connections; may be nil
 }
 
 // to returns w for dialing peer. The handshake fails if the certificate names another
@@ -32,7 +32,7 @@ func (w creds) to(peer identity.Node) creds {
 	return w
 }
 
-func newCreds(conf *tls.Config, checker transport.PeerChecker) creds {
+func newCreds(conf *tls.Config, checker rafttransport.PeerChecker) creds {
 	if conf == nil {
 		return creds{TransportCredentials: insecure.NewCredentials()}
 	}

@@ -4,7 +4,7 @@
 //
 // Every call names the caller's cluster and node and the intended recipient, and is
 // either answered by that node or refused. A connection that carries no calls is closed.
-// With [transport.Config.TLS], all traffic uses TLS 1.3.
+// With [rafttransport.Config.TLS], all traffic uses TLS 1.3.
 //
 // Nodes are identified with every call because a proxy opens its own connections. Each
 // peer gets two connections: on one, heartbeats would queue behind a snapshot in the
@@ -14,7 +14,7 @@
 // as much in flight as the link carries, so that heartbeats and other members do not wait behind
 // it. An older release reports nothing, and gets one timeout for a whole request.
 //
-// [transport.Config.Arg] accepts these optional, comma-separated settings:
+// [rafttransport.Config.Arg] accepts these optional, comma-separated settings:
 //
 //	timeout=DUR  how long a peer may neither answer nor read on; default 10s, and up to
 //	             three times that during a snapshot

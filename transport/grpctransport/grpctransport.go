@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/internal/flow"
 	"github.com/forkbikash/keyval/transport/internal/hostport"
 	"github.com/forkbikash/keyval/transport/internal/identity"
@@ -22,9 +22,9 @@ import (
 )
 
 var (
-	_ transport.Opener = Open
-	_ raft.WithPreVote = (*network)(nil)
-	_ raft.WithClose   = (*network)(nil)
+	_ rafttransport.Opener = Open
+	_ raft.WithPreVote     = (*network)(nil)
+	_ raft.WithClose       = (*network)(nil)
 )
 
 // closeLimit bounds how long Close waits for the heartbeat handler. The handler runs in
@@ -33,7 +33,7 @@ const closeLimit = 10 * time.Second
 
 // Open listens on c.Bind and returns once peers can connect. Closing the transport closes
 // every connection and waits for its goroutines.
-func Open(c transport.Config) (transport.Transport, error) {
+func Open(c rafttransport.Config) (rafttransport.Transport, error) {
 	s, err := parse(c.Arg)
 	if err != nil {
 		return nil, fmt.Errorf("grpc transport: %w", err)
@@ -149,7 +149,7 @@ func (n *network) run(loop func()) error {
 	return nil
 }
 
-// settings are the parsed options of transport.Config.Arg.
+// settings are the parsed options of rafttransport.Config.Arg.
 type settings struct {
 	timeout  time.Duration
 	inflight int // 0 follows the round trip

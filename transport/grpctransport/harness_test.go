@@ -5,14 +5,14 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // open opens a transport that ends with the test. An empty Bind is filled in.
-func open(t *testing.T, c transport.Config) *network {
+func open(t *testing.T, c rafttransport.Config) *network {
 	t.Helper()
 	return testbed.Open(t, Open, c).(*network)
 }

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/grpctransport/raftpb"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
@@ -46,7 +46,7 @@ func TestUntrustedPeersAreRefused(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var book testbed.Book
-			c := transport.Config{ID: "n", ClusterID: "c", Logger: book.Logger()}
+			c := rafttransport.Config{ID: "n", ClusterID: "c", Logger: book.Logger()}
 			if strings.Contains(tt.want, "in time") {
 				c.Arg = "timeout=300ms"
 			}
@@ -59,7 +59,7 @@ func TestUntrustedPeersAreRefused(t *testing.T) {
 			if _, err := io.WriteString(untrusted, tt.send); err != nil {
 				t.Fatal(err)
 			}
-			peer := open(t, transport.Config{ID: "peer", ClusterID: "c", TLS: c.TLS})
+			peer := open(t, rafttransport.Config{ID: "peer", ClusterID: "c", TLS: c.TLS})
 			// On a busy machine a short timeout may be too short for it too.
 			testbed.Until(t, "a vote for a good peer beside it", func() bool { return testbed.Vote(peer, n.LocalAddr()) == nil })
 			_, _ = io.Copy(io.Discard, untrusted) // it is hung up on: EOF, or a reset
@@ -71,7 +71,7 @@ func TestUntrustedPeersAreRefused(t *testing.T) {
 // TestCallsThatDoNotIntroduceThemselves come from any gRPC client.
 func TestCallsThatDoNotIntroduceThemselves(t *testing.T) {
 	var book testbed.Book
-	n := open(t, transport.Config{ID: "n", Logger: book.Logger()})
+	n := open(t, rafttransport.Config{ID: "n", Logger: book.Logger()})
 	testbed.Serve(t, n, func(rpc raft.RPC) { t.Errorf("raft got %T", rpc.Command) })
 	conn, err := grpc.NewClient("passthrough:///"+string(n.LocalAddr()), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
@@ -87,7 +87,7 @@ func TestCallsThatDoNotIntroduceThemselves(t *testing.T) {
 // go, and a good peer gets through before any deadline has passed.
 func TestStallingPeersAreEvicted(t *testing.T) {
 	var book testbed.Book
-	n := open(t, transport.Config{ID: "n", Logger: book.Logger()})
+	n := open(t, rafttransport.Config{ID: "n", Logger: book.Logger()})
 	testbed.Serve(t, n, testbed.GrantVotes)
 	first := testbed.Dial(t, n)
 	for range maxWaiting + 10 {
@@ -95,7 +95,7 @@ func TestStallingPeersAreEvicted(t *testing.T) {
 	}
 	_, _ = io.Copy(io.Discard, first)
 	book.Wait(t, "refused a connection", "was evicted")
-	peer := open(t, transport.Config{ID: "peer"})
+	peer := open(t, rafttransport.Config{ID: "peer"})
 	if err := testbed.Vote(peer, n.LocalAddr()); err != nil {
 		t.Errorf("a good peer beside them: %v", err)
 	}
@@ -108,12 +108,12 @@ func TestCertificates(t *testing.T) {
 	ca, otherCA := testbed.NewAuthority(t), testbed.NewAuthority(t)
 	for _, tt := range []struct {
 		name             string
-		dialer, acceptor transport.Config
+		dialer, acceptor rafttransport.Config
 		want             string // in the dialer's error
 	}{
-		{"expired", transport.Config{TLS: ca.Mutual(t, here, past)}, transport.Config{TLS: ca.Mutual(t, here, soon)}, ""}, // it may not hear why
-		{"another CA", transport.Config{TLS: ca.Mutual(t, here, soon)}, transport.Config{TLS: otherCA.Mutual(t, here, soon)}, "certificate signed by unknown authority"},
-		{"another host", transport.Config{TLS: ca.Mutual(t, here, soon)}, transport.Config{TLS: ca.Mutual(t, elsewhere, soon)}, "127.0.0.9, not 127.0.0.1"},
+		{"expired", rafttransport.Config{TLS: ca.Mutual(t, here, past)}, rafttransport.Config{TLS: ca.Mutual(t, here, soon)}, ""}, // it may not hear why
+		{"another CA", rafttransport.Config{TLS: ca.Mutual(t, here, soon)}, rafttransport.Config{TLS: otherCA.Mutual(t, here, soon)}, "certificate signed by unknown authority"},
+		{"another host", rafttransport.Config{TLS: ca.Mutual(t, here, soon)}, rafttransport.Config{TLS: ca.Mutual(t, elsewhere, soon)}, "127.0.0.9, not 127.0.0.1"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var book testbed.Book
@@ -130,7 +130,7 @@ func TestCertificates(t *testing.T) {
 // would hold up raft's main loop.
 func TestStopInASnapshot(t *testing.T) {
 	var book testbed.Book
-	a, b := open(t, transport.Config{ID: "a"}), open(t, transport.Config{ID: "b", Arg: "timeout=100ms", Logger: book.Logger()})
+	a, b := open(t, rafttransport.Config{ID: "a"}), open(t, rafttransport.Config{ID: "b", Arg: "timeout=100ms", Logger: book.Logger()})
 	read := make(chan error, 1)
 	testbed.Serve(t, b, func(rpc raft.RPC) {
 		_, err := io.Copy(io.Discard, rpc.Reader)

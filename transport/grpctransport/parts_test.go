@@ -10,11 +10,11 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
+	"github.com/forkbikash/keyval/rafttransport/transporttest"
 	"github.com/forkbikash/keyval/transport/grpctransport/raftpb"
 	"github.com/forkbikash/keyval/transport/internal/flow"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
-	"github.com/forkbikash/keyval/transport/transporttest"
 )
 
 // acquainted is a transport that knows, as after a heartbeat, that its peers report parts.
@@ -37,7 +37,7 @@ func (a acquainted) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 }
 
 func TestRulesWithReports(t *testing.T) {
-	open := func(c transport.Config) (transport.Transport, error) {
+	open := func(c rafttransport.Config) (rafttransport.Transport, error) {
 		n, err := Open(c)
 		if err != nil {
 			return nil, err
@@ -99,7 +99,7 @@ func TestDowngradedPeer(t *testing.T) {
 	raftpb.RegisterRaftServiceServer(server, olderRelease{})
 	go server.Serve(l) //nolint:errcheck // it ends with Stop
 	defer server.Stop()
-	n, to := testbed.Open(t, Open, transport.Config{ID: "a"}).(*network), raft.ServerAddress(l.Addr().String())
+	n, to := testbed.Open(t, Open, rafttransport.Config{ID: "a"}).(*network), raft.ServerAddress(l.Addr().String())
 
 	for name, send := range map[string]func() (uint64, error){
 		"request": func() (uint64, error) {

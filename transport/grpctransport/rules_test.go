@@ -8,9 +8,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
+	"github.com/forkbikash/keyval/rafttransport/transporttest"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
-	"github.com/forkbikash/keyval/transport/transporttest"
 )
 
 func TestRules(t *testing.T) {
@@ -18,7 +18,7 @@ func TestRules(t *testing.T) {
 	for name, secure := range map[string]*tls.Config{"plain": nil, "TLS": certified} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			checkRules(t, func(c transport.Config) (transport.Transport, error) {
+			checkRules(t, func(c rafttransport.Config) (rafttransport.Transport, error) {
 				c.TLS = cmp.Or(c.TLS, secure)
 				return Open(c)
 			})
@@ -27,7 +27,7 @@ func TestRules(t *testing.T) {
 }
 
 // checkRules is transporttest.Run in this process. Where a rule waits for a timeout, that is short.
-func checkRules(t *testing.T, open transport.Opener) {
+func checkRules(t *testing.T, open rafttransport.Opener) {
 	t.Helper()
 	for _, r := range transporttest.Rules() {
 		t.Run(r.Name, func(t *testing.T) {
@@ -39,7 +39,7 @@ func checkRules(t *testing.T, open transport.Opener) {
 }
 
 func TestNoPipelineWithOneInFlight(t *testing.T) {
-	a := open(t, transport.Config{ID: "a", Arg: "inflight=1"})
+	a := open(t, rafttransport.Config{ID: "a", Arg: "inflight=1"})
 	// raft compares without unwrapping.
 	if _, err := a.AppendEntriesPipeline("b", a.LocalAddr()); err != raft.ErrPipelineReplicationNotSupported { //nolint:errorlint // as raft does
 		t.Errorf("got %v, want %v", err, raft.ErrPipelineReplicationNotSupported)
@@ -47,7 +47,7 @@ func TestNoPipelineWithOneInFlight(t *testing.T) {
 }
 
 func TestConfigThatCannotWork(t *testing.T) {
-	for want, c := range map[string]transport.Config{
+	for want, c := range map[string]rafttransport.Config{
 		`grpc transport: unknown option "pool": want timeout=`: {Arg: "pool=3"},
 		"it is a wildcard, which peers cannot dial":            {Bind: ":12000"},
 		"the node id \"\\n\" is not printable text":            {ID: "\n"},
@@ -58,7 +58,7 @@ func TestConfigThatCannotWork(t *testing.T) {
 		}
 		expectError(t, want, func() error { _, err := Open(c); return err }())
 	}
-	taken := open(t, transport.Config{})
-	_, err := Open(transport.Config{Bind: string(taken.LocalAddr())})
+	taken := open(t, rafttransport.Config{})
+	_, err := Open(rafttransport.Config{Bind: string(taken.LocalAddr())})
 	expectError(t, "address already in use: stop the process that listens there", err)
 }

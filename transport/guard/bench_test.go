@@ -3,8 +3,8 @@ package guard
 import (
 	"testing"
 
+	"github.com/forkbikash/keyval/rafttransport/transporttest"
 	"github.com/forkbikash/keyval/transport/tcp"
-	"github.com/forkbikash/keyval/transport/transporttest"
 )
 
 // BenchmarkGuard measures the guard's overhead on top of a transport.

@@ -11,19 +11,19 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/goleak"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
+	"github.com/forkbikash/keyval/rafttransport/memtransport"
 	"github.com/forkbikash/keyval/transport/grpctransport"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
-	"github.com/forkbikash/keyval/transport/memtransport"
 	"github.com/forkbikash/keyval/transport/tcp"
 )
 
 // opener opens the transport of one node after the other.
 type opener func(id string) raft.Transport
 
-func ours(t *testing.T, open transport.Opener, bind func(id string) string) opener {
+func ours(t *testing.T, open rafttransport.Opener, bind func(id string) string) opener {
 	return func(id string) raft.Transport {
-		wire, err := open(transport.Config{ID: id, Bind: bind(id)})
+		wire, err := open(rafttransport.Config{ID: id, Bind: bind(id)})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -26,8 +26,8 @@
 //   - heartbeatterm.go (receiver): a heartbeat returns a node to an earlier term
 //   - unknowncandidate.go (sender): a voter refuses a candidate that it does not know yet
 //
-// TestHourOfFaults in transport/memtransport runs a guarded and a plain cluster for an hour
-// of virtual time on a network that drops, duplicates and delays messages.
+// TestHourOfFaults runs a guarded and a plain cluster for an hour of virtual time on a
+// network that drops, duplicates and delays messages.
 //
 // # Clusters in which not every node is guarded
 //

@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
-	"github.com/forkbikash/keyval/transport/memtransport"
+	"github.com/forkbikash/keyval/rafttransport"
+	"github.com/forkbikash/keyval/rafttransport/memtransport"
 )
 
 // A program that holds back a vote does not hold up what comes after it.
@@ -41,7 +41,7 @@ func TestReceived(t *testing.T) {
 // A program sees the commit index that the guard cuts.
 func TestSending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		wire, err := new(memtransport.Network).Open(transport.Config{ID: "a", Bind: "a"})
+		wire, err := new(memtransport.Network).Open(rafttransport.Config{ID: "a", Bind: "a"})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,9 +11,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
+	"github.com/forkbikash/keyval/rafttransport/memtransport"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
-	"github.com/forkbikash/keyval/transport/memtransport"
 )
 
 // lab has one node that runs Raft, called node, and others that are the test's: what they
@@ -132,9 +132,9 @@ func (l *lab) start(s setup, others ...string) *node {
 	return n
 }
 
-func (l *lab) open(id string) transport.Transport {
+func (l *lab) open(id string) rafttransport.Transport {
 	l.Helper()
-	wire, err := l.net.Open(transport.Config{ID: id, Bind: id})
+	wire, err := l.net.Open(rafttransport.Config{ID: id, Bind: id})
 	if err != nil {
 		l.Fatal(err)
 	}

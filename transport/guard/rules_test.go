@@ -8,11 +8,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
+	"github.com/forkbikash/keyval/rafttransport/memtransport"
+	"github.com/forkbikash/keyval/rafttransport/transporttest"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
-	"github.com/forkbikash/keyval/transport/memtransport"
 	"github.com/forkbikash/keyval/transport/tcp"
-	"github.com/forkbikash/keyval/transport/transporttest"
 )
 
 // agreeable is a Raft to which every request is right: what the kit sends makes no sense to
@@ -34,8 +34,8 @@ type opened struct {
 	raft.WithClose
 }
 
-func guardedOpener(open transport.Opener) transport.Opener {
-	return func(c transport.Config) (transport.Transport, error) {
+func guardedOpener(open rafttransport.Opener) rafttransport.Opener {
+	return func(c rafttransport.Config) (rafttransport.Transport, error) {
 		inner, err := open(c)
 		if err != nil {
 			return nil, err

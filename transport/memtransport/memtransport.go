@@ -1,5 +1,6 @@
-// Package memtransport provides aliases for the package of the same name in the
-// rafttransport module: an in-process network with fault injection for tests.
+// Package memtransport is the former import path of the in-process network for tests.
+//
+// Deprecated: Use github.com/forkbikash/keyval/rafttransport/memtransport.
 package memtransport
 
 import "github.com/forkbikash/keyval/rafttransport/memtransport"

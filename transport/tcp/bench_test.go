@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
 
@@ -28,12 +28,12 @@ func BenchmarkOptions(b *testing.B) {
 		b.Run(fmt.Sprintf("clients=%d", clients), func(b *testing.B) {
 			leaders := make([]*raft.Raft, len(names))
 			for i, name := range names {
-				c := transport.Config{Arg: name}
+				c := rafttransport.Config{Arg: name}
 				switch name {
 				case "default":
 					c.Arg = ""
 				case "TLS":
-					c = transport.Config{TLS: certified}
+					c = rafttransport.Config{TLS: certified}
 				}
 				leaders[i] = benchCluster(b, c)
 			}
@@ -77,7 +77,7 @@ func commitAll(b *testing.B, leader *raft.Raft, clients int) []time.Duration {
 }
 
 // benchCluster starts three nodes and returns the one that leads.
-func benchCluster(b *testing.B, config transport.Config) *raft.Raft {
+func benchCluster(b *testing.B, config rafttransport.Config) *raft.Raft {
 	b.Helper()
 	var servers []raft.Server
 	for i := range 3 {

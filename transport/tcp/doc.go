@@ -5,7 +5,7 @@
 // states which node it wants (see handshake.go for the frames). The wrong node, a node of
 // another cluster or protocol version, and anything that is not a keyval node are refused
 // at that point, within a deadline and with bounded memory; Raft never sees them. Empty
-// ids are not compared. With [transport.Config.TLS], the handshake itself runs over TLS
+// ids are not compared. With [rafttransport.Config.TLS], the handshake itself runs over TLS
 // 1.3.
 //
 // An extra frame type lets a node ask a peer for its id and HTTP address, with the same
@@ -19,7 +19,7 @@
 // as much in flight as the link carries, so that heartbeats and other members do not wait behind
 // it. An older release reports nothing, and gets one timeout for a whole request.
 //
-// [transport.Config.Arg] accepts these optional, comma-separated settings:
+// [rafttransport.Config.Arg] accepts these optional, comma-separated settings:
 //
 //	pool=N       idle connections kept for each peer; default 3
 //	timeout=DUR  how long a peer may neither answer nor read on; default 10s, and up to

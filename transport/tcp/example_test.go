@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/tcp"
 )
 
@@ -106,12 +106,12 @@ func ping(address raft.ServerAddress) (string, error) {
 
 // Raft shares its port with another protocol.
 func ExampleOpenOn() {
-	open := func(id string) transport.Transport {
+	open := func(id string) rafttransport.Transport {
 		m, err := listen("127.0.0.1:0")
 		if err != nil {
 			panic(err)
 		}
-		t, err := tcp.OpenOn(transport.Config{ID: id, ClusterID: "example"}, m, dialRaft)
+		t, err := tcp.OpenOn(rafttransport.Config{ID: id, ClusterID: "example"}, m, dialRaft)
 		if err != nil {
 			panic(err)
 		}
@@ -142,7 +142,7 @@ func ExampleOpenOn_streamLayer() {
 	}
 	var layer raft.StreamLayer = m
 
-	t, err := tcp.OpenOn(transport.Config{ID: "a"}, layer, func(_ context.Context, address string) (net.Conn, error) {
+	t, err := tcp.OpenOn(rafttransport.Config{ID: "a"}, layer, func(_ context.Context, address string) (net.Conn, error) {
 		return layer.Dial(raft.ServerAddress(address), 5*time.Second)
 	})
 	if err != nil {

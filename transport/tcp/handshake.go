@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/internal/identity"
 	"github.com/forkbikash/keyval/transport/internal/untrusted"
 )
@@ -224,12 +224,12 @@ func receive(c io.ReadWriter, self identity.Node, http string) (identity.Node, e
 	return hello.from, err
 }
 
-var _ transport.Locator = (*network)(nil)
+var _ rafttransport.Locator = (*network)(nil)
 
 // errLocated ends a connection whose peer asked only for this node's HTTP address.
 var errLocated = errors.New("the peer was told where this node serves HTTP")
 
-// Locate implements transport.Locator.
+// Locate implements rafttransport.Locator.
 func (n *network) Locate(ctx context.Context, target raft.ServerAddress) (string, error) {
 	return n.layer.locate(ctx, string(target))
 }

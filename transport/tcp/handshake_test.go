@@ -14,7 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/internal/identity"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
@@ -210,7 +210,7 @@ func TestUntrustedPeersAreRefused(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			var book testbed.Book
-			n := open(t, transport.Config{ID: "n", ClusterID: "c", Arg: timeoutFor(tt.want), Logger: book.Logger()})
+			n := open(t, rafttransport.Config{ID: "n", ClusterID: "c", Arg: timeoutFor(tt.want), Logger: book.Logger()})
 			testbed.Serve(t, n, testbed.GrantVotes)
 			c := testbed.Dial(t, n)
 			if _, err := io.WriteString(c, tt.send); err != nil {
@@ -221,7 +221,7 @@ func TestUntrustedPeersAreRefused(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			peer := open(t, transport.Config{ID: "peer", ClusterID: "c"})
+			peer := open(t, rafttransport.Config{ID: "peer", ClusterID: "c"})
 			// On a busy machine a short timeout may be too short for it too.
 			testbed.Until(t, "a vote for a good peer beside it", func() bool { return testbed.Vote(peer, n.LocalAddr()) == nil })
 			// An untrusted peer receives nothing and is disconnected: EOF, or a reset.
@@ -238,7 +238,7 @@ func TestUntrustedPeersAreRefused(t *testing.T) {
 
 func TestOtherVersionIsTold(t *testing.T) {
 	var book testbed.Book
-	n := open(t, transport.Config{ID: "n", ClusterID: "c", Logger: book.Logger()})
+	n := open(t, rafttransport.Config{ID: "n", ClusterID: "c", Logger: book.Logger()})
 	c := testbed.Dial(t, n)
 	if _, err := c.Write(append([]byte(magic), version+1, 0, 1, 2, 3, 4, 5)); err != nil {
 		t.Fatal(err)
@@ -255,7 +255,7 @@ func TestOtherVersionIsTold(t *testing.T) {
 // oldest go, and a good peer gets through before any deadline has passed.
 func TestStallingPeersAreEvicted(t *testing.T) {
 	var book testbed.Book
-	n := open(t, transport.Config{ID: "n", Logger: book.Logger()})
+	n := open(t, rafttransport.Config{ID: "n", Logger: book.Logger()})
 	testbed.Serve(t, n, testbed.GrantVotes)
 	first := testbed.Dial(t, n)
 	for range maxWaiting + 10 {
@@ -265,7 +265,7 @@ func TestStallingPeersAreEvicted(t *testing.T) {
 		t.Errorf("the oldest got %q, %v", got, err)
 	}
 	book.Wait(t, "refused a connection", "was evicted")
-	peer := open(t, transport.Config{ID: "peer"})
+	peer := open(t, rafttransport.Config{ID: "peer"})
 	if err := testbed.Vote(peer, n.LocalAddr()); err != nil {
 		t.Errorf("a good peer beside them: %v", err)
 	}
@@ -311,7 +311,7 @@ func TestDialingOtherServices(t *testing.T) {
 			}()
 			t.Cleanup(func() { listener.Close(); <-served })
 
-			a := open(t, transport.Config{ID: "a", Arg: timeoutFor(tt.want)})
+			a := open(t, rafttransport.Config{ID: "a", Arg: timeoutFor(tt.want)})
 			err = testbed.Vote(a, raft.ServerAddress(listener.Addr().String()))
 			if want := listener.Addr().String() + " " + tt.want; err == nil || !strings.HasPrefix(err.Error(), want) {
 				t.Errorf("got %v, want %s", err, want)
@@ -329,9 +329,9 @@ func TestLocate(t *testing.T) {
 	for name, conf := range map[string]*tls.Config{"in plain text": nil, "with TLS": conf} {
 		t.Run(name, func(t *testing.T) {
 			var book testbed.Book
-			asks := open(t, transport.Config{ID: "a", TLS: conf, Logger: book.Logger()})
+			asks := open(t, rafttransport.Config{ID: "a", TLS: conf, Logger: book.Logger()})
 			for _, cluster := range []string{"", "c"} {
-				n := open(t, transport.Config{ID: "b", ClusterID: cluster, HTTPAddr: someHTTP, TLS: conf, Logger: book.Logger()})
+				n := open(t, rafttransport.Config{ID: "b", ClusterID: cluster, HTTPAddr: someHTTP, TLS: conf, Logger: book.Logger()})
 				for range 2 { // Raft is not served there
 					if got, err := asks.Locate(t.Context(), n.LocalAddr()); err != nil || got != someHTTP {
 						t.Errorf("of a node of cluster %q: got %q, %v", cluster, got, err)
@@ -351,8 +351,8 @@ func TestLocateFindsNone(t *testing.T) {
 	defer other.Close()
 	conf := testbed.NewAuthority(t).Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))
 	for _, tt := range []struct{ name, at, want string }{
-		{"a node without HTTP", string(open(t, transport.Config{ID: "b"}).LocalAddr()), "did not report an HTTP address"},
-		{"a node that encrypts", string(open(t, transport.Config{ID: "b", TLS: conf}).LocalAddr()), "it uses TLS while this node does not"},
+		{"a node without HTTP", string(open(t, rafttransport.Config{ID: "b"}).LocalAddr()), "did not report an HTTP address"},
+		{"a node that encrypts", string(open(t, rafttransport.Config{ID: "b", TLS: conf}).LocalAddr()), "it uses TLS while this node does not"},
 		{"an older node", answers(t, ""), "or it runs an older release"},
 		{"an HTTP server", strings.TrimPrefix(other.URL, "http://"), "an etcd node waiting for HTTP"},
 		{"another reply", answers(t, string(frame{kindAccepted, identity.Node{}, someHTTP}.encode())), "sent a reply of unknown kind 1"},
@@ -360,7 +360,7 @@ func TestLocateFindsNone(t *testing.T) {
 		{"nobody", testbed.FreeAddr(t), "refused"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			c := transport.Config{ID: "a"}
+			c := rafttransport.Config{ID: "a"}
 			if strings.Contains(tt.want, "waiting for HTTP") {
 				c.Arg = "timeout=300ms" // which passes
 			}

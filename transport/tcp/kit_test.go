@@ -5,7 +5,7 @@ package tcp
 import (
 	"testing"
 
-	"github.com/forkbikash/keyval/transport/transporttest"
+	"github.com/forkbikash/keyval/rafttransport/transporttest"
 )
 
 // TestKit runs the kit as other modules do, and so waits for the default timeouts, which

@@ -15,7 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/internal/identity"
 	"github.com/forkbikash/keyval/transport/internal/secure"
 	"github.com/forkbikash/keyval/transport/internal/throttle"
@@ -83,7 +83,7 @@ type layer struct {
 	dialer   dialFunc
 	warnings *throttle.Warnings
 
-	checker transport.PeerChecker // rechecks open connections; may be nil
+	checker rafttransport.PeerChecker // rechecks open connections; may be nil
 
 	serve func(*conn)     // handles an accepted connection, and closes it
 	ctx   context.Context // done once close has begun
@@ -99,10 +99,10 @@ type layer struct {
 	inbound int           // in conns, introduced or not
 	idle    chan struct{} // closed once the layer is closed and no inbound connection is left
 	// Applies to new connections.
-	encryption transport.Encryption
+	encryption rafttransport.Encryption
 }
 
-func newLayer(c transport.Config, s settings, encryption transport.Encryption, log *slog.Logger) *layer {
+func newLayer(c rafttransport.Config, s settings, encryption rafttransport.Encryption, log *slog.Logger) *layer {
 	l := &layer{
 		self:     identity.Node{Cluster: c.ClusterID, ID: c.ID},
 		http:     c.HTTPAddr,

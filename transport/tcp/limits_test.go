@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/internal/identity"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
@@ -131,7 +131,7 @@ func TestMisbehavingMember(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var book testbed.Book
-			n := open(t, transport.Config{ID: "n", Arg: "message=64MiB,timeout=500ms", Logger: book.Logger()})
+			n := open(t, rafttransport.Config{ID: "n", Arg: "message=64MiB,timeout=500ms", Logger: book.Logger()})
 			testbed.Serve(t, n, testbed.GrantVotes)
 			var c *net.TCPConn
 			testbed.Until(t, "an introduction, for which a busy machine may take longer than the timeout", func() bool {
@@ -147,7 +147,7 @@ func TestMisbehavingMember(t *testing.T) {
 			}
 			_, _ = io.Copy(io.Discard, c) // until it hangs up
 			book.Wait(t, "failed to serve a peer's request", c.LocalAddr().String())
-			peer := open(t, transport.Config{ID: "peer"})
+			peer := open(t, rafttransport.Config{ID: "peer"})
 			testbed.Until(t, "a vote for a good peer", func() bool { return testbed.Vote(peer, n.LocalAddr()) == nil })
 		})
 	}
@@ -175,7 +175,7 @@ func TestPeerWithEndlessResponse(t *testing.T) {
 			_, err = c.Write(flood)
 		}
 	}()
-	a := open(t, transport.Config{ID: "a"})
+	a := open(t, rafttransport.Config{ID: "a"})
 	if err := testbed.Vote(a, raft.ServerAddress(l.Addr().String())); err == nil || !strings.Contains(err.Error(), "sent an answer of more than") {
 		t.Errorf("got %v", err)
 	}

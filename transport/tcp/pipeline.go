@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/internal/flow"
 )
 
@@ -24,7 +24,7 @@ var errResponsesUnread = errors.New("pipeline responses are not being read")
 // read them. A socket's buffer holds several times as much, so a notice never blocks.
 const maxUnconfirmed = 8 << 10
 
-var _ transport.Notifier = (*pipeline)(nil)
+var _ rafttransport.Notifier = (*pipeline)(nil)
 
 // pipeline sends requests without waiting for earlier responses. Its reader hands each response
 // directly to Raft, because every log entry passes through here once per follower.
@@ -141,7 +141,7 @@ func (p *pipeline) write(l link, args *raft.AppendEntriesRequest) error {
 	return l.writeRequest(appendEntries, args, nil)
 }
 
-// Notify implements transport.Notifier.
+// Notify implements rafttransport.Notifier.
 func (p *pipeline) Notify(args *raft.AppendEntriesRequest) bool {
 	if len(args.Entries) > 0 || !p.writing.TryLock() {
 		return false

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/internal/flow"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
@@ -95,11 +95,11 @@ func TestPipelineWithHalfAnAnswer(t *testing.T) {
 // reports their commit indexes.
 type noticeRig struct {
 	raft.AppendPipeline
-	transport.Notifier
+	rafttransport.Notifier
 	commits chan uint64
 }
 
-func newNoticeRig(t *testing.T, to transport.Transport) noticeRig {
+func newNoticeRig(t *testing.T, to rafttransport.Transport) noticeRig {
 	t.Helper()
 	commits := make(chan uint64, 1000)
 	testbed.Serve(t, to, func(rpc raft.RPC) {
@@ -107,11 +107,11 @@ func newNoticeRig(t *testing.T, to transport.Transport) noticeRig {
 		commits <- r.LeaderCommitIndex
 		rpc.Respond(&raft.AppendEntriesResponse{Success: r.Term == 1}, nil)
 	})
-	p, err := open(t, transport.Config{ID: "leader"}).AppendEntriesPipeline("", to.LocalAddr())
+	p, err := open(t, rafttransport.Config{ID: "leader"}).AppendEntriesPipeline("", to.LocalAddr())
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := noticeRig{p, p.(transport.Notifier), commits}
+	r := noticeRig{p, p.(rafttransport.Notifier), commits}
 	if r.Notify(firstCommit()) {
 		t.Fatal("a notice was sent before its entry")
 	}
@@ -140,7 +140,7 @@ func firstCommit() *raft.AppendEntriesRequest {
 
 // Notices get no response, and only so many may be sent before the next one.
 func TestNotices(t *testing.T) {
-	r := newNoticeRig(t, open(t, transport.Config{ID: "follower"}))
+	r := newNoticeRig(t, open(t, rafttransport.Config{ID: "follower"}))
 	for range 2 {
 		sent := 0
 		for r.Notify(firstCommit()) {
@@ -156,7 +156,7 @@ func TestNotices(t *testing.T) {
 }
 
 func TestRefusedNoticeEndsThePipeline(t *testing.T) {
-	r := newNoticeRig(t, open(t, transport.Config{ID: "follower"}))
+	r := newNoticeRig(t, open(t, rafttransport.Config{ID: "follower"}))
 	if !r.Notify(&raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 1}) {
 		t.Fatal("the notice was not sent")
 	}

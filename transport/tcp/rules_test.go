@@ -9,9 +9,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
+	"github.com/forkbikash/keyval/rafttransport/transporttest"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
-	"github.com/forkbikash/keyval/transport/transporttest"
 )
 
 func TestRules(t *testing.T) {
@@ -20,7 +20,7 @@ func TestRules(t *testing.T) {
 	for name, secure := range map[string]*tls.Config{"plain": nil, "TLS": certified} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			checkRules(t, "", func(c transport.Config) (transport.Transport, error) {
+			checkRules(t, "", func(c rafttransport.Config) (rafttransport.Transport, error) {
 				c.TLS = cmp.Or(c.TLS, secure)
 				return Open(c)
 			})
@@ -31,7 +31,7 @@ func TestRules(t *testing.T) {
 // TestRulesOfLongPipelines allows more requests in flight than the default.
 func TestRulesOfLongPipelines(t *testing.T) {
 	t.Parallel()
-	checkRules(t, "pipeline", func(c transport.Config) (transport.Transport, error) {
+	checkRules(t, "pipeline", func(c rafttransport.Config) (rafttransport.Transport, error) {
 		c.Arg = strings.TrimSuffix("inflight=64,"+c.Arg, ",")
 		return Open(c)
 	})
@@ -39,7 +39,7 @@ func TestRulesOfLongPipelines(t *testing.T) {
 
 // checkRules is transporttest.Run in this process, for the rules whose names begin with prefix.
 // Where a rule waits for a timeout, that is short.
-func checkRules(t *testing.T, prefix string, open transport.Opener) {
+func checkRules(t *testing.T, prefix string, open rafttransport.Opener) {
 	t.Helper()
 	for _, r := range transporttest.Rules() {
 		if !strings.HasPrefix(r.Name, prefix) {
@@ -54,7 +54,7 @@ func checkRules(t *testing.T, prefix string, open transport.Opener) {
 }
 
 func TestNoPipelineWithOneInFlight(t *testing.T) {
-	a, b := open(t, transport.Config{ID: "a", Arg: "inflight=1"}), open(t, transport.Config{ID: "b"})
+	a, b := open(t, rafttransport.Config{ID: "a", Arg: "inflight=1"}), open(t, rafttransport.Config{ID: "b"})
 	// raft compares without unwrapping.
 	if _, err := a.AppendEntriesPipeline("b", b.LocalAddr()); err != raft.ErrPipelineReplicationNotSupported { //nolint:errorlint // as raft does
 		t.Errorf("got %v, want %v", err, raft.ErrPipelineReplicationNotSupported)

@@ -12,12 +12,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 	"github.com/forkbikash/keyval/transport/tcp"
 )
 
-func openShared(c transport.Config) (transport.Transport, error) {
+func openShared(c rafttransport.Config) (rafttransport.Transport, error) {
 	m, err := listen(c.Bind)
 	if err != nil {
 		return nil, err
@@ -33,11 +33,11 @@ func TestRulesOnSharedPort(t *testing.T) {
 func TestClusterOnSharedPortWithTLS(t *testing.T) {
 	t.Parallel()
 	certified := testbed.NewAuthority(t).Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))
-	var wires []transport.Transport
+	var wires []rafttransport.Transport
 	var servers []raft.Server
 	for i := range 3 {
 		id := fmt.Sprint("node", i)
-		wire := testbed.Open(t, openShared, transport.Config{ID: id, TLS: certified})
+		wire := testbed.Open(t, openShared, rafttransport.Config{ID: id, TLS: certified})
 		wires, servers = append(wires, wire), append(servers, raft.Server{ID: raft.ServerID(id), Address: wire.LocalAddr()})
 	}
 	var members []*raft.Raft
@@ -66,13 +66,13 @@ func TestClusterOnSharedPortWithTLS(t *testing.T) {
 			t.Errorf("the other protocol on %s: got %q, %v, want pong", s.ID, got, err)
 		}
 	}
-	if err := testbed.Vote(testbed.Open(t, openShared, transport.Config{ID: "plain"}), servers[0].Address); err == nil {
+	if err := testbed.Vote(testbed.Open(t, openShared, rafttransport.Config{ID: "plain"}), servers[0].Address); err == nil {
 		t.Error("a peer without TLS got a response")
 	}
 }
 
 func TestOpenOnClosesListenerWhenItFails(t *testing.T) {
-	for _, c := range []transport.Config{{Arg: "fast"}, {Bind: ":12000"}} {
+	for _, c := range []rafttransport.Config{{Arg: "fast"}, {Bind: ":12000"}} {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
@@ -94,7 +94,7 @@ func TestCloseDoesNotWaitForDial(t *testing.T) {
 	}
 	dialing, release := make(chan struct{}), make(chan struct{})
 	late, peer := net.Pipe()
-	wire, err := tcp.OpenOn(transport.Config{}, l, func(context.Context, string) (net.Conn, error) {
+	wire, err := tcp.OpenOn(rafttransport.Config{}, l, func(context.Context, string) (net.Conn, error) {
 		close(dialing)
 		<-release
 		return late, nil

@@ -14,7 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/internal/flow"
 	"github.com/forkbikash/keyval/transport/internal/hostport"
 	"github.com/forkbikash/keyval/transport/internal/identity"
@@ -23,10 +23,10 @@ import (
 )
 
 var (
-	_ transport.Opener = Open
-	_ transport.Opener = OpenTLS
-	_ raft.WithPreVote = (*network)(nil)
-	_ raft.WithClose   = (*network)(nil)
+	_ rafttransport.Opener = Open
+	_ rafttransport.Opener = OpenTLS
+	_ raft.WithPreVote     = (*network)(nil)
+	_ raft.WithClose       = (*network)(nil)
 )
 
 // closeLimit bounds how long Close waits for request handlers. They run in Raft and may
@@ -35,7 +35,7 @@ const closeLimit = 10 * time.Second
 
 // Open listens on c.Bind and returns once peers can connect. Closing the transport closes
 // every connection and waits for its goroutines.
-func Open(c transport.Config) (transport.Transport, error) {
+func Open(c rafttransport.Config) (rafttransport.Transport, error) {
 	addr, err := hostport.Advertised(c.Bind, c.Advertise)
 	if err != nil {
 		return nil, err
@@ -59,11 +59,11 @@ func Open(c transport.Config) (transport.Transport, error) {
 //
 // The transport owns l: it closes l when it is closed, and when OpenOn fails. Closing l must end
 // its Accept, and need not close the shared port. keyval opens a transport several times while a
-// node starts, so a [transport.Opener] must pass a new listener each time.
+// node starts, so a [rafttransport.Opener] must pass a new listener each time.
 //
 // Peers dial c.Advertise, or else c.Bind, or else l.Addr(). That address must be HOST:PORT only if
 // l is a TCP listener.
-func OpenOn(c transport.Config, l net.Listener, dial func(ctx context.Context, address string) (net.Conn, error)) (transport.Transport, error) {
+func OpenOn(c rafttransport.Config, l net.Listener, dial func(ctx context.Context, address string) (net.Conn, error)) (rafttransport.Transport, error) {
 	bind := cmp.Or(c.Bind, l.Addr().String())
 	addr := cmp.Or(c.Advertise, bind)
 	if strings.HasPrefix(l.Addr().Network(), "tcp") {
@@ -84,7 +84,7 @@ func OpenOn(c transport.Config, l net.Listener, dial func(ctx context.Context, a
 }
 
 // newNetwork returns a transport whose layer has not started. Peers dial addr.
-func newNetwork(c transport.Config, addr string) (*network, error) {
+func newNetwork(c rafttransport.Config, addr string) (*network, error) {
 	o, err := parse(c.Arg)
 	if err != nil {
 		return nil, fmt.Errorf("tcp transport: %w", err)
@@ -101,7 +101,7 @@ func newNetwork(c transport.Config, addr string) (*network, error) {
 		log = slog.New(slog.DiscardHandler)
 	}
 	return &network{
-		layer: newLayer(c, o, transport.Encryption{TLS: conf}, log),
+		layer: newLayer(c, o, rafttransport.Encryption{TLS: conf}, log),
 		addr:  raft.ServerAddress(addr), log: log, requests: make(chan raft.RPC),
 		idle: map[peer][]link{}, pipelines: map[*pipeline]struct{}{},
 	}, nil
@@ -109,14 +109,14 @@ func newNetwork(c transport.Config, addr string) (*network, error) {
 
 // OpenTLS is like Open, but fails without certificates, so that plain text is never sent
 // by mistake.
-func OpenTLS(c transport.Config) (transport.Transport, error) {
+func OpenTLS(c rafttransport.Config) (rafttransport.Transport, error) {
 	if c.TLS == nil {
 		return nil, errors.New("there are no certificates to encrypt with: give them with -raft-ca, -raft-cert and -raft-key; keyval cert makes them")
 	}
 	return Open(c)
 }
 
-// network implements [transport.Transport].
+// network implements [rafttransport.Transport].
 type network struct {
 	layer      *layer
 	addr       raft.ServerAddress // that peers dial
@@ -175,7 +175,7 @@ func (n *network) closeLinks() {
 	clear(n.idle)
 }
 
-// settings are the parsed options of transport.Config.Arg.
+// settings are the parsed options of rafttransport.Config.Arg.
 type settings struct {
 	pool     int
 	timeout  time.Duration

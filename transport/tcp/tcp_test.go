@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/goleak"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/internal/identity"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
@@ -20,11 +20,11 @@ import (
 func TestLocalAddrIsWhatWasGiven(t *testing.T) {
 	bind := testbed.FreeAddr(t)
 	_, port, _ := strings.Cut(bind, ":")
-	n := open(t, transport.Config{ID: "a", Bind: bind, Advertise: "some-host.example:" + port})
+	n := open(t, rafttransport.Config{ID: "a", Bind: bind, Advertise: "some-host.example:" + port})
 	if got, want := string(n.LocalAddr()), "some-host.example:"+port; got != want {
 		t.Errorf("LocalAddr: got %s, want %s", got, want)
 	}
-	byName := open(t, transport.Config{ID: "b", Bind: "localhost:" + freePort(t)})
+	byName := open(t, rafttransport.Config{ID: "b", Bind: "localhost:" + freePort(t)})
 	if got := string(byName.LocalAddr()); !strings.HasPrefix(got, "localhost:") {
 		t.Errorf("LocalAddr: got %s, want the name and not its IP address", got)
 	}
@@ -41,9 +41,9 @@ func freePort(t *testing.T) string {
 }
 
 func TestTakenPort(t *testing.T) {
-	first := open(t, transport.Config{ID: "a"})
+	first := open(t, rafttransport.Config{ID: "a"})
 	bind := string(first.LocalAddr())
-	_, err := Open(transport.Config{ID: "b", Bind: bind})
+	_, err := Open(rafttransport.Config{ID: "b", Bind: bind})
 	if err == nil {
 		t.Fatal("two transports listen at one address")
 	}
@@ -57,12 +57,12 @@ func TestTakenPort(t *testing.T) {
 func TestOpenRefuses(t *testing.T) {
 	tests := []struct {
 		name string
-		c    transport.Config
+		c    rafttransport.Config
 		want string
 	}{
-		{"unknown option", transport.Config{Arg: "x=1"}, `unknown option "x"`},
-		{"node id too long", transport.Config{ID: strings.Repeat("n", identity.MaxLen+1)}, "the node id has 513 bytes, the limit is 512"},
-		{"cluster id not text", transport.Config{ClusterID: "a\nb"}, `the cluster id "a\nb" is not printable text`},
+		{"unknown option", rafttransport.Config{Arg: "x=1"}, `unknown option "x"`},
+		{"node id too long", rafttransport.Config{ID: strings.Repeat("n", identity.MaxLen+1)}, "the node id has 513 bytes, the limit is 512"},
+		{"cluster id not text", rafttransport.Config{ClusterID: "a\nb"}, `the cluster id "a\nb" is not printable text`},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -119,8 +119,8 @@ func TestOptions(t *testing.T) {
 // address.
 func TestPeerUnderAnotherID(t *testing.T) {
 	var logA, logB testbed.Book
-	a := open(t, transport.Config{ID: "a", Logger: logA.Logger()})
-	b := open(t, transport.Config{ID: "b", Logger: logB.Logger()})
+	a := open(t, rafttransport.Config{ID: "a", Logger: logA.Logger()})
+	b := open(t, rafttransport.Config{ID: "b", Logger: logB.Logger()})
 	testbed.Serve(t, b, testbed.GrantVotes)
 	want := fmt.Sprintf("%s is node b, not c", b.LocalAddr())
 	for range 3 {
@@ -141,7 +141,7 @@ func TestPeerUnderAnotherID(t *testing.T) {
 // TestAliasOfThisNode: another spelling of its own address leads a node to itself.
 func TestAliasOfThisNode(t *testing.T) {
 	var book testbed.Book
-	n := open(t, transport.Config{ID: "n", Bind: "localhost:0", Advertise: testbed.FreeAddr(t), Logger: book.Logger()})
+	n := open(t, rafttransport.Config{ID: "n", Bind: "localhost:0", Advertise: testbed.FreeAddr(t), Logger: book.Logger()})
 	testbed.Serve(t, n, func(rpc raft.RPC) { t.Errorf("the node sent itself %T", rpc.Command) })
 	_, port, err := net.SplitHostPort(n.layer.listener.Addr().String())
 	if err != nil {
@@ -166,7 +166,7 @@ func TestNoIDsToCompare(t *testing.T) {
 		{"a", "b", ""}, {"a", "", "b"}, {"", "b", "b"}, {"", "", ""}, {"", "", "b"}, {"", "b", ""},
 	} {
 		t.Run(fmt.Sprintf("%q wants %q and finds %q", tt.dialer, tt.wanted, tt.acceptor), func(t *testing.T) {
-			a, b := open(t, transport.Config{ID: tt.dialer}), open(t, transport.Config{ID: tt.acceptor})
+			a, b := open(t, rafttransport.Config{ID: tt.dialer}), open(t, rafttransport.Config{ID: tt.acceptor})
 			testbed.Serve(t, b, testbed.GrantVotes)
 			if err := testbed.VoteOf(raft.ServerID(tt.wanted), a, b.LocalAddr()); err != nil {
 				t.Error(err)
@@ -176,7 +176,7 @@ func TestNoIDsToCompare(t *testing.T) {
 }
 
 func TestIDThatNoNodeHas(t *testing.T) {
-	a := open(t, transport.Config{ID: "a"})
+	a := open(t, rafttransport.Config{ID: "a"})
 	for id, want := range map[string]string{
 		"x\x00y":                               `the node id "x\x00y" is not printable text`,
 		strings.Repeat("x", identity.MaxLen+1): "the node id has 513 bytes, the limit is 512",
@@ -194,7 +194,7 @@ func TestCloseUnblocksEverything(t *testing.T) {
 	for _, closeFirst := range []string{"the caller", "the called"} {
 		t.Run(closeFirst, func(t *testing.T) {
 			noLeak(t)
-			a, b := open(t, transport.Config{ID: "a"}), open(t, transport.Config{ID: "b"})
+			a, b := open(t, rafttransport.Config{ID: "a"}), open(t, rafttransport.Config{ID: "b"})
 			silent, err := net.Listen("tcp", "127.0.0.1:0") // never accepts
 			if err != nil {
 				t.Fatal(err)
@@ -264,8 +264,8 @@ func checkClosed(t *testing.T, n *network, peer raft.ServerAddress) {
 func TestCloseCutsPooledConnections(t *testing.T) {
 	noLeak(t)
 	var book testbed.Book
-	a := open(t, transport.Config{ID: "a", Logger: book.Logger()})
-	b := open(t, transport.Config{ID: "b", Logger: book.Logger()})
+	a := open(t, rafttransport.Config{ID: "a", Logger: book.Logger()})
+	b := open(t, rafttransport.Config{ID: "b", Logger: book.Logger()})
 	testbed.Serve(t, b, testbed.GrantVotes)
 	if err := testbed.Vote(a, b.LocalAddr()); err != nil {
 		t.Fatal(err)

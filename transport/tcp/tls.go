@@ -8,7 +8,7 @@ import (
 	"io"
 	"net"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/internal/secure"
 	"github.com/forkbikash/keyval/transport/internal/untrusted"
 )
@@ -43,10 +43,10 @@ func certificate(c io.ReadWriter) *x509.Certificate {
 	return nil
 }
 
-var _ transport.Switchable = (*network)(nil)
+var _ rafttransport.Switchable = (*network)(nil)
 
-// SetEncryption implements transport.Switchable.
-func (n *network) SetEncryption(e transport.Encryption) error {
+// SetEncryption implements rafttransport.Switchable.
+func (n *network) SetEncryption(e rafttransport.Encryption) error {
 	var err error
 	if e.TLS, err = secure.Config(e.TLS); err != nil {
 		return fmt.Errorf("tcp transport: %w", err)
@@ -56,7 +56,7 @@ func (n *network) SetEncryption(e transport.Encryption) error {
 }
 
 // setEncryption switches to e and ends the connections that do not match it.
-func (l *layer) setEncryption(e transport.Encryption) {
+func (l *layer) setEncryption(e rafttransport.Encryption) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.encryption = e
@@ -71,7 +71,7 @@ func (l *layer) setEncryption(e transport.Encryption) {
 	}
 }
 
-func (l *layer) currentEncryption() transport.Encryption {
+func (l *layer) currentEncryption() rafttransport.Encryption {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.encryption

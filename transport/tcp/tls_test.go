@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
 
@@ -44,8 +44,8 @@ func TestTLS(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			noLeak(t)
 			var book testbed.Book
-			a := open(t, transport.Config{ID: "a", ClusterID: "c", TLS: tt.dialer})
-			b := open(t, transport.Config{ID: "b", ClusterID: "c", TLS: tt.acceptor, Logger: book.Logger()})
+			a := open(t, rafttransport.Config{ID: "a", ClusterID: "c", TLS: tt.dialer})
+			b := open(t, rafttransport.Config{ID: "b", ClusterID: "c", TLS: tt.acceptor, Logger: book.Logger()})
 			testbed.Serve(t, b, testbed.GrantVotes)
 			err := testbed.Vote(a, b.LocalAddr())
 			if tt.dialErr == "" {
@@ -69,8 +69,8 @@ func TestTLS(t *testing.T) {
 func TestTLSChecksTheClusterToo(t *testing.T) {
 	ca := testbed.NewAuthority(t)
 	conf := ca.Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))
-	a := open(t, transport.Config{ID: "a", ClusterID: "red", TLS: conf})
-	b := open(t, transport.Config{ID: "b", ClusterID: "blue", TLS: conf})
+	a := open(t, rafttransport.Config{ID: "a", ClusterID: "red", TLS: conf})
+	b := open(t, rafttransport.Config{ID: "b", ClusterID: "blue", TLS: conf})
 	if err := testbed.Vote(a, b.LocalAddr()); err == nil || !strings.Contains(err.Error(), "belongs to cluster blue, this node to red") {
 		t.Errorf("got %v", err)
 	}
@@ -80,7 +80,7 @@ func TestTLSRefusesOldVersions(t *testing.T) {
 	ca := testbed.NewAuthority(t)
 	var book testbed.Book
 	conf := ca.Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))
-	n := open(t, transport.Config{ID: "n", TLS: conf, Logger: book.Logger()})
+	n := open(t, rafttransport.Config{ID: "n", TLS: conf, Logger: book.Logger()})
 	old := conf.Clone()
 	old.MaxVersion = tls.VersionTLS12
 	c, err := tls.Dial("tcp", string(n.LocalAddr()), old)
@@ -93,7 +93,7 @@ func TestTLSRefusesOldVersions(t *testing.T) {
 	// A configuration chosen for each client does not undercut it either.
 	lax := conf.Clone()
 	lax.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return conf, nil }
-	m := open(t, transport.Config{ID: "m", TLS: lax, Logger: book.Logger()})
+	m := open(t, rafttransport.Config{ID: "m", TLS: lax, Logger: book.Logger()})
 	if c, err = tls.Dial("tcp", string(m.LocalAddr()), old); err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +114,7 @@ func TestUntrustedTLSPeersMeetTheDeadline(t *testing.T) {
 	} {
 		t.Run(want, func(t *testing.T) {
 			var book testbed.Book
-			n := open(t, transport.Config{ID: "n", TLS: conf, Arg: timeoutFor(want), Logger: book.Logger()})
+			n := open(t, rafttransport.Config{ID: "n", TLS: conf, Arg: timeoutFor(want), Logger: book.Logger()})
 			c := testbed.Dial(t, n)
 			if _, err := io.WriteString(c, send); err != nil {
 				t.Fatal(err)
@@ -125,10 +125,10 @@ func TestUntrustedTLSPeersMeetTheDeadline(t *testing.T) {
 }
 
 func TestOpenTLSNeedsCertificates(t *testing.T) {
-	if _, err := OpenTLS(transport.Config{Bind: testbed.FreeAddr(t)}); err == nil || !strings.Contains(err.Error(), "-raft-ca, -raft-cert and -raft-key") {
+	if _, err := OpenTLS(rafttransport.Config{Bind: testbed.FreeAddr(t)}); err == nil || !strings.Contains(err.Error(), "-raft-ca, -raft-cert and -raft-key") {
 		t.Errorf("got %v, want an error that names the flags", err)
 	}
-	n, err := OpenTLS(transport.Config{Bind: testbed.FreeAddr(t), TLS: testbed.NewAuthority(t).Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))})
+	n, err := OpenTLS(rafttransport.Config{Bind: testbed.FreeAddr(t), TLS: testbed.NewAuthority(t).Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -145,7 +145,7 @@ func TestTLSConfigThatCannotWork(t *testing.T) {
 		"no certificate to present":        {},
 		"maximum TLS version is below 1.3": old,
 	} {
-		if _, err := Open(transport.Config{Bind: testbed.FreeAddr(t), TLS: conf}); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Open(rafttransport.Config{Bind: testbed.FreeAddr(t), TLS: conf}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)
 		}
 	}
@@ -161,13 +161,13 @@ func TestRulesWhileBothAreAccepted(t *testing.T) {
 	t.Parallel()
 	conf := testbed.NewAuthority(t).Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))
 	var opened atomic.Int64
-	checkRules(t, "", func(c transport.Config) (transport.Transport, error) {
+	checkRules(t, "", func(c rafttransport.Config) (rafttransport.Transport, error) {
 		n, err := Open(c)
 		if err != nil || c.TLS != nil { // the rules about TLS forbid plain text
 			return n, err
 		}
-		e := transport.Encryption{TLS: conf, AcceptPlain: true, DialPlain: opened.Add(1)%2 == 0}
-		if err := n.(transport.Switchable).SetEncryption(e); err != nil {
+		e := rafttransport.Encryption{TLS: conf, AcceptPlain: true, DialPlain: opened.Add(1)%2 == 0}
+		if err := n.(rafttransport.Switchable).SetEncryption(e); err != nil {
 			return nil, errors.Join(err, n.Close())
 		}
 		return n, nil
@@ -176,8 +176,8 @@ func TestRulesWhileBothAreAccepted(t *testing.T) {
 
 // steps lead from plain text to TLS. Each is understood by a peer at the one before and
 // at the one after.
-func steps(conf *tls.Config) []transport.Encryption {
-	return []transport.Encryption{
+func steps(conf *tls.Config) []rafttransport.Encryption {
+	return []rafttransport.Encryption{
 		{},
 		{TLS: conf, AcceptPlain: true, DialPlain: true},
 		{TLS: conf, AcceptPlain: true},
@@ -191,8 +191,8 @@ func TestNoRequestFailsWhileEncryptionChanges(t *testing.T) {
 	noLeak(t)
 	conf := testbed.NewAuthority(t).Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))
 	var book testbed.Book
-	a := open(t, transport.Config{ID: "a", ClusterID: "c", Logger: book.LoggerFrom(-4)})
-	b := open(t, transport.Config{ID: "b", ClusterID: "c", Logger: book.LoggerFrom(-4)})
+	a := open(t, rafttransport.Config{ID: "a", ClusterID: "c", Logger: book.LoggerFrom(-4)})
+	b := open(t, rafttransport.Config{ID: "b", ClusterID: "c", Logger: book.LoggerFrom(-4)})
 	testbed.Serve(t, b, func(rpc raft.RPC) {
 		switch rpc.Command.(type) {
 		case *raft.AppendEntriesRequest:
@@ -266,12 +266,12 @@ func TestWhatEachStepRefuses(t *testing.T) {
 	conf := testbed.NewAuthority(t).Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))
 	want := []struct{ plain, encrypted bool }{{true, false}, {true, true}, {true, true}, {false, true}}
 	for i, e := range steps(conf) {
-		n := open(t, transport.Config{ID: "n"})
+		n := open(t, rafttransport.Config{ID: "n"})
 		if err := n.SetEncryption(e); err != nil {
 			t.Fatal(err)
 		}
 		testbed.Serve(t, n, testbed.GrantVotes)
-		plain, encrypted := open(t, transport.Config{ID: "p"}), open(t, transport.Config{ID: "e", TLS: conf})
+		plain, encrypted := open(t, rafttransport.Config{ID: "p"}), open(t, rafttransport.Config{ID: "e", TLS: conf})
 		if err := testbed.Vote(plain, n.LocalAddr()); (err == nil) != want[i].plain {
 			t.Errorf("step %d: plain text got %v", i, err)
 		}
@@ -284,12 +284,12 @@ func TestWhatEachStepRefuses(t *testing.T) {
 // TestPlainConnectionsEndWhenTLSIsRequired has a peer that did not switch.
 func TestPlainConnectionsEndWhenTLSIsRequired(t *testing.T) {
 	conf := testbed.NewAuthority(t).Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))
-	a, b := open(t, transport.Config{ID: "a"}), open(t, transport.Config{ID: "b"})
+	a, b := open(t, rafttransport.Config{ID: "a"}), open(t, rafttransport.Config{ID: "b"})
 	testbed.Serve(t, b, testbed.GrantVotes)
 	if err := testbed.Vote(a, b.LocalAddr()); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.SetEncryption(transport.Encryption{TLS: conf}); err != nil {
+	if err := b.SetEncryption(rafttransport.Encryption{TLS: conf}); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 { // the connection that was there, and a new one
@@ -300,8 +300,8 @@ func TestPlainConnectionsEndWhenTLSIsRequired(t *testing.T) {
 }
 
 func TestSetEncryptionRefusesWhatCannotWork(t *testing.T) {
-	a, b := open(t, transport.Config{ID: "a"}), open(t, transport.Config{ID: "b"})
-	if err := a.SetEncryption(transport.Encryption{TLS: &tls.Config{}}); err == nil || !strings.Contains(err.Error(), "no certificate to present") {
+	a, b := open(t, rafttransport.Config{ID: "a"}), open(t, rafttransport.Config{ID: "b"})
+	if err := a.SetEncryption(rafttransport.Encryption{TLS: &tls.Config{}}); err == nil || !strings.Contains(err.Error(), "no certificate to present") {
 		t.Errorf("got %v", err)
 	}
 	testbed.Serve(t, b, testbed.GrantVotes)

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/internal/identity"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
 )
@@ -160,7 +160,7 @@ func openOlder(t *testing.T) *raft.NetworkTransport {
 
 // Every kind of request passes between this transport and raft.NetworkTransport, both ways.
 func TestOlderReleases(t *testing.T) {
-	ours, theirs := open(t, transport.Config{ID: "ours"}), openOlder(t)
+	ours, theirs := open(t, rafttransport.Config{ID: "ours"}), openOlder(t)
 	answer := func(rpc raft.RPC) {
 		switch r := rpc.Command.(type) {
 		case *raft.AppendEntriesRequest:
@@ -178,7 +178,7 @@ func TestOlderReleases(t *testing.T) {
 	}
 	testbed.Serve(t, ours, answer)
 	testbed.Serve(t, theirs, answer)
-	for _, pair := range [][2]transport.Transport{{ours, theirs}, {theirs, ours}} {
+	for _, pair := range [][2]rafttransport.Transport{{ours, theirs}, {theirs, ours}} {
 		from, to := pair[0], pair[1].LocalAddr()
 		for _, m := range samples()[:14] {
 			if r, ok := m.(*raft.AppendEntriesRequest); ok {

@@ -1,5 +1,6 @@
-// Package transporttest provides aliases for the package of the same name in the
-// rafttransport module, which checks a transport against what hashicorp/raft relies on.
+// Package transporttest is the former import path of the conformance kit for transports.
+//
+// Deprecated: Use github.com/forkbikash/keyval/rafttransport/transporttest.
 package transporttest
 
 import (

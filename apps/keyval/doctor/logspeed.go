@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
 // LogSpeed is the latency of a log store's durable writes on this machine.
@@ -60,7 +60,7 @@ func scratchDir(dir, logDir string) (string, error) {
 }
 
 // measure benchmarks the log stores one after another. If a step hangs, it abandons the goroutine.
-func measure(ctx context.Context, place string, stores map[string]storage.Opener) ([]LogSpeed, error) {
+func measure(ctx context.Context, place string, stores map[string]logstore.Opener) ([]LogSpeed, error) {
 	type result struct {
 		speeds []LogSpeed
 		err    error
@@ -101,13 +101,13 @@ func measure(ctx context.Context, place string, stores map[string]storage.Opener
 }
 
 // try measures a log store in a temporary directory.
-func try(ctx context.Context, place string, open storage.Opener, step func()) (speed LogSpeed, err error) {
+func try(ctx context.Context, place string, open logstore.Opener, step func()) (speed LogSpeed, err error) {
 	dir, err := os.MkdirTemp(place, ".doctor-")
 	if err != nil {
 		return speed, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	store, err := open(dir, storage.Options{})
+	store, err := open(dir, logstore.Options{})
 	if err != nil {
 		return speed, err
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
 // A Machine describes the local data directory of an existing or future node.
@@ -18,7 +18,7 @@ type Machine struct {
 	// Dir is the data directory, or an empty directory.
 	Dir string
 	// LogStores are the log stores to compare.
-	LogStores map[string]storage.Opener
+	LogStores map[string]logstore.Opener
 	// LogStore is the log store that a new node would use.
 	LogStore string
 }

@@ -14,13 +14,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/memstore"
 )
 
 // slowStore delays each write.
 type slowStore struct {
-	storage.Store
+	logstore.Store
 	wait func()
 }
 
@@ -29,16 +29,16 @@ func (s slowStore) StoreLogs(logs []*raft.Log) error {
 	return s.Store.StoreLogs(logs)
 }
 
-func opener(wait func()) storage.Opener {
-	return func(dir string, o storage.Options) (storage.Store, error) {
+func opener(wait func()) logstore.Opener {
+	return func(dir string, o logstore.Options) (logstore.Store, error) {
 		store, err := memstore.Open(dir, o)
 		return slowStore{store, wait}, err
 	}
 }
 
-func takes(d time.Duration) storage.Opener { return opener(func() { time.Sleep(d) }) }
+func takes(d time.Duration) logstore.Opener { return opener(func() { time.Sleep(d) }) }
 
-func broken(string, storage.Options) (storage.Store, error) { return nil, errors.New("no") }
+func broken(string, logstore.Options) (logstore.Store, error) { return nil, errors.New("no") }
 
 // dataDir returns the data directory of a node that uses the bolt log store.
 func dataDir(t *testing.T) string {
@@ -52,7 +52,7 @@ func dataDir(t *testing.T) string {
 	return dir
 }
 
-func examineMachine(t *testing.T, dir string, stores map[string]storage.Opener) *Report {
+func examineMachine(t *testing.T, dir string, stores map[string]logstore.Opener) *Report {
 	t.Helper()
 	r := NewReport()
 	if err := (Machine{Dir: dir, LogStores: stores, LogStore: "wal"}).Examine(t.Context(), r); err != nil {
@@ -76,7 +76,7 @@ func TestLogStoresAreCompared(t *testing.T) {
 	dir := dataDir(t)
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
-		r := examineMachine(t, dir, map[string]storage.Opener{"bolt": takes(30 * time.Millisecond), "wal": takes(time.Millisecond), "inmem": takes(time.Hour), "broken": broken})
+		r := examineMachine(t, dir, map[string]logstore.Opener{"bolt": takes(30 * time.Millisecond), "wal": takes(time.Millisecond), "inmem": takes(time.Hour), "broken": broken})
 		if took := time.Since(began); took > time.Second {
 			t.Errorf("it took %v", took)
 		}
@@ -98,7 +98,7 @@ func TestDiskHangs(t *testing.T) {
 		back := make(chan struct{})
 		r := NewReport()
 		began := time.Now()
-		err := Machine{Dir: dir, LogStores: map[string]storage.Opener{"bolt": opener(func() { <-back })}}.Examine(t.Context(), r)
+		err := Machine{Dir: dir, LogStores: map[string]logstore.Opener{"bolt": opener(func() { <-back })}}.Examine(t.Context(), r)
 		if took := time.Since(began); err != nil || took > 3*hangTimeout {
 			t.Errorf("it took %v: %v", took, err)
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
 // entryView is a log entry as keyval log shows it, and the format of -json.
@@ -143,7 +143,7 @@ func parseRange(text string) (r entryRange, err error) {
 }
 
 // each calls do for each entry of the range that exists.
-func (r entryRange) each(store storage.Store, in *inspection, do func(entryView) error) error {
+func (r entryRange) each(store logstore.Store, in *inspection, do func(entryView) error) error {
 	if r.to == 0 || in.LastIndex == 0 {
 		return nil
 	}

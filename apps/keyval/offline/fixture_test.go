@@ -20,7 +20,7 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/wrapped"
 )
@@ -91,7 +91,7 @@ func anEntry(c *pb.Command) []byte {
 }
 
 // member makes the data directory of a member with that log store and fills it.
-func member(t *testing.T, store string, fill func(storage.Store)) string {
+func member(t *testing.T, store string, fill func(logstore.Store)) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "node0")
 	d, err := datadir.Open(path, datadir.Options{NodeID: "node0", LogStore: store})
@@ -104,12 +104,12 @@ func member(t *testing.T, store string, fill func(storage.Store)) string {
 }
 
 // inLog does something with the log of a directory, as a node would.
-func inLog(t *testing.T, path string, do func(storage.Store)) {
+func inLog(t *testing.T, path string, do func(logstore.Store)) {
 	t.Helper()
 	d, err := datadir.OpenExisting(path)
 	mustDo(t, err)
 	open := plugs.Builtin().LogStores[d.Marker().LogStore]
-	s, _, err := wrapped.Open(open, d.LogDir(), storage.Options{}, wrapped.Options{Guard: guard.Options{Mode: guard.Mode(d.Marker().Guard)}})
+	s, _, err := wrapped.Open(open, d.LogDir(), logstore.Options{}, wrapped.Options{Guard: guard.Options{Mode: guard.Mode(d.Marker().Guard)}})
 	mustDo(t, err)
 	do(s)
 	mustDo(t, s.Close())
@@ -117,14 +117,14 @@ func inLog(t *testing.T, path string, do func(storage.Store)) {
 }
 
 // filled is entries 1 to high, and a vote in the newest term.
-func filled(t *testing.T, high uint64) func(storage.Store) {
-	return func(s storage.Store) {
+func filled(t *testing.T, high uint64) func(logstore.Store) {
+	return func(s logstore.Store) {
 		mustDo(t, s.StoreLogs(aLog(1, high)))
 		voted(t, s, termOf(high))
 	}
 }
 
-func voted(t *testing.T, s storage.Store, term uint64) {
+func voted(t *testing.T, s logstore.Store, term uint64) {
 	t.Helper()
 	mustDo(t, s.SetUint64([]byte("CurrentTerm"), term))
 	mustDo(t, s.SetUint64([]byte("LastVoteTerm"), term))

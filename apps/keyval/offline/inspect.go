@@ -13,7 +13,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/safejson"
 	"github.com/forkbikash/keyval/apps/keyval/snapshots"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/bytesize"
 	"github.com/forkbikash/keyval/storage/migrate"
 )
@@ -109,7 +109,7 @@ func (p program) inspectCommand(c *cli.Context) (err error) {
 	})
 }
 
-func inspect(dir *datadir.Dir, store storage.Store) (*inspection, error) {
+func inspect(dir *datadir.Dir, store logstore.Store) (*inspection, error) {
 	m := dir.Marker()
 	in := &inspection{
 		Dir: dir.Path(), NodeID: m.NodeID, ClusterID: m.ClusterID, Member: m.Member,
@@ -145,7 +145,7 @@ func inspect(dir *datadir.Dir, store storage.Store) (*inspection, error) {
 	return in, err
 }
 
-func (in *inspection) readLog(store storage.Store) (err error) {
+func (in *inspection) readLog(store logstore.Store) (err error) {
 	if in.FirstIndex, err = store.FirstIndex(); err != nil {
 		return err
 	}
@@ -178,7 +178,7 @@ func (in *inspection) readLog(store storage.Store) (err error) {
 
 // readMembers finds the newest configuration as Raft does: in the log, committed or not, or else in
 // the snapshot.
-func (in *inspection) readMembers(store storage.Store, all snapshots.Files) error {
+func (in *inspection) readMembers(store logstore.Store, all snapshots.Files) error {
 	for index := in.LastIndex; index >= in.FirstIndex && index > 0; index-- {
 		var e raft.Log
 		err := store.GetLog(index, &e)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
 var durableNames = []string{"bolt", "pebble", "wal"}
@@ -63,7 +63,7 @@ func TestInspectJSON(t *testing.T) {
 
 func TestInspectEntries(t *testing.T) {
 	path := member(t, "pebble", filled(t, 12))
-	inLog(t, path, func(s storage.Store) { mustDo(t, s.DeleteRange(5, 9)) })
+	inLog(t, path, func(s logstore.Store) { mustDo(t, s.DeleteRange(5, 9)) })
 	for _, c := range []struct{ of, want string }{
 		{"1:3", "1  term 1  configuration  node0 (voter, localhost:12000)\n2  term 1  command  init_cluster c1\n3  term 1  command  put \"key3\" = \"value\"\n"},
 		{"4:10", "4  term 1  command  put \"key4\" = \"value\"\n10  term 2  command  put \"key10\" = \"value\"\n"},

@@ -17,7 +17,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/memstore"
 	"github.com/forkbikash/keyval/storage/migrate"
@@ -128,7 +128,7 @@ func (p program) plugFlag(c *cli.Context, name string) (plugs.Choice, error) {
 }
 
 // durable returns the log stores that write to disk.
-func (p program) durable() map[string]storage.Opener {
+func (p program) durable() map[string]logstore.Opener {
 	stores := maps.Clone(p.plugs.LogStores)
 	delete(stores, plugs.InMemory)
 	return stores
@@ -139,7 +139,7 @@ func (p program) durableNames() string {
 }
 
 // openLog opens the log that the marker names, read-only. given is the value of -log-store.
-func (p program) openLog(dir *datadir.Dir, given plugs.Choice) (storage.Store, error) {
+func (p program) openLog(dir *datadir.Dir, given plugs.Choice) (logstore.Store, error) {
 	m := dir.Marker()
 	if given.Name != "" && given.Name != m.LogStore {
 		return nil, cmdline.Usagef("%s uses the log store %s, but -log-store is %s: omit the flag, or use it for that store's settings",
@@ -156,19 +156,19 @@ func (p program) openLog(dir *datadir.Dir, given plugs.Choice) (storage.Store, e
 }
 
 // openStoreIn opens a log store as a running node does, with the given guard mode.
-func (p program) openStoreIn(dir, mode string, what plugs.Choice, readOnly bool) (storage.Store, error) {
+func (p program) openStoreIn(dir, mode string, what plugs.Choice, readOnly bool) (logstore.Store, error) {
 	open, ok := p.durable()[what.Name]
 	if !ok {
 		return nil, fmt.Errorf("%s holds a log store %q, which this binary does not have", dir, what.Name)
 	}
 	store, _, err := wrapped.Open(open, dir,
-		storage.Options{Arg: what.Arg, ReadOnly: readOnly, Logger: slog.New(slog.DiscardHandler)},
+		logstore.Options{Arg: what.Arg, ReadOnly: readOnly, Logger: slog.New(slog.DiscardHandler)},
 		wrapped.Options{Guard: guard.Options{Mode: guard.Mode(mode)}})
 	if err == nil {
 		return store, nil
 	}
 	err = fmt.Errorf("log store %s: %w", what.Name, err)
-	if errors.As(err, new(*storage.ArgError)) {
+	if errors.As(err, new(*logstore.ArgError)) {
 		return nil, cmdline.Usagef("%w", err)
 	}
 	return nil, err
@@ -195,7 +195,7 @@ func isEmpty(dir string) (bool, error) {
 // openWhole opens the log in dir for reading, with the contents that a starting node would see.
 // After an unclean shutdown it opens a copy for writing. That costs space and time, so it is
 // skipped for the built-in log stores, which do not need it.
-func (p program) openWhole(dir *datadir.Dir, what plugs.Choice) (storage.Store, error) {
+func (p program) openWhole(dir *datadir.Dir, what plugs.Choice) (logstore.Store, error) {
 	mode := dir.Marker().Guard
 	read, err := p.openStoreIn(dir.LogDir(), mode, what, true)
 	if p.plugs.ComesAlong(what.Name) || guard.Closed(dir.LogDir()) || err != nil && guard.Mode(mode) == guard.Off {
@@ -227,7 +227,7 @@ func (p program) leftOut(what plugs.Choice, more string) {
 
 // recoveredCopy removes its files when it is closed.
 type recoveredCopy struct {
-	storage.Store
+	logstore.Store
 	dir string
 }
 
@@ -242,7 +242,7 @@ func (f ownFiles) ReadDir(name string) ([]fs.DirEntry, error) {
 }
 
 // openCopy copies the log to a temporary directory, and opens it as a node does.
-func (p program) openCopy(log, mode string, what plugs.Choice) (storage.Store, error) {
+func (p program) openCopy(log, mode string, what plugs.Choice) (logstore.Store, error) {
 	tmp, err := os.MkdirTemp("", "keyval-log-")
 	if err != nil {
 		return nil, err
@@ -259,7 +259,7 @@ func (p program) openCopy(log, mode string, what plugs.Choice) (storage.Store, e
 }
 
 // hasMore describes the entries or the vote that copied has and read lacks, or returns "".
-func hasMore(copied, read storage.Store) (string, error) {
+func hasMore(copied, read logstore.Store) (string, error) {
 	newest, err := copied.LastIndex()
 	if err != nil {
 		return "", err

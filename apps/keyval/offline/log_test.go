@@ -10,7 +10,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/boltstore"
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/wrapped"
@@ -19,7 +19,7 @@ import (
 // checkpointed is a store that was opened for reading, and leaves out what is newer than its
 // last checkpoint.
 type checkpointed struct {
-	storage.Store
+	logstore.Store
 	last uint64
 }
 
@@ -34,7 +34,7 @@ func (f checkpointed) GetLog(index uint64, l *raft.Log) error {
 
 // openCheckpointed replays its write-ahead log, a file of that name, only when it is opened for
 // writing.
-func openCheckpointed(dir string, o storage.Options) (storage.Store, error) {
+func openCheckpointed(dir string, o logstore.Options) (logstore.Store, error) {
 	s, err := boltstore.Open(dir, o)
 	if err != nil {
 		return nil, err
@@ -52,11 +52,11 @@ func openCheckpointed(dir string, o storage.Options) (storage.Store, error) {
 // killedMember has entries 1 to 25, of which the last ten are in the write-ahead log.
 func killedMember(t *testing.T, mode guard.Mode) string {
 	t.Helper()
-	path := member(t, "bolt", func(storage.Store) {})
+	path := member(t, "bolt", func(logstore.Store) {})
 	d, err := datadir.OpenExisting(path)
 	mustDo(t, err)
 	mustDo(t, d.SetGuard(string(mode)))
-	s, _, err := wrapped.Open(openCheckpointed, d.LogDir(), storage.Options{}, wrapped.Options{Guard: guard.Options{Mode: mode}})
+	s, _, err := wrapped.Open(openCheckpointed, d.LogDir(), logstore.Options{}, wrapped.Options{Guard: guard.Options{Mode: mode}})
 	mustDo(t, err)
 	filled(t, 25)(s)
 	mustDo(t, os.WriteFile(filepath.Join(d.LogDir(), "wal"), []byte("16 to 25"), 0o600))

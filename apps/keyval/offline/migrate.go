@@ -13,7 +13,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/apps/keyval/snapshots"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/migrate"
 )
 
@@ -151,7 +151,7 @@ func (m *migration) unchanged(err error) error {
 
 // span returns the part of the log to copy: everything after the last gap, provided that a snapshot
 // covers what comes before.
-func (m *migration) span(ctx context.Context, from storage.Store, marker datadir.Marker) (migrate.Span, error) {
+func (m *migration) span(ctx context.Context, from logstore.Store, marker datadir.Marker) (migrate.Span, error) {
 	span, err := migrate.Newest(ctx, from)
 	if err != nil {
 		return span, fmt.Errorf("%w; run keyval log verify %s for details", m.unchanged(err), m.dir.Path())
@@ -174,7 +174,7 @@ func (m *migration) span(ctx context.Context, from storage.Store, marker datadir
 
 // copyOnce makes the copy, and starts over if an earlier copy cannot be resumed. If raft-wal is
 // killed while starting a segment, it reopens with a sealed segment that accepts no more entries.
-func (m *migration) copyOnce(ctx context.Context, from storage.Store, draft datadir.Migration, span migrate.Span) (datadir.Migration, error) {
+func (m *migration) copyOnce(ctx context.Context, from logstore.Store, draft datadir.Migration, span migrate.Span) (datadir.Migration, error) {
 	err := m.copyTo(ctx, from, draft, span)
 	if err == nil || !draft.Resumed || ctx.Err() != nil {
 		return draft, err
@@ -187,8 +187,8 @@ func (m *migration) copyOnce(ctx context.Context, from storage.Store, draft data
 }
 
 // copyTo makes the copy and verifies it. It reopens the copy's store to verify it, as a node would.
-func (m *migration) copyTo(ctx context.Context, from storage.Store, draft datadir.Migration, span migrate.Span) error {
-	err := m.inCopy(draft, false, func(to storage.Store) error {
+func (m *migration) copyTo(ctx context.Context, from logstore.Store, draft datadir.Migration, span migrate.Span) error {
+	err := m.inCopy(draft, false, func(to logstore.Store) error {
 		show := cmdline.NewProgress(m.Stderr, "copying", span.Len(), "entries")
 		defer show.End()
 		return migrate.Copy(ctx, from, to, span, show.Update)
@@ -196,7 +196,7 @@ func (m *migration) copyTo(ctx context.Context, from storage.Store, draft datadi
 	if err != nil {
 		return err
 	}
-	err = m.inCopy(draft, true, func(to storage.Store) error {
+	err = m.inCopy(draft, true, func(to logstore.Store) error {
 		show := cmdline.NewProgress(m.Stderr, "comparing", span.Len(), "entries")
 		defer show.End()
 		return migrate.Verify(ctx, from, to, span, show.Update)
@@ -207,7 +207,7 @@ func (m *migration) copyTo(ctx context.Context, from storage.Store, draft datadi
 	return err
 }
 
-func (m *migration) inCopy(draft datadir.Migration, readOnly bool, do func(storage.Store) error) (err error) {
+func (m *migration) inCopy(draft datadir.Migration, readOnly bool, do func(logstore.Store) error) (err error) {
 	what := "write"
 	if readOnly {
 		what = "compare"

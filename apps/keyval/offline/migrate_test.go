@@ -17,7 +17,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/migrate"
 	"github.com/forkbikash/keyval/storage/walstore"
 )
@@ -33,7 +33,7 @@ func wantLog(t *testing.T, path, store string, low, high uint64) {
 	if got != store {
 		t.Fatalf("the marker names %s, want %s", got, store)
 	}
-	inLog(t, path, func(s storage.Store) {
+	inLog(t, path, func(s logstore.Store) {
 		span, err := migrate.Newest(t.Context(), s)
 		mustDo(t, err)
 		if span != (migrate.Span{First: low, Last: high}) {
@@ -88,10 +88,10 @@ func TestMigrateNothing(t *testing.T) {
 				mustDo(t, err)
 				mustDo(t, d.Close())
 				if opened {
-					inLog(t, path, func(storage.Store) {})
+					inLog(t, path, func(logstore.Store) {})
 				}
 				wantRun(t, keyval("log", "migrate", "-to", to, path), "copied and verified an empty log")
-				inLog(t, path, func(s storage.Store) {
+				inLog(t, path, func(s logstore.Store) {
 					if st, err := migrate.ReadState(s); err != nil || st != (migrate.State{}) {
 						t.Errorf("got %v, %v", st, err)
 					}
@@ -105,7 +105,7 @@ func TestMigrateNothing(t *testing.T) {
 func TestMigrateGap(t *testing.T) {
 	for _, from := range []string{"bolt", "pebble"} {
 		t.Run(from, func(t *testing.T) {
-			gapped := func(s storage.Store) {
+			gapped := func(s logstore.Store) {
 				mustDo(t, s.StoreLogs(aLog(1, 9)))
 				mustDo(t, s.StoreLogs(aLog(21, 30)))
 				voted(t, s, termOf(30))
@@ -140,7 +140,7 @@ func TestMigrateRefusesDamage(t *testing.T) {
 	t.Run("a damaged snapshot that the log needs", func(t *testing.T) {
 		path := member(t, "bolt", filled(t, 25))
 		snapshot := addSnapshot(t, path, 20, "c1")
-		inLog(t, path, func(s storage.Store) { mustDo(t, s.DeleteRange(1, 15)) })
+		inLog(t, path, func(s logstore.Store) { mustDo(t, s.DeleteRange(1, 15)) })
 		edit(t, filepath.Join(snapshot, "state.bin"), flip(60))
 		untouched(t, path, func() {
 			wantFailed(t, keyval("log", "migrate", "-to", "wal", path), "entries 1 to 15 are missing")
@@ -152,7 +152,7 @@ var errKilled = errors.New("killed")
 
 // dying is a log store that fails from the n-th write on.
 type dying struct {
-	storage.Store
+	logstore.Store
 	left *int
 }
 
@@ -179,7 +179,7 @@ func (d dying) SetUint64(key []byte, value uint64) error {
 // another name and dies after the given number of writes.
 func plugsWith(left *int) plugs.Table {
 	p := plugs.Builtin()
-	p.LogStores["mine"] = func(dir string, o storage.Options) (storage.Store, error) {
+	p.LogStores["mine"] = func(dir string, o logstore.Options) (logstore.Store, error) {
 		o.Arg = "segment=1MiB"
 		s, err := walstore.Open(dir, o)
 		if err != nil || o.ReadOnly {
@@ -242,7 +242,7 @@ func TestMigrateFailsAtEachStep(t *testing.T) {
 				t.Fatalf("got %v", err)
 			}
 			wantLog(t, path, "bolt", 1, 25)
-			inLog(t, path, func(s storage.Store) { // the node served in between
+			inLog(t, path, func(s logstore.Store) { // the node served in between
 				mustDo(t, s.StoreLogs(aLog(26, 31)))
 				voted(t, s, termOf(31))
 			})
@@ -257,7 +257,7 @@ func ptr[T any](v T) *T { return &v }
 // A store that returns different data than it was given is detected.
 func TestMigrateToALyingStore(t *testing.T) {
 	table := plugs.Builtin()
-	table.LogStores["mine"] = func(dir string, o storage.Options) (storage.Store, error) {
+	table.LogStores["mine"] = func(dir string, o logstore.Options) (logstore.Store, error) {
 		s, err := walstore.Open(dir, o)
 		return forgetful{s}, err
 	}
@@ -269,7 +269,7 @@ func TestMigrateToALyingStore(t *testing.T) {
 	wantLog(t, path, "bolt", 1, 25)
 }
 
-type forgetful struct{ storage.Store }
+type forgetful struct{ logstore.Store }
 
 func (f forgetful) StoreLogs(logs []*raft.Log) error {
 	kept := make([]*raft.Log, len(logs))
@@ -321,7 +321,7 @@ func TestMigrateMakesACopyAnew(t *testing.T) {
 	}
 	table := plugsWith(ptr(1000))
 	open, opened := table.LogStores["mine"], 0
-	table.LogStores["mine"] = func(dir string, o storage.Options) (storage.Store, error) {
+	table.LogStores["mine"] = func(dir string, o logstore.Options) (logstore.Store, error) {
 		if opened++; opened == 1 {
 			return nil, errors.New("segment is sealed")
 		}

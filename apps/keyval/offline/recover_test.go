@@ -21,11 +21,11 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/node"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
 // ofThree adds two more members of node0's cluster, and their records, to a log of 25 entries.
-func ofThree(t *testing.T, s storage.Store) {
+func ofThree(t *testing.T, s logstore.Store) {
 	t.Helper()
 	servers := []raft.Server{{ID: "node0", Address: "localhost:12000"}}
 	for _, id := range []string{"node1", "node2"} {
@@ -43,7 +43,7 @@ func ofThree(t *testing.T, s storage.Store) {
 func TestRecover(t *testing.T) {
 	for _, store := range durableNames {
 		t.Run(store, func(t *testing.T) {
-			path := member(t, store, func(s storage.Store) {
+			path := member(t, store, func(s logstore.Store) {
 				filled(t, 25)(s)
 				ofThree(t, s)
 			})
@@ -98,12 +98,12 @@ func TestRecoverRefuses(t *testing.T) {
 		untouched(t, path, func() { wantFailed(t, keyval("recover", path), "does not belong to a cluster member") })
 	})
 	t.Run("what has nothing", func(t *testing.T) {
-		path := member(t, "bolt", func(storage.Store) {})
+		path := member(t, "bolt", func(logstore.Store) {})
 		untouched(t, path, func() { wantFailed(t, keyval("recover", path), "recover another node") })
 	})
 	t.Run("a log with a gap", func(t *testing.T) {
 		path := member(t, "bolt", filled(t, 25))
-		inLog(t, path, func(s storage.Store) { mustDo(t, s.DeleteRange(1, 5)) })
+		inLog(t, path, func(s logstore.Store) { mustDo(t, s.DeleteRange(1, 5)) })
 		untouched(t, path, func() { wantFailed(t, keyval("recover", path), "log entry 1 is missing") })
 	})
 	t.Run("a damaged snapshot", func(t *testing.T) {

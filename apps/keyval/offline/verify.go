@@ -17,7 +17,7 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/migrate"
 )
@@ -114,7 +114,7 @@ func (v *verifier) run(ctx context.Context, given plugs.Choice) (err error) {
 			"use the binary that created the directory, or restore the marker")
 		return nil
 	}
-	var store storage.Store
+	var store logstore.Store
 	err = v.catchPanic(func() (err error) {
 		store, err = v.openLog(v.dir, given)
 		return err
@@ -225,7 +225,7 @@ func (v *verifier) checkOldLogs() error {
 }
 
 // checkLog reads every entry.
-func (v *verifier) checkLog(ctx context.Context, store storage.Store) (err error) {
+func (v *verifier) checkLog(ctx context.Context, store logstore.Store) (err error) {
 	if v.first, err = store.FirstIndex(); err == nil {
 		v.last, err = store.LastIndex()
 	}
@@ -327,7 +327,7 @@ func (v *verifier) checkEnd(newest uint64) {
 }
 
 // checkState compares the stored term and vote with the log.
-func (v *verifier) checkState(store storage.Store) {
+func (v *verifier) checkState(store logstore.Store) {
 	var err error
 	if v.state, err = migrate.ReadState(store); err != nil {
 		v.problem("term and vote", err.Error(), fixRejoin)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
 func TestVerifyOfWhatIsWhole(t *testing.T) {
@@ -20,7 +20,7 @@ func TestVerifyOfWhatIsWhole(t *testing.T) {
 				wantRun(t, keyval("log", "verify", path), "is intact: 25 log entries, 1 to 25, 0 snapshots, term 3")
 			})
 			addSnapshot(t, path, 20, "c1")
-			inLog(t, path, func(s storage.Store) { mustDo(t, s.DeleteRange(1, 12)) })
+			inLog(t, path, func(s logstore.Store) { mustDo(t, s.DeleteRange(1, 12)) })
 			wantRun(t, keyval("log", "verify", path), "is intact: 13 log entries, 13 to 25, 1 snapshot, term 3")
 		})
 	}
@@ -30,15 +30,15 @@ func TestVerifyOfWhatIsWhole(t *testing.T) {
 func TestVerifyNotes(t *testing.T) {
 	path := member(t, "bolt", filled(t, 30))
 	addSnapshot(t, path, 20, "c1")
-	inLog(t, path, func(s storage.Store) { mustDo(t, s.DeleteRange(11, 20)) })
+	inLog(t, path, func(s logstore.Store) { mustDo(t, s.DeleteRange(11, 20)) })
 	wantRun(t, keyval("log", "verify", path), "note: log entries 11 to 20: they are missing, but the snapshot at entry 20 covers them", "is intact")
-	inLog(t, path, func(s storage.Store) { mustDo(t, s.DeleteRange(15, 30)) })
+	inLog(t, path, func(s logstore.Store) { mustDo(t, s.DeleteRange(15, 30)) })
 	wantRun(t, keyval("log", "verify", path), "the log ends at entry 10, before the snapshot at entry 20", "is intact")
 }
 
 func overwrite(index uint64, change func(*raft.Log)) func(*testing.T, string) {
 	return func(t *testing.T, path string) {
-		inLog(t, path, func(s storage.Store) {
+		inLog(t, path, func(s logstore.Store) {
 			e := aLog(index, index)[0]
 			change(e)
 			mustDo(t, s.StoreLog(e))
@@ -74,20 +74,20 @@ func TestVerifyFindsDamage(t *testing.T) {
 	}{
 		{
 			"a gap", func(t *testing.T, path string) {
-				inLog(t, path, func(s storage.Store) { mustDo(t, s.DeleteRange(11, 14)) })
+				inLog(t, path, func(s logstore.Store) { mustDo(t, s.DeleteRange(11, 14)) })
 			},
 			[]string{"problem: log entries 11 to 14: they are missing, and no readable snapshot", "join again with an empty data directory"},
 		},
 		{
 			"the head missing", func(t *testing.T, path string) {
-				inLog(t, path, func(s storage.Store) { mustDo(t, s.DeleteRange(1, 4)) })
+				inLog(t, path, func(s logstore.Store) { mustDo(t, s.DeleteRange(1, 4)) })
 			},
 			[]string{"problem: log entries 1 to 4: they are missing"},
 		},
 		{
 			"a gap above the snapshot", func(t *testing.T, path string) {
 				addSnapshot(t, path, 12, "c1")
-				inLog(t, path, func(s storage.Store) { mustDo(t, s.DeleteRange(11, 14)) })
+				inLog(t, path, func(s logstore.Store) { mustDo(t, s.DeleteRange(11, 14)) })
 			},
 			[]string{"problem: log entries 13 to 14: they are missing"},
 		},
@@ -123,7 +123,7 @@ func TestVerifyFindsDamage(t *testing.T) {
 		}, []string{`names a log store "rock", which this binary does not have`, "use the binary that created the directory"}},
 		{"a log that is gone", func(t *testing.T, path string) { mustDo(t, os.RemoveAll(filepath.Join(path, "log"))) }, []string{"a member of cluster c1, but its log is empty"}},
 		{"a term below the log's", func(t *testing.T, path string) {
-			inLog(t, path, func(s storage.Store) { mustDo(t, s.SetUint64([]byte("CurrentTerm"), 1)) })
+			inLog(t, path, func(s logstore.Store) { mustDo(t, s.SetUint64([]byte("CurrentTerm"), 1)) })
 		}, []string{"problem: term: it is 1, but the log or a snapshot has term 3", "problem: vote: it was cast in term 3"}},
 		{"a file cut short", func(t *testing.T, path string) {
 			edit(t, filepath.Join(path, "log", "raft.db"), func(b []byte) []byte { return b[:8192] })

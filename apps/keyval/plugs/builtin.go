@@ -4,12 +4,12 @@ import (
 	"reflect"
 	"runtime"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/storage/boltstore"
 	"github.com/forkbikash/keyval/storage/memstore"
 	"github.com/forkbikash/keyval/storage/pebblestore"
 	"github.com/forkbikash/keyval/storage/walstore"
-	"github.com/forkbikash/keyval/transport"
 	"github.com/forkbikash/keyval/transport/grpctransport"
 	"github.com/forkbikash/keyval/transport/tcp"
 )
@@ -17,13 +17,13 @@ import (
 // Builtin returns the backends that come with keyval. The caller may add to them.
 func Builtin() Table {
 	return Table{
-		LogStores: map[string]storage.Opener{
+		LogStores: map[string]logstore.Opener{
 			"bolt":   boltstore.Open,
 			"wal":    walstore.Open,
 			"pebble": pebblestore.Open,
 			InMemory: memstore.Open,
 		},
-		Transports: map[string]transport.Opener{
+		Transports: map[string]rafttransport.Opener{
 			"tcp":  tcp.Open,
 			"tls":  tcp.OpenTLS,
 			"grpc": grpctransport.Open,

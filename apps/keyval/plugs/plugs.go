@@ -9,14 +9,14 @@ import (
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
-	"github.com/forkbikash/keyval/storage"
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/rafttransport"
 )
 
 // A Table maps the names that -log-store and -transport accept to backends.
 type Table struct {
-	LogStores  map[string]storage.Opener
-	Transports map[string]transport.Opener
+	LogStores  map[string]logstore.Opener
+	Transports map[string]rafttransport.Opener
 }
 
 // InMemory names the log store of a node that writes nothing to disk. Such a node has no data
@@ -60,11 +60,11 @@ func (p Table) TrySettings(logStore Choice) error {
 		return nil // opening the real store will report a bad argument
 	}
 	defer os.RemoveAll(dir) //nolint:errcheck // it is the system's temporary directory
-	store, err := p.LogStores[logStore.Name](dir, storage.Options{Arg: logStore.Arg, ReadOnly: true})
+	store, err := p.LogStores[logStore.Name](dir, logstore.Options{Arg: logStore.Arg, ReadOnly: true})
 	if err == nil {
 		return store.Close()
 	}
-	if errors.As(err, new(*storage.ArgError)) {
+	if errors.As(err, new(*logstore.ArgError)) {
 		return err
 	}
 	return nil

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/forkbikash/keyval/apps/keyval/app"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
 // flipBit changes one bit of text wherever it stands in a file below dir.
@@ -76,7 +76,7 @@ func TestFlippedBitRefusesToStart(t *testing.T) {
 func TestVanishedEndRefusesToStart(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		n, indexes := stoppedAfter(t, store, "before", "last")
-		s, err := app.Builtin().LogStores[store](filepath.Join(n.dir, "log"), storage.Options{})
+		s, err := app.Builtin().LogStores[store](filepath.Join(n.dir, "log"), logstore.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}

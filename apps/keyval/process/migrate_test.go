@@ -14,7 +14,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/core/command"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/boltstore"
 	"github.com/forkbikash/keyval/storage/migrate"
 	"github.com/forkbikash/keyval/storage/pebblestore"
@@ -22,7 +22,7 @@ import (
 	"github.com/forkbikash/keyval/storage/wrapped"
 )
 
-var openers = map[string]storage.Opener{
+var openers = map[string]logstore.Opener{
 	"bolt": boltstore.Open, "wal": walstore.Open, "pebble": pebblestore.Open,
 }
 
@@ -170,7 +170,7 @@ func bigNode(t *testing.T, store string, entries uint64) string {
 	if err := d.SetMember(true); err != nil {
 		t.Fatal(err)
 	}
-	inLog(t, store, d.LogDir(), func(s storage.Store) {
+	inLog(t, store, d.LogDir(), func(s logstore.Store) {
 		fillLog(t, s, entries)
 		vote(t, s)
 	})
@@ -180,9 +180,9 @@ func bigNode(t *testing.T, store string, entries uint64) string {
 	return path
 }
 
-func inLog(t *testing.T, store, dir string, do func(storage.Store)) {
+func inLog(t *testing.T, store, dir string, do func(logstore.Store)) {
 	t.Helper()
-	s, _, err := wrapped.Open(openers[store], dir, storage.Options{}, wrapped.Options{})
+	s, _, err := wrapped.Open(openers[store], dir, logstore.Options{}, wrapped.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -192,7 +192,7 @@ func inLog(t *testing.T, store, dir string, do func(storage.Store)) {
 	}
 }
 
-func fillLog(t *testing.T, s storage.Store, entries uint64) {
+func fillLog(t *testing.T, s logstore.Store, entries uint64) {
 	t.Helper()
 	value := []byte(strings.Repeat("x", 1000))
 	var batch []*raft.Log
@@ -212,7 +212,7 @@ func fillLog(t *testing.T, s storage.Store, entries uint64) {
 	}
 }
 
-func vote(t *testing.T, s storage.Store) {
+func vote(t *testing.T, s logstore.Store) {
 	t.Helper()
 	for _, key := range []string{"CurrentTerm", "LastVoteTerm"} {
 		if err := s.SetUint64([]byte(key), 3); err != nil {
@@ -288,8 +288,8 @@ func TestMigrationIsKilledAgainAndAgain(t *testing.T) {
 		if got := succeeds(t, "verify", path); !strings.Contains(got, fmt.Sprintf("%d log entries, 1 to %d", entries, entries)) {
 			t.Error(got)
 		}
-		inLog(t, store, oldLog, func(from storage.Store) {
-			inLog(t, to, newLog, func(copied storage.Store) {
+		inLog(t, store, oldLog, func(from logstore.Store) {
+			inLog(t, to, newLog, func(copied logstore.Store) {
 				if err := migrate.Verify(t.Context(), from, copied, migrate.Span{First: 1, Last: entries}, nil); err != nil {
 					t.Error(err)
 				}

@@ -5,9 +5,9 @@ package filelog_test
 import (
 	"testing"
 
-	"github.com/forkbikash/keyval/storage/storagetest"
+	"github.com/forkbikash/keyval/logstore/logstoretest"
 
 	"github.com/forkbikash/keyval/examples/custom-backend/filelog"
 )
 
-func TestCrash(t *testing.T) { storagetest.Crash(t, filelog.Open) }
+func TestCrash(t *testing.T) { logstoretest.Crash(t, filelog.Open) }

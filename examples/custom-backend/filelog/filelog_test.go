@@ -8,14 +8,14 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
-	"github.com/forkbikash/keyval/storage/storagetest"
+	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/logstore/logstoretest"
 
 	"github.com/forkbikash/keyval/examples/custom-backend/filelog"
 )
 
 func TestStore(t *testing.T) {
-	storagetest.RunWith(t, filelog.Open, storagetest.Options{Strict: true})
+	logstoretest.RunWith(t, filelog.Open, logstoretest.Options{Strict: true})
 }
 
 // fill stores entry 1, then entry 2, and returns the file with both, and how
@@ -23,7 +23,7 @@ func TestStore(t *testing.T) {
 func fill(t *testing.T) (content []byte, one int) {
 	t.Helper()
 	dir := t.TempDir()
-	s, err := filelog.Open(dir, storage.Options{})
+	s, err := filelog.Open(dir, logstore.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func reopen(t *testing.T, content []byte) (last uint64, err error) {
 	if err := os.WriteFile(filepath.Join(dir, "log"), content, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s, err := filelog.Open(dir, storage.Options{})
+	s, err := filelog.Open(dir, logstore.Options{})
 	if err != nil {
 		return 0, err
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/gofrs/flock"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
 const (
@@ -19,10 +19,10 @@ const (
 	lockName = "lock"
 )
 
-// Open is a storage.Opener. There are no settings.
-func Open(dir string, o storage.Options) (storage.Store, error) {
+// Open is a logstore.Opener. There are no settings.
+func Open(dir string, o logstore.Options) (logstore.Store, error) {
 	if o.Arg != "" {
-		return nil, &storage.ArgError{Reason: fmt.Sprintf("unknown setting %q: this log store takes none", o.Arg)}
+		return nil, &logstore.ArgError{Reason: fmt.Sprintf("unknown setting %q: this log store takes none", o.Arg)}
 	}
 	lock, err := acquire(dir, o.ReadOnly)
 	if err != nil {

@@ -11,12 +11,12 @@ import (
 	"github.com/gofrs/flock"
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
 var (
-	_ storage.Opener         = Open
-	_ storage.Store          = (*Store)(nil)
+	_ logstore.Opener        = Open
+	_ logstore.Store         = (*Store)(nil)
 	_ raft.MonotonicLogStore = (*Store)(nil)
 )
 

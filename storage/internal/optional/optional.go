@@ -4,7 +4,7 @@ package optional
 import (
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 )
 
 // Forward returns wrapper, adding IsMonotonic and Scrub if inner has them. In v1.7.3 the
@@ -12,13 +12,13 @@ import (
 // sometimes returning false is not equivalent, because Raft checks for the method itself.
 //
 // Scrub bypasses the wrapper: it changes no entry, may take long, and may be retried.
-func Forward(wrapper, inner storage.Store) storage.Store {
-	s, _ := inner.(storage.Scrubber)
+func Forward(wrapper, inner logstore.Store) logstore.Store {
+	s, _ := inner.(logstore.Scrubber)
 	return ForwardWith(wrapper, inner, s)
 }
 
 // ForwardWith is like [Forward], but Scrub is that of s. There is none if s is nil.
-func ForwardWith(wrapper, inner storage.Store, s storage.Scrubber) storage.Store {
+func ForwardWith(wrapper, inner logstore.Store, s logstore.Scrubber) logstore.Store {
 	m, isMonotonic := inner.(raft.MonotonicLogStore)
 	switch scrubs := s != nil; {
 	case isMonotonic && scrubs:
@@ -32,24 +32,24 @@ func ForwardWith(wrapper, inner storage.Store, s storage.Scrubber) storage.Store
 }
 
 type scrubber struct {
-	storage.Store
-	storage.Scrubber
+	logstore.Store
+	logstore.Scrubber
 }
 
 type monotonicScrubber struct {
 	monotonic
-	storage.Scrubber
+	logstore.Scrubber
 }
 
 type monotonic struct {
-	storage.Store
+	logstore.Store
 	inner raft.MonotonicLogStore
 }
 
 func (m *monotonic) IsMonotonic() bool { return m.inner.IsMonotonic() }
 
 // IsMonotonic reports whether s rejects gaps in the log.
-func IsMonotonic(s storage.Store) bool {
+func IsMonotonic(s logstore.Store) bool {
 	m, ok := s.(raft.MonotonicLogStore)
 	return ok && m.IsMonotonic()
 }

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/bytesize"
 )
 
@@ -17,7 +17,7 @@ type Setting struct {
 	Set  func(value string) error
 }
 
-// Parse passes each key=value in arg to its setting. Any error is a [storage.ArgError]
+// Parse passes each key=value in arg to its setting. Any error is a [logstore.ArgError]
 // that lists all settings the named store accepts.
 func Parse(store, arg string, known ...Setting) error {
 	if arg == "" {
@@ -65,7 +65,7 @@ func refuse(store, pair, why string, known []Setting) error {
 }
 
 func argError(format string, a ...any) error {
-	return &storage.ArgError{Reason: fmt.Sprintf(format, a...)}
+	return &logstore.ArgError{Reason: fmt.Sprintf(format, a...)}
 }
 
 // Bool is a setting that takes true or false.

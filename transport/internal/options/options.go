@@ -1,4 +1,4 @@
-// Package options parses the comma-separated key=value settings in transport.Config.Arg.
+// Package options parses the comma-separated key=value settings in rafttransport.Config.Arg.
 package options
 
 import (

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 )
 
 // Config returns a copy of c for both ends of Raft connections, restricted to TLS 1.3. c
@@ -74,7 +74,7 @@ type Recheck struct {
 
 // Start checks leaf until Stop is called or peers refuses it, and then calls end with the error. It does
 // nothing if peers or leaf is nil.
-func (r *Recheck) Start(peers transport.PeerChecker, leaf *x509.Certificate, end func(error)) {
+func (r *Recheck) Start(peers rafttransport.PeerChecker, leaf *x509.Certificate, end func(error)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if peers == nil || leaf == nil || r.stopped {

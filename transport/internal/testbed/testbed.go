@@ -19,7 +19,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 )
 
 // Ports come from below the ephemeral range. A process reserves a range of them by
@@ -70,14 +70,14 @@ func FreeAddr(t *testing.T) string {
 // CheckRule runs a rule's check in parallel with others and returns its error. A rule
 // that waits for a transport timeout gets a short one, and starts immediately so that it
 // waits while others run.
-func CheckRule(t *testing.T, name string, open transport.Opener, check func(bind func() string, open transport.Opener) error) error {
+func CheckRule(t *testing.T, name string, open rafttransport.Opener, check func(bind func() string, open rafttransport.Opener) error) error {
 	t.Helper()
 	checked := make(chan error, 1)
 	run := func() { checked <- check(func() string { return FreeAddr(t) }, open) }
 	timesOut := strings.HasSuffix(name, "deadline") || strings.HasSuffix(name, "silent")
 	if timesOut {
 		usual := open
-		open = func(c transport.Config) (transport.Transport, error) {
+		open = func(c rafttransport.Config) (rafttransport.Transport, error) {
 			c.Arg = "timeout=3s"
 			return usual(c)
 		}
@@ -94,7 +94,7 @@ func CheckRule(t *testing.T, name string, open transport.Opener, check func(bind
 }
 
 // Open opens a transport that is closed when the test ends. An empty Bind is filled in.
-func Open(t *testing.T, open transport.Opener, c transport.Config) transport.Transport {
+func Open(t *testing.T, open rafttransport.Opener, c rafttransport.Config) rafttransport.Transport {
 	t.Helper()
 	if c.Bind == "" {
 		c.Bind = FreeAddr(t)
@@ -112,7 +112,7 @@ func Open(t *testing.T, open transport.Opener, c transport.Config) transport.Tra
 }
 
 // Serve answers the requests that reach n with handle until the test ends.
-func Serve(t *testing.T, n transport.Transport, handle func(raft.RPC)) {
+func Serve(t *testing.T, n rafttransport.Transport, handle func(raft.RPC)) {
 	t.Helper()
 	done := make(chan struct{})
 	var loop sync.WaitGroup
@@ -131,10 +131,12 @@ func Serve(t *testing.T, n transport.Transport, handle func(raft.RPC)) {
 
 // Vote requests a vote from any node at target. With GrantVotes as the handler, it is the
 // simplest proof that two transports can communicate.
-func Vote(from transport.Transport, target raft.ServerAddress) error { return VoteOf("", from, target) }
+func Vote(from rafttransport.Transport, target raft.ServerAddress) error {
+	return VoteOf("", from, target)
+}
 
 // VoteOf asks the node id at target.
-func VoteOf(id raft.ServerID, from transport.Transport, target raft.ServerAddress) error {
+func VoteOf(id raft.ServerID, from rafttransport.Transport, target raft.ServerAddress) error {
 	var resp raft.RequestVoteResponse
 	return from.RequestVote(id, target, &raft.RequestVoteRequest{Term: 1}, &resp)
 }
@@ -159,7 +161,7 @@ func Until(t *testing.T, what string, happened func() bool) {
 }
 
 // Dial connects to n as an untrusted peer does, until the test ends.
-func Dial(t *testing.T, n transport.Transport) *net.TCPConn {
+func Dial(t *testing.T, n rafttransport.Transport) *net.TCPConn {
 	t.Helper()
 	c, err := net.Dial("tcp", string(n.LocalAddr()))
 	if err != nil {

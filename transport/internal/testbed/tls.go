@@ -18,7 +18,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
@@ -92,7 +92,7 @@ func (a *Authority) mutual(t testing.TB, host string, expires time.Time, names .
 
 // Impostors checks that a node cannot claim an identity other than the one in its
 // certificate, at either end of a connection.
-func Impostors(t *testing.T, open transport.Opener) {
+func Impostors(t *testing.T, open rafttransport.Opener) {
 	const host = "127.0.0.1"
 	ca := NewAuthority(t)
 	cert := func(cluster, id string) nodecert.Node { return nodecert.Node{Cluster: cluster, ID: id, Incarnation: 1} }
@@ -108,8 +108,8 @@ func Impostors(t *testing.T, open transport.Opener) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var book Book
-			a := Open(t, open, transport.Config{ID: "a", ClusterID: "c", TLS: ca.Named(t, host, tt.caller)})
-			b := Open(t, open, transport.Config{ID: "b", ClusterID: "c", TLS: ca.Named(t, host, tt.answers), Logger: book.Logger()})
+			a := Open(t, open, rafttransport.Config{ID: "a", ClusterID: "c", TLS: ca.Named(t, host, tt.caller)})
+			b := Open(t, open, rafttransport.Config{ID: "b", ClusterID: "c", TLS: ca.Named(t, host, tt.answers), Logger: book.Logger()})
 			Serve(t, b, GrantVotes)
 			err := VoteOf(raft.ServerID("b"), a, b.LocalAddr())
 			if talked := err == nil; talked != (tt.logged == "" && tt.says == "") {
@@ -128,7 +128,7 @@ func Impostors(t *testing.T, open transport.Opener) {
 // revocable accepts all certificates until it is set.
 type revocable struct{ atomic.Bool }
 
-// CheckPeer implements transport.PeerChecker.
+// CheckPeer implements rafttransport.PeerChecker.
 func (r *revocable) CheckPeer(*x509.Certificate) error {
 	if r.Load() {
 		return errors.New("its certificate was revoked")
@@ -138,15 +138,15 @@ func (r *revocable) CheckPeer(*x509.Certificate) error {
 
 // Revocation checks that an open connection is not used any more once the certificate of the peer is
 // revoked, at either end.
-func Revocation(t *testing.T, open transport.Opener) {
+func Revocation(t *testing.T, open rafttransport.Opener) {
 	ca := NewAuthority(t)
 	for _, at := range []string{"a", "b"} {
 		t.Run("at "+at, func(t *testing.T) {
 			t.Parallel()
 			var revoked revocable
-			nodes := map[string]transport.Transport{}
+			nodes := map[string]rafttransport.Transport{}
 			for _, id := range []string{"a", "b"} {
-				c := transport.Config{ID: id, TLS: ca.Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))}
+				c := rafttransport.Config{ID: id, TLS: ca.Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))}
 				if id == at {
 					c.Peers = &revoked
 					c.TLS.VerifyConnection = func(tls.ConnectionState) error { return revoked.CheckPeer(nil) }

@@ -14,7 +14,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/demo/recording"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
-	"github.com/forkbikash/keyval/transport/memtransport"
+	"github.com/forkbikash/keyval/rafttransport/memtransport"
 )
 
 // Setup configures a cluster.

@@ -14,7 +14,7 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/node"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/memstore"
 )
 
@@ -29,7 +29,7 @@ const (
 // disk is an in-memory log store that reports changes to its log. A killed process keeps its
 // disk and the next process gets a copy, so late writes of the old one are not seen.
 type disk struct {
-	storage.Store
+	logstore.Store
 	report func(recording.Log) // adds the node's name and records the change
 
 	mu      sync.Mutex // held while anything is written
@@ -70,7 +70,7 @@ func (d *disk) kill() (*disk, error) {
 	return next, next.Store.StoreLogs(logs)
 }
 
-func entriesOf(s storage.Store) ([]*raft.Log, error) {
+func entriesOf(s logstore.Store) ([]*raft.Log, error) {
 	first, err := s.FirstIndex()
 	if err != nil || first == 0 {
 		return nil, err

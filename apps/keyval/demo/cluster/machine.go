@@ -10,8 +10,8 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/demo/recording"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/storage/faulty"
-	"github.com/forkbikash/keyval/transport"
 )
 
 const clusterID = "demo"
@@ -85,7 +85,7 @@ func (m *machine) start(l *links) error {
 	if m.process() != nil {
 		return ErrRuns
 	}
-	wire, err := l.net.Open(transport.Config{ID: m.id, Bind: m.id, ClusterID: clusterID, Arg: l.pace.timeoutOption()})
+	wire, err := l.net.Open(rafttransport.Config{ID: m.id, Bind: m.id, ClusterID: clusterID, Arg: l.pace.timeoutOption()})
 	if err != nil {
 		return err
 	}

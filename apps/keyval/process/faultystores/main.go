@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/app"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/boltstore"
 	"github.com/forkbikash/keyval/storage/faulty"
 	"github.com/forkbikash/keyval/storage/memstore"
@@ -32,14 +32,14 @@ func main() {
 }
 
 // openLying opens a store in memory that reads each entry with another term.
-func openLying(string, storage.Options) (storage.Store, error) {
+func openLying(string, logstore.Options) (logstore.Store, error) {
 	var script faulty.Script
 	script.Inject(faulty.Fault{On: faulty.GetLog, Alter: func(l *raft.Log) { l.Term++ }})
 	return faulty.Wrap(memstore.New(), &script), nil
 }
 
 // openSlow opens a bolt store once there is no file of the name that its argument is.
-func openSlow(dir string, o storage.Options) (storage.Store, error) {
+func openSlow(dir string, o logstore.Options) (logstore.Store, error) {
 	awaitRemoval(o.Arg)
 	o.Arg = ""
 	return boltstore.Open(dir, o)
@@ -57,7 +57,7 @@ func awaitRemoval(file string) {
 // openHanging opens a bolt store whose writes of the log hang for ever as soon
 // as there is a file of the name that its argument is. When the first one does, there
 // is another whose name ends with "-hangs".
-func openHanging(dir string, o storage.Options) (storage.Store, error) {
+func openHanging(dir string, o logstore.Options) (logstore.Store, error) {
 	trigger := o.Arg
 	o.Arg = ""
 	store, err := boltstore.Open(dir, o)
@@ -70,7 +70,7 @@ func openHanging(dir string, o storage.Options) (storage.Store, error) {
 }
 
 type hanging struct {
-	storage.Store
+	logstore.Store
 	script  faulty.Script
 	trigger string
 	once    sync.Once
@@ -90,7 +90,7 @@ func (h *hanging) StoreLogs(logs []*raft.Log) error {
 
 // openPausing opens a bolt store whose writes of the log wait while there is a file of
 // the name that its argument is.
-func openPausing(dir string, o storage.Options) (storage.Store, error) {
+func openPausing(dir string, o logstore.Options) (logstore.Store, error) {
 	trigger := o.Arg
 	o.Arg = ""
 	store, err := boltstore.Open(dir, o)
@@ -101,7 +101,7 @@ func openPausing(dir string, o storage.Options) (storage.Store, error) {
 }
 
 type pausing struct {
-	storage.Store
+	logstore.Store
 	trigger string
 }
 
@@ -112,7 +112,7 @@ func (p pausing) StoreLogs(logs []*raft.Log) error {
 
 // openDying opens a bolt store that ends the process, as a kill would, before the write
 // whose number is its argument. With 0 it never does.
-func openDying(dir string, o storage.Options) (storage.Store, error) {
+func openDying(dir string, o logstore.Options) (logstore.Store, error) {
 	fatal, err := strconv.ParseInt(o.Arg, 10, 64)
 	if err != nil {
 		return nil, err
@@ -126,7 +126,7 @@ func openDying(dir string, o storage.Options) (storage.Store, error) {
 }
 
 type dying struct {
-	storage.Store
+	logstore.Store
 	fatal  int64
 	writes atomic.Int64
 }

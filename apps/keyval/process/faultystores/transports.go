@@ -7,31 +7,31 @@ import (
 	"net"
 	"sync"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/transport/tcp"
 )
 
-func addTransports(to map[string]transport.Opener) {
-	to["ignores-tls"] = func(c transport.Config) (transport.Transport, error) {
+func addTransports(to map[string]rafttransport.Opener) {
+	to["ignores-tls"] = func(c rafttransport.Config) (rafttransport.Transport, error) {
 		c.TLS = nil
 		return tcp.Open(c)
 	}
-	to["ignores-switch"] = func(c transport.Config) (transport.Transport, error) {
+	to["ignores-switch"] = func(c rafttransport.Config) (rafttransport.Transport, error) {
 		t, err := tcp.Open(c)
 		return ignoresSwitch{t}, err
 	}
 	to["shared"] = openShared
 }
 
-type ignoresSwitch struct{ transport.Transport }
+type ignoresSwitch struct{ rafttransport.Transport }
 
-func (ignoresSwitch) SetEncryption(transport.Encryption) error { return nil }
+func (ignoresSwitch) SetEncryption(rafttransport.Encryption) error { return nil }
 
 // raftByte starts Raft's connections on a shared port.
 const raftByte = 1
 
 // openShared opens a correct transport, as a control.
-func openShared(c transport.Config) (transport.Transport, error) {
+func openShared(c rafttransport.Config) (rafttransport.Transport, error) {
 	l, err := net.Listen("tcp", c.Bind)
 	if err != nil {
 		return nil, err

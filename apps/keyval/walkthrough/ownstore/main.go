@@ -3,7 +3,7 @@ package main
 
 import (
 	"github.com/forkbikash/keyval/apps/keyval/app"
-	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/walstore"
 )
 
@@ -13,8 +13,8 @@ func main() {
 	app.Main(p)
 }
 
-// open is a storage.Opener. Yours would open a store of your own.
-func open(dir string, o storage.Options) (storage.Store, error) {
+// open is a logstore.Opener. Yours would open a store of your own.
+func open(dir string, o logstore.Options) (logstore.Store, error) {
 	o.Arg = "segment=1MiB"
 	return walstore.Open(dir, o)
 }

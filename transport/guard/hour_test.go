@@ -1,4 +1,4 @@
-package memtransport_test
+package guard_test
 
 import (
 	"fmt"
@@ -13,10 +13,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/rafttransport"
+	"github.com/forkbikash/keyval/rafttransport/memtransport"
 	"github.com/forkbikash/keyval/transport/guard"
 	"github.com/forkbikash/keyval/transport/internal/testbed"
-	"github.com/forkbikash/keyval/transport/memtransport"
 )
 
 // snapshots holds one in memory, from when it is whole.
@@ -75,7 +75,7 @@ type member struct {
 func (m *member) start(t *testing.T, net *memtransport.Network) {
 	t.Helper()
 	var wire raft.Transport
-	wire, err := net.Open(transport.Config{ID: m.id, Bind: m.id})
+	wire, err := net.Open(rafttransport.Config{ID: m.id, Bind: m.id})
 	if err != nil {
 		t.Fatal(err)
 	}
