@@ -1,4 +1,3 @@
-// Command keyval runs a node of a replicated key-value store. See keyval -h.
 package main
 
 import "github.com/forkbikash/keyval/apps/keyval/app"
