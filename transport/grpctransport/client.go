@@ -108,7 +108,6 @@ func (n *network) newRemote(id, address string) (*remote, error) {
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingLimit}),
 		grpc.WithIdleTimeout(idleLimit),
 		grpc.WithStaticStreamWindowSize(window), // avoids window-sizing pings here too
-		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(newCodec())),
 	}
 	p := &remote{owner: n, id: id, address: address, ctx: introduce(n.ctx, n.self, id), path: n.uplink.NewPath()}
 	for _, l := range []*connection{&p.urgent, &p.bulk} {
@@ -257,15 +256,16 @@ func (n *network) AppendEntries(id raft.ServerID, target raft.ServerAddress, arg
 	if err != nil {
 		return p.explain(err)
 	}
-	if err := stream.SendMsg(args); err != nil && !errors.Is(err, io.EOF) {
+	if err := stream.Send(appendToWire(args)); err != nil && !errors.Is(err, io.EOF) {
 		return p.explain(err)
 	}
 	_ = stream.CloseSend() // it never fails
-	m := reply{response: resp}
-	if err := stream.RecvMsg(&m); err != nil {
+	m, err := stream.Recv()
+	if err != nil {
 		return p.explain(err)
 	}
-	if p.reports.Store(m.reports); heartbeat.Is(args) {
+	*resp = appendedFromWire(m)
+	if p.reports.Store(m.GetReports()); heartbeat.Is(args) {
 		p.path.NoteHeartbeat(time.Since(began))
 	}
 	_, _ = stream.Recv() // read to the end, or gRPC would reset the stream
@@ -274,7 +274,7 @@ func (n *network) AppendEntries(id raft.ServerID, target raft.ServerAddress, arg
 
 // inParts reports whether r should be sent in parts.
 func (p *remote) inParts(r *raft.AppendEntriesRequest) bool {
-	return p.reports.Load() && p.path.Metered(int64(maxRequestSize(r)))
+	return p.reports.Load() && p.path.Metered(flow.SizeOf(r))
 }
 
 // appendLarge sends one request in a pipeline of its own, which handles parts and reports.

@@ -1,6 +1,8 @@
 package grpctransport
 
 import (
+	"time"
+
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/transport/grpctransport/raftpb"
@@ -15,6 +17,48 @@ func headerToWire(h raft.RPCHeader) *raftpb.Header {
 
 func headerFromWire(h *raftpb.Header) raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersion(h.GetProtocolVersion()), ID: h.GetId(), Addr: h.GetAddr()}
+}
+
+func appendToWire(r *raft.AppendEntriesRequest) *raftpb.AppendEntriesRequest {
+	m := &raftpb.AppendEntriesRequest{
+		Header: headerToWire(r.RPCHeader), Term: r.Term, Leader: r.Leader, //nolint:staticcheck // deprecated, and still sent
+		PrevLogEntry: r.PrevLogEntry, PrevLogTerm: r.PrevLogTerm, LeaderCommitIndex: r.LeaderCommitIndex,
+		Entries: make([]*raftpb.Log, len(r.Entries)),
+	}
+	for i, l := range r.Entries {
+		m.Entries[i] = &raftpb.Log{Index: l.Index, Term: l.Term, Type: uint32(l.Type), Data: l.Data, Extensions: l.Extensions}
+		if !l.AppendedAt.IsZero() {
+			m.Entries[i].AppendedAt = l.AppendedAt.UnixNano()
+		}
+	}
+	return m
+}
+
+func appendFromWire(m *raftpb.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	r := &raft.AppendEntriesRequest{
+		RPCHeader: headerFromWire(m.GetHeader()), Term: m.GetTerm(), Leader: m.GetLeader(), //nolint:staticcheck // deprecated, and still sent
+		PrevLogEntry: m.GetPrevLogEntry(), PrevLogTerm: m.GetPrevLogTerm(), LeaderCommitIndex: m.GetLeaderCommitIndex(),
+		Entries: make([]*raft.Log, len(m.GetEntries())),
+	}
+	for i, l := range m.GetEntries() {
+		r.Entries[i] = &raft.Log{Index: l.GetIndex(), Term: l.GetTerm(), Type: raft.LogType(l.GetType()), Data: l.GetData(), Extensions: l.GetExtensions()}
+		if at := l.GetAppendedAt(); at != 0 {
+			r.Entries[i].AppendedAt = time.Unix(0, at)
+		}
+	}
+	return r
+}
+
+func appendedToWire(r *raft.AppendEntriesResponse) *raftpb.AppendEntriesResponse {
+	return &raftpb.AppendEntriesResponse{
+		Header: headerToWire(r.RPCHeader), Term: r.Term, LastLog: r.LastLog, Success: r.Success, NoRetryBackoff: r.NoRetryBackoff, Reports: true,
+	}
+}
+
+func appendedFromWire(m *raftpb.AppendEntriesResponse) raft.AppendEntriesResponse {
+	return raft.AppendEntriesResponse{
+		RPCHeader: headerFromWire(m.GetHeader()), Term: m.GetTerm(), LastLog: m.GetLastLog(), Success: m.GetSuccess(), NoRetryBackoff: m.GetNoRetryBackoff(),
+	}
 }
 
 func voteToWire(r *raft.RequestVoteRequest) *raftpb.RequestVoteRequest {

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/transport/grpctransport/raftpb"
 	"github.com/forkbikash/keyval/transport/internal/flow"
@@ -26,20 +26,22 @@ import (
 
 // sendParts sends size bytes of data. next returns the size of each part, or 0 if the call has
 // ended. Like gRPC, sendParts then returns io.EOF, and leaves the reason to the receiving side.
-func sendParts(stream grpc.ClientStream, data io.Reader, size int64, next func(left int64) int) error {
+func sendParts(data io.Reader, size int64, next func(left int64) int, send func(part []byte) error) error {
+	pool := mem.DefaultBufferPool()
+	buf := pool.Get(int(min(size, flow.MaxPiece)))
+	defer pool.Put(buf)
 	for left := size; left > 0; {
 		n := next(left)
 		if n == 0 {
 			return io.EOF
 		}
-		buf := mem.DefaultBufferPool().Get(n)
-		got, err := io.ReadFull(data, *buf)
+		got, err := io.ReadFull(data, (*buf)[:n])
 		if left -= int64(got); errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 			return fmt.Errorf("the snapshot ends %d bytes early: %w", left, io.ErrUnexpectedEOF)
 		} else if err != nil {
 			return err
 		}
-		if stream.SendMsg(&part{data: buf}) != nil {
+		if send((*buf)[:n]) != nil { // it copies the part
 			return io.EOF
 		}
 	}
@@ -73,7 +75,9 @@ func (p *remote) installSnapshot(args *raft.InstallSnapshotRequest, data io.Read
 		return nil, p.explain(err)
 	}
 	if stream.Send(snapshotToWire(args)) == nil {
-		err = sendParts(stream, data, args.Size, func(left int64) int { return int(min(left, flow.MaxPiece)) })
+		err = sendParts(data, args.Size,
+			func(left int64) int { return int(min(left, flow.MaxPiece)) },
+			func(part []byte) error { return stream.Send(&raftpb.InstallSnapshotRequest{Data: part}) })
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
@@ -106,7 +110,9 @@ func (p *remote) transferSnapshot(args *raft.InstallSnapshotRequest, data io.Rea
 		end(err)
 	})
 	if stream.Send(&raftpb.TransferRequest{Snapshot: snapshotToWire(args)}) == nil {
-		err = sendParts(stream, data, args.Size, func(left int64) int { return meter.Reserve(left, ctx.Done()) })
+		err = sendParts(data, args.Size,
+			func(left int64) int { return meter.Reserve(left, ctx.Done()) },
+			func(part []byte) error { return stream.Send(&raftpb.TransferRequest{Data: part}) })
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
 		end(err)
@@ -139,7 +145,7 @@ func (s *service) InstallSnapshot(stream raftpb.RaftService_InstallSnapshotServe
 	if err != nil {
 		return err
 	}
-	resp, err := s.install(stream, m, func(int64) error { return nil })
+	resp, err := s.install(stream.Context(), m, receiver(stream.Recv, func(int64) error { return nil }))
 	if err != nil {
 		return err
 	}
@@ -151,19 +157,35 @@ func (s *service) Transfer(stream raftpb.SnapshotService_TransferServer) error {
 	if err != nil {
 		return err
 	}
-	resp, err := s.install(stream, m.GetSnapshot(), func(n int64) error { return stream.Send(&raftpb.TransferResponse{Received: n}) })
+	resp, err := s.install(stream.Context(), m.GetSnapshot(), receiver(stream.Recv, func(n int64) error {
+		return stream.Send(&raftpb.TransferResponse{Received: n})
+	}))
 	if err != nil {
 		return err
 	}
 	return stream.Send(&raftpb.TransferResponse{Result: resp})
 }
 
-// install passes a snapshot to Raft. It does not call report after it has returned.
-func (s *service) install(stream grpc.ServerStream, m *raftpb.InstallSnapshotRequest, report func(n int64) error) (*raftpb.InstallSnapshotResponse, error) {
+// receiver returns a function that receives the next part, and reports its size.
+func receiver[M interface{ GetData() []byte }](recv func() (M, error), report func(n int64) error) func() ([]byte, error) {
+	return func() ([]byte, error) {
+		m, err := recv()
+		if err != nil {
+			return nil, err
+		}
+		if len(m.GetData()) == 0 {
+			return nil, errors.New("a part of a snapshot or request has no data")
+		}
+		return m.GetData(), report(int64(len(m.GetData())))
+	}
+}
+
+// install passes a snapshot to Raft. It does not call receive after it has returned.
+func (s *service) install(ctx context.Context, m *raftpb.InstallSnapshotRequest, receive func() ([]byte, error)) (*raftpb.InstallSnapshotResponse, error) {
 	req := snapshotFromWire(m)
-	data := s.newPartReader(stream, "snapshot", req.Size, report)
+	data := s.newPartReader(ctx, "snapshot", req.Size, receive)
 	defer data.release()
-	resp, err := ask[raft.InstallSnapshotResponse](stream.Context(), s.network, newResponseChan(), req, data)
+	resp, err := ask[raft.InstallSnapshotResponse](ctx, s.network, newResponseChan(), req, data)
 	if err != nil {
 		return nil, err
 	}
@@ -171,39 +193,41 @@ func (s *service) install(stream grpc.ServerStream, m *raftpb.InstallSnapshotReq
 }
 
 // readLarge reads a request of the given size from its parts.
-func (s *service) readLarge(stream raftpb.RaftService_AppendEntriesServer, size uint64, into *raft.AppendEntriesRequest) error {
+func (s *service) readLarge(stream raftpb.RaftService_AppendEntriesServer, size uint64) (*raftpb.AppendEntriesRequest, error) {
 	if limit := s.network.settings.message; size > uint64(limit) {
-		return status.Errorf(codes.ResourceExhausted, "a request of %d bytes exceeds %d, the limit set by the message option", size, limit)
+		return nil, status.Errorf(codes.ResourceExhausted, "a request of %d bytes exceeds %d, the limit set by the message option", size, limit)
 	}
-	data := s.newPartReader(stream, "request", int64(size), func(n int64) error {
+	data := s.newPartReader(stream.Context(), "request", int64(size), receiver(stream.Recv, func(n int64) error {
 		return stream.Send(&raftpb.AppendEntriesResponse{Received: n})
-	})
+	}))
 	defer data.release()
-	b := make([]byte, size)
-	if _, err := io.ReadFull(data, b); err != nil {
-		return err
+	pool := mem.DefaultBufferPool()
+	buf := pool.Get(int(size))
+	defer pool.Put(buf)
+	if _, err := io.ReadFull(data, *buf); err != nil {
+		return nil, err
 	}
-	return readRequest(b, into)
+	m := new(raftpb.AppendEntriesRequest)
+	return m, proto.Unmarshal(*buf, m)
 }
 
 // partReader reads the parts on a stream. Raft's main loop may block on it, so a peer that stalls
 // midway is disconnected.
 type partReader struct {
 	what        string // what the parts form
-	report      func(n int64) error
+	receive     func() ([]byte, error)
 	readTimeout time.Duration
 	lateTimer   *time.Timer // disconnects the peer
 
 	mu       sync.Mutex
-	stream   grpc.ServerStream
-	part     part
-	left     int64 // not read yet
+	part     []byte // what is unread of the last one
+	left     int64  // not read yet
 	released bool
 }
 
-func (s *service) newPartReader(stream grpc.ServerStream, what string, size int64, report func(n int64) error) *partReader {
-	r := &partReader{what: what, report: report, stream: stream, left: size, readTimeout: s.network.settings.timeout}
-	from, _ := peer.FromContext(stream.Context())
+func (s *service) newPartReader(ctx context.Context, what string, size int64, receive func() ([]byte, error)) *partReader {
+	r := &partReader{what: what, receive: receive, left: size, readTimeout: s.network.settings.timeout}
+	from, _ := peer.FromContext(ctx)
 	r.lateTimer = time.AfterFunc(r.readTimeout, func() {
 		s.network.listener.refused(from.Addr, identity.Node{}, errors.New("stopped in the middle of a "+what))
 		_ = from.AuthInfo.(*inbound).Conn.Close()
@@ -218,31 +242,28 @@ func (r *partReader) Read(p []byte) (int, error) {
 	if r.left <= 0 {
 		return 0, io.EOF
 	}
-	for r.part.reader.Remaining() == 0 {
+	if len(r.part) == 0 {
 		if r.released {
 			return 0, fmt.Errorf("the %s is cut off %d bytes early: %w", r.what, r.left, io.ErrUnexpectedEOF)
 		}
 		r.lateTimer.Reset(r.readTimeout)
-		err := r.stream.RecvMsg(&r.part)
-		if err == nil {
-			err = r.report(int64(r.part.reader.Remaining()))
-		}
+		part, err := r.receive()
 		r.lateTimer.Stop()
 		if errors.Is(err, io.EOF) {
 			return 0, fmt.Errorf("the %s ends %d bytes early: %w", r.what, r.left, io.ErrUnexpectedEOF)
 		} else if err != nil {
 			return 0, err
 		}
+		r.part = part
 	}
-	n, err := r.part.reader.Read(p[:min(int64(len(p)), r.left)])
-	r.left -= int64(n)
-	return n, err
+	n := copy(p[:min(int64(len(p)), r.left)], r.part)
+	r.part, r.left = r.part[n:], r.left-int64(n)
+	return n, nil
 }
 
 // release detaches the stream, because Raft may keep reading after the call has ended.
 func (r *partReader) release() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.released = true
-	_ = r.part.reader.Close() // it never fails
+	r.released, r.part = true, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/transport/grpctransport/raftpb"
 	"github.com/forkbikash/keyval/transport/internal/flow"
@@ -89,20 +90,23 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 
 // send hands f to read, and sends its request.
 func (p *pipeline) send(f *future) error {
+	m := appendToWire(f.req)
 	if !p.peer.inParts(f.req) {
 		p.sent <- f
-		return p.stream.SendMsg(f.req)
+		return p.stream.Send(m)
 	}
 	pool := mem.DefaultBufferPool()
-	buf := pool.Get(maxRequestSize(f.req))
+	buf := pool.Get(proto.Size(m))
 	defer pool.Put(buf)
-	b := appendRequest((*buf)[:0], f.req)
+	b, _ := proto.MarshalOptions{}.MarshalAppend((*buf)[:0], m) // only strings can be invalid, and it has none
 	f.unreported = int64(len(b))
 	p.sent <- f
 	if err := p.stream.Send(&raftpb.AppendEntriesRequest{Size: uint64(len(b))}); err != nil {
 		return err
 	}
-	return sendParts(p.stream, bytes.NewReader(b), int64(len(b)), func(left int64) int { return p.meter.Reserve(left, p.ctx.Done()) })
+	return sendParts(bytes.NewReader(b), int64(len(b)),
+		func(left int64) int { return p.meter.Reserve(left, p.ctx.Done()) },
+		func(part []byte) error { return p.stream.Send(&raftpb.AppendEntriesRequest{Data: part}) })
 }
 
 // Consumer implements raft.AppendPipeline.
@@ -141,18 +145,21 @@ func (p *pipeline) read() {
 
 // receive reads reports until a response arrives. Each of them restarts the timeout.
 func (p *pipeline) receive(f *future) error {
-	for m := (reply{response: f.resp}); ; f.unreported -= m.received {
+	for {
 		p.lateTimer.Reset(p.peer.owner.settings.timeout)
-		if err := p.stream.RecvMsg(&m); err != nil {
+		m, err := p.stream.Recv()
+		if err != nil {
 			return p.peer.explain(err)
 		}
-		if m.received == 0 {
-			if p.peer.reports.Store(m.reports); f.unreported != 0 {
+		if m.GetReceived() == 0 {
+			*f.resp = appendedFromWire(m)
+			if p.peer.reports.Store(m.GetReports()); f.unreported != 0 {
 				return fmt.Errorf("%s responded to a part of a request: it may have been downgraded", p.peer.address)
 			}
 			return nil
 		}
-		if err := p.meter.Received(m.received); err != nil {
+		f.unreported -= m.GetReceived()
+		if err := p.meter.Received(m.GetReceived()); err != nil {
 			return fmt.Errorf("%s: %w", p.peer.address, err)
 		}
 	}

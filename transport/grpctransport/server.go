@@ -47,7 +47,6 @@ func (n *network) listen(bind string) error {
 		grpc.Creds(n.listener),
 		grpc.ConnectionTimeout(limit),
 		grpc.InTapHandle(n.admit),
-		grpc.ForceServerCodecV2(newCodec()),
 		grpc.MaxRecvMsgSize(int(n.settings.message)),
 		grpc.MaxConcurrentStreams(maxStreams),
 		grpc.StaticStreamWindowSize(window),
@@ -150,22 +149,21 @@ func newResponseChan() chan raft.RPCResponse { return make(chan raft.RPCResponse
 func (s *service) AppendEntries(stream raftpb.RaftService_AppendEntriesServer) error {
 	answer := newResponseChan()
 	for {
-		m := new(incoming)
-		err := stream.RecvMsg(m)
+		m, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
-		if err == nil && m.size > 0 {
-			err = s.readLarge(stream, m.size, &m.request)
+		if err == nil && m.GetSize() > 0 {
+			m, err = s.readLarge(stream, m.GetSize())
 		}
 		if err != nil {
 			return err
 		}
-		resp, err := ask[raft.AppendEntriesResponse](stream.Context(), s.network, answer, &m.request, nil)
+		resp, err := ask[raft.AppendEntriesResponse](stream.Context(), s.network, answer, appendFromWire(m), nil)
 		if err != nil {
 			return err
 		}
-		if err := stream.SendMsg(resp); err != nil {
+		if err := stream.Send(appendedToWire(resp)); err != nil {
 			return err
 		}
 	}

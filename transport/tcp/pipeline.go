@@ -115,7 +115,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 		p.mu.Unlock()
 		return nil, p.ended
 	}
-	p.written += sizeOf(args)
+	p.written += flow.SizeOf(args)
 	f.end = p.written
 	p.sent = append(p.sent, f)
 	l := p.link
@@ -152,7 +152,7 @@ func (p *pipeline) Notify(args *raft.AppendEntriesRequest) bool {
 	ok := l.notices && !l.retired.Load() && p.ended == nil &&
 		args.PrevLogEntry <= p.through && p.written-p.confirmed <= maxUnconfirmed
 	if ok {
-		p.written += sizeOf(args)
+		p.written += flow.SizeOf(args)
 	}
 	p.mu.Unlock()
 	if !ok {
@@ -163,16 +163,6 @@ func (p *pipeline) Notify(args *raft.AppendEntriesRequest) bool {
 		p.end(err)
 	}
 	return err == nil
-}
-
-// sizeOf returns an upper bound of the encoded size of a request.
-func sizeOf(r *raft.AppendEntriesRequest) int64 {
-	const requestOverhead, entryOverhead = 160, 100
-	n := requestOverhead + len(r.ID) + len(r.Addr) + len(r.Leader) //nolint:staticcheck // deprecated, and still sent
-	for _, l := range r.Entries {
-		n += entryOverhead + len(l.Data) + len(l.Extensions)
-	}
-	return int64(n)
 }
 
 // Consumer implements raft.AppendPipeline.

@@ -105,7 +105,9 @@ func (l link) writeMarked(kind byte, request any, data io.Reader, stop <-chan st
 }
 
 // marks reports whether r should be written with writeMarked.
-func (l link) marks(r *raft.AppendEntriesRequest) bool { return l.reports && l.path.Metered(sizeOf(r)) }
+func (l link) marks(r *raft.AppendEntriesRequest) bool {
+	return l.reports && l.path.Metered(flow.SizeOf(r))
+}
 
 // awaitResponse reads reports until a response begins, and calls progress with the count of each.
 func (l link) awaitResponse(progress func(n int64)) error {

@@ -13,6 +13,16 @@ import (
 // Large is the size from which a request is sent through a [Meter] on any path.
 const Large = 64 << 10
 
+// SizeOf returns an upper bound of the encoded size of a request.
+func SizeOf(r *raft.AppendEntriesRequest) int64 {
+	const requestOverhead, entryOverhead = 160, 100
+	n := requestOverhead + len(r.ID) + len(r.Addr) + len(r.Leader) //nolint:staticcheck // deprecated, and still sent
+	for _, l := range r.Entries {
+		n += entryOverhead + len(l.Data) + len(l.Extensions)
+	}
+	return int64(n)
+}
+
 // Metered reports whether a request of the given size should be sent through a [Meter].
 func (p *Path) Metered(size int64) bool { return size >= Large || size > p.limit() }
 
