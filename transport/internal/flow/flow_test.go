@@ -13,17 +13,21 @@ import (
 type server struct {
 	mu   sync.Mutex
 	free time.Time
+
+	burst   time.Duration // work that an idle server does at once, like a token bucket
+	longest time.Duration // that an item has taken
 }
 
 // serve returns when an item that arrives at the given time is done.
 func (s *server) serve(arrives time.Time, takes time.Duration) time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if arrives.After(s.free) {
-		s.free = arrives
+	if idle := arrives.Add(-s.burst); idle.After(s.free) {
+		s.free = idle
 	}
 	s.free = s.free.Add(takes)
-	return s.free
+	s.longest = max(s.longest, s.free.Sub(arrives))
+	return arrives.Add(max(0, s.free.Sub(arrives)))
 }
 
 // A transfer uses most of a link, and keeps the queue in front of it short.
@@ -90,6 +94,31 @@ func TestMetersShareAnUplink(t *testing.T) {
 				})
 			}
 			transfers.Wait()
+		})
+	}
+}
+
+// A shaper lets a burst pass at any speed, so a thin link first looks like a fast one. The queue must
+// stay well below the leader lease of 500 ms even then.
+func TestMetersBehindAShaper(t *testing.T) {
+	for _, burst := range []time.Duration{0, 100 * time.Millisecond, 250 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			const rate, trip = 125_000, 2 * time.Millisecond
+			var uplink Uplink
+			link := server{burst: burst}
+			var transfers sync.WaitGroup
+			for range 2 {
+				p := uplink.NewPath()
+				p.NoteHeartbeat(trip)
+				transfers.Go(func() {
+					for m := NewMeter(p); time.Now().Minute() < 2; time.Sleep(time.Until(time.Now().Truncate(20 * time.Second).Add(20 * time.Second))) {
+						transfer(t, m, &link, 400_000, rate, trip)
+					}
+				})
+			}
+			if transfers.Wait(); link.longest > 200*time.Millisecond {
+				t.Errorf("with a burst of %v, the queue reached %v", burst, link.longest)
+			}
 		})
 	}
 }

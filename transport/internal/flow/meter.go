@@ -33,11 +33,15 @@ const MaxPiece = 256 << 10
 
 const (
 	// The bounds of a Meter's limit. The upper one fills 1 Gbit/s at a round trip of 130 ms.
-	minBytes = 8 << 10
+	minBytes = 2 << 10
 	maxBytes = 16 << 20
 
-	// firstBytes is the limit on an unknown path, about that of a new TCP connection.
-	firstBytes = 16 << 10
+	// firstBytes is the limit on an unknown path.
+	firstBytes = 8 << 10
+
+	// A shaper lets a burst pass at any speed, so a thin link first looks like a fast one. Where round
+	// trips are cheap, a limit below cautiousBytes therefore grows by only an eighth in each.
+	cautiousBytes = 64 << 10
 
 	// reportTime is what a report may take beyond the round trip of a heartbeat, on an empty path.
 	reportTime = 10 * time.Millisecond
@@ -75,10 +79,12 @@ type Meter struct {
 	pieces   []piece // not received completely, oldest first
 	inFlight int64
 	base     time.Duration // the delay of a piece on an empty path; 0 if unknown
+	wide     time.Time     // when the limit was last cautiousBytes or more
 }
 
 type piece struct {
 	sent     time.Time
+	size     int64
 	left     int64 // not reported yet
 	inFlight int64 // when it was sent, including itself
 }
@@ -97,9 +103,9 @@ func (m *Meter) Reserve(n int64, done <-chan struct{}) int {
 			return 0
 		}
 	}
-	n = min(n, m.path.limit()/8, MaxPiece)
+	n = min(n, max(m.path.limit()/8, minBytes/2), MaxPiece)
 	m.inFlight += n
-	m.pieces = append(m.pieces, piece{time.Now(), n, m.inFlight})
+	m.pieces = append(m.pieces, piece{time.Now(), n, n, m.inFlight})
 	return int(n)
 }
 
@@ -115,7 +121,7 @@ func (m *Meter) Received(n int64) error {
 		p := &m.pieces[0]
 		got := min(n, p.left)
 		if n, p.left = n-got, p.left-got; p.left == 0 {
-			m.adjust(p.inFlight, max(time.Since(p.sent), 1))
+			m.adjust(p, max(time.Since(p.sent), 1))
 			m.pieces = m.pieces[1:]
 		}
 	}
@@ -123,8 +129,8 @@ func (m *Meter) Received(n int64) error {
 	return nil
 }
 
-// adjust changes the limit after a piece, sent with the given bytes in flight, has taken delay.
-func (m *Meter) adjust(inFlight int64, delay time.Duration) {
+// adjust changes the limit after a piece has taken delay.
+func (m *Meter) adjust(p *piece, delay time.Duration) {
 	limit, trip := m.path.limit(), time.Duration(m.path.roundTrip.Load())
 	switch {
 	case m.base == 0 && trip > 0: // the first piece may have waited behind another member's
@@ -136,16 +142,21 @@ func (m *Meter) adjust(inFlight int64, delay time.Duration) {
 		m.path.uplink.noteQueue()
 	}
 	queue := max(minQueue, m.base/2)
-	fits := int64(float64(inFlight) * float64(m.base+queue) / float64(delay))
+	fits, grown := int64(float64(p.inFlight)*float64(m.base+queue)/float64(delay)), 2*p.inFlight
+	if limit >= cautiousBytes {
+		m.wide = p.sent
+	} else if m.base < minQueue && p.sent.Sub(m.wide) > time.Second { // a fast path recovers at once from a pause
+		grown = min(grown, limit+p.size/8)
+	}
 	switch {
 	case delay < m.base+queue/4: // the path is still empty
-		limit = max(limit, 2*inFlight)
+		limit = max(limit, grown)
 	case delay <= m.base+queue:
-		limit = max(limit, min(fits, 2*inFlight))
+		limit = max(limit, min(fits, grown))
 	default:
 		limit = min(limit, fits)
 	}
-	if inFlight > minBytes*5/4 && delay >= m.base+queue/4 {
+	if p.inFlight > minBytes*3/2 && delay >= m.base+queue/4 {
 		m.path.uplink.noteQueue()
 	}
 	m.path.bytes.Store(min(max(limit, minBytes), maxBytes))
