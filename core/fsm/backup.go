@@ -225,11 +225,11 @@ func (s *State) beginAfter(before *State, origin string, n *note) {
 	}
 	s.history.forget(s.revision)
 	s.revision = max(s.revision, before.revision) + 1
+	s.lastID = max(s.lastID, before.lastID)
 	if s.since(version9) && origin != "" && origin != before.cluster.id {
-		s.revision = revisionAbove(s.revision, now)
+		s.revision, s.lastID = counterAbove(s.revision, now), counterAbove(s.lastID, now)
 	}
 	s.history.oldest = s.revision
-	s.lastID = max(s.lastID, before.lastID)
 	if s.setTime(now); s.since(version8) {
 		s.clock.stamp(s.revision, n)
 	}
@@ -238,11 +238,11 @@ func (s *State) beginAfter(before *State, origin string, n *note) {
 	}
 }
 
-// revisionAbove returns the revision at which a cluster continues the backup of another one. That
-// cluster, and any that was rebuilt from its backups, may have gone on for an unknown number of
-// revisions, but for fewer than a million per second. So the Unix time in microseconds is above them
-// all. It stays below 2^53, which JavaScript's numbers can hold.
-func revisionAbove(known uint64, nowMs int64) uint64 {
+// counterAbove returns the revision or id at which a cluster continues the backup of another one. That
+// cluster, and any that was rebuilt from its backups, may have used an unknown number of them, but
+// fewer than a million per second. So the Unix time in microseconds is above them all. It stays below
+// 2^53, which JavaScript's numbers can hold.
+func counterAbove(known uint64, nowMs int64) uint64 {
 	const (
 		leastSkip = 1_000_000_000 // in case the clock is behind
 		latestMs  = 1 << 52 / 1000

@@ -129,6 +129,19 @@ func TestRestoreIntoANewCluster(t *testing.T) {
 	}
 }
 
+// A client of the lost cluster must not renew or revoke the lease of another client.
+func TestNewClusterRepeatsNoID(t *testing.T) {
+	lost, rebuilt := newTimed(t, &pb.Settings{}), newTimed(t, &pb.Settings{})
+	lost.must(command.InitCluster("lost"))
+	rebuilt.must(command.InitCluster("rebuilt"))
+	backup := snapshotOf(t, lost.State)
+	old := lost.must(command.GrantLease(time.Minute)).ID
+	rebuilt.restore(backup)
+	if got := rebuilt.must(command.GrantLease(time.Minute)).ID; got <= old {
+		t.Errorf("the rebuilt cluster granted lease %d, and the lost one %d", got, old)
+	}
+}
+
 // Hundreds of locks come and go. Each is remembered, and the keys beside their directory stay known.
 func TestLeaseEndsStayInTheirDirectory(t *testing.T) {
 	s := forgetful(t, 1<<20)
