@@ -27,9 +27,11 @@ const (
 	diskCheckInterval = 250 * time.Millisecond
 
 	// probeAfter is how long a write may take before the leader tests the others' disks with an
-	// entry, and hungAfter how long before it acts on the result.
-	probeAfter = time.Second
-	hungAfter  = 2 * time.Second
+	// entry. It acts on the result after overtakenAfter if they have stored what it is writing, and
+	// otherwise after hungAfter: they may still be receiving a large entry.
+	probeAfter     = 500 * time.Millisecond
+	overtakenAfter = time.Second
+	hungAfter      = 2 * time.Second
 
 	// A leader is slow if its writes typically take slowWrite or more, and slowFactor times as long
 	// as those of a majority, for slowFor and at least minSlowWrites writes.
@@ -147,7 +149,7 @@ func lacksCPU(write time.Duration) bool {
 	return time.Since(began) > write/slowFactor
 }
 
-// hangs reports whether one write has been pending for hungAfter.
+// hangs reports whether one write has been pending for long enough to act.
 func (w *diskWatch) hangs(ctx context.Context) bool {
 	n := w.node
 	disk, writes := n.raft.Disk()
@@ -163,17 +165,18 @@ func (w *diskWatch) hangs(ctx context.Context) bool {
 			_, _ = n.Propose(ctx, command.Noop()) // only the others' writes matter
 		})
 	}
-	return w.pending >= hungAfter
+	return w.pending >= hungAfter || w.pending >= overtakenAfter && !n.yielded.tooSoon()
 }
 
 // canWrite reports whether a member's disk has kept working since the test began.
 func (w *diskWatch) canWrite(id raft.ServerID) bool {
 	disk, asOf := w.node.raft.DiskOf(id)
+	stored := w.node.contacts.last(id).lastIndex >= w.index
 	if asOf.IsZero() {
-		return w.node.contacts.last(id).lastIndex >= w.index
+		return stored && w.pending >= hungAfter
 	}
 	tested := asOf.Sub(w.probed)
-	return tested >= (hungAfter-probeAfter)/2 && disk.Latency() < tested/2
+	return (stored || w.pending >= hungAfter) && tested >= (w.pending-probeAfter)/2 && disk.Latency() < tested/2
 }
 
 // hasHungDisk reports whether a member would have to give up leadership again because of its disk.

@@ -55,8 +55,8 @@ func TestHungLeaderYields(t *testing.T) {
 				term := net.leader().Term()
 				hang(net, nodes)
 				leader, took := net.awaitWrite(nodes[1:]...)
-				if took > 3*time.Second {
-					t.Errorf("writes resumed after %v, want at most 3s", took)
+				if took > 2*time.Second {
+					t.Errorf("writes resumed after %v, want at most 2s", took)
 				}
 				time.Sleep(time.Minute)
 				if got := leader.Term(); got != term+1 {
