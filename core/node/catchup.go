@@ -26,6 +26,10 @@ const (
 	catchUpGrace = time.Minute
 	// catchUpReminder is how often a member that stays behind is logged again.
 	catchUpReminder = time.Minute
+	// maxSnapshotPause limits the pause after a snapshot that has failed again.
+	maxSnapshotPause = 30 * time.Second
+	// largeRequest is the size from which a request may take seconds on a thin link.
+	largeRequest = 256 << 10
 )
 
 // catchUps tracks how far the members have come, during one term of leadership.
@@ -38,14 +42,17 @@ type catchUps struct {
 // catchUp is one member's progress.
 type catchUp struct {
 	behind bool
-	goal   uint64    // a commit index that the member has yet to reach
-	goalAt time.Time // when that was the commit index
+	goal   uint64    // an entry that the member has yet to store
+	goalAt time.Time // when that was committed or sent
 
 	awaited uint64 // the last entry when a leadership transfer to the member failed
 
 	snapshot snapshotTransfer // the newest one
 	failures int              // of transfers, since the member fell behind
 	failure  error            // the last of them
+	retry    time.Time        // when the next one may begin
+
+	large uint64 // the last entry of the newest large request
 
 	next   uint64 // the size of the entry after index, once the member has stayed there
 	failed uint64 // requests to the member that had failed when it got there
@@ -103,10 +110,23 @@ func (c *catchUps) keepOnly(servers []raft.Server) {
 	})
 }
 
+// noteRequest is called before a request is sent to id.
+func (c *catchUps) noteRequest(id raft.ServerID, args *raft.AppendEntriesRequest) {
+	size := 0
+	for _, l := range args.Entries {
+		size += len(l.Data)
+	}
+	if size >= largeRequest {
+		c.with(args.Term, id, func(p *catchUp) { p.large = args.Entries[len(args.Entries)-1].Index })
+	}
+}
+
 var errSnapshotRefused = errors.New("the member refused it")
 
-// sendSnapshot records the progress of send, which passes a snapshot's data to id.
+// sendSnapshot records the progress of send, which passes a snapshot's data to id. Transfers that keep
+// failing, for example on a full disk, get a shrinking share of the link's time.
 func (c *catchUps) sendSnapshot(id raft.ServerID, args *raft.InstallSnapshotRequest, data io.Reader, send func(io.Reader) (installed bool, err error)) error {
+	began := time.Now()
 	c.with(args.Term, id, func(p *catchUp) {
 		p.behind, p.snapshot = true, snapshotTransfer{index: args.LastLogIndex, size: uint64(max(args.Size, 0)), active: true}
 	})
@@ -122,6 +142,7 @@ func (c *catchUps) sendSnapshot(id raft.ServerID, args *raft.InstallSnapshotRequ
 			return
 		}
 		p.snapshot.sent = 0
+		p.retry = time.Now().Add(min(time.Since(began)*time.Duration(p.failures), maxSnapshotPause))
 		if p.failures, p.failure = p.failures+1, err; err == nil {
 			p.failure = errSnapshotRefused
 		}
@@ -202,7 +223,7 @@ func (n *Node) checkCatchUp(term uint64, id raft.ServerID) {
 	n.catchUps.with(term, id, func(current *catchUp) {
 		caughtUp = current.checkGoal(last, commit, now)
 		if p = *current; caughtUp {
-			*current = catchUp{goal: commit, goalAt: now, awaited: p.awaited}
+			*current = catchUp{goal: commit, goalAt: now, awaited: p.awaited, large: p.large}
 		}
 	})
 	if caughtUp && !p.logged.IsZero() {
@@ -254,8 +275,9 @@ func (n *Node) checkCatchUp(term uint64, id raft.ServerID) {
 // checkGoal notes whether the member is behind, and reports whether it has ceased to be. As for a
 // joining node, that is when it takes little time to store what was committed at the start of a round.
 func (p *catchUp) checkGoal(last contact, commit uint64, now time.Time) (caughtUp bool) {
+	goal := max(commit, p.large) // the commit may be waiting for that request
 	if p.goalAt.IsZero() {
-		p.goal, p.goalAt = commit, now
+		p.goal, p.goalAt = goal, now
 		return false
 	}
 	late := last.sent.Sub(p.goalAt) >= behindAfter
@@ -263,7 +285,7 @@ func (p *catchUp) checkGoal(last contact, commit uint64, now time.Time) (caughtU
 		p.behind = p.behind || late
 		return false
 	}
-	p.goal, p.goalAt = commit, now
+	p.goal, p.goalAt = goal, now
 	return p.behind && (!late || last.lastIndex >= commit)
 }
 
@@ -304,7 +326,9 @@ func (p *catchUp) describe(logLeft uint64, unfailing bool, cause string) (report
 	case rate > writes:
 		eta := time.Duration(min(left/(rate-writes)+1, 1e9)) * time.Second
 		return fmt.Sprintf("%s, receives %s at %s/s, and will catch up in about %v", report, what, sizeText(rate), eta), false
-	case rate == 0 && window < rateWindow: // a large request may be under way
+	case rate == 0 && p.large > p.index && unfailing && cause == "":
+		return report + ", and is receiving a large request", false
+	case rate == 0 && window < rateWindow:
 		return "", false
 	case rate == 0:
 		return fmt.Sprintf("%s, and has stored nothing for at least %v%s: check its log, its disk and its link to the leader", report, rateWindow, cause), true

@@ -27,7 +27,7 @@ type thinLink struct {
 type thinness struct {
 	rate      atomic.Int64 // bytes per second; 0 for no limit
 	down      atomic.Bool
-	rejects   atomic.Bool // snapshots fail
+	rejects   atomic.Bool // snapshots fail at their end
 	snapshots atomic.Int64
 }
 
@@ -50,8 +50,8 @@ func (l thinLink) AppendEntries(id raft.ServerID, target raft.ServerAddress, arg
 }
 
 func (l thinLink) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	if l.down.Load() || l.rejects.Load() {
-		return errors.New("write: no space left on device")
+	if l.down.Load() {
+		return errors.New("no route")
 	}
 	l.snapshots.Add(1)
 	var all []byte
@@ -64,6 +64,9 @@ func (l thinLink) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, a
 			return err
 		}
 	}
+	if l.rejects.Load() {
+		return errors.New("write: no space left on device")
+	}
 	return l.heartbeatLink.InstallSnapshot(id, target, args, resp, bytes.NewReader(all))
 }
 
@@ -71,7 +74,7 @@ func (l thinLink) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, a
 type thinCluster struct {
 	*network
 	*thinness
-	leader, slow *testNode
+	leader, other, slow *testNode
 }
 
 func newThinCluster(net *network, with func(*Config)) thinCluster {
@@ -84,7 +87,7 @@ func newThinCluster(net *network, with func(*Config)) thinCluster {
 			net.wrap = func(l raft.LoopbackTransport) raft.Transport { return thinLink{inner(l).(heartbeatLink), c.thinness} }
 		}
 	})
-	c.leader, c.slow = nodes[0], nodes[2]
+	c.leader, c.other, c.slow = nodes[0], nodes[1], nodes[2]
 	return c
 }
 
@@ -211,6 +214,10 @@ func TestReportNamesTheCause(t *testing.T) {
 	for want, harm := range map[string]func(thinCluster){
 		`has stored nothing for at least 30s, and a write to its disk takes`:   func(c thinCluster) { setSync(time.Hour, c.slow) },
 		`snapshots in a row have failed \(write, no space left on device\): c`: func(c thinCluster) { c.rejects.Store(true); c.miss(0) },
+		`^behind by \S+, and is receiving a large request$`: func(c thinCluster) {
+			c.rate.Store(20 << 10)
+			c.put(c.leader, "k", randomValue(900<<10))
+		},
 		`^behind by 2\S*MiB, and is receiving one entry of 2MiB$`: func(c thinCluster) {
 			c.rate.Store(40 << 10)
 			_, _ = c.leader.Propose(c.t.Context(), command.Write(command.Put([]byte("a"), make([]byte, 1<<20)), command.Put([]byte("b"), make([]byte, 1<<20))))
@@ -224,6 +231,35 @@ func TestReportNamesTheCause(t *testing.T) {
 			c.awaitReport(want)
 		})
 	}
+}
+
+// A member is reported even if nothing can be committed without it.
+func TestReportWhileWritesWait(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		c := newThinCluster(net, func(*Config) {})
+		setSync(time.Hour, c.other)
+		defer setSync(0, c.other)
+		c.rate.Store(20 << 10)
+		defer time.Sleep(time.Minute)                                                                    // for the request on the link
+		go c.leader.Propose(t.Context(), command.Write(command.Put([]byte("k"), make([]byte, 900<<10)))) //nolint:errcheck // it only occupies the link
+		if time.Sleep(15 * time.Second); c.report() == "" {
+			t.Error("writes have waited for the member for 15 s, and it is not reported")
+		}
+	})
+}
+
+func TestFailingSnapshotsBackOff(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		c := newThinCluster(net, func(*Config) {})
+		c.rejects.Store(true)
+		c.miss(200 << 10) // a transfer takes 5 s
+		if time.Sleep(2 * time.Minute); c.snapshots.Load() > 8 {
+			t.Errorf("got %d transfers in two minutes, want at most 8", c.snapshots.Load())
+		}
+		c.rejects.Store(false)
+		time.Sleep(maxSnapshotPause)
+		c.await("n2 to catch up", c.caughtUp)
+	})
 }
 
 // Attempts to make a member lead that is far behind stop writes for one election timeout at most.

@@ -41,6 +41,7 @@ func (t memberTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 	sent := time.Now()
 	target = t.node.addressOf(id, target)
 	t.node.raft.Stamp(id, args)
+	t.node.catchUps.noteRequest(id, args)
 	err := t.Transport.AppendEntries(id, target, args, resp)
 	if err == nil && raftguard.IsHeartbeat(args) {
 		t.node.raft.NoteReport(id, sent, resp)
@@ -64,15 +65,19 @@ func (t memberTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 // awaitReturn delays the failure of a request to a silent member until that member answers a
 // heartbeat, and to a member whose disk hangs until its write returns. hashicorp/raft doubles its
 // pause after each failure, up to ten seconds (replicateTo in its replication.go), so a member that
-// returns would wait that long for its entries. It does not delay a leadership transfer, or anything
-// after the term or the membership has ended.
+// returns would wait that long for its entries.
 func (n *Node) awaitReturn(id raft.ServerID, term uint64) {
-	isMember := func(s raft.Server) bool { return s.ID == id }
-	away := func() bool {
+	n.delayRetry(id, term, func() bool {
 		disk, _ := n.raft.DiskOf(id)
-		return n.silences.has(id) || disk.Pending >= probeAfter
-	}
-	for away() && n.raft.State() == raft.Leader && n.Term() == term &&
+		return n.silences.has(id) || disk.Pending >= overtakenAfter
+	})
+}
+
+// delayRetry waits while wait returns true. It does not delay a leadership transfer, or anything after
+// the term or the membership has ended.
+func (n *Node) delayRetry(id raft.ServerID, term uint64, wait func() bool) {
+	isMember := func(s raft.Server) bool { return s.ID == id }
+	for wait() && n.raft.State() == raft.Leader && n.Term() == term &&
 		len(n.handingOver) == 0 && slices.ContainsFunc(n.servers(), isMember) {
 		if !await.Sleep(n.ctx, n.cfg.Timing.HeartbeatTimeout/20) {
 			return
@@ -86,7 +91,7 @@ func (t memberTransport) AppendEntriesPipeline(id raft.ServerID, target raft.Ser
 	if err != nil {
 		return nil, err
 	}
-	return t.node.pipelines.add(t.node.Term(), stampedPipeline{t.node.observePipeline(id, t.node.notifiers.add(id, p)), t.node.raft, id}), nil
+	return t.node.pipelines.add(t.node.Term(), memberPipeline{t.node.observePipeline(id, t.node.notifiers.add(id, p)), t.node, id}), nil
 }
 
 // pipelines holds the open pipelines, with their terms. Raft closes one only after its last request is sent, which on
@@ -125,16 +130,17 @@ func (n *Node) closePipelines() {
 	})
 }
 
-// stampedPipeline tells a follower when each request was sent.
-type stampedPipeline struct {
+// memberPipeline tells a follower when each request was sent, and notes large requests.
+type memberPipeline struct {
 	raft.AppendPipeline
-	raft *raftguard.Raft
+	node *Node
 	id   raft.ServerID
 }
 
 // AppendEntries implements raft.AppendPipeline.
-func (p stampedPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	p.raft.Stamp(p.id, args)
+func (p memberPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	p.node.raft.Stamp(p.id, args)
+	p.node.catchUps.noteRequest(p.id, args)
 	return p.AppendPipeline.AppendEntries(args, resp)
 }
 
@@ -148,11 +154,14 @@ func (t memberTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 
 // InstallSnapshot implements raft.Transport.
 func (t memberTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	return t.node.catchUps.sendSnapshot(id, args, neededSnapshot{data, t.node, args}, func(data io.Reader) (installed bool, err error) {
+	err := t.node.catchUps.sendSnapshot(id, args, neededSnapshot{data, t.node, args}, func(data io.Reader) (installed bool, err error) {
 		err = t.Transport.InstallSnapshot(id, t.node.addressOf(id, target), args, resp, data)
 		t.node.requests.noteAnswer(id, err)
 		return err == nil && resp.Success, err
 	})
+	retry := t.node.catchUps.of(args.Term, id).retry
+	t.node.delayRetry(id, args.Term, func() bool { return time.Now().Before(retry) })
+	return err
 }
 
 // RequestVote implements raft.Transport.

@@ -112,17 +112,19 @@ func distinct(seen []api.TimelineEvent) (once []api.TimelineEvent) {
 
 // reasons explains the problem codes of lost writes.
 var reasons = map[string]string{
-	"no_leader":          "there was no leader",
-	"not_leader":         "the leader had changed",
-	"leader_unreachable": "it could not reach the leader",
-	"busy":               "the leader was overloaded",
-	"too_many_requests":  "clients exceeded the rate limit",
-	"quota_exceeded":     "the quota was used up",
-	"shutting_down":      "a node was stopping",
-	"not_caught_up":      "it had not caught up since its start",
-	"too_stale":          "it was out of contact with the leader",
-	"outcome_unknown":    "no answer came in time, so the outcome is unknown",
-	"internal":           "an internal error; its log has the details",
+	"no_leader":              "there was no leader",
+	"not_leader":             "the leader had changed",
+	"leader_unreachable":     "it could not reach the leader",
+	"leader_address_unknown": "it did not know the leader's address yet",
+	"bad_gateway":            "the server at the leader's address is not keyval",
+	"busy":                   "the leader was overloaded",
+	"too_many_requests":      "clients exceeded the rate limit",
+	"quota_exceeded":         "the quota was used up",
+	"shutting_down":          "a node was stopping",
+	"not_caught_up":          "it had not caught up since its start",
+	"too_stale":              "it was out of contact with the leader",
+	"outcome_unknown":        "no answer came in time, so the outcome is unknown",
+	"internal":               "an internal error; its log has the details",
 }
 
 // describe sets the message of an event whose text depends on its count or on who saw it.
