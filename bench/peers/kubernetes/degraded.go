@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
@@ -223,7 +224,12 @@ func slowApply(ctx context.Context, s store) (figures []figure, err error) {
 			_, err = client.Txn(ctx).Then(puts...).Commit()
 		}
 		if err == nil && s.isEtcd() {
-			_, err = client.Delete(ctx, "k/", clientv3.WithPrefix())
+			if _, err = client.Delete(ctx, "k/", clientv3.WithPrefix()); errors.Is(err, rpctypes.ErrTimeout) { // it is still being applied
+				err = c.await(ctx, "the deletion", time.Second, func(ctx context.Context) error {
+					_, err := client.Put(ctx, "mark", "")
+					return err
+				})
+			}
 		} else if err == nil {
 			err = s.run(ctx, "revert", "-endpoints", c.endpoints[leader], "-timeout=2m", "-prefix", "k/", "-to", fmt.Sprint("r", before.Header.Revision))
 		}
