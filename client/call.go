@@ -219,7 +219,7 @@ func (c *Client) send(ctx context.Context, e *endpoint, r *call, until time.Time
 	}
 	defer e.calls.Add(-1)
 	if s := c.streamTo(ctx, e, e.calls.Add(1) >= streamThreshold); s != nil {
-		if a, err := c.sendOn(ctx, s, e, r, until); !errors.Is(err, mux.ErrNotBegun) {
+		if a, err := c.sendOn(ctx, s, e, r, until); !errors.Is(err, mux.ErrNotStarted) {
 			return a, err
 		}
 	}

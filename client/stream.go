@@ -105,7 +105,7 @@ func (c *Client) sendOn(ctx context.Context, s *mux.Conn, e *endpoint, r *call, 
 	}
 	o := mux.Operation{Method: r.method, Target: r.path, Fields: c.fields(ctx, r), Body: r.body}
 	if !o.Fits() {
-		return response{}, mux.ErrNotBegun
+		return response{}, mux.ErrNotStarted
 	}
 	result, err := s.Do(ctx, &o, until)
 	if err != nil {

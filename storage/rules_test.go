@@ -86,7 +86,7 @@ func checkRules(t *testing.T, open logstore.Opener, volatile bool) {
 		t.Run(r.Name, func(t *testing.T) {
 			t.Parallel()
 			if err := r.Check(open, t.TempDir(), volatile); err != nil {
-				t.Errorf("%s (required by %s): %v", r.Says, r.Relies, err)
+				t.Errorf("%s (required by %s): %v", r.Description, r.Source, err)
 			}
 		})
 	}

@@ -77,19 +77,24 @@ type Timeline struct {
 	// Members has the current members, in the order of GET /cluster.
 	Members []MemberTimeline `json:"members"`
 
-	// Hidden names what the client lacks the rights to see: [HiddenFigures], [HiddenAccess] or
+	// Hidden names what the client lacks the rights to see: [HiddenMetrics], [HiddenAccess] or
 	// both.
 	Hidden []string `json:"hidden,omitempty"`
 }
 
 // Parts of a [Timeline] that need more than a login.
 const (
-	// HiddenFigures means that all points are left out. They need the right metrics.
-	HiddenFigures = "figures"
+	// HiddenMetrics means that all points are left out. They need the right metrics.
+	HiddenMetrics = "figures"
 	// HiddenAccess means that events about users and roles, and the users who caused other
 	// events, are left out. They need the role root, and a node whose rules are current.
 	HiddenAccess = "access"
 )
+
+// HiddenFigures is the former name of [HiddenMetrics].
+//
+// Deprecated: Use [HiddenMetrics].
+const HiddenFigures = HiddenMetrics
 
 // MemberTimeline is one member's part of a [Timeline].
 type MemberTimeline struct {

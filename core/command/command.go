@@ -81,12 +81,17 @@ func GrantLease(ttl time.Duration) *pb.Command {
 	return &pb.Command{Op: &pb.Command_GrantLease{GrantLease: &pb.GrantLease{TtlMs: uint64(max(0, ttl.Milliseconds()))}}}
 }
 
-// GrantLeaseCalled returns a command that creates a lease with an id chosen by the client.
-func GrantLeaseCalled(id uint64, ttl time.Duration) *pb.Command {
+// GrantLeaseWithID returns a command that creates a lease with an id chosen by the client.
+func GrantLeaseWithID(id uint64, ttl time.Duration) *pb.Command {
 	c := GrantLease(ttl)
 	c.GetGrantLease().Id = id
 	return c
 }
+
+// GrantLeaseCalled is the former name of [GrantLeaseWithID].
+//
+// Deprecated: Use [GrantLeaseWithID].
+func GrantLeaseCalled(id uint64, ttl time.Duration) *pb.Command { return GrantLeaseWithID(id, ttl) }
 
 // KeepLease returns a command that renews a lease.
 func KeepLease(id uint64) *pb.Command {

@@ -43,7 +43,7 @@ func everyCommand() []*pb.Command {
 			}, nil,
 		),
 		Txn(nil, []*pb.Operation{Do(Put([]byte("key"), nil)), Do(Delete([]byte("gone")))}, nil),
-		GrantLeaseCalled(9, time.Minute), Compact(3), CompactLossless(3),
+		GrantLeaseWithID(9, time.Minute), Compact(3), CompactLossless(3),
 		GrantLease(time.Minute), KeepLease(3), RevokeLease(3, 1),
 		OpenSession(), CloseSession(4), InSession(Noop(), 4, 2, 1),
 		Configure(&pb.Settings{QuotaBytes: proto.Uint64(1 << 30)}),
@@ -271,7 +271,7 @@ func TestNewCommandsWaitForTheCluster(t *testing.T) {
 		4: {
 			SetMember(&pb.Member{Id: "node0", Nonvoting: true}), SetMember(&pb.Member{Id: "node0", Drained: true}),
 			Configure(&pb.Settings{RemoveSilentAfterSeconds: proto.Uint64(0)}),
-			Compact(1), GrantLeaseCalled(1, time.Second), Txn([]*pb.Compare{CompareLease(nil, Equal, 0)}, nil, nil),
+			Compact(1), GrantLeaseWithID(1, time.Second), Txn([]*pb.Compare{CompareLease(nil, Equal, 0)}, nil, nil),
 			Txn([]*pb.Compare{ForAll(CompareVersion(nil, Equal, 0), nil)}, nil, nil),
 			Txn(nil, []*pb.Operation{Scan(&pb.Scan{})}, nil), Txn(nil, nil, []*pb.Operation{Nested(&pb.Txn{})}),
 			Txn(nil, []*pb.Operation{Do(&pb.Mutation{Previous: true})}, nil), Write(&pb.Mutation{KeepValue: true}),

@@ -22,7 +22,7 @@ func (s *State) LastID() uint64 {
 }
 
 // Authorize checks whether a command's user may run it now. The error is a [*access.DeniedError],
-// [access.ErrUserGone] or [ErrNotYours]. The check is repeated when the command is applied.
+// [access.ErrUserGone] or [ErrNotOwner]. The check is repeated when the command is applied.
 func (s *State) Authorize(c *pb.Command) error {
 	if c.GetUser() == 0 {
 		return nil
@@ -44,7 +44,7 @@ func (s *State) authorize(c *pb.Command) error {
 		return nil
 	}
 	if at, found := s.dedup.find(c.GetSessionId()); found && !sameOwner(s.dedup.sessions[at].owner, u.ID()) {
-		return ErrNotYours
+		return ErrNotOwner
 	}
 	if err := s.Access().Check(u, c); err != nil {
 		return err
@@ -72,7 +72,7 @@ func (s *State) checkOwner(u *access.User, c *pb.Command) error {
 		return s.checkLeased(u, op.RevokeLease.GetId())
 	case *pb.Command_CloseSession:
 		if at, found := s.dedup.find(op.CloseSession.GetId()); found && !sameOwner(s.dedup.sessions[at].owner, u.ID()) {
-			return ErrNotYours
+			return ErrNotOwner
 		}
 	}
 	return nil
@@ -99,7 +99,7 @@ func (s *State) checkLease(u *access.User, id uint64) error {
 		return nil
 	}
 	if at, found := s.leases.find(id); found && !sameOwner(s.leases.all[at].owner, u.ID()) {
-		return ErrNotYours
+		return ErrNotOwner
 	}
 	return nil
 }

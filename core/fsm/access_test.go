@@ -76,13 +76,13 @@ func TestOwners(t *testing.T) {
 		c    func() *pb.Command
 		want error // for another user
 	}{
-		{"a key with a lease", leased, ErrNotYours},
-		{"the same in a transaction", inTxn, ErrNotYours},
-		{"renewing a lease", func() *pb.Command { return command.KeepLease(lease) }, ErrNotYours},
+		{"a key with a lease", leased, ErrNotOwner},
+		{"the same in a transaction", inTxn, ErrNotOwner},
+		{"renewing a lease", func() *pb.Command { return command.KeepLease(lease) }, ErrNotOwner},
 		{"renewing anybody's", func() *pb.Command { return command.KeepLease(anybodys) }, nil},
-		{"a write in a session", func() *pb.Command { return command.InSession(command.Noop(), session, 1, 0) }, ErrNotYours},
-		{"closing a session", func() *pb.Command { return command.CloseSession(session) }, ErrNotYours},
-		{"ending a lease", func() *pb.Command { return command.RevokeLease(lease, 0) }, ErrNotYours},
+		{"a write in a session", func() *pb.Command { return command.InSession(command.Noop(), session, 1, 0) }, ErrNotOwner},
+		{"closing a session", func() *pb.Command { return command.CloseSession(session) }, ErrNotOwner},
+		{"ending a lease", func() *pb.Command { return command.RevokeLease(lease, 0) }, ErrNotOwner},
 	} {
 		if r := applyNewest(s, command.As(test.c(), 3)); !errors.Is(r.Err, test.want) {
 			t.Errorf("%s of another gave %+v, want %v", test.what, r, test.want)

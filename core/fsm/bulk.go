@@ -183,9 +183,14 @@ func changeSum(is, was uint64) uint64 { return is ^ bits.RotateLeft64(was, 1) }
 // sweepChunk bounds how many keys are swept while holding the lock.
 const sweepChunk = 512
 
-// Unswept reports whether the newest entry left cleanup undone, in which case the caller should
+// NeedsSweep reports whether the newest entry left cleanup undone, in which case the caller should
 // call [State.Sweep].
-func (s *State) Unswept() bool { return s.unswept.Load() }
+func (s *State) NeedsSweep() bool { return s.unswept.Load() }
+
+// Unswept is the former name of [State.NeedsSweep].
+//
+// Deprecated: Use [State.NeedsSweep].
+func (s *State) Unswept() bool { return s.NeedsSweep() }
 
 // Sweep does part of the cleanup after deletions, and reports whether more remains. It changes
 // nothing that readers can see, and holds the lock for a millisecond or two. Calling it is

@@ -219,14 +219,14 @@ func (s *State) currentCluster() *cluster { return s.shared.Load() }
 // created without its survivor knowing.
 const refoundedGap = 10_000_000_000
 
-// Refound turns the state into that of a new cluster with a single member, as of the entry at
-// index. It is not a command, and no other replica applies it.
+// ForceNewCluster turns the state into that of a new cluster with a single member, as of the entry
+// at index. It is not a command, and no other replica applies it.
 //
 // Revisions continue beyond any that the old cluster can have reached, and the history restarts
 // there. A revision thus never denotes two states, fencing tokens keep growing, and watchers of the
 // old cluster are told of the gap. Lease and session ids skip ahead too, so that an id known only
 // to the old cluster is never valid.
-func (s *State) Refound(index, term uint64, clusterID, survivor string) {
+func (s *State) ForceNewCluster(index, term uint64, clusterID, survivor string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.setCluster(s.cluster.refounded(clusterID, survivor))
@@ -236,6 +236,13 @@ func (s *State) Refound(index, term uint64, clusterID, survivor string) {
 	s.history.oldest = s.revision
 	s.lastID += refoundedGap
 	s.staged = staged{}
+}
+
+// Refound is the former name of [State.ForceNewCluster].
+//
+// Deprecated: Use [State.ForceNewCluster].
+func (s *State) Refound(index, term uint64, clusterID, survivor string) {
+	s.ForceNewCluster(index, term, clusterID, survivor)
 }
 
 // ClusterID returns the cluster's name, empty before the first InitCluster.

@@ -74,8 +74,8 @@ var (
 	// another request.
 	ErrReused = errors.New("the idempotency key was used for another request")
 
-	// ErrNotYours means that a lease or session belongs to another user.
-	ErrNotYours = errors.New("the lease or session belongs to another user")
+	// ErrNotOwner means that a lease or session belongs to another user.
+	ErrNotOwner = errors.New("the lease or session belongs to another user")
 
 	// ErrStaged means that a backup part does not follow the staged ones, or that they were
 	// replaced because another restore has started.
@@ -113,6 +113,11 @@ var (
 	// although no member is known to support it.
 	ErrMinVersion = errors.New("the cluster's command version cannot be set to this")
 )
+
+// ErrNotYours is the former name of [ErrNotOwner].
+//
+// Deprecated: Use [ErrNotOwner].
+var ErrNotYours = ErrNotOwner
 
 // ErrSnapshot means that a snapshot is damaged, truncated or not a keyval snapshot. The message
 // names the byte offset.

@@ -195,7 +195,7 @@ var bareCommands = rapid.Custom(func(t *rapid.T) *pb.Command {
 		txn := transactions(t, 1)
 		return command.Txn(txn.GetCompare(), txn.GetSuccess(), txn.GetFailure())
 	case 21:
-		return command.GrantLeaseCalled(ids.Draw(t, "lease"), time.Second)
+		return command.GrantLeaseWithID(ids.Draw(t, "lease"), time.Second)
 	case 22:
 		if rapid.IntRange(0, 2).Draw(t, "has nothing to forget") == 0 {
 			return command.CompactLossless(rapid.Uint32Range(0, 3).Draw(t, "number"))

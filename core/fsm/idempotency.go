@@ -111,9 +111,9 @@ func (o *dedupTable) find(id uint64) (at int, found bool) {
 	return slices.BinarySearchFunc(o.sessions, id, func(s session, id uint64) int { return cmp.Compare(s.id, id) })
 }
 
-// Forgot reports whether c, a request with an idempotency key, would be rejected with
+// CheckForgotten reports whether c, a request with an idempotency key, would be rejected with
 // [ErrForgotten] now, and if so returns that result.
-func (s *State) Forgot(c *pb.Command) (r Result, refused bool) {
+func (s *State) CheckForgotten(c *pb.Command) (r Result, refused bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if _, known := s.dedup.numbers[string(c.GetIdempotencyKey())]; known || !s.since(version2) || !s.dedup.mayHaveForgotten(c) {
@@ -121,6 +121,11 @@ func (s *State) Forgot(c *pb.Command) (r Result, refused bool) {
 	}
 	return Result{Revision: s.revision, Answered: s.dedup.answered, Err: ErrForgotten}, true
 }
+
+// Forgot is the former name of [State.CheckForgotten].
+//
+// Deprecated: Use [State.CheckForgotten].
+func (s *State) Forgot(c *pb.Command) (r Result, refused bool) { return s.CheckForgotten(c) }
 
 // applyOnce applies a command that has an identity, unless it was applied before.
 func (s *State) applyOnce(c *pb.Command, r *Result) error {

@@ -314,10 +314,10 @@ func (c *Scan) Changes() (changed iter.Seq[Changed], revision uint64) {
 	}, c.state.revision
 }
 
-// Fading reports whether at least half of the history's capacity has been used since a revision. A
-// reader that still needs the changes after it should read them soon. A hold does not count, because
-// it can end at any entry.
-func (c *Scan) Fading(revision uint64) bool {
+// NearCompaction reports whether at least half of the history's capacity has been used since a
+// revision. A reader that still needs the changes after it should read them soon. A hold does not
+// count, because it can end at any entry.
+func (c *Scan) NearCompaction(revision uint64) bool {
 	c.state.mu.RLock()
 	defer c.state.mu.RUnlock()
 	h, keep := &c.state.history, &c.state.cluster.limits
@@ -334,6 +334,11 @@ func (c *Scan) Fading(revision uint64) bool {
 	}
 	return h.change(h.next-1).held-before >= keep.historyBytes/2
 }
+
+// Fading is the former name of [Scan.NearCompaction].
+//
+// Deprecated: Use [Scan.NearCompaction].
+func (c *Scan) Fading(revision uint64) bool { return c.NearCompaction(revision) }
 
 // End ends the scan, so that the state retains nothing more for it.
 func (c *Scan) End() {

@@ -99,7 +99,7 @@ func TestScanBeginsWithHistory(t *testing.T) {
 	}
 }
 
-func TestScanFading(t *testing.T) {
+func TestScanNearCompaction(t *testing.T) {
 	for what, settings := range map[string]*pb.Settings{
 		"revisions": {HistoryRevisions: proto.Uint64(20)},
 		"bytes":     {HistoryBytes: proto.Uint64(20 * (changeBytes + 112))}, // each supersedes a value of 100 bytes
@@ -109,7 +109,7 @@ func TestScanFading(t *testing.T) {
 		var fading []uint64
 		for revision := uint64(1); revision <= 100; revision++ {
 			applyAll(t, s, command.Write(command.Put([]byte("a"), make([]byte, 100))))
-			if revision >= 50 && scan.Fading(50) {
+			if revision >= 50 && scan.NearCompaction(50) {
 				fading = append(fading, revision)
 			}
 		}

@@ -86,10 +86,10 @@ func (h *Handler) senderOf(w *response, r *http.Request) (s *sender, err error) 
 	return s, nil
 }
 
-// userOf returns the user who sent r, or [access.Everybody] while access is not enforced.
+// userOf returns the user who sent r, or [access.Anonymous] while access is not enforced.
 func (h *Handler) userOf(w *response, r *http.Request) (*access.User, error) {
 	if !h.rules().Enforced() {
-		return access.Everybody, nil
+		return access.Anonymous, nil
 	}
 	s, err := h.senderOf(w, r)
 	if err != nil {

@@ -193,7 +193,7 @@ func TestStreamLosesRights(t *testing.T) {
 			for _, want := range []bool{true, false} {
 				for _, o := range []mux.Operation{put, read} {
 					r, err := c.Do(t.Context(), &o, time.Time{})
-					if !want && errors.Is(err, mux.ErrNotBegun) { // the stream has ended already
+					if !want && errors.Is(err, mux.ErrNotStarted) { // the stream has ended already
 						continue
 					}
 					if err != nil || (r.Status == 200) != want {

@@ -92,9 +92,9 @@ func (c *Caller) Check(may func(*access.User) error) error {
 // ErrStranger means that authentication is required and the caller presented no credentials.
 var ErrStranger = errors.New("authentication required")
 
-// User returns the calling user, or [access.Everybody] while access is not enforced.
+// User returns the calling user, or [access.Anonymous] while access is not enforced.
 func (c *Caller) User(ctx context.Context) (u *access.User, err error) {
-	u = access.Everybody
+	u = access.Anonymous
 	err = c.Allow(ctx, func(is *access.User) error {
 		u = is
 		return nil

@@ -424,7 +424,7 @@ var accessProblems = []struct {
 	code   string
 }{
 	{access.ErrUserGone, http.StatusForbidden, codeForbidden},
-	{fsm.ErrNotYours, http.StatusForbidden, codeForbidden},
+	{fsm.ErrNotOwner, http.StatusForbidden, codeForbidden},
 	{access.ErrName, http.StatusBadRequest, codeInvalidName},
 	{credentials.ErrPassword, http.StatusBadRequest, codeInvalidPassword},
 	{credentials.ErrHash, http.StatusBadRequest, codeInvalidPassword},

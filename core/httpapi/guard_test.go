@@ -312,7 +312,7 @@ func TestOutdatedNodeServesOnlyDiagnosis(t *testing.T) {
 			case err == nil:
 				_, _ = c.Do(t.Context(), &mux.Operation{Method: "PUT", Target: "/key/a", Body: []byte("1")}, time.Time{})
 				c.Abort()
-			case !errors.Is(err, mux.ErrNotBegun):
+			case !errors.Is(err, mux.ErrNotStarted):
 				t.Fatal(err)
 			}
 			if got := g.proposed() - before; got > 0 {

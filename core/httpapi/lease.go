@@ -75,7 +75,7 @@ func (h *Handler) getLease(w *response, r *http.Request, id uint64, info readInf
 	case err != nil:
 		return err
 	case !l.IsFor(u):
-		return fsm.ErrNotYours
+		return fsm.ErrNotOwner
 	}
 	lease := wireLease(l)
 	for _, k := range keys {

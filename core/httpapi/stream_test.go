@@ -269,8 +269,8 @@ func TestStreamAtShutdown(t *testing.T) {
 		})
 		synctest.Wait()
 		wg.Go(func() {
-			if r, err := c.Do(t.Context(), &mux.Operation{Method: "PUT", Target: "/key/b"}, time.Time{}); !errors.Is(err, mux.ErrNotBegun) {
-				t.Errorf("a write that came later: %v, %v, want %v", r, err, mux.ErrNotBegun)
+			if r, err := c.Do(t.Context(), &mux.Operation{Method: "PUT", Target: "/key/b"}, time.Time{}); !errors.Is(err, mux.ErrNotStarted) {
+				t.Errorf("a write that came later: %v, %v, want %v", r, err, mux.ErrNotStarted)
 			}
 		})
 		synctest.Wait()

@@ -23,7 +23,7 @@ func (h *Handler) getTimeline(w *response, r *http.Request, _ string) error {
 	}
 	var hidden []string
 	if h.checkAccess(w, r, meeting(access.NeedsMetrics)) != nil {
-		hidden = append(hidden, api.HiddenFigures)
+		hidden = append(hidden, api.HiddenMetrics)
 	}
 	// After a restart, the timeline's files name users before the rules say that access is enforced.
 	if h.checkAccess(w, r, h.maySeeUsers) != nil || !h.optional.freshness.CaughtUp() && !h.isPeer(r) {

@@ -61,7 +61,7 @@ func TestTimelineFollowsRights(t *testing.T) {
 		wantHidden("root", g.bearer["root"])
 		wantHidden("a node", "Node: n2")
 		wantHidden("the right metrics", g.bearer["monitor"], api.HiddenAccess)
-		wantHidden("other rights", g.bearer["anna"], api.HiddenFigures, api.HiddenAccess)
+		wantHidden("other rights", g.bearer["anna"], api.HiddenMetrics, api.HiddenAccess)
 		g.outdated.Store(&node.ErrTooStale)
 		wantHidden("root by outdated rules", g.bearer["root"], api.HiddenAccess)
 		g.change(t, command.Enforce(false))

@@ -78,7 +78,7 @@ func (h *Handler) getTokens(w *response, r *http.Request, allUsers bool, info re
 	}
 	all := api.Tokens{Tokens: []api.Token{}}
 	for _, t := range rules.Tokens() {
-		if allUsers || u == access.Everybody || t.GetUser() == u.ID() {
+		if allUsers || u == access.Anonymous || t.GetUser() == u.ID() {
 			all.Tokens = append(all.Tokens, wireToken(rules, t))
 		}
 	}
@@ -123,7 +123,7 @@ func (h *Handler) ownerOf(w *response, r *http.Request, name string, kind comman
 	switch {
 	case err != nil:
 		return 0, err
-	case name == "" && u == access.Everybody && kind != commandpb.Token_KIND_JOIN:
+	case name == "" && u == access.Anonymous && kind != commandpb.Token_KIND_JOIN:
 		return 0, badRequest(codeMissingField, `access is not enforced, so the request has no user: name the owner of the token, as in {"user":"anna"}`)
 	case name == "" || name == u.Name():
 		return u.ID(), nil

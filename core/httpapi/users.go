@@ -142,7 +142,7 @@ func (h *Handler) putPassword(w *response, r *http.Request, name string, body []
 	}, nil
 }
 
-// asNode returns [access.Everybody] if a node is acting for itself, and otherwise nil. The holder
+// asNode returns [access.Anonymous] if a node is acting for itself, and otherwise nil. The holder
 // of a node's key can do everything, including resetting a lost root password.
 func (h *Handler) asNode(w *response, r *http.Request) *access.User {
 	if !h.rules().Enforced() {
@@ -151,7 +151,7 @@ func (h *Handler) asNode(w *response, r *http.Request) *access.User {
 	if s, err := h.senderOf(w, r); err != nil || !s.node {
 		return nil
 	}
-	return access.Everybody
+	return access.Anonymous
 }
 
 // checkCurrent checks the current password on the node that the client is connected to, so that

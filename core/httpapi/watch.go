@@ -397,7 +397,7 @@ func (s *watchStream) begin() error {
 	if err := s.progress(s.watch.At()); err != nil {
 		return err
 	}
-	s.watch.GoOn(first.Next)
+	s.watch.SkipTo(first.Next)
 	if err := s.checkAccess(); err != nil {
 		return err
 	}

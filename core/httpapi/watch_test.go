@@ -238,7 +238,7 @@ func TestQuietWatchOutlivesHistory(t *testing.T) {
 // So does one whose client is slow to read the changes.
 func TestSlowWatchOutlivesHistoryOfOthers(t *testing.T) {
 	watchBubble(t, Options{}, func(t *testing.T, s *watched) {
-		s.Keep(t, 5)
+		s.SetHistoryRevisions(t, 5)
 		stream := s.watch(t, "prefix=q", "")
 		stream.want(progress("0", 0))
 		s.Apply(t, command.Write(command.Put([]byte("q1"), make([]byte, 100<<10)))) // more than is sent before it reads
@@ -275,7 +275,7 @@ func (n lateNode) Events(r fsm.Range, after fsm.Position, limit int) ([]fsm.Even
 // A watch may begin where the history is just about to end.
 func TestWatchBeginsWithEndingHistory(t *testing.T) {
 	watchBubble(t, Options{}, func(t *testing.T, s *watched) {
-		s.Keep(t, 10)
+		s.SetHistoryRevisions(t, 10)
 		h := New(lateNode{s.fedNode, t}, Options{})
 		defer h.Close()
 		s.server.Handler = h
@@ -298,15 +298,15 @@ func TestWatchBeginsWithEndingHistory(t *testing.T) {
 
 func TestWatchOfLostHistory(t *testing.T) {
 	watchBubble(t, Options{}, func(t *testing.T, s *watched) {
-		s.Keep(t, 10)
+		s.SetHistoryRevisions(t, 10)
 		stream := s.watch(t, "prefix=", "")
 		stream.want(progress("0", 0))
 		ahead := newFed()
-		ahead.Keep(t, 10)
+		ahead.SetHistoryRevisions(t, 10)
 		for range 50 {
 			ahead.Put(t, "a")
 		}
-		s.Become(ahead.State()) // a leader's snapshot
+		s.Replace(ahead.State()) // a leader's snapshot
 		m, err := stream.next()
 		var p api.Problem
 		if json.Unmarshal([]byte(m.data), &p) != nil || err != nil || m.event != "error" || p.Status != 410 || p.Code != codeCompacted || p.OldestRevision != 40 {
@@ -530,7 +530,7 @@ func TestEventSourceReconnects(t *testing.T) {
 // same ones forever.
 func TestEventSourceOfLostHistory(t *testing.T) {
 	watchBubble(t, Options{}, func(t *testing.T, s *watched) {
-		s.Keep(t, 10)
+		s.SetHistoryRevisions(t, 10)
 		s.barrier = func(ctx context.Context, o node.ReadOptions) (time.Duration, error) {
 			if o.MinRevision > s.Revision() {
 				<-ctx.Done()
@@ -549,11 +549,11 @@ func TestEventSourceOfLostHistory(t *testing.T) {
 				t.Errorf("after it: got %+v, %v", m, err)
 			}
 			ahead := newFed()
-			ahead.Keep(t, 10)
+			ahead.SetHistoryRevisions(t, 10)
 			for range 100 + s.Revision() {
 				ahead.Put(t, "a")
 			}
-			s.Become(ahead.State()) // a leader's snapshot
+			s.Replace(ahead.State()) // a leader's snapshot
 			stream.wantReset(formatPosition(fsm.Position{Revision: s.Revision()}))
 			s.Put(t, "a")
 			if m, err := stream.next(); err != nil || m.event != api.EventPut {

@@ -123,7 +123,7 @@ func (l *Link) Do(ctx context.Context, leader node.Peer, o *mux.Operation) (*mux
 		if r, err = s.conn.Do(ctx, o, time.Time{}); err == nil {
 			return &r, nil
 		}
-		if !errors.Is(err, mux.ErrNotBegun) {
+		if !errors.Is(err, mux.ErrNotStarted) {
 			return nil, l.unanswered(leader, o, err)
 		}
 	}

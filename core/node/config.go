@@ -46,7 +46,7 @@ type Config struct {
 	Bootstrap bool
 
 	// MemoryBytes is the memory that the process may use, or 0 if unknown. As leader, the node keeps
-	// the history that is held for a compacting client within it; see [HistoryRoom].
+	// the history that is held for a compacting client within it; see [HistoryCapacity].
 	MemoryBytes uint64
 
 	// KeepSlowLeader keeps the node from transferring leadership when its disk hangs, or is much

@@ -32,13 +32,18 @@ const (
 // at once in a new cluster.
 var compactorKeys = [][]byte{[]byte("compact_rev_key"), []byte("/registry/namespaces/kube-system")}
 
-// HistoryRoom returns how many bytes of history fit beside a state of the given size in a node's
+// HistoryCapacity returns how many bytes of history fit beside a state of the given size in a node's
 // memory. Both must fit twice, with a fifth of the memory left for garbage and requests, because a
 // follower keeps its old state while it restores a snapshot.
-func HistoryRoom(memory, stateBytes uint64) uint64 {
+func HistoryCapacity(memory, stateBytes uint64) uint64 {
 	usable := memory / 5 * 2
 	return usable - min(usable, stateBytes)
 }
+
+// HistoryRoom is the former name of [HistoryCapacity].
+//
+// Deprecated: Use [HistoryCapacity].
+func HistoryRoom(memory, stateBytes uint64) uint64 { return HistoryCapacity(memory, stateBytes) }
 
 // CompactedAsEtcd is [fsm.State.CompactedAsEtcd] for this node's state.
 func (n *Node) CompactedAsEtcd(revision uint64) bool { return n.state().CompactedAsEtcd(revision) }
@@ -121,7 +126,7 @@ func historyCap(l fsm.HistoryLimits, memory, stateBytes uint64) uint64 {
 	if memory == 0 {
 		return 0
 	}
-	room, step := HistoryRoom(memory, stateBytes), max(1, memory/capSteps)
+	room, step := HistoryCapacity(memory, stateBytes), max(1, memory/capSteps)
 	switch {
 	case l.Cap != 0 && l.Cap <= max(1, room) && room < l.Cap+2*step:
 		return l.Cap

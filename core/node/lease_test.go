@@ -243,9 +243,9 @@ func TestGrantedAgain(t *testing.T) {
 			results := state.ApplyEntry(fsm.Entry{Index: 1, Term: 1, Version: command.Version, Commands: commands}, nil)
 			c.applied(commands, results, state)
 		}
-		apply(command.GrantLeaseCalled(id, time.Second))
+		apply(command.GrantLeaseWithID(id, time.Second))
 		time.Sleep(expiryInterval)
-		apply(command.RevokeLease(id, 0), command.GrantLeaseCalled(id, time.Hour))
+		apply(command.RevokeLease(id, 0), command.GrantLeaseWithID(id, time.Hour))
 		l, _ := state.FindLease(id)
 		if left := c.withRemaining(l).Remaining; left != time.Hour {
 			t.Errorf("it has %v, want %v", left, time.Hour)

@@ -112,7 +112,7 @@ func Open(cfg Config) (*Node, error) {
 	n.wg.Go(func() { n.askRounds.run(n.ctx) })
 	n.wg.Go(func() { n.runLeadership(leadership) })
 	if n.votes() && !n.hasOtherVoters() {
-		n.raft.StandAtOnce()
+		n.raft.CampaignNow()
 	}
 	n.wg.Go(n.sweep)
 	n.loadPurged()
@@ -132,7 +132,7 @@ func (n *Node) newRaft(leadership chan<- bool) *raftguard.Raft {
 		Logger:    cfg.Logger,
 
 		Verify: fsm.Verify,
-		Told: func(term, commit uint64, asOf time.Time) {
+		OnLeaderCommit: func(term, commit uint64, asOf time.Time) {
 			n.noteCommit(time.Now(), commitReport{asOf, term, commit})
 			n.noteRecovery()
 		},

@@ -11,9 +11,9 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-// Remains is the state left on a stopped node: its newest snapshot plus the log after it, committed
-// or not.
-type Remains struct {
+// StoredState is the state left on a stopped node: its newest snapshot plus the log after it,
+// committed or not.
+type StoredState struct {
 	Index, Term uint64 // of the newest entry
 	ClusterID   string // empty if unknown
 	Revision    uint64
@@ -23,10 +23,15 @@ type Remains struct {
 	state *fsm.State
 }
 
-// ReadRemains reads the snapshot state, which meta describes, and applies the later entries of
+// Remains is the former name of [StoredState].
+//
+// Deprecated: Use [StoredState].
+type Remains = StoredState
+
+// ReadStoredState reads the snapshot state, which meta describes, and applies the later entries of
 // logs. A nil meta means no snapshot. It does not modify the stores.
-func ReadRemains(meta *raft.SnapshotMeta, state io.Reader, logs raft.LogStore) (*Remains, error) {
-	r := &Remains{state: fsm.New()}
+func ReadStoredState(meta *raft.SnapshotMeta, state io.Reader, logs raft.LogStore) (*StoredState, error) {
+	r := &StoredState{state: fsm.New()}
 	var members raft.Configuration
 	if meta != nil {
 		var err error
@@ -54,7 +59,14 @@ func ReadRemains(meta *raft.SnapshotMeta, state io.Reader, logs raft.LogStore) (
 	return r, nil
 }
 
-func (r *Remains) add(l *raft.Log, members *raft.Configuration) (err error) {
+// ReadRemains is the former name of [ReadStoredState].
+//
+// Deprecated: Use [ReadStoredState].
+func ReadRemains(meta *raft.SnapshotMeta, state io.Reader, logs raft.LogStore) (*StoredState, error) {
+	return ReadStoredState(meta, state, logs)
+}
+
+func (r *StoredState) add(l *raft.Log, members *raft.Configuration) (err error) {
 	r.Index, r.Term = l.Index, l.Term
 	switch l.Type {
 	case raft.LogCommand:
@@ -67,7 +79,7 @@ func (r *Remains) add(l *raft.Log, members *raft.Configuration) (err error) {
 		if next := r.state.Successor(); next != nil {
 			r.state = next
 		}
-		for r.state.Unswept() && r.state.Sweep() {
+		for r.state.NeedsSweep() && r.state.Sweep() {
 		}
 		return nil
 	case raft.LogConfiguration:
@@ -82,7 +94,7 @@ func (r *Remains) add(l *raft.Log, members *raft.Configuration) (err error) {
 	return nil
 }
 
-func (r *Remains) describe(members raft.Configuration) {
+func (r *StoredState) describe(members raft.Configuration) {
 	sum := r.state.Summary()
 	r.ClusterID, r.Revision, r.Keys = r.state.ClusterID(), sum.Revision, sum.Keys
 	for _, s := range members.Servers {
@@ -97,16 +109,16 @@ func (r *Remains) describe(members raft.Configuration) {
 	}
 }
 
-// Refound writes the remains to snapshots as the newest snapshot of a new cluster whose only member
-// is survivor. A node that starts from it drops the log it covers. The other members' data
+// ForceNewCluster writes the state to snapshots as the newest snapshot of a new cluster whose only
+// member is survivor. A node that starts from it drops the log it covers. The other members' data
 // directories cannot rejoin, because the new cluster records them as removed.
 //
 // clusterID must never have been used. The live members of the old cluster may still be a majority
 // of it, and must be neither followed nor counted. Transports keep clusters apart by id.
-func (r *Remains) Refound(clusterID string, survivor Peer, snapshots raft.SnapshotStore) error {
+func (r *StoredState) ForceNewCluster(clusterID string, survivor Peer, snapshots raft.SnapshotStore) error {
 	// Use a new index, so that this snapshot is strictly the newest.
 	index := r.Index + 1
-	r.state.Refound(index, r.Term, clusterID, survivor.ID)
+	r.state.ForceNewCluster(index, r.Term, clusterID, survivor.ID)
 	alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(survivor.ID), Address: raft.ServerAddress(survivor.RaftAddr)}}}
 	_, trans := raft.NewInmemTransport("") // only encodes addresses for a legacy field of Raft
 	sink, err := snapshots.Create(raft.SnapshotVersionMax, index, r.Term, alone, index, trans)
@@ -118,9 +130,16 @@ func (r *Remains) Refound(clusterID string, survivor Peer, snapshots raft.Snapsh
 	return persist(s, sink, sink)
 }
 
-// Configured returns the members in the newest configuration that a stopped node has, committed or
-// not.
-func Configured(logs raft.LogStore, snapshots raft.SnapshotStore) (members []raft.Server, err error) {
+// Refound is the former name of [StoredState.ForceNewCluster].
+//
+// Deprecated: Use [StoredState.ForceNewCluster].
+func (r *StoredState) Refound(clusterID string, survivor Peer, snapshots raft.SnapshotStore) error {
+	return r.ForceNewCluster(clusterID, survivor, snapshots)
+}
+
+// StoredMembers returns the members in the newest configuration that a stopped node has, committed
+// or not.
+func StoredMembers(logs raft.LogStore, snapshots raft.SnapshotStore) (members []raft.Server, err error) {
 	list, err := snapshots.List()
 	if err != nil {
 		return nil, err
@@ -148,4 +167,11 @@ func Configured(logs raft.LogStore, snapshots raft.SnapshotStore) (members []raf
 		}
 	}
 	return members, nil
+}
+
+// Configured is the former name of [StoredMembers].
+//
+// Deprecated: Use [StoredMembers].
+func Configured(logs raft.LogStore, snapshots raft.SnapshotStore) (members []raft.Server, err error) {
+	return StoredMembers(logs, snapshots)
 }

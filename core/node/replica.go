@@ -128,7 +128,7 @@ func (r *replica) applyOne(l *raft.Log) ([]fsm.Result, error) {
 		r.replace(next)
 		state = next
 	}
-	if state.Unswept() {
+	if state.NeedsSweep() {
 		select {
 		case r.unswept <- struct{}{}:
 		default:

@@ -240,7 +240,7 @@ func (s *stream) sendReads(p *plainReads, age time.Duration) {
 		}
 		*responses = s.appendRead(*responses, p.operations[i].Number, p.keys[i], common)
 		count++
-		if len(*responses) >= buffer.MostKept {
+		if len(*responses) >= buffer.MaxPooled {
 			s.finish(count, 0, add)
 			*responses, count = (*responses)[:0], 0
 		}

@@ -219,7 +219,7 @@ func (h *Hub) deliver(ts *turns, left <-chan struct{}) {
 		if worked < maxWork {
 			continue
 		}
-		if b.share > 0 && !h.fading(b.since) {
+		if b.share > 0 && !h.nearCompaction(b.since) {
 			select {
 			case <-time.After(max(worked, min(restFactor*worked, share))):
 			case <-left:
@@ -267,12 +267,13 @@ func (h *Hub) nextBatch(ts *turns) *batch {
 	return b
 }
 
-// fading reports whether the changes after a revision must be read soon, before they are compacted.
-func (h *Hub) fading(since uint64) bool {
+// nearCompaction reports whether the changes after a revision must be read soon, before they are
+// compacted.
+func (h *Hub) nearCompaction(since uint64) bool {
 	h.mu.Lock()
 	scan := h.scan
 	h.mu.Unlock()
-	return scan.Fading(since)
+	return scan.NearCompaction(since)
 }
 
 // endTurn is called with the lock held when w has delivered, or has left.

@@ -168,7 +168,7 @@ func (w *Watch) Own(conn io.Closer) {
 // scan reports which keys change, like [fsm.Scan].
 type scan interface {
 	Changes() (changed iter.Seq[fsm.Changed], revision uint64)
-	Fading(revision uint64) bool
+	NearCompaction(revision uint64) bool
 	End()
 }
 
@@ -208,7 +208,7 @@ func (s *eventScan) Changes() (changed iter.Seq[fsm.Changed], revision uint64) {
 	}, s.at.Revision
 }
 
-func (s *eventScan) Fading(uint64) bool { return false }
+func (s *eventScan) NearCompaction(uint64) bool { return false }
 func (s *eventScan) End()               {}
 
 // scanLoop ends the quiet periods of the ranges that change, until the last watch has left.

@@ -89,7 +89,7 @@ func TestStateRolledBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer first.Leave()
-	n.Become(fsm.New())
+	n.Replace(fsm.New())
 	w, err := h.Join(fsm.Range{}, nil)
 	if err != nil {
 		t.Fatal(err)

@@ -35,9 +35,14 @@ type Delivery interface {
 // At returns the position of the watch. Everything before it was delivered.
 func (w *Watch) At() fsm.Position { return w.at }
 
-// GoOn moves the watch to a later position, for a client that received the earlier changes without
+// SkipTo moves the watch to a later position, for a client that received the earlier changes without
 // [Watch.Follow].
-func (w *Watch) GoOn(at fsm.Position) { w.reach(at) }
+func (w *Watch) SkipTo(at fsm.Position) { w.reach(at) }
+
+// GoOn is the former name of [Watch.SkipTo].
+//
+// Deprecated: Use [Watch.SkipTo].
+func (w *Watch) GoOn(at fsm.Position) { w.SkipTo(at) }
 
 func (w *Watch) reach(at fsm.Position) {
 	w.at = at

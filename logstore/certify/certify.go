@@ -69,7 +69,7 @@ func run(args []string, stdout, stderr io.Writer, stores []Store) int {
 		return kit.ExitFailure
 	}
 	_, _ = fmt.Fprintf(stdout, "\nWrote the page, badges and JSON to %s.\n", s.dir)
-	if s.require && slices.ContainsFunc(card.Stores, func(v logstoretest.Verdict) bool { return !v.Keeps() }) {
+	if s.require && slices.ContainsFunc(card.Stores, func(v logstoretest.Verdict) bool { return !v.MeetsContract() }) {
 		return kit.ExitFailure
 	}
 	return 0

@@ -70,7 +70,7 @@ func TestRunWritesAll(t *testing.T) {
 	if err := json.Unmarshal(read(t, dir, "scorecard.json"), &c); err != nil {
 		t.Fatal(err)
 	}
-	if len(c.Stores) != 4 || c.Stores[0].Keeps() || len(c.Stores[0].Rules) != len(logstoretest.Rules()) {
+	if len(c.Stores) != 4 || c.Stores[0].MeetsContract() || len(c.Stores[0].Rules) != len(logstoretest.Rules()) {
 		t.Errorf("got %+v", c)
 	}
 	if v := c.Stores[2]; v.Passes || v.Stopped == "" || len(v.Crashes)+len(v.Findings()) > 0 || v.Rules[1].Outcome != logstoretest.Unchecked {

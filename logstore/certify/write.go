@@ -73,7 +73,7 @@ func pageOf(c *logstoretest.Card) page {
 		for _, v := range c.Stores {
 			i := slices.IndexFunc(v.Rules, func(found logstoretest.RuleResult) bool { return found.Rule == r.Name })
 			if i < 0 {
-				row.Cells = append(row.Cells, logstoretest.RuleResult{Outcome: logstoretest.Lacks})
+				row.Cells = append(row.Cells, logstoretest.RuleResult{Outcome: logstoretest.Unsupported})
 				continue
 			}
 			row.Cells = append(row.Cells, v.Rules[i])
@@ -92,7 +92,7 @@ type badge struct {
 
 func badgeOf(v logstoretest.Verdict) badge {
 	b := badge{Says: "all checks pass", Color: "#2e7d32"}
-	if !v.Keeps() {
+	if !v.MeetsContract() {
 		b = badge{Says: "faults found", Color: "#b3261e"}
 	}
 	if v.Stopped != "" {

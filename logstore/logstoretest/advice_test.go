@@ -11,7 +11,7 @@ import (
 func TestAdviceDoesNotFailOtherRules(t *testing.T) {
 	all := wrongStores(t)
 	for _, advice := range Rules() {
-		if advice.OfRaft() || advice.Large {
+		if advice.RequiredByRaft() || advice.Large {
 			continue
 		}
 		t.Run(advice.Name, func(t *testing.T) {
@@ -19,7 +19,7 @@ func TestAdviceDoesNotFailOtherRules(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				open := all[advice.Name](newShelf())
 				for _, r := range Rules() {
-					if !r.OfRaft() || r.Large {
+					if !r.RequiredByRaft() || r.Large {
 						continue
 					}
 					if err := r.Check(open, t.TempDir(), false); err != nil {

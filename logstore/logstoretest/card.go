@@ -42,13 +42,23 @@ type Outcome string
 
 // The outcomes.
 const (
-	Kept   Outcome = "kept"
-	Broken Outcome = "broken"
-	Lacks  Outcome = "lacks" // the rule covers a feature that the store lacks
+	Passed      Outcome = "kept"
+	Broken      Outcome = "broken"
+	Unsupported Outcome = "lacks" // the rule covers a feature that the store lacks
 
 	// Unchecked is for the rules that were left when the run was stopped.
 	Unchecked Outcome = "unchecked"
 )
+
+// Kept is the former name of [Passed].
+//
+// Deprecated: Use [Passed].
+const Kept = Passed
+
+// Lacks is the former name of [Unsupported].
+//
+// Deprecated: Use [Unsupported].
+const Lacks = Unsupported
 
 // RuleResult is a store's result for one rule.
 type RuleResult struct {
@@ -71,12 +81,17 @@ type CrashResult struct {
 // Passed returns the number of checks that passed.
 func (c CrashResult) Passed() int { return c.Checks - c.Failures }
 
-// Keeps reports whether the store provides everything that hashicorp/raft relies on: it
+// MeetsContract reports whether the store provides everything that hashicorp/raft relies on: it
 // passes Raft's rules, and retains acknowledged data through power cuts, torn writes,
 // disk errors and full disks. Advice and file corruption are not included.
-func (v Verdict) Keeps() bool {
+func (v Verdict) MeetsContract() bool {
 	return v.Stopped == "" && len(v.loses()) == 0 && v.count(true, Broken) == 0
 }
+
+// Keeps is the former name of [Verdict.MeetsContract].
+//
+// Deprecated: Use [Verdict.MeetsContract].
+func (v Verdict) Keeps() bool { return v.MeetsContract() }
 
 // Causes returns the causes of all failures after crashes, the most frequent first.
 func (v Verdict) Causes() (all []Cause) {
@@ -99,7 +114,7 @@ func (v Verdict) loses() (parts []string) {
 func (v Verdict) count(ofRaft bool, outcomes ...Outcome) (n int) {
 	raft := make(map[string]bool)
 	for _, r := range Rules() {
-		raft[r.Name] = r.OfRaft()
+		raft[r.Name] = r.RequiredByRaft()
 	}
 	for _, r := range v.Rules {
 		for _, o := range outcomes {
@@ -114,7 +129,7 @@ func (v Verdict) count(ofRaft bool, outcomes ...Outcome) (n int) {
 // firstBroken returns the first rule of Raft's that the store breaks.
 func (v Verdict) firstBroken() Rule {
 	for _, r := range Rules() {
-		if r.OfRaft() && slices.ContainsFunc(v.Rules, func(found RuleResult) bool { return found.Rule == r.Name && found.Outcome == Broken }) {
+		if r.RequiredByRaft() && slices.ContainsFunc(v.Rules, func(found RuleResult) bool { return found.Rule == r.Name && found.Outcome == Broken }) {
 			return r
 		}
 	}
@@ -127,14 +142,14 @@ func (v Verdict) Summary() string {
 	if v.Stopped != "" {
 		return "could not be checked: " + v.Stopped
 	}
-	if v.Keeps() {
+	if v.MeetsContract() {
 		return "passes all checks that Raft relies on"
 	}
 	var said []string
 	causes, broken := v.Causes(), v.count(true, Broken)
 	if broken > 0 {
 		// The simplest rule comes first. Its cause usually breaks others too, and the checks after a crash.
-		said = append(said, fmt.Sprintf("breaks %d of %d rules that Raft relies on, beginning with %q", broken, v.count(true, Broken, Kept), v.firstBroken().Says))
+		said = append(said, fmt.Sprintf("breaks %d of %d rules that Raft relies on, beginning with %q", broken, v.count(true, Broken, Passed), v.firstBroken().Description))
 		causes = slices.DeleteFunc(causes, func(c Cause) bool { return c.Kind == causeOther })
 	}
 	const named = 3
@@ -172,8 +187,8 @@ func (v Verdict) findings(ofRaft bool) (all []Finding) {
 	}
 	for _, r := range Rules() {
 		i := slices.IndexFunc(v.Rules, func(found RuleResult) bool { return found.Rule == r.Name })
-		if r.OfRaft() == ofRaft && i >= 0 && v.Rules[i].Outcome == Broken {
-			all = append(all, Finding{r.Name, fmt.Sprintf("%s (%s): %s", r.Says, r.Relies, v.Rules[i].Why)})
+		if r.RequiredByRaft() == ofRaft && i >= 0 && v.Rules[i].Outcome == Broken {
+			all = append(all, Finding{r.Name, fmt.Sprintf("%s (%s): %s", r.Description, r.Source, v.Rules[i].Why)})
 		}
 	}
 	return all
@@ -239,7 +254,7 @@ func (v Verdict) kept(ofRaft bool) string {
 	if v.Stopped != "" {
 		return "not checked"
 	}
-	return fmt.Sprintf("%d of %d", v.count(ofRaft, Kept), v.count(ofRaft, Kept, Broken))
+	return fmt.Sprintf("%d of %d", v.count(ofRaft, Passed), v.count(ofRaft, Passed, Broken))
 }
 
 const damagePart = "flipped bits"

@@ -149,7 +149,7 @@ func (c crashTrial) run(s *crashSession, spare crashfs.Keep) (failed *crashfs.Im
 	keep.Names, keep.SyncedNames = spare.Names, spare.SyncedNames
 	keep.Data = spare.Data && keep.Torn == 0 // no sync prevents a torn write
 	if c.scatter != 0 {
-		keep.Some = rand.New(rand.NewPCG(c.scatter, 5))
+		keep.Random = rand.New(rand.NewPCG(c.scatter, 5))
 	}
 	var second *crashfs.Image
 	var want string

@@ -19,7 +19,7 @@ import (
 func TestSummaryBlamesTheRuleBeforeTheCrash(t *testing.T) {
 	v := Verdict{Crashes: []CrashResult{{Part: "cuts", Checks: 1, Failures: 1, Causes: []Cause{{Kind: causeOther, Failures: 1}}}}}
 	for _, r := range Rules() {
-		v.Rules = append(v.Rules, RuleResult{Rule: r.Name, Outcome: Kept})
+		v.Rules = append(v.Rules, RuleResult{Rule: r.Name, Outcome: Passed})
 		if r.Name == "extensions" {
 			v.Rules[len(v.Rules)-1].Outcome = Broken
 		}

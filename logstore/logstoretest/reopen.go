@@ -30,7 +30,7 @@ func (r Rule) stops(err error) bool {
 		return false
 	}
 	neverOpens := strings.HasPrefix(err.Error(), "open: ") // errors reach this process as text
-	return r.OfRaft() && errors.Is(err, errKeepsLock) || r.Name == firstRule && (neverOpens || errors.Is(err, errCrashHang))
+	return r.RequiredByRaft() && errors.Is(err, errKeepsLock) || r.Name == firstRule && (neverOpens || errors.Is(err, errCrashHang))
 }
 
 // tryReopening closes and reopens a store before long work that depends on it. It returns

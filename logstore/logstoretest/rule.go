@@ -22,14 +22,17 @@ type Rule struct {
 	// Name is unique and may be used to select the rule with go test -run.
 	Name string
 
-	// Says describes the rule.
-	Says string
+	// Description describes the rule.
+	Description string
 
-	// Relies is the source of the rule, as file:function. A bare file name refers to
+	// Source is where the rule comes from, as file:function. A bare file name refers to
 	// hashicorp/raft v1.7.3, where that function misbehaves if a store breaks the rule, or
 	// that interface documents it. The other rules are advice: they refer to this module
 	// and start with "logstore/".
-	Relies string
+	Source string
+
+	// Deprecated: Use Description and Source, which have the same values.
+	Says, Relies string
 
 	// Durable marks a rule that does not apply to stores that lose their data on Close.
 	Durable bool
@@ -43,14 +46,23 @@ type Rule struct {
 // Rules returns the table, the simple rules first. A store that breaks a simple rule
 // often breaks later ones too, so the first failure is the most informative.
 func Rules() []Rule {
-	return slices.Concat(
+	rules := slices.Concat(
 		logRules(), fieldRules(), gapRules(), optionalRules(), deleteRules(), reappendRules(), stableRules(),
 		bufferRules(), closeRules(), openRules(), readOnlyRules(), concurrencyRules(), largeRules())
+	for i, r := range rules {
+		rules[i].Says, rules[i].Relies = r.Description, r.Source
+	}
+	return rules
 }
 
-// OfRaft reports whether hashicorp/raft depends on the rule. The other rules are advice,
+// RequiredByRaft reports whether hashicorp/raft depends on the rule. The other rules are advice,
 // which is not part of the verdict on a store.
-func (r Rule) OfRaft() bool { return !strings.HasPrefix(r.Relies, "logstore/") }
+func (r Rule) RequiredByRaft() bool { return !strings.HasPrefix(r.Source, "logstore/") }
+
+// OfRaft is the former name of [Rule.RequiredByRaft].
+//
+// Deprecated: Use [Rule.RequiredByRaft].
+func (r Rule) OfRaft() bool { return r.RequiredByRaft() }
 
 // Check checks a store against the rule and returns any violation. The directory must be
 // empty, and the store may use it freely; the store is closed afterwards. A volatile
@@ -224,12 +236,12 @@ func RunWith(t *testing.T, open logstore.Opener, o Options) {
 					t.Skip(unchecked)
 				}
 				t.Errorf("the remaining rules cannot be checked: %v", err)
-			case r.OfRaft():
-				t.Errorf("%s (required by %s): %v", r.Says, r.Relies, err)
+			case r.RequiredByRaft():
+				t.Errorf("%s (required by %s): %v", r.Description, r.Source, err)
 			case o.Strict:
-				t.Errorf("%s (advice of %s): %v", r.Says, r.Relies, err)
+				t.Errorf("%s (advice of %s): %v", r.Description, r.Source, err)
 			default:
-				t.Skipf("advice, which Raft does not rely on: %s: %v", r.Says, err)
+				t.Skipf("advice, which Raft does not rely on: %s: %v", r.Description, err)
 			}
 		})
 	}

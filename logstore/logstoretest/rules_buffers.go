@@ -11,13 +11,13 @@ import (
 
 func bufferRules() []Rule {
 	return []Rule{
-		{Name: "entry-not-changed", Says: "storing an entry does not modify it, because Raft passes it on to the state machine", Relies: "raft.go:dispatchLogs", check: entryNotChanged},
-		{Name: "entry-not-kept", Says: "the store does not retain the buffers of a stored entry", Relies: "logstore/logstore.go:Store", check: entryNotKept},
-		{Name: "entries-distinct", Says: "entries read into different variables share no buffers", Relies: "replication.go:setNewLogs", check: entriesDistinct},
-		{Name: "entry-not-reused", Says: "GetLog does not overwrite the buffers of the variable that it reads into", Relies: promised, check: entryNotReused},
-		{Name: "entry-not-lent", Says: "the caller may modify the buffers that GetLog returns", Relies: "logstore/logstore.go:Store", check: entryNotLent},
-		{Name: "value-not-kept", Says: "the store does not retain the buffers passed to Set", Relies: "logstore/logstore.go:Store", check: valueNotKept},
-		{Name: "value-not-lent", Says: "the caller may modify the buffer that Get returns", Relies: "logstore/logstore.go:Store", check: valueNotLent},
+		{Name: "entry-not-changed", Description: "storing an entry does not modify it, because Raft passes it on to the state machine", Source: "raft.go:dispatchLogs", check: entryNotChanged},
+		{Name: "entry-not-kept", Description: "the store does not retain the buffers of a stored entry", Source: "logstore/logstore.go:Store", check: entryNotKept},
+		{Name: "entries-distinct", Description: "entries read into different variables share no buffers", Source: "replication.go:setNewLogs", check: entriesDistinct},
+		{Name: "entry-not-reused", Description: "GetLog does not overwrite the buffers of the variable that it reads into", Source: promised, check: entryNotReused},
+		{Name: "entry-not-lent", Description: "the caller may modify the buffers that GetLog returns", Source: "logstore/logstore.go:Store", check: entryNotLent},
+		{Name: "value-not-kept", Description: "the store does not retain the buffers passed to Set", Source: "logstore/logstore.go:Store", check: valueNotKept},
+		{Name: "value-not-lent", Description: "the caller may modify the buffer that Get returns", Source: "logstore/logstore.go:Store", check: valueNotLent},
 	}
 }
 

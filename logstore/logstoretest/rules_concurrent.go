@@ -14,12 +14,12 @@ import (
 func concurrencyRules() []Rule {
 	const replicates = "replication.go:setNewLogs"
 	return []Rule{
-		{Name: "readers-together", Says: "concurrent reads are safe", Relies: replicates, check: during(1, 10, func(logstore.Store, int) error { return nil })},
-		{Name: "read-while-appending", Says: "reads work during appends", Relies: replicates, check: during(1, 10, grow)},
-		{Name: "read-while-cutting", Says: "reads work while both ends of the log are truncated", Relies: replicates, check: during(8, 10, churn)},
-		{Name: "cut-while-appending", Says: "a prefix can be deleted during appends, because Raft compacts outside its main loop", Relies: "snapshot.go:takeSnapshot", check: cutWhileAppending},
-		{Name: "stable-while-appending", Says: "the stable store works during appends", Relies: promised, check: stableWhileAppending},
-		{Name: "close-while-reading", Says: "Close during reads causes errors at worst", Relies: promised, check: closeWhileReading},
+		{Name: "readers-together", Description: "concurrent reads are safe", Source: replicates, check: during(1, 10, func(logstore.Store, int) error { return nil })},
+		{Name: "read-while-appending", Description: "reads work during appends", Source: replicates, check: during(1, 10, grow)},
+		{Name: "read-while-cutting", Description: "reads work while both ends of the log are truncated", Source: replicates, check: during(8, 10, churn)},
+		{Name: "cut-while-appending", Description: "a prefix can be deleted during appends, because Raft compacts outside its main loop", Source: "snapshot.go:takeSnapshot", check: cutWhileAppending},
+		{Name: "stable-while-appending", Description: "the stable store works during appends", Source: promised, check: stableWhileAppending},
+		{Name: "close-while-reading", Description: "Close during reads causes errors at worst", Source: promised, check: closeWhileReading},
 	}
 }
 

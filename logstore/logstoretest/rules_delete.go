@@ -18,21 +18,21 @@ func deleteRules() []Rule {
 		recovers   = "api.go:RecoverCluster"
 	)
 	return []Rule{
-		{Name: "delete-empty", Says: "DeleteRange(0, 0) on an empty store succeeds", Relies: recovers, check: deleteEmpty},
-		{Name: "delete-prefix", Says: "DeleteRange of a prefix includes both bounds", Relies: documented, check: deleting(1, 4, 5, 10)},
-		{Name: "delete-suffix", Says: "DeleteRange of a suffix includes both bounds", Relies: diverges, check: deleting(8, 10, 1, 7)},
-		{Name: "delete-all", Says: "DeleteRange of the whole log leaves the store empty", Relies: "snapshot.go:removeOldLogs", check: deleting(1, 10, 1, 0)},
-		{Name: "delete-first", Says: "DeleteRange can delete only the first entry", Relies: documented, check: deleting(1, 1, 2, 10)},
-		{Name: "delete-last", Says: "DeleteRange can delete only the last entry", Relies: diverges, check: deleting(10, 10, 1, 9)},
-		{Name: "delete-below", Says: "DeleteRange may start before the first entry", Relies: "logstore/logstore.go:Store", check: deleting(0, 4, 5, 10)},
-		{Name: "delete-above", Says: "DeleteRange may end after the last entry, as it does on a follower after a failed append", Relies: diverges, check: deleting(8, 12, 1, 7)},
-		{Name: "delete-every-index", Says: "DeleteRange from 0 to the maximum uint64 leaves the store empty", Relies: "logstore/logstore.go:Store", check: deleting(0, math.MaxUint64, 1, 0)},
-		{Name: "delete-absent", Says: "DeleteRange of missing entries succeeds and changes nothing", Relies: promised, check: deleting(11, 20, 1, 10)},
-		{Name: "delete-inverted", Says: "DeleteRange with reversed bounds changes nothing", Relies: "logstore/logstore.go:Store", check: deletingInverted},
-		{Name: "delete-prefix-across", Says: "a prefix is deleted exactly, even if it spans segments, blocks or pages", Relies: documented, check: cutAcross(func(s logstore.Store) error { return s.DeleteRange(1, 77) }, 78, 160)},
-		{Name: "delete-suffix-across", Says: "a suffix is deleted exactly, even if it spans segments, blocks or pages", Relies: diverges, check: cutAcross(func(s logstore.Store) error { return s.DeleteRange(78, 160) }, 1, 77)},
-		{Name: "delete-large", Says: "DeleteRange of thousands of entries deletes all of them", Relies: documented, check: deleteLarge},
-		{Name: "delete-stepwise", Says: "repeatedly truncating both ends leaves the middle intact", Relies: documented, check: deleteStepwise},
+		{Name: "delete-empty", Description: "DeleteRange(0, 0) on an empty store succeeds", Source: recovers, check: deleteEmpty},
+		{Name: "delete-prefix", Description: "DeleteRange of a prefix includes both bounds", Source: documented, check: deleting(1, 4, 5, 10)},
+		{Name: "delete-suffix", Description: "DeleteRange of a suffix includes both bounds", Source: diverges, check: deleting(8, 10, 1, 7)},
+		{Name: "delete-all", Description: "DeleteRange of the whole log leaves the store empty", Source: "snapshot.go:removeOldLogs", check: deleting(1, 10, 1, 0)},
+		{Name: "delete-first", Description: "DeleteRange can delete only the first entry", Source: documented, check: deleting(1, 1, 2, 10)},
+		{Name: "delete-last", Description: "DeleteRange can delete only the last entry", Source: diverges, check: deleting(10, 10, 1, 9)},
+		{Name: "delete-below", Description: "DeleteRange may start before the first entry", Source: "logstore/logstore.go:Store", check: deleting(0, 4, 5, 10)},
+		{Name: "delete-above", Description: "DeleteRange may end after the last entry, as it does on a follower after a failed append", Source: diverges, check: deleting(8, 12, 1, 7)},
+		{Name: "delete-every-index", Description: "DeleteRange from 0 to the maximum uint64 leaves the store empty", Source: "logstore/logstore.go:Store", check: deleting(0, math.MaxUint64, 1, 0)},
+		{Name: "delete-absent", Description: "DeleteRange of missing entries succeeds and changes nothing", Source: promised, check: deleting(11, 20, 1, 10)},
+		{Name: "delete-inverted", Description: "DeleteRange with reversed bounds changes nothing", Source: "logstore/logstore.go:Store", check: deletingInverted},
+		{Name: "delete-prefix-across", Description: "a prefix is deleted exactly, even if it spans segments, blocks or pages", Source: documented, check: cutAcross(func(s logstore.Store) error { return s.DeleteRange(1, 77) }, 78, 160)},
+		{Name: "delete-suffix-across", Description: "a suffix is deleted exactly, even if it spans segments, blocks or pages", Source: diverges, check: cutAcross(func(s logstore.Store) error { return s.DeleteRange(78, 160) }, 1, 77)},
+		{Name: "delete-large", Description: "DeleteRange of thousands of entries deletes all of them", Source: documented, check: deleteLarge},
+		{Name: "delete-stepwise", Description: "repeatedly truncating both ends leaves the middle intact", Source: documented, check: deleteStepwise},
 	}
 }
 
@@ -173,16 +173,16 @@ func deleteStepwise(l *lab) error {
 func reappendRules() []Rule {
 	const diverges, snapshot = "raft.go:appendEntries", "raft.go:installSnapshot"
 	return []Rule{
-		{Name: "append-after-prefix", Says: "appends continue at the end after a prefix is deleted, with or without reopening", Relies: diverges, check: appendAfterPrefix},
-		{Name: "prefix-unreadable", Says: "entries deleted from the head of the log can no longer be read", Relies: promised, check: prefixUnreadable},
-		{Name: "overwrite", Says: "entries stored after a suffix is deleted replace the old ones", Relies: diverges, check: overwrite(12)},
-		{Name: "overwrite-shorter", Says: "deleted entries do not reappear after a shorter suffix replaces them", Relies: diverges, check: overwrite(8)},
-		{Name: "overwrite-reopened", Says: "a suffix can be replaced after reopening", Relies: diverges, check: overwriteReopened},
-		{Name: "overwrite-often", Says: "successive leaders can each replace the suffix", Relies: diverges, check: overwriteOften},
-		{Name: "restart-same", Says: "an emptied log can restart at its original first index", Relies: diverges, check: restartAt(100)},
-		{Name: "restart-above", Says: "an emptied log can restart at a higher index, as it does after a snapshot", Relies: snapshot, check: restartAt(5000)},
-		{Name: "restart-reopened", Says: "an emptied log can restart at a higher index after reopening", Relies: snapshot, check: restartReopened},
-		{Name: "restart-below", Says: "an emptied log can restart at a lower index", Relies: promised, check: restartBelow},
+		{Name: "append-after-prefix", Description: "appends continue at the end after a prefix is deleted, with or without reopening", Source: diverges, check: appendAfterPrefix},
+		{Name: "prefix-unreadable", Description: "entries deleted from the head of the log can no longer be read", Source: promised, check: prefixUnreadable},
+		{Name: "overwrite", Description: "entries stored after a suffix is deleted replace the old ones", Source: diverges, check: overwrite(12)},
+		{Name: "overwrite-shorter", Description: "deleted entries do not reappear after a shorter suffix replaces them", Source: diverges, check: overwrite(8)},
+		{Name: "overwrite-reopened", Description: "a suffix can be replaced after reopening", Source: diverges, check: overwriteReopened},
+		{Name: "overwrite-often", Description: "successive leaders can each replace the suffix", Source: diverges, check: overwriteOften},
+		{Name: "restart-same", Description: "an emptied log can restart at its original first index", Source: diverges, check: restartAt(100)},
+		{Name: "restart-above", Description: "an emptied log can restart at a higher index, as it does after a snapshot", Source: snapshot, check: restartAt(5000)},
+		{Name: "restart-reopened", Description: "an emptied log can restart at a higher index after reopening", Source: snapshot, check: restartReopened},
+		{Name: "restart-below", Description: "an emptied log can restart at a lower index", Source: promised, check: restartBelow},
 	}
 }
 

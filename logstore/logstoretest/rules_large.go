@@ -15,9 +15,9 @@ import (
 
 func largeRules() []Rule {
 	return []Rule{
-		{Name: "many", Says: "a log of 100,000 entries can be read back", Relies: "replication.go:setNewLogs", Large: true, check: many(0)},
-		{Name: "many-cut", Says: "a log of 100,000 entries can be compacted to its last entries", Relies: "snapshot.go:compactLogsWithTrailing", Large: true, check: many(90_123)},
-		{Name: "space", Says: "the disk space of deleted entries is freed or reused", Relies: promised, Large: true, check: spaceGivenBack},
+		{Name: "many", Description: "a log of 100,000 entries can be read back", Source: "replication.go:setNewLogs", Large: true, check: many(0)},
+		{Name: "many-cut", Description: "a log of 100,000 entries can be compacted to its last entries", Source: "snapshot.go:compactLogsWithTrailing", Large: true, check: many(90_123)},
+		{Name: "space", Description: "the disk space of deleted entries is freed or reused", Source: promised, Large: true, check: spaceGivenBack},
 	}
 }
 

@@ -14,18 +14,18 @@ import (
 
 func logRules() []Rule {
 	return []Rule{
-		{Name: "empty-bounds", Says: "FirstIndex and LastIndex of an empty store return 0 and no error", Relies: "api.go:HasExistingState", check: emptyBounds},
-		{Name: "empty-get", Says: "GetLog on an empty store returns raft.ErrLogNotFound, unwrapped", Relies: "replication.go:replicateTo", check: emptyGet},
-		{Name: "one-entry", Says: "an entry stored with StoreLog can be read back", Relies: "api.go:BootstrapCluster", check: oneEntry},
-		{Name: "log-miss", Says: "GetLog after the end of the log returns raft.ErrLogNotFound, unwrapped", Relies: "replication.go:replicateTo", check: logMiss},
-		{Name: "miss-extremes", Says: "GetLog of index 0 or of the maximum uint64 returns raft.ErrLogNotFound, unwrapped", Relies: promised, check: missExtremes},
-		{Name: "first-index", Says: "a log may start at any index, as it does after a snapshot", Relies: "raft.go:appendEntries", check: beginsAnywhere},
-		{Name: "batch", Says: "all entries of a batch can be read back", Relies: "raft.go:dispatchLogs", check: storedTogether(10)},
-		{Name: "empty-batch", Says: "storing an empty batch succeeds and changes nothing", Relies: "logstore/logstore.go:Store", check: emptyBatch},
-		{Name: "large-batch", Says: "a batch of 1024 entries, the limit of MaxAppendEntries, can be read back", Relies: "raft.go:dispatchLogs", check: storedTogether(1024)},
-		{Name: "one-by-one", Says: "entries stored one at a time can all be read back", Relies: "raft.go:dispatchLogs", check: oneByOne},
-		{Name: "append-after-reopen", Says: "appends continue at the end of the log after reopening", Relies: "raft.go:appendEntries", check: appendAfterReopen},
-		{Name: "reopen-often", Says: "no entry is lost when the store is reopened after each append", Relies: "api.go:NewRaft", Durable: true, check: reopenOften},
+		{Name: "empty-bounds", Description: "FirstIndex and LastIndex of an empty store return 0 and no error", Source: "api.go:HasExistingState", check: emptyBounds},
+		{Name: "empty-get", Description: "GetLog on an empty store returns raft.ErrLogNotFound, unwrapped", Source: "replication.go:replicateTo", check: emptyGet},
+		{Name: "one-entry", Description: "an entry stored with StoreLog can be read back", Source: "api.go:BootstrapCluster", check: oneEntry},
+		{Name: "log-miss", Description: "GetLog after the end of the log returns raft.ErrLogNotFound, unwrapped", Source: "replication.go:replicateTo", check: logMiss},
+		{Name: "miss-extremes", Description: "GetLog of index 0 or of the maximum uint64 returns raft.ErrLogNotFound, unwrapped", Source: promised, check: missExtremes},
+		{Name: "first-index", Description: "a log may start at any index, as it does after a snapshot", Source: "raft.go:appendEntries", check: beginsAnywhere},
+		{Name: "batch", Description: "all entries of a batch can be read back", Source: "raft.go:dispatchLogs", check: storedTogether(10)},
+		{Name: "empty-batch", Description: "storing an empty batch succeeds and changes nothing", Source: "logstore/logstore.go:Store", check: emptyBatch},
+		{Name: "large-batch", Description: "a batch of 1024 entries, the limit of MaxAppendEntries, can be read back", Source: "raft.go:dispatchLogs", check: storedTogether(1024)},
+		{Name: "one-by-one", Description: "entries stored one at a time can all be read back", Source: "raft.go:dispatchLogs", check: oneByOne},
+		{Name: "append-after-reopen", Description: "appends continue at the end of the log after reopening", Source: "raft.go:appendEntries", check: appendAfterReopen},
+		{Name: "reopen-often", Description: "no entry is lost when the store is reopened after each append", Source: "api.go:NewRaft", Durable: true, check: reopenOften},
 	}
 }
 
@@ -131,25 +131,25 @@ func reopenOften(l *lab) error {
 func fieldRules() []Rule {
 	d, at := []byte("data"), time.Unix(1700000000, 0)
 	return []Rule{
-		{Name: "appended-at-zero", Says: "a zero AppendedAt is read back as zero", Relies: promised, check: zeroTime},
-		{Name: "term", Says: "the term is preserved", Relies: "raft.go:appendEntries", check: keeps(
+		{Name: "appended-at-zero", Description: "a zero AppendedAt is read back as zero", Source: promised, check: zeroTime},
+		{Name: "term", Description: "the term is preserved", Source: "raft.go:appendEntries", check: keeps(
 			&raft.Log{Term: 1, Data: d}, &raft.Log{Term: 1 << 40, Data: d})},
-		{Name: "term-largest", Says: "the term is preserved, up to the maximum uint64", Relies: promised, check: keeps(
+		{Name: "term-largest", Description: "the term is preserved, up to the maximum uint64", Source: promised, check: keeps(
 			&raft.Log{Term: math.MaxUint64, Data: d})},
-		{Name: "type", Says: "every entry type is preserved", Relies: "raft.go:processConfigurationLogEntry", check: keepsTypes},
-		{Name: "data-empty", Says: "an entry may have no data", Relies: "raft.go:runLeader", check: keeps(
+		{Name: "type", Description: "every entry type is preserved", Source: "raft.go:processConfigurationLogEntry", check: keepsTypes},
+		{Name: "data-empty", Description: "an entry may have no data", Source: "raft.go:runLeader", check: keeps(
 			&raft.Log{Term: 1, Type: raft.LogNoop}, &raft.Log{Term: 1, Data: []byte{}})},
-		{Name: "data-bytes", Says: "data may contain arbitrary bytes", Relies: "api.go:ApplyLog", check: keeps(
+		{Name: "data-bytes", Description: "data may contain arbitrary bytes", Source: "api.go:ApplyLog", check: keeps(
 			&raft.Log{Term: 1, Data: []byte{0}}, &raft.Log{Term: 1, Data: allBytes()}, &raft.Log{Term: 1, Data: []byte("end\n\r\x00\x00")})},
-		{Name: "data-large", Says: "a 1 MiB entry can be read back", Relies: "api.go:ApplyLog", check: keepsLarge},
-		{Name: "batch-large", Says: "an 8 MiB batch can be read back", Relies: "raft.go:dispatchLogs", check: keepsLargeBatch},
-		{Name: "extensions", Says: "Extensions are preserved and may contain arbitrary bytes", Relies: "api.go:ApplyLog", check: keeps(
+		{Name: "data-large", Description: "a 1 MiB entry can be read back", Source: "api.go:ApplyLog", check: keepsLarge},
+		{Name: "batch-large", Description: "an 8 MiB batch can be read back", Source: "raft.go:dispatchLogs", check: keepsLargeBatch},
+		{Name: "extensions", Description: "Extensions are preserved and may contain arbitrary bytes", Source: "api.go:ApplyLog", check: keeps(
 			&raft.Log{Term: 1, Data: d}, &raft.Log{Term: 1, Extensions: []byte{}}, &raft.Log{Term: 1, Extensions: allBytes()})},
-		{Name: "appended-at", Says: "AppendedAt is preserved", Relies: promised, check: keepsAs(sameWithTime,
+		{Name: "appended-at", Description: "AppendedAt is preserved", Source: promised, check: keepsAs(sameWithTime,
 			&raft.Log{Term: 1, AppendedAt: at}, &raft.Log{Term: 1, AppendedAt: at.In(time.FixedZone("east", 5*3600+1800))})},
-		{Name: "appended-at-nano", Says: "AppendedAt is preserved to the nanosecond", Relies: promised, check: keepsAs(sameWithTime,
+		{Name: "appended-at-nano", Description: "AppendedAt is preserved to the nanosecond", Source: promised, check: keepsAs(sameWithTime,
 			&raft.Log{Term: 1, AppendedAt: at.Add(1)}, &raft.Log{Term: 1, AppendedAt: at.Add(987654321)})},
-		{Name: "get-reused", Says: "GetLog overwrites every field of its argument", Relies: promised, check: getReused},
+		{Name: "get-reused", Description: "GetLog overwrites every field of its argument", Source: promised, check: getReused},
 	}
 }
 
@@ -221,11 +221,11 @@ func getReused(l *lab) error {
 
 func gapRules() []Rule {
 	return []Rule{
-		{Name: "gap", Says: "a store that is not monotonic accepts a gap, such as the one left by restoring a user snapshot", Relies: "raft.go:restoreUserSnapshot", check: gapTaken},
-		{Name: "gap-miss", Says: "GetLog within a gap returns raft.ErrLogNotFound, unwrapped", Relies: "replication.go:setPreviousLog", check: gapMiss},
-		{Name: "gap-refused", Says: "a monotonic store rejects a gap", Relies: promised, check: gapRefused},
-		{Name: "gap-refused-whole", Says: "when a batch is rejected because it contains a gap, none of its entries is stored", Relies: promised, check: gapRefusedWhole},
-		{Name: "monotonic-steady", Says: "IsMonotonic always returns the same value", Relies: promised, check: monotonicSteady},
+		{Name: "gap", Description: "a store that is not monotonic accepts a gap, such as the one left by restoring a user snapshot", Source: "raft.go:restoreUserSnapshot", check: gapTaken},
+		{Name: "gap-miss", Description: "GetLog within a gap returns raft.ErrLogNotFound, unwrapped", Source: "replication.go:setPreviousLog", check: gapMiss},
+		{Name: "gap-refused", Description: "a monotonic store rejects a gap", Source: promised, check: gapRefused},
+		{Name: "gap-refused-whole", Description: "when a batch is rejected because it contains a gap, none of its entries is stored", Source: promised, check: gapRefusedWhole},
+		{Name: "monotonic-steady", Description: "IsMonotonic always returns the same value", Source: promised, check: monotonicSteady},
 	}
 }
 
@@ -342,13 +342,13 @@ type commitTracker interface {
 
 func optionalRules() []Rule {
 	return []Rule{
-		{Name: "commit-index-empty", Says: "an empty store that tracks commits for hashicorp/raft v1.8 has commit index 0", Relies: promised, check: tracking(
+		{Name: "commit-index-empty", Description: "an empty store that tracks commits for hashicorp/raft v1.8 has commit index 0", Source: promised, check: tracking(
 			func(logstore.Store, commitTracker) error { return nil }, exactly(0))},
-		{Name: "commit-index", Says: "a staged commit index is stored with the next entries", Relies: promised, check: tracking(
+		{Name: "commit-index", Description: "a staged commit index is stored with the next entries", Source: promised, check: tracking(
 			func(s logstore.Store, c commitTracker) error {
 				return errors.Join(s.StoreLogs(entries(1, 5, 1)), c.StageCommitIndex(5), s.StoreLogs(entries(6, 8, 1)))
 			}, exactly(5))},
-		{Name: "commit-index-bounded", Says: "the commit index never exceeds LastIndex", Relies: promised, check: tracking(
+		{Name: "commit-index-bounded", Description: "the commit index never exceeds LastIndex", Source: promised, check: tracking(
 			func(s logstore.Store, c commitTracker) error {
 				return errors.Join(s.StoreLogs(entries(1, 5, 1)), c.StageCommitIndex(100), s.StoreLogs(entries(6, 8, 1)))
 			}, func(got uint64) bool { return got <= 8 })},

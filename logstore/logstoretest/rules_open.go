@@ -18,12 +18,12 @@ import (
 func openRules() []Rule {
 	const opener, options = "logstore/logstore.go:Opener", "logstore/logstore.go:Options"
 	return []Rule{
-		{Name: "unknown-setting", Says: "an unknown setting returns a logstore.ArgError that names it", Relies: options, check: unknownSetting},
-		{Name: "unknown-setting-touches-nothing", Says: "an unknown setting is rejected before the directory is modified", Relies: options, check: unknownTouchesNothing},
-		{Name: "no-directory", Says: "opening a missing directory fails and does not create it", Relies: opener, Durable: true, check: noDirectory},
-		{Name: "two-opens", Says: "opening a store that is already open fails immediately", Relies: opener, Durable: true, check: twoOpens(logstore.Options{})},
-		{Name: "two-opens-read-only", Says: "a read-only open fails immediately while the store is open for writing", Relies: opener, Durable: true, check: twoOpens(logstore.Options{ReadOnly: true})},
-		{Name: "two-opens-harmless", Says: "a rejected second open does not affect the open store", Relies: opener, Durable: true, check: refusedOpenIsHarmless},
+		{Name: "unknown-setting", Description: "an unknown setting returns a logstore.ArgError that names it", Source: options, check: unknownSetting},
+		{Name: "unknown-setting-touches-nothing", Description: "an unknown setting is rejected before the directory is modified", Source: options, check: unknownTouchesNothing},
+		{Name: "no-directory", Description: "opening a missing directory fails and does not create it", Source: opener, Durable: true, check: noDirectory},
+		{Name: "two-opens", Description: "opening a store that is already open fails immediately", Source: opener, Durable: true, check: twoOpens(logstore.Options{})},
+		{Name: "two-opens-read-only", Description: "a read-only open fails immediately while the store is open for writing", Source: opener, Durable: true, check: twoOpens(logstore.Options{ReadOnly: true})},
+		{Name: "two-opens-harmless", Description: "a rejected second open does not affect the open store", Source: opener, Durable: true, check: refusedOpenIsHarmless},
 	}
 }
 
@@ -105,9 +105,9 @@ const promised = "logstore/logstore.go:Store"
 
 func closeRules() []Rule {
 	return []Rule{
-		{Name: "close-twice", Says: "Close can be called twice", Relies: promised, check: closeTwice},
-		{Name: "read-after-close", Says: "reads after Close fail with an error other than not found", Relies: promised, check: readAfterClose},
-		{Name: "write-after-close", Says: "writes after Close fail and change nothing", Relies: promised, check: writeAfterClose},
+		{Name: "close-twice", Description: "Close can be called twice", Source: promised, check: closeTwice},
+		{Name: "read-after-close", Description: "reads after Close fail with an error other than not found", Source: promised, check: readAfterClose},
+		{Name: "write-after-close", Description: "writes after Close fail and change nothing", Source: promised, check: writeAfterClose},
 	}
 }
 
@@ -196,15 +196,15 @@ func writeAfterClose(l *lab) error {
 func readOnlyRules() []Rule {
 	const options = "logstore/logstore.go:Options"
 	return []Rule{
-		{Name: "read-only-missing", Says: "a read-only open of a missing store fails", Relies: options, check: readOnlyMissing},
-		{Name: "read-only-makes-nothing", Says: "a read-only open of a missing store creates no files", Relies: options, check: readOnlyMakesNothing},
-		{Name: "read-only", Says: "a read-only store returns all data", Relies: options, Durable: true, check: reading(filled)},
-		{Name: "read-only-writes", Says: "writes to a read-only store fail and change nothing", Relies: options, Durable: true, check: reading(func(s logstore.Store) error {
+		{Name: "read-only-missing", Description: "a read-only open of a missing store fails", Source: options, check: readOnlyMissing},
+		{Name: "read-only-makes-nothing", Description: "a read-only open of a missing store creates no files", Source: options, check: readOnlyMakesNothing},
+		{Name: "read-only", Description: "a read-only store returns all data", Source: options, Durable: true, check: reading(filled)},
+		{Name: "read-only-writes", Description: "writes to a read-only store fail and change nothing", Source: options, Durable: true, check: reading(func(s logstore.Store) error {
 			return errors.Join(wantErrors(writes(s)), filled(s))
 		})},
-		{Name: "read-only-changes-nothing", Says: "a read-only store modifies no files", Relies: options, Durable: true, check: readOnlyChangesNothing},
-		{Name: "write-after-read-only", Says: "a store can be opened for writing after a read-only open", Relies: options, Durable: true, check: writeAfterReadOnly},
-		{Name: "read-only-after-crash", Says: "a read-only open after the process was killed returns all data, including data in a write-ahead log", Relies: options, Durable: true, check: readOnlyAfterCrash},
+		{Name: "read-only-changes-nothing", Description: "a read-only store modifies no files", Source: options, Durable: true, check: readOnlyChangesNothing},
+		{Name: "write-after-read-only", Description: "a store can be opened for writing after a read-only open", Source: options, Durable: true, check: writeAfterReadOnly},
+		{Name: "read-only-after-crash", Description: "a read-only open after the process was killed returns all data, including data in a write-ahead log", Source: options, Durable: true, check: readOnlyAfterCrash},
 	}
 }
 

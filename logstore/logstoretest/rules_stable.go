@@ -19,22 +19,22 @@ const (
 func stableRules() []Rule {
 	const asks, votes, documented = "raft.go:requestVote", "raft.go:persistVote", "stable.go:StableStore"
 	return []Rule{
-		{Name: "vote-miss", Says: `a missing term or vote reads as zero or empty, or as an error with the exact text "not found"`, Relies: asks, check: voteMiss},
-		{Name: "value-miss", Says: `Get of a missing key returns an error with the exact text "not found"`, Relies: promised, check: valueMiss},
-		{Name: "number-miss", Says: `GetUint64 of a missing key returns an error with the exact text "not found"`, Relies: promised, check: numberMiss},
-		{Name: "value", Says: "Get returns the value stored with Set", Relies: documented, check: values("key", "value")},
-		{Name: "value-newest", Says: "Get returns the latest value", Relies: documented, check: values("key", "old", "key", "new")},
-		{Name: "value-empty", Says: "an empty value is not treated as missing", Relies: promised, check: values("key", "", "other", "value")},
-		{Name: "value-bytes", Says: "keys and values may contain arbitrary bytes", Relies: promised, check: values("a\x00b\xff", "1\x00\xff", "a\x00c", "2", "a", "3")},
-		{Name: "value-long", Says: "a 64 KiB value can be read back", Relies: promised, check: values("key", string(bytes.Repeat([]byte("long"), 16<<10)))},
-		{Name: "value-exact-key", Says: "keys match exactly, not by prefix or regardless of case", Relies: promised, check: exactKey},
-		{Name: "number", Says: "GetUint64 returns the latest number stored with SetUint64", Relies: documented, check: numbers(pair{"n", 1}, pair{"other", 7}, pair{"n", 2})},
-		{Name: "number-zero", Says: "a stored 0 is not treated as missing", Relies: promised, check: numbers(pair{"n", 0})},
-		{Name: "number-largest", Says: "numbers are preserved, up to the maximum uint64", Relies: promised, check: numbers(pair{"n", math.MaxUint64}, pair{"m", 1 << 63}, pair{"k", 1 << 32})},
-		{Name: "vote", Says: "a vote is preserved when written as Raft writes it: term, then candidate", Relies: votes, check: votesOf(1)},
-		{Name: "vote-newest", Says: "the latest vote is preserved across several terms", Relies: asks, check: votesOf(4)},
-		{Name: "vote-beside-log", Says: "emptying the log does not affect the vote", Relies: asks, check: voteBesideLog},
-		{Name: "log-beside-vote", Says: "voting does not affect the log", Relies: votes, check: logBesideVote},
+		{Name: "vote-miss", Description: `a missing term or vote reads as zero or empty, or as an error with the exact text "not found"`, Source: asks, check: voteMiss},
+		{Name: "value-miss", Description: `Get of a missing key returns an error with the exact text "not found"`, Source: promised, check: valueMiss},
+		{Name: "number-miss", Description: `GetUint64 of a missing key returns an error with the exact text "not found"`, Source: promised, check: numberMiss},
+		{Name: "value", Description: "Get returns the value stored with Set", Source: documented, check: values("key", "value")},
+		{Name: "value-newest", Description: "Get returns the latest value", Source: documented, check: values("key", "old", "key", "new")},
+		{Name: "value-empty", Description: "an empty value is not treated as missing", Source: promised, check: values("key", "", "other", "value")},
+		{Name: "value-bytes", Description: "keys and values may contain arbitrary bytes", Source: promised, check: values("a\x00b\xff", "1\x00\xff", "a\x00c", "2", "a", "3")},
+		{Name: "value-long", Description: "a 64 KiB value can be read back", Source: promised, check: values("key", string(bytes.Repeat([]byte("long"), 16<<10)))},
+		{Name: "value-exact-key", Description: "keys match exactly, not by prefix or regardless of case", Source: promised, check: exactKey},
+		{Name: "number", Description: "GetUint64 returns the latest number stored with SetUint64", Source: documented, check: numbers(pair{"n", 1}, pair{"other", 7}, pair{"n", 2})},
+		{Name: "number-zero", Description: "a stored 0 is not treated as missing", Source: promised, check: numbers(pair{"n", 0})},
+		{Name: "number-largest", Description: "numbers are preserved, up to the maximum uint64", Source: promised, check: numbers(pair{"n", math.MaxUint64}, pair{"m", 1 << 63}, pair{"k", 1 << 32})},
+		{Name: "vote", Description: "a vote is preserved when written as Raft writes it: term, then candidate", Source: votes, check: votesOf(1)},
+		{Name: "vote-newest", Description: "the latest vote is preserved across several terms", Source: asks, check: votesOf(4)},
+		{Name: "vote-beside-log", Description: "emptying the log does not affect the vote", Source: asks, check: voteBesideLog},
+		{Name: "log-beside-vote", Description: "voting does not affect the log", Source: votes, check: logBesideVote},
 	}
 }
 

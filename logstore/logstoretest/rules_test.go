@@ -163,11 +163,11 @@ func TestRulesNameTheirPlaces(t *testing.T) {
 	}
 	names := make(map[string]bool)
 	for _, r := range Rules() {
-		if names[r.Name] || r.Says == "" {
+		if names[r.Name] || r.Description == "" {
 			t.Errorf("%s: the name is not unique, or it says nothing", r.Name)
 		}
 		names[r.Name] = true
-		file, what, _ := strings.Cut(r.Relies, ":")
+		file, what, _ := strings.Cut(r.Source, ":")
 		path := filepath.Join(strings.TrimSpace(string(out)), file)
 		if rest, ok := strings.CutPrefix(file, "logstore/"); ok {
 			path = filepath.Join("..", rest)

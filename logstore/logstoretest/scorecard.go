@@ -224,7 +224,7 @@ func (j *judgement) parts(crashes bool) (all []func()) {
 	rules := Rules()
 	j.verdict.Rules = make([]RuleResult, len(rules))
 	for i, r := range rules {
-		j.verdict.Rules[i] = RuleResult{Rule: r.Name, Outcome: Lacks, Advice: !r.OfRaft()}
+		j.verdict.Rules[i] = RuleResult{Rule: r.Name, Outcome: Unsupported, Advice: !r.RequiredByRaft()}
 		if r.Durable && j.store.Volatile || slices.ContainsFunc(j.store.Lacks, func(p string) bool { return strings.HasPrefix(r.Name, p) }) {
 			continue
 		}
@@ -294,7 +294,7 @@ func (j *judgement) done() {
 		j.verdict.add(j.First+uint64(i), found) //nolint:gosec // it is an index
 	}
 	j.verdict.Seconds = int(time.Since(j.began).Seconds())
-	j.verdict.Headline, j.verdict.Passes = j.verdict.Summary(), j.verdict.Keeps()
+	j.verdict.Headline, j.verdict.Passes = j.verdict.Summary(), j.verdict.MeetsContract()
 	j.Progress(j.store.Name + ": " + j.verdict.Headline)
 }
 
@@ -316,10 +316,10 @@ func (j *judgement) rule(i int, r Rule) {
 	err = j.children.check(launchAgain(scorecardChild(j.store)), j.store.Open, crashOrder{Rule: r.Name, Dir: dir, Volatile: j.store.Volatile, Limit: j.Limit})
 	switch {
 	case err == nil:
-		result.Outcome = Kept
+		result.Outcome = Passed
 	case r.stops(err):
 		j.stop(err, dir)
-	case r.OfRaft():
+	case r.RequiredByRaft():
 		result.Outcome, result.Why = Broken, oneLine(err, dir)
 		j.Progress(j.store.Name + " breaks " + r.Name)
 	default:

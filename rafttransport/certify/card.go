@@ -45,13 +45,23 @@ type Outcome string
 
 // The outcomes.
 const (
-	Kept   Outcome = "kept"
-	Broken Outcome = "broken"
-	Lacks  Outcome = "lacks" // the rule covers a feature that the transport lacks
+	Passed      Outcome = "kept"
+	Broken      Outcome = "broken"
+	Unsupported Outcome = "lacks" // the rule covers a feature that the transport lacks
 
 	// Unchecked is for the rules that were left when the run was stopped.
 	Unchecked Outcome = "unchecked"
 )
+
+// Kept is the former name of [Passed].
+//
+// Deprecated: Use [Passed].
+const Kept = Passed
+
+// Lacks is the former name of [Unsupported].
+//
+// Deprecated: Use [Unsupported].
+const Lacks = Unsupported
 
 // of returns the result for rule.
 func (r Result) of(rule transporttest.Rule) RuleResult {
@@ -60,18 +70,18 @@ func (r Result) of(rule transporttest.Rule) RuleResult {
 			return found
 		}
 	}
-	return RuleResult{Rule: rule.Name, Outcome: Lacks}
+	return RuleResult{Rule: rule.Name, Outcome: Unsupported}
 }
 
 // kept counts the passed and the applicable rules, either those of hashicorp/raft or
 // the advice.
 func (r Result) kept(ofRaft bool) (kept, asked int) {
 	for _, rule := range transporttest.Rules() {
-		if rule.OfRaft() != ofRaft {
+		if rule.RequiredByRaft() != ofRaft {
 			continue
 		}
 		switch r.of(rule).Outcome {
-		case Kept:
+		case Passed:
 			kept++
 			asked++
 		case Broken:
@@ -119,7 +129,7 @@ type finding struct {
 func (c Card) findings(ofRaft bool) (all []finding) {
 	for _, r := range c.Transports {
 		for _, rule := range transporttest.Rules() {
-			if found := r.of(rule); rule.OfRaft() == ofRaft && found.Outcome == Broken {
+			if found := r.of(rule); rule.RequiredByRaft() == ofRaft && found.Outcome == Broken {
 				all = append(all, finding{r.Name, rule, found.Why})
 			}
 		}
@@ -152,7 +162,7 @@ func (c Card) text() string {
 			if i == 0 {
 				fmt.Fprintf(&b, "\n%s:\n", part.title)
 			}
-			fmt.Fprintf(&b, "  %s: %s: %s (%s): %s\n", f.Transport, f.Rule.Name, f.Rule.Says, f.Rule.Relies, f.Wrong)
+			fmt.Fprintf(&b, "  %s: %s: %s (%s): %s\n", f.Transport, f.Rule.Name, f.Rule.Description, f.Rule.Source, f.Wrong)
 		}
 	}
 	return b.String()

@@ -87,10 +87,10 @@ func TestScorecard(t *testing.T) {
 	}
 	for _, rule := range transporttest.Rules() {
 		found := c.Transports[1].of(rule)
-		if found.Advice == rule.OfRaft() {
+		if found.Advice == rule.RequiredByRaft() {
 			t.Errorf("%s: got %+v, want only advice marked as such", rule.Name, found)
 		}
-		if want := map[string]Outcome{"request-vote": Broken, "request-vote-answer": Broken, "append-entries": Kept, "pipeline-order": Lacks, "strangers": Lacks}[rule.Name]; want != "" && found.Outcome != want {
+		if want := map[string]Outcome{"request-vote": Broken, "request-vote-answer": Broken, "append-entries": Passed, "pipeline-order": Unsupported, "strangers": Unsupported}[rule.Name]; want != "" && found.Outcome != want {
 			t.Errorf("%s: got %+v, want %s", rule.Name, found, want)
 		}
 	}

@@ -144,7 +144,7 @@ func survey(t Transport, limit time.Duration, progress io.Writer) (Result, error
 	}
 	verdicts, err := transporttest.Survey(t, limit, func(v transporttest.Verdict) {
 		checked++
-		if v.Broken != "" && v.Rule.OfRaft() {
+		if v.Broken != "" && v.Rule.RequiredByRaft() {
 			tell(", " + v.Rule.Name + " is broken")
 		} else if v.Broken != "" {
 			tell(", the advice " + v.Rule.Name + " is not followed")
@@ -155,12 +155,12 @@ func survey(t Transport, limit time.Duration, progress io.Writer) (Result, error
 	}
 	r := Result{Name: t.Name, Version: kit.ModuleVersion(t.Module), Seconds: int(time.Since(began).Seconds())}
 	for _, v := range verdicts {
-		found := RuleResult{Rule: v.Rule.Name, Outcome: Kept, Why: v.Broken, Advice: !v.Rule.OfRaft()}
+		found := RuleResult{Rule: v.Rule.Name, Outcome: Passed, Why: v.Broken, Advice: !v.Rule.RequiredByRaft()}
 		switch {
 		case v.Unchecked:
-			found.Outcome, r.Stopped = Unchecked, verdicts[0].Rule.Says+": "+verdicts[0].Broken
+			found.Outcome, r.Stopped = Unchecked, verdicts[0].Rule.Description+": "+verdicts[0].Broken
 		case v.Lacks:
-			found.Outcome = Lacks
+			found.Outcome = Unsupported
 		case v.Broken != "":
 			found.Outcome = Broken
 		}

@@ -49,7 +49,7 @@ type cell struct{ Mark, Class, Title string }
 
 func cellOf(r RuleResult) cell {
 	switch r.Outcome {
-	case Kept:
+	case Passed:
 		return cell{"✓", "kept", "passed"}
 	case Broken:
 		return cell{"✗", "broken", r.Why}
@@ -146,7 +146,7 @@ func (c Card) markdown() string {
 				}
 			}
 			if len(by) > 0 {
-				row(&b, code(rule.Name)+": "+escape(rule.Says), strings.Join(by, ", "))
+				row(&b, code(rule.Name)+": "+escape(rule.Description), strings.Join(by, ", "))
 			}
 		}
 	}

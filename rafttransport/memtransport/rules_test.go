@@ -20,7 +20,7 @@ func TestRules(t *testing.T) {
 				var nodes atomic.Int64
 				bind := func() string { return fmt.Sprint("node-", nodes.Add(1)) }
 				if err := r.Check(bind, new(memtransport.Network).Open); err != nil {
-					t.Errorf("%s (%s relies on it): %v", r.Says, r.Relies, err)
+					t.Errorf("%s (%s relies on it): %v", r.Description, r.Source, err)
 				}
 			})
 		})

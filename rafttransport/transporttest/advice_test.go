@@ -15,7 +15,7 @@ import (
 func TestAdviceDoesNotFailOtherRules(t *testing.T) {
 	all := wrongTransports(t)
 	for _, advice := range Rules() {
-		if advice.OfRaft() || all[advice.Name] == nil || advice.Name == reopenRule {
+		if advice.RequiredByRaft() || all[advice.Name] == nil || advice.Name == reopenRule {
 			continue
 		}
 		t.Run(advice.Name, func(t *testing.T) {
@@ -23,7 +23,7 @@ func TestAdviceDoesNotFailOtherRules(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				bind, open := names(), all[advice.Name](new(memtransport.Network))
 				for _, r := range Rules() {
-					if !r.OfRaft() || r.Name == "snapshot-large" || r.Name == "large-batch" { // they take long
+					if !r.RequiredByRaft() || r.Name == "snapshot-large" || r.Name == "large-batch" { // they take long
 						continue
 					}
 					if err := r.Check(bind, open); err != nil {

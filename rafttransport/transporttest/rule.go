@@ -20,14 +20,17 @@ type Rule struct {
 	// Name is unique and may be used to select the rule with go test -run.
 	Name string
 
-	// Says describes the rule.
-	Says string
+	// Description describes the rule.
+	Description string
 
-	// Relies is the source of the rule, as file:function. A bare file name refers to
+	// Source is where the rule comes from, as file:function. A bare file name refers to
 	// hashicorp/raft v1.7.3, where that function misbehaves if a transport breaks the
 	// rule, or that interface documents it. The other rules are advice: they refer to this
 	// module and start with "rafttransport/".
-	Relies string
+	Source string
+
+	// Deprecated: Use Description and Source, which have the same values.
+	Says, Relies string
 
 	// waits marks a check that waits for a deadline of the transport's, and does
 	// little else.
@@ -43,24 +46,33 @@ type Rule struct {
 	check func(*lab) error
 }
 
-// OfRaft reports whether hashicorp/raft depends on the rule in any program. The other
+// RequiredByRaft reports whether hashicorp/raft depends on the rule in any program. The other
 // rules are advice, which is not part of the verdict on a transport.
-func (r Rule) OfRaft() bool { return !strings.HasPrefix(r.Relies, "rafttransport/") }
+func (r Rule) RequiredByRaft() bool { return !strings.HasPrefix(r.Source, "rafttransport/") }
+
+// OfRaft is the former name of [Rule.RequiredByRaft].
+//
+// Deprecated: Use [Rule.RequiredByRaft].
+func (r Rule) OfRaft() bool { return r.RequiredByRaft() }
 
 // broken returns the test failure message for the rule.
 func (r Rule) broken(err error) string {
-	if r.OfRaft() || r.secures {
-		return fmt.Sprintf("%s (required by %s): %v", r.Says, r.Relies, err)
+	if r.RequiredByRaft() || r.secures {
+		return fmt.Sprintf("%s (required by %s): %v", r.Description, r.Source, err)
 	}
-	return fmt.Sprintf("%s (advice of %s): %v", r.Says, r.Relies, err)
+	return fmt.Sprintf("%s (advice of %s): %v", r.Description, r.Source, err)
 }
 
 // Rules returns the table, the simple rules first. A transport that breaks a simple rule
 // often breaks later ones too, so the first failure is the most informative.
 func Rules() []Rule {
-	return slices.Concat(
+	rules := slices.Concat(
 		reopenRules(), fieldRules(), callRules(), identityRules(), clusterRules(), pipelineRules(), heartbeatRules(),
 		snapshotRules(), bufferRules(), peerRules(), closeRules(), untrustedPeerRules(), tlsRules(), linkRules(), largeRules())
+	for i, r := range rules {
+		rules[i].Says, rules[i].Relies = r.Description, r.Source
+	}
+	return rules
 }
 
 // patience is the time limit for a check. Only a hang, or a transport whose timeout for
@@ -91,7 +103,7 @@ func (r Rule) limit(usual time.Duration) time.Duration {
 
 func (r Rule) within(patience time.Duration, bind func() string, open rafttransport.Opener) error {
 	l := newLab(patience, bind, open)
-	l.ofRaft = r.OfRaft()
+	l.ofRaft = r.RequiredByRaft()
 	checked := make(chan error, 1)
 	own := track(func() {
 		go func() {
@@ -226,11 +238,11 @@ func RunWith(t *testing.T, open rafttransport.Opener, o Options) {
 			case err == nil || errors.Is(err, errLacks):
 			case r.stops(err):
 				stopped = true
-				t.Errorf("the remaining rules cannot be checked: %s: %v", r.Says, err)
-			case r.OfRaft() || r.secures || o.Strict:
+				t.Errorf("the remaining rules cannot be checked: %s: %v", r.Description, err)
+			case r.RequiredByRaft() || r.secures || o.Strict:
 				t.Error(r.broken(err))
 			default:
-				t.Skipf("advice, which Raft does not rely on: %s: %v", r.Says, err)
+				t.Skipf("advice, which Raft does not rely on: %s: %v", r.Description, err)
 			}
 		})
 	}

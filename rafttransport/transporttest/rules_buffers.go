@@ -12,10 +12,10 @@ import (
 // bufferRules cover memory ownership. In-process transports break them most easily.
 func bufferRules() []Rule {
 	return []Rule{
-		{Name: "request-not-kept", Says: "a received request does not change when the sender reuses its own", Relies: promised, check: requestNotKept},
-		{Name: "request-not-lent", Says: "modifying a received request does not affect the sender's, which shares entries with its log", Relies: promised, check: requestNotLent},
-		{Name: "answer-not-lent", Says: "modifying a received response does not affect the responder's copy", Relies: promised, check: answerNotLent},
-		{Name: "snapshot-released", Says: "the snapshot's reader is not used after InstallSnapshot returns, because Raft closes it", Relies: promised, check: snapshotReleased},
+		{Name: "request-not-kept", Description: "a received request does not change when the sender reuses its own", Source: promised, check: requestNotKept},
+		{Name: "request-not-lent", Description: "modifying a received request does not affect the sender's, which shares entries with its log", Source: promised, check: requestNotLent},
+		{Name: "answer-not-lent", Description: "modifying a received response does not affect the responder's copy", Source: promised, check: answerNotLent},
+		{Name: "snapshot-released", Description: "the snapshot's reader is not used after InstallSnapshot returns, because Raft closes it", Source: promised, check: snapshotReleased},
 	}
 }
 

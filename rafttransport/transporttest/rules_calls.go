@@ -15,7 +15,7 @@ const promised = "rafttransport/transport.go:Transport"
 // fieldRules are two for each exchange, and some for what all have in common.
 func fieldRules() []Rule {
 	rules := []Rule{
-		{Name: "pre-vote", Says: "the transport implements RequestPreVote; otherwise Raft silently holds elections without pre-vote", Relies: promised, check: preVote},
+		{Name: "pre-vote", Description: "the transport implements RequestPreVote; otherwise Raft silently holds elections without pre-vote", Source: promised, check: preVote},
 	}
 	for i, e := range exchanges() {
 		kind := reflect.TypeOf(e.req).Elem().Name()
@@ -24,13 +24,13 @@ func fieldRules() []Rule {
 			answerSays = "every field of the response to " + kind + " arrives"
 		}
 		rules = append(rules,
-			Rule{Name: e.name, Says: "every field of " + kind + " that Raft reads arrives", Relies: e.takes, optional: true, check: carries(i, false)},
-			Rule{Name: e.name + "-answer", Says: answerSays, Relies: e.sends, optional: true, check: carries(i, true)})
+			Rule{Name: e.name, Description: "every field of " + kind + " that Raft reads arrives", Source: e.takes, optional: true, check: carries(i, false)},
+			Rule{Name: e.name + "-answer", Description: answerSays, Source: e.sends, optional: true, check: carries(i, true)})
 	}
 	return append(rules,
-		Rule{Name: "zero-fields", Says: "zero fields arrive as zero", Relies: "raft.go:appendEntries", check: zeroFields(sameForRaft)},
-		Rule{Name: "unused-fields", Says: "the fields that Raft does not act on arrive too, such as AppendedAt and the headers of responses", Relies: promised, check: unusedFields},
-		Rule{Name: "answer-reused", Says: "a response overwrites every field of the struct that receives it", Relies: "replication.go:replicateTo", check: answerReused})
+		Rule{Name: "zero-fields", Description: "zero fields arrive as zero", Source: "raft.go:appendEntries", check: zeroFields(sameForRaft)},
+		Rule{Name: "unused-fields", Description: "the fields that Raft does not act on arrive too, such as AppendedAt and the headers of responses", Source: promised, check: unusedFields},
+		Rule{Name: "answer-reused", Description: "a response overwrites every field of the struct that receives it", Source: "replication.go:replicateTo", check: answerReused})
 }
 
 func preVote(l *lab) error {
@@ -140,15 +140,15 @@ func answerReused(l *lab) error {
 
 func callRules() []Rule {
 	return []Rule{
-		{Name: "error", Says: "a remote error arrives as an error; for a pre-vote, with the same text", Relies: "raft.go:preElectSelf", check: errorArrives},
-		{Name: "error-text", Says: "every remote error arrives with the same text", Relies: promised, check: errorArrives},
-		{Name: "after-error", Says: "a request that follows a remote error gets its own response", Relies: "replication.go:replicateTo", check: afterError},
-		{Name: "together", Says: "concurrent requests in both directions each get their own response", Relies: "raft.go:startStopReplication", check: together},
-		{Name: "beside-slow", Says: "a slow request does not block other requests to the same node", Relies: promised, check: besideSlow},
-		{Name: "respond", Says: "Respond does not block when the caller is gone, because Raft's main loop calls it", Relies: "raft.go:processRPC", check: respondLate(false)},
-		{Name: "respond-closed", Says: "Respond does not block after Close", Relies: promised, check: respondLate(true)},
-		{Name: "local-address", Says: "LocalAddr returns the advertised address unchanged, if one is set", Relies: promised, check: localAddress},
-		{Name: "encode-peer", Says: "DecodePeer returns the address that another node passed to EncodePeer", Relies: "raft.go:appendEntries", check: encodePeer},
+		{Name: "error", Description: "a remote error arrives as an error; for a pre-vote, with the same text", Source: "raft.go:preElectSelf", check: errorArrives},
+		{Name: "error-text", Description: "every remote error arrives with the same text", Source: promised, check: errorArrives},
+		{Name: "after-error", Description: "a request that follows a remote error gets its own response", Source: "replication.go:replicateTo", check: afterError},
+		{Name: "together", Description: "concurrent requests in both directions each get their own response", Source: "raft.go:startStopReplication", check: together},
+		{Name: "beside-slow", Description: "a slow request does not block other requests to the same node", Source: promised, check: besideSlow},
+		{Name: "respond", Description: "Respond does not block when the caller is gone, because Raft's main loop calls it", Source: "raft.go:processRPC", check: respondLate(false)},
+		{Name: "respond-closed", Description: "Respond does not block after Close", Source: promised, check: respondLate(true)},
+		{Name: "local-address", Description: "LocalAddr returns the advertised address unchanged, if one is set", Source: promised, check: localAddress},
+		{Name: "encode-peer", Description: "DecodePeer returns the address that another node passed to EncodePeer", Source: "raft.go:appendEntries", check: encodePeer},
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 const reopenRule = "reopen"
 
 func reopenRules() []Rule {
-	return []Rule{{Name: reopenRule, Says: "Close returns, and releases the address for the next Open", Relies: promised, check: reopen}}
+	return []Rule{{Name: reopenRule, Description: "Close returns, and releases the address for the next Open", Source: promised, check: reopen}}
 }
 
 // reopen closes two nodes that are connected, and opens one of them again.
@@ -43,13 +43,13 @@ func reopen(l *lab) error {
 // closeRules are advice: Raft closes a transport only after its own goroutines have ended.
 func closeRules() []Rule {
 	return []Rule{
-		{Name: "close-twice", Says: "Close can be called twice", Relies: promised, check: closeTwice},
-		{Name: "after-close", Says: "requests after Close fail", Relies: promised, check: afterClose},
-		{Name: "close-calls", Says: "Close aborts this node's pending requests", Relies: promised, check: closeEnds(func(a, b *node) (first, second *node) { return a, b })},
-		{Name: "close-callers", Says: "Close aborts other nodes' pending requests to this node", Relies: promised, check: closeEnds(func(a, b *node) (first, second *node) { return b, a })},
-		{Name: "close-pipeline", Says: "Close fails unanswered pipelined requests", Relies: promised, optional: true, check: closePipeline},
-		{Name: "close-consumer", Says: "Close leaves the Consumer channel open; a Raft that still runs would spin on a closed one", Relies: promised, check: closeConsumer},
-		{Name: "close-goroutines", Says: "Close leaves no goroutines running", Relies: promised, check: closeGoroutines},
+		{Name: "close-twice", Description: "Close can be called twice", Source: promised, check: closeTwice},
+		{Name: "after-close", Description: "requests after Close fail", Source: promised, check: afterClose},
+		{Name: "close-calls", Description: "Close aborts this node's pending requests", Source: promised, check: closeEnds(func(a, b *node) (first, second *node) { return a, b })},
+		{Name: "close-callers", Description: "Close aborts other nodes' pending requests to this node", Source: promised, check: closeEnds(func(a, b *node) (first, second *node) { return b, a })},
+		{Name: "close-pipeline", Description: "Close fails unanswered pipelined requests", Source: promised, optional: true, check: closePipeline},
+		{Name: "close-consumer", Description: "Close leaves the Consumer channel open; a Raft that still runs would spin on a closed one", Source: promised, check: closeConsumer},
+		{Name: "close-goroutines", Description: "Close leaves no goroutines running", Source: promised, check: closeGoroutines},
 	}
 }
 

@@ -11,10 +11,10 @@ import (
 func heartbeatRules() []Rule {
 	// Raft allows a transport to give heartbeats to Consumer, and has more elections then.
 	return []Rule{
-		{Name: "heartbeat", Says: "heartbeats go to the SetHeartbeatHandler handler, whether they name the leader in the header or in the legacy field", Relies: promised, check: heartbeat},
-		{Name: "heartbeat-only", Says: "other AppendEntries requests do not go to the heartbeat handler, which runs outside Raft's main loop", Relies: "raft.go:processHeartbeat", check: heartbeatOnly},
-		{Name: "heartbeat-passes-append", Says: "heartbeats get through while the node is busy with a request and others are queued", Relies: promised, check: heartbeatPassesAppend},
-		{Name: "heartbeat-passes-snapshot", Says: "heartbeats get through while a snapshot transfer is stalled", Relies: promised, check: heartbeatPassesSnapshot},
+		{Name: "heartbeat", Description: "heartbeats go to the SetHeartbeatHandler handler, whether they name the leader in the header or in the legacy field", Source: promised, check: heartbeat},
+		{Name: "heartbeat-only", Description: "other AppendEntries requests do not go to the heartbeat handler, which runs outside Raft's main loop", Source: "raft.go:processHeartbeat", check: heartbeatOnly},
+		{Name: "heartbeat-passes-append", Description: "heartbeats get through while the node is busy with a request and others are queued", Source: promised, check: heartbeatPassesAppend},
+		{Name: "heartbeat-passes-snapshot", Description: "heartbeats get through while a snapshot transfer is stalled", Source: promised, check: heartbeatPassesSnapshot},
 	}
 }
 

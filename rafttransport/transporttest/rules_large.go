@@ -12,9 +12,9 @@ import (
 func largeRules() []Rule {
 	const takes = "raft.go:installSnapshot"
 	return []Rule{
-		{Name: "large-batch", Says: "a request with 64 entries of 128 KiB arrives intact", Relies: "replication.go:setNewLogs", check: largeBatch},
-		{Name: "snapshot-refused", Says: "an early response aborts a snapshot transfer", Relies: promised, check: snapshotRefused},
-		{Name: "snapshot-large", Says: "a 64 MiB snapshot arrives intact", Relies: takes, check: snapshot(64<<20, plain)},
+		{Name: "large-batch", Description: "a request with 64 entries of 128 KiB arrives intact", Source: "replication.go:setNewLogs", check: largeBatch},
+		{Name: "snapshot-refused", Description: "an early response aborts a snapshot transfer", Source: promised, check: snapshotRefused},
+		{Name: "snapshot-large", Description: "a 64 MiB snapshot arrives intact", Source: takes, check: snapshot(64<<20, plain)},
 	}
 }
 

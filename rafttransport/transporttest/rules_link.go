@@ -14,9 +14,9 @@ import (
 // linkRules apply to transports that can be reached through a TCP proxy.
 func linkRules() []Rule {
 	return []Rule{
-		{Name: "thin-link", Says: "a request does not time out while it arrives at 1 Mbit/s, and heartbeats pass it", Relies: promised, waits: true, optional: true, check: thinLink},
-		{Name: "snapshot-deadline", Says: "a large snapshot that the peer stops reading fails within a minute", Relies: promised, waits: true, optional: true, check: snapshotDeadline},
-		{Name: "pipeline-far", Says: "a pipeline to a distant peer allows 8 requests in flight", Relies: promised, waits: true, optional: true, check: pipelineFar},
+		{Name: "thin-link", Description: "a request does not time out while it arrives at 1 Mbit/s, and heartbeats pass it", Source: promised, waits: true, optional: true, check: thinLink},
+		{Name: "snapshot-deadline", Description: "a large snapshot that the peer stops reading fails within a minute", Source: promised, waits: true, optional: true, check: snapshotDeadline},
+		{Name: "pipeline-far", Description: "a pipeline to a distant peer allows 8 requests in flight", Source: promised, waits: true, optional: true, check: pipelineFar},
 	}
 }
 

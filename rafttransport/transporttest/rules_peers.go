@@ -20,9 +20,9 @@ func contains(err error, text string) bool { return strings.Contains(err.Error()
 // address. Reaching another node is harmful: one disk could count as two.
 func identityRules() []Rule {
 	return []Rule{
-		{Name: "other-node", Says: "a request reaches only the node that it names, not another node at that address", Relies: promised, check: otherNode},
-		{Name: "other-node-connected", Says: "a request reaches only the node that it names, even over an existing connection", Relies: promised, check: otherNodeConnected},
-		{Name: "new-owner", Says: "another node can take over an address", Relies: promised, check: newOwner},
+		{Name: "other-node", Description: "a request reaches only the node that it names, not another node at that address", Source: promised, check: otherNode},
+		{Name: "other-node-connected", Description: "a request reaches only the node that it names, even over an existing connection", Source: promised, check: otherNodeConnected},
+		{Name: "new-owner", Description: "another node can take over an address", Source: promised, check: newOwner},
 	}
 }
 
@@ -98,9 +98,9 @@ func newOwner(l *lab) error {
 func clusterRules() []Rule {
 	const connects = "rafttransport/transport.go:Config"
 	return []Rule{
-		{Name: "other-cluster", Says: "a node of another cluster is rejected, whichever side connects", Relies: connects, check: otherCluster},
-		{Name: "other-cluster-logged", Says: "both sides log a rejection once, naming the other cluster, regardless of retries", Relies: connects, check: otherClusterLogged},
-		{Name: "no-cluster", Says: "a node without a cluster ID can talk to any cluster", Relies: connects, check: noCluster},
+		{Name: "other-cluster", Description: "a node of another cluster is rejected, whichever side connects", Source: connects, check: otherCluster},
+		{Name: "other-cluster-logged", Description: "both sides log a rejection once, naming the other cluster, regardless of retries", Source: connects, check: otherClusterLogged},
+		{Name: "no-cluster", Description: "a node without a cluster ID can talk to any cluster", Source: connects, check: noCluster},
 	}
 }
 
@@ -162,10 +162,10 @@ func noCluster(l *lab) error {
 func peerRules() []Rule {
 	const sends = "replication.go:replicateTo"
 	return []Rule{
-		{Name: "nobody", Says: "a request to an address with no listener fails", Relies: sends, waits: true, check: nobody},
-		{Name: "restart", Says: "a node is reachable after it restarts at the same address", Relies: sends, waits: true, check: comesBack(func(*rafttransport.Config) {})},
-		{Name: "moved", Says: "a node is reachable after it restarts at a new address", Relies: sends, waits: true, check: comesBack(func(c *rafttransport.Config) { c.Bind = "" })},
-		{Name: "deadline", Says: "an unanswered request of any kind fails within a minute", Relies: "state.go:waitShutdown", waits: true, check: deadline},
+		{Name: "nobody", Description: "a request to an address with no listener fails", Source: sends, waits: true, check: nobody},
+		{Name: "restart", Description: "a node is reachable after it restarts at the same address", Source: sends, waits: true, check: comesBack(func(*rafttransport.Config) {})},
+		{Name: "moved", Description: "a node is reachable after it restarts at a new address", Source: sends, waits: true, check: comesBack(func(c *rafttransport.Config) { c.Bind = "" })},
+		{Name: "deadline", Description: "an unanswered request of any kind fails within a minute", Source: "state.go:waitShutdown", waits: true, check: deadline},
 	}
 }
 
@@ -248,9 +248,9 @@ func wantFailures(a, b *node) error {
 // addresses are HOST:PORT or a Unix socket path.
 func untrustedPeerRules() []Rule {
 	return []Rule{
-		{Name: "strangers", Says: "a client that does not speak the protocol is disconnected without affecting other nodes", Relies: promised, optional: true, check: untrustedPeers},
-		{Name: "stranger-silent", Says: "a client that sends nothing is disconnected within a minute without affecting other nodes", Relies: promised, waits: true, optional: true, check: silentPeer},
-		{Name: "listener-silent", Says: "a request to a listener that never responds fails within a minute", Relies: "state.go:waitShutdown", waits: true, optional: true, check: listenerSilent},
+		{Name: "strangers", Description: "a client that does not speak the protocol is disconnected without affecting other nodes", Source: promised, optional: true, check: untrustedPeers},
+		{Name: "stranger-silent", Description: "a client that sends nothing is disconnected within a minute without affecting other nodes", Source: promised, waits: true, optional: true, check: silentPeer},
+		{Name: "listener-silent", Description: "a request to a listener that never responds fails within a minute", Source: "state.go:waitShutdown", waits: true, optional: true, check: listenerSilent},
 	}
 }
 

@@ -13,18 +13,18 @@ import (
 func pipelineRules() []Rule {
 	const decodes, sends = "replication.go:pipelineDecode", "replication.go:pipelineSend"
 	return []Rule{
-		{Name: "pipeline", Says: "opening a pipeline succeeds or returns raft.ErrPipelineReplicationNotSupported, unwrapped", Relies: promised, check: pipelineOpens},
-		{Name: "pipeline-fields", Says: "a pipelined request and its response arrive with every field that Raft reads", Relies: sends, optional: true, check: pipelineFields(sameForRaft)},
-		{Name: "pipeline-unused-fields", Says: "the fields that Raft does not act on arrive through a pipeline too", Relies: promised, optional: true, check: pipelineFields(same)},
-		{Name: "pipeline-order", Says: "pipelined requests are delivered and answered in the order they were sent, and report their start time", Relies: promised, optional: true, check: pipelineOrder},
-		{Name: "pipeline-answers", Says: "each pipelined response comes back once, with its request", Relies: decodes, optional: true, check: pipelineAnswers},
-		{Name: "pipeline-error", Says: "a pipelined request's future returns a remote error, and an error if the peer stops", Relies: promised, optional: true, check: pipelineError},
-		{Name: "pipeline-bounded", Says: "a pipeline blocks the sender before 4096 requests are unanswered", Relies: promised, optional: true, check: pipelineBounded},
-		{Name: "pipeline-deserted", Says: "a sender can send 8 more requests after Raft has stopped reading a pipeline's responses", Relies: "replication.go:pipelineReplicate", optional: true, check: pipelineDeserted(8)},
-		{Name: "pipeline-unread", Says: "a sender never blocks because a pipeline's responses are not being read", Relies: promised, optional: true, check: pipelineDeserted(manyRequests)},
-		{Name: "pipeline-close", Says: "closing a pipeline unblocks its sender", Relies: promised, optional: true, check: pipelineClose},
-		{Name: "pipeline-peer-gone", Says: "a pipeline to a node that stops fails, and reports no success", Relies: decodes, optional: true, check: pipelinePeerGone},
-		{Name: "pipeline-deadline", Says: "a pipeline whose requests are not answered fails within a minute, and reports no success", Relies: decodes, waits: true, optional: true, check: pipelineDeadline},
+		{Name: "pipeline", Description: "opening a pipeline succeeds or returns raft.ErrPipelineReplicationNotSupported, unwrapped", Source: promised, check: pipelineOpens},
+		{Name: "pipeline-fields", Description: "a pipelined request and its response arrive with every field that Raft reads", Source: sends, optional: true, check: pipelineFields(sameForRaft)},
+		{Name: "pipeline-unused-fields", Description: "the fields that Raft does not act on arrive through a pipeline too", Source: promised, optional: true, check: pipelineFields(same)},
+		{Name: "pipeline-order", Description: "pipelined requests are delivered and answered in the order they were sent, and report their start time", Source: promised, optional: true, check: pipelineOrder},
+		{Name: "pipeline-answers", Description: "each pipelined response comes back once, with its request", Source: decodes, optional: true, check: pipelineAnswers},
+		{Name: "pipeline-error", Description: "a pipelined request's future returns a remote error, and an error if the peer stops", Source: promised, optional: true, check: pipelineError},
+		{Name: "pipeline-bounded", Description: "a pipeline blocks the sender before 4096 requests are unanswered", Source: promised, optional: true, check: pipelineBounded},
+		{Name: "pipeline-deserted", Description: "a sender can send 8 more requests after Raft has stopped reading a pipeline's responses", Source: "replication.go:pipelineReplicate", optional: true, check: pipelineDeserted(8)},
+		{Name: "pipeline-unread", Description: "a sender never blocks because a pipeline's responses are not being read", Source: promised, optional: true, check: pipelineDeserted(manyRequests)},
+		{Name: "pipeline-close", Description: "closing a pipeline unblocks its sender", Source: promised, optional: true, check: pipelineClose},
+		{Name: "pipeline-peer-gone", Description: "a pipeline to a node that stops fails, and reports no success", Source: decodes, optional: true, check: pipelinePeerGone},
+		{Name: "pipeline-deadline", Description: "a pipeline whose requests are not answered fails within a minute, and reports no success", Source: decodes, waits: true, optional: true, check: pipelineDeadline},
 	}
 }
 

@@ -17,15 +17,15 @@ import (
 func snapshotRules() []Rule {
 	const takes, sends = "raft.go:installSnapshot", "replication.go:sendLatestSnapshot"
 	return []Rule{
-		{Name: "snapshot-empty", Says: "a snapshot may be empty", Relies: takes, check: snapshot(0, plain)},
-		{Name: "snapshot-byte", Says: "a snapshot may be a single byte", Relies: takes, check: snapshot(1, plain)},
-		{Name: "snapshot-short-reads", Says: "a snapshot arrives intact when its reader returns short reads", Relies: sends, check: snapshot(500, iotest.OneByteReader)},
-		{Name: "snapshot-eof-with-data", Says: "a snapshot arrives intact when its reader returns the last bytes together with io.EOF", Relies: sends, check: snapshot(1<<20+1, iotest.DataErrReader)},
-		{Name: "snapshot-size", Says: "the sender reads at most Size bytes, and the receiver gets io.EOF after them", Relies: promised, check: snapshotSize},
-		{Name: "snapshot-streamed", Says: "snapshots are streamed, because they may be larger than memory", Relies: "transport.go:Transport", check: snapshotStreamed},
-		{Name: "snapshot-closed", Says: "Close unblocks the receiver of a stalled snapshot", Relies: promised, check: snapshotClosed},
-		{Name: "snapshot-ends-early", Says: "a snapshot whose reader ends before Size does not arrive as a complete one", Relies: takes, waits: true, check: snapshotEndsEarly},
-		{Name: "snapshot-fails", Says: "the sender gets an error if the snapshot's reader fails or ends early, with the reader's text", Relies: promised, waits: true, check: snapshotFails},
+		{Name: "snapshot-empty", Description: "a snapshot may be empty", Source: takes, check: snapshot(0, plain)},
+		{Name: "snapshot-byte", Description: "a snapshot may be a single byte", Source: takes, check: snapshot(1, plain)},
+		{Name: "snapshot-short-reads", Description: "a snapshot arrives intact when its reader returns short reads", Source: sends, check: snapshot(500, iotest.OneByteReader)},
+		{Name: "snapshot-eof-with-data", Description: "a snapshot arrives intact when its reader returns the last bytes together with io.EOF", Source: sends, check: snapshot(1<<20+1, iotest.DataErrReader)},
+		{Name: "snapshot-size", Description: "the sender reads at most Size bytes, and the receiver gets io.EOF after them", Source: promised, check: snapshotSize},
+		{Name: "snapshot-streamed", Description: "snapshots are streamed, because they may be larger than memory", Source: "transport.go:Transport", check: snapshotStreamed},
+		{Name: "snapshot-closed", Description: "Close unblocks the receiver of a stalled snapshot", Source: promised, check: snapshotClosed},
+		{Name: "snapshot-ends-early", Description: "a snapshot whose reader ends before Size does not arrive as a complete one", Source: takes, waits: true, check: snapshotEndsEarly},
+		{Name: "snapshot-fails", Description: "the sender gets an error if the snapshot's reader fails or ends early, with the reader's text", Source: promised, waits: true, check: snapshotFails},
 	}
 }
 

@@ -19,14 +19,14 @@ import (
 // tlsRules do not apply to a transport whose Open rejects Config.TLS.
 func tlsRules() []Rule {
 	rules := []Rule{
-		{Name: "tls", Says: "Open rejects Config.TLS, or a node with TLS exchanges no requests with one without", check: withTLS(tlsNoPlainText)},
-		{Name: "tls-encrypts", Says: "with Config.TLS, no entry or snapshot can be read on the network", check: withTLS(tlsEncrypts)},
-		{Name: "tls-client", Says: "with Config.TLS, a node rejects a caller with an untrusted certificate or none", check: withTLS(tlsVerifiesClient)},
-		{Name: "tls-server", Says: "with Config.TLS, a node sends nothing to a peer with an untrusted certificate", check: withTLS(tlsVerifiesServer)},
+		{Name: "tls", Description: "Open rejects Config.TLS, or a node with TLS exchanges no requests with one without", check: withTLS(tlsNoPlainText)},
+		{Name: "tls-encrypts", Description: "with Config.TLS, no entry or snapshot can be read on the network", check: withTLS(tlsEncrypts)},
+		{Name: "tls-client", Description: "with Config.TLS, a node rejects a caller with an untrusted certificate or none", check: withTLS(tlsVerifiesClient)},
+		{Name: "tls-server", Description: "with Config.TLS, a node sends nothing to a peer with an untrusted certificate", check: withTLS(tlsVerifiesServer)},
 	}
 	for i := range rules {
 		// Rejecting Config.TLS is a way to keep the first rule.
-		rules[i].Relies, rules[i].secures, rules[i].optional = "rafttransport/transport.go:Config", true, i > 0
+		rules[i].Source, rules[i].secures, rules[i].optional = "rafttransport/transport.go:Config", true, i > 0
 	}
 	return rules
 }

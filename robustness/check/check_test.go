@@ -17,7 +17,7 @@ func story() *History {
 		o.Client, o.Outcome = "a", Done
 		o.Call, o.Return = at+1, at+9
 		at += 10
-		h.Did(o)
+		h.AddOp(o)
 	}
 	put := func(key, value string) []Item { return []Item{{Key: key, Value: value}} }
 	gone := func(key string) []Item { return []Item{{Key: key, Deleted: true}} }
@@ -33,17 +33,17 @@ func story() *History {
 	did(Op{Revision: 7, Writes: put("guarded", "6#1")})
 	did(Op{Revision: 8, Writes: []Item{{Key: "leased", Value: "here", Leased: true}}})
 	did(Op{Revision: 8, Writes: put("guarded", "6#2"), Failed: true}) // the lock was lost
-	h.Leased(Lease{ID: "l", Key: "leased", Until: 220})
+	h.AddLease(Lease{ID: "l", Key: "leased", Until: 220})
 	h.Sum("bank/", 10)
 	h.Lock(Lock{Prefix: "lock/", Guarded: "guarded"})
-	h.Stood(State{"n0", 10, "aa"})
-	h.Stood(State{"n1", 10, "aa"})
-	h.Stood(State{"n1", 11, "bb"})
+	h.AddState(State{"n0", 10, "aa"})
+	h.AddState(State{"n1", 10, "aa"})
+	h.AddState(State{"n1", 11, "bb"})
 
 	change := func(id string, revision uint64, item Item, when time.Duration) Change {
 		return Change{Item: item, ID: id, Revision: revision, At: when}
 	}
-	h.Saw(Watch{Name: "all", Changes: []Change{
+	h.AddWatch(Watch{Name: "all", Changes: []Change{
 		change("1", 1, Item{Key: "k", Value: "v1"}, 0),
 		change("2", 2, Item{Key: "k", Value: "v2"}, 0),
 		change("3", 3, Item{Key: "k", Deleted: true}, 0),
@@ -57,7 +57,7 @@ func story() *History {
 		change("9", 9, Item{Key: "leased", Deleted: true}, 221),
 		change("10", 10, Item{Key: "lock/a", Deleted: true}, 222),
 	}})
-	h.Saw(Watch{Name: "bank", After: 4, Prefix: "bank/", Changes: []Change{
+	h.AddWatch(Watch{Name: "bank", After: 4, Prefix: "bank/", Changes: []Change{
 		change("5.1", 5, Item{Key: "bank/a", Value: "3#3"}, 0),
 		change("5", 5, Item{Key: "bank/b", Value: "7#4"}, 0),
 	}})
@@ -77,7 +77,7 @@ func TestBadHistories(t *testing.T) {
 			if o.Client == "" {
 				o.Client = "b"
 			}
-			h.Did(o)
+			h.AddOp(o)
 		}
 	}
 	all := func(h *History) *[]Change { return &h.Watches[0].Changes }
@@ -134,7 +134,7 @@ func TestBadHistories(t *testing.T) {
 		t.Run(tt.what, func(t *testing.T) {
 			h := story()
 			tt.do(h)
-			if v := h.Check(patience); !v.Broke(tt.rule) {
+			if v := h.Check(patience); !v.Violated(tt.rule) {
 				t.Errorf("want a violation of %q, got:\n%s", tt.rule, v.String())
 			}
 		})
@@ -157,11 +157,11 @@ func TestUnknownOutcome(t *testing.T) {
 		{[]string{"", "late", ""}, false},
 	} {
 		h := &History{}
-		h.Did(write)
+		h.AddOp(write)
 		for i, found := range tt.reads {
-			h.Did(read(time.Duration(10+10*i), found))
+			h.AddOp(read(time.Duration(10+10*i), found))
 		}
-		if v := h.Check(patience); v.Broke(Linearizable) == tt.fine {
+		if v := h.Check(patience); v.Violated(Linearizable) == tt.fine {
 			t.Errorf("reads of %q: got %q", tt.reads, v.String())
 		}
 	}
@@ -171,7 +171,7 @@ func TestPicture(t *testing.T) {
 	h := story()
 	h.Ops[1].Reads[0].Value = "v0"
 	var page bytes.Buffer
-	if err := h.Picture(&page, "k", patience); err != nil || !strings.Contains(page.String(), "read v0") {
+	if err := h.Visualize(&page, "k", patience); err != nil || !strings.Contains(page.String(), "read v0") {
 		t.Errorf("the page does not show the calls (%v)", err)
 	}
 }

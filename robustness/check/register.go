@@ -88,13 +88,20 @@ func (h *History) checkRegisters(v *Verdict, patience time.Duration) {
 	}
 }
 
-// Picture writes an HTML page that shows the calls on a key and their longest partial
+// Visualize writes an HTML page that shows the calls on a key and their longest partial
 // linearization.
-func (h *History) Picture(w io.Writer, key string, patience time.Duration) error {
+func (h *History) Visualize(w io.Writer, key string, patience time.Duration) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	_, info := porcupine.CheckOperationsVerbose(register, h.registers()[key], patience)
 	return porcupine.Visualize(register, info, w)
+}
+
+// Picture is the former name of [History.Visualize].
+//
+// Deprecated: Use [History.Visualize].
+func (h *History) Picture(w io.Writer, key string, patience time.Duration) error {
+	return h.Visualize(w, key, patience)
 }
 
 // registers returns the single-key calls, grouped by key.

@@ -30,7 +30,7 @@ const (
 type Violation struct {
 	Rule   Rule
 	Detail string
-	Key    string // for Linearizable: see [History.Picture]
+	Key    string // for Linearizable: see [History.Visualize]
 }
 
 func (v Violation) String() string { return fmt.Sprintf("%s: %s", v.Rule, v.Detail) }
@@ -59,10 +59,15 @@ func (v *Verdict) addFor(key string, rule Rule, format string, a ...any) {
 	}
 }
 
-// Broke reports whether the rule was violated.
-func (v *Verdict) Broke(rule Rule) bool {
+// Violated reports whether the rule was violated.
+func (v *Verdict) Violated(rule Rule) bool {
 	return slices.ContainsFunc(v.Violations, func(x Violation) bool { return x.Rule == rule })
 }
+
+// Broke is the former name of [Verdict.Violated].
+//
+// Deprecated: Use [Verdict.Violated].
+func (v *Verdict) Broke(rule Rule) bool { return v.Violated(rule) }
 
 func (v *Verdict) String() string {
 	var lines []string

@@ -3,6 +3,7 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,9 +65,7 @@ func (c *Cluster) now() time.Duration { return time.Since(c.start) }
 
 // startCluster starts the nodes and waits until all are voters.
 func startCluster(ctx context.Context, o Options) (*Cluster, error) {
-	if o.Strangers == nil {
-		o.Strangers = new(sync.Mutex)
-	}
+	o.UntrustedLock = cmp.Or(o.UntrustedLock, o.Strangers, new(sync.Mutex))
 	c := &Cluster{opts: o, start: time.Now(), canceled: ctx.Done()}
 	c.network = newNetwork(c.ownerOf)
 	err := c.prepare()
@@ -303,7 +302,7 @@ func (c *Cluster) openProxies(n *node) (err error) {
 		return nil
 	}
 	for _, port := range []int{httpPort, raftPort} {
-		err = errors.Join(err, c.network.Door(c.advertised(port, n.number), n.id, c.address(port, n.number)))
+		err = errors.Join(err, c.network.Proxy(c.advertised(port, n.number), n.id, c.address(port, n.number)))
 	}
 	return err
 }

@@ -27,10 +27,10 @@ const maxMemory = 1 << 30
 
 // abuse runs [untrustedClients] against the ports of a node.
 func (s *injector) abuse(ctx context.Context) {
-	if !s.c.opts.Strangers.TryLock() {
+	if !s.c.opts.UntrustedLock.TryLock() {
 		return
 	}
-	defer s.c.opts.Strangers.Unlock()
+	defer s.c.opts.UntrustedLock.Unlock()
 	n := s.c.nodes[s.rand.IntN(len(s.c.nodes))]
 	from := s.c.now()
 	ctx, cancel := context.WithTimeout(ctx, s.between(7*time.Second, 12*time.Second))
@@ -122,10 +122,10 @@ type untrustedClients struct {
 // child process.
 const untrustedEnv = "KEYVAL_STRANGERS"
 
-// BeStrangers must be called first by any program that calls [Run], because Run
+// MaybeRunUntrustedClients must be called first by any program that calls [Run], because Run
 // re-executes the program to run untrusted clients in a separate process. In that process,
-// BeStrangers runs until it is killed. Otherwise it does nothing.
-func BeStrangers() {
+// MaybeRunUntrustedClients runs until it is killed. Otherwise it does nothing.
+func MaybeRunUntrustedClients() {
 	order := os.Getenv(untrustedEnv)
 	if order == "" {
 		return
@@ -137,6 +137,11 @@ func BeStrangers() {
 	u.start()
 	select {}
 }
+
+// BeStrangers is the former name of [MaybeRunUntrustedClients].
+//
+// Deprecated: Use [MaybeRunUntrustedClients].
+func BeStrangers() { MaybeRunUntrustedClients() }
 
 // rampUp is how long the idle clients may take to connect. The other clients start later,
 // because they would leave them little CPU time.

@@ -39,7 +39,7 @@ func (s *injector) backUp(ctx context.Context) {
 	read := check.Op{Call: from, Return: s.c.now(), Outcome: check.Done, Revision: revision, Current: true}
 	for prefix, items := range byPrefix(items) {
 		read.Prefix, read.Reads = prefix, items
-		s.c.history.Did(read)
+		s.c.history.AddOp(read)
 	}
 	s.c.record("backup", "", from, fmt.Sprintf("%d keys at revision %d", len(items), revision))
 }

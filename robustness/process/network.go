@@ -63,8 +63,8 @@ func newNetwork(who func(*net.TCPConn) string) *Network {
 	return n
 }
 
-// Door opens a proxy at the address at, for the node that listens on target.
-func (n *Network) Door(at, node, target string) error {
+// Proxy opens a proxy at the address at, for the node that listens on target.
+func (n *Network) Proxy(at, node, target string) error {
 	l, err := net.Listen("tcp", at)
 	if err != nil {
 		return err
@@ -83,6 +83,11 @@ func (n *Network) Door(at, node, target string) error {
 	})
 	return nil
 }
+
+// Door is the former name of [Network.Proxy].
+//
+// Deprecated: Use [Network.Proxy].
+func (n *Network) Door(at, node, target string) error { return n.Proxy(at, node, target) }
 
 // Set applies the given faults, keyed by sender and receiver. All other links become
 // healthy.

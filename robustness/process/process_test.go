@@ -13,7 +13,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	BeStrangers()
+	MaybeRunUntrustedClients()
 	os.Exit(m.Run())
 }
 
@@ -36,7 +36,7 @@ func TestFaults(t *testing.T) {
 		t.Run(strings.TrimSpace(how+o.Store+" on "+o.Transport+" "+only), func(t *testing.T) {
 			t.Parallel()
 			o.Binary, o.Dir, o.Length = binary, t.TempDir(), 15*time.Second
-			o.Crowd = 1000 // the race detector has enough to do
+			o.MaxUntrusted = 1000 // the race detector has enough to do
 			r, err := Run(t.Context(), o)
 			if err != nil {
 				t.Fatal(err)

@@ -18,15 +18,15 @@ import (
 // Options configures a run. [Choose] fills in the fields that a seed decides. All fields
 // except Only, Crowd, Namespaces and Strangers are required.
 type Options struct {
-	Binary    string // path of the keyval program
-	Dir       string // an empty directory for the nodes' files, which help to debug a failure
-	Store     string // the value of -log-store
-	Transport string // the value of -transport
-	Nodes     int
-	Seed      uint64 // selects the faults and the clients' operations, but not their timing
-	Length    time.Duration
-	Only      string // if set, the only fault to inject
-	Crowd     int    // maximum number of concurrent untrusted clients; 0 means 10,000
+	Binary       string // path of the keyval program
+	Dir          string // an empty directory for the nodes' files, which help to debug a failure
+	Store        string // the value of -log-store
+	Transport    string // the value of -transport
+	Nodes        int
+	Seed         uint64 // selects the faults and the clients' operations, but not their timing
+	Length       time.Duration
+	Only         string // if set, the only fault to inject
+	MaxUntrusted int    // maximum number of concurrent untrusted clients; 0 means 10,000
 
 	// Secured makes the cluster create its own certificates and require credentials. Any
 	// transport is then encrypted.
@@ -36,8 +36,14 @@ type Options struct {
 	// kernel then cuts links, and no other network faults are injected.
 	Namespaces bool
 
-	// Strangers is held while untrusted clients run. Runs on the same machine should share
+	// UntrustedLock is held while untrusted clients run. Runs on the same machine should share
 	// it, because those clients use most of the CPU.
+	UntrustedLock *sync.Mutex
+
+	// Deprecated: Use MaxUntrusted.
+	Crowd int
+
+	// Deprecated: Use UntrustedLock.
 	Strangers *sync.Mutex
 }
 
@@ -174,5 +180,5 @@ func (r *Result) draw(dir, key string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(r.History.Picture(f, key, searchTimeout), f.Close())
+	return errors.Join(r.History.Visualize(f, key, searchTimeout), f.Close())
 }

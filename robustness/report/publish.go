@@ -60,15 +60,15 @@ var displayNames = map[string]string{
 
 // table returns a Markdown table with one row per kind of test.
 func table(all []Tally) string {
-	var lived, virtual Lived
+	var lived, virtual Totals
 	var times string
-	tried := make(map[string]Tried)
+	tried := make(map[string]Attempts)
 	first, last := all[0].Published, all[0].Published
 	for _, t := range all {
 		lived.add(t.Real)
 		virtual.add(t.Virtual)
 		for what, more := range t.Tried {
-			tried[what] = Tried{tried[what].N + more.N, tried[what].Broken + more.Broken}
+			tried[what] = Attempts{tried[what].N + more.N, tried[what].Broken + more.Broken}
 		}
 		if t.Times != "" {
 			times = t.Times
@@ -93,7 +93,7 @@ func table(all []Tally) string {
 	return b.String()
 }
 
-func (l Lived) row(b *strings.Builder, what string) {
+func (l Totals) row(b *strings.Builder, what string) {
 	if l.Clusters > 0 {
 		fmt.Fprintf(b, "| %s | %d, for %.1f hours, with %d faults and %d calls answered | %d |\n",
 			what, l.Clusters, l.Hours, l.Faults, l.Calls, l.Broken)
@@ -118,17 +118,17 @@ func Fill(page, command, text string) error {
 // Tally holds the totals of a report. It is one line of a committed file, so that long
 // runs still add up after their output is deleted.
 type Tally struct {
-	Report    string           `json:"report"` // the name of its directory
-	Published time.Time        `json:"published"`
-	Commits   []string         `json:"commits,omitempty"`
-	Real      Lived            `json:"real"`
-	Virtual   Lived            `json:"virtual"`
-	Tried     map[string]Tried `json:"tried,omitempty"` // by kind of test
-	Times     string           `json:"times,omitempty"` // how long clusters of real processes accepted no writes
+	Report    string              `json:"report"` // the name of its directory
+	Published time.Time           `json:"published"`
+	Commits   []string            `json:"commits,omitempty"`
+	Real      Totals              `json:"real"`
+	Virtual   Totals              `json:"virtual"`
+	Tried     map[string]Attempts `json:"tried,omitempty"` // by kind of test
+	Times     string              `json:"times,omitempty"` // how long clusters of real processes accepted no writes
 }
 
-// Lived holds the totals for a set of clusters.
-type Lived struct {
+// Totals holds the totals for a set of clusters.
+type Totals struct {
 	Clusters int     `json:"clusters"`
 	Hours    float64 `json:"hours"`
 	Faults   int     `json:"faults"`
@@ -136,11 +136,21 @@ type Lived struct {
 	Broken   int     `json:"broken"` // clusters that violated a guarantee
 }
 
-// Tried counts the faults applied to a log store, or to a node without client writes.
-type Tried struct {
+// Lived is the former name of [Totals].
+//
+// Deprecated: Use [Totals].
+type Lived = Totals
+
+// Attempts counts the faults applied to a log store, or to a node without client writes.
+type Attempts struct {
 	N      int `json:"n"`
 	Broken int `json:"broken"` // faults that led to a violation
 }
+
+// Tried is the former name of [Attempts].
+//
+// Deprecated: Use [Attempts].
+type Tried = Attempts
 
 // tallyOf returns the totals and the runs of a report directory.
 func tallyOf(dir string) (Tally, []Run, error) {
@@ -163,17 +173,17 @@ func tallyOf(dir string) (Tally, []Run, error) {
 	if err != nil {
 		return Tally{}, nil, err
 	}
-	t := Tally{Report: filepath.Base(path), Published: time.Now().UTC().Truncate(time.Second), Tried: make(map[string]Tried)}
+	t := Tally{Report: filepath.Base(path), Published: time.Now().UTC().Truncate(time.Second), Tried: make(map[string]Attempts)}
 	for _, r := range runs {
 		t.Commits = append(t.Commits, r.Commit)
-		t.Real.add(Lived{1, float64(r.Length) / float64(time.Hour.Milliseconds()), len(r.Faults), r.Calls, min(len(r.Broken), 1)})
+		t.Real.add(Totals{1, float64(r.Length) / float64(time.Hour.Milliseconds()), len(r.Faults), r.Calls, min(len(r.Broken), 1)})
 	}
 	if len(runs) > 0 {
 		s := sum(runs)
 		t.Times = fmt.Sprintf("Without a write: %s. Recovery: %s.", s.Gap, s.Recovery)
 	}
 	virtual := SumSimulations(simulations)
-	t.Virtual = Lived{virtual.Runs, virtual.Virtual.Hours(), virtual.AllFaults, virtual.Calls, virtual.Broken}
+	t.Virtual = Totals{virtual.Runs, virtual.Virtual.Hours(), virtual.AllFaults, virtual.Calls, virtual.Broken}
 	for commit := range virtual.Commits {
 		t.Commits = append(t.Commits, commit)
 	}
@@ -191,7 +201,7 @@ func tallyOf(dir string) (Tally, []Run, error) {
 	return t, runs, nil
 }
 
-func (l *Lived) add(more Lived) {
+func (l *Totals) add(more Totals) {
 	l.Clusters += more.Clusters
 	l.Hours += more.Hours
 	l.Faults += more.Faults

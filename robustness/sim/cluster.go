@@ -85,7 +85,7 @@ func newCluster(config Config) *cluster {
 			incarnation: uint64(i + 1), changing: make(chan struct{}, 1),
 		}
 		m.snaps = c.newSnapshots(m)
-		if config.WildClocks && i == 0 {
+		if (config.ClockDrift || config.WildClocks) && i == 0 {
 			m.skew *= 5
 		}
 		m.disk.Store(newDisk(c.rand.IntN(2) == 0, config.DisksLie))

@@ -23,7 +23,7 @@ var controls = []struct {
 	{"votes", Config{Unguarded: true, DisksForgetVotes: true, Faults: []string{"power loss", "blackout", "isolation"}}, []check.Rule{check.Lost, check.Linearizable, check.RealTime, check.TrueRead, check.SameState, check.WatchOrder}},
 	{"guard", Config{Unguarded: true, Faults: []string{"damage"}}, []check.Rule{check.SameState, check.TrueRead, check.WatchOrder, check.Once}},
 	{"await-applied", Config{Serve: awaitsNothing, Faults: []string{"bad network"}}, []check.Rule{check.Linearizable, check.RealTime}},
-	{"read-index", Config{Serve: asksNobody, WildClocks: true, Faults: []string{"transfer", "deposed leader"}}, []check.Rule{check.Linearizable, check.RealTime}},
+	{"read-index", Config{Serve: asksNobody, ClockDrift: true, Faults: []string{"transfer", "deposed leader"}}, []check.Rule{check.Linearizable, check.RealTime}},
 	{"commit-bound", Config{Faults: []string{"returning leader"}}, []check.Rule{check.SameState, check.TrueRead, check.WatchOrder, check.Lost, check.Once, check.Linearizable, check.RealTime}},
 	{"transfer-term", Config{Faults: []string{"deposed leader", "transfer"}}, []check.Rule{check.Linearizable, check.RealTime}},
 	{"heartbeat-term", Config{Faults: []string{"missed leader"}}, nil},

@@ -47,7 +47,7 @@ func (p *process) keep() {
 	m, peers := p.machine, p.machine.peers()
 	peers.Log = slog.New(slog.DiscardHandler) // it would warn about clock skew
 	m.sim.running.Go(func() { membership.CompareStates(p.ctx, p.node, peers) })
-	k := membership.Keeper{Node: p.node, Client: peers, Addrs: m.sim.endpoints(), Patience: 3 * time.Second, Returns: true}
+	k := membership.Keeper{Node: p.node, Client: peers, Addrs: m.sim.endpoints(), LeaderTimeout: 3 * time.Second, Restarted: true}
 	k.Run(p.ctx)
 	if p.ctx.Err() != nil || !m.kill(p) {
 		return

@@ -29,9 +29,9 @@ type Config struct {
 	// followers learn of commits later. The run takes a third of the time.
 	Quiet bool
 
-	// WildClocks runs one node's clock at a fifth of the speed of the others. Only the
+	// ClockDrift runs one node's clock at a fifth of the speed of the others. Only the
 	// guarantees that do not depend on clocks are checked.
-	WildClocks bool
+	ClockDrift bool
 
 	// Connections sends every client request over a connection, through net/http.
 	// Otherwise only streaming requests use connections. The run takes twice as long.
@@ -75,6 +75,9 @@ type Config struct {
 
 	// DisksForgetVotes makes a power loss erase terms and votes, even synced ones.
 	DisksForgetVotes bool
+
+	// Deprecated: Use ClockDrift.
+	WildClocks bool
 }
 
 // Result is the outcome of a run.
@@ -135,7 +138,7 @@ func (r *Result) simulate(config Config) {
 		})
 		return
 	}
-	o := workload.Options{Endpoints: c.endpoints(), Transport: c.client, GRPC: c.etcdClient, Seed: config.Seed, DoubtClocks: config.WildClocks, Cue: c.awaitLeader}
+	o := workload.Options{Endpoints: c.endpoints(), Transport: c.client, GRPC: c.etcdClient, Seed: config.Seed, ClockDrift: config.ClockDrift || config.WildClocks, Cue: c.awaitLeader}
 	if config.Quiet {
 		o.Pause = 3 * time.Second
 	}
@@ -162,10 +165,10 @@ func (r *Result) Err() error {
 	return errors.Join(r.Stuck, r.Down, broken)
 }
 
-// Leave saves the files needed to debug a run: events.txt, history.json, and an HTML page
+// Save saves the files needed to debug a run: events.txt, history.json, and an HTML page
 // for each key that is not linearizable. It writes them to a new directory in dir, or in
 // the temporary directory if dir is empty, and returns its path.
-func (r *Result) Leave(t *testing.T, dir string) string {
+func (r *Result) Save(t *testing.T, dir string) string {
 	t.Helper()
 	if dir != "" {
 		if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // not secret
@@ -192,10 +195,15 @@ func (r *Result) Leave(t *testing.T, dir string) string {
 			continue
 		}
 		var page bytes.Buffer
-		if err := r.History.Picture(&page, v.Key, searchTimeout); err != nil {
+		if err := r.History.Visualize(&page, v.Key, searchTimeout); err != nil {
 			t.Error(err)
 		}
 		write(strings.ReplaceAll(v.Key, "/", "-")+".html", page.Bytes())
 	}
 	return dir
 }
+
+// Leave is the former name of [Result.Save].
+//
+// Deprecated: Use [Result.Save].
+func (r *Result) Leave(t *testing.T, dir string) string { return r.Save(t, dir) }

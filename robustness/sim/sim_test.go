@@ -56,10 +56,10 @@ func simulate(t *testing.T, first, runs uint64, length time.Duration) {
 			begun := time.Now()
 			c := Config{
 				Seed: seed, Nodes: []int{3, 3, 5}[seed%3], Length: length,
-				Connections: seed%4 == 1, Quiet: seed%8 > 1, WildClocks: seed%4 == 0 || os.Getenv("KEYVAL_SIM_CLOCKS") == "wild",
+				Connections: seed%4 == 1, Quiet: seed%8 > 1, ClockDrift: seed%4 == 0 || os.Getenv("KEYVAL_SIM_CLOCKS") == "wild",
 			}
 			if c.Slow = seed%5 == 0 || os.Getenv("KEYVAL_SIM_SLOW") == "1"; c.Slow {
-				c.WildClocks = false
+				c.ClockDrift = false
 			}
 			if seed%4 == 3 {
 				c.Remembered = 20
@@ -73,7 +73,7 @@ func simulate(t *testing.T, first, runs uint64, length time.Duration) {
 			r := Run(t, c)
 			all.add(t, resultOf(c, r, time.Since(begun)))
 			if err := r.Err(); err != nil {
-				t.Errorf("seed %d: %v\nwhat happened is in %s", seed, err, r.Leave(t, os.Getenv("KEYVAL_SIM_DIR")))
+				t.Errorf("seed %d: %v\nwhat happened is in %s", seed, err, r.Save(t, os.Getenv("KEYVAL_SIM_DIR")))
 			}
 		})
 	}

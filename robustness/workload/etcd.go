@@ -68,7 +68,7 @@ func (s *etcdSession) finish(o check.Op, h *pb.ResponseHeader, err error) {
 		o.Revision = revisionOf(h)
 	}
 	if o.Outcome == check.Done || len(o.Writes) > 0 {
-		s.w.History.Did(o)
+		s.w.History.AddOp(o)
 	}
 }
 

@@ -35,7 +35,7 @@ func (s *session) lease(ctx context.Context) {
 	case <-ctx.Done():
 	}
 	l.Detach()
-	s.w.History.Leased(check.Lease{ID: l.ID(), Key: key, Until: l.Until().Sub(s.w.start)})
+	s.w.History.AddLease(check.Lease{ID: l.ID(), Key: key, Until: l.Until().Sub(s.w.start)})
 }
 
 // lock acquires the lock, writes the guarded key a few times, and tries to release it.

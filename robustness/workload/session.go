@@ -85,7 +85,7 @@ func (s *session) end(o check.Op, err error) {
 		o.Revision = apiErr.Revision
 	}
 	if o.Outcome == check.Done || len(o.Writes) > 0 {
-		s.w.History.Did(o)
+		s.w.History.AddOp(o)
 	}
 }
 

@@ -61,7 +61,7 @@ func (s *session) observe(ctx context.Context) {
 		status, err := s.client.Status(ctx, endpoint)
 		cancel()
 		if err == nil && status.Checksum != "" {
-			s.w.History.Stood(check.State{Node: status.Node.ID, Index: status.AppliedIndex, Checksum: status.Checksum})
+			s.w.History.AddState(check.State{Node: status.Node.ID, Index: status.AppliedIndex, Checksum: status.Checksum})
 		}
 	}
 }
@@ -75,7 +75,7 @@ func (w *Workload) Settle(ctx context.Context) error {
 		w.unwatch()
 		for _, x := range w.watches {
 			x.ended.Wait()
-			w.History.Saw(x.recorded)
+			w.History.AddWatch(x.recorded)
 		}
 	}()
 	s, err := w.session("last", w.opts.Endpoints)
@@ -126,7 +126,7 @@ func (s *session) awaitSameState(ctx context.Context) error {
 				continue
 			}
 			if summed = summed && status.Checksum != ""; summed {
-				s.w.History.Stood(check.State{Node: status.Node.ID, Index: status.AppliedIndex, Checksum: status.Checksum})
+				s.w.History.AddState(check.State{Node: status.Node.ID, Index: status.AppliedIndex, Checksum: status.Checksum})
 			}
 			states[fmt.Sprintf("%s at %d", status.Checksum, status.AppliedIndex)]++
 		}

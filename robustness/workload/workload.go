@@ -49,13 +49,16 @@ type Options struct {
 	// no such clients.
 	Cue func(context.Context) bool
 
-	// DoubtClocks indicates that the nodes' clocks run at different rates. A leader may
+	// ClockDrift indicates that the nodes' clocks run at different rates. A leader may
 	// then serve reads under its lease after another has been elected.
-	DoubtClocks bool
+	ClockDrift bool
 
 	// Epoch is the longest time for which clients use the same keys. The linearizability
 	// check slows down with every unknown outcome on a key. Default 20 s.
 	Epoch time.Duration
+
+	// Deprecated: Use ClockDrift.
+	DoubtClocks bool
 }
 
 func (o Options) withDefaults() Options {

@@ -63,7 +63,7 @@ func TestHealthyNode(t *testing.T) {
 func seenAll(w *Workload) bool {
 	kinds := make(map[string]bool)
 	note := func(kind string, is bool) { kinds[kind] = kinds[kind] || is }
-	w.History.Look(func(o check.Op) {
+	w.History.EachOp(func(o check.Op) {
 		note("read", len(o.Reads) == 1)
 		note("listing", o.Prefix != "" && len(o.Reads) > 1)
 		note("write", len(o.Writes) == 1)

@@ -284,7 +284,7 @@ func halfConvert(t *testing.T) (logstore.Store, *fakeDisk) {
 	t.Helper()
 	disk, d := used(t)
 	d.files["dir/"+FileName] = encodeMark(record{sums: spans{{0, 5}}})
-	must(t, TakeOff(disk), disk.Set([]byte(guardedKey), []byte{0}))
+	must(t, Unguard(disk), disk.Set([]byte(guardedKey), []byte{0}))
 	return disk, d
 }
 

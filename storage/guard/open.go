@@ -261,7 +261,7 @@ func (o *opening) disable(l *checkedLog, state guardState) error {
 	if err := errors.Join(o.closeMark(), o.remove(journalName), o.remove(sumFileName)); err != nil {
 		return err
 	}
-	if err := TakeOff(l.Store); err != nil {
+	if err := Unguard(l.Store); err != nil {
 		return err
 	}
 	if state == neverGuarded && o.found.version == 0 {

@@ -252,13 +252,13 @@ func (k termKey) plainCandidate(s raft.StableStore) ([]byte, error) {
 	return stable.Get(s, voteCandKey)
 }
 
-// TakeOff prepares a store that [Wrap] guarded for unguarded use, by writing the term and
+// Unguard prepares a store that [Wrap] guarded for unguarded use, by writing the term and
 // vote back to Raft's own keys. It leaves the entries alone: a store that [Opener] guarded
 // needs [Off]. s is the underlying store, not the result of Wrap. After a crash
-// during TakeOff the guard's keys are still authoritative, so the caller must treat the
-// store as guarded until TakeOff returns nil. It is idempotent. The guard's keys remain,
+// during Unguard the guard's keys are still authoritative, so the caller must treat the
+// store as guarded until Unguard returns nil. It is idempotent. The guard's keys remain,
 // and are ignored once the unguarded store has saved a later term.
-func TakeOff(s raft.StableStore) error {
+func Unguard(s raft.StableStore) error {
 	for _, k := range termKeys {
 		if err := k.writeBack(s); err != nil {
 			return fmt.Errorf("remove the guard: %w", err)
@@ -266,6 +266,11 @@ func TakeOff(s raft.StableStore) error {
 	}
 	return nil
 }
+
+// TakeOff is the former name of [Unguard].
+//
+// Deprecated: Use [Unguard].
+func TakeOff(s raft.StableStore) error { return Unguard(s) }
 
 func (k termKey) writeBack(s raft.StableStore) error {
 	p, authoritative, err := k.read(s)

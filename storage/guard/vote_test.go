@@ -126,14 +126,14 @@ func TestTakeOff(t *testing.T) {
 			if err := saveVote(guarded(disk), 9, "V"); err != nil {
 				t.Fatal(err)
 			}
-			err := guard.TakeOff(&crashing{disk, writes})
+			err := guard.Unguard(&crashing{disk, writes})
 			if done := err == nil; done != (writes == 2) {
 				t.Fatalf("take off: got %v", err)
 			}
 			if got := savedVote(t, guarded(disk)); got != "9 V" {
 				t.Errorf("guarded: got %q, want 9 V", got)
 			}
-			if err := guard.TakeOff(disk); err != nil {
+			if err := guard.Unguard(disk); err != nil {
 				t.Fatal(err)
 			}
 			if got := savedVote(t, disk); got != "9 V" {
@@ -148,7 +148,7 @@ func TestTakeOff(t *testing.T) {
 		})
 	}
 	t.Run("never guarded", func(t *testing.T) {
-		if err := guard.TakeOff(&crashing{memstore.New(), 0}); err != nil {
+		if err := guard.Unguard(&crashing{memstore.New(), 0}); err != nil {
 			t.Errorf("got %v, want nothing to do", err)
 		}
 	})

@@ -82,8 +82,8 @@ func (f *follower) run() {
 	f.contiguous = optional.IsMonotonic(opened)
 	// A candidate that hangs is disabled immediately, and closed if the call ever
 	// returns.
-	f.candidate, _ = stall.Wrap(opened, s.o.Patience, func(error) {
-		s.fail(fmt.Sprintf("it hangs: a call took more than %v", s.o.Patience))
+	f.candidate, _ = stall.Wrap(opened, s.o.Timeout, func(error) {
+		s.fail(fmt.Sprintf("it hangs: a call took more than %v", s.o.Timeout))
 	})
 	f.follow()
 	// The candidate is already disabled or the store closed, so a failure is only logged.
@@ -94,7 +94,7 @@ func (f *follower) run() {
 
 func (f *follower) open() (opened logstore.Store, err error) {
 	o := f.shadow.o
-	late := time.AfterFunc(o.Patience, func() { f.shadow.fail(fmt.Sprintf("it did not open within %v", o.Patience)) })
+	late := time.AfterFunc(o.Timeout, func() { f.shadow.fail(fmt.Sprintf("it did not open within %v", o.Timeout)) })
 	defer late.Stop()
 	err = catchPanic(func() (err error) {
 		opened, err = o.Open()

@@ -6,7 +6,7 @@
 // returns, and queued work is lost if the process dies. So durability depends only on the
 // primary. So does latency, apart from copying each write and contention on a shared
 // disk. The candidate is disabled permanently, with a logged and reported reason, when it
-// returns an error, panics, takes longer than Options.Patience for a call, or overflows
+// returns an error, panics, takes longer than Options.Timeout for a call, or overflows
 // the queue. The package cannot protect against a candidate that exits the process or
 // panics on one of its own goroutines, as pebble does when it cannot write.
 //

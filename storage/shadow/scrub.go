@@ -22,7 +22,7 @@ func (s *Shadow) Scrub(ctx context.Context) (running bool, err error) {
 	if full {
 		return false, errors.New("its queue is full")
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.o.Patience)
+	ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 	defer cancel()
 	select {
 	case <-done:

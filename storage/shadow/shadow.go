@@ -1,6 +1,7 @@
 package shadow
 
 import (
+	"cmp"
 	"log/slog"
 	"slices"
 	"sync"
@@ -24,13 +25,16 @@ type Options struct {
 	MaxCalls int
 	MaxBytes int64
 
-	// Patience is the timeout for each call to the candidate, including Open; default
+	// Timeout is the timeout for each call to the candidate, including Open; default
 	// 30 s.
-	Patience time.Duration
+	Timeout time.Duration
 
 	// Logger receives differences and the reason the candidate was disabled. Nil discards
 	// them.
 	Logger *slog.Logger
+
+	// Deprecated: Use Timeout.
+	Patience time.Duration
 }
 
 func (o Options) withDefaults() Options {
@@ -40,9 +44,7 @@ func (o Options) withDefaults() Options {
 	if o.MaxBytes == 0 {
 		o.MaxBytes = 64 << 20
 	}
-	if o.Patience == 0 {
-		o.Patience = 30 * time.Second
-	}
+	o.Timeout = cmp.Or(o.Timeout, o.Patience, 30*time.Second)
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}

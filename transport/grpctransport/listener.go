@@ -119,7 +119,7 @@ func readPreface(c net.Conn) (net.Conn, error) {
 			return nil, describeReadError(err, seen.Len())
 		}
 		if !bytes.HasPrefix([]byte(http2.ClientPreface), seen.Bytes()) {
-			return nil, errors.New(untrusted.Speaks(seen.Bytes()))
+			return nil, errors.New(untrusted.DescribeProtocol(seen.Bytes()))
 		}
 	}
 	first, err := http2.NewFramer(io.Discard, r).ReadFrame()
@@ -133,7 +133,7 @@ func readPreface(c net.Conn) (net.Conn, error) {
 }
 
 func describeReadError(err error, got int) error {
-	if reason := untrusted.Silent(err, got); reason != "" {
+	if reason := untrusted.DescribeReadError(err, got); reason != "" {
 		return errors.New(reason)
 	}
 	return err

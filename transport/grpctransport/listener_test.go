@@ -45,7 +45,7 @@ func TestUntrustedPeersAreRefused(t *testing.T) {
 		{"silent before TLS", "", true, "did not set up TLS in time"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			var book testbed.Book
+			var book testbed.LogBuffer
 			c := rafttransport.Config{ID: "n", ClusterID: "c", Logger: book.Logger()}
 			if strings.Contains(tt.want, "in time") {
 				c.Arg = "timeout=300ms"
@@ -70,7 +70,7 @@ func TestUntrustedPeersAreRefused(t *testing.T) {
 
 // TestCallsThatDoNotIntroduceThemselves come from any gRPC client.
 func TestCallsThatDoNotIntroduceThemselves(t *testing.T) {
-	var book testbed.Book
+	var book testbed.LogBuffer
 	n := open(t, rafttransport.Config{ID: "n", Logger: book.Logger()})
 	testbed.Serve(t, n, func(rpc raft.RPC) { t.Errorf("raft got %T", rpc.Command) })
 	conn, err := grpc.NewClient("passthrough:///"+string(n.LocalAddr()), grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -86,7 +86,7 @@ func TestCallsThatDoNotIntroduceThemselves(t *testing.T) {
 // TestStallingPeersAreEvicted opens more silent connections than may wait; the oldest
 // go, and a good peer gets through before any deadline has passed.
 func TestStallingPeersAreEvicted(t *testing.T) {
-	var book testbed.Book
+	var book testbed.LogBuffer
 	n := open(t, rafttransport.Config{ID: "n", Logger: book.Logger()})
 	testbed.Serve(t, n, testbed.GrantVotes)
 	first := testbed.Dial(t, n)
@@ -116,7 +116,7 @@ func TestCertificates(t *testing.T) {
 		{"another host", rafttransport.Config{TLS: ca.Mutual(t, here, soon)}, rafttransport.Config{TLS: ca.Mutual(t, elsewhere, soon)}, "127.0.0.9, not 127.0.0.1"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			var book testbed.Book
+			var book testbed.LogBuffer
 			tt.acceptor.Logger = book.Logger()
 			a, b := open(t, tt.dialer), open(t, tt.acceptor)
 			testbed.Serve(t, b, testbed.GrantVotes)
@@ -129,7 +129,7 @@ func TestCertificates(t *testing.T) {
 // TestStopInASnapshot has a peer that goes on with everything but the snapshot, which
 // would hold up raft's main loop.
 func TestStopInASnapshot(t *testing.T) {
-	var book testbed.Book
+	var book testbed.LogBuffer
 	a, b := open(t, rafttransport.Config{ID: "a"}), open(t, rafttransport.Config{ID: "b", Arg: "timeout=100ms", Logger: book.Logger()})
 	read := make(chan error, 1)
 	testbed.Serve(t, b, func(rpc raft.RPC) {

@@ -50,7 +50,7 @@ func TestRulesWithReports(t *testing.T) {
 		}
 		t.Run(r.Name, func(t *testing.T) {
 			if err := testbed.CheckRule(t, r.Name, open, r.Check); err != nil {
-				t.Errorf("%s: %v", r.Says, err)
+				t.Errorf("%s: %v", r.Description, err)
 			}
 		})
 	}

@@ -32,7 +32,7 @@ func checkRules(t *testing.T, open rafttransport.Opener) {
 	for _, r := range transporttest.Rules() {
 		t.Run(r.Name, func(t *testing.T) {
 			if err := testbed.CheckRule(t, r.Name, open, r.Check); err != nil {
-				t.Errorf("%s (required by %s): %v", r.Says, r.Relies, err)
+				t.Errorf("%s (required by %s): %v", r.Description, r.Source, err)
 			}
 		})
 	}

@@ -222,7 +222,7 @@ func hourOfFaults(t *testing.T, seed uint64, guarded bool, usual memtransport.Li
 			if got := m.state.All(); !slices.Equal(got, want) {
 				t.Errorf("%s has %d entries, %s has %d, or others", m.id, len(got), all[0].id, len(want))
 			}
-			if n := m.state.WentBack(); n > 0 && guarded {
+			if n := m.state.Rollbacks(); n > 0 && guarded {
 				t.Errorf("the state of %s went back %d times", m.id, n)
 			}
 			m.stop(t)

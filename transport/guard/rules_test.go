@@ -50,7 +50,7 @@ func TestRulesOverTCP(t *testing.T) {
 	for _, r := range transporttest.Rules() {
 		t.Run(r.Name, func(t *testing.T) {
 			if err := testbed.CheckRule(t, r.Name, guardedOpener(tcp.Open), r.Check); err != nil {
-				t.Errorf("%s (required by %s): %v", r.Says, r.Relies, err)
+				t.Errorf("%s (required by %s): %v", r.Description, r.Source, err)
 			}
 		})
 	}
@@ -64,7 +64,7 @@ func TestRulesInMemory(t *testing.T) {
 				var nodes atomic.Int64
 				bind := func() string { return fmt.Sprint("node-", nodes.Add(1)) }
 				if err := r.Check(bind, guardedOpener(new(memtransport.Network).Open)); err != nil {
-					t.Errorf("%s (required by %s): %v", r.Says, r.Relies, err)
+					t.Errorf("%s (required by %s): %v", r.Description, r.Source, err)
 				}
 			})
 		})

@@ -98,7 +98,7 @@ func readFrame(r io.Reader) (frame, error) {
 		return frame{}, describeReadError(err, n)
 	}
 	if string(head[:len(magic)]) != magic {
-		return frame{}, &untrustedError{reason: untrusted.Speaks(head[:])}
+		return frame{}, &untrustedError{reason: untrusted.DescribeProtocol(head[:])}
 	}
 	if v := head[len(magic)]; v != version {
 		return frame{}, &untrustedError{
@@ -146,7 +146,7 @@ func readID(r io.Reader, what string) (string, error) {
 
 // describeReadError describes an EOF or timeout that came after got bytes.
 func describeReadError(err error, got int) error {
-	if reason := untrusted.Silent(err, got); reason != "" {
+	if reason := untrusted.DescribeReadError(err, got); reason != "" {
 		silent := errors.Is(err, os.ErrDeadlineExceeded)
 		return &untrustedError{reason: reason, hungUp: !silent, silent: silent}
 	}

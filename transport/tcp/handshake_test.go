@@ -209,7 +209,7 @@ func TestUntrustedPeersAreRefused(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			var book testbed.Book
+			var book testbed.LogBuffer
 			n := open(t, rafttransport.Config{ID: "n", ClusterID: "c", Arg: timeoutFor(tt.want), Logger: book.Logger()})
 			testbed.Serve(t, n, testbed.GrantVotes)
 			c := testbed.Dial(t, n)
@@ -229,7 +229,7 @@ func TestUntrustedPeersAreRefused(t *testing.T) {
 				t.Errorf("it was answered %q", got)
 			}
 			book.Wait(t, "level=WARN", "refused a connection", "peer="+c.LocalAddr().String(), tt.want)
-			if lines := book.Having("level=ERROR"); len(lines) != 0 {
+			if lines := book.Matching("level=ERROR"); len(lines) != 0 {
 				t.Errorf("raft heard of it: %q", lines)
 			}
 		})
@@ -237,7 +237,7 @@ func TestUntrustedPeersAreRefused(t *testing.T) {
 }
 
 func TestOtherVersionIsTold(t *testing.T) {
-	var book testbed.Book
+	var book testbed.LogBuffer
 	n := open(t, rafttransport.Config{ID: "n", ClusterID: "c", Logger: book.Logger()})
 	c := testbed.Dial(t, n)
 	if _, err := c.Write(append([]byte(magic), version+1, 0, 1, 2, 3, 4, 5)); err != nil {
@@ -254,7 +254,7 @@ func TestOtherVersionIsTold(t *testing.T) {
 // TestStallingPeersAreEvicted opens more silent connections than may wait; the
 // oldest go, and a good peer gets through before any deadline has passed.
 func TestStallingPeersAreEvicted(t *testing.T) {
-	var book testbed.Book
+	var book testbed.LogBuffer
 	n := open(t, rafttransport.Config{ID: "n", Logger: book.Logger()})
 	testbed.Serve(t, n, testbed.GrantVotes)
 	first := testbed.Dial(t, n)
@@ -328,7 +328,7 @@ func TestLocate(t *testing.T) {
 	conf := testbed.NewAuthority(t).Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))
 	for name, conf := range map[string]*tls.Config{"in plain text": nil, "with TLS": conf} {
 		t.Run(name, func(t *testing.T) {
-			var book testbed.Book
+			var book testbed.LogBuffer
 			asks := open(t, rafttransport.Config{ID: "a", TLS: conf, Logger: book.Logger()})
 			for _, cluster := range []string{"", "c"} {
 				n := open(t, rafttransport.Config{ID: "b", ClusterID: cluster, HTTPAddr: someHTTP, TLS: conf, Logger: book.Logger()})
@@ -338,7 +338,7 @@ func TestLocate(t *testing.T) {
 					}
 				}
 			}
-			if lines := book.Having("level=WARN"); len(lines) != 0 {
+			if lines := book.Matching("level=WARN"); len(lines) != 0 {
 				t.Errorf("it was logged that %q", lines)
 			}
 		})

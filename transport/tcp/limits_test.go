@@ -130,7 +130,7 @@ func TestMisbehavingMember(t *testing.T) {
 		"values without end": "\x00\x81\xa7Entries\xdd\xff\xff\xff\xff",
 	} {
 		t.Run(name, func(t *testing.T) {
-			var book testbed.Book
+			var book testbed.LogBuffer
 			n := open(t, rafttransport.Config{ID: "n", Arg: "message=64MiB,timeout=500ms", Logger: book.Logger()})
 			testbed.Serve(t, n, testbed.GrantVotes)
 			var c *net.TCPConn

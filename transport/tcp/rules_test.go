@@ -47,7 +47,7 @@ func checkRules(t *testing.T, prefix string, open rafttransport.Opener) {
 		}
 		t.Run(r.Name, func(t *testing.T) {
 			if err := testbed.CheckRule(t, r.Name, open, r.Check); err != nil {
-				t.Errorf("%s (required by %s): %v", r.Says, r.Relies, err)
+				t.Errorf("%s (required by %s): %v", r.Description, r.Source, err)
 			}
 		})
 	}

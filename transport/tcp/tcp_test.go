@@ -118,7 +118,7 @@ func TestOptions(t *testing.T) {
 // TestPeerUnderAnotherID: a pooled connection to b is not reused for c at the same
 // address.
 func TestPeerUnderAnotherID(t *testing.T) {
-	var logA, logB testbed.Book
+	var logA, logB testbed.LogBuffer
 	a := open(t, rafttransport.Config{ID: "a", Logger: logA.Logger()})
 	b := open(t, rafttransport.Config{ID: "b", Logger: logB.Logger()})
 	testbed.Serve(t, b, testbed.GrantVotes)
@@ -133,14 +133,14 @@ func TestPeerUnderAnotherID(t *testing.T) {
 	}
 	logA.Wait(t, "level=WARN", "cannot talk to a peer", "peer="+string(b.LocalAddr()), "is node b, not c")
 	logB.Wait(t, "level=WARN", "refused a connection", "node=a", "wants node c, but this is node b")
-	if lines := logA.Having("cannot talk to a peer"); len(lines) != 1 {
+	if lines := logA.Matching("cannot talk to a peer"); len(lines) != 1 {
 		t.Errorf("three tries made %d lines: %q", len(lines), lines)
 	}
 }
 
 // TestAliasOfThisNode: another spelling of its own address leads a node to itself.
 func TestAliasOfThisNode(t *testing.T) {
-	var book testbed.Book
+	var book testbed.LogBuffer
 	n := open(t, rafttransport.Config{ID: "n", Bind: "localhost:0", Advertise: testbed.FreeAddr(t), Logger: book.Logger()})
 	testbed.Serve(t, n, func(rpc raft.RPC) { t.Errorf("the node sent itself %T", rpc.Command) })
 	_, port, err := net.SplitHostPort(n.layer.listener.Addr().String())
@@ -263,7 +263,7 @@ func checkClosed(t *testing.T, n *network, peer raft.ServerAddress) {
 
 func TestCloseCutsPooledConnections(t *testing.T) {
 	noLeak(t)
-	var book testbed.Book
+	var book testbed.LogBuffer
 	a := open(t, rafttransport.Config{ID: "a", Logger: book.Logger()})
 	b := open(t, rafttransport.Config{ID: "b", Logger: book.Logger()})
 	testbed.Serve(t, b, testbed.GrantVotes)
@@ -278,7 +278,7 @@ func TestCloseCutsPooledConnections(t *testing.T) {
 			t.Errorf("%s has %d connections left", n.LocalAddr(), len(n.layer.conns))
 		}
 	}
-	if lines := append(book.Having("level=ERROR"), book.Having("level=WARN")...); len(lines) != 0 {
+	if lines := append(book.Matching("level=ERROR"), book.Matching("level=WARN")...); len(lines) != 0 {
 		t.Errorf("an orderly Close complains: %q", lines)
 	}
 }

@@ -43,7 +43,7 @@ func TestTLS(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			noLeak(t)
-			var book testbed.Book
+			var book testbed.LogBuffer
 			a := open(t, rafttransport.Config{ID: "a", ClusterID: "c", TLS: tt.dialer})
 			b := open(t, rafttransport.Config{ID: "b", ClusterID: "c", TLS: tt.acceptor, Logger: book.Logger()})
 			testbed.Serve(t, b, testbed.GrantVotes)
@@ -78,7 +78,7 @@ func TestTLSChecksTheClusterToo(t *testing.T) {
 
 func TestTLSRefusesOldVersions(t *testing.T) {
 	ca := testbed.NewAuthority(t)
-	var book testbed.Book
+	var book testbed.LogBuffer
 	conf := ca.Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))
 	n := open(t, rafttransport.Config{ID: "n", TLS: conf, Logger: book.Logger()})
 	old := conf.Clone()
@@ -113,7 +113,7 @@ func TestUntrustedTLSPeersMeetTheDeadline(t *testing.T) {
 		"GET / HTTP/1.1\r\n": "does not speak TLS, but this node requires it",
 	} {
 		t.Run(want, func(t *testing.T) {
-			var book testbed.Book
+			var book testbed.LogBuffer
 			n := open(t, rafttransport.Config{ID: "n", TLS: conf, Arg: timeoutFor(want), Logger: book.Logger()})
 			c := testbed.Dial(t, n)
 			if _, err := io.WriteString(c, send); err != nil {
@@ -190,7 +190,7 @@ func steps(conf *tls.Config) []rafttransport.Encryption {
 func TestNoRequestFailsWhileEncryptionChanges(t *testing.T) {
 	noLeak(t)
 	conf := testbed.NewAuthority(t).Mutual(t, "127.0.0.1", time.Now().Add(time.Hour))
-	var book testbed.Book
+	var book testbed.LogBuffer
 	a := open(t, rafttransport.Config{ID: "a", ClusterID: "c", Logger: book.LoggerFrom(-4)})
 	b := open(t, rafttransport.Config{ID: "b", ClusterID: "c", Logger: book.LoggerFrom(-4)})
 	testbed.Serve(t, b, func(rpc raft.RPC) {
@@ -255,7 +255,7 @@ func TestNoRequestFailsWhileEncryptionChanges(t *testing.T) {
 	done.Store(true)
 	senders.Wait()
 	for _, level := range []string{"level=WARN", "level=ERROR"} {
-		if lines := book.Having(level); len(lines) > 0 {
+		if lines := book.Matching(level); len(lines) > 0 {
 			t.Errorf("it was logged that %q", lines)
 		}
 	}

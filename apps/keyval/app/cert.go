@@ -206,7 +206,7 @@ func (p program) certRotate(c *cli.Context) error {
 	}
 	f := authority.Folder(datadir.SecurityDir(dir))
 	if !f.Exists() {
-		if _, err := datadir.Look(dir); errors.Is(err, os.ErrPermission) {
+		if _, err := datadir.Inspect(dir); errors.Is(err, os.ErrPermission) {
 			return cmdline.Usagef("%w", err)
 		}
 		return cmdline.Usagef("%s does not belong to a secured cluster: specify a member's data directory", dir)
@@ -229,7 +229,7 @@ func (p program) certRotate(c *cli.Context) error {
 			return err
 		}
 		if refused := (*membership.Refusal)(nil); errors.As(err, &refused) {
-			return fmt.Errorf("the certificate authority was not replaced: %s", refused.Why())
+			return fmt.Errorf("the certificate authority was not replaced: %s", refused.Reason())
 		}
 		err = fmt.Errorf("%s: %w", addr, address.PlainError(err))
 	}

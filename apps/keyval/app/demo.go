@@ -52,7 +52,7 @@ func (p program) demoCommand() *cli.Command {
 		argHint: func(arg string) string { return "to serve a directory, use keyval serve " + arg },
 		run: func(ctx context.Context) error {
 			return demo.Serve(ctx, cfg, slog.New(slog.NewTextHandler(p.Stderr, nil)), func(url string) {
-				p.Say("The cluster is running. Open %s in a browser. Press Ctrl-C to stop.", url)
+				p.PrintLine("The cluster is running. Open %s in a browser. Press Ctrl-C to stop.", url)
 			})
 		},
 	})

@@ -67,7 +67,7 @@ func (p program) runNode(ctx context.Context, cfg server.Config, logs io.Writer)
 // warn logs a warning for each setting that has no effect.
 func (p program) warn(cfg server.Config, logs io.Writer) {
 	log := cfg.Logger(logs)
-	for name, meant := range p.Misspelt() {
+	for name, meant := range p.MisspelledVariables() {
 		log.Warn("ignoring unknown environment variable", "name", name, "did_you_mean", meant)
 	}
 	if cfg.InMemory() && cfg.Dir != "" {
@@ -87,7 +87,7 @@ func nodeArgs(c *cli.Context) ([]string, error) {
 	case dir == "":
 		return nil, cmdline.Usagef("the data directory is an empty string: specify a directory")
 	case c.Command.Name == "serve": // its argument can only be a directory
-	case !isDir(dir, cmdline.IsElsewhere(dir), c.NArg() > 1):
+	case !isDir(dir, cmdline.IsAlias(dir), c.NArg() > 1):
 		return nil, unknownCommand(c.App, dir, err == nil && c.NumFlags() > 0)
 	}
 	return args, err
@@ -103,7 +103,7 @@ func unknownCommand(app *cli.App, word string, nodeFlags bool) error {
 			commands = append(commands, cmd.Name)
 		}
 	}
-	meant := cmdline.CommandMeant(word, commands)
+	meant := cmdline.SuggestCommand(word, commands)
 	if info, err := os.Stat(word); err == nil && info.IsDir() {
 		return cmdline.Usagef("unknown command %q%s; to serve the directory of that name, use ./%s", word, meant, word)
 	}
@@ -121,7 +121,7 @@ func isDir(arg string, isCommandElsewhere, more bool) bool {
 		return true
 	}
 	entries, err := os.ReadDir(arg)
-	if !isCommandElsewhere || datadir.Marked(arg) {
+	if !isCommandElsewhere || datadir.IsDataDir(arg) {
 		return err == nil || errors.Is(err, fs.ErrPermission)
 	}
 	return err == nil && len(entries) == 0 && !more
@@ -146,7 +146,7 @@ func (p program) preferDataDirs(commands []*cli.Command, flags *server.Flags) {
 		}
 		run := cmd.Action
 		cmd.Action = func(c *cli.Context) error {
-			if c.NArg() > 0 || c.NumFlags() > 0 || !datadir.Marked(cmd.Name) {
+			if c.NArg() > 0 || c.NumFlags() > 0 || !datadir.IsDataDir(cmd.Name) {
 				return run(c)
 			}
 			if cfg, err := flags.Config(p.Getenv); err == nil { // otherwise serveNode reports the error

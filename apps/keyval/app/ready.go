@@ -61,7 +61,7 @@ func (p program) readyCommand() *cli.Command {
 		run: func(ctx context.Context) error {
 			state, err := ask.run(ctx)
 			if err == nil {
-				p.Say("%s", state)
+				p.PrintLine("%s", state)
 			}
 			return err
 		},

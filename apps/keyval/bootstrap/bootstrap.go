@@ -25,8 +25,13 @@ type Config struct {
 	Keep func(cluster string) error
 }
 
-// Meet greets all other nodes concurrently, and returns the answer from each address.
-type Meet func(ctx context.Context, g Greeting) []Answer
+// GreetFunc greets all other nodes concurrently, and returns the answer from each address.
+type GreetFunc func(ctx context.Context, g Greeting) []Answer
+
+// Meet is the former name of [GreetFunc].
+//
+// Deprecated: Use [GreetFunc].
+type Meet = GreetFunc
 
 // A Node is a node without a cluster. It is safe for concurrent use.
 type Node struct {
@@ -67,7 +72,7 @@ type Outcome struct {
 
 // Run returns once there is a cluster for the node. It calls waits whenever the reason for waiting
 // changes. An error comes from ctx or from Keep.
-func (n *Node) Run(ctx context.Context, meet Meet, waits func(reason string)) (Outcome, error) {
+func (n *Node) Run(ctx context.Context, meet GreetFunc, waits func(reason string)) (Outcome, error) {
 	reported := ""
 	for pause := firstPause; ; pause = min(2*pause, maxPause) {
 		o, why, err := n.round(ctx, meet)
@@ -90,7 +95,7 @@ func (n *Node) Run(ctx context.Context, meet Meet, waits func(reason string)) (O
 }
 
 // round greets every node once. If there is no outcome yet, it returns the reason.
-func (n *Node) round(ctx context.Context, meet Meet) (o Outcome, why string, err error) {
+func (n *Node) round(ctx context.Context, meet GreetFunc) (o Outcome, why string, err error) {
 	greeting, before := n.greeting()
 	answers := meet(ctx, greeting)
 	if c := existing(answers); c != "" {
@@ -159,7 +164,7 @@ func (n *Node) promise(cluster string) error {
 }
 
 // claim asks all other nodes for their promises, and founds the cluster if it gets them.
-func (n *Node) claim(ctx context.Context, meet Meet) (o Outcome, why string, err error) {
+func (n *Node) claim(ctx context.Context, meet GreetFunc) (o Outcome, why string, err error) {
 	mine := n.self.cluster()
 	before, err := n.promiseSelf()
 	if err != nil {
@@ -285,12 +290,17 @@ func existing(answers []Answer) string {
 	return ""
 }
 
-// Gone reports whether the cluster that a node is about to join is gone: all other nodes answer,
-// and none has a cluster. This happens if the founder loses its data directory before any node
-// joins. The node then starts over.
-func Gone(answers []Answer) bool {
+// ClusterLost reports whether the cluster that a node is about to join is gone: all other nodes
+// answer, and none has a cluster. This happens if the founder loses its data directory before any
+// node joins. The node then starts over.
+func ClusterLost(answers []Answer) bool {
 	return existing(answers) == "" && !slices.ContainsFunc(answers, func(a Answer) bool { return a.Err != nil })
 }
+
+// Gone is the former name of [ClusterLost].
+//
+// Deprecated: Use [ClusterLost].
+func Gone(answers []Answer) bool { return ClusterLost(answers) }
 
 // candidates returns the nodes without a cluster, including self, sorted by ID. Several addresses
 // may lead to the same node.

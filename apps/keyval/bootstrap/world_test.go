@@ -146,7 +146,7 @@ func (m *machine) run(ctx context.Context, p *process) {
 		case <-ctx.Done():
 			return
 		}
-		if Gone(m.meet(ctx, Greeting{})) {
+		if ClusterLost(m.meet(ctx, Greeting{})) {
 			m.w.mu.Lock()
 			p.node = m.nodeLocked(p)
 			m.w.mu.Unlock()

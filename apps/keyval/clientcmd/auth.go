@@ -239,7 +239,7 @@ func passwdCommand() *command {
 
 // logInAgain saves a new login if the password change revoked the current one.
 func (s *session) logInAgain(ctx context.Context, name, password string) error {
-	l := logins.Of(s.logins, s.endpoints)
+	l := logins.Find(s.logins, s.endpoints)
 	if l == nil {
 		return nil
 	}
@@ -256,7 +256,7 @@ func (s *session) logInAgain(ctx context.Context, name, password string) error {
 	made, err := c.LogIn(ctx, api.Login{Name: name, Password: password})
 	if err == nil {
 		again.Token, again.Ends = made.Secret, made.Ends
-		_, err = logins.Keep(s.loginFile, again)
+		_, err = logins.Save(s.loginFile, again)
 	}
 	if err != nil {
 		return fmt.Errorf("the password was changed, but you are now logged out: %w", err)

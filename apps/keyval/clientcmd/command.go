@@ -185,7 +185,7 @@ func (p program) parse(c *cli.Context, cmd *command, s *session) (err error) {
 		return err
 	}
 	if below := c.Command.Subcommands; cmd.args == "" && len(below) > 0 && c.Args().Present() {
-		return cmdline.NoCommandOf(cmd.name, c.Args().First(), below)
+		return cmdline.UnknownSubcommand(cmd.name, c.Args().First(), below)
 	}
 	args, err := cmd.positional(c, s)
 	if err != nil {
@@ -224,7 +224,7 @@ func (s *session) useTLS(cmd *command) (err error) {
 // warnMisspeltEndpoints warns about a misspelled KEYVAL_ENDPOINTS, which would silently send the command
 // to the wrong cluster.
 func (p program) warnMisspeltEndpoints() {
-	for name, meant := range p.Misspelt() {
+	for name, meant := range p.MisspelledVariables() {
 		if meant == cmdline.EndpointsVariable {
 			_, _ = fmt.Fprintf(p.Stderr, "keyval: ignoring unknown environment variable %s (did you mean %s?)\n", name, meant)
 		}
@@ -364,7 +364,9 @@ func (p program) commands() (all []*cli.Command) {
 // group returns keyval NAME, the parent of the commands whose names begin with NAME.
 func (p program) group(name string) *cli.Command {
 	group := &cli.Command{Name: name, HideHelp: true}
-	group.Action = func(c *cli.Context) error { return cmdline.NoCommandOf(name, c.Args().First(), group.Subcommands) }
+	group.Action = func(c *cli.Context) error {
+		return cmdline.UnknownSubcommand(name, c.Args().First(), group.Subcommands)
+	}
 	group.OnUsageError = p.ExplainUsage("keyval "+name+" COMMAND -h", groupHelp(name))
 	return group
 }

@@ -96,7 +96,7 @@ func (s *session) preferHTTPS(ctx context.Context, f *cmdline.Setting) error {
 	if list == f.String() || endpoints(&known)(list) != nil {
 		return nil
 	}
-	if logins.Of(s.logins, known) == nil && s.loginByCertificate(ctx, known) == nil {
+	if logins.Find(s.logins, known) == nil && s.loginByCertificate(ctx, known) == nil {
 		return nil
 	}
 	return f.Parse(list)
@@ -104,7 +104,7 @@ func (s *session) preferHTTPS(ctx context.Context, f *cmdline.Setting) error {
 
 // route returns the route to a cluster. It attaches a token only if that cluster issued it.
 func (s *session) route(ctx context.Context, endpoints []string) (w route, err error) {
-	w = route{endpoints: endpoints, secure: s.tlsConfig, login: logins.Of(s.logins, endpoints)}
+	w = route{endpoints: endpoints, secure: s.tlsConfig, login: logins.Find(s.logins, endpoints)}
 	if w.login == nil {
 		w.login = s.loginByCertificate(ctx, endpoints)
 	}

@@ -53,7 +53,7 @@ func doctorCommand() *command {
 		if s.format == formatJSON {
 			show = func(r *doctor.Report) error { return s.json(r) }
 		}
-		if err := show(r); err != nil || !r.NeedsSomebody() {
+		if err := show(r); err != nil || !r.NeedsAttention() {
 			return err
 		}
 		return cmdline.ExitError{Code: cmdline.ExitFailure}
@@ -98,12 +98,12 @@ func (s *session) examine(ctx context.Context, dir string, chosen bool) (*doctor
 	if x.Cluster.ClusterID == "" && dir != "" && !chosen {
 		r.Unknown = append(r.Unknown, doctor.Unknown{What: "cluster health", Why: "no node answers at " + strings.Join(s.endpoints, ", ") + ": specify one with -endpoints"})
 	} else {
-		x.Judge(r)
+		x.Diagnose(r)
 	}
 	if dir == "" {
 		return x, r, nil
 	}
-	x.JudgeMachineClock(r)
+	x.CheckLocalClock(r)
 	m := doctor.Machine{Dir: dir, LogStores: s.plugs.LogStores, LogStore: s.plugs.DefaultLogStore()}
 	if err := m.Examine(ctx, r); err != nil {
 		return nil, nil, cmdline.Usagef("%w", err)
@@ -113,7 +113,7 @@ func (s *session) examine(ctx context.Context, dir string, chosen bool) (*doctor
 
 // asker returns an Asker that uses the saved login and, unlike other commands, does not retry.
 // Without a login, it authenticates with the node certificate in dir, if there is one.
-func (s *session) asker(ctx context.Context, dir string) (*doctor.Asker, error) {
+func (s *session) asker(ctx context.Context, dir string) (*doctor.Client, error) {
 	to, err := s.route(ctx, s.endpoints)
 	if err != nil {
 		return nil, cmdline.Usagef("%s", cause(err))
@@ -128,7 +128,7 @@ func (s *session) asker(ctx context.Context, dir string) (*doctor.Asker, error) 
 			}
 		}
 	}
-	return &doctor.Asker{Header: to.header(), Transport: &http.Transport{
+	return &doctor.Client{Header: to.header(), Transport: &http.Transport{
 		TLSClientConfig: to.secure, DialContext: (&net.Dialer{Timeout: 2 * time.Second}).DialContext,
 		TLSHandshakeTimeout: 2 * time.Second, MaxIdleConnsPerHost: 4, IdleConnTimeout: time.Minute,
 	}}, nil

@@ -80,7 +80,7 @@ func (f *etcdFlags) open(ctx context.Context, s *session) (etcdsource.Source, er
 	if addresses == nil {
 		return f.openFile(s)
 	}
-	c := etcdsource.Config{Addresses: addresses, User: f.user, Patience: s.timeout}
+	c := etcdsource.Config{Addresses: addresses, User: f.user, RetryTimeout: s.timeout}
 	if secure {
 		if c.TLS, err = certs.ForClient(f.files); err != nil {
 			return nil, cmdline.Usagef("-from-ca, -from-cert, -from-key: %w", err)

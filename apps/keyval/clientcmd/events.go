@@ -155,7 +155,7 @@ func timelineGaps(t api.Timeline) (gaps []string) {
 	if t.OmittedEvents > 0 {
 		gaps = append(gaps, fmt.Sprintf("older events are not shown (%d): raise -limit, or choose an earlier -until", t.OmittedEvents))
 	}
-	if slices.Contains(t.Hidden, api.HiddenFigures) {
+	if slices.Contains(t.Hidden, api.HiddenMetrics) {
 		gaps = append(gaps, "figures are not shown: they require the right metrics")
 	}
 	if slices.Contains(t.Hidden, api.HiddenAccess) {

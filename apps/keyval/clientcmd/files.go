@@ -173,7 +173,7 @@ func replaceFile(file, target string, mode os.FileMode, write func(io.Writer) er
 			err = errors.Join(err, os.Remove(f.Name()))
 		}
 	}()
-	to := bufio.NewWriter(&datadir.Steady{File: f})
+	to := bufio.NewWriter(&datadir.SyncingWriter{File: f})
 	err = errors.Join(write(to), to.Flush(), f.Chmod(mode), f.Sync(), f.Close())
 	if err != nil {
 		return err

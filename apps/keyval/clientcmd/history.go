@@ -105,7 +105,7 @@ func (s *session) meantPrefix(ctx context.Context) bool {
 }
 
 func prefixAdvice(key string) string {
-	return fmt.Sprintf("%s names one key; for the keys that begin with it, use -prefix %s", cmdline.Shortened(key), shellWord(key))
+	return fmt.Sprintf("%s names one key; for the keys that begin with it, use -prefix %s", cmdline.QuoteTruncated(key), shellWord(key))
 }
 
 const historyAbout = `Lists the changes of KEY, of the keys with a prefix, or of all keys, newest first. Deleted keys are

@@ -48,7 +48,7 @@ func getCommand() *command {
 		}
 		err = s.get(ctx, s.args[0], options)
 		if exit, _ := errors.AsType[cmdline.ExitError](err); f.at.given() && (errors.Is(err, client.ErrNotFound) || exit.Code == exitNotMet) {
-			return cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("the key %s did not exist at that moment", cmdline.Shortened(s.args[0]))}
+			return cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("the key %s did not exist at that moment", cmdline.QuoteTruncated(s.args[0]))}
 		}
 		return err
 	}
@@ -88,10 +88,10 @@ func (s *session) getItem(ctx context.Context, key string, options []client.Read
 			return page.Items[0], nil
 		}
 		if len(page.Unknown) > 0 || page.Incomplete {
-			return api.KeyValue{}, fmt.Errorf("the history no longer tells what the key %s was at that moment", cmdline.Shortened(key))
+			return api.KeyValue{}, fmt.Errorf("the history no longer tells what the key %s was at that moment", cmdline.QuoteTruncated(key))
 		}
 	}
-	return api.KeyValue{}, cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("key %s not found", cmdline.Shortened(key))}
+	return api.KeyValue{}, cmdline.ExitError{Code: exitNotMet, Err: fmt.Errorf("key %s not found", cmdline.QuoteTruncated(key))}
 }
 
 const putAbout = `VALUE can be any text. Use "-" to read it from standard input, or -file to read it from a file, byte

@@ -122,7 +122,7 @@ func (s *session) logIn(ctx context.Context, f *loginFlags) error {
 
 // keepLogin saves l in place of earlier logins to the same cluster, and revokes their tokens.
 func (s *session) keepLogin(ctx context.Context, l client.Login) error {
-	replaced, err := logins.Keep(s.loginFile, l)
+	replaced, err := logins.Save(s.loginFile, l)
 	if err != nil {
 		return cmdline.ExitError{Code: cmdline.ExitFailure, Err: errors.Join(errors.New(cause(err)), s.end(ctx, l))}
 	}
@@ -287,7 +287,7 @@ func logoutCommand() *command {
 			"with -token-file stays valid: revoke it with keyval token revoke.\n",
 		allowMixedClusters: true,
 		run: func(ctx context.Context, s *session) error {
-			l := logins.Of(s.logins, s.endpoints)
+			l := logins.Find(s.logins, s.endpoints)
 			if l == nil {
 				return cmdline.Usagef("not logged in to that cluster: see keyval login -list")
 			}
@@ -365,7 +365,7 @@ func (s *session) trust(ctx context.Context, l *client.Login, ofToken, named str
 	if err != nil {
 		return err
 	}
-	before := logins.Of(s.logins, l.Endpoints)
+	before := logins.Find(s.logins, l.Endpoints)
 	for _, known := range s.logins {
 		// An unknown node may belong to a known cluster.
 		if known.Authority == "" && (before == nil || known.Token != before.Token) {

@@ -79,7 +79,7 @@ func cell(text string, limit int) string {
 		!strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) })
 	switch {
 	case len(text) > limit:
-		return cmdline.Shortened(text)
+		return cmdline.QuoteTruncated(text)
 	case plain:
 		return text
 	}

@@ -201,7 +201,7 @@ func (r *restorer) save(ctx context.Context) (err error) {
 			err = errors.Join(err, os.Remove(f.Name()))
 		}
 	}()
-	to := bufio.NewWriter(&datadir.Steady{File: f})
+	to := bufio.NewWriter(&datadir.SyncingWriter{File: f})
 	d, err := r.encryptedBackup(ctx, to, &r.from, nil)
 	if err := errors.Join(err, to.Flush(), f.Sync(), f.Close()); err != nil {
 		return err

@@ -173,7 +173,7 @@ func (s *session) becomeRoot(ctx context.Context, e api.Encryption) (l client.Lo
 		return l, err
 	}
 	l.User = root
-	_, err = logins.Keep(s.loginFile, l)
+	_, err = logins.Save(s.loginFile, l)
 	return l, err
 }
 
@@ -217,7 +217,7 @@ func (s *session) unsecure(ctx context.Context, prepare, yes bool) error {
 	if _, err := s.advanceTo(ctx, c, api.EncryptionOff); err != nil {
 		return err
 	}
-	if l := logins.Of(s.logins, s.endpoints); l != nil {
+	if l := logins.Find(s.logins, s.endpoints); l != nil {
 		if err := logins.Remove(s.loginFile, *l); err != nil {
 			return err
 		}

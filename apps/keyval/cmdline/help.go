@@ -85,7 +85,7 @@ func flagNames(c *cli.Context) []string {
 func (p Process) Group(name, usage, help string, commands []*cli.Command) *cli.Command {
 	group := &cli.Command{
 		Name: name, Usage: usage, Subcommands: commands,
-		Action: func(c *cli.Context) error { return NoCommandOf(name, c.Args().First(), commands) },
+		Action: func(c *cli.Context) error { return UnknownSubcommand(name, c.Args().First(), commands) },
 	}
 	for _, c := range append(commands, group) {
 		c.HideHelp = true
@@ -94,9 +94,9 @@ func (p Process) Group(name, usage, help string, commands []*cli.Command) *cli.C
 	return group
 }
 
-// NoCommandOf returns the usage error for an unknown subcommand of group, or for a missing one if
-// word is empty.
-func NoCommandOf(group, word string, commands []*cli.Command) error {
+// UnknownSubcommand returns the usage error for an unknown subcommand of group, or for a missing one
+// if word is empty.
+func UnknownSubcommand(group, word string, commands []*cli.Command) error {
 	var known []string
 	for _, cmd := range commands {
 		known = append(known, cmd.Name)
@@ -104,7 +104,14 @@ func NoCommandOf(group, word string, commands []*cli.Command) error {
 	if word == "" {
 		return Usagef("%s needs a command: %s; see keyval %s -h", group, strings.Join(known, ", "), group)
 	}
-	return Usagef("unknown command \"%s %s\"%s; see keyval %s -h", group, word, CommandMeant(word, known), group)
+	return Usagef("unknown command \"%s %s\"%s; see keyval %s -h", group, word, SuggestCommand(word, known), group)
+}
+
+// NoCommandOf is the former name of [UnknownSubcommand].
+//
+// Deprecated: Use [UnknownSubcommand].
+func NoCommandOf(group, word string, commands []*cli.Command) error {
+	return UnknownSubcommand(group, word, commands)
 }
 
 // Wrap wraps help text to the width of a terminal. It refills paragraphs and the second column of

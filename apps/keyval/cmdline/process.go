@@ -59,10 +59,15 @@ func (p Process) Run(ctx context.Context, app *cli.App, args []string) int {
 	return exit.Code
 }
 
-// Say prints a line.
-func (p Process) Say(format string, args ...any) {
+// PrintLine prints a line.
+func (p Process) PrintLine(format string, args ...any) {
 	_, _ = fmt.Fprintf(p.Stdout, format+"\n", args...) // the line is only informational
 }
+
+// Say is the former name of [Process.PrintLine].
+//
+// Deprecated: Use [Process.PrintLine].
+func (p Process) Say(format string, args ...any) { p.PrintLine(format, args...) }
 
 // DataDir returns the data directory from args, or else from the environment, or else "".
 func (p Process) DataDir(args []string) (string, error) {

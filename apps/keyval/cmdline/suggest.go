@@ -65,11 +65,16 @@ var aliases = map[string][]string{
 	"renew": {"keep", "rotate"}, "keep-alive": {"keep"}, "timetolive": {"list"}, "on": {"enable"}, "off": {"disable"}, "password": {"passwd"}, "check": {"verify"},
 }
 
-// IsElsewhere reports whether name is what other programs call one of keyval's commands.
-func IsElsewhere(name string) bool { return aliases[name] != nil }
+// IsAlias reports whether name is what other programs call one of keyval's commands.
+func IsAlias(name string) bool { return aliases[name] != nil }
 
-// CommandMeant is like [DidYouMean], but also recognizes the names that other programs use.
-func CommandMeant(word string, commands []string) string {
+// IsElsewhere is the former name of [IsAlias].
+//
+// Deprecated: Use [IsAlias].
+func IsElsewhere(name string) bool { return IsAlias(name) }
+
+// SuggestCommand is like [DidYouMean], but also recognizes the names that other programs use.
+func SuggestCommand(word string, commands []string) string {
 	for _, name := range aliases[word] {
 		if slices.Contains(commands, name) {
 			return fmt.Sprintf(" (did you mean %s?)", name)
@@ -77,6 +82,11 @@ func CommandMeant(word string, commands []string) string {
 	}
 	return DidYouMean(word, commands)
 }
+
+// CommandMeant is the former name of [SuggestCommand].
+//
+// Deprecated: Use [SuggestCommand].
+func CommandMeant(word string, commands []string) string { return SuggestCommand(word, commands) }
 
 const (
 	// envPrefix is the prefix of all of keyval's environment variables.
@@ -88,9 +98,14 @@ const (
 	EndpointsVariable = envPrefix + "ENDPOINTS"
 )
 
-// Misspelt maps each environment variable that looks like a misspelling of one that the program
-// reads to the correct name.
-func (p Process) Misspelt() map[string]string { return misspelt(p.Environ(), p.Variables) }
+// MisspelledVariables maps each environment variable that looks like a misspelling of one that the
+// program reads to the correct name.
+func (p Process) MisspelledVariables() map[string]string { return misspelt(p.Environ(), p.Variables) }
+
+// Misspelt is the former name of [Process.MisspelledVariables].
+//
+// Deprecated: Use [Process.MisspelledVariables].
+func (p Process) Misspelt() map[string]string { return p.MisspelledVariables() }
 
 // misspelt maps each variable in environ (NAME=VALUE) that looks like a misspelling of one in known
 // to the correct name. It ignores other KEYVAL_ variables, such as those that Kubernetes sets for a

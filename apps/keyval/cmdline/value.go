@@ -173,10 +173,15 @@ func Consistency(to *node.Consistency) func(string) error {
 // MaxShown is how many bytes of a key or value are displayed.
 const MaxShown = 64
 
-// Shortened quotes text, truncating it to MaxShown bytes.
-func Shortened(text string) string {
+// QuoteTruncated quotes text, truncating it to MaxShown bytes.
+func QuoteTruncated(text string) string {
 	if len(text) <= MaxShown {
 		return strconv.Quote(text)
 	}
 	return fmt.Sprintf("%s... (%d bytes)", strconv.Quote(strings.ToValidUTF8(text[:MaxShown], "")), len(text))
 }
+
+// Shortened is the former name of [QuoteTruncated].
+//
+// Deprecated: Use [QuoteTruncated].
+func Shortened(text string) string { return QuoteTruncated(text) }

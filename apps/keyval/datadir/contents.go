@@ -27,11 +27,16 @@ const (
 	etcdMember = "member"
 )
 
-// Marked reports whether dir is a node's data directory.
-func Marked(dir string) bool {
+// IsDataDir reports whether dir is a node's data directory.
+func IsDataDir(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, markerName))
 	return err == nil
 }
+
+// Marked is the former name of [IsDataDir].
+//
+// Deprecated: Use [IsDataDir].
+func Marked(dir string) bool { return IsDataDir(dir) }
 
 // SecurityDir returns the directory for the cluster-issued certificates of the node in dir. It may
 // not exist.

@@ -77,14 +77,19 @@ func SyncDir(dir string) error {
 // sync of any file, such as the log's, which then has to wait for all of them.
 const syncEvery = 4 << 20
 
-// Steady syncs a large file periodically while it is written.
-type Steady struct {
+// SyncingWriter syncs a large file periodically while it is written.
+type SyncingWriter struct {
 	File     *os.File
 	unsynced int
 }
 
+// Steady is the former name of [SyncingWriter].
+//
+// Deprecated: Use [SyncingWriter].
+type Steady = SyncingWriter
+
 // Write implements [io.Writer].
-func (s *Steady) Write(b []byte) (int, error) {
+func (s *SyncingWriter) Write(b []byte) (int, error) {
 	n, err := s.File.Write(b)
 	if err != nil {
 		return n, err
@@ -93,7 +98,7 @@ func (s *Steady) Write(b []byte) (int, error) {
 }
 
 // Wrote accounts for n bytes that were written to the file directly.
-func (s *Steady) Wrote(n int) error {
+func (s *SyncingWriter) Wrote(n int) error {
 	if s.unsynced += n; s.unsynced < syncEvery {
 		return nil
 	}
@@ -154,6 +159,11 @@ func Size(dir string) (total int64, err error) {
 // snapshot.
 const minFree = 256 << 20
 
-// Needed returns the free disk space that a node should have, given the total size of its two
+// SpaceNeeded returns the free disk space that a node should have, given the total size of its two
 // snapshots.
-func Needed(snapshots uint64) uint64 { return minFree + snapshots/2 }
+func SpaceNeeded(snapshots uint64) uint64 { return minFree + snapshots/2 }
+
+// Needed is the former name of [SpaceNeeded].
+//
+// Deprecated: Use [SpaceNeeded].
+func Needed(snapshots uint64) uint64 { return SpaceNeeded(snapshots) }

@@ -276,9 +276,9 @@ func OpenForReading(dir string) (*Dir, error) {
 	})
 }
 
-// Look reads the directory's layout without locking it, so it works while the node runs. The result
-// may become stale at any time, and need not be closed.
-func Look(dir string) (*Dir, error) {
+// Inspect reads the directory's layout without locking it, so it works while the node runs. The
+// result may become stale at any time, and need not be closed.
+func Inspect(dir string) (*Dir, error) {
 	d, err := at(dir)
 	if err != nil {
 		return nil, err
@@ -287,6 +287,11 @@ func Look(dir string) (*Dir, error) {
 	d.marker, err = d.readMarker()
 	return d, err
 }
+
+// Look is the former name of [Inspect].
+//
+// Deprecated: Use [Inspect].
+func Look(dir string) (*Dir, error) { return Inspect(dir) }
 
 func openExisting(dir string, lock func(*Dir) error) (*Dir, error) {
 	d, err := at(dir)

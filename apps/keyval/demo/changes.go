@@ -64,7 +64,7 @@ func (h *handler) changeLink(w http.ResponseWriter, r *http.Request) {
 }
 
 // heal undoes all injected faults.
-func (h *handler) heal(w http.ResponseWriter, _ *http.Request) { writeResult(w, h.cluster.Mend()) }
+func (h *handler) heal(w http.ResponseWriter, _ *http.Request) { writeResult(w, h.cluster.Heal()) }
 
 // changeCluster starts a new cluster, or restarts the nodes with a different timing.
 func (h *handler) changeCluster(w http.ResponseWriter, r *http.Request) {

@@ -134,7 +134,7 @@ func writeResult(w http.ResponseWriter, err error) {
 		writeJSON(w, http.StatusOK, struct{}{})
 	case errors.Is(err, cluster.ErrNoNode), errors.Is(err, scenes.ErrNoScene):
 		writeError(w, http.StatusNotFound, err)
-	case errors.Is(err, cluster.ErrRuns), errors.Is(err, cluster.ErrStopped):
+	case errors.Is(err, cluster.ErrRunning), errors.Is(err, cluster.ErrStopped):
 		writeError(w, http.StatusConflict, err)
 	default:
 		writeError(w, http.StatusBadRequest, err)

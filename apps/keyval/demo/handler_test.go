@@ -212,7 +212,7 @@ func TestSceneRoutes(t *testing.T) {
 				t.Fatalf("POST %s: got %d: %s", path, w.Code, w.Body)
 			}
 			time.Sleep(time.Second)
-			h.record.See(func(p *recording.Picture) { scene, scale = p.Scene, p.Setup.Scale })
+			h.record.View(func(p *recording.Picture) { scene, scale = p.Scene, p.Setup.Scale })
 			return scene, scale
 		}
 		if scene, scale := post("/scene", `{"name":"election","scale":2,"manual":true}`); !scene.Waiting || scale != 2 {

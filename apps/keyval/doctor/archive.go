@@ -140,7 +140,7 @@ type program struct {
 }
 
 // AddSettings adds the cluster's settings, from the first node that answers.
-func (a *Archive) AddSettings(ctx context.Context, ask *Asker, x *Examination) error {
+func (a *Archive) AddSettings(ctx context.Context, ask *Client, x *Examination) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	for _, m := range x.Members {
@@ -149,7 +149,7 @@ func (a *Archive) AddSettings(ctx context.Context, ask *Asker, x *Examination) e
 		}
 		settings, err := decode[api.Settings](ask.get(ctx, m.URL, "/settings"))
 		if err != nil {
-			a.missing = append(a.missing, Unknown{m.ID, "settings", Why(err)})
+			a.missing = append(a.missing, Unknown{m.ID, "settings", FailureReason(err)})
 			continue
 		}
 		return a.addJSON("settings.json", settings)
@@ -158,10 +158,10 @@ func (a *Archive) AddSettings(ctx context.Context, ask *Asker, x *Examination) e
 }
 
 // AddProfiles adds profiles from base, a node's -metrics-addr. It sends no credentials.
-func (a *Archive) AddProfiles(ctx context.Context, ask *Asker, base string) {
+func (a *Archive) AddProfiles(ctx context.Context, ask *Client, base string) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	anonymous := &Asker{Transport: ask.Transport}
+	anonymous := &Client{Transport: ask.Transport}
 	at := base
 	if u, err := url.Parse(base); err == nil {
 		at = u.Host
@@ -170,7 +170,7 @@ func (a *Archive) AddProfiles(ctx context.Context, ask *Asker, base string) {
 	for name, path := range map[string]string{"goroutine.txt": "/debug/pprof/goroutine?debug=1", "heap.pb.gz": "/debug/pprof/heap"} {
 		got, err := anonymous.get(ctx, base, path)
 		if err != nil {
-			a.missing = append(a.missing, Unknown{at, "profile " + name, Why(err)})
+			a.missing = append(a.missing, Unknown{at, "profile " + name, FailureReason(err)})
 			continue
 		}
 		a.add("profiles/"+folder(at)+"/"+name, got.body)
@@ -179,7 +179,7 @@ func (a *Archive) AddProfiles(ctx context.Context, ask *Asker, base string) {
 
 // AddDirectory adds a listing of a data directory.
 func (a *Archive) AddDirectory(dir string) error {
-	if d, err := datadir.Look(dir); err == nil {
+	if d, err := datadir.Inspect(dir); err == nil {
 		if err := a.addJSON("directory/marker.json", d.Marker()); err != nil {
 			return err
 		}

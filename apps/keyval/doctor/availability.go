@@ -22,13 +22,13 @@ const (
 func (x *Examination) judgeResponse(r *Report, m *Member) {
 	switch {
 	case isUnavailable(m.Err):
-		r.add("not-ready", m.ID, "running, but not serving requests: %s", Why(m.Err))
+		r.add("not-ready", m.ID, "running, but not serving requests: %s", FailureReason(m.Err))
 	case isThrottled(m.Err):
-		r.add("throttled", m.ID, "running, but %s", Why(m.Err))
+		r.add("throttled", m.ID, "running, but %s", FailureReason(m.Err))
 	case x.running(m):
-		r.add("http-unreachable", m.ID, "running, but not reachable from here at %s: %s", m.URL, Why(m.Err))
+		r.add("http-unreachable", m.ID, "running, but not reachable from here at %s: %s", m.URL, FailureReason(m.Err))
 	default:
-		r.add("no-answer", m.ID, "not responding at %s: %s", m.URL, Why(m.Err))
+		r.add("no-answer", m.ID, "not responding at %s: %s", m.URL, FailureReason(m.Err))
 		f := r.last()
 		switch {
 		case errors.As(m.Err, new(x509.UnknownAuthorityError)):

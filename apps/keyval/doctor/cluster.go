@@ -19,8 +19,8 @@ const (
 	maxClockSkew = time.Second
 )
 
-// Judge adds the cluster's problems to r.
-func (x *Examination) Judge(r *Report) {
+// Diagnose adds the cluster's problems to r.
+func (x *Examination) Diagnose(r *Report) {
 	r.ClusterID = x.Cluster.ClusterID
 	for _, m := range x.Members {
 		r.Members = append(r.Members, m.ID)
@@ -46,6 +46,11 @@ func (x *Examination) Judge(r *Report) {
 	x.judgeHistoryTime(r)
 	x.judgeDifferences(r)
 }
+
+// Judge is the former name of [Examination.Diagnose].
+//
+// Deprecated: Use [Examination.Diagnose].
+func (x *Examination) Judge(r *Report) { x.Diagnose(r) }
 
 // member returns the member with the given ID, or nil.
 func (x *Examination) member(id string) *Member {
@@ -181,10 +186,15 @@ func (x *Examination) judgeHistoryTime(r *Report) {
 	}
 }
 
-// JudgeMachineClock compares this machine's clock with the cluster's.
-func (x *Examination) JudgeMachineClock(r *Report) {
+// CheckLocalClock compares this machine's clock with the cluster's.
+func (x *Examination) CheckLocalClock(r *Report) {
 	judgeClock(r, ThisMachine, clock{known: true}, x.reference())
 }
+
+// JudgeMachineClock is the former name of [Examination.CheckLocalClock].
+//
+// Deprecated: Use [Examination.CheckLocalClock].
+func (x *Examination) JudgeMachineClock(r *Report) { x.CheckLocalClock(r) }
 
 // judgeDifferences reports values that should be the same on all members but are not.
 func (x *Examination) judgeDifferences(r *Report) {

@@ -84,7 +84,7 @@ func (x *Examination) failsToReach(m *Member) bool {
 }
 
 // confirm is the second round. It updates x.
-func (a *Asker) confirm(ctx context.Context, x *Examination) {
+func (a *Client) confirm(ctx context.Context, x *Examination) {
 	var latest time.Time
 	for _, m := range x.Members {
 		if m.observed.After(latest) {
@@ -132,7 +132,7 @@ func (a *Asker) confirm(ctx context.Context, x *Examination) {
 }
 
 // recheck fetches m's status and readiness again.
-func (a *Asker) recheck(ctx context.Context, m *Member) {
+func (a *Client) recheck(ctx context.Context, m *Member) {
 	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
 	defer cancel()
 	status, _, err := a.status(ctx, m)
@@ -151,7 +151,7 @@ func (a *Asker) recheck(ctx context.Context, m *Member) {
 
 // refreshContacts fetches the membership again, from the leader if it responds. If that fails, it
 // discards the contact times, which are now too old to prove anything.
-func (a *Asker) refreshContacts(ctx context.Context, x *Examination) {
+func (a *Client) refreshContacts(ctx context.Context, x *Examination) {
 	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
 	defer cancel()
 	source := x.leader()

@@ -76,7 +76,7 @@ func (x *Examination) WithoutMetrics() *Examination {
 // Examine queries all members of the cluster that the endpoints belong to. If no endpoint reports
 // the membership, the result has only the endpoints. It returns an error only if authentication
 // fails or the endpoints belong to different clusters.
-func (a *Asker) Examine(ctx context.Context, endpoints []string) (*Examination, error) {
+func (a *Client) Examine(ctx context.Context, endpoints []string) (*Examination, error) {
 	x, known, err := a.members(ctx, endpoints)
 	if err == nil && x.Cluster.ClusterID == "" {
 		if others := a.alternatives(x); len(others) > 0 {
@@ -109,7 +109,7 @@ func (a *Asker) Examine(ctx context.Context, endpoints []string) (*Examination, 
 
 // alternatives returns other nodes to ask for the membership if no endpoint has reported it:
 // a.Fallback, or else the leaders that the endpoints know.
-func (a *Asker) alternatives(x *Examination) (urls []string) {
+func (a *Client) alternatives(x *Examination) (urls []string) {
 	if a.Fallback != nil {
 		return a.Fallback()
 	}
@@ -130,7 +130,7 @@ type view struct {
 }
 
 // members returns the cluster's members, and the endpoints by node ID.
-func (a *Asker) members(ctx context.Context, endpoints []string) (x *Examination, known map[string]string, err error) {
+func (a *Client) members(ctx context.Context, endpoints []string) (x *Examination, known map[string]string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	views := make([]view, len(endpoints))
@@ -198,7 +198,7 @@ func fromLeader(c *api.Cluster) bool {
 }
 
 // examineMember sends all requests to one member.
-func (a *Asker) examineMember(ctx context.Context, m *Member) {
+func (a *Client) examineMember(ctx context.Context, m *Member) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	var got *answer
@@ -233,13 +233,13 @@ func (a *Asker) examineMember(ctx context.Context, m *Member) {
 		{"log store latency", metrics},
 	} {
 		if one.err != nil {
-			m.Unknown = append(m.Unknown, Unknown{m.ID, one.what, Why(one.err)})
+			m.Unknown = append(m.Unknown, Unknown{m.ID, one.what, FailureReason(one.err)})
 		}
 	}
 }
 
 // status fetches m's status, and checks that the response is from m.
-func (a *Asker) status(ctx context.Context, m *Member) (*api.Status, *answer, error) {
+func (a *Client) status(ctx context.Context, m *Member) (*api.Status, *answer, error) {
 	got, err := a.get(ctx, m.URL, "/status")
 	status, err := decode[api.Status](got, err)
 	if err == nil && status.Node.ID != m.ID {
@@ -250,7 +250,7 @@ func (a *Asker) status(ctx context.Context, m *Member) (*api.Status, *answer, er
 
 // measure determines m's current log store latency from two samples of its metrics. A recent
 // earlier examination provides the first one.
-func (a *Asker) measure(ctx context.Context, m *Member) error {
+func (a *Client) measure(ctx context.Context, m *Member) error {
 	if err := a.sample(ctx, m); err != nil {
 		return err
 	}
@@ -279,7 +279,7 @@ func (a *Asker) measure(ctx context.Context, m *Member) error {
 	return nil
 }
 
-func (a *Asker) sample(ctx context.Context, m *Member) error {
+func (a *Client) sample(ctx context.Context, m *Member) error {
 	got, err := a.get(ctx, m.URL, "/metrics")
 	if err != nil {
 		return err

@@ -93,12 +93,12 @@ func newNetwork() *network {
 func (n *network) examine(t *testing.T, endpoints ...string) (*Report, time.Duration) {
 	t.Helper()
 	began := time.Now()
-	x, err := (&Asker{Transport: n, Header: http.Header{"Authorization": {"secret"}}}).Examine(t.Context(), endpoints)
+	x, err := (&Client{Transport: n, Header: http.Header{"Authorization": {"secret"}}}).Examine(t.Context(), endpoints)
 	if err != nil {
 		t.Fatal(err)
 	}
 	r := NewReport()
-	x.Judge(r)
+	x.Diagnose(r)
 	r.Finish(nil)
 	return r, time.Since(began)
 }
@@ -151,7 +151,7 @@ func TestUnknown(t *testing.T) {
 
 		n.denies = "/status"
 		n.frozen["node1:1"] = true
-		if _, err := (&Asker{Transport: n}).Examine(t.Context(), []string{"http://node0:1"}); err != nil {
+		if _, err := (&Client{Transport: n}).Examine(t.Context(), []string{"http://node0:1"}); err != nil {
 			t.Errorf("a forbidden request failed the examination: %v", err)
 		}
 	})
@@ -160,7 +160,7 @@ func TestUnknown(t *testing.T) {
 // Credentials are sent only over HTTPS or to a loopback address.
 func TestCredentialsAreNotShown(t *testing.T) {
 	n := newNetwork()
-	a := &Asker{Transport: n, Header: http.Header{"Authorization": {"secret"}}}
+	a := &Client{Transport: n, Header: http.Header{"Authorization": {"secret"}}}
 	for base, want := range map[string]string{"http://node0:1": "", "https://node0:1": "secret", "http://localhost:1": "secret", "http://127.0.0.1": "secret"} {
 		if _, err := a.get(t.Context(), base, "/status"); err != nil {
 			t.Fatal(err)
@@ -180,7 +180,7 @@ func TestSeveralClusters(t *testing.T) {
 		_ = json.NewEncoder(w).Encode(body)
 	}))
 	defer other.Close()
-	a := &Asker{Transport: http.DefaultTransport}
+	a := &Client{Transport: http.DefaultTransport}
 	_, port, _ := strings.Cut(strings.TrimPrefix(other.URL, "http://"), ":")
 	if _, err := a.Examine(t.Context(), []string{other.URL, "http://localhost:" + port}); !errors.Is(err, ErrSeveralClusters) {
 		t.Errorf("got %v", err)

@@ -99,10 +99,15 @@ func (r *Report) Finish(ignored []string) {
 	slices.SortStableFunc(r.Unknown, func(a, b Unknown) int { return cmp.Compare(a.Node, b.Node) })
 }
 
-// NeedsSomebody reports whether any finding is more severe than a note.
-func (r *Report) NeedsSomebody() bool {
+// NeedsAttention reports whether any finding is more severe than a note.
+func (r *Report) NeedsAttention() bool {
 	return slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Severity != Note })
 }
+
+// NeedsSomebody is the former name of [Report.NeedsAttention].
+//
+// Deprecated: Use [Report.NeedsAttention].
+func (r *Report) NeedsSomebody() bool { return r.NeedsAttention() }
 
 // A Condition is a kind of finding.
 type Condition struct {

@@ -151,9 +151,9 @@ func codes(r *Report) []string {
 
 func TestHealthyCluster(t *testing.T) {
 	r := NewReport()
-	healthy(3).Judge(r)
-	healthy(3).JudgeMachineClock(r)
-	if len(r.Findings)+len(r.Unknown) > 0 || r.NeedsSomebody() {
+	healthy(3).Diagnose(r)
+	healthy(3).CheckLocalClock(r)
+	if len(r.Findings)+len(r.Unknown) > 0 || r.NeedsAttention() {
 		t.Errorf("got %+v", r)
 	}
 }
@@ -164,7 +164,7 @@ func TestFaults(t *testing.T) {
 		t.Run(f.code, func(t *testing.T) {
 			x, r := healthy(f.members), NewReport()
 			f.harm(x)
-			x.Judge(r)
+			x.Diagnose(r)
 			r.Finish(nil)
 			if got := strings.Join(codes(r), " "); got != f.code {
 				t.Fatalf("got %q: %+v", got, r.Findings)
@@ -177,7 +177,7 @@ func TestFaults(t *testing.T) {
 					t.Errorf("the remedy is %q", one.Remedy)
 				}
 			}
-			if severe := r.Findings[0].Severity != Note; r.NeedsSomebody() != severe {
+			if severe := r.Findings[0].Severity != Note; r.NeedsAttention() != severe {
 				t.Errorf("needs attention: %t", !severe)
 			}
 			r.Finish(strings.Fields(f.code))
@@ -215,7 +215,7 @@ func TestRemovalNeedsAMajority(t *testing.T) {
 			long := int64(300_000)
 			m.Err, m.Status, m.Diagnostics, m.Readiness, m.LastContactMS = errors.New("refused"), nil, nil, nil, &long
 		}
-		x.Judge(r)
+		x.Diagnose(r)
 		if got := strings.Contains(fmt.Sprint(r.Findings), "keyval members remove"); got != want {
 			t.Errorf("%d of 3 down: removal is advised: %v, want %v, in %v", down, got, want, r.Findings)
 		}

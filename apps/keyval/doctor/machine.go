@@ -60,7 +60,7 @@ func (m Machine) inspect(r *Report) (logDir string, err error) {
 	}
 	logDir = m.Dir
 	var snapshots int64
-	if d, err := datadir.Look(m.Dir); err == nil {
+	if d, err := datadir.Inspect(m.Dir); err == nil {
 		logDir = d.LogDir()
 		old, err := d.OldLogs()
 		if err != nil {
@@ -70,7 +70,7 @@ func (m Machine) inspect(r *Report) (logDir string, err error) {
 			r.add("old-log", ThisMachine, "%s is left over from a log migration", dir)
 		}
 		snapshots, _ = datadir.Size(d.SnapshotsDir()) // it may not exist yet
-	} else if datadir.Marked(m.Dir) {
+	} else if datadir.IsDataDir(m.Dir) {
 		r.missing("the data directory's node ID", err.Error())
 	}
 	judgeFiles(r, m.Dir, info)
@@ -91,7 +91,7 @@ type fileSystem struct{ code, name string }
 func environmentOf(logDir string, snapshots uint64) environment {
 	s := environment{fileSystem: fileSystemOf(logDir), clockUnsynced: clockUnsynced()}
 	if free := datadir.Free(logDir); free != nil {
-		s.free, s.needed = *free, datadir.Needed(snapshots)
+		s.free, s.needed = *free, datadir.SpaceNeeded(snapshots)
 	}
 	return s
 }
@@ -174,7 +174,7 @@ func (l *fileChecker) reportOnce(code, format string, args ...any) {
 
 func (m Machine) judgeLogStores(ctx context.Context, r *Report, logDir string) {
 	const what = "disk latency"
-	if d, err := datadir.Look(m.Dir); err == nil {
+	if d, err := datadir.Inspect(m.Dir); err == nil {
 		m.LogStore = d.Marker().LogStore
 	}
 	if free := datadir.Free(logDir); free != nil && *free < minFreeBytes {

@@ -11,7 +11,7 @@ import (
 // Overview returns the response to GET /overview at the member self, except for the time.
 func (x *Examination) Overview(self string) api.Overview {
 	r := NewReport()
-	x.Judge(r)
+	x.Diagnose(r)
 	r.Finish(nil)
 	problems := filter(r.Findings, func(f Finding) bool { return f.Severity != Note })
 	o := api.Overview{
@@ -24,7 +24,7 @@ func (x *Examination) Overview(self string) api.Overview {
 	for _, m := range x.Members {
 		one := api.MemberOverview{ID: m.ID, Health: m.health(problems), Status: m.Status, Readiness: m.Readiness, Appends: m.Appends()}
 		if m.Err != nil {
-			one.Error = Why(m.Err)
+			one.Error = FailureReason(m.Err)
 		}
 		o.Members = append(o.Members, one)
 	}

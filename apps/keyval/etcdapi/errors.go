@@ -33,7 +33,7 @@ var etcdErrors = []struct{ is, as error }{
 	{fsm.ErrTooLarge, rpctypes.ErrGRPCRequestTooLarge},
 	{fsm.ErrTooMany, rpctypes.ErrGRPCTooManyOps},
 	{fsm.ErrFull, rpctypes.ErrGRPCNoSpace},
-	{fsm.ErrNotYours, rpctypes.ErrGRPCPermissionDenied},
+	{fsm.ErrNotOwner, rpctypes.ErrGRPCPermissionDenied},
 	{node.ErrBusy, rpctypes.ErrGRPCRequestTooManyRequests},
 	{node.ErrNoLeader, rpctypes.ErrGRPCNoLeader},
 	{node.ErrNotCaughtUp, rpctypes.ErrGRPCNoLeader},

@@ -31,7 +31,7 @@ func (s *Server) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.L
 		return nil, rpctypes.ErrGRPCLeaseTTLTooLarge
 	}
 	ttl := min(max(r.TTL, minTTL), maxTTL)
-	result, err := s.propose(ctx, command.GrantLeaseCalled(uint64(r.ID), time.Duration(ttl)*time.Second)) // 0 lets the node choose the id
+	result, err := s.propose(ctx, command.GrantLeaseWithID(uint64(r.ID), time.Duration(ttl)*time.Second)) // 0 lets the node choose the id
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (s *Server) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveReque
 	case err != nil:
 		return nil, err
 	case !l.IsFor(u):
-		return nil, fsm.ErrNotYours
+		return nil, fsm.ErrNotOwner
 	}
 	answer.TTL = int64(max(0, l.Remaining-1) / time.Second) // some time has always passed
 	answer.GrantedTTL, answer.Keys = int64(l.TTL/time.Second), keysFor(u, keys)

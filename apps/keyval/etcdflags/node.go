@@ -53,7 +53,7 @@ func Read(args, environ []string) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	if n.bootstrap, err = g.bootstrap(n.self, all, datadir.Marked(n.dir)); err != nil {
+	if n.bootstrap, err = g.bootstrap(n.self, all, datadir.IsDataDir(n.dir)); err != nil {
 		return nil, err
 	}
 	remote := slices.ContainsFunc(n.peers, func(addr string) bool { return !address.IsLoopback(addr) })

@@ -42,7 +42,7 @@ func TestUsersOfOldServers(t *testing.T) {
 		pb.RegisterAuthServer(server, &oldAuth{fake{password: password}})
 		go server.Serve(l) //nolint:errcheck // it ends with Stop
 		t.Cleanup(server.Stop)
-		c := Config{Addresses: []string{l.Addr().String()}, Patience: time.Minute}
+		c := Config{Addresses: []string{l.Addr().String()}, RetryTimeout: time.Minute}
 		if password != "" {
 			c.User, c.Password = "root", password
 		}

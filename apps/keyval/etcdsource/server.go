@@ -1,6 +1,7 @@
 package etcdsource
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -40,7 +41,10 @@ type Config struct {
 	TLS *tls.Config
 	// User and Password are empty if authentication is disabled or uses a client certificate.
 	User, Password string
-	// Patience is how long to retry when a member that has responded becomes unavailable.
+	// RetryTimeout is how long to retry when a member that has responded becomes unavailable.
+	RetryTimeout time.Duration
+
+	// Deprecated: Use RetryTimeout.
 	Patience time.Duration
 }
 
@@ -69,7 +73,7 @@ const dialTimeout = 5 * time.Second
 
 // Dial returns a source for a running etcd. It connects on first use.
 func Dial(c Config) (Source, error) {
-	s := &server{patience: c.Patience, user: c.User, password: c.Password}
+	s := &server{patience: cmp.Or(c.RetryTimeout, c.Patience), user: c.User, password: c.Password}
 	members := manual.NewBuilderWithScheme("etcd")
 	var all resolver.State
 	for _, addr := range c.Addresses {

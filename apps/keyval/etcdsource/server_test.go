@@ -50,7 +50,7 @@ func (f *fake) serve(t *testing.T) Config {
 	pb.RegisterAuthServer(s, f)
 	go s.Serve(l) //nolint:errcheck // it ends with Stop
 	t.Cleanup(s.Stop)
-	return Config{Addresses: []string{l.Addr().String()}, Patience: time.Minute}
+	return Config{Addresses: []string{l.Addr().String()}, RetryTimeout: time.Minute}
 }
 
 func dial(t *testing.T, c Config) Source {
@@ -236,11 +236,11 @@ func TestServerErrors(t *testing.T) {
 		"a wrong password": {fake: &fake{password: "secret"}, change: func(c *Config) { c.User = "root" }, want: "wrong name or password"},
 		"no right":         {fake: &fake{fault: always(rpctypes.ErrGRPCPermissionDenied)}, want: ErrDenied.Error()},
 		"compacted":        {fake: &fake{fault: always(rpctypes.ErrGRPCCompacted)}, want: ErrCompacted.Error()},
-		"no leader":        {fake: &fake{fault: always(rpctypes.ErrGRPCNoLeader)}, change: func(c *Config) { c.Patience = time.Millisecond }, want: "etcd: no leader"},
+		"no leader":        {fake: &fake{fault: always(rpctypes.ErrGRPCNoLeader)}, change: func(c *Config) { c.RetryTimeout = time.Millisecond }, want: "etcd: no leader"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := Config{Patience: time.Minute}
+			c := Config{RetryTimeout: time.Minute}
 			if test.fake != nil {
 				c = test.fake.serve(t)
 			}

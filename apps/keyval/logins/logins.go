@@ -15,8 +15,8 @@ import (
 	"github.com/forkbikash/keyval/client"
 )
 
-// Of returns the newest login that covers all the given endpoints, or nil.
-func Of(all []client.Login, endpoints []string) *client.Login {
+// Find returns the newest login that covers all the given endpoints, or nil.
+func Find(all []client.Login, endpoints []string) *client.Login {
 	for i, l := range all {
 		isOther := func(e string) bool { return !slices.Contains(l.Endpoints, e) }
 		if len(endpoints) > 0 && !slices.ContainsFunc(endpoints, isOther) {
@@ -26,9 +26,14 @@ func Of(all []client.Login, endpoints []string) *client.Login {
 	return nil
 }
 
-// Keep saves l as the newest login in the file at path. It replaces earlier logins to the same
+// Of is the former name of [Find].
+//
+// Deprecated: Use [Find].
+func Of(all []client.Login, endpoints []string) *client.Login { return Find(all, endpoints) }
+
+// Save saves l as the newest login in the file at path. It replaces earlier logins to the same
 // cluster, and returns them.
-func Keep(path string, l client.Login) (replaced []client.Login, err error) {
+func Save(path string, l client.Login) (replaced []client.Login, err error) {
 	err = change(path, func(all []client.Login) []client.Login {
 		kept := slices.DeleteFunc(slices.Clone(all), func(old client.Login) bool {
 			if sameCluster(old, l) {
@@ -41,6 +46,11 @@ func Keep(path string, l client.Login) (replaced []client.Login, err error) {
 	})
 	return replaced, err
 }
+
+// Keep is the former name of [Save].
+//
+// Deprecated: Use [Save].
+func Keep(path string, l client.Login) (replaced []client.Login, err error) { return Save(path, l) }
 
 // sameCluster compares addresses as well as IDs: a recreated cluster has a new ID, and logins to
 // its predecessor are useless.

@@ -32,7 +32,7 @@ func tokens(t *testing.T, file string) (all []string) {
 
 func keep(t *testing.T, file string, l client.Login, replaces ...string) {
 	t.Helper()
-	replaced, err := logins.Keep(file, l)
+	replaced, err := logins.Save(file, l)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,11 +62,11 @@ func TestOneLoginForEachCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if l := logins.Of(all, []string{"https://a:3"}); l == nil || l.Token != "3" {
+	if l := logins.Find(all, []string{"https://a:3"}); l == nil || l.Token != "3" {
 		t.Errorf("got %v, want the login to that address", l)
 	}
 	for _, endpoints := range [][]string{nil, {"http://a:3"}, {"https://a:3", "https://b:1"}, {"https://a:4"}} {
-		if l := logins.Of(all, endpoints); l != nil {
+		if l := logins.Find(all, endpoints); l != nil {
 			t.Errorf("%v would be shown the token for %v", endpoints, l)
 		}
 	}
@@ -87,7 +87,7 @@ func TestLoginsAtOnce(t *testing.T) {
 	for i := range 20 {
 		all.Go(func() {
 			name := fmt.Sprint(i)
-			if _, err := logins.Keep(file, login(name, name, name)); err != nil {
+			if _, err := logins.Save(file, login(name, name, name)); err != nil {
 				t.Error(err)
 			}
 		})
@@ -103,7 +103,7 @@ func TestNoPlaceToKeepALogin(t *testing.T) {
 	if err := os.WriteFile(blocked, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, err := logins.Keep(filepath.Join(blocked, "login.json"), login("a", "geheim"))
+	_, err := logins.Save(filepath.Join(blocked, "login.json"), login("a", "geheim"))
 	if err == nil || !strings.Contains(err.Error(), client.LoginVariable) || strings.Contains(err.Error(), "geheim") {
 		t.Errorf("got %v, want an error that says where else", err)
 	}

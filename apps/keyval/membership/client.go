@@ -64,8 +64,13 @@ type Refusal struct {
 // Error implements error.
 func (r *Refusal) Error() string { return fmt.Sprintf("%s refused the join: %s", r.at, r.why) }
 
-// Why returns only the reason, as the refusing node gave it.
-func (r *Refusal) Why() string { return r.why }
+// Reason returns only the reason, as the refusing node gave it.
+func (r *Refusal) Reason() string { return r.why }
+
+// Why is the former name of [Refusal.Reason].
+//
+// Deprecated: Use [Refusal.Reason].
+func (r *Refusal) Why() string { return r.Reason() }
 
 // WasRemoved reports whether err means that the cluster has removed this node.
 func WasRemoved(err error) bool {
@@ -73,27 +78,37 @@ func WasRemoved(err error) bool {
 	return errors.As(err, &r) && r.code == string(node.RefusedRemoved)
 }
 
-// StrangerError means that the server at a join address is not a keyval node.
-type StrangerError struct{ at, why string }
+// NotKeyvalError means that the server at a join address is not a keyval node.
+type NotKeyvalError struct{ at, why string }
+
+// StrangerError is the former name of [NotKeyvalError].
+//
+// Deprecated: Use [NotKeyvalError].
+type StrangerError = NotKeyvalError
 
 // Error implements error.
-func (e *StrangerError) Error() string {
+func (e *NotKeyvalError) Error() string {
 	return fmt.Sprintf("%s is not a keyval node (%s): check -join", e.at, e.why)
 }
 
-// AskTimeout limits requests that the other node can answer immediately.
-const AskTimeout = 5 * time.Second
+// RequestTimeout limits requests that the other node can answer immediately.
+const RequestTimeout = 5 * time.Second
+
+// AskTimeout is the former name of [RequestTimeout].
+//
+// Deprecated: Use [RequestTimeout].
+const AskTimeout = RequestTimeout
 
 const maxAnswer = 1 << 20
 
 // Status returns the status of the node at addr.
 func (c *Client) Status(ctx context.Context, addr string) (api.Status, error) {
 	var s api.Status
-	err := c.Call(ctx, AskTimeout, http.MethodGet, addr, "/status", nil, &s)
+	err := c.Call(ctx, RequestTimeout, http.MethodGet, addr, "/status", nil, &s)
 	return s, err
 }
 
-// Call sends one JSON request and decodes the response. An error is a [Refusal], a [StrangerError],
+// Call sends one JSON request and decodes the response. An error is a [Refusal], a [NotKeyvalError],
 // or worth retrying.
 func (c *Client) Call(ctx context.Context, timeout time.Duration, method, addr, path string, in, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -118,7 +133,7 @@ func (c *Client) Call(ctx context.Context, timeout time.Duration, method, addr, 
 	resp, err := c.HTTP.Do(req)
 	if err != nil {
 		if strings.Contains(err.Error(), "malformed HTTP") {
-			return &StrangerError{addr, "it does not speak HTTP"}
+			return &NotKeyvalError{addr, "it does not speak HTTP"}
 		}
 		return err
 	}
@@ -129,11 +144,11 @@ func (c *Client) Call(ctx context.Context, timeout time.Duration, method, addr, 
 	}
 	if resp.StatusCode/100 == 2 {
 		if resp.Header.Get(api.HeaderNode) == "" {
-			return &StrangerError{addr, "its answer names no node"}
+			return &NotKeyvalError{addr, "its answer names no node"}
 		}
 		c.nodes.Store(addr, true)
 		if err := json.Unmarshal(b, out); err != nil {
-			return &StrangerError{addr, "its answer is not JSON"}
+			return &NotKeyvalError{addr, "its answer is not JSON"}
 		}
 		return nil
 	}
@@ -148,7 +163,7 @@ func problem(addr string, resp *http.Response, body []byte) error {
 	case !isProblem && isGatewayError(resp.StatusCode):
 		return fmt.Errorf("%s answered %s", addr, resp.Status)
 	case !isProblem:
-		return &StrangerError{addr, "it answered " + resp.Status}
+		return &NotKeyvalError{addr, "it answered " + resp.Status}
 	case resp.StatusCode >= 500:
 		return fmt.Errorf("%s: %s", addr, p.Detail)
 	}
@@ -209,7 +224,7 @@ func (c *Client) expand(ctx context.Context, addr string) []string {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return []string{addr}
 	}
-	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
 	ips, err := c.Lookup(ctx, "ip", host)
 	if err != nil {

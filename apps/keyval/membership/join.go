@@ -65,7 +65,7 @@ func (c *Client) member(ctx context.Context, addr string) (api.Status, error) {
 		return api.Status{}, err
 	}
 	if why := badClusterID(s.ClusterID); why != "" {
-		return api.Status{}, &StrangerError{addr, why}
+		return api.Status{}, &NotKeyvalError{addr, why}
 	}
 	return s, nil
 }
@@ -100,7 +100,7 @@ func badClusterID(id string) string {
 func (c *Client) Join(ctx context.Context, addr string, r node.JoinRequest) error {
 	timeout := joinTimeout
 	if r.Announce {
-		timeout = 3 * AskTimeout
+		timeout = 3 * RequestTimeout
 	}
 	body := api.JoinRequest{
 		ID: r.ID, Addr: r.RaftAddr, HTTPAddr: r.HTTPAddr, ClusterID: r.ClusterID,
@@ -113,7 +113,7 @@ func (c *Client) Join(ctx context.Context, addr string, r node.JoinRequest) erro
 	var answer api.JoinResponse
 	err := c.Call(ctx, timeout, http.MethodPost, addr, "/join", body, &answer)
 	if err == nil && answer.ClusterID == "" {
-		err = &StrangerError{addr, "its answer names no cluster"}
+		err = &NotKeyvalError{addr, "its answer names no cluster"}
 	}
 	return err
 }
@@ -150,10 +150,10 @@ func (c *Client) Retry(ctx context.Context, addrs []string, try func(addr string
 			if _, known := c.nodes.Load(addr); known || !dropped(err) {
 				drops[addr] = 0
 			} else if drops[addr]++; drops[addr] >= maxDrops {
-				err = &StrangerError{addr, "it drops HTTP requests; -join takes a node's HTTP address, not its Raft address"}
+				err = &NotKeyvalError{addr, "it drops HTTP requests; -join takes a node's HTTP address, not its Raft address"}
 			}
 			var r *Refusal
-			var other *StrangerError
+			var other *NotKeyvalError
 			switch {
 			case errors.As(err, &r), errors.Is(err, ErrClusterGone):
 				return err

@@ -72,7 +72,7 @@ func TestClusterIDOfOtherServices(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			addr := peer(t, c.answer)
 			_, err := quietClient().Find(context.Background(), []string{addr})
-			if !errors.As(err, new(*StrangerError)) || !strings.Contains(err.Error(), c.want) || !utf8.ValidString(err.Error()) {
+			if !errors.As(err, new(*NotKeyvalError)) || !strings.Contains(err.Error(), c.want) || !utf8.ValidString(err.Error()) {
 				t.Errorf("got %v, want that it is not keyval because %s", err, c.want)
 			}
 			if err != nil && strings.ContainsAny(err.Error(), "\n\x1b") {

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -17,11 +18,17 @@ import (
 // run, such as an address or the log store, and learns how far the node must catch up. If it hears
 // from no leader, it asks the other members, because a removed node is not notified.
 type Keeper struct {
-	Node     *node.Node
-	Client   *Client
-	Addrs    []string      // HTTP addresses to try in addition to the members'
-	Patience time.Duration // how long to go without a leader before asking the others
-	Returns  bool          // the node was a member before it started
+	Node          *node.Node
+	Client        *Client
+	Addrs         []string      // HTTP addresses to try in addition to the members'
+	LeaderTimeout time.Duration // how long to go without a leader before asking the others
+	Restarted     bool          // the node was a member before it started
+
+	// Deprecated: Use LeaderTimeout.
+	Patience time.Duration
+
+	// Deprecated: Use Restarted.
+	Returns bool
 }
 
 const keeperInterval = 250 * time.Millisecond
@@ -30,13 +37,14 @@ const keeperInterval = 250 * time.Millisecond
 func (k *Keeper) Run(ctx context.Context) {
 	var asking sync.WaitGroup
 	defer asking.Wait()
-	if k.Returns {
+	if k.Restarted || k.Returns {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		asking.Go(func() { k.askWhetherReplaced(ctx) })
 	}
 	ledAt, caughtUp := time.Now(), false
-	pause := k.Patience
+	timeout := cmp.Or(k.LeaderTimeout, k.Patience)
+	pause := timeout
 	var nextAsk time.Time
 	lost := false // the warning that no member answers has been logged
 	for {
@@ -53,16 +61,16 @@ func (k *Keeper) Run(ctx context.Context) {
 			caughtUp = caughtUp || k.measure(ctx, leader)
 		}
 		inOrder := led && k.Node.Recorded()
-		silent := !led && time.Since(ledAt) > k.Patience
+		silent := !led && time.Since(ledAt) > timeout
 		if inOrder {
-			pause, lost = k.Patience, false
+			pause, lost = timeout, false
 		} else if (led || silent) && time.Now().After(nextAsk) && leader.ID != k.Node.ID() {
 			if silent {
 				k.locate(ctx, &lost)
 			}
 			k.ask(ctx)
 			nextAsk = time.Now().Add(pause)
-			pause = min(2*pause, 10*k.Patience)
+			pause = min(2*pause, 10*timeout)
 		}
 	}
 }
@@ -71,7 +79,7 @@ func (k *Keeper) Run(ctx context.Context) {
 // no leader to report to. It warns once if it finds none.
 func (k *Keeper) locate(ctx context.Context, lost *bool) {
 	self, found := k.Node.Record(), false
-	for _, r := range k.Client.Peek(ctx, k.addresses(), AskTimeout) {
+	for _, r := range k.Client.Peek(ctx, k.addresses(), RequestTimeout) {
 		if r.ClusterID == self.ClusterID && r.Node.ID != self.ID {
 			found = true
 			k.Node.Locate(r.Node.ID, r.Node.RaftAddr)
@@ -95,14 +103,14 @@ func (k *Keeper) askWhetherReplaced(ctx context.Context) {
 	self := k.Node.Record()
 	self.Announce = true
 	for begun := time.Now(); time.Since(begun) < returnWatch; {
-		for _, r := range k.Client.Peek(ctx, k.addresses(), AskTimeout) {
+		for _, r := range k.Client.Peek(ctx, k.addresses(), RequestTimeout) {
 			if r.Removed || r.ClusterID != self.ClusterID && WasRemoved(k.Client.Join(ctx, r.At, self)) {
 				k.Node.MarkRemoved()
 				return
 			}
 		}
 		select {
-		case <-time.After(AskTimeout):
+		case <-time.After(RequestTimeout):
 		case <-ctx.Done():
 			return
 		}
@@ -197,7 +205,7 @@ func compareOnce(ctx context.Context, n comparedNode, c *Client) {
 			continue
 		}
 		var answer api.Checksums
-		if err := c.Call(ctx, AskTimeout, http.MethodGet, m.HTTPAddr, "/checksums", nil, &answer); err != nil {
+		if err := c.Call(ctx, RequestTimeout, http.MethodGet, m.HTTPAddr, "/checksums", nil, &answer); err != nil {
 			c.Log.Debug("cannot compare state with a member", "member", m.ID, "error", err)
 			continue
 		}

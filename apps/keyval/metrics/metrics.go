@@ -187,10 +187,16 @@ func (m *Metrics) DataRequests() (total, failed uint64) {
 	return total, failed
 }
 
-// Lasting counts a long-lived request, whose duration is up to the client and is not a latency.
-func (m *Metrics) Lasting(route string, status int) {
+// LongLivedRequest counts a long-lived request, whose duration is up to the client and is not a
+// latency.
+func (m *Metrics) LongLivedRequest(route string, status int) {
 	m.requests.total.WithLabelValues(route, strconv.Itoa(status)).Inc()
 }
+
+// Lasting is the former name of [Metrics.LongLivedRequest].
+//
+// Deprecated: Use [Metrics.LongLivedRequest].
+func (m *Metrics) Lasting(route string, status int) { m.LongLivedRequest(route, status) }
 
 func (r *requests) add(a routeStatus) series {
 	r.adding.Lock()

@@ -294,12 +294,12 @@ func (c commandView) words() string {
 }
 
 func (w writeView) words() string {
-	words := w.Op + " " + cmdline.Shortened(w.Key)
+	words := w.Op + " " + cmdline.QuoteTruncated(w.Key)
 	switch w.Op {
 	case "put":
-		words += " = " + cmdline.Shortened(w.Value)
+		words += " = " + cmdline.QuoteTruncated(w.Value)
 	case "delete_range":
-		words += " to " + cmdline.Shortened(w.To)
+		words += " to " + cmdline.QuoteTruncated(w.To)
 	}
 	if w.Encoding != "" {
 		words += " (" + w.Encoding + ")"
@@ -341,7 +341,7 @@ func compareWords(c *pb.Compare) string {
 	name, value := "", ""
 	switch target := c.GetTarget().(type) {
 	case *pb.Compare_Value:
-		name, value = "value", cmdline.Shortened(string(target.Value))
+		name, value = "value", cmdline.QuoteTruncated(string(target.Value))
 	case *pb.Compare_Version:
 		name, value = "version", fmt.Sprint(target.Version)
 	case *pb.Compare_CreateRevision:
@@ -353,9 +353,9 @@ func compareWords(c *pb.Compare) string {
 	case *pb.Compare_Lease:
 		name, value = "lease", fmt.Sprint(target.Lease)
 	}
-	keys := cmdline.Shortened(string(c.GetKey()))
+	keys := cmdline.QuoteTruncated(string(c.GetKey()))
 	if c.GetAll() != nil {
-		keys = "all from " + keys + " to " + cmdline.Shortened(string(c.GetAll().GetTo()))
+		keys = "all from " + keys + " to " + cmdline.QuoteTruncated(string(c.GetAll().GetTo()))
 	}
 	return fmt.Sprintf("%s of %s %s %s", name, keys, relation, value)
 }
@@ -385,11 +385,11 @@ func stepWords(o *pb.Operation) string {
 		}
 		return words
 	case *pb.Operation_Scan:
-		return "get_range " + cmdline.Shortened(string(step.Scan.GetFrom())) + " to " + cmdline.Shortened(string(step.Scan.GetTo()))
+		return "get_range " + cmdline.QuoteTruncated(string(step.Scan.GetFrom())) + " to " + cmdline.QuoteTruncated(string(step.Scan.GetTo()))
 	case *pb.Operation_Txn:
 		return "(" + txnWords(step.Txn) + ")"
 	}
-	return "get " + cmdline.Shortened(string(o.GetGet()))
+	return "get " + cmdline.QuoteTruncated(string(o.GetGet()))
 }
 
 func holdWords(h *pb.HoldHistory) string {

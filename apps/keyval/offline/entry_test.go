@@ -43,7 +43,7 @@ func TestCommandsAreShown(t *testing.T) {
 		{command.RenewHistoryHold(), "hold_history renew"},
 		{command.ReleaseHistoryHold(5), "hold_history release renewed=5"},
 		{command.CapHistoryHold(9), "hold_history max_bytes=9"},
-		{command.GrantLeaseCalled(9, time.Second), "grant_lease ttl=1s id=9"},
+		{command.GrantLeaseWithID(9, time.Second), "grant_lease ttl=1s id=9"},
 		{command.GrantLease(time.Minute), "grant_lease ttl=1m0s"},
 		{command.KeepLease(3), "keep_lease 3"},
 		{command.RevokeLease(3, 2), "revoke_lease 3 generation=2"},

@@ -198,7 +198,7 @@ func isEmpty(dir string) (bool, error) {
 func (p program) openWhole(dir *datadir.Dir, what plugs.Choice) (logstore.Store, error) {
 	mode := dir.Marker().Guard
 	read, err := p.openStoreIn(dir.LogDir(), mode, what, true)
-	if p.plugs.ComesAlong(what.Name) || guard.Closed(dir.LogDir()) || err != nil && guard.Mode(mode) == guard.Off {
+	if p.plugs.IsBuiltin(what.Name) || guard.Closed(dir.LogDir()) || err != nil && guard.Mode(mode) == guard.Off {
 		return read, err // only a guard can tell whether the opened log is complete
 	}
 	copied, copying := p.openCopy(dir.LogDir(), mode, what)

@@ -57,7 +57,7 @@ func (p program) prune(dir *datadir.Dir, remove bool) error {
 	}
 	if !remove {
 		for _, o := range old {
-			p.Say("kept the old log in %s: once the node is running well, remove it with keyval log migrate -prune %s", o, dir.Path())
+			p.PrintLine("kept the old log in %s: once the node is running well, remove it with keyval log migrate -prune %s", o, dir.Path())
 		}
 		return nil
 	}
@@ -72,13 +72,13 @@ func (p program) prune(dir *datadir.Dir, remove bool) error {
 	}
 	for _, o := range old {
 		if to := linked[o]; to != "" {
-			p.Say("removed %s, which was a link: the old log is still in %s; remove that too if nothing else uses it", o, to)
+			p.PrintLine("removed %s, which was a link: the old log is still in %s; remove that too if nothing else uses it", o, to)
 			continue
 		}
-		p.Say("removed %s", o)
+		p.PrintLine("removed %s", o)
 	}
 	if len(old) == 0 {
-		p.Say("%s has no old logs", dir.Path())
+		p.PrintLine("%s has no old logs", dir.Path())
 	}
 	return nil
 }
@@ -106,7 +106,7 @@ func (m *migration) before(step string) error {
 func (m *migration) run(ctx context.Context) (err error) {
 	marker := m.dir.Marker()
 	if marker.LogStore == m.to.Name {
-		m.Say("%s already uses the log store %s", m.dir.Path(), m.to.Name)
+		m.PrintLine("%s already uses the log store %s", m.dir.Path(), m.to.Name)
 		return nil
 	}
 	from, err := m.openLog(m.dir, m.given)
@@ -126,7 +126,7 @@ func (m *migration) run(ctx context.Context) (err error) {
 		return err
 	}
 	if draft.Resumed {
-		m.Say("resuming the copy in %s", m.dir.MigrationDir(draft))
+		m.PrintLine("resuming the copy in %s", m.dir.MigrationDir(draft))
 	}
 	if draft, err = m.copyOnce(ctx, from, draft, span); err != nil {
 		return m.unchanged(err)
@@ -137,7 +137,7 @@ func (m *migration) run(ctx context.Context) (err error) {
 	if err := m.dir.Switch(draft); err != nil {
 		return err
 	}
-	m.Say("migrated %s from %s to %s: copied and verified %s", m.dir.Path(), marker.LogStore, m.to.Name, spanText(span))
+	m.PrintLine("migrated %s from %s to %s: copied and verified %s", m.dir.Path(), marker.LogStore, m.to.Name, spanText(span))
 	return nil
 }
 
@@ -179,7 +179,7 @@ func (m *migration) copyOnce(ctx context.Context, from logstore.Store, draft dat
 	if err == nil || !draft.Resumed || ctx.Err() != nil {
 		return draft, err
 	}
-	m.Say("cannot resume the copy, starting over: %v", err)
+	m.PrintLine("cannot resume the copy, starting over: %v", err)
 	if draft, err = m.dir.Restart(draft); err != nil {
 		return draft, err
 	}

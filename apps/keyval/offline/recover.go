@@ -112,14 +112,14 @@ func (p program) recoverNode(c *cli.Context, path string, peers *membership.Clie
 	}
 	p.printRemains(m, remains, self, others)
 	if c.Bool("dry-run") {
-		p.Say("\nNothing was changed. To recover, run keyval recover %s.", dir.Path())
+		p.PrintLine("\nNothing was changed. To recover, run keyval recover %s.", dir.Path())
 		return nil
 	}
 	return p.refound(dir, remains, self.Peer)
 }
 
 // readRemains reads the node's snapshot and log without changing them.
-func (p program) readRemains(dir *datadir.Dir, given plugs.Choice) (r *node.Remains, err error) {
+func (p program) readRemains(dir *datadir.Dir, given plugs.Choice) (r *node.StoredState, err error) {
 	store, err := p.openLog(dir, given)
 	if err != nil {
 		return nil, err
@@ -140,52 +140,52 @@ func (p program) readRemains(dir *datadir.Dir, given plugs.Choice) (r *node.Rema
 		}
 	}
 	if good < 0 {
-		return node.ReadRemains(nil, nil, store)
+		return node.ReadStoredState(nil, nil, store)
 	}
 	state, err := all[good].State()
 	if err != nil {
 		return nil, err
 	}
 	defer state.Close() //nolint:errcheck // it is only read
-	return node.ReadRemains(&all[good].Meta, state, store)
+	return node.ReadStoredState(&all[good].Meta, state, store)
 }
 
 // printRemains prints the state that the recovery starts from, and its risks.
-func (p program) printRemains(m datadir.Marker, r *node.Remains, self node.Member, others []node.Member) {
-	p.Say("node     %s, %s of cluster %s", m.NodeID, self.Role, m.ClusterID)
-	p.Say("newest   entry %d of term %d", r.Index, r.Term)
-	p.Say("state    %s at revision %d", counted(int(r.Keys), "key", "keys"), r.Revision) //nolint:gosec // they fit in memory
+func (p program) printRemains(m datadir.Marker, r *node.StoredState, self node.Member, others []node.Member) {
+	p.PrintLine("node     %s, %s of cluster %s", m.NodeID, self.Role, m.ClusterID)
+	p.PrintLine("newest   entry %d of term %d", r.Index, r.Term)
+	p.PrintLine("state    %s at revision %d", counted(int(r.Keys), "key", "keys"), r.Revision) //nolint:gosec // they fit in memory
 	if self.Role != node.RoleVoter {
-		p.Say("\nThis node was not a voter, so it may be missing many of the cluster's writes.")
+		p.PrintLine("\nThis node was not a voter, so it may be missing many of the cluster's writes.")
 	}
-	p.Say("\nRecovery creates a new cluster with this state, whose only member is %s.", m.NodeID)
-	p.Say("- Every write that only other nodes have is lost, even if it was acknowledged.")
-	p.Say("- A write that was never acknowledged may be present.")
-	p.Say("- If a majority of the others is still running but unreachable from here, there will be two clusters.")
+	p.PrintLine("\nRecovery creates a new cluster with this state, whose only member is %s.", m.NodeID)
+	p.PrintLine("- Every write that only other nodes have is lost, even if it was acknowledged.")
+	p.PrintLine("- A write that was never acknowledged may be present.")
+	p.PrintLine("- If a majority of the others is still running but unreachable from here, there will be two clusters.")
 	if len(others) > 0 {
 		ids := make([]string, len(others))
 		for i, other := range others {
 			ids[i] = other.ID
 		}
-		p.Say("- %s can join the new cluster with empty data directories, but not with their old ones.", strings.Join(ids, ", "))
+		p.PrintLine("- %s can join the new cluster with empty data directories, but not with their old ones.", strings.Join(ids, ", "))
 	}
 }
 
 // refound creates the new cluster. It writes the snapshot before the marker: if it is interrupted
 // in between, the node does not start, and the same command finishes the job.
-func (p program) refound(dir *datadir.Dir, r *node.Remains, survivor node.Peer) error {
+func (p program) refound(dir *datadir.Dir, r *node.StoredState, survivor node.Peer) error {
 	to, err := snapshots.Open(dir.SnapshotBase(), slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
 	id := rand.Text()
-	if err := r.Refound(id, survivor, to); err != nil {
+	if err := r.ForceNewCluster(id, survivor, to); err != nil {
 		return err
 	}
 	if err := dir.Recover(id); err != nil {
 		return err
 	}
-	p.Say("\n%s is now the only member of cluster %s. Start it without -join, then start the others.", survivor.ID, id)
+	p.PrintLine("\n%s is now the only member of cluster %s. Start it without -join, then start the others.", survivor.ID, id)
 	return nil
 }
 

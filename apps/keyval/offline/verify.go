@@ -50,7 +50,7 @@ func (p program) verifyCommand(c *cli.Context) (err error) {
 	}
 	switch v.problems {
 	case 0:
-		p.Say("%s is intact: %s", dir.Path(), v.summary())
+		p.PrintLine("%s is intact: %s", dir.Path(), v.summary())
 		return nil
 	case 1:
 		return fmt.Errorf("%s has a problem, listed above", dir.Path())
@@ -79,11 +79,11 @@ const maxProblems = 100
 func (v *verifier) problem(where, what, fix string) {
 	v.problems++
 	if v.problems <= maxProblems {
-		v.Say("problem: %s: %s: %s", where, what, fix)
+		v.PrintLine("problem: %s: %s: %s", where, what, fix)
 	}
 }
 
-func (v *verifier) note(where, what string) { v.Say("note: %s: %s", where, what) }
+func (v *verifier) note(where, what string) { v.PrintLine("note: %s: %s", where, what) }
 
 func (v *verifier) summary() string {
 	log := "an empty log"

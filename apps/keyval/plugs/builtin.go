@@ -31,12 +31,17 @@ func Builtin() Table {
 	}
 }
 
-// ComesAlong reports whether a log store in p is a built-in one, which keyval's tests check against
+// IsBuiltin reports whether a log store in p is a built-in one, which keyval's tests check against
 // every rule.
-func (p Table) ComesAlong(logStore string) bool {
+func (p Table) IsBuiltin(logStore string) bool {
 	opener := func(p Table) uintptr { return reflect.ValueOf(p.LogStores[logStore]).Pointer() }
 	return p.LogStores[logStore] != nil && opener(p) == opener(Builtin())
 }
+
+// ComesAlong is the former name of [Table.IsBuiltin].
+//
+// Deprecated: Use [Table.IsBuiltin].
+func (p Table) ComesAlong(logStore string) bool { return p.IsBuiltin(logStore) }
 
 // DefaultLogStore returns the log store of a new data directory if -log-store names none. It is
 // "wal", or "bolt" on Windows, in a table without "wal", and in a table that overrides only "bolt".
@@ -48,7 +53,7 @@ func (p Table) defaultLogStore(goos string) string {
 		return "bolt"
 	case p.LogStores["wal"] == nil:
 		return "bolt"
-	case p.LogStores["bolt"] != nil && !p.ComesAlong("bolt") && p.ComesAlong("wal"):
+	case p.LogStores["bolt"] != nil && !p.IsBuiltin("bolt") && p.IsBuiltin("wal"):
 		// Programs override "bolt" to replace the default, for example with a store that encrypts.
 		return "bolt"
 	}

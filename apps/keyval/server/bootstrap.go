@@ -73,7 +73,7 @@ func greetPeers(ctx context.Context, peers *membership.Client, addrs []string, g
 
 func greet(ctx context.Context, peers *membership.Client, addr string, g bootstrap.Greeting) bootstrap.Answer {
 	a := bootstrap.Answer{From: strings.TrimPrefix(addr, membership.RaftScheme)}
-	a.Err = peers.Call(ctx, membership.AskTimeout, http.MethodPost, addr, bootstrapPath, g, &a.Greeting)
+	a.Err = peers.Call(ctx, membership.RequestTimeout, http.MethodPost, addr, bootstrapPath, g, &a.Greeting)
 	if errors.As(a.Err, new(*membership.Refusal)) { // the node is already serving, so it has no such path
 		a.Cluster, a.Err = peers.ClusterID(ctx, addr)
 	}
@@ -90,7 +90,7 @@ func (s *server) askUnlessGone(ctx context.Context, peers *membership.Client, ad
 	if err == nil || s.cfg.BootstrapExpect == 0 || errors.As(err, new(*membership.Refusal)) {
 		return err
 	}
-	if bootstrap.Gone(greetPeers(ctx, peers, s.joinAddrs(), bootstrap.Greeting{})) {
+	if bootstrap.ClusterLost(greetPeers(ctx, peers, s.joinAddrs(), bootstrap.Greeting{})) {
 		return membership.ErrClusterGone
 	}
 	return err

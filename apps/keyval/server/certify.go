@@ -54,7 +54,7 @@ func (s *server) ensureAuthority() error {
 	}
 	switch {
 	case id.stateful:
-		members, err := node.Configured(id.store, id.snapshots)
+		members, err := node.StoredMembers(id.store, id.snapshots)
 		if err != nil {
 			return err
 		}
@@ -172,7 +172,7 @@ func (s *server) askForCertificate(ctx context.Context, peers *membership.Client
 	refused := map[string]bool{} // by recorded address
 	err = asking.Retry(ctx, addrs, func(addr string) error {
 		var answer authority.Answer
-		err := asking.Call(ctx, membership.AskTimeout, http.MethodPost, addr, authority.CertificatePath, request, &answer)
+		err := asking.Call(ctx, membership.RequestTimeout, http.MethodPost, addr, authority.CertificatePath, request, &answer)
 		if err == nil {
 			return f.Accept(answer)
 		}
@@ -234,20 +234,20 @@ func (s *server) recordedAddrs() (addrs []string) {
 }
 
 // remains reads the newest intact snapshot and the log after it.
-func (id *identity) remains() (*node.Remains, error) {
+func (id *identity) remains() (*node.StoredState, error) {
 	list, err := id.snapshots.List()
 	if err != nil {
 		return nil, err
 	}
 	if len(list) == 0 {
-		return node.ReadRemains(nil, nil, id.store)
+		return node.ReadStoredState(nil, nil, id.store)
 	}
 	var errs []error
 	for _, listed := range list {
 		meta, state, err := id.snapshots.Open(listed.ID)
 		if err == nil {
-			var remains *node.Remains
-			remains, err = node.ReadRemains(meta, state, id.store)
+			var remains *node.StoredState
+			remains, err = node.ReadStoredState(meta, state, id.store)
 			_ = state.Close() // it was only read
 			if err == nil {
 				return remains, nil
@@ -434,7 +434,7 @@ var errNoOtherMember = errors.New("there is no other member to ask")
 func (s *server) askMembers(ctx context.Context, peers *membership.Client, path string, in, out any) error {
 	err := errNoOtherMember
 	for _, addr := range peers.Resolve(ctx, append(s.node.PeerHTTPAddrs(), s.joinAddrs()...)) {
-		if err = peers.Call(ctx, membership.AskTimeout, http.MethodPost, addr, path, in, out); err == nil {
+		if err = peers.Call(ctx, membership.RequestTimeout, http.MethodPost, addr, path, in, out); err == nil {
 			return nil
 		}
 	}

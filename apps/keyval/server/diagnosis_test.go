@@ -176,12 +176,12 @@ func TestDiagnosis(t *testing.T) {
 func (d diagnosis) checkDoctor(t *testing.T, after time.Duration, at int) {
 	c := newSimCluster(t, d.fault)
 	c.sleepUntil(after)
-	x, err := (&doctor.Asker{Transport: simNode{c, outsider}}).Examine(t.Context(), []string{simURL(at)})
+	x, err := (&doctor.Client{Transport: simNode{c, outsider}}).Examine(t.Context(), []string{simURL(at)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	r := doctor.NewReport()
-	x.Judge(r)
+	x.Diagnose(r)
 	r.Finish(nil)
 	d.checkFindings(t, "doctor", r.Findings)
 }

@@ -246,7 +246,7 @@ func (o *overview) examine(ctx context.Context) (*doctor.Examination, time.Time)
 		return o.last, o.at
 	}
 	began := time.Now()
-	x, err := (&doctor.Asker{Transport: o, Earlier: o.last, Fallback: o.peers}).Examine(ctx, []string{o.self})
+	x, err := (&doctor.Client{Transport: o, Earlier: o.last, Fallback: o.peers}).Examine(ctx, []string{o.self})
 	if err != nil { // this node cannot even reach itself
 		x = new(doctor.Examination)
 	}

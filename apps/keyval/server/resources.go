@@ -181,7 +181,7 @@ func (s *server) usageAndShortages() (*api.Usage, map[string]string) {
 // historyShortage returns a warning if the history that is held for a compacting client is about to
 // exceed this node's memory, or to be cut short. A limit that an operator set causes no warning.
 func historyShortage(s *node.Status, memory uint64) string {
-	l, room := s.HistoryLimits, node.HistoryRoom(memory, s.StateBytes+s.JournalBytes)
+	l, room := s.HistoryLimits, node.HistoryCapacity(memory, s.StateBytes+s.JournalBytes)
 	full := func(limit uint64) bool { return s.HistoryBytes >= limit/100*warnPercent }
 	budget, remedy := l.Budget, "raise quota_bytes with PATCH /settings"
 	if l.Cap != 0 && l.Cap < budget {
@@ -263,7 +263,7 @@ func shortages(u *api.Usage) map[string]string {
 	default:
 		short["quota"] = fmt.Sprintf("%.0f %% of the quota of %s is used: delete keys, or raise quota_bytes with PATCH /settings", used, sizeText(u.QuotaBytes))
 	}
-	if needed := datadir.Needed(u.SnapshotBytes); u.FreeBytes != nil && *u.FreeBytes < needed {
+	if needed := datadir.SpaceNeeded(u.SnapshotBytes); u.FreeBytes != nil && *u.FreeBytes < needed {
 		short["disk"] = fmt.Sprintf("the disk of the data directory has %s left, but the log and the next snapshot may need %s: free some space, because a node stops when its disk is full",
 			sizeText(*u.FreeBytes), sizeText(needed))
 	}

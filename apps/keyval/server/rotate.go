@@ -70,7 +70,7 @@ func (s *server) bindOwnKey(ctx context.Context) error {
 }
 
 func (s *server) bindKey(ctx context.Context, m node.Member) error {
-	ctx, cancel := context.WithTimeout(ctx, membership.AskTimeout)
+	ctx, cancel := context.WithTimeout(ctx, membership.RequestTimeout)
 	defer cancel()
 	record, _ := s.node.Registry().Member(m.ID)
 	current := s.node.Encryption().Authority
@@ -116,7 +116,7 @@ func (s *server) dialMember(ctx context.Context, m node.Member) (net.Conn, *x509
 // unwrapRefusal reduces a refusal to the peer's reason, for requests that are not joins.
 func unwrapRefusal(err error) error {
 	if refused := (*membership.Refusal)(nil); errors.As(err, &refused) {
-		return errors.New(refused.Why())
+		return errors.New(refused.Reason())
 	}
 	return err
 }
@@ -293,7 +293,7 @@ func (r *rotation) call(ctx context.Context, m node.Member, path string, step au
 		conn, _, err := r.s.dialMember(ctx, m)
 		return conn, err
 	})
-	return unwrapRefusal(c.Call(ctx, 2*membership.AskTimeout, http.MethodPost, m.HTTPAddr, path, step, answer))
+	return unwrapRefusal(c.Call(ctx, 2*membership.RequestTimeout, http.MethodPost, m.HTTPAddr, path, step, answer))
 }
 
 // prepareAuthority returns once both ports trust the given CAs.
@@ -311,7 +311,7 @@ func (s *server) takeAuthority(ctx context.Context, k authority.Key) error {
 }
 
 func (s *server) changeFolder(ctx context.Context, change func(authority.Folder) error) error {
-	ctx, cancel := context.WithTimeout(ctx, membership.AskTimeout)
+	ctx, cancel := context.WithTimeout(ctx, membership.RequestTimeout)
 	defer cancel()
 	s.secured.changing.Lock()
 	err := change(s.secured.folder)

@@ -270,7 +270,7 @@ func (s *server) passOn(w http.ResponseWriter, r *http.Request, body []byte) boo
 	if !known || leader.ID == s.id.nodeID || leader.HTTPAddr == "" || r.Header.Get("Authorization") == "" || r.Header.Get(api.HeaderForwardedBy) != "" {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), membership.AskTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), membership.RequestTimeout)
 	defer cancel()
 	ask, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+leader.HTTPAddr+r.URL.Path, bytes.NewReader(body))
 	if err != nil {

@@ -369,8 +369,8 @@ func (s *server) openNode() error {
 func (s *server) keep(peers *membership.Client) {
 	k := &membership.Keeper{
 		Node: s.node, Client: peers, Addrs: s.joinAddrs(),
-		Patience: max(3*time.Second, 3*s.cfg.Raft.ElectionTimeout),
-		Returns:  s.id.stateful,
+		LeaderTimeout: max(3*time.Second, 3*s.cfg.Raft.ElectionTimeout),
+		Restarted:     s.id.stateful,
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup

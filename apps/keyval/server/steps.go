@@ -411,7 +411,7 @@ func (w *steps) askLeader(ctx context.Context, to fsm.Encryption, leader string)
 		return err
 	}
 	var answer authority.Answer
-	if err := w.peers.Call(ctx, membership.AskTimeout, http.MethodPost, leader, authority.CertificatePath, request, &answer); err != nil {
+	if err := w.peers.Call(ctx, membership.RequestTimeout, http.MethodPost, leader, authority.CertificatePath, request, &answer); err != nil {
 		return fmt.Errorf("ask the leader for a certificate: %w", err)
 	}
 	if err := f.Accept(answer); err != nil {
@@ -533,7 +533,7 @@ func (w *steps) takeStep(ctx context.Context, to pb.Encryption) error {
 func (w *steps) join(ctx context.Context, addrs []string) error {
 	return w.peers.Retry(ctx, addrs, func(addr string) error {
 		var at api.Encryption
-		err := w.peers.Call(ctx, membership.AskTimeout, http.MethodGet, addr, "/encryption", nil, &at)
+		err := w.peers.Call(ctx, membership.RequestTimeout, http.MethodGet, addr, "/encryption", nil, &at)
 		switch {
 		case errors.As(err, new(*membership.Refusal)):
 			return nil // older releases have no encryption steps

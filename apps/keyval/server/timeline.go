@@ -134,7 +134,7 @@ func (c *timelineCollector) parts(ctx context.Context, q api.TimelineQuery, own 
 		asking.Go(func() {
 			var err error
 			if parts[i], err = c.ask(ctx, m.Peer, q); err != nil {
-				parts[i] = timeline.Missing(m.ID, doctor.Why(err))
+				parts[i] = timeline.Missing(m.ID, doctor.FailureReason(err))
 			}
 		})
 	}
@@ -146,7 +146,7 @@ func (c *timelineCollector) ask(ctx context.Context, m node.Peer, q api.Timeline
 	if m.HTTPAddr == "" {
 		return api.Timeline{}, errors.New("its HTTP address is unknown")
 	}
-	t, err := (&doctor.Asker{Transport: c}).Timeline(ctx, "http://"+m.HTTPAddr, q)
+	t, err := (&doctor.Client{Transport: c}).Timeline(ctx, "http://"+m.HTTPAddr, q)
 	switch {
 	case err != nil:
 		return api.Timeline{}, err

@@ -28,13 +28,13 @@ type sink struct {
 	*sharing
 	store store
 	dir   string
-	state datadir.Steady
+	state datadir.SyncingWriter
 	ended bool
 }
 
 func newSink(begun raft.SnapshotSink, store store, dir string) (*sink, error) {
 	state, err := os.OpenFile(filepath.Join(dir, stateFile), os.O_WRONLY, 0)
-	s := &sink{SnapshotSink: begun, sharing: &sharing{}, store: store, dir: dir, state: datadir.Steady{File: state}}
+	s := &sink{SnapshotSink: begun, sharing: &sharing{}, store: store, dir: dir, state: datadir.SyncingWriter{File: state}}
 	if err != nil {
 		return nil, errors.Join(err, s.Cancel())
 	}

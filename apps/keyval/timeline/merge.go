@@ -198,7 +198,7 @@ func mergeFigures(t *api.Timeline) {
 // Hidden is as in [api.Timeline].
 func Restrict(t *api.Timeline, hidden []string, limit int) {
 	t.Hidden = hidden
-	if slices.Contains(hidden, api.HiddenFigures) {
+	if slices.Contains(hidden, api.HiddenMetrics) {
 		t.Points, t.Total = []api.Point{}, nil
 		for i := range t.Members {
 			t.Members[i].Points = []api.Point{}

@@ -219,7 +219,7 @@ func TestFiguresOfMembersAreCombined(t *testing.T) {
 			t.Errorf("got the total %+v", s)
 		}
 		wantMessages(t, got.Events, "12 writes failed on b")
-		if Restrict(&got, []string{api.HiddenFigures}, 10); got.Total != nil || len(got.Points)+len(got.Members[0].Points) > 0 {
+		if Restrict(&got, []string{api.HiddenMetrics}, 10); got.Total != nil || len(got.Points)+len(got.Members[0].Points) > 0 {
 			t.Errorf("got %+v, want no figures", got)
 		}
 	})

@@ -13,13 +13,18 @@ import (
 )
 
 var (
-	// ErrNotBegun means that an operation had no effect and will have none.
-	ErrNotBegun = errors.New("the stream ended before the operation was begun")
+	// ErrNotStarted means that an operation had no effect and will have none.
+	ErrNotStarted = errors.New("the stream ended before the operation was begun")
 	// ErrNoStreams means that a node was reached but does not serve streams.
 	ErrNoStreams = errors.New("serves no streams")
 	// ErrBroken means that the stream broke and the operation's outcome is unknown.
 	ErrBroken = errors.New("the stream broke")
 )
+
+// ErrNotBegun is the former name of [ErrNotStarted].
+//
+// Deprecated: Use [ErrNotStarted].
+var ErrNotBegun = ErrNotStarted
 
 const (
 	// maxResult exceeds the size of any valid result, in bytes.
@@ -102,7 +107,7 @@ func Open(ctx context.Context, t http.RoundTripper, url string, header http.Head
 }
 
 // Do assigns the operation a number, sends it and returns its result. After any error but
-// [ErrNotBegun], the operation may have been served or may still be. Do waits until ctx ends
+// [ErrNotStarted], the operation may have been served or may still be. Do waits until ctx ends
 // or, if until is not zero, until that time, and then returns [context.DeadlineExceeded]. That
 // is cheaper than a context with a deadline.
 func (c *Conn) Do(ctx context.Context, o *Operation, until time.Time) (Result, error) {
@@ -129,7 +134,7 @@ func (c *Conn) begin(o *Operation, w *waiter, until time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ended != nil || c.closing {
-		return ErrNotBegun
+		return ErrNotStarted
 	}
 	if !until.IsZero() && (c.nextDeadline.IsZero() || until.Before(c.nextDeadline)) {
 		c.nextDeadline = until
@@ -230,7 +235,7 @@ func (c *Conn) receive(from io.ReadCloser) {
 			return
 		}
 		if r.Number == 0 { // about the stream itself
-			c.end(fmt.Errorf("%w: %s", ErrNotBegun, r.Body))
+			c.end(fmt.Errorf("%w: %s", ErrNotStarted, r.Body))
 			return
 		}
 		c.mu.Lock()

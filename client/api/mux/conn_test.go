@@ -62,7 +62,7 @@ func TestOperationWithoutResult(t *testing.T) {
 		want error
 	}{
 		{"a stream that breaks", Result{}, false, ErrBroken},
-		{"a stream that the node ends", Result{Number: 0, Status: 503}, true, ErrNotBegun},
+		{"a stream that the node ends", Result{Number: 0, Status: 503}, true, ErrNotStarted},
 		{"an operation that nobody answers", Result{}, true, context.DeadlineExceeded},
 	} {
 		c := open(t, answers(t, func(o Operation) (Result, bool) {
@@ -80,8 +80,8 @@ func TestOperationWithoutResult(t *testing.T) {
 			t.Errorf("%s: got %v, %v, want %v", test.name, r, err, test.want)
 		}
 		cancel()
-		if r, err := c.Do(t.Context(), &Operation{Method: "PUT", Target: "/key/b"}, time.Time{}); !errors.Is(err, ErrNotBegun) {
-			t.Errorf("%s: the next: got %v, %v, want %v", test.name, r, err, ErrNotBegun)
+		if r, err := c.Do(t.Context(), &Operation{Method: "PUT", Target: "/key/b"}, time.Time{}); !errors.Is(err, ErrNotStarted) {
+			t.Errorf("%s: the next: got %v, %v, want %v", test.name, r, err, ErrNotStarted)
 		}
 	}
 }

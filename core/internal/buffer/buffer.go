@@ -3,9 +3,9 @@ package buffer
 
 import "sync"
 
-// MostKept is the largest capacity of a buffer that is reused, so that a few large values do not
+// MaxPooled is the largest capacity of a buffer that is reused, so that a few large values do not
 // pin much memory.
-const MostKept = 64 << 10
+const MaxPooled = 64 << 10
 
 var pool = sync.Pool{New: func() any { return new([]byte) }}
 
@@ -14,7 +14,7 @@ func Get() *[]byte { return pool.Get().(*[]byte) }
 
 // Put returns a buffer to the pool. The caller must not use it afterwards.
 func Put(b *[]byte) {
-	if cap(*b) <= MostKept {
+	if cap(*b) <= MaxPooled {
 		*b = (*b)[:0]
 		pool.Put(b)
 	}

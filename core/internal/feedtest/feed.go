@@ -43,8 +43,8 @@ func (f *Feed) Events(r fsm.Range, after fsm.Position, limit int) ([]fsm.Event, 
 // Scan calls [fsm.State.Scan].
 func (f *Feed) Scan(after uint64) (*fsm.Scan, uint64) { return f.State().Scan(after) }
 
-// Become replaces the state, as installing a snapshot does.
-func (f *Feed) Become(s *fsm.State) { f.become(func() { f.state = s }) }
+// Replace replaces the state, as installing a snapshot does.
+func (f *Feed) Replace(s *fsm.State) { f.become(func() { f.state = s }) }
 
 func (f *Feed) become(change func()) {
 	f.mu.Lock()
@@ -74,8 +74,8 @@ func (f *Feed) Put(t testing.TB, keys ...string) {
 	f.Apply(t, command.Write(mutations...))
 }
 
-// Keep sets how many revisions the history has.
-func (f *Feed) Keep(t testing.TB, revisions uint64) {
+// SetHistoryRevisions sets how many revisions the history has.
+func (f *Feed) SetHistoryRevisions(t testing.TB, revisions uint64) {
 	t.Helper()
 	f.Apply(t, command.Configure(&commandpb.Settings{HistoryRevisions: &revisions}))
 }

@@ -124,7 +124,7 @@ func (l *lab) tryStart(id string, s setup, voters ...string) (*node, error) {
 		r := New(Config{
 			Raft: c, Address: wire.LocalAddr(), FSM: n.state, Store: s.store, Snapshots: s.snapshots,
 			Transport: wire, Logger: slog.New(slog.DiscardHandler), SnapshotBytes: s.bytes, Positions: s.positions,
-			Verify: func(r io.Reader) error { return new(register).read(r) }, Told: func(uint64, uint64, time.Time) {},
+			Verify: func(r io.Reader) error { return new(register).read(r) }, OnLeaderCommit: func(uint64, uint64, time.Time) {},
 			Fail: func(err error) { l.Errorf("%s fails: %v", id, err) }, StateBytes: func() uint64 { return 0 }, Yields: func() bool { return false },
 		})
 		err = r.Start(l.Context())

@@ -98,7 +98,7 @@ func (r *Raft) awaitLeaderVerdict() {
 			return
 		}
 		if silence >= timeout {
-			r.StandAtOnce()
+			r.CampaignNow()
 		}
 		if !await.Sleep(r.ctx, max(timeout-silence, timeout/100)) {
 			return

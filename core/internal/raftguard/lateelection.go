@@ -36,16 +36,16 @@ func (r *Raft) noticeSilence() {
 		}
 		r.setElectionTimeout(r.config.Raft.ElectionTimeout) // see slowelection.go
 		if r.State() == raft.Follower && silence() >= longest {
-			r.StandAtOnce()
+			r.CampaignNow()
 			longest = patience()
 		}
 	}
 }
 
-// StandAtOnce makes the node start an election now if it has not heard from a leader for the
+// CampaignNow makes the node start an election now if it has not heard from a leader for the
 // heartbeat timeout, which is always true of a sole voter. It relies on hashicorp/raft checking its
 // heartbeat timer when the timeout is shortened (ReloadConfig in its api.go).
-func (r *Raft) StandAtOnce() {
+func (r *Raft) CampaignNow() {
 	r.reloadMu.Lock()
 	defer r.reloadMu.Unlock()
 	shorter := r.ReloadableConfig()

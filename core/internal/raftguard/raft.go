@@ -34,9 +34,9 @@ type Config struct {
 
 	// Verify checks that a snapshot from another node is intact.
 	Verify func(io.Reader) error
-	// Told is called with each commit index received from the leader of a term, and a time at
-	// which the leader had no higher one. That time is zero if it is unknown.
-	Told func(term, commit uint64, asOf time.Time)
+	// OnLeaderCommit is called with each commit index received from the leader of a term, and a time
+	// at which the leader had no higher one. That time is zero if it is unknown.
+	OnLeaderCommit func(term, commit uint64, asOf time.Time)
 	// Committed is called when Raft considers the entries to apply committed, although this node
 	// may not have stored them yet. It may be nil.
 	Committed func()
@@ -180,7 +180,7 @@ func (r *Raft) received(rpc *raft.RPC) bool {
 		if IsHeartbeat(request) { // the transport has no handler for them
 			go r.report(divert(rpc))
 		}
-		r.config.Told(request.Term, attachedCommit(request), r.sendTime(request))
+		r.config.OnLeaderCommit(request.Term, attachedCommit(request), r.sendTime(request))
 	case *raft.InstallSnapshotRequest:
 		if applied := r.AppliedIndex(); request.LastLogIndex <= applied { // transport/guard skips it
 			r.config.Logger.Info("skipping a snapshot that is already applied", "index", request.LastLogIndex, "applied", applied)

@@ -60,7 +60,7 @@ func (r *Raft) expectElection(term uint64, takes time.Duration) {
 	}
 	r.config.Logger.Info("extending the election timeout because votes are slow", "timeout", timeout.Round(time.Millisecond))
 	r.setElectionTimeout(timeout)
-	r.StandAtOnce() // a candidate restarts its timer instead
+	r.CampaignNow() // a candidate restarts its timer instead
 }
 
 func (r *Raft) setElectionTimeout(timeout time.Duration) {

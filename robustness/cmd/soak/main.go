@@ -31,7 +31,7 @@ import (
 )
 
 func main() {
-	process.BeStrangers()
+	process.MaybeRunUntrustedClients()
 	var s soak
 	flag.Float64Var(&s.hours, "hours", 1, "how many hours to run; a run in progress is completed")
 	flag.IntVar(&s.runs, "runs", math.MaxInt, "stop once the report has this many runs")
@@ -177,7 +177,7 @@ func (s *soak) buildProgram(name string) (path string, err error) {
 // failed.
 func (s *soak) once(ctx context.Context, seed uint64) error {
 	o := process.Choose(seed)
-	o.Binary, o.Length, o.Only, o.Strangers = s.binary, s.length, s.only, &s.strangers
+	o.Binary, o.Length, o.Only, o.UntrustedLock = s.binary, s.length, s.only, &s.strangers
 	if o.Store == process.SQLite {
 		o.Binary = s.sqlite
 	}

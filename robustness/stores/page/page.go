@@ -55,7 +55,7 @@ func row(b *strings.Builder, cells ...string) {
 func verdicts(b *strings.Builder, c logstoretest.Card) {
 	var passing []string
 	for _, s := range c.Stores {
-		if s.Keeps() {
+		if s.MeetsContract() {
 			passing = append(passing, title(s))
 		} else {
 			fmt.Fprintf(b, "- %s %s.\n", title(s), s.Summary())
@@ -131,11 +131,11 @@ func speeds(b *strings.Builder, c logstoretest.Card) {
 func kept(s logstoretest.Verdict, ofRaft bool) string {
 	kept, asked := 0, 0
 	for _, r := range logstoretest.Rules() {
-		if r.OfRaft() != ofRaft {
+		if r.RequiredByRaft() != ofRaft {
 			continue
 		}
 		switch outcome(s, r.Name) {
-		case logstoretest.Kept:
+		case logstoretest.Passed:
 			kept++
 			asked++
 		case logstoretest.Broken:
@@ -160,17 +160,17 @@ func table(b *strings.Builder, c logstoretest.Card) {
 	}
 	row(b, append(head, "in words", "relied on by")...)
 	b.WriteString(line + "|---|---|\n")
-	marks := map[logstoretest.Outcome]string{logstoretest.Kept: "✓", logstoretest.Broken: "✗", logstoretest.Lacks: "–"}
+	marks := map[logstoretest.Outcome]string{logstoretest.Passed: "✓", logstoretest.Broken: "✗", logstoretest.Unsupported: "–"}
 	for _, r := range logstoretest.Rules() {
 		cells := []string{"`" + r.Name + "`"}
 		for _, s := range c.Stores {
 			cells = append(cells, marks[outcome(s, r.Name)])
 		}
 		source := "advice"
-		if r.OfRaft() {
-			source = "`" + r.Relies + "`"
+		if r.RequiredByRaft() {
+			source = "`" + r.Source + "`"
 		}
-		row(b, append(cells, strings.ReplaceAll(r.Says, "|", `\|`), source)...)
+		row(b, append(cells, strings.ReplaceAll(r.Description, "|", `\|`), source)...)
 	}
 }
 

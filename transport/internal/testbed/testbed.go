@@ -171,14 +171,14 @@ func Dial(t *testing.T, n rafttransport.Transport) *net.TCPConn {
 	return c.(*net.TCPConn)
 }
 
-// Book captures a transport's log.
-type Book struct {
+// LogBuffer captures a transport's log.
+type LogBuffer struct {
 	mu    sync.Mutex
 	lines []string
 }
 
 // Write implements io.Writer.
-func (b *Book) Write(p []byte) (int, error) {
+func (b *LogBuffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.lines = append(b.lines, strings.TrimSpace(string(p)))
@@ -186,15 +186,15 @@ func (b *Book) Write(p []byte) (int, error) {
 }
 
 // Logger returns a logger that writes to b.
-func (b *Book) Logger() *slog.Logger { return b.LoggerFrom(slog.LevelDebug) }
+func (b *LogBuffer) Logger() *slog.Logger { return b.LoggerFrom(slog.LevelDebug) }
 
 // LoggerFrom is like Logger, but drops messages below level.
-func (b *Book) LoggerFrom(level slog.Level) *slog.Logger {
+func (b *LogBuffer) LoggerFrom(level slog.Level) *slog.Logger {
 	return slog.New(slog.NewTextHandler(b, &slog.HandlerOptions{Level: level}))
 }
 
-// Having returns the lines that contain all parts.
-func (b *Book) Having(parts ...string) []string {
+// Matching returns the lines that contain all parts.
+func (b *LogBuffer) Matching(parts ...string) []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var found []string
@@ -211,9 +211,9 @@ func (b *Book) Having(parts ...string) []string {
 }
 
 // Wait waits for a line that contains all parts.
-func (b *Book) Wait(t *testing.T, parts ...string) {
+func (b *LogBuffer) Wait(t *testing.T, parts ...string) {
 	t.Helper()
-	Until(t, "a log line with "+strings.Join(parts, ", "), func() bool { return len(b.Having(parts...)) > 0 })
+	Until(t, "a log line with "+strings.Join(parts, ", "), func() bool { return len(b.Matching(parts...)) > 0 })
 }
 
 // Register is a state machine that records applied entries.
@@ -254,8 +254,8 @@ func (s *Register) All() []string {
 	return slices.Clone(s.entries)
 }
 
-// WentBack returns the number of restores that lost entries.
-func (s *Register) WentBack() int {
+// Rollbacks returns the number of restores that lost entries.
+func (s *Register) Rollbacks() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.wentBack

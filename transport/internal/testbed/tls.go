@@ -107,7 +107,7 @@ func Impostors(t *testing.T, open rafttransport.Opener) {
 		"another answers":         {cert("c", "a"), cert("c", "x"), "", "its certificate is for node x"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var book Book
+			var book LogBuffer
 			a := Open(t, open, rafttransport.Config{ID: "a", ClusterID: "c", TLS: ca.Named(t, host, tt.caller)})
 			b := Open(t, open, rafttransport.Config{ID: "b", ClusterID: "c", TLS: ca.Named(t, host, tt.answers), Logger: book.Logger()})
 			Serve(t, b, GrantVotes)

@@ -14,9 +14,9 @@ import (
 	"syscall"
 )
 
-// Speaks describes the protocol that starts with head, which must have at least two
+// DescribeProtocol describes the protocol that starts with head, which must have at least two
 // bytes.
-func Speaks(head []byte) string {
+func DescribeProtocol(head []byte) string {
 	for _, verb := range []string{"GET ", "HEAD ", "POST ", "PUT ", "DELETE ", "OPTIONS ", "CONNECT ", "PRI ", "HTTP/"} {
 		if bytes.HasPrefix(head, []byte(verb)) {
 			return "speaks HTTP: this is a Raft address"
@@ -29,9 +29,9 @@ func Speaks(head []byte) string {
 	return fmt.Sprintf("does not speak keyval's protocol (it began with %q)", head)
 }
 
-// Silent describes a read error during the handshake, after got bytes were received. It
+// DescribeReadError describes a read error during the handshake, after got bytes were received. It
 // returns "" for other network errors.
-func Silent(err error, got int) string {
+func DescribeReadError(err error, got int) string {
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return fmt.Sprintf("did not introduce itself in time (received %d bytes)", got)

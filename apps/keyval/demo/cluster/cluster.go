@@ -37,9 +37,14 @@ func (s Setup) Check() error {
 // Errors returned by the methods that change a cluster.
 var (
 	ErrNoNode  = errors.New("no such node")
-	ErrRuns    = errors.New("the node is already running")
+	ErrRunning = errors.New("the node is already running")
 	ErrStopped = errors.New("the node is not running")
 )
+
+// ErrRuns is the former name of [ErrRunning].
+//
+// Deprecated: Use [ErrRunning].
+var ErrRuns = ErrRunning
 
 // Cluster is the nodes and the network between them. It is safe for concurrent use.
 type Cluster struct {
@@ -221,19 +226,24 @@ func (c *Cluster) SlowDown(id string, slow bool) error {
 	return nil
 }
 
-// Mend undoes all faults: it restores the links and disks, and restarts stopped nodes.
-func (c *Cluster) Mend() error {
+// Heal undoes all faults: it restores the links and disks, and restarts stopped nodes.
+func (c *Cluster) Heal() error {
 	defer c.change()()
 	l := c.network()
 	l.heal()
 	for _, m := range c.all() {
 		m.slowDown(false, l.pace)
-		if err := m.start(l); err != nil && !errors.Is(err, ErrRuns) {
+		if err := m.start(l); err != nil && !errors.Is(err, ErrRunning) {
 			return err
 		}
 	}
 	return nil
 }
+
+// Mend is the former name of [Cluster.Heal].
+//
+// Deprecated: Use [Cluster.Heal].
+func (c *Cluster) Mend() error { return c.Heal() }
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 

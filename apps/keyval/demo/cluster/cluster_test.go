@@ -35,13 +35,13 @@ func (c lab) until(what string, shows func(p *recording.Picture) bool) {
 	c.t.Helper()
 	for range 10_000 {
 		var is bool
-		c.record.See(func(p *recording.Picture) { is = shows(p) })
+		c.record.View(func(p *recording.Picture) { is = shows(p) })
 		if is {
 			return
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
-	c.record.See(func(p *recording.Picture) { c.t.Errorf("waited in vain until %s; the nodes are %+v", what, p.Nodes) })
+	c.record.View(func(p *recording.Picture) { c.t.Errorf("waited in vain until %s; the nodes are %+v", what, p.Nodes) })
 	c.t.FailNow()
 }
 
@@ -150,7 +150,7 @@ func TestMinorityWritesNothing(t *testing.T) {
 			t.Errorf("a read in the minority: %+v", r)
 		}
 		c.until("the old leader has what it wrote", func(p *recording.Picture) bool { return holds(p, old, "color = red") })
-		c.do(c.Mend())
+		c.do(c.Heal())
 		c.until("that is overwritten", func(p *recording.Picture) bool {
 			return !holds(p, old, "color = red") && holds(p, old, "color = blue")
 		})

@@ -83,7 +83,7 @@ func (m *machine) recordLog() {
 // start starts a process on the network l.
 func (m *machine) start(l *links) error {
 	if m.process() != nil {
-		return ErrRuns
+		return ErrRunning
 	}
 	wire, err := l.net.Open(rafttransport.Config{ID: m.id, Bind: m.id, ClusterID: clusterID, Arg: l.pace.timeoutOption()})
 	if err != nil {

@@ -133,10 +133,15 @@ func (r *Recorder) After(seq uint64) (events []Event, more <-chan struct{}) {
 	return r.events[seq+1-first : len(r.events) : len(r.events)], r.more
 }
 
-// See calls f with the current picture. The function must not retain any of it, or block.
-func (r *Recorder) See(f func(p *Picture)) {
+// View calls f with the current picture. The function must not retain any of it, or block.
+func (r *Recorder) View(f func(p *Picture)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.picture.removeArrived(r.Now())
 	f(&r.picture)
 }
+
+// See is the former name of [Recorder.View].
+//
+// Deprecated: Use [Recorder.View].
+func (r *Recorder) See(f func(p *Picture)) { r.View(f) }

@@ -69,7 +69,7 @@ func TestLateComersSeeTheSame(t *testing.T) {
 			seen = whole
 		}
 		seen.removeArrived(r.Now())
-		r.See(func(p *Picture) {
+		r.View(func(p *Picture) {
 			if asText(seen) != asText(*p) {
 				t.Errorf("in the end:\ngot  %s\nwant %s", asText(seen), asText(*p))
 			}

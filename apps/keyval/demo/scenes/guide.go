@@ -150,7 +150,7 @@ func until(cond func(g *guide, p *recording.Picture) bool) step {
 	return func(g *guide) error {
 		for waited := time.Duration(0); waited < maxTimeouts*g.electionTimeout(); waited += pollInterval {
 			holds := false
-			g.record.See(func(p *recording.Picture) { holds = cond(g, p) })
+			g.record.View(func(p *recording.Picture) { holds = cond(g, p) })
 			if holds {
 				return nil
 			}
@@ -204,7 +204,7 @@ func cutOff(names ...string) step {
 	}
 }
 
-func heal(g *guide) error { return g.cluster.Mend() }
+func heal(g *guide) error { return g.cluster.Heal() }
 
 // write writes a key through a node, and fails unless the write succeeds.
 func write(name, key, value string) step {

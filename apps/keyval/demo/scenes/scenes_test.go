@@ -31,7 +31,7 @@ func withPlayer(t *testing.T, f func(t *testing.T, p *Player)) {
 func nextStop(p *Player) (s recording.SceneState) {
 	for !s.Waiting && !s.Over {
 		time.Sleep(pollInterval)
-		p.record.See(func(p *recording.Picture) { s = p.Scene })
+		p.record.View(func(p *recording.Picture) { s = p.Scene })
 	}
 	return s
 }
@@ -78,7 +78,7 @@ func TestSceneWaitsForContinue(t *testing.T) {
 		first := nextStop(p)
 		p.Continue(len(first.Said) + 1) // not the text at which it waits
 		time.Sleep(time.Minute)
-		p.record.See(func(p *recording.Picture) {
+		p.record.View(func(p *recording.Picture) {
 			if !p.Scene.Waiting || len(p.Scene.Said) != 1 || p.Nodes[0].Up {
 				t.Errorf("without Continue: got %+v and %+v, want the first text and stopped nodes", p.Scene, p.Nodes)
 			}
@@ -89,7 +89,7 @@ func TestSceneWaitsForContinue(t *testing.T) {
 		var candidates []string     // the last text whenever there is a candidate
 		for hasLeader := false; !hasLeader; {
 			time.Sleep(3 * pollInterval)
-			p.record.See(func(p *recording.Picture) {
+			p.record.View(func(p *recording.Picture) {
 				hasLeader = leads(nil, p) != ""
 				if candidate(nil, p) != "" && p.Scene.Hold {
 					candidates = append(candidates, p.Scene.Said[len(p.Scene.Said)-1])

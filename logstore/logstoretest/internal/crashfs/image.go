@@ -29,9 +29,9 @@ type Keep struct {
 	// does not promise this, but ext4 does it.
 	SyncedNames bool
 
-	// Some, if set, keeps a random prefix of the name changes and a random subset of the
+	// Random, if set, keeps a random prefix of the name changes and a random subset of the
 	// data sectors.
-	Some *rand.Rand
+	Random *rand.Rand
 }
 
 // Everything keeps all, as when the process is killed and the power stays.
@@ -63,9 +63,9 @@ func (i *Image) Disk(k Keep) *Disk {
 	d := &Disk{}
 	c := copier{made: make(map[*node]*node), disk: d}
 	d.root = c.copy(i.root)
-	if k.Some != nil {
+	if k.Random != nil {
 		if pending := i.Pending(); len(pending) > 0 {
-			k.Until = pending[k.Some.IntN(len(pending))].Seq
+			k.Until = pending[k.Random.IntN(len(pending))].Seq
 		}
 	}
 	// Visit in a fixed order, so that the random choices are reproducible.
@@ -83,7 +83,7 @@ func (i *Image) Disk(k Keep) *Disk {
 func (k Keep) settle(n *node) {
 	for _, w := range n.writes {
 		switch {
-		case k.Some != nil && !k.Data:
+		case k.Random != nil && !k.Data:
 			k.scatter(w, &n.kept)
 		case k.Data || w.seq <= k.Until:
 			w.apply(&n.kept)
@@ -111,14 +111,14 @@ func (k Keep) settle(n *node) {
 // scatter applies each sector of w by chance.
 func (k Keep) scatter(w write, c *content) {
 	if w.resize {
-		if k.Some.IntN(2) == 0 {
+		if k.Random.IntN(2) == 0 {
 			w.apply(c)
 		}
 		return
 	}
 	for off, data := w.off, w.data; len(data) > 0; {
 		n := min(int(sectorSize-off%sectorSize), len(data))
-		if k.Some.IntN(2) == 0 {
+		if k.Random.IntN(2) == 0 {
 			c.write(data[:n], off)
 		}
 		off += int64(n)

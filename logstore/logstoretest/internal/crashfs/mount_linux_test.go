@@ -242,7 +242,7 @@ func TestAnyPartMaySurvive(t *testing.T) {
 	image := disk.Image()
 	seen := make(map[string]bool)
 	for seed := range uint64(64) {
-		got := listing(t, attach(image.Disk(crashfs.Keep{Some: rand.New(rand.NewPCG(seed, 0))})))
+		got := listing(t, attach(image.Disk(crashfs.Keep{Random: rand.New(rand.NewPCG(seed, 0))})))
 		seen[got[2:3]+got[2+512:3+512]+got[2+1024:]] = true
 	}
 	rest := strings.Repeat(".", 512)

@@ -20,8 +20,8 @@ import (
 // maxAnswer limits how much of a response is read into memory.
 const maxAnswer = 16 << 20
 
-// An Asker sends requests to nodes.
-type Asker struct {
+// A Client sends requests to nodes.
+type Client struct {
 	Transport http.RoundTripper
 	// Header holds the credentials. It is sent only over HTTPS or to a loopback address.
 	Header http.Header
@@ -33,6 +33,11 @@ type Asker struct {
 	Fallback func() []string
 }
 
+// Asker is the former name of [Client].
+//
+// Deprecated: Use [Client].
+type Asker = Client
+
 // An answer is a response, with the local times at which the request was sent and the response
 // arrived.
 type answer struct {
@@ -42,7 +47,7 @@ type answer struct {
 }
 
 // get sends a GET request to the node at base. An error status is returned as a [*client.Error].
-func (a *Asker) get(ctx context.Context, base, path string) (*answer, error) {
+func (a *Client) get(ctx context.Context, base, path string) (*answer, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, base+path, nil)
 	if err != nil {
 		return nil, err
@@ -74,7 +79,7 @@ func (a *Asker) get(ctx context.Context, base, path string) (*answer, error) {
 }
 
 // Timeline requests GET /timeline from the node at base.
-func (a *Asker) Timeline(ctx context.Context, base string, q api.TimelineQuery) (*api.Timeline, error) {
+func (a *Client) Timeline(ctx context.Context, base string, q api.TimelineQuery) (*api.Timeline, error) {
 	return decode[api.Timeline](a.get(ctx, base, "/timeline?"+q.Encode()))
 }
 
@@ -98,8 +103,8 @@ func maySendCredentials(u *url.URL) bool {
 	return u.Scheme == "https" || address.IsLoopback(host)
 }
 
-// Why briefly explains why a request to a member failed.
-func Why(err error) string {
+// FailureReason briefly explains why a request to a member failed.
+func FailureReason(err error) string {
 	var refused *client.Error
 	switch {
 	case isTimeout(err):
@@ -119,6 +124,11 @@ func Why(err error) string {
 	}
 	return address.PlainError(err).Error()
 }
+
+// Why is the former name of [FailureReason].
+//
+// Deprecated: Use [FailureReason].
+func Why(err error) string { return FailureReason(err) }
 
 // isUnavailable reports whether err means that a node is running but not serving.
 func isUnavailable(err error) bool { return hasStatus(err, http.StatusServiceUnavailable) }
