@@ -13,8 +13,8 @@ type change struct {
 	old record // what it superseded; empty if the key did not exist
 	// Running totals up to and including this change. Subtracting those of two changes gives the
 	// total between them.
-	held uint64 // bytes that the log keeps alive, as settings count them
-	sum  uint64 // for the state's checksum
+	bytes uint64 // that the log keeps alive, as settings count them
+	sum   uint64 // for the state's checksum
 
 	revision uint64
 	at       slot
@@ -46,7 +46,7 @@ type history struct {
 	// not part of the replicated state.
 	asEtcd uint64
 	// Sums before floor.
-	heldBefore, sumBefore uint64
+	bytesBefore, sumBefore uint64
 
 	bulks []*bulk // the bulks among the changes from first on
 	scans []*Scan // open scans, which may not have seen every change yet
@@ -59,13 +59,13 @@ func (h *history) change(n uint64) *change {
 }
 
 // add appends a change and fills in its running totals. held is the number of bytes it keeps alive.
-func (h *history) add(c change, held, sum uint64) {
-	c.held, c.sum = h.heldBefore, h.sumBefore
+func (h *history) add(c change, bytes, sum uint64) {
+	c.bytes, c.sum = h.bytesBefore, h.sumBefore
 	if h.next > h.floor {
 		last := h.change(h.next - 1)
-		c.held, c.sum = last.held, last.sum
+		c.bytes, c.sum = last.bytes, last.sum
 	}
-	c.held += held
+	c.bytes += bytes
 	c.sum += sum
 	if int(h.next/blockChanges-h.first/blockChanges) == len(h.blocks) {
 		h.blocks = append(h.blocks, new([blockChanges]change))
@@ -115,12 +115,12 @@ func (h *history) undo(e *entry, floor, revision uint64) (rec record, steps int)
 	}
 }
 
-// held returns the bytes that the changes since oldest keep alive.
-func (h *history) held() uint64 {
+// bytes returns the bytes that the changes since oldest keep alive.
+func (h *history) bytes() uint64 {
 	if h.next == h.floor {
 		return 0
 	}
-	return h.change(h.next-1).held - h.heldBefore
+	return h.change(h.next-1).bytes - h.bytesBefore
 }
 
 // sum returns the checksum of the changes since oldest. All bulks must be settled.
@@ -142,19 +142,19 @@ func (h *history) forget(oldest uint64) {
 	h.oldest = oldest
 	if n := h.search(func(c *change) bool { return c.revision > oldest }); n > h.floor {
 		last := h.change(n - 1)
-		h.floor, h.heldBefore, h.sumBefore = n, last.held, last.sum
+		h.floor, h.bytesBefore, h.sumBefore = n, last.bytes, last.sum
 	}
 }
 
 // search returns the first change since oldest for which the monotonic predicate holds is true, or
 // next. It is an exponential search from the oldest change.
-func (h *history) search(holds func(*change) bool) uint64 {
+func (h *history) search(match func(*change) bool) uint64 {
 	low, step := h.floor, uint64(1)
-	for low+step <= h.next && !holds(h.change(low+step-1)) {
+	for low+step <= h.next && !match(h.change(low+step-1)) {
 		low += step
 		step *= 2
 	}
-	return low + uint64(sort.Search(int(min(step, h.next-low)), func(i int) bool { return holds(h.change(low + uint64(i))) }))
+	return low + uint64(sort.Search(int(min(step, h.next-low)), func(i int) bool { return match(h.change(low + uint64(i))) }))
 }
 
 // drop removes the first change, which is no longer needed.
@@ -230,9 +230,9 @@ func (s *State) compact() {
 	if s.revision > orUnlimited(keep.Revisions) {
 		h.forget(s.revision - keep.Revisions)
 	}
-	if s.revision > h.oldest+1 && h.held() > keep.Bytes {
-		all := h.change(h.next - 1).held
-		fits := h.search(func(c *change) bool { return all-c.held <= keep.Bytes })
+	if s.revision > h.oldest+1 && h.bytes() > keep.Bytes {
+		all := h.change(h.next - 1).bytes
+		fits := h.search(func(c *change) bool { return all-c.bytes <= keep.Bytes })
 		h.forget(min(h.change(fits).revision, s.revision-1))
 	}
 }

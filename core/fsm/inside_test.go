@@ -113,10 +113,10 @@ func checkSums(t rapid.TB, b *branch) (levels int) {
 
 func (s *State) remembered(at slot) bool {
 	return s.space.entry(at).last >= s.history.first || slices.ContainsFunc(s.pins, func(p *pin) bool {
-		_, kept := p.kept[at]
+		_, kept := p.saved[at]
 		return kept
 	}) || slices.ContainsFunc(s.kept.all, func(r *keptRevision) bool {
-		_, kept := r.kept[at]
+		_, kept := r.saved[at]
 		return kept
 	}) || slices.ContainsFunc(s.kept.ended, func(slots []slot) bool { return slices.Contains(slots, at) })
 }

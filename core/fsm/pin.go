@@ -9,12 +9,12 @@ import (
 // snapshot was taken, and the changes from there up to that moment.
 //
 // The changes are a copy of the history's block list. Their base state is derived by undoing the
-// history from the current state. When a change is dropped from the history, the pin keeps the
+// history from the current state. When a change is dropped from the history, the pin saves the
 // version that the key had before its first dropped change.
 type pin struct {
 	history history
-	kept    map[slot]record
-	slots   []slot // the keys of kept
+	saved   map[slot]record
+	slots   []slot // the keys of saved
 }
 
 func (s *State) pin() *pin {
@@ -37,27 +37,27 @@ func (s *State) listedBefore(floor uint64) forest {
 	return all
 }
 
-// keep is called for a change that is about to be dropped, and reports whether it kept the previous
+// save is called for a change that is about to be dropped, and reports whether it saved the previous
 // version.
-func (p *pin) keep(n uint64, c *change) bool {
+func (p *pin) save(n uint64, c *change) bool {
 	if n < p.history.floor {
 		return false
 	}
-	if _, kept := p.kept[c.at]; kept {
+	if _, saved := p.saved[c.at]; saved {
 		return false
 	}
-	if p.kept == nil {
-		p.kept = map[slot]record{}
+	if p.saved == nil {
+		p.saved = map[slot]record{}
 	}
-	p.kept[c.at] = c.old
+	p.saved[c.at] = c.old
 	p.slots = append(p.slots, c.at)
 	return true
 }
 
 // pinned returns the version of an entry in p's base state.
 func (s *State) pinned(p *pin, at slot) (rec record, live bool) {
-	rec, kept := p.kept[at]
-	if !kept {
+	rec, saved := p.saved[at]
+	if !saved {
 		rec = s.before(at, p.history.floor)
 	}
 	return rec, rec != "" && rec.live()
@@ -82,7 +82,7 @@ func (s *State) drop() {
 		return
 	}
 	for _, p := range s.pins {
-		p.keep(n, c)
+		p.save(n, c)
 	}
 	s.kept.drop(n, c, nil)
 	s.history.drop()
@@ -98,12 +98,12 @@ func (s *State) collect(at slot) {
 		return
 	}
 	for _, p := range s.pins {
-		if _, kept := p.kept[at]; kept {
+		if _, saved := p.saved[at]; saved {
 			return
 		}
 	}
 	for _, r := range s.kept.all {
-		if _, kept := r.kept[at]; kept {
+		if _, saved := r.saved[at]; saved {
 			return
 		}
 	}
@@ -113,7 +113,7 @@ func (s *State) collect(at slot) {
 // releaseChunk bounds how many entries are examined while holding the lock.
 const releaseChunk = 256
 
-// unpin releases p and the entries that only p kept, without holding the lock for long.
+// unpin releases p and the entries that only p needed, without holding the lock for long.
 func (s *State) unpin(p *pin) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -156,8 +156,8 @@ type keptRevision struct {
 	used     uint64 // value of kept.pages at the last read
 }
 
-// kept holds the kept revisions in ascending order. The first is never a released one.
-type kept struct {
+// keptRevisions holds the kept revisions in ascending order. The first is never a released one.
+type keptRevisions struct {
 	all      []*keptRevision
 	bytes    uint64
 	maxBytes uint64
@@ -166,7 +166,7 @@ type kept struct {
 }
 
 // find returns where a revision is, or would be.
-func (k *kept) find(revision uint64) (at int, found bool) {
+func (k *keptRevisions) find(revision uint64) (at int, found bool) {
 	return slices.BinarySearchFunc(k.all, revision, func(r *keptRevision, revision uint64) int { return cmp.Compare(r.revision, revision) })
 }
 
@@ -208,7 +208,7 @@ func (s *State) Release(revision uint64) {
 	}
 }
 
-func (k *kept) release(at int) {
+func (k *keptRevisions) release(at int) {
 	k.all[at].released = true
 	for len(k.all) > 0 && k.all[0].released {
 		k.bytes -= k.all[0].bytes
@@ -218,7 +218,7 @@ func (k *kept) release(at int) {
 }
 
 // limit releases the least useful of the first n revisions, if more than upper of them are kept.
-func (k *kept) limit(n, upper int) {
+func (k *keptRevisions) limit(n, upper int) {
 	if n <= upper {
 		return
 	}
@@ -242,7 +242,7 @@ func (k *kept) limit(n, upper int) {
 }
 
 // drop is called for a change that the history drops. b is its bulk, if it has one.
-func (k *kept) drop(n uint64, c *change, b *bulk) {
+func (k *keptRevisions) drop(n uint64, c *change, b *bulk) {
 	behind := len(k.all)
 	for behind > 0 && k.all[behind-1].history.floor > n {
 		behind--
@@ -253,7 +253,7 @@ func (k *kept) drop(n uint64, c *change, b *bulk) {
 	r, size := k.all[behind-1], uint64(0)
 	if b != nil {
 		size = uint64(b.keys)*keptKeyBytes + b.bytes
-	} else if r.keep(n, c) {
+	} else if r.save(n, c) {
 		size = keptKeyBytes + uint64(len(c.old))
 	}
 	r.bytes += size
@@ -265,7 +265,7 @@ func (k *kept) drop(n uint64, c *change, b *bulk) {
 }
 
 // merge moves the data of released revisions to their predecessors, within a budget.
-func (k *kept) merge(budget int) (left int) {
+func (k *keptRevisions) merge(budget int) (left int) {
 	for i := 1; i < len(k.all) && budget > 0; {
 		r, before := k.all[i], k.all[i-1]
 		if !r.released {
@@ -275,14 +275,14 @@ func (k *kept) merge(budget int) (left int) {
 		for ; budget > 0 && len(r.slots) > 0; budget-- {
 			last := len(r.slots) - 1
 			at := r.slots[last]
-			size := keptKeyBytes + uint64(len(r.kept[at]))
+			size := keptKeyBytes + uint64(len(r.saved[at]))
 			r.bytes -= size
-			if before.keep(before.history.floor, &change{at: at, old: r.kept[at]}) {
+			if before.save(before.history.floor, &change{at: at, old: r.saved[at]}) {
 				before.bytes += size
 			} else {
 				k.bytes -= size
 			}
-			delete(r.kept, at)
+			delete(r.saved, at)
 			r.slots = r.slots[:last]
 		}
 		if len(r.slots) == 0 {
@@ -308,7 +308,7 @@ func (s *State) listable(revision uint64) (uint64, []*keptRevision, error) {
 // keptVersion returns an entry's version at the first of the given kept revisions.
 func (s *State) keptVersion(from []*keptRevision, at slot) (rec record, live bool) {
 	for _, r := range from {
-		if rec, kept := r.kept[at]; kept {
+		if rec, saved := r.saved[at]; saved {
 			return rec, rec != "" && rec.live()
 		}
 	}

@@ -47,8 +47,8 @@ func (q *queue[T]) release() {
 }
 
 // search returns the position of the first element for which the monotonic predicate holds, or len.
-func (q *queue[T]) search(holds func(*T) bool) int {
-	return sort.Search(q.len, func(i int) bool { return holds(q.at(i)) })
+func (q *queue[T]) search(match func(*T) bool) int {
+	return sort.Search(q.len, func(i int) bool { return match(q.at(i)) })
 }
 
 // viewFrom is like view, but begins at a position.

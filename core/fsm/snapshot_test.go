@@ -209,7 +209,7 @@ func TestPinKeepsOneVersion(t *testing.T) {
 	for i := range 100 {
 		applyAll(t, s, command.Write(command.Put([]byte("key"), fmt.Append(nil, i))))
 	}
-	if got := len(sn.pin.kept); got != 1 {
+	if got := len(sn.pin.saved); got != 1 {
 		t.Errorf("the pin keeps %d versions, want 1", got)
 	}
 	sn.Release()

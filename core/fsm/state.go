@@ -37,7 +37,7 @@ type State struct {
 	leases   leases
 	dedup    dedupTable
 	pins     []*pin
-	kept     kept
+	kept     keptRevisions
 	prefetch prefetch
 
 	bulkFrom      int     // number of keys from which a range is deleted in bulk, and a lease gets its own tree
@@ -46,7 +46,7 @@ type State struct {
 	singleDeletes int     // keys that this entry deleted one by one
 	journaled     int     // keys of this entry's range deletions that the journal has taken
 	note          *note   // of the current command
-	held          int     // keys in the results of this entry
+	resultKeys    int     // keys in the results of this entry
 	unsettled     []*bulk // see settle
 	dropped       []*bulk // bulks whose entries are still to be freed
 	unswept       atomic.Bool
@@ -56,7 +56,7 @@ type State struct {
 // New returns the state before the first entry.
 func New() *State {
 	s := &State{
-		version: version1, kept: kept{maxBytes: KeptBytes}, bulkFrom: bulkKeys, chunkKeys: pageChunk, sweeps: sweepAtLeast,
+		version: version1, kept: keptRevisions{maxBytes: KeptBytes}, bulkFrom: bulkKeys, chunkKeys: pageChunk, sweeps: sweepAtLeast,
 		space: newKeyspace(), history: newHistory(),
 		leases: leases{keys: map[uint64]map[slot]struct{}{}, trees: map[uint64]*indexTree{}}, dedup: dedupTable{numbers: map[string]int{}},
 	}
@@ -131,7 +131,7 @@ func (s *State) begin(e Entry) {
 // applyAll applies commands one after the other.
 func (s *State) applyAll(commands []*pb.Command, results []Result) {
 	before := s.history.next
-	s.singleDeletes, s.journaled, s.held = 0, 0, 0
+	s.singleDeletes, s.journaled, s.resultKeys = 0, 0, 0
 	for i, c := range commands {
 		r := &results[i]
 		if r.Err = s.authorize(c); r.Err != nil {
@@ -195,8 +195,8 @@ func (s *State) applyOp(c *pb.Command, r *Result) (err error) {
 	case *pb.Command_Write:
 		r.Deleted, err = s.write(op.Write.GetMutations())
 	case *pb.Command_Txn:
-		err = s.transact(op.Txn, s.held, r)
-		s.held += itemsIn(r.Steps)
+		err = s.transact(op.Txn, s.resultKeys, r)
+		s.resultKeys += itemsIn(r.Steps)
 	case *pb.Command_Noop:
 	case *pb.Command_InitCluster:
 		err = s.changeCluster(s.cluster.withID(op.InitCluster.GetClusterId()))

@@ -40,7 +40,7 @@ type StepResult struct {
 // transact applies one branch of the transaction at one revision. It checks both branches first, so
 // a malformed one is rejected whichever is chosen. held is the number of keys already in the
 // results of the same entry.
-func (s *State) transact(t *pb.Txn, held int, result *Result) error {
+func (s *State) transact(t *pb.Txn, resultKeys int, result *Result) error {
 	within := 0
 	if err := s.checkTxn(t, 1, &within); err != nil {
 		return err
@@ -50,7 +50,7 @@ func (s *State) transact(t *pb.Txn, held int, result *Result) error {
 	if err != nil {
 		return err
 	}
-	if err := s.admitPlan(&c, s.answerLimit(t, held)); err != nil {
+	if err := s.admitPlan(&c, s.answerLimit(t, resultKeys)); err != nil {
 		return err
 	}
 	revision := s.revision + 1
@@ -129,7 +129,7 @@ func (s *State) planTxn(t *pb.Txn, compared *int) (c txnPlan, err error) {
 				return c, fmt.Errorf("%w: its comparisons may examine at most %d keys in total: compare fewer or smaller ranges", ErrAnswerTooLarge, s.visitLimit())
 			}
 		}
-		c.succeeded = c.succeeded && s.holds(one)
+		c.succeeded = c.succeeded && s.compare(one)
 	}
 	if !c.succeeded {
 		c.branch = t.GetFailure()
@@ -288,17 +288,17 @@ func checkCompare(c *pb.Compare) error {
 	return checkKey(c.GetKey())
 }
 
-// holds reports whether a comparison is true of the current state.
-func (s *State) holds(c *pb.Compare) bool {
+// compare reports whether a comparison is true of the current state.
+func (s *State) compare(c *pb.Compare) bool {
 	if c.GetAll() == nil {
 		rec, found := s.newest(c.GetKey())
-		return holdsFor(c, rec, found)
+		return compareRecord(c, rec, found)
 	}
 	r := rangeOf(c)
 	if s.space.live.count(r) == 0 {
-		return holdsFor(c, "", false)
+		return compareRecord(c, "", false)
 	}
-	return s.eachLive(r, func(rec record) bool { return holdsFor(c, rec, true) })
+	return s.eachLive(r, func(rec record) bool { return compareRecord(c, rec, true) })
 }
 
 // rangeOf returns the range that a comparison covers.
@@ -327,7 +327,7 @@ func (s *State) eachVersion(trees forest, r Range, version func(slot) (rec recor
 	return true
 }
 
-func holdsFor(c *pb.Compare, rec record, found bool) bool {
+func compareRecord(c *pb.Compare, rec record, found bool) bool {
 	var f fields
 	if found {
 		f = rec.fields()

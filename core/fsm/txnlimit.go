@@ -18,9 +18,9 @@ const (
 	// maxLargeAnswer replaces maxAnswer for a transaction that asks for it. The answer is encoded
 	// as a whole, and must fit in the 256 MiB that a follower accepts from the leader.
 	maxLargeAnswer = 128 << 20
-	// maxHeld is how many keys the results of an entry can hold before its remaining transactions
-	// are limited to maxAnswer.
-	maxHeld = 2_000_000
+	// maxResultKeys is how many keys the results of an entry can hold before its remaining
+	// transactions are limited to maxAnswer.
+	maxResultKeys = 2_000_000
 	// maxCompared is how many keys range comparisons can examine before version 5.
 	maxCompared = 100_000
 	// minVisits is the minimum of [State.visitLimit] from version 5 on.
@@ -37,11 +37,11 @@ type answerLimit struct {
 }
 
 // answerLimit returns the limit for a transaction in an entry whose results already have held keys.
-func (s *State) answerLimit(t *pb.Txn, held int) answerLimit {
+func (s *State) answerLimit(t *pb.Txn, resultKeys int) answerLimit {
 	switch {
 	case !t.GetLargeAnswer() || !s.since(version5):
 		return answerLimit{bytes: maxAnswer}
-	case held > maxHeld:
+	case resultKeys > maxResultKeys:
 		return answerLimit{bytes: maxAnswer, reduced: true}
 	}
 	return answerLimit{bytes: maxLargeAnswer}

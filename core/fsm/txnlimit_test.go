@@ -101,14 +101,14 @@ func TestLargeTransactions(t *testing.T) {
 func TestLargeAnswersOfOneEntry(t *testing.T) {
 	s := full(t, 17, 1<<20)
 	c := large(command.Scan(&pb.Scan{}))
-	if r := applyIn(s, version5, c, c); r[1].Err != nil || s.held != 34 {
-		t.Errorf("two in an entry: got %v and %d keys, want 34", r[1].Err, s.held)
+	if r := applyIn(s, version5, c, c); r[1].Err != nil || s.resultKeys != 34 {
+		t.Errorf("two in an entry: got %v and %d keys, want 34", r[1].Err, s.resultKeys)
 	}
-	if err := s.transact(c.GetTxn(), maxHeld+1, &Result{}); !errors.Is(err, ErrAnswerTooLarge) {
+	if err := s.transact(c.GetTxn(), maxResultKeys+1, &Result{}); !errors.Is(err, ErrAnswerTooLarge) {
 		t.Errorf("behind millions of keys: got %v, want %v", err, ErrAnswerTooLarge)
 	}
-	if applyIn(s, version5, c); s.held != 17 {
-		t.Errorf("the next entry holds %d keys, want 17", s.held)
+	if applyIn(s, version5, c); s.resultKeys != 17 {
+		t.Errorf("the next entry holds %d keys, want 17", s.resultKeys)
 	}
 }
 

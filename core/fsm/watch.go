@@ -328,11 +328,11 @@ func (c *Scan) NearCompaction(revision uint64) bool {
 	if n == h.next {
 		return false
 	}
-	before := h.heldBefore
+	before := h.bytesBefore
 	if n > h.floor {
-		before = h.change(n - 1).held
+		before = h.change(n - 1).bytes
 	}
-	return h.change(h.next-1).held-before >= keep.historyBytes/2
+	return h.change(h.next-1).bytes-before >= keep.historyBytes/2
 }
 
 // Fading is the former name of [Scan.NearCompaction].

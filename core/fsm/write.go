@@ -236,7 +236,7 @@ func (s *State) growth(mutations []*pb.Mutation) (bytes int64) {
 func (s *State) HistorySize() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.history.held()
+	return s.history.bytes()
 }
 
 // Size returns how many bytes of its quota the state uses: keys, values, leases,

@@ -75,7 +75,7 @@ type batcher struct {
 	mu           sync.Mutex
 	closed       bool
 	stopped      bool          // the sender has exited
-	held         bool          // sending is suspended
+	suspended    bool          // sending is suspended
 	waiting      []*entry      // the last one accepts proposals
 	entriesReady chan struct{} // capacity 1: an entry is waiting, or the batcher closed
 	spaceFreed   await.Signal  // an entry has left waiting
@@ -297,13 +297,13 @@ func (b *batcher) awaitTurn(longest *time.Timer) {
 	}
 }
 
-// hold suspends sending until release is called. It returns once the entries in flight are
+// suspend stops sending until release is called. It returns once the entries in flight are
 // answered, or after longest.
-func (b *batcher) hold(longest time.Duration) (release func()) {
+func (b *batcher) suspend(longest time.Duration) (release func()) {
 	const poll = time.Millisecond
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.held = true
+	b.suspended = true
 	for began := time.Now(); len(b.inFlight) > 0 && time.Since(began) < longest; {
 		b.mu.Unlock()
 		time.Sleep(poll)
@@ -312,7 +312,7 @@ func (b *batcher) hold(longest time.Duration) (release func()) {
 	return func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.held = false
+		b.suspended = false
 		b.wakeSender()
 	}
 }
@@ -322,7 +322,7 @@ func (b *batcher) hold(longest time.Duration) (release func()) {
 func (b *batcher) take() *entry {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for !b.closed && (b.held || len(b.inFlight) >= maxEntriesInFlight) {
+	for !b.closed && (b.suspended || len(b.inFlight) >= maxEntriesInFlight) {
 		b.mu.Unlock()
 		<-b.done
 		b.mu.Lock()

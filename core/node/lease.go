@@ -375,10 +375,10 @@ func onlyRenews(c *pb.Command) bool {
 	return c.GetKeepLease() != nil && c.GetSessionId() == 0 && len(c.GetIdempotencyKey()) == 0
 }
 
-// holdLease keeps the lease that c renews from expiring until release is called with the proposal's
-// error. If the leader has failed to serve the renewal, the timer restarts all the same, so that
-// the client has time to try again.
-func (n *Node) holdLease(c *pb.Command) (release func(error)) {
+// suspendExpiry keeps the lease that c renews from expiring until release is called with the
+// proposal's error. If the leader has failed to serve the renewal, the timer restarts all the same,
+// so that the client has time to try again.
+func (n *Node) suspendExpiry(c *pb.Command) (release func(error)) {
 	clocks := &n.replica.countdowns
 	d := clocks.beginRenewal(c.GetKeepLease().GetId())
 	return func(err error) {

@@ -21,7 +21,7 @@ import (
 // rejects c, the reason is in the result's Err. Most lease renewals bypass the log.
 func (n *Node) Propose(ctx context.Context, c *pb.Command) (r fsm.Result, err error) {
 	if c.GetKeepLease() != nil {
-		release := n.holdLease(c)
+		release := n.suspendExpiry(c)
 		defer func() { release(err) }()
 	}
 	if c.GetConfigure() != nil {

@@ -56,10 +56,10 @@ type scrubber interface{ Scrub() error }
 
 // purges is what a replica knows about purges.
 type purges struct {
-	applied  atomic.Uint64 // index of the newest one in the state, as last noted
-	finished atomic.Uint64 // index of the newest one that has also left the disk
-	pinned   atomic.Uint64 // index of the last snapshot that this process began to write
-	changed  await.Signal  // when applied has changed
+	applied       atomic.Uint64 // index of the newest one in the state, as last noted
+	finished      atomic.Uint64 // index of the newest one that has also left the disk
+	snapshotIndex atomic.Uint64 // index of the last snapshot that this process began to write
+	changed       await.Signal  // when applied has changed
 }
 
 func (p *purges) note(index uint64) {
@@ -117,11 +117,11 @@ func (n *Node) finishPurges() {
 // finishPurge removes everything from the disk that was written up to the entry at index.
 func (n *Node) finishPurge(index uint64) error {
 	n.appendAfter(index) // the followers need it, even if this node cannot go on
-	began := n.replica.purges.pinned.Load()
+	began := n.replica.purges.snapshotIndex.Load()
 	if err := n.purgeSnapshots(index); err != nil {
 		return err
 	}
-	cut, err := n.chooseCut(index, n.replica.purges.pinned.Load() != began)
+	cut, err := n.chooseCut(index, n.replica.purges.snapshotIndex.Load() != began)
 	if err != nil {
 		return err
 	}
@@ -145,7 +145,7 @@ func (n *Node) purgeSnapshots(index uint64) error {
 		store.Fence(index)
 	}
 	// An older snapshot may still be in progress. Raft writes one at a time, so a new one waits for it.
-	if pinned := n.replica.purges.pinned.Load(); pinned == 0 || pinned >= index {
+	if began := n.replica.purges.snapshotIndex.Load(); began == 0 || began >= index {
 		if done, err := n.dropSnapshots(index); done || err != nil {
 			return err
 		}

@@ -161,8 +161,8 @@ func (r *replica) Snapshot() (raft.FSMSnapshot, error) {
 		return nil, *failed
 	}
 	index, _ := r.state.Load().Index()
-	r.purges.pinned.Store(index)
-	return pinned{r.state.Load().Snapshot(), r.closing, r.lags}, nil
+	r.purges.snapshotIndex.Store(index)
+	return fsmSnapshot{r.state.Load().Snapshot(), r.closing, r.lags}, nil
 }
 
 // Restore replaces the state with the one in rc, once that has been read completely.
@@ -196,13 +196,13 @@ func (r *replica) noteVersion(state *fsm.State) {
 	r.version.Store(max(r.version.Load(), min(command.Version, state.MinVersion())))
 }
 
-type pinned struct {
+type fsmSnapshot struct {
 	*fsm.Snapshot
 	closing context.Context
 	lags    func() bool
 }
 
-func (p pinned) Persist(sink raft.SnapshotSink) error {
+func (p fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	to := throttle.NewWriter(cancelableWriter{p.closing, sink})
 	to.Urgent = p.lags
 	return persist(p.Snapshot, to, sink)

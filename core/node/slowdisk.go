@@ -216,7 +216,7 @@ func (n *Node) stepAside(ctx context.Context, able []raft.ServerID, drain time.D
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}
-	defer n.batcher.hold(drain)()
+	defer n.batcher.suspend(drain)()
 	if eligible := slices.DeleteFunc(slices.Clone(able), func(id raft.ServerID) bool { return !n.mayLead(id) }); len(eligible) > 0 {
 		able = eligible
 	}

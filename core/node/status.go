@@ -399,13 +399,13 @@ func (e *elections) leaderships() []Leadership {
 // same past indexes.
 const (
 	checkpointEvery = 64  // entries
-	checkpointsKept = 256 // so that a node may be 16,384 entries behind another
+	maxCheckpoints  = 256 // so that a node may be 16,384 entries behind another
 )
 
 // checkpoints are a replica's newest checksums at multiples of checkpointEvery.
 type checkpoints struct {
 	mu   sync.Mutex
-	sums [checkpointsKept]struct{ index, checksum uint64 }
+	sums [maxCheckpoints]struct{ index, checksum uint64 }
 }
 
 // note is called for each entry that state has applied.
@@ -419,7 +419,7 @@ func (c *checkpoints) note(index uint64, state *fsm.State) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	at := &c.sums[index/checkpointEvery%checkpointsKept]
+	at := &c.sums[index/checkpointEvery%maxCheckpoints]
 	at.index, at.checksum = index, sum.Checksum
 }
 
@@ -434,7 +434,7 @@ func (c *checkpoints) forget() {
 // some earlier indexes that are the same on all nodes.
 func (n *Node) Checksums() map[uint64]uint64 {
 	c := &n.replica.checkpoints
-	sums := make(map[uint64]uint64, checkpointsKept+1)
+	sums := make(map[uint64]uint64, maxCheckpoints+1)
 	c.mu.Lock()
 	for _, s := range c.sums {
 		sums[s.index] = s.checksum

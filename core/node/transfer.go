@@ -139,7 +139,7 @@ func (n *Node) handOverTo(target raft.Server) error {
 	if n.isBehind(target.ID) {
 		return &Refusal{RefusedBehind, fmt.Sprintf("%s cannot lead until it has caught up: keyval members shows its progress", target.ID)}
 	}
-	defer n.batcher.hold(n.cfg.Timing.HeartbeatTimeout / 2)()
+	defer n.batcher.suspend(n.cfg.Timing.HeartbeatTimeout / 2)()
 	if err := raftguard.Wait(n.raft.LeadershipTransferToServer(target.ID, target.Address).Error, transferTimeout); err != nil {
 		last := n.raft.LastIndex()
 		n.catchUps.with(term, target.ID, func(p *catchUp) { p.awaited = last })

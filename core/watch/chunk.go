@@ -13,8 +13,8 @@ const (
 	ChunkBytes  = 64 << 10
 	chunkEvents = 512
 
-	// chunksKept bounds the chunk cache, in bytes.
-	chunksKept = 8 << 20
+	// chunkCacheBytes bounds the chunk cache, in bytes.
+	chunkCacheBytes = 8 << 20
 )
 
 // Encode appends an event to b in the wire format of an API.
@@ -37,7 +37,7 @@ type Chunks struct {
 	whole  bool // see NewRevisions
 
 	mu    sync.Mutex
-	kept  map[chunkKey]*Chunk
+	cache map[chunkKey]*Chunk
 	order []chunkKey // the oldest first
 	bytes int
 }
@@ -51,7 +51,7 @@ type chunkKey struct {
 func (h *Hub) NewChunks(encode Encode) *Chunks {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	c := &Chunks{encode: encode, kept: map[chunkKey]*Chunk{}}
+	c := &Chunks{encode: encode, cache: map[chunkKey]*Chunk{}}
 	h.chunks = append(h.chunks, c)
 	return c
 }
@@ -75,10 +75,10 @@ func (c *Chunks) ReadUpTo(w *Watch, after fsm.Position, revision uint64) *Chunk 
 func (c *Chunks) Read(w *Watch, after fsm.Position) *Chunk {
 	key := chunkKey{w.keys, after}
 	c.mu.Lock()
-	chunk := c.kept[key]
+	chunk := c.cache[key]
 	if chunk == nil {
 		chunk = &Chunk{}
-		c.kept[key] = chunk
+		c.cache[key] = chunk
 	}
 	c.mu.Unlock()
 	chunk.once.Do(func() {
@@ -113,19 +113,19 @@ func (c *Chunks) keep(key chunkKey, chunk *Chunk) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(chunk.Text) == 0 {
-		delete(c.kept, key)
+		delete(c.cache, key)
 		return
 	}
 	c.order = append(c.order, key)
 	c.bytes += len(chunk.Text)
-	for c.bytes > chunksKept {
+	for c.bytes > chunkCacheBytes {
 		c.drop()
 	}
 }
 
 func (c *Chunks) drop() {
-	c.bytes -= len(c.kept[c.order[0]].Text)
-	delete(c.kept, c.order[0])
+	c.bytes -= len(c.cache[c.order[0]].Text)
+	delete(c.cache, c.order[0])
 	c.order = c.order[1:]
 }
 

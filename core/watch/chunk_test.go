@@ -49,7 +49,7 @@ func TestChunksAreShared(t *testing.T) {
 	for _, w := range watches {
 		w.Leave()
 	}
-	if lines.bytes != 0 || len(lines.kept) != 0 {
+	if lines.bytes != 0 || len(lines.cache) != 0 {
 		t.Errorf("%d bytes are retained with no reader", lines.bytes)
 	}
 }

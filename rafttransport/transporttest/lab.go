@@ -84,7 +84,7 @@ func (l *lab) start(c rafttransport.Config, handle func(raft.RPC)) (*node, error
 	}
 	l.nodes = append(l.nodes, n)
 	if handle != nil {
-		n.loop.Go(func() { n.serve(l.guarded(handle)) })
+		n.loop.Go(func() { n.serve(l.recovering(handle)) })
 	}
 	return n, nil
 }
@@ -212,8 +212,8 @@ func (s signal) give() {
 	}
 }
 
-// guarded ends the check if handle panics, as it does on an unexpected request.
-func (l *lab) guarded(handle func(raft.RPC)) func(raft.RPC) {
+// recovering ends the check if handle panics, as it does on an unexpected request.
+func (l *lab) recovering(handle func(raft.RPC)) func(raft.RPC) {
 	return func(rpc raft.RPC) {
 		defer func() {
 			if p := recover(); p != nil {

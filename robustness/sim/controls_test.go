@@ -39,7 +39,7 @@ var controls = []struct {
 	{"stale-snapshot", Config{Faults: []string{"replacement", "repeated snapshot"}}, nil},
 	{"snapshot-metadata", Config{BareSnapshots: true, Faults: []string{"mislabelled snapshot"}}, []check.Rule{check.Lost, check.Linearizable, check.RealTime, check.SameState}},
 
-	{"kept-log", Config{Slow: true, Faults: []string{"thin link"}}, []check.Rule{CatchesUp}},
+	{"retained-log", Config{Slow: true, Faults: []string{"thin link"}}, []check.Rule{CatchesUp}},
 	{"slow-leader", Config{Slow: true, KeepSlowLeader: true, Faults: []string{"slow leader"}}, []check.Rule{TimelyWrites}},
 	{"hung-leader", Config{Slow: true, KeepSlowLeader: true, Faults: []string{"hung leader"}}, []check.Rule{TimelyWrites}},
 	{"paused-disk", Config{Slow: true, ExitOnPause: true, Faults: []string{"paused storage"}}, nil},

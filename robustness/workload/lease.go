@@ -14,7 +14,7 @@ const (
 	leasePrefix = "lease/"
 	lockName    = "guard"
 	lockPrefix  = "_locks/" + lockName + "/"
-	guardedKey  = "guarded"
+	fencedKey   = "guarded"
 )
 
 // lease keeps a key alive for a while and then lets its lease expire.
@@ -49,7 +49,7 @@ func (s *session) lock(ctx context.Context) {
 			break
 		}
 		o := s.begin()
-		o.Writes = []check.Item{{Key: guardedKey, Value: fmt.Sprintf("%d#%s", l.Token(), s.value())}}
+		o.Writes = []check.Item{{Key: fencedKey, Value: fmt.Sprintf("%d#%s", l.Token(), s.value())}}
 		s.commit(ctx, s.client.Txn().If(l.Held()), o)
 	}
 	_ = l.Release() // on failure the lock expires

@@ -159,7 +159,7 @@ func Start(o Options) (*Workload, error) {
 		w.watches = append(w.watches, s.watch(watching, prefix))
 	}
 	w.History.Sum(bankPrefix, accounts*deposit)
-	w.History.Lock(check.Lock{Prefix: lockPrefix, Guarded: guardedKey})
+	w.History.Lock(check.Lock{Prefix: lockPrefix, Guarded: fencedKey})
 	return w, nil
 }
 

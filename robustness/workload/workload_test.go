@@ -73,7 +73,7 @@ func seenAll(w *Workload) bool {
 		note("leased key", len(o.Writes) == 1 && o.Writes[0].Leased)
 		note("read by etcd's API", len(o.Reads) > 0 && strings.HasPrefix(o.Client, "etcd"))
 		note("write by etcd's API", len(o.Writes) > 0 && strings.HasPrefix(o.Client, "etcd"))
-		note("guarded write", len(o.Writes) == 1 && o.Writes[0].Key == guardedKey && !o.Failed)
+		note("guarded write", len(o.Writes) == 1 && o.Writes[0].Key == fencedKey && !o.Failed)
 	})
 	for _, seen := range kinds {
 		if !seen {

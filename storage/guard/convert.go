@@ -14,15 +14,15 @@ import (
 // Raft never overwrites an entry, so a store need not be able to. The checksums are
 // removed with the operations that Raft does use:
 //
-//  1. The entries from the first one with a checksum on are copied to the journal,
+//  1. The entries from the first one with a checksum on are copied to the tail copy,
 //     without their checksums.
-//  2. The mark records that the journal replaces them. This is the commit point: until
+//  2. The mark records that the tail copy replaces them. This is the commit point: until
 //     then the log is untouched, and from then on every open repeats steps 3 to 5.
-//  3. The log is truncated, and the journal's entries are appended.
+//  3. The log is truncated, and the tail copy's entries are appended.
 //  4. The mark records that the log is complete.
-//  5. The journal is deleted.
+//  5. The tail copy is deleted.
 //
-// The mark keeps the last index throughout, so a release that knows no journal refuses to
+// The mark keeps the last index throughout, so a release that knows no tail copy refuses to
 // open the truncated log.
 
 const (
@@ -37,7 +37,7 @@ const (
 // finished. Nothing is lost: the next open for writing finishes it.
 var ErrInterrupted = errors.New("the conversion of the log was interrupted")
 
-func (o *opening) journal() journal { return journal{o.Disk, o.dir} }
+func (o *opening) tailCopy() tailCopy { return tailCopy{o.Disk, o.dir} }
 
 // remainingSums returns the part of sums that still holds in a halfConverted store. A
 // program without the guard may have replaced the end of its log.
@@ -65,21 +65,21 @@ func (o *opening) removeChecksums(l *checkedLog, state guardState) error {
 	if rec.detached || hasNone && len(rec.sums) == 0 {
 		return nil
 	}
-	if o.found.version == 0 { // a journal without a mark would look like a lost commit point
+	if o.found.version == 0 { // a tail copy without a mark would look like a lost commit point
 		if err := o.writeMark(rec); err != nil {
 			return err
 		}
 	}
-	last, err := o.writeJournal(l)
+	last, err := o.copyTail(l)
 	for damaged := (*damageError)(nil); errors.As(err, &damaged) && damaged.index <= o.Snapshot; {
 		if err := o.dropThrough(l.Store, damaged); err != nil {
-			return errors.Join(err, o.remove(journalName))
+			return errors.Join(err, o.remove(tailCopyName))
 		}
 		rec = o.found.rec
-		last, err = o.writeJournal(l)
+		last, err = o.copyTail(l)
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("remove the checksums from the log in %s, which is unchanged: %w", o.dir, err), o.remove(journalName))
+		return errors.Join(fmt.Errorf("remove the checksums from the log in %s, which is unchanged: %w", o.dir, err), o.remove(tailCopyName))
 	}
 	if last == nil {
 		return nil
@@ -109,10 +109,10 @@ func (o *opening) dropThrough(s logstore.Store, damaged *damageError) error {
 	return s.DeleteRange(first, damaged.index)
 }
 
-// writeJournal verifies the log and does step 1. It returns the last entry, or nil if no
+// copyTail verifies the log and does step 1. It returns the last entry, or nil if no
 // entry has a checksum.
-func (o *opening) writeJournal(l *checkedLog) (last *raft.Log, err error) {
-	w := journalWriter{journal: o.journal()}
+func (o *opening) copyTail(l *checkedLog) (last *raft.Log, err error) {
+	w := tailCopyWriter{tailCopy: o.tailCopy()}
 	sums := o.found.rec.sums
 	err = l.scan(func(index uint64, e *raft.Log) error {
 		err := unseal(e)
@@ -188,9 +188,9 @@ func (l *checkedLog) runAbove(missing, last uint64) (uint64, error) {
 // resumeRewrite finishes a rewrite that was interrupted after its commit point.
 func (o *opening) resumeRewrite(s logstore.Store) error {
 	if o.found.version == 0 {
-		if b, _ := o.Disk.ReadFile(o.journal().path(0)); len(b) > 0 {
+		if b, _ := o.Disk.ReadFile(o.tailCopy().path(0)); len(b) > 0 {
 			return fmt.Errorf("%s is missing, and the log in %s was being converted: restore it, "+
-				"or remove %s* to continue without checking for lost entries", o.path, o.dir, filepath.Join(o.dir, journalName))
+				"or remove %s* to continue without checking for lost entries", o.path, o.dir, filepath.Join(o.dir, tailCopyName))
 		}
 	}
 	if !o.found.rec.rewriting {
@@ -206,7 +206,7 @@ func (o *opening) resumeRewrite(s logstore.Store) error {
 // rewrite does steps 2 to 5, and leaves rec in the mark.
 func (o *opening) rewrite(s logstore.Store, rec record) error {
 	from := uint64(0)
-	err := o.journal().read(func(batch []*raft.Log) error { // all of it, before anything is deleted
+	err := o.tailCopy().read(func(batch []*raft.Log) error { // all of it, before anything is deleted
 		if from == 0 {
 			from = batch[0].Index
 		}
@@ -220,7 +220,7 @@ func (o *opening) rewrite(s logstore.Store, rec record) error {
 		err = truncateFrom(s, from)
 	}
 	if err == nil {
-		err = o.journal().read(s.StoreLogs)
+		err = o.tailCopy().read(s.StoreLogs)
 	}
 	if err == nil {
 		err = o.setRewriting(rec, false)
@@ -228,7 +228,7 @@ func (o *opening) rewrite(s logstore.Store, rec record) error {
 	if err != nil {
 		return fmt.Errorf("rewrite the log in %s: %w: fix the cause and open it with the guard again, on or off, to finish", o.dir, err)
 	}
-	return o.remove(journalName)
+	return o.remove(tailCopyName)
 }
 
 // setRewriting writes both of the mark's records, so that damage to the newer one cannot

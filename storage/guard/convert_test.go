@@ -73,7 +73,7 @@ func checkEntries(t *testing.T, s logstore.Store, want []*raft.Log) {
 
 func journalFiles(d *fakeDisk) (n int) {
 	for path := range d.files {
-		if strings.Contains(path, journalName) {
+		if strings.Contains(path, tailCopyName) {
 			n++
 		}
 	}
@@ -161,7 +161,7 @@ func TestStoreErrorInConversion(t *testing.T) {
 	}
 }
 
-// smallDisk has room for one journal file.
+// smallDisk has room for one tail copy file.
 type smallDisk struct{ *fakeDisk }
 
 func (d smallDisk) Create(path string, content []byte) error {
@@ -326,7 +326,7 @@ func interruptConversion(t *testing.T) (logstore.Store, *fakeDisk, []*raft.Log) 
 
 // A truncated log is never taken for the whole.
 func TestInterruptedConversion(t *testing.T) {
-	part := journal{dir: "dir"}.path(2)
+	part := tailCopy{dir: "dir"}.path(2)
 	for name, tc := range map[string]struct {
 		spoil    func(*fakeDisk)
 		readOnly bool
@@ -358,7 +358,7 @@ func TestInterruptedConversion(t *testing.T) {
 }
 
 func FuzzCutEntry(f *testing.F) {
-	w := journalWriter{}
+	w := tailCopyWriter{}
 	if err := w.add(varied(2, 2)[0]); err != nil {
 		f.Fatal(err)
 	}

@@ -86,7 +86,7 @@ func (g *guarded) SetUint64(key []byte, value uint64) error {
 		switch {
 		case g.vote.plain:
 		case string(key) == voteTermKey:
-			g.vote.holdTerm(value)
+			g.vote.deferTerm(value)
 			return nil
 		case string(key) == currentTermKey:
 			return g.vote.setCurrentTerm(value)

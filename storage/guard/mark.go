@@ -49,7 +49,7 @@ type record struct {
 	// owned indicates that terms and votes are stored only under the guard's keys.
 	owned bool
 
-	// rewriting indicates that the journal is complete, and replaces the end of the log.
+	// rewriting indicates that the tail copy is complete, and replaces the end of the log.
 	rewriting bool
 
 	// detached indicates that the checksums are in the sum file instead of the entries.

@@ -230,7 +230,7 @@ func (o *opening) enable(l *checkedLog, state guardState) error {
 		o.mark.sums = l.detached
 	}
 	l.sums.Store(&next.sums)
-	if err := o.remove(journalName); err != nil { // a crash may have left an unfinished one
+	if err := o.remove(tailCopyName); err != nil { // a crash may have left an unfinished one
 		return err
 	}
 	if err := state.change(l.Store, isGuarded); err != nil {
@@ -258,7 +258,7 @@ func (o *opening) disable(l *checkedLog, state guardState) error {
 	}
 	l.sums.Store(&spans{})
 	l.detached = nil
-	if err := errors.Join(o.closeMark(), o.remove(journalName), o.remove(sumFileName)); err != nil {
+	if err := errors.Join(o.closeMark(), o.remove(tailCopyName), o.remove(sumFileName)); err != nil {
 		return err
 	}
 	if err := Unguard(l.Store); err != nil {

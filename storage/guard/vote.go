@@ -71,14 +71,14 @@ type voteKeeper struct {
 	plain     bool           // use Raft's own keys, as an unguarded store does
 	highWater *highWaterMark // nil without a mark
 
-	mu   diskMutex
-	held *uint64 // a vote term waiting for its candidate
+	mu          diskMutex
+	pendingTerm *uint64 // a vote term waiting for its candidate
 }
 
-func (v *voteKeeper) holdTerm(term uint64) {
+func (v *voteKeeper) deferTerm(term uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.held = &term
+	v.pendingTerm = &term
 }
 
 func (v *voteKeeper) setCurrentTerm(term uint64) error {
@@ -93,8 +93,8 @@ func (v *voteKeeper) setCandidate(candidate []byte) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	p := pair{candidate: candidate}
-	if v.held != nil {
-		p.term = *v.held
+	if v.pendingTerm != nil {
+		p.term = *v.pendingTerm
 	} else {
 		term, err := lastVote.term(v.inner)
 		if err != nil && !stable.IsNotFound(err) {
@@ -105,7 +105,7 @@ func (v *voteKeeper) setCandidate(candidate []byte) error {
 	if err := v.save(lastVote, p); err != nil {
 		return err
 	}
-	v.held = nil
+	v.pendingTerm = nil
 	return nil
 }
 

@@ -12,7 +12,7 @@
 //   - oldersnapshot.go: a damaged snapshot is skipped, and entries are lost
 //   - damagedsnapshot.go: a snapshot that is damaged in transit becomes the newest on disk
 //   - logbytes.go: a log of large entries is not bounded
-//   - keptlog.go: the log is truncated while a follower needs it, which then gets snapshot after snapshot
+//   - retainedlog.go: the log is truncated while a follower needs it, which then gets snapshot after snapshot
 //   - droplog.go: the log cannot be truncated at a given index
 //   - leaderlog.go: a write waits for the disks of leader and followers, one after the other
 //   - requestsize.go: a request is not bounded by its size, and too small for a distant follower

@@ -43,13 +43,13 @@ type mark struct{ index, bytes uint64 }
 
 // logSize tracks the size of the log that this node has applied since it started.
 type logSize struct {
-	mu      sync.Mutex
-	applied mark
-	marks   []mark // ascending; cover the entries still in the log
-	pinned  mark   // the value of applied when the last snapshot began
-	covered uint64 // bytes covered by the newest snapshot
-	due     uint64 // new bytes that make another snapshot due; 0 for no limit
-	overdue chan struct{}
+	mu         sync.Mutex
+	applied    mark
+	marks      []mark // ascending; cover the entries still in the log
+	atSnapshot mark   // the value of applied when the last snapshot began
+	covered    uint64 // bytes covered by the newest snapshot
+	due        uint64 // new bytes that make another snapshot due; 0 for no limit
+	overdue    chan struct{}
 
 	mean atomic.Uint64 // of the data in entries before the first mark; 0 until it is needed
 }
@@ -78,18 +78,18 @@ func (s *logSize) index() uint64 {
 	return s.applied.index
 }
 
-// pin records that a snapshot of the applied state has begun.
-func (s *logSize) pin() {
+// beginSnapshot records that a snapshot of the applied state has begun.
+func (s *logSize) beginSnapshot() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.pinned = s.applied
+	s.atSnapshot = s.applied
 }
 
-// pinnedIndex returns the last entry of the snapshot that began last.
-func (s *logSize) pinnedIndex() uint64 {
+// snapshotIndex returns the last entry of the snapshot that began last.
+func (s *logSize) snapshotIndex() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.pinned.index
+	return s.atSnapshot.index
 }
 
 // restored records that the state was replaced by a snapshot.
@@ -141,10 +141,10 @@ func (s *logSize) bytesAt(index uint64) uint64 {
 func (s *logSize) cover(index, maxBytes uint64) (behind uint64, large bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.pinned.index != index {
+	if s.atSnapshot.index != index {
 		return 0, false // it was sent by the leader
 	}
-	s.covered = s.pinned.bytes
+	s.covered = s.atSnapshot.bytes
 	for _, m := range s.marks {
 		if s.covered-min(s.covered, m.bytes) <= maxBytes {
 			return m.index, large
@@ -168,7 +168,7 @@ func (r *Raft) SnapshotLags() bool {
 	s := &r.size
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.due > 0 && s.applied.bytes-s.pinned.bytes >= max(minLagBytes, s.due/lagDivisor)
+	return s.due > 0 && s.applied.bytes-s.atSnapshot.bytes >= max(minLagBytes, s.due/lagDivisor)
 }
 
 // snapshotBytes returns how many bytes of log make a snapshot due; 0 means no limit.

@@ -70,7 +70,7 @@ func TestSnapshotLags(t *testing.T) {
 		r, got := new(Raft), 0
 		r.size.isDue(test.due)
 		r.size.add(mebibyte)
-		r.size.pin()
+		r.size.beginSnapshot()
 		for n := 1; n < 1000 && got == 0; n++ {
 			if r.size.add(mebibyte); r.SnapshotLags() {
 				got = n

@@ -12,20 +12,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// history is what a starting node has from earlier runs.
-type history struct {
+// storedState is what a starting node has from earlier runs.
+type storedState struct {
 	logs        raft.LogStore
 	metas       []*raft.SnapshotMeta // newest first
 	first, last uint64               // of the log; 0 when it is empty
 }
 
-// repairHistory checks that snaps and logs together hold every entry, and prepares them for
+// repairStoredState checks that snaps and logs together hold every entry, and prepares them for
 // hashicorp/raft. The returned store hides unreadable snapshots, which Raft would otherwise try
 // again, and keeps the verified one open for Raft. The caller must release it.
 //
 // This file can be deleted when NewRaft returns an error where entries are missing.
-func repairHistory(snaps raft.SnapshotStore, logs raft.LogStore, log *slog.Logger) (*checkedSnapshots, error) {
-	h, err := readHistory(snaps, logs)
+func repairStoredState(snaps raft.SnapshotStore, logs raft.LogStore, log *slog.Logger) (*checkedSnapshots, error) {
+	h, err := readStoredState(snaps, logs)
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +89,7 @@ func (s *checkedSnapshots) release() {
 	}
 }
 
-func readHistory(snaps raft.SnapshotStore, logs raft.LogStore) (h history, err error) {
+func readStoredState(snaps raft.SnapshotStore, logs raft.LogStore) (h storedState, err error) {
 	h.logs = logs
 	if h.metas, err = snaps.List(); err != nil {
 		return h, fmt.Errorf("list snapshots: %w", err)
@@ -107,7 +107,7 @@ func readHistory(snaps raft.SnapshotStore, logs raft.LogStore) (h history, err e
 // older readable one or to its own beginning. On its own, hashicorp/raft silently falls back and
 // loses the entries in between (restoreSnapshot in its api.go). It marks the snapshots that are newer
 // than the one to start from as damaged.
-func (h history) checkSnapshots(log *slog.Logger, checked *checkedSnapshots) error {
+func (h storedState) checkSnapshots(log *slog.Logger, checked *checkedSnapshots) error {
 	var errs error
 	lost := uint64(0) // newest index that only a damaged snapshot holds
 	good := uint64(0)
@@ -133,7 +133,7 @@ func (h history) checkSnapshots(log *slog.Logger, checked *checkedSnapshots) err
 
 // logHas reports whether the log has every entry from low to high. A store that allows gaps has one
 // wherever a snapshot was installed.
-func (h history) logHas(low, high uint64) bool {
+func (h storedState) logHas(low, high uint64) bool {
 	for i := low; i <= high; i++ {
 		if err := h.logs.GetLog(i, new(raft.Log)); err != nil {
 			return false

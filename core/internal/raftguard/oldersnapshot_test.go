@@ -71,7 +71,7 @@ func TestCheckSnapshots(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			_, err := repairHistory(fakeSnapshots{indexes: tt.snapshots, damaged: tt.damaged}, store, slog.New(slog.DiscardHandler))
+			_, err := repairStoredState(fakeSnapshots{indexes: tt.snapshots, damaged: tt.damaged}, store, slog.New(slog.DiscardHandler))
 			if (err != nil) != tt.refused {
 				t.Errorf("got %v, want refused: %t", err, tt.refused)
 			}

@@ -116,7 +116,7 @@ func (r *Raft) Start(ctx context.Context) error {
 	r.ctx, r.cancel = context.WithCancel(ctx)
 	r.began = time.Now()
 	c := &r.config
-	snaps, err := repairHistory(c.Snapshots, c.Store, c.Logger)
+	snaps, err := repairStoredState(c.Snapshots, c.Store, c.Logger)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (r *Raft) Start(ctx context.Context) error {
 		}
 	}
 	terms := termStore{&r.stored, r.started.Load, c.Fail}
-	r.Raft, err = newRaft(c.Raft, breakable(stateMachine{c.FSM, r}), keptLog{r.Log, r}, r.guard.StableStore(terms), sizedSnapshots{snaps, r}, r.sized(r.Transport))
+	r.Raft, err = newRaft(c.Raft, breakable(stateMachine{c.FSM, r}), retainedLog{r.Log, r}, r.guard.StableStore(terms), sizedSnapshots{snaps, r}, r.sized(r.Transport))
 	if refused := r.refused.Load(); refused != nil {
 		if err == nil {
 			_ = Wait(r.Shutdown().Error, stopTimeout) // the restore error matters more
@@ -240,7 +240,7 @@ func (m stateMachine) ApplyBatch(logs []*raft.Log) []any {
 
 // Snapshot implements raft.FSM.
 func (m stateMachine) Snapshot() (raft.FSMSnapshot, error) {
-	m.raft.size.pin()
+	m.raft.size.beginSnapshot()
 	return m.BatchingFSM.Snapshot()
 }
 

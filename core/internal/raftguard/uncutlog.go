@@ -17,7 +17,7 @@ import (
 // committed, which a leader would send to others.
 //
 // This file can be deleted when NewRaft does so.
-func (h history) dropCovered(log *slog.Logger, damaged map[string]bool) error {
+func (h storedState) dropCovered(log *slog.Logger, damaged map[string]bool) error {
 	start := slices.IndexFunc(h.metas, func(m *raft.SnapshotMeta) bool { return !damaged[m.ID] })
 	if start < 0 || h.last == 0 || h.first > h.metas[start].Index {
 		return nil

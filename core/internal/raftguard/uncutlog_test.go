@@ -31,7 +31,7 @@ func TestDropCovered(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if _, err := repairHistory(fakeSnapshots{indexes: tt.snapshots}, store, slog.New(slog.DiscardHandler)); err != nil {
+			if _, err := repairStoredState(fakeSnapshots{indexes: tt.snapshots}, store, slog.New(slog.DiscardHandler)); err != nil {
 				t.Fatal(err)
 			}
 			if last, err := store.LastIndex(); err != nil || last != tt.kept {

@@ -10,7 +10,7 @@ const (
 	OwnCommand     = "own-command"     // a leader answers once it has applied a command of its term
 	OwnDisk        = "own-disk"        // a leader acknowledges only what is also on its own disk
 	SameState      = "same-state"      // all nodes apply the same entries
-	KeptLog        = "kept-log"        // a leader keeps the log for a member that is catching up
+	RetainedLog    = "retained-log"    // a leader keeps the log for a member that is catching up
 	LeaseStall     = "lease-stall"     // time in which a leader cannot serve renewals does not count against a lease
 	SendTime       = "send-time"       // the age of a follower's state counts from when the leader sent a commit index
 	StateLock      = "state-lock"      // a heartbeat does not wait for an entry that is being applied

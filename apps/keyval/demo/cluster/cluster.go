@@ -262,7 +262,7 @@ const (
 
 const (
 	snapshotEvery = 24 // entries
-	keptBehind    = 8  // entries kept after a snapshot
+	trailingLogs  = 8  // entries kept after a snapshot
 )
 
 // pace is the factor by which all of a cluster's timing is scaled.
@@ -285,7 +285,7 @@ func (p pace) timeoutOption() string { return fmt.Sprintf("timeout=%v", p.electi
 func (p pace) timing() node.Timing {
 	return node.Timing{
 		HeartbeatTimeout: p.electionTimeout(), ElectionTimeout: p.electionTimeout(), CommitTimeout: p.electionTimeout() / 4,
-		SnapshotInterval: p.electionTimeout(), SnapshotThreshold: snapshotEvery, TrailingLogs: keptBehind,
+		SnapshotInterval: p.electionTimeout(), SnapshotThreshold: snapshotEvery, TrailingLogs: trailingLogs,
 		EntryCommands: 1, // so that each write has an entry of its own
 	}
 }

@@ -10,33 +10,33 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The journal holds the end of the log while that is rewritten. It is a series of files,
+// The tail copy holds the end of the log while the log is rewritten. It is a series of files,
 // each with one batch of consecutive entries, so that only one batch is in memory at a
 // time. A file has a version (1 byte), its number (8), the entries, 1 if it is the last
 // file or else 0 (1), and a CRC-32C of all that (4).
 const (
-	journalName    = "guard.journal."
-	journalVersion = 1
-	partHeadSize   = 1 + 8
-	partTailSize   = 1 + 4
+	tailCopyName    = "guard.journal."
+	tailCopyVersion = 1
+	partHeadSize    = 1 + 8
+	partTailSize    = 1 + 4
 
 	// A batch is large enough to amortize a sync and small enough for every store.
 	batchEntries = 512
 	batchBytes   = 1 << 20
 )
 
-type journal struct {
+type tailCopy struct {
 	disk Disk
 	dir  string
 }
 
-func (j journal) path(part uint64) string {
-	return filepath.Join(j.dir, fmt.Sprintf("%s%06d", journalName, part))
+func (j tailCopy) path(part uint64) string {
+	return filepath.Join(j.dir, fmt.Sprintf("%s%06d", tailCopyName, part))
 }
 
-// journalWriter writes a new journal.
-type journalWriter struct {
-	journal
+// tailCopyWriter writes a new tail copy.
+type tailCopyWriter struct {
+	tailCopy
 	part    uint64 // number of the file in buf
 	buf     []byte
 	entries int    // in buf
@@ -45,7 +45,7 @@ type journalWriter struct {
 
 // add adds an entry: index (8 bytes), term (8), type (1), and as fields the time, data and
 // extensions.
-func (w *journalWriter) add(e *raft.Log) error {
+func (w *tailCopyWriter) add(e *raft.Log) error {
 	if w.entries > 0 && (w.entries == batchEntries || len(w.buf) >= batchBytes || e.Index != w.last+1) {
 		if err := w.flush(false); err != nil {
 			return err
@@ -57,7 +57,7 @@ func (w *journalWriter) add(e *raft.Log) error {
 	}
 	b := w.buf
 	if w.entries == 0 {
-		b = binary.BigEndian.AppendUint64([]byte{journalVersion}, w.part)
+		b = binary.BigEndian.AppendUint64([]byte{tailCopyVersion}, w.part)
 	}
 	b = binary.BigEndian.AppendUint64(b, e.Index)
 	b = binary.BigEndian.AppendUint64(b, e.Term)
@@ -69,7 +69,7 @@ func (w *journalWriter) add(e *raft.Log) error {
 }
 
 // flush durably writes the entries added since the previous flush. There must be some.
-func (w *journalWriter) flush(last bool) error {
+func (w *tailCopyWriter) flush(last bool) error {
 	var flag byte
 	if last {
 		flag = 1
@@ -103,7 +103,7 @@ func cutField(b []byte) (field, rest []byte, ok bool) {
 }
 
 // read calls each with every batch, in order. A batch is not empty, and each may keep it.
-func (j journal) read(each func([]*raft.Log) error) error {
+func (j tailCopy) read(each func([]*raft.Log) error) error {
 	for part, last := uint64(0), false; !last; part++ {
 		b, err := j.disk.ReadFile(j.path(part))
 		if err != nil {
@@ -127,7 +127,7 @@ func decodePart(b []byte, part uint64) (batch []*raft.Log, last bool, err error)
 	if crc32.Checksum(b[:len(b)-4], castagnoli) != binary.BigEndian.Uint32(b[len(b)-4:]) {
 		return nil, false, errors.New("its checksum does not match")
 	}
-	if b[0] != journalVersion || binary.BigEndian.Uint64(b[1:]) != part {
+	if b[0] != tailCopyVersion || binary.BigEndian.Uint64(b[1:]) != part {
 		return nil, false, errors.New("it has the wrong version or number")
 	}
 	last = b[len(b)-partTailSize] == 1

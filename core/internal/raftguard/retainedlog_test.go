@@ -30,7 +30,7 @@ func firstAfterSnapshot(l *lab, s setup) uint64 {
 	return first
 }
 
-func TestKeptLog(t *testing.T) {
+func TestLeaderRetainsLogForFollower(t *testing.T) {
 	fault(t, func(l *lab) bool { return firstAfterSnapshot(l, setup{}) != 10 })
 }
 
@@ -87,7 +87,7 @@ func (s claimedSize) List() ([]*raft.SnapshotMeta, error) {
 	return all, err
 }
 
-func TestKeptLogHasABudget(t *testing.T) {
+func TestRetainedLogIsBounded(t *testing.T) {
 	for snapshot, want := range map[int64]bool{60 << 10: false, 90 << 10: true} {
 		synctest.Test(t, func(t *testing.T) {
 			l := &lab{t, false, map[string]*raft.InmemTransport{}}

@@ -13,27 +13,27 @@ import (
 //
 // This file can be deleted when compactLogs does so.
 
-// keptLog is the log as Raft truncates it. A purge bypasses it; see [Raft.DropLog].
-type keptLog struct {
+// retainedLog is the log as Raft truncates it. A purge bypasses it; see [Raft.DropLog].
+type retainedLog struct {
 	raft.LogStore
 	raft *Raft
 }
 
 // IsMonotonic returns true, as replacedLog does.
-func (keptLog) IsMonotonic() bool { return true }
+func (retainedLog) IsMonotonic() bool { return true }
 
 // DeleteRange keeps only entries that a snapshot of this node covers. A leader deletes no others.
-func (l keptLog) DeleteRange(first, last uint64) error {
+func (l retainedLog) DeleteRange(first, last uint64) error {
 	r := l.raft
 	// To continue after a snapshot that it has sent, Raft reads the snapshot's last entry, unless
 	// there is no newer snapshot (setPreviousLog in its replication.go). A log that is deleted to
 	// its end is being replaced.
-	if last == r.size.pinnedIndex() {
+	if last == r.size.snapshotIndex() {
 		if end, err := l.LastIndex(); err == nil && last < end {
 			last--
 		}
 	}
-	if r.stored.leads() && !rule.Off(rule.KeptLog) {
+	if r.stored.leads() && !rule.Off(rule.RetainedLog) {
 		last = r.deletable(first, last)
 	}
 	if last < first {
