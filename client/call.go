@@ -45,20 +45,20 @@ type call struct {
 	fresh bool // it waits for the newest revision that the client has seen
 }
 
-func (r *call) reads() bool { return r.method == http.MethodGet || r.dryRun }
+func (c *call) reads() bool { return c.method == http.MethodGet || c.dryRun }
 
 // repeatable reports whether the request can be retried even if it may have been served.
-func (r *call) repeatable() bool { return r.reads() || r.idempotent || r.key != "" || r.session != "" }
+func (c *call) repeatable() bool { return c.reads() || c.idempotent || c.key != "" || c.session != "" }
 
-// fields returns the header fields of r in the form that streams use.
-func (r *call) fields() mux.Fields {
-	f := mux.FieldsOf(r.header)
+// fields returns the header fields of c in the form that streams use.
+func (c *call) fields() mux.Fields {
+	f := mux.FieldsOf(c.header)
 	for _, one := range [...]struct{ name, value string }{
-		{"Accept", r.accept},
-		{api.HeaderSession, r.session},
-		{api.HeaderIdempotencyKey, r.key},
-		{api.HeaderAnswered, r.after},
-		{api.HeaderMessage, r.message},
+		{"Accept", c.accept},
+		{api.HeaderSession, c.session},
+		{api.HeaderIdempotencyKey, c.key},
+		{api.HeaderAnswered, c.after},
+		{api.HeaderMessage, c.message},
 	} {
 		if one.value != "" {
 			f = f.With(one.name, one.value)

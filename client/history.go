@@ -70,12 +70,12 @@ func WithMessage(ctx context.Context, message string) context.Context {
 	return context.WithValue(ctx, messageKey{}, message)
 }
 
-// withMessage adds the message of ctx, if any, to r, and returns r.
-func (r *call) withMessage(ctx context.Context) *call {
+// withMessage adds the message of ctx, if any, to c, and returns c.
+func (c *call) withMessage(ctx context.Context) *call {
 	if message, _ := ctx.Value(messageKey{}).(string); message != "" {
-		r.message = url.PathEscape(message)
+		c.message = url.PathEscape(message)
 	}
-	return r
+	return c
 }
 
 // History reads the changes of the keys in r, newest first, page by page. There is at least one

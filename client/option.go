@@ -99,16 +99,16 @@ func (c *Client) read(path string, q url.Values, options []ReadOption) *call {
 }
 
 // buildPath sets the path of a read from its base and query.
-func (r *call) buildPath() {
-	if r.fresh {
-		r.query.Del(paramMinRevision)
-		if r.minRevision = r.state.seen.Load(); r.minRevision > 0 {
-			MinRevision(r.minRevision)(r.query)
+func (c *call) buildPath() {
+	if c.fresh {
+		c.query.Del(paramMinRevision)
+		if c.minRevision = c.state.seen.Load(); c.minRevision > 0 {
+			MinRevision(c.minRevision)(c.query)
 		}
 	}
-	r.path = r.base
-	if len(r.query) > 0 {
-		r.path += "?" + r.query.Encode()
+	c.path = c.base
+	if len(c.query) > 0 {
+		c.path += "?" + c.query.Encode()
 	}
 }
 

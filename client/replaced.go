@@ -33,34 +33,34 @@ func newClusterState(seen uint64) *clusterState {
 }
 
 // id returns the cluster's ID, or "" until a node reports it.
-func (k *clusterState) id() string {
-	if id := k.clusterID.Load(); id != nil {
+func (s *clusterState) id() string {
+	if id := s.clusterID.Load(); id != nil {
 		return *id
 	}
 	return ""
 }
 
 // isOther reports whether cluster is certainly a different one. Older nodes report no ID.
-func (k *clusterState) isOther(cluster string) bool {
-	return k != nil && cluster != "" && k.id() != "" && k.id() != cluster
+func (s *clusterState) isOther(cluster string) bool {
+	return s != nil && cluster != "" && s.id() != "" && s.id() != cluster
 }
 
 // observe records the revision of a response, for later reads.
-func (k *clusterState) observe(cluster string, revision uint64) {
-	if k == nil || k.isOther(cluster) {
+func (s *clusterState) observe(cluster string, revision uint64) {
+	if s == nil || s.isOther(cluster) {
 		return
 	}
-	if cluster != "" && k.clusterID.Load() == nil {
+	if cluster != "" && s.clusterID.Load() == nil {
 		first := cluster
-		k.clusterID.CompareAndSwap(nil, &first)
+		s.clusterID.CompareAndSwap(nil, &first)
 	}
-	raise(&k.seen, revision)
+	raise(&s.seen, revision)
 }
 
 // observeAnswered records the value of [api.HeaderAnswered], if present.
-func (k *clusterState) observeAnswered(text string) {
-	if k != nil && text != "" {
-		raise(&k.answered, parseRevision(text))
+func (s *clusterState) observeAnswered(text string) {
+	if s != nil && text != "" {
+		raise(&s.answered, parseRevision(text))
 	}
 }
 

@@ -225,9 +225,9 @@ func newMessages(r io.Reader) messages {
 }
 
 // next returns the next complete message. A truncated message is dropped.
-func (s messages) next() (m message, err error) {
-	for s.lines.Scan() {
-		line := s.lines.Bytes()
+func (ms messages) next() (m message, err error) {
+	for ms.lines.Scan() {
+		line := ms.lines.Bytes()
 		if len(line) == 0 {
 			if m.event != "" {
 				return m, nil
@@ -245,7 +245,7 @@ func (s messages) next() (m message, err error) {
 			m.data = bytes.Clone(value)
 		}
 	}
-	if err := s.lines.Err(); err != nil {
+	if err := ms.lines.Err(); err != nil {
 		return message{}, err
 	}
 	return message{}, io.ErrUnexpectedEOF

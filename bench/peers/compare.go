@@ -58,14 +58,14 @@ type comparison struct {
 	cases []Case
 }
 
-func (t comparison) print(to io.Writer, all []Measurement) error {
-	peers := slices.DeleteFunc(slices.Clone(t.peers), func(p Peer) bool { return !slices.ContainsFunc(t.cases, p.has) })
+func (co comparison) print(to io.Writer, all []Measurement) error {
+	peers := slices.DeleteFunc(slices.Clone(co.peers), func(p Peer) bool { return !slices.ContainsFunc(co.cases, p.has) })
 	if len(peers) == 0 {
 		return nil
 	}
 	w := tabwriter.NewWriter(to, 0, 0, 1, ' ', 0)
 	row := func(cells ...string) { _, _ = fmt.Fprintf(w, "| %s\t|\n", strings.Join(cells, "\t| ")) } // Flush returns the error
-	head, rule := []string{t.name, "median"}, []string{"---", "---"}
+	head, rule := []string{co.name, "median"}, []string{"---", "---"}
 	for i, p := range peers {
 		head, rule = append(head, p.Name), append(rule, "---:")
 		if i > 0 {
@@ -75,7 +75,7 @@ func (t comparison) print(to io.Writer, all []Measurement) error {
 	_, _ = fmt.Fprintln(w) // as above
 	row(head...)
 	row(rule...)
-	for _, c := range t.cases {
+	for _, c := range co.cases {
 		for _, f := range figures(c) {
 			row(append([]string{c.label(), f.name}, cells(peers, c, f, all)...)...)
 		}

@@ -136,11 +136,11 @@ func nothingByEtcdAPI() Peer {
 type emptyEtcd struct{ *emptyCluster }
 
 // EtcdEndpoints implements speaksEtcd.
-func (c emptyEtcd) EtcdEndpoints() []string { return []string{c.addr} }
+func (e emptyEtcd) EtcdEndpoints() []string { return []string{e.addr} }
 
 // Connect implements Cluster.
-func (c emptyEtcd) Connect(clients int, u Use) ([]load.Conn, error) {
-	return (&etcdCluster{endpoints: c.EtcdEndpoints(), shared: true}).Connect(clients, u)
+func (e emptyEtcd) Connect(clients int, u Use) ([]load.Conn, error) {
+	return (&etcdCluster{endpoints: e.EtcdEndpoints(), shared: true}).Connect(clients, u)
 }
 
 // emptyKV responds immediately.

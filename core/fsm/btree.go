@@ -45,13 +45,13 @@ func newIndexTree(e *entries) *indexTree {
 
 // size returns what a slot adds to the sums. If its record changes length while it is in a tree,
 // the caller must call resize.
-func (o *indexTree) size(s slot) uint64 { return uint64(len(o.entries.at(s).rec)) }
+func (t *indexTree) size(s slot) uint64 { return uint64(len(t.entries.at(s).rec)) }
 
 // insert adds a slot whose key is not yet in the tree.
-func (o *indexTree) insert(s slot) {
-	right, low := o.insertUnder(o.root, s, o.entries.key(s), true)
+func (t *indexTree) insert(s slot) {
+	right, low := t.insertUnder(t.root, s, t.entries.key(s), true)
 	if right != nil {
-		o.root = newRoot(o.root, low, right)
+		t.root = newRoot(t.root, low, right)
 	}
 }
 
@@ -64,17 +64,17 @@ func newRoot(left *branch, low string, right *branch) *branch {
 
 // insertUnder returns a new right sibling of b and its lower bound, if b had to be split. last
 // means that b is the rightmost branch.
-func (o *indexTree) insertUnder(b *branch, s slot, key string, last bool) (right *branch, low string) {
+func (t *indexTree) insertUnder(b *branch, s slot, key string, last bool) (right *branch, low string) {
 	b.keys++
-	b.bytes += o.size(s)
+	b.bytes += t.size(s)
 	if len(b.low) == 0 {
-		b.low, b.leaves = []string{""}, []*leaf{{bytes: o.size(s), n: 1, slots: [leafSlots]slot{s}}}
+		b.low, b.leaves = []string{""}, []*leaf{{bytes: t.size(s), n: 1, slots: [leafSlots]slot{s}}}
 		return nil, ""
 	}
 	i := b.child(key)
 	last = last && i == len(b.low)-1
 	if b.branches != nil {
-		below, low := o.insertUnder(b.branches[i], s, key, last)
+		below, low := t.insertUnder(b.branches[i], s, key, last)
 		if below == nil {
 			return nil, ""
 		}
@@ -82,16 +82,16 @@ func (o *indexTree) insertUnder(b *branch, s slot, key string, last bool) (right
 		b.branches = slices.Insert(b.branches, i+1, below)
 	} else {
 		l := b.leaves[i]
-		at := o.search(l, key)
+		at := t.search(l, key)
 		if l.n < leafSlots {
-			o.insertAt(l, at, s)
+			t.insertAt(l, at, s)
 			return nil, ""
 		}
-		next, low := o.splitAndInsert(l, at, s, last)
+		next, low := t.splitAndInsert(l, at, s, last)
 		b.low = slices.Insert(b.low, i+1, low)
 		b.leaves = slices.Insert(b.leaves, i+1, next)
 	}
-	if len(b.low) <= o.fanout {
+	if len(b.low) <= t.fanout {
 		return nil, ""
 	}
 	return b.split(last)
@@ -111,10 +111,10 @@ func (b *branch) child(key string) int {
 }
 
 // search returns the position of the first slot in l whose key is not less than key.
-func (o *indexTree) search(l *leaf, key string) int {
+func (t *indexTree) search(l *leaf, key string) int {
 	low, high := 0, int(l.n)
 	for low < high {
-		if mid := (low + high) / 2; o.entries.key(l.slots[mid]) < key {
+		if mid := (low + high) / 2; t.entries.key(l.slots[mid]) < key {
 			low = mid + 1
 		} else {
 			high = mid
@@ -123,38 +123,38 @@ func (o *indexTree) search(l *leaf, key string) int {
 	return low
 }
 
-func (o *indexTree) insertAt(l *leaf, at int, s slot) {
+func (t *indexTree) insertAt(l *leaf, at int, s slot) {
 	copy(l.slots[at+1:l.n+1], l.slots[at:l.n])
 	l.slots[at] = s
 	l.n++
-	l.bytes += o.size(s)
+	l.bytes += t.size(s)
 }
 
 // splitAndInsert splits a full leaf and inserts s at the position at. It returns
 // the new right sibling and its lower bound.
-func (o *indexTree) splitAndInsert(l *leaf, at int, s slot, last bool) (*leaf, string) {
+func (t *indexTree) splitAndInsert(l *leaf, at int, s slot, last bool) (*leaf, string) {
 	var right *leaf
 	if last && at == leafSlots {
 		// Keys that arrive in order leave full leaves behind.
 		right = &leaf{}
-		o.insertAt(right, 0, s)
+		t.insertAt(right, 0, s)
 	} else {
 		const half = leafSlots / 2
-		if right = o.splitLeaf(l, half); at <= half {
-			o.insertAt(l, at, s)
+		if right = t.splitLeaf(l, half); at <= half {
+			t.insertAt(l, at, s)
 		} else {
-			o.insertAt(right, at-half, s)
+			t.insertAt(right, at-half, s)
 		}
 	}
-	return right, between(o.entries.key(l.slots[l.n-1]), o.entries.key(right.slots[0]))
+	return right, between(t.entries.key(l.slots[l.n-1]), t.entries.key(right.slots[0]))
 }
 
 // splitLeaf leaves the first slots in l, and moves the rest to a new leaf.
-func (o *indexTree) splitLeaf(l *leaf, first int) *leaf {
+func (t *indexTree) splitLeaf(l *leaf, first int) *leaf {
 	right := &leaf{}
 	right.n = uint32(copy(right.slots[:], l.slots[first:l.n]))
 	for _, s := range right.slots[:right.n] {
-		right.bytes += o.size(s)
+		right.bytes += t.size(s)
 	}
 	l.n -= right.n
 	l.bytes -= right.bytes
@@ -205,9 +205,9 @@ func (b *branch) count() {
 }
 
 // remove takes out a slot that is in the tree.
-func (o *indexTree) remove(s slot) {
-	o.removeUnder(o.root, o.entries.key(s), o.size(s))
-	o.root = o.root.lowest()
+func (t *indexTree) remove(s slot) {
+	t.removeUnder(t.root, t.entries.key(s), t.size(s))
+	t.root = t.root.lowest()
 }
 
 // lowest returns the root after removing levels that have only one branch.
@@ -221,15 +221,15 @@ func (b *branch) lowest() *branch {
 	return b
 }
 
-func (o *indexTree) removeUnder(b *branch, key string, size uint64) {
+func (t *indexTree) removeUnder(b *branch, key string, size uint64) {
 	b.keys--
 	b.bytes -= size
 	i := b.child(key)
 	if b.branches != nil {
-		o.removeUnder(b.branches[i], key, size)
+		t.removeUnder(b.branches[i], key, size)
 	} else {
 		l := b.leaves[i]
-		at := o.search(l, key)
+		at := t.search(l, key)
 		copy(l.slots[at:], l.slots[at+1:l.n])
 		l.n--
 		l.bytes -= size
@@ -237,17 +237,17 @@ func (o *indexTree) removeUnder(b *branch, key string, size uint64) {
 	switch {
 	case b.size(i) == 0:
 		b.drop(i)
-	case i > 0 && o.fits(b, i-1):
+	case i > 0 && t.fits(b, i-1):
 		b.merge(i - 1)
-	case i+1 < len(b.low) && o.fits(b, i):
+	case i+1 < len(b.low) && t.fits(b, i):
 		b.merge(i)
 	}
 }
 
 // resize updates the sums after the record of a key in the tree has changed length.
-func (o *indexTree) resize(key string, from, to int) {
+func (t *indexTree) resize(key string, from, to int) {
 	change := uint64(to) - uint64(from) // wraps around if negative, which still gives the right sum
-	b := o.root
+	b := t.root
 	for ; b.branches != nil; b = b.branches[b.child(key)] {
 		b.bytes += change
 	}
@@ -263,10 +263,10 @@ func (b *branch) size(i int) int {
 }
 
 // fits reports whether children i and i+1 of b are small enough to merge, with room to grow.
-func (o *indexTree) fits(b *branch, i int) bool {
+func (t *indexTree) fits(b *branch, i int) bool {
 	limit := leafSlots
 	if b.branches != nil {
-		limit = o.fanout
+		limit = t.fanout
 	}
 	return b.size(i)+b.size(i+1) <= limit*3/4
 }
@@ -313,8 +313,8 @@ func (b *branch) below(i int) (keys int) {
 }
 
 // below returns the number of keys less than key.
-func (o *indexTree) below(key string) (keys int) {
-	b := o.root
+func (t *indexTree) below(key string) (keys int) {
+	b := t.root
 	if len(b.low) == 0 {
 		return 0
 	}
@@ -322,37 +322,37 @@ func (o *indexTree) below(key string) (keys int) {
 		keys += b.below(b.child(key))
 	}
 	i := b.child(key)
-	return keys + b.below(i) + o.search(b.leaves[i], key)
+	return keys + b.below(i) + t.search(b.leaves[i], key)
 }
 
 // count returns the number of keys in a range.
-func (o *indexTree) count(r Range) int {
-	end := o.root.keys
+func (t *indexTree) count(r Range) int {
+	end := t.root.keys
 	if r.To != "" {
-		end = o.below(r.To)
+		end = t.below(r.To)
 	}
-	return max(0, end-o.below(r.From))
+	return max(0, end-t.below(r.From))
 }
 
 // find returns the slot of key, if it is in the tree.
-func (o *indexTree) find(key string) (s slot, found bool) {
-	b := o.root
+func (t *indexTree) find(key string) (s slot, found bool) {
+	b := t.root
 	if len(b.low) == 0 {
 		return 0, false
 	}
 	for ; b.branches != nil; b = b.branches[b.child(key)] {
 	}
 	l := b.leaves[b.child(key)]
-	at := o.search(l, key)
-	if at == int(l.n) || o.entries.key(l.slots[at]) != key {
+	at := t.search(l, key)
+	if at == int(l.n) || t.entries.key(l.slots[at]) != key {
 		return 0, false
 	}
 	return l.slots[at], true
 }
 
 // nth returns the slot at the zero-based position n.
-func (o *indexTree) nth(n int) slot {
-	b := o.root
+func (t *indexTree) nth(n int) slot {
+	b := t.root
 	for b.branches != nil {
 		i := 0
 		for ; n >= b.branches[i].keys; i++ {
@@ -368,10 +368,10 @@ func (o *indexTree) nth(n int) slot {
 }
 
 // take returns up to n slots in key order, starting at from, and the key that follows them.
-func (o *indexTree) take(from string, n int) (taken []slot, next string) {
-	o.ascend(from, func(s slot) bool {
+func (t *indexTree) take(from string, n int) (taken []slot, next string) {
+	t.ascend(from, func(s slot) bool {
 		if len(taken) == n {
-			next = o.entries.key(s)
+			next = t.entries.key(s)
 			return false
 		}
 		taken = append(taken, s)
@@ -382,28 +382,28 @@ func (o *indexTree) take(from string, n int) (taken []slot, next string) {
 
 // ascend calls visit with the slots whose keys are not below from, in order,
 // until it returns false.
-func (o *indexTree) ascend(from string, visit func(slot) bool) {
-	if len(o.root.low) > 0 {
-		o.ascendUnder(o.root, from, true, visit)
+func (t *indexTree) ascend(from string, visit func(slot) bool) {
+	if len(t.root.low) > 0 {
+		t.ascendUnder(t.root, from, true, visit)
 	}
 }
 
 // ascendUnder is ascend for the subtree b. within means that from may lie under b.
-func (o *indexTree) ascendUnder(b *branch, from string, within bool, visit func(slot) bool) bool {
+func (t *indexTree) ascendUnder(b *branch, from string, within bool, visit func(slot) bool) bool {
 	i := 0
 	if within {
 		i = b.child(from)
 	}
 	for ; i < len(b.low); i, within = i+1, false {
 		if b.branches != nil {
-			if !o.ascendUnder(b.branches[i], from, within, visit) {
+			if !t.ascendUnder(b.branches[i], from, within, visit) {
 				return false
 			}
 			continue
 		}
 		l, at := b.leaves[i], 0
 		if within {
-			at = o.search(l, from)
+			at = t.search(l, from)
 		}
 		for _, s := range l.slots[at:l.n] {
 			if !visit(s) {
@@ -416,17 +416,17 @@ func (o *indexTree) ascendUnder(b *branch, from string, within bool, visit func(
 
 // cut removes a range from the tree and returns it as a new tree. Its cost depends on the height of
 // the tree, not on the number of keys.
-func (o *indexTree) cut(r Range) *indexTree {
-	middle, rest := o.split(o.root, r.From), &branch{}
+func (t *indexTree) cut(r Range) *indexTree {
+	middle, rest := t.split(t.root, r.From), &branch{}
 	if r.To != "" {
-		rest = o.split(middle, max(r.From, r.To))
+		rest = t.split(middle, max(r.From, r.To))
 	}
-	o.root = o.join(o.root, rest).lowest()
-	return &indexTree{entries: o.entries, fanout: o.fanout, root: middle.lowest()}
+	t.root = t.join(t.root, rest).lowest()
+	return &indexTree{entries: t.entries, fanout: t.fanout, root: middle.lowest()}
 }
 
 // split leaves the keys less than key under b, and returns the rest as a tree of the same height.
-func (o *indexTree) split(b *branch, key string) (right *branch) {
+func (t *indexTree) split(b *branch, key string) (right *branch) {
 	if len(b.low) == 0 {
 		return &branch{}
 	}
@@ -434,11 +434,11 @@ func (o *indexTree) split(b *branch, key string) (right *branch) {
 	right = &branch{low: slices.Clone(b.low[i:])}
 	if b.branches != nil {
 		right.branches = slices.Clone(b.branches[i:])
-		right.branches[0] = o.split(b.branches[i], key)
+		right.branches[0] = t.split(b.branches[i], key)
 		b.branches = slices.Delete(b.branches, i+1, len(b.branches))
 	} else {
 		right.leaves = slices.Clone(b.leaves[i:])
-		right.leaves[0] = o.splitLeaf(b.leaves[i], o.search(b.leaves[i], key))
+		right.leaves[0] = t.splitLeaf(b.leaves[i], t.search(b.leaves[i], key))
 		b.leaves = slices.Delete(b.leaves, i+1, len(b.leaves))
 	}
 	b.low = slices.Delete(b.low, i+1, len(b.low))
@@ -454,14 +454,14 @@ func (o *indexTree) split(b *branch, key string) (right *branch) {
 }
 
 // join concatenates two trees of the same height. The keys of right must follow those of left.
-func (o *indexTree) join(left, right *branch) *branch {
+func (t *indexTree) join(left, right *branch) *branch {
 	if len(left.low) == 0 {
 		return right
 	} else if len(right.low) == 0 {
 		return left
 	}
-	low := between(o.entries.key(left.last()), o.entries.key(right.first()))
-	if len(left.low)+len(right.low) > o.fanout {
+	low := between(t.entries.key(left.last()), t.entries.key(right.first()))
+	if len(left.low)+len(right.low) > t.fanout {
 		return newRoot(left, low, right)
 	}
 	right.low[0] = low
@@ -488,12 +488,12 @@ func (b *branch) last() slot {
 }
 
 // shift removes and returns the slots of the first leaf, or nil if the tree is empty.
-func (o *indexTree) shift() []slot {
-	if o.root.keys == 0 {
+func (t *indexTree) shift() []slot {
+	if t.root.keys == 0 {
 		return nil
 	}
-	l := o.root.shift()
-	o.root = o.root.lowest()
+	l := t.root.shift()
+	t.root = t.root.lowest()
 	return l.slots[:l.n]
 }
 

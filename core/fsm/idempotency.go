@@ -48,17 +48,17 @@ type answers struct {
 	empty  int // unused places at the front
 }
 
-func (q *answers) list() []answer { return q.places[q.empty:] }
+func (as *answers) list() []answer { return as.places[as.empty:] }
 
-func (q *answers) clone() answers { return answers{places: slices.Clone(q.list())} }
+func (as *answers) clone() answers { return answers{places: slices.Clone(as.list())} }
 
-func (q *answers) insert(i int, a answer) { q.places = slices.Insert(q.places, q.empty+i, a) }
+func (as *answers) insert(i int, a answer) { as.places = slices.Insert(as.places, as.empty+i, a) }
 
 // drop removes the first one.
-func (q *answers) drop() {
-	q.places[q.empty] = answer{}
-	if q.empty++; q.empty > len(q.places)/2 {
-		q.places, q.empty = slices.Delete(q.places, 0, q.empty), 0
+func (as *answers) drop() {
+	as.places[as.empty] = answer{}
+	if as.empty++; as.empty > len(as.places)/2 {
+		as.places, as.empty = slices.Delete(as.places, 0, as.empty), 0
 	}
 }
 
@@ -93,22 +93,22 @@ type dedupTable struct {
 }
 
 // countAnswers initializes answered. All answers already forgotten count as one.
-func (o *dedupTable) countAnswers() {
+func (t *dedupTable) countAnswers() {
 	// The newest answer is always remembered, so an empty queue means there were none.
-	if o.answered = uint64(len(o.keyed.list())); o.answered > 0 {
-		o.answered++
+	if t.answered = uint64(len(t.keyed.list())); t.answered > 0 {
+		t.answered++
 	}
 }
 
 // mayHaveForgotten reports whether c, which has no remembered answer, may have been answered
 // earlier.
-func (o *dedupTable) mayHaveForgotten(c *pb.Command) bool {
-	forgotten := o.answered - uint64(len(o.keyed.list()))
+func (t *dedupTable) mayHaveForgotten(c *pb.Command) bool {
+	forgotten := t.answered - uint64(len(t.keyed.list()))
 	return c.GetEarliestAnswer() != 0 && c.GetEarliestAnswer() <= forgotten
 }
 
-func (o *dedupTable) find(id uint64) (at int, found bool) {
-	return slices.BinarySearchFunc(o.sessions, id, func(s session, id uint64) int { return cmp.Compare(s.id, id) })
+func (t *dedupTable) find(id uint64) (at int, found bool) {
+	return slices.BinarySearchFunc(t.sessions, id, func(s session, id uint64) int { return cmp.Compare(s.id, id) })
 }
 
 // CheckForgotten reports whether c, a request with an idempotency key, would be rejected with

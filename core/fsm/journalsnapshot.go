@@ -91,51 +91,51 @@ func (st *stamp) message() *snapshotpb.Stamp {
 var errJournal = errors.New("its journal is invalid")
 
 // journalBlock restores a block of the clock and the journal.
-func (s *restorer) journalBlock(raw []byte) error {
+func (rs *restorer) journalBlock(raw []byte) error {
 	var m snapshotpb.Journal
 	if err := unmarshalKnown(raw, &m); err != nil {
 		return err
 	}
-	if n := len(m.GetLost()); !s.since(version8) || n != 0 && n != keyGroups {
+	if n := len(m.GetLost()); !rs.since(version8) || n != 0 && n != keyGroups {
 		return errJournal
 	}
-	copy(s.journal.lost[:], m.GetLost())
-	c := &s.clock
+	copy(rs.journal.lost[:], m.GetLost())
+	c := &rs.clock
 	for _, next := range m.GetMarks() {
-		if n := len(c.marks); n > 0 && !s.follows(next, &stamp{revision: c.marks[n-1].revision, time: c.marks[n-1].time}) {
+		if n := len(c.marks); n > 0 && !rs.follows(next, &stamp{revision: c.marks[n-1].revision, time: c.marks[n-1].time}) {
 			return errJournal
 		}
 		c.marks = append(c.marks, markOf(next))
 	}
 	for _, st := range m.GetStamps() {
-		if n := c.stamps.len; len(c.marks) == 0 || n > 0 && !s.follows(st, c.stamps.at(n-1)) {
+		if n := c.stamps.len; len(c.marks) == 0 || n > 0 && !rs.follows(st, c.stamps.at(n-1)) {
 			return errJournal
 		}
-		c.addStamp(s.stamp(st))
+		c.addStamp(rs.stamp(st))
 	}
 	for _, change := range m.GetChanges() {
-		if err := s.edit(change); err != nil {
+		if err := rs.edit(change); err != nil {
 			return err
 		}
 	}
-	return s.gaps(&m)
+	return rs.gaps(&m)
 }
 
 // gaps restores what [journalWriter.writeGaps] wrote.
-func (s *restorer) gaps(m *snapshotpb.Journal) error {
-	c, j := &s.clock, &s.journal
-	if !s.since(version9) && (m.GetThinned() > 0 || len(m.GetEras())+len(m.GetRestores())+len(m.GetLeaseEnds()) > 0) {
+func (rs *restorer) gaps(m *snapshotpb.Journal) error {
+	c, j := &rs.clock, &rs.journal
+	if !rs.since(version9) && (m.GetThinned() > 0 || len(m.GetEras())+len(m.GetRestores())+len(m.GetLeaseEnds()) > 0) {
 		return errJournal
 	}
 	c.thinned = max(c.thinned, m.GetThinned())
 	for _, e := range m.GetEras() {
-		if n := len(c.eras); e.GetRevision() > s.revision || n > 0 && (e.GetRevision() < c.eras[n-1].revision || e.GetOffsetMs() <= c.eras[n-1].offset) {
+		if n := len(c.eras); e.GetRevision() > rs.revision || n > 0 && (e.GetRevision() < c.eras[n-1].revision || e.GetOffsetMs() <= c.eras[n-1].offset) {
 			return errJournal
 		}
 		c.eras = append(c.eras, era{e.GetRevision(), e.GetStartMs(), e.GetPreviousMs(), e.GetOffsetMs()})
 	}
 	for _, r := range m.GetRestores() {
-		c.restores = append(c.restores, restoreGap{markOf(r.GetBackup()), s.stamp(r.GetStamp())})
+		c.restores = append(c.restores, restoreGap{markOf(r.GetBackup()), rs.stamp(r.GetStamp())})
 	}
 	for _, e := range m.GetLeaseEnds() {
 		r := Range{string(e.GetFrom()), string(e.GetTo())}
@@ -148,9 +148,9 @@ func (s *restorer) gaps(m *snapshotpb.Journal) error {
 }
 
 // finishClock completes the clock after the last block. The header has the leader's time.
-func (s *restorer) finishClock() error {
-	c := &s.clock
-	if !s.since(version9) {
+func (rs *restorer) finishClock() error {
+	c := &rs.clock
+	if !rs.since(version9) {
 		c.completeVersion8()
 	}
 	if (len(c.eras) == 0) != (len(c.marks) == 0) {
@@ -163,8 +163,8 @@ func (s *restorer) finishClock() error {
 	return nil
 }
 
-func (s *restorer) edit(m *snapshotpb.Change) error {
-	e := edit{stamp: s.stamp(m.GetStamp())}
+func (rs *restorer) edit(m *snapshotpb.Change) error {
+	e := edit{stamp: rs.stamp(m.GetStamp())}
 	if m.GetBefore() != nil {
 		e.before = keyValueOf(&snapshotpb.Key{Key: m.GetKey(), Version: m.GetBefore()}).record()
 	}
@@ -175,24 +175,24 @@ func (s *restorer) edit(m *snapshotpb.Change) error {
 		return errJournal
 	}
 	c := class(m.GetClass()) //nolint:gosec // it is below classes
-	if q := &s.journal.classes[c]; q.len > 0 && !s.follows(m.GetStamp(), &q.at(q.len-1).stamp) {
+	if q := &rs.journal.classes[c]; q.len > 0 && !rs.follows(m.GetStamp(), &q.at(q.len-1).stamp) {
 		return errJournal
 	}
 	e.ends = !e.after.permanent()
-	s.journal.add(c, &e)
+	rs.journal.add(c, &e)
 	return nil
 }
 
 // follows reports whether m can come after last.
-func (s *restorer) follows(m *snapshotpb.Stamp, last *stamp) bool {
-	return last.revision <= m.GetRevision() && m.GetRevision() <= s.revision && last.time <= m.GetTimeMs()
+func (rs *restorer) follows(m *snapshotpb.Stamp, last *stamp) bool {
+	return last.revision <= m.GetRevision() && m.GetRevision() <= rs.revision && last.time <= m.GetTimeMs()
 }
 
 // stamp converts a stamp. Equal notes share their memory.
-func (s *restorer) stamp(m *snapshotpb.Stamp) stamp {
+func (rs *restorer) stamp(m *snapshotpb.Stamp) stamp {
 	n := note{m.GetAuthor(), m.GetMessage()}
-	if n != (note{}) && s.notes[n] == nil {
-		s.notes[n] = new(n)
+	if n != (note{}) && rs.notes[n] == nil {
+		rs.notes[n] = new(n)
 	}
-	return stamp{m.GetRevision(), m.GetTimeMs(), s.notes[n]}
+	return stamp{m.GetRevision(), m.GetTimeMs(), rs.notes[n]}
 }

@@ -168,13 +168,13 @@ func (t *table) insert(hash uint32, s slot) {
 	seg.insert(newCell(hash, s))
 }
 
-func (g *segment) insert(c cell) {
+func (s *segment) insert(c cell) {
 	i := c.home()
-	for g.cells[i] != 0 {
+	for s.cells[i] != 0 {
 		i = (i + 1) % segmentCells
 	}
-	g.cells[i] = c
-	g.n++
+	s.cells[i] = c
+	s.n++
 }
 
 // split replaces the segment for hash with two segments.

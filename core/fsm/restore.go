@@ -56,12 +56,12 @@ func restoreAhead(r io.Reader, bulkFrom, batches int) (*State, error) {
 }
 
 // load adds the blocks up to the trailer.
-func (s *restorer) load(l *loader) error {
+func (rs *restorer) load(l *loader) error {
 	for {
 		batch := l.next()
 		for i := range batch.blocks {
 			block := &batch.blocks[i]
-			if err := s.block(block); err != nil {
+			if err := rs.block(block); err != nil {
 				return block.damaged("%w", err)
 			}
 			if block.kind() == blockTrailer {
@@ -74,25 +74,25 @@ func (s *restorer) load(l *loader) error {
 	}
 }
 
-func (s *restorer) block(b *loadedBlock) error {
+func (rs *restorer) block(b *loadedBlock) error {
 	switch b.kind() {
 	case blockKeys:
 		for _, k := range b.keys {
-			if err := s.key(k); err != nil {
+			if err := rs.key(k); err != nil {
 				return err
 			}
 		}
 		return b.invalid
 	case blockChangeLog:
-		return eachKey(b.raw, s.change)
+		return eachKey(b.raw, rs.change)
 	case blockOthers:
-		return s.others(b.raw)
+		return rs.others(b.raw)
 	case blockJournal:
-		return s.journalBlock(b.raw)
+		return rs.journalBlock(b.raw)
 	case blockStaged:
-		return s.part(b.raw)
+		return rs.part(b.raw)
 	case blockTrailer:
-		return s.trailer(b.raw)
+		return rs.trailer(b.raw)
 	}
 	return fmt.Errorf("its kind %q is unknown", b.kind())
 }
@@ -107,20 +107,20 @@ type restorer struct {
 	notes    map[note]*note
 }
 
-func (s *restorer) header(raw []byte) error {
+func (rs *restorer) header(raw []byte) error {
 	var h snapshotpb.Header
 	if err := unmarshalKnown(raw, &h); err != nil {
 		return err
 	}
-	s.index, s.term, s.revision, s.lastID = h.GetIndex(), h.GetTerm(), h.GetRevision(), h.GetLastId()
-	s.dedup.answered, s.restored = h.GetAnswered(), h.GetRestored()
-	s.rules.Enforced, s.rules.Changes = h.GetEnforced(), h.GetAccessChanges()
-	s.State.revision, s.history.oldest, s.history.lossless = h.GetOldestRevision(), h.GetOldestRevision(), h.GetLosslessCompaction()
-	if s.since(version7) {
-		s.hold = hold{h.GetHistoryHeld(), h.GetHoldRenewed(), h.GetHoldMaxBytes()}
+	rs.index, rs.term, rs.revision, rs.lastID = h.GetIndex(), h.GetTerm(), h.GetRevision(), h.GetLastId()
+	rs.dedup.answered, rs.restored = h.GetAnswered(), h.GetRestored()
+	rs.rules.Enforced, rs.rules.Changes = h.GetEnforced(), h.GetAccessChanges()
+	rs.State.revision, rs.history.oldest, rs.history.lossless = h.GetOldestRevision(), h.GetOldestRevision(), h.GetLosslessCompaction()
+	if rs.since(version7) {
+		rs.hold = hold{h.GetHistoryHeld(), h.GetHoldRenewed(), h.GetHoldMaxBytes()}
 	}
-	if s.since(version8) {
-		s.clock.now, s.purged = h.GetTimeMs(), h.GetPurged()
+	if rs.since(version8) {
+		rs.clock.now, rs.purged = h.GetTimeMs(), h.GetPurged()
 	}
 	c, err := newCluster().withSettings(h.GetSettings())
 	if err != nil {
@@ -138,108 +138,108 @@ func (s *restorer) header(raw []byte) error {
 	if c.minVersion == 0 || len(c.removed) > maxRemoved || h.GetOldestRevision() > h.GetRevision() {
 		return errors.New("its settings are invalid")
 	}
-	s.setCluster(c.hashed())
+	rs.setCluster(c.hashed())
 	return nil
 }
 
 // key adds a key as it was at the oldest revision. Keys ascend.
-func (s *restorer) key(k loadedKey) error {
+func (rs *restorer) key(k loadedKey) error {
 	key, f := k.rec.key(), k.rec.fields()
 	switch {
-	case key <= s.last || s.changed():
+	case key <= rs.last || rs.changed():
 		return fmt.Errorf("key %q is out of order", key)
 	case len(key) > maxKey || len(f.value) > maxValue:
 		return ErrTooLarge
-	case f.create == 0 || f.create > f.mod || f.mod > s.history.oldest || f.version == 0:
+	case f.create == 0 || f.create > f.mod || f.mod > rs.history.oldest || f.version == 0:
 		return fmt.Errorf("key %q has impossible revisions", key)
 	}
-	s.countLive(k.rec, k.sum)
-	s.addToIndex(s.space.insert(k.hash, k.rec), f.lease)
-	s.last = key
+	rs.countLive(k.rec, k.sum)
+	rs.addToIndex(rs.space.insert(k.hash, k.rec), f.lease)
+	rs.last = key
 	return nil
 }
 
 // change replays a change, and checks that it has the same effect.
-func (s *restorer) change(k keyMessage) error {
+func (rs *restorer) change(k keyMessage) error {
 	if len(k.key) == 0 || len(k.key) > maxKey || len(k.value) > maxValue {
 		return ErrTooLarge
 	}
-	goesOn := k.mod == s.State.revision && s.changed()
-	if !goesOn && k.mod != s.State.revision+1 || k.mod > s.revision {
+	goesOn := k.mod == rs.State.revision && rs.changed()
+	if !goesOn && k.mod != rs.State.revision+1 || k.mod > rs.revision {
 		return fmt.Errorf("the change of key %q is out of order", k.key)
 	}
 	isDeletion := k.fields == fields{mod: k.mod}
-	if n := len(s.deleted); n > 0 && (!isDeletion || k.mod != s.State.revision || string(k.key) <= s.space.entries.key(s.deleted[n-1])) {
-		s.flushDeletions()
+	if n := len(rs.deleted); n > 0 && (!isDeletion || k.mod != rs.State.revision || string(k.key) <= rs.space.entries.key(rs.deleted[n-1])) {
+		rs.flushDeletions()
 	}
-	s.State.revision = k.mod
+	rs.State.revision = k.mod
 	if k.version > 0 {
-		s.put(k.key, k.fields, k.mod)
-		rec, _ := s.newest(k.key)
+		rs.put(k.key, k.fields, k.mod)
+		rec, _ := rs.newest(k.key)
 		if f := rec.fields(); f.create == k.create && f.version == k.version {
 			return nil
 		}
-	} else if at, found := s.find(k.key); isDeletion && found && s.space.entry(at).rec.live() {
-		s.deleted = append(s.deleted, at)
+	} else if at, found := rs.find(k.key); isDeletion && found && rs.space.entry(at).rec.live() {
+		rs.deleted = append(rs.deleted, at)
 		return nil
 	}
 	return fmt.Errorf("the change of key %q is invalid", k.key)
 }
 
 // changed reports whether any change has been replayed.
-func (s *restorer) changed() bool { return s.history.next > 1 || len(s.deleted) > 0 }
+func (rs *restorer) changed() bool { return rs.history.next > 1 || len(rs.deleted) > 0 }
 
 // flushDeletions applies the pending deletions. If there are many, it deletes them in bulk, as the
 // original state did, so that they need no more memory than they did there.
-func (s *restorer) flushDeletions() {
-	if len(s.deleted) < s.bulkFrom {
-		for _, at := range s.deleted {
-			s.State.deleteSlot(at, s.State.revision)
+func (rs *restorer) flushDeletions() {
+	if len(rs.deleted) < rs.bulkFrom {
+		for _, at := range rs.deleted {
+			rs.State.deleteSlot(at, rs.State.revision)
 		}
 	} else {
-		all := newIndexTree(&s.space.entries)
-		for _, at := range s.deleted {
-			s.removeFromIndex(at, s.space.entry(at).rec.fields().lease)
+		all := newIndexTree(&rs.space.entries)
+		for _, at := range rs.deleted {
+			rs.removeFromIndex(at, rs.space.entry(at).rec.fields().lease)
 			all.insert(at)
 		}
-		b := &bulk{revision: s.State.revision, trees: forest{all}}
-		s.deleteBulk(b)
-		s.settle(b, math.MaxInt)
+		b := &bulk{revision: rs.State.revision, trees: forest{all}}
+		rs.deleteBulk(b)
+		rs.settle(b, math.MaxInt)
 	}
-	s.deleted = s.deleted[:0]
+	rs.deleted = rs.deleted[:0]
 }
 
-func (s *restorer) trailer(raw []byte) (err error) {
+func (rs *restorer) trailer(raw []byte) (err error) {
 	var t snapshotpb.Trailer
 	if err := unmarshalKnown(raw, &t); err != nil {
 		return err
 	}
-	s.flushDeletions()
-	if err := s.finishClock(); err != nil {
+	rs.flushDeletions()
+	if err := rs.finishClock(); err != nil {
 		return err
 	}
-	if s.State.revision != s.revision {
-		return fmt.Errorf("the changes end at revision %d, not %d", s.State.revision, s.revision)
+	if rs.State.revision != rs.revision {
+		return fmt.Errorf("the changes end at revision %d, not %d", rs.State.revision, rs.revision)
 	}
-	if s.since(version2) && s.dedup.answered < uint64(len(s.dedup.numbers)) {
+	if rs.since(version2) && rs.dedup.answered < uint64(len(rs.dedup.numbers)) {
 		return errors.New("it remembers more responses than were sent")
 	}
-	for id := range s.leases.keys {
-		if !s.leases.exists(id) {
+	for id := range rs.leases.keys {
+		if !rs.leases.exists(id) {
 			return ErrNoLease
 		}
 	}
-	for id := range s.leases.trees {
-		if !s.leases.exists(id) {
+	for id := range rs.leases.trees {
+		if !rs.leases.exists(id) {
 			return ErrNoLease
 		}
 	}
-	rules, err := access.Load(s.rules, s.lastID) // s.rules are its records
+	rules, err := access.Load(rs.rules, rs.lastID) // s.rules are its records
 	if err != nil {
 		return err
 	}
-	s.access.Store(rules)
-	if got := s.Summary(); got.Keys != t.GetKeys() || got.Checksum != t.GetChecksum() {
+	rs.access.Store(rules)
+	if got := rs.Summary(); got.Keys != t.GetKeys() || got.Checksum != t.GetChecksum() {
 		return fmt.Errorf("the state has %d keys and checksum %016x, not %d and %016x",
 			got.Keys, got.Checksum, t.GetKeys(), t.GetChecksum())
 	}
@@ -247,18 +247,18 @@ func (s *restorer) trailer(raw []byte) (err error) {
 }
 
 // part restores a staged part of a backup.
-func (s *restorer) part(raw []byte) error {
+func (rs *restorer) part(raw []byte) error {
 	var m snapshotpb.Staged
 	if err := unmarshalKnown(raw, &m); err != nil {
 		return err
 	}
-	if len(s.staged.parts) == 0 {
-		s.staged.id = m.GetId()
+	if len(rs.staged.parts) == 0 {
+		rs.staged.id = m.GetId()
 	}
-	if m.GetId() != s.staged.id || len(m.GetPart()) == 0 {
+	if m.GetId() != rs.staged.id || len(m.GetPart()) == 0 {
 		return ErrStaged
 	}
-	s.staged.add(m.GetPart())
+	rs.staged.add(m.GetPart())
 	return nil
 }
 

@@ -340,56 +340,56 @@ func (w *othersWriter) flush() error {
 }
 
 // others restores a block of others.
-func (s *restorer) others(raw []byte) error {
+func (rs *restorer) others(raw []byte) error {
 	var m snapshotpb.Others
 	if err := unmarshalKnown(raw, &m); err != nil {
 		return err
 	}
 	for _, l := range m.GetLeases() {
-		if n := len(s.leases.all); l.GetId() > s.lastID && !s.since(version4) || l.GetGeneration() == 0 || l.GetId() == 0 || n > 0 && l.GetId() <= s.leases.all[n-1].id {
+		if n := len(rs.leases.all); l.GetId() > rs.lastID && !rs.since(version4) || l.GetGeneration() == 0 || l.GetId() == 0 || n > 0 && l.GetId() <= rs.leases.all[n-1].id {
 			return errors.New("its leases are invalid")
 		}
-		s.addLease(lease{l.GetId(), l.GetTtlMs(), l.GetGeneration(), l.GetOwner()})
+		rs.addLease(lease{l.GetId(), l.GetTtlMs(), l.GetGeneration(), l.GetOwner()})
 	}
 	for _, own := range m.GetSessions() {
-		if n := len(s.dedup.sessions); own.GetId() > s.lastID || own.GetId() == 0 || n > 0 && own.GetId() <= s.dedup.sessions[n-1].id {
+		if n := len(rs.dedup.sessions); own.GetId() > rs.lastID || own.GetId() == 0 || n > 0 && own.GetId() <= rs.dedup.sessions[n-1].id {
 			return errors.New("its sessions are invalid")
 		}
-		s.addSession(session{id: own.GetId(), used: own.GetUsed(), acknowledged: own.GetAcknowledged(), owner: own.GetOwner()})
+		rs.addSession(session{id: own.GetId(), used: own.GetUsed(), acknowledged: own.GetAcknowledged(), owner: own.GetOwner()})
 	}
 	for _, a := range m.GetAnswers() {
-		if err := s.answer(answer{a.GetSession(), a.GetRequest(), string(a.GetKey()), a.GetFingerprint(), string(a.GetResult()), a.GetUser()}); err != nil {
+		if err := rs.answer(answer{a.GetSession(), a.GetRequest(), string(a.GetKey()), a.GetFingerprint(), string(a.GetResult()), a.GetUser()}); err != nil {
 			return err
 		}
 	}
-	s.rules.Roles = append(s.rules.Roles, m.GetRoles()...)
-	s.rules.Users = append(s.rules.Users, m.GetUsers()...)
-	s.rules.Tokens = append(s.rules.Tokens, m.GetTokens()...)
+	rs.rules.Roles = append(rs.rules.Roles, m.GetRoles()...)
+	rs.rules.Users = append(rs.rules.Users, m.GetUsers()...)
+	rs.rules.Tokens = append(rs.rules.Tokens, m.GetTokens()...)
 	return nil
 }
 
-func (s *restorer) answer(a answer) error {
+func (rs *restorer) answer(a answer) error {
 	if err := unmarshalKnown(bytesOf(a.result), &snapshotpb.Result{}); err != nil {
 		return err
 	}
 	if a.session == 0 {
-		if _, known := s.dedup.numbers[a.key]; known || a.key == "" {
+		if _, known := rs.dedup.numbers[a.key]; known || a.key == "" {
 			return errors.New("its remembered responses are invalid")
 		}
-		s.rememberKeyed(a)
+		rs.rememberKeyed(a)
 		return nil
 	}
-	at, found := s.dedup.find(a.session)
+	at, found := rs.dedup.find(a.session)
 	if !found {
 		return ErrNoSession
 	}
-	own := &s.dedup.sessions[at]
+	own := &rs.dedup.sessions[at]
 	before := own.answers.list()
 	n := len(before)
 	if a.request <= own.acknowledged || n > 0 && a.request <= before[n-1].request || n == maxUnacknowledged {
 		return errors.New("its remembered responses are invalid")
 	}
 	own.answers.insert(n, a)
-	s.noteAnswer(own, &a)
+	rs.noteAnswer(own, &a)
 	return nil
 }

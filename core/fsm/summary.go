@@ -77,39 +77,39 @@ func (s *State) sums() sums {
 
 // checksum covers everything that is replicated, so equal states have equal checksums. Records and
 // changes are hashed individually and summed, so changing one key costs one hash; the rest is small
-// and hashed as a whole. settledSince are the bulks whose records c still includes.
+// and hashed as a whole. settledSince are the bulks whose records s still includes.
 //
 // Nodes of different releases compare checksums. Whatever a version adds is included only from that
 // version on, which older releases never reach.
-func (c sums) checksum(h *history, settledSince []*bulk) uint64 {
+func (s sums) checksum(h *history, settledSince []*bulk) uint64 {
 	for _, b := range settledSince {
-		c.records -= b.records
+		s.records -= b.records
 	}
-	b := appendFrame(nil, 'r', c.revision)
+	b := appendFrame(nil, 'r', s.revision)
 	b = appendFrame(b, 'o', h.oldest)
-	b = appendFrame(b, 'k', c.records)
+	b = appendFrame(b, 'k', s.records)
 	b = appendFrame(b, 'h', h.sum())
-	b = appendFrame(b, 'l', c.others)
-	b = appendFrame(b, 'i', c.lastID)
-	if c.version >= version2 {
-		b = appendFrame(b, 'v', uint64(c.version))
-		b = appendFrame(b, 'a', c.answered)
+	b = appendFrame(b, 'l', s.others)
+	b = appendFrame(b, 'i', s.lastID)
+	if s.version >= version2 {
+		b = appendFrame(b, 'v', uint64(s.version))
+		b = appendFrame(b, 'a', s.answered)
 	}
-	if c.version >= version3 {
-		b = appendFrame(b, 'u', c.access)
-		b = appendFrame(b, 'b', c.staged)
-		b = appendFrame(b, 'd', c.restored)
+	if s.version >= version3 {
+		b = appendFrame(b, 'u', s.access)
+		b = appendFrame(b, 'b', s.staged)
+		b = appendFrame(b, 'd', s.restored)
 	}
-	if c.version >= version4 {
+	if s.version >= version4 {
 		b = appendFrame(b, 'c', uint64(h.lossless))
 	}
-	if c.version >= version7 {
-		b = c.hold.appendTo(b)
+	if s.version >= version7 {
+		b = s.hold.appendTo(b)
 	}
-	if c.version >= version8 {
-		b = appendFrame(b, 't', c.clock)
-		b = appendFrame(b, 'j', c.journal)
-		b = appendFrame(b, 'p', c.purged)
+	if s.version >= version8 {
+		b = appendFrame(b, 't', s.clock)
+		b = appendFrame(b, 'j', s.journal)
+		b = appendFrame(b, 'p', s.purged)
 	}
-	return c.cluster + xxhash.Sum64(b)
+	return s.cluster + xxhash.Sum64(b)
 }

@@ -88,27 +88,27 @@ type eventReader struct {
 }
 
 // reach is called with the revision of the next change.
-func (f *eventReader) reach(revision uint64) {
-	if f.at.Revision == revision {
+func (r *eventReader) reach(revision uint64) {
+	if r.at.Revision == revision {
 		return
 	}
-	f.at = Position{Revision: revision}
-	if last := len(f.events) - 1; last >= 0 {
-		f.events[last].Position.N = 0
+	r.at = Position{Revision: revision}
+	if last := len(r.events) - 1; last >= 0 {
+		r.events[last].Position.N = 0
 	}
 }
 
 // add examines a change. It returns false if the limit is reached; at has then still advanced past
 // the change.
-func (f *eventReader) add(c *change) bool {
-	f.at.N++
-	if !f.Contains(c.rec.key()) {
+func (r *eventReader) add(c *change) bool {
+	r.at.N++
+	if !r.Contains(c.rec.key()) {
 		return true
 	}
-	if len(f.events) == f.limit {
+	if len(r.events) == r.limit {
 		return false
 	}
-	f.events = append(f.events, Event{KeyValue: c.rec.keyValue(), Deleted: c.deleted, Position: f.at, old: c.old})
+	r.events = append(r.events, Event{KeyValue: c.rec.keyValue(), Deleted: c.deleted, Position: r.at, old: c.old})
 	return true
 }
 
@@ -261,16 +261,16 @@ func (s *State) Scan(after uint64) (c *Scan, from uint64) {
 }
 
 // keep is called with a block that the history drops, and the number of the first change after it.
-func (c *Scan) keep(behind uint64, block *[blockChanges]change) {
-	if c.next < behind {
-		c.missed = append(c.missed, block)
+func (s *Scan) keep(behind uint64, block *[blockChanges]change) {
+	if s.next < behind {
+		s.missed = append(s.missed, block)
 	}
 }
 
 // Next returns what has changed since the last call, as keys and the revisions of
 // their changes, and the newest revision.
-func (c *Scan) Next() (changed iter.Seq2[string, uint64], revision uint64) {
-	all, revision := c.Changes()
+func (s *Scan) Next() (changed iter.Seq2[string, uint64], revision uint64) {
+	all, revision := s.Changes()
 	return func(yield func(string, uint64) bool) {
 		for one := range all {
 			if one.Deletion == nil && !yield(one.Key, one.Revision) || one.Deletion != nil && !one.Deletion.each(yield) {
@@ -281,22 +281,22 @@ func (c *Scan) Next() (changed iter.Seq2[string, uint64], revision uint64) {
 }
 
 // Changes is like Next, but reports a bulk deletion as one change.
-func (c *Scan) Changes() (changed iter.Seq[Changed], revision uint64) {
-	c.state.mu.RLock() // the state modifies c only under the write lock
-	defer c.state.mu.RUnlock()
-	h := &c.state.history
-	first, end := c.next, h.next
-	blocks := c.missed
+func (s *Scan) Changes() (changed iter.Seq[Changed], revision uint64) {
+	s.state.mu.RLock() // the state modifies c only under the write lock
+	defer s.state.mu.RUnlock()
+	h := &s.state.history
+	first, end := s.next, h.next
+	blocks := s.missed
 	if from := max(first, h.first); from < end {
 		blocks = append(blocks, h.blocks[from/blockChanges-h.first/blockChanges:]...)
 	}
 	var bulks []*bulk
-	for _, b := range slices.Concat(c.state.dropped, h.bulks) {
+	for _, b := range slices.Concat(s.state.dropped, h.bulks) {
 		if b.number >= first {
 			bulks = append(bulks, b)
 		}
 	}
-	c.next, c.lastBatch, c.missed = end, first, nil
+	s.next, s.lastBatch, s.missed = end, first, nil
 	return func(yield func(Changed) bool) {
 		bulks := bulks
 		for n := first; n < end; n++ {
@@ -305,23 +305,23 @@ func (c *Scan) Changes() (changed iter.Seq[Changed], revision uint64) {
 			if change.rec != "" {
 				one.Key = change.rec.key()
 			} else {
-				one.Deletion, bulks = &Deletion{c.state, bulks[0]}, bulks[1:]
+				one.Deletion, bulks = &Deletion{s.state, bulks[0]}, bulks[1:]
 			}
 			if !yield(one) {
 				return
 			}
 		}
-	}, c.state.revision
+	}, s.state.revision
 }
 
 // NearCompaction reports whether at least half of the history's capacity has been used since a
 // revision. A reader that still needs the changes after it should read them soon. A hold does not
 // count, because it can end at any entry.
-func (c *Scan) NearCompaction(revision uint64) bool {
-	c.state.mu.RLock()
-	defer c.state.mu.RUnlock()
-	h, keep := &c.state.history, &c.state.cluster.limits
-	if revision < h.oldest || c.state.revision-revision >= keep.historyRevisions/2 {
+func (s *Scan) NearCompaction(revision uint64) bool {
+	s.state.mu.RLock()
+	defer s.state.mu.RUnlock()
+	h, keep := &s.state.history, &s.state.cluster.limits
+	if revision < h.oldest || s.state.revision-revision >= keep.historyRevisions/2 {
 		return true
 	}
 	n := h.after(revision)
@@ -338,12 +338,12 @@ func (c *Scan) NearCompaction(revision uint64) bool {
 // Fading is the former name of [Scan.NearCompaction].
 //
 // Deprecated: Use [Scan.NearCompaction].
-func (c *Scan) Fading(revision uint64) bool { return c.NearCompaction(revision) }
+func (s *Scan) Fading(revision uint64) bool { return s.NearCompaction(revision) }
 
 // End ends the scan, so that the state retains nothing more for it.
-func (c *Scan) End() {
-	c.state.mu.Lock()
-	defer c.state.mu.Unlock()
-	h := &c.state.history
-	h.scans = slices.DeleteFunc(h.scans, func(other *Scan) bool { return other == c })
+func (s *Scan) End() {
+	s.state.mu.Lock()
+	defer s.state.mu.Unlock()
+	h := &s.state.history
+	h.scans = slices.DeleteFunc(h.scans, func(other *Scan) bool { return other == s })
 }

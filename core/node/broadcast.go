@@ -55,44 +55,44 @@ type commitBroadcaster struct {
 }
 
 // committed is called for each commit once it is applied. A lone write is broadcast immediately.
-func (t *commitBroadcaster) committed(at *position) {
-	if t.node.batcher.pause() < broadcastInterval {
-		t.wake.Send()
+func (b *commitBroadcaster) committed(at *position) {
+	if b.node.batcher.pause() < broadcastInterval {
+		b.wake.Send()
 	} else {
-		t.broadcast(at)
+		b.broadcast(at)
 	}
 }
 
 // broadcast sends a commit index to every responsive follower, unless a later entry for the state
 // machine will carry it anyway.
-func (t *commitBroadcaster) broadcast(at *position) {
-	n := t.node
-	if at.term != t.term || n.lastVisibleIndex(n.raft.LastIndex(), at.index) > at.index {
+func (b *commitBroadcaster) broadcast(at *position) {
+	n := b.node
+	if at.term != b.term || n.lastVisibleIndex(n.raft.LastIndex(), at.index) > at.index {
 		return
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if at.index <= t.last {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if at.index <= b.last {
 		return
 	}
-	t.last = at.index
+	b.last = at.index
 	for _, s := range n.servers() {
 		if s.ID == n.raftID() || time.Since(n.contacts.last(s.ID).sent) > n.cfg.Timing.HeartbeatTimeout {
 			continue
 		}
 		// A notice needs none of raftguard's checks: an applied entry is stored here and committed.
-		notice := t.request(at.index)
+		notice := b.request(at.index)
 		n.raft.Stamp(s.ID, notice)
 		if n.notifiers.notify(s.ID, notice) {
 			continue
 		}
-		p := t.peers[s.ID]
+		p := b.peers[s.ID]
 		if p == nil {
 			p = new(followerCommit)
-			t.peers[s.ID] = p
+			b.peers[s.ID] = p
 		}
 		if p.begin(at.index) {
-			n.wg.Go(func() { t.notifyFollower(s, p) })
+			n.wg.Go(func() { b.notifyFollower(s, p) })
 		}
 	}
 }
@@ -106,11 +106,11 @@ type followerCommit struct {
 
 // notifyFollower sends s the latest commit index until s acknowledges it. It retries if s does not
 // have the entry yet. If that persists, or s does not respond, it leaves the job to Raft.
-func (t *commitBroadcaster) notifyFollower(s raft.Server, p *followerCommit) {
+func (b *commitBroadcaster) notifyFollower(s raft.Server, p *followerCommit) {
 	for wait := time.Millisecond; ; wait *= 2 {
 		commit := p.newest()
-		known, err := t.send(s, commit)
-		gaveUp := err != nil || !known && (wait > t.node.cfg.Timing.CommitTimeout || !await.Sleep(t.node.ctx, wait))
+		known, err := b.send(s, commit)
+		gaveUp := err != nil || !known && (wait > b.node.cfg.Timing.CommitTimeout || !await.Sleep(b.node.ctx, wait))
 		if p.end(commit, known, gaveUp) {
 			return
 		}
@@ -121,40 +121,40 @@ func (t *commitBroadcaster) notifyFollower(s raft.Server, p *followerCommit) {
 }
 
 // begin records index, and reports whether the caller must send it.
-func (p *followerCommit) begin(index uint64) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	began := !p.busy
-	p.commit, p.busy = index, true
+func (f *followerCommit) begin(index uint64) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	began := !f.busy
+	f.commit, f.busy = index, true
 	return began
 }
 
-func (p *followerCommit) newest() uint64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.commit
+func (f *followerCommit) newest() uint64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.commit
 }
 
 // end reports whether nothing is left to send after commit.
-func (p *followerCommit) end(commit uint64, known, gaveUp bool) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.busy = !gaveUp && (!known || p.commit != commit)
-	return !p.busy
+func (f *followerCommit) end(commit uint64, known, gaveUp bool) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.busy = !gaveUp && (!known || f.commit != commit)
+	return !f.busy
 }
 
 // send reports whether s now knows that index is committed.
-func (t *commitBroadcaster) send(s raft.Server, index uint64) (known bool, err error) {
+func (b *commitBroadcaster) send(s raft.Server, index uint64) (known bool, err error) {
 	var resp raft.AppendEntriesResponse
-	err = t.node.raft.Transport.AppendEntries(s.ID, s.Address, t.request(index), &resp)
+	err = b.node.raft.Transport.AppendEntries(s.ID, s.Address, b.request(index), &resp)
 	return resp.Success, err
 }
 
 // request returns the request that announces the commit of index.
-func (t *commitBroadcaster) request(index uint64) *raft.AppendEntriesRequest {
+func (b *commitBroadcaster) request(index uint64) *raft.AppendEntriesRequest {
 	return &raft.AppendEntriesRequest{
-		RPCHeader: t.header, Leader: t.header.Addr, //nolint:staticcheck // deprecated, and still sent
-		Term: t.term, PrevLogEntry: index, PrevLogTerm: t.term, LeaderCommitIndex: index,
+		RPCHeader: b.header, Leader: b.header.Addr, //nolint:staticcheck // deprecated, and still sent
+		Term: b.term, PrevLogEntry: index, PrevLogTerm: b.term, LeaderCommitIndex: index,
 	}
 }
 

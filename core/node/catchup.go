@@ -274,59 +274,59 @@ func (n *Node) checkCatchUp(term uint64, id raft.ServerID) {
 
 // checkGoal notes whether the member is behind, and reports whether it has ceased to be. As for a
 // joining node, that is when it takes little time to store what was committed at the start of a round.
-func (p *catchUp) checkGoal(last contact, commit uint64, now time.Time) (caughtUp bool) {
-	goal := max(commit, p.large) // the commit may be waiting for that request
-	if p.goalAt.IsZero() {
-		p.goal, p.goalAt = goal, now
+func (c *catchUp) checkGoal(last contact, commit uint64, now time.Time) (caughtUp bool) {
+	goal := max(commit, c.large) // the commit may be waiting for that request
+	if c.goalAt.IsZero() {
+		c.goal, c.goalAt = goal, now
 		return false
 	}
-	late := last.sent.Sub(p.goalAt) >= behindAfter
-	if last.lastIndex < p.goal || p.snapshot.active {
-		p.behind = p.behind || late
+	late := last.sent.Sub(c.goalAt) >= behindAfter
+	if last.lastIndex < c.goal || c.snapshot.active {
+		c.behind = c.behind || late
 		return false
 	}
-	p.goal, p.goalAt = goal, now
-	return p.behind && (!late || last.lastIndex >= commit)
+	c.goal, c.goalAt = goal, now
+	return c.behind && (!late || last.lastIndex >= commit)
 }
 
 // sample adds the bytes of log that the member has received, and that clients have written.
-func (p *catchUp) sample(now time.Time, received, written uint64) {
-	p.totals = totals{now, p.totals.received + received, p.totals.written + written}
-	p.samples = append(p.samples, p.totals)
-	for len(p.samples) > 1 && now.Sub(p.samples[1].at) >= rateWindow {
-		p.samples = p.samples[1:]
+func (c *catchUp) sample(now time.Time, received, written uint64) {
+	c.totals = totals{now, c.totals.received + received, c.totals.written + written}
+	c.samples = append(c.samples, c.totals)
+	for len(c.samples) > 1 && now.Sub(c.samples[1].at) >= rateWindow {
+		c.samples = c.samples[1:]
 	}
 }
 
 // describe returns the text of Member.Behind, and whether the member will not catch up as things
 // stand. logLeft is the size of the entries that it lacks. unfailing is set if no request has failed
 // since it last stored any. cause describes its disk, if that is slow.
-func (p *catchUp) describe(logLeft uint64, unfailing bool, cause string) (report string, stuck bool) {
-	oldest := p.samples[0]
-	window := p.totals.at.Sub(oldest.at)
+func (c *catchUp) describe(logLeft uint64, unfailing bool, cause string) (report string, stuck bool) {
+	oldest := c.samples[0]
+	window := c.totals.at.Sub(oldest.at)
 	if window < behindAfter {
 		return "", false
 	}
-	rate := float64(p.totals.received-oldest.received) / window.Seconds()
-	writes := float64(p.totals.written-oldest.written) / window.Seconds()
-	snapshotLeft := p.snapshot.size - min(p.snapshot.sent, p.snapshot.size)
+	rate := float64(c.totals.received-oldest.received) / window.Seconds()
+	writes := float64(c.totals.written-oldest.written) / window.Seconds()
+	snapshotLeft := c.snapshot.size - min(c.snapshot.sent, c.snapshot.size)
 	left, what := float64(logLeft+snapshotLeft), "the log"
-	if p.snapshot.active {
+	if c.snapshot.active {
 		what = "a snapshot"
 	}
 	report = "behind by " + sizeText(left)
 	switch {
-	case p.failures > 1:
-		why := strings.ReplaceAll(p.failure.Error(), ": ", ", ") // a colon begins the advice
-		return fmt.Sprintf("%s, and %d snapshots in a row have failed (%s): check its log, its disk space and its link to the leader", report, p.failures, why), true
-	case p.snapshot.active && snapshotLeft == 0:
+	case c.failures > 1:
+		why := strings.ReplaceAll(c.failure.Error(), ": ", ", ") // a colon begins the advice
+		return fmt.Sprintf("%s, and %d snapshots in a row have failed (%s): check its log, its disk space and its link to the leader", report, c.failures, why), true
+	case c.snapshot.active && snapshotLeft == 0:
 		return report + ", and is receiving the end of a snapshot or installing it", false
-	case p.next > maxEntryBytes && !p.snapshot.active && unfailing && cause == "": // the transport fails a request that stalls
-		return fmt.Sprintf("%s, and is receiving one entry of %s", report, sizeText(float64(p.next))), false
+	case c.next > maxEntryBytes && !c.snapshot.active && unfailing && cause == "": // the transport fails a request that stalls
+		return fmt.Sprintf("%s, and is receiving one entry of %s", report, sizeText(float64(c.next))), false
 	case rate > writes:
 		eta := time.Duration(min(left/(rate-writes)+1, 1e9)) * time.Second
 		return fmt.Sprintf("%s, receives %s at %s/s, and will catch up in about %v", report, what, sizeText(rate), eta), false
-	case rate == 0 && p.large > p.index && unfailing && cause == "":
+	case rate == 0 && c.large > c.index && unfailing && cause == "":
 		return report + ", and is receiving a large request", false
 	case rate == 0 && window < rateWindow:
 		return "", false

@@ -147,10 +147,10 @@ func (n *Node) observePipeline(id raft.ServerID, p raft.AppendPipeline) raft.App
 }
 
 // Consumer implements raft.AppendPipeline.
-func (t *observedPipeline) Consumer() <-chan raft.AppendFuture { return t.answers }
+func (p *observedPipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
 
 // Close implements raft.AppendPipeline.
-func (t *observedPipeline) Close() error { return t.close() }
+func (p *observedPipeline) Close() error { return p.close() }
 
 // localStoredHook returns a function that reports this node's own disk writes to Config.OnStored,
 // or nil if that is not set.

@@ -45,21 +45,21 @@ type readWitness struct {
 	served        map[string]int
 }
 
-func (h *readWitness) floors() (acked, linear uint64) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.acked, h.linear
+func (w *readWitness) floors() (acked, linear uint64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.acked, w.linear
 }
 
-func (h *readWitness) add(what string, revision uint64, linearizable, write bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.served[what]++
+func (w *readWitness) add(what string, revision uint64, linearizable, write bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.served[what]++
 	if write {
-		h.acked = max(h.acked, revision)
+		w.acked = max(w.acked, revision)
 	}
 	if linearizable {
-		h.linear = max(h.linear, revision)
+		w.linear = max(w.linear, revision)
 	}
 }
 

@@ -66,8 +66,8 @@ func ReadRemains(meta *raft.SnapshotMeta, state io.Reader, logs raft.LogStore) (
 	return ReadStoredState(meta, state, logs)
 }
 
-func (r *StoredState) add(l *raft.Log, members *raft.Configuration) (err error) {
-	r.Index, r.Term = l.Index, l.Term
+func (st *StoredState) add(l *raft.Log, members *raft.Configuration) (err error) {
+	st.Index, st.Term = l.Index, l.Term
 	switch l.Type {
 	case raft.LogCommand:
 		var entries command.Decoder
@@ -75,11 +75,11 @@ func (r *StoredState) add(l *raft.Log, members *raft.Configuration) (err error) 
 		if err != nil {
 			return err
 		}
-		r.state.ApplyEntry(fsm.Entry{Index: l.Index, Term: l.Term, Version: command.VersionOf(l.Data), Time: entries.Time(), Commands: commands}, nil)
-		if next := r.state.Successor(); next != nil {
-			r.state = next
+		st.state.ApplyEntry(fsm.Entry{Index: l.Index, Term: l.Term, Version: command.VersionOf(l.Data), Time: entries.Time(), Commands: commands}, nil)
+		if next := st.state.Successor(); next != nil {
+			st.state = next
 		}
-		for r.state.NeedsSweep() && r.state.Sweep() {
+		for st.state.NeedsSweep() && st.state.Sweep() {
 		}
 		return nil
 	case raft.LogConfiguration:
@@ -90,22 +90,22 @@ func (r *StoredState) add(l *raft.Log, members *raft.Configuration) (err error) 
 		}()
 		*members = raft.DecodeConfiguration(l.Data)
 	}
-	r.state.Advance(l.Index, l.Term)
+	st.state.Advance(l.Index, l.Term)
 	return nil
 }
 
-func (r *StoredState) describe(members raft.Configuration) {
-	sum := r.state.Summary()
-	r.ClusterID, r.Revision, r.Keys = r.state.ClusterID(), sum.Revision, sum.Keys
+func (st *StoredState) describe(members raft.Configuration) {
+	sum := st.state.Summary()
+	st.ClusterID, st.Revision, st.Keys = st.state.ClusterID(), sum.Revision, sum.Keys
 	for _, s := range members.Servers {
 		m := Member{Peer: Peer{ID: string(s.ID), RaftAddr: string(s.Address)}, Role: RoleVoter}
 		if s.Suffrage != raft.Voter {
 			m.Role = RoleNonvoter
 		}
-		if rec, ok := r.state.Member(m.ID); ok {
+		if rec, ok := st.state.Member(m.ID); ok {
 			m.HTTPAddr, m.Incarnation = rec.GetHttpAddr(), rec.GetIncarnation()
 		}
-		r.Members = append(r.Members, m)
+		st.Members = append(st.Members, m)
 	}
 }
 
@@ -115,17 +115,17 @@ func (r *StoredState) describe(members raft.Configuration) {
 //
 // clusterID must never have been used. The live members of the old cluster may still be a majority
 // of it, and must be neither followed nor counted. Transports keep clusters apart by id.
-func (r *StoredState) ForceNewCluster(clusterID string, survivor Peer, snapshots raft.SnapshotStore) error {
+func (st *StoredState) ForceNewCluster(clusterID string, survivor Peer, snapshots raft.SnapshotStore) error {
 	// Use a new index, so that this snapshot is strictly the newest.
-	index := r.Index + 1
-	r.state.ForceNewCluster(index, r.Term, clusterID, survivor.ID)
+	index := st.Index + 1
+	st.state.ForceNewCluster(index, st.Term, clusterID, survivor.ID)
 	alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(survivor.ID), Address: raft.ServerAddress(survivor.RaftAddr)}}}
 	_, trans := raft.NewInmemTransport("") // only encodes addresses for a legacy field of Raft
-	sink, err := snapshots.Create(raft.SnapshotVersionMax, index, r.Term, alone, index, trans)
+	sink, err := snapshots.Create(raft.SnapshotVersionMax, index, st.Term, alone, index, trans)
 	if err != nil {
 		return fmt.Errorf("write snapshot: %w", err)
 	}
-	s := r.state.Snapshot()
+	s := st.state.Snapshot()
 	defer s.Release()
 	return persist(s, sink, sink)
 }
@@ -133,8 +133,8 @@ func (r *StoredState) ForceNewCluster(clusterID string, survivor Peer, snapshots
 // Refound is the former name of [StoredState.ForceNewCluster].
 //
 // Deprecated: Use [StoredState.ForceNewCluster].
-func (r *StoredState) Refound(clusterID string, survivor Peer, snapshots raft.SnapshotStore) error {
-	return r.ForceNewCluster(clusterID, survivor, snapshots)
+func (st *StoredState) Refound(clusterID string, survivor Peer, snapshots raft.SnapshotStore) error {
+	return st.ForceNewCluster(clusterID, survivor, snapshots)
 }
 
 // StoredMembers returns the members in the newest configuration that a stopped node has, committed

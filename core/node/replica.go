@@ -202,10 +202,10 @@ type fsmSnapshot struct {
 	lags    func() bool
 }
 
-func (p fsmSnapshot) Persist(sink raft.SnapshotSink) error {
-	to := throttle.NewWriter(cancelableWriter{p.closing, sink})
-	to.Urgent = p.lags
-	return persist(p.Snapshot, to, sink)
+func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
+	to := throttle.NewWriter(cancelableWriter{s.closing, sink})
+	to.Urgent = s.lags
+	return persist(s.Snapshot, to, sink)
 }
 
 // cancelableWriter aborts a snapshot when the node closes. hashicorp/raft would wait for it, and

@@ -170,10 +170,10 @@ type reply struct {
 	there  chan struct{}
 }
 
-func (p *reply) set(a answer) {
-	p.once.Do(func() {
-		p.answer = a
-		close(p.there)
+func (r *reply) set(a answer) {
+	r.once.Do(func() {
+		r.answer = a
+		close(r.there)
 	})
 }
 

@@ -200,35 +200,35 @@ type fifo struct {
 	busy    bool // a goroutine is delivering arrived requests
 }
 
-func (l *fifo) add(r *request, delay time.Duration) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (f *fifo) add(r *request, delay time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	at := time.Now().Add(delay)
-	if at.Before(l.last) {
-		at = l.last
+	if at.Before(f.last) {
+		at = f.last
 	}
-	l.last = at
-	l.coming = append(l.coming, r)
+	f.last = at
+	f.coming = append(f.coming, r)
 	// Timers for the same instant fire in any order, so each delivers the oldest request.
-	time.AfterFunc(time.Until(at), l.next)
+	time.AfterFunc(time.Until(at), f.next)
 }
 
 // next delivers the oldest request in transit.
-func (l *fifo) next() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.arrived = append(l.arrived, l.coming[0])
-	l.coming = l.coming[1:]
-	if l.busy {
+func (f *fifo) next() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.arrived = append(f.arrived, f.coming[0])
+	f.coming = f.coming[1:]
+	if f.busy {
 		return
 	}
-	l.busy = true
-	for len(l.arrived) > 0 {
-		r := l.arrived[0]
-		l.arrived = l.arrived[1:]
-		l.mu.Unlock()
+	f.busy = true
+	for len(f.arrived) > 0 {
+		r := f.arrived[0]
+		f.arrived = f.arrived[1:]
+		f.mu.Unlock()
 		r.arrive()
-		l.mu.Lock()
+		f.mu.Lock()
 	}
-	l.busy = false
+	f.busy = false
 }

@@ -189,21 +189,21 @@ type child struct {
 // errDied indicates that a child exited before it reported a verdict.
 var errDied = errors.New("the process exited")
 
-func (p *child) execute(o order) (v verdict, err error) {
-	_ = p.Send(o) // fails if the child has exited, which Receive reports
+func (c *child) execute(o order) (v verdict, err error) {
+	_ = c.Send(o) // fails if the child has exited, which Receive reports
 	// The limit applies once to the check and once to closing what it opened.
-	err = p.Receive(&v, 2*o.Limit)
+	err = c.Receive(&v, 2*o.Limit)
 	if err == nil {
 		return v, nil
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		p.kill()
+		c.kill()
 		return v, fmt.Errorf("the process hangs: no response within %v", o.Limit)
 	}
-	status := p.Wait()
-	output := p.Output()
+	status := c.Wait()
+	output := c.Output()
 	return v, fmt.Errorf("%w: %s\n%v\n%s", errDied, kit.ExitReason(output), status, output)
 }
 
 // kill kills the child. Its exit status says nothing about the transport.
-func (p *child) kill() { _ = p.Kill() }
+func (c *child) kill() { _ = c.Kill() }

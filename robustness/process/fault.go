@@ -137,13 +137,13 @@ func (c *Cluster) possible() []kind {
 	})
 }
 
-func (s *injector) pick() kind {
-	all := s.c.possible()
+func (inj *injector) pick() kind {
+	all := inj.c.possible()
 	sum := 0
 	for _, k := range all {
 		sum += k.weight
 	}
-	at := s.rand.IntN(sum)
+	at := inj.rand.IntN(sum)
 	for _, k := range all {
 		if at -= k.weight; at < 0 {
 			return k
@@ -163,8 +163,8 @@ func wait(ctx context.Context, d time.Duration) bool {
 }
 
 // between returns a random duration.
-func (s *injector) between(low, high time.Duration) time.Duration {
-	return low + time.Duration(s.rand.Int64N(int64(high-low)))
+func (inj *injector) between(low, high time.Duration) time.Duration {
+	return low + time.Duration(inj.rand.Int64N(int64(high-low)))
 }
 
 // record records a fault that started at from and has just ended.
@@ -187,15 +187,15 @@ func toOne(fault func(*injector, context.Context, *node)) func(*injector, contex
 
 // take locks and returns a node that no other fault is starting or stopping, with a bias
 // towards the leader. It returns nil if there is none. The caller unlocks busy.
-func (s *injector) take(ctx context.Context) *node {
-	order := s.rand.Perm(len(s.c.nodes))
-	if s.rand.IntN(2) == 0 {
-		if leader := s.c.leader(ctx); leader != nil {
+func (inj *injector) take(ctx context.Context) *node {
+	order := inj.rand.Perm(len(inj.c.nodes))
+	if inj.rand.IntN(2) == 0 {
+		if leader := inj.c.leader(ctx); leader != nil {
 			order = append([]int{leader.number}, order...)
 		}
 	}
 	for _, i := range order {
-		if n := s.c.nodes[i]; n.busy.TryLock() {
+		if n := inj.c.nodes[i]; n.busy.TryLock() {
 			return n
 		}
 	}

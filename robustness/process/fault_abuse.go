@@ -26,18 +26,18 @@ import (
 const maxMemory = 1 << 30
 
 // abuse runs [untrustedClients] against the ports of a node.
-func (s *injector) abuse(ctx context.Context) {
-	if !s.c.opts.UntrustedLock.TryLock() {
+func (inj *injector) abuse(ctx context.Context) {
+	if !inj.c.opts.UntrustedLock.TryLock() {
 		return
 	}
-	defer s.c.opts.UntrustedLock.Unlock()
-	n := s.c.nodes[s.rand.IntN(len(s.c.nodes))]
-	from := s.c.now()
-	ctx, cancel := context.WithTimeout(ctx, s.between(7*time.Second, 12*time.Second))
+	defer inj.c.opts.UntrustedLock.Unlock()
+	n := inj.c.nodes[inj.rand.IntN(len(inj.c.nodes))]
+	from := inj.c.now()
+	ctx, cancel := context.WithTimeout(ctx, inj.between(7*time.Second, 12*time.Second))
 	defer cancel()
-	stopClients, err := s.c.startUntrusted(untrustedClients{HTTP: n.http, Raft: s.c.address(raftPort, n.number), Crowd: s.c.maxUntrusted})
+	stopClients, err := inj.c.startUntrusted(untrustedClients{HTTP: n.http, Raft: inj.c.address(raftPort, n.number), Crowd: inj.c.maxUntrusted})
 	if err != nil {
-		s.c.must(err)
+		inj.c.must(err)
 		return
 	}
 	memory, peakFiles := 0, 0
@@ -46,9 +46,9 @@ func (s *injector) abuse(ctx context.Context) {
 	}
 	stopClients()
 	if memory > maxMemory {
-		s.c.fail("%s took %d MiB of memory for untrusted clients", n.id, memory>>20)
+		inj.c.fail("%s took %d MiB of memory for untrusted clients", n.id, memory>>20)
 	}
-	s.c.record("abuse", n.id, from, fmt.Sprintf("%d open files, %d MiB of memory", peakFiles, memory>>20))
+	inj.c.record("abuse", n.id, from, fmt.Sprintf("%d open files, %d MiB of memory", peakFiles, memory>>20))
 }
 
 // startUntrusted runs the untrusted clients in a separate process. In this one, they would

@@ -22,26 +22,26 @@ import (
 
 // backUp takes a backup while other faults are active. The backup may be interrupted, but
 // a complete one is checked as a read of all keys at its revision.
-func (s *injector) backUp(ctx context.Context) {
-	from := s.c.now()
+func (inj *injector) backUp(ctx context.Context) {
+	from := inj.c.now()
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	file, err := s.c.backup(ctx)
+	file, err := inj.c.backup(ctx)
 	if err != nil {
-		s.c.record("backup", "", from, "it broke off: "+err.Error())
+		inj.c.record("backup", "", from, "it broke off: "+err.Error())
 		return
 	}
 	revision, items, err := contents(file)
 	if err != nil {
-		s.c.fail("a complete backup cannot be restored: %v", err)
+		inj.c.fail("a complete backup cannot be restored: %v", err)
 		return
 	}
-	read := check.Op{Call: from, Return: s.c.now(), Outcome: check.Done, Revision: revision, Current: true}
+	read := check.Op{Call: from, Return: inj.c.now(), Outcome: check.Done, Revision: revision, Current: true}
 	for prefix, items := range byPrefix(items) {
 		read.Prefix, read.Reads = prefix, items
-		s.c.history.AddOp(read)
+		inj.c.history.AddOp(read)
 	}
-	s.c.record("backup", "", from, fmt.Sprintf("%d keys at revision %d", len(items), revision))
+	inj.c.record("backup", "", from, fmt.Sprintf("%d keys at revision %d", len(items), revision))
 }
 
 // byPrefix groups keys by their first path segment, so that a missing key is noticed.

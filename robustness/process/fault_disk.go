@@ -20,29 +20,29 @@ import (
 // damage corrupts a file of a stopped node. The node may then run normally, exit when it
 // notices, or refuse to start, but it must never return wrong data. Afterwards it gets an
 // empty data directory.
-func (s *injector) damage(ctx context.Context, n *node) {
-	if !s.c.disks.TryLock() {
+func (inj *injector) damage(ctx context.Context, n *node) {
+	if !inj.c.disks.TryLock() {
 		return
 	}
-	defer s.c.disks.Unlock()
-	from := s.c.now()
-	s.c.must(stop(syscall.SIGTERM, n)) // after a kill, the guard may be behind by 100 ms
-	what, err := s.corrupt(n.data())
-	s.c.must(err)
-	s.c.must(n.launch(false))
+	defer inj.c.disks.Unlock()
+	from := inj.c.now()
+	inj.c.must(stop(syscall.SIGTERM, n)) // after a kill, the guard may be behind by 100 ms
+	what, err := inj.corrupt(n.data())
+	inj.c.must(err)
+	inj.c.must(n.launch(false))
 	note := what + ": it serves"
-	if err := s.c.awaitVoter(ctx, n); errors.Is(err, errEnded) {
+	if err := inj.c.awaitVoter(ctx, n); errors.Is(err, errEnded) {
 		note = what + ": " + n.lastOutput()
 	}
-	wait(ctx, s.between(0, 3*time.Second))
-	s.c.must(stop(syscall.SIGKILL, n))
-	s.c.renew(n)
-	s.c.record("damage", n.id, from, note)
+	wait(ctx, inj.between(0, 3*time.Second))
+	inj.c.must(stop(syscall.SIGKILL, n))
+	inj.c.renew(n)
+	inj.c.record("damage", n.id, from, note)
 }
 
 // corrupt flips a bit in a file, zeroes part of it or truncates it, and returns a
 // description of the change.
-func (s *injector) corrupt(dir string) (string, error) {
+func (inj *injector) corrupt(dir string) (string, error) {
 	var files []string
 	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() || filepath.Base(filepath.Dir(path)) == "timeline" { // it holds no data
@@ -57,17 +57,17 @@ func (s *injector) corrupt(dir string) (string, error) {
 	if err != nil || len(files) == 0 {
 		return "", errors.Join(err, fmt.Errorf("%s has %d files to damage", dir, len(files)))
 	}
-	path := files[s.rand.IntN(len(files))]
+	path := files[inj.rand.IntN(len(files))]
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return "", err
 	}
-	at := s.rand.IntN(max(1, len(bytes.TrimRight(b, "\x00")))) // skip preallocated zeroes
+	at := inj.rand.IntN(max(1, len(bytes.TrimRight(b, "\x00")))) // skip preallocated zeroes
 	name, _ := filepath.Rel(dir, path)
 	what := fmt.Sprintf("%s, byte %d ", name, at)
-	switch s.rand.IntN(3) {
+	switch inj.rand.IntN(3) {
 	case 0:
-		b[at] ^= 1 << s.rand.IntN(8)
+		b[at] ^= 1 << inj.rand.IntN(8)
 		what += "flipped"
 	case 1:
 		clear(b[at:min(len(b), at+4096)])
@@ -81,37 +81,37 @@ func (s *injector) corrupt(dir string) (string, error) {
 
 // migrate moves a node's log to another store while the other nodes keep running.
 // Sometimes the migration is interrupted, and the node continues with its old log.
-func (s *injector) migrate(_ context.Context, n *node) {
-	from := s.c.now()
-	s.c.must(stop(syscall.SIGTERM, n))
+func (inj *injector) migrate(_ context.Context, n *node) {
+	from := inj.c.now()
+	inj.c.must(stop(syscall.SIGTERM, n))
 	stores := []string{"bolt", "wal", "pebble"}
-	if s.c.opts.Store == SQLite {
+	if inj.c.opts.Store == SQLite {
 		stores = append(stores, SQLite)
 	}
-	to := stores[s.rand.IntN(len(stores))]
+	to := stores[inj.rand.IntN(len(stores))]
 	limit := nodeTimeout
-	if s.rand.IntN(3) == 0 {
-		limit = s.between(time.Millisecond, 300*time.Millisecond)
+	if inj.rand.IntN(3) == 0 {
+		limit = inj.between(time.Millisecond, 300*time.Millisecond)
 	}
 	moving, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	out, err := exec.CommandContext(moving, s.c.opts.Binary, "log", "migrate", "-prune", "-to", to, n.data()).CombinedOutput()
+	out, err := exec.CommandContext(moving, inj.c.opts.Binary, "log", "migrate", "-prune", "-to", to, n.data()).CombinedOutput()
 	note := "to " + to
 	if moving.Err() != nil && limit < nodeTimeout {
 		note += ", cut short"
 	} else if err != nil {
-		s.c.fail("%s failed to migrate to %s: %v: %s", n.id, to, err, out)
+		inj.c.fail("%s failed to migrate to %s: %v: %s", n.id, to, err, out)
 	}
-	s.c.must(n.start())
-	s.c.record("migrate", n.id, from, note)
+	inj.c.must(n.start())
+	inj.c.record("migrate", n.id, from, note)
 }
 
 // failSync makes a node's syncs fail. The node must exit, because its writes may be lost
 // even if the next sync succeeds.
-func (s *injector) failSync(ctx context.Context, n *node) {
-	from := s.c.now()
+func (inj *injector) failSync(ctx context.Context, n *node) {
+	from := inj.c.now()
 	gone := n.expectEnd()
-	trace := s.traceSyncs(ctx, n, 10*time.Second, "error=EIO")
+	trace := inj.traceSyncs(ctx, n, 10*time.Second, "error=EIO")
 	for call := range strings.Lines(trace) {
 		if !strings.Contains(call, "/log/") || !strings.Contains(call, "(INJECTED)") {
 			continue // a failed snapshot is simply abandoned
@@ -119,30 +119,30 @@ func (s *injector) failSync(ctx context.Context, n *node) {
 		select {
 		case <-gone:
 		case <-time.After(nodeTimeout):
-			s.c.fail("%s kept running after %s", n.id, call)
+			inj.c.fail("%s kept running after %s", n.id, call)
 		}
 		break
 	}
-	s.c.must(stop(syscall.SIGKILL, n))
+	inj.c.must(stop(syscall.SIGKILL, n))
 	note := "it ended: " + n.lastOutput()
 	if n.code < 0 { // killed by the signal
 		note = "it had nothing to sync" // as when it is cut off from the others
 	}
-	s.c.must(n.start())
-	s.c.record("failed sync", n.id, from, note)
+	inj.c.must(n.start())
+	inj.c.record("failed sync", n.id, from, note)
 }
 
 // slowSyncs delays a node's syncs.
-func (s *injector) slowSyncs(ctx context.Context, n *node) {
-	from := s.c.now()
-	delay := s.between(5*time.Millisecond, 500*time.Millisecond)
-	s.traceSyncs(ctx, n, s.between(time.Second, 5*time.Second), fmt.Sprintf("delay_enter=%d", delay.Microseconds()))
-	s.c.record("slow syncs", n.id, from, "by "+delay.Round(time.Millisecond).String())
+func (inj *injector) slowSyncs(ctx context.Context, n *node) {
+	from := inj.c.now()
+	delay := inj.between(5*time.Millisecond, 500*time.Millisecond)
+	inj.traceSyncs(ctx, n, inj.between(time.Second, 5*time.Second), fmt.Sprintf("delay_enter=%d", delay.Microseconds()))
+	inj.c.record("slow syncs", n.id, from, "by "+delay.Round(time.Millisecond).String())
 }
 
 // traceSyncs uses strace to inject a fault into each of the node's syncs, until the
 // timeout expires or the node exits. It returns the trace.
-func (s *injector) traceSyncs(ctx context.Context, n *node, timeout time.Duration, inject string) string {
+func (inj *injector) traceSyncs(ctx context.Context, n *node, timeout time.Duration, inject string) string {
 	tracing, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	file := filepath.Join(n.home, "syncs.trace")
@@ -151,13 +151,13 @@ func (s *injector) traceSyncs(ctx context.Context, n *node, timeout time.Duratio
 	trace.Cancel = func() error { return trace.Process.Signal(syscall.SIGTERM) } // strace detaches first
 	trace.WaitDelay = 10 * time.Second
 	if out, err := trace.CombinedOutput(); err != nil && tracing.Err() == nil { // otherwise we stopped it
-		s.c.fail("strace of %s: %v: %s", n.id, err, out)
+		inj.c.fail("strace of %s: %v: %s", n.id, err, out)
 	}
 	calls, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "" // strace had no time to start
 	}
-	s.c.must(errors.Join(err, os.Remove(file)))
+	inj.c.must(errors.Join(err, os.Remove(file)))
 	return string(calls)
 }
 
@@ -173,56 +173,56 @@ func hasStrace() error {
 }
 
 // cutPower cuts the power to one node.
-func (s *injector) cutPower(ctx context.Context, n *node) {
-	s.powerCycle(ctx, "power cut", n)
+func (inj *injector) cutPower(ctx context.Context, n *node) {
+	inj.powerCycle(ctx, "power cut", n)
 }
 
 // cutAllPower cuts the power to all nodes at once. Acknowledged writes must be on their
 // disks.
-func (s *injector) cutAllPower(ctx context.Context) {
-	for _, n := range s.c.nodes {
+func (inj *injector) cutAllPower(ctx context.Context) {
+	for _, n := range inj.c.nodes {
 		if !n.busy.TryLock() {
 			return
 		}
 		defer n.busy.Unlock()
 	}
-	s.powerCycle(ctx, "power cut for all", s.c.nodes...)
+	inj.powerCycle(ctx, "power cut for all", inj.c.nodes...)
 }
 
-func (s *injector) powerCycle(ctx context.Context, name string, nodes ...*node) {
-	from := s.c.now()
+func (inj *injector) powerCycle(ctx context.Context, name string, nodes ...*node) {
+	from := inj.c.now()
 	for _, n := range nodes {
 		n.expectEnd()
-		s.c.must(n.disk.cutPower())
+		inj.c.must(n.disk.cutPower())
 	}
-	s.c.must(stop(syscall.SIGKILL, nodes...))
-	wait(ctx, s.between(0, 2*time.Second))
+	inj.c.must(stop(syscall.SIGKILL, nodes...))
+	wait(ctx, inj.between(0, 2*time.Second))
 	for _, n := range nodes {
-		s.c.must(n.disk.unmount())
-		s.c.must(n.disk.mount())
-		s.c.must(n.start())
+		inj.c.must(n.disk.unmount())
+		inj.c.must(n.disk.mount())
+		inj.c.must(n.start())
 	}
-	s.c.record(name, names(nodes), from, "")
+	inj.c.record(name, names(nodes), from, "")
 }
 
 // fillDisk fills a node's disk. The node may exit or keep running, and must recover once
 // space is available again.
-func (s *injector) fillDisk(_ context.Context, n *node) {
-	from := s.c.now()
+func (inj *injector) fillDisk(_ context.Context, n *node) {
+	from := inj.c.now()
 	gone := n.expectEnd()
 	empty, err := n.disk.fill()
 	if err != nil {
-		s.c.must(err)
+		inj.c.must(err)
 		return
 	}
 	note := "it bore it"
 	select {
 	case <-gone:
 		note = "it ended: " + n.lastOutput()
-	case <-time.After(s.between(time.Second, 5*time.Second)):
-		s.c.must(stop(syscall.SIGKILL, n))
+	case <-time.After(inj.between(time.Second, 5*time.Second)):
+		inj.c.must(stop(syscall.SIGKILL, n))
 	}
-	s.c.must(empty())
-	s.c.must(n.start())
-	s.c.record("full disk", n.id, from, note)
+	inj.c.must(empty())
+	inj.c.must(n.start())
+	inj.c.record("full disk", n.id, from, note)
 }

@@ -21,24 +21,24 @@ func (c *Cluster) eachLink(f func(from, to *node)) {
 
 // degrade applies link faults for a while, sometimes intermittently. The caller holds the
 // links mutex.
-func (s *injector) degrade(ctx context.Context, name, on string, link func(from, to *node) Link) {
-	from := s.c.now()
+func (inj *injector) degrade(ctx context.Context, name, on string, link func(from, to *node) Link) {
+	from := inj.c.now()
 	links := make(map[[2]string]Link)
-	s.c.eachLink(func(a, b *node) { links[[2]string{a.id, b.id}] = link(a, b) })
-	length, times, note := s.between(500*time.Millisecond, 8*time.Second), 1, ""
-	if s.rand.IntN(3) == 0 {
-		times = 2 + s.rand.IntN(10)
+	inj.c.eachLink(func(a, b *node) { links[[2]string{a.id, b.id}] = link(a, b) })
+	length, times, note := inj.between(500*time.Millisecond, 8*time.Second), 1, ""
+	if inj.rand.IntN(3) == 0 {
+		times = 2 + inj.rand.IntN(10)
 		note = fmt.Sprintf("%d times", times)
 	}
 	for range times {
-		s.c.setLinks(links)
+		inj.c.setLinks(links)
 		wait(ctx, length/time.Duration(times))
-		s.c.setLinks(nil)
+		inj.c.setLinks(nil)
 		if times > 1 {
-			wait(ctx, s.between(0, 500*time.Millisecond))
+			wait(ctx, inj.between(0, 500*time.Millisecond))
 		}
 	}
-	s.c.record(name, on, from, note)
+	inj.c.record(name, on, from, note)
 }
 
 // setLinks applies the given link faults. All other links become healthy.
@@ -57,60 +57,60 @@ func (c *Cluster) setLinks(links map[[2]string]Link) {
 }
 
 // partition cuts some nodes off from the others, in both directions or in one.
-func (s *injector) partition(ctx context.Context) {
-	if !s.c.links.TryLock() {
+func (inj *injector) partition(ctx context.Context) {
+	if !inj.c.links.TryLock() {
 		return
 	}
-	defer s.c.links.Unlock()
+	defer inj.c.links.Unlock()
 	apart := make(map[*node]bool)
 	var cut []*node
-	for _, i := range s.rand.Perm(len(s.c.nodes))[:1+s.rand.IntN(len(s.c.nodes)-1)] {
-		apart[s.c.nodes[i]] = true
-		cut = append(cut, s.c.nodes[i])
+	for _, i := range inj.rand.Perm(len(inj.c.nodes))[:1+inj.rand.IntN(len(inj.c.nodes)-1)] {
+		apart[inj.c.nodes[i]] = true
+		cut = append(cut, inj.c.nodes[i])
 	}
-	how := s.rand.IntN(3) // 0 is both ways
+	how := inj.rand.IntN(3) // 0 is both ways
 	on := []string{"%s from and to the others", "%s to the others", "others to %s"}[how]
 	name := "partition"
-	if s.c.router != nil {
+	if inj.c.router != nil {
 		name = kernelPartition
 	}
-	s.degrade(ctx, name, fmt.Sprintf(on, names(cut)), func(from, to *node) Link {
+	inj.degrade(ctx, name, fmt.Sprintf(on, names(cut)), func(from, to *node) Link {
 		out, in := apart[from] && !apart[to], !apart[from] && apart[to]
 		return Link{Cut: out && how != 2 || in && how != 1}
 	})
 }
 
 // badLinks makes each direction of each link slow, lossy, cut or healthy.
-func (s *injector) badLinks(ctx context.Context) {
-	if !s.c.links.TryLock() {
+func (inj *injector) badLinks(ctx context.Context) {
+	if !inj.c.links.TryLock() {
 		return
 	}
-	defer s.c.links.Unlock()
-	s.degrade(ctx, "bad links", "all", func(*node, *node) Link {
-		switch s.rand.IntN(4) {
+	defer inj.c.links.Unlock()
+	inj.degrade(ctx, "bad links", "all", func(*node, *node) Link {
+		switch inj.rand.IntN(4) {
 		case 0:
 			return Link{}
 		case 1:
 			return Link{Cut: true}
 		case 2:
-			return Link{Delay: s.between(time.Millisecond, 300*time.Millisecond)}
+			return Link{Delay: inj.between(time.Millisecond, 300*time.Millisecond)}
 		default:
-			return Link{Delay: s.between(0, 20*time.Millisecond), Loss: s.rand.Float64() / 2}
+			return Link{Delay: inj.between(0, 20*time.Millisecond), Loss: inj.rand.Float64() / 2}
 		}
 	})
 }
 
 // resets repeatedly resets the connections of a node.
-func (s *injector) resets(ctx context.Context) {
-	from := s.c.now()
-	a := s.c.nodes[s.rand.IntN(len(s.c.nodes))]
-	for range 1 + s.rand.IntN(10) {
-		for _, b := range s.c.nodes {
-			s.c.network.Reset(a.id, b.id)
+func (inj *injector) resets(ctx context.Context) {
+	from := inj.c.now()
+	a := inj.c.nodes[inj.rand.IntN(len(inj.c.nodes))]
+	for range 1 + inj.rand.IntN(10) {
+		for _, b := range inj.c.nodes {
+			inj.c.network.Reset(a.id, b.id)
 		}
-		if !wait(ctx, s.between(0, 500*time.Millisecond)) {
+		if !wait(ctx, inj.between(0, 500*time.Millisecond)) {
 			break
 		}
 	}
-	s.c.record("resets", a.id, from, "")
+	inj.c.record("resets", a.id, from, "")
 }

@@ -14,43 +14,43 @@ import (
 )
 
 // kill kills a process and restarts it.
-func (s *injector) kill(ctx context.Context, n *node) {
-	s.stopAndRestart(ctx, "kill", syscall.SIGKILL, n)
+func (inj *injector) kill(ctx context.Context, n *node) {
+	inj.stopAndRestart(ctx, "kill", syscall.SIGKILL, n)
 }
 
 // killAll kills all nodes at once, so that the cluster must recover from its disks.
-func (s *injector) killAll(ctx context.Context) {
-	for _, n := range s.c.nodes {
+func (inj *injector) killAll(ctx context.Context) {
+	for _, n := range inj.c.nodes {
 		if !n.busy.TryLock() {
 			return
 		}
 		defer n.busy.Unlock()
 	}
-	s.stopAndRestart(ctx, "kill all", syscall.SIGKILL, s.c.nodes...)
+	inj.stopAndRestart(ctx, "kill all", syscall.SIGKILL, inj.c.nodes...)
 }
 
 // restart shuts a process down gracefully and restarts it.
-func (s *injector) restart(ctx context.Context, n *node) {
-	s.stopAndRestart(ctx, "restart", syscall.SIGTERM, n)
+func (inj *injector) restart(ctx context.Context, n *node) {
+	inj.stopAndRestart(ctx, "restart", syscall.SIGTERM, n)
 }
 
 // stopAndRestart stops nodes with a signal and restarts them after a while.
-func (s *injector) stopAndRestart(ctx context.Context, name string, by syscall.Signal, nodes ...*node) {
-	from := s.c.now()
+func (inj *injector) stopAndRestart(ctx context.Context, name string, by syscall.Signal, nodes ...*node) {
+	from := inj.c.now()
 	// A node that the previous fault has just started may not handle the signal yet.
 	serving := slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return !n.serves() })
-	s.c.must(stop(by, nodes...))
-	took := s.c.now() - from
+	inj.c.must(stop(by, nodes...))
+	took := inj.c.now() - from
 	for _, n := range serving {
 		if by == syscall.SIGTERM && n.code != 0 {
-			s.c.fail("%s was asked to stop, and exited with status %d: %s", n.id, n.code, n.lastOutput())
+			inj.c.fail("%s was asked to stop, and exited with status %d: %s", n.id, n.code, n.lastOutput())
 		}
 	}
-	wait(ctx, s.between(0, 3*time.Second))
+	wait(ctx, inj.between(0, 3*time.Second))
 	for _, n := range nodes {
-		s.c.must(n.start())
+		inj.c.must(n.start())
 	}
-	s.c.record(name, names(nodes), from, fmt.Sprintf("ended after %v", took.Round(time.Millisecond)))
+	inj.c.record(name, names(nodes), from, fmt.Sprintf("ended after %v", took.Round(time.Millisecond)))
 }
 
 // must records err, if any, as a failure of the run.
@@ -62,25 +62,25 @@ func (c *Cluster) must(err error) {
 
 // pause suspends a process for longer than a leader lease. When it resumes, stale
 // responses are waiting for it.
-func (s *injector) pause(ctx context.Context, n *node) {
-	from := s.c.now()
+func (inj *injector) pause(ctx context.Context, n *node) {
+	from := inj.c.now()
 	n.signal(syscall.SIGSTOP)
-	wait(ctx, s.between(300*time.Millisecond, 5*time.Second))
+	wait(ctx, inj.between(300*time.Millisecond, 5*time.Second))
 	n.signal(syscall.SIGCONT)
-	s.c.record("pause", n.id, from, "")
+	inj.c.record("pause", n.id, from, "")
 }
 
 // replace deletes a member's data. The node that returns under its name is a new member
 // and may vote only once it has caught up. Until then, no other node may lose its disk.
-func (s *injector) replace(_ context.Context, n *node) {
-	if !s.c.disks.TryLock() {
+func (inj *injector) replace(_ context.Context, n *node) {
+	if !inj.c.disks.TryLock() {
 		return
 	}
-	defer s.c.disks.Unlock()
-	from := s.c.now()
-	s.c.must(stop(syscall.SIGKILL, n))
-	s.c.renew(n)
-	s.c.record("replace", n.id, from, "")
+	defer inj.c.disks.Unlock()
+	from := inj.c.now()
+	inj.c.must(stop(syscall.SIGKILL, n))
+	inj.c.renew(n)
+	inj.c.record("replace", n.id, from, "")
 }
 
 // renew starts a node with an empty data directory and waits until it is a voter again.
@@ -93,23 +93,23 @@ func (c *Cluster) renew(n *node) {
 
 // drain keeps a node from leading for a while, as an operator would before a restart.
 // Other faults continue, so the node may have to lead anyway.
-func (s *injector) drain(ctx context.Context) {
-	n := s.c.nodes[s.rand.IntN(len(s.c.nodes))]
-	from, note := s.c.now(), ""
-	if err := s.c.setDrained(ctx, n, true); err != nil {
+func (inj *injector) drain(ctx context.Context) {
+	n := inj.c.nodes[inj.rand.IntN(len(inj.c.nodes))]
+	from, note := inj.c.now(), ""
+	if err := inj.c.setDrained(ctx, n, true); err != nil {
 		note = "it was refused: " + err.Error()
 	} else {
-		wait(ctx, s.between(time.Second, 4*time.Second))
+		wait(ctx, inj.between(time.Second, 4*time.Second))
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), nodeTimeout)
 	defer cancel()
-	for s.c.setDrained(ctx, n, false) != nil { // it may be down or being replaced
+	for inj.c.setDrained(ctx, n, false) != nil { // it may be down or being replaced
 		if !wait(ctx, pollInterval) {
-			s.c.fail("%s could not be undrained", n.id)
+			inj.c.fail("%s could not be undrained", n.id)
 			return
 		}
 	}
-	s.c.record("drain", n.id, from, note)
+	inj.c.record("drain", n.id, from, note)
 }
 
 func (c *Cluster) setDrained(ctx context.Context, n *node, drained bool) error {

@@ -90,8 +90,8 @@ func (r *router) close() {
 }
 
 // ip runs ip(8) commands in the namespace.
-func (s *namespace) ip(commands ...string) error {
-	return s.do(func() error {
+func (ns *namespace) ip(commands ...string) error {
+	return ns.do(func() error {
 		ip := exec.Command("ip", "-batch", "-")
 		ip.Stdin = strings.NewReader(strings.Join(commands, "\n"))
 		if out, err := ip.CombinedOutput(); err != nil {
@@ -119,21 +119,21 @@ func newNamespace() (*namespace, error) {
 }
 
 // path returns a path to the namespace, valid while this process holds it open.
-func (s *namespace) path() string { return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), s.file.Fd()) }
+func (ns *namespace) path() string { return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), ns.file.Fd()) }
 
-// command returns a command that runs in the namespace, or in the current one if s is nil.
-func (s *namespace) command(name string, args ...string) *exec.Cmd {
-	if s == nil {
+// command returns a command that runs in the namespace, or in the current one if ns is nil.
+func (ns *namespace) command(name string, args ...string) *exec.Cmd {
+	if ns == nil {
 		return exec.Command(name, args...)
 	}
-	return exec.Command("nsenter", append([]string{"--net=" + s.path(), name}, args...)...)
+	return exec.Command("nsenter", append([]string{"--net=" + ns.path(), name}, args...)...)
 }
 
 // do calls f on a thread in the namespace. Processes and sockets that f creates stay
 // there.
-func (s *namespace) do(f func() error) error {
+func (ns *namespace) do(f func() error) error {
 	return onThread(func() error {
-		if err := unix.Setns(int(s.file.Fd()), unix.CLONE_NEWNET); err != nil {
+		if err := unix.Setns(int(ns.file.Fd()), unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("enter a network namespace: %w", err)
 		}
 		return f()
@@ -153,10 +153,10 @@ func onThread(f func() error) error {
 // control is a [net.Dialer] Control function that connects from within the namespace. It
 // replaces the dialer's socket with one created in the namespace. Dialing on a thread
 // inside would need one thread per pending connection.
-func (s *namespace) control(_, _ string, conn syscall.RawConn) error {
+func (ns *namespace) control(_, _ string, conn syscall.RawConn) error {
 	var err error
 	outer := conn.Control(func(fd uintptr) {
-		err = s.do(func() error {
+		err = ns.do(func() error {
 			inside, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 			if err != nil {
 				return err

@@ -28,40 +28,40 @@ func newElections() *elections {
 
 // write is called before the first entry of a term is written, and delays the leader's
 // write.
-func (s *elections) write(term uint64) {
-	s.mu.Lock()
-	delay, first := s.slow, term > s.term
-	s.term = max(s.term, term)
-	s.mu.Unlock()
+func (e *elections) write(term uint64) {
+	e.mu.Lock()
+	delay, first := e.slow, term > e.term
+	e.term = max(e.term, term)
+	e.mu.Unlock()
 	if first { // otherwise a follower is writing
 		time.Sleep(delay)
-		s.led.fire()
+		e.led.fire()
 	}
 }
 
 // save is called before a node saves a term. The first node to save it is the candidate.
-func (s *elections) save(m *machine, term uint64) {
-	s.mu.Lock()
-	stands := term > s.last
+func (e *elections) save(m *machine, term uint64) {
+	e.mu.Lock()
+	stands := term > e.last
 	if stands {
-		s.last, s.candidate = term, m
+		e.last, e.candidate = term, m
 	}
-	s.mu.Unlock()
+	e.mu.Unlock()
 	if stands {
-		s.stood.fire()
+		e.stood.fire()
 	}
 }
 
 // awaitCandidate returns the next node that becomes a candidate, or nil if none does within limit.
-func (s *elections) awaitCandidate(limit time.Duration) *machine {
+func (e *elections) awaitCandidate(limit time.Duration) *machine {
 	select {
-	case <-s.stood.fired():
+	case <-e.stood.fired():
 	case <-time.After(limit):
 		return nil
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.candidate
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.candidate
 }
 
 // awaitLeader blocks until a new leader is elected. It returns false if ctx ends first.
@@ -95,24 +95,24 @@ type trigger struct {
 
 func newTrigger() *trigger { return &trigger{next: make(chan struct{})} }
 
-func (m *trigger) fire() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	close(m.next)
-	m.next = make(chan struct{})
+func (t *trigger) fire() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	close(t.next)
+	t.next = make(chan struct{})
 }
 
 // fired returns a channel that is closed when the trigger next fires.
-func (m *trigger) fired() <-chan struct{} {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.next
+func (t *trigger) fired() <-chan struct{} {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.next
 }
 
 // await waits until the trigger fires, for at most limit.
-func (m *trigger) await(limit time.Duration) {
+func (t *trigger) await(limit time.Duration) {
 	select {
-	case <-m.fired():
+	case <-t.fired():
 	case <-time.After(limit):
 	}
 }

@@ -36,8 +36,8 @@ func (t thin) to(id raft.ServerID) func(bytes int) {
 	return func(bytes int) { link.pass(t.process.ctx, bytes) }
 }
 
-func (l *inbound) pass(ctx context.Context, bytes int) {
-	for rate := int(l.rate.Load()); rate > 0 && bytes > 0; rate = int(l.rate.Load()) {
+func (in *inbound) pass(ctx context.Context, bytes int) {
+	for rate := int(in.rate.Load()); rate > 0 && bytes > 0; rate = int(in.rate.Load()) {
 		part := min(bytes, rate)
 		if bytes -= part; !sleep(ctx, time.Duration(part)*time.Second/time.Duration(rate)) {
 			return

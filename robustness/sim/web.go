@@ -202,56 +202,56 @@ type directTransport struct {
 }
 
 // RoundTrip implements http.RoundTripper.
-func (s *directTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t *directTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if strings.HasPrefix(r.URL.Path, "/watch") || r.URL.Path == "/stream" {
-		return s.Transport.RoundTrip(r)
+		return t.Transport.RoundTrip(r)
 	}
-	l, err := s.connect(r.Context(), r.URL.Host)
+	l, err := t.connect(r.Context(), r.URL.Host)
 	if err != nil {
 		return nil, err
 	}
-	a, err := s.ask(l, r)
+	a, err := t.ask(l, r)
 	if err != nil {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		delete(s.connected, r.URL.Host)
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		delete(t.connected, r.URL.Host)
 	}
 	return a, err
 }
 
-func (s *directTransport) connect(ctx context.Context, addr string) (*listener, error) {
-	s.mu.Lock()
-	l := s.connected[addr]
-	s.mu.Unlock()
+func (t *directTransport) connect(ctx context.Context, addr string) (*listener, error) {
+	t.mu.Lock()
+	l := t.connected[addr]
+	t.mu.Unlock()
 	if l != nil && l.ctx.Err() == nil {
 		return l, nil
 	}
-	l, err := s.web.reach(ctx, s.from, addr)
+	l, err := t.web.reach(ctx, t.from, addr)
 	if err != nil {
 		return nil, err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.connected[addr] = l
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.connected[addr] = l
 	return l, nil
 }
 
 var errReset = errors.New("connection reset by peer")
 
 // ask sends a request and waits for the response, until either end goes away.
-func (s *directTransport) ask(l *listener, r *http.Request) (*http.Response, error) {
+func (t *directTransport) ask(l *listener, r *http.Request) (*http.Response, error) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	defer context.AfterFunc(l.ctx, cancel)()
-	time.Sleep(s.web.latency)
+	time.Sleep(t.web.latency)
 	a := &recorder{header: make(http.Header)}
-	err := s.web.pass(ctx, s.from, l.host)
+	err := t.web.pass(ctx, t.from, l.host)
 	if err == nil {
-		l.serve(ctx, a, r, s.from)
-		time.Sleep(s.web.latency)
-		err = s.web.pass(ctx, l.host, s.from)
+		l.serve(ctx, a, r, t.from)
+		time.Sleep(t.web.latency)
+		err = t.web.pass(ctx, l.host, t.from)
 	} else if l.ctx.Err() == nil {
-		go s.arriveLate(l, r.Clone(l.ctx))
+		go t.arriveLate(l, r.Clone(l.ctx))
 	}
 	switch {
 	case r.Context().Err() != nil:
@@ -266,13 +266,13 @@ func (s *directTransport) ask(l *listener, r *http.Request) (*http.Response, err
 }
 
 // arriveLate serves a request whose sender has given up.
-func (s *directTransport) arriveLate(l *listener, r *http.Request) {
-	if s.web.pass(l.ctx, s.from, l.host) != nil {
+func (t *directTransport) arriveLate(l *listener, r *http.Request) {
+	if t.web.pass(l.ctx, t.from, l.host) != nil {
 		return
 	}
-	ctx, leave := context.WithTimeout(l.ctx, s.web.latency) // until the node notices
+	ctx, leave := context.WithTimeout(l.ctx, t.web.latency) // until the node notices
 	defer leave()
-	l.serve(ctx, &recorder{header: make(http.Header)}, r, s.from)
+	l.serve(ctx, &recorder{header: make(http.Header)}, r, t.from)
 }
 
 // serve passes a request to the handler, in the form that a server would.
@@ -294,17 +294,17 @@ type recorder struct {
 }
 
 // Header implements http.ResponseWriter.
-func (w *recorder) Header() http.Header { return w.header }
+func (r *recorder) Header() http.Header { return r.header }
 
 // Write implements http.ResponseWriter.
-func (w *recorder) Write(b []byte) (int, error) {
-	w.WriteHeader(http.StatusOK)
-	return w.body.Write(b)
+func (r *recorder) Write(b []byte) (int, error) {
+	r.WriteHeader(http.StatusOK)
+	return r.body.Write(b)
 }
 
 // WriteHeader implements http.ResponseWriter.
-func (w *recorder) WriteHeader(status int) {
-	if w.sent == nil {
-		w.status, w.sent = status, w.header.Clone()
+func (r *recorder) WriteHeader(status int) {
+	if r.sent == nil {
+		r.status, r.sent = status, r.header.Clone()
 	}
 }

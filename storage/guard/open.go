@@ -362,8 +362,8 @@ const (
 	halfConverted guardState = "\x00"
 )
 
-func (was guardState) change(s raft.StableStore, to guardState) error {
-	if was == to {
+func (g guardState) change(s raft.StableStore, to guardState) error {
+	if g == to {
 		return nil
 	}
 	return s.Set([]byte(guardedKey), []byte(to))

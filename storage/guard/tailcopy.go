@@ -30,8 +30,8 @@ type tailCopy struct {
 	dir  string
 }
 
-func (j tailCopy) path(part uint64) string {
-	return filepath.Join(j.dir, fmt.Sprintf("%s%06d", tailCopyName, part))
+func (c tailCopy) path(part uint64) string {
+	return filepath.Join(c.dir, fmt.Sprintf("%s%06d", tailCopyName, part))
 }
 
 // tailCopyWriter writes a new tail copy.
@@ -103,15 +103,15 @@ func cutField(b []byte) (field, rest []byte, ok bool) {
 }
 
 // read calls each with every batch, in order. A batch is not empty, and each may keep it.
-func (j tailCopy) read(each func([]*raft.Log) error) error {
+func (c tailCopy) read(each func([]*raft.Log) error) error {
 	for part, last := uint64(0), false; !last; part++ {
-		b, err := j.disk.ReadFile(j.path(part))
+		b, err := c.disk.ReadFile(c.path(part))
 		if err != nil {
 			return err
 		}
 		var batch []*raft.Log
 		if batch, last, err = decodePart(b, part); err != nil {
-			return fmt.Errorf("%s is damaged: %w", j.path(part), err)
+			return fmt.Errorf("%s is damaged: %w", c.path(part), err)
 		}
 		if err := each(batch); err != nil {
 			return err

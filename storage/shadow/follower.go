@@ -32,17 +32,17 @@ type follower struct {
 // errNotReplayable disables a candidate that is not itself at fault.
 var errNotReplayable = errors.New("the primary received a write that Raft never makes and that a store without gaps cannot replay")
 
-func (i stored) do(f *follower) error {
-	if len(i.logs) == 0 {
+func (s stored) do(f *follower) error {
+	if len(s.logs) == 0 {
 		return nil
 	}
-	t := span(i.logs)
+	t := span(s.logs)
 	if f.contiguous && f.candLast != 0 && t.low != f.candLast+1 {
 		if err := f.prepareAppend(t); err != nil {
 			return err
 		}
 	}
-	if err := f.call(appends, func() error { return f.candidate.StoreLogs(i.logs) }); err != nil {
+	if err := f.call(appends, func() error { return f.candidate.StoreLogs(s.logs) }); err != nil {
 		return fmt.Errorf("StoreLogs of %d to %d: %w", t.low, t.high, err)
 	}
 	f.candFirst, f.candLast = extend(f.candFirst, f.candLast, t)
@@ -71,23 +71,23 @@ func (f *follower) prepareAppend(t access) error {
 	return f.cut(from, f.candLast)
 }
 
-func (i deleted) do(f *follower) error {
-	if i.low > i.high {
+func (d deleted) do(f *follower) error {
+	if d.low > d.high {
 		return nil
 	}
-	if err := f.cut(i.low, i.high); err != nil {
+	if err := f.cut(d.low, d.high); err != nil {
 		return err
 	}
-	head, tail := i.low <= f.oldest, i.high >= f.newest
+	head, tail := d.low <= f.oldest, d.high >= f.newest
 	switch {
 	case f.newest == 0:
 	case head && tail:
 		f.oldest, f.newest, f.floor = 0, 0, 0 // the candidate has seen every entry from here on
 	case head:
-		f.oldest = max(f.oldest, i.high+1)
+		f.oldest = max(f.oldest, d.high+1)
 	case tail:
-		f.newest = min(f.newest, i.low-1)
-		f.floor = min(f.floor, i.low)
+		f.newest = min(f.newest, d.low-1)
+		f.floor = min(f.floor, d.low)
 	}
 	return nil
 }
@@ -115,20 +115,20 @@ func (f *follower) cut(low, high uint64) error {
 	return nil
 }
 
-func (i wrote[V]) do(f *follower) error {
+func (w wrote[V]) do(f *follower) error {
 	err := f.call(votes, func() error {
-		switch v := any(i.value).(type) {
+		switch v := any(w.value).(type) {
 		case string:
-			return f.candidate.Set([]byte(i.key), []byte(v))
+			return f.candidate.Set([]byte(w.key), []byte(v))
 		case uint64:
-			return f.candidate.SetUint64([]byte(i.key), v)
+			return f.candidate.SetUint64([]byte(w.key), v)
 		}
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("setting %q: %w", i.key, err)
+		return fmt.Errorf("setting %q: %w", w.key, err)
 	}
-	f.keys[keyOf[V](i.key)] = true
+	f.keys[keyOf[V](w.key)] = true
 	return nil
 }
 
@@ -139,36 +139,36 @@ func keyOf[V string | uint64](key string) string {
 	return fmt.Sprintf("%T %s", v, key)
 }
 
-func (i sawEntry) do(f *follower) error {
-	if !i.missing && i.index < f.floor {
+func (s sawEntry) do(f *follower) error {
+	if !s.missing && s.index < f.floor {
 		f.shadow.countSkipped()
 		return nil
 	}
 	var got raft.Log
-	err := f.call(reads, func() error { return f.candidate.GetLog(i.index, &got) })
+	err := f.call(reads, func() error { return f.candidate.GetLog(s.index, &got) })
 	if err != nil && !isMiss(err) {
-		return fmt.Errorf("GetLog of %d: %w", i.index, err)
+		return fmt.Errorf("GetLog of %d: %w", s.index, err)
 	}
 	difference := ""
 	switch {
-	case err != nil && !i.missing:
+	case err != nil && !s.missing:
 		difference = "it is missing"
-	case err == nil && i.missing:
+	case err == nil && s.missing:
 		difference = "it is present but should not be"
 	case err == nil:
-		difference = i.entry.differs(digestOf(&got))
+		difference = s.entry.differs(digestOf(&got))
 	}
-	f.shadow.compared(fmt.Sprintf("entry %d", i.index), difference)
+	f.shadow.compared(fmt.Sprintf("entry %d", s.index), difference)
 	return nil
 }
 
-func (i sawBound) do(f *follower) error {
-	if i.index != 0 && i.index < f.floor {
+func (s sawBound) do(f *follower) error {
+	if s.index != 0 && s.index < f.floor {
 		f.shadow.countSkipped()
 		return nil
 	}
 	name, read := "LastIndex", f.candidate.LastIndex
-	if i.first {
+	if s.first {
 		name, read = "FirstIndex", f.candidate.FirstIndex
 	}
 	var got uint64
@@ -180,8 +180,8 @@ func (i sawBound) do(f *follower) error {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	difference := ""
-	if got != i.index {
-		difference = fmt.Sprintf("%d, want %d", got, i.index)
+	if got != s.index {
+		difference = fmt.Sprintf("%d, want %d", got, s.index)
 	}
 	f.shadow.compared(name, difference)
 	return nil
@@ -189,11 +189,11 @@ func (i sawBound) do(f *follower) error {
 
 // do compares a value. A store may report a missing key with an error or with the zero
 // value, and Raft treats both alike.
-func (i saw[V]) do(f *follower) error {
+func (s saw[V]) do(f *follower) error {
 	var zero V
-	missing := i.missing || i.value == zero
-	value, number := f.keys[keyOf[string](i.key)], f.keys[keyOf[uint64](i.key)]
-	given := f.keys[keyOf[V](i.key)]
+	missing := s.missing || s.value == zero
+	value, number := f.keys[keyOf[string](s.key)], f.keys[keyOf[uint64](s.key)]
+	given := f.keys[keyOf[V](s.key)]
 	if !given && (!missing || value || number) {
 		f.shadow.countSkipped()
 		return nil
@@ -203,27 +203,27 @@ func (i saw[V]) do(f *follower) error {
 		switch v := any(&got).(type) {
 		case *string:
 			var b []byte
-			b, err = f.candidate.Get([]byte(i.key))
+			b, err = f.candidate.Get([]byte(s.key))
 			*v = string(b)
 		case *uint64:
-			*v, err = f.candidate.GetUint64([]byte(i.key))
+			*v, err = f.candidate.GetUint64([]byte(s.key))
 		}
 		return err
 	})
 	if err != nil && !isMiss(err) {
-		return fmt.Errorf("reading %q: %w", i.key, err)
+		return fmt.Errorf("reading %q: %w", s.key, err)
 	}
 	difference := ""
 	switch {
 	case missing && (err != nil || got == zero):
 	case err != nil:
 		difference = "it is missing"
-	case i.missing:
+	case s.missing:
 		difference = "it is present but should not be"
-	case got != i.value:
-		difference = formatValue(got) + ", want " + formatValue(i.value)
+	case got != s.value:
+		difference = formatValue(got) + ", want " + formatValue(s.value)
 	}
-	f.shadow.compared(fmt.Sprintf("key %q", i.key), difference)
+	f.shadow.compared(fmt.Sprintf("key %q", s.key), difference)
 	return nil
 }
 

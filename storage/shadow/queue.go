@@ -55,12 +55,12 @@ func (sawEntry) kind() kind { return reads }
 func (sawBound) kind() kind { return reads }
 func (saw[V]) kind() kind   { return reads }
 
-func (i stored) size() int64   { return itemSize + i.bytes }
+func (s stored) size() int64   { return itemSize + s.bytes }
 func (deleted) size() int64    { return itemSize }
-func (i wrote[V]) size() int64 { return itemSize + int64(len(i.key)+length(i.value)) }
+func (w wrote[V]) size() int64 { return itemSize + int64(len(w.key)+length(w.value)) }
 func (sawEntry) size() int64   { return itemSize }
 func (sawBound) size() int64   { return itemSize }
-func (i saw[V]) size() int64   { return itemSize + int64(len(i.key)+length(i.value)) }
+func (s saw[V]) size() int64   { return itemSize + int64(len(s.key)+length(s.value)) }
 
 func length(v any) int {
 	s, _ := v.(string)
@@ -149,8 +149,8 @@ func span(logs []*raft.Log) access {
 	return t
 }
 
-func (t access) conflicts(o access) bool {
-	return t.stable == o.stable && (t.stable || t.low <= o.high && o.low <= t.high)
+func (a access) conflicts(o access) bool {
+	return a.stable == o.stable && (a.stable || a.low <= o.high && o.low <= a.high)
 }
 
 // pending is a call to the primary that is in progress.

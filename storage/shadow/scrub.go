@@ -40,12 +40,12 @@ type scrubbed chan struct{}
 func (scrubbed) kind() kind  { return reads } // it is not a write of the primary
 func (scrubbed) size() int64 { return itemSize }
 
-func (i scrubbed) do(f *follower) error {
+func (sc scrubbed) do(f *follower) error {
 	if s, ok := f.candidate.(logstore.Scrubber); ok {
 		if err := catchPanic(s.Scrub); err != nil {
 			return fmt.Errorf("erasing deleted entries: %w", err)
 		}
 	}
-	close(i)
+	close(sc)
 	return nil
 }

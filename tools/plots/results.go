@@ -86,8 +86,8 @@ func newResult(r *benchfmt.Result) result {
 }
 
 // about returns the date, the machine and the command.
-func (f *results) about() string {
-	return fmt.Sprintf("%s, %s, %s CPUs: %s", f.config["date"], strings.Join(strings.Fields(f.config["cpu"]), " "), f.config["cpus"], f.config["command"])
+func (rs *results) about() string {
+	return fmt.Sprintf("%s, %s, %s CPUs: %s", rs.config["date"], strings.Join(strings.Fields(rs.config["cpu"]), " "), rs.config["cpus"], rs.config["command"])
 }
 
 // selection matches the results that have the given name parts, such as "nodes=3
@@ -104,9 +104,9 @@ func (s selection) has(r result) bool {
 }
 
 // median returns the median of a figure over the selected results.
-func (f *results) median(s selection, unit string) (float64, bool) {
+func (rs *results) median(s selection, unit string) (float64, bool) {
 	var values []float64
-	for _, r := range f.all {
+	for _, r := range rs.all {
 		if v, ok := r.figures[unit]; ok && s.has(r) {
 			values = append(values, v)
 		}
@@ -119,8 +119,8 @@ func (f *results) median(s selection, unit string) (float64, bool) {
 }
 
 // values returns the sorted, distinct values of a name part in the selected results.
-func (f *results) values(s selection, part string) (all []string) {
-	for _, r := range f.all {
+func (rs *results) values(s selection, part string) (all []string) {
+	for _, r := range rs.all {
 		if v := r.parts[part]; v != "" && s.has(r) && !slices.Contains(all, v) {
 			all = append(all, v)
 		}

@@ -136,8 +136,8 @@ func (n *network) forget(p *remote) {
 	}
 }
 
-func (p *remote) close() {
-	for _, l := range []connection{p.urgent, p.bulk} {
+func (rm *remote) close() {
+	for _, l := range []connection{rm.urgent, rm.bulk} {
 		if l.conn != nil {
 			_ = l.conn.Close() // it fails only if it is closed
 		}
@@ -156,11 +156,11 @@ func introduce(ctx context.Context, self identity.Node, want string) context.Con
 }
 
 // explain converts the gRPC error of a call into one suitable for Raft's log.
-func (p *remote) explain(err error) error {
+func (rm *remote) explain(err error) error {
 	if err == nil {
 		return nil
 	}
-	if p.owner.ctx.Err() != nil {
+	if rm.owner.ctx.Err() != nil {
 		return raft.ErrTransportShutdown
 	}
 	s := status.Convert(err)
@@ -169,22 +169,22 @@ func (p *remote) explain(err error) error {
 	}
 	for _, detail := range s.Details() {
 		if by, ok := detail.(*raftpb.Refusal); ok {
-			return p.refused(identity.Node{Cluster: by.GetCluster(), ID: by.GetNode()}, s.Message())
+			return rm.refused(identity.Node{Cluster: by.GetCluster(), ID: by.GetNode()}, s.Message())
 		}
 	}
-	return fmt.Errorf("%s: %s", p.address, plain(s.Message()))
+	return fmt.Errorf("%s: %s", rm.address, plain(s.Message()))
 }
 
 // refused returns the error for a refused call. It describes the peer if that is the
 // wrong node; says is the peer's own reason, which describes the caller.
-func (p *remote) refused(by identity.Node, says string) error {
+func (rm *remote) refused(by identity.Node, says string) error {
 	reason := "refuses this node, which " + says
-	if err := p.owner.self.Reach(by, p.id); err != nil {
+	if err := rm.owner.self.Reach(by, rm.id); err != nil {
 		reason = err.Error()
-		p.owner.forget(p)
+		rm.owner.forget(rm)
 	}
-	p.owner.warnings.Warn(p.address+" "+reason, "cannot talk to a peer", "peer", p.address, "reason", reason)
-	return fmt.Errorf("%s %s", p.address, reason)
+	rm.owner.warnings.Warn(rm.address+" "+reason, "cannot talk to a peer", "peer", rm.address, "reason", reason)
+	return fmt.Errorf("%s %s", rm.address, reason)
 }
 
 // plain strips the prefixes that gRPC adds to a connection error.
@@ -273,13 +273,13 @@ func (n *network) AppendEntries(id raft.ServerID, target raft.ServerAddress, arg
 }
 
 // inParts reports whether r should be sent in parts.
-func (p *remote) inParts(r *raft.AppendEntriesRequest) bool {
-	return p.reports.Load() && p.path.Metered(flow.SizeOf(r))
+func (rm *remote) inParts(r *raft.AppendEntriesRequest) bool {
+	return rm.reports.Load() && rm.path.Metered(flow.SizeOf(r))
 }
 
 // appendLarge sends one request in a pipeline of its own, which handles parts and reports.
-func (p *remote) appendLarge(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	pipe, err := p.owner.newPipeline(p)
+func (rm *remote) appendLarge(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	pipe, err := rm.owner.newPipeline(rm)
 	if err != nil {
 		return err
 	}

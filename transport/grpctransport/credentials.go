@@ -25,11 +25,11 @@ type creds struct {
 	checker rafttransport.PeerChecker // rechecks open connections; may be nil
 }
 
-// to returns w for dialing peer. The handshake fails if the certificate names another
+// to returns cr for dialing peer. The handshake fails if the certificate names another
 // node.
-func (w creds) to(peer identity.Node) creds {
-	w.peer = peer
-	return w
+func (cr creds) to(peer identity.Node) creds {
+	cr.peer = peer
+	return cr
 }
 
 func newCreds(conf *tls.Config, checker rafttransport.PeerChecker) creds {
@@ -40,21 +40,21 @@ func newCreds(conf *tls.Config, checker rafttransport.PeerChecker) creds {
 }
 
 // ClientHandshake implements credentials.TransportCredentials.
-func (w creds) ClientHandshake(ctx context.Context, address string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	if w.conf == nil {
-		return w.TransportCredentials.ClientHandshake(ctx, address, raw)
+func (cr creds) ClientHandshake(ctx context.Context, address string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	if cr.conf == nil {
+		return cr.TransportCredentials.ClientHandshake(ctx, address, raw)
 	}
-	now := secure.ForPeer(w.conf, address)
+	now := secure.ForPeer(cr.conf, address)
 	c, info, err := credentials.NewTLS(now).ClientHandshake(ctx, now.ServerName, raw)
-	if err != nil || w.peer.ID == "" {
+	if err != nil || cr.peer.ID == "" {
 		return c, info, err
 	}
-	if other := w.peer.Proven(peerCertificate(info)); other != nil {
+	if other := cr.peer.Proven(peerCertificate(info)); other != nil {
 		_ = c.Close()
-		return nil, nil, fmt.Errorf("expected node %s: %w", w.peer.ID, other)
+		return nil, nil, fmt.Errorf("expected node %s: %w", cr.peer.ID, other)
 	}
 	out := &outbound{Conn: c}
-	out.recheck.Start(w.checker, peerCertificate(info), func(error) { _ = raw.Close() })
+	out.recheck.Start(cr.checker, peerCertificate(info), func(error) { _ = raw.Close() })
 	return out, info, nil
 }
 

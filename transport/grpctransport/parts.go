@@ -67,12 +67,12 @@ func (n *network) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, a
 }
 
 // installSnapshot sends a snapshot without reports, under one deadline.
-func (p *remote) installSnapshot(args *raft.InstallSnapshotRequest, data io.Reader) (*raftpb.InstallSnapshotResponse, error) {
-	ctx, cancel := context.WithTimeout(p.ctx, flow.SnapshotTimeout(p.owner.settings.timeout, args.Size)(args.Size))
+func (rm *remote) installSnapshot(args *raft.InstallSnapshotRequest, data io.Reader) (*raftpb.InstallSnapshotResponse, error) {
+	ctx, cancel := context.WithTimeout(rm.ctx, flow.SnapshotTimeout(rm.owner.settings.timeout, args.Size)(args.Size))
 	defer cancel()
-	stream, err := p.bulk.InstallSnapshot(ctx)
+	stream, err := rm.bulk.InstallSnapshot(ctx)
 	if err != nil {
-		return nil, p.explain(err)
+		return nil, rm.explain(err)
 	}
 	if stream.Send(snapshotToWire(args)) == nil {
 		err = sendParts(data, args.Size,
@@ -83,26 +83,26 @@ func (p *remote) installSnapshot(args *raft.InstallSnapshotRequest, data io.Read
 		return nil, err
 	}
 	m, err := stream.CloseAndRecv()
-	return m, p.explain(err)
+	return m, rm.explain(err)
 }
 
 // transferSnapshot sends a snapshot to a peer that reports its progress.
-func (p *remote) transferSnapshot(args *raft.InstallSnapshotRequest, data io.Reader) (*raftpb.InstallSnapshotResponse, error) {
-	ctx, end := context.WithCancelCause(p.ctx)
+func (rm *remote) transferSnapshot(args *raft.InstallSnapshotRequest, data io.Reader) (*raftpb.InstallSnapshotResponse, error) {
+	ctx, end := context.WithCancelCause(rm.ctx)
 	defer end(nil)
-	timeout := flow.SnapshotTimeout(p.owner.settings.timeout, args.Size)
-	lateTimer := time.AfterFunc(timeout(0), func() { end(fmt.Errorf("%s: the snapshot makes no progress", p.address)) })
+	timeout := flow.SnapshotTimeout(rm.owner.settings.timeout, args.Size)
+	lateTimer := time.AfterFunc(timeout(0), func() { end(fmt.Errorf("%s: the snapshot makes no progress", rm.address)) })
 	defer lateTimer.Stop()
-	stream, err := raftpb.NewSnapshotServiceClient(p.bulk.conn).Transfer(ctx)
+	stream, err := raftpb.NewSnapshotServiceClient(rm.bulk.conn).Transfer(ctx)
 	if err != nil {
-		return nil, p.explain(err)
+		return nil, rm.explain(err)
 	}
-	meter, received := flow.NewMeter(p.path), int64(0)
+	meter, received := flow.NewMeter(rm.path), int64(0)
 	var result *raftpb.InstallSnapshotResponse
 	var reading sync.WaitGroup
 	reading.Go(func() {
 		var err error
-		result, err = p.awaitInstalled(stream, func(n int64) error {
+		result, err = rm.awaitInstalled(stream, func(n int64) error {
 			received += n
 			lateTimer.Reset(timeout(received))
 			return meter.Received(n)
@@ -125,17 +125,17 @@ func (p *remote) transferSnapshot(args *raft.InstallSnapshotRequest, data io.Rea
 }
 
 // awaitInstalled passes reports to progress until the result arrives.
-func (p *remote) awaitInstalled(stream raftpb.SnapshotService_TransferClient, progress func(n int64) error) (*raftpb.InstallSnapshotResponse, error) {
+func (rm *remote) awaitInstalled(stream raftpb.SnapshotService_TransferClient, progress func(n int64) error) (*raftpb.InstallSnapshotResponse, error) {
 	for {
 		m, err := stream.Recv()
 		if code := status.Code(err); code == codes.Unimplemented || code == codes.PermissionDenied {
-			p.noTransfers.Store(true)
+			rm.noTransfers.Store(true)
 		}
 		if err != nil || m.GetResult() != nil {
-			return m.GetResult(), p.explain(err)
+			return m.GetResult(), rm.explain(err)
 		}
 		if err := progress(m.GetReceived()); err != nil {
-			return nil, fmt.Errorf("%s: %w", p.address, err)
+			return nil, fmt.Errorf("%s: %w", rm.address, err)
 		}
 	}
 }

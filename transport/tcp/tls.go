@@ -129,11 +129,11 @@ type replayConn struct {
 }
 
 // Read implements net.Conn.
-func (b *replayConn) Read(p []byte) (int, error) {
-	if len(b.first) == 0 {
-		return b.Conn.Read(p)
+func (c *replayConn) Read(p []byte) (int, error) {
+	if len(c.first) == 0 {
+		return c.Conn.Read(p)
 	}
-	n := copy(p, b.first)
-	b.first = b.first[n:]
+	n := copy(p, c.first)
+	c.first = c.first[n:]
 	return n, nil
 }

@@ -180,55 +180,55 @@ func (p program) completeFlag(ctx context.Context, at *completion, word string) 
 }
 
 // consume advances the state past a complete word.
-func (at *completion) consume(word string) {
-	if at.value != nil {
-		at.note(at.value, word)
-		at.value = nil
+func (cp *completion) consume(word string) {
+	if cp.value != nil {
+		cp.note(cp.value, word)
+		cp.value = nil
 		return
 	}
-	if at.isFlag(word) {
-		at.literal = word == "--"
+	if cp.isFlag(word) {
+		cp.literal = word == "--"
 		name, value, valued := strings.Cut(word, "=")
-		f := at.flag(name)
+		f := cp.flag(name)
 		switch {
 		case f == nil || f.Arg == "":
 		case !valued:
-			at.value = f
+			cp.value = f
 		default:
-			at.note(f, value)
+			cp.note(f, value)
 		}
 		return
 	}
-	i := slices.IndexFunc(at.commands, func(c *cli.Command) bool { return c.Name == word })
-	if i < 0 || at.arguments > 0 {
-		at.arguments++
+	i := slices.IndexFunc(cp.commands, func(c *cli.Command) bool { return c.Name == word })
+	if i < 0 || cp.arguments > 0 {
+		cp.arguments++
 		return
 	}
-	if c := at.commands[i]; c.Name != "help" { // help is followed by a command
-		at.commands, at.flags, at.command, at.synopsis = c.Subcommands, c.Flags, c.Name, c.ArgsUsage
+	if c := cp.commands[i]; c.Name != "help" { // help is followed by a command
+		cp.commands, cp.flags, cp.command, cp.synopsis = c.Subcommands, c.Flags, c.Name, c.ArgsUsage
 	}
 }
 
 // isFlag reports whether word is a flag of keyval's. The flags after the COMMAND of keyval lock are
 // another program's.
-func (at *completion) isFlag(word string) bool {
-	program := slices.Index(strings.Fields(at.synopsis), "COMMAND")
-	return strings.HasPrefix(word, "-") && !at.literal && (program < 0 || at.arguments <= program)
+func (cp *completion) isFlag(word string) bool {
+	program := slices.Index(strings.Fields(cp.synopsis), "COMMAND")
+	return strings.HasPrefix(word, "-") && !cp.literal && (program < 0 || cp.arguments <= program)
 }
 
 // note records f if it is a connection flag.
-func (at *completion) note(f *cmdline.Setting, value string) {
+func (cp *completion) note(f *cmdline.Setting, value string) {
 	switch f.Name {
 	case "endpoints", "ca", "cert", "key", "login":
-		at.connFlags = append(at.connFlags, "-"+f.Name+"="+value)
+		cp.connFlags = append(cp.connFlags, "-"+f.Name+"="+value)
 	}
 }
 
 // flag returns the flag that word names, or nil. For a flag that is not backed by a Setting, only
 // Name and Arg are set.
-func (at *completion) flag(word string) *cmdline.Setting {
+func (cp *completion) flag(word string) *cmdline.Setting {
 	name := strings.TrimLeft(word, "-")
-	for _, f := range at.flags {
+	for _, f := range cp.flags {
 		if f.Names()[0] != name {
 			continue
 		}
@@ -247,8 +247,8 @@ func (at *completion) flag(word string) *cmdline.Setting {
 }
 
 // next returns the placeholder of the next argument, such as KEY.
-func (at *completion) next() string {
-	first, _, _ := strings.Cut(at.synopsis, " ")
+func (cp *completion) next() string {
+	first, _, _ := strings.Cut(cp.synopsis, " ")
 	return strings.Trim(first, "[]")
 }
 

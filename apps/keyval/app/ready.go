@@ -71,16 +71,16 @@ func (p program) readyCommand() *cli.Command {
 // probeInterval is the pause between checks with -wait.
 const probeInterval = 100 * time.Millisecond
 
-// run checks the node until it passes or a.wait is over.
-func (a probe) run(ctx context.Context) (string, error) {
-	if a.wait == 0 {
-		return a.check(ctx)
+// run checks the node until it passes or p.wait is over.
+func (p probe) run(ctx context.Context) (string, error) {
+	if p.wait == 0 {
+		return p.check(ctx)
 	}
-	waiting, cancel := context.WithTimeout(ctx, a.wait)
+	waiting, cancel := context.WithTimeout(ctx, p.wait)
 	defer cancel()
-	reason := fmt.Errorf("the node at %s did not answer", a.addr)
+	reason := fmt.Errorf("the node at %s did not answer", p.addr)
 	for waiting.Err() == nil {
-		state, err := a.check(waiting)
+		state, err := p.check(waiting)
 		if err == nil {
 			return state, nil
 		}
@@ -95,23 +95,23 @@ func (a probe) run(ctx context.Context) (string, error) {
 	if ctx.Err() != nil {
 		return "", errors.New("interrupted")
 	}
-	return "", fmt.Errorf("gave up after %v: %w", a.wait, reason)
+	return "", fmt.Errorf("gave up after %v: %w", p.wait, reason)
 }
 
 // check returns "ready" or "live", or an error that explains why the node is not.
-func (a probe) check(ctx context.Context) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, a.timeout)
+func (p probe) check(ctx context.Context) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
 	state, path := "ready", "/readyz"
-	if a.live {
+	if p.live {
 		state, path = "live", "/healthz"
 	}
-	status, body, err := a.get(ctx, path)
+	status, body, err := p.get(ctx, path)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return "", fmt.Errorf("the node at %s did not answer within %v", a.addr, a.timeout)
+		return "", fmt.Errorf("the node at %s did not answer within %v", p.addr, p.timeout)
 	case err != nil:
-		return "", fmt.Errorf("no node answers at %s: %w; start the node, or give its HTTP address with -haddr or KEYVAL_HADDR", a.addr, address.PlainError(err))
+		return "", fmt.Errorf("no node answers at %s: %w; start the node, or give its HTTP address with -haddr or KEYVAL_HADDR", p.addr, address.PlainError(err))
 	case status == http.StatusOK:
 		return state, nil
 	}
@@ -126,18 +126,18 @@ func (a probe) check(ctx context.Context) (string, error) {
 	if len(why) == 0 {
 		why = []string{fmt.Sprintf("GET %s returned %d", path, status)}
 	}
-	return "", fmt.Errorf("the node at %s is not %s: %s", a.addr, state, strings.Join(why, "; "))
+	return "", fmt.Errorf("the node at %s is not %s: %s", p.addr, state, strings.Join(why, "; "))
 }
 
 // get tries HTTPS first and falls back to plain HTTP. In the opposite order, a node that serves
 // HTTPS would log a failed handshake for every probe.
-func (a probe) get(ctx context.Context, path string) (status int, body []byte, err error) {
+func (p probe) get(ctx context.Context, path string) (status int, body []byte, err error) {
 	t := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{
 		// The probe sends no secrets and reads only a status. The certificate may name a different
 		// host than the listen address.
 		InsecureSkipVerify: true, //nolint:gosec // as above
 	}}
-	addr := a.addr
+	addr := p.addr
 	if address.IsWildcard(addr) {
 		addr = "127.0.0.1" + addr[strings.LastIndexByte(addr, ':'):]
 	}

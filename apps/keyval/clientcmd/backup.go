@@ -168,19 +168,19 @@ type ageOptions struct {
 	opened []age.Recipient // encrypt to the identities that have decrypted a file
 }
 
-func (e *ageOptions) passphraseSetting(usage string) *cmdline.Setting {
+func (o *ageOptions) passphraseSetting(usage string) *cmdline.Setting {
 	return &cmdline.Setting{
-		Name: "passphrase-file", Arg: "FILE", Usage: usage, Parse: cmdline.Text(&e.passphrase, cmdline.CheckFile),
+		Name: "passphrase-file", Arg: "FILE", Usage: usage, Parse: cmdline.Text(&o.passphrase, cmdline.CheckFile),
 	}
 }
 
-func (e *ageOptions) encryptSettings() []*cmdline.Setting {
+func (o *ageOptions) encryptSettings() []*cmdline.Setting {
 	return []*cmdline.Setting{
-		e.passphraseSetting("encrypt the backup with the passphrase in this file"),
+		o.passphraseSetting("encrypt the backup with the passphrase in this file"),
 		{
 			Name: "recipient", Arg: "KEY", NoEnv: true, Usage: "encrypt the backup to a public key from age-keygen (age1...)",
 			Parse: func(text string) error {
-				e.recipient = text
+				o.recipient = text
 				_, err := age.ParseX25519Recipient(text)
 				return err
 			},
@@ -188,45 +188,45 @@ func (e *ageOptions) encryptSettings() []*cmdline.Setting {
 	}
 }
 
-func (e *ageOptions) decryptSettings() []*cmdline.Setting {
+func (o *ageOptions) decryptSettings() []*cmdline.Setting {
 	return []*cmdline.Setting{
-		e.passphraseSetting("decrypt the backup with the passphrase in this file"),
+		o.passphraseSetting("decrypt the backup with the passphrase in this file"),
 		{
 			Name: "identity", Arg: "FILE", NoEnv: true, Usage: "decrypt the backup with the private key in this file",
-			Parse: cmdline.Text(&e.identity, cmdline.CheckFile),
+			Parse: cmdline.Text(&o.identity, cmdline.CheckFile),
 		},
 	}
 }
 
 // secret reads the passphrase once.
-func (e *ageOptions) secret(ctx context.Context, s *session) (string, error) {
-	if e.asked != "" {
-		return e.asked, nil
+func (o *ageOptions) secret(ctx context.Context, s *session) (string, error) {
+	if o.asked != "" {
+		return o.asked, nil
 	}
 	var err error
-	e.asked, err = s.password(ctx, e.passphrase, "passphrase")
-	if err == nil && e.asked == "" {
+	o.asked, err = s.password(ctx, o.passphrase, "passphrase")
+	if err == nil && o.asked == "" {
 		err = cmdline.Usagef("the passphrase is empty")
 	}
-	return e.asked, err
+	return o.asked, err
 }
 
-func (e *ageOptions) encrypt(ctx context.Context, s *session, to io.Writer) (io.WriteCloser, error) {
+func (o *ageOptions) encrypt(ctx context.Context, s *session, to io.Writer) (io.WriteCloser, error) {
 	switch {
-	case e.opened != nil:
-		return age.Encrypt(to, e.opened...)
-	case e.passphrase != "" && e.recipient != "":
+	case o.opened != nil:
+		return age.Encrypt(to, o.opened...)
+	case o.passphrase != "" && o.recipient != "":
 		return nil, cmdline.Usagef("-passphrase-file and -recipient are mutually exclusive")
-	case e.recipient != "":
-		r, err := age.ParseX25519Recipient(e.recipient)
+	case o.recipient != "":
+		r, err := age.ParseX25519Recipient(o.recipient)
 		if err != nil {
 			return nil, err
 		}
 		return age.Encrypt(to, r)
-	case e.passphrase == "" && e.asked == "":
+	case o.passphrase == "" && o.asked == "":
 		return nopWriteCloser{to}, nil
 	}
-	secret, err := e.secret(ctx, s)
+	secret, err := o.secret(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -245,12 +245,12 @@ func (nopWriteCloser) Close() error { return nil }
 var ageMagic = []byte("age-encryption.org/")
 
 // decrypt returns the plain text of f, which may or may not be encrypted.
-func (e *ageOptions) decrypt(ctx context.Context, s *session, f io.Reader) (io.Reader, error) {
+func (o *ageOptions) decrypt(ctx context.Context, s *session, f io.Reader) (io.Reader, error) {
 	from := bufio.NewReaderSize(f, 64<<10)
 	if head, err := from.Peek(len(ageMagic)); err != nil || !bytes.Equal(head, ageMagic) {
 		return from, nil
 	}
-	identities, err := e.identities(ctx, s)
+	identities, err := o.identities(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -258,7 +258,7 @@ func (e *ageOptions) decrypt(ctx context.Context, s *session, f io.Reader) (io.R
 	if errors.As(err, new(*age.NoIdentityMatchError)) {
 		return nil, errors.New("the backup is encrypted with a different passphrase or key")
 	}
-	e.opened = recipientsOf(identities)
+	o.opened = recipientsOf(identities)
 	return opened, err
 }
 
@@ -280,23 +280,23 @@ func recipientsOf(identities []age.Identity) []age.Recipient {
 	return classic
 }
 
-func (e *ageOptions) identities(ctx context.Context, s *session) ([]age.Identity, error) {
-	if e.identity != "" {
-		text, err := s.readAll(e.identity)
+func (o *ageOptions) identities(ctx context.Context, s *session) ([]age.Identity, error) {
+	if o.identity != "" {
+		text, err := s.readAll(o.identity)
 		if err != nil {
 			return nil, err
 		}
 		text = bytes.TrimPrefix(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), []byte("\ufeff"))
 		found, err := age.ParseIdentities(strings.NewReader(string(text)))
 		if err != nil {
-			return nil, cmdline.Usagef("-identity %s: no private key in age-keygen's format found", e.identity)
+			return nil, cmdline.Usagef("-identity %s: no private key in age-keygen's format found", o.identity)
 		}
 		return found, nil
 	}
-	if e.passphrase == "" && !s.questions.OnTerminal() {
+	if o.passphrase == "" && !s.questions.OnTerminal() {
 		return nil, fmt.Errorf("the backup is encrypted: pass its passphrase with -passphrase-file, or its private key with -identity")
 	}
-	secret, err := e.secret(ctx, s)
+	secret, err := o.secret(ctx, s)
 	if err != nil {
 		return nil, err
 	}

@@ -231,16 +231,16 @@ type benchTarget struct {
 }
 
 // label returns the name, and the size if sizes are compared.
-func (c *benchTarget) label(f *benchFlags) string {
+func (t *benchTarget) label(f *benchFlags) string {
 	if len(f.sizes) < 2 {
-		return c.name
+		return t.name
 	}
-	return fmt.Sprintf("%s %d-node", c.name, c.nodes)
+	return fmt.Sprintf("%s %d-node", t.name, t.nodes)
 }
 
 // result returns the run with the median throughput.
-func (c *benchTarget) result() load.Result {
-	byRate := slices.SortedFunc(slices.Values(c.results), func(a, b load.Result) int {
+func (t *benchTarget) result() load.Result {
+	byRate := slices.SortedFunc(slices.Values(t.results), func(a, b load.Result) int {
 		return cmp.Compare(a.Reads.PerSecond+a.Writes.PerSecond, b.Reads.PerSecond+b.Writes.PerSecond)
 	})
 	return byRate[(len(byRate)-1)/2]
@@ -522,20 +522,20 @@ func newBenchProgress(s *session, f *benchFlags) *benchProgress {
 	return l
 }
 
-func (l *benchProgress) begin(name string, turn int) {
-	l.label = name
-	if l.f.turns > 1 {
-		l.label = fmt.Sprintf("%s, run %d of %d", name, turn+1, l.f.turns)
+func (p *benchProgress) begin(name string, turn int) {
+	p.label = name
+	if p.f.turns > 1 {
+		p.label = fmt.Sprintf("%s, run %d of %d", name, turn+1, p.f.turns)
 	}
-	l.show("warming up")
+	p.show("warming up")
 }
 
-func (l *benchProgress) filled(done int) {
-	l.show(fmt.Sprintf("%d of %d keys written", done, l.f.Keys))
+func (p *benchProgress) filled(done int) {
+	p.show(fmt.Sprintf("%d of %d keys written", done, p.f.Keys))
 }
 
-func (l *benchProgress) second(n load.Second) {
-	words := fmt.Sprintf("%.0f of %.0f s", n.At.Seconds(), l.f.Duration.Seconds())
+func (p *benchProgress) second(n load.Second) {
+	words := fmt.Sprintf("%.0f of %.0f s", n.At.Seconds(), p.f.Duration.Seconds())
 	for _, of := range []struct {
 		what string
 		load.Latency
@@ -547,19 +547,19 @@ func (l *benchProgress) second(n load.Second) {
 	if n.Failures > 0 {
 		words += fmt.Sprintf(", %d failed", n.Failures)
 	}
-	l.show(words)
+	p.show(words)
 }
 
-func (l *benchProgress) show(words string) {
-	if l.to != nil {
-		_, _ = fmt.Fprintf(l.to, "\r\x1b[K%s: %s", l.label, words)
+func (p *benchProgress) show(words string) {
+	if p.to != nil {
+		_, _ = fmt.Fprintf(p.to, "\r\x1b[K%s: %s", p.label, words)
 	}
 }
 
 // end erases the line.
-func (l *benchProgress) end() {
-	if l.to != nil && l.label != "" {
-		_, _ = fmt.Fprint(l.to, "\r\x1b[K")
-		l.label = ""
+func (p *benchProgress) end() {
+	if p.to != nil && p.label != "" {
+		_, _ = fmt.Fprint(p.to, "\r\x1b[K")
+		p.label = ""
 	}
 }

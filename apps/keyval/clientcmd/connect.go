@@ -32,11 +32,11 @@ type route struct {
 }
 
 // client returns a client that keeps retrying.
-func (w route) client(o client.Options) (*client.Client, error) {
-	if o.TLS = w.secure; w.login != nil {
-		o.Token = w.login.Token
+func (r route) client(o client.Options) (*client.Client, error) {
+	if o.TLS = r.secure; r.login != nil {
+		o.Token = r.login.Token
 	}
-	return client.New(w.endpoints, o)
+	return client.New(r.endpoints, o)
 }
 
 // connect returns a client that cancels the command when no node is reachable.
@@ -157,11 +157,11 @@ func trustBoth(a, b *tls.Config) *tls.Config {
 }
 
 // header returns the credentials as an HTTP header, for requests made without a [client.Client].
-func (w route) header() http.Header {
-	if w.login == nil {
+func (r route) header() http.Header {
+	if r.login == nil {
 		return nil
 	}
-	return http.Header{"Authorization": {"Bearer " + w.login.Token}}
+	return http.Header{"Authorization": {"Bearer " + r.login.Token}}
 }
 
 // endpoints returns a parser for a comma-separated list of HTTP addresses.
@@ -253,24 +253,24 @@ func newNodeDialer(w route, cancel context.CancelCauseFunc) *nodeDialer {
 	return &nodeDialer{dialer: net.Dialer{Timeout: 2 * time.Second}, tls: secure, hosts: len(distinct(hosts)), login: loggedIn, withCA: w.withCA, cancel: cancel, failed: make(map[string]error)}
 }
 
-func (r *nodeDialer) transport() *http.Transport {
-	return &http.Transport{DialContext: r.dial, DialTLSContext: r.dialTLS, MaxIdleConnsPerHost: 16}
+func (d *nodeDialer) transport() *http.Transport {
+	return &http.Transport{DialContext: d.dial, DialTLSContext: d.dialTLS, MaxIdleConnsPerHost: 16}
 }
 
-func (r *nodeDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	conn, err := r.dialer.DialContext(ctx, network, addr)
-	r.note(ctx, addr, err)
+func (d *nodeDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	conn, err := d.dialer.DialContext(ctx, network, addr)
+	d.note(ctx, addr, err)
 	return conn, err
 }
 
 // handshakeTimeout is generous, to allow for a busy machine.
 const handshakeTimeout = 5 * time.Second
 
-func (r *nodeDialer) dialTLS(ctx context.Context, network, addr string) (net.Conn, error) {
-	within, cancel := context.WithTimeout(ctx, r.dialer.Timeout+handshakeTimeout)
+func (d *nodeDialer) dialTLS(ctx context.Context, network, addr string) (net.Conn, error) {
+	within, cancel := context.WithTimeout(ctx, d.dialer.Timeout+handshakeTimeout)
 	defer cancel()
-	conn, err := (&tls.Dialer{NetDialer: &r.dialer, Config: r.tls}).DialContext(within, network, addr)
-	r.note(ctx, addr, err)
+	conn, err := (&tls.Dialer{NetDialer: &d.dialer, Config: d.tls}).DialContext(within, network, addr)
+	d.note(ctx, addr, err)
 	var refused *net.OpError
 	switch {
 	case errors.As(err, &refused) && refused.Op == "dial":
@@ -283,27 +283,27 @@ func (r *nodeDialer) dialTLS(ctx context.Context, network, addr string) (net.Con
 
 // note records the outcome of a dial, and cancels the command once every node has failed and none
 // has answered.
-func (r *nodeDialer) note(ctx context.Context, addr string, err error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (d *nodeDialer) note(ctx context.Context, addr string, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	switch {
 	case err == nil:
-		r.answered = true
+		d.answered = true
 	case ctx.Err() == nil: // otherwise the dial was canceled
-		r.failed[addr] = address.PlainError(err)
+		d.failed[addr] = address.PlainError(err)
 	}
-	if !r.answered && len(r.failed) >= r.hosts {
-		r.cancel(r.unreachable())
+	if !d.answered && len(d.failed) >= d.hosts {
+		d.cancel(d.unreachable())
 	}
 }
 
 // unreachable returns the error for when all nodes have failed. Certificate problems take
 // precedence over nodes that are down.
-func (r *nodeDialer) unreachable() error {
+func (d *nodeDialer) unreachable() error {
 	var silent []string
 	insecure := &insecureError{code: cmdline.ExitFailure}
-	for addr, err := range r.failed {
-		if words, commandLine := r.explainTLSError(addr, err); words != "" {
+	for addr, err := range d.failed {
+		if words, commandLine := d.explainTLSError(addr, err); words != "" {
 			insecure.why = append(insecure.why, addr+": "+words)
 			if commandLine {
 				insecure.code = cmdline.ExitUsage
@@ -322,15 +322,15 @@ func (r *nodeDialer) unreachable() error {
 
 // explainTLSError explains a TLS failure, and reports whether it is a usage error. It returns "" for other
 // errors.
-func (r *nodeDialer) explainTLSError(addr string, err error) (words string, commandLine bool) {
+func (d *nodeDialer) explainTLSError(addr string, err error) (words string, commandLine bool) {
 	other := errors.Is(err, pinned.ErrOtherAuthority)
 	var plain tls.RecordHeaderError
 	switch {
-	case r.login && (other || !r.withCA && errors.As(err, new(x509.UnknownAuthorityError))):
+	case d.login && (other || !d.withCA && errors.As(err, new(x509.UnknownAuthorityError))):
 		return "its certificate is from a different CA than at login, so nothing was sent: if the cluster was recreated or has rotated its CA, log in again with keyval login; otherwise the node may be an impostor", true
 	case other:
 		return "its certificate is not from the CA with that fingerprint, so nothing was sent: it belongs to another cluster or is an impostor", true
-	case r.login && errors.As(err, &plain) && string(plain.RecordHeader[:4]) == "HTTP":
+	case d.login && errors.As(err, &plain) && string(plain.RecordHeader[:4]) == "HTTP":
 		return "it serves plain HTTP, where logging in is neither needed nor possible: remove the saved login with keyval logout", true
 	}
 	words, commandLine = certs.WhyNot(err)

@@ -249,10 +249,10 @@ type progressReader struct {
 	read uint64
 }
 
-func (f *progressReader) Read(p []byte) (int, error) {
-	n, err := f.Reader.Read(p)
-	f.read += uint64(n)
-	f.show.Update(f.read)
+func (r *progressReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	r.read += uint64(n)
+	r.show.Update(r.read)
 	return n, err
 }
 

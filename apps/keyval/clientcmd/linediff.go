@@ -23,21 +23,21 @@ type side struct {
 	unknown bool
 }
 
-func (v side) value() []byte {
-	if v.kv == nil {
+func (s side) value() []byte {
+	if s.kv == nil {
 		return nil
 	}
-	return v.kv.Value
+	return s.kv.Value
 }
 
-func (v side) label() string {
+func (s side) label() string {
 	switch {
-	case v.unknown:
+	case s.unknown:
 		return "no longer known"
-	case v.kv == nil:
+	case s.kv == nil:
 		return "does not exist"
 	}
-	return fmt.Sprintf("r%d", v.kv.ModRevision)
+	return fmt.Sprintf("r%d", s.kv.ModRevision)
 }
 
 // unifiedDiff describes how a key differs between two versions, in lines that are safe for a terminal.

@@ -288,4 +288,4 @@ func (s *session) openTwice(name string) (io.ReadSeekCloser, error) {
 
 type tempFile struct{ *os.File }
 
-func (k tempFile) Close() error { return errors.Join(k.File.Close(), os.Remove(k.Name())) }
+func (f tempFile) Close() error { return errors.Join(f.File.Close(), os.Remove(f.Name())) }

@@ -38,24 +38,24 @@ func IsTerminal(to any) bool {
 }
 
 // Update shows that done units are complete.
-func (s *Progress) Update(done uint64) {
-	if s.to == nil || s.total == 0 {
+func (p *Progress) Update(done uint64) {
+	if p.to == nil || p.total == 0 {
 		return
 	}
-	percent := int(float64(done) / float64(s.total) * 100)
-	if percent == s.shown {
+	percent := int(float64(done) / float64(p.total) * 100)
+	if percent == p.shown {
 		return
 	}
-	s.shown = percent
+	p.shown = percent
 	full := percent * barWidth / 100
-	_, _ = fmt.Fprintf(s.to, "\r%-9s [%s%s] %3d %% of %d %s", s.what,
-		strings.Repeat("=", full), strings.Repeat(" ", barWidth-full), percent, s.total, s.unit)
+	_, _ = fmt.Fprintf(p.to, "\r%-9s [%s%s] %3d %% of %d %s", p.what,
+		strings.Repeat("=", full), strings.Repeat(" ", barWidth-full), percent, p.total, p.unit)
 }
 
 // End erases the line, so that later output starts in the first column.
-func (s *Progress) End() {
-	if s.to != nil && s.shown >= 0 {
-		_, _ = fmt.Fprint(s.to, "\r\x1b[K")
+func (p *Progress) End() {
+	if p.to != nil && p.shown >= 0 {
+		_, _ = fmt.Fprint(p.to, "\r\x1b[K")
 	}
 }
 

@@ -89,21 +89,21 @@ type SyncingWriter struct {
 type Steady = SyncingWriter
 
 // Write implements [io.Writer].
-func (s *SyncingWriter) Write(b []byte) (int, error) {
-	n, err := s.File.Write(b)
+func (w *SyncingWriter) Write(b []byte) (int, error) {
+	n, err := w.File.Write(b)
 	if err != nil {
 		return n, err
 	}
-	return n, s.Wrote(n)
+	return n, w.Wrote(n)
 }
 
 // Wrote accounts for n bytes that were written to the file directly.
-func (s *SyncingWriter) Wrote(n int) error {
-	if s.unsynced += n; s.unsynced < syncEvery {
+func (w *SyncingWriter) Wrote(n int) error {
+	if w.unsynced += n; w.unsynced < syncEvery {
 		return nil
 	}
-	s.unsynced = 0
-	return s.File.Sync()
+	w.unsynced = 0
+	return w.File.Sync()
 }
 
 // Empty creates dir, or removes its contents. It keeps the directory itself, which may be a link or

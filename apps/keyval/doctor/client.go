@@ -47,18 +47,18 @@ type answer struct {
 }
 
 // get sends a GET request to the node at base. An error status is returned as a [*client.Error].
-func (a *Client) get(ctx context.Context, base, path string) (*answer, error) {
+func (cl *Client) get(ctx context.Context, base, path string) (*answer, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, base+path, nil)
 	if err != nil {
 		return nil, err
 	}
 	if maySendCredentials(r.URL) {
-		for name, values := range a.Header {
+		for name, values := range cl.Header {
 			r.Header[name] = values
 		}
 	}
 	got := &answer{sent: time.Now()}
-	resp, err := a.Transport.RoundTrip(r)
+	resp, err := cl.Transport.RoundTrip(r)
 	if err != nil {
 		return nil, err
 	}
@@ -79,8 +79,8 @@ func (a *Client) get(ctx context.Context, base, path string) (*answer, error) {
 }
 
 // Timeline requests GET /timeline from the node at base.
-func (a *Client) Timeline(ctx context.Context, base string, q api.TimelineQuery) (*api.Timeline, error) {
-	return decode[api.Timeline](a.get(ctx, base, "/timeline?"+q.Encode()))
+func (cl *Client) Timeline(ctx context.Context, base string, q api.TimelineQuery) (*api.Timeline, error) {
+	return decode[api.Timeline](cl.get(ctx, base, "/timeline?"+q.Encode()))
 }
 
 // decode unmarshals a JSON response.

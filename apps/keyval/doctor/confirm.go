@@ -84,7 +84,7 @@ func (x *Examination) failsToReach(m *Member) bool {
 }
 
 // confirm is the second round. It updates x.
-func (a *Client) confirm(ctx context.Context, x *Examination) {
+func (cl *Client) confirm(ctx context.Context, x *Examination) {
 	var latest time.Time
 	for _, m := range x.Members {
 		if m.observed.After(latest) {
@@ -102,11 +102,11 @@ func (a *Client) confirm(ctx context.Context, x *Examination) {
 		if isTimeout(m.Err) {
 			hung = append(hung, m)
 		} else if !errors.Is(m.Err, errNoAddress) {
-			asking.Go(func() { a.recheck(ctx, m) })
+			asking.Go(func() { cl.recheck(ctx, m) })
 		}
 	}
 	asking.Wait()
-	a.refreshContacts(ctx, x)
+	cl.refreshContacts(ctx, x)
 
 	// Without the leader's view, only probes can tell whether a silent member is running.
 	blind := !x.hasContacts() && slices.ContainsFunc(x.Members, func(m *Member) bool { return m.Err != nil })
@@ -116,11 +116,11 @@ func (a *Client) confirm(ctx context.Context, x *Examination) {
 	// Waiting for another timeout is worthwhile only if the member may have resumed.
 	hung = slices.DeleteFunc(hung, func(m *Member) bool { return !x.heard(m) })
 	for _, m := range hung {
-		asking.Go(func() { a.recheck(ctx, m) })
+		asking.Go(func() { cl.recheck(ctx, m) })
 	}
 	fresh := make([]*api.Diagnostics, len(probers))
 	for i, m := range probers {
-		asking.Go(func() { fresh[i], _ = decode[api.Diagnostics](a.get(ctx, m.URL, "/diagnostics")) }) // nil on error
+		asking.Go(func() { fresh[i], _ = decode[api.Diagnostics](cl.get(ctx, m.URL, "/diagnostics")) }) // nil on error
 	}
 	asking.Wait()
 	for i, d := range fresh {
@@ -132,14 +132,14 @@ func (a *Client) confirm(ctx context.Context, x *Examination) {
 }
 
 // recheck fetches m's status and readiness again.
-func (a *Client) recheck(ctx context.Context, m *Member) {
+func (cl *Client) recheck(ctx context.Context, m *Member) {
 	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
 	defer cancel()
-	status, _, err := a.status(ctx, m)
+	status, _, err := cl.status(ctx, m)
 	switch {
 	case err == nil:
 		m.returned, m.Status, m.Err = m.Err != nil, status, nil
-		if ready, err := decode[api.Readiness](a.get(ctx, m.URL, "/readyz")); err == nil {
+		if ready, err := decode[api.Readiness](cl.get(ctx, m.URL, "/readyz")); err == nil {
 			m.Readiness = ready
 		}
 	case m.Err != nil:
@@ -151,7 +151,7 @@ func (a *Client) recheck(ctx context.Context, m *Member) {
 
 // refreshContacts fetches the membership again, from the leader if it responds. If that fails, it
 // discards the contact times, which are now too old to prove anything.
-func (a *Client) refreshContacts(ctx context.Context, x *Examination) {
+func (cl *Client) refreshContacts(ctx context.Context, x *Examination) {
 	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
 	defer cancel()
 	source := x.leader()
@@ -160,7 +160,7 @@ func (a *Client) refreshContacts(ctx context.Context, x *Examination) {
 	}
 	var now []api.Member
 	if source != nil {
-		if c, err := decode[api.Cluster](a.get(ctx, source.URL, "/cluster")); err == nil && c.ClusterID == x.Cluster.ClusterID {
+		if c, err := decode[api.Cluster](cl.get(ctx, source.URL, "/cluster")); err == nil && c.ClusterID == x.Cluster.ClusterID {
 			now, x.Cluster.Leader, x.Cluster.Term, x.Cluster.Warnings = c.Members, c.Leader, c.Term, c.Warnings
 		}
 	}

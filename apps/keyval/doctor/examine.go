@@ -76,11 +76,11 @@ func (x *Examination) WithoutMetrics() *Examination {
 // Examine queries all members of the cluster that the endpoints belong to. If no endpoint reports
 // the membership, the result has only the endpoints. It returns an error only if authentication
 // fails or the endpoints belong to different clusters.
-func (a *Client) Examine(ctx context.Context, endpoints []string) (*Examination, error) {
-	x, known, err := a.members(ctx, endpoints)
+func (cl *Client) Examine(ctx context.Context, endpoints []string) (*Examination, error) {
+	x, known, err := cl.members(ctx, endpoints)
 	if err == nil && x.Cluster.ClusterID == "" {
-		if others := a.alternatives(x); len(others) > 0 {
-			if y, k, err := a.members(ctx, others); err == nil && y.Cluster.ClusterID != "" {
+		if others := cl.alternatives(x); len(others) > 0 {
+			if y, k, err := cl.members(ctx, others); err == nil && y.Cluster.ClusterID != "" {
 				maps.Copy(known, k)
 				x = y
 			}
@@ -98,20 +98,20 @@ func (a *Client) Examine(ctx context.Context, endpoints []string) (*Examination,
 		if at := known[m.ID]; at != "" {
 			m.URL = at
 		}
-		asking.Go(func() { a.examineMember(ctx, m) })
+		asking.Go(func() { cl.examineMember(ctx, m) })
 	}
 	asking.Wait()
 	if x.ambiguous() {
-		a.confirm(ctx, x)
+		cl.confirm(ctx, x)
 	}
 	return x, nil
 }
 
 // alternatives returns other nodes to ask for the membership if no endpoint has reported it:
-// a.Fallback, or else the leaders that the endpoints know.
-func (a *Client) alternatives(x *Examination) (urls []string) {
-	if a.Fallback != nil {
-		return a.Fallback()
+// cl.Fallback, or else the leaders that the endpoints know.
+func (cl *Client) alternatives(x *Examination) (urls []string) {
+	if cl.Fallback != nil {
+		return cl.Fallback()
 	}
 	for _, m := range x.Members {
 		if s := m.Status; s != nil && s.Leader != nil && s.Leader.ID != s.Node.ID && s.Leader.HTTPAddr != "" {
@@ -130,7 +130,7 @@ type view struct {
 }
 
 // members returns the cluster's members, and the endpoints by node ID.
-func (a *Client) members(ctx context.Context, endpoints []string) (x *Examination, known map[string]string, err error) {
+func (cl *Client) members(ctx context.Context, endpoints []string) (x *Examination, known map[string]string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	views := make([]view, len(endpoints))
@@ -138,8 +138,8 @@ func (a *Client) members(ctx context.Context, endpoints []string) (x *Examinatio
 	for i, e := range endpoints {
 		asking.Go(func() {
 			v := &views[i]
-			if v.status, v.err = decode[api.Status](a.get(ctx, e, "/status")); v.err == nil {
-				v.cluster, v.err = decode[api.Cluster](a.get(ctx, e, "/cluster"))
+			if v.status, v.err = decode[api.Status](cl.get(ctx, e, "/status")); v.err == nil {
+				v.cluster, v.err = decode[api.Cluster](cl.get(ctx, e, "/cluster"))
 			}
 			if v.err == nil && fromLeader(v.cluster) {
 				time.AfterFunc(stragglerTimeout, cancel)
@@ -198,11 +198,11 @@ func fromLeader(c *api.Cluster) bool {
 }
 
 // examineMember sends all requests to one member.
-func (a *Client) examineMember(ctx context.Context, m *Member) {
+func (cl *Client) examineMember(ctx context.Context, m *Member) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	var got *answer
-	m.Status, got, m.Err = a.status(ctx, m)
+	m.Status, got, m.Err = cl.status(ctx, m)
 	if !isTimeout(m.Err) { // after a timeout, the silence has already lasted long enough
 		m.observed = time.Now()
 	}
@@ -212,17 +212,17 @@ func (a *Client) examineMember(ctx context.Context, m *Member) {
 	m.clock = clockOf(got)
 	var asking sync.WaitGroup
 	var readiness, diagnostics, metrics error
-	asking.Go(func() { m.Readiness, readiness = decode[api.Readiness](a.get(ctx, m.URL, "/readyz")) })
+	asking.Go(func() { m.Readiness, readiness = decode[api.Readiness](cl.get(ctx, m.URL, "/readyz")) })
 	asking.Go(func() {
 		var got *answer
-		if got, diagnostics = a.get(ctx, m.URL, "/diagnostics"); diagnostics != nil {
+		if got, diagnostics = cl.get(ctx, m.URL, "/diagnostics"); diagnostics != nil {
 			return
 		}
 		if m.Diagnostics, diagnostics = decode[api.Diagnostics](got, nil); diagnostics == nil {
 			m.clock, m.observed = clockIn(got, m.Diagnostics), got.received
 		}
 	})
-	asking.Go(func() { metrics = a.measure(ctx, m) })
+	asking.Go(func() { metrics = cl.measure(ctx, m) })
 	asking.Wait()
 	for _, one := range []struct {
 		what string
@@ -239,8 +239,8 @@ func (a *Client) examineMember(ctx context.Context, m *Member) {
 }
 
 // status fetches m's status, and checks that the response is from m.
-func (a *Client) status(ctx context.Context, m *Member) (*api.Status, *answer, error) {
-	got, err := a.get(ctx, m.URL, "/status")
+func (cl *Client) status(ctx context.Context, m *Member) (*api.Status, *answer, error) {
+	got, err := cl.get(ctx, m.URL, "/status")
 	status, err := decode[api.Status](got, err)
 	if err == nil && status.Node.ID != m.ID {
 		return nil, nil, fmt.Errorf("a different node, %s, is listening at that address", status.Node.ID)
@@ -250,14 +250,14 @@ func (a *Client) status(ctx context.Context, m *Member) (*api.Status, *answer, e
 
 // measure determines m's current log store latency from two samples of its metrics. A recent
 // earlier examination provides the first one.
-func (a *Client) measure(ctx context.Context, m *Member) error {
-	if err := a.sample(ctx, m); err != nil {
+func (cl *Client) measure(ctx context.Context, m *Member) error {
+	if err := cl.sample(ctx, m); err != nil {
 		return err
 	}
-	if a.Earlier != nil {
+	if cl.Earlier != nil {
 		delta := m.total
 		// A lower count means that the member has restarted.
-		if e := a.Earlier.member(m.ID); e != nil && e.Metrics != nil && e.total.count <= m.total.count {
+		if e := cl.Earlier.member(m.ID); e != nil && e.Metrics != nil && e.total.count <= m.total.count {
 			delta = m.total.since(e.total)
 			if m.sampled.Sub(e.sampled) <= maxSampleAge {
 				m.log = delta
@@ -272,15 +272,15 @@ func (a *Client) measure(ctx context.Context, m *Member) error {
 	if !sleep(ctx, sampleInterval) {
 		return ctx.Err()
 	}
-	if err := a.sample(ctx, m); err != nil {
+	if err := cl.sample(ctx, m); err != nil {
 		return err
 	}
 	m.log = m.total.since(before)
 	return nil
 }
 
-func (a *Client) sample(ctx context.Context, m *Member) error {
-	got, err := a.get(ctx, m.URL, "/metrics")
+func (cl *Client) sample(ctx context.Context, m *Member) error {
+	got, err := cl.get(ctx, m.URL, "/metrics")
 	if err != nil {
 		return err
 	}

@@ -96,15 +96,15 @@ func environmentOf(logDir string, snapshots uint64) environment {
 	return s
 }
 
-func (s environment) judge(r *Report, logDir string) {
-	if s.free < s.needed {
-		r.add("shortage", ThisMachine, "the disk of %s has %s left, and the log and the next snapshot may need %s", logDir, size(s.free), size(s.needed))
+func (e environment) judge(r *Report, logDir string) {
+	if e.free < e.needed {
+		r.add("shortage", ThisMachine, "the disk of %s has %s left, and the log and the next snapshot may need %s", logDir, size(e.free), size(e.needed))
 		r.last().Remedy = "free up disk space: a node exits when its disk is full"
 	}
-	if s.fileSystem.code != "" {
-		r.add(s.fileSystem.code, ThisMachine, "%s is on %s", logDir, s.fileSystem.name)
+	if e.fileSystem.code != "" {
+		r.add(e.fileSystem.code, ThisMachine, "%s is on %s", logDir, e.fileSystem.name)
 	}
-	if s.clockUnsynced {
+	if e.clockUnsynced {
 		r.add("clock-free", ThisMachine, "the clock is not synchronized by a time service")
 	}
 }
@@ -130,7 +130,7 @@ type fileChecker struct {
 // mayEnter reports whether users other than the owner can enter a directory.
 func mayEnter(info fs.FileInfo) bool { return info.Mode().Perm()&0o011 != 0 }
 
-func (l *fileChecker) walk(dir string, open bool) error {
+func (c *fileChecker) walk(dir string, open bool) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // a running node removes files
@@ -140,35 +140,35 @@ func (l *fileChecker) walk(dir string, open bool) error {
 	}
 	for _, e := range entries {
 		info, err := e.Info()
-		if l.left--; err != nil || l.left < 0 || e.Name() == "lost+found" {
+		if c.left--; err != nil || c.left < 0 || e.Name() == "lost+found" {
 			continue
 		}
 		path := filepath.Join(dir, e.Name())
-		if owner := ownerOf(info); owner != l.owner {
-			l.reportOnce("wrong-owner", "%s is owned by user %d, but the directory by user %d", path, owner, l.owner)
+		if owner := ownerOf(info); owner != c.owner {
+			c.reportOnce("wrong-owner", "%s is owned by user %d, but the directory by user %d", path, owner, c.owner)
 		}
 		if info.IsDir() {
-			if err := l.walk(path, open && mayEnter(info)); err != nil {
+			if err := c.walk(path, open && mayEnter(info)); err != nil {
 				return err
 			}
 			continue
 		}
-		if !open || !info.Mode().IsRegular() || info.Mode().Perm()&0o044 == 0 || l.owner < 0 {
+		if !open || !info.Mode().IsRegular() || info.Mode().Perm()&0o044 == 0 || c.owner < 0 {
 			continue
 		}
 		if filepath.Base(dir) == filepath.Base(datadir.SecurityDir("")) {
-			l.reportOnce("secrets-readable", "other users can read %s", path)
+			c.reportOnce("secrets-readable", "other users can read %s", path)
 		} else {
-			l.reportOnce("data-readable", "other users can read %s", path)
+			c.reportOnce("data-readable", "other users can read %s", path)
 		}
 	}
 	return nil
 }
 
-func (l *fileChecker) reportOnce(code, format string, args ...any) {
-	if !l.reported[code] {
-		l.reported[code] = true
-		l.r.add(code, ThisMachine, format, args...)
+func (c *fileChecker) reportOnce(code, format string, args ...any) {
+	if !c.reported[code] {
+		c.reported[code] = true
+		c.r.add(code, ThisMachine, format, args...)
 	}
 }
 

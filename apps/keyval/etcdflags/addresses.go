@@ -122,16 +122,16 @@ type endpoint struct {
 	https bool
 }
 
-func (p endpoint) host() string { return p.addr[:strings.LastIndexByte(p.addr, ':')] }
-func (p endpoint) port() string { return p.addr[strings.LastIndexByte(p.addr, ':')+1:] }
+func (e endpoint) host() string { return e.addr[:strings.LastIndexByte(e.addr, ':')] }
+func (e endpoint) port() string { return e.addr[strings.LastIndexByte(e.addr, ':')+1:] }
 
 // at returns the same port on another host.
-func (p endpoint) at(host string) endpoint { return endpoint{host + ":" + p.port(), p.https} }
+func (e endpoint) at(host string) endpoint { return endpoint{host + ":" + e.port(), e.https} }
 
-// reachable reports whether others can connect to p, from this machine or, if remote, from
+// reachable reports whether others can connect to e, from this machine or, if remote, from
 // another.
-func (p endpoint) reachable(remote bool) bool {
-	return !address.IsWildcard(p.addr) && !(remote && address.IsLoopback(p.addr))
+func (e endpoint) reachable(remote bool) bool {
+	return !address.IsWildcard(e.addr) && !(remote && address.IsLoopback(e.addr))
 }
 
 func parseEndpoint(text string) (endpoint, error) {

@@ -141,17 +141,17 @@ type argument struct {
 }
 
 // String implements flag.Value.
-func (w *argument) String() string { return "" }
+func (a *argument) String() string { return "" }
 
 // Set implements flag.Value. An empty value unsets what a variable has set.
-func (w *argument) Set(text string) error {
-	delete(w.to.text, w.name)
-	w.to.set(w.name, "--"+w.name, text)
+func (a *argument) Set(text string) error {
+	delete(a.to.text, a.name)
+	a.to.set(a.name, "--"+a.name, text)
 	return nil
 }
 
 // IsBoolFlag reports whether the flag may appear without a value.
-func (w *argument) IsBoolFlag() bool { return known[w.name] }
+func (a *argument) IsBoolFlag() bool { return known[a.name] }
 
 // experimental is the prefix that some flags had in earlier releases.
 const experimental = "experimental-"

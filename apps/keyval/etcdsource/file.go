@@ -107,10 +107,10 @@ type progressReader struct {
 	report func(uint64)
 }
 
-func (c *progressReader) Read(p []byte) (int, error) {
-	n, err := c.Reader.Read(p)
-	c.read += uint64(n) //nolint:gosec // it is not negative
-	c.report(c.read)
+func (r *progressReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	r.read += uint64(n) //nolint:gosec // it is not negative
+	r.report(r.read)
 	return n, err
 }
 

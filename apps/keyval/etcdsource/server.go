@@ -120,14 +120,14 @@ type dialErrors struct {
 	failed map[string]error // by address
 }
 
-func (s *dialErrors) note(addr string, err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.failed == nil {
-		s.failed = map[string]error{}
+func (d *dialErrors) note(addr string, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.failed == nil {
+		d.failed = map[string]error{}
 	}
-	if delete(s.failed, addr); err != nil {
-		s.failed[addr] = err
+	if delete(d.failed, addr); err != nil {
+		d.failed[addr] = err
 	}
 }
 

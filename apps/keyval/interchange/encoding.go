@@ -166,25 +166,25 @@ type utf16Decoder struct {
 	low, high int
 }
 
-func (w utf16Decoder) unit() (rune, string, error) {
-	b, err := w.from.Peek(2)
+func (d utf16Decoder) unit() (rune, string, error) {
+	b, err := d.from.Peek(2)
 	if len(b) == 1 && ignoreEOF(err) == nil {
 		return 0, "the text ends in the middle of a UTF-16 character", nil
 	}
 	if err != nil {
 		return 0, "", err
 	}
-	r := rune(b[w.low]) | rune(b[w.high])<<8
-	_, err = w.from.Discard(2)
+	r := rune(b[d.low]) | rune(b[d.high])<<8
+	_, err = d.from.Discard(2)
 	return r, "", err
 }
 
-func (w utf16Decoder) next() (rune, string, error) {
-	r, wrong, err := w.unit()
+func (d utf16Decoder) next() (rune, string, error) {
+	r, wrong, err := d.unit()
 	if err != nil || wrong != "" || !utf16.IsSurrogate(r) {
 		return r, wrong, err
 	}
-	second, wrong, err := w.unit()
+	second, wrong, err := d.unit()
 	if ignoreEOF(err) != nil {
 		return 0, wrong, err
 	}
@@ -200,15 +200,15 @@ type charmapDecoder struct {
 	page *charmap.Charmap
 }
 
-func (n charmapDecoder) next() (rune, string, error) {
-	b, err := n.from.ReadByte()
+func (d charmapDecoder) next() (rune, string, error) {
+	b, err := d.from.ReadByte()
 	if err != nil {
 		return 0, "", err
 	}
-	r := n.page.DecodeByte(b)
+	r := d.page.DecodeByte(b)
 	if r == utf8.RuneError || 0x80 <= r && r < 0xa0 { // C1 control characters, which real text does not have
 		return 0, "the byte " + string("0123456789abcdef"[b>>4]) + string("0123456789abcdef"[b&15]) +
-			" (hexadecimal) is not a character in " + n.page.String() + ": the text is in another encoding", nil
+			" (hexadecimal) is not a character in " + d.page.String() + ": the text is in another encoding", nil
 	}
 	return r, "", nil
 }

@@ -81,24 +81,24 @@ type worker struct {
 
 // run issues operations while until is not done. It completes the operation in flight unless ctx is
 // done too.
-func (k *worker) run(ctx, until context.Context) {
+func (w *worker) run(ctx, until context.Context) {
 	for {
-		due, ok := k.pace.wait(until)
+		due, ok := w.pace.wait(until)
 		if !ok {
 			return
 		}
-		key, reads := k.Key(rand.IntN(k.Keys)), rand.Float64() < k.ReadRatio
+		key, reads := w.Key(rand.IntN(w.Keys)), rand.Float64() < w.ReadRatio
 		var err error
 		if reads {
-			err = k.conn.Get(ctx, key)
+			err = w.conn.Get(ctx, key)
 		} else {
-			err = k.conn.Put(ctx, key, k.values.next())
+			err = w.conn.Put(ctx, key, w.values.next())
 		}
 		switch {
 		case err == nil:
-			k.rec.done(reads, due, time.Now())
+			w.rec.done(reads, due, time.Now())
 		case ctx.Err() == nil:
-			k.rec.failed(err)
+			w.rec.failed(err)
 			sleep(until, failureBackoff)
 		}
 	}

@@ -31,29 +31,29 @@ func Builtin() Table {
 	}
 }
 
-// IsBuiltin reports whether a log store in p is a built-in one, which keyval's tests check against
+// IsBuiltin reports whether a log store in t is a built-in one, which keyval's tests check against
 // every rule.
-func (p Table) IsBuiltin(logStore string) bool {
+func (t Table) IsBuiltin(logStore string) bool {
 	opener := func(p Table) uintptr { return reflect.ValueOf(p.LogStores[logStore]).Pointer() }
-	return p.LogStores[logStore] != nil && opener(p) == opener(Builtin())
+	return t.LogStores[logStore] != nil && opener(t) == opener(Builtin())
 }
 
 // ComesAlong is the former name of [Table.IsBuiltin].
 //
 // Deprecated: Use [Table.IsBuiltin].
-func (p Table) ComesAlong(logStore string) bool { return p.IsBuiltin(logStore) }
+func (t Table) ComesAlong(logStore string) bool { return t.IsBuiltin(logStore) }
 
 // DefaultLogStore returns the log store of a new data directory if -log-store names none. It is
 // "wal", or "bolt" on Windows, in a table without "wal", and in a table that overrides only "bolt".
-func (p Table) DefaultLogStore() string { return p.defaultLogStore(runtime.GOOS) }
+func (t Table) DefaultLogStore() string { return t.defaultLogStore(runtime.GOOS) }
 
-func (p Table) defaultLogStore(goos string) string {
+func (t Table) defaultLogStore(goos string) string {
 	switch {
 	case goos == "windows": // raft-wal syncs directories, which Windows refuses
 		return "bolt"
-	case p.LogStores["wal"] == nil:
+	case t.LogStores["wal"] == nil:
 		return "bolt"
-	case p.LogStores["bolt"] != nil && !p.IsBuiltin("bolt") && p.IsBuiltin("wal"):
+	case t.LogStores["bolt"] != nil && !t.IsBuiltin("bolt") && t.IsBuiltin("wal"):
 		// Programs override "bolt" to replace the default, for example with a store that encrypts.
 		return "bolt"
 	}

@@ -27,13 +27,13 @@ const InMemory = "inmem"
 type Choice struct{ Name, Arg string }
 
 // ParseLogStore returns a parser for NAME[:ARG]. Its error lists the valid names.
-func (p Table) ParseLogStore(to *Choice) func(string) error {
-	return parse(to, "log store", p.LogStores)
+func (t Table) ParseLogStore(to *Choice) func(string) error {
+	return parse(to, "log store", t.LogStores)
 }
 
 // ParseTransport is like [Table.ParseLogStore].
-func (p Table) ParseTransport(to *Choice) func(string) error {
-	return parse(to, "transport", p.Transports)
+func (t Table) ParseTransport(to *Choice) func(string) error {
+	return parse(to, "transport", t.Transports)
 }
 
 func parse[O any](to *Choice, kind string, openers map[string]O) func(string) error {
@@ -51,7 +51,7 @@ func parse[O any](to *Choice, kind string, openers map[string]O) func(string) er
 
 // TrySettings validates a log store's argument by opening the store read-only in an empty
 // directory. That is expected to fail, so only an error about the argument is returned.
-func (p Table) TrySettings(logStore Choice) error {
+func (t Table) TrySettings(logStore Choice) error {
 	if logStore.Arg == "" {
 		return nil
 	}
@@ -60,7 +60,7 @@ func (p Table) TrySettings(logStore Choice) error {
 		return nil // opening the real store will report a bad argument
 	}
 	defer os.RemoveAll(dir) //nolint:errcheck // it is the system's temporary directory
-	store, err := p.LogStores[logStore.Name](dir, logstore.Options{Arg: logStore.Arg, ReadOnly: true})
+	store, err := t.LogStores[logStore.Name](dir, logstore.Options{Arg: logStore.Arg, ReadOnly: true})
 	if err == nil {
 		return store.Close()
 	}

@@ -164,17 +164,17 @@ func startLink(t *testing.T, to string) *link {
 	return k
 }
 
-func (k *link) connect(in net.Conn, to string) (net.Conn, error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.cut {
+func (l *link) connect(in net.Conn, to string) (net.Conn, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.cut {
 		return nil, errors.New("the link is cut")
 	}
 	out, err := net.Dial("tcp", to)
 	if err != nil {
 		return nil, fmt.Errorf("forward: %w", err)
 	}
-	k.conns = append(k.conns, in, out)
+	l.conns = append(l.conns, in, out)
 	return out, nil
 }
 
@@ -183,12 +183,12 @@ func forward(to, from net.Conn) {
 	_ = to.Close()
 }
 
-func (k *link) setCut(cut bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.cut = cut
-	for _, c := range k.conns {
+func (l *link) setCut(cut bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.cut = cut
+	for _, c := range l.conns {
 		_ = c.Close()
 	}
-	k.conns = nil
+	l.conns = nil
 }

@@ -28,17 +28,17 @@ type turnable struct {
 	encrypts         atomic.Bool
 }
 
-func (w *turnable) RoundTrip(r *http.Request) (*http.Response, error) {
-	if !w.encrypts.Load() {
-		return w.plain.RoundTrip(r)
+func (t *turnable) RoundTrip(r *http.Request) (*http.Response, error) {
+	if !t.encrypts.Load() {
+		return t.plain.RoundTrip(r)
 	}
 	r = r.Clone(r.Context())
-	r.Header.Set("Authorization", "Bearer "+w.token)
-	return w.encrypted.RoundTrip(r)
+	r.Header.Set("Authorization", "Bearer "+t.token)
+	return t.encrypted.RoundTrip(r)
 }
 
 // turn has what the test asks from now on go another way.
-func (w *turnable) turn(encrypts bool) { w.encrypts.Store(encrypts) }
+func (t *turnable) turn(encrypts bool) { t.encrypts.Store(encrypts) }
 
 // newTurnable has the tests' client take one, with the token of a user who may do everything.
 func newTurnable(c *cluster) *turnable {

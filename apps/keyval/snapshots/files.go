@@ -33,8 +33,8 @@ type File struct {
 type Files []File
 
 // NewestGood returns the index of the newest readable snapshot, or 0.
-func (s Files) NewestGood() uint64 {
-	for _, f := range s {
+func (files Files) NewestGood() uint64 {
+	for _, f := range files {
 		if f.Err == nil {
 			return f.Index
 		}

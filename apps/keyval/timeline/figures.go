@@ -100,16 +100,16 @@ func (r *Recorder) noteGap(now time.Time, elapsed, byWall time.Duration) {
 }
 
 // add counts the time up to now in the sample that contains its middle.
-func (g *ring) add(now time.Time, elapsed time.Duration, reading Reading) {
-	s := g.open(now.Add(-elapsed/2).Unix() / sampleSeconds * sampleSeconds)
+func (r *ring) add(now time.Time, elapsed time.Duration, reading Reading) {
+	s := r.open(now.Add(-elapsed/2).Unix() / sampleSeconds * sampleSeconds)
 	s.EndMS, s.Revision = now.UnixMilli(), reading.Revision
 	s.MeasuredMS += uint32(elapsed.Round(time.Millisecond).Milliseconds())
-	s.Writes += uint32(reading.Writes - g.last.Writes)
-	s.Refused += g.refused
-	s.Failed += g.failed
+	s.Writes += uint32(reading.Writes - r.last.Writes)
+	s.Refused += r.refused
+	s.Failed += r.failed
 	for i, n := range reading.Latencies[:min(buckets, len(reading.Latencies))] {
-		if i < len(g.last.Latencies) {
-			n -= g.last.Latencies[i]
+		if i < len(r.last.Latencies) {
+			n -= r.last.Latencies[i]
 		}
 		s.Latencies[i] += uint32(n)
 	}
@@ -117,24 +117,24 @@ func (g *ring) add(now time.Time, elapsed time.Duration, reading Reading) {
 	if reading.FreeBytes != nil {
 		s.Free = min(s.Free, *reading.FreeBytes)
 	}
-	g.at, g.last, g.refused, g.failed = now, reading, 0, 0
+	r.at, r.last, r.refused, r.failed = now, reading, 0, 0
 }
 
 // open returns the newest sample, which it adds unless that has the given start.
-func (g *ring) open(start int64) *sample {
+func (r *ring) open(start int64) *sample {
 	var newest sample
-	if len(g.samples) > 0 {
-		newest = g.samples[len(g.samples)-1]
+	if len(r.samples) > 0 {
+		newest = r.samples[len(r.samples)-1]
 	}
 	if newest.Number == 0 || newest.Start != start {
-		if len(g.samples) == maxSamples {
-			g.samples = g.samples[1:]
+		if len(r.samples) == maxSamples {
+			r.samples = r.samples[1:]
 		}
-		g.samples = append(g.samples, sample{Number: newest.Number + 1, Start: start, Free: unknownFree})
-		g.unsaved++
+		r.samples = append(r.samples, sample{Number: newest.Number + 1, Start: start, Free: unknownFree})
+		r.unsaved++
 	}
-	g.unsaved = min(max(g.unsaved, 1), len(g.samples))
-	return &g.samples[len(g.samples)-1]
+	r.unsaved = min(max(r.unsaved, 1), len(r.samples))
+	return &r.samples[len(r.samples)-1]
 }
 
 // stepOf returns the seconds that each point covers. All members derive the same from a query.
@@ -145,11 +145,11 @@ func stepOf(q api.TimelineQuery) int64 {
 }
 
 // points returns the samples of a period, combined by step.
-func (g *ring) points(q api.TimelineQuery) []api.Point {
+func (r *ring) points(q api.TimelineQuery) []api.Point {
 	step, byStart := stepOf(q), pointSet{}
 	var latencies [buckets]uint64
-	for i := range g.samples {
-		s := &g.samples[i]
+	for i := range r.samples {
+		s := &r.samples[i]
 		if s.Start+sampleSeconds <= q.Since.Unix() || s.Start > q.Until.Unix() || s.MeasuredMS == 0 && s.Writes+s.Refused+s.Failed == 0 {
 			continue
 		}

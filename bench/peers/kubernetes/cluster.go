@@ -219,38 +219,38 @@ type process struct {
 	*fleet.Process
 }
 
-func (g *processes) path(name string) string { return filepath.Join(g.dir, name) }
+func (ps *processes) path(name string) string { return filepath.Join(ps.dir, name) }
 
-func (g *processes) start(name, program string, args ...string) error {
-	p, err := fleet.Start(g.path(name+".log"), program, args...)
+func (ps *processes) start(name, program string, args ...string) error {
+	p, err := fleet.Start(ps.path(name+".log"), program, args...)
 	if err == nil {
-		g.running = append(g.running, process{name, append([]string{program}, args...), p})
+		ps.running = append(ps.running, process{name, append([]string{program}, args...), p})
 	}
 	return err
 }
 
 // restart starts the program at index i again, after it was killed.
-func (g *processes) restart(i int) error {
-	old := &g.running[i]
-	p, err := fleet.Start(g.path(old.name+".log"), old.command[0], old.command[1:]...)
+func (ps *processes) restart(i int) error {
+	old := &ps.running[i]
+	p, err := fleet.Start(ps.path(old.name+".log"), old.command[0], old.command[1:]...)
 	if err == nil {
 		old.Process = p
 	}
 	return err
 }
 
-func (g *processes) kill() {
-	for _, p := range slices.Backward(g.running) {
+func (ps *processes) kill() {
+	for _, p := range slices.Backward(ps.running) {
 		p.Kill()
 	}
 }
 
 // exited returns an error with the end of its log if a program has exited.
-func (g *processes) exited() error {
-	for _, p := range g.running {
+func (ps *processes) exited() error {
+	for _, p := range ps.running {
 		select {
 		case <-p.Exited():
-			log, _ := os.ReadFile(g.path(p.name + ".log")) // a missing log is an empty one
+			log, _ := os.ReadFile(ps.path(p.name + ".log")) // a missing log is an empty one
 			return fmt.Errorf("%s has exited: %s", p.name, bytes.TrimSpace(log[max(0, len(log)-1000):]))
 		default:
 		}
@@ -262,7 +262,7 @@ func (g *processes) exited() error {
 const awaitTimeout = 5 * time.Minute
 
 // await polls until cond returns nil. It gives up if a program exits.
-func (g *processes) await(ctx context.Context, want string, interval time.Duration, cond func(context.Context) error) error {
+func (ps *processes) await(ctx context.Context, want string, interval time.Duration, cond func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
 	defer cancel()
 	for {
@@ -270,7 +270,7 @@ func (g *processes) await(ctx context.Context, want string, interval time.Durati
 		if err == nil {
 			return nil
 		}
-		if exited := g.exited(); exited != nil {
+		if exited := ps.exited(); exited != nil {
 			return fmt.Errorf("waiting for %s: %w", want, exited)
 		}
 		if stopped := sleep(ctx, interval); stopped != nil {
@@ -280,22 +280,22 @@ func (g *processes) await(ctx context.Context, want string, interval time.Durati
 }
 
 // cpu returns the CPU time that all programs have used.
-func (g *processes) cpu() (all time.Duration) {
-	for _, p := range g.running {
+func (ps *processes) cpu() (all time.Duration) {
+	for _, p := range ps.running {
 		all += cpuTime(p.Process)
 	}
 	return all
 }
 
 // cpuRate returns a function that reports the CPU use since this call, in ms a second.
-func (g *processes) cpuRate() func() float64 {
-	start, before := time.Now(), g.cpu()
-	return func() float64 { return ms(g.cpu()-before) / time.Since(start).Seconds() }
+func (ps *processes) cpuRate() func() float64 {
+	start, before := time.Now(), ps.cpu()
+	return func() float64 { return ms(ps.cpu()-before) / time.Since(start).Seconds() }
 }
 
 // peakMB returns the peak memory of the largest program.
-func (g *processes) peakMB() (most float64) {
-	for _, p := range g.running {
+func (ps *processes) peakMB() (most float64) {
+	for _, p := range ps.running {
 		most = max(most, float64(p.Memory())/1e6)
 	}
 	return most

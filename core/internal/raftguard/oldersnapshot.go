@@ -107,11 +107,11 @@ func readStoredState(snaps raft.SnapshotStore, logs raft.LogStore) (h storedStat
 // older readable one or to its own beginning. On its own, hashicorp/raft silently falls back and
 // loses the entries in between (restoreSnapshot in its api.go). It marks the snapshots that are newer
 // than the one to start from as damaged.
-func (h storedState) checkSnapshots(log *slog.Logger, checked *checkedSnapshots) error {
+func (s storedState) checkSnapshots(log *slog.Logger, checked *checkedSnapshots) error {
 	var errs error
 	lost := uint64(0) // newest index that only a damaged snapshot holds
 	good := uint64(0)
-	for _, m := range h.metas {
+	for _, m := range s.metas {
 		err := checked.check(m.ID)
 		if err == nil {
 			good = m.Index
@@ -122,20 +122,20 @@ func (h storedState) checkSnapshots(log *slog.Logger, checked *checkedSnapshots)
 		errs = errors.Join(errs, fmt.Errorf("snapshot %s: %w", m.ID, err))
 		lost = max(lost, m.Index)
 	}
-	if errs != nil && !h.logHas(good+1, lost) {
-		return fmt.Errorf("the newest snapshot is damaged and the log (%d to %d) does not reach back to an older one (up to %d): restore it, or let this node join again with an empty data directory: %w", h.first, h.last, good, errs)
+	if errs != nil && !s.logHas(good+1, lost) {
+		return fmt.Errorf("the newest snapshot is damaged and the log (%d to %d) does not reach back to an older one (up to %d): restore it, or let this node join again with an empty data directory: %w", s.first, s.last, good, errs)
 	}
-	if h.first > good+1 {
-		return fmt.Errorf("entries %d to %d are missing: the log begins at %d and no snapshot reaches it: restore the snapshots, or let this node join again with an empty data directory", good+1, h.first-1, h.first)
+	if s.first > good+1 {
+		return fmt.Errorf("entries %d to %d are missing: the log begins at %d and no snapshot reaches it: restore the snapshots, or let this node join again with an empty data directory", good+1, s.first-1, s.first)
 	}
 	return nil
 }
 
 // logHas reports whether the log has every entry from low to high. A store that allows gaps has one
 // wherever a snapshot was installed.
-func (h storedState) logHas(low, high uint64) bool {
+func (s storedState) logHas(low, high uint64) bool {
 	for i := low; i <= high; i++ {
-		if err := h.logs.GetLog(i, new(raft.Log)); err != nil {
+		if err := s.logs.GetLog(i, new(raft.Log)); err != nil {
 			return false
 		}
 	}

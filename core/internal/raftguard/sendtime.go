@@ -28,8 +28,8 @@ type reading struct {
 
 const readingBytes = 16
 
-func (c reading) append(b []byte) []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, c.run), uint64(c.since))
+func (r reading) append(b []byte) []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, r.run), uint64(r.since))
 }
 
 func readingIn(b []byte) reading {
@@ -51,13 +51,13 @@ const reportBytes = 1 + readingBytes + diskBytes
 // maxDrift is the fraction by which one clock may run slower than another: one in a thousand.
 const maxDrift = 1000
 
-// clockAt returns a time that p's clock has reached at t.
-func (p follower) clockAt(t time.Time) reading {
-	if p.clock.run == 0 {
+// clockAt returns a time that f's clock has reached at t.
+func (f follower) clockAt(t time.Time) reading {
+	if f.clock.run == 0 {
 		return reading{}
 	}
-	passed := t.Sub(p.arrived)
-	return reading{p.clock.run, p.clock.since + passed - passed.Abs()/maxDrift}
+	passed := t.Sub(f.arrived)
+	return reading{f.clock.run, f.clock.since + passed - passed.Abs()/maxDrift}
 }
 
 // followers holds the members' reports, by id.
@@ -66,30 +66,30 @@ type followers struct {
 	m  map[raft.ServerID]follower
 }
 
-func (p *followers) of(id raft.ServerID) follower {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.m[id]
+func (f *followers) of(id raft.ServerID) follower {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.m[id]
 }
 
 // note records the report in the response to a heartbeat that was sent at the given time.
-func (p *followers) note(id raft.ServerID, sent time.Time, report []byte) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.m == nil {
-		p.m = make(map[raft.ServerID]follower)
+func (f *followers) note(id raft.ServerID, sent time.Time, report []byte) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.m == nil {
+		f.m = make(map[raft.ServerID]follower)
 	}
 	if len(report) < reportBytes || report[0] != 0 {
-		p.m[id] = follower{older: true}
+		f.m[id] = follower{older: true}
 		return
 	}
-	known, clock, now := p.m[id], readingIn(report[1:]), time.Now()
+	known, clock, now := f.m[id], readingIn(report[1:]), time.Now()
 	stopped := known.clockAt(sent).since > clock.since // as while its machine was suspended
 	if clock.run != known.clock.run || clock.since >= known.clockAt(now).since || stopped {
 		known = follower{clock: clock, arrived: now}
 	}
 	known.disk, known.asked = diskIn(report[1+readingBytes:]), sent
-	p.m[id] = known
+	f.m[id] = known
 }
 
 // Reporting wraps a handler of heartbeats, so that its responses carry this node's report.

@@ -17,20 +17,20 @@ import (
 // committed, which a leader would send to others.
 //
 // This file can be deleted when NewRaft does so.
-func (h storedState) dropCovered(log *slog.Logger, damaged map[string]bool) error {
-	start := slices.IndexFunc(h.metas, func(m *raft.SnapshotMeta) bool { return !damaged[m.ID] })
-	if start < 0 || h.last == 0 || h.first > h.metas[start].Index {
+func (s storedState) dropCovered(log *slog.Logger, damaged map[string]bool) error {
+	start := slices.IndexFunc(s.metas, func(m *raft.SnapshotMeta) bool { return !damaged[m.ID] })
+	if start < 0 || s.last == 0 || s.first > s.metas[start].Index {
 		return nil
 	}
-	snapshot := h.metas[start]
+	snapshot := s.metas[start]
 	var last raft.Log
-	switch err := h.logs.GetLog(snapshot.Index, &last); {
+	switch err := s.logs.GetLog(snapshot.Index, &last); {
 	case errors.Is(err, raft.ErrLogNotFound):
 	case err != nil || last.Term == snapshot.Term:
 		return nil // a damaged entry is reported when it is read
 	}
-	log.Info("dropping the log that a snapshot has replaced", "first", h.first, "last", h.last, "snapshot", snapshot.Index)
-	if err := h.logs.DeleteRange(h.first, min(h.last, snapshot.Index)); err != nil {
+	log.Info("dropping the log that a snapshot has replaced", "first", s.first, "last", s.last, "snapshot", snapshot.Index)
+	if err := s.logs.DeleteRange(s.first, min(s.last, snapshot.Index)); err != nil {
 		return fmt.Errorf("drop the log that a snapshot has replaced: %w", err)
 	}
 	return nil

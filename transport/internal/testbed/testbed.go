@@ -224,41 +224,41 @@ type Register struct {
 }
 
 // Apply implements raft.FSM.
-func (s *Register) Apply(l *raft.Log) any {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.entries = append(s.entries, string(l.Data))
+func (reg *Register) Apply(l *raft.Log) any {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	reg.entries = append(reg.entries, string(l.Data))
 	return nil
 }
 
 // Snapshot implements raft.FSM.
-func (s *Register) Snapshot() (raft.FSMSnapshot, error) { return snapshot(s.All()), nil }
+func (reg *Register) Snapshot() (raft.FSMSnapshot, error) { return snapshot(reg.All()), nil }
 
 // Restore implements raft.FSM. A snapshot is what [Register.All] returns, as JSON.
-func (s *Register) Restore(r io.ReadCloser) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	had := len(s.entries)
-	s.entries = nil
-	err := json.NewDecoder(r).Decode(&s.entries)
-	if len(s.entries) < had {
-		s.wentBack++
+func (reg *Register) Restore(r io.ReadCloser) error {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	had := len(reg.entries)
+	reg.entries = nil
+	err := json.NewDecoder(r).Decode(&reg.entries)
+	if len(reg.entries) < had {
+		reg.wentBack++
 	}
 	return err
 }
 
 // All returns the data of all entries.
-func (s *Register) All() []string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Clone(s.entries)
+func (reg *Register) All() []string {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	return slices.Clone(reg.entries)
 }
 
 // Rollbacks returns the number of restores that lost entries.
-func (s *Register) Rollbacks() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.wentBack
+func (reg *Register) Rollbacks() int {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	return reg.wentBack
 }
 
 type snapshot []string

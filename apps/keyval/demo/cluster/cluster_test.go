@@ -31,24 +31,24 @@ func bubble(t *testing.T, s Setup, f func(t *testing.T, c lab)) {
 }
 
 // until waits for something to show in the picture.
-func (c lab) until(what string, shows func(p *recording.Picture) bool) {
-	c.t.Helper()
+func (l lab) until(what string, shows func(p *recording.Picture) bool) {
+	l.t.Helper()
 	for range 10_000 {
 		var is bool
-		c.record.View(func(p *recording.Picture) { is = shows(p) })
+		l.record.View(func(p *recording.Picture) { is = shows(p) })
 		if is {
 			return
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
-	c.record.View(func(p *recording.Picture) { c.t.Errorf("waited in vain until %s; the nodes are %+v", what, p.Nodes) })
-	c.t.FailNow()
+	l.record.View(func(p *recording.Picture) { l.t.Errorf("waited in vain until %s; the nodes are %+v", what, p.Nodes) })
+	l.t.FailNow()
 }
 
 // leader waits for one that all running nodes follow, and returns it.
-func (c lab) leader() (id string) {
-	c.t.Helper()
-	c.until("all follow one leader", func(p *recording.Picture) bool {
+func (l lab) leader() (id string) {
+	l.t.Helper()
+	l.until("all follow one leader", func(p *recording.Picture) bool {
 		up := slices.DeleteFunc(slices.Clone(p.Nodes), func(n recording.Node) bool { return !n.Up })
 		i := slices.IndexFunc(up, func(n recording.Node) bool { return n.Role == "leader" })
 		if i < 0 {
@@ -60,8 +60,8 @@ func (c lab) leader() (id string) {
 	return id
 }
 
-func (c lab) others(than string) (ids []string) {
-	for _, m := range c.all() {
+func (l lab) others(than string) (ids []string) {
+	for _, m := range l.all() {
 		if m.id != than {
 			ids = append(ids, m.id)
 		}
@@ -69,15 +69,15 @@ func (c lab) others(than string) (ids []string) {
 	return ids
 }
 
-func (c lab) do(err error) {
-	c.t.Helper()
+func (l lab) do(err error) {
+	l.t.Helper()
 	if err != nil {
-		c.t.Fatal(err)
+		l.t.Fatal(err)
 	}
 }
 
-func (c lab) write(at, key, value string) recording.Request {
-	return c.Write(c.t.Context(), at, key, &value)
+func (l lab) write(at, key, value string) recording.Request {
+	return l.Write(l.t.Context(), at, key, &value)
 }
 
 func logOf(p *recording.Picture, id string) []recording.Entry {
