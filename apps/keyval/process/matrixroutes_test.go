@@ -166,7 +166,7 @@ func (m *matrix) checkOpenAPI() {
 // checkUndocumentedRoutes finds the routes that /openapi.json leaves out. A path in the source of
 // the servers that is in no table must not be found by a node either.
 func (m *matrix) checkUndocumentedRoutes(v *visitor) {
-	paths := pathLiterals(m.t, "../../../core/httpapi", "../../../core/leaderlink", "../authority", "../etcdapi", "../server", "../ui")
+	paths := pathLiterals(m.t, "../../../core/httpapi", "../../../core/leaderlink", "../authority", "../etcdapi", "../internal/ports", "../internal/reply", "../server", "../ui")
 	if !slices.Contains(paths, "/checksums") || !slices.Contains(paths, "/certificate/key") {
 		m.t.Fatalf("found the paths %q, want the routes for nodes among them", paths)
 	}

@@ -7,18 +7,14 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
-	"net/http"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
-	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/audit"
-	"github.com/forkbikash/keyval/core/credentials"
 )
 
 // auditToStderr is the value of -audit-log that selects standard error instead of a file.
@@ -115,43 +111,6 @@ func (s *server) auditSilent(member string, silent time.Duration) {
 	if s.audit.opened.Load() { // set right after the node opens, long before it can remove a member
 		s.auditOwn(fmt.Sprintf("removed the member %s, which was silent for %v", member, silent))
 	}
-}
-
-// audited is middleware that records requests for certificates and for the CA key.
-func (s *server) audited(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		n, _, isNode := s.caller(r)
-		if isNode && r.Header.Get(api.HeaderForwardedBy) != "" { // the forwarding node records it
-			next.ServeHTTP(w, r)
-			return
-		}
-		answer := &statusRecorder{ResponseWriter: w, status: http.StatusOK}
-		next.ServeHTTP(answer, r)
-		e := audit.Event{Kind: audit.Changed, From: r.RemoteAddr, Request: r.Method + " " + r.URL.Path, Status: answer.status, Node: n.ID}
-		switch {
-		case answer.status == http.StatusUnauthorized:
-			e.Kind = audit.LoginFailed
-		case answer.status == http.StatusForbidden:
-			e.Kind = audit.Refused
-		case answer.status >= http.StatusBadRequest:
-			e.Kind = audit.NotChanged
-		}
-		if id, _, ok := credentials.ParseToken(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")); ok {
-			e.Details = slog.GroupValue(slog.Uint64("token", id))
-		}
-		s.audit.trail.Write(e)
-	})
-}
-
-// statusRecorder is a ResponseWriter that remembers the status code.
-type statusRecorder struct {
-	http.ResponseWriter
-	status int
-}
-
-func (w *statusRecorder) WriteHeader(status int) {
-	w.status = status
-	w.ResponseWriter.WriteHeader(status)
 }
 
 // withUsers is a handler that logs only while the cluster has users.

@@ -14,6 +14,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/bootstrap"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/reply"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/transport"
@@ -42,7 +43,7 @@ func (s *server) form(ctx context.Context, peers *membership.Client, addrs []str
 		id.incarnation = m.Incarnation
 		c.Incarnation, c.Promised, c.Keep = m.Incarnation, m.ClusterID, id.dir.SetCluster
 	}
-	if err := s.certify(ctx, peers); err != nil {
+	if err := s.ensureCertificate(ctx); err != nil {
 		return bootstrap.Outcome{}, err
 	}
 	if err := s.listenForPeers(); err != nil {
@@ -122,7 +123,7 @@ const maxGreeting = 4 << 10
 // browsers.
 func serveGreeting(n *bootstrap.Node, w http.ResponseWriter, r *http.Request) {
 	refuse := func(status int, code, detail string) {
-		sendProblem(w, newProblem(status, code, detail))
+		reply.Problem(w, reply.NewProblem(status, code, detail))
 	}
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)
@@ -143,7 +144,7 @@ func serveGreeting(n *bootstrap.Node, w http.ResponseWriter, r *http.Request) {
 		refuse(http.StatusInternalServerError, "internal", err.Error())
 		return
 	}
-	writeJSON(w, http.StatusOK, "application/json", mine)
+	reply.JSON(w, http.StatusOK, mine)
 }
 
 // Nodes that know only each other's Raft addresses look up the HTTP addresses through the Raft

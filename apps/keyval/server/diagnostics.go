@@ -2,8 +2,6 @@ package server
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -28,7 +26,7 @@ import (
 // diagnose builds the response to GET /diagnostics.
 func (s *server) diagnose(context.Context) api.Diagnostics {
 	d := api.Diagnostics{
-		Peers: s.reach.others(s.node), Ports: s.ports(), Certificates: s.certificates(),
+		Peers: s.reach.others(s.node), Ports: s.ports(), Certificates: s.security.Certificates(),
 		SnapshotIntervalSeconds: int64(s.cfg.Raft.SnapshotInterval / time.Second),
 		MemoryBytes:             memoryInUse(), MemoryLimitBytes: memoryLimit(),
 		OS: runtime.GOOS, Arch: runtime.GOARCH, GoVersion: runtime.Version(), CPUs: runtime.NumCPU(),
@@ -45,12 +43,8 @@ func (s *server) diagnose(context.Context) api.Diagnostics {
 
 // ports lists the node's ports, and whether each is encrypted and authenticated.
 func (s *server) ports() []api.Port {
-	web := api.Port{Name: "http", Address: s.cfg.HTTPAddr, Encrypted: s.cfg.HTTPS != (HTTPS{}), Authenticated: s.node.Access().Enforced() || s.cfg.HTTPS.Clients != ""}
-	peers := api.Port{Name: "raft", Address: s.cfg.RaftAddr, Encrypted: s.cfg.Certs != (Certs{})}
-	if s.steps != nil {
-		web.Encrypted, peers.Encrypted = s.steps.Required(), s.steps.Required()
-	}
-	peers.Authenticated = peers.Encrypted && !s.cfg.Certs.Auto && !s.anonymousPeers
+	web, peers := s.security.Ports()
+	web.Address, peers.Address = s.cfg.HTTPAddr, s.cfg.RaftAddr
 	all := []api.Port{web, peers}
 	for _, web.Address = range s.cfg.AlsoHTTP {
 		all = append(all, web)
@@ -59,71 +53,6 @@ func (s *server) ports() []api.Port {
 		all = append(all, api.Port{Name: "metrics", Address: addr})
 	}
 	return all
-}
-
-// certificates lists the certificates that the node presents.
-func (s *server) certificates() (all []api.Certificate) {
-	s.eachCertificate(func(p presented) {
-		c := api.Certificate{Port: p.port, NotBefore: p.Leaf.NotBefore, NotAfter: p.Leaf.NotAfter, Renewed: s.steps != nil}
-		if end, known := authorityEnd(p.Certificate, p.roots); known {
-			c.AuthorityNotAfter = &end
-		}
-		all = append(all, c)
-	})
-	return all
-}
-
-// presented is the certificate of a port, with the authorities that the node trusts there.
-type presented struct {
-	tls.Certificate
-	port  string
-	roots *x509.CertPool
-}
-
-// eachCertificate calls f for each certificate that the node presents.
-func (s *server) eachCertificate(f func(presented)) {
-	add := func(port string, conf *tls.Config, roots *x509.CertPool) {
-		if len(conf.Certificates) > 0 && conf.Certificates[0].Leaf != nil {
-			f(presented{conf.Certificates[0], port, roots})
-		}
-	}
-	var web *https
-	var peers *tls.Config
-	if s.steps == nil {
-		web, peers = s.https, s.tls
-	} else if s.steps.now() != plain {
-		if certSources := s.secured.certSources.Load(); certSources != nil {
-			web, peers = s.secured.https.Load(), certSources.raft.TLS()
-		}
-	}
-	if web != nil {
-		if conf, err := web.Server().GetConfigForClient(nil); err == nil {
-			add("http", conf, web.Client("").RootCAs)
-		}
-	}
-	if peers != nil && peers.GetConfigForClient != nil { // otherwise no peer verifies it
-		if conf, err := peers.GetConfigForClient(nil); err == nil {
-			add("raft", conf, conf.RootCAs)
-		}
-	}
-}
-
-// authorityEnd returns when the CA that issued c expires.
-func authorityEnd(c tls.Certificate, roots *x509.CertPool) (end time.Time, known bool) {
-	intermediates := x509.NewCertPool()
-	for _, der := range c.Certificate[1:] {
-		if one, err := x509.ParseCertificate(der); err == nil {
-			intermediates.AddCert(one)
-		}
-	}
-	chains, err := c.Leaf.Verify(x509.VerifyOptions{
-		Roots: roots, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
-		CurrentTime: c.Leaf.NotBefore.Add(time.Second), // the leaf may have expired
-	})
-	if err != nil {
-		return end, false
-	}
-	return chains[0][len(chains[0])-1].NotAfter, true
 }
 
 // memoryInUse returns the memory that the Go runtime holds, excluding files that a log store maps.
@@ -220,8 +149,7 @@ func peerURLs(n reachable) (urls []string) {
 	return urls
 }
 
-// RoundTrip sends a request to a node. The scheme is always http, because the dialer adds TLS; see
-// [https].
+// RoundTrip sends a request to a node. The scheme is always http, because the dialer adds TLS.
 func (o *overview) RoundTrip(r *http.Request) (*http.Response, error) {
 	r.URL.Scheme = "http"
 	return o.http.RoundTrip(r)

@@ -130,7 +130,7 @@ func (s *server) identify(ctx context.Context, peers *membership.Client) error {
 		if id.clusterID == "" {
 			return fmt.Errorf("%s holds a Raft log, but its marker names no cluster: restore the marker, or join again with an empty directory", s.cfg.Dir)
 		}
-		if err := s.certify(ctx, peers); err != nil {
+		if err := s.ensureCertificate(ctx); err != nil {
 			return err
 		}
 		return s.checkJoinCluster(ctx, peers)
@@ -139,20 +139,20 @@ func (s *server) identify(ctx context.Context, peers *membership.Client) error {
 		if err := s.found(); err != nil {
 			return err
 		}
-		return s.certify(ctx, peers)
+		return s.ensureCertificate(ctx)
 	}
-	if len(s.cfg.Join) == 0 && s.secured.isInvited(s.cfg) {
+	if len(s.cfg.Join) == 0 && s.security.Invited() {
 		return cmdline.Usagef("a node cannot join a secured cluster through a Raft address, because it has no certificate yet: give the HTTP address of a node, as in keyval -join=HOST:PORT")
 	}
 	addrs := s.joinAddrs()
-	if s.cfg.BootstrapExpect > 0 && !s.secured.isInvited(s.cfg) {
+	if s.cfg.BootstrapExpect > 0 && !s.security.Invited() {
 		o, err := s.form(ctx, peers, addrs)
 		if err != nil {
 			return err
 		}
 		if o.Found {
 			id.founding, id.clusterID = true, o.Cluster
-			return s.certifyFounder(ctx, peers)
+			return s.security.Found(ctx, id.forPorts())
 		}
 	}
 	if len(addrs) == 0 {
@@ -169,7 +169,7 @@ func (s *server) identify(ctx context.Context, peers *membership.Client) error {
 		id.incarnation = id.dir.Marker().Incarnation
 	}
 	id.joining = true
-	if err := s.certify(ctx, peers); err != nil {
+	if err := s.ensureCertificate(ctx); err != nil {
 		return err
 	}
 	err := s.listenForPeers()
@@ -256,12 +256,19 @@ func (s *server) settle(ctx context.Context, peers *membership.Client) error {
 	defer cancel()
 	if s.await(ctx, func() bool { return s.node.CaughtUp() && s.node.Recorded() }) {
 		s.compareSettings()
-		s.replaceJoinCertificate(ctx, peers)
+		s.security.ReplaceJoinCertificate(ctx)
 	}
-	if _, voter := s.isMember(s.id.inCert()); voter && s.cfg.Nonvoter {
+	if s.cfg.Nonvoter && s.votes() {
 		s.log.Warn("this node remains a voter: -nonvoter applies only when a node first joins; use keyval members demote to remove its vote", "node", s.id.nodeID)
 	}
 	return nil
+}
+
+// votes reports whether this incarnation of the node is a voter.
+func (s *server) votes() bool {
+	record, found := s.node.Registry().Member(s.id.nodeID)
+	return found && record.GetIncarnation() == s.id.incarnation &&
+		slices.ContainsFunc(s.node.Cluster().Members, func(m node.Member) bool { return m.ID == s.id.nodeID && m.Role != node.RoleNonvoter })
 }
 
 // await polls until cond holds, and reports whether it does. It gives up when ctx is done or this
@@ -295,11 +302,9 @@ func (s *server) transportConfig() transport.Config {
 	c := transport.Config{
 		ID: s.id.nodeID, Bind: s.cfg.RaftAddr, Advertise: s.cfg.RaftAdvertise, ClusterID: s.id.clusterID,
 		HTTPAddr: s.cfg.peerHTTPAddr(),
-		TLS:      s.tls, Arg: s.cfg.Transport.Arg, Logger: s.log.With("transport", s.cfg.Transport.Name),
+		Arg:      s.cfg.Transport.Arg, Logger: s.log.With("transport", s.cfg.Transport.Name),
 	}
-	if s.steps != nil {
-		c.Peers = s.steps
-	}
+	s.security.ConfigureTransport(&c)
 	return c
 }
 
@@ -308,16 +313,11 @@ func (s *server) nodeConfig() node.Config {
 	if timing.LogCache == 0 {
 		timing.LogCache = -1 // package node treats 0 as the default
 	}
-	change := uint64(0)
-	if s.steps != nil {
-		change = s.steps.progress.Change
-	}
 	c := node.Config{
 		ID: s.id.nodeID, RaftAddr: s.cfg.peerRaftAddr(), HTTPAddr: s.cfg.peerHTTPAddr(),
 		ClusterID: s.id.clusterID, Incarnation: s.id.incarnation,
 		Store: s.id.store, Snapshots: s.id.snapshots, Transport: s.id.transport,
-		LogStoreName: s.id.logStore, TransportName: s.transportName(),
-		EncryptionChange: change, Nonvoter: s.cfg.Nonvoter, MemoryBytes: s.limits.total,
+		LogStoreName: s.id.logStore, Nonvoter: s.cfg.Nonvoter, MemoryBytes: s.limits.total,
 		KeepSlowLeader: s.cfg.KeepSlowLeader,
 
 		Bootstrap: s.id.founding,
@@ -326,6 +326,7 @@ func (s *server) nodeConfig() node.Config {
 		OnEvent: s.timeline.Observe, OnChange: s.timeline.Change, OnPurge: s.purgeCopies,
 		CheckSpace: s.checkPurgeSpace, CheckLogSpace: s.checkScrubSpace,
 	}
+	s.security.ConfigureNode(&c)
 	if s.traces != nil {
 		c.OnProposal, c.OnStored = s.traces.Proposal, s.traces.Stored
 	}

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/bootstrap"
 	"github.com/forkbikash/keyval/apps/keyval/hostcheck"
+	"github.com/forkbikash/keyval/apps/keyval/internal/reply"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/httpapi"
 )
@@ -23,11 +23,11 @@ type gate struct {
 	waiting atomic.Pointer[string]
 	forming atomic.Pointer[bootstrap.Node]
 	open    atomic.Pointer[http.Handler]
-	greets  func(*http.Request) bool // reports whether a node sent the request; nil accepts all
+	greets  func(*http.Request) bool // reports whether the sender may help form a cluster
 }
 
-func newGate(node string) *gate {
-	g := &gate{node: node}
+func newGate(node string, greets func(*http.Request) bool) *gate {
+	g := &gate{node: node, greets: greets}
 	g.wait("the node is starting")
 	return g
 }
@@ -51,7 +51,7 @@ func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set(api.HeaderNode, g.node)
 	w.Header().Set("Cache-Control", "no-store")
-	if n := g.forming.Load(); n != nil && r.URL.Path == bootstrapPath && (g.greets == nil || g.greets(r)) {
+	if n := g.forming.Load(); n != nil && r.URL.Path == bootstrapPath && g.greets(r) {
 		serveGreeting(n, w, r)
 		return
 	}
@@ -63,33 +63,21 @@ func (g *gate) refuse(w http.ResponseWriter, r *http.Request) {
 	reason := *g.waiting.Load()
 	switch r.URL.Path {
 	case "/healthz":
-		writeJSON(w, http.StatusOK, "application/json", api.Liveness{Live: true})
-	case livePath:
-		writeLive(w)
+		reply.JSON(w, http.StatusOK, api.Liveness{Live: true})
+	case reply.LivePath:
+		reply.Live(w)
 	case "/readyz":
-		writeJSON(w, http.StatusServiceUnavailable, "application/json", api.Readiness{
+		reply.JSON(w, http.StatusServiceUnavailable, api.Readiness{
 			Checks: []api.Check{{Name: "started", Reason: reason}},
 		})
 	default:
-		problem := newProblem(http.StatusServiceUnavailable, "starting", reason)
+		problem := reply.NewProblem(http.StatusServiceUnavailable, "starting", reason)
 		if httpapi.HaveReopened(w, r, *problem) {
 			return
 		}
 		w.Header().Set("Retry-After", "1")
-		sendProblem(w, problem)
+		reply.Problem(w, problem)
 	}
-}
-
-func newProblem(status int, code, detail string) *api.Problem {
-	return &api.Problem{Type: "about:blank", Title: http.StatusText(status), Status: status, Code: code, Detail: detail}
-}
-
-func sendProblem(w http.ResponseWriter, p *api.Problem) { writeJSON(w, p.Status, api.ProblemType, p) }
-
-func writeJSON(w http.ResponseWriter, status int, mediaType string, body any) {
-	w.Header().Set("Content-Type", mediaType)
-	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(body) // the client may be gone
 }
 
 // browserHosts returns the names by which browsers may reach the node.
@@ -116,42 +104,8 @@ func (c Config) checkHost(next http.Handler) http.Handler {
 		host, _, _ := strings.Cut(r.Host, ":")
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
-		sendProblem(w, newProblem(http.StatusForbidden, "unknown_host",
+		reply.Problem(w, reply.NewProblem(http.StatusForbidden, "unknown_host",
 			fmt.Sprintf("a browser asked for the unknown host %.255s, which could be DNS rebinding: "+
 				"if the name is yours, add it to the node's -allowed-hosts; otherwise use an IP address or localhost", host)))
 	})
 }
-
-// requireClientCert is middleware that admits only clients with a verified certificate. Others can
-// only check liveness and readiness, since probes rarely have a certificate.
-func requireClientCert(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		reads := r.Method == http.MethodGet || r.Method == http.MethodHead
-		switch {
-		case r.TLS != nil && len(r.TLS.VerifiedChains) > 0:
-			next.ServeHTTP(w, r)
-		case reads && r.URL.Path == "/healthz":
-			writeJSON(w, http.StatusOK, "application/json", api.Liveness{Live: true})
-		case reads && r.URL.Path == livePath:
-			writeLive(w)
-		case reads && r.URL.Path == "/readyz":
-			asked := statusOnly{header: http.Header{}, status: http.StatusOK}
-			next.ServeHTTP(&asked, r)
-			writeJSON(w, asked.status, "application/json", api.Readiness{Ready: asked.status == http.StatusOK, Checks: []api.Check{}})
-		default:
-			w.Header().Set("Connection", "close") // the next connection may have a certificate
-			sendProblem(w, newProblem(http.StatusForbidden, "certificate_required",
-				"this node requires a client certificate from its client CA: pass yours with -cert and -key to keyval, or --cert and --key to curl"))
-		}
-	})
-}
-
-// statusOnly is a ResponseWriter that discards the body.
-type statusOnly struct {
-	header http.Header
-	status int
-}
-
-func (s *statusOnly) Header() http.Header         { return s.header }
-func (s *statusOnly) WriteHeader(status int)      { s.status = status }
-func (s *statusOnly) Write(b []byte) (int, error) { return len(b), nil }

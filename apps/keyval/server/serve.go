@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -20,7 +19,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/etcdapi"
+	"github.com/forkbikash/keyval/apps/keyval/internal/ports"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
 	"github.com/forkbikash/keyval/apps/keyval/metrics"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
@@ -71,7 +70,7 @@ func serveOnce(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io
 	if ctx.Err() == nil {
 		notify("STATUS=serving")
 		s.logReady(stdout)
-		s.printLoginHints(stdout)
+		s.security.PrintLoginHints(stdout)
 		close(s.served)
 		select {
 		case <-ctx.Done():
@@ -98,16 +97,13 @@ type server struct {
 	hung      chan error              // receives the error of a stalled log store
 	listeners listeners
 	limits    resources
-	tls       *tls.Config // for the transport; nil means plain text
-	https     *https      // nil for plain HTTP
-	secured   *secured    // nil unless the cluster has its own CA
-	steps     *steps      // nil for a node with certificates from files
+	listener  net.Listener // of the HTTP port
+	security  *ports.Security
+	peers     *membership.Client
 	metrics   *metrics.Metrics
 	timeline  timeline.Recorder
 	traces    *tracing.Tracer                 // nil for none
 	api       atomic.Pointer[httpapi.Handler] // nil until the node is published
-
-	anonymousPeers bool // the transport encrypts, but asks peers for no certificate
 
 	id       identity
 	disk     diskUse
@@ -175,7 +171,7 @@ func (s *server) fail(err error) {
 
 // logReady announces that the node is serving.
 func (s *server) logReady(stdout io.Writer) {
-	url := s.scheme() + "://" + s.cfg.peerHTTPAddr()
+	url := s.security.URL()
 	if s.cfg.Ready != "" {
 		s.log.Info(s.cfg.Ready, "node", s.id.nodeID, "url", url, "raft_addr", s.cfg.peerRaftAddr(), "log_store", s.id.logStore)
 		return
@@ -200,12 +196,9 @@ func (s *server) open(ctx context.Context) error {
 	if err := s.openAudit(); err != nil {
 		return err
 	}
-	if err := s.openEncryption(); err != nil {
+	s.listener = listener
+	if err := s.openSecurity(); err != nil {
 		return err
-	}
-	if s.cfg.Certs == (Certs{}) && s.cfg.HTTPS == (HTTPS{}) {
-		s.steps = &steps{s: s}
-		s.onClose(s.steps.close)
 	}
 	if err := s.preflight(); err != nil {
 		return err
@@ -213,29 +206,14 @@ func (s *server) open(ctx context.Context) error {
 	if err := s.openStorage(); err != nil {
 		return err
 	}
-	s.gate = newGate(s.id.nodeID)
-	if s.secured != nil {
-		if err := s.steps.begin(); err != nil {
-			return err
-		}
-		s.gate.greets = s.secured.isNode
+	s.gate = newGate(s.id.nodeID, s.security.AcceptsGreeting)
+	if err := s.security.Load(s.id.forPorts(), s.gate.wait); err != nil {
+		return err
 	}
 	web := s.serveHTTP(listener)
 	ready()
 	notify("READY=1") // from here on the node may wait for peers that systemd starts after it
-	peers := membership.New(s.log)
-	if s.steps != nil {
-		s.steps.peers, peers.HTTP = peers, s.steps.client()
-	} else if s.https != nil {
-		peers.HTTP, peers.Lookup = s.https.client(), s.https.lookup
-	}
-	peers.Heartbeat = s.cfg.Raft.HeartbeatTimeout
-	s.reach.http = peers.HTTP.Transport
-	peers.Self = append([]string{s.cfg.HTTPAddr, s.cfg.peerHTTPAddr(), listener.Addr().String()}, s.cfg.AlsoHTTP...)
-	peers.Locate = s.locate
-	if s.secured.isInvited(s.cfg) && !s.id.stateful {
-		peers.BeforeTry = func(ctx context.Context) error { return s.renewJoinCertificate(ctx, peers) }
-	}
+	peers := s.peers
 	err = errors.Join(s.identify(ctx, peers), s.closeForPeers())
 	if err != nil {
 		return err
@@ -246,16 +224,13 @@ func (s *server) open(ctx context.Context) error {
 	if err := s.announce(ctx, peers); err != nil {
 		return err
 	}
-	if s.id.joining && s.steps != nil && s.secured == nil {
-		if err := s.steps.join(ctx, s.joinAddrs()); err != nil {
-			return err
-		}
+	if err := s.security.JoinAtStep(ctx); err != nil {
+		return err
 	}
 	if err := s.openNode(); err != nil {
 		return err
 	}
-	s.openTrail(s.node.Access)
-	if err := s.enableAuth(ctx); err != nil {
+	if err := s.security.EnableAuth(ctx); err != nil {
 		return err
 	}
 	if err := s.configure(ctx); err != nil {
@@ -271,9 +246,9 @@ func (s *server) open(ctx context.Context) error {
 }
 
 func (s *server) listen(ctx context.Context) (net.Listener, error) {
-	l, err := listenAt(ctx, append([]string{s.cfg.HTTPAddr}, s.cfg.AlsoHTTP...)...)
-	if failed := (*listenError)(nil); errors.As(err, &failed) {
-		return nil, fmt.Errorf("HTTP address -haddr=%s: %w: %s", failed.addr, address.PlainError(err), listenAdvice(err))
+	l, err := ports.Listen(ctx, append([]string{s.cfg.HTTPAddr}, s.cfg.AlsoHTTP...)...)
+	if failed := (*ports.ListenError)(nil); errors.As(err, &failed) {
+		return nil, fmt.Errorf("HTTP address -haddr=%s: %w: %s", failed.Addr, address.PlainError(err), listenAdvice(err))
 	}
 	s.onClose(func() error {
 		if err := l.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
@@ -294,25 +269,9 @@ func listenAdvice(err error) string {
 // serveHTTP serves through the gate, so that the node can report its status while it starts.
 func (s *server) serveHTTP(l net.Listener) *http.Server {
 	h := ui.Handler(s.gate) // the page shows what a starting node is waiting for
-	if s.cfg.HTTPS.Clients != "" {
-		h = requireClientCert(h)
-	}
 	web := httpapi.NewServer(s.cfg.checkHost(h), httpapi.Options{Logger: s.log, MaxConns: s.limits.conns})
-	web.ErrorLog = slog.NewLogLogger(handshakeLog{s.log.Handler()}, slog.LevelWarn)
-	// In a cluster with its own CA, securedHandler checks a certificate again for each request.
-	etcdapi.ConfigureHTTP2(web, func(c *tls.ConnectionState) bool { return s.steps != nil && len(c.PeerCertificates) > 0 })
-	var all []net.Listener
-	switch {
-	case s.steps != nil:
-		s.steps.modeListener = newModeListener(l, s.steps, s.id.nodeID)
-		all = []net.Listener{s.steps.modeListener, s.steps.modeListener.sorted}
-	case s.https != nil:
-		all = []net.Listener{s.encrypted(l)}
-	default:
-		all = []net.Listener{httpapi.Listener(l)}
-	}
 	var serving sync.WaitGroup
-	for _, l := range all {
+	for _, l := range s.security.ConfigureServer(web, l) {
 		serving.Go(func() {
 			if err := web.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 				s.fail(fmt.Errorf("HTTP server: %w", err))
@@ -337,13 +296,7 @@ func (s *server) openTransport() error {
 	s.listeners.add(t.Close)
 	s.onClose(s.reach.close) // runs after the transport is closed, which ends its probes
 	s.onClose(t.Close)
-	if s.steps != nil && s.steps.now() != plain && s.steps.now() != required {
-		return s.steps.switchTransport(s.steps.now())
-	}
-	if s.tls != nil {
-		s.logEncrypted()
-	}
-	return nil
+	return s.security.UseTransport(t, s.id.forPorts())
 }
 
 func (s *server) openNode() error {
@@ -357,10 +310,9 @@ func (s *server) openNode() error {
 	s.timeline.Start(started, s.cfg.Version)
 	s.node = n
 	s.onClose(n.Close)
-	if s.secured != nil {
-		if err := s.secured.useNode(n); err != nil {
-			return err
-		}
+	s.openTrail(n.Access)
+	if err := s.security.UseNode(n, s.audit.trail); err != nil {
+		return err
 	}
 	return s.id.markMember(s.cfg.encrypted())
 }
@@ -377,18 +329,7 @@ func (s *server) keep(peers *membership.Client) {
 	running.Go(func() { k.Run(ctx) })
 	running.Go(func() { membership.CompareStates(ctx, s.node, peers) })
 	running.Go(func() { s.watchUsage(ctx) })
-	if s.steps != nil {
-		if s.steps.now() >= sent {
-			s.steps.keep()
-		}
-		running.Go(func() {
-			select {
-			case <-s.served:
-				s.steps.follow(ctx)
-			case <-ctx.Done():
-			}
-		})
-	}
+	running.Go(func() { s.security.Run(ctx, s.served) })
 	s.onClose(func() error {
 		cancel()
 		running.Wait()
@@ -442,7 +383,7 @@ func (s *server) tryTransport() error {
 		return err
 	}
 	_, switchable := t.(transport.Switchable)
-	return s.checkEncryption(c, switchable)
+	return s.security.CheckTransport(s.plugs.Transports[s.cfg.Transport.Name], c, switchable)
 }
 
 func (s *server) startTransport(c transport.Config) (transport.Transport, error) {

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -18,6 +17,8 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/address"
 	"github.com/forkbikash/keyval/apps/keyval/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/etcdapi"
+	"github.com/forkbikash/keyval/apps/keyval/internal/ports"
+	"github.com/forkbikash/keyval/apps/keyval/internal/reply"
 	"github.com/forkbikash/keyval/apps/keyval/metrics"
 	"github.com/forkbikash/keyval/apps/keyval/tracing"
 	"github.com/forkbikash/keyval/client/api"
@@ -38,7 +39,7 @@ func (s *server) etcdCall(method string, status int, took time.Duration) {
 func (s *server) metricsHandler() http.Handler {
 	return s.metrics.Handler(metrics.Source{
 		Node: s.node, Usage: s.usage, Checks: s.checks, Version: s.cfg.Version,
-		Settings: s.node.Settings, Age: s.stateAge, Activity: s.activity, Certificates: s.certificates,
+		Settings: s.node.Settings, Age: s.stateAge, Activity: s.activity, Certificates: s.security.Certificates,
 	})
 }
 
@@ -68,9 +69,9 @@ func (s *server) serveMetrics(ctx context.Context, h http.Handler) error {
 	if s.cfg.MetricsAddr == "" {
 		return nil
 	}
-	l, err := listenAt(ctx, s.cfg.metricsAddrs()...)
-	if failed := (*listenError)(nil); errors.As(err, &failed) {
-		return fmt.Errorf("-metrics-addr=%s: %w: choose another address", failed.addr, address.PlainError(err))
+	l, err := ports.Listen(ctx, s.cfg.metricsAddrs()...)
+	if failed := (*ports.ListenError)(nil); errors.As(err, &failed) {
+		return fmt.Errorf("-metrics-addr=%s: %w: choose another address", failed.Addr, address.PlainError(err))
 	}
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", h)
@@ -94,14 +95,6 @@ func (s *server) serveMetrics(ctx context.Context, h http.Handler) error {
 	return nil
 }
 
-// livePath is etcd's liveness endpoint.
-const livePath = "/livez"
-
-func writeLive(w http.ResponseWriter) {
-	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	_, _ = io.WriteString(w, "ok\n") // the client may have left
-}
-
 // addHealth adds etcd's health endpoints, which probes expect next to the metrics.
 func (s *server) addHealth(mux *http.ServeMux) {
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, r *http.Request) {
@@ -113,9 +106,9 @@ func (s *server) addHealth(mux *http.ServeMux) {
 		if why != "" {
 			status, health = http.StatusServiceUnavailable, "false"
 		}
-		writeJSON(w, status, "application/json", map[string]string{"health": health, "reason": why})
+		reply.JSON(w, status, map[string]string{"health": health, "reason": why})
 	})
-	mux.HandleFunc("GET "+livePath, func(w http.ResponseWriter, _ *http.Request) { writeLive(w) })
+	mux.HandleFunc("GET "+reply.LivePath, func(w http.ResponseWriter, _ *http.Request) { reply.Live(w) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		if why := s.unready(); why != "" {
 			http.Error(w, why, http.StatusServiceUnavailable)
@@ -135,13 +128,12 @@ func (s *server) unready() string {
 	if err != nil {
 		return err.Error()
 	}
-	asked := bodyRecorder{statusOnly: statusOnly{header: http.Header{}, status: http.StatusOK}}
-	h.ServeHTTP(&asked, r)
-	if asked.status == http.StatusOK {
+	status, body := reply.Record(h, r)
+	if status == http.StatusOK {
 		return ""
 	}
 	var reported api.Readiness
-	_ = json.Unmarshal(asked.body.Bytes(), &reported) // it may have no reasons
+	_ = json.Unmarshal(body, &reported) // it may have no reasons
 	var why []string
 	for _, c := range reported.Checks {
 		if !c.OK {
@@ -153,14 +145,6 @@ func (s *server) unready() string {
 	}
 	return strings.Join(why, "; ")
 }
-
-// bodyRecorder is a ResponseWriter that keeps the status and the body.
-type bodyRecorder struct {
-	statusOnly
-	body bytes.Buffer
-}
-
-func (r *bodyRecorder) Write(b []byte) (int, error) { return r.body.Write(b) }
 
 // maxProfileDuration limits the duration of a profile or a trace.
 const maxProfileDuration = time.Minute

@@ -50,9 +50,9 @@ func (s *server) failLog(err error) {
 func (s *server) sampleTimeline(u *api.Usage) {
 	s.disk.free.Store(u.FreeBytes)
 	s.timeline.Sample(s.reading)
-	s.eachCertificate(func(p presented) {
-		s.timeline.Certificate(p.port, p.Leaf.SerialNumber.Text(16), p.Leaf.NotAfter)
-	})
+	for _, p := range s.security.Presented() {
+		s.timeline.Certificate(p.Port, p.Leaf.SerialNumber.Text(16), p.Leaf.NotAfter)
+	}
 }
 
 // reading returns the node's figures without touching the disk.

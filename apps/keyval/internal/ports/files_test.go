@@ -1,4 +1,4 @@
-package server
+package ports
 
 import (
 	"bytes"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/certs"
+	"github.com/forkbikash/keyval/apps/keyval/membership"
 )
 
 // A node that strangers can reach logs one warning about what they could do.
@@ -32,23 +33,25 @@ func TestOpenPortIsWarnedOf(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		addr  string
-		files HTTPS
+		files certs.HTTPSFiles
 		want  string // empty for no word
 	}{
-		{"127.0.0.1:11000", HTTPS{}, ""},
-		{"127.0.0.1:11000", HTTPS{Cert: cert, Key: key, Clients: clients}, ""},
-		{"192.0.2.1:11000", HTTPS{}, "HTTP is not encrypted"},
-		{"192.0.2.1:11000", HTTPS{Cert: cert, Key: key}, "with -http-ca"},
-		{"192.0.2.1:11000", HTTPS{Cert: cert, Key: key, Clients: clients}, ""},
+		{"127.0.0.1:11000", certs.HTTPSFiles{}, ""},
+		{"127.0.0.1:11000", certs.HTTPSFiles{Cert: cert, Key: key, Clients: clients}, ""},
+		{"192.0.2.1:11000", certs.HTTPSFiles{}, "HTTP is not encrypted"},
+		{"192.0.2.1:11000", certs.HTTPSFiles{Cert: cert, Key: key}, "with -http-ca"},
+		{"192.0.2.1:11000", certs.HTTPSFiles{Cert: cert, Key: key, Clients: clients}, ""},
 	} {
 		var log bytes.Buffer
-		s := &server{
-			cfg: Config{HTTPAddr: tt.addr, HTTPS: tt.files, Certs: Certs{Files: certs.Files{CA: ca, Cert: cert, Key: key}}},
-			log: slog.New(slog.NewTextHandler(&log, nil)),
+		s, err := Open(Config{
+			HTTPAddr: tt.addr, Files: Files{HTTP: tt.files, Raft: certs.Files{CA: ca, Cert: cert, Key: key}},
+			Peers: new(membership.Client), Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn})),
+		})
+		if err != nil {
+			t.Fatal(err)
 		}
-		err := s.openHTTPS()
-		if closed := s.close(); err != nil || closed != nil {
-			t.Fatal(err, closed)
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
 		}
 		lines := strings.Count(log.String(), "\n")
 		if tt.want == "" && lines != 0 || tt.want != "" && (lines != 1 || !strings.Contains(log.String(), tt.want)) {

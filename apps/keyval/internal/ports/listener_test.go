@@ -1,4 +1,4 @@
-package server
+package ports
 
 import (
 	"bufio"
@@ -22,7 +22,7 @@ func TestListenAtSeveral(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := listenAt(t.Context(), addrs...)
+	l, err := Listen(t.Context(), addrs...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,8 +72,8 @@ func TestListenAtNamesWhatFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer taken.Close()
-	_, err = listenAt(t.Context(), "127.0.0.1:0", taken.Addr().String())
-	if failed := (*listenError)(nil); !errors.As(err, &failed) || failed.addr != taken.Addr().String() || !strings.Contains(err.Error(), "in use") {
+	_, err = Listen(t.Context(), "127.0.0.1:0", taken.Addr().String())
+	if failed := (*ListenError)(nil); !errors.As(err, &failed) || failed.Addr != taken.Addr().String() || !strings.Contains(err.Error(), "in use") {
 		t.Errorf("got %v, want one about %s", err, taken.Addr())
 	}
 }
@@ -84,12 +84,12 @@ func TestDoor(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &steps{s: &server{secured: &secured{interim: conf}}}
+	ca := &clusterCA{interim: conf}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := newModeListener(l, w, "node0")
+	d := newModeListener(l, "node0", ca.httpPort)
 	web := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		how := "plain"
 		if r.TLS != nil {
@@ -132,7 +132,7 @@ func TestDoor(t *testing.T) {
 		{sent, "plain", "TLS"},
 		{required, "400 Bad Request", "TLS"},
 	} {
-		w.step.Store(int32(test.step))
+		ca.current.Store(int32(test.step))
 		silent, err := net.Dial("tcp", l.Addr().String())
 		if err != nil {
 			t.Fatal(err)
@@ -154,7 +154,7 @@ func TestDoorClosesPlain(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	d := newModeListener(l, &steps{}, "node0")
+	d := newModeListener(l, "node0", plaintext{}.httpPort)
 	var all [2]net.Conn
 	for i := range all {
 		if all[i], err = net.Dial("tcp", l.Addr().String()); err != nil {

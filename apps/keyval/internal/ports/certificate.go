@@ -1,4 +1,4 @@
-package server
+package ports
 
 import (
 	"cmp"
@@ -20,55 +20,46 @@ import (
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
-// inCert returns the identity that the node's certificate should carry.
-func (id *identity) inCert() nodecert.Node {
-	return nodecert.Node{Cluster: id.clusterID, ID: id.nodeID, Incarnation: id.incarnation}
-}
-
-// certify ensures that the node has a certificate for its current identity, and that both ports use
-// it.
-func (s *server) certify(ctx context.Context, peers *membership.Client) error {
-	if s.secured == nil {
-		return nil
-	}
-	if err := s.ensureAuthority(); err != nil {
+// ensureCertificate returns once both ports use a certificate for the node's current identity.
+func (c *clusterCA) ensureCertificate(ctx context.Context) error {
+	if err := c.ensureAuthority(); err != nil {
 		return err
 	}
-	if err := s.ensureCertificate(ctx, peers); err != nil {
+	if err := c.obtainCertificate(ctx); err != nil {
 		return err
 	}
-	if s.https != nil { // since greeting the others, the node has a new incarnation or became the founder
-		return s.useFiles(ctx)
+	if c.https() != nil { // since greeting the others, the node has a new incarnation or became the founder
+		return c.useFiles(ctx)
 	}
-	return s.useCertificate(peers)
+	return c.load()
 }
 
 // ensureAuthority creates the CA of a new cluster, or of one that is being secured.
-func (s *server) ensureAuthority() error {
-	f, id := s.secured.folder, &s.id
+func (c *clusterCA) ensureAuthority() error {
+	f, id := c.folder, &c.id
 	if f.Exists() {
 		return nil
 	}
-	if s.secured.seed != nil && !id.stateful {
-		return f.Keep(s.secured.seed)
+	if c.seed != nil && !id.Stateful {
+		return f.Keep(c.seed)
 	}
 	switch {
-	case id.stateful:
-		members, err := node.StoredMembers(id.store, id.snapshots)
+	case id.Stateful:
+		members, err := node.StoredMembers(id.Store, id.Snapshots)
 		if err != nil {
 			return err
 		}
 		if len(members) > 1 {
-			return fmt.Errorf("%s belongs to an open cluster of %d nodes, which cannot be secured one by one: start it as before, and secure all of them with keyval secure", s.cfg.Dir, len(members))
+			return fmt.Errorf("%s belongs to an open cluster of %d nodes, which cannot be secured one by one: start it as before, and secure all of them with keyval secure", id.Dir, len(members))
 		}
-	case s.cfg.BootstrapExpect > 0 && !s.secured.isInvited(s.cfg):
+	case c.cfg.Together && !c.invited():
 		return cmdline.Usagef("nodes that start together need a shared secret: create it with keyval token new, and give each node the same file with -join-token-file")
-	case !id.founding && s.cfg.JoinToken.Secret == "":
+	case !id.Founding && c.cfg.JoinToken.Secret == "":
 		return cmdline.Usagef("a node that joins a secured cluster needs a token: create one on that cluster with keyval token join, and pass it with -join-token-file")
-	case !id.founding:
+	case !id.Founding:
 		return nil // the cluster has one
 	}
-	a := s.secured.seed
+	a := c.seed
 	if a == nil {
 		var err error
 		if a, err = authority.New(); err != nil {
@@ -81,9 +72,9 @@ func (s *server) ensureAuthority() error {
 	return f.Keep(a)
 }
 
-func (s *server) ensureCertificate(ctx context.Context, peers *membership.Client) error {
-	f, self := s.secured.folder, s.id.inCert()
-	need, err := f.Need(self, s.secured.hosts)
+func (c *clusterCA) obtainCertificate(ctx context.Context) error {
+	f, self := c.folder, c.id.Node
+	need, err := f.Need(self, c.cfg.Hosts)
 	if err != nil || need == authority.NeedsNone {
 		return err
 	}
@@ -92,79 +83,69 @@ func (s *server) ensureCertificate(ctx context.Context, peers *membership.Client
 		return err
 	}
 	if own != nil {
-		return f.IssueFor(own, self, s.originAtStart(), s.secured.hosts)
+		return f.IssueFor(own, self, c.originAtStart(), c.cfg.Hosts)
 	}
 	if need == authority.NeedsSoon {
 		return nil // renewed in the background once the node runs
 	}
-	return s.askForCertificate(ctx, peers)
+	return c.askForCertificate(ctx)
 }
 
 // originAtStart returns the origin of a certificate that this node signs for itself before Raft
 // runs.
-func (s *server) originAtStart() authority.Origin {
-	member := s.id.founding || s.id.stateful && !s.secured.hasJoinCertificate()
+func (c *clusterCA) originAtStart() authority.Origin {
+	member := c.id.Founding || c.id.Stateful && !c.hasJoinCertificate()
 	return authority.Origin{Key: !member}
 }
 
-// useCertificate makes both ports use the certificate files, and reload them when they change.
-func (s *server) useCertificate(peers *membership.Client) error {
-	source, web, err := s.openCertificates()
+// load makes both ports use the certificate files, and reload them when they change.
+func (c *clusterCA) load() error {
+	if err := c.unload(); err != nil {
+		return err
+	}
+	f := c.folder
+	files := certs.Files{CA: f.CA(), Cert: f.Cert(), Key: f.Key()}
+	// Peers are identified by the node in their certificate, so host names need no check.
+	source, err := certs.Open(files, certs.Options{Verify: certs.VerifyCA, Refuse: c, Logger: c.log})
 	if err != nil {
 		return err
 	}
-	s.steps.files = []func() error{source.Close, web.Close}
-	s.tls, s.https = source.TLS(), newHTTPS(web)
-	s.secured.https.Store(s.https)
-	peers.Lookup = s.https.lookup
-	s.secured.asking = peers.HTTP
+	web, err := certs.OpenHTTPS(certs.HTTPSFiles{Cert: f.Cert(), Key: f.Key(), Nodes: files, AnyHost: true}, "", c.log)
+	if err != nil {
+		return errors.Join(err, source.Close())
+	}
+	c.loaded.Store(&loaded{source, source.TLS(), &https{HTTPS: web}})
 	return nil
-}
-
-func (s *server) openCertificates() (*certs.Source, *certs.HTTPS, error) {
-	f := s.secured.folder
-	files := certs.Files{CA: f.CA(), Cert: f.Cert(), Key: f.Key()}
-	// Peers are identified by the node in their certificate, so host names need no check.
-	source, err := certs.Open(files, certs.Options{Verify: certs.VerifyCA, Refuse: s.secured, Logger: s.log})
-	if err != nil {
-		return nil, nil, err
-	}
-	web, err := certs.OpenHTTPS(certs.HTTPSFiles{Cert: f.Cert(), Key: f.Key(), Nodes: files, AnyHost: true}, "", s.log)
-	if err != nil {
-		return nil, nil, errors.Join(err, source.Close())
-	}
-	s.secured.certSources.Store(&certSources{source, web})
-	return source, web, nil
 }
 
 // renewJoinCertificate replaces a join certificate that is about to expire. A node may wait for its
 // cluster longer than the certificate is valid.
-func (s *server) renewJoinCertificate(ctx context.Context, peers *membership.Client) error {
-	s.secured.renewing.Lock()
-	defer s.secured.renewing.Unlock()
-	if need, err := s.secured.folder.Need(s.id.inCert(), s.secured.hosts); err != nil || need == authority.NeedsNone {
+func (c *clusterCA) renewJoinCertificate(ctx context.Context) error {
+	c.renewing.Lock()
+	defer c.renewing.Unlock()
+	if need, err := c.folder.Need(c.id.Node, c.cfg.Hosts); err != nil || need == authority.NeedsNone {
 		return err
 	}
-	if err := s.askForCertificate(ctx, peers); err != nil {
+	if err := c.askForCertificate(ctx); err != nil {
 		return err
 	}
-	return s.useFiles(ctx)
+	return c.useFiles(ctx)
 }
 
 // askForCertificate requests a certificate from the cluster. It authenticates with the join token
 // or with the node's previous certificate.
-func (s *server) askForCertificate(ctx context.Context, peers *membership.Client) error {
-	f, recorded := s.secured.folder, s.recordedAddrs()
-	addrs := append(s.joinAddrs(), recorded...)
+func (c *clusterCA) askForCertificate(ctx context.Context) error {
+	f, recorded := c.folder, c.recordedAddrs()
+	addrs := slices.Concat(c.cfg.JoinAddrs, recorded)
 	if len(addrs) == 0 {
-		return fmt.Errorf("the certificate of %s is no longer valid, and only its cluster can issue a new one: list nodes of the cluster with -join", s.id.nodeID)
+		return fmt.Errorf("the certificate of %s is no longer valid, and only its cluster can issue a new one: list nodes of the cluster with -join", c.id.ID)
 	}
-	s.gate.wait("this node is waiting for a certificate from its cluster")
-	asking, err := s.certificateClient(peers)
+	c.waiting("this node is waiting for a certificate from its cluster")
+	asking, err := c.certificateClient()
 	if err != nil {
 		return err
 	}
-	request, err := f.Request(s.id.inCert(), s.secured.hosts)
+	request, err := f.Request(c.id.Node, c.cfg.Hosts)
 	if err != nil {
 		return err
 	}
@@ -193,11 +174,11 @@ func (s *server) askForCertificate(ctx context.Context, peers *membership.Client
 
 // certificateClient returns a client that presents the join token and the node's old certificate,
 // whichever of them the node has.
-func (s *server) certificateClient(peers *membership.Client) (*membership.Client, error) {
-	conf, err := s.secured.folder.TLS()
-	token := s.cfg.JoinToken
+func (c *clusterCA) certificateClient() (*membership.Client, error) {
+	conf, err := c.folder.TLS()
+	token := c.cfg.JoinToken
 	// A member trusts the CAs on its disk: the one in its token may have been rotated.
-	if token.Secret != "" && (err != nil || !s.id.stateful) {
+	if token.Secret != "" && (err != nil || !c.id.Stateful) {
 		old := conf
 		if conf = token.TLS(); err == nil { // the certificate suffices once the node is admitted
 			conf.GetClientCertificate = old.GetClientCertificate
@@ -205,28 +186,28 @@ func (s *server) certificateClient(peers *membership.Client) (*membership.Client
 	} else if err != nil {
 		return nil, err
 	}
-	c := membership.New(s.log)
-	c.Self = peers.Self
-	c.HTTP = membership.NewHTTP(dialer(conf))
-	c.HTTP.Transport = &bearer{token.Secret, c.HTTP.Transport}
-	return c, nil
+	client := membership.New(c.log)
+	client.Self = c.cfg.Peers.Self
+	client.HTTP = membership.NewHTTP(dialer(conf))
+	client.HTTP.Transport = &bearer{token.Secret, client.HTTP.Transport}
+	return client, nil
 }
 
 // recordedAddrs returns the other members' HTTP addresses from the data directory, except those in
 // -join. Raft cannot run without a certificate, so this replays the log, which takes about as long
 // as a normal start.
-func (s *server) recordedAddrs() (addrs []string) {
-	if !s.id.stateful {
+func (c *clusterCA) recordedAddrs() (addrs []string) {
+	if !c.id.Stateful {
 		return nil
 	}
-	remains, err := s.id.remains()
+	remains, err := c.id.remains()
 	if err != nil {
-		s.log.Warn("cannot read the other members' addresses from the data directory", "error", err)
+		c.log.Warn("cannot read the other members' addresses from the data directory", "error", err)
 		return nil
 	}
-	named := s.joinAddrs()
+	named := c.cfg.JoinAddrs
 	for _, m := range remains.Members {
-		if m.ID != s.id.nodeID && m.HTTPAddr != "" && !slices.Contains(named, m.HTTPAddr) {
+		if m.ID != c.id.ID && m.HTTPAddr != "" && !slices.Contains(named, m.HTTPAddr) {
 			addrs = append(addrs, m.HTTPAddr)
 		}
 	}
@@ -234,20 +215,20 @@ func (s *server) recordedAddrs() (addrs []string) {
 }
 
 // remains reads the newest intact snapshot and the log after it.
-func (id *identity) remains() (*node.StoredState, error) {
-	list, err := id.snapshots.List()
+func (id *Identity) remains() (*node.StoredState, error) {
+	list, err := id.Snapshots.List()
 	if err != nil {
 		return nil, err
 	}
 	if len(list) == 0 {
-		return node.ReadStoredState(nil, nil, id.store)
+		return node.ReadStoredState(nil, nil, id.Store)
 	}
 	var errs []error
 	for _, listed := range list {
-		meta, state, err := id.snapshots.Open(listed.ID)
+		meta, state, err := id.Snapshots.Open(listed.ID)
 		if err == nil {
 			var remains *node.StoredState
-			remains, err = node.ReadStoredState(meta, state, id.store)
+			remains, err = node.ReadStoredState(meta, state, id.Store)
 			_ = state.Close() // it was only read
 			if err == nil {
 				return remains, nil
@@ -309,14 +290,11 @@ const (
 
 // keepCertificate renews this node's certificate before it expires, and fetches the CA key once the
 // node votes. It runs until ctx is done.
-func (s *server) keepCertificate(ctx context.Context, peers *membership.Client) {
-	if s.secured == nil {
-		return
-	}
+func (c *clusterCA) keepCertificate(ctx context.Context) {
 	failed := "" // the last error logged, to avoid repeating it
 	for {
 		wait := renewEvery
-		if own, err := s.secured.folder.Authority(); own == nil && err == nil || s.secured.hasJoinCertificate() {
+		if own, err := c.folder.Authority(); own == nil && err == nil || c.hasJoinCertificate() {
 			wait = fetchEvery
 		}
 		select {
@@ -324,9 +302,9 @@ func (s *server) keepCertificate(ctx context.Context, peers *membership.Client) 
 		case <-ctx.Done():
 			return
 		}
-		err := errors.Join(s.fetchKey(ctx, peers), s.renew(ctx, peers))
+		err := errors.Join(c.fetchKey(ctx), c.renew(ctx))
 		if err != nil && ctx.Err() == nil && err.Error() != failed {
-			s.log.Warn("cannot update this node's certificates, retrying", "error", err)
+			c.log.Warn("cannot update this node's certificates, retrying", "error", err)
 		}
 		failed = ""
 		if err != nil {
@@ -336,77 +314,67 @@ func (s *server) keepCertificate(ctx context.Context, peers *membership.Client) 
 }
 
 // fetchKey gets the CA key from another voter.
-func (s *server) fetchKey(ctx context.Context, peers *membership.Client) error {
-	own, err := s.secured.folder.Authority()
-	if _, voter := s.isMember(s.id.inCert()); err != nil || own != nil || !voter {
+func (c *clusterCA) fetchKey(ctx context.Context) error {
+	own, err := c.folder.Authority()
+	if _, voter := c.isMember(c.id.Node); err != nil || own != nil || !voter {
 		return err
 	}
 	var key authority.Key
-	if err := s.askMembers(ctx, peers, authority.KeyPath, struct{}{}, &key); err != nil {
+	if err := c.askMembers(ctx, authority.KeyPath, struct{}{}, &key); err != nil {
 		if errors.Is(err, errNoOtherMember) {
-			return fmt.Errorf("the cluster's CA key is lost, so nodes cannot join or renew their certificates: restore ca.key in %s from a backup", s.secured.folder)
+			return fmt.Errorf("the cluster's CA key is lost, so nodes cannot join or renew their certificates: restore ca.key in %s from a backup", c.folder)
 		}
 		return fmt.Errorf("fetch the cluster's CA key: %w", err)
 	}
-	s.secured.changing.Lock()
-	defer s.secured.changing.Unlock()
-	if own, err := s.secured.folder.Authority(); err != nil || own != nil {
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	if own, err := c.folder.Authority(); err != nil || own != nil {
 		return err // a rotation installed a key in the meantime
 	}
-	return s.secured.folder.KeepKey(key)
+	return c.folder.KeepKey(key)
 }
 
 // hasJoinCertificate reports whether the node's certificate was issued before it was a member.
-func (c *secured) hasJoinCertificate() bool {
+func (c *clusterCA) hasJoinCertificate() bool {
 	cert, err := c.folder.Certificate()
 	return err == nil && cert != nil && authority.OriginOf(cert) != authority.Origin{}
 }
 
-// replaceJoinCertificate gives a node that has just joined a member's certificate.
-func (s *server) replaceJoinCertificate(ctx context.Context, peers *membership.Client) {
-	if s.secured == nil || !s.secured.hasJoinCertificate() {
-		return
-	}
-	if err := s.renew(ctx, peers); err != nil {
-		s.log.Debug("the join certificate was not replaced yet", "error", err) // keepCertificate retries
-	}
-}
-
 // renew replaces a certificate that is due for renewal, and makes both ports use the new one.
-func (s *server) renew(ctx context.Context, peers *membership.Client) error {
-	s.secured.renewing.Lock()
-	defer s.secured.renewing.Unlock()
-	f, self := s.secured.folder, s.id.inCert()
-	needed, signed, err := s.signOwn(self)
+func (c *clusterCA) renew(ctx context.Context) error {
+	c.renewing.Lock()
+	defer c.renewing.Unlock()
+	f, self := c.folder, c.id.Node
+	needed, signed, err := c.signOwn(self)
 	if !needed || err != nil {
 		return err
 	}
 	if !signed {
-		request, err := f.Request(self, s.secured.hosts)
+		request, err := f.Request(self, c.cfg.Hosts)
 		if err != nil {
 			return err
 		}
 		var answer authority.Answer
-		if err := s.askMembers(ctx, peers, authority.CertificatePath, request, &answer); err != nil {
+		if err := c.askMembers(ctx, authority.CertificatePath, request, &answer); err != nil {
 			return fmt.Errorf("renew the certificate: %w", err)
 		}
-		s.secured.changing.Lock()
+		c.changing.Lock()
 		err = f.Accept(answer)
-		s.secured.changing.Unlock()
+		c.changing.Unlock()
 		if err != nil {
 			return err
 		}
 	}
-	return s.useFiles(ctx)
+	return c.useFiles(ctx)
 }
 
 // signOwn reports whether this node needs another certificate, and whether it has signed one itself.
-func (s *server) signOwn(self nodecert.Node) (needed, signed bool, err error) {
-	s.secured.changing.Lock()
-	defer s.secured.changing.Unlock()
-	f := s.secured.folder
-	need, err := f.Need(self, s.secured.hosts)
-	forJoin, joined := s.secured.hasJoinCertificate(), s.hasJoined(self)
+func (c *clusterCA) signOwn(self nodecert.Node) (needed, signed bool, err error) {
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	f := c.folder
+	need, err := f.Need(self, c.cfg.Hosts)
+	forJoin, joined := c.hasJoinCertificate(), c.hasJoined(self)
 	if err != nil || need == authority.NeedsNone && (!forJoin || !joined) {
 		return false, false, err
 	}
@@ -414,16 +382,16 @@ func (s *server) signOwn(self nodecert.Node) (needed, signed bool, err error) {
 	if err != nil || own == nil {
 		return true, false, err
 	}
-	return true, true, f.IssueFor(own, self, authority.Origin{Key: forJoin && !joined}, s.secured.hosts)
+	return true, true, f.IssueFor(own, self, authority.Origin{Key: forJoin && !joined}, c.cfg.Hosts)
 }
 
 // useFiles returns once both ports use the current certificate files. It also reconnects the stream
 // to the leader, which would end when the certificate that opened it does.
-func (s *server) useFiles(ctx context.Context) error {
-	now := s.secured.certSources.Load()
+func (c *clusterCA) useFiles(ctx context.Context) error {
+	now := c.loaded.Load()
 	err := errors.Join(now.raft.Refresh(ctx), now.web.Refresh(ctx))
-	if s.steps.reconnect != nil {
-		s.steps.reconnect()
+	if c.api.Reconnect != nil {
+		c.api.Reconnect()
 	}
 	return err
 }
@@ -431,10 +399,10 @@ func (s *server) useFiles(ctx context.Context) error {
 var errNoOtherMember = errors.New("there is no other member to ask")
 
 // askMembers tries the members in turn until one answers.
-func (s *server) askMembers(ctx context.Context, peers *membership.Client, path string, in, out any) error {
+func (c *clusterCA) askMembers(ctx context.Context, path string, in, out any) error {
 	err := errNoOtherMember
-	for _, addr := range peers.Resolve(ctx, append(s.node.PeerHTTPAddrs(), s.joinAddrs()...)) {
-		if err = peers.Call(ctx, membership.RequestTimeout, http.MethodPost, addr, path, in, out); err == nil {
+	for _, addr := range c.cfg.Peers.Resolve(ctx, append(c.node.PeerHTTPAddrs(), c.cfg.JoinAddrs...)) {
+		if err = c.cfg.Peers.Call(ctx, membership.RequestTimeout, http.MethodPost, addr, path, in, out); err == nil {
 			return nil
 		}
 	}

@@ -1,4 +1,4 @@
-package server
+package ports
 
 // This file binds members to their key pairs, and rotates the CA together with those pairs.
 
@@ -38,16 +38,16 @@ const (
 
 // bindKeys records the key that each member presents at its address, while this node leads and
 // until ctx is done. After that, not even the holder of the CA key can impersonate the member.
-func (s *server) bindKeys(ctx context.Context) {
+func (c *clusterCA) bindKeys(ctx context.Context) {
 	for tick.Wait(ctx, bindEvery) {
-		if !s.bindsKeys() {
+		if !c.bindsKeys() {
 			continue
 		}
 		var binding sync.WaitGroup
-		for _, m := range s.node.Cluster().Members {
+		for _, m := range c.node.Cluster().Members {
 			binding.Go(func() {
-				if err := s.bindKey(ctx, m); err != nil {
-					s.log.Debug("the key of a member was not recorded", "id", m.ID, "error", err)
+				if err := c.bindKey(ctx, m); err != nil {
+					c.log.Debug("the key of a member was not recorded", "id", m.ID, "error", err)
 				}
 			})
 		}
@@ -55,55 +55,54 @@ func (s *server) bindKeys(ctx context.Context) {
 	}
 }
 
-func (s *server) bindsKeys() bool {
-	leader, _ := s.node.Leader()
-	return leader.ID == s.id.nodeID && s.steps.Required() && s.node.Registry().MinVersion() >= authority.KeysVersion
+func (c *clusterCA) bindsKeys() bool {
+	return c.leads() && c.Required() && c.node.Registry().MinVersion() >= authority.KeysVersion
 }
 
 // bindOwnKey records the key of a leader that is alone, before another node joins. If the leader has
 // replaced its key, that node would find the old one in the log, and refuse the leader for good.
-func (s *server) bindOwnKey(ctx context.Context) error {
-	if members := s.node.Cluster().Members; len(members) == 1 && s.bindsKeys() {
-		return s.bindKey(ctx, members[0])
+func (c *clusterCA) bindOwnKey(ctx context.Context) error {
+	if members := c.node.Cluster().Members; len(members) == 1 && c.bindsKeys() {
+		return c.bindKey(ctx, members[0])
 	}
 	return nil
 }
 
-func (s *server) bindKey(ctx context.Context, m node.Member) error {
+func (c *clusterCA) bindKey(ctx context.Context, m node.Member) error {
 	ctx, cancel := context.WithTimeout(ctx, membership.RequestTimeout)
 	defer cancel()
-	record, _ := s.node.Registry().Member(m.ID)
-	current := s.node.Encryption().Authority
+	record, _ := c.node.Registry().Member(m.ID)
+	current := c.node.Encryption().Authority
 	var leaf *x509.Certificate
 	switch {
-	case m.ID == s.id.nodeID: // a node that is alone may have lost its key, and made another
-		leaf = s.secured.https.Load().Server().Certificates[0].Leaf
+	case m.ID == c.id.ID: // a node that is alone may have lost its key, and made another
+		leaf = c.https().Server().Certificates[0].Leaf
 	case record.GetKey().GetAuthority() == current:
 		return nil
 	default:
-		conn, shown, err := s.dialMember(ctx, m)
+		conn, shown, err := c.dialMember(ctx, m)
 		if err != nil {
 			return err
 		}
 		leaf = shown
 		_ = conn.Close() // only the handshake was needed
 	}
-	peer, err := s.secured.credential(leaf)
+	peer, err := c.credential(leaf)
 	// A key from a rotation is recorded only after the rotation is complete.
 	if err != nil || peer.Key.GetAuthority() != current || proto.Equal(peer.Key, record.GetKey()) {
 		return err
 	}
-	return s.node.BindKey(ctx, m.ID, m.Incarnation, peer.Key)
+	return c.node.BindKey(ctx, m.ID, m.Incarnation, peer.Key)
 }
 
 // dialMember connects to m, and to no other node that answers at its address.
-func (s *server) dialMember(ctx context.Context, m node.Member) (net.Conn, *x509.Certificate, error) {
-	conn, err := s.secured.https.Load().dial(ctx, "tcp", m.HTTPAddr)
+func (c *clusterCA) dialMember(ctx context.Context, m node.Member) (net.Conn, *x509.Certificate, error) {
+	conn, err := c.https().dial(ctx, "tcp", m.HTTPAddr)
 	if err != nil {
 		return nil, nil, err
 	}
 	leaf := conn.(*tls.Conn).ConnectionState().PeerCertificates[0]
-	peer, standing, err := s.standing(leaf)
+	peer, standing, err := c.standing(leaf)
 	if err == nil && (standing < authority.Admitted || peer.ID != m.ID) {
 		err = fmt.Errorf("%s does not have the certificate of member %s", m.HTTPAddr, m.ID)
 	}
@@ -124,19 +123,19 @@ func unwrapRefusal(err error) error {
 // rotateAuthority moves all members to a new CA, step by step. Every member must take every step,
 // so an unreachable member stops the rotation. The cluster then keeps working, and the rotation can
 // be started again.
-func (s *server) rotateAuthority(ctx context.Context) error {
-	leader, known := s.node.Leader()
+func (c *clusterCA) rotateAuthority(ctx context.Context) error {
+	leader, known := c.node.Leader()
 	if !known {
 		return node.ErrNoLeader
 	}
-	if leader.ID != s.id.nodeID {
-		return unwrapRefusal(s.steps.peers.Call(ctx, rotateTimeout, http.MethodPost, leader.HTTPAddr, authority.RotatePath, struct{}{}, &struct{}{}))
+	if leader.ID != c.id.ID {
+		return unwrapRefusal(c.cfg.Peers.Call(ctx, rotateTimeout, http.MethodPost, leader.HTTPAddr, authority.RotatePath, struct{}{}, &struct{}{}))
 	}
-	if !s.secured.rotating.TryLock() {
+	if !c.rotating.TryLock() {
 		return errors.New("a CA rotation is already in progress")
 	}
-	defer s.secured.rotating.Unlock()
-	r, err := s.newRotation()
+	defer c.rotating.Unlock()
+	r, err := c.newRotation()
 	if err != nil {
 		return err
 	}
@@ -146,39 +145,39 @@ func (s *server) rotateAuthority(ctx context.Context) error {
 			return fmt.Errorf("%w; of %d steps %d are done, and the cluster keeps working: fix the problem or remove that member, then try again", err, len(steps), i)
 		}
 	}
-	s.log.Info("rotated the cluster's certificate authority", "fingerprint", r.next.Fingerprint())
+	c.log.Info("rotated the cluster's certificate authority", "fingerprint", r.next.Fingerprint())
 	return nil
 }
 
 // A rotation replaces the CA. The leader pushes the new keys and certificates to the members at
 // their recorded addresses; no node hands any of them out in exchange for an old certificate.
 type rotation struct {
-	s        *server
+	ca       *clusterCA
 	next     *authority.Authority
 	steps    []authority.Key
 	members  []node.Member
 	requests map[string]authority.Request // by member
 }
 
-func (s *server) newRotation() (*rotation, error) {
-	if !s.steps.Required() {
+func (c *clusterCA) newRotation() (*rotation, error) {
+	if !c.Required() {
 		return nil, errors.New("the cluster is switching between plaintext and TLS: wait until it has finished")
 	}
-	if s.node.Registry().MinVersion() < authority.KeysVersion {
+	if c.node.Registry().MinVersion() < authority.KeysVersion {
 		return nil, errors.New("a member runs an older release, which would keep its key: upgrade all nodes first")
 	}
-	old, err := s.secured.folder.Authority()
+	old, err := c.folder.Authority()
 	if err != nil {
 		return nil, err
 	}
 	if old == nil {
 		return nil, errors.New("the leader does not have the CA key yet: try again")
 	}
-	r := &rotation{s: s, members: s.node.Cluster().Members, requests: map[string]authority.Request{}}
+	r := &rotation{ca: c, members: c.node.Cluster().Members, requests: map[string]authority.Request{}}
 	if r.next, err = old.Successor(); err != nil {
 		return nil, err
 	}
-	r.steps, err = s.secured.folder.Rotation(r.next)
+	r.steps, err = c.folder.Rotation(r.next)
 	return r, err
 }
 
@@ -187,8 +186,8 @@ func (r *rotation) prepare(ctx context.Context) error {
 	step := authority.Key{Authorities: r.steps[0].Authorities}
 	return r.each(func(m node.Member) (err error) {
 		var request authority.Request
-		if m.ID == r.s.id.nodeID {
-			request, err = r.s.prepareAuthority(step.Authorities)
+		if m.ID == r.ca.id.ID {
+			request, err = r.ca.prepareAuthority(step.Authorities)
 		} else {
 			err = r.call(ctx, m, authority.PreparePath, step, &request)
 		}
@@ -200,7 +199,7 @@ func (r *rotation) prepare(ctx context.Context) error {
 // replace gives the members their new certificates, and the voters the key.
 func (r *rotation) replace(ctx context.Context) error {
 	err := r.each(func(m node.Member) (err error) {
-		step, member := r.steps[1], nodecert.Node{Cluster: r.s.id.clusterID, ID: m.ID, Incarnation: m.Incarnation}
+		step, member := r.steps[1], nodecert.Node{Cluster: r.ca.id.Cluster, ID: m.ID, Incarnation: m.Incarnation}
 		if step.Certificate, err = r.next.Certify(r.requests[m.ID], member); err != nil {
 			return err
 		}
@@ -226,24 +225,24 @@ func (r *rotation) distrust(ctx context.Context) error {
 // and records the new CA. Recording it would drop those tokens too, but they must be gone before the
 // last check of the members, so that no node joins after it.
 func (r *rotation) finish(ctx context.Context) error {
-	if err := r.s.readBarrier(ctx); err != nil {
+	if err := r.ca.readBarrier(ctx); err != nil {
 		return err
 	}
 	var ids []uint64
-	for _, t := range r.s.node.Access().Tokens() {
+	for _, t := range r.ca.node.Access().Tokens() {
 		if t.GetKind() == pb.Token_KIND_JOIN {
 			ids = append(ids, t.GetId())
 		}
 	}
 	if len(ids) > 0 {
-		if err := r.s.steps.propose(ctx, command.RevokeTokens(ids...)); err != nil {
+		if err := r.ca.propose(ctx, command.RevokeTokens(ids...)); err != nil {
 			return err
 		}
 	}
 	if err := r.checkMembers(); err != nil {
 		return err
 	}
-	return r.s.steps.propose(ctx, command.EncryptionStep(required, r.next.Fingerprint()))
+	return r.ca.propose(ctx, command.EncryptionStep(required, r.next.Fingerprint()))
 }
 
 // each calls take for each member in turn.
@@ -261,7 +260,7 @@ func (r *rotation) each(take func(node.Member) error) error {
 
 // checkMembers fails if the members or their roles have changed since the rotation began.
 func (r *rotation) checkMembers() error {
-	now := r.s.node.Cluster().Members
+	now := r.ca.node.Cluster().Members
 	if at := slices.IndexFunc(now, func(m node.Member) bool { return m.Joining }); at >= 0 {
 		return fmt.Errorf("%s is still joining", now[at].ID)
 	}
@@ -278,46 +277,46 @@ func (r *rotation) give(ctx context.Context, m node.Member, step authority.Key) 
 	if m.Role == node.RoleNonvoter {
 		step.Key = ""
 	}
-	if m.ID == r.s.id.nodeID {
-		r.s.secured.taking.Lock()
-		defer r.s.secured.taking.Unlock()
-		return r.s.takeAuthority(ctx, step)
+	if m.ID == r.ca.id.ID {
+		r.ca.taking.Lock()
+		defer r.ca.taking.Unlock()
+		return r.ca.takeAuthority(ctx, step)
 	}
 	return r.call(ctx, m, authority.TakePath, step, &struct{}{})
 }
 
 // call sends a step to another member.
 func (r *rotation) call(ctx context.Context, m node.Member, path string, step authority.Key, answer any) error {
-	c := membership.New(r.s.log)
-	c.HTTP = membership.NewHTTP(func(ctx context.Context, _, _ string) (net.Conn, error) {
-		conn, _, err := r.s.dialMember(ctx, m)
+	client := membership.New(r.ca.log)
+	client.HTTP = membership.NewHTTP(func(ctx context.Context, _, _ string) (net.Conn, error) {
+		conn, _, err := r.ca.dialMember(ctx, m)
 		return conn, err
 	})
-	return unwrapRefusal(c.Call(ctx, 2*membership.RequestTimeout, http.MethodPost, m.HTTPAddr, path, step, answer))
+	return unwrapRefusal(client.Call(ctx, 2*membership.RequestTimeout, http.MethodPost, m.HTTPAddr, path, step, answer))
 }
 
 // prepareAuthority returns once both ports trust the given CAs.
-func (s *server) prepareAuthority(authorities string) (request authority.Request, err error) {
-	err = s.changeFolder(context.Background(), func(f authority.Folder) error {
-		request, err = f.Prepare(authorities, s.id.inCert(), s.secured.hosts)
+func (c *clusterCA) prepareAuthority(authorities string) (request authority.Request, err error) {
+	err = c.changeFolder(context.Background(), func(f authority.Folder) error {
+		request, err = f.Prepare(authorities, c.id.Node, c.cfg.Hosts)
 		return err
 	})
 	return request, err
 }
 
 // takeAuthority installs k, and returns once both ports use it.
-func (s *server) takeAuthority(ctx context.Context, k authority.Key) error {
-	return s.changeFolder(ctx, func(f authority.Folder) error { return f.KeepKey(k) })
+func (c *clusterCA) takeAuthority(ctx context.Context, k authority.Key) error {
+	return c.changeFolder(ctx, func(f authority.Folder) error { return f.KeepKey(k) })
 }
 
-func (s *server) changeFolder(ctx context.Context, change func(authority.Folder) error) error {
+func (c *clusterCA) changeFolder(ctx context.Context, change func(authority.Folder) error) error {
 	ctx, cancel := context.WithTimeout(ctx, membership.RequestTimeout)
 	defer cancel()
-	s.secured.changing.Lock()
-	err := change(s.secured.folder)
-	s.secured.changing.Unlock()
+	c.changing.Lock()
+	err := change(c.folder)
+	c.changing.Unlock()
 	if err != nil {
 		return err
 	}
-	return s.useFiles(ctx)
+	return c.useFiles(ctx)
 }

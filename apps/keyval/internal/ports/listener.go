@@ -1,4 +1,4 @@
-package server
+package ports
 
 import (
 	"context"
@@ -15,38 +15,39 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/reply"
 	"github.com/forkbikash/keyval/client/api"
-	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/httpapi"
 )
 
-// listenAt returns one listener that accepts connections on all of addrs.
-func listenAt(ctx context.Context, addrs ...string) (net.Listener, error) {
-	s := &multiListener{arrived: make(chan acceptResult), closed: make(chan struct{})}
+// Listen returns one listener that accepts connections on all of addrs. Its error wraps a
+// [ListenError].
+func Listen(ctx context.Context, addrs ...string) (net.Listener, error) {
+	m := &multiListener{arrived: make(chan acceptResult), closed: make(chan struct{})}
 	for _, addr := range addrs {
 		l, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 		if err != nil {
-			return nil, errors.Join(&listenError{addr, err}, s.Close())
+			return nil, errors.Join(&ListenError{addr, err}, m.Close())
 		}
-		s.all = append(s.all, l)
+		m.all = append(m.all, l)
 	}
-	if len(s.all) == 1 {
-		return s.all[0], nil
+	if len(m.all) == 1 {
+		return m.all[0], nil
 	}
-	for _, l := range s.all {
-		s.accepting.Go(func() { s.accept(l) })
+	for _, l := range m.all {
+		m.accepting.Go(func() { m.accept(l) })
 	}
-	return s, nil
+	return m, nil
 }
 
-// listenError is a system error together with the address that caused it.
-type listenError struct {
-	addr string
+// ListenError is a system error together with the address that caused it.
+type ListenError struct {
+	Addr string
 	error
 }
 
 // Unwrap returns the system's error.
-func (e *listenError) Unwrap() error { return e.error }
+func (e *ListenError) Unwrap() error { return e.error }
 
 // multiListener combines several listeners into one.
 type multiListener struct {
@@ -62,12 +63,12 @@ type acceptResult struct {
 	err  error
 }
 
-func (s *multiListener) accept(l net.Listener) {
+func (m *multiListener) accept(l net.Listener) {
 	for {
 		c, err := l.Accept()
 		select {
-		case s.arrived <- acceptResult{c, err}:
-		case <-s.closed:
+		case m.arrived <- acceptResult{c, err}:
+		case <-m.closed:
 			if err == nil {
 				_ = c.Close()
 			}
@@ -77,28 +78,28 @@ func (s *multiListener) accept(l net.Listener) {
 }
 
 // Accept implements net.Listener.
-func (s *multiListener) Accept() (net.Conn, error) {
+func (m *multiListener) Accept() (net.Conn, error) {
 	select {
-	case a := <-s.arrived:
+	case a := <-m.arrived:
 		return a.conn, a.err
-	case <-s.closed:
+	case <-m.closed:
 		return nil, net.ErrClosed
 	}
 }
 
 // Addr returns the address of the first listener.
-func (s *multiListener) Addr() net.Addr { return s.all[0].Addr() }
+func (m *multiListener) Addr() net.Addr { return m.all[0].Addr() }
 
 // Close implements net.Listener.
-func (s *multiListener) Close() error {
+func (m *multiListener) Close() error {
 	err := net.ErrClosed
-	s.closing.Do(func() {
-		close(s.closed)
-		errs := make([]error, len(s.all))
-		for i, l := range s.all {
+	m.closing.Do(func() {
+		close(m.closed)
+		errs := make([]error, len(m.all))
+		for i, l := range m.all {
 			errs[i] = l.Close()
 		}
-		s.accepting.Wait()
+		m.accepting.Wait()
 		err = errors.Join(errs...)
 	})
 	return err
@@ -112,11 +113,11 @@ const (
 	maxPendingConns = 1024
 )
 
-// modeListener accepts HTTP connections as the current step requires: plaintext, TLS or both.
+// modeListener accepts HTTP connections as the current mode requires: plaintext, TLS or both.
 type modeListener struct {
 	net.Listener
-	steps *steps
-	node  string
+	port func() port
+	node string
 
 	// When both are accepted, the first byte tells them apart. So that Accept never waits for that
 	// byte, such connections are delivered through sorted.
@@ -127,29 +128,30 @@ type modeListener struct {
 	plain map[net.Conn]struct{} // open plaintext connections
 }
 
-func newModeListener(l net.Listener, w *steps, node string) *modeListener {
-	d := &modeListener{Listener: l, steps: w, node: node, waiting: make(chan struct{}, maxPendingConns), plain: make(map[net.Conn]struct{})}
-	d.sorted = &connQueue{all: make(chan net.Conn), addr: l.Addr()}
-	d.sorted.ctx, d.sorted.stop = context.WithCancel(context.Background())
-	return d
+func newModeListener(inner net.Listener, node string, current func() port) *modeListener {
+	l := &modeListener{Listener: inner, port: current, node: node, waiting: make(chan struct{}, maxPendingConns), plain: make(map[net.Conn]struct{})}
+	l.sorted = &connQueue{all: make(chan net.Conn), addr: inner.Addr()}
+	l.sorted.ctx, l.sorted.stop = context.WithCancel(context.Background())
+	return l
 }
 
 // Accept implements net.Listener.
-func (d *modeListener) Accept() (net.Conn, error) {
+func (l *modeListener) Accept() (net.Conn, error) {
 	for {
-		c, err := d.Listener.Accept()
+		c, err := l.Listener.Accept()
 		if err != nil {
 			return nil, err
 		}
-		switch d.steps.now() {
-		case pb.Encryption_ENCRYPTION_UNSPECIFIED:
-			return d.inPlain(c, nil), nil
-		case pb.Encryption_ENCRYPTION_REQUIRED:
-			return tls.Server(&sniffConn{Conn: c, node: d.node}, d.steps.settings()), nil
+		p := l.port()
+		switch p.step {
+		case plain:
+			return l.inPlain(c, nil), nil
+		case required:
+			return tls.Server(&sniffConn{Conn: c, node: l.node}, p.conf), nil
 		}
 		select {
-		case d.waiting <- struct{}{}:
-			go d.sort(c)
+		case l.waiting <- struct{}{}:
+			go l.sort(c, p.conf)
 		default:
 			_ = c.Close()
 		}
@@ -157,9 +159,9 @@ func (d *modeListener) Accept() (net.Conn, error) {
 }
 
 // sort waits for the first byte of c, and queues it as a TLS or a plaintext connection.
-func (d *modeListener) sort(c net.Conn) {
-	defer func() { <-d.waiting }()
-	stop := context.AfterFunc(d.sorted.ctx, func() { _ = c.Close() })
+func (l *modeListener) sort(c net.Conn, conf *tls.Config) {
+	defer func() { <-l.waiting }()
+	stop := context.AfterFunc(l.sorted.ctx, func() { _ = c.Close() })
 	defer stop()
 	first := make([]byte, 1)
 	_ = c.SetReadDeadline(time.Now().Add(firstByteTimeout))
@@ -170,37 +172,37 @@ func (d *modeListener) sort(c net.Conn) {
 	_ = c.SetReadDeadline(time.Time{})
 	const handshake = 0x16 // the first byte of TLS, and never of HTTP
 	if first[0] == handshake {
-		c = tls.Server(&prefixConn{Conn: c, first: first}, d.steps.settings())
+		c = tls.Server(&prefixConn{Conn: c, first: first}, conf)
 	} else {
-		c = d.inPlain(c, first)
+		c = l.inPlain(c, first)
 	}
 	select {
-	case d.sorted.all <- c:
-	case <-d.sorted.ctx.Done():
+	case l.sorted.all <- c:
+	case <-l.sorted.ctx.Done():
 		_ = c.Close()
 	}
 }
 
 // inPlain wraps c for a plaintext server, and tracks it until it is closed.
-func (d *modeListener) inPlain(c net.Conn, first []byte) net.Conn {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.plain[c] = struct{}{}
+func (l *modeListener) inPlain(c net.Conn, first []byte) net.Conn {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.plain[c] = struct{}{}
 	return httpapi.PlainConn(c, first, func() {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		delete(d.plain, c)
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		delete(l.plain, c)
 	})
 }
 
 // closePlain closes all plaintext connections.
-func (d *modeListener) closePlain() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for c := range d.plain {
+func (l *modeListener) closePlain() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for c := range l.plain {
 		_ = c.Close()
 	}
-	clear(d.plain)
+	clear(l.plain)
 }
 
 // prefixConn is a connection that replays bytes that were already read from it.
@@ -210,12 +212,12 @@ type prefixConn struct {
 }
 
 // Read implements net.Conn.
-func (b *prefixConn) Read(p []byte) (int, error) {
-	if len(b.first) == 0 {
-		return b.Conn.Read(p)
+func (c *prefixConn) Read(p []byte) (int, error) {
+	if len(c.first) == 0 {
+		return c.Conn.Read(p)
 	}
-	n := copy(p, b.first)
-	b.first = b.first[n:]
+	n := copy(p, c.first)
+	c.first = c.first[n:]
 	return n, nil
 }
 
@@ -246,40 +248,7 @@ func (l *connQueue) Close() error {
 // Addr implements net.Listener.
 func (l *connQueue) Addr() net.Addr { return l.addr }
 
-// requireTLS is middleware that rejects requests on plaintext connections that were opened before
-// TLS became required.
-func (w *steps) requireTLS(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
-		if r.TLS == nil && w.now() == pb.Encryption_ENCRYPTION_REQUIRED {
-			rw.Header().Set("Connection", "close")
-			writeProblem(rw, w.s.id.nodeID, httpsRequired(r.Host))
-			return
-		}
-		next.ServeHTTP(rw, r)
-	})
-}
-
-// encrypted wraps l in TLS. A client that sends plain HTTP gets an error that explains what to do.
-func (s *server) encrypted(l net.Listener) net.Listener {
-	return tlsListener{l, s.https.Server(), s.id.nodeID}
-}
-
-type tlsListener struct {
-	net.Listener
-	conf *tls.Config
-	node string
-}
-
-// Accept returns a *tls.Conn, which is how net/http recognizes HTTPS.
-func (l tlsListener) Accept() (net.Conn, error) {
-	c, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
-	}
-	return tls.Server(&sniffConn{Conn: c, node: l.node}, l.conf), nil
-}
-
-// sniffConn detects plain HTTP from the first bytes of a connection.
+// sniffConn detects plain HTTP from the first bytes of a connection, and tells the client what to do.
 type sniffConn struct {
 	net.Conn
 	node string
@@ -313,12 +282,12 @@ var (
 )
 
 // httpsRequired returns the error for a plain HTTP request to host.
-func httpsRequired(host string) api.Problem {
+func httpsRequired(host string) *api.Problem {
 	url := "URL"
 	if plainHost.MatchString(host) {
 		url = "https://" + host
 	}
-	return *newProblem(http.StatusBadRequest, "https_required",
+	return reply.NewProblem(http.StatusBadRequest, "https_required",
 		"this node requires HTTPS: log in with keyval login "+url+", or put https:// before its address and trust its authority (-ca, curl --cacert); "+
 			"a joining node needs -join-token-file, or -http-cert and -http-key if the cluster has certificates from elsewhere")
 }
@@ -353,10 +322,4 @@ func (h handshakeLog) Handle(ctx context.Context, r slog.Record) error {
 		}
 	}
 	return h.Handler.Handle(ctx, r)
-}
-
-// writeProblem writes p as the response of the given node.
-func writeProblem(w http.ResponseWriter, node string, p api.Problem) {
-	w.Header().Set(api.HeaderNode, node)
-	writeJSON(w, p.Status, api.ProblemType, p)
 }

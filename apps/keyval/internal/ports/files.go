@@ -1,0 +1,168 @@
+package ports
+
+import (
+	"errors"
+	"net"
+	"net/http"
+
+	"github.com/forkbikash/keyval/apps/keyval/address"
+	"github.com/forkbikash/keyval/apps/keyval/certs"
+	"github.com/forkbikash/keyval/apps/keyval/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/reply"
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/httpapi"
+	"github.com/forkbikash/keyval/transport/nodecert"
+)
+
+// Files are the certificates that the operator provides. A port without any uses plaintext.
+type Files struct {
+	Raft   certs.Files
+	Verify certs.Verify
+	HTTP   certs.HTTPSFiles // its Nodes are taken from Raft
+
+	// AutoRaft and AutoHTTP give a port a self-signed certificate instead. See [certs.Unverified].
+	AutoRaft, AutoHTTP bool
+}
+
+func (f Files) forRaft() bool { return f.Raft != certs.Files{} || f.Verify != "" || f.AutoRaft }
+func (f Files) forHTTP() bool { return f.HTTP != certs.HTTPSFiles{} || f.AutoHTTP }
+
+// files is the mode with [Files].
+type files struct {
+	*member
+	raft, http port
+	source     *certs.Source // nil unless Raft's certificates are files
+	web        *https
+}
+
+func openFiles(m *member) (*files, error) {
+	f := &files{member: m}
+	if err := f.openRaft(); err != nil {
+		return nil, err
+	}
+	if !m.cfg.Files.forHTTP() {
+		return f, nil
+	}
+	source, err := f.openHTTPS()
+	if err != nil {
+		return nil, errors.Join(cmdline.Usagef("HTTPS: %w", err), f.Close())
+	}
+	f.http, f.web = port{required, source.Server()}, &https{HTTPS: source}
+	m.cfg.Peers.Lookup = f.web.lookup
+	return f, nil
+}
+
+func (f *files) openRaft() (err error) {
+	c := f.cfg.Files
+	if !c.forRaft() {
+		return nil
+	}
+	f.raft.step = required
+	if c.AutoRaft {
+		f.raft.conf, err = certs.Unverified(f.cfg.Hosts...)
+		return err
+	}
+	// A custom transport may use addresses that are not host:port. Then there is no host to check.
+	host, _, _ := net.SplitHostPort(f.cfg.RaftAddr)
+	if f.source, err = certs.Open(c.Raft, certs.Options{Verify: c.Verify, Host: host, Logger: f.log}); err != nil {
+		return cmdline.Usagef("certificates: %w", err)
+	}
+	f.raft.conf = f.source.TLS()
+	return nil
+}
+
+func (f *files) openHTTPS() (*certs.HTTPS, error) {
+	c := f.cfg.Files
+	if c.AutoHTTP {
+		return certs.UnverifiedHTTPS(f.cfg.Hosts...)
+	}
+	host, _, err := net.SplitHostPort(f.cfg.HTTPAddr)
+	if err != nil {
+		return nil, err
+	}
+	c.HTTP.Nodes = c.Raft
+	return certs.OpenHTTPS(c.HTTP, host, f.log)
+}
+
+// warnOfOpenPorts logs what strangers could do, at a node that does not use the cluster's CA.
+func (m *member) warnOfOpenPorts() {
+	c := m.cfg
+	if !c.Files.forRaft() && address.IsRemote(c.RaftAddr) {
+		m.log.Warn("Raft's connections are not encrypted, and anyone who can reach this address can pose as a node: restrict it to a trusted network, or give certificates with -raft-ca, -raft-cert and -raft-key",
+			"raft_addr", c.RaftAddr)
+	}
+	switch {
+	case !address.IsRemote(c.HTTPAddr):
+	case !c.Files.forHTTP():
+		m.log.Warn("HTTP is not encrypted, and anyone who can reach this address can read and write everything: restrict it to a trusted network, or give certificates with -http-cert, -http-key and -http-ca",
+			"http_addr", c.HTTPAddr)
+	case c.Files.HTTP.Clients == "":
+		m.log.Warn("anyone who can reach this address can read and write everything: restrict it to a trusted network, or require client certificates with -http-ca",
+			"http_addr", c.HTTPAddr)
+	}
+}
+
+func (f *files) raftPort() port { return f.raft }
+func (f *files) httpPort() port { return f.http }
+func (f *files) https() *https  { return f.web }
+
+// serve has nothing to check: requireClientCert runs earlier, also while the node starts.
+func (f *files) serve(w http.ResponseWriter, r *http.Request, next http.Handler) {
+	next.ServeHTTP(w, r)
+}
+
+func (f *files) Close() (err error) {
+	if f.web != nil {
+		err = f.web.Close()
+	}
+	if f.source != nil {
+		err = errors.Join(err, f.source.Close())
+	}
+	return err
+}
+
+// configureAPI lets the API identify nodes and users, if their certificates can tell.
+func (f *files) configureAPI(o *httpapi.Options) {
+	if f.web != nil && f.web.TellsNodes() {
+		o.PeerNode = f.peerNode
+	}
+	if f.web != nil && f.cfg.Files.HTTP.Clients != "" {
+		o.CertificateUser = func(r *http.Request) (string, bool) { return f.web.User(r.TLS) }
+	}
+}
+
+// peerNode takes a certificate that names no node as valid for any node.
+func (f *files) peerNode(r *http.Request) (id string, ok bool) {
+	leaf := f.web.Node(r.TLS)
+	if leaf == nil {
+		return "", false
+	}
+	peer, named, err := nodecert.Of(leaf)
+	if err != nil || named && (peer.Cluster != "" && peer.Cluster != f.id.Cluster || f.node.WasRemoved(peer.Incarnation)) {
+		return "", false
+	}
+	return peer.ID, true
+}
+
+// requireClientCert is middleware that admits only clients with a verified certificate. Others can
+// only check liveness and readiness, since probes rarely have a certificate.
+func requireClientCert(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		reads := r.Method == http.MethodGet || r.Method == http.MethodHead
+		switch {
+		case r.TLS != nil && len(r.TLS.VerifiedChains) > 0:
+			next.ServeHTTP(w, r)
+		case reads && r.URL.Path == "/healthz":
+			reply.JSON(w, http.StatusOK, api.Liveness{Live: true})
+		case reads && r.URL.Path == reply.LivePath:
+			reply.Live(w)
+		case reads && r.URL.Path == "/readyz":
+			status, _ := reply.Record(next, r)
+			reply.JSON(w, status, api.Readiness{Ready: status == http.StatusOK, Checks: []api.Check{}})
+		default:
+			w.Header().Set("Connection", "close") // the next connection may have a certificate
+			reply.Problem(w, reply.NewProblem(http.StatusForbidden, "certificate_required",
+				"this node requires a client certificate from its client CA: pass yours with -cert and -key to keyval, or --cert and --key to curl"))
+		}
+	})
+}

@@ -1,0 +1,252 @@
+package ports
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/apps/keyval/etcdapi"
+	"github.com/forkbikash/keyval/apps/keyval/membership"
+	"github.com/forkbikash/keyval/client/api/pinned"
+	"github.com/forkbikash/keyval/core/audit"
+	"github.com/forkbikash/keyval/core/credentials"
+	"github.com/forkbikash/keyval/core/httpapi"
+	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/storage"
+	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/transport/nodecert"
+)
+
+// Config is what a node knows before it opens its data directory.
+type Config struct {
+	Files     Files        // the zero value leaves encryption to the cluster
+	Secured   bool         // the node starts with the cluster's CA, and so without Files
+	JoinToken pinned.Token // the zero value means none
+	Together  bool         // the node starts together with others, to form a cluster
+
+	RaftAddr, HTTPAddr string   // as advertised
+	Hosts              []string // for the node's certificates
+	Transport          string   // its name
+
+	Peers     *membership.Client // Open makes it connect as the mode requires
+	JoinAddrs []string
+	Logger    *slog.Logger
+}
+
+// Identity is who a node is. Its cluster and incarnation may change until the transport opens.
+type Identity struct {
+	nodecert.Node
+	Stateful, Founding, Joining bool
+
+	Dir       string // the data directory; empty for an in-memory node
+	Store     storage.Store
+	Snapshots raft.SnapshotStore
+}
+
+// API is what the checks of node certificates need from the HTTP API.
+type API struct {
+	Starting    http.HandlerFunc // answers a request that the node cannot serve yet
+	Credentials *credentials.Checker
+	ReadBarrier func(context.Context, node.ReadOptions) error
+	Reconnect   func() // replaces the stream to the leader
+}
+
+// member is the node whose ports are secured.
+type member struct {
+	cfg  Config
+	log  *slog.Logger
+	id   Identity
+	node *node.Node // nil until UseNode
+}
+
+// followsCluster reports whether the cluster decides on the node's encryption.
+func (m *member) followsCluster() bool { return m.cfg.Files == Files{} }
+
+func (m *member) leads() bool {
+	leader, _ := m.node.Leader()
+	return leader.ID == m.id.ID
+}
+
+// Security encrypts and authenticates the connections of one node.
+type Security struct {
+	*member
+	base  mode // plaintext or files: the mode unless ca is in use
+	ca    *clusterCA
+	steps *steps
+}
+
+func (s *Security) mode() mode {
+	if s.ca.inUse() {
+		return s.ca
+	}
+	return s.base
+}
+
+// Open loads the certificates that the operator provides. It writes nothing.
+func Open(cfg Config) (_ *Security, err error) {
+	m := &member{cfg: cfg, log: cfg.Logger}
+	ca := &clusterCA{member: m, opened: make(chan struct{})}
+	s := &Security{member: m, base: plaintext{}, ca: ca, steps: &steps{clusterCA: ca}}
+	cfg.Peers.HTTP = membership.NewHTTP(s.dialWith(new(net.Dialer)))
+	if cfg.Secured {
+		return s, ca.open()
+	}
+	if !m.followsCluster() {
+		if s.base, err = openFiles(m); err != nil {
+			return nil, err
+		}
+	}
+	m.warnOfOpenPorts()
+	return s, nil
+}
+
+// Load restores the step at which the node stopped. It calls waiting whenever the start waits for a
+// certificate.
+func (s *Security) Load(id Identity, waiting func(reason string)) error {
+	s.id, s.ca.waiting = id, waiting
+	if !s.cfg.Secured {
+		return nil
+	}
+	if s.Invited() && !id.Stateful {
+		s.cfg.Peers.BeforeTry = s.ca.renewJoinCertificate
+	}
+	return s.steps.restore()
+}
+
+// Invited reports whether an existing cluster issued the node's join token. In that case there is
+// no cluster to form, whatever -bootstrap-expect says.
+func (s *Security) Invited() bool { return s.ca.invited() }
+
+// ConfigureServer prepares web for the connections of l, and returns the listeners that it must
+// serve. Call it once web is otherwise configured.
+func (s *Security) ConfigureServer(web *http.Server, l net.Listener) []net.Listener {
+	if s.cfg.Files.HTTP.Clients != "" {
+		web.Handler = requireClientCert(web.Handler)
+	}
+	web.ErrorLog = slog.NewLogLogger(handshakeLog{s.log.Handler()}, slog.LevelWarn)
+	// A certificate from the cluster's CA is checked again for each request.
+	etcdapi.ConfigureHTTP2(web, func(c *tls.ConnectionState) bool { return s.followsCluster() && len(c.PeerCertificates) > 0 })
+	s.steps.listener = newModeListener(l, s.id.ID, func() port { return s.mode().httpPort() })
+	return []net.Listener{s.steps.listener, s.steps.listener.sorted}
+}
+
+// AcceptsGreeting reports whether the sender of r may take part in forming a cluster.
+func (s *Security) AcceptsGreeting(r *http.Request) bool { return !s.cfg.Secured || s.ca.isNode(r) }
+
+// EnsureCertificate returns once both ports use a certificate for id, if the cluster issues them.
+func (s *Security) EnsureCertificate(ctx context.Context, id Identity) error {
+	if s.id = id; !s.cfg.Secured {
+		return nil
+	}
+	return s.ca.ensureCertificate(ctx)
+}
+
+// Found is EnsureCertificate for the node that bootstrapping chose as founder, now that the cluster
+// has an ID.
+func (s *Security) Found(ctx context.Context, id Identity) error {
+	if s.cfg.Secured {
+		if err := s.ca.folder.Begin(); err != nil {
+			return err
+		}
+	}
+	return s.EnsureCertificate(ctx, id)
+}
+
+// UseTransport takes over the encryption of t, which was opened for id.
+func (s *Security) UseTransport(t transport.Transport, id Identity) error {
+	s.id, s.steps.transport = id, t
+	switch step := s.mode().raftPort().step; step {
+	case accepted, sent:
+		return s.steps.switchTransport(step)
+	case required:
+		s.steps.logEncrypted()
+	}
+	return nil
+}
+
+// JoinAtStep brings a node that joins in plaintext to the step that its cluster is at.
+func (s *Security) JoinAtStep(ctx context.Context) error {
+	if !s.id.Joining || !s.followsCluster() || s.cfg.Secured {
+		return nil
+	}
+	return s.steps.join(ctx)
+}
+
+// ConfigureNode sets what the node's member record says about its encryption.
+func (s *Security) ConfigureNode(c *node.Config) {
+	c.TransportName, c.EncryptionChange = s.transportName(s.mode().raftPort().step), s.steps.progress.Change
+}
+
+// UseNode makes certificate checks use the state of n from now on.
+func (s *Security) UseNode(n *node.Node, trail *audit.Trail) error {
+	if s.ca.inUse() {
+		if err := n.ReadAhead(); err != nil {
+			return err
+		}
+	}
+	s.node, s.ca.trail = n, trail
+	close(s.ca.opened)
+	return nil
+}
+
+// EnableAuth creates the first user of a new or newly secured cluster. No requests may be served
+// until it returns.
+func (s *Security) EnableAuth(ctx context.Context) error {
+	if !s.ca.inUse() {
+		return nil
+	}
+	return s.ca.enableAuth(ctx)
+}
+
+// ConfigureAPI sets the options that depend on certificates.
+func (s *Security) ConfigureAPI(o *httpapi.Options) {
+	o.Dial = s.dialWith(peerDialer())
+	if f, ok := s.base.(*files); ok {
+		f.configureAPI(o)
+		return
+	}
+	o.PeerNode = func(r *http.Request) (string, bool) { return s.mode().peerNode(r) }
+	o.Encryption = s.steps
+}
+
+// Protect returns next behind the checks of the current mode.
+func (s *Security) Protect(next http.Handler, api API) http.Handler {
+	s.ca.api = api
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.mode().serve(w, r, next) })
+}
+
+// Run renews certificates and, once started is closed, takes the cluster's steps until ctx is done.
+func (s *Security) Run(ctx context.Context, started <-chan struct{}) {
+	if !s.followsCluster() {
+		return
+	}
+	if s.ca.step() >= sent {
+		s.steps.startRenewal()
+	}
+	select {
+	case <-started:
+		s.steps.follow(ctx)
+	case <-ctx.Done():
+	}
+}
+
+// ReplaceJoinCertificate gives a node that has just joined a member's certificate.
+func (s *Security) ReplaceJoinCertificate(ctx context.Context) {
+	if !s.ca.inUse() || !s.ca.hasJoinCertificate() {
+		return
+	}
+	if err := s.ca.renew(ctx); err != nil {
+		s.log.Debug("the join certificate was not replaced yet", "error", err) // Run retries
+	}
+}
+
+// Close stops reloading certificates, and removes those of an in-memory node. Run must have returned.
+func (s *Security) Close() error {
+	s.steps.stopRenewal()
+	return errors.Join(s.base.Close(), s.ca.Close())
+}

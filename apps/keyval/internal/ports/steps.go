@@ -1,0 +1,387 @@
+package ports
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/authority"
+	"github.com/forkbikash/keyval/apps/keyval/membership"
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/command"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/httpapi"
+	"github.com/forkbikash/keyval/core/tick"
+	"github.com/forkbikash/keyval/transport"
+)
+
+// steps moves a running node from plaintext to the cluster's CA and back, as the cluster decides.
+type steps struct {
+	*clusterCA
+	listener  *modeListener
+	transport transport.Transport
+
+	// Set before the transport is opened.
+	unusable       error // why it must not be switched to TLS
+	anonymousPeers bool  // it encrypts, but asks peers for no certificate
+
+	// These fields belong to the goroutine that starts the node, and later to follow.
+	progress   authority.Progress
+	fresh      *authority.Authority // created here, and not in use yet
+	endRenewal func()               // nil unless renewal is running
+}
+
+// restore continues at the step that the node's folder records.
+func (s *steps) restore() (err error) {
+	if err := s.openFolder(); err != nil {
+		return err
+	}
+	if s.progress, err = s.folder.Progress(); err != nil {
+		return err
+	}
+	s.hasState = s.id.Stateful
+	s.ready.Store(s.progress.Step != required) // authentication is not required before that
+	s.current.Store(int32(s.progress.Step))
+	return s.folder.Repair()
+}
+
+// startRenewal starts renewing certificates, fetching the CA key and recording the members' keys.
+func (s *steps) startRenewal() {
+	if s.endRenewal != nil {
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { s.keepCertificate(ctx) })
+	running.Go(func() { s.bindKeys(ctx) })
+	s.endRenewal = func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+func (s *steps) stopRenewal() {
+	if s.endRenewal != nil {
+		s.endRenewal()
+		s.endRenewal = nil
+	}
+}
+
+// followEvery is how often a node checks whether the cluster has taken a step.
+const followEvery = 250 * time.Millisecond
+
+// failingFor is how long a step may keep failing before the error is logged.
+const failingFor = 5 * time.Second
+
+// follow applies the cluster's steps until ctx is done. On the leader it also proposes them.
+func (s *steps) follow(ctx context.Context) {
+	var failing time.Time // when the failures began
+	reported := ""        // the last error logged, to avoid repeating it
+	for tick.Wait(ctx, followEvery) {
+		// Until it has caught up, a node sees steps that were taken long ago.
+		if !s.node.CaughtUp() {
+			continue
+		}
+		err := s.once(ctx, s.node.Encryption())
+		switch {
+		case err == nil:
+			failing, reported = time.Time{}, ""
+		case failing.IsZero(): // other nodes may be slightly behind
+			failing = time.Now()
+		case time.Since(failing) > failingFor && err.Error() != reported && ctx.Err() == nil:
+			reported = err.Error()
+			s.log.Warn("cannot apply the cluster's encryption step yet, retrying", "error", err)
+		}
+	}
+}
+
+func (s *steps) once(ctx context.Context, to fsm.Encryption) error {
+	leads := s.leads()
+	if leads && s.lacksSigner(to) {
+		return s.takeStep(ctx, accepted)
+	}
+	if to.Changes > s.progress.Change {
+		if err := s.applyStep(ctx, to); err != nil {
+			return fmt.Errorf("step %s: %w", httpapi.EncryptionSteps[to.Step], err)
+		}
+		s.log.Info("applied the cluster's encryption step", "step", httpapi.EncryptionSteps[to.Step])
+	}
+	if s.progress.Enforce && s.node.Access().Enforced() {
+		s.progress.Enforce = false
+		if err := s.folder.SetProgress(s.progress); err != nil {
+			return err
+		}
+	}
+	if !leads {
+		return nil
+	}
+	return s.lead(ctx, to)
+}
+
+// plainGrace is how long in-flight plaintext requests may run after TLS becomes required.
+const plainGrace = 2 * time.Second
+
+// applyStep brings this node to the cluster's current step and reports that to the leader. It is
+// idempotent.
+func (s *steps) applyStep(ctx context.Context, to fsm.Encryption) error {
+	if to.Step == accepted && to.Goal == plain && s.step() == plain {
+		to.Step = plain // the cluster is returning to plaintext, and the signer may be gone
+	}
+	// When returning to plaintext, keep the certificates: the CA may have been rotated since.
+	if to.Step == accepted && (s.step() == plain || s.step() == accepted && !s.folder.Trusts(to.Authority)) {
+		leader, _ := s.node.Leader()
+		if err := s.certificateForStep(ctx, to, leader.HTTPAddr); err != nil {
+			return err
+		}
+	}
+	enforce := s.progress.Enforce || to.Step == required && s.step() != required
+	if err := s.change(to); err != nil {
+		return err
+	}
+	if to.Step >= sent {
+		s.startRenewal()
+		if to.Goal >= sent { // otherwise the key is not needed, and may be lost
+			if err := s.fetchKey(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	if to.Step == required {
+		select {
+		case <-time.After(plainGrace):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		s.listener.closePlain()
+	}
+	s.progress = authority.Progress{Step: to.Step, Change: to.Changes, Enforce: enforce && to.Step == required}
+	if to.Step != plain {
+		if err := s.folder.SetProgress(s.progress); err != nil {
+			return err
+		}
+	}
+	s.node.NoteEncryption(to.Changes, s.transportName(to.Step))
+	s.notifyLeader(ctx)
+	return nil
+}
+
+// notifyLeader reports this node's progress now, so that the leader learns of it sooner.
+func (s *steps) notifyLeader(ctx context.Context) {
+	leader, known := s.node.Leader()
+	if !known || leader.ID == s.id.ID || leader.HTTPAddr == "" {
+		return
+	}
+	self := s.node.Record()
+	self.Announce = true
+	if err := s.cfg.Peers.Join(ctx, leader.HTTPAddr, self); err != nil {
+		s.log.Debug("cannot report the encryption step to the leader", "error", err)
+	}
+}
+
+// change makes the node dial and accept only the connections that the step allows.
+func (s *steps) change(to fsm.Encryption) error {
+	if to.Step == s.step() {
+		return nil
+	}
+	if to.Step != plain && s.https() == nil {
+		return errors.New("this node has no certificate from the cluster's CA: start it with -secure, or with an empty directory, -join and a token")
+	}
+	if err := s.switchTransport(to.Step); err != nil {
+		return err
+	}
+	s.current.Store(int32(to.Step))
+	if to.Step == required {
+		s.logEncrypted()
+	}
+	if s.api.Reconnect != nil {
+		s.api.Reconnect()
+	}
+	if to.Step != plain {
+		return nil
+	}
+	// Leave nothing behind that would make this node look secured.
+	s.stopRenewal()
+	if err := s.Close(); err != nil {
+		return err
+	}
+	return s.folder.Remove()
+}
+
+// certificateForStep obtains a certificate from the cluster's CA, which may be on this node.
+func (s *steps) certificateForStep(ctx context.Context, to fsm.Encryption, leader string) error {
+	if err := s.Changeable(); err != nil {
+		return err
+	}
+	if err := s.openFolder(); err != nil {
+		return err
+	}
+	s.ready.Store(true)
+	f, self := s.folder, s.id.Node
+	// If the node crashes midway, it restarts as a member of an unsecured cluster.
+	if err := f.SetProgress(authority.Progress{Step: accepted, Change: s.progress.Change}); err != nil {
+		return err
+	}
+	if s.fresh != nil && s.fresh.Fingerprint() == to.Authority {
+		if err := f.Keep(s.fresh); err != nil {
+			return err
+		}
+	}
+	own, err := f.Authority()
+	switch {
+	case err != nil:
+		return err
+	case own != nil && own.Fingerprint() == to.Authority:
+		err = f.Issue(own, self, s.cfg.Hosts)
+	default:
+		err = s.askLeader(ctx, to, leader)
+	}
+	if err != nil {
+		return err
+	}
+	if err := s.load(); err != nil || !s.inUse() {
+		return err
+	}
+	return s.switchTransport(s.step())
+}
+
+// askLeader requests a certificate while the cluster is still unsecured.
+func (s *steps) askLeader(ctx context.Context, to fsm.Encryption, leader string) error {
+	f := s.folder
+	request, err := f.Request(s.id.Node, s.cfg.Hosts)
+	if err != nil {
+		return err
+	}
+	var answer authority.Answer
+	if err := s.cfg.Peers.Call(ctx, membership.RequestTimeout, http.MethodPost, leader, authority.CertificatePath, request, &answer); err != nil {
+		return fmt.Errorf("ask the leader for a certificate: %w", err)
+	}
+	if err := f.Accept(answer); err != nil {
+		return err
+	}
+	if !f.Trusts(to.Authority) {
+		return errors.New("the leader signed the certificate with a CA other than the cluster's")
+	}
+	return nil
+}
+
+// lead proposes the next step once all members have applied the current one.
+func (s *steps) lead(ctx context.Context, at fsm.Encryption) error {
+	if at.Changes == 0 && s.step() == required {
+		return s.recordInitialEncryption(ctx)
+	}
+	enforced := s.node.Access().Enforced()
+	next, found := at.Next()
+	if atEnd := !found && (enforced || !s.progress.Enforce); atEnd || !s.allDone(at) {
+		return nil
+	}
+	switch {
+	case found && next < at.Step && enforced:
+		// Stop requiring passwords and tokens before they would travel in plaintext.
+		if err := s.propose(ctx, command.Enforce(false)); err != nil {
+			return err
+		}
+		s.auditOwn("disabled authentication")
+		return nil
+	case found:
+		return s.takeStep(ctx, next)
+	default:
+		if err := s.folder.Secure(ctx, s.node); err != nil {
+			return err
+		}
+		s.auditOwn("created a token for the user root and enabled authentication")
+		s.log.Info("authentication is enabled; the credentials of root are in this file", "file", s.folder.RootToken())
+	}
+	return nil
+}
+
+// recordInitialEncryption records in the replicated state that the cluster was encrypted from the
+// start.
+func (s *steps) recordInitialEncryption(ctx context.Context) error {
+	own, err := s.folder.Authority()
+	if err != nil || own == nil {
+		return err
+	}
+	return s.propose(ctx, command.EncryptionStep(required, own.Fingerprint()))
+}
+
+func (c *clusterCA) propose(ctx context.Context, cmd *pb.Command) error {
+	r, err := c.node.Propose(ctx, cmd)
+	return errors.Join(err, r.Err)
+}
+
+// signs reports whether this node has the key of the CA with the given fingerprint.
+func (s *steps) signs(fingerprint string) bool {
+	if s.fresh != nil && s.fresh.Fingerprint() == fingerprint {
+		return true
+	}
+	if s.folder == "" {
+		return false
+	}
+	own, err := s.folder.Authority()
+	return err == nil && own != nil && own.Fingerprint() == fingerprint
+}
+
+// allDone reports whether all members have applied the current step.
+func (s *steps) allDone(at fsm.Encryption) bool {
+	for _, change := range s.node.EncryptionChanges() {
+		if change != at.Changes {
+			return false
+		}
+	}
+	return true
+}
+
+// lacksSigner reports whether certificates are needed but no node may be able to sign them: the
+// leader that created the CA is gone, and no other node has its key yet.
+func (s *steps) lacksSigner(at fsm.Encryption) bool {
+	return at.Step == accepted && at.Goal >= accepted && !s.signs(at.Authority) && (at.Goal > accepted || !s.allDone(at))
+}
+
+// takeStep proposes a step. For the step that introduces certificates, it also creates a CA.
+func (s *steps) takeStep(ctx context.Context, to pb.Encryption) error {
+	if to != accepted || s.step() > accepted {
+		return s.propose(ctx, command.EncryptionStep(to, ""))
+	}
+	var err error
+	if s.fresh, err = authority.New(); err != nil {
+		return err
+	}
+	return s.propose(ctx, command.EncryptionStep(to, s.fresh.Fingerprint()))
+}
+
+// join brings a node that joins during a transition to the step that the cluster is at.
+func (s *steps) join(ctx context.Context) error {
+	return s.cfg.Peers.Retry(ctx, s.cfg.JoinAddrs, func(addr string) error {
+		var at api.Encryption
+		err := s.cfg.Peers.Call(ctx, membership.RequestTimeout, http.MethodGet, addr, "/encryption", nil, &at)
+		switch {
+		case errors.As(err, new(*membership.Refusal)):
+			return nil // older releases have no encryption steps
+		case err != nil:
+			return err
+		case at.Step != api.EncryptionAccept && at.Step != api.EncryptionSend:
+			return nil
+		}
+		status, err := s.cfg.Peers.Status(ctx, addr)
+		if err != nil {
+			return err
+		}
+		if status.Leader == nil {
+			return fmt.Errorf("%s has no leader", addr)
+		}
+		to := fsm.Encryption{Step: pb.Encryption(slices.Index(httpapi.EncryptionSteps, at.Step)), Changes: at.Change}
+		if err := s.certificateForStep(ctx, to, status.Leader.HTTPAddr); err != nil {
+			return err
+		}
+		if err := s.change(to); err != nil {
+			return err
+		}
+		s.progress = authority.Progress{Step: to.Step, Change: to.Changes}
+		return s.folder.SetProgress(s.progress)
+	})
+}
