@@ -13,7 +13,7 @@
 // # Steps
 //
 // A running cluster moves between plaintext and its own CA in replicated steps. Nodes at adjacent
-// steps can communicate.
+// steps can communicate. The pure function next decides what a node does, and steps.advance does it.
 //
 //	step      mode       accepts  dials
 //	off       plaintext  plain    plain

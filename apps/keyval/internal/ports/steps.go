@@ -14,7 +14,6 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
-	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/tick"
 	"github.com/forkbikash/keyval/transport"
@@ -87,7 +86,7 @@ func (s *steps) follow(ctx context.Context) {
 		if !s.node.CaughtUp() {
 			continue
 		}
-		err := s.once(ctx, s.node.Encryption())
+		err := s.advance(ctx, s.observe())
 		switch {
 		case err == nil:
 			failing, reported = time.Time{}, ""
@@ -100,55 +99,86 @@ func (s *steps) follow(ctx context.Context) {
 	}
 }
 
-func (s *steps) once(ctx context.Context, to fsm.Encryption) error {
-	leads := s.leads()
-	if leads && s.lacksSigner(to) {
-		return s.takeStep(ctx, accepted)
+// observe returns the current state.
+func (s *steps) observe() state {
+	c := s.node.Encryption()
+	now := state{step: s.step(), done: s.progress, leads: s.leads(), cluster: c, allDone: true, enforced: s.node.Access().Enforced()}
+	for _, change := range s.node.EncryptionChanges() {
+		now.allDone = now.allDone && change == c.Changes
 	}
-	if to.Changes > s.progress.Change {
-		if err := s.applyStep(ctx, to); err != nil {
-			return fmt.Errorf("step %s: %w", httpapi.EncryptionSteps[to.Step], err)
+	if c.Step != accepted { // no other step depends on the files
+		return now
+	}
+	now.signs = s.fresh != nil && s.fresh.Fingerprint() == c.Authority
+	if s.folder != "" {
+		own, err := s.folder.Authority()
+		now.signs = now.signs || err == nil && own != nil && own.Fingerprint() == c.Authority
+		now.trusts = s.folder.Trusts(c.Authority)
+	}
+	return now
+}
+
+// advance takes the next action for the state now.
+func (s *steps) advance(ctx context.Context, now state) (err error) {
+	switch a := next(now); a.verb {
+	case applyStep:
+		name := httpapi.EncryptionSteps[now.cluster.Step]
+		if err := s.apply(ctx, a, now.cluster.Authority); err != nil {
+			return fmt.Errorf("step %s: %w", name, err)
 		}
-		s.log.Info("applied the cluster's encryption step", "step", httpapi.EncryptionSteps[to.Step])
-	}
-	if s.progress.Enforce && s.node.Access().Enforced() {
+		s.log.Info("applied the cluster's encryption step", "step", name)
+	case clearEnforce:
 		s.progress.Enforce = false
-		if err := s.folder.SetProgress(s.progress); err != nil {
+		return s.folder.SetProgress(s.progress)
+	case createCA:
+		if s.fresh, err = authority.New(); err != nil {
 			return err
 		}
+		return s.propose(ctx, command.EncryptionStep(accepted, s.fresh.Fingerprint()))
+	case proposeStep:
+		return s.propose(ctx, command.EncryptionStep(a.to.Step, ""))
+	case recordInitial:
+		own, err := s.folder.Authority()
+		if err != nil || own == nil {
+			return err
+		}
+		return s.propose(ctx, command.EncryptionStep(required, own.Fingerprint()))
+	case disableAuth:
+		if err := s.propose(ctx, command.Enforce(false)); err != nil {
+			return err
+		}
+		s.auditOwn("disabled authentication")
+	case enableAuth:
+		if err := s.folder.Secure(ctx, s.node); err != nil {
+			return err
+		}
+		s.auditOwn("created a token for the user root and enabled authentication")
+		s.log.Info("authentication is enabled; the credentials of root are in this file", "file", s.folder.RootToken())
 	}
-	if !leads {
-		return nil
-	}
-	return s.lead(ctx, to)
+	return nil
 }
 
 // plainGrace is how long in-flight plaintext requests may run after TLS becomes required.
 const plainGrace = 2 * time.Second
 
-// applyStep brings this node to the cluster's current step and reports that to the leader. It is
-// idempotent.
-func (s *steps) applyStep(ctx context.Context, to fsm.Encryption) error {
-	if to.Step == accepted && to.Goal == plain && s.step() == plain {
-		to.Step = plain // the cluster is returning to plaintext, and the signer may be gone
-	}
-	// When returning to plaintext, keep the certificates: the CA may have been rotated since.
-	if to.Step == accepted && (s.step() == plain || s.step() == accepted && !s.folder.Trusts(to.Authority)) {
+// apply brings this node to a step and reports that to the leader. It is idempotent.
+func (s *steps) apply(ctx context.Context, a action, fingerprint string) error {
+	if a.getCertificate {
 		leader, _ := s.node.Leader()
-		if err := s.certificateForStep(ctx, to, leader.HTTPAddr); err != nil {
+		if err := s.getCertificate(ctx, fingerprint, leader.HTTPAddr); err != nil {
 			return err
 		}
 	}
-	enforce := s.progress.Enforce || to.Step == required && s.step() != required
-	if err := s.change(to); err != nil {
+	to := a.to
+	if err := s.change(to.Step); err != nil {
 		return err
 	}
 	if to.Step >= sent {
 		s.startRenewal()
-		if to.Goal >= sent { // otherwise the key is not needed, and may be lost
-			if err := s.fetchKey(ctx); err != nil {
-				return err
-			}
+	}
+	if a.fetchKey {
+		if err := s.fetchKey(ctx); err != nil {
+			return err
 		}
 	}
 	if to.Step == required {
@@ -159,13 +189,13 @@ func (s *steps) applyStep(ctx context.Context, to fsm.Encryption) error {
 		}
 		s.listener.closePlain()
 	}
-	s.progress = authority.Progress{Step: to.Step, Change: to.Changes, Enforce: enforce && to.Step == required}
+	s.progress = to
 	if to.Step != plain {
 		if err := s.folder.SetProgress(s.progress); err != nil {
 			return err
 		}
 	}
-	s.node.NoteEncryption(to.Changes, s.transportName(to.Step))
+	s.node.NoteEncryption(to.Change, s.transportName(to.Step))
 	s.notifyLeader(ctx)
 	return nil
 }
@@ -184,24 +214,24 @@ func (s *steps) notifyLeader(ctx context.Context) {
 }
 
 // change makes the node dial and accept only the connections that the step allows.
-func (s *steps) change(to fsm.Encryption) error {
-	if to.Step == s.step() {
+func (s *steps) change(to pb.Encryption) error {
+	if to == s.step() {
 		return nil
 	}
-	if to.Step != plain && s.https() == nil {
+	if to != plain && s.https() == nil {
 		return errors.New("this node has no certificate from the cluster's CA: start it with -secure, or with an empty directory, -join and a token")
 	}
-	if err := s.switchTransport(to.Step); err != nil {
+	if err := s.switchTransport(to); err != nil {
 		return err
 	}
-	s.current.Store(int32(to.Step))
-	if to.Step == required {
+	s.current.Store(int32(to))
+	if to == required {
 		s.logEncrypted()
 	}
 	if s.api.Reconnect != nil {
 		s.api.Reconnect()
 	}
-	if to.Step != plain {
+	if to != plain {
 		return nil
 	}
 	// Leave nothing behind that would make this node look secured.
@@ -212,8 +242,9 @@ func (s *steps) change(to fsm.Encryption) error {
 	return s.folder.Remove()
 }
 
-// certificateForStep obtains a certificate from the cluster's CA, which may be on this node.
-func (s *steps) certificateForStep(ctx context.Context, to fsm.Encryption, leader string) error {
+// getCertificate obtains a certificate from the cluster's CA, which may be on this node. An empty
+// fingerprint matches any CA.
+func (s *steps) getCertificate(ctx context.Context, fingerprint, leader string) error {
 	if err := s.Changeable(); err != nil {
 		return err
 	}
@@ -226,7 +257,7 @@ func (s *steps) certificateForStep(ctx context.Context, to fsm.Encryption, leade
 	if err := f.SetProgress(authority.Progress{Step: accepted, Change: s.progress.Change}); err != nil {
 		return err
 	}
-	if s.fresh != nil && s.fresh.Fingerprint() == to.Authority {
+	if s.fresh != nil && s.fresh.Fingerprint() == fingerprint {
 		if err := f.Keep(s.fresh); err != nil {
 			return err
 		}
@@ -235,10 +266,10 @@ func (s *steps) certificateForStep(ctx context.Context, to fsm.Encryption, leade
 	switch {
 	case err != nil:
 		return err
-	case own != nil && own.Fingerprint() == to.Authority:
+	case own != nil && own.Fingerprint() == fingerprint:
 		err = f.Issue(own, self, s.cfg.Hosts)
 	default:
-		err = s.askLeader(ctx, to, leader)
+		err = s.askLeader(ctx, fingerprint, leader)
 	}
 	if err != nil {
 		return err
@@ -250,7 +281,7 @@ func (s *steps) certificateForStep(ctx context.Context, to fsm.Encryption, leade
 }
 
 // askLeader requests a certificate while the cluster is still unsecured.
-func (s *steps) askLeader(ctx context.Context, to fsm.Encryption, leader string) error {
+func (s *steps) askLeader(ctx context.Context, fingerprint, leader string) error {
 	f := s.folder
 	request, err := f.Request(s.id.Node, s.cfg.Hosts)
 	if err != nil {
@@ -263,95 +294,15 @@ func (s *steps) askLeader(ctx context.Context, to fsm.Encryption, leader string)
 	if err := f.Accept(answer); err != nil {
 		return err
 	}
-	if !f.Trusts(to.Authority) {
+	if !f.Trusts(fingerprint) {
 		return errors.New("the leader signed the certificate with a CA other than the cluster's")
 	}
 	return nil
 }
 
-// lead proposes the next step once all members have applied the current one.
-func (s *steps) lead(ctx context.Context, at fsm.Encryption) error {
-	if at.Changes == 0 && s.step() == required {
-		return s.recordInitialEncryption(ctx)
-	}
-	enforced := s.node.Access().Enforced()
-	next, found := at.Next()
-	if atEnd := !found && (enforced || !s.progress.Enforce); atEnd || !s.allDone(at) {
-		return nil
-	}
-	switch {
-	case found && next < at.Step && enforced:
-		// Stop requiring passwords and tokens before they would travel in plaintext.
-		if err := s.propose(ctx, command.Enforce(false)); err != nil {
-			return err
-		}
-		s.auditOwn("disabled authentication")
-		return nil
-	case found:
-		return s.takeStep(ctx, next)
-	default:
-		if err := s.folder.Secure(ctx, s.node); err != nil {
-			return err
-		}
-		s.auditOwn("created a token for the user root and enabled authentication")
-		s.log.Info("authentication is enabled; the credentials of root are in this file", "file", s.folder.RootToken())
-	}
-	return nil
-}
-
-// recordInitialEncryption records in the replicated state that the cluster was encrypted from the
-// start.
-func (s *steps) recordInitialEncryption(ctx context.Context) error {
-	own, err := s.folder.Authority()
-	if err != nil || own == nil {
-		return err
-	}
-	return s.propose(ctx, command.EncryptionStep(required, own.Fingerprint()))
-}
-
 func (c *clusterCA) propose(ctx context.Context, cmd *pb.Command) error {
 	r, err := c.node.Propose(ctx, cmd)
 	return errors.Join(err, r.Err)
-}
-
-// signs reports whether this node has the key of the CA with the given fingerprint.
-func (s *steps) signs(fingerprint string) bool {
-	if s.fresh != nil && s.fresh.Fingerprint() == fingerprint {
-		return true
-	}
-	if s.folder == "" {
-		return false
-	}
-	own, err := s.folder.Authority()
-	return err == nil && own != nil && own.Fingerprint() == fingerprint
-}
-
-// allDone reports whether all members have applied the current step.
-func (s *steps) allDone(at fsm.Encryption) bool {
-	for _, change := range s.node.EncryptionChanges() {
-		if change != at.Changes {
-			return false
-		}
-	}
-	return true
-}
-
-// lacksSigner reports whether certificates are needed but no node may be able to sign them: the
-// leader that created the CA is gone, and no other node has its key yet.
-func (s *steps) lacksSigner(at fsm.Encryption) bool {
-	return at.Step == accepted && at.Goal >= accepted && !s.signs(at.Authority) && (at.Goal > accepted || !s.allDone(at))
-}
-
-// takeStep proposes a step. For the step that introduces certificates, it also creates a CA.
-func (s *steps) takeStep(ctx context.Context, to pb.Encryption) error {
-	if to != accepted || s.step() > accepted {
-		return s.propose(ctx, command.EncryptionStep(to, ""))
-	}
-	var err error
-	if s.fresh, err = authority.New(); err != nil {
-		return err
-	}
-	return s.propose(ctx, command.EncryptionStep(to, s.fresh.Fingerprint()))
 }
 
 // join brings a node that joins during a transition to the step that the cluster is at.
@@ -374,14 +325,14 @@ func (s *steps) join(ctx context.Context) error {
 		if status.Leader == nil {
 			return fmt.Errorf("%s has no leader", addr)
 		}
-		to := fsm.Encryption{Step: pb.Encryption(slices.Index(httpapi.EncryptionSteps, at.Step)), Changes: at.Change}
-		if err := s.certificateForStep(ctx, to, status.Leader.HTTPAddr); err != nil {
+		to := authority.Progress{Step: pb.Encryption(slices.Index(httpapi.EncryptionSteps, at.Step)), Change: at.Change}
+		if err := s.getCertificate(ctx, "", status.Leader.HTTPAddr); err != nil {
 			return err
 		}
-		if err := s.change(to); err != nil {
+		if err := s.change(to.Step); err != nil {
 			return err
 		}
-		s.progress = authority.Progress{Step: to.Step, Change: to.Changes}
+		s.progress = to
 		return s.folder.SetProgress(s.progress)
 	})
 }

@@ -1,0 +1,209 @@
+package ports
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+	"os"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/apps/keyval/authority"
+	"github.com/forkbikash/keyval/apps/keyval/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/membership"
+	"github.com/forkbikash/keyval/core/command"
+	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/transport"
+	"github.com/forkbikash/keyval/transport/nodecert"
+)
+
+// switchable is a transport that only records its encryption.
+type switchable struct {
+	*raft.InmemTransport
+	encryption transport.Encryption
+}
+
+func (s *switchable) SetEncryption(e transport.Encryption) error {
+	s.encryption = e
+	return nil
+}
+
+func (s *switchable) step() pb.Encryption {
+	switch e := s.encryption; {
+	case e.TLS == nil:
+		return plain
+	case e.DialPlain:
+		return accepted
+	case e.AcceptPlain:
+		return sent
+	}
+	return required
+}
+
+// loneNode is a cluster of one real node, whose actions a test takes one by one.
+type loneNode struct {
+	*Security
+	t         *testing.T
+	dir       string // empty for an in-memory node
+	store     *raft.InmemStore
+	snapshots *node.MemorySnapshots
+	transport *switchable
+}
+
+// withLoneNode runs test in virtual time, with a node that starts in plaintext.
+func withLoneNode(t *testing.T, dir string, test func(*loneNode)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(25 * 365 * 24 * time.Hour) // a bubble starts in 2000, before a CA is valid
+		n := &loneNode{t: t, dir: dir, store: raft.NewInmemStore(), snapshots: new(node.MemorySnapshots)}
+		n.start(true)
+		defer func() { n.stop() }()
+		test(n)
+	})
+}
+
+func (n *loneNode) must(err error) {
+	n.t.Helper()
+	if err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+// start calls the methods of Security as package server does.
+func (n *loneNode) start(founding bool) {
+	n.t.Helper()
+	ctx, log := n.t.Context(), slog.New(slog.DiscardHandler)
+	var err error
+	n.Security, err = Open(Config{
+		Secured:   n.dir != "" && authority.Folder(datadir.SecurityDir(n.dir)).Exists(),
+		Transport: "tcp", Hosts: []string{"localhost"}, Peers: membership.New(log), Logger: log,
+	})
+	n.must(err)
+	id := Identity{Node: nodecert.Node{Cluster: "c", ID: "node0", Incarnation: 1}, Founding: founding, Stateful: !founding, Dir: n.dir}
+	n.must(n.Load(id, nil))
+	n.ConfigureServer(new(http.Server), new(connQueue))
+	n.must(n.EnsureCertificate(ctx, id))
+
+	var opened transport.Config
+	n.ConfigureTransport(&opened)
+	_, inner := raft.NewInmemTransport("node0")
+	n.transport = &switchable{inner, transport.Encryption{TLS: opened.TLS}}
+	n.must(n.UseTransport(n.transport, id))
+
+	c := node.Config{
+		ID: id.ID, RaftAddr: id.ID, ClusterID: id.Cluster, Incarnation: id.Incarnation, Bootstrap: founding,
+		Store: n.store, Snapshots: n.snapshots, Transport: n.transport, Logger: log,
+	}
+	n.ConfigureNode(&c)
+	running, err := node.Open(c)
+	n.must(err)
+	n.must(n.UseNode(running, nil))
+	n.must(n.EnableAuth(ctx))
+	for !running.CaughtUp() || !running.Recorded() {
+		time.Sleep(followEvery)
+	}
+}
+
+func (n *loneNode) stop() {
+	n.t.Helper()
+	n.steps.stopRenewal()
+	n.must(errors.Join(n.node.Close(), n.Close()))
+}
+
+// reach takes actions until the node is at goal, and calls after once for each different action.
+func (n *loneNode) reach(goal pb.Encryption, after func(action)) {
+	n.t.Helper()
+	n.must(n.ca.propose(n.t.Context(), command.EncryptionGoal(goal)))
+	var taken []action
+	for range 100 {
+		now := n.steps.observe()
+		a := next(now)
+		if a.verb == wait && now.allDone {
+			n.checkAt(goal)
+			return
+		}
+		n.must(n.steps.advance(n.t.Context(), now))
+		if !slices.Contains(taken, a) && after != nil {
+			taken = append(taken, a)
+			after(a)
+		}
+		if step := n.ca.step(); n.transport.step() != step || n.node.Access().Enforced() && step != required {
+			n.t.Fatalf("after %+v the transport is at %v, and the state is %+v", a, n.transport.step(), n.steps.observe())
+		}
+		time.Sleep(followEvery)
+	}
+	n.t.Fatalf("did not reach %v from %+v", goal, n.steps.observe())
+}
+
+func (n *loneNode) checkAt(goal pb.Encryption) {
+	n.t.Helper()
+	m := n.mode()
+	if m.raftPort().step != goal || m.httpPort().step != goal || n.node.Encryption().Step != goal {
+		n.t.Fatalf("got %+v, want the step %v", n.steps.observe(), goal)
+	}
+	if got, want := n.node.Access().Enforced(), goal == required; got != want {
+		n.t.Errorf("at %v, authentication is required: got %v, want %v", goal, got, want)
+	}
+	if _, err := os.Stat(n.ca.folder.Key()); (err == nil) != (goal != plain) {
+		n.t.Errorf("at %v, the node's key: got %v, want one unless at plain", goal, err)
+	}
+}
+
+// everyTransition goes once from each step to each other one.
+var everyTransition = []pb.Encryption{accepted, plain, sent, plain, required, accepted, sent, accepted, required, sent, required, plain}
+
+func TestNodeReachesEachGoalFromEachStep(t *testing.T) {
+	withLoneNode(t, t.TempDir(), func(n *loneNode) {
+		for _, goal := range everyTransition {
+			n.reach(goal, nil)
+		}
+	})
+}
+
+func TestRestartAfterEachActionKeepsTheStep(t *testing.T) {
+	withLoneNode(t, t.TempDir(), func(n *loneNode) {
+		for _, goal := range everyTransition {
+			n.reach(goal, func(a action) {
+				before := n.ca.step()
+				n.stop()
+				n.start(false)
+				if got := n.ca.step(); got != before {
+					n.t.Fatalf("a restart after %+v: got the step %v, want %v", a, got, before)
+				}
+			})
+		}
+	})
+}
+
+// A node that stops in the middle of a step continues at the previous one, and applies it again.
+func TestRestartWithinStepRepeatsIt(t *testing.T) {
+	withLoneNode(t, t.TempDir(), func(n *loneNode) {
+		n.reach(sent, nil)
+		n.interruptRequired()
+		n.stop()
+		n.start(false)
+		if got := n.ca.step(); got != sent {
+			n.t.Errorf("got the step %v, want %v", got, sent)
+		}
+		n.reach(required, nil)
+	})
+}
+
+// interruptRequired makes a node at the step sent fail to apply required, after it has changed its
+// connections.
+func (n *loneNode) interruptRequired() {
+	n.t.Helper()
+	n.must(n.ca.propose(n.t.Context(), command.EncryptionGoal(required)))
+	n.must(n.steps.advance(n.t.Context(), n.steps.observe()))
+	ctx, cancel := context.WithTimeout(n.t.Context(), plainGrace/2)
+	defer cancel()
+	if err := n.steps.advance(ctx, n.steps.observe()); err == nil || !n.ca.Required() {
+		n.t.Fatalf("got %v at %v, want an error at the step required", err, n.ca.step())
+	}
+}
