@@ -47,14 +47,15 @@ type clusterCA struct {
 	hasState bool                 // as in id, which handshakes must not read while the node starts
 	founded  bool                 // the cluster was secured in this run
 
-	current atomic.Int32           // the step that governs how connections are dialed and accepted
-	loaded  atomic.Pointer[loaded] // nil until the node has a certificate
-	ready   atomic.Bool            // the node knows whether authentication is required
+	current  atomic.Int32           // the step that governs how connections are dialed and accepted
+	loaded   atomic.Pointer[loaded] // nil until the node has a certificate
+	ready    atomic.Bool            // the node knows whether authentication is required
+	rotating atomic.Bool            // this node is replacing the CA
 
-	renewing sync.Mutex // held while the node's certificate is replaced
-	taking   sync.Mutex // held while a step of a rotation is checked and taken
-	rotating sync.Mutex // held while the authority is replaced
-	changing sync.Mutex // held while files in folder are written, once the node runs
+	// renewing is held while the node's certificate is replaced, which may wait for other nodes.
+	// changing is held from the check of a change to the folder until it is written, and never waits
+	// for another node. Lock them in this order.
+	renewing, changing sync.Mutex
 }
 
 // loaded holds the certificates of both ports, which follow the files in the folder.
@@ -241,7 +242,7 @@ func (c *clusterCA) serveCertificates(w http.ResponseWriter, r *http.Request) {
 		PassOn:     c.passOn, Logger: c.log,
 		Prepare: c.prepareAuthority,
 		Take:    func(k authority.Key) error { return c.takeAuthority(context.Background(), k) },
-		Taking:  &c.taking,
+		Taking:  &c.changing,
 		Rotate:  c.rotateAuthority,
 	}
 	issuer.ServeHTTP(w, r)

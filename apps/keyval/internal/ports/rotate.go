@@ -131,10 +131,10 @@ func (c *clusterCA) rotateAuthority(ctx context.Context) error {
 	if leader.ID != c.id.ID {
 		return unwrapRefusal(c.cfg.Peers.Call(ctx, rotateTimeout, http.MethodPost, leader.HTTPAddr, authority.RotatePath, struct{}{}, &struct{}{}))
 	}
-	if !c.rotating.TryLock() {
+	if c.rotating.Swap(true) {
 		return errors.New("a CA rotation is already in progress")
 	}
-	defer c.rotating.Unlock()
+	defer c.rotating.Store(false)
 	r, err := c.newRotation()
 	if err != nil {
 		return err
@@ -187,6 +187,8 @@ func (r *rotation) prepare(ctx context.Context) error {
 	return r.each(func(m node.Member) (err error) {
 		var request authority.Request
 		if m.ID == r.ca.id.ID {
+			r.ca.changing.Lock()
+			defer r.ca.changing.Unlock()
 			request, err = r.ca.prepareAuthority(step.Authorities)
 		} else {
 			err = r.call(ctx, m, authority.PreparePath, step, &request)
@@ -278,8 +280,8 @@ func (r *rotation) give(ctx context.Context, m node.Member, step authority.Key) 
 		step.Key = ""
 	}
 	if m.ID == r.ca.id.ID {
-		r.ca.taking.Lock()
-		defer r.ca.taking.Unlock()
+		r.ca.changing.Lock()
+		defer r.ca.changing.Unlock()
 		return r.ca.takeAuthority(ctx, step)
 	}
 	return r.call(ctx, m, authority.TakePath, step, &struct{}{})
@@ -295,27 +297,22 @@ func (r *rotation) call(ctx context.Context, m node.Member, path string, step au
 	return unwrapRefusal(client.Call(ctx, 2*membership.RequestTimeout, http.MethodPost, m.HTTPAddr, path, step, answer))
 }
 
-// prepareAuthority returns once both ports trust the given CAs.
-func (c *clusterCA) prepareAuthority(authorities string) (request authority.Request, err error) {
-	err = c.changeFolder(context.Background(), func(f authority.Folder) error {
-		request, err = f.Prepare(authorities, c.id.Node, c.cfg.Hosts)
-		return err
-	})
-	return request, err
+// prepareAuthority returns once both ports trust the given CAs. The caller holds changing.
+func (c *clusterCA) prepareAuthority(authorities string) (authority.Request, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), membership.RequestTimeout)
+	defer cancel()
+	request, err := c.folder.Prepare(authorities, c.id.Node, c.cfg.Hosts)
+	if err != nil {
+		return request, err
+	}
+	return request, c.useFiles(ctx)
 }
 
-// takeAuthority installs k, and returns once both ports use it.
+// takeAuthority installs k, and returns once both ports use it. The caller holds changing.
 func (c *clusterCA) takeAuthority(ctx context.Context, k authority.Key) error {
-	return c.changeFolder(ctx, func(f authority.Folder) error { return f.KeepKey(k) })
-}
-
-func (c *clusterCA) changeFolder(ctx context.Context, change func(authority.Folder) error) error {
 	ctx, cancel := context.WithTimeout(ctx, membership.RequestTimeout)
 	defer cancel()
-	c.changing.Lock()
-	err := change(c.folder)
-	c.changing.Unlock()
-	if err != nil {
+	if err := c.folder.KeepKey(k); err != nil {
 		return err
 	}
 	return c.useFiles(ctx)
