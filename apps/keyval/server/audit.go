@@ -37,7 +37,7 @@ func (c Config) AuditFile() string {
 }
 
 // openAudit opens the audit log file, if one is configured.
-func (s *server) openAudit() error {
+func (s *server) openAudit(context.Context) error {
 	path := s.cfg.AuditFile()
 	if path == "" {
 		return nil

@@ -25,7 +25,7 @@ func auditedBy(t *testing.T, where string, rules *access.Rules) (stderr string) 
 	logs := &syncWriter{to: &out}
 	s := &server{cfg: Config{AuditLog: where}, log: slog.New(slog.NewTextHandler(logs, nil)), audit: auditLog{stderr: logs}}
 	s.id.nodeID = "node0"
-	if err := s.openAudit(); err != nil {
+	if err := s.openAudit(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	s.openTrail(func() *access.Rules { return rules })
@@ -62,7 +62,7 @@ func TestWhereTheAuditLogIs(t *testing.T) {
 	if got, err := os.ReadFile(file); err != nil || !isEvent(string(got)) {
 		t.Errorf("the file has %s, %v", got, err)
 	}
-	err = (&server{cfg: Config{AuditLog: t.TempDir()}, log: slog.New(slog.DiscardHandler)}).openAudit()
+	err = (&server{cfg: Config{AuditLog: t.TempDir()}, log: slog.New(slog.DiscardHandler)}).openAudit(t.Context())
 	var exit cmdline.ExitError
 	if !errors.As(err, &exit) || exit.Code != cmdline.ExitUsage || !strings.Contains(err.Error(), "-audit-log=") {
 		t.Errorf("a directory gives %v", err)

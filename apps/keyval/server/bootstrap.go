@@ -25,7 +25,7 @@ const bootstrapPath = "/bootstrap"
 
 // form runs the bootstrap protocol with the nodes that started together with this one. It returns
 // once there is a cluster for this node to found or join.
-func (s *server) form(ctx context.Context, peers *membership.Client, addrs []string) (bootstrap.Outcome, error) {
+func (s *server) form(ctx context.Context, addrs []string) (bootstrap.Outcome, error) {
 	id := &s.id
 	c := bootstrap.Config{
 		ID: id.nodeID, Incarnation: id.incarnation, Expect: s.cfg.BootstrapExpect, Token: s.cfg.ClusterToken,
@@ -52,7 +52,7 @@ func (s *server) form(ctx context.Context, peers *membership.Client, addrs []str
 	n := bootstrap.New(c)
 	s.gate.form(n)
 	greetAll := func(ctx context.Context, g bootstrap.Greeting) []bootstrap.Answer {
-		return greetPeers(ctx, peers, addrs, g)
+		return greetPeers(ctx, s.peers, addrs, g)
 	}
 	return n.Run(ctx, greetAll, func(why string) {
 		s.gate.wait(why)
@@ -86,12 +86,12 @@ func greet(ctx context.Context, peers *membership.Client, addr string, g bootstr
 
 // askUnlessGone asks to join the cluster that was just formed, and returns
 // [membership.ErrClusterGone] if the founder lost its disk before any node had joined.
-func (s *server) askUnlessGone(ctx context.Context, peers *membership.Client, addr string, r node.JoinRequest) error {
-	err := peers.Join(ctx, addr, r)
+func (s *server) askUnlessGone(ctx context.Context, addr string, r node.JoinRequest) error {
+	err := s.peers.Join(ctx, addr, r)
 	if err == nil || s.cfg.BootstrapExpect == 0 || errors.As(err, new(*membership.Refusal)) {
 		return err
 	}
-	if bootstrap.ClusterLost(greetPeers(ctx, peers, s.joinAddrs(), bootstrap.Greeting{})) {
+	if bootstrap.ClusterLost(greetPeers(ctx, s.peers, s.joinAddrs(), bootstrap.Greeting{})) {
 		return membership.ErrClusterGone
 	}
 	return err

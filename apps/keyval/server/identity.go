@@ -44,7 +44,7 @@ type identity struct {
 }
 
 // openStorage opens the data directory and the log store in it.
-func (s *server) openStorage() (err error) {
+func (s *server) openStorage(context.Context) (err error) {
 	if s.cfg.InMemory() {
 		return s.openMemory()
 	}
@@ -123,8 +123,9 @@ func (s *server) hasState(m datadir.Marker, logDir, snapshotBase string) (has bo
 	return node.HasState(store, snaps)
 }
 
-// identify decides whether the node is restarting, founding a cluster or joining one.
-func (s *server) identify(ctx context.Context, peers *membership.Client) error {
+// findCluster decides whether the node is restarting, founding a cluster or joining one.
+func (s *server) findCluster(ctx context.Context) (err error) {
+	defer func() { err = errors.Join(err, s.closeForPeers()) }()
 	id := &s.id
 	if id.stateful {
 		if id.clusterID == "" {
@@ -133,7 +134,7 @@ func (s *server) identify(ctx context.Context, peers *membership.Client) error {
 		if err := s.ensureCertificate(ctx); err != nil {
 			return err
 		}
-		return s.checkJoinCluster(ctx, peers)
+		return s.checkJoinCluster(ctx)
 	}
 	if len(s.cfg.Join)+len(s.cfg.Peers) == 0 {
 		if err := s.found(); err != nil {
@@ -146,7 +147,7 @@ func (s *server) identify(ctx context.Context, peers *membership.Client) error {
 	}
 	addrs := s.joinAddrs()
 	if s.cfg.BootstrapExpect > 0 && !s.security.Invited() {
-		o, err := s.form(ctx, peers, addrs)
+		o, err := s.form(ctx, addrs)
 		if err != nil {
 			return err
 		}
@@ -172,11 +173,10 @@ func (s *server) identify(ctx context.Context, peers *membership.Client) error {
 	if err := s.ensureCertificate(ctx); err != nil {
 		return err
 	}
-	err := s.listenForPeers()
-	if err != nil {
+	if err := s.listenForPeers(); err != nil {
 		return err
 	}
-	if id.clusterID, err = peers.Find(ctx, addrs); err != nil || id.dir == nil {
+	if id.clusterID, err = s.peers.Find(ctx, addrs); err != nil || id.dir == nil {
 		return err
 	}
 	return id.dir.SetCluster(id.clusterID)
@@ -184,8 +184,8 @@ func (s *server) identify(ctx context.Context, peers *membership.Client) error {
 
 // checkJoinCluster rejects -join if it leads only to clusters other than the directory's. It does
 // not wait for nodes that are down, since a restarting node does not need -join.
-func (s *server) checkJoinCluster(ctx context.Context, peers *membership.Client) error {
-	reports := peers.Peek(ctx, s.joinAddrs(), time.Second)
+func (s *server) checkJoinCluster(ctx context.Context) error {
+	reports := s.peers.Peek(ctx, s.joinAddrs(), time.Second)
 	if slices.ContainsFunc(reports, func(r membership.Report) bool { return r.ClusterID == s.id.clusterID }) {
 		return nil
 	}
@@ -223,18 +223,18 @@ func (s *server) found() error {
 
 // announce asks for admission before Raft runs on this node. The node must not acknowledge anything
 // until the leader has dropped the previous incarnation of its ID.
-func (s *server) announce(ctx context.Context, peers *membership.Client) error {
+func (s *server) announce(ctx context.Context) error {
 	if !s.id.joining {
 		return nil
 	}
 	r := s.nodeConfig().Record()
 	r.Announce = true
-	return peers.Retry(ctx, s.joinAddrs(), func(addr string) error { return s.askUnlessGone(ctx, peers, addr, r) })
+	return s.peers.Retry(ctx, s.joinAddrs(), func(addr string) error { return s.askUnlessGone(ctx, addr, r) })
 }
 
 // settle waits until this node answers requests as the others do: a founder leads, a joining node
 // votes, and a joining or restarting node has caught up.
-func (s *server) settle(ctx context.Context, peers *membership.Client) error {
+func (s *server) settle(ctx context.Context) error {
 	switch {
 	case s.id.founding:
 		if !s.await(ctx, s.node.CaughtUp) {
@@ -246,7 +246,7 @@ func (s *server) settle(ctx context.Context, peers *membership.Client) error {
 		}
 		s.log.Info(what, "cluster", s.id.clusterID)
 	case s.id.joining:
-		if err := peers.JoinVia(ctx, s.joinAddrs(), s.node.Record()); err != nil {
+		if err := s.peers.JoinVia(ctx, s.joinAddrs(), s.node.Record()); err != nil {
 			return err
 		}
 		s.log.Info("joined the cluster", "cluster", s.id.clusterID)

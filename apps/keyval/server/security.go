@@ -54,7 +54,7 @@ func (c Config) hosts() []string {
 }
 
 // openSecurity sets up TLS for both ports, and the client for requests to other nodes.
-func (s *server) openSecurity() (err error) {
+func (s *server) openSecurity(context.Context) (err error) {
 	c, h := s.cfg, s.cfg.HTTPS
 	s.peers = membership.New(s.log)
 	s.peers.Heartbeat, s.peers.Locate = c.Raft.HeartbeatTimeout, s.locate

@@ -98,6 +98,7 @@ type server struct {
 	listeners listeners
 	limits    resources
 	listener  net.Listener // of the HTTP port
+	web       *http.Server
 	security  *ports.Security
 	peers     *membership.Client
 	metrics   *metrics.Metrics
@@ -184,71 +185,49 @@ func (s *server) logRemoved() error {
 	return nil
 }
 
-// open starts everything, ordered so that a mistake costs least: first the ports and the backends,
-// then the data directory, and the cluster last.
+// open starts the parts of a node, ordered so that a mistake costs least: first the ports and the
+// backends, then the data directory, and the cluster last. They are closed in reverse.
 func (s *server) open(ctx context.Context) error {
-	ready := extendStart()
-	defer ready()
-	listener, err := s.listen(ctx)
-	if err != nil {
+	loaded := extendStart()
+	err := inOrder(ctx,
+		s.listen,
+		s.openAudit,
+		s.openSecurity,
+		s.preflight,
+		s.openStorage,
+		s.serveHTTP,
+	)
+	if loaded(); err != nil {
 		return err
 	}
-	if err := s.openAudit(); err != nil {
-		return err
-	}
-	s.listener = listener
-	if err := s.openSecurity(); err != nil {
-		return err
-	}
-	if err := s.preflight(); err != nil {
-		return err
-	}
-	if err := s.openStorage(); err != nil {
-		return err
-	}
-	s.gate = newGate(s.id.nodeID, s.security.AcceptsGreeting)
-	if err := s.security.Load(s.id.forPorts(), s.gate.wait); err != nil {
-		return err
-	}
-	web := s.serveHTTP(listener)
-	ready()
 	notify("READY=1") // from here on the node may wait for peers that systemd starts after it
-	peers := s.peers
-	err = errors.Join(s.identify(ctx, peers), s.closeForPeers())
-	if err != nil {
-		return err
-	}
-	if err := s.openTransport(); err != nil {
-		return err
-	}
-	if err := s.announce(ctx, peers); err != nil {
-		return err
-	}
-	if err := s.security.JoinAtStep(ctx); err != nil {
-		return err
-	}
-	if err := s.openNode(); err != nil {
-		return err
-	}
-	if err := s.security.EnableAuth(ctx); err != nil {
-		return err
-	}
-	if err := s.configure(ctx); err != nil {
-		return err
-	}
-	metricsHandler := s.metricsHandler()
-	if err := s.serveMetrics(ctx, metricsHandler); err != nil {
-		return err
-	}
-	s.publish(web, metricsHandler)
-	s.keep(peers)
-	return s.settle(ctx, peers)
+	return inOrder(ctx,
+		s.findCluster,
+		s.openTransport,
+		s.announce,
+		s.security.JoinAtStep,
+		s.openNode,
+		s.security.EnableAuth,
+		s.configure,
+		s.serveAPI,
+		s.startTasks,
+		s.settle,
+	)
 }
 
-func (s *server) listen(ctx context.Context) (net.Listener, error) {
+func inOrder(ctx context.Context, parts ...func(context.Context) error) error {
+	for _, open := range parts {
+		if err := open(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *server) listen(ctx context.Context) error {
 	l, err := ports.Listen(ctx, append([]string{s.cfg.HTTPAddr}, s.cfg.AlsoHTTP...)...)
 	if failed := (*ports.ListenError)(nil); errors.As(err, &failed) {
-		return nil, fmt.Errorf("HTTP address -haddr=%s: %w: %s", failed.Addr, address.PlainError(err), listenAdvice(err))
+		return fmt.Errorf("HTTP address -haddr=%s: %w: %s", failed.Addr, address.PlainError(err), listenAdvice(err))
 	}
 	s.onClose(func() error {
 		if err := l.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
@@ -256,7 +235,8 @@ func (s *server) listen(ctx context.Context) (net.Listener, error) {
 		}
 		return nil
 	})
-	return l, nil
+	s.listener = l
+	return nil
 }
 
 func listenAdvice(err error) string {
@@ -267,11 +247,15 @@ func listenAdvice(err error) string {
 }
 
 // serveHTTP serves through the gate, so that the node can report its status while it starts.
-func (s *server) serveHTTP(l net.Listener) *http.Server {
+func (s *server) serveHTTP(context.Context) error {
+	s.gate = newGate(s.id.nodeID, s.security.AcceptsGreeting)
+	if err := s.security.Load(s.id.forPorts(), s.gate.wait); err != nil {
+		return err
+	}
 	h := ui.Handler(s.gate) // the page shows what a starting node is waiting for
 	web := httpapi.NewServer(s.cfg.checkHost(h), httpapi.Options{Logger: s.log, MaxConns: s.limits.conns})
 	var serving sync.WaitGroup
-	for _, l := range s.security.ConfigureServer(web, l) {
+	for _, l := range s.security.ConfigureServer(web, s.listener) {
 		serving.Go(func() {
 			if err := web.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 				s.fail(fmt.Errorf("HTTP server: %w", err))
@@ -284,10 +268,11 @@ func (s *server) serveHTTP(l net.Listener) *http.Server {
 		serving.Wait()
 		return err
 	})
-	return web
+	s.web = web
+	return nil
 }
 
-func (s *server) openTransport() error {
+func (s *server) openTransport(context.Context) error {
 	t, err := s.startTransport(s.transportConfig())
 	if err != nil {
 		return err
@@ -299,7 +284,7 @@ func (s *server) openTransport() error {
 	return s.security.UseTransport(t, s.id.forPorts())
 }
 
-func (s *server) openNode() error {
+func (s *server) openNode(context.Context) error {
 	s.openTraces()
 	s.loadTimeline()
 	started := time.Now()
@@ -317,17 +302,27 @@ func (s *server) openNode() error {
 	return s.id.markMember(s.cfg.encrypted())
 }
 
-// keep starts the background tasks: membership, state comparison, usage and encryption steps.
-func (s *server) keep(peers *membership.Client) {
+// serveAPI serves the metrics, and opens the gate.
+func (s *server) serveAPI(ctx context.Context) error {
+	h := s.metricsHandler()
+	if err := s.serveMetrics(ctx, h); err != nil {
+		return err
+	}
+	s.publish(s.web, h)
+	return nil
+}
+
+// startTasks starts the background tasks: membership, state comparison, usage and encryption steps.
+func (s *server) startTasks(context.Context) error {
 	k := &membership.Keeper{
-		Node: s.node, Client: peers, Addrs: s.joinAddrs(),
+		Node: s.node, Client: s.peers, Addrs: s.joinAddrs(),
 		LeaderTimeout: max(3*time.Second, 3*s.cfg.Raft.ElectionTimeout),
 		Restarted:     s.id.stateful,
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { k.Run(ctx) })
-	running.Go(func() { membership.CompareStates(ctx, s.node, peers) })
+	running.Go(func() { membership.CompareStates(ctx, s.node, s.peers) })
 	running.Go(func() { s.watchUsage(ctx) })
 	running.Go(func() { s.security.Run(ctx, s.served) })
 	s.onClose(func() error {
@@ -336,6 +331,7 @@ func (s *server) keep(peers *membership.Client) {
 		s.timeline.Sample(s.reading)
 		return nil
 	})
+	return nil
 }
 
 // joinAddrs returns the addresses to join through, without this node's own.
@@ -351,7 +347,7 @@ func (s *server) joinAddrs() []string {
 
 // preflight checks that the backends accept their arguments, which only they can tell, before the
 // node creates anything or contacts a peer. Each backend is opened in a way that leaves no trace.
-func (s *server) preflight() error {
+func (s *server) preflight(context.Context) error {
 	if !s.cfg.InMemory() { // the in-memory store opens first anyway, and leaves no trace
 		if err := s.tryLogStore("-log-store", s.cfg.LogStore); err != nil {
 			return err
@@ -436,7 +432,7 @@ func notify(state string) {
 const startExtension = time.Minute
 
 // extendStart keeps systemd from killing a node that is still loading its data, until stop is
-// called. Calling stop twice is safe.
+// called.
 func extendStart() (stop func()) {
 	quit := make(chan struct{})
 	go func() {
@@ -451,5 +447,5 @@ func extendStart() (stop func()) {
 			}
 		}
 	}()
-	return sync.OnceFunc(func() { close(quit) })
+	return func() { close(quit) }
 }

@@ -65,7 +65,7 @@ func TestDefaultLogStore(t *testing.T) {
 		}
 		cfg.Dir = step.dir
 		s := &server{cfg: cfg, plugs: step.table, log: slog.New(slog.DiscardHandler), metrics: metrics.New()}
-		if err := errors.Join(s.openStorage(), s.close()); err != nil {
+		if err := errors.Join(s.openStorage(t.Context()), s.close()); err != nil {
 			t.Fatalf("%s: %v", step.name, err)
 		}
 		if s.id.logStore != step.want {
