@@ -153,7 +153,7 @@ func (s *server) findCluster(ctx context.Context) (err error) {
 		}
 		if o.Found {
 			id.founding, id.clusterID = true, o.Cluster
-			return s.security.Found(ctx, id.forPorts())
+			return s.ensureCertificate(ctx)
 		}
 	}
 	if len(addrs) == 0 {

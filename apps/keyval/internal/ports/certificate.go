@@ -34,16 +34,15 @@ func (c *clusterCA) ensureCertificate(ctx context.Context) error {
 	return c.load()
 }
 
-// ensureAuthority creates the CA of a new cluster, or of one that is being secured.
+// ensureAuthority creates the CA of a new cluster, or of one that is being secured, and notes that
+// such a cluster still needs its first user.
 func (c *clusterCA) ensureAuthority() error {
 	f, id := c.folder, &c.id
-	if f.Exists() {
+	switch exists := f.Exists(); {
+	case exists && id.Founding:
+		return f.Begin()
+	case exists:
 		return nil
-	}
-	if c.seed != nil && !id.Stateful {
-		return f.Keep(c.seed)
-	}
-	switch {
 	case id.Stateful:
 		members, err := node.StoredMembers(id.Store, id.Snapshots)
 		if err != nil {
@@ -52,7 +51,9 @@ func (c *clusterCA) ensureAuthority() error {
 		if len(members) > 1 {
 			return fmt.Errorf("%s belongs to an open cluster of %d nodes, which cannot be secured one by one: start it as before, and secure all of them with keyval secure", id.Dir, len(members))
 		}
-	case c.cfg.Together && !c.invited():
+	case c.seed != nil && !id.Founding:
+		return f.Keep(c.seed)
+	case c.cfg.Together && c.cfg.JoinToken.Secret == "":
 		return cmdline.Usagef("nodes that start together need a shared secret: create it with keyval token new, and give each node the same file with -join-token-file")
 	case !id.Founding && c.cfg.JoinToken.Secret == "":
 		return cmdline.Usagef("a node that joins a secured cluster needs a token: create one on that cluster with keyval token join, and pass it with -join-token-file")

@@ -146,17 +146,6 @@ func (s *Security) EnsureCertificate(ctx context.Context, id Identity) error {
 	return s.ca.ensureCertificate(ctx)
 }
 
-// Found is EnsureCertificate for the node that bootstrapping chose as founder, now that the cluster
-// has an ID.
-func (s *Security) Found(ctx context.Context, id Identity) error {
-	if s.cfg.Secured {
-		if err := s.ca.folder.Begin(); err != nil {
-			return err
-		}
-	}
-	return s.EnsureCertificate(ctx, id)
-}
-
 // UseTransport takes over the encryption of t, which was opened for id.
 func (s *Security) UseTransport(t transport.Transport, id Identity) error {
 	s.id, s.steps.transport = id, t

@@ -16,6 +16,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/authority"
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/membership"
+	"github.com/forkbikash/keyval/client/api/pinned"
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/node"
@@ -51,6 +52,7 @@ type loneNode struct {
 	*Security
 	t         *testing.T
 	dir       string // empty for an in-memory node
+	token     pinned.Token
 	store     *raft.InmemStore
 	snapshots *node.MemorySnapshots
 	transport *switchable
@@ -59,9 +61,15 @@ type loneNode struct {
 // withLoneNode runs test in virtual time, with a node that starts in plaintext.
 func withLoneNode(t *testing.T, dir string, test func(*loneNode)) {
 	t.Helper()
+	withFounder(t, dir, pinned.Token{}, test)
+}
+
+// withFounder is withLoneNode for a node that may have a token.
+func withFounder(t *testing.T, dir string, token pinned.Token, test func(*loneNode)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(25 * 365 * 24 * time.Hour) // a bubble starts in 2000, before a CA is valid
-		n := &loneNode{t: t, dir: dir, store: raft.NewInmemStore(), snapshots: new(node.MemorySnapshots)}
+		n := &loneNode{t: t, dir: dir, token: token, store: raft.NewInmemStore(), snapshots: new(node.MemorySnapshots)}
 		n.start(true)
 		defer func() { n.stop() }()
 		test(n)
@@ -81,8 +89,8 @@ func (n *loneNode) start(founding bool) {
 	ctx, log := n.t.Context(), slog.New(slog.DiscardHandler)
 	var err error
 	n.Security, err = Open(Config{
-		Secured:   n.dir != "" && authority.Folder(datadir.SecurityDir(n.dir)).Exists(),
-		Transport: "tcp", Hosts: []string{"localhost"}, Peers: membership.New(log), Logger: log,
+		Secured:   n.token.Secret != "" || n.dir != "" && authority.Folder(datadir.SecurityDir(n.dir)).Exists(),
+		JoinToken: n.token, Transport: "tcp", Hosts: []string{"localhost"}, Peers: membership.New(log), Logger: log,
 	})
 	n.must(err)
 	id := Identity{Node: nodecert.Node{Cluster: "c", ID: "node0", Incarnation: 1}, Founding: founding, Stateful: !founding, Dir: n.dir}
@@ -206,4 +214,20 @@ func (n *loneNode) interruptRequired() {
 	if err := n.steps.advance(ctx, n.steps.observe()); err == nil || !n.ca.Required() {
 		n.t.Fatalf("got %v at %v, want an error at the step required", err, n.ca.step())
 	}
+}
+
+// The node has the secret of keyval token new, but no other node to form a cluster with.
+func TestLoneFounderWithSharedSecretRequiresLogin(t *testing.T) {
+	token, err := authority.NewToken()
+	if err != nil {
+		t.Fatal(err)
+	}
+	withFounder(t, t.TempDir(), token, func(n *loneNode) {
+		if _, err := os.Stat(n.ca.folder.RootToken()); err != nil || !n.node.Access().Enforced() {
+			n.t.Errorf("authentication is required: %v; the token of root: %v", n.node.Access().Enforced(), err)
+		}
+		if !n.ca.folder.Trusts(token.Authority) {
+			n.t.Error("the CA is not the one that the secret names")
+		}
+	})
 }
