@@ -100,6 +100,14 @@ func (c *clusterCA) unload() error {
 	return nil
 }
 
+// removeCertificates leaves nothing behind that would make this node look secured.
+func (c *clusterCA) removeCertificates() error {
+	if err := c.Close(); err != nil || c.folder == "" {
+		return err
+	}
+	return c.folder.Remove()
+}
+
 func (c *clusterCA) Close() error {
 	if c.lock == nil {
 		return c.unload()

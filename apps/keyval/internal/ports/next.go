@@ -83,7 +83,7 @@ func application(s state) action {
 	if step == accepted && goal == plain && s.step == plain {
 		step = plain // the cluster is returning to plaintext, and the signer may be gone
 	}
-	enforce := step == required && (s.done.Enforce || s.step != required)
+	enforce := step == required && (s.done.Enforce || s.done.Step != required)
 	return action{
 		verb: applyStep, to: authority.Progress{Step: step, Change: s.cluster.Changes, Enforce: enforce},
 		// When returning to plaintext, keep the certificates: the CA may have been rotated since.

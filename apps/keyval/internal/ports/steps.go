@@ -128,8 +128,8 @@ func (s *steps) advance(ctx context.Context, now state) (err error) {
 		}
 		s.log.Info("applied the cluster's encryption step", "step", name)
 	case clearEnforce:
-		s.progress.Enforce = false
-		return s.folder.SetProgress(s.progress)
+		now.done.Enforce = false
+		return s.complete(now.done)
 	case createCA:
 		if s.fresh, err = authority.New(); err != nil {
 			return err
@@ -181,22 +181,36 @@ func (s *steps) apply(ctx context.Context, a action, fingerprint string) error {
 			return err
 		}
 	}
-	if to.Step == required {
+	switch to.Step {
+	case required:
 		select {
 		case <-time.After(plainGrace):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 		s.listener.closePlain()
-	}
-	s.progress = to
-	if to.Step != plain {
-		if err := s.folder.SetProgress(s.progress); err != nil {
+	case plain:
+		s.stopRenewal()
+		if err := s.removeCertificates(); err != nil {
 			return err
 		}
 	}
+	if err := s.complete(to); err != nil {
+		return err
+	}
 	s.node.NoteEncryption(to.Change, s.transportName(to.Step))
 	s.notifyLeader(ctx)
+	return nil
+}
+
+// complete records p. The step counts as done only once that is on disk, so a failure is retried.
+func (s *steps) complete(p authority.Progress) error {
+	if p.Step != plain {
+		if err := s.folder.SetProgress(p); err != nil {
+			return err
+		}
+	}
+	s.progress = p
 	return nil
 }
 
@@ -231,15 +245,7 @@ func (s *steps) change(to pb.Encryption) error {
 	if s.api.Reconnect != nil {
 		s.api.Reconnect()
 	}
-	if to != plain {
-		return nil
-	}
-	// Leave nothing behind that would make this node look secured.
-	s.stopRenewal()
-	if err := s.Close(); err != nil {
-		return err
-	}
-	return s.folder.Remove()
+	return nil
 }
 
 // getCertificate obtains a certificate from the cluster's CA, which may be on this node. An empty
@@ -332,7 +338,6 @@ func (s *steps) join(ctx context.Context) error {
 		if err := s.change(to.Step); err != nil {
 			return err
 		}
-		s.progress = to
-		return s.folder.SetProgress(s.progress)
+		return s.complete(to)
 	})
 }

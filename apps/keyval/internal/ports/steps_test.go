@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -229,5 +230,43 @@ func TestLoneFounderWithSharedSecretRequiresLogin(t *testing.T) {
 		if !n.ca.folder.Trusts(token.Authority) {
 			n.t.Error("the CA is not the one that the secret names")
 		}
+	})
+}
+
+func TestRetriedStepStillEnablesAuthentication(t *testing.T) {
+	withLoneNode(t, t.TempDir(), func(n *loneNode) {
+		n.reach(sent, nil)
+		n.interruptRequired()
+		n.reach(required, nil)
+	})
+}
+
+func TestStepIsRetriedUntilItIsStored(t *testing.T) {
+	withLoneNode(t, t.TempDir(), func(n *loneNode) {
+		n.reach(accepted, nil)
+		file := filepath.Join(string(n.ca.folder), "progress")
+		n.must(errors.Join(os.Remove(file), os.Mkdir(file, 0o700))) // a file cannot replace it
+		n.must(n.ca.propose(n.t.Context(), command.EncryptionGoal(sent)))
+		n.must(n.steps.advance(n.t.Context(), n.steps.observe()))
+		if err := n.steps.advance(n.t.Context(), n.steps.observe()); err == nil {
+			n.t.Fatal("the step was stored in place of a directory")
+		}
+		n.must(os.Remove(file))
+		n.reach(sent, nil)
+	})
+}
+
+func TestRetriedReturnToPlaintextRemovesKeys(t *testing.T) {
+	withLoneNode(t, t.TempDir(), func(n *loneNode) {
+		n.reach(accepted, nil)
+		ca := n.ca.folder.CA()
+		n.must(errors.Join(os.Remove(ca), os.MkdirAll(filepath.Join(ca, "x"), 0o700))) // it cannot be removed
+		n.must(n.ca.propose(n.t.Context(), command.EncryptionGoal(plain)))
+		n.must(n.steps.advance(n.t.Context(), n.steps.observe()))
+		if err := n.steps.advance(n.t.Context(), n.steps.observe()); err == nil {
+			n.t.Fatal("a directory with contents was removed")
+		}
+		n.must(os.RemoveAll(ca))
+		n.reach(plain, nil)
 	})
 }
