@@ -14,6 +14,8 @@ type state struct {
 	trusts bool // it trusts the cluster's CA
 	signs  bool // it has the key of that CA
 
+	returning bool // it has dialed with TLS, and other members still may
+
 	cluster  fsm.Encryption // the cluster's step and goal
 	allDone  bool           // all members have completed that step
 	enforced bool           // authentication is required
@@ -47,8 +49,8 @@ func next(s state) action {
 	step, moves := c.Next()
 	switch {
 	// Certificates are needed, but the leader that created the CA may be gone with its only key.
-	case s.leads && c.Step == accepted && c.Goal >= accepted && !s.signs && (c.Goal > accepted || !s.allDone):
-		return proposal(s, accepted)
+	case s.leads && !s.signs && !s.returning && c.Step == accepted && (c.Goal > accepted || c.Goal == accepted && !s.allDone):
+		return action{verb: createCA}
 	case c.Changes > s.done.Change:
 		return application(s)
 	case s.done.Enforce && s.enforced:
@@ -61,20 +63,14 @@ func next(s state) action {
 		return action{verb: wait}
 	case step < c.Step && s.enforced: // before passwords and tokens would travel in plaintext
 		return action{verb: disableAuth}
+	case moves && c.Step == plain:
+		return action{verb: createCA}
 	case moves:
-		return proposal(s, step)
+		return action{verb: proposeStep, to: authority.Progress{Step: step}}
 	case s.done.Enforce:
 		return action{verb: enableAuth}
 	}
 	return action{verb: wait}
-}
-
-// proposal returns the leader's action for a step. The step that introduces certificates needs a CA.
-func proposal(s state, step pb.Encryption) action {
-	if step == accepted && s.step <= accepted {
-		return action{verb: createCA}
-	}
-	return action{verb: proposeStep, to: authority.Progress{Step: step}}
 }
 
 // application returns the action that brings a node to the cluster's step.

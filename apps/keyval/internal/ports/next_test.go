@@ -15,14 +15,14 @@ const change = 7
 func settled(step, goal pb.Encryption) state {
 	return state{
 		step: step, done: authority.Progress{Step: step, Change: change}, leads: true, trusts: step != plain, signs: step != plain,
-		cluster: fsm.Encryption{Step: step, Goal: goal, Changes: change}, allDone: true, enforced: step == required,
+		cluster: fsm.Encryption{Step: step, Goal: goal, Changes: change}, allDone: true, enforced: step == required, returning: step >= sent,
 	}
 }
 
 // behind returns the state of a follower at the step from, whose cluster has moved to the step to.
 func behind(from, to, goal pb.Encryption) state {
 	return state{
-		step: from, done: authority.Progress{Step: from, Change: change - 1}, trusts: from != plain,
+		step: from, done: authority.Progress{Step: from, Change: change - 1}, trusts: from != plain, returning: from >= sent,
 		cluster: fsm.Encryption{Step: to, Goal: goal, Changes: change},
 	}
 }
@@ -124,6 +124,10 @@ func TestNextInSpecialCases(t *testing.T) {
 		"a keyless leader replaces the CA before the step sent": {settled(accepted, sent).with(keyless), action{verb: createCA}},
 		"a keyless leader keeps a CA that no member needs":      {settled(accepted, accepted).with(keyless), action{}},
 		"a keyless leader keeps the CA on the way to plaintext": {settled(accepted, plain).with(keyless), proposes(plain)},
+		"a keyless leader steps back with the CA":               {behind(sent, accepted, accepted).with(keyless), applies(accepted)},
+		"a keyless leader keeps the CA while members dial with it": {
+			settled(accepted, sent).with(keyless).with(func(s *state) { s.returning, s.allDone = true, false }), action{},
+		},
 		"a member gets a certificate from a new CA": {
 			behind(accepted, accepted, sent).with(func(s *state) { s.trusts = false }), applies(accepted).withCertificate(),
 		},

@@ -32,6 +32,7 @@ type steps struct {
 	// These fields belong to the goroutine that starts the node, and later to follow.
 	progress   authority.Progress
 	fresh      *authority.Authority // created here, and not in use yet
+	returning  bool                 // as in state
 	endRenewal func()               // nil unless renewal is running
 }
 
@@ -106,6 +107,8 @@ func (s *steps) observe() state {
 	for _, change := range s.node.EncryptionChanges() {
 		now.allDone = now.allDone && change == c.Changes
 	}
+	s.returning = now.step >= sent || s.returning && !now.allDone
+	now.returning = s.returning
 	if c.Step != accepted { // no other step depends on the files
 		return now
 	}

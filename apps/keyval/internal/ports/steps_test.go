@@ -270,3 +270,20 @@ func TestRetriedReturnToPlaintextRemovesKeys(t *testing.T) {
 		n.reach(plain, nil)
 	})
 }
+
+// keyval secure -off stops at the step accepted, where clients still trust the old CA.
+func TestLeaderWithoutCAKeyReturnsToPlaintext(t *testing.T) {
+	withLoneNode(t, t.TempDir(), func(n *loneNode) {
+		n.reach(required, nil)
+		n.must(os.Remove(filepath.Join(string(n.ca.folder), "ca.key")))
+		n.stop()
+		n.start(false)
+		before := n.node.Encryption().Authority
+		n.reach(accepted, nil)
+		if n.node.Encryption().Authority != before {
+			n.t.Error("the CA was replaced on the way back")
+		}
+		n.reach(required, nil) // with a new CA
+		n.reach(plain, nil)
+	})
+}
