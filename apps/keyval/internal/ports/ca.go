@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -100,12 +101,22 @@ func (c *clusterCA) unload() error {
 	return nil
 }
 
-// removeCertificates leaves nothing behind that would make this node look secured.
+// removeCertificates leaves nothing behind that would make this node look secured. A temporary folder
+// keeps its lock, since the node may use it again.
 func (c *clusterCA) removeCertificates() error {
-	if err := c.Close(); err != nil || c.folder == "" {
+	if err := c.unload(); err != nil || c.folder == "" {
 		return err
 	}
-	return c.folder.Remove()
+	if c.lock == nil {
+		return c.folder.Remove()
+	}
+	files, err := os.ReadDir(string(c.folder))
+	for _, f := range files {
+		if name := filepath.Join(string(c.folder), f.Name()); name != c.lock.Path() {
+			err = errors.Join(err, os.Remove(name))
+		}
+	}
+	return err
 }
 
 func (c *clusterCA) Close() error {

@@ -287,3 +287,21 @@ func TestLeaderWithoutCAKeyReturnsToPlaintext(t *testing.T) {
 		n.reach(plain, nil)
 	})
 }
+
+// Another user must not be able to take the folder's name, and only a folder with a lock file is
+// removed after its node was killed.
+func TestTemporaryFolderIsKeptUntilTheNodeStops(t *testing.T) {
+	tmp := t.TempDir()
+	t.Setenv("TMPDIR", tmp)
+	withLoneNode(t, "", func(n *loneNode) {
+		for _, goal := range []pb.Encryption{accepted, plain, accepted} {
+			n.reach(goal, nil)
+			if _, err := os.Stat(n.ca.lock.Path()); err != nil || !n.ca.lock.Locked() {
+				n.t.Errorf("at %v the folder is not locked: %v", goal, err)
+			}
+		}
+	})
+	if left, err := os.ReadDir(tmp); err != nil || len(left) > 0 {
+		t.Errorf("the node left %v, %v", left, err)
+	}
+}
