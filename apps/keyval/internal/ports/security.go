@@ -214,6 +214,7 @@ func (s *Security) Run(ctx context.Context, started <-chan struct{}) {
 	if !s.followsCluster() {
 		return
 	}
+	defer s.steps.stopRenewal()
 	if s.ca.step() >= sent {
 		s.steps.startRenewal()
 	}
@@ -235,7 +236,4 @@ func (s *Security) ReplaceJoinCertificate(ctx context.Context) {
 }
 
 // Close stops reloading certificates, and removes those of an in-memory node. Run must have returned.
-func (s *Security) Close() error {
-	s.steps.stopRenewal()
-	return errors.Join(s.base.Close(), s.ca.Close())
-}
+func (s *Security) Close() error { return errors.Join(s.base.Close(), s.ca.Close()) }
