@@ -216,26 +216,14 @@ func (s *State) forgetRequests(answered uint64) {
 	s.dedup.answered = max(s.dedup.answered, answered)
 }
 
-// beginAfter continues revisions and ids above those of both states, and restarts the history
-// there, so that watchers are told of the gap.
+// beginAfter continues revisions and ids above those of both states.
 func (s *State) beginAfter(before *State, origin string, n *note) {
-	backup, now := mark{s.revision, s.clock.now}, before.clock.wall(before.clock.now)
-	if s.since(version9) && len(s.clock.marks) > 0 {
-		s.setTime(now) // the backup's last minute ends at its own revision
-	}
-	s.history.forget(s.revision)
-	s.revision = max(s.revision, before.revision) + 1
+	revision, now := max(s.revision, before.revision)+1, before.clock.wall(before.clock.now)
 	s.lastID = max(s.lastID, before.lastID)
 	if s.since(version9) && origin != "" && origin != before.cluster.id {
-		s.revision, s.lastID = counterAbove(s.revision, now), counterAbove(s.lastID, now)
+		revision, s.lastID = counterAbove(revision, now), counterAbove(s.lastID, now)
 	}
-	s.history.oldest = s.revision
-	if s.setTime(now); s.since(version8) {
-		s.clock.stamp(s.revision, n)
-	}
-	if s.since(version9) {
-		s.recordRestore(backup, n)
-	}
+	s.continueAt(revision, now, n)
 }
 
 // counterAbove returns the revision or id at which a cluster continues the backup of another one. That
@@ -244,10 +232,15 @@ func (s *State) beginAfter(before *State, origin string, n *note) {
 // 2^53, which JavaScript's numbers can hold.
 func counterAbove(known uint64, nowMs int64) uint64 {
 	const (
-		leastSkip = 1_000_000_000 // in case the clock is behind
-		latestMs  = 1 << 52 / 1000
+		second     = 1_000_000
+		blindSkip  = 1_000_000_000
+		earliestMs = 1e12 // in 2001
+		latestMs   = 1 << 52 / 1000
 	)
-	return max(known+leastSkip, uint64(min(max(0, nowMs), latestMs))*1000)
+	if now := uint64(min(max(0, nowMs), latestMs)) * 1000; nowMs >= earliestMs && now+second > known {
+		return max(now, known)
+	}
+	return known + blindSkip // this clock is behind, or an earlier one was ahead
 }
 
 // reassignLeases gives the backup's leases to the current users of the same names. It also advances

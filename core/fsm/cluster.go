@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
@@ -222,8 +223,8 @@ const refoundedGap = 10_000_000_000
 // ForceNewCluster turns the state into that of a new cluster with a single member, as of the entry
 // at index. It is not a command, and no other replica applies it.
 //
-// Revisions continue beyond any that the old cluster can have reached, and the history restarts
-// there. A revision thus never denotes two states, fencing tokens keep growing, and watchers of the
+// Revisions continue beyond any that the old cluster can have reached, and the history records that
+// like a restore. A revision thus never denotes two states, fencing tokens keep growing, and watchers of the
 // old cluster are told of the gap. Lease and session ids skip ahead too, so that an id known only
 // to the old cluster is never valid.
 func (s *State) ForceNewCluster(index, term uint64, clusterID, survivor string) {
@@ -231,9 +232,7 @@ func (s *State) ForceNewCluster(index, term uint64, clusterID, survivor string) 
 	defer s.mu.Unlock()
 	s.setCluster(s.cluster.refounded(clusterID, survivor))
 	s.index, s.term = index, term
-	s.history.forget(s.revision)
-	s.revision += refoundedGap
-	s.history.oldest = s.revision
+	s.continueAt(s.revision+refoundedGap, time.Now().UnixMilli(), nil) //nolint:forbidigo // no other replica does this
 	s.lastID += refoundedGap
 	s.staged = staged{}
 }

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -97,8 +98,7 @@ func TestErasAndRestoresAreBounded(t *testing.T) {
 	}
 	first := s.revision
 	for range maxRestores + 10 {
-		s.revision += 2
-		s.recordRestore(mark{s.revision - 2, s.clock.now}, nil)
+		s.continueAt(s.revision+2, s.now.UnixMilli(), nil)
 	}
 	if len(s.clock.eras) != maxEras || len(s.clock.restores) != maxRestores || s.clock.check(Span{first + 1, first + 1}) == nil {
 		t.Errorf("got %d eras and %d restores, want the limits and the first gap", len(s.clock.eras), len(s.clock.restores))
@@ -122,9 +122,44 @@ func TestRestoreIntoANewCluster(t *testing.T) {
 	if first < 3600e6 || second < first+1e6 {
 		t.Errorf("the rebuilt clusters start at %d and %d, want a million more for each second", first, second)
 	}
+	rebuilt := found("third", epoch.Add(2*time.Hour))
+	rebuilt.restore(backup)
+	again := snapshotOf(t, rebuilt.State)
+	first, second = found("fourth", rebuilt.now.Add(time.Minute)).restore(again), found("fifth", rebuilt.now.Add(2*time.Minute)).restore(again)
+	if second < first+60e6 {
+		t.Errorf("clusters from the backup of a rebuilt one start at %d and %d, want a million more for each second", first, second)
+	}
 	for _, wrong := range []time.Time{time.UnixMilli(1000), epoch.AddDate(5000, 0, 0)} {
 		if got := found("wrong clock", wrong).restore(backup); got < 1e9 || got > 1<<52 {
 			t.Errorf("at %v, the cluster starts at revision %d", wrong, got)
+		}
+	}
+}
+
+// A restore and a recovery bring back a key's old revision, which does not prove that it is unchanged.
+func TestWatchOfOneKeyIsToldOfRollback(t *testing.T) {
+	for name, rollBack := range map[string]func(s *timed, backup []byte){
+		"restore": func(s *timed, backup []byte) { s.restore(backup) },
+		"recovery": func(s *timed, backup []byte) {
+			var err error
+			if s.State, err = Restore(bytes.NewReader(backup)); err != nil {
+				t.Fatal(err)
+			}
+			s.Refound(1000, 2, "new", "node0")
+		},
+	} {
+		s := newTimed(t, &pb.Settings{})
+		s.set("k", "1")
+		backup := snapshotOf(t, s.State)
+		seen := s.set("k", "2")
+		rollBack(s, backup)
+		for _, state := range []*State{s.State, restored(t, s.State)} {
+			if _, _, err := state.Events(Single("k"), Position{Revision: seen}, 0); !errors.As(err, new(*CompactedError)) {
+				t.Errorf("%s: got %v, want a CompactedError", name, err)
+			}
+			if _, err := state.Diff(DiffQuery{Range: Single("k"), Then: seen}); !errors.As(err, new(*RestoredError)) {
+				t.Errorf("%s: a read of the lost revision: got %v, want a RestoredError", name, err)
+			}
 		}
 	}
 }

@@ -149,7 +149,7 @@ func (r *revertPlan) admit() error {
 	}
 	r.now = s.revision
 	// A restore replaces all keys, whatever their revisions are.
-	if n, expected := len(s.clock.restores), r.GetExpectedRevision(); n > 0 && expected > 0 && expected < s.clock.restores[n-1].revision {
+	if expected := r.GetExpectedRevision(); expected > 0 && s.clock.restoredAfter(expected) {
 		return &ChangedError{Expected: expected, Restored: true}
 	}
 	return nil

@@ -73,9 +73,22 @@ type restoreGap struct {
 	stamp
 }
 
-// recordRestore notes that this state, which came from a backup, was restored at its revision.
-func (s *State) recordRestore(backup mark, n *note) {
+// continueAt makes this state, which is that of a backup, continue at a later revision and time. The
+// recent history restarts there, so that watchers are told of the gap.
+func (s *State) continueAt(revision uint64, now int64, n *note) {
 	c := &s.clock
+	backup := mark{s.revision, c.now}
+	if s.since(version9) && len(c.marks) > 0 {
+		s.setTime(now) // the backup's last minute ends at its own revision
+	}
+	s.history.forget(s.revision)
+	s.revision, s.history.oldest = revision, revision
+	if s.setTime(now); s.since(version8) {
+		c.stamp(s.revision, n)
+	}
+	if !s.since(version9) {
+		return
+	}
 	c.restores = append(c.restores, restoreGap{backup, stamp{s.revision, c.now, n}})
 	if len(c.restores) > maxRestores { // the two oldest gaps become one
 		merged := slices.Clone(c.restores[1:])
@@ -89,6 +102,11 @@ func (c *clock) describe(r *restoreGap) Restoration {
 		Moment: Moment{r.revision, c.timeOf(r.time)}, Author: r.note.value().author,
 		Backup: Moment{r.backup.revision, c.timeOf(r.backup.time)},
 	}
+}
+
+// restoredAfter reports whether a backup was restored after a revision.
+func (c *clock) restoredAfter(revision uint64) bool {
+	return len(c.restores) > 0 && c.restores[len(c.restores)-1].revision > revision
 }
 
 // acrossRestore returns the revision that restored a backup of a revision, or else that revision.

@@ -184,9 +184,10 @@ func (h *history) within(p Position, end uint64) (n uint64, skip int) {
 	return min(n+left, end), 0
 }
 
-// unchanged reports whether r is a single live key that was last written before p.
+// unchanged reports whether r is a single live key that was last written before p. A restore brings
+// back old revisions, so they prove nothing across one.
 func (s *State) unchanged(r Range, p Position) bool {
-	if r != Single(r.From) {
+	if r != Single(r.From) || s.clock.restoredAfter(p.Revision) {
 		return false
 	}
 	at, known := s.find(bytesOf(r.From))
