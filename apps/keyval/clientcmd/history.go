@@ -40,10 +40,15 @@ func withMessage(cmd *command) *command {
 
 // requireHistory fails if a member runs a release without the history. Such a node would drop a
 // message, and the others would make the command retry until it times out. A new cluster gets a
-// second to learn the versions of its members.
-func (s *session) requireHistory(ctx context.Context) error {
+// second to learn the versions of its members. It also refuses moments that are ambiguous in this cluster.
+func (s *session) requireHistory(ctx context.Context, moments ...*momentFlag) error {
 	for end := time.Now().Add(time.Second); ; time.Sleep(50 * time.Millisecond) {
 		status := s.anyStatus(ctx)
+		for _, f := range moments {
+			if err := f.checkNumber(status.Revision); err != nil {
+				return err
+			}
+		}
 		switch {
 		case status.MinVersion >= api.HistoryVersion, status.CommandVersion == 0: // 0: no node answered
 			return nil
@@ -152,7 +157,7 @@ func historyCommand() *command {
 			if f.until.given() {
 				options = append(options, client.Until(f.until.Moment))
 			}
-			if err := s.requireHistory(ctx); err != nil {
+			if err := s.requireHistory(ctx, &f.since, &f.until); err != nil {
 				return err
 			}
 			return s.history(ctx, keys, f, options)
@@ -333,7 +338,7 @@ func diffCommand() *command {
 			case to.given():
 				options = append(options, client.Until(to.Moment))
 			}
-			if err := s.requireHistory(ctx); err != nil {
+			if err := s.requireHistory(ctx, &from, &to); err != nil {
 				return err
 			}
 			incomplete, err := s.printDiff(ctx, keys, from.Moment, options, func(d *api.Difference) string {

@@ -558,7 +558,7 @@ func (s *session) readOptions(ctx context.Context, f *readFlags) ([]client.ReadO
 	case f.revision > 0:
 		return nil, cmdline.Usagef("-at and -rev are mutually exclusive")
 	}
-	return append(options, client.At(f.at.Moment)), s.requireHistory(ctx)
+	return append(options, client.At(f.at.Moment)), s.requireHistory(ctx, &f.at)
 }
 
 // noLeaderCodes are the error codes of reads that need a leader and find none.

@@ -61,6 +61,15 @@ func (f *momentFlag) parse(text string, now time.Time, tz string) (err error) {
 	return errors.New(strings.TrimPrefix(err.Error(), strconv.Quote(bare)+" is "))
 }
 
+// checkNumber refuses a bare number that has as many digits as the cluster's revision. In a cluster that
+// was rebuilt from a backup, revisions look like Unix times in microseconds.
+func (f *momentFlag) checkNumber(revision uint64) error {
+	if !f.given() || !revisionPattern.MatchString("r"+f.String()) || len(f.String()) != len(strconv.FormatUint(revision, 10)) {
+		return nil
+	}
+	return cmdline.Usagef("-%s %s is ambiguous: write r%[2]s for the revision, or @%[2]s for the Unix time", f.Name, f.String())
+}
+
 // utcPattern matches the values of TZ that mean UTC, such as UTC0.
 var utcPattern = regexp.MustCompile(`^:?(?i:UTC|[A-Z]{3,}[-+]?0+)?$`)
 

@@ -23,8 +23,8 @@ then the cluster serves its current data. It keeps its members, and its users un
 To create a new cluster from a backup, start a node with an empty directory and restore into it.
 
 At a terminal, it shows what would change and asks. It then saves the present state to a new file in
-the current directory, and prints the command that returns to it. A script does neither, but can pass
--save. The saved file is encrypted like FILE.
+the current directory, and prints the command that returns to it. With standard input or error
+redirected, it does neither, but takes -save. The saved file is encrypted like FILE.
 
 Revisions continue above those of the cluster and of the backup. In a new cluster they jump far ahead,
 above any that the old one can have reached. Watchers are told that they have missed events, and
@@ -262,22 +262,27 @@ func explainUnknownOutcome(err error, remedy string) error {
 		"the cluster received all the data, but did not confirm that it replaced its state: %s; when it is available, %s", cause(err), remedy)}
 }
 
-// openTwice opens a file so that it can be read twice. Standard input is copied to a private
-// temporary file, which Close removes.
+// openTwice opens a file so that it can be read twice. Standard input or a pipe is copied to a
+// private temporary file, which Close removes.
 func (s *session) openTwice(name string) (io.ReadSeekCloser, error) {
+	from := s.stdin
 	if name != stdinName {
 		f, err := os.Open(name)
 		if err != nil {
 			return nil, cmdline.Usagef("%w", err)
 		}
-		return f, nil
+		if _, err := f.Seek(0, io.SeekStart); err == nil {
+			return f, nil
+		}
+		defer f.Close() //nolint:errcheck // read-only
+		from = f
 	}
 	f, err := os.CreateTemp("", "keyval-*.backup")
 	if err != nil {
 		return nil, err
 	}
 	kept := tempFile{f}
-	if _, err = io.Copy(f, s.stdin); err == nil {
+	if _, err = io.Copy(f, from); err == nil {
 		_, err = f.Seek(0, io.SeekStart)
 	}
 	if err != nil {

@@ -77,7 +77,7 @@ func revertCommand() *command {
 		if !to.given() {
 			return cmdline.Usagef("revert needs -to MOMENT, such as -to 2h or -to r123")
 		}
-		if err := s.requireHistory(ctx); err != nil {
+		if err := s.requireHistory(ctx, &to); err != nil {
 			return err
 		}
 		if !to.time.IsZero() {

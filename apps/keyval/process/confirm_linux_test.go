@@ -7,6 +7,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -111,6 +112,14 @@ func TestRestoreAsksAndCanBeUndone(t *testing.T) {
 	if found := saved(); len(found) != 1 {
 		t.Errorf("got the saved states %v, want none from -no-save or a script", found)
 	}
+
+	do("-version; cat staging.backup | \"$KEYVAL\" restore /dev/stdin", "restored 1 key", "code=0")
+
+	// Revisions now look like Unix times in microseconds.
+	n.put("test", "changed")
+	revision := strconv.FormatUint(n.mustStatus().Revision, 10)
+	do("revert -all -to "+revision, "is ambiguous: write r"+revision, "code=2")
+	check(n.has("test", "changed"))
 
 	identity, err := age.GenerateX25519Identity()
 	check(errors.Join(err, os.WriteFile(keyFile, []byte(identity.String()), 0o600)))
