@@ -419,14 +419,14 @@ func plain(text string) bool {
 var (
 	signedNumber = regexp.MustCompile(`^[-+][0-9]*[.,]?[0-9]+([eE][-+]?[0-9]+)?$`)
 	// innerFormula matches a formula that a spreadsheet finds if it expects another separator.
-	innerFormula = regexp.MustCompile(`[,;\t\n][ "]*=`)
+	innerFormula = regexp.MustCompile(`[,;\t\n][ "]*=|[,;\t][ "]*[-+@]\w*[(|]`)
 )
 
 // isFormula reports whether a spreadsheet may execute text (CSV injection). Quotes do not prevent that.
 func isFormula(text string) bool {
 	first, _ := utf8.DecodeRuneInString(strings.TrimLeftFunc(text, unicode.IsSpace))
 	return strings.ContainsRune("=+-@＝＋－＠", first) && !signedNumber.MatchString(text) ||
-		strings.Contains(text, "=") && innerFormula.MatchString(text)
+		strings.ContainsAny(text, "=(|") && innerFormula.MatchString(text)
 }
 
 // base64Cell encodes text. Base64 can begin with a plus sign, so it then gets a line break before it,

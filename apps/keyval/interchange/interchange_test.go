@@ -283,7 +283,7 @@ func export(t *testing.T, format Format, key, value string) string {
 
 func TestTablesHaveNoFormulas(t *testing.T) {
 	for _, format := range []Format{FormatCSV, FormatTSV} {
-		for _, text := range []string{"=1+1", "+A1", "-2+3", "@SUM(A1)", " =1", "\t=1", "＝1", "a;=1", "a\n=1", "\xf8\x00"} {
+		for _, text := range []string{"=1+1", "+A1", "-2+3", "@SUM(A1)", " =1", "\t=1", "＝1", "a;=1", "a;+cmd|x", "a;@SUM(1)", "a\n=1", "\xf8\x00"} {
 			for _, file := range []string{export(t, format, "k", text), export(t, format, text, "v")} {
 				if _, row, _ := strings.Cut(file, "\n"); !strings.HasSuffix(row, "base64\n") || regexp.MustCompile(`(^|[,\t])"?[-+=@]`).MatchString(row) {
 					t.Errorf("%q as %s: got %q, want no formula", text, format, row)

@@ -182,8 +182,11 @@ func location(name, before string, now time.Time) (*time.Location, error) {
 		}
 		return time.FixedZone("", number(m[1]+"1")*(number(m[2])*3600+number(m[3])*60)), nil
 	}
-	if own, offset := now.Zone(); own == upper { // as this machine prints it
-		return time.FixedZone(own, offset), nil
+	then, _ := parseCalendar(before, now)
+	for _, t := range []time.Time{now, then.In(now.Location())} {
+		if own, offset := t.Zone(); own == upper { // as this machine prints it
+			return time.FixedZone(own, offset), nil
+		}
 	}
 	for _, a := range abbreviations {
 		if slices.Contains(strings.Fields(a.names), upper) {
