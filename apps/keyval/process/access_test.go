@@ -14,7 +14,7 @@ import (
 	"github.com/forkbikash/keyval/client/api/mux"
 )
 
-// asker is a user as the nodes of a secured cluster know one, or a stranger.
+// asker is a client of a secured cluster: a user with a token, or an anonymous client.
 type asker struct {
 	name  string
 	shows http.Header
@@ -38,7 +38,7 @@ func (o *ownCluster) asker(name string) *asker {
 	return a
 }
 
-// ask sends a request by itself.
+// ask sends the operation as a separate HTTP request.
 func (a *asker) ask(t *testing.T, n *node, o mux.Operation) int {
 	t.Helper()
 	r, err := http.NewRequest(o.Method, "https://"+n.haddr+o.Target, strings.NewReader(string(o.Body)))
@@ -54,7 +54,7 @@ func (a *asker) ask(t *testing.T, n *node, o mux.Operation) int {
 	return resp.StatusCode
 }
 
-// onStream sends it on a stream, which strangers do not get.
+// onStream sends the operation on a stream, which anonymous clients cannot open.
 func (a *asker) onStream(t *testing.T, n *node, o mux.Operation) int {
 	t.Helper()
 	if a.streams[n] == nil {
@@ -75,8 +75,8 @@ func (a *asker) onStream(t *testing.T, n *node, o mux.Operation) int {
 	return r.Status
 }
 
-// Every path to a node enforces the caller's rights, including rights that have just changed.
-func TestRightsAtEachNode(t *testing.T) {
+// Every node enforces the caller's permissions, for requests and streams, even right after they change.
+func TestEveryNodeEnforcesPermissions(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 3, steady...)
 	for path, body := range map[string]string{
@@ -96,7 +96,7 @@ func TestRightsAtEachNode(t *testing.T) {
 	bare := mux.Fields(nil).With("Accept", api.TypeBytes)
 	for _, c := range []struct {
 		o  mux.Operation
-		to int // how many of the askers may, the first ones
+		to int // the operation is allowed for this many of the first askers
 	}{
 		{mux.Operation{Method: "GET", Target: "/key/app/a?consistency=linearizable", Fields: bare}, 2},
 		{mux.Operation{Method: "GET", Target: "/key/app/a?consistency=leader"}, 2},
@@ -139,10 +139,10 @@ func TestRightsAtEachNode(t *testing.T) {
 		}
 		for _, n := range o.nodes {
 			if got := anna.ask(t, n, read); got != change.want {
-				t.Errorf("behind change %d: got %d at %s, want %d", i, got, n.id, change.want)
+				t.Errorf("after change %d: got %d at %s, want %d", i, got, n.id, change.want)
 			}
 			if got := anna.onStream(t, n, read); got != change.want {
-				t.Errorf("behind change %d: got %d on a stream of %s, want %d", i, got, n.id, change.want)
+				t.Errorf("after change %d: got %d on a stream of %s, want %d", i, got, n.id, change.want)
 			}
 		}
 	}

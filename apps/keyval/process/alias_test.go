@@ -9,9 +9,8 @@ import (
 	"testing"
 )
 
-// A node that says it is reached where a member listens, in other words, must not
-// be taken for that member: its leader would depose itself by its own heartbeats,
-// and a follower's disk would count twice.
+// A node that advertises another spelling of a member's address must be rejected. Otherwise a leader
+// would depose itself with its own heartbeats, and a follower's disk would count twice.
 func TestAliasOfAMemberIsRefused(t *testing.T) {
 	t.Parallel()
 	for name, pick := range map[string]func(c *cluster) *node{
@@ -31,7 +30,8 @@ func TestAliasOfAMemberIsRefused(t *testing.T) {
 	})
 }
 
-// checkAliasIsRefused has a node and a client's request join at aliases of member.
+// checkAliasIsRefused tries to join at aliases of member's address, with a node and with a bare
+// request.
 func (c *cluster) checkAliasIsRefused(member *node) {
 	t := c.t
 	t.Helper()
@@ -54,14 +54,14 @@ func (c *cluster) checkAliasIsRefused(member *node) {
 	c.awaitKeys(w.stop(), members...)
 	checkSameMembers(t, before, c.members(members...))
 	if now := c.leader().mustStatus().Term; now != term {
-		t.Errorf("the term is now %d and was %d: the leader fell", now, term)
+		t.Errorf("the term is now %d and was %d: the leader was deposed", now, term)
 	}
-	// At an address of its own the node is welcome.
+	// The node can join at its own address.
 	n.start("-join", member.haddr)
 	c.members(c.nodes...)
 }
 
-// aliasesOf are two other spellings of a loopback address.
+// aliasesOf returns two other spellings of a loopback address.
 func aliasesOf(t *testing.T, addr string) [2]string {
 	t.Helper()
 	host, port, err := net.SplitHostPort(addr)

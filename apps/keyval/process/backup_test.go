@@ -15,14 +15,14 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// A backup is of one revision, though others write, and comes back whole though leaders are
-// killed while it does.
+// A backup is consistent despite concurrent writes, and is restored in full although leaders are killed
+// during the restore.
 func TestBackupAndRestore(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "wal", 3, fast...)
 	kv := c.client()
 	value := make([]byte, 32<<10)
-	_, _ = rand.Read(value) // which never fails
+	_, _ = rand.Read(value) // never fails
 	for i := range 100 {
 		if _, err := kv.Put(t.Context(), fmt.Sprint("large/", i), value); err != nil {
 			t.Fatal(err)
@@ -76,7 +76,7 @@ func TestBackupAndRestore(t *testing.T) {
 	}
 	for _, err := range kv.Watch(t.Context(), client.Prefix(""), client.AfterRevision(last.Revision)) {
 		if !errors.Is(err, client.ErrCompacted) {
-			t.Errorf("who watches gets %v", err)
+			t.Errorf("watch: got %v, want ErrCompacted", err)
 		}
 		break
 	}
@@ -84,7 +84,7 @@ func TestBackupAndRestore(t *testing.T) {
 	c.nodes[0].awaitEvents(api.KindBackup, api.KindRestore)
 }
 
-// writePairs writes two keys at a time, which are always equal.
+// writePairs repeatedly sets two keys to the same value in one transaction.
 func writePairs(over context.Context, t *testing.T, kv *client.Client) {
 	for i := 0; over.Err() == nil; i++ {
 		both := fmt.Append(nil, i)

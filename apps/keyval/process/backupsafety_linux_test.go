@@ -13,7 +13,7 @@ import (
 	own "github.com/forkbikash/keyval/apps/keyval/authority"
 )
 
-// A terminal changes line ends, and so would damage a backup.
+// A terminal translates line endings, which would corrupt a backup.
 func TestBackupToATerminalIsRefused(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "", 1, steady...)
@@ -25,7 +25,7 @@ func TestBackupToATerminalIsRefused(t *testing.T) {
 	}
 }
 
-// The newest backup stays, also if the clock was set back and its name is the first.
+// The newest backup is kept even if the clock was set back, so that its name sorts first.
 func TestNewestBackupIsKept(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "", 1, steady...)
@@ -69,8 +69,8 @@ func TestNewestBackupIsKept(t *testing.T) {
 	}
 }
 
-// With the users of another cluster, no token file works any more. The command says how to log in, and
-// what it says works.
+// Restoring another cluster's users invalidates all token files. The command explains how to log in,
+// and that advice works.
 func TestLoginAfterUsersAreRestored(t *testing.T) {
 	t.Parallel()
 	old, o := startOwn(t, 1, steady...), startOwn(t, 1, steady...)

@@ -13,7 +13,7 @@ import (
 
 // A member's directory is refused when opened with mismatched settings, and still works for its
 // own node afterwards.
-func TestMembersDirectoryIsRefusedToOthers(t *testing.T) {
+func TestDirectoryRejectsMismatchedSettings(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := newCluster(t, store, fast...)
 		n := c.found()
@@ -22,9 +22,9 @@ func TestMembersDirectoryIsRefusedToOthers(t *testing.T) {
 		with := func(args ...string) []string { return append(append(addrs[:len(addrs):len(addrs)], args...), n.dir) }
 
 		run(t, with()...).expect(t, 1, n.dir, "in use by another keyval")
-		n.put("user2", "robin") // it serves on
+		n.put("user2", "robin") // the running node is unaffected
 		if code := n.term(); code != 0 {
-			t.Errorf("it ended with %d", code)
+			t.Errorf("it exited with %d", code)
 		}
 
 		untouched(t, n.dir)
@@ -45,8 +45,8 @@ func TestMembersDirectoryIsRefusedToOthers(t *testing.T) {
 	})
 }
 
-// What was refused has left nothing that keeps the node from starting.
-func TestRefusedDirectoryServesItsOwnNode(t *testing.T) {
+// A refused start leaves nothing behind that prevents the node from starting.
+func TestNodeStartsAfterRefusedStart(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := newCluster(t, store, fast...)
 		n := c.found()
@@ -57,7 +57,7 @@ func TestRefusedDirectoryServesItsOwnNode(t *testing.T) {
 		n.start()
 		c.awaitKey("user1", "batman", n)
 
-		// Without -id and -log-store it is what it was.
+		// Without -id and -log-store, the node uses the stored values.
 		kill9(n)
 		home := t.TempDir()
 		p, err := launch(home, []string{"HOME=" + home}, append(addrs, n.dir)...)
@@ -75,11 +75,11 @@ func TestRefusedDirectoryServesItsOwnNode(t *testing.T) {
 	})
 }
 
-func TestForeignDirectories(t *testing.T) {
+func TestRejectsForeignDirectories(t *testing.T) {
 	t.Parallel()
 	addrs := []string{errorsOnly, "-haddr", freeAddr(t), "-raddr", freeAddr(t)}
 
-	original := t.TempDir() // as the program that keyval grew out of left it
+	original := t.TempDir() // a directory of keyval's predecessor
 	write(t, filepath.Join(original, "raft.db"), "bolt")
 	if err := os.Mkdir(filepath.Join(original, "snapshots"), 0o700); err != nil {
 		t.Fatal(err)
@@ -101,7 +101,7 @@ func TestForeignDirectories(t *testing.T) {
 	}
 }
 
-// Root may write to every directory, so it has another user try.
+// Root can write to every directory, so the test then runs the node as another user.
 func TestUnwritableDirectory(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -118,8 +118,8 @@ func TestUnwritableDirectory(t *testing.T) {
 	}
 }
 
-// Every command names the fix for a data directory, or a log in it, that its user may not open. None
-// takes it for damage.
+// Every command explains how to fix a data directory or log that its user may not open. None reports it
+// as corruption.
 func TestDirectoryWithoutPermission(t *testing.T) {
 	t.Parallel()
 	n := newCluster(t, "", fast...).found()
@@ -167,9 +167,9 @@ func TestDirectoryOfAnotherClusterIsRefused(t *testing.T) {
 	})
 }
 
-// A directory without any state takes another log store. A mistake with that one
-// leaves it as it was.
-func TestMistakenChangeOfLogStore(t *testing.T) {
+// A directory without state can switch to another log store. An invalid setting for that store leaves
+// the directory unchanged.
+func TestInvalidLogStoreLeavesDirectoryUnchanged(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "bolt")
 	n := c.node()
@@ -181,14 +181,14 @@ func TestMistakenChangeOfLogStore(t *testing.T) {
 		return err
 	})
 	if code := n.term(); code != 0 {
-		t.Errorf("it ended with %d", code)
+		t.Errorf("it exited with %d", code)
 	}
 	untouched(t, n.dir)
 	run(t, errorsOnly, "-haddr", n.haddr, "-raddr", n.raddr, "-log-store=wal:segment=bogus", n.dir).
 		expect(t, 2, "segment=bogus")
 }
 
-func TestTakenPorts(t *testing.T) {
+func TestPortInUseLeavesDirectoryUnchanged(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "localhost:0")
 	if err != nil {
@@ -216,12 +216,12 @@ func TestTakenPorts(t *testing.T) {
 		t.Errorf("a taken Raft port left %v", files)
 	}
 
-	// A member's directory is as it was, and serves once the port is right.
+	// A member's directory is unchanged, and works once the ports are corrected.
 	c := newCluster(t, "", fast...)
 	n := c.found()
 	n.put("user1", "batman")
 	if code := n.term(); code != 0 {
-		t.Errorf("it ended with %d", code)
+		t.Errorf("it exited with %d", code)
 	}
 	before := marker(t, n.dir)
 	for _, addrs := range [][]string{{"-haddr", taken, "-raddr", n.raddr}, {"-haddr", n.haddr, "-raddr", taken}} {

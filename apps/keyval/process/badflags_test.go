@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// What is wrong on the command line is refused before anything is touched: the
-// directory that it names is not even made.
-func TestMistakesOnTheCommandLine(t *testing.T) {
+// An invalid command line is rejected before anything is touched. The data directory is not even
+// created.
+func TestRejectsInvalidCommandLines(t *testing.T) {
 	t.Parallel()
 	type mistake struct {
 		name  string
@@ -51,10 +51,9 @@ func TestMistakesOnTheCommandLine(t *testing.T) {
 	}
 }
 
-// What only the plugs understand is refused as what the program itself does: by
-// a node in a new directory, in one that was made for it, and by one that would
-// wait for its cluster otherwise.
-func TestMistakesThatPlugsFind(t *testing.T) {
+// Settings that only a backend can validate are rejected like any other usage error: in a new
+// directory, in an existing empty one, and on a node that would otherwise wait for its cluster.
+func TestRejectsInvalidBackendSettings(t *testing.T) {
 	t.Parallel()
 	_, port, err := net.SplitHostPort(freeAddr(t))
 	if err != nil {

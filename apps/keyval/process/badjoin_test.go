@@ -16,9 +16,9 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-func TestRefusedJoinsLeaveTheClusterAsItWas(t *testing.T) {
+func TestRefusedJoinsLeaveClusterUnchanged(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
-		c := startCluster(t, store, 3, steady...) // by the heartbeat timeout it is judged whether a member lives
+		c := startCluster(t, store, 3, steady...) // the heartbeat timeout decides whether a member counts as alive
 		c.nodes[0].put("user1", "batman")
 		before := c.members(c.nodes...)
 		asked := c.follower()
@@ -40,16 +40,16 @@ func TestRefusedJoinsLeaveTheClusterAsItWas(t *testing.T) {
 		}
 		checkSameMembers(t, before, c.members(c.nodes[:3]...))
 
-		// Once it asks rightly, the directory of the refused one will do.
+		// With correct flags, the refused node can join with the same directory.
 		n.start("-join", asked.haddr)
 		c.members(c.nodes...)
 		c.awaitKey("user1", "batman", n)
 	})
 }
 
-// A node that was told to join, and was stopped before the cluster had it, must
-// not make a cluster of its own when the flag is forgotten.
-func TestNodeThatWasToldToJoinNeverFoundsACluster(t *testing.T) {
+// A node that was stopped before it finished joining must not bootstrap its own cluster when it is
+// restarted without -join.
+func TestInterruptedJoinNeverBootstrapsCluster(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := startCluster(t, store, 3, steady...)
 		c.nodes[0].put("user1", "batman")
@@ -77,14 +77,13 @@ func TestNodeThatWasToldToJoinNeverFoundsACluster(t *testing.T) {
 	})
 }
 
-// expectRefused waits for the end of the node's process, which the cluster
-// refused.
+// expectRefused waits for the node to exit, and checks that it reports a refused join.
 func (n *node) expectRefused(t *testing.T, words ...string) {
 	t.Helper()
 	result{n.code(t), n.stdout.String(), n.stderr.String()}.expect(t, 1, append(words, "refused the join")...)
 }
 
-// checkSameMembers compares all but who leads and when.
+// checkSameMembers compares two member lists, ignoring roles and contact times.
 func checkSameMembers(t *testing.T, before, after api.Cluster) {
 	t.Helper()
 	list := func(c api.Cluster) string {
@@ -99,9 +98,9 @@ func checkSameMembers(t *testing.T, before, after api.Cluster) {
 	}
 }
 
-// A member that is counted and cannot be reached would take the quorum from a
-// cluster of one, and bring one of two to the brink.
-func TestJoinThatNobodyAnswersLeavesTheQuorum(t *testing.T) {
+// An unreachable voter would cost a cluster of one its quorum, and leave a cluster of two with no fault
+// tolerance.
+func TestJoinOfUnreachableNodePreservesQuorum(t *testing.T) {
 	t.Parallel()
 	for size := 1; size <= 2; size++ {
 		t.Run(fmt.Sprint("of ", size), func(t *testing.T) {
@@ -109,13 +108,14 @@ func TestJoinThatNobodyAnswersLeavesTheQuorum(t *testing.T) {
 			c := startCluster(t, "", size, steady...)
 			c.nodes[0].put("user1", "batman")
 			w := startWriting("key", c.nodes...)
-			// The same as a node's own mistake, which it can mend.
+			// A real node that advertises the wrong address is refused too, and can join once that is
+			// fixed.
 			n := c.node()
 			if err := n.launch(errorsOnly, "-raddr-adv", freeAddr(t), "-join", c.nodes[0].haddr); err != nil {
 				t.Fatal(err)
 			}
 			body := fmt.Sprintf(`{"id":"ghost","addr":%q}`, freeAddr(t))
-			await(t, "the ghost to be refused", func() error { // an election in between leaves it to the next leader
+			await(t, "the ghost to be refused", func() error { // retry if an election intervenes
 				a := c.nodes[0].ask(http.MethodPost, "/join", body)
 				return a.is(http.StatusUnprocessableEntity, "unreachable")
 			})
@@ -154,7 +154,7 @@ func TestMalformedJoins(t *testing.T) {
 		`{"id":1,"addr":"ADDR"}`:         "invalid_type",
 		`{"id":"a"}`:                     "invalid_join",
 		`{"addr":"ADDR"}`:                "invalid_join",
-		`{"id":"a/b","addr":"ADDR"}`:     "invalid_join", // as -id has it
+		`{"id":"a/b","addr":"ADDR"}`:     "invalid_join", // the same rule as for -id
 		`{"id":"-a","addr":"ADDR"}`:      "invalid_join",
 		`{"id":"a","addr":"ADDR","x":}`:  "malformed_json",
 		`{"id":"a","addr":"ADDR","x":1}`: "unknown_field",
@@ -164,7 +164,7 @@ func TestMalformedJoins(t *testing.T) {
 			t.Errorf("%s: %v", body, err)
 		}
 	}
-	if remote := remoteAddr(t); remote != "" { // which a node at a loopback address cannot reach
+	if remote := remoteAddr(t); remote != "" { // unreachable from a loopback address
 		a := n.ask(http.MethodPost, "/join", fmt.Sprintf(`{"id":"a","addr":%q}`, remote))
 		if err := a.is(http.StatusBadRequest, "invalid_join"); err != nil {
 			t.Error(err)
@@ -177,10 +177,10 @@ func TestMalformedJoins(t *testing.T) {
 	c.members(n)
 }
 
-func TestJoinToSomethingElse(t *testing.T) {
+func TestJoinRejectsNonKeyvalServer(t *testing.T) {
 	t.Parallel()
 	page := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, "<!doctype html><title>It works!</title>") // the node reads it or not
+		_, _ = io.WriteString(w, "<!doctype html><title>It works!</title>") // the node may not read it
 	}))
 	t.Cleanup(page.Close)
 	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -193,14 +193,14 @@ func TestJoinToSomethingElse(t *testing.T) {
 		"HTML":    strings.TrimPrefix(page.URL, "http://"),
 		"JSON":    strings.TrimPrefix(other.URL, "http://"),
 		"404":     strings.TrimPrefix(missing.URL, "http://"),
-		"no HTTP": babble(t),
+		"no HTTP": nonHTTPServer(t),
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			args := []string{errorsOnly, "-haddr", freeAddr(t), "-raddr", freeAddr(t)}
 			runIn(t, dir, append(args, "-join", addr, "./data")...).expect(t, 1, addr, "not a keyval node", "-join")
 
-			// A good address beside it is found.
+			// The node skips that address if the list also has a valid one.
 			c := newCluster(t, "", fast...)
 			n := c.found()
 			joins := c.node()
@@ -210,8 +210,8 @@ func TestJoinToSomethingElse(t *testing.T) {
 	}
 }
 
-// babble is the address of a server that speaks no protocol.
-func babble(t *testing.T) string {
+// nonHTTPServer returns the address of a server that does not speak HTTP.
+func nonHTTPServer(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "localhost:0")
 	if err != nil {
@@ -225,12 +225,12 @@ func babble(t *testing.T) string {
 			if err != nil {
 				return
 			}
-			_, _ = io.WriteString(conn, "\x00\x17SSH or something\r\n\r\n") // the caller may be gone
+			_, _ = io.WriteString(conn, "\x00\x17SSH or something\r\n\r\n") // the client may have disconnected
 			_ = conn.Close()
 		}
 	}()
 	t.Cleanup(func() {
-		_ = l.Close() // which ends the server
+		_ = l.Close() // stops the server
 		<-done
 	})
 	return l.Addr().String()

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// expecting names n nodes that are to form a cluster, each told of all.
+// expecting adds n nodes that will bootstrap a cluster together. Each is given all addresses.
 func (c *cluster) expecting(n int) {
 	c.t.Helper()
 	var addrs []string
@@ -24,8 +24,8 @@ func (c *cluster) expecting(n int) {
 	}
 }
 
-// Nodes that are started together, and killed while they form their cluster, make
-// one, and a node that loses its disk comes back to it.
+// Nodes that start together form exactly one cluster, even if they are killed while they bootstrap. A
+// node that loses its disk rejoins that cluster.
 func TestNodesStartedTogetherFormOneCluster(t *testing.T) {
 	t.Parallel()
 	for _, kills := range []int{0, 6} {
@@ -37,7 +37,7 @@ func TestNodesStartedTogetherFormOneCluster(t *testing.T) {
 				c.begin(c.nodes[i])
 			}
 			for range kills {
-				time.Sleep(rand.N(300 * time.Millisecond)) // chance decides what the kill meets
+				time.Sleep(rand.N(300 * time.Millisecond)) // kill at a random point
 				n := c.nodes[rand.IntN(len(c.nodes))]
 				kill9(n)
 				c.begin(n)
@@ -57,7 +57,7 @@ func TestNodesStartedTogetherFormOneCluster(t *testing.T) {
 	}
 }
 
-func TestNodesThatExpectOthersSayWhatIsMissing(t *testing.T) {
+func TestBootstrapReportsMissingNodes(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "", fast...)
 	c.expecting(3)

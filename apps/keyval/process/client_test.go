@@ -14,26 +14,26 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// An answer is what a node answered over HTTP.
+// An answer is a node's HTTP response.
 type answer struct {
 	status int
 	header http.Header
 	body   string
 }
 
-// problem is the answer as a problem; its code is empty when it is none.
+// problem decodes the answer as a problem. Its code is empty if the answer is not one.
 func (a answer) problem() api.Problem {
 	var p api.Problem
 	if a.header.Get("Content-Type") == api.ProblemType {
-		_ = json.Unmarshal([]byte(a.body), &p) // then the code is missed
+		_ = json.Unmarshal([]byte(a.body), &p) // on an error, the code stays empty
 	}
 	return p
 }
 
 func (a answer) String() string { return fmt.Sprintf("%d %s", a.status, strings.TrimSpace(a.body)) }
 
-// is says with an error that the answer is not status with code; code is empty
-// when no problem is wanted.
+// is returns an error unless the answer has the given status and problem code. An empty code means no
+// problem.
 func (a answer) is(status int, code string) error {
 	if a.status != status || a.problem().Code != code {
 		return fmt.Errorf("answered %v, want %d %s", a, status, code)
@@ -41,7 +41,7 @@ func (a answer) is(status int, code string) error {
 	return nil
 }
 
-// do sends a request as curl would: a body goes with curl's Content-Type.
+// do sends a request as curl would, with curl's default Content-Type.
 func (n *node) do(method, path, body string) (answer, error) {
 	req, err := http.NewRequest(method, "http://"+n.haddr+path, strings.NewReader(body))
 	if err != nil {
@@ -55,11 +55,11 @@ func (n *node) do(method, path, body string) (answer, error) {
 		return answer{}, unansweredError{err, n}
 	}
 	b, err := io.ReadAll(resp.Body)
-	_ = resp.Body.Close() // it was only read
+	_ = resp.Body.Close() // read-only
 	return answer{resp.StatusCode, resp.Header, string(b)}, err
 }
 
-// An unansweredError is final if the process of the node has ended.
+// An unansweredError is final if the node's process has exited.
 type unansweredError struct {
 	error
 	asked *node
@@ -78,10 +78,10 @@ func (e unansweredError) final() error {
 	if lines := append(e.asked.stdout.lines(), e.asked.stderr.lines()...); len(lines) > 0 {
 		last = lines[len(lines)-1]
 	}
-	return fmt.Errorf("%s cannot answer, for its process has ended (%v); its last line is: %s", e.asked.id, e.asked.cmd.ProcessState, last)
+	return fmt.Errorf("%s cannot answer because its process has exited (%v); its last line is: %s", e.asked.id, e.asked.cmd.ProcessState, last)
 }
 
-// ask is do for requests that must be answered.
+// ask is like do, but fails the test if there is no response.
 func (n *node) ask(method, path, body string) answer {
 	n.c.t.Helper()
 	a, err := n.do(method, path, body)
@@ -91,9 +91,9 @@ func (n *node) ask(method, path, body string) answer {
 	return a
 }
 
-// askUnread is ask for requests whose body may be refused unread. net/http closes
-// the connection half a second after such an answer, and a client that is kept
-// from the processor for that long is reset while it writes, and must ask again.
+// askUnread is like ask, for requests that the node may reject without reading the body. net/http
+// closes the connection half a second after such a response. A client that gets no CPU for that long is
+// reset while it writes, and must retry.
 func (n *node) askUnread(method, path, body string) (a answer) {
 	n.c.t.Helper()
 	await(n.c.t, "an answer to "+method+" "+path[:min(len(path), 40)], func() (err error) {
@@ -103,8 +103,8 @@ func (n *node) askUnread(method, path, body string) (a answer) {
 	return a
 }
 
-// askRemoval asks for the removal of a member, again while there is no leader,
-// which changes nothing.
+// askRemoval requests the removal of a member. It retries while there is no leader, because such a
+// request has no effect.
 func (n *node) askRemoval(id, query string) (a answer) {
 	n.c.t.Helper()
 	await(n.c.t, "an answer to the removal of "+id, func() error {
@@ -125,7 +125,7 @@ func object(key, value string) string {
 	return string(b)
 }
 
-// tryPut writes once. Without an error the write is acknowledged.
+// tryPut tries a write once. A nil error means that it was acknowledged.
 func (n *node) tryPut(key, value string) error {
 	a, err := n.do(http.MethodPost, "/key", object(key, value))
 	if err != nil {
@@ -134,13 +134,13 @@ func (n *node) tryPut(key, value string) error {
 	return a.is(http.StatusOK, "")
 }
 
-// put writes until it is acknowledged: elections may be under way.
+// put retries a write until it is acknowledged, because an election may be in progress.
 func (n *node) put(key, value string) {
 	n.c.t.Helper()
 	await(n.c.t, fmt.Sprintf("a write of %s at %s", key, n.id), func() error { return n.tryPut(key, value) })
 }
 
-// has says with an error that key does not read as value at the node.
+// has returns an error unless key has the given value at the node.
 func (n *node) has(key, value string) error {
 	a, err := n.do(http.MethodGet, "/key/"+url.PathEscape(key), "")
 	if err != nil {
@@ -152,7 +152,7 @@ func (n *node) has(key, value string) error {
 	return nil
 }
 
-// keys are all that the node has.
+// keys returns all keys and values of the node.
 func (n *node) keys() (map[string]string, error) {
 	all := make(map[string]string)
 	for next := "/keys?limit=10000"; ; {
@@ -170,7 +170,7 @@ func (n *node) keys() (map[string]string, error) {
 	}
 }
 
-// lacks says with an error that the node has key.
+// lacks returns an error unless key is absent at the node.
 func (n *node) lacks(key string) error {
 	a, err := n.do(http.MethodGet, "/key/"+url.PathEscape(key), "")
 	if err != nil {
@@ -179,7 +179,7 @@ func (n *node) lacks(key string) error {
 	return a.is(http.StatusNotFound, "key_not_found")
 }
 
-// awaitKey waits until key reads as value at each of nodes.
+// awaitKey waits until key has the given value at each of the nodes.
 func (c *cluster) awaitKey(key, value string, nodes ...*node) {
 	c.t.Helper()
 	for _, n := range nodes {
@@ -240,7 +240,7 @@ func (n *node) awaitEvents(kinds ...string) {
 	})
 }
 
-// awaitReady waits until the node says that it may be given traffic.
+// awaitReady waits until the node reports that it is ready.
 func (n *node) awaitReady() {
 	n.c.t.Helper()
 	await(n.c.t, n.id+" to be ready", func() error {
@@ -249,8 +249,8 @@ func (n *node) awaitReady() {
 	})
 }
 
-// remove asks for a member's removal until that is done: under load a living
-// member may seem dead for a moment.
+// remove retries a member's removal until it succeeds. Under load, a live member may briefly appear
+// dead.
 func (n *node) remove(member *node, query string) {
 	n.c.t.Helper()
 	await(n.c.t, "the removal of "+member.id, func() error {
@@ -259,13 +259,13 @@ func (n *node) remove(member *node, query string) {
 			return err
 		}
 		if a.is(http.StatusNotFound, "not_a_member") == nil {
-			return nil // an earlier try had done it
+			return nil // an earlier attempt succeeded
 		}
 		return a.is(http.StatusOK, "")
 	})
 }
 
-// command starts a command that talks to the cluster, of which it is told all nodes.
+// command starts a client command with all nodes as its endpoints.
 func (c *cluster) command(args ...string) *process {
 	c.t.Helper()
 	var endpoints []string
@@ -283,17 +283,17 @@ func (c *cluster) command(args ...string) *process {
 	return p
 }
 
-// keyval runs a command to its end, which must be well, and returns what it prints.
+// keyval runs a client command, which must succeed, and returns its output.
 func (c *cluster) keyval(args ...string) string {
 	c.t.Helper()
 	p := c.command(slices.Insert(args, 1, "-timeout="+patience.String())...)
 	if code := p.code(c.t); code != 0 {
-		c.t.Fatalf("keyval %s ended with %d: %s", strings.Join(args, " "), code, p.stderr.String())
+		c.t.Fatalf("keyval %s exited with %d: %s", strings.Join(args, " "), code, p.stderr.String())
 	}
 	return p.stdout.String()
 }
 
-// oldCommand runs a command of an earlier release, which must end well.
+// oldCommand runs a command of an earlier release, which must succeed.
 func (c *cluster) oldCommand(program string, args ...string) string {
 	c.t.Helper()
 	cmd := exec.CommandContext(c.t.Context(), program, args...)

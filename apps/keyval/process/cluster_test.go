@@ -16,8 +16,8 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// fast are timings that make elections quick and still suit a busy machine. The race
-// detector makes nodes so slow that one may not end there before the next begins.
+// fast are timeouts that make elections quick but still work on a busy machine. They are longer with
+// the race detector, under which an election might not finish before the next one starts.
 var fast = func() []string {
 	timeout := "300ms"
 	if raceDetector {
@@ -26,7 +26,7 @@ var fast = func() []string {
 	return []string{"-heartbeat-timeout=" + timeout, "-election-timeout=" + timeout}
 }()
 
-// steady are timings that no busy machine makes a leader fall with.
+// steady are timeouts long enough that a busy machine causes no election.
 var steady = []string{"-heartbeat-timeout=4s", "-election-timeout=4s"}
 
 // A cluster is the nodes of one test, which are killed when it ends.
@@ -34,29 +34,29 @@ type cluster struct {
 	t       *testing.T
 	dir     string
 	store   string
-	flags   []string               // of every node
+	flags   []string               // flags for every node
 	program string                 // what the nodes run; empty for the binary under test
-	line    func(n *node) []string // how they are started, where that is not in keyval's own words
+	line    func(n *node) []string // builds the command line, for nodes that do not use keyval's flags
 	nodes   []*node
 	http    *http.Client
 }
 
-// A node is a command line and the process that it last started.
+// A node is a command line and the process most recently started from it.
 type node struct {
 	c            *cluster
 	id           string
 	dir          string
 	haddr, raddr string
 	program      string   // empty for the binary under test
-	flags        []string // of this node alone, without -join
-	unnamed      bool     // it is started without -id
+	flags        []string // flags for this node only, without -join
+	unnamed      bool     // start without -id
 	*process
 	earlier []*process
 }
 
 // newCluster returns a cluster without nodes.
 func newCluster(t *testing.T, store string, flags ...string) *cluster {
-	// The directory comes first, so that it is removed after the processes ended.
+	// The directory is created first, so that it is removed after the processes have exited.
 	c := &cluster{t: t, dir: t.TempDir(), store: store, flags: flags, http: &http.Client{
 		Transport:     &http.Transport{MaxIdleConnsPerHost: 64},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -66,7 +66,7 @@ func newCluster(t *testing.T, store string, flags ...string) *cluster {
 	return c
 }
 
-// startCluster returns a cluster of n nodes that all vote and know it.
+// startCluster starts a cluster of n voters, and waits until all are ready.
 func startCluster(t *testing.T, store string, n int, flags ...string) *cluster {
 	t.Helper()
 	c := newCluster(t, store, flags...)
@@ -96,7 +96,7 @@ func (c *cluster) end() {
 	}
 }
 
-// processes are all that the node has started, the last one last.
+// processes returns all processes that the node has started, oldest first.
 func (n *node) processes() []*process {
 	if n.process == nil {
 		return n.earlier
@@ -104,7 +104,7 @@ func (n *node) processes() []*process {
 	return append(slices.Clone(n.earlier), n.process)
 }
 
-// showLogs logs the end of what each node has printed, and keeps the whole of it.
+// showLogs logs the end of each node's output, and saves the full output in files.
 func (c *cluster) showLogs() {
 	c.t.Helper()
 	dir, err := os.MkdirTemp("", "keyval-logs-")
@@ -121,13 +121,13 @@ func (c *cluster) showLogs() {
 			c.t.Error(err)
 		}
 		if n.process != nil {
-			c.t.Logf("%s at last (%v):\n%s", n.id, n.cmd.ProcessState, n.tail())
+			c.t.Logf("last output of %s (%v):\n%s", n.id, n.cmd.ProcessState, n.tail())
 		}
 	}
-	c.t.Logf("all that the nodes printed is in %s", dir)
+	c.t.Logf("the nodes' full output is in %s", dir)
 }
 
-// node names a new node, which does not run yet.
+// node adds a node without starting it.
 func (c *cluster) node(flags ...string) *node {
 	c.t.Helper()
 	id := fmt.Sprintf("node%d", len(c.nodes))
@@ -143,7 +143,7 @@ func (c *cluster) node(flags ...string) *node {
 	return n
 }
 
-// found starts a node that is a cluster by itself.
+// found starts a node that bootstraps a new cluster.
 func (c *cluster) found(flags ...string) *node {
 	c.t.Helper()
 	n := c.node(flags...)
@@ -159,7 +159,7 @@ func (c *cluster) join(via *node, flags ...string) *node {
 	return n
 }
 
-// args is the node's command line.
+// args returns the node's command line.
 func (n *node) args(extra ...string) []string {
 	if n.c.line != nil {
 		return append(n.c.line(n), extra...)
@@ -190,7 +190,7 @@ func (n *node) tryStart(extra ...string) error {
 			return err
 		}
 		err := n.awaitServing()
-		// A test of another process may just be looking whether the port is free.
+		// A test in another process may be probing whether the port is free.
 		if err == nil || try == tries || !strings.Contains(err.Error(), "address already in use") {
 			return err
 		}
@@ -198,7 +198,7 @@ func (n *node) tryStart(extra ...string) error {
 	}
 }
 
-// launch runs the node and does not wait.
+// launch starts the node without waiting for it to serve.
 func (n *node) launch(extra ...string) error {
 	home := filepath.Dir(n.dir)
 	p, err := launchProgram(cmp.Or(n.program, n.c.program, binary), dieWithParent(), home, []string{"HOME=" + home, "TMPDIR=" + home}, n.args(extra...)...)
@@ -223,7 +223,7 @@ func (c *cluster) startAll(nodes ...*node) {
 	}
 }
 
-// kill9 kills nodes at once and waits until they are gone.
+// kill9 kills the nodes simultaneously, and waits until they have exited.
 func kill9(nodes ...*node) {
 	for _, n := range nodes {
 		n.kill()
@@ -240,15 +240,15 @@ func (n *node) term() int {
 	return n.code(n.c.t)
 }
 
-// running are the nodes whose processes run.
+// running returns the nodes whose processes are running.
 func (c *cluster) running() []*node {
 	return slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool {
 		return n.process == nil || !n.process.running()
 	})
 }
 
-// eachRunning calls do for the nodes that run, until it fails. The error is not final:
-// a node that was removed may end meanwhile, and does not count the next time.
+// eachRunning calls do for each running node, and returns the first error. That error is never final: a
+// removed node may exit in the meantime, and is then skipped on the next call.
 func (c *cluster) eachRunning(do func(n *node) error) error {
 	for _, n := range c.running() {
 		if err := do(n); err != nil {
@@ -258,12 +258,12 @@ func (c *cluster) eachRunning(do func(n *node) error) error {
 	return nil
 }
 
-// others are nodes without those in not.
+// others returns nodes, except for those in not.
 func others(nodes []*node, not ...*node) []*node {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return slices.Contains(not, n) })
 }
 
-// leader waits until all nodes that run agree who leads, and it leads.
+// leader waits until all running nodes agree on a leader, and returns it.
 func (c *cluster) leader() *node {
 	c.t.Helper()
 	var leader *node
@@ -313,7 +313,7 @@ func (c *cluster) makeLeader(want *node) {
 	})
 }
 
-// follower is a running node that does not lead.
+// follower returns a running node that is not the leader.
 func (c *cluster) follower() *node {
 	c.t.Helper()
 	return others(c.running(), c.leader())[0]
@@ -331,7 +331,7 @@ func (c *cluster) members(nodes ...*node) api.Cluster {
 				return err
 			}
 			if err := checkMembers(got, nodes); err != nil {
-				return fmt.Errorf("as %s has it: %w", asked.id, err)
+				return fmt.Errorf("according to %s: %w", asked.id, err)
 			}
 			last = got
 			return nil
@@ -372,7 +372,7 @@ func (n *node) wipe() {
 
 var errNoContact = errors.New("a member's last contact is unknown")
 
-// begin runs nodes and waits for none.
+// begin starts the nodes without waiting for them.
 func (c *cluster) begin(nodes ...*node) {
 	c.t.Helper()
 	for _, n := range nodes {
@@ -387,7 +387,7 @@ func (c *cluster) oneCluster() (id string) {
 	c.t.Helper()
 	for _, n := range c.nodes {
 		err := n.awaitServing()
-		if err != nil && strings.Contains(err.Error(), "address already in use") { // as tryStart has it
+		if err != nil && strings.Contains(err.Error(), "address already in use") { // as in tryStart
 			err = n.tryStart()
 		}
 		if err != nil {

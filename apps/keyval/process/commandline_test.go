@@ -34,7 +34,7 @@ func TestCommandLine(t *testing.T) {
 	testCommandLine(t, startCluster(t, "bolt", 3, fast...))
 }
 
-// testCommandLine has the commands that talk to a cluster meet one that loses its leader.
+// testCommandLine runs the client commands against a cluster that loses its leader.
 func testCommandLine(t *testing.T, c *cluster) {
 	t.Helper()
 	watch := c.command("watch", "-since", "0", "-o", "json", "-prefix", "")
@@ -58,13 +58,13 @@ func testCommandLine(t *testing.T, c *cluster) {
 	status := c.command("status", "-timeout="+patience.String())
 	code, lines := status.code(t), status.stdout.lines()
 	if all := status.stdout.String() + status.stderr.String(); code != 1 || strings.Count(all, lost.haddr) != 1 || len(lines) != 3 {
-		t.Errorf("status ended with %d, want 1, three lines, and %s named once:\n%s", code, lost.haddr, all)
+		t.Errorf("status exited with %d, want 1, three lines, and %s named once:\n%s", code, lost.haddr, all)
 	}
 
 	if bash, err := exec.LookPath("bash"); err != nil {
 		t.Logf("completion is not tested: %v", err)
 	} else {
-		await(t, "bash to complete a key", func() error { // it gives up soon, and a node may be behind
+		await(t, "bash to complete a key", func() error { // completion has a short timeout, and a node may lag
 			if got := c.complete(bash, "get -o=raw k/bi"); got != "k/binary\n" {
 				return fmt.Errorf("it completes it as %q", got)
 			}
@@ -92,7 +92,7 @@ func testCommandLine(t *testing.T, c *cluster) {
 		t.Errorf("exported %d bytes, and after the import %d", len(before), len(after))
 	}
 
-	await(t, "the removal of "+lost.id, func() error { // under load the other may seem dead, too
+	await(t, "the removal of "+lost.id, func() error { // under load the remaining follower may appear dead too
 		p := c.command("members", "-remove", lost.id)
 		if p.code(t) != 0 && !strings.Contains(p.stderr.String(), "no member has the id") {
 			return errors.New(p.stderr.String())
@@ -114,7 +114,7 @@ func testCommandLine(t *testing.T, c *cluster) {
 		t.Fatal(err)
 	}
 	if code := watch.code(t); code != 0 || watch.stderr.String() != "" || len(watch.stdout.lines()) != changes {
-		t.Errorf("the watch ended with %d after %d changes, want %d: %s", code, len(watch.stdout.lines()), changes, watch.stderr.String())
+		t.Errorf("the watch exited with %d after %d changes, want %d: %s", code, len(watch.stdout.lines()), changes, watch.stderr.String())
 	}
 }
 
@@ -130,7 +130,7 @@ func writeLines(t *testing.T, file string, keys int) {
 	}
 }
 
-// values are the keys and values of an export.
+// values returns the keys and values of an export.
 func values(t *testing.T, export string) (all []string) {
 	t.Helper()
 	for line := range strings.Lines(export) {

@@ -15,8 +15,9 @@ import (
 	"filippo.io/age"
 )
 
-// Commands that change how clients connect ask at a terminal, and only warn in a script.
-func TestSecureAsksAtATerminal(t *testing.T) {
+// Commands that change how clients connect prompt for confirmation at a terminal, and only warn in a
+// script.
+func TestSecurePromptsAtTerminal(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "bolt", 1)
 	addr := c.nodes[0].haddr
@@ -54,8 +55,9 @@ func TestSecureAsksAtATerminal(t *testing.T) {
 	do("secure -off -yes", "", "warning: this turns off TLS", "http://"+addr, "the cluster is open", "code=0")
 }
 
-// At a terminal, a restore names both clusters, asks, and can be undone with the command that it prints.
-func TestRestoreAsksAndCanBeUndone(t *testing.T) {
+// At a terminal, a restore names both clusters and prompts for confirmation. The command that it prints
+// undoes it.
+func TestRestorePromptsAndCanBeUndone(t *testing.T) {
 	t.Parallel()
 	staging, production := startCluster(t, "bolt", 1), startCluster(t, "bolt", 1)
 	file, keyFile := filepath.Join(production.dir, "staging.backup"), filepath.Join(production.dir, "key.txt")

@@ -6,12 +6,12 @@ import (
 	"testing"
 )
 
-// A power failure: every node dies at once, in the middle of writes.
-func TestAcknowledgedWritesOutliveKillOfAll(t *testing.T) {
+// This simulates a power failure: all nodes die simultaneously during writes.
+func TestAcknowledgedWritesSurviveKillingAllNodes(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := startCluster(t, store, 3, fast...)
 		acked := make(map[string]string)
-		for round := range 2 { // the second kill meets logs that were recovered
+		for round := range 2 { // the second kill hits logs that were already recovered once
 			w := startWriting(fmt.Sprint("round", round), c.nodes...)
 			w.awaitMore(t, 100)
 			kill9(c.nodes...)

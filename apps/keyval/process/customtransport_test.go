@@ -20,12 +20,12 @@ func TestClusterOnCustomTransport(t *testing.T) {
 		t.Skip("the example is for Unix sockets")
 	}
 	t.Parallel()
-	// A socket's path has about a hundred bytes, fewer than that of t.TempDir().
+	// A socket's path is limited to about 100 bytes, and t.TempDir() may be longer.
 	sockets, err := os.MkdirTemp("", "raft")
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = os.RemoveAll(sockets) }) // it is the system's temporary directory
+	t.Cleanup(func() { _ = os.RemoveAll(sockets) }) // best effort
 	c := newCluster(t, "", append([]string{"-transport=unix"}, fast...)...)
 	c.program = buildExample(t, "custom-transport")
 	for i := range 3 {
@@ -73,7 +73,7 @@ func TestTransportThatIgnoresTLSDoesNotStart(t *testing.T) {
 	}
 }
 
-// The leader refuses, whichever member has the transport.
+// The leader refuses to secure the cluster, whichever member has the transport that cannot encrypt.
 func TestClusterThatCannotEncryptIsNotSecured(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "", fast...)
@@ -98,7 +98,8 @@ func TestClusterThatCannotEncryptIsNotSecured(t *testing.T) {
 	}
 }
 
-// Nodes that share Raft's port with another protocol are secured while they run, and restart so.
+// Nodes that share Raft's port with another protocol can be secured while they run, and stay secured
+// after a restart.
 func TestClusterOnSharedPortIsSecured(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "", append([]string{"-transport=shared"}, fast...)...)

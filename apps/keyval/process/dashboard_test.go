@@ -35,7 +35,7 @@ func expand(expr, instances string) string {
 	return strings.NewReplacer("$__rate_interval", "5m", "$__range", "1h", "$instance", instances, "$cluster", "c").Replace(expr)
 }
 
-// panelSeries are the labels of the metrics on the dashboard that have any, for each series.
+// panelSeries lists the labels of each series, for the dashboard's metrics that have labels.
 var panelSeries = map[string][][]string{
 	"keyval_member":                      {{"member", "a"}, {"member", "b"}},
 	"keyval_member_request_errors_total": {{"member", "a"}, {"member", "b"}},
@@ -49,7 +49,7 @@ var panelSeries = map[string][][]string{
 	"keyval_forwarded_requests_total":    {{"result", "answered"}, {"result", "failed"}},
 }
 
-// busyNode stores every metric of the dashboard for a node. The first node leads.
+// busyNode stores every metric of the dashboard for a node. The first node is the leader.
 func (s *scrapes) busyNode(t *testing.T, n scraped, cluster string, i int) {
 	t.Helper()
 	s.node(n, cluster, always, always)
@@ -74,8 +74,8 @@ func (s *scrapes) busyNode(t *testing.T, n scraped, cluster string, i int) {
 	}
 }
 
-// Each panel shows the same however Prometheus finds the nodes: as many series, with the same values,
-// as for an equal cluster with static targets.
+// Each panel shows the same data with every kind of service discovery: the same number of series and
+// the same values as for an identical cluster with static targets.
 func TestDashboardWithEachDiscovery(t *testing.T) {
 	t.Parallel()
 	d := readDashboard(t)

@@ -12,8 +12,8 @@ import (
 	"testing"
 )
 
-// discoveries are common ways in which Prometheus finds nodes: the labels of each target that a node
-// gets beside instance. POD is the name of its pod, and NS its namespace.
+// discoveries are common kinds of service discovery in Prometheus. Each lists a node's targets by their
+// labels other than instance. POD stands for the pod's name, and NS for its namespace.
 var discoveries = map[string][]string{
 	"static":                  {`job="keyval"`},
 	"static, another name":    {`job="stores"`},
@@ -32,7 +32,7 @@ const (
 	failing   = "1x4 0x20"
 )
 
-// incidents are what happens to the cluster "c" of three nodes, and the alerts that must fire.
+// incidents are events in the three-node cluster "c", with the alerts that must fire.
 var incidents = map[string]struct {
 	happen func(s *scrapes)
 	want   []string
@@ -92,7 +92,7 @@ var incidents = map[string]struct {
 	}, []string{"KeyvalMemberSilent", "KeyvalLeaderChanges", "KeyvalQuotaShort", "KeyvalRequestsFail", "KeyvalFilesShort"}},
 }
 
-// The same alerts fire however Prometheus finds the nodes, and whatever else it finds in the same job.
+// The same alerts fire with every kind of service discovery, even if the job has other targets too.
 func TestAlertsWithEachDiscovery(t *testing.T) {
 	t.Parallel()
 	rules, err := filepath.Abs(rulesFile)
@@ -123,7 +123,7 @@ type yamlMap = map[string]any
 
 func runPromtoolTests(t *testing.T, tests yamlMap) {
 	t.Helper()
-	text, err := json.Marshal(tests) // which is YAML, too
+	text, err := json.Marshal(tests) // JSON is valid YAML
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func runPromtoolTests(t *testing.T, tests yamlMap) {
 	}
 }
 
-// scrapes are the series that Prometheus stores with one way of discovery.
+// scrapes are the series that Prometheus stores with one kind of discovery.
 type scrapes struct {
 	targets []string
 	series  []map[string]string
@@ -176,15 +176,15 @@ func (s *scrapes) well(nodes ...int) {
 	}
 }
 
-// lost has nodes answer no more once the incident begins.
+// lost makes the nodes stop responding when the incident begins.
 func (s *scrapes) lost(up string, nodes ...int) {
 	for _, i := range nodes {
 		s.node(s.at(i), "c", up, untilThen)
 	}
 }
 
-// neighbors adds a busy cluster that is well, and to a job that is not named keyval two other
-// programs: one goes down, and one runs out of files.
+// neighbors adds a busy, healthy cluster. If the job is not named keyval, it also adds two other
+// programs: one goes down, and one runs out of file descriptors.
 func (s *scrapes) neighbors() {
 	other := scraped{"other", "keyval-0", "10.0.1.1"}
 	s.node(other, "other", always, always)

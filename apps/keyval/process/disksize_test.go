@@ -17,13 +17,13 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/datadir"
 )
 
-// stateEnv is the size of the state, in MiB, for which the disk is looked at.
+// stateEnv names the variable that sets the size of the state to test with, in MiB.
 const stateEnv = "KEYVAL_TEST_STATE"
 
-// However much is written, the disk has less than three times the state and 512 MiB at
-// every moment, also where no value compresses. docs/log-stores.md says so. Snapshots have
-// less than twice the state and a quarter, and what is written of a third until there is
-// room for it, which shows at a smaller scale, too.
+// Disk usage always stays below three times the state plus 512 MiB, however much is written and even if
+// no value compresses, as docs/log-stores.md promises. Snapshots take less than 2.25 times the state,
+// plus the part of a third snapshot that is written before space is freed for it. That bound can also
+// be checked at a small scale.
 func TestDiskIsBoundedByTheState(t *testing.T) {
 	const value, third = 500_000, 80 << 20
 	mib := 160
@@ -41,7 +41,7 @@ func TestDiskIsBoundedByTheState(t *testing.T) {
 			case <-stop:
 				return
 			case <-time.After(20 * time.Millisecond):
-				all, _ := datadir.Size(n.dir) // of what goes meanwhile there is none
+				all, _ := datadir.Size(n.dir) // files that are deleted meanwhile do not count
 				snapshots, _ := datadir.Size(filepath.Join(n.dir, "snapshots"))
 				most, mostSnapshots = max(most, all), max(mostSnapshots, snapshots)
 			}
@@ -52,9 +52,9 @@ func TestDiskIsBoundedByTheState(t *testing.T) {
 		writers.Go(func() {
 			random := make([]byte, value)
 			for i := w; i < 4*keys; i += 8 {
-				_, _ = rand.Read(random) // it never fails
+				_, _ = rand.Read(random) // never fails
 				a, err := n.do(http.MethodPut, fmt.Sprint("/key/", i%keys), string(random))
-				for err == nil && a.status == http.StatusServiceUnavailable { // it is busy
+				for err == nil && a.status == http.StatusServiceUnavailable { // the node is shedding load
 					time.Sleep(10 * time.Millisecond)
 					a, err = n.do(http.MethodPut, fmt.Sprint("/key/", i%keys), string(random))
 				}
@@ -72,6 +72,6 @@ func TestDiskIsBoundedByTheState(t *testing.T) {
 	t.Logf("a state of %d MiB took at most %d MiB of the disk, its snapshots %d MiB and its log at last %d MiB",
 		state>>20, most>>20, mostSnapshots>>20, u.LogBytes>>20)
 	if most > 3*state+512<<20 || mostSnapshots > 2*state+state/4+third {
-		t.Error("that is too much")
+		t.Error("disk usage exceeds the bound")
 	}
 }

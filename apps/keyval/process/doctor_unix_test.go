@@ -24,13 +24,13 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// ofMachines are the codes of findings that a busy or small machine has.
-const ofMachines = "slow-log,slow-disk,clock-free,faster-store,few-files,quota-over-memory"
+// machineFindings lists the codes of findings that a busy or small machine can cause.
+const machineFindings = "slow-log,slow-disk,clock-free,faster-store,few-files,quota-over-memory"
 
-// diagnosis is what keyval doctor finds, but for what a busy machine has.
+// diagnosis returns the findings of keyval doctor, except for those that a busy machine causes.
 func diagnosis(t *testing.T, args ...string) (found []string, r doctor.Report, code int) {
 	t.Helper()
-	got := run(t, append([]string{"doctor", "-o=json", "-ignore=" + ofMachines}, args...)...)
+	got := run(t, append([]string{"doctor", "-o=json", "-ignore=" + machineFindings}, args...)...)
 	if err := json.Unmarshal([]byte(got.stdout), &r); err != nil {
 		t.Fatalf("got %+v, want a report: %v", got, err)
 	}
@@ -95,7 +95,7 @@ func TestDoctor(t *testing.T) {
 	}
 	found = nil
 	for _, f := range seen.Findings {
-		if !strings.Contains(ofMachines, f.Code) {
+		if !strings.Contains(machineFindings, f.Code) {
 			found = append(found, strings.TrimSpace(f.Code+" "+f.Node))
 		}
 	}
@@ -105,7 +105,7 @@ func TestDoctor(t *testing.T) {
 }
 
 // The archive reveals neither data nor credentials.
-func TestDebugHasNoSecrets(t *testing.T) {
+func TestDebugArchiveHasNoSecrets(t *testing.T) {
 	t.Parallel()
 	profiles := freeAddr(t)
 	o := newOwnCluster(t, steady...)
@@ -130,11 +130,11 @@ func TestDebugHasNoSecrets(t *testing.T) {
 	o.does(0, "", "user", "add", "-roles=watchdog", "-password-file", file, user)
 	o.does(0, user, "login", "-user", user, "-password-file", file, n.haddr)
 
-	// The right metrics is all that it takes.
-	if got := runIn(t, o.dir, "doctor", "-ignore="+ofMachines); got.code != 0 || strings.Contains(got.stdout, "unknown") || !strings.Contains(got.stdout, "one-voter") {
+	// The metrics permission is sufficient.
+	if got := runIn(t, o.dir, "doctor", "-ignore="+machineFindings); got.code != 0 || strings.Contains(got.stdout, "unknown") || !strings.Contains(got.stdout, "one-voter") {
 		t.Errorf("the doctor says %+v", got)
 	}
-	// Who can read the node's directory has its certificate, and that does, too.
+	// The node's certificate is also sufficient, for a user who can read the node's directory.
 	if found, r, code := diagnosis(t, "-endpoints="+n.haddr, n.dir); !slices.Equal(found, []string{"one-voter"}) || len(r.Unknown) > 0 || code != 0 {
 		t.Errorf("with the certificate of a node it finds %q with exit code %d, and does not know %v", found, code, r.Unknown)
 	}
@@ -162,7 +162,7 @@ func TestDebugHasNoSecrets(t *testing.T) {
 	}
 }
 
-// unpack returns the files of an archive by their names. Those that are packed are unpacked, too.
+// unpack returns the files of an archive by name, and decompresses those that are compressed.
 func unpack(t *testing.T, archive string) map[string]string {
 	t.Helper()
 	all := map[string]string{}

@@ -17,12 +17,12 @@ import (
 	"github.com/forkbikash/keyval/client"
 )
 
-// awaitRenewed waits until n uses what it was given, the times-th time.
+// awaitRenewed waits until n has loaded new certificates the given number of times.
 func (n *node) awaitRenewed(times int) {
 	n.c.t.Helper()
 	await(n.c.t, "new certificates at "+n.id, func() error {
 		if got := strings.Count(n.stderr.String(), "new certificates are in use"); got != times {
-			return fmt.Errorf("it took over new ones %d times, want %d", got, times)
+			return fmt.Errorf("it loaded new certificates %d times, want %d", got, times)
 		}
 		return nil
 	})
@@ -30,7 +30,7 @@ func (n *node) awaitRenewed(times int) {
 
 // A cluster keeps serving while all its certificates are replaced, and the old ones are
 // rejected afterwards.
-func TestCertificatesAreRenewedWhileItServes(t *testing.T) {
+func TestCertificatesAreRenewedWithoutDowntime(t *testing.T) {
 	t.Parallel()
 	before, after := newAuthority(t), newAuthority(t)
 	c := newCluster(t, "", append([]string{"-transport=tls", "-raft-ca=ca.crt", "-raft-cert=node.crt", "-raft-key=node.key"}, steady...)...)
@@ -47,8 +47,8 @@ func TestCertificatesAreRenewedWhileItServes(t *testing.T) {
 	c.members(c.nodes...)
 	w := startWriting("key", c.nodes...)
 
-	// As CLUSTERING.md has it: first both authorities, then the certificates, then
-	// the new authority alone.
+	// Follow CLUSTERING.md: first trust both CAs, then replace the certificates, then trust only the
+	// new CA.
 	for _, n := range c.nodes {
 		n.give("ca.crt", before.cert(t)+after.cert(t))
 	}
@@ -76,15 +76,15 @@ func TestCertificatesAreRenewedWhileItServes(t *testing.T) {
 	for _, n := range others(c.nodes, lost) {
 		n.expectRefusal(t, cert, key)
 	}
-	kill9(lost) // so that all connect to it anew
+	kill9(lost) // forces new connections
 	lost.start()
 	c.awaitKeys(w.stop(), c.nodes...)
 	c.members(c.nodes...)
 }
 
-// A node that lost its certificate flags, or the environment that set them, does not fall back
-// to plain text. It does so when told to, and remembers that.
-func TestNoPlainTextByMistake(t *testing.T) {
+// A node that lost its certificate flags, or the environment that set them, does not fall back to plain
+// text. It does so with -plain, and remembers that.
+func TestNoAccidentalFallbackToPlainText(t *testing.T) {
 	t.Parallel()
 	a := newAuthority(t)
 	c := newCluster(t, "", fast...)
@@ -99,7 +99,7 @@ func TestNoPlainTextByMistake(t *testing.T) {
 		runIn(t, filepath.Dir(n.dir), args...).expect(t, 2, want, "-plain")
 	}
 	n.start()
-	n.term() // of an older release, or never encrypted
+	n.term() // like a directory of an older release, or one that never used TLS
 	n.start("-raft-ca=ca.crt", "-raft-cert=node.crt", "-raft-key=node.key", "-http-cert=node.crt", "-http-key=node.key")
 	n.term()
 	refused("encrypted Raft's connections")
@@ -118,7 +118,7 @@ func (n *node) expectRefusal(t *testing.T, cert, key string) {
 		t.Fatal(err)
 	}
 	conn, err := tls.Dial("tcp", n.raddr, &tls.Config{
-		InsecureSkipVerify: true, //nolint:gosec // it is the node that checks
+		InsecureSkipVerify: true, //nolint:gosec // the test is about the node's check
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return &pair, nil
 		},
@@ -126,7 +126,7 @@ func (n *node) expectRefusal(t *testing.T, cert, key string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = conn.Close() }) // it is hung up on already
+	t.Cleanup(func() { _ = conn.Close() }) // the node has already closed it
 	if got, err := conn.Read(make([]byte, 1)); err == nil {
 		t.Errorf("%s answered an untrusted peer with %d bytes", n.id, got)
 	}
@@ -140,7 +140,7 @@ func (n *node) expectRefusal(t *testing.T, cert, key string) {
 	})
 }
 
-// Nodes that have no cluster yet meet over HTTPS, too.
+// Nodes can bootstrap a cluster over HTTPS.
 func TestClusterFormsOverHTTPS(t *testing.T) {
 	t.Parallel()
 	s := newSecuredCluster(t, steady...)
@@ -155,7 +155,7 @@ func TestClusterFormsOverHTTPS(t *testing.T) {
 	s.members(s.nodes...)
 }
 
-// Browsers ask over HTTP/2, where a connection carries many requests.
+// Browsers use HTTP/2, in which one connection carries many requests.
 func TestHTTP2(t *testing.T) {
 	t.Parallel()
 	s := newSecuredCluster(t, steady...)
@@ -168,7 +168,7 @@ func TestHTTP2(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer watch.Body.Close() //nolint:errcheck // it was only read
+	defer watch.Body.Close() //nolint:errcheck // read-only
 	begin := make([]byte, 16)
 	if _, err := io.ReadFull(watch.Body, begin); err != nil || watch.ProtoMajor != 2 {
 		t.Errorf("a watch began with %q over %s: %v", begin, watch.Proto, err)
@@ -193,7 +193,7 @@ func TestHTTP2(t *testing.T) {
 	}
 }
 
-// A client finds the leader by what a follower says that refuses writes.
+// A client finds the leader from the response of a follower that rejects writes.
 func TestClientFollowsTheLeaderOverHTTPS(t *testing.T) {
 	t.Parallel()
 	s := newSecuredCluster(t, steady...)
@@ -209,7 +209,7 @@ func TestClientFollowsTheLeaderOverHTTPS(t *testing.T) {
 }
 
 // A client that connects the wrong way learns how to connect, and nothing else.
-func TestStrangersAtASecuredNode(t *testing.T) {
+func TestSecuredNodeRejectsUntrustedClients(t *testing.T) {
 	t.Parallel()
 	s := newSecuredCluster(t, steady...)
 	n := s.node(t)
@@ -236,7 +236,7 @@ func TestStrangersAtASecuredNode(t *testing.T) {
 			continue
 		}
 		body, err := io.ReadAll(resp.Body)
-		_ = resp.Body.Close() // it was only read
+		_ = resp.Body.Close() // read-only
 		if err != nil || resp.StatusCode != c.status || !strings.Contains(string(body), c.want) || strings.Contains(string(body), "batman") {
 			t.Errorf("%s: got %s, %s, %v, want %d and %s", c.url, resp.Status, body, err, c.status, c.want)
 		}
@@ -245,13 +245,13 @@ func TestStrangersAtASecuredNode(t *testing.T) {
 	run(t, "put", "-endpoints", n.haddr, "user1", "robin").expect(t, 2, "put https:// before its address")
 	run(t, "get", "-endpoints", n.haddr, "-ca", s.files.CA, "user1").expect(t, 2, "-cert and -key")
 
-	// It is no node.
+	// A client's certificate is not accepted on the Raft port.
 	cert, key := readFile(t, s.files.Cert), readFile(t, s.files.Key)
 	n.expectRefusal(t, cert, key)
 }
 
-// All nodes of a cluster serve HTTPS, or none.
-func TestPlainNodeJoinsNoSecuredCluster(t *testing.T) {
+// Either all nodes of a cluster serve HTTPS, or none does.
+func TestPlainNodeCannotJoinSecuredCluster(t *testing.T) {
 	t.Parallel()
 	s := newSecuredCluster(t, steady...)
 	n := s.node(t)
@@ -263,7 +263,7 @@ func TestPlainNodeJoinsNoSecuredCluster(t *testing.T) {
 	plain.expectRefused(t, n.haddr, "-http-cert and -http-key")
 }
 
-// A node says what is wrong with its certificates before it touches anything.
+// A node reports invalid certificates before it touches its directory.
 func TestBadCertificatesForHTTPS(t *testing.T) {
 	t.Parallel()
 	s := newSecuredCluster(t)
@@ -302,7 +302,7 @@ func TestHTTPSCertificateIsRenewed(t *testing.T) {
 	n.give("node.key", key)
 	await(t, "the new certificate", func() error {
 		if got := served(); got == before {
-			return errors.New("it is the one before")
+			return errors.New("the old certificate is still served")
 		}
 		return nil
 	})

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// etcdCluster returns a cluster whose nodes are started with the flags of etcd, under its name or
-// with its name. They are told each other's Raft addresses alone; client ports have nothing to do
-// with those.
+// etcdCluster returns a cluster whose nodes are started with etcd's flags, either from a binary named
+// etcd or with the argument etcd. The nodes are given only each other's Raft addresses, which are
+// unrelated to their client ports.
 func etcdCluster(t *testing.T, store, scheme string, flags ...string) *cluster {
 	t.Helper()
 	c := newCluster(t, store)
@@ -32,7 +32,7 @@ func etcdCluster(t *testing.T, store, scheme string, flags ...string) *cluster {
 	return c
 }
 
-// calledEtcd is the program under the name of etcd.
+// calledEtcd returns the path of the program under the name etcd.
 func calledEtcd(t *testing.T) string {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "etcd")
@@ -42,8 +42,8 @@ func calledEtcd(t *testing.T) string {
 	return name
 }
 
-// What starts an etcd starts a node in its place.
-func TestFlagsOfEtcd(t *testing.T) {
+// A command line that starts etcd starts a keyval node instead.
+func TestStartsWithEtcdFlags(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := etcdCluster(t, store, "http")
 		c.node()
@@ -54,7 +54,7 @@ func TestFlagsOfEtcd(t *testing.T) {
 		c.nodes[0].put("user1", "batman")
 		c.awaitKey("user1", "batman", c.nodes...)
 
-		// As it was started, and so with --initial-cluster-state=new.
+		// Restart with the original flags, including --initial-cluster-state=new.
 		killed := c.leader()
 		kill9(killed)
 		others(c.nodes, killed)[0].put("user2", "robin")

@@ -19,8 +19,9 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/certs"
 )
 
-// Nodes that are killed while they form their cluster with the flags of etcd make one.
-func TestFlagsOfEtcdUnderKills(t *testing.T) {
+// Nodes that are started with etcd's flags form one cluster, even if they are killed while they
+// bootstrap.
+func TestEtcdFlagsBootstrapSurvivesKills(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := etcdCluster(t, store, "http")
 		for range 3 {
@@ -30,7 +31,7 @@ func TestFlagsOfEtcdUnderKills(t *testing.T) {
 			c.begin(c.nodes[i])
 		}
 		for range 6 {
-			time.Sleep(rand.N(500 * time.Millisecond)) // chance decides what the kill meets
+			time.Sleep(rand.N(500 * time.Millisecond)) // kill at a random point
 			n := c.nodes[rand.IntN(3)]
 			kill9(n)
 			c.begin(n)
@@ -41,8 +42,8 @@ func TestFlagsOfEtcdUnderKills(t *testing.T) {
 	})
 }
 
-// Many have one authority for clients and nodes, as kubeadm does, or none at all.
-func TestFlagsOfEtcdWithCertificates(t *testing.T) {
+// Many deployments use one CA for clients and nodes, as kubeadm does, or no CA at all.
+func TestEtcdFlagsWithCertificates(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t)
 	maker, err := certs.OpenAuthority(string(ca))
@@ -58,7 +59,7 @@ func TestFlagsOfEtcdWithCertificates(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	unchecked := &tls.Config{InsecureSkipVerify: true} //nolint:gosec // what the nodes show cannot be checked
+	unchecked := &tls.Config{InsecureSkipVerify: true} //nolint:gosec // the nodes' certificates cannot be verified
 	for _, tt := range []struct {
 		name  string
 		flags string
@@ -89,7 +90,7 @@ func TestFlagsOfEtcdWithCertificates(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			_ = resp.Body.Close() // it was read
+			_ = resp.Body.Close() // read-only
 			if letIn := resp.StatusCode == http.StatusOK; letIn != (tt.as == unchecked) {
 				t.Errorf("a client without a certificate was answered %s", resp.Status)
 			}
@@ -97,8 +98,8 @@ func TestFlagsOfEtcdWithCertificates(t *testing.T) {
 	}
 }
 
-// Nodes of a secured cluster find each other, too, if they start with one secret.
-func TestFlagsOfEtcdInASecuredCluster(t *testing.T) {
+// The nodes of a secured cluster also find each other, if they start with the same secret.
+func TestEtcdFlagsInSecuredCluster(t *testing.T) {
 	t.Parallel()
 	secret := run(t, "token", "new")
 	c := etcdCluster(t, "bolt", "http")
@@ -130,8 +131,8 @@ func TestFlagsOfEtcdInASecuredCluster(t *testing.T) {
 	}
 }
 
-// Probes and scrapers find what they ask an etcd for.
-func TestHealthAsOfEtcd(t *testing.T) {
+// The node serves the endpoints that probes and scrapers expect of etcd.
+func TestServesEtcdHealthEndpoints(t *testing.T) {
 	t.Parallel()
 	c := etcdCluster(t, "bolt", "http")
 	metrics, also := freeAddr(t), freeAddr(t)
@@ -151,15 +152,15 @@ func TestHealthAsOfEtcd(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, err := io.ReadAll(resp.Body)
-		_ = resp.Body.Close() // it was read
+		_ = resp.Body.Close() // read-only
 		if err != nil || resp.StatusCode != http.StatusOK || !strings.Contains(string(got), want) {
 			t.Errorf("GET %s: got %s %s, %v, want %s", url, resp.Status, got, err, want)
 		}
 	}
 }
 
-// How long a call lasts that ends when its client likes says nothing of the node.
-func TestLastingCallsHaveNoTime(t *testing.T) {
+// The duration of a call that its client ends is not a latency, and is not recorded as one.
+func TestLongLivedCallsRecordNoLatency(t *testing.T) {
 	t.Parallel()
 	c := etcdCluster(t, "bolt", "http")
 	n := c.node()
@@ -184,8 +185,8 @@ func TestLastingCallsHaveNoTime(t *testing.T) {
 	}
 }
 
-// Keyval does not replace an etcd by mistake, or lose its data.
-func TestDirectoryOfAnEtcd(t *testing.T) {
+// keyval refuses etcd's data directory, so that it cannot replace etcd by accident or lose its data.
+func TestRejectsEtcdDataDirectory(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	if err := os.MkdirAll(filepath.Join(dir, "default.etcd", "member", "wal"), 0o700); err != nil {

@@ -16,9 +16,8 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// eventSource does what a browser's does, to the letter of the HTML standard
-// (9.2, server-sent events): it comes back after a connection that broke and after
-// the end of a stream, and ends for good at anything else.
+// eventSource behaves like a browser's EventSource (HTML standard, section 9.2). It reconnects after a
+// broken connection or the end of a stream, and closes permanently on any other failure.
 type eventSource struct {
 	http   *http.Client
 	url    string
@@ -28,7 +27,7 @@ type eventSource struct {
 
 type sourceEvent struct{ id, kind, data string }
 
-// run passes events on until ctx ends. The error is why the source is closed.
+// run delivers events until ctx is done. The error explains why the source closed.
 func (s *eventSource) run(ctx context.Context, events chan<- sourceEvent) error {
 	for s.retry = time.Second; ctx.Err() == nil; time.Sleep(s.retry) {
 		r, err := http.NewRequestWithContext(ctx, http.MethodGet, s.url, nil)
@@ -55,8 +54,8 @@ func (s *eventSource) run(ctx context.Context, events chan<- sourceEvent) error 
 	return nil
 }
 
-// read interprets one stream. Each begins with an empty id, which a blank line makes
-// the last one.
+// read parses one stream. Each stream starts with an empty ID, which a blank line then makes the last
+// event ID.
 func (s *eventSource) read(ctx context.Context, lines *bufio.Scanner, events chan<- sourceEvent) {
 	var e sourceEvent
 	for lines.Scan() {
@@ -87,9 +86,9 @@ func (s *eventSource) read(ctx context.Context, lines *bufio.Scanner, events cha
 	}
 }
 
-// A browser's EventSource goes on by itself when its node is stopped or killed, and
-// while it cannot serve yet, without a gap.
-func TestEventSourceOutlivesRestarts(t *testing.T) {
+// A browser's EventSource resumes without a gap after its node is stopped or killed, even if it
+// reconnects before the node can serve.
+func TestEventSourceSurvivesRestarts(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "", 3, fast...)
 	n, other := c.nodes[0], c.nodes[1]
@@ -128,7 +127,7 @@ func TestEventSourceOutlivesRestarts(t *testing.T) {
 		each.kill()
 		<-each.exited
 	}
-	n.start() // alone, it knows of no leader
+	n.start() // without the others, it has no leader
 	await(api.EventError, `"status":503`)
 	for _, each := range c.nodes[1:] {
 		each.start()

@@ -16,11 +16,11 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// What export writes, import takes back, in every format.
-func TestExportsAreImported(t *testing.T) {
+// Import reads back what export writes, in every format.
+func TestExportImportRoundTrip(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "bolt", 1, fast...)
-	// Then the cluster takes fewer keys at once than import sends.
+	// With this limit, the cluster accepts fewer keys per transaction than import sends by default.
 	if a := c.nodes[0].ask(http.MethodPatch, "/settings", `{"max_operations":3}`); a.status != http.StatusOK {
 		t.Fatal(a)
 	}
@@ -62,11 +62,12 @@ func TestExportsAreImported(t *testing.T) {
 	}
 }
 
-// The largest value that a cluster can be set to take is longer as JSON.
-func TestLargestValueIsMoved(t *testing.T) {
+// The largest value that a cluster can accept survives export and import, although it is longer as
+// JSON.
+func TestExportImportLargestValue(t *testing.T) {
 	t.Parallel()
 	largest := 32 << 20
-	if raceDetector { // it takes ten times as long
+	if raceDetector { // ten times slower
 		largest /= 8
 	}
 	c := startCluster(t, "wal", 1, fast...)
@@ -87,8 +88,8 @@ func TestLargestValueIsMoved(t *testing.T) {
 	}
 }
 
-// A file that is wrong somewhere changes nothing.
-func TestImportOfWrongFiles(t *testing.T) {
+// A file with an error anywhere in it changes nothing.
+func TestImportRejectsInvalidFiles(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "bolt", 1, fast...)
 	file := filepath.Join(c.dir, "keys")
@@ -110,14 +111,14 @@ func TestImportOfWrongFiles(t *testing.T) {
 			}
 			p := c.command(tt.command, file)
 			if code := p.code(t); code != 2 || !strings.Contains(p.stderr.String(), tt.want) {
-				t.Errorf("it ended with %d, want 2 and %q: %s", code, tt.want, p.stderr.String())
+				t.Errorf("it exited with %d, want 2 and %q: %s", code, tt.want, p.stderr.String())
 			}
 			if got := c.keyval("export"); got != "" {
 				t.Errorf("%d keys were stored", strings.Count(got, "\n"))
 			}
 		})
 	}
-	// PowerShell writes a mark before what is right.
+	// PowerShell writes a byte order mark before valid content.
 	if err := os.WriteFile(file, bytes.Join([][]byte{[]byte("\ufeff"), []byte(`{"success":[{"op":"put","key":"a","value":"1"}]}`)}, nil), 0o600); err != nil {
 		t.Fatal(err)
 	}

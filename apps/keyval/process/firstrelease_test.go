@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-// Today's program opens what the first release wrote, whole: logs of every kind, also one
-// that was moved to another store, with snapshots and without. The old command line, and
-// with it the old Go client, go on working with today's node.
-func TestDataOfTheFirstRelease(t *testing.T) {
+// The current program reads all data that the first release wrote: logs of every store, including a
+// migrated one, with and without snapshots. The old command line, and therefore the old Go client,
+// still works with a current node.
+func TestOpensDataOfFirstRelease(t *testing.T) {
 	t.Parallel()
 	old := buildFirstRelease(t)
 	for _, store := range durableStores {

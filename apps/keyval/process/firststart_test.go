@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// A node is killed before each write of its first start in turn. The next start, with the
-// same command line, finishes the work.
-func TestKilledAtEachWriteOfTheFirstStart(t *testing.T) {
+// A node is killed before each write of its first start, one write at a time. A restart with the same
+// command line completes the setup.
+func TestFirstStartSurvivesKillAtEachWrite(t *testing.T) {
 	t.Parallel()
 	for name, try := range map[string]func(t *testing.T, write int) (killed bool){
 		"founder": func(t *testing.T, write int) bool {
@@ -52,7 +52,7 @@ func TestKilledAtEachWriteOfTheFirstStart(t *testing.T) {
 	}
 }
 
-// killedAndRestarted adds a node to c by killAndRestart, and waits until it is a member.
+// killedAndRestarted adds a node to c using killAndRestart, and waits until it is a member.
 func killedAndRestarted(c *cluster, write int, flags ...string) (killed bool) {
 	c.t.Helper()
 	killed = c.node(flags...).killAndRestart(write)
@@ -60,8 +60,8 @@ func killedAndRestarted(c *cluster, write int, flags ...string) (killed bool) {
 	return killed
 }
 
-// killAndRestart starts n so that it ends before the given write to its log store, and then
-// starts it again. It reports false if n served before that write.
+// killAndRestart starts n so that it exits before the given write to its log store, and then restarts
+// it. It reports false if n began to serve before that write.
 func (n *node) killAndRestart(write int) (killed bool) {
 	t := n.c.t
 	t.Helper()

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// Nodes that listen on every interface tell each other the addresses that they
-// are given for it, and forward and replicate through them.
+// Nodes that listen on all interfaces advertise the configured addresses, and use them for forwarding
+// and replication.
 func TestWildcardAddresses(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "", steady...)
@@ -36,7 +36,7 @@ func TestWildcardAddresses(t *testing.T) {
 	c.members(c.nodes...)
 }
 
-// Without -id a node is named after the address that its peers know.
+// Without -id, a node is named after its advertised address.
 func TestDefaultID(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := newCluster(t, store, fast...)
@@ -53,7 +53,7 @@ func TestDefaultID(t *testing.T) {
 			}
 		}
 
-		// The name stays when the address goes, and is a path in a URL.
+		// The ID stays the same when the address changes, and can be used in a URL's path.
 		moves := c.nodes[1]
 		kill9(moves)
 		moves.raddr = freeAddr(t)
@@ -74,14 +74,13 @@ func TestNodesWithoutALogCache(t *testing.T) {
 		kill9(away)
 		w.awaitMore(t, 50)
 		acked := w.stop()
-		away.start() // what it missed is read from the store
+		away.start() // the missed entries are read from the store
 		c.awaitKeys(acked, c.nodes...)
 		c.awaitSameState()
 	})
 }
 
-// Each line of the log is one JSON object, Raft's own and those of net/http
-// among them.
+// Every log line is one JSON object, including those from Raft and net/http.
 func TestJSONLog(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "", append([]string{"-log-format=json", "-log-level=debug"}, fast...)...)

@@ -8,12 +8,12 @@ import (
 	"testing"
 )
 
-func TestFollowersForwardAsTold(t *testing.T) {
+func TestFollowersObeyForwardFlag(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "", steady...)
 	c.found("-forward=reject")
 	c.join(c.nodes[0], "-forward=redirect")
-	c.join(c.nodes[1], "-forward=proxy") // through a follower, which passes a join on whatever its mode
+	c.join(c.nodes[1], "-forward=proxy") // through a follower, which forwards a join in every mode
 	c.members(c.nodes...)
 	reject, redirect, proxy := c.nodes[0], c.nodes[1], c.nodes[2]
 
@@ -24,7 +24,7 @@ func TestFollowersForwardAsTold(t *testing.T) {
 				{http.MethodDelete, "/key/via", ""},
 			} {
 				await(t, fmt.Sprintf("%s at %s while %s leads", call.method, n.id, leader.id), func() error {
-					c.makeLeader(leader) // again, where another was elected meanwhile
+					c.makeLeader(leader) // again, in case another node was elected meanwhile
 					a := n.ask(call.method, call.path, call.body)
 					switch n {
 					case proxy:
@@ -43,7 +43,7 @@ func TestFollowersForwardAsTold(t *testing.T) {
 	await(t, "via to be gone", func() error { return redirect.lacks("via") })
 }
 
-// names says with an error that the answer does not send the client to leader.
+// names returns an error unless the answer directs the client to leader.
 func (a answer) names(leader *node, status int) error {
 	if err := a.is(status, "not_leader"); err != nil {
 		return err
@@ -89,7 +89,7 @@ func TestClusterMixesLogStores(t *testing.T) {
 		lost := c.leader()
 		kill9(lost)
 		w.awaitMore(t, 20)
-		// A node that keeps nothing comes back as a new one, and has to ask.
+		// A node that persists nothing restarts as a new node, and must join again.
 		lost.start("-join", c.leader().haddr)
 		lost.awaitReady()
 	}

@@ -11,9 +11,9 @@ import (
 	"testing"
 )
 
-// A smallDisk starts a node on a disk of its own, as a service manager does that takes
-// exit code 2 for a mistake in the flags: after any other it makes room and starts the
-// node again. The disk ends with it.
+// smallDisk is a script that runs a node on its own disk, like a service manager that treats exit code
+// 2 as a usage error. After any other exit code, it frees space and restarts the node. The disk is
+// removed when it exits.
 const smallDisk = `#!/bin/sh
 for dir; do :; done
 mkdir -p "$dir" && mount -t tmpfs -o size=SIZEm tmpfs "$dir" && mkdir "$dir/lost+found" || exit 9
@@ -26,8 +26,8 @@ until %[1]s "$@"; do
 done
 `
 
-// onSmallDisk has the node run on a disk of so many megabytes, of which fill are in use
-// until the node has ended for the first time.
+// onSmallDisk runs the node on a disk of the given size in megabytes, of which fill are occupied until
+// the node first exits.
 func onSmallDisk(t *testing.T, n *node, size, fill int) {
 	t.Helper()
 	how := []string{"unshare", "--mount", "--pid", "--fork", "--kill-child"}
@@ -46,9 +46,9 @@ func onSmallDisk(t *testing.T, n *node, size, fill int) {
 	}
 }
 
-// A leader whose disk is full ends so that it is started again, whatever its log store
-// makes of it, and has all that was acknowledged once there is room.
-func TestDiskIsFull(t *testing.T) {
+// With every log store, a leader whose disk is full exits so that it is restarted. Once there is space,
+// it has all acknowledged writes.
+func TestNodeRecoversFromFullDisk(t *testing.T) {
 	t.Parallel()
 	for _, store := range []string{"bolt", "wal:segment=1MiB", "pebble"} {
 		t.Run(store, func(t *testing.T) {

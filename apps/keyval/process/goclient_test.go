@@ -9,8 +9,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// The client against a real cluster, whose nodes refuse what only the leader
-// serves.
+// The Go client works with a real cluster whose followers reject the requests that need the leader.
 func TestGoClient(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "bolt", 3, append([]string{"-forward=reject"}, fast...)...)
@@ -20,7 +19,7 @@ func TestGoClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range c.nodes { // a read at each
+	for range c.nodes { // one read per node
 		if got, err := kv.Get(ctx, key); err != nil || string(got.Value) != value || got.ModRevision != put.Revision || got.Revision < put.Revision {
 			t.Errorf("got %+v, %v, want what revision %d wrote", got, err, put.Revision)
 		}
@@ -54,7 +53,7 @@ func TestGoClient(t *testing.T) {
 			t.Fatal(err)
 		}
 		pages = append(pages, page)
-		if _, err := kv.Delete(ctx, "list/4"); err != nil { // the pages to come show it still
+		if _, err := kv.Delete(ctx, "list/4"); err != nil { // the remaining pages still show it
 			t.Fatal(err)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/forkbikash/keyval/logstore"
 )
 
-// flipBit changes one bit of text wherever it stands in a file below dir.
+// flipBit flips one bit in every occurrence of text in the files below dir.
 func flipBit(t *testing.T, dir, text string) {
 	t.Helper()
 	found := 0
@@ -37,8 +37,8 @@ func flipBit(t *testing.T, dir, text string) {
 	}
 }
 
-// stoppedAfter is a node that has written these values, under the keys "0", "1"
-// and so on, and was stopped orderly. It returns the log index of each.
+// stoppedAfter returns a node that wrote these values under the keys "0", "1" and so on, and then shut
+// down cleanly. It also returns the log index of each write.
 func stoppedAfter(t *testing.T, store string, values ...string) (*node, []uint64) {
 	t.Helper()
 	n := newCluster(t, store, fast...).found()
@@ -48,7 +48,7 @@ func stoppedAfter(t *testing.T, store string, values ...string) (*node, []uint64
 		indexes[i] = n.mustStatus().CommitIndex
 	}
 	if code := n.term(); code != 0 {
-		t.Fatalf("it ended with %d", code)
+		t.Fatalf("it exited with %d", code)
 	}
 	return n, indexes
 }
@@ -58,22 +58,22 @@ func (n *node) runToItsEnd(extra ...string) result {
 	return run(n.c.t, append([]string{errorsOnly}, n.args(extra...)...)...)
 }
 
-func TestFlippedBitRefusesToStart(t *testing.T) {
+func TestFlippedBitPreventsStart(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		n, indexes := stoppedAfter(t, store, "before", "an-unmistakable-value", "after")
 		flipBit(t, filepath.Join(n.dir, "log"), "an-unmistakable-value")
 		says := fmt.Sprintf("log entry %d in", indexes[1])
 		if store == "pebble" {
-			// It takes what follows the damage for a torn end.
+			// The store treats everything after the damage as a torn write.
 			says = fmt.Sprintf("log entries %d to %d had been acknowledged", indexes[1], indexes[2])
 		}
-		for range 2 { // the first must not mend it
+		for range 2 { // the first attempt must not repair it
 			n.runToItsEnd().expect(t, 1, says, "join again")
 		}
 	})
 }
 
-func TestVanishedEndRefusesToStart(t *testing.T) {
+func TestTruncatedLogPreventsStart(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		n, indexes := stoppedAfter(t, store, "before", "last")
 		s, err := app.Builtin().LogStores[store](filepath.Join(n.dir, "log"), logstore.Options{})
@@ -89,7 +89,7 @@ func TestVanishedEndRefusesToStart(t *testing.T) {
 	})
 }
 
-func TestGuardIsTakenOffAndPutOn(t *testing.T) {
+func TestLogGuardCanBeDisabledAndEnabled(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := newCluster(t, store, fast...)
 		n := c.found()

@@ -43,8 +43,8 @@ func (n *node) mustAsk(method, path, body string) string {
 	return got.body
 }
 
-// The commands work through a follower, with authors and rights. All nodes have the same history,
-// also after a crash.
+// The history commands work through a follower, record authors and enforce permissions. All nodes have
+// the same history, even after a crash.
 func TestHistoryOfASecuredCluster(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 3, steady...)
@@ -162,8 +162,8 @@ func TestRevertOfManyKeys(t *testing.T) {
 	}
 }
 
-// expectNoHistory checks that the features of the history fail clearly at each node of a cluster with
-// a member of the first release.
+// expectNoHistory checks that history features fail with a clear error at each node of a cluster that
+// has a member of the first release.
 func (c *cluster) expectNoHistory() {
 	c.t.Helper()
 	var running []*process
@@ -190,7 +190,7 @@ func (c *cluster) expectHistorySince(ctx context.Context, upgraded time.Time) {
 	c.keyval("del", "a")
 }
 
-// The history shows a restore, and refuses the moments that it has discarded.
+// The history shows a restore, and rejects times that the restore discarded.
 func TestHistoryAcrossARestore(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 1, steady...)

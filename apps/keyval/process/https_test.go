@@ -13,12 +13,12 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/certs"
 )
 
-// A secured cluster has an authority for its nodes and one for its clients.
+// A secured cluster has one CA for its nodes and another for its clients.
 type securedCluster struct {
 	*cluster
 	nodesCA, clientsCA authority
-	files              certs.Files // of a client
-	tls                *tls.Config // the same
+	files              certs.Files // a client's files
+	tls                *tls.Config // the same client's configuration
 }
 
 func newSecuredCluster(t *testing.T, flags ...string) *securedCluster {
@@ -33,12 +33,12 @@ func newSecuredCluster(t *testing.T, flags ...string) *securedCluster {
 	if s.tls, err = certs.ForClient(s.files); err != nil {
 		t.Fatal(err)
 	}
-	// The tests' URLs begin with http://, as those that nodes ask each other at.
+	// The tests' URLs begin with http://, like those that nodes use for each other.
 	s.http.Transport.(*http.Transport).DialContext = (&tls.Dialer{Config: s.tls}).DialContext
 	return s
 }
 
-// client makes a certificate for one.
+// client issues a client certificate.
 func (s *securedCluster) client(t *testing.T) certs.Files {
 	t.Helper()
 	maker, err := certs.OpenAuthority(string(s.clientsCA))
@@ -64,7 +64,7 @@ func (s *securedCluster) node(t *testing.T, flags ...string) *node {
 	return n
 }
 
-// start starts three nodes that are a cluster.
+// start starts a cluster of three nodes.
 func (s *securedCluster) start(t *testing.T, flags ...string) {
 	t.Helper()
 	s.node(t, flags...).start()
@@ -74,13 +74,13 @@ func (s *securedCluster) start(t *testing.T, flags ...string) {
 	s.members(s.nodes...)
 }
 
-// All that nodes ask each other, and all that clients do, goes over HTTPS.
+// All requests, from nodes and from clients, use HTTPS.
 func TestClusterOverHTTPS(t *testing.T) {
 	t.Parallel()
 	s := newSecuredCluster(t, steady...)
 	s.start(t)
 	follower := s.follower()
-	follower.put("user1", "batman") // the leader writes it
+	follower.put("user1", "batman") // forwarded to the leader
 	if a := follower.ask(http.MethodGet, "/key/user1?consistency=linearizable", ""); a.is(http.StatusOK, "") != nil {
 		t.Errorf("a read that asks the leader: %v", a)
 	}
@@ -102,13 +102,13 @@ func TestClusterOverHTTPS(t *testing.T) {
 	rest := others(s.nodes, follower)
 	s.members(rest...)
 
-	// Who recovers a node must hear of the others, or there would be two clusters.
+	// keyval recover must detect the other members, or there would be two clusters.
 	kill9(rest[0])
 	runIn(t, s.dir, "recover", rest[0].dir).expect(t, 2, rest[1].haddr, "it serves HTTPS")
 	runIn(t, s.dir, append(append([]string{"recover"}, flags[2:8]...), rest[0].dir)...).expect(t, 1, "is not lost")
 }
 
-// An authority is the directory of one that keyval cert would make.
+// An authority is the directory of a CA, as keyval cert creates it.
 type authority string
 
 func newAuthority(t *testing.T) authority {
@@ -120,7 +120,7 @@ func newAuthority(t *testing.T) authority {
 	return authority(dir)
 }
 
-// cert is its own certificate.
+// cert returns the CA's certificate.
 func (a authority) cert(t *testing.T) string { return readFile(t, filepath.Join(string(a), "ca.crt")) }
 
 // issue makes a certificate for n's host and returns it and its key.
@@ -138,7 +138,7 @@ func (a authority) issue(t *testing.T, n *node) (cert, key string) {
 	return readFile(t, base+".crt"), readFile(t, base+".key")
 }
 
-// give puts a file where n looks for it, in one step.
+// give atomically writes a file into n's working directory.
 func (n *node) give(name, content string) {
 	n.c.t.Helper()
 	path := filepath.Join(filepath.Dir(n.dir), name)

@@ -11,7 +11,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// incarnation is what the cluster knows the node's data directory by.
+// incarnation returns the value by which the cluster identifies the node's data directory.
 func (n *node) incarnation(asked *node) (id string) {
 	n.c.t.Helper()
 	await(n.c.t, "the incarnation of "+n.id, func() error {
@@ -29,7 +29,7 @@ func (n *node) incarnation(asked *node) (id string) {
 	return id
 }
 
-func TestWipedNodeJoinsAsAnother(t *testing.T) {
+func TestWipedNodeJoinsAsNewIncarnation(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := startCluster(t, store, 3, fast...)
 		c.nodes[0].put("user1", "batman")
@@ -49,7 +49,7 @@ func TestWipedNodeJoinsAsAnother(t *testing.T) {
 			t.Errorf("the wiped node has the incarnation %s, and had %s", is, was)
 		}
 
-		// With its log it is the node that it was.
+		// A node that still has its log keeps its incarnation.
 		was = wiped.incarnation(rest[0])
 		kill9(wiped)
 		wiped.start("-join", rest[0].haddr)
@@ -60,13 +60,13 @@ func TestWipedNodeJoinsAsAnother(t *testing.T) {
 	})
 }
 
-func TestWipedNodeAloneFoundsAnotherCluster(t *testing.T) {
+func TestWipedNodeWithoutJoinBootstrapsNewCluster(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := startCluster(t, store, 3, fast...)
 		c.nodes[0].put("user1", "batman")
 		old := c.nodes[0].mustStatus().ClusterID
 
-		// node0 was started without -join, so this is what its old command does.
+		// node0 was started without -join, so its original command line bootstraps a cluster.
 		alone, rest := c.nodes[0], c.nodes[1:]
 		kill9(alone)
 		alone.wipe()
@@ -98,9 +98,9 @@ func TestWipedNodeAloneFoundsAnotherCluster(t *testing.T) {
 			return cmp.Or(err, checkMembers(got, []*node{alone}))
 		})
 
-		// The mistake is mended: the directory goes, and the node joins.
+		// To fix the mistake, delete the directory and join again.
 		if code := alone.term(); code != 0 {
-			t.Errorf("it ended with %d", code)
+			t.Errorf("it exited with %d", code)
 		}
 		alone.wipe()
 		alone.start("-join", rest[1].haddr)
@@ -117,7 +117,7 @@ func TestNodesMoveToNewAddresses(t *testing.T) {
 			was := moves.incarnation(c.nodes[0])
 			kill9(moves)
 			moves.haddr, moves.raddr = freeAddr(t), freeAddr(t)
-			moves.start() // the others' addresses are in its log
+			moves.start() // its log has the others' addresses
 			c.members(c.nodes...)
 			if is := moves.incarnation(c.nodes[0]); is != was {
 				t.Errorf("the moved node has the incarnation %s, and had %s", is, was)
@@ -126,7 +126,7 @@ func TestNodesMoveToNewAddresses(t *testing.T) {
 			moves.put(key, "written")
 			c.awaitKey(key, "written", c.nodes...)
 		}
-		// Others find it there: it leads and is forwarded to.
+		// The others reach it at the new address: they forward to it when it is the leader.
 		for _, n := range c.nodes {
 			n.put("via-"+n.id, "written")
 		}

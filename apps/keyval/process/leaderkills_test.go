@@ -17,10 +17,10 @@ import (
 	"github.com/forkbikash/keyval/client/recipes"
 )
 
-// While one leader after the other is killed, clients keep what they were promised:
-// every step is counted once, though clients repeat what got no answer; no two hold
-// a lock; and leases end when they are not renewed any more, and never sooner.
-func TestLeaderKills(t *testing.T) {
+// The clients' guarantees hold while leaders are killed one after another. Each increment is applied
+// once although clients retry, no two clients hold a lock at once, and leases expire when they are no
+// longer renewed, but never earlier.
+func TestGuaranteesHoldAcrossLeaderKills(t *testing.T) {
 	t.Parallel()
 	const kills, clients, locks = 6, 64, 3
 	c := startCluster(t, "", 3, fast...)
@@ -34,7 +34,7 @@ func TestLeaderKills(t *testing.T) {
 		t.Fatal(err)
 	}
 	watching.Go(func() { watchCounter(t, c.client(), begin.Revision) })
-	shared := c.client() // many calls at a time go over a stream, in a session
+	shared := c.client() // concurrent calls share a stream and a session
 	for i := range clients {
 		kv := shared
 		if i%2 == 0 {
@@ -77,7 +77,7 @@ func TestLeaderKills(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, counter := range page.Items {
-			n, _ := strconv.Atoi(string(counter.Value)) // a wrong one is missed
+			n, _ := strconv.Atoi(string(counter.Value)) // an invalid value shows in the sum
 			sum += n
 		}
 	}
@@ -91,7 +91,7 @@ func TestLeaderKills(t *testing.T) {
 	t.Logf("%d steps, and the lock was passed on until revision %d", steps.Load(), holder.Load().Token())
 }
 
-// count adds 1 to a number, again and again.
+// count increments a number repeatedly.
 func count(over context.Context, t *testing.T, kv *client.Client, key string, steps *atomic.Int64) {
 	for over.Err() == nil {
 		old, err := kv.Get(t.Context(), key)
@@ -111,11 +111,11 @@ func count(over context.Context, t *testing.T, kv *client.Client, key string, st
 		if done.Succeeded {
 			steps.Add(1)
 		}
-		time.Sleep(pollInterval) // leaves the processor to others
+		time.Sleep(pollInterval) // leave CPU for the nodes
 	}
 }
 
-// watchCounter sees a counter take every value after a revision, once and in order.
+// watchCounter checks that a counter takes every value after a revision, once and in order.
 func watchCounter(t *testing.T, kv *client.Client, begin uint64) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
@@ -133,7 +133,7 @@ func watchCounter(t *testing.T, kv *client.Client, begin uint64) {
 	}
 }
 
-// passLock takes a lock again and again. Holder is who has it.
+// passLock acquires and releases a lock repeatedly. holder tracks which client has it.
 func passLock(over context.Context, t *testing.T, kv *client.Client, holder *atomic.Pointer[recipes.Lock]) {
 	for over.Err() == nil {
 		l, err := recipes.Acquire(over, kv, "lock", recipes.Options{TTL: 25 * time.Second})
@@ -150,12 +150,11 @@ func passLock(over context.Context, t *testing.T, kv *client.Client, holder *ato
 		if err != nil || !done.Succeeded && l.Err() == nil {
 			t.Errorf("a write under the lock: %+v, %v", done, err)
 		}
-		_ = l.Release() // or it runs out
+		_ = l.Release() // otherwise the lease expires
 	}
 }
 
-// leaseKey writes a key with a new lease, and with another when a short one has ended
-// before the write.
+// leaseKey writes a key with a new lease. It retries if a short lease expires before the write.
 func leaseKey(t *testing.T, kv *client.Client, key string, ttl time.Duration) (l *client.Lease) {
 	t.Helper()
 	await(t, "a key with a lease", func() (err error) {

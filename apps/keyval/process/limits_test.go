@@ -14,8 +14,8 @@ import (
 	"github.com/forkbikash/keyval/client"
 )
 
-// With every limit at its maximum, the largest change is replicated, and goes into snapshots and
-// backups.
+// With every limit at its maximum, the largest possible change is replicated, and fits into snapshots
+// and backups.
 func TestLargestChange(t *testing.T) {
 	if raceDetector {
 		t.Skip("the race detector multiplies the memory of each copy of a value")
@@ -28,10 +28,10 @@ func TestLargestChange(t *testing.T) {
 			"idempotency_bytes=1125899906842624", "max_sessions=1048576", "quota_bytes=0")
 		kv, key, value := c.client(), strings.Repeat("k", longKey), make([]byte, maxValue)
 		for i, n := range []*node{c.leader(), c.follower()} {
-			_, _ = rand.Read(value) // which never fails
+			_, _ = rand.Read(value) // never fails
 			await(t, "the write at "+n.id, func() error {
 				a, err := n.do(http.MethodPut, "/key/"+key, string(value))
-				if a.status == http.StatusGatewayTimeout { // a busy machine needs longer than a request may take
+				if a.status == http.StatusGatewayTimeout { // on a busy machine this can exceed the request timeout
 					return nil
 				}
 				return errors.Join(err, a.is(http.StatusOK, ""))
@@ -42,7 +42,7 @@ func TestLargestChange(t *testing.T) {
 			})
 		}
 
-		if _, err := kv.Purge(t.Context(), client.Key("other")); err != nil { // each member takes a snapshot, and cuts its log
+		if _, err := kv.Purge(t.Context(), client.Key("other")); err != nil { // each member takes a snapshot and truncates its log
 			t.Fatal(err)
 		}
 		index := c.leader().mustStatus().AppliedIndex

@@ -15,7 +15,7 @@ import (
 	"testing"
 )
 
-// stubborn is a shell command that says what is asked of it, and goes on.
+// stubborn is a shell command that prints the signals that it receives, and keeps running.
 const stubborn = `trap 'echo asked' TERM; echo $$; while :; do sleep 0.05; done`
 
 // lock runs keyval lock with args, and waits until its command has printed its
@@ -44,12 +44,12 @@ func awaitGone(t *testing.T, pid int) {
 	})
 }
 
-// Whatever becomes of a lock or of its holder, no command runs without it.
+// Whatever happens to a lock or its holder, no command runs without the lock.
 func TestLockCommand(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "inmem", 1)
 
-	// A signal is the command's to answer, and the next one waits for it.
+	// A signal is forwarded to the command, and the next client waits until the command exits.
 	first, _ := c.lock("job", "/bin/sh", "-c", `trap 'echo asked; exit 7' TERM; echo $$; while :; do sleep 0.05; done`)
 	if r := runIn(t, c.dir, "lock", "-endpoints", c.nodes[0].haddr, "-wait=0", "job", "/bin/true"); r.code != 3 {
 		t.Errorf("another client held the lock: %+v", r)
@@ -57,7 +57,7 @@ func TestLockCommand(t *testing.T) {
 	next := c.command("lock", "job", "/bin/sh", "-c", "echo $KEYVAL_FENCING_TOKEN")
 	first.terminate(t)
 	if code := first.code(t); code != 7 || !strings.HasSuffix(first.stdout.String(), "asked\n") {
-		t.Errorf("it ended with %d: %s", code, first.tail())
+		t.Errorf("it exited with %d: %s", code, first.tail())
 	}
 	if code := next.code(t); code != 0 || len(next.stdout.lines()) != 1 {
 		t.Errorf("the next ended with %d: %s", code, next.tail())
@@ -68,17 +68,17 @@ func TestLockCommand(t *testing.T) {
 	orphaned.kill()
 	awaitGone(t, pid)
 
-	// Without a cluster, a command is asked to end, and made to a fifth of the ttl later.
+	// If the cluster is lost, the command gets SIGTERM, and is killed a fifth of the TTL later.
 	lost, pid := c.lock("-ttl=20s", "job", "/bin/sh", "-c", stubborn)
 	kill9(c.nodes[0])
 	if code := lost.code(t); code != 1 || !strings.Contains(lost.stderr.String(), "lost") || !strings.HasSuffix(lost.stdout.String(), "asked\n") {
-		t.Errorf("it ended with %d: %s", code, lost.tail())
+		t.Errorf("it exited with %d: %s", code, lost.tail())
 	}
 	awaitGone(t, pid)
 }
 
-// workers start one process that goes on when it is asked to end, and one that leaves
-// the command's session, and say who they are.
+// workers starts one process that ignores SIGTERM and one that leaves the command's session, and prints
+// their process IDs.
 const workers = `
 (trap '' TERM; exec sleep 1000) >/dev/null 2>&1 & echo $! >> pids
 setsid sleep 1000 >/dev/null 2>&1 & echo $! >> pids
@@ -86,7 +86,7 @@ echo $$; `
 
 // All of a command's child processes exit before another client gets the lock, however the
 // command or keyval ended.
-func TestLockEndsWhatACommandStarted(t *testing.T) {
+func TestLockKillsChildProcesses(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "inmem", 1)
 	for _, test := range []struct {
@@ -114,7 +114,7 @@ func TestLockEndsWhatACommandStarted(t *testing.T) {
 			p, _ := c.lock("-ttl=10s", test.name, "/bin/sh", "-c", "cd '"+dir+"';"+workers+test.command)
 			test.end(t, p)
 			if code := p.code(t); code != test.code {
-				t.Errorf("it ended with %d, want %d: %s", code, test.code, p.tail())
+				t.Errorf("it exited with %d, want %d: %s", code, test.code, p.tail())
 			}
 			if next := c.command("lock", test.name, "/bin/true"); next.code(t) != 0 {
 				t.Errorf("the next ended with %s", next.tail())
@@ -126,7 +126,7 @@ func TestLockEndsWhatACommandStarted(t *testing.T) {
 			for _, pid := range strings.Fields(string(b)) {
 				if cmdline, err := os.ReadFile("/proc/" + pid + "/cmdline"); err == nil && len(cmdline) > 0 {
 					t.Errorf("process %s runs on beside the next holder: %q", pid, cmdline)
-					exec.Command("kill", "-9", pid).Run() //nolint:errcheck // it may have ended by now
+					exec.Command("kill", "-9", pid).Run() //nolint:errcheck // it may have exited already
 				}
 			}
 		})
@@ -150,14 +150,14 @@ func childrenOf(t *testing.T, parent int) (pids []int) {
 }
 
 // As process 1 of a container, keyval inherits orphaned processes.
-func TestLockAsFirstProcess(t *testing.T) {
+func TestLockAsInitProcess(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("only root can have a PID namespace of its own")
 	}
 	c := startCluster(t, "inmem", 1)
 	const orphan = `orphan=$( (true & echo $!) ); while kill -0 $orphan 2>/dev/null; do sleep 0.05; done; echo $$ collected; exit 7`
-	for _, proc := range []string{"--mount-proc", "--mount"} { // the latter shows the processes outside
+	for _, proc := range []string{"--mount-proc", "--mount"} { // with the latter, /proc shows the processes outside
 		p, err := launchProgram("/usr/bin/unshare", dieWithParent(), c.dir,
 			[]string{"HOME=" + c.dir, "KEYVAL_ENDPOINTS=" + c.nodes[0].haddr},
 			"--pid", "--fork", "--kill-child", proc, binary, "lock", "job", "/bin/sh", "-c", orphan)
@@ -174,8 +174,8 @@ func TestLockAsFirstProcess(t *testing.T) {
 	}
 }
 
-// Deleting all keys reports whose locks were deleted, and their commands end.
-func TestDeletionTakesLocks(t *testing.T) {
+// Deleting all keys reports whose locks were deleted, and stops their commands.
+func TestDeletingAllKeysReleasesLocks(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "inmem", 1)
 	holder, pid := c.lock("job", "/bin/sh", "-c", "echo $$; exec sleep 1000")

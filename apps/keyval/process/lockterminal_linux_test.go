@@ -20,7 +20,7 @@ type terminal struct {
 	t      *testing.T
 	keys   *os.File
 	screen output
-	seen   int // bytes of the screen
+	seen   int // bytes of the screen already matched
 }
 
 func openTerminal(t *testing.T, c *cluster) *terminal {
@@ -43,7 +43,7 @@ func openTerminal(t *testing.T, c *cluster) *terminal {
 	shell.Stdin, shell.Stdout, shell.Stderr = tty, tty, tty
 	shell.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	err = shell.Start()
-	_ = tty.Close() // the shell has it
+	_ = tty.Close() // the shell has its own copy
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func openTerminal(t *testing.T, c *cluster) *terminal {
 		close(read)
 	}()
 	t.Cleanup(func() {
-		_ = shell.Process.Kill() // what it has started is told by the terminal
+		_ = shell.Process.Kill() // its children get SIGHUP from the terminal
 		_ = shell.Wait()
 		_ = term.keys.Close()
 		<-read
@@ -68,7 +68,7 @@ func (t *terminal) types(text string) {
 	}
 }
 
-// shows waits until the terminal shows text, after what it was last waited for.
+// shows waits until the terminal shows text after the previous match.
 func (t *terminal) shows(text string) {
 	t.t.Helper()
 	await(t.t, fmt.Sprintf("%q on the terminal", text), func() error {
@@ -82,12 +82,12 @@ func (t *terminal) shows(text string) {
 	})
 }
 
-// A command under a lock can be used like any other: it reads from the terminal, Ctrl-C
-// is its to answer, and while it is stopped with Ctrl-Z it keeps the lock.
+// A command under a lock behaves like any other: it reads from the terminal and receives Ctrl-C. It
+// keeps the lock while it is suspended with Ctrl-Z.
 func TestLockOnATerminal(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "inmem", 1)
-	// What is typed shows too, and has quotes where what is printed has none.
+	// The input is echoed too. It contains quotes, which distinguish it from the output.
 	const command = `"$KEYVAL" lock -ttl=8s %s /bin/sh -c 'trap "echo inter\"\"rupted; exit 5" INT; echo star""ted; while read word; do echo got $word; done %s' %s`
 	for _, test := range []struct{ name, from, stdin string }{
 		{"terminal", "", ""},

@@ -13,7 +13,7 @@ import (
 	"github.com/forkbikash/keyval/client"
 )
 
-// logIn has all commands of the cluster run as its user root.
+// logIn logs in as root, for all later commands.
 func (o *ownCluster) logIn(n *node) {
 	o.t.Helper()
 	file := filepath.Join(o.dir, "root.token")
@@ -36,7 +36,7 @@ func (o *ownCluster) does(code int, words string, args ...string) {
 	}
 }
 
-// Who has logged in is that user with every command, until that ends.
+// After a login, every command runs as that user until the login ends.
 func TestLogin(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 1, steady...)
@@ -57,7 +57,7 @@ func TestLogin(t *testing.T) {
 	o.does(1, `ann may not write the key "other"`, "put", "other", "x")
 	o.does(0, "app/1", "list", "-endpoints", n.haddr, "app/")
 	host, port, _ := strings.Cut(n.haddr, ":")
-	o.does(0, "ann", "whoami", "-endpoints=https://[::ffff:"+host+"]:"+port) // the same node by another name
+	o.does(0, "ann", "whoami", "-endpoints=https://[::ffff:"+host+"]:"+port) // another address of the same node
 
 	c, err := client.New([]string{"https://" + n.haddr}, client.Options{Username: "ann", Password: "Пароль 1", TLS: o.root.TLS(), Timeout: patience})
 	if err != nil {
@@ -71,7 +71,7 @@ func TestLogin(t *testing.T) {
 		t.Errorf("got %v, want %v", err, client.ErrForbidden)
 	}
 
-	// The token goes nowhere else, whatever a name stands for by now.
+	// The token is never sent to another server, whatever the name resolves to now.
 	elsewhere := startOwn(t, 1, steady...)
 	o.does(2, "log in with keyval login", "get", "-endpoints=https://"+elsewhere.nodes[0].haddr, "app/1")
 
@@ -88,8 +88,8 @@ func TestLogin(t *testing.T) {
 	o.does(2, "ann is no longer logged in", "get", "-login", kept, "app/1")
 }
 
-// Who has logged in at one member can name any other, and several, as keyval members prints them.
-func TestLoginCountsAtEveryMember(t *testing.T) {
+// A login at one member is valid for any other members, in the form that keyval members prints.
+func TestLoginIsValidAtEveryMember(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 3, steady...)
 	o.logIn(o.nodes[0])
@@ -99,8 +99,8 @@ func TestLoginCountsAtEveryMember(t *testing.T) {
 	}
 }
 
-// A cluster that was made anew under the same name is another, and is told nothing.
-func TestLoginAfterTheClusterWasMadeAnew(t *testing.T) {
+// A cluster that was recreated at the same address is a different cluster, and is not sent the token.
+func TestLoginIsNotSentToRecreatedCluster(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 1, steady...)
 	n := o.nodes[0]
@@ -116,7 +116,7 @@ func TestLoginAfterTheClusterWasMadeAnew(t *testing.T) {
 	o.does(0, "revision", "put", "k", "v")
 }
 
-// After a login, the commands are the same as where none is needed.
+// After a login, the commands work as they do without authentication.
 func TestCommandLineAfterLogin(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 3, fast...)

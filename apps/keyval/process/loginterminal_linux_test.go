@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hides waits until the terminal does not show what is typed, or does again.
+// hides waits until the terminal's echo is turned off, or on again.
 func (t *terminal) hides(hidden bool) {
 	t.t.Helper()
 	await(t.t, "the terminal to change its echo", func() error {

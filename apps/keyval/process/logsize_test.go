@@ -12,12 +12,13 @@ import (
 	"testing"
 )
 
-// diskUse is what the files below dir have, in bytes. What goes meanwhile has nothing.
+// diskUse returns the size of the files below dir, in bytes. Files that are deleted meanwhile do not
+// count.
 func diskUse(t *testing.T, dir string) (total int64) {
 	t.Helper()
 	_ = filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
-			return nil //nolint:nilerr // it is gone
+			return nil //nolint:nilerr // the file was deleted
 		}
 		if info, err := e.Info(); err == nil {
 			total += info.Size()
@@ -27,8 +28,8 @@ func diskUse(t *testing.T, dir string) (total int64) {
 	return total
 }
 
-// One key that is written again and again takes a bounded part of the disk, whatever the
-// log store, and the node comes back with its newest value.
+// Overwriting one key repeatedly uses bounded disk space with every log store, and the node restarts
+// with the newest value.
 func TestLogIsBoundedByItsSize(t *testing.T) {
 	t.Parallel()
 	for _, store := range []string{"bolt", "wal:segment=4MiB", "pebble"} {
@@ -39,7 +40,7 @@ func TestLogIsBoundedByItsSize(t *testing.T) {
 			for i := range 100 {
 				value = incompressible(1_000_000)
 				n.put("key", value)
-				if i%20 == 19 { // writes may be quicker than snapshots, which catch up then
+				if i%20 == 19 { // writes may outpace snapshots, so let those catch up
 					n.awaitSnapshot(i - 5)
 				}
 				if used := diskUse(t, filepath.Join(n.dir, "log")); used > 64<<20 {
@@ -56,7 +57,7 @@ func TestLogIsBoundedByItsSize(t *testing.T) {
 	}
 }
 
-// awaitSnapshot waits for one that has so many entries at least.
+// awaitSnapshot waits for a snapshot that covers at least the given number of entries.
 func (n *node) awaitSnapshot(entries int) {
 	n.c.t.Helper()
 	await(n.c.t, fmt.Sprintf("a snapshot with %d entries", entries), func() error {
@@ -74,9 +75,9 @@ func (n *node) awaitSnapshot(entries int) {
 	})
 }
 
-// incompressible is a text that no log store makes shorter.
+// incompressible returns text that no log store can compress.
 func incompressible(size int) string {
 	b := make([]byte, size*3/4)
-	_, _ = rand.Read(b) // it never fails
+	_, _ = rand.Read(b) // never fails
 	return base64.StdEncoding.EncodeToString(b)
 }

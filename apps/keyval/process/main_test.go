@@ -34,7 +34,7 @@ func buildAndRun(m *testing.M) (int, error) {
 	if built, err = os.MkdirTemp("", "keyval-binary-"); err != nil {
 		return 0, err
 	}
-	defer os.RemoveAll(built)                      //nolint:errcheck // it is the system's temporary directory
+	defer os.RemoveAll(built)                      //nolint:errcheck // best effort
 	if err := os.Chmod(built, 0o755); err != nil { //nolint:gosec // another user runs them too: see unprivileged
 		return 0, err
 	}
@@ -49,8 +49,7 @@ func buildAndRun(m *testing.M) (int, error) {
 	return runAtOnce(m)
 }
 
-// build builds the package pkg, as the go command names it in dir, and returns the
-// path of the program.
+// build builds the package pkg, resolved in dir, and returns the path of the program.
 func build(name, dir, pkg string) (string, error) { return buildWith(name, dir, pkg, raceDetector) }
 
 func buildWith(name, dir, pkg string, race bool) (string, error) {
@@ -68,45 +67,44 @@ func buildWith(name, dir, pkg string, race bool) (string, error) {
 	return program, nil
 }
 
-// writeProgram writes a program that can be run at once. If another process was started while the file
-// is open for writing, that would have it open, too, and the system refuses to run such a file.
+// writeProgram writes a program that can be executed immediately. A process that is forked while the
+// file is open for writing inherits the descriptor, and the system refuses to execute such a file.
 func writeProgram(name, text string) error {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
-	return os.WriteFile(name, []byte(text), 0o700) //nolint:gosec // it is run
+	return os.WriteFile(name, []byte(text), 0o700) //nolint:gosec // it must be executable
 }
 
-// leastAtOnce is how many clusters run at once even on a small machine: they
+// minParallel is the minimum number of clusters that run in parallel, even on a small machine. They
 // spend most of their time waiting for elections.
-const leastAtOnce = 4
+const minParallel = 4
 
 func runAtOnce(m *testing.M) (int, error) {
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
 	if !given {
-		if err := flag.Set("test.parallel", strconv.Itoa(max(leastAtOnce, runtime.GOMAXPROCS(0)))); err != nil {
+		if err := flag.Set("test.parallel", strconv.Itoa(max(minParallel, runtime.GOMAXPROCS(0)))); err != nil {
 			return 0, err
 		}
 	}
 	return m.Run(), nil
 }
 
-// durableStores are the log stores that outlive a kill -9.
+// durableStores are the log stores whose data survives kill -9.
 var durableStores = []string{"bolt", "wal", "pebble"}
 
-// matrixEnv, set to "full", has each test run on every durable log store, as make
-// certify does.
+// Setting matrixEnv to "full" runs each test on every durable log store, as make certify does.
 const matrixEnv = "KEYVAL_TEST_MATRIX"
 
-// onStore runs test on a durable log store. Which one goes by the test's name: the
-// tests are spread over the stores, and each is the same whenever it runs.
+// onStore runs test on a durable log store, which it chooses by the test's name. The tests are thus
+// spread over the stores, and each always gets the same one.
 func onStore(t *testing.T, test func(t *testing.T, store string)) {
 	t.Helper()
 	t.Parallel()
 	stores := durableStores
 	if os.Getenv(matrixEnv) != "full" {
 		name := fnv.New32a()
-		_, _ = name.Write([]byte(t.Name())) // it has no errors
+		_, _ = name.Write([]byte(t.Name())) // never fails
 		i := int(name.Sum32() % uint32(len(stores)))
 		stores = stores[i : i+1]
 	}

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// writeOn has clients write until the returned function is called, and fails for each write that does.
+// writeOn keeps clients writing until the returned function is called. A failed write fails the test.
 func (c *cluster) writeOn() (written *atomic.Int64, end func()) {
 	written = new(atomic.Int64)
 	over, stop := context.WithCancel(c.t.Context())
@@ -35,7 +35,7 @@ func (c *cluster) writeOn() (written *atomic.Int64, end func()) {
 	return written, func() { stop(); writing.Wait() }
 }
 
-// awaitRole waits until a member is listed so by another.
+// awaitRole waits until another node lists a member with the given role.
 func (c *cluster) awaitRole(via, member *node, role string) {
 	c.t.Helper()
 	await(c.t, member.id+" to be "+role, func() error {
@@ -92,7 +92,7 @@ func TestMaintenanceUnderWrites(t *testing.T) {
 	c.awaitRole(reader, drained, "voter,drained")
 	goesOn()
 
-	// The next leader dies, and the one after it cannot be the drained node, which restarts, too.
+	// The next leader dies. Its successor must not be the drained node, even after that has restarted.
 	dead := c.leader()
 	kill9(dead)
 	rest := others(c.nodes, drained, dead, reader)[0]
@@ -103,14 +103,14 @@ func TestMaintenanceUnderWrites(t *testing.T) {
 	goesOn()
 	await(t, rest.id+" to lead beside the drained node", func() error { return leads(rest) })
 
-	// Without the dead voter the majority is of those that live, and so another may die.
+	// Once the dead voter is removed, the quorum counts only live ones, so another may die.
 	change(reader, "promote", reader)
 	change(reader, "demote", dead)
 	kill9(rest)
 	await(t, reader.id+" to lead", func() error { return leads(reader) })
 	goesOn()
 
-	// Started with -nonvoter as ever, it goes on to vote.
+	// A promoted node remains a voter when it is restarted with -nonvoter.
 	rest.start()
 	kill9(reader)
 	await(t, rest.id+" to lead", func() error { return leads(rest) })

@@ -17,7 +17,7 @@ import (
 	"testing"
 )
 
-// make cluster, and the script below it, run three nodes until Ctrl-C.
+// make cluster and its script run three nodes until Ctrl-C.
 func TestMakeCluster(t *testing.T) {
 	t.Parallel()
 	root, err := filepath.Abs("../../..")
@@ -34,7 +34,7 @@ func TestMakeCluster(t *testing.T) {
 		}, 0},
 		{"make", func(host, dir string) []string { // the binary is built already
 			return []string{"make", "-s", "-o", "build", "cluster", "KEYVAL=" + binary, "HOST=" + host, "DIR=" + dir, "LOG_STORE=wal"}
-		}, syscall.WaitStatus(syscall.SIGINT)}, // which is how make ends, whatever its command does
+		}, syscall.WaitStatus(syscall.SIGINT)}, // make exits with this status, whatever its command does
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -70,8 +70,8 @@ func startGroup(t *testing.T, dir, home string, args ...string) *process {
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Dir, cmd.Env = dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + home}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
-	// Tests that run in the background may have to ignore Ctrl-C, as their children would.
-	// A signal that is caught here has its usual effect there.
+	// Tests that run in the background may inherit an ignored SIGINT, and would pass that on to their
+	// children. Catching the signal here restores its default action in them.
 	caught := make(chan os.Signal, 1)
 	signal.Notify(caught, syscall.SIGINT)
 	defer signal.Stop(caught)
@@ -101,15 +101,14 @@ func interruptGroup(t *testing.T, p *process) {
 	})
 }
 
-// loopback is a loopback address of the test's own, where the usual ports are
-// free.
+// loopback returns a loopback address for this test, on which the default ports are free.
 func loopback(t *testing.T) string {
 	t.Helper()
 	for range 100 {
 		ip := fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254))
 		l, err := net.Listen("tcp", net.JoinHostPort(ip, "11000"))
 		if err == nil && ip != host() {
-			_ = l.Close() // it was opened only to see that it can be
+			_ = l.Close() // only a probe
 			return ip
 		}
 	}
@@ -127,7 +126,7 @@ func awaitReadyAt(t *testing.T, p *process, addr string) {
 		if err != nil {
 			return err
 		}
-		defer resp.Body.Close() //nolint:errcheck // it is not read
+		defer resp.Body.Close() //nolint:errcheck // the body is unused
 		if resp.StatusCode != http.StatusOK {
 			return fmt.Errorf("it answered %s", resp.Status)
 		}
@@ -135,7 +134,7 @@ func awaitReadyAt(t *testing.T, p *process, addr string) {
 	})
 }
 
-// eachSays says with an error that some node did not print want behind its name.
+// eachSays returns an error unless every node printed want after its name.
 func eachSays(p *process, want string) error {
 	for i := range 3 {
 		if !regexp.MustCompile(fmt.Sprintf(`(?m)^node%d \| .*%s`, i, want)).MatchString(p.stdout.String()) {

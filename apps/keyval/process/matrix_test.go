@@ -38,11 +38,11 @@ func TestAccessMatrix(t *testing.T) {
 	running.Wait()
 }
 
-// A userCredential is a way to get access that begins with a user.
+// A userCredential is a kind of credential that derives from a user.
 type userCredential struct {
 	name   string
 	can    abilities
-	kind   commandpb.Token_Kind // of the token behind it
+	kind   commandpb.Token_Kind // of the underlying token
 	scheme string               // in /openapi.json
 	issue  func(a *account, c *credential)
 }
@@ -64,11 +64,11 @@ var userCredentials = [...]userCredential{
 	{"join certificate", joiningAbilities, commandpb.Token_KIND_JOIN, "", (*account).issueJoinCertificate},
 }
 
-// A loss is what an ending takes from a credential.
+// A loss is the access that an ending takes from a credential.
 type loss struct {
 	lost              abilities
 	exceptEtcdStreams bool // etcd's clients do not log in again while a stream is open
-	anyReason         bool // streams may end with another error than a refusal
+	anyReason         bool // streams may end with an error other than a refusal
 }
 
 var (
@@ -79,16 +79,16 @@ var (
 	noReads = loss{lost: canRead}
 	noJoins = loss{lost: canJoin | canAdmit}
 	noRole  = loss{lost: noKeys.lost | noJoins.lost}
-	// Watches may learn first that their history is gone.
+	// Watches may first fail because their history is gone.
 	replaced = loss{lost: everything, anyReason: true}
 )
 
-// A userEnding is a way to lose credentials of a user.
+// A userEnding is a way for a user to lose credentials.
 type userEnding struct {
 	name    string
-	command string // the field of Command or ChangeAccess behind it; empty for none
+	command string // the field of Command or ChangeAccess that causes it; empty for none
 	end     func(*account)
-	undo    func(*account) // gives back what end took, which must not revive a token
+	undo    func(*account) // reverses end, which must not revive a token
 	losses  [len(userCredentials)]loss
 }
 
@@ -169,7 +169,7 @@ func (m *matrix) tryUserEnding(e userEnding) {
 		ttl = 3 * time.Second
 	case restoration:
 		m.backup = m.admin(http.MethodGet, "/backup", nil)
-		bystander.requestsOnly = true // a restoration ends all watches
+		bystander.requestsOnly = true // a restore ends all watches
 	}
 	for {
 		a := m.newAccount(ttl)
@@ -191,7 +191,7 @@ func (m *matrix) tryUserEnding(e userEnding) {
 	}
 }
 
-// staysEnded checks tokens. A password is valid again when it is set again.
+// staysEnded checks only tokens, because a password becomes valid again when it is set again.
 func staysEnded(tr *trial) error {
 	if tr.after() != nothing || tr.login.Password != "" {
 		return nil
@@ -199,7 +199,7 @@ func staysEnded(tr *trial) error {
 	return tr.expectRequests(tr.kept, nothing, nil)
 }
 
-// tryInvalidUsers has the credentials that open nothing.
+// tryInvalidUsers tries the credentials that grant no access.
 func (m *matrix) tryInvalidUsers() {
 	a := m.newAccount(0)
 	cookie := a.issue(userCredential{name: "cookie without its key", issue: (*account).issueSessionCookie})
@@ -210,7 +210,7 @@ func (m *matrix) tryInvalidUsers() {
 	m.try(func() {}, holding{credential: cookie}, holding{credential: key})
 }
 
-// tryEnforcement has the client that needed no credential.
+// tryEnforcement checks that a client without credentials loses access when enforcement begins.
 func (m *matrix) tryEnforcement() {
 	enforce := func(on bool) { m.admin(http.MethodPatch, "/access", api.Access{Enforced: on}) }
 	anonymous := m.newCredential("no credential", userAbilities|canEtcd|canPeer)
@@ -258,7 +258,8 @@ func (a *account) revokeTokens() {
 	}
 }
 
-// logOut uses every credential that can. With an API token that only deletes the browser's cookie.
+// logOut logs out with every credential that supports it. For an API token, that only deletes the
+// browser's cookie.
 func (a *account) logOut() {
 	for _, c := range a.issued {
 		if c.can.include(canEnter) {

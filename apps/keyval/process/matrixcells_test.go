@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// A holding is a credential with what it can do before and after an ending.
+// A holding is a credential with its abilities before and after an ending.
 type holding struct {
 	*credential
 	loss
@@ -27,7 +27,7 @@ type trial struct {
 	m       *matrix
 	at      *node
 	name    string
-	kept    *visitor // of requests, from before the ending
+	kept    *visitor // for requests, on connections from before the ending
 	streams []*openStream
 	close   func()
 
@@ -46,7 +46,7 @@ type openStream struct {
 
 type trials []*trial
 
-// newTrials returns those of each holding at each node. The caller must close them.
+// newTrials returns a trial for each holding at each node. The caller must close them.
 func (m *matrix) newTrials(holdings []holding, at map[string]*node) (all trials) {
 	for _, h := range holdings {
 		for role, n := range at {
@@ -80,7 +80,7 @@ func inParallel[T any](all []T, do func(T) error) error {
 	return errors.Join(errs...)
 }
 
-// labeled puts a label before each of the errors that are joined in err.
+// labeled prefixes a label to each of the errors that are joined in err.
 func labeled(label string, err error) error {
 	joined, ok := err.(interface{ Unwrap() []error })
 	switch {
@@ -96,12 +96,14 @@ func labeled(label string, err error) error {
 	return errors.Join(errs...)
 }
 
-// before shows that the credential works where it should and nowhere else, and leaves its streams open.
+// before checks that the credential works where it should and nowhere else, and leaves its streams
+// open.
 func (tr *trial) before() error {
 	return errors.Join(tr.openStreams(), labeled("before", tr.expectRequests(tr.kept, tr.can, nil)), tr.stillOpen(tr.streams))
 }
 
-// streamsEnd waits for the streams that need what was lost. It sends nothing that could wake them.
+// streamsEnd waits for the end of the streams that need a lost ability. It sends nothing that could
+// wake them.
 func (tr *trial) streamsEnd() error {
 	var errs []error
 	grace := tr.newGrace()
@@ -125,7 +127,7 @@ func (tr *trial) survives(s *openStream) bool {
 	return tr.after().include(s.needs) || tr.exceptEtcdStreams && s.method != ""
 }
 
-// afterwards tries every place on the connections from before, and then on new ones.
+// afterwards tries every place on the existing connections, and then on new ones.
 func (tr *trial) afterwards() error {
 	return errors.Join(
 		labeled("kept-alive", tr.expectRequests(tr.kept, tr.after(), tr.newGrace())),
@@ -188,9 +190,9 @@ func expect(granted bool, grace *grace, try func(context.Context) error) error {
 	return fmt.Errorf("neither granted nor refused; the last error is %v", last)
 }
 
-// A grace is the time that a node has to end access. The product promises a second. A grace lasts
-// five on an idle machine, which is less than the period of any timer that could end a stream
-// instead. It counts round trips to the node, so it stretches when the machine is busy.
+// A grace is the time that a node has to end access. The product promises one second. A grace lasts
+// five seconds on an idle machine, which is less than the period of any timer that could end a stream
+// instead. It is measured in round trips to the node, so it is longer when the machine is busy.
 type grace struct {
 	at   *node
 	left int
@@ -209,7 +211,7 @@ func (g *grace) wait() bool {
 	return true
 }
 
-// openStreams opens those that the credential can, and sees that the others are refused.
+// openStreams opens the streams that the credential allows, and checks that the others are refused.
 func (tr *trial) openStreams() error {
 	if tr.requestsOnly {
 		return nil
@@ -299,8 +301,8 @@ func closed(c <-chan struct{}) bool {
 // leaderlessFor is how long a request waits at a node without a leader before it counts as not served.
 const leaderlessFor = 3 * time.Second
 
-// noneGranted tries the places that the credential has lost at a node without a leader, where any
-// error is right. They run at the same time, since some wait for a leader.
+// noneGranted tries the places that the credential has lost, at a node without a leader, where any
+// error is acceptable. It tries them concurrently, because some wait for a leader.
 func (tr *trial) noneGranted() error {
 	ctx, cancel := context.WithTimeout(context.Background(), leaderlessFor)
 	defer cancel()

@@ -72,7 +72,8 @@ func except(code string, err error) error {
 	return err
 }
 
-// etcdVerdict classifies by the text too, because locks and canceled watches have no code.
+// etcdVerdict also classifies by the message, because the errors of locks and canceled watches have no
+// code.
 func etcdVerdict(code codes.Code, message string) error {
 	texts := []error{rpctypes.ErrUserEmpty, rpctypes.ErrAuthFailed, rpctypes.ErrInvalidAuthToken, rpctypes.ErrPermissionDenied}
 	if code == codes.Unauthenticated || code == codes.PermissionDenied ||
@@ -87,7 +88,7 @@ func isAlert(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "remote error: tls:")
 }
 
-// networkVerdict takes a TLS alert for a refusal.
+// networkVerdict treats a TLS alert as a refusal.
 func networkVerdict(err error) error {
 	switch {
 	case err == nil:
@@ -137,7 +138,7 @@ func (v *visitor) close() {
 func (v *visitor) tls() *tls.Config {
 	c := v.credential
 	return &tls.Config{
-		ServerName:         v.at.id, // which keeps the sessions of nodes apart
+		ServerName:         v.at.id, // keeps the nodes' TLS sessions separate
 		InsecureSkipVerify: true,    // the matrix tests what servers accept
 		CurvePreferences:   []tls.CurveID{tls.X25519},
 		ClientSessionCache: c.sessions,
@@ -150,7 +151,8 @@ func (v *visitor) tls() *tls.Config {
 	}
 }
 
-// asUser returns the header with which a node uses keys: it names the user whom it acts for.
+// asUser returns the header with which a node accesses keys. It names the user on whose behalf the node
+// acts.
 func (c *credential) asUser() http.Header {
 	const rootID = "1"
 	if c.certificate == nil {
@@ -178,13 +180,13 @@ func (j judging) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err != nil || resp.StatusCode < http.StatusMultipleChoices {
 		return resp, networkVerdict(err)
 	}
-	defer resp.Body.Close()  //nolint:errcheck // it was only read
-	var body json.RawMessage // not to the end, which waits for that of the request
+	defer resp.Body.Close()  //nolint:errcheck // read-only
+	var body json.RawMessage // not to EOF, which would wait for the end of the request
 	if err := json.NewDecoder(resp.Body).Decode(&body); err != nil && resp.StatusCode >= http.StatusBadRequest {
 		return nil, networkVerdict(fmt.Errorf("%s: %w", resp.Status, err))
 	}
 	if resp.ContentLength > 0 {
-		_, _ = io.Copy(io.Discard, resp.Body) // so that the connection is kept
+		_, _ = io.Copy(io.Discard, resp.Body) // so that the connection is reused
 	}
 	if strings.HasPrefix(r.URL.Path, "/v3/") {
 		return nil, etcdJSONError(body)
@@ -207,7 +209,7 @@ func (v *visitor) call(ctx context.Context, via *http.Transport, method, path st
 	if err != nil {
 		return err
 	}
-	defer resp.Body.Close() //nolint:errcheck // it was only read
+	defer resp.Body.Close() //nolint:errcheck // read-only
 	text, err := io.ReadAll(resp.Body)
 	if err != nil || out == nil {
 		return networkVerdict(err)
@@ -215,7 +217,7 @@ func (v *visitor) call(ctx context.Context, via *http.Transport, method, path st
 	return json.Unmarshal(text, out)
 }
 
-// operate sends an operation on the visitor's stream, which it opens again if it has ended.
+// operate sends an operation on the visitor's stream, and reopens the stream if it has ended.
 func (v *visitor) operate(ctx context.Context, method, target string) error {
 	v.operating.Lock()
 	defer v.operating.Unlock()
@@ -299,7 +301,7 @@ func overGRPC(ctx context.Context, v *visitor, method string, request proto.Mess
 	defer cancel()
 	md := metadata.MD{}
 	for name, values := range v.header {
-		if token, isToken := strings.CutPrefix(values[0], "Bearer "); isToken { // as etcd's clients send it
+		if token, isToken := strings.CutPrefix(values[0], "Bearer "); isToken { // the form that etcd's clients send
 			name, values = rpctypes.TokenFieldNameGRPC, []string{token}
 		}
 		md.Set(name, values[0])
@@ -308,7 +310,7 @@ func overGRPC(ctx context.Context, v *visitor, method string, request proto.Mess
 	d := describeMethod(method)
 	stream, err := v.grpc.NewStream(ctx, &grpc.StreamDesc{ClientStreams: d.IsStreamingClient(), ServerStreams: true}, method)
 	if err == nil {
-		_ = stream.SendMsg(request) // RecvMsg has the error
+		_ = stream.SendMsg(request) // RecvMsg reports the error
 	}
 	for err == nil {
 		response := dynamicpb.NewMessage(d.Output())
@@ -343,7 +345,7 @@ func overJSON(ctx context.Context, v *visitor, method string, request proto.Mess
 	if err != nil {
 		return err
 	}
-	defer resp.Body.Close() //nolint:errcheck // it was only read
+	defer resp.Body.Close() //nolint:errcheck // read-only
 	for messages := json.NewDecoder(resp.Body); ; {
 		var message json.RawMessage
 		if err := messages.Decode(&message); errors.Is(err, io.EOF) {
@@ -365,7 +367,7 @@ func overWebSocket(ctx context.Context, v *visitor, method string, request proto
 		return err
 	}
 	defer conn.CloseNow()                                                         //nolint:errcheck // the call is over
-	_ = conn.Write(ctx, websocket.MessageText, []byte(protojson.Format(request))) // Read has the error
+	_ = conn.Write(ctx, websocket.MessageText, []byte(protojson.Format(request))) // Read reports the error
 	for {
 		_, message, err := conn.Read(ctx)
 		if websocket.CloseStatus(err) == websocket.StatusNormalClosure {
@@ -399,7 +401,7 @@ func receiveJSON(method string, message []byte, received func(proto.Message) err
 	return received(response)
 }
 
-// etcdJSONError also reads the problems that the node answers before a request reaches etcd's API.
+// etcdJSONError also decodes the problems that the node returns before a request reaches etcd's API.
 func etcdJSONError(body []byte) error {
 	type details struct {
 		Code    codes.Code

@@ -29,12 +29,12 @@ import (
 const (
 	memberAbilities = userAbilities | canPeer | canRaft | canRenew
 	voterAbilities  = memberAbilities | canFetchKey
-	// A follower that comes back must accept a leader that it does not know yet.
+	// A restarted follower must accept a leader that it does not know yet.
 	unknownNodeAbilities = canStatus | canRaft
 )
 
-// nodeEndings are the ways to lose the credentials of a node. Rotation is last, since it ends the
-// secret that the other rows start nodes with.
+// nodeEndings are the ways for a node to lose its credentials. Rotation is last, because it invalidates
+// the secret with which the other rows start nodes.
 var nodeEndings = []struct {
 	name    string
 	command string // as in userEnding
@@ -49,7 +49,7 @@ var nodeEndings = []struct {
 	{"authority rotated", "set_encryption", (*matrix).tryRotation},
 }
 
-// testNodeEndings has a cluster that was formed with the secret of keyval token new.
+// testNodeEndings uses a cluster that was formed with a secret from keyval token new.
 func testNodeEndings(t *testing.T) {
 	o := newOwnCluster(t, matrixTimings...)
 	secret, err := own.NewToken()
@@ -69,7 +69,7 @@ func testNodeEndings(t *testing.T) {
 	}
 }
 
-// A nodeCopy is a copy of the folder security of a member.
+// A nodeCopy is a copy of a member's security directory.
 type nodeCopy struct {
 	m        *matrix
 	of       *node
@@ -111,7 +111,7 @@ func (c *nodeCopy) certificate(name string, can abilities) *credential {
 	return cred
 }
 
-// signed returns a certificate that is made with the authority's key, which every voter has.
+// signed returns a certificate that is signed with the CA's key, which every voter has.
 func (c *nodeCopy) signed(name string, can abilities, n nodecert.Node, key crypto.Signer, validFor time.Duration) *credential {
 	n.Cluster = c.m.clusterID
 	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{
@@ -136,7 +136,7 @@ func (c *nodeCopy) ofUnknownNode() *credential {
 	return c.signed("certificate of an unknown node", unknownNodeAbilities, nodecert.Node{ID: "unknown", Incarnation: 1}, c.m.newKey(), time.Hour)
 }
 
-// ofSecret returns the certificate that a new node makes of the secret of keyval token new.
+// ofSecret returns the certificate that a new node derives from a secret of keyval token new.
 func (m *matrix) ofSecret() *credential {
 	secret, err := pinned.Parse(readFile(m.t, m.join))
 	m.require(err)
@@ -151,7 +151,8 @@ func (m *matrix) ofSecret() *credential {
 	return c
 }
 
-// withCurrentCertificate has the copied key, and the certificate that the member shows to all.
+// withCurrentCertificate combines the copied key with the member's current certificate, which is
+// public.
 func (c *nodeCopy) withCurrentCertificate() *credential {
 	cred := c.certificate("old key with the current certificate", voterAbilities)
 	cred.certificate = func() (*tls.Certificate, error) {
@@ -161,12 +162,12 @@ func (c *nodeCopy) withCurrentCertificate() *credential {
 	return cred
 }
 
-// holdings are what the copy of a member gives, all of which ends.
+// holdings returns the credentials that a member's copy provides. All of them must end.
 func (c *nodeCopy) holdings(name string, can abilities) []holding {
 	return []holding{{credential: c.certificate(name, can), loss: ends}, {credential: c.expired(), loss: ends}}
 }
 
-// third returns the voter that is not asked, since no node accepts its own certificate.
+// third returns the voter that receives no requests, because no node accepts its own certificate.
 func (m *matrix) third(at map[string]*node) *node {
 	return others(m.voters, at["leader"], at["follower"])[0]
 }
@@ -189,7 +190,8 @@ func (m *matrix) addMember(flags ...string) *node {
 	return n
 }
 
-// awaitMember waits for a condition of a member, which is zero if there is none of that id.
+// awaitMember waits until a member meets a condition. The condition gets a zero member if none has that
+// ID.
 func (m *matrix) awaitMember(id string, holds func(api.Member) bool) {
 	m.t.Helper()
 	await(m.t, "a change of member "+id, func() error {
@@ -247,8 +249,8 @@ func (m *matrix) tryReplacement() {
 	}, old.holdings("voter's certificate", voterAbilities)...)
 }
 
-// tryFailedJoin has a node that is admitted, and dropped because it never answers. The certificate
-// was a member's meanwhile, and must still end with its token.
+// tryFailedJoin uses a node that is admitted, and then dropped because it never responds. Its
+// certificate briefly belonged to a member, and must still end with its token.
 func (m *matrix) tryFailedJoin() {
 	a := m.newAccount(0)
 	c := a.issue(userCredentials[len(userCredentials)-1])
@@ -262,7 +264,8 @@ func (m *matrix) tryFailedJoin() {
 	}, holding{credential: c, loss: ends})
 }
 
-// tryRotation ends all that derives from the authority, and nothing that users log in with.
+// tryRotation checks that a rotation ends every credential that derives from the CA, and none that
+// users log in with.
 func (m *matrix) tryRotation() {
 	nonvoter := m.addMember("-nonvoter")
 	at := m.leaderAndFollower()
@@ -282,7 +285,7 @@ func (m *matrix) tryRotation() {
 	m.tryWithBystanders(func() {}) // the new certificates work, and the test still uses root.token
 }
 
-// rotateWhileAsking sees that a copy does not get the new key at any moment of a rotation.
+// rotateWhileAsking checks that a copy cannot obtain the new key at any point during a rotation.
 func (m *matrix) rotateWhileAsking(old *nodeCopy, at map[string]*node) {
 	oldKey := readFile(m.t, filepath.Join(old.of.security(), "ca.key"))
 	ctx, cancel := context.WithCancel(m.t.Context())

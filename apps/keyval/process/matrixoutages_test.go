@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// outageHoldings issues every kind of credential, and returns what ends them all: the deletion of
-// one user, the revoked tokens and the revoked permission of others, and the removal of a member.
+// outageHoldings issues every kind of credential, and returns a function that ends them all. It deletes
+// one user, revokes the tokens and a permission of others, and removes a member.
 func (m *matrix) outageHoldings() (all []holding, end func()) {
 	var steps []func()
 	for _, e := range userEndings {
@@ -41,11 +41,11 @@ func (m *matrix) outageHoldings() (all []holding, end func()) {
 	}
 }
 
-// servedWithoutLeader reports whether a node without a leader judges a place by the state that it
-// last knew, as docs/api.md says. None of them shows or changes keys.
+// servedWithoutLeader reports whether a node without a leader authorizes a place from its last known
+// state, as docs/api.md describes. None of these places shows or changes keys.
 func (c *credential) servedWithoutLeader(place string) bool {
 	switch place {
-	case "Raft's port", "connection to Raft's port", "renewal": // or no leader could be elected
+	case "Raft's port", "connection to Raft's port", "renewal": // otherwise no leader could be elected
 		return true
 	case "GET /status", "GET /cluster", "web page", "route for nodes": // to diagnose the outage
 		return true
@@ -57,8 +57,8 @@ func (c *credential) servedWithoutLeader(place string) bool {
 	return false
 }
 
-// testNodeOff revokes access while a follower is off. The follower then starts alone, with a state
-// in which all is still valid. At last the others restart too.
+// testNodeOff revokes access while a follower is down. The follower then starts alone, with a state in
+// which all credentials are still valid. Finally the others restart too.
 func testNodeOff(t *testing.T) {
 	m := startMatrix(t, "-snapshot-threshold=1", "-snapshot-interval=500ms")
 	holdings, end := m.outageHoldings()
@@ -88,7 +88,7 @@ func testNodeOff(t *testing.T) {
 // maxUnled is how long a node without a leader trusts its own state. SECURITY.md states it.
 const maxUnled = 30 * time.Second
 
-// testPartition revokes access while a follower hears nothing from the majority.
+// testPartition revokes access while a follower is partitioned from the majority.
 func testPartition(t *testing.T) {
 	o := startOwn(t, 2, matrixTimings...)
 	cut := o.node("-join", o.nodes[0].haddr, "-join-token-file", o.join)
@@ -96,7 +96,7 @@ func testPartition(t *testing.T) {
 	cut.flags = append(cut.flags, "-raddr-adv", link.addr)
 	cut.start()
 	bound := cut.raddr
-	cut.raddr = link.addr // as the members list it
+	cut.raddr = link.addr // the address in the member list
 	m := newMatrix(o)
 	cut.raddr = bound
 	holdings, end := m.outageHoldings()
@@ -117,8 +117,8 @@ func testPartition(t *testing.T) {
 	m.check(labeled("after the partition", all.each((*trial).anew)))
 }
 
-// streamsEndWithoutLeader is streamsEnd at a node that cannot know why. Only nodes keep any: they
-// need them to recover.
+// streamsEndWithoutLeader is streamsEnd for a node that cannot know about the revocation. Only nodes
+// keep their streams, which they need in order to recover.
 func (tr *trial) streamsEndWithoutLeader() error {
 	blind := *tr
 	blind.anyReason = true

@@ -37,7 +37,7 @@ const (
 	canRead                           // the keys of the credential
 	canWrite                          // the same keys
 	canEtcd                           // etcd's API knows this kind of credential
-	canLogIn                          // POST /login takes it
+	canLogIn                          // POST /login accepts it
 	canJoin                           // POST /join for the node of the credential
 	canAdmit                          // POST /join for any node
 	canEnroll                         // get the certificate of a new node
@@ -101,7 +101,7 @@ type stream struct {
 	name   string
 	needs  abilities
 	method string // of etcd's API; empty for others
-	silent bool   // nothing tells that it is open, except that it does not end
+	silent bool   // the only sign that it is open is that it does not end
 	// run returns when the stream ends. It calls opened once the node has accepted it.
 	run func(ctx context.Context, v *visitor, opened func()) error
 }
@@ -117,7 +117,7 @@ var matrixStreams = []stream{
 	etcdStream("JSON", overJSON, etcdpb.Watch_Watch_FullMethodName, canRead, watchRequest),
 	etcdStream("WebSocket", overWebSocket, etcdpb.Watch_Watch_FullMethodName, canRead, watchRequest),
 	etcdStream("gRPC", overGRPC, etcdpb.Lease_LeaseKeepAlive_FullMethodName, canEnter, func(*visitor) proto.Message {
-		return &etcdpb.LeaseKeepAliveRequest{ID: 1} // a lease that does not exist is answered too
+		return &etcdpb.LeaseKeepAliveRequest{ID: 1} // an unknown lease gets a response too
 	}),
 	etcdStream("gRPC", overGRPC, v3electionpb.Election_Observe_FullMethodName, canRead, func(v *visitor) proto.Message {
 		return &v3electionpb.LeaderRequest{Name: []byte(v.queue())}
@@ -132,7 +132,7 @@ var matrixStreams = []stream{
 	{name: "connection to Raft's port", needs: canRaft, run: idleRaft},
 }
 
-// queue names a lock and an election. Its key is first in both, so that others wait.
+// queue names a lock and an election. Its key is first in both, so that other clients wait.
 func (c *credential) queue() string { return c.prefix + "queue" }
 
 // key exists, and does not change.
@@ -159,7 +159,7 @@ func keyOperation(method, format string) func(context.Context, *visitor) error {
 	}
 }
 
-// loadPage is the request with which the script of the web page finds out who is logged in.
+// loadPage sends the request with which the web page's script finds the logged-in user.
 func loadPage(ctx context.Context, v *visitor) error {
 	browser := http.Header{"Sec-Fetch-Site": {"same-origin"}, "Sec-Fetch-Mode": {"cors"}, "Sec-Fetch-Dest": {"empty"}}
 	return v.call(ctx, v.http2, http.MethodGet, "/login", browser, nil, nil)
@@ -204,8 +204,8 @@ func otherIncarnation(v *visitor) nodecert.Node {
 func sameKey(v *visitor) crypto.Signer  { return v.nodeKey }
 func otherKey(v *visitor) crypto.Signer { return v.m.spareKey }
 
-// joinAs names another cluster. The leader refuses that after it has accepted the credential, so
-// the members stay the same.
+// joinAs names another cluster. The leader refuses that only after it has accepted the credential, so
+// the membership does not change.
 func joinAs(who func(*visitor) nodecert.Node) func(context.Context, *visitor) error {
 	return func(ctx context.Context, v *visitor) error {
 		n := who(v)
@@ -235,7 +235,8 @@ func fetchKey(ctx context.Context, v *visitor) error {
 	return v.call(ctx, v.http1, http.MethodPost, own.KeyPath, nil, struct{}{}, nil)
 }
 
-// resetPassword sends an empty one, which the leader refuses after it has accepted the credential.
+// resetPassword sends an empty password, which the leader refuses only after it has accepted the
+// credential.
 func resetPassword(ctx context.Context, v *visitor) error {
 	return except("invalid_password", v.call(ctx, v.http1, http.MethodPut, "/users/root/password", nil, api.Password{}, nil))
 }
@@ -246,7 +247,7 @@ func watchEvents(via func(*visitor) *http.Transport) func(context.Context, *visi
 		if err != nil {
 			return err
 		}
-		defer resp.Body.Close() //nolint:errcheck // it was only read
+		defer resp.Body.Close() //nolint:errcheck // read-only
 		return readEvents(resp.Body, opened)
 	}
 }
@@ -258,7 +259,7 @@ func longPoll(ctx context.Context, v *visitor, _ func()) error {
 // idleOperations sends one operation on /stream, and then nothing.
 func idleOperations(via func(*visitor) *http.Transport) func(context.Context, *visitor, func()) error {
 	return func(ctx context.Context, v *visitor, opened func()) error {
-		// Go's client of HTTP/1.1 reports a TLS alert only when the body has ended.
+		// Go's HTTP/1.1 client reports a TLS alert only after the request body has ended.
 		if v.certificate != nil {
 			if err := plainGet("/healthz")(ctx, v); isAlert(err) {
 				return err
@@ -270,7 +271,7 @@ func idleOperations(via func(*visitor) *http.Transport) func(context.Context, *v
 		if err != nil {
 			return err
 		}
-		defer resp.Body.Close() //nolint:errcheck // it was only read
+		defer resp.Body.Close() //nolint:errcheck // read-only
 		for results := bufio.NewReader(resp.Body); ; opened() {
 			result, err := mux.ReadResult(results, 1<<20)
 			if err != nil {
@@ -289,7 +290,8 @@ func watchRequest(v *visitor) proto.Message {
 	return &etcdpb.WatchRequest{RequestUnion: &etcdpb.WatchRequest_CreateRequest{CreateRequest: create}}
 }
 
-// etcdStream takes a canceled watch for the end of its stream, which may carry other watches.
+// etcdStream treats a canceled watch as the end of its stream, although a stream may carry other
+// watches.
 func etcdStream(wire string, over etcdWire, method string, needs abilities, first func(*visitor) proto.Message) stream {
 	d := describeMethod(method)
 	s := stream{name: fmt.Sprintf("etcd %s over %s", d.Name(), wire), needs: canEtcd | needs, method: method, silent: !d.IsStreamingServer()}

@@ -27,8 +27,9 @@ import (
 	"github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-// guardedRoutes refuse a credential that is neither a user's nor a member's, whatever the request says.
-var guardedRoutes = map[string]string{
+// protectedRoutes refuse any credential that belongs to neither a user nor a member, whatever the
+// request contains.
+var protectedRoutes = map[string]string{
 	"/key": "POST", "/key/{key}": "GET PUT DELETE", "/keys": "GET DELETE", "/txn": "POST", "/compact": "POST",
 	"/history": "GET DELETE", "/diff": "GET", "/revert": "POST",
 	"/leases": "GET POST", "/leases/{id}": "GET DELETE", "/leases/{id}/keepalive": "POST",
@@ -55,8 +56,8 @@ var publicRoutes = map[string]string{
 	"/ui": "GET", "/ui/": "GET",
 }
 
-// guardedMethods are the methods of etcd's API that need a user, by service.
-var guardedMethods = map[string]string{
+// protectedMethods are the methods of etcd's API that need a user, by service.
+var protectedMethods = map[string]string{
 	"etcdserverpb.KV":          "Range RangeStream Put DeleteRange Txn Compact",
 	"etcdserverpb.Watch":       "Watch",
 	"etcdserverpb.Lease":       "LeaseGrant LeaseRevoke LeaseKeepAlive LeaseTimeToLive LeaseLeases",
@@ -70,7 +71,7 @@ var guardedMethods = map[string]string{
 
 var publicMethods = map[string]string{"etcdserverpb.Auth": "Authenticate AuthStatus", "grpc.health.v1.Health": "Check List Watch"}
 
-// harmlessCommands take no access away. Every other command needs a row.
+// harmlessCommands never revoke access. Every other command needs a row.
 var harmlessCommands = strings.Fields(`noop write txn revert purge compact configure stage_backup grant_lease keep_lease revoke_lease
 	open_session close_session init_cluster set_min_version hold_history add_user add_role grant_role use_token`)
 
@@ -104,7 +105,7 @@ func (m *matrix) unswept(all trials) (due trials) {
 
 var pathParameter = regexp.MustCompile(`\{\w+\}`)
 
-// sweep tries every guarded route and method.
+// sweep tries every protected route and method.
 func (tr *trial) sweep() error {
 	v := tr.m.visit(tr.credential, tr.at)
 	defer v.close()
@@ -116,11 +117,11 @@ func (tr *trial) sweep() error {
 			}
 		}
 	}
-	for _, route := range spelledOut(routeFormat, guardedRoutes) {
+	for _, route := range spelledOut(routeFormat, protectedRoutes) {
 		method, path, _ := strings.Cut(pathParameter.ReplaceAllString(route, "1"), " ")
 		try(route, func(ctx context.Context) error { return v.call(ctx, v.http2, method, path, nil, struct{}{}, nil) })
 	}
-	for _, method := range spelledOut(methodFormat, guardedMethods) {
+	for _, method := range spelledOut(methodFormat, protectedMethods) {
 		empty := dynamicpb.NewMessage(describeMethod(method).Input())
 		try(method, func(ctx context.Context) error { return overGRPC(ctx, v, method, empty, ignoreResponse) })
 		if path := jsonPath(method); path != "" {
@@ -148,11 +149,11 @@ func (m *matrix) checkOpenAPI() {
 	if len(spec.Paths) == 0 || len(spec.Components.SecuritySchemes) == 0 {
 		m.t.Fatal("/openapi.json has no paths or no security schemes")
 	}
-	known := spelledOut(routeFormat, guardedRoutes, placeRoutes, publicRoutes)
+	known := spelledOut(routeFormat, protectedRoutes, placeRoutes, publicRoutes)
 	for path, item := range spec.Paths {
 		for method := range item {
 			if route := strings.ToUpper(method) + " " + path; method != "parameters" && !slices.Contains(known, route) {
-				m.t.Errorf("%s is not in the matrix: add it to guardedRoutes", route)
+				m.t.Errorf("%s is not in the matrix: add it to protectedRoutes", route)
 			}
 		}
 	}
@@ -163,20 +164,20 @@ func (m *matrix) checkOpenAPI() {
 	}
 }
 
-// checkUndocumentedRoutes finds the routes that /openapi.json leaves out. A path in the source of
-// the servers that is in no table must not be found by a node either.
+// checkUndocumentedRoutes finds routes that /openapi.json omits. If a path appears in the servers'
+// source but in no table, a node must not serve it.
 func (m *matrix) checkUndocumentedRoutes(v *visitor) {
 	paths := pathLiterals(m.t, "../../../core/httpapi", "../../../core/leaderlink", "../authority", "../etcdapi", "../internal/ports", "../internal/reply", "../server", "../ui")
 	if !slices.Contains(paths, "/checksums") || !slices.Contains(paths, "/certificate/key") {
 		m.t.Fatalf("found the paths %q, want the routes for nodes among them", paths)
 	}
 	for _, path := range paths {
-		if guardedRoutes[path]+placeRoutes[path]+publicRoutes[path] != "" || strings.HasSuffix(path, "/") {
+		if protectedRoutes[path]+placeRoutes[path]+publicRoutes[path] != "" || strings.HasSuffix(path, "/") {
 			continue
 		}
 		err := v.call(m.t.Context(), v.http2, http.MethodPost, path, nil, struct{}{}, nil)
 		if p, _ := errors.AsType[problemError](err); p.code != "not_found" {
-			m.t.Errorf("%s is served (%v), and is not in the matrix: add it to guardedRoutes", path, err)
+			m.t.Errorf("%s is served (%v), and is not in the matrix: add it to protectedRoutes", path, err)
 		}
 	}
 }
@@ -208,7 +209,7 @@ func pathLiterals(t *testing.T, dirs ...string) (paths []string) {
 
 // checkServices goes through all gRPC services that package etcdapi links.
 func (m *matrix) checkServices(v *visitor) {
-	guarded, public := spelledOut(methodFormat, guardedMethods), spelledOut(methodFormat, publicMethods)
+	guarded, public := spelledOut(methodFormat, protectedMethods), spelledOut(methodFormat, publicMethods)
 	for _, method := range linkedMethods() {
 		isStream := slices.ContainsFunc(matrixStreams, func(s stream) bool { return s.method == method })
 		switch {
@@ -217,7 +218,7 @@ func (m *matrix) checkServices(v *visitor) {
 		case !slices.Contains(guarded, method) && !slices.Contains(public, method):
 			err := overGRPC(m.t.Context(), v, method, dynamicpb.NewMessage(describeMethod(method).Input()), ignoreResponse)
 			if status.Code(err) != codes.Unimplemented {
-				m.t.Errorf("%s is served (%v), and is not in the matrix: add it to guardedMethods", method, err)
+				m.t.Errorf("%s is served (%v), and is not in the matrix: add it to protectedMethods", method, err)
 			}
 		}
 	}

@@ -28,7 +28,7 @@ import (
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
-// matrixTimings keep a leader on a busy machine, and still replace a member within seconds.
+// matrixTimings avoid elections on a busy machine, and still replace a member within seconds.
 var matrixTimings = []string{"-heartbeat-timeout=2s", "-election-timeout=2s"}
 
 const matrixPassword = "correct horse"
@@ -36,12 +36,12 @@ const matrixPassword = "correct horse"
 // A matrix is a secured cluster of three that rows share.
 type matrix struct {
 	*ownCluster
-	voters    []*node // the three
+	voters    []*node // the three voters
 	clusterID string
 	founder   nodecert.Node
-	vacant    string        // an address that nothing listens at
-	spareKey  crypto.Signer // of no certificate
-	bystander holding       // a user's, which no row ends
+	vacant    string        // an address on which nothing listens
+	spareKey  crypto.Signer // belongs to no certificate
+	bystander holding       // a user's credential, which no row ends
 	accounts  int
 	backup    string
 	tried     map[string]bool // credentials that were tried in every place
@@ -68,7 +68,7 @@ func newMatrix(o *ownCluster) *matrix {
 	return m
 }
 
-// row runs a subtest, to which the cluster reports meanwhile.
+// row runs a subtest. While it runs, the cluster reports failures to it.
 func (m *matrix) row(name string, test func()) {
 	parent := m.t
 	defer func() { m.t = parent }()
@@ -97,7 +97,7 @@ func (m *matrix) leaderAndFollower() map[string]*node {
 	return map[string]*node{"leader": leader, "follower": others(m.voters, leader)[0]}
 }
 
-// try judges all cells of the holdings around one ending.
+// try checks all cells of the holdings before and after one ending.
 func (m *matrix) try(end func(), holdings ...holding) {
 	m.t.Helper()
 	m.tryAt(m.leaderAndFollower(), end, holdings...)
@@ -120,7 +120,7 @@ func (m *matrix) endAndCheck(all trials, end func()) {
 	m.check(m.unswept(all).each((*trial).sweep))
 }
 
-// awaitApplied waits until the running nodes have applied all that is committed.
+// awaitApplied waits until the running nodes have applied all committed entries.
 func (m *matrix) awaitApplied() {
 	m.t.Helper()
 	await(m.t, "all nodes to be up to date", func() error {
@@ -180,16 +180,16 @@ type credential struct {
 	prefix      string // of the keys that it may use
 	header      http.Header
 	login       api.Login // for POST /login; zero if it has no secret
-	tokenID     string    // of the token behind it, if any
+	tokenID     string    // of the underlying token, if any
 	certificate func() (*tls.Certificate, error)
-	sessions    tls.ClientSessionCache // saves processor time; nil with a certificate
+	sessions    tls.ClientSessionCache // saves CPU time; nil with a certificate
 
-	// The node that it asks to join as or to renew for: that of its certificate, or else a member.
+	// The node for which it requests a join or a renewal: the one in its certificate, or else a member.
 	node    nodecert.Node
 	nodeKey crypto.Signer
 }
 
-// newCredential returns one that presents nothing yet, with the keys of the first account.
+// newCredential returns a credential that presents nothing yet, with the first account's keys.
 func (m *matrix) newCredential(name string, can abilities) *credential {
 	return &credential{
 		name: name, can: can, prefix: "user1/", header: http.Header{}, sessions: tls.NewLRUClientSessionCache(0),
@@ -284,7 +284,7 @@ func (a *account) asUser(path string, body any) (token api.Token, header http.He
 		if err != nil {
 			return err
 		}
-		defer resp.Body.Close() //nolint:errcheck // it was only read
+		defer resp.Body.Close() //nolint:errcheck // read-only
 		header = resp.Header
 		return json.NewDecoder(resp.Body).Decode(&token)
 	})
@@ -314,7 +314,7 @@ func (a *account) issueTokenCookie(c *credential) {
 	a.issueCookie(c, api.Login{Token: a.newToken(api.TokenProgram).Secret})
 }
 
-// issueCookie keeps what a browser and the script of the page keep.
+// issueCookie stores what a browser and the page's script would store.
 func (a *account) issueCookie(c *credential, login api.Login) {
 	token, header := a.asUser("/login", login)
 	cookie, err := http.ParseSetCookie(header.Get("Set-Cookie"))
@@ -343,7 +343,7 @@ func (a *account) issueJoinCertificate(c *credential) {
 		issued, err := v.requestCertificate(a.m.t.Context(), n, key)
 		c.setCertificate(n, key, decodeChain(issued.Certificate)...)
 		if a.ttl > 0 && errors.Is(err, errRefused) {
-			return nil // the token has expired, and the row begins again
+			return nil // the token has expired, so the row starts over
 		}
 		return err
 	})

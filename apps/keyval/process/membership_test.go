@@ -19,7 +19,7 @@ func TestDeadNodeIsReplaced(t *testing.T) {
 		kill9(dead)
 		follower := others(rest, c.leader())[0]
 
-		// Of the three, one is dead: without another, nothing could be committed.
+		// One of the three is dead, so nothing could be committed if another were lost.
 		for _, asked := range rest {
 			a := asked.askRemoval(follower.id, "")
 			if err := a.is(http.StatusConflict, "would_lose_quorum"); err != nil || !strings.Contains(a.problem().Detail, "force") {
@@ -37,20 +37,19 @@ func TestDeadNodeIsReplaced(t *testing.T) {
 		c.members(append(rest, fresh)...)
 		c.awaitKey("user1", "batman", fresh)
 
-		// The dead one comes back after all: it learns what happened, and ends. That may
-		// be before it serves.
+		// The dead node returns, learns that it was removed, and exits, possibly before it serves.
 		c.begin(dead)
 		dead.expectRemoved(t)
 		c.members(append(rest, fresh)...)
 
-		// Its replacement makes the cluster bear another loss.
+		// With the replacement, the cluster tolerates another failure.
 		kill9(others(rest, c.leader())[0])
 		c.leader().put("user2", "robin")
 		c.awaitKey("user2", "robin", c.running()...)
 	})
 }
 
-// checkListed checks what GET /cluster tells beside addresses and roles.
+// checkListed checks the fields of GET /cluster other than addresses and roles.
 func checkListed(t *testing.T, c *cluster, got api.Cluster) {
 	t.Helper()
 	incarnations := make(map[string]bool)
@@ -66,7 +65,7 @@ func checkListed(t *testing.T, c *cluster, got api.Cluster) {
 	if len(incarnations) != len(got.Members) {
 		t.Errorf("two members have one incarnation: %+v", got.Members)
 	}
-	for _, asked := range c.running() { // any node passes on what the leader knows
+	for _, asked := range c.running() { // every node reports the leader's view
 		await(t, "the last contacts at "+asked.id, func() error {
 			got, err := asked.cluster()
 			if err != nil {
@@ -82,7 +81,7 @@ func checkListed(t *testing.T, c *cluster, got api.Cluster) {
 	}
 }
 
-// expectRemoved waits until the node, which runs, ends because it was removed.
+// expectRemoved waits until the running node exits because it was removed.
 func (n *node) expectRemoved(t *testing.T) {
 	t.Helper()
 	if code := n.code(t); code != 0 {

@@ -39,8 +39,7 @@ func TestInMemoryNodeWritesNothing(t *testing.T) {
 	}
 }
 
-// expectNoOpenFile looks for files that the process has open for writing, where
-// the system tells.
+// expectNoOpenFile checks that the process has no file open for writing, on systems that expose this.
 func (n *node) expectNoOpenFile(t *testing.T) {
 	t.Helper()
 	if runtime.GOOS != "linux" {
@@ -54,7 +53,7 @@ func (n *node) expectNoOpenFile(t *testing.T) {
 	for _, fd := range open {
 		name, err := os.Readlink(filepath.Join(proc, "fd", fd.Name()))
 		if err != nil || !filepath.IsAbs(name) || strings.HasPrefix(name, "/dev/") {
-			continue // closed meanwhile, or no file
+			continue // closed meanwhile, or not a file
 		}
 		info, err := os.ReadFile(filepath.Join(proc, "fdinfo", fd.Name()))
 		if errors.Is(err, fs.ErrNotExist) {

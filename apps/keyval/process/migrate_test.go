@@ -26,10 +26,11 @@ var openers = map[string]logstore.Opener{
 	"bolt": boltstore.Open, "wal": walstore.Open, "pebble": pebblestore.Open,
 }
 
-// next is the store that another is moved to, so that each is left and entered.
+// next returns the store to migrate to from the given one, so that each store is both a source and a
+// target.
 var next = map[string]string{"bolt": "wal", "wal": "pebble", "pebble": "bolt"}
 
-// succeeds runs keyval log and returns what it prints.
+// succeeds runs keyval log, which must succeed, and returns its output.
 func succeeds(t *testing.T, args ...string) string {
 	t.Helper()
 	r := run(t, append([]string{"log"}, args...)...)
@@ -39,8 +40,8 @@ func succeeds(t *testing.T, args ...string) string {
 	return r.stdout
 }
 
-// A cluster moves to another log store node by node, while it is written to,
-// takes snapshots and cuts its logs.
+// A cluster migrates to another log store node by node, while it accepts writes, takes snapshots and
+// truncates its logs.
 func TestRollingMigrationUnderWrites(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		to := next[store]
@@ -52,7 +53,7 @@ func TestRollingMigrationUnderWrites(t *testing.T) {
 			if code := n.term(); code != 0 {
 				t.Errorf("%s ended with %d", n.id, code)
 			}
-			w.awaitMore(t, 50) // so that it is behind when it comes back
+			w.awaitMore(t, 50) // so that it lags when it restarts
 			succeeds(t, "verify", n.dir)
 			if got := succeeds(t, "migrate", "-to", to, n.dir); !strings.Contains(got, "from "+store+" to "+to+": copied") {
 				t.Errorf("got %q", got)
@@ -73,7 +74,7 @@ func TestRollingMigrationUnderWrites(t *testing.T) {
 		}
 		t.Logf("%d writes were acknowledged", len(acked))
 
-		// The power fails, and what they come back from is the new logs.
+		// After a power failure, the nodes restart from the new logs.
 		kill9(c.nodes...)
 		for _, n := range c.nodes {
 			succeeds(t, "migrate", "-prune", n.dir)
@@ -84,7 +85,7 @@ func TestRollingMigrationUnderWrites(t *testing.T) {
 	})
 }
 
-// A follower that was sent a snapshot has a log that begins behind it, and moves that.
+// A follower that has installed a snapshot has a log that starts after it, and can migrate that log.
 func TestMigrationAfterAnInstalledSnapshot(t *testing.T) {
 	t.Parallel()
 	for _, store := range durableStores {
@@ -105,7 +106,7 @@ func TestMigrationAfterAnInstalledSnapshot(t *testing.T) {
 			w.awaitMore(t, 20)
 			had := behind.mustStatus().AppliedIndex
 			if code := behind.term(); code != 0 {
-				t.Errorf("it ended with %d", code)
+				t.Errorf("it exited with %d", code)
 			}
 			awaitLaterSnapshots(t, had, n0, n1)
 			behind.start()
@@ -113,7 +114,7 @@ func TestMigrationAfterAnInstalledSnapshot(t *testing.T) {
 			w.awaitMore(t, 20)
 			c.awaitKeys(w.stop(), behind)
 			if code := behind.term(); code != 0 {
-				t.Errorf("it ended with %d", code)
+				t.Errorf("it exited with %d", code)
 			}
 			if got := succeeds(t, "verify", behind.dir); strings.Contains(got, "log entries, 1 to") {
 				t.Fatalf("it was sent no snapshot: %s", got)
@@ -133,8 +134,8 @@ func TestMigrationAfterAnInstalledSnapshot(t *testing.T) {
 	}
 }
 
-// awaitLaterSnapshots waits until the logs of nodes have lost all up to an index and more.
-// A log is cut when a snapshot is whole, and so before the next one begins.
+// awaitLaterSnapshots waits until the nodes have truncated their logs beyond an index. A log is
+// truncated when a snapshot is complete, and so before the next one begins.
 func awaitLaterSnapshots(t *testing.T, index uint64, nodes ...*node) {
 	t.Helper()
 	for _, n := range nodes {
@@ -155,8 +156,7 @@ func awaitLaterSnapshots(t *testing.T, index uint64, nodes ...*node) {
 	}
 }
 
-// bigNode is the directory of a member with a log of so many entries of a
-// kilobyte.
+// bigNode returns the directory of a member whose log has the given number of 1 kB entries.
 func bigNode(t *testing.T, store string, entries uint64) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "big")
@@ -224,11 +224,11 @@ func vote(t *testing.T, s logstore.Store) {
 	}
 }
 
-// bytesIn is how much lies below a directory that may not be there yet.
+// bytesIn returns the size of the files below a directory, which may not exist yet.
 func bytesIn(dir string) (total int64) {
 	_ = filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
-			return nil //nolint:nilerr // what is gone meanwhile is not counted
+			return nil //nolint:nilerr // files that are deleted meanwhile do not count
 		}
 		if info, err := e.Info(); err == nil {
 			total += info.Size()
@@ -238,19 +238,19 @@ func bytesIn(dir string) (total int64) {
 	return total
 }
 
-// A migration is killed again and again, each time further on, and the same
-// command brings it to its end. Whenever it is killed, the node has a whole log.
-func TestMigrationIsKilledAgainAndAgain(t *testing.T) {
+// A migration is killed repeatedly, each time at a later point, and the same command completes it.
+// After every kill, the node has a complete log.
+func TestMigrationResumesAfterRepeatedKills(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		entries := uint64(20_000)
 		if raceDetector {
-			entries = 4_000 // which takes as long
+			entries = 4_000 // takes just as long
 		}
 		step := int64(entries) * 1000 / 7 // bytes of the copy
 		to := next[store]
 		target := to
 		if to == "wal" {
-			target += ":segment=1MiB" // so that its size says how far it is
+			target += ":segment=1MiB" // so that its size shows the progress
 		}
 		path := bigNode(t, store, entries)
 		oldLog, newLog := filepath.Join(path, "log"), filepath.Join(path, "log.2")
@@ -262,7 +262,7 @@ func TestMigrationIsKilledAgainAndAgain(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { p.kill(); <-p.exited })
-			// The copy's place is there first, then its files, then it grows.
+			// First the copy's directory appears, then its files, and then they grow.
 			await(t, "the copy to get on", func() error {
 				if size := bytesIn(newLog); p.running() && size < int64(round)*step {
 					return fmt.Errorf("it has %d bytes", size)
@@ -272,7 +272,7 @@ func TestMigrationIsKilledAgainAndAgain(t *testing.T) {
 			})
 			p.kill()
 			if p.code(t) == 0 {
-				break // it was faster
+				break // the migration finished first
 			}
 			killed++
 			p.checkRaces(t)

@@ -24,8 +24,8 @@ import (
 	"github.com/forkbikash/keyval/client"
 )
 
-// Prometheus scrapes a cluster by the files that are shipped. Each panel has data, and each
-// alert fires for its cause, and not before.
+// Prometheus scrapes a cluster with the shipped configuration. Each panel has data, and each alert
+// fires when its cause occurs, and not before.
 func TestMonitoring(t *testing.T) {
 	t.Parallel()
 	debianTool(t, "prometheus")
@@ -88,7 +88,7 @@ func TestMonitoring(t *testing.T) {
 	p.awaitAlert("KeyvalNotReady")
 }
 
-// keepBusy has clients do something of each kind until stop is called.
+// keepBusy sends every kind of request until stop is called.
 func (c *cluster) keepBusy() (stop func()) {
 	c.t.Helper()
 	var endpoints []string
@@ -106,7 +106,7 @@ func (c *cluster) keepBusy() (stop func()) {
 			_, _ = streams.Put(c.t.Context(), "streamed", []byte(fmt.Sprint(i)))
 			_, _ = streams.Get(c.t.Context(), "streamed")
 		},
-		func(i int) { _, _ = c.nodes[i%2].do(http.MethodPut, "/key/put", fmt.Sprint(i)) }, // one of them passes it on
+		func(i int) { _, _ = c.nodes[i%2].do(http.MethodPut, "/key/put", fmt.Sprint(i)) }, // one of the nodes forwards it
 		func(int) { _, _ = c.nodes[0].do(http.MethodGet, "/watch?key=put&wait=1s", "") },
 	} {
 		working.Go(func() {
@@ -129,7 +129,7 @@ func (c *cluster) keepBusy() (stop func()) {
 	return stop
 }
 
-// expectPanels asks what each panel of the dashboard asks.
+// expectPanels runs the queries of each panel of the dashboard.
 func (p *prometheus) expectPanels() {
 	t := p.cluster.t
 	t.Helper()
@@ -152,7 +152,7 @@ func (p *prometheus) expectPanels() {
 // expectDocumented compares what the nodes serve with docs/metrics.md.
 func (c *cluster) expectDocumented() {
 	c.t.Helper()
-	served := []string{"keyval_certificate_expiry_timestamp_seconds"} // only where there are any
+	served := []string{"keyval_certificate_expiry_timestamp_seconds"} // only served if there are certificates
 	for _, n := range c.nodes {
 		served = append(served, found(`(?m)^# TYPE (keyval_\w+)`, n.ask(http.MethodGet, "/metrics", "").body)...)
 	}
@@ -163,7 +163,7 @@ func (c *cluster) expectDocumented() {
 	}
 }
 
-// expectProfiles sees that profiles are on an address of their own alone.
+// expectProfiles checks that profiles are served only on their own address.
 func (c *cluster) expectProfiles(addr string) {
 	c.t.Helper()
 	for at, want := range map[string]int{addr: http.StatusOK, c.nodes[0].haddr: http.StatusNotFound, c.nodes[1].haddr: http.StatusNotFound} {
@@ -178,7 +178,7 @@ func (c *cluster) expectProfiles(addr string) {
 	}
 }
 
-// way is a way to an address, which can be closed.
+// way is a proxy to an address, which the test can close.
 type way struct {
 	net.Listener
 	mu     sync.Mutex
@@ -244,8 +244,8 @@ func (w *way) close() {
 	}
 }
 
-// debianTool is a program of Debian's package prometheus, installed or as make tools-prometheus
-// leaves it. CI must have it.
+// debianTool returns a program of Debian's prometheus package, either installed or unpacked by make
+// tools-prometheus. CI must have it.
 func debianTool(t *testing.T, name string) string {
 	t.Helper()
 	unpacked, err := filepath.Abs("../../../bin/tools/prometheus/usr/bin/" + name)
@@ -275,15 +275,15 @@ func TestAlertRules(t *testing.T) {
 	}
 }
 
-// prometheus is one that scrapes nodes, by the files that are shipped.
+// prometheus is a Prometheus server that scrapes nodes with the shipped configuration.
 type prometheus struct {
 	*process
 	cluster *cluster
 	addr    string
 }
 
-// startPrometheus has it look each second, and alerts fire soon whose causes the test makes. On a
-// busy machine an answer may come late.
+// startPrometheus starts a server that scrapes every second, and shortens the delays of the alerts that
+// the test triggers. On a busy machine a response may be late.
 func (c *cluster) startPrometheus(made []string) *prometheus {
 	c.t.Helper()
 	program := debianTool(c.t, "prometheus")
@@ -321,13 +321,13 @@ func (c *cluster) startPrometheus(made []string) *prometheus {
 	return p
 }
 
-// sample is one series of an answer.
+// sample is one series of a query's result.
 type sample struct {
 	Metric map[string]string
-	Value  [2]any // when, and the value as text
+	Value  [2]any // the time, and the value as text
 }
 
-// query asks for what there is now. It is an error if that is nothing, or not a number.
+// query runs an instant query. An empty result or a value that is not a number is an error.
 func (p *prometheus) query(expr string) (all []sample, err error) {
 	if !p.running() {
 		p.cluster.t.Fatalf("prometheus has ended: %s", p.tail())
@@ -336,7 +336,7 @@ func (p *prometheus) query(expr string) (all []sample, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer resp.Body.Close() //nolint:errcheck // it was only read
+	defer resp.Body.Close() //nolint:errcheck // read-only
 	var answer struct {
 		Error string
 		Data  struct{ Result []sample }

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// expectAllNamed has commands name every member, and say which do not answer.
+// expectAllNamed checks that commands name every member, and report which are unreachable.
 func (c *cluster) expectAllNamed(via *node, silent ...*node) {
 	c.t.Helper()
 	for _, command := range [][]string{{"status", "-all"}, {"status", "-all", "-o=json"}, {"members"}} {
@@ -35,11 +35,11 @@ func (c *cluster) expectAllNamed(via *node, silent ...*node) {
 	}
 }
 
-// Who is called at night sees each member by name, and reads one line when one goes and
-// one when it is back.
-func TestOneMemberIsDown(t *testing.T) {
+// An on-call operator sees each member by name. The log has one line when a member becomes unreachable,
+// and one when it returns.
+func TestUnreachableMemberIsReported(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "", 3, steady...) // so that the same one misses the member and hears it again
+	c := startCluster(t, "", 3, steady...) // so that the same leader loses the member and sees it return
 	leader := c.leader()
 	dead := others(c.nodes, leader)[0]
 	said := func(words string) func() error {
@@ -68,8 +68,9 @@ func TestOneMemberIsDown(t *testing.T) {
 	}
 }
 
-// A quota that is nearly used is in the status and in the log, once, and so is its end.
-func TestQuotaRunsOut(t *testing.T) {
+// A nearly exhausted quota appears in the status, and once in the log. So does the end of that
+// condition.
+func TestNearlyExhaustedQuotaIsReported(t *testing.T) {
 	t.Parallel()
 	n := newCluster(t, "", fast...).found()
 	n.awaitReady()
@@ -100,8 +101,8 @@ func TestQuotaRunsOut(t *testing.T) {
 	await(t, "the end of it in the log", said(`msg="a resource is no longer low" what=quota`))
 }
 
-// All nodes come back at other addresses. The log says what to do, and -join does it.
-func TestAllNodesHaveNewAddresses(t *testing.T) {
+// All nodes restart at new addresses. The log explains what to do, and -join fixes it.
+func TestClusterRecoversWhenAllAddressesChange(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "", 3, fast...)
 	c.nodes[0].put("key", "value")
@@ -130,7 +131,7 @@ func TestAllNodesHaveNewAddresses(t *testing.T) {
 	c.nodes[1].put("key", "new")
 	c.awaitKey("key", "new", c.nodes...)
 
-	// From now on they need it no more.
+	// Later starts no longer need -join.
 	kill9(c.nodes...)
 	c.startAll(c.nodes...)
 	c.leader()

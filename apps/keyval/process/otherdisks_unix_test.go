@@ -9,17 +9,17 @@ import (
 	"testing"
 )
 
-// moveToDisks moves each part of the data directory $1 to a directory that is open to
-// others, as another disk may be, and leaves a link.
+// moveToDisks moves each part of the data directory $1 to a world-readable directory, as another disk
+// might be, and leaves a symbolic link.
 const moveToDisks = `set -e
 for part in log snapshots shadow; do
 	mkdir -m 755 "$1-$part" && mkdir -m 0 "$1-$part/lost+found"
 	mv "$1/$part"/* "$1-$part" && rmdir "$1/$part" && ln -s "$1-$part" "$1/$part"
 done`
 
-// A node whose parts lie on other disks comes back after a kill, keeps them from other
-// users, and does not mind what a file system has there for itself.
-func TestPartsOnOtherDisks(t *testing.T) {
+// A node whose directories are on other disks restarts after a kill, makes them private, and ignores
+// the file system's own files in them.
+func TestDataDirectorySpansDisks(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := newCluster(t, store, append([]string{"-shadow-log-store=bolt"}, eager...)...)
 		n := c.node()
@@ -71,7 +71,7 @@ func TestPartsOnOtherDisks(t *testing.T) {
 		to := map[string]string{"bolt": "wal", "wal": "bolt", "pebble": "bolt"}[store]
 		p := asUser(binary, "log", "migrate", "-prune", "-to", to, n.dir)
 		if code := p.code(t); code != 0 || !strings.Contains(p.stdout.String(), "the old log is still in "+n.dir+"-log;") {
-			t.Errorf("it ended with %d and does not say what became of the log:\n%s", code, p.tail())
+			t.Errorf("it exited with %d and does not say what became of the log:\n%s", code, p.tail())
 		}
 		if _, err := os.Lstat(filepath.Join(n.dir, "log")); err == nil {
 			t.Error("the link to the old log is still there")

@@ -13,8 +13,8 @@ import (
 	"testing"
 )
 
-// An export goes to what the name of its file stands for, and leaves that in its place.
-func TestExportIntoWhatIsThere(t *testing.T) {
+// An export writes to whatever its file name refers to, and does not replace a link or a special file.
+func TestExportPreservesLinksAndSpecialFiles(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "bolt", 1, fast...)
 	c.keyval("put", "a", "1")
@@ -61,7 +61,7 @@ func TestExportIntoWhatIsThere(t *testing.T) {
 	if err := os.Symlink("backups/today", file("latest")); err != nil {
 		t.Fatal(err)
 	}
-	c.keyval("export", "-file", file("latest")) // which is not there yet
+	c.keyval("export", "-file", file("latest")) // does not exist yet
 	if err := os.Chmod(file("backups/today"), 0o640); err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +72,7 @@ func TestExportIntoWhatIsThere(t *testing.T) {
 		t.Errorf("the file is now %v, %v, and was readable by its group", info, err)
 	}
 
-	// What a shell appends to keeps what it has.
+	// A file that the shell opened for appending keeps its contents.
 	if err := os.WriteFile(file("all"), []byte("before\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -2,7 +2,7 @@ package process_test
 
 import "syscall"
 
-// dieWithParent has a process end with the test, even when that is killed.
+// dieWithParent makes a process exit with the test, even if the test is killed.
 func dieWithParent() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 }

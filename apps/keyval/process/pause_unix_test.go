@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// signal sends sig, which the process cannot refuse.
+// signal sends sig, which the process cannot ignore.
 func (p *process) signal(t *testing.T, sig syscall.Signal) {
 	t.Helper()
 	if err := p.cmd.Process.Signal(sig); err != nil {
@@ -19,10 +19,10 @@ func (p *process) signal(t *testing.T, sig syscall.Signal) {
 	}
 }
 
-// A leader that was stopped for longer than its lease wakes up as one, with
-// requests before it that came meanwhile and answers of others that are as old as
-// its state.
-func TestPausedLeaderServesNothingOld(t *testing.T) {
+// A leader that was paused for longer than its lease still believes that it is the leader when it
+// resumes. It finds new requests waiting, and responses from followers that are as old as its state. It
+// must serve no stale data.
+func TestPausedLeaderServesNoStaleData(t *testing.T) {
 	t.Parallel()
 	const readers = 16
 	c := startCluster(t, "", 3, fast...)
@@ -64,7 +64,7 @@ func TestPausedLeaderServesNothingOld(t *testing.T) {
 	}
 }
 
-// awaitOtherLeader waits until nodes agree that one of them leads.
+// awaitOtherLeader waits until the nodes agree that one of them is the leader.
 func awaitOtherLeader(t *testing.T, old *node, nodes []*node) {
 	t.Helper()
 	await(t, "another leader than "+old.id, func() error {

@@ -9,25 +9,23 @@ import (
 	"testing"
 )
 
-// host is the loopback address of this run's nodes. Where all of 127.0.0.0/8 is
-// loopback, as on Linux, each run takes one of its own, so that another that goes
-// on at the same time cannot take the port of a node that is down.
+// host is the loopback address of this run's nodes. Where all of 127.0.0.0/8 is loopback, as on Linux,
+// each run picks its own, so that a concurrent run cannot take the port of a node that is down.
 var host = sync.OnceValue(func() string {
 	own := fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254))
 	l, err := net.Listen("tcp", net.JoinHostPort(own, "0"))
 	if err != nil {
 		return "localhost"
 	}
-	_ = l.Close() // it was opened only to see that it can be
+	_ = l.Close() // only a probe
 	return own
 })
 
-// Ports are taken from below those that systems give to outgoing connections
-// (32768 and up on Linux, 49152 elsewhere): a killed node's port must still be
-// free when it comes back.
+// Ports come from below the ephemeral range (32768 and up on Linux, 49152 elsewhere), because a killed
+// node's port must still be free when it restarts.
 const (
 	firstPort     = 15000
-	firstWildcard = 32000 // of ports on every interface, which would keep others from theirs
+	firstWildcard = 32000 // ports on all interfaces, which would conflict with other runs
 	endOfPorts    = 32768
 )
 
@@ -42,8 +40,8 @@ func freeAddr(t *testing.T) string {
 	return freeOn(t, host(), firstPort, firstWildcard)
 }
 
-// freeEverywhere is freeAddr whose port is free on every interface, and so the
-// same port for a node that listens on all of them.
+// freeEverywhere is like freeAddr, but its port is free on all interfaces, for a node that listens on
+// all of them.
 func freeEverywhere(t *testing.T) (addr, wildcard string) {
 	t.Helper()
 	_, port, err := net.SplitHostPort(freeOn(t, "", firstWildcard, endOfPorts))
@@ -53,8 +51,8 @@ func freeEverywhere(t *testing.T) (addr, wildcard string) {
 	return net.JoinHostPort(host(), port), net.JoinHostPort("0.0.0.0", port)
 }
 
-// remoteAddr returns an address at which the test itself listens, and which is not a
-// loopback address. It is empty where this machine has no other.
+// remoteAddr returns a non-loopback address on which the test itself listens. It is empty if this
+// machine has no such address.
 func remoteAddr(t *testing.T) string {
 	t.Helper()
 	all, err := net.InterfaceAddrs()

@@ -15,15 +15,13 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/fleet"
 )
 
-// patience bounds every wait, and what several waits take together. Nothing comes near
-// it unless it hangs, or the machine stands still.
+// patience bounds every wait, and sequences of waits. Only a hang or a stalled machine comes near it.
 const patience = 5 * time.Minute
 
 const pollInterval = 20 * time.Millisecond
 
-// await polls until cond returns nil, and fails the test with cond's last error
-// when it does not. It fails at once when the error is final: no waiting helps, as
-// after a request to a node whose process has ended.
+// await polls until cond returns nil. On a timeout, it fails the test with cond's last error. It fails
+// immediately if the error is final, such as that of a request to a node that has exited.
 func await(t *testing.T, what string, cond func() error) {
 	t.Helper()
 	deadline := time.Now().Add(patience)
@@ -44,7 +42,7 @@ func await(t *testing.T, what string, cond func() error) {
 	}
 }
 
-// An error that mayBeFinal says whether it stays, and if so, why.
+// A mayBeFinal error reports whether it is permanent, and if so, why.
 type mayBeFinal interface {
 	error
 	final() error
@@ -72,7 +70,7 @@ func (o *output) String() string {
 	return o.buf.String()
 }
 
-// lines are what was printed, without the newline at the end.
+// lines returns the output as lines, without the final newline.
 func (o *output) lines() []string {
 	s := strings.TrimSuffix(o.String(), "\n")
 	if s == "" {
@@ -85,7 +83,7 @@ func (o *output) lines() []string {
 type process struct {
 	cmd            *exec.Cmd
 	stdout, stderr output
-	exited         chan struct{} // closed once it has ended and all its output is here
+	exited         chan struct{} // closed once it has exited and its output is complete
 }
 
 // launch starts the binary in dir with env added to a clean environment, and
@@ -94,7 +92,7 @@ func launch(dir string, env []string, args ...string) (*process, error) {
 	return launchAs(dieWithParent(), dir, env, args...)
 }
 
-// launchAs is launch with more for the system to know.
+// launchAs is like launch, with process attributes.
 func launchAs(attr *syscall.SysProcAttr, dir string, env []string, args ...string) (*process, error) {
 	return launchProgram(binary, attr, dir, env, args...)
 }
@@ -103,7 +101,7 @@ func launchAs(attr *syscall.SysProcAttr, dir string, env []string, args ...strin
 func launchProgram(program string, attr *syscall.SysProcAttr, dir string, env []string, args ...string) (*process, error) {
 	cmd := exec.Command(program, args...)
 	cmd.Dir, cmd.Env, cmd.SysProcAttr = dir, env, attr
-	if raceDetector && env != nil { // which sleeps for a second before the program exits
+	if raceDetector && env != nil { // by default it sleeps for a second before the program exits
 		cmd.Env = append(slices.Clip(env), "GORACE=atexit_sleep_ms=0")
 	}
 	return startProcess(cmd)
@@ -132,7 +130,7 @@ func (p *process) running() bool {
 	}
 }
 
-// ended is nil while the process runs. Then it says how it ended, and is final.
+// ended returns nil while the process runs, and afterwards a final error that says how it exited.
 func (p *process) ended() error {
 	if p.running() {
 		return nil
@@ -141,7 +139,7 @@ func (p *process) ended() error {
 }
 
 // kill sends kill -9 and does not wait.
-func (p *process) kill() { _ = p.cmd.Process.Kill() } // it may have ended by itself
+func (p *process) kill() { _ = p.cmd.Process.Kill() } // it may have exited already
 
 // terminate sends SIGTERM and does not wait.
 func (p *process) terminate(t *testing.T) {
@@ -151,7 +149,7 @@ func (p *process) terminate(t *testing.T) {
 	}
 }
 
-// code waits until the process ends and returns its exit code.
+// code waits until the process exits and returns its exit code.
 func (p *process) code(t *testing.T) int {
 	t.Helper()
 	select {
@@ -162,8 +160,8 @@ func (p *process) code(t *testing.T) int {
 	return p.cmd.ProcessState.ExitCode()
 }
 
-// checkRaces fails the test when the race detector spoke, which a killed process
-// has no exit code to tell of.
+// checkRaces fails the test if the race detector reported a race. A killed process has no exit code
+// that would show it.
 func (p *process) checkRaces(t *testing.T) {
 	t.Helper()
 	if _, report, found := strings.Cut(p.stderr.String(), "WARNING: DATA RACE"); found {
@@ -171,7 +169,7 @@ func (p *process) checkRaces(t *testing.T) {
 	}
 }
 
-// awaitServing waits until the process says that it serves.
+// awaitServing waits until the process reports that it is serving.
 func (p *process) awaitServing() error {
 	deadline := time.After(patience)
 	for !strings.Contains(p.stdout.String(), " serves http") && !strings.Contains(p.stderr.String(), "ready to serve client requests") {
@@ -186,13 +184,13 @@ func (p *process) awaitServing() error {
 	return nil
 }
 
-// tail is the end of what the process printed, in short.
+// tail returns the shortened end of the process's output.
 func (p *process) tail() string {
 	return strings.Join(shortened(append(p.stdout.lines(), p.stderr.lines()...)), "\n")
 }
 
-// shortened are the last lines of a log: of each INFO message only the newest, and
-// no line in full that is very long.
+// shortened returns the last lines of a log. It keeps only the newest of each INFO message, and
+// truncates very long lines.
 func shortened(lines []string) []string {
 	const mostLines, mostBytes = 15, 200
 	seen := make(map[string]bool)
@@ -216,13 +214,13 @@ func shortened(lines []string) []string {
 	return short
 }
 
-// A result is what a run that ended by itself left.
+// A result is the exit code and output of a finished run.
 type result struct {
 	code           int
 	stdout, stderr string
 }
 
-// run runs the binary to its end in a directory of its own.
+// run runs the binary to completion in a new directory.
 func run(t *testing.T, args ...string) result {
 	t.Helper()
 	return runIn(t, t.TempDir(), args...)
@@ -242,8 +240,7 @@ func runIn(t *testing.T, dir string, args ...string) result {
 	return result{code, p.stdout.String(), p.stderr.String()}
 }
 
-// expect checks the exit code, and that standard error is one line that has all
-// of words.
+// expect checks the exit code, and that standard error is a single line that contains all the words.
 func (r result) expect(t *testing.T, code int, words ...string) {
 	t.Helper()
 	if r.code != code {

@@ -23,7 +23,7 @@ func readText(t *testing.T, file string) string {
 	return string(b)
 }
 
-// found lists what a pattern's group matches, each once.
+// found returns the distinct matches of a pattern's group.
 func found(pattern, text string) (all []string) {
 	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
 		all = append(all, m[1])
@@ -60,8 +60,7 @@ func TestAlertsAreExplained(t *testing.T) {
 	}
 }
 
-// made are the alerts whose causes TestMonitoring makes. Those of the others are in
-// testdata/alerts.yml.
+// made lists the alerts that TestMonitoring triggers. The others are tested in testdata/alerts.yml.
 var made = []string{
 	"KeyvalNoBackup", "KeyvalQuotaShort", "KeyvalLeaderChanges", "KeyvalMemberSilent",
 	"KeyvalNodeDown", "KeyvalNoLeader", "KeyvalRequestsFail", "KeyvalNotReady",

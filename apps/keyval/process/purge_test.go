@@ -18,7 +18,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// filesWith returns the files of the node that hold text, also in the compressed blocks of a
+// filesWith returns the node's files that contain text, including in the compressed blocks of a
 // snapshot.
 func (n *node) filesWith(text string) (found []string) {
 	decoder, err := zstd.NewReader(nil)
@@ -53,9 +53,9 @@ func (n *node) awaitPurged(index uint64) {
 	})
 }
 
-// After a purge under writes, no file holds the secret: not on a member that was down and had its log
-// migrated, not on one that was killed in the middle, and not in a shadow log store.
-func TestPurgeLeavesNoFile(t *testing.T) {
+// After a purge under writes, no file contains the secret. That includes a member that was down and had
+// its log migrated, one that was killed during the purge, and a shadow log store.
+func TestPurgeRemovesSecretFromAllFiles(t *testing.T) {
 	t.Parallel()
 	for i, store := range durableStores {
 		t.Run(store, func(t *testing.T) {

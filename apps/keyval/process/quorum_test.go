@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// A node that dies and comes back again and again, while the others are
-// written to, loses nothing and is never ahead.
-func TestNodeIsKilledAgainAndAgainUnderWrites(t *testing.T) {
+// A node that is repeatedly killed and restarted during writes loses nothing, and is never ahead of the
+// others.
+func TestNodeSurvivesRepeatedKillsUnderWrites(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := startCluster(t, store, 3, fast...)
 		w := startWriting("key", c.nodes...)
@@ -27,7 +27,7 @@ func TestNodeIsKilledAgainAndAgainUnderWrites(t *testing.T) {
 	})
 }
 
-func TestFiveNodesSurviveTwoLeaders(t *testing.T) {
+func TestFiveNodesSurviveLossOfTwoLeaders(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := startCluster(t, store, 5, fast...)
 		c.nodes[0].put("user1", "batman")
@@ -102,8 +102,8 @@ func TestMinorityRefusesWritesAndAnswersReads(t *testing.T) {
 	})
 }
 
-// refusedByMinority is nil once the node knows no leader. Before that a write is
-// proposed, and its outcome must be called unknown.
+// refusedByMinority returns nil once the node knows of no leader. Until then a write is proposed, and
+// its outcome must be reported as unknown.
 func refusedByMinority(t *testing.T, a answer) error {
 	t.Helper()
 	p := a.problem()

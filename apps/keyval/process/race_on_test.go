@@ -2,6 +2,6 @@
 
 package process_test
 
-// raceDetector says whether the tests look for data races, and so the binary
-// that they run must too.
+// raceDetector reports whether the tests run with the race detector. If so, the binary is built with it
+// too.
 const raceDetector = true

@@ -13,9 +13,9 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// What was acknowledged shows at once at every node, at each level that promises
-// so, and at any level when the read names the write's revision.
-func TestReadsOfAcknowledgedWrites(t *testing.T) {
+// An acknowledged write is immediately visible at every node, at each read level that promises it, and
+// at any level if the read names the write's revision.
+func TestAcknowledgedWritesAreVisible(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "", 2, steady...)
 	c.join(c.nodes[0], "-consistency=linearizable").awaitReady()
@@ -50,7 +50,7 @@ func TestReadsOfAcknowledgedWrites(t *testing.T) {
 		}
 		return errors.Join(err, a.is(http.StatusOK, ""))
 	})
-	await(t, "a stale read of a known age", func() error { // it has to hear from its leader for a while
+	await(t, "a stale read of a known age", func() error { // the node must first hear from its leader for a while
 		a, err := last.do(http.MethodGet, "/key/user1?consistency=stale&max_stale=1m", "")
 		if age, bad := strconv.Atoi(a.header.Get(api.HeaderStale)); a.status == http.StatusOK && (bad != nil || age > 60_000) {
 			t.Errorf("a stale read: %v with %s %q", a, api.HeaderStale, a.header.Get(api.HeaderStale))

@@ -18,7 +18,7 @@ func deleteKey(t *testing.T, n *node, key string) {
 	})
 }
 
-// reads are readers that read one key from several nodes again and again.
+// reads is a group of clients that repeatedly read one key from several nodes.
 type reads struct {
 	quit     chan struct{}
 	readers  sync.WaitGroup
@@ -42,7 +42,7 @@ func startReading(key, value string, nodes []*node) *reads {
 				select {
 				case <-r.quit:
 					return
-				case <-time.After(pollInterval / 4): // leaves room for others on a small machine
+				case <-time.After(pollInterval / 4): // leave CPU for the nodes on a small machine
 				}
 			}
 		})
@@ -50,7 +50,7 @@ func startReading(key, value string, nodes []*node) *reads {
 	return r
 }
 
-// stop ends the readers, and fails the test when one read failed.
+// stop stops the readers, and fails the test if a read failed.
 func (r *reads) stop(t *testing.T) {
 	t.Helper()
 	close(r.quit)

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// With two of five left, one goes on alone. The other four, a majority of what
-// the cluster was, come back, end by themselves, and join it anew.
-func TestRecoveryOfALostMajority(t *testing.T) {
+// With two of five nodes left, one is recovered into a cluster of its own. The other four, a majority
+// of the old cluster, restart, exit on their own, and join the new cluster.
+func TestRecoveryAfterQuorumLoss(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "wal", 5, steady...)
 	c.nodes[0].put("user1", "batman")
@@ -26,7 +26,7 @@ func TestRecoveryOfALostMajority(t *testing.T) {
 		t.Fatalf("the dry run ended with %d: %s%s", r.code, r.stdout, r.stderr)
 	}
 	if r := runIn(t, c.dir, "recover", survivor.dir); r.code != 0 {
-		t.Fatalf("it ended with %d: %s", r.code, r.stderr)
+		t.Fatalf("it exited with %d: %s", r.code, r.stderr)
 	}
 	survivor.start()
 	survivor.awaitReady()

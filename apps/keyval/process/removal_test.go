@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestRemovedNodesEndByThemselves(t *testing.T) {
+func TestRemovedNodesExit(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := startCluster(t, store, 4, fast...)
 		c.nodes[0].put("user1", "batman")
@@ -37,7 +37,7 @@ func TestRemovedNodesEndByThemselves(t *testing.T) {
 	})
 }
 
-// An operator who knows that a dead node comes back may force a removal.
+// An operator who knows that a dead node will return can force a removal.
 func TestForcedRemoval(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "", 3, fast...)

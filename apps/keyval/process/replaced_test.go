@@ -12,7 +12,7 @@ import (
 
 // Another cluster replaces the one that the clients know. Every watcher reports that or starts
 // over, and no client waits for revisions that the new cluster lacks.
-func TestClusterIsReplaced(t *testing.T) {
+func TestClientsDetectReplacedCluster(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "")
 	n := c.found()

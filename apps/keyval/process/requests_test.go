@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Two nodes are asked for all that changes something, and for what must not.
+// Both nodes of a cluster get every kind of write, and invalid requests that must change nothing.
 func TestWritesAndBadRequests(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "", 2, steady...)
@@ -16,7 +16,7 @@ func TestWritesAndBadRequests(t *testing.T) {
 	badRequestsChangeNothing(t, c)
 }
 
-// eachWriteIsOneRevision writes several keys at once and deletes, at either node.
+// eachWriteIsOneRevision writes and deletes several keys at once, at both nodes.
 func eachWriteIsOneRevision(t *testing.T, c *cluster) {
 	t.Helper()
 	for _, n := range []*node{c.follower(), c.leader()} {
@@ -82,7 +82,7 @@ func badRequestsChangeNothing(t *testing.T, c *cluster) {
 				t.Errorf("%s %s %.40s at %s: %v", tt.method, tt.path, tt.body, n.id, err)
 			}
 		}
-		// At the limits it is taken.
+		// A request exactly at the limits is accepted.
 		n.put(strings.Repeat("k", longestKey), strings.Repeat("v", largestValue))
 		deleteKey(t, n, strings.Repeat("k", longestKey))
 	}

@@ -20,10 +20,10 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// secrets are texts that may be in no output, with what they are.
+// secrets maps texts that must appear in no output to their descriptions.
 type secrets map[string]string
 
-// lookIn fails the test if a text has one of them, and shows only where.
+// lookIn fails the test if text contains a secret. It reports only the location.
 func (s secrets) lookIn(t *testing.T, where, text string) {
 	t.Helper()
 	for secret, what := range s {
@@ -34,7 +34,7 @@ func (s secrets) lookIn(t *testing.T, where, text string) {
 	}
 }
 
-// secrets are those of a cluster: what its nodes and its users show.
+// secrets returns the secrets that a cluster's nodes and users present.
 func (o *ownCluster) secrets() secrets {
 	o.t.Helper()
 	all := secrets{random(o.root.Secret): "the token of root", random(strings.TrimSpace(readFile(o.t, o.join))): "the token for machines that join"}
@@ -76,14 +76,14 @@ func TestSecretsAreNowhere(t *testing.T) {
 	}
 	all[random(token.Secret)] = "the token of a login"
 
-	o.everyCommand(all, password, wrong) // first, since who guesses as often as the calls do must wait
+	o.everyCommand(all, password, wrong) // first, because the calls' failed logins cause throttling
 	o.everyCall(all, token.Secret, password, wrong, next)
 
 	for _, n := range o.nodes {
 		for _, arg := range n.cmd.Args {
 			all.lookIn(t, "the command line of "+n.id, arg)
 		}
-		if err := n.cmd.Process.Signal(syscall.SIGQUIT); err != nil { // ends it with the stacks of all goroutines
+		if err := n.cmd.Process.Signal(syscall.SIGQUIT); err != nil { // it exits with the stacks of all goroutines
 			t.Fatal(err)
 		}
 		n.code(t)
@@ -150,20 +150,20 @@ func (o *ownCluster) everyCall(all secrets, token, password, wrong, next string)
 		for method := range calls {
 			method = strings.ToUpper(method)
 			if !slices.Contains([]string{"GET", "PUT", "POST", "PATCH", "DELETE"}, method) {
-				continue // what all calls of the path have in common
+				continue // parameters shared by the path's methods
 			}
 			name := "anna"
 			if method == http.MethodDelete {
-				name = "carl" // anna is needed
+				name = "carl" // anna is still needed
 			}
 			target := strings.NewReplacer("{name}", name, "{key}", "a", "{role}", "none", "{id}", "999").Replace(path)
-			sent := []string{""} // what is stored under a key is no secret
+			sent := []string{""} // a key's value is not a secret
 			if first, _, _ := strings.Cut(path[1:], "/"); method != http.MethodGet && !slices.Contains([]string{"key", "txn", "stream"}, first) {
 				sent = append(sent, bodies...)
 			}
 			for i, header := range shown {
 				for j, body := range sent {
-					if i > 0 && j > 0 { // bodies matter if one is let in
+					if i > 0 && j > 0 { // bodies matter only for an authenticated client
 						break
 					}
 					asked++
@@ -179,7 +179,7 @@ func (o *ownCluster) everyCall(all secrets, token, password, wrong, next string)
 	}
 }
 
-// say sends a request and returns the answer, or as much of it as comes soon.
+// say sends a request and returns the response, or as much of it as arrives quickly.
 func (o *ownCluster) say(by *http.Client, n *node, method, target string, header http.Header, body string) string {
 	o.t.Helper()
 	ctx, cancel := context.WithTimeout(o.t.Context(), patience)
@@ -193,10 +193,10 @@ func (o *ownCluster) say(by *http.Client, n *node, method, target string, header
 	if err != nil {
 		o.t.Fatalf("%s %s at %s: %v", method, target, n.id, err)
 	}
-	defer resp.Body.Close() //nolint:errcheck // it was only read
+	defer resp.Body.Close() //nolint:errcheck // read-only
 	said := fmt.Sprint(resp.Status, resp.Header)
 	if strings.HasPrefix(target, "/watch") && resp.StatusCode == http.StatusOK {
-		return said // it never ends
+		return said // an endless stream
 	}
 	text, err := io.ReadAll(resp.Body)
 	if err != nil {
@@ -205,7 +205,7 @@ func (o *ownCluster) say(by *http.Client, n *node, method, target string, header
 	return said + string(text)
 }
 
-// everyCommand gives secrets to the commands that take them.
+// everyCommand passes secrets to the commands that accept them.
 func (o *ownCluster) everyCommand(all secrets, password, wrong string) {
 	t := o.t
 	t.Helper()

@@ -15,14 +15,14 @@ import (
 	"github.com/forkbikash/keyval/client/api/pinned"
 )
 
-// An ownCluster makes its certificates itself. The test is its user root.
+// An ownCluster issues its own certificates. The test acts as its root user.
 type ownCluster struct {
 	*cluster
 	root pinned.Token
-	join string // the file with the token that machines join with
+	join string // the file with the join token
 }
 
-// asRoot shows a token with each request, over TLS.
+// asRoot sends a token with each request, over TLS.
 type asRoot struct {
 	c *ownCluster
 	http.Transport
@@ -34,20 +34,20 @@ func (a *asRoot) RoundTrip(r *http.Request) (*http.Response, error) {
 	return a.Transport.RoundTrip(r)
 }
 
-// newOwnCluster returns one without nodes.
+// newOwnCluster returns an ownCluster without nodes.
 func newOwnCluster(t *testing.T, flags ...string) *ownCluster {
 	t.Helper()
 	o := &ownCluster{cluster: newCluster(t, "", flags...)}
 	o.join = filepath.Join(o.dir, "join.token")
 	to := &asRoot{c: o}
-	// The tests' URLs begin with http://, as those that nodes ask each other at.
+	// The tests' URLs begin with http://, like those that nodes use for each other.
 	to.DialContext = (&tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}}).DialContext //nolint:gosec // TestSecuredCluster checks certificates
 	to.MaxIdleConnsPerHost = 64
 	o.http.Transport = to
 	return o
 }
 
-// login takes the credentials that n wrote.
+// login loads the credentials that n wrote.
 func (o *ownCluster) login(n *node) {
 	o.t.Helper()
 	var err error
@@ -58,7 +58,7 @@ func (o *ownCluster) login(n *node) {
 
 func (n *node) security() string { return filepath.Join(n.dir, "security") }
 
-// awaitAuthorityKey waits until the node, which votes, can issue certificates itself.
+// awaitAuthorityKey waits until the node, a voter, can issue certificates.
 func (n *node) awaitAuthorityKey() {
 	n.c.t.Helper()
 	await(n.c.t, "the authority's key at "+n.id, func() error {
@@ -67,7 +67,7 @@ func (n *node) awaitAuthorityKey() {
 	})
 }
 
-// admit writes a token for machines that join, which ends after some seconds; 0 for the usual time.
+// admit writes a join token that expires after the given number of seconds, or 0 for the default.
 func (o *ownCluster) admit(n *node, seconds uint64) {
 	o.t.Helper()
 	a := n.ask(http.MethodPost, "/tokens", fmt.Sprintf(`{"kind":"join","ttl":%d}`, seconds))
@@ -141,7 +141,7 @@ func TestSecuredCluster(t *testing.T) {
 		_ = resp.Body.Close()
 	}
 
-	// The directories remember all of it.
+	// The data directories remember the configuration.
 	kill9(o.nodes...)
 	o.startAll(o.nodes...)
 	o.members(o.nodes...)

@@ -28,7 +28,7 @@ import (
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
-// forge signs a certificate as no node does, with the authority's key that lies at n.
+// forge uses the CA key stored at n to sign a certificate that no node would issue.
 func (n *node) forge(template x509.Certificate) tls.Certificate {
 	n.c.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -67,7 +67,7 @@ func (n *node) nameAndKey() (nodecert.Node, crypto.Signer) {
 	return name, pair.PrivateKey.(crypto.Signer)
 }
 
-// nodeFrom is what the certificate of a node has, that is valid for a time.
+// nodeFrom returns the template of a node's certificate with the given validity.
 func nodeFrom(from, until time.Duration, name nodecert.Node) x509.Certificate {
 	return x509.Certificate{
 		URIs:      []*url.URL{name.URI()},
@@ -77,7 +77,7 @@ func nodeFrom(from, until time.Duration, name nodecert.Node) x509.Certificate {
 }
 
 // Only a current node certificate authenticates a caller as a node, on either port.
-func TestWrongCertificatesAtASecuredNode(t *testing.T) {
+func TestSecuredNodeRejectsInvalidCertificates(t *testing.T) {
 	t.Parallel()
 	o, other := startOwn(t, 1, steady...), startOwn(t, 1, steady...)
 	n := o.nodes[0]
@@ -107,7 +107,7 @@ func TestWrongCertificatesAtASecuredNode(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer resp.Body.Close() //nolint:errcheck // it was only read
+			defer resp.Body.Close() //nolint:errcheck // read-only
 			if in := resp.StatusCode == http.StatusOK; in != c.in || !in && resp.StatusCode != http.StatusUnauthorized {
 				t.Errorf("HTTP: got %d, want the certificate accepted: %t", resp.StatusCode, c.in)
 			}
@@ -115,8 +115,8 @@ func TestWrongCertificatesAtASecuredNode(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer conn.Close() //nolint:errcheck // it was only read
-			// A client that is let in hears nothing until it speaks. A refusal may be late.
+			defer conn.Close() //nolint:errcheck // read-only
+			// An accepted client receives nothing until it sends. A refusal may arrive late.
 			wait := patience
 			if c.in {
 				wait = time.Second
@@ -132,7 +132,7 @@ func TestWrongCertificatesAtASecuredNode(t *testing.T) {
 	}
 }
 
-// expireCertificate replaces the certificate of a stopped node by one that has ended.
+// expireCertificate replaces a stopped node's certificate with an expired one.
 func (n *node) expireCertificate(signer *node) {
 	n.c.t.Helper()
 	name, key := n.nameAndKey()
@@ -143,8 +143,8 @@ func (n *node) expireCertificate(signer *node) {
 	}
 }
 
-// Of two voters only one can sign, and neither can lead without the other. Without a leader the signer
-// applies nothing, and knows the other only from its log.
+// Only one of two voters can sign, and neither can become leader without the other. Without a leader,
+// the signer applies nothing, and knows the other voter only from its log.
 func TestRenewalNeedsNoQuorum(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 2, fast...)
@@ -162,9 +162,9 @@ func TestRenewalNeedsNoQuorum(t *testing.T) {
 	o.awaitKey("user1", "batman", o.nodes...)
 }
 
-// A cluster that was off for longer than its certificates lasted comes back, and so does a node that
-// cannot make its own.
-func TestEndedCertificatesAreReplaced(t *testing.T) {
+// A cluster restarts after being down for longer than its certificates were valid. So does a node that
+// cannot issue its own.
+func TestExpiredCertificatesAreReplaced(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 3, fast...)
 	o.nodes[0].put("user1", "batman")
@@ -187,9 +187,9 @@ func TestEndedCertificatesAreReplaced(t *testing.T) {
 	o.awaitKey("user1", "batman", o.nodes...)
 }
 
-// A non-voter has no key to sign with. It finds the voters in its log or its snapshot, waits for them,
-// and passes over an address that another program has taken. Once it is removed, it gets no certificate.
-func TestNonvoterRenewsEndedCertificate(t *testing.T) {
+// A non-voter has no signing key. It finds the voters in its log or its snapshot, waits for them, and
+// skips an address that another program has taken. Once it is removed, it gets no certificate.
+func TestNonvoterRenewsExpiredCertificate(t *testing.T) {
 	t.Parallel()
 	for name, flags := range map[string][]string{"log": nil, "snapshot": {"-snapshot-threshold=1", "-snapshot-interval=20ms", "-trailing-logs=1"}} {
 		t.Run(name, func(t *testing.T) {
@@ -269,9 +269,9 @@ func relay(t *testing.T, addr, target string, limit int) {
 	}()
 }
 
-// The cluster goes out of reach after it has issued the certificate for a join, and is back when that has
-// expired.
-func TestJoinOutlastsItsCertificate(t *testing.T) {
+// The cluster becomes unreachable after it has issued a certificate for a join, and returns after that
+// certificate has expired.
+func TestJoinSurvivesCertificateExpiry(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 1, steady...)
 	leader, via := o.nodes[0], freeAddr(t)
@@ -307,7 +307,7 @@ func TestJoinOutlastsItsCertificate(t *testing.T) {
 	})
 }
 
-// A node that is alone records its new key. One that joins later replays the record of the old key first.
+// A single node records its new key. A node that joins later first replays the record of the old key.
 func TestLoneNodeReplacesItsKey(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 1, steady...)
@@ -322,7 +322,7 @@ func TestLoneNodeReplacesItsKey(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		defer resp.Body.Close() //nolint:errcheck // it was only read
+		defer resp.Body.Close() //nolint:errcheck // read-only
 		text, err := io.ReadAll(resp.Body)
 		return errors.Join(err, answer{resp.StatusCode, resp.Header, string(text)}.is(http.StatusUnauthorized, "certificate_refused"))
 	})
@@ -337,7 +337,7 @@ func TestLoneNodeReplacesItsKey(t *testing.T) {
 	o.members(o.nodes...)
 }
 
-// The leader admits a node that it cannot reach, and takes it out again after ten seconds.
+// The leader admits a node that it cannot reach, and removes it again after ten seconds.
 func TestPendingJoinActsForNoUser(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 1, steady...)
@@ -359,7 +359,7 @@ func TestPendingJoinActsForNoUser(t *testing.T) {
 		expect(t, 2, "keyval login")
 }
 
-// servePlainHTTP has a web server that is no node listen at addr.
+// servePlainHTTP runs a web server that is not a node at addr.
 func servePlainHTTP(t *testing.T, addr string) {
 	t.Helper()
 	l, err := net.Listen("tcp", addr)
@@ -371,9 +371,9 @@ func servePlainHTTP(t *testing.T, addr string) {
 	t.Cleanup(web.Close)
 }
 
-// A secured cluster gets another authority while clients write, and also those who know only the old one
-// still reach it.
-func TestAuthorityIsReplacedWhileItServes(t *testing.T) {
+// A secured cluster replaces its CA while clients write. Clients that know only the old CA can still
+// reach it.
+func TestAuthorityIsRotatedWithoutDowntime(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 3, steady...)
 	for _, n := range o.nodes {
@@ -392,7 +392,7 @@ func TestAuthorityIsReplacedWhileItServes(t *testing.T) {
 	run(t, rotate...).expect(t, 1, away.id, "try again")
 	away.start()
 	o.members(o.nodes...)
-	// It does not vote any more, so it needs another certificate, and is to have no key.
+	// As a non-voter it needs a different certificate, and must not have the CA's key.
 	vote := func(votes bool) {
 		t.Helper()
 		if a := asked.ask(http.MethodPatch, "/cluster/"+away.id, fmt.Sprintf(`{"votes":%t}`, votes)); a.status != http.StatusOK {
@@ -424,25 +424,25 @@ func TestAuthorityIsReplacedWhileItServes(t *testing.T) {
 		_ = conn.Close()
 	}
 
-	conf := &tls.Config{InsecureSkipVerify: true, GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &former, nil }} //nolint:gosec // it is about the other side
+	conf := &tls.Config{InsecureSkipVerify: true, GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &former, nil }} //nolint:gosec // the test is about the server's check
 	by := &http.Client{Transport: &http.Transport{TLSClientConfig: conf}, Timeout: patience}
 	defer by.CloseIdleConnections()
 	resp, err := by.Get("https://" + o.nodes[0].haddr + "/status")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer resp.Body.Close() //nolint:errcheck // it was only read
+	defer resp.Body.Close() //nolint:errcheck // read-only
 	if resp.StatusCode != http.StatusUnauthorized {
 		t.Errorf("with a node's certificate from the old authority: got %d, want 401", resp.StatusCode)
 	}
-	o.login(o.nodes[0]) // the file names the new one
+	o.login(o.nodes[0]) // the file names the new CA
 	o.admit(o.nodes[0], 0)
 	o.node().start("-join", asked.haddr, "-join-token-file", o.join)
 	kill9(o.nodes...)
 	o.flags = fast // for the election that follows
 	o.startAll(o.nodes...)
 	o.awaitKeys(acked, o.nodes...)
-	// The way back to plain text needs certificates, too.
+	// Returning to plain text needs certificates too.
 	o.members(o.nodes...)
 	await(t, "the goal of plain text", func() error {
 		a, err := o.nodes[0].do(http.MethodPut, "/encryption", `{"goal":"off"}`)
@@ -456,7 +456,7 @@ func TestAuthorityIsReplacedWhileItServes(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			defer resp.Body.Close() //nolint:errcheck // it was only read
+			defer resp.Body.Close() //nolint:errcheck // read-only
 			if resp.StatusCode != http.StatusOK {
 				return fmt.Errorf("answered %d", resp.StatusCode)
 			}
@@ -465,9 +465,9 @@ func TestAuthorityIsReplacedWhileItServes(t *testing.T) {
 	}
 }
 
-// The command with which nodes were started together is right at every later start, also with a
-// token that the cluster has written since.
-func TestNodeStartedTogetherJoinsWithATokenOfTheCluster(t *testing.T) {
+// The command line that bootstrapped the nodes works for every later start, even with a token that the
+// cluster has issued since.
+func TestBootstrappedNodeRejoinsWithClusterToken(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 3, fast...)
 	lost := o.follower()

@@ -19,7 +19,7 @@ import (
 	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
-// A removed node ends, and what it had opens nothing any more. That also holds at a node that has
+// A removed node exits, and its credentials no longer grant access. That also holds at a node that has
 // restarted alone, and so has not applied its log.
 func TestRemovedNodeIsKeptOut(t *testing.T) {
 	t.Parallel()
@@ -49,7 +49,7 @@ func expectKeptOut(t *testing.T, gone, at *node) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer resp.Body.Close() //nolint:errcheck // it was only read
+	defer resp.Body.Close() //nolint:errcheck // read-only
 	if resp.StatusCode != http.StatusGone {
 		t.Errorf("with the certificate of a removed node: got %d, want 410", resp.StatusCode)
 	}
@@ -57,14 +57,14 @@ func expectKeptOut(t *testing.T, gone, at *node) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer conn.Close() //nolint:errcheck // it was only read
+	defer conn.Close() //nolint:errcheck // read-only
 	if _, err := conn.Read(make([]byte, 1)); err == nil || !strings.Contains(err.Error(), "bad certificate") {
 		t.Errorf("Raft's port: got %v, want that the certificate is refused", err)
 	}
 }
 
-// What is wrong with a token is said in one line, and nothing secret goes to another cluster.
-func TestWrongJoinTokens(t *testing.T) {
+// An invalid token is explained in one line, and no secret is sent to another cluster.
+func TestRejectsInvalidJoinTokens(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 1, steady...)
 	other := startOwn(t, 1, steady...)
@@ -73,7 +73,7 @@ func TestWrongJoinTokens(t *testing.T) {
 	good := readFile(t, o.join)
 	o.admit(n, 1)
 	late := readFile(t, o.join)
-	await(t, "the end of the token", func() error { return certify(t, n, late).is(http.StatusUnauthorized, "token_ended") })
+	await(t, "the end of the token", func() error { return requestCertificate(t, n, late).is(http.StatusUnauthorized, "token_ended") })
 	for name, c := range map[string]struct {
 		token, via string
 		code       int
@@ -103,8 +103,8 @@ func TestWrongJoinTokens(t *testing.T) {
 	}
 }
 
-// certify uses a token to request a certificate from n, which does not add a member.
-func certify(t *testing.T, n *node, token string) answer {
+// requestCertificate uses a token to request a certificate from n, which does not add a member.
+func requestCertificate(t *testing.T, n *node, token string) answer {
 	t.Helper()
 	parsed, err := pinned.Parse(token)
 	if err != nil {
@@ -129,7 +129,7 @@ func certify(t *testing.T, n *node, token string) answer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer resp.Body.Close() //nolint:errcheck // it was only read
+	defer resp.Body.Close() //nolint:errcheck // read-only
 	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
@@ -137,8 +137,9 @@ func certify(t *testing.T, n *node, token string) answer {
 	return answer{resp.StatusCode, resp.Header, string(text)}
 }
 
-// One secret that was made beforehand does for all, also for one more, and for one whose disk is lost.
-func TestMachinesThatStartTogetherAreSecured(t *testing.T) {
+// One secret that was created in advance works for all nodes, including one that is added later and one
+// that lost its disk.
+func TestSecuredBootstrapWithSharedSecret(t *testing.T) {
 	t.Parallel()
 	o := newOwnCluster(t, fast...)
 	token, err := own.NewToken()
@@ -178,7 +179,7 @@ func TestMachinesThatStartTogetherAreSecured(t *testing.T) {
 	o.awaitKey("user1", "batman", o.nodes...)
 }
 
-// A cluster on another transport, whose founder keeps nothing.
+// A secured cluster works over another transport, with a first node that persists nothing.
 func TestSecuredOverGRPC(t *testing.T) {
 	t.Parallel()
 	o := newOwnCluster(t, append([]string{"-transport=grpc", "-inmem"}, fast...)...)
@@ -206,7 +207,7 @@ func TestSecuredOverGRPC(t *testing.T) {
 	o.awaitKey("user1", "batman", o.nodes[1:]...)
 }
 
-// Nodes in memory join anew at each start.
+// In-memory nodes join again at each start.
 func TestSecuredNodesInMemory(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 3, fast...)
@@ -218,7 +219,7 @@ func TestSecuredNodesInMemory(t *testing.T) {
 	}
 }
 
-// A node that is killed at any moment of its first start is what it was to be after the next.
+// A node that is killed at any point of its first start completes its setup at the next start.
 func TestKilledWhileItIsSecured(t *testing.T) {
 	t.Parallel()
 	for step := range 6 {
@@ -240,7 +241,7 @@ func TestKilledWhileItIsSecured(t *testing.T) {
 	}
 }
 
-// cutShort starts a node and kills it a while later, whatever it is doing then.
+// cutShort starts a node, and kills it after a delay.
 func cutShort(t *testing.T, n *node, after time.Duration, flags ...string) {
 	t.Helper()
 	if err := n.launch(flags...); err != nil {
@@ -250,7 +251,7 @@ func cutShort(t *testing.T, n *node, after time.Duration, flags ...string) {
 	kill9(n)
 }
 
-// A directory that the first release wrote becomes a secured cluster, and loses nothing.
+// A directory of the first release becomes a secured cluster without losing data.
 func TestOpenDirectoryIsSecured(t *testing.T) {
 	t.Parallel()
 	o := newOwnCluster(t, fast...)
@@ -270,12 +271,12 @@ func TestOpenDirectoryIsSecured(t *testing.T) {
 	o.node().start("-join", n.haddr, "-join-token-file", o.join)
 	o.members(o.nodes...)
 	kill9(n)
-	n.start() // it remembers
+	n.start() // the setting is remembered
 	o.awaitKeys(acked, n)
 }
 
-// Of several nodes none is secured alone: the others could not talk to it.
-func TestOneOfSeveralIsNotSecured(t *testing.T) {
+// A single node of a larger cluster cannot be secured, because the others could not reach it.
+func TestSingleMemberCannotBeSecuredAlone(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "", 2, fast...)
 	n := c.follower()
@@ -288,7 +289,7 @@ func TestOneOfSeveralIsNotSecured(t *testing.T) {
 	c.members(c.nodes...)
 }
 
-// A node at another address has a certificate for that.
+// A node that moves gets a certificate for its new address.
 func TestSecuredNodeMoves(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 3, fast...)
@@ -307,7 +308,8 @@ func TestSecuredNodeMoves(t *testing.T) {
 	}
 }
 
-// A secured cluster without its majority goes on with one node, and those that come back late learn so.
+// A secured cluster that lost its majority is recovered from one node. Nodes that return later learn
+// about the recovery.
 func TestSecuredClusterIsRecovered(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 3, fast...)

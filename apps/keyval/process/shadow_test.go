@@ -13,10 +13,10 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// busyLog has nodes read their log from the store, and cut it all the time.
+// busyLog makes nodes read their log from the store, and truncate it frequently.
 var busyLog = []string{"-log-cache=0", "-snapshot-interval=50ms", "-snapshot-threshold=40", "-trailing-logs=20"}
 
-// awaitShadow waits until the node's candidate is off, or has done enough.
+// awaitShadow waits until the node's candidate store is disabled, or has done enough work.
 func (n *node) awaitShadow(what string, enough func(api.Shadow) bool) *api.Shadow {
 	n.c.t.Helper()
 	var last *api.Shadow
@@ -36,9 +36,8 @@ func (n *node) awaitShadow(what string, enough func(api.Shadow) bool) *api.Shado
 	return last
 }
 
-// awaitCompared waits until every node's candidate has been compared. There must be
-// writes meanwhile: how many of them share an entry, and how many reads a write
-// overlaps, is chance.
+// awaitCompared waits until every node's candidate has been compared. Writes must continue meanwhile,
+// because how many share an entry, and how many reads overlap a write, is random.
 func (c *cluster) awaitCompared() {
 	c.t.Helper()
 	for _, n := range c.nodes {
@@ -46,15 +45,15 @@ func (c *cluster) awaitCompared() {
 	}
 }
 
-// settledShadow is how the node's candidate did, once it has done all.
+// settledShadow returns the report on the node's candidate, once that has caught up.
 func (n *node) settledShadow() *api.Shadow {
 	n.c.t.Helper()
 	return n.awaitShadow(" to have done all", func(s api.Shadow) bool { return s.Waiting == 0 })
 }
 
-// Each durable store is tried below each node of another, under writes, cuts of
-// the log and the death of a node, and never differs.
-func TestShadowOfAnHonestStore(t *testing.T) {
+// Each durable store shadows another on every node. It never differs, despite writes, log truncation
+// and a killed node.
+func TestShadowMatchesCorrectStore(t *testing.T) {
 	candidates := map[string]string{"bolt": "wal:segment=1MiB", "wal": "pebble", "pebble": "bolt"}
 	onStore(t, func(t *testing.T, store string) {
 		c := startCluster(t, store, 3, append(append([]string{"-shadow-log-store=" + candidates[store]}, busyLog...), fast...)...)
@@ -81,8 +80,7 @@ func TestShadowOfAnHonestStore(t *testing.T) {
 			}
 		}
 
-		// Without the flag it is a node like any other, and nothing asks for the
-		// candidate's files.
+		// Without the flag the node runs normally, and does not need the candidate's files.
 		n := c.nodes[0]
 		c.flags = fast
 		kill9(n)
@@ -100,7 +98,7 @@ func TestShadowOfAnHonestStore(t *testing.T) {
 
 // A candidate store that returns wrong data is detected on every node, and its data never
 // reaches a client.
-func TestShadowOfALiar(t *testing.T) {
+func TestShadowDetectsWrongData(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "wal", append(append([]string{"-shadow-log-store=lying"}, busyLog...), fast...)...)
 	c.program = faultyStores(t)
@@ -138,8 +136,8 @@ func TestShadowOfALiar(t *testing.T) {
 	}
 }
 
-// A candidate that cannot work is told of, and leaves the node alone.
-func TestShadowThatDoesNotOpen(t *testing.T) {
+// A candidate that cannot be opened is reported, and does not affect the node.
+func TestShadowOpenFailureDoesNotAffectNode(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "bolt", "-shadow-log-store=wal")
 	n := c.found()
@@ -160,12 +158,12 @@ func TestShadowThatDoesNotOpen(t *testing.T) {
 		return nil
 	})
 	if code := n.term(); code != 0 {
-		t.Errorf("it ended with %d:\n%s", code, n.tail())
+		t.Errorf("it exited with %d:\n%s", code, n.tail())
 	}
 }
 
-// What only the candidate knows to be wrong is refused as the user's mistake.
-func TestShadowWithAWrongSetting(t *testing.T) {
+// A setting that only the candidate can validate is rejected as a usage error.
+func TestShadowRejectsInvalidSetting(t *testing.T) {
 	t.Parallel()
 	_, port, err := net.SplitHostPort(freeAddr(t))
 	if err != nil {

@@ -13,18 +13,17 @@ import (
 	"testing"
 )
 
-// A node whose large snapshots share files comes back after a kill, is understood by the
-// commands for its directory, and brings up others. The first release refuses the
-// directory, as one that it does not know.
+// A node whose large snapshots share files restarts after a kill, works with the offline commands, and
+// sends snapshots to other nodes. The first release refuses the directory as an unknown format.
 func TestSnapshotsShareFiles(t *testing.T) {
 	t.Parallel()
-	// No snapshot is made before all large values are there.
+	// No snapshot is taken until all large values are written.
 	c := newCluster(t, "wal", append([]string{"-snapshot-interval=50ms", "-snapshot-threshold=100", "-trailing-logs=5"}, fast...)...)
 	n := c.found()
 	large := make([]byte, 900_000)
 	for i := range 90 {
 		_, _ = rand.Read(large)                  // it never fails
-		await(t, "a large write", func() error { // it may be busy
+		await(t, "a large write", func() error { // the node may be shedding load
 			a, err := n.do(http.MethodPut, fmt.Sprint("/key/large", i), string(large))
 			return errors.Join(err, a.is(http.StatusOK, ""))
 		})
@@ -65,7 +64,7 @@ func TestSnapshotsShareFiles(t *testing.T) {
 	n.start()
 	n.awaitReady()
 	fresh := c.join(n)
-	for i := range 9 { // and the rest by its checksum
+	for i := range 9 { // the checksum covers the rest
 		a, b := n.ask(http.MethodGet, fmt.Sprint("/key/large", i), ""), fresh.ask(http.MethodGet, fmt.Sprint("/key/large", i), "")
 		if a.status != http.StatusOK || a.body != b.body {
 			t.Errorf("large%d is %d and %d bytes", i, len(a.body), len(b.body))

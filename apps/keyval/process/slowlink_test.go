@@ -15,9 +15,9 @@ import (
 	"github.com/forkbikash/keyval/rafttransport/slowlink"
 )
 
-// A node joins over a thin link, while the leader takes snapshot after snapshot. It needs only one,
-// and the commands report its progress meanwhile.
-func TestSnapshotOverAThinLink(t *testing.T) {
+// A node joins over a slow link while the leader keeps taking snapshots. It needs only one, and the
+// commands report its progress.
+func TestSnapshotOverSlowLink(t *testing.T) {
 	t.Parallel()
 	for _, transport := range []string{"tcp", "grpc"} {
 		t.Run(transport, func(t *testing.T) {
@@ -27,7 +27,7 @@ func TestSnapshotOverAThinLink(t *testing.T) {
 			})...)
 			leader, value := c.found(), make([]byte, 512<<10)
 			for i := range 16 {
-				_, _ = rand.Read(value) // which never fails
+				_, _ = rand.Read(value) // never fails
 				leader.mustAsk(http.MethodPut, fmt.Sprint("/key/large", i), string(value))
 			}
 			w := startWriting("key", leader)

@@ -11,13 +11,13 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// forgetful are settings that make snapshots all the time and keep little log.
-var forgetful = []string{"-snapshot-interval=50ms", "-snapshot-threshold=50", "-trailing-logs=5"}
+// frequentSnapshots are settings that take snapshots frequently and keep few log entries.
+var frequentSnapshots = []string{"-snapshot-interval=50ms", "-snapshot-threshold=50", "-trailing-logs=5"}
 
-// eager are those with quick elections.
-var eager = slices.Concat(forgetful, fast)
+// eager are the same settings with fast elections.
+var eager = slices.Concat(frequentSnapshots, fast)
 
-func TestSnapshotsBringUpNewAndRestartedNodes(t *testing.T) {
+func TestNewAndRestartedNodesCatchUpFromSnapshots(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := newCluster(t, store, eager...)
 		c.found()
@@ -51,8 +51,7 @@ func TestSnapshotsBringUpNewAndRestartedNodes(t *testing.T) {
 	})
 }
 
-// awaitSnapshot waits until the node has a whole snapshot. While it is written its
-// name ends otherwise.
+// awaitSnapshot waits until the node has a complete snapshot. An incomplete one has a different suffix.
 func awaitSnapshot(t *testing.T, n *node) {
 	t.Helper()
 	await(t, "a snapshot of "+n.id, func() error {
@@ -64,8 +63,8 @@ func awaitSnapshot(t *testing.T, n *node) {
 	})
 }
 
-// awaitCut waits until the node's log has lost its beginning to a snapshot. There
-// must be writes meanwhile.
+// awaitCut waits until the start of the node's log has been truncated after a snapshot. Writes must
+// continue meanwhile.
 func awaitCut(t *testing.T, n *node) {
 	t.Helper()
 	await(t, "a snapshot of "+n.id, func() error {
@@ -78,8 +77,8 @@ func awaitCut(t *testing.T, n *node) {
 	})
 }
 
-// awaitInstalled waits until the node says that it was sent a snapshot, which is after
-// its keys are there.
+// awaitInstalled waits until the node logs that it has installed a snapshot, which happens after its
+// keys are visible.
 func (n *node) awaitInstalled() {
 	n.c.t.Helper()
 	await(n.c.t, n.id+" to be sent a snapshot", func() error {

@@ -11,9 +11,9 @@ import (
 	"testing"
 )
 
-// A node that was sent a snapshot, and killed before it had cut its log, comes
-// back with a log that ends before the snapshot.
-func TestNodeIsKilledBetweenSnapshotAndLog(t *testing.T) {
+// A node that installed a snapshot, and was killed before it truncated its log, restarts with a log
+// that ends before the snapshot.
+func TestNodeSurvivesKillBeforeLogTruncation(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := startCluster(t, store, 3, eager...)
 		lags := c.follower()
@@ -42,8 +42,7 @@ func TestNodeIsKilledBetweenSnapshotAndLog(t *testing.T) {
 	})
 }
 
-// newestSnapshot is the name of the node's newest snapshot. Names are made of
-// term, index and time.
+// newestSnapshot returns the name of the node's newest snapshot. Names consist of term, index and time.
 func newestSnapshot(t *testing.T, n *node) (name string) {
 	t.Helper()
 	found, err := filepath.Glob(filepath.Join(n.dir, "snapshots", "*", "meta.json"))
@@ -67,8 +66,8 @@ func newestSnapshot(t *testing.T, n *node) (name string) {
 	return name
 }
 
-// A node is killed while snapshots are made and installed under writes.
-func TestNodesAreKilledWhileTheyMakeSnapshots(t *testing.T) {
+// A node is killed while snapshots are taken and installed under writes.
+func TestNodesSurviveKillsDuringSnapshots(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := startCluster(t, store, 3, eager...)
 		acked := make(map[string]string)

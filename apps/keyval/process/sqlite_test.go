@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// keyval-sqlite is keyval with a log store more: its nodes are killed in turn while they
-// are written to, and a log moves to another store and back.
+// keyval-sqlite is keyval with one more log store. Its nodes are killed in turn under writes, and a log
+// is migrated to another store and back.
 func TestClusterOnSQLite(t *testing.T) {
 	if os.Getenv(matrixEnv) != "full" {
 		t.Skip("its program takes long to build: " + matrixEnv + "=full")

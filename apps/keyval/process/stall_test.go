@@ -17,8 +17,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// faultyStores is keyval with the log stores of the folder of that name, which is
-// built once.
+// faultyStores returns keyval with the log stores of the faultystores directory. It is built once.
 func faultyStores(t *testing.T) string {
 	t.Helper()
 	if _, err := exec.LookPath("go"); err != nil {
@@ -33,8 +32,8 @@ func faultyStores(t *testing.T) string {
 
 var buildFaultyStores = sync.OnceValues(func() (string, error) { return build("faultystores", ".", "./faultystores") })
 
-// hangingNode names a node whose log store hangs once there is the file trigger, and
-// which ends when that has lasted for the time given.
+// hangingNode adds a node whose log store hangs once the file trigger exists. The node exits when the
+// hang has lasted for the given time.
 func (c *cluster) hangingNode(t *testing.T, timeout string) (n *node, trigger string) {
 	t.Helper()
 	n = c.node()
@@ -44,9 +43,9 @@ func (c *cluster) hangingNode(t *testing.T, timeout string) (n *node, trigger st
 	return n, trigger
 }
 
-// A leader whose disk hangs says so, ends, and is followed by another; when it
-// is back, nothing that was acknowledged is missing anywhere.
-func TestLeaderWhoseDiskHangs(t *testing.T) {
+// A leader whose disk hangs reports it and exits, and another is elected. After it restarts, every node
+// has all acknowledged writes.
+func TestLeaderExitsWhenDiskHangs(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "", fast...)
 	hangs, trigger := c.hangingNode(t, "4s")
@@ -64,10 +63,10 @@ func TestLeaderWhoseDiskHangs(t *testing.T) {
 	await(t, "the leader to say that its log store hangs", func() error {
 		a, err := hangs.do(http.MethodGet, "/readyz", "")
 		if !hangs.running() {
-			return nil // on a busy machine it may end before it is asked
+			return nil // on a busy machine it may exit before the request
 		}
 		if err != nil {
-			return errors.New(err.Error()) // it may be about to end
+			return errors.New(err.Error()) // it may be about to exit
 		}
 		if a.status != http.StatusServiceUnavailable || !strings.Contains(a.body, "the log store ") {
 			return fmt.Errorf("GET /readyz: %v", a)
@@ -75,17 +74,17 @@ func TestLeaderWhoseDiskHangs(t *testing.T) {
 		return nil
 	})
 	if a, err := hangs.do(http.MethodGet, "/healthz", ""); err == nil && a.status != http.StatusOK {
-		t.Errorf("GET /healthz: %v", a) // it may have ended meanwhile
+		t.Errorf("GET /healthz: %v", a) // it may have exited meanwhile
 	}
 	if code := hangs.code(t); code != 1 {
-		t.Errorf("it ended with %d, want 1", code)
+		t.Errorf("it exited with %d, want 1", code)
 	}
 	lines := hangs.stderr.lines()
 	want := "keyval: the log store hangs: StoreLogs did not return within 4s: this node is stopping so that another can lead"
 	if len(lines) == 0 || lines[len(lines)-1] != want {
 		t.Errorf("its last words are not %q:\n%s", want, hangs.tail())
 	}
-	w.awaitMore(t, 20) // first those under way when the leader went, then new ones
+	w.awaitMore(t, 20) // first the writes in flight when the leader exited, then new ones
 	if leader := c.leader(); leader == hangs {
 		t.Errorf("%s leads and has ended", hangs.id)
 	}
@@ -102,8 +101,8 @@ func TestLeaderWhoseDiskHangs(t *testing.T) {
 	c.awaitSameState()
 }
 
-// By default, a node whose disk pauses is not ready, and then continues.
-func TestDiskPauses(t *testing.T) {
+// By default, a node is not ready while its disk pauses, and continues afterwards.
+func TestNodeSurvivesDiskPause(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "")
 	trigger := filepath.Join(t.TempDir(), "pause")
@@ -140,8 +139,8 @@ func TestDiskPauses(t *testing.T) {
 	c.awaitKeys(w.stop(), n)
 }
 
-// A node whose disk hangs while it is told to stop ends as soon as that is known.
-func TestTerminatedWhileTheDiskHangs(t *testing.T) {
+// A node whose disk hangs during shutdown exits as soon as the hang is detected.
+func TestShutdownWithHungDisk(t *testing.T) {
 	t.Parallel()
 	n, trigger := newCluster(t, "", fast...).hangingNode(t, "4s")
 	n.flags = n.flags[1:] // the default timeout, which is minutes
@@ -156,7 +155,7 @@ func TestTerminatedWhileTheDiskHangs(t *testing.T) {
 	})
 	n.terminate(t)
 	if code := n.code(t); code != 1 {
-		t.Errorf("it ended with %d, want 1", code)
+		t.Errorf("it exited with %d, want 1", code)
 	}
 	if err := <-put; err == nil {
 		t.Error("the write that hung was acknowledged")
@@ -166,9 +165,8 @@ func TestTerminatedWhileTheDiskHangs(t *testing.T) {
 	}
 }
 
-// A node that hangs while it starts, which writes the first entry of its log,
-// ends as well.
-func TestDiskHangsAtTheStart(t *testing.T) {
+// A node also exits if its disk hangs at startup, when it writes its first log entry.
+func TestNodeExitsWhenDiskHangsAtStartup(t *testing.T) {
 	t.Parallel()
 	n, trigger := newCluster(t, "", append([]string{errorsOnly}, fast...)...).hangingNode(t, "3s")
 	write(t, trigger, "")
@@ -176,7 +174,7 @@ func TestDiskHangsAtTheStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	if code := n.code(t); code != 1 {
-		t.Errorf("it ended with %d, want 1", code)
+		t.Errorf("it exited with %d, want 1", code)
 	}
 	lines := n.stderr.lines()
 	if len(lines) == 0 || !strings.HasPrefix(lines[len(lines)-1], "keyval: the log store hangs: StoreLog did not return within 3s") {

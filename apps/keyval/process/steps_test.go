@@ -20,8 +20,8 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// A turnable transport goes over from plain text to TLS and back. The URLs of the tests begin
-// with http:// all the same.
+// A turnable transport switches between plain text and TLS. The tests' URLs begin with http:// in
+// either case.
 type turnable struct {
 	plain, encrypted http.RoundTripper
 	token            string
@@ -37,10 +37,10 @@ func (t *turnable) RoundTrip(r *http.Request) (*http.Response, error) {
 	return t.encrypted.RoundTrip(r)
 }
 
-// turn has what the test asks from now on go another way.
+// turn switches the test's later requests to TLS or to plain text.
 func (t *turnable) turn(encrypts bool) { t.encrypts.Store(encrypts) }
 
-// newTurnable has the tests' client take one, with the token of a user who may do everything.
+// newTurnable installs a turnable in the tests' client, with the token of a user who may do everything.
 func newTurnable(c *cluster) *turnable {
 	c.t.Helper()
 	encrypted := &http.Transport{
@@ -62,7 +62,7 @@ func newTurnable(c *cluster) *turnable {
 	return w
 }
 
-// secure runs keyval secure to its end.
+// secure runs keyval secure to completion.
 func (c *cluster) secure(args ...string) {
 	c.t.Helper()
 	var all []string
@@ -81,7 +81,7 @@ func (c *cluster) secure(args ...string) {
 	c.t.Logf("keyval %q printed:\n%s", args, p.tail())
 }
 
-// atStep waits until all members have carried out a step, as every node has it.
+// atStep waits until every node reports that all members have carried out a step.
 func (c *cluster) atStep(step string) {
 	c.t.Helper()
 	for _, n := range c.nodes {
@@ -101,7 +101,7 @@ func (c *cluster) atStep(step string) {
 	}
 }
 
-// writeStrictly has a writer at each node until quit is closed. A write that fails fails the test.
+// writeStrictly runs a writer at each node until quit is closed. A failed write fails the test.
 func (c *cluster) writeStrictly(quit <-chan struct{}, acked *sync.Map) (wait func()) {
 	var writing sync.WaitGroup
 	for _, n := range c.nodes {
@@ -127,7 +127,7 @@ func (c *cluster) writeStrictly(quit <-chan struct{}, acked *sync.Map) (wait fun
 	return writing.Wait
 }
 
-// watchAll reads every change, from one node after the other, until a revision.
+// watchAll reads every change up to a revision, moving from node to node.
 func (c *cluster) watchAll(ctx context.Context, until *atomic.Uint64) error {
 	for seen, i := uint64(0), 0; until.Load() == 0 || seen < until.Load(); i++ {
 		r, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("http://%s/watch?prefix=&since=%d", c.nodes[i%len(c.nodes)].haddr, seen), nil)
@@ -139,7 +139,7 @@ func (c *cluster) watchAll(ctx context.Context, until *atomic.Uint64) error {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			continue // it was about to be asked in the other way
+			continue // the transport was about to switch
 		}
 		var id, event string
 		for lines := bufio.NewScanner(resp.Body); (until.Load() == 0 || seen < until.Load()) && lines.Scan(); {
@@ -163,9 +163,9 @@ func (c *cluster) watchAll(ctx context.Context, until *atomic.Uint64) error {
 	return nil
 }
 
-// A cluster of the first release is upgraded and secured, and opened again. No write fails
-// meanwhile, and no change is missed. Clients are moved where both ways are open.
-func TestOpenClusterIsSecuredWhileItServes(t *testing.T) {
+// A cluster of the first release is upgraded, secured, and returned to plain text. No write fails and
+// no change is missed. Clients switch while both plain text and TLS are accepted.
+func TestOpenClusterIsSecuredWithoutDowntime(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "", steady...)
 	c.program = buildFirstRelease(t)
@@ -219,7 +219,7 @@ func TestOpenClusterIsSecuredWhileItServes(t *testing.T) {
 	close(quit)
 	written()
 	until.Store(c.leader().mustStatus().Revision)
-	c.nodes[0].put("last", "1") // so that the watch looks once more
+	c.nodes[0].put("last", "1") // so that the watch checks once more
 	if err := <-watched; err != nil {
 		t.Errorf("the watch: %v", err)
 	}
@@ -232,8 +232,8 @@ func TestOpenClusterIsSecuredWhileItServes(t *testing.T) {
 	c.awaitSameState()
 }
 
-// The leader is killed in the middle of each step, forth and back.
-func TestLeaderDiesInEachStep(t *testing.T) {
+// The leader is killed in the middle of each step, in both directions.
+func TestSecuringSurvivesLeaderKillInEachStep(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "", 3, fast...)
 	way := newTurnable(c)
@@ -268,7 +268,7 @@ func TestLeaderDiesInEachStep(t *testing.T) {
 			}
 		}
 		c.atStep(step)
-		way.turn(step == api.EncryptionSend || step == api.EncryptionRequire) // both ways are open at neighbours of the ends
+		way.turn(step == api.EncryptionSend || step == api.EncryptionRequire) // the intermediate steps accept both plain text and TLS
 		w.awaitMore(t, 20)
 		for k, v := range w.stop() {
 			acked[k] = v

@@ -9,7 +9,7 @@ import (
 
 func TestTerminatedLeaderHandsOver(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
-		c := startCluster(t, store, 3, steady...) // so that no other cause makes another lead
+		c := startCluster(t, store, 3, steady...) // so that nothing else causes an election
 		acked := make(map[string]string)
 		for round := range 2 {
 			w := startWriting(fmt.Sprint("round", round), c.nodes...)

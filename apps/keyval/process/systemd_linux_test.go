@@ -38,12 +38,12 @@ func TestSystemdUnit(t *testing.T) {
 	}
 }
 
-// A service manager is told when the node answers, and when it stops.
-func TestServiceManagerIsTold(t *testing.T) {
+// The node notifies its service manager when it starts serving and when it stops.
+func TestNotifiesServiceManager(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	manager := listenAsManager(t, dir)
-	// It waits for a cluster that is not there, and is started all the same.
+	// The node counts as started even while it waits for a missing cluster.
 	p, err := launch(dir, []string{"HOME=" + dir, "NOTIFY_SOCKET=" + manager.LocalAddr().String()},
 		"-haddr", freeAddr(t), "-raddr", freeAddr(t), "-join", freeAddr(t), "./data")
 	if err != nil {
@@ -61,7 +61,7 @@ func TestServiceManagerIsTold(t *testing.T) {
 	}
 }
 
-// A manager is told by a service how it is, as systemd is.
+// A manager receives a service's notifications, as systemd does.
 type manager struct{ *net.UnixConn }
 
 func listenAsManager(t *testing.T, dir string) manager {
@@ -70,14 +70,14 @@ func listenAsManager(t *testing.T, dir string) manager {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = socket.Close() }) // it is only read
+	t.Cleanup(func() { _ = socket.Close() }) // read-only
 	if err := socket.SetReadDeadline(time.Now().Add(patience)); err != nil {
 		t.Fatal(err)
 	}
 	return manager{socket}
 }
 
-// told waits until want was said, and returns what was before.
+// told waits for the notification want, and returns the earlier ones.
 func (m manager) told(t *testing.T, want string) (before []string) {
 	t.Helper()
 	for b := make([]byte, 4096); ; {
@@ -92,7 +92,7 @@ func (m manager) told(t *testing.T, want string) (before []string) {
 	}
 }
 
-// A node that takes long to open its log is given the time.
+// A node that is slow to open its log extends its start timeout.
 func TestServiceManagerWaitsForALongStart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -13,8 +13,8 @@ import (
 	"testing"
 )
 
-// A request that a node has begun to serve is finished, at the leader and at a
-// follower that passes it on.
+// A request in flight is completed during shutdown, both at the leader and at a follower that forwards
+// it.
 func TestTerminatedNodeFinishesRequests(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := startCluster(t, store, 3, steady...)
@@ -70,7 +70,7 @@ func TestTerminatedLeaderHandsOverDespiteASlowRequest(t *testing.T) {
 		switch status {
 		case http.StatusOK:
 			c.awaitKey("slow", "written", rest...)
-		case http.StatusServiceUnavailable: // it had not heard yet who leads now
+		case http.StatusServiceUnavailable: // it does not know the new leader yet
 			if err := rest[0].lacks("slow"); err != nil {
 				t.Errorf("a write that was answered %d: %v", status, err)
 			}
@@ -87,8 +87,8 @@ type slowWrite struct {
 	body  string
 }
 
-// beginWrite sends the head of a write and waits until the node asks for its
-// body, and so has begun to serve it.
+// beginWrite sends the headers of a write, and waits for 100 Continue, which shows that the node has
+// begun to serve it.
 func (n *node) beginWrite(t *testing.T, body string) *slowWrite {
 	t.Helper()
 	conn, err := new(net.Dialer).DialContext(context.Background(), "tcp", n.haddr)
@@ -125,7 +125,7 @@ func (w *slowWrite) finish(t *testing.T) int {
 
 // All nodes of a cluster are stopped in turn, down to the last, which has no peer to transfer
 // leadership to. Then they restart.
-func TestTerminatedClusterComesBack(t *testing.T) {
+func TestClusterRestartsAfterShutdown(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := startCluster(t, store, 3, fast...)
 		c.nodes[0].put("user1", "batman")
@@ -165,12 +165,11 @@ func TestTerminatedWhileWaitingToJoin(t *testing.T) {
 		t.Error(err)
 	}
 	if code := n.term(); code != 0 {
-		t.Errorf("it ended with %d:\n%s", code, n.tail())
+		t.Errorf("it exited with %d:\n%s", code, n.tail())
 	}
 }
 
-// A connection that a client keeps for later, and never used, holds nothing up
-// and is told.
+// An idle connection that was never used does not delay shutdown, and is closed.
 func TestTerminatedWithAnUnusedConnection(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "")
@@ -180,9 +179,9 @@ func TestTerminatedWithAnUnusedConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	n.put("user1", "batman") // by now the other connection was accepted
+	n.put("user1", "batman") // by now the other connection has been accepted
 	if code := n.term(); code != 0 {
-		t.Errorf("it ended with %d:\n%s", code, n.tail())
+		t.Errorf("it exited with %d:\n%s", code, n.tail())
 	}
 	if strings.Contains(n.stderr.String(), "cut off") {
 		t.Errorf("it took the connection for a request:\n%s", n.tail())

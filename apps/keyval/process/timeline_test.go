@@ -29,7 +29,7 @@ func eventsOf(all api.Timeline, kind, node string) []api.TimelineEvent {
 	return slices.DeleteFunc(slices.Clone(all.Events), func(e api.TimelineEvent) bool { return e.Kind != kind || e.Node != node })
 }
 
-// loseWrites writes at n until count writes have had no success.
+// loseWrites writes at n until count writes have failed.
 func (n *node) loseWrites(t *testing.T, count int) {
 	t.Helper()
 	await(t, "writes to fail", func() error {
@@ -52,7 +52,7 @@ func wantText(t *testing.T, table string, want ...string) {
 	}
 }
 
-// The timeline tells what happened, when, to which member, and what clients noticed.
+// The timeline shows what happened, when, to which member, and what clients noticed.
 func TestTimelineExplainsOutages(t *testing.T) {
 	began := time.Now()
 	c := startCluster(t, "wal", 3, fast...)

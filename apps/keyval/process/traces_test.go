@@ -18,12 +18,12 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// collector takes traces as a collector of OpenTelemetry does.
+// collector receives traces like an OpenTelemetry collector.
 type collector struct {
 	*httptest.Server
 	mu   sync.Mutex
 	got  []*spans.Span
-	node map[*spans.Span]string // that sent it
+	node map[*spans.Span]string // the node that sent each span
 	raw  []byte
 }
 
@@ -58,7 +58,7 @@ func newCollector(t *testing.T) *collector {
 	return c
 }
 
-// below has what happened below a span, each in a line behind what it belongs to.
+// below lists the descendants of a span, one per line, each after its parent.
 func (c *collector) below(parent []byte, indent string) string {
 	var all []string
 	for _, s := range c.got {
@@ -70,7 +70,7 @@ func (c *collector) below(parent []byte, indent string) string {
 	return strings.Join(all, "")
 }
 
-// One write through a follower is one trace, with what happened at each node in its place.
+// A write through a follower produces one trace, with each node's spans in the right place.
 func TestTraceOfWrite(t *testing.T) {
 	t.Parallel()
 	to := newCollector(t)

@@ -12,13 +12,12 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/app"
 )
 
-// transportFlags are what a transport needs beside its name, for every node of a
-// cluster.
+// transportFlags are the flags that every node needs for a transport, in addition to its name.
 var transportFlags = map[string]func(t *testing.T) []string{
 	"tls": certificates,
 }
 
-// certificates makes some that all nodes of a cluster can share, as they are at one
+// certificates creates certificates that all nodes of a cluster can share, because they run on one
 // host.
 func certificates(t *testing.T) []string {
 	t.Helper()
@@ -32,8 +31,8 @@ func certificates(t *testing.T) []string {
 	return []string{"-raft-ca=" + filepath.Join(dir, "ca.crt"), "-raft-cert=" + node + ".crt", "-raft-key=" + node + ".key"}
 }
 
-// eachPlug runs test with every built-in transport and every built-in log store, several
-// at once. It takes as few pairs as have them all.
+// eachPlug runs test with every built-in transport and every built-in log store, in parallel. It uses
+// the fewest pairs that cover them all.
 func eachPlug(t *testing.T, test func(t *testing.T, store string, flags []string)) {
 	t.Helper()
 	plugs := app.Builtin()
@@ -55,18 +54,18 @@ func eachPlug(t *testing.T, test func(t *testing.T, store string, flags []string
 	}
 }
 
-// The life of a cluster on whatever it is made of: it loses its leader, which comes
-// back, and takes in a node that is too far behind for the log.
+// With every backend, a cluster loses its leader, which returns, and catches up a node that is too far
+// behind for the log.
 func TestEachTransportAndLogStore(t *testing.T) {
 	t.Parallel()
 	eachPlug(t, func(t *testing.T, store string, flags []string) {
-		c := startCluster(t, store, 3, append(flags, forgetful...)...)
+		c := startCluster(t, store, 3, append(flags, frequentSnapshots...)...)
 		w := startWriting("key", c.nodes...)
 		w.awaitMore(t, 50)
 		away := c.leader()
 		kill9(away)
 		w.awaitMore(t, 50)
-		away.start("-join", c.leader().haddr) // one that wrote nothing begins anew
+		away.start("-join", c.leader().haddr) // a node that persists nothing must join again
 		for _, n := range c.nodes {
 			awaitCut(t, n)
 		}

@@ -11,9 +11,8 @@ import (
 	"testing"
 )
 
-// tree is what is below dir: for each file a digest of its content, for
-// each directory its name. Lock files, which say nothing, are left out. A
-// directory that does not exist is empty.
+// tree describes the contents of dir: a digest for each file, and a name for each directory. Lock files
+// are ignored. A directory that does not exist is empty.
 func tree(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	files := make(map[string]string)
@@ -39,7 +38,7 @@ func tree(t *testing.T, dir string) map[string]string {
 	return files
 }
 
-// untouched fails the test at its end when dir is not then as it is now.
+// untouched fails the test if dir has changed by the time the test ends.
 func untouched(t *testing.T, dir string) {
 	t.Helper()
 	before := tree(t, dir)

@@ -17,10 +17,10 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 )
 
-// firstRelease is the commit whose clusters every later one must be able to upgrade.
+// firstRelease is the commit from which every later one must be able to upgrade a cluster.
 const firstRelease = "d1b1f53"
 
-// buildFirstRelease returns the path of its program, which is built once and kept in bin.
+// buildFirstRelease returns the path of that commit's program, which is built once and cached in bin.
 func buildFirstRelease(t *testing.T) string {
 	t.Helper()
 	if out, err := exec.Command("git", "-C", root, "cat-file", "-e", firstRelease+"^{commit}").CombinedOutput(); err != nil {
@@ -39,7 +39,7 @@ func buildFirstRelease(t *testing.T) string {
 
 const root = "../../.."
 
-// Its races are history: the race detector is left out.
+// Build without the race detector, because the old program's races cannot be fixed.
 var oldProgram = sync.OnceValues(func() (string, error) {
 	from, err := filepath.Abs(root)
 	if err != nil {
@@ -65,7 +65,7 @@ var oldProgram = sync.OnceValues(func() (string, error) {
 	return program, keep(program, kept)
 })
 
-// keep copies a program to path, where it is whole or not at all.
+// keep atomically copies a program to path.
 func keep(program, path string) error {
 	dir := filepath.Dir(path)
 	if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // like the rest of bin
@@ -79,18 +79,18 @@ func keep(program, path string) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(part) //nolint:errcheck // nothing looks for it
+	defer os.RemoveAll(part) //nolint:errcheck // best effort
 	whole := filepath.Join(part, "keyval")
-	if err := os.WriteFile(whole, b, 0o755); err != nil { //nolint:gosec // a program
+	if err := os.WriteFile(whole, b, 0o755); err != nil { //nolint:gosec // it must be executable
 		return err
 	}
 	return os.Rename(whole, path)
 }
 
-// A cluster of the first release is upgraded while clients write: one node after the
-// other is killed, and comes back with the program of today. Nodes of both releases lead,
-// send each other snapshots and have the same state. Then the cluster uses the newest
-// formats, and repeats what it wrote in the older ones.
+// A cluster of the first release is upgraded while clients write: each node in turn is killed and
+// restarted with the current program. Nodes of both releases become leader, send each other snapshots
+// and have the same state. Afterwards the cluster uses the newest formats, and can still replay what it
+// wrote in the older ones.
 func TestRollingUpgrade(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := newCluster(t, store, eager...)
@@ -119,15 +119,15 @@ func TestRollingUpgrade(t *testing.T) {
 			replaced++
 			under(fmt.Sprintf("replacement-%d-of-%s", replaced, n.id), func(w *writes) {
 				kill9(n)
-				w.awaitMore(t, 100) // which it is sent later
+				w.awaitMore(t, 100) // the node receives these later
 				n.program = program
 				n.start()
 				n.awaitReady()
 			})
 		}
-		replace(first, binary) // the founder, of the first release, leads
+		replace(first, binary) // the first node, still on the first release, is the leader
 		replace(c.nodes[0], binary)
-		replace(last, c.program) // now one of today leads, and sends it what it missed
+		replace(last, c.program) // an upgraded node is now the leader, and sends what this one missed
 		c.expectNoHistory()
 		upgraded := time.Now()
 		replace(last, binary)

@@ -11,9 +11,8 @@ import (
 	"testing"
 )
 
-// unprivileged makes a process that of a user whom permissions bind, and gives
-// that user dir and a way to it. Unless the test is root's, it
-// is the test's own user.
+// unprivileged returns the attributes that run a process as a user who is subject to file permissions,
+// and gives that user access to dir. Unless the test runs as root, that is the test's own user.
 func unprivileged(t *testing.T, dir string) *syscall.SysProcAttr {
 	t.Helper()
 	attr := dieWithParent()

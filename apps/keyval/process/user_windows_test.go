@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// unprivileged would make a process that of a user whom permissions bind.
-// Windows has other permissions than the test sets.
+// unprivileged skips the test on Windows, which does not use the permissions that the test sets.
 func unprivileged(t *testing.T, _ string) *syscall.SysProcAttr {
 	t.Helper()
 	t.Skip("the mode of a directory does not keep anyone out here")

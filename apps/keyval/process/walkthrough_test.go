@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// The walkthrough of the README, with the timings that users have.
+// This follows the README, with the default timeouts.
 func TestWalkthrough(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := newCluster(t, store)
@@ -45,8 +45,8 @@ func TestWalkthrough(t *testing.T) {
 	})
 }
 
-// loseLeader kills the leader while the others are read, has the new one take
-// writes, and brings the old one back.
+// loseLeader kills the leader while clients read from the others, writes through the new leader, and
+// restarts the old one.
 func loseLeader(t *testing.T, c *cluster, rejoin bool) {
 	t.Helper()
 	lost := c.leader()

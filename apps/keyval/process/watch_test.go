@@ -16,14 +16,14 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// A watcher follows all keys from one node to the next.
+// A watcher watches all keys, moving from node to node.
 type watcher struct {
 	last    string // id of the last event
 	changes uint64
 }
 
-// follow reads events until the one of a revision, and moves on to another node
-// after some of them, or when its node ends the stream.
+// follow reads events up to a revision. It moves to another node after a few events, or when its node
+// ends the stream.
 func (w *watcher) follow(ctx context.Context, nodes []*node, until uint64) error {
 	for i := 0; w.changes < until; i++ {
 		if err := w.read(ctx, nodes[i%len(nodes)], until); err != nil {
@@ -33,7 +33,7 @@ func (w *watcher) follow(ctx context.Context, nodes []*node, until uint64) error
 	return nil
 }
 
-// read is one stream. Its error is something that should not be.
+// read reads one stream. It returns an error only for unexpected behavior.
 func (w *watcher) read(ctx context.Context, n *node, until uint64) error {
 	const fewChanges = 40
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.haddr+"/watch?prefix=&since=0", nil)
@@ -47,7 +47,7 @@ func (w *watcher) read(ctx context.Context, n *node, until uint64) error {
 	if err != nil {
 		return ctx.Err() // the node is down
 	}
-	defer resp.Body.Close() //nolint:errcheck // it was only read
+	defer resp.Body.Close() //nolint:errcheck // read-only
 	if resp.StatusCode == http.StatusServiceUnavailable {
 		return nil
 	}
@@ -66,7 +66,7 @@ func (w *watcher) read(ctx context.Context, n *node, until uint64) error {
 			if event != api.EventPut {
 				continue
 			}
-			// Each write is of one key, so that the revisions count the events.
+			// Each write changes one key, so there is one event per revision.
 			if want := fmt.Sprint(w.changes + 1); id != want {
 				return fmt.Errorf("%s sent event %s after %s", n.id, id, w.last)
 			}
@@ -77,9 +77,9 @@ func (w *watcher) read(ctx context.Context, n *node, until uint64) error {
 	return ctx.Err()
 }
 
-// Watches go on at other nodes when theirs is killed, and through a change of
-// leader, without a gap and without anything twice.
-func TestWatchesOutliveTheLeader(t *testing.T) {
+// A watch resumes at another node when its own is killed, and across a leader change, without gaps or
+// duplicates.
+func TestWatchesSurviveLeaderKill(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "", 3, fast...)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -116,7 +116,7 @@ func TestWatchesOutliveTheLeader(t *testing.T) {
 	}
 }
 
-// A node that is told to end does not wait for those who watch, and tells them.
+// A node that shuts down does not wait for watchers, and notifies them.
 func TestTerminatedNodeEndsWatches(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "")
@@ -126,7 +126,7 @@ func TestTerminatedNodeEndsWatches(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer resp.Body.Close() //nolint:errcheck // it was only read
+	defer resp.Body.Close() //nolint:errcheck // read-only
 	lines := bufio.NewScanner(resp.Body)
 	for lines.Scan() && lines.Text() != "event: put" {
 	}
@@ -139,6 +139,6 @@ func TestTerminatedNodeEndsWatches(t *testing.T) {
 		t.Errorf("the stream ended with %q, %v", text, errors.Join(lines.Err()))
 	}
 	if code := n.code(t); code != 0 {
-		t.Errorf("it ended with %d:\n%s", code, n.tail())
+		t.Errorf("it exited with %d:\n%s", code, n.tail())
 	}
 }

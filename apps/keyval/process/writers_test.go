@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// writes are writers that each write a sequence of new keys through one node,
-// and note what was acknowledged. What was not may or may not be there.
+// writes is a group of writers. Each writes a sequence of new keys through one node, and records which
+// were acknowledged. The others may or may not have been applied.
 type writes struct {
 	quit    chan struct{}
 	writers sync.WaitGroup
@@ -18,11 +18,10 @@ type writes struct {
 	acked   map[string]string
 }
 
-// writePause is how long a writer rests after a write. Without it the writers take
-// the processors from the nodes that they are to meet at work.
+// writePause is the pause after each write. Without it, the writers would starve the nodes of CPU.
 const writePause = 5 * time.Millisecond
 
-// startWriting has several writers at each node. Their keys begin with prefix.
+// startWriting starts several writers at each node. Their keys begin with prefix.
 func startWriting(prefix string, nodes ...*node) *writes {
 	const writersPerNode = 3
 	w := &writes{quit: make(chan struct{}), acked: make(map[string]string)}
@@ -42,7 +41,7 @@ func (w *writes) write(n *node, prefix string) {
 			w.acked[key] = value
 			w.mu.Unlock()
 		} else {
-			pause = pollInterval // the node may be gone
+			pause = pollInterval // the node may be down
 		}
 		select {
 		case <-w.quit:
@@ -70,14 +69,14 @@ func (w *writes) awaitMore(t *testing.T, n int) {
 	})
 }
 
-// stop ends the writers, and returns what was acknowledged.
+// stop stops the writers, and returns the acknowledged writes.
 func (w *writes) stop() map[string]string {
 	close(w.quit)
 	w.writers.Wait()
 	return w.acked
 }
 
-// awaitKeys waits until each of nodes has all of keys.
+// awaitKeys waits until each of the nodes has all the keys.
 func (c *cluster) awaitKeys(keys map[string]string, nodes ...*node) {
 	c.t.Helper()
 	for _, n := range nodes {
@@ -100,8 +99,7 @@ func (c *cluster) awaitKeys(keys map[string]string, nodes ...*node) {
 	}
 }
 
-// awaitSameState waits until all nodes that run have applied the same and have
-// the same state.
+// awaitSameState waits until all running nodes have the same applied index and the same state.
 func (c *cluster) awaitSameState() {
 	c.t.Helper()
 	await(c.t, "the nodes to have the same state", func() error {
@@ -119,7 +117,7 @@ func (c *cluster) awaitSameState() {
 	})
 }
 
-// sameEverywhere waits until key is on all nodes that run or on none.
+// sameEverywhere waits until key is present on all running nodes or on none.
 func (c *cluster) sameEverywhere(key string) {
 	c.t.Helper()
 	await(c.t, key+" to be on all nodes or none", func() error {
